@@ -61,10 +61,7 @@ func (r *Request) checkPeer(meta []byte, bufs [][]byte) Verdict {
 	if err != nil {
 		return Verdict{Err: err}
 	}
-	bytes := slices.Concat(bufs...)
-	if len(bufs) == 1 {
-		bytes = bufs[0]
-	}
+	bytes := joined(bufs)
 	if len(bytes) != r.bytes {
 		return Verdict{Err: errs.New(errs.Corrupt, "check reply", "%d bytes, asked were %d", len(bytes), r.bytes)}
 	}
@@ -80,6 +77,14 @@ func (r *Request) checkPeer(meta []byte, bufs [][]byte) Verdict {
 		}
 	}
 	return v
+}
+
+// joined gives buffers as one, which costs a copy only where there are several.
+func joined(bufs [][]byte) []byte {
+	if len(bufs) == 1 {
+		return bufs[0]
+	}
+	return slices.Concat(bufs...)
 }
 
 // decodeHeaders finds the header of each run, and checks that it speaks of it.

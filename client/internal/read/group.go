@@ -180,7 +180,7 @@ func (o *Op) recruit(g *group) {
 	free := r.geometry.Participants(r.shape).Without(r.shard) &^ g.asked &^ bad
 	o.borrow(g, free)
 	free &^= g.lent
-	for g.wants() > 0 || !g.vouched(nil) {
+	for g.wants() > 0 || !g.vouched() {
 		s, ok := free.Nth(0)
 		switch {
 		case ok:
@@ -193,15 +193,15 @@ func (o *Op) recruit(g *group) {
 			g.bare = g.bare.Without(s)
 			o.drop(g.peers[s])
 		}
-		o.enlist(g, s, nil)
+		o.enlist(g, s, !g.vouched())
 	}
 }
 
-// enlist asks one participant, with its headers if nobody else but a late one sends
-// any: one says what is to come out.
-func (o *Op) enlist(g *group, s layout.ShardIndex, late *Request) {
+// enlist asks one participant, and perhaps for its headers: one of them must say what
+// is to come out.
+func (o *Op) enlist(g *group, s layout.ShardIndex, headers bool) {
 	r := o.newRequest(g.owner.Segment, g.owner.Geometry, s)
-	r.group, r.Headers = g, g.proud || !g.vouched(late)
+	r.group, r.Headers = g, g.proud || headers
 	g.asked = g.asked.With(s)
 	for _, p := range g.runs {
 		r.add(p)
@@ -210,11 +210,11 @@ func (o *Op) enlist(g *group, s layout.ShardIndex, late *Request) {
 	o.ask(r)
 }
 
-// vouched tells whether a participant, but one, sends headers or has sent them.
-func (g *group) vouched(but *Request) bool {
+// vouched tells whether a participant sends headers or has sent them.
+func (g *group) vouched() bool {
 	for p := g.asked &^ g.gone &^ g.lent; p != 0; p &= p - 1 {
 		s, _ := p.Nth(0)
-		if r := g.peers[s]; r != but && r.Headers {
+		if g.peers[s].Headers {
 			return true
 		}
 	}
@@ -284,7 +284,8 @@ func worse(kind, other errs.Kind) errs.Kind {
 	return errs.Unavailable
 }
 
-// spare asks one more participant when one is late.
+// spare asks one more participant when one is late. It sends its headers, since it
+// may be the last one to ask when the one that should send them turns out to hang.
 func (o *Op) spare(g *group, late *Request) {
 	if g.state != collecting {
 		return
@@ -292,7 +293,7 @@ func (o *Op) spare(g *group, late *Request) {
 	r := &g.runs[0]
 	free := r.geometry.Participants(r.shape).Without(r.shard) &^ g.asked &^ o.know(r.segment).bad
 	if s, ok := free.Nth(0); ok && late.state == asked {
-		o.enlist(g, s, late)
+		o.enlist(g, s, true)
 	}
 }
 
