@@ -92,7 +92,7 @@ func (a *async) start() {
 		}
 	}
 	a.queue, a.look = queue, a.collect
-	runtime.AddCleanup(a, func(queue uintptr) { unix.RawSyscall(unix.SYS_IO_DESTROY, queue, 0, 0) }, queue)
+	runtime.AddCleanup(a, func(queue uintptr) { unix.Syscall(unix.SYS_IO_DESTROY, queue, 0, 0) }, queue)
 	for i := range a.slots {
 		a.slots[i].wake = make(chan struct{}, 1)
 		a.free = append(a.free, i)
@@ -113,7 +113,9 @@ func (a *async) write(fd uintptr, p []byte, off int64, flags int) (n int, ok boo
 	c.flags, c.opcode, c.fd, c.off = uint32(flags), ioWrite, uint32(fd), off
 	c.buf, c.n = uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p)))), uint64(len(p))
 	c.options, c.eventFd = ioTellsEvent, a.fd
-	if _, _, errno := unix.RawSyscall(unix.SYS_IO_SUBMIT, a.queue, 1, uintptr(unsafe.Pointer(&c))); errno != 0 {
+	// The Go scheduler is told: submitting may wait for the file system's journal or for
+	// room in the device's queue, and the next garbage collection would wait with it.
+	if _, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, a.queue, 1, uintptr(unsafe.Pointer(&c))); errno != 0 {
 		a.put(w)
 		return 0, false, nil
 	}
@@ -140,11 +142,22 @@ func (a *async) take() *asyncWrite {
 	return w
 }
 
+// put frees a slot. Whoever leaves, also with a write that the kernel refused, wakes
+// another to be the reaper if there is none.
 func (a *async) put(w *asyncWrite) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	w.taken, w.bytes = false, nil
 	a.free = append(a.free, int(w.control.data))
+	if a.reaping || len(a.free) == asyncDepth {
+		return
+	}
+	for i := range a.slots {
+		if other := &a.slots[i]; other.taken && !other.done {
+			other.tell()
+			return
+		}
+	}
 }
 
 // wait returns once w is done.
@@ -186,8 +199,7 @@ func (a *async) collect(uintptr) bool {
 	return a.count > 0
 }
 
-// handOut wakes those whose writes are done. With w done it wakes somebody to be the
-// reaper too.
+// handOut wakes those whose writes are done. With w done its owner reaps no more.
 func (a *async) handOut(w *asyncWrite) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -198,17 +210,8 @@ func (a *async) handOut(w *asyncWrite) bool {
 			other.tell()
 		}
 	}
-	if !w.done {
-		return false
-	}
-	a.reaping = false
-	for i := range a.slots {
-		if other := &a.slots[i]; len(a.free) < asyncDepth-1 && other.taken && !other.done {
-			other.tell()
-			break
-		}
-	}
-	return true
+	a.reaping = !w.done
+	return w.done
 }
 
 // tell has a waiter look again; one that was told already will.

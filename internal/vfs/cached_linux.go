@@ -8,9 +8,10 @@ import (
 )
 
 // cached reads what is in the page cache (RWF_NOWAIT). Such a call never waits for
-// the device, see prompt. The zero value is ready.
+// the device, see prompt.
 type cached struct {
-	none atomic.Bool // the file system can't; not asked again
+	memory bool        // all of the file is there; such file systems refuse the flag
+	none   atomic.Bool // the file system can't; not asked again
 }
 
 // readAt reads as much of p as is in the page cache and gives its length: 0 when
@@ -19,7 +20,11 @@ func (c *cached) readAt(conn syscall.RawConn, p []byte, off int64) int {
 	if c.none.Load() {
 		return 0
 	}
-	n, errno := promptly(conn, unix.SYS_PREADV2, p, off, unix.RWF_NOWAIT)
+	flags := uintptr(unix.RWF_NOWAIT)
+	if c.memory {
+		flags = 0
+	}
+	n, errno := promptly(conn, unix.SYS_PREADV2, p, off, flags)
 	switch errno {
 	case unix.EOPNOTSUPP, unix.ENOSYS, unix.EINVAL:
 		c.none.Store(true)

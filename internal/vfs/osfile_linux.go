@@ -28,7 +28,7 @@ func newOSFile(f *os.File, memory bool, a *async) (*osFile, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &osFile{f: f, conn: conn, memory: memory, direct: direct{async: a}}, nil
+	return &osFile{f: f, conn: conn, memory: memory, cached: cached{memory: memory}, direct: direct{async: a}}, nil
 }
 
 // ReadAt implements File.
