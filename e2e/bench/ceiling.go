@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/internal/errs"
+	"strake/internal/tls"
 )
 
 const (
@@ -24,7 +25,7 @@ const (
 // ceiling is the bare exchange that a case is compared with: over up to six TCP
 // connections between two processes, one goroutine at each end of each, one write
 // and one read call per message, no framing. What the case has under way is spread
-// over the connections in messages of at most 1 MiB.
+// over the connections in messages of at most 1 MiB. Its sockets are set as strake's are.
 type ceiling struct {
 	Message int   // bytes
 	Windows []int // messages under way, by connection
@@ -73,8 +74,8 @@ type peer struct {
 	conns []net.Conn // guarded by mu
 }
 
-func servePeer(c ceiling) (*peer, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+func servePeer(ctx context.Context, c ceiling) (*peer, error) {
+	l, err := tls.Policy{}.Listen(ctx, "127.0.0.1:0")
 	if err != nil {
 		return nil, errs.As(err, errs.Unavailable, "listen for a ceiling")
 	}
@@ -129,7 +130,7 @@ func exchange(ctx context.Context, c ceiling, address string, seconds float64) (
 		}
 	}()
 	for range c.Windows {
-		conn, err := net.Dial("tcp", address)
+		conn, err := tls.Policy{}.Dial(ctx, address)
 		if err != nil {
 			return nil, errs.As(err, errs.Unavailable, "connect for a ceiling")
 		}

@@ -34,7 +34,7 @@ func TestCeilingsHaveTheCasesDepth(t *testing.T) {
 func TestCeilingsCountWhatTheyMove(t *testing.T) {
 	for _, c := range []Case{{Block: 4 * kib, Depth: 3}, {Block: 4 * mib, Depth: 4}, {Block: 64 * kib, Depth: 8, Write: true}} {
 		shape := ceilingOf(c, 1)
-		p, err := servePeer(shape)
+		p, err := servePeer(t.Context(), shape)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -109,7 +109,7 @@ func TestBusyTimeLeavesIdleOut(t *testing.T) {
 }
 
 func TestListenersAreFoundByAddress(t *testing.T) {
-	p, err := servePeer(ceiling{Message: 64, Windows: []int{1}})
+	p, err := servePeer(t.Context(), ceiling{Message: 64, Windows: []int{1}})
 	if err != nil {
 		t.Fatal(err)
 	}

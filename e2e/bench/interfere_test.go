@@ -26,12 +26,12 @@ func TestTheMatrixRunsWithEveryKindOfAggressor(t *testing.T) {
 			t.Logf("%s: %.0f operations a second, aggressor %.1f MiB/s", e.Case, e.Figures.IOPS, e.Figures.MiBPerS)
 		}
 	}}
-	aggressors := []string{"none", "checkpoint-writes", "cleaning", "scrub", "rebuild", "own-checkpoint-writes"}
-	pairs := ""
+	aggressors := []string{"none", "training-reads", "random-writes", "checkpoint-writes", "cleaning", "scrub", "rebuild", "own-checkpoint-writes"}
+	pairs := "*:none"
 	for _, a := range aggressors[1:] {
 		pairs += ",inference-4k-qd1:" + a
 	}
-	r, err := bench.Interfere(t.Context(), o, pairs[1:])
+	r, err := bench.Interfere(t.Context(), o, pairs)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -41,8 +41,10 @@ func TestTheMatrixRunsWithEveryKindOfAggressor(t *testing.T) {
 	for _, list := range [][]*bench.Pair{r.Pairs, r.Off} {
 		var names []string
 		for _, p := range list {
-			names = append(names, p.Aggressor)
-			if p.Victim != "inference-4k-qd1" || p.IOPS == 0 || p.P50 == 0 || p.P99 < p.P50 || len(p.Quantiles) == 0 {
+			if p.Victim == "inference-4k-qd1" {
+				names = append(names, p.Aggressor)
+			}
+			if p.IOPS == 0 || p.P50 == 0 || p.P99 < p.P50 || len(p.Quantiles) == 0 {
 				t.Errorf("%s beside %s: %+v", p.Victim, p.Aggressor, p.PairFigures)
 			}
 			if work := p.AggressorRate > 0; work != (p.Aggressor != "none") && p.Aggressor != "scrub" {

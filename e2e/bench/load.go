@@ -65,7 +65,9 @@ func newLoad(ctx context.Context, j job) (*load, error) {
 func newLoadIn(ctx context.Context, j job, cell *client.Cell, counters func() client.TransportCounters) (l *load, err error) {
 	l = &load{job: j, content: newContent(), cell: cell, counters: counters}
 	for range j.Case.Depth {
-		l.buffers = append(l.buffers, make([]byte, j.Case.Block))
+		buf := make([]byte, j.Case.Block)
+		l.content.fill(buf, 0, 0) // so that the kernel finds its pages before the clock runs
+		l.buffers = append(l.buffers, buf)
 	}
 	if !j.Case.Cold {
 		err = l.open(ctx)

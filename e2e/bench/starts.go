@@ -3,11 +3,11 @@ package bench
 import (
 	"context"
 	"io"
-	"net"
 	"sync/atomic"
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/tls"
 )
 
 // starts gives the slots of a load the times at which their operations begin: at
@@ -75,7 +75,7 @@ func orNow(due time.Time) time.Time {
 // echo is the near side of bare TCP at a rate: one message, one answer, as a
 // victim that uses no disk and none of strake's code.
 func echo(ctx context.Context, o order) (*tally, error) {
-	conn, err := net.Dial("tcp", o.Address)
+	conn, err := tls.Policy{}.Dial(ctx, o.Address)
 	if err != nil {
 		return nil, errs.As(err, errs.Unavailable, "connect for an echo")
 	}

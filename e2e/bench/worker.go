@@ -119,7 +119,7 @@ func (w *worker) do(ctx context.Context, o order) (r report, err error) {
 	case orderEnd:
 		r.Tally, err = w.endBeside()
 	case orderServe:
-		r.Address, err = w.serve(*o.Ceiling)
+		r.Address, err = w.serve(ctx, *o.Ceiling)
 	case orderExchange:
 		r.Tally, err = exchange(ctx, *o.Ceiling, o.Address, o.Seconds)
 	case orderNote:
@@ -181,12 +181,12 @@ func (w *worker) endBeside() (*tally, error) {
 	return &b.tally, errors.Join(b.err, b.close(ctx))
 }
 
-func (w *worker) serve(c ceiling) (string, error) {
+func (w *worker) serve(ctx context.Context, c ceiling) (string, error) {
 	if w.peer != nil {
 		w.peer.close()
 	}
 	var err error
-	w.peer, err = servePeer(c)
+	w.peer, err = servePeer(ctx, c)
 	if err != nil {
 		return "", err
 	}

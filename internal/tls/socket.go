@@ -28,12 +28,13 @@ func probes(silence time.Duration) net.KeepAliveConfig {
 	return net.KeepAliveConfig{Enable: true, Idle: (silence / 2).Truncate(time.Second), Interval: (silence / 2).Truncate(time.Second)}
 }
 
-// giveUp bounds the silence of a socket; what is accepted from a listening one
-// inherits it.
-func giveUp(silence time.Duration) func(network, address string, c syscall.RawConn) error {
+// prepare bounds the silence of a socket and chooses its congestion control; what is
+// accepted from a listening one inherits both.
+func prepare(silence time.Duration) func(network, address string, c syscall.RawConn) error {
 	return func(_, _ string, c syscall.RawConn) error {
 		var failed error
 		err := c.Control(func(fd uintptr) {
+			unpace(int(fd))
 			failed = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(silence/time.Millisecond))
 		})
 		if err != nil {

@@ -28,7 +28,7 @@ func (p Policy) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	if err := p.allow(ctx, addr); err != nil {
 		return nil, err
 	}
-	l, err := (&net.ListenConfig{Control: giveUp(silence)}).Listen(ctx, "tcp", addr)
+	l, err := (&net.ListenConfig{Control: prepare(silence)}).Listen(ctx, "tcp", addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, errs.New(errs.Busy, "listen on "+addr, "the port is in use").
@@ -80,7 +80,7 @@ func (p Policy) DialControl(ctx context.Context, addr string) (net.Conn, error) 
 }
 
 func (Policy) dial(ctx context.Context, addr string, silence time.Duration) (net.Conn, error) {
-	c, err := (&net.Dialer{Control: giveUp(silence), KeepAliveConfig: probes(silence), Resolver: &net.Resolver{}}).DialContext(ctx, "tcp", addr)
+	c, err := (&net.Dialer{Control: prepare(silence), KeepAliveConfig: probes(silence), Resolver: &net.Resolver{}}).DialContext(ctx, "tcp", addr)
 	if err == nil {
 		return c, nil
 	}
