@@ -187,35 +187,34 @@ func (d *Device) turn(ctx context.Context, write bool, n int, work func() error)
 	return err
 }
 
-// readsAtOnce is how many quanta of a read are on their way: with one, a device
-// whose quanta are short would be idle from the end of one to the begin of the next.
-const readsAtOnce = 2
-
 // read fills buf from a shard, each quantum in a turn of its own, so that others
-// get theirs in between.
+// get theirs in between. While quanta are short its halves are read side by side: else
+// the device would be idle from the end of one quantum to the begin of the next.
 func (d *Device) read(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte) error {
-	group, ctx := errgroup.WithContext(ctx)
-	group.SetLimit(readsAtOnce)
-	for part := false; len(buf) > 0; part = true {
-		quantum := d.Sched.Quantum(false)
-		n := min(len(buf), quantum)
-		alone := quantum == sched.Quantum || !part && n == len(buf)
-		tag, piece, from := d.background(false, n), buf[:n], at
-		tag.Part = part
-		one := func() (err error) {
-			bad := d.Sched.Do(ctx, tag, func() {
-				_, err = d.Store.Read(ref, []frame.ReadRange{{Offset: from, Length: uint32(n)}}, piece)
-			})
-			return cmp.Or(bad, err)
-		}
-		at, buf = at+layout.ShardOffset(n), buf[n:]
-		if !alone {
-			group.Go(one)
-		} else if err := one(); err != nil {
-			return cmp.Or(group.Wait(), err)
-		}
+	quantum := d.Sched.Quantum(false)
+	if quantum == sched.Quantum || len(buf) <= quantum {
+		return d.readQuanta(ctx, ref, at, buf, false)
 	}
-	return group.Wait()
+	half := (len(buf)/quantum + 1) / 2 * quantum
+	var second errgroup.Group
+	second.Go(func() error { return d.readQuanta(ctx, ref, at+layout.ShardOffset(half), buf[half:], true) })
+	return cmp.Or(d.readQuanta(ctx, ref, at, buf[:half], false), second.Wait())
+}
+
+// readQuanta reads one quantum after the other; part tells that another piece stands
+// for the operation.
+func (d *Device) readQuanta(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte, part bool) (err error) {
+	var one [1]frame.ReadRange
+	work := func() { _, err = d.Store.Read(ref, one[:], buf[:one[0].Length]) }
+	for ; len(buf) > 0 && err == nil; part = true {
+		tag := d.background(false, min(len(buf), d.Sched.Quantum(false)))
+		tag.Part, one[0] = part, frame.ReadRange{Offset: at, Length: uint32(tag.Bytes)}
+		if refused := d.Sched.Do(ctx, tag, work); refused != nil {
+			return refused
+		}
+		at, buf = at+layout.ShardOffset(tag.Bytes), buf[tag.Bytes:]
+	}
+	return err
 }
 
 // fillTurns are a device's, as the store sees them, for the bytes of one Fill: one

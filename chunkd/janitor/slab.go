@@ -1,6 +1,10 @@
 package janitor
 
-import "sync"
+import (
+	"sync"
+
+	"strake/internal/spare"
+)
 
 // slabBytes is what a batch takes as a rule: what is read for it, and what is made
 // of that. A batch of large stripes may take more.
@@ -9,10 +13,10 @@ const slabBytes = batchBytes + batchBytes/2
 // Slabs keeps the memory of batches for the next ones. Memory that is new for each
 // costs more, in page faults and clearing, than all else that is done with the
 // bytes. What nobody used for a while goes. Safe for concurrent use.
-type Slabs struct{ pool sync.Pool }
+type Slabs struct{ pool spare.List[*[slabBytes]byte] }
 
 func (p *Slabs) get() *[slabBytes]byte {
-	if s, ok := p.pool.Get().(*[slabBytes]byte); ok {
+	if s, ok := p.pool.Get(); ok {
 		return s
 	}
 	return new([slabBytes]byte)

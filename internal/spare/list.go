@@ -5,11 +5,13 @@ import (
 	"time"
 )
 
-// linger is how often a list looks for what was not wanted in all that time.
-const linger = time.Second
+// linger is how often a list looks for what was not wanted in all that time. Bursts
+// come seconds apart, and memory that the kernel has taken back costs ten times what a
+// read into it does.
+const linger = 10 * time.Second
 
-// List holds values that can be used again. What lies idle is let go after one to
-// two seconds, and then the list costs nothing. The zero value is ready; safe for
+// List holds values that can be used again. What lies idle is let go after 10 to
+// 20 seconds, and then the list costs nothing. The zero value is ready; safe for
 // concurrent use.
 type List[T any] struct {
 	mu    sync.Mutex // guards all below
