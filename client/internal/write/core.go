@@ -27,6 +27,7 @@ type Core struct {
 	ackFlushes queue[flush] // of what is acknowledged; ascending targets
 	unresolved int          // flushes at the end of the queue whose target is not known
 	habit      habit
+	crowd      crowd
 
 	// The log: stripes that are cut and not flushed, flushed+1 to lastSeq.
 	log                     queue[*entry]
@@ -136,7 +137,11 @@ func (c *Core) advance(now time.Duration) {
 	if c.acked > acked {
 		c.moves = 0
 		c.do(Action{Kind: Acked, Seq: c.acked})
+		waiting := c.acks.len()
 		c.ackWrites()
+		if e := c.entry(c.acked); e.stripe.Durable {
+			c.crowd.left(now, waiting-c.acks.len(), now-e.sentAt)
+		}
 	}
 	for c.flushed < c.acked && c.err == nil && (*c.log.at(0)).flushable() {
 		c.flushOne()

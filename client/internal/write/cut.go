@@ -22,12 +22,24 @@ func (c *Core) build(now time.Duration) {
 // due tells whether what is pending is to be cut now.
 func (c *Core) due(now time.Duration, g layout.Geometry) bool {
 	switch {
-	case len(c.flight) == 0, c.unresolved > 0, c.releasing, c.mapped, c.pending.at(0).relocation:
+	case c.unresolved > 0, c.releasing, c.mapped, c.pending.at(0).relocation:
 		return true
 	case c.pendBlocks >= fullStripe(g), c.freed && c.pendBlocks.Bytes() >= GatherLeast:
 		return true
+	case c.crowd.awaited(now):
+		return false
+	case len(c.flight) == 0:
+		return true
 	}
 	return now-c.pending.at(0).at >= CutAfter
+}
+
+// dueAt is when time alone makes due look different.
+func (c *Core) dueAt() time.Duration {
+	if c.crowd.missing > 0 {
+		return c.crowd.until
+	}
+	return c.pending.at(0).at + CutAfter
 }
 
 func fullStripe(g layout.Geometry) layout.BlockCount { return layout.BlockCount(g.K) * blocksPerUnit }

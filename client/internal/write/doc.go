@@ -22,9 +22,9 @@
 //
 // Flushed writes. One caller who flushes each of its small writes would pay two
 // round trips for each. So where most of the recent writes were followed by a
-// Flush, the append of a small write carries the Durable flag while nothing else
-// is to be flushed, and its Flush finds it flushed. A wrong guess costs devices a
-// sync and nothing else. With many callers a round of syncs serves all who wait.
+// Flush, the append of a small write carries the Durable flag, and its Flush finds
+// it flushed. A wrong guess costs devices a sync and nothing else. Many such callers
+// share one stripe: see crowd.
 //
 // Moving on. A participant that fails, is late, restarted, or is called down
 // ends the segments it is in. All un-flushed stripes there are displaced and go

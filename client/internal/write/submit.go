@@ -50,7 +50,8 @@ func (c *Core) Submit(now time.Duration, w Write) error {
 	eager := w.Durable
 	if !w.Relocation {
 		c.habit.wrote()
-		eager = eager || blocks.Bytes() <= EagerMost && c.alone() && c.habit.flushesEach()
+		c.crowd.came()
+		eager = eager || blocks.Bytes() <= EagerMost && c.habit.flushesEach()
 	}
 	c.held += blocks.Bytes()
 	c.pendBlocks += blocks
@@ -117,9 +118,6 @@ func (c *Core) FlushAcked(now time.Duration, id FlushID) {
 	c.ackFlushes.push(flush{id: id, target: c.acked})
 	c.step(now)
 }
-
-// alone tells whether nothing waits to be flushed.
-func (c *Core) alone() bool { return c.pending.len() == 0 && c.log.len() == 0 }
 
 // resolve gives flushes their target as soon as all writes before them are cut.
 func (c *Core) resolve() {

@@ -66,7 +66,7 @@ func (c *Core) placeTick(want func(time.Duration)) {
 	case c.pending.len() > 0 && c.moving.len() == 0 && !c.need:
 		for _, s := range c.open {
 			if c.takes(s) {
-				want(c.pending.at(0).at + CutAfter)
+				want(c.dueAt())
 				return
 			}
 		}

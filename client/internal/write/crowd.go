@@ -1,0 +1,34 @@
+package write
+
+import "time"
+
+// crowdLeast is how many writes, acknowledged together, make a crowd.
+const crowdLeast = 8
+
+// crowd is group commit for callers who each flush their writes. Those who were answered
+// together come back together, within microseconds; a stripe that is cut for the first of
+// them costs a round of syncs for one write, and has all others wait for it. So the next
+// cut waits until as many writes have come as were answered, but no longer than half of
+// what their stripe took, nor than CutAfter. The zero value awaits nobody.
+type crowd struct {
+	missing int
+	until   time.Duration // while missing is not 0
+}
+
+// left notes that so many writes were acknowledged, whose stripe took so long.
+func (c *crowd) left(now time.Duration, writes int, took time.Duration) {
+	if writes >= crowdLeast {
+		*c = crowd{missing: writes, until: now + min(took/2, CutAfter)}
+	}
+}
+
+// came counts a write.
+func (c *crowd) came() { c.missing = max(0, c.missing-1) }
+
+// awaited tells whether more are about to come; those who are too late are forgotten.
+func (c *crowd) awaited(now time.Duration) bool {
+	if now >= c.until {
+		c.missing = 0
+	}
+	return c.missing > 0
+}
