@@ -200,8 +200,10 @@ func (p *pace) got(id layout.ServerID, bytes int, took, queue time.Duration, now
 	s.queue += (queue - s.queue) / 16
 	s.answered, s.waited = now, 0
 	if s.suspect && !s.limps {
-		if took >= minLimp && p.isSlow(kind, took) { // it answers, but how
-			s.limps, s.streak, s.slowest, s.slowKind = true, 0, took, kind
+		if own := took - queue; own >= minLimp && p.isSlow(kind, own) {
+			// It answers, but how. So do all after a stall of the network: nobody is
+			// told before a probe was slow too.
+			s.limps, s.streak, s.slowest, s.slowKind = true, 0, 0, kind
 			return false
 		}
 		p.clear(s)
@@ -260,10 +262,11 @@ func (p *pace) alone(but *serverPace) bool {
 	return 4*slow <= all
 }
 
-// isSlow compares with what the others' answers take. mu is held.
+// isSlow compares with what the others' answers take: under load these spread widely,
+// and what they take now and then is not slow. mu is held.
 func (p *pace) isSlow(kind int, took time.Duration) bool {
-	others := p.slowness(kind).half
-	return others > 0 && took > limpTimes*others
+	others := p.slowness(kind)
+	return others.half > 0 && took > max(limpTimes*others.half, others.p99)
 }
 
 // clear makes a server one like others. mu is held.
@@ -300,8 +303,12 @@ func (p *pace) probed(id layout.ServerID, bytes int, took time.Duration, now tim
 	s := p.of(id)
 	s.answered, s.waited = now, 0
 	if s.limps {
-		if s.streak++; took >= minLimp && p.isSlow(kindOf(bytes), took) {
-			s.streak = 0
+		kind := kindOf(bytes)
+		if p.slowness(kind).half == 0 { // nobody else reads so little
+			kind = s.slowKind
+		}
+		if s.streak++; took >= minLimp && p.isSlow(kind, took) {
+			s.streak, s.slowest, s.slowKind = 0, took, kind
 		}
 		if s.streak < soundStreak {
 			return false

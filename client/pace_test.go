@@ -269,6 +269,13 @@ func TestALateAnswerAfterASilenceIsNoSignOfHealth(t *testing.T) {
 	if !p.suspect(1) {
 		t.Error("a server is sound by an answer that took as long as its silence")
 	}
+	if _, _, tell := p.limping(1, now); tell {
+		t.Error("others are told of one late answer, as every server gives after a stall of the network")
+	}
+	p.probed(1, 4096, newSilent, now)
+	if _, _, tell := p.limping(1, now); !tell {
+		t.Error("nobody is told though a probe was as slow")
+	}
 	for range soundStreak {
 		p.probed(1, 4096, time.Millisecond, now)
 	}
@@ -298,9 +305,11 @@ func TestAServerThatLimpsIsSeenByLargeReadsAlone(t *testing.T) {
 	if _, _, tell := p.limping(1, now); tell {
 		t.Error("others are told of what is not that slow")
 	}
-	for range 2 * soundStreak {
-		if p.probed(1, 1<<20, 60*time.Millisecond, now) {
-			t.Fatal("sound with slow answers to probes")
+	for _, bytes := range []int{1 << 20, 4096} { // of a ragged volume, a request's first range is small
+		for range 2 * soundStreak {
+			if p.probed(1, bytes, 60*time.Millisecond, now) {
+				t.Fatalf("sound with slow answers to probes of %d bytes", bytes)
+			}
 		}
 	}
 }
