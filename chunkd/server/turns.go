@@ -11,8 +11,9 @@ import (
 
 // turns is the device's scheduler as the store sees it, for one large unit. Short
 // pieces are on their way two at a time, for the reason that quanta of reads are: a
-// helper, which lives as long as the unit, takes every piece that it is free for, and
-// the store's own goroutine the others.
+// helper, which lives as long as the unit, always has its next piece waiting, and the
+// store's own goroutine takes the others. Else the two would begin and end together, and
+// leave the device idle in between.
 type turns struct {
 	conn    *conn
 	r       *request
@@ -36,7 +37,7 @@ type piecework struct {
 // begin starts anew, for the next unit.
 func (t *turns) begin(c *conn, r *request) *turns {
 	if t.pieces == nil {
-		t.pieces = make(chan piecework)
+		t.pieces = make(chan piecework, 1)
 	}
 	t.conn, t.r, t.begun, t.err, t.helped = c, r, false, nil, false
 	return t
@@ -63,7 +64,7 @@ func (t *turns) Turn(n int, work func() error) error {
 		select {
 		case t.pieces <- piecework{n, work}:
 			return t.failed()
-		default: // it has one
+		default: // it has one waiting
 		}
 	}
 	t.run(n, work)
