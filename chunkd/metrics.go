@@ -23,6 +23,8 @@ type figures struct {
 	byVolume  *prometheus.Desc
 	volBytes  *prometheus.Desc
 	volTimes  *prometheus.Desc
+	volQueue  *prometheus.Desc
+	volDevice *prometheus.Desc
 	objective *prometheus.Desc
 }
 
@@ -42,6 +44,7 @@ func newFigures(plane *server.Server, name func(layout.Class) string) *figures {
 	class("time", "device_seconds_total", "Device time that was used, by measured cost.")
 	class("reserved", "by_reservation_total", "Pieces of work that were served by reservation.")
 	class("promised", "reserved_bytes_per_second", "The device's part of what is reserved.")
+	class("promisedops", "reserved_operations_per_second", "The device's part of the operations that are reserved.")
 	class("waiting", "waiting", "Pieces of work that wait.")
 	device := func(key, name, help string) {
 		f.byDevice[key] = prometheus.NewDesc("strake_device_"+name, help, []string{"device"}, nil)
@@ -52,6 +55,8 @@ func newFigures(plane *server.Server, name func(layout.Class) string) *figures {
 	f.byVolume = prometheus.NewDesc("strake_volume_operations_total", "Requests that succeeded, by volume.", []string{"volume", "op"}, nil)
 	f.volBytes = prometheus.NewDesc("strake_volume_bytes_total", "Bytes of requests that succeeded, by volume.", []string{"volume", "op"}, nil)
 	f.volTimes = prometheus.NewDesc("strake_volume_request_seconds", "Time of reads, writes and flushes that succeeded, from receipt to reply, by volume.", []string{"volume"}, nil)
+	f.volQueue = prometheus.NewDesc("strake_volume_queue_seconds", "Time before these had their first turn at the device, by volume.", []string{"volume"}, nil)
+	f.volDevice = prometheus.NewDesc("strake_volume_service_seconds", "Their time at the device, by volume.", []string{"volume"}, nil)
 	f.objective = prometheus.NewDesc("strake_slo_requests_total", "Requests that a class's objective is for, by whether they met it.", []string{"class", "met"}, nil)
 	return f
 }
@@ -66,6 +71,8 @@ func (f *figures) Describe(ch chan<- *prometheus.Desc) {
 	ch <- f.byVolume
 	ch <- f.volBytes
 	ch <- f.volTimes
+	ch <- f.volQueue
+	ch <- f.volDevice
 	ch <- f.objective
 }
 
@@ -86,8 +93,9 @@ func (f *figures) Collect(ch chan<- prometheus.Metric) {
 		ch <- counter(f.byVolume, c.Writes.Load(), volume, "write")
 		ch <- counter(f.volBytes, c.ReadBytes.Load(), volume, "read")
 		ch <- counter(f.volBytes, c.WroteBytes.Load(), volume, "write")
-		times := c.Times()
-		ch <- telemetry.Histogram(f.volTimes, times.Counts[:], times.Sum, mclock.BucketEnd, volume)
+		ch <- histogram(f.volTimes, c.Whole.Histogram(), volume)
+		ch <- histogram(f.volQueue, c.Queue.Histogram(), volume)
+		ch <- histogram(f.volDevice, c.Service.Histogram(), volume)
 	})
 	for _, o := range f.plane.SLOs(time.Now()) {
 		ch <- counter(f.objective, o.All.Judged-o.All.Late, f.name(o.Class), "yes")
@@ -111,9 +119,14 @@ func (f *figures) flow(ch chan<- prometheus.Metric, device string, s *mclock.Flo
 	ch <- prometheus.MustNewConstMetric(f.byClass["throttled"], prometheus.CounterValue, s.Throttled.Seconds(), labels...)
 	ch <- prometheus.MustNewConstMetric(f.byClass["time"], prometheus.CounterValue, s.DeviceTime.Seconds(), labels...)
 	ch <- prometheus.MustNewConstMetric(f.byClass["promised"], prometheus.GaugeValue, float64(s.Params.Reservation.Bytes), labels...)
+	ch <- prometheus.MustNewConstMetric(f.byClass["promisedops"], prometheus.GaugeValue, float64(s.Params.Reservation.Ops), labels...)
 	ch <- prometheus.MustNewConstMetric(f.byClass["waiting"], prometheus.GaugeValue, float64(s.Waiting+s.AtGate), labels...)
-	ch <- telemetry.Histogram(f.byClass["queue"], s.Queue.Counts[:], s.Queue.Sum, mclock.BucketEnd, labels...)
-	ch <- telemetry.Histogram(f.byClass["service"], s.Service.Counts[:], s.Service.Sum, mclock.BucketEnd, labels...)
+	ch <- histogram(f.byClass["queue"], s.Queue, labels...)
+	ch <- histogram(f.byClass["service"], s.Service, labels...)
+}
+
+func histogram(desc *prometheus.Desc, h mclock.Histogram, labels ...string) prometheus.Metric {
+	return telemetry.Histogram(desc, h.Counts[:], h.Sum, mclock.BucketEnd, labels...)
 }
 
 func counter(desc *prometheus.Desc, n uint64, labels ...string) prometheus.Metric {

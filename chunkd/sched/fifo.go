@@ -83,8 +83,8 @@ func (f *FIFO) Stats() mclock.Stats {
 	return mclock.Stats{Width: f.width, Running: f.running, Waiting: f.waiting, Quantum: [2]int{Quantum, Quantum}}
 }
 
-// Limited implements Scheduler.
-func (f *FIFO) Limited(Tag) bool { return false }
+// Restraint implements Scheduler.
+func (f *FIFO) Restraint(Tag) mclock.Restraint { return mclock.Unlimited }
 
 // Load implements Scheduler.
 func (f *FIFO) Load() int {

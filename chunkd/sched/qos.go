@@ -236,11 +236,11 @@ func (q *QoS) Free(tag Tag) bool {
 	return q.core.Free(q.now(), mclock.Key{Tenant: tag.Tenant, Class: tag.Class})
 }
 
-// Limited implements Scheduler.
-func (q *QoS) Limited(tag Tag) bool {
+// Restraint implements Scheduler.
+func (q *QoS) Restraint(tag Tag) mclock.Restraint {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.core.Limited(q.now(), mclock.Key{Tenant: tag.Tenant, Class: tag.Class})
+	return q.core.Restraint(q.now(), mclock.Key{Tenant: tag.Tenant, Class: tag.Class})
 }
 
 // Quantum implements Scheduler.

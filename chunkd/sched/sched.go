@@ -39,8 +39,8 @@ type Scheduler interface {
 	Release(tag Tag)
 	// Free tells whether Do would probably run such work at once.
 	Free(tag Tag) bool
-	// Limited tells whether such work has a limit, for which alone it may wait.
-	Limited(tag Tag) bool
+	// Restraint tells whether such work has a limit, and waits for it.
+	Restraint(tag Tag) mclock.Restraint
 	// Quantum is how many bytes a piece of work should have now: a read at most
 	// Quantum, a write at most mclock.MaxWrite.
 	Quantum(write bool) int

@@ -33,7 +33,7 @@ func TestA4KiBAppendAllocatesNothingButTheStores(t *testing.T) {
 	c := start(t, Limits{})
 	shard(t, c.store, ref(9, 0), 4<<20)
 	p := c.connect(t)
-	meta, payload := unit(ref(8, 0), 1, 0, 4096)
+	meta, payload := unit(ref(9, 0), 1, 0, 4096)
 	c.devices.all[0].Store = discardStore{c.store}
 	request := p.encode(frame.Request{Kind: frame.Append, Epoch: 1}, meta, payload)
 	reply := make([]byte, frame.HeaderLen)

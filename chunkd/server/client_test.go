@@ -92,7 +92,7 @@ func (c *cluster) connect(t testing.TB) *peer {
 // hello asks for a handle, which later requests carry.
 func (p *peer) hello() {
 	p.t.Helper()
-	body := frame.HelloBody{Cell: testCell, Volume: 7}
+	body := frame.HelloBody{Cell: testCell}
 	rep, meta, _ := p.call(frame.Request{Kind: frame.Hello}, body.AppendTo(nil), nil)
 	h, err := frame.DecodeHelloReply(meta)
 	if rep.Status != errs.OK || err != nil || h.Server != 3 {

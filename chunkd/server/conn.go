@@ -33,8 +33,7 @@ type conn struct {
 
 // grant is what a token allows; its handle is its place in the list.
 type grant struct {
-	volume   layout.VolumeID
-	counters *VolumeCounters
+	volume layout.VolumeID
 }
 
 // maxGrants bounds the tokens that one connection can say.

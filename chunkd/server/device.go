@@ -1,7 +1,6 @@
 package server
 
 import (
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -146,9 +145,12 @@ func (ds *devices) nearest(ref frame.ShardRef) *device {
 	return ds.all[0]
 }
 
-// limit tells whether all devices may keep such requests waiting for their limit alone.
-func (ds *devices) limit(r *request) bool {
-	return len(ds.all) > 0 && !slices.ContainsFunc(ds.all, func(d *device) bool { return !d.Sched.Limited(r.tag(false, 0)) })
+// restraint tells what their limit does to such requests, of all devices together.
+func (ds *devices) restraint(r *request) (most mclock.Restraint) {
+	for _, d := range ds.all {
+		most = max(most, d.Sched.Restraint(r.tag(false, 0)))
+	}
+	return most
 }
 
 // byID gives a device by its id; nil when it is none of this server's.

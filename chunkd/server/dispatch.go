@@ -26,7 +26,7 @@ func (c *conn) dispatch(r *request) error {
 	case frame.List:
 		return c.list(r)
 	}
-	r.reply.Limited = c.srv.devices.limit(r)
+	r.restrained(c.srv.devices.restraint(r))
 	return c.answer(r, nil) // Ping
 }
 
@@ -58,7 +58,7 @@ func (c *conn) hello(r *request) error {
 	if err != nil {
 		return c.refuse(r, err)
 	}
-	c.grants = append(c.grants, grant{h.Volume, c.srv.volumes.of(h.Volume)})
+	c.grants = append(c.grants, grant{h.Volume})
 	body := frame.HelloReply{Server: c.srv.id, Handle: layout.TokenHandle(len(c.grants))}
 	return c.answer(r, body.AppendTo(nil))
 }

@@ -257,6 +257,11 @@ func (f *fakeStore) Stat(ref frame.ShardRef) (stat store.Stat, err error) {
 	return stat, err
 }
 
+func (f *fakeStore) Volume(ref frame.ShardRef) (id layout.VolumeID) {
+	_ = f.with(ref, func(s *fakeShard) error { id = s.spec.Volume; return nil })
+	return id
+}
+
 func (f *fakeStore) Each(visit func(store.Stat) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/chunkd/sched"
+	"strake/chunkd/sched/mclock"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -129,6 +130,11 @@ func (r *request) served() {
 			r.dev.noteRead(r.received)
 		}
 		r.reply.Reading = r.dev.reading(r.received)
-		r.reply.Limited = r.dev.Sched.Limited(r.tag(false, 0))
+		r.restrained(r.dev.Sched.Restraint(r.tag(false, 0)))
 	}
+}
+
+// restrained fills in what a reply says of its class's limit.
+func (r *request) restrained(by mclock.Restraint) {
+	r.reply.Limited, r.reply.Throttled = by != mclock.Unlimited, by == mclock.Throttled
 }

@@ -19,7 +19,7 @@ func (s *Server) telemetry(reply *pb.ChunkStatusReply) {
 		}
 	}
 	s.EachVolume(func(id layout.VolumeID, c *VolumeCounters) {
-		times := c.Times()
+		times := c.Whole.Histogram()
 		reply.Volumes = append(reply.Volumes, &pb.VolumeStatus{Times: times.Counts[:], TimeNs: uint64(times.Sum), Volume: uint64(id), Reads: c.Reads.Load(), Writes: c.Writes.Load(),
 			ReadBytes: c.ReadBytes.Load(), WroteBytes: c.WroteBytes.Load()})
 	})

@@ -30,6 +30,7 @@ type Store interface {
 	CheckReader(ref frame.ShardRef, epoch layout.Epoch) error
 
 	Stat(ref frame.ShardRef) (store.Stat, error)
+	Volume(ref frame.ShardRef) layout.VolumeID
 	Each(visit func(store.Stat) bool)
 	Usage() store.Usage
 	Counters() store.Counters

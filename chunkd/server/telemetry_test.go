@@ -63,7 +63,7 @@ func TestAStatusTellsClassesVolumesAndObjectives(t *testing.T) {
 	if len(got.Classes) != 2 || len(got.Classes[0].Queue) != len(got.BucketNs) || got.Devices[0].Width == 0 {
 		t.Fatalf("%v", got)
 	}
-	if len(got.Volumes) != 1 || got.Volumes[0].Reads != 1 || got.Volumes[0].ReadBytes != 4096 || got.Volumes[0].Writes != 1 || got.Volumes[0].WroteBytes != 1<<20 || got.Volumes[0].TimeNs == 0 || sum(got.Volumes[0].Times) != 2 {
+	if len(got.Volumes) != 1 || got.Volumes[0].Volume != 7 || got.Volumes[0].Reads != 1 || got.Volumes[0].ReadBytes != 4096 || got.Volumes[0].Writes != 1 || got.Volumes[0].WroteBytes != 1<<20 || got.Volumes[0].TimeNs == 0 || sum(got.Volumes[0].Times) != 2 {
 		t.Errorf("volumes: %v", got.Volumes)
 	}
 	if len(got.Slos) != 1 || got.Slos[0].Judged != 1 || got.Slos[0].Judged_5M != 1 || got.Slos[0].Late != 0 {
@@ -118,11 +118,12 @@ func TestRefusalsAndFlushesAreJudged(t *testing.T) {
 	}
 }
 
-// TestVolumesBeyondTheBoundShareACounter.
+// TestVolumesBeyondTheBoundShareACounter, until those that are idle have made room.
 func TestVolumesBeyondTheBoundShareACounter(t *testing.T) {
 	var v volumes
+	now := time.Now()
 	for id := range layout.VolumeID(maxVolumes + 10) {
-		v.of(id + 1).Reads.Add(1)
+		v.of(id+1, now).Reads.Add(1)
 	}
 	n, rest := 0, uint64(0)
 	v.each(func(id layout.VolumeID, c *VolumeCounters) {
@@ -132,5 +133,10 @@ func TestVolumesBeyondTheBoundShareACounter(t *testing.T) {
 	})
 	if n != maxVolumes+1 || rest != 10 {
 		t.Errorf("%d counters, %d requests in the shared one", n, rest)
+	}
+	v.of(1, now.Add(volumeIdle/2))
+	v.of(maxVolumes+1, now.Add(volumeIdle))
+	if len(v.all) != 2 || v.all[1].Reads.Load() != 1 || v.all[maxVolumes+1] == nil {
+		t.Errorf("%d counters after an hour, want the busy volume's and the new one's", len(v.all))
 	}
 }

@@ -19,6 +19,12 @@ func (s *Store) Stat(ref frame.ShardRef) (Stat, error) {
 	return s.stat(i, &r), nil
 }
 
+// Volume tells whose a shard is, 0 when it is not here. It costs one look at memory.
+func (s *Store) Volume(ref frame.ShardRef) layout.VolumeID {
+	_, r, _ := s.table.find(ref)
+	return r.volume
+}
+
 // Each visits all shards, in no order, until visit returns false. Shards that
 // come or go meanwhile may be visited or not.
 func (s *Store) Each(visit func(Stat) bool) {

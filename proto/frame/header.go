@@ -67,10 +67,11 @@ const KnownFlags = Durable | Recovery | NoCRCs | Headers
 
 const replyBit = 0x80
 
-// Flags of a reply: Reading and Limited.
+// Flags of a reply: Reading, Limited and Throttled.
 const (
-	readingFlag = 1
-	limitedFlag = 2
+	readingFlag   = 1
+	limitedFlag   = 2
+	throttledFlag = 4
 )
 
 // Request is the header of a request.
@@ -101,6 +102,7 @@ type Reply struct {
 	Load        uint32 // the device's queue length when the reply was made
 	Reading     bool   // somebody read at the device in the last second, not in the background
 	Limited     bool   // the request's class has a limit, for which its work may wait here
+	Throttled   bool   // and it does, or did in the last second
 	Meta        int
 	Payload     int
 }
@@ -134,6 +136,9 @@ func (r *Reply) Encode(b, meta []byte) {
 	}
 	if r.Limited {
 		b[13] |= limitedFlag
+	}
+	if r.Throttled {
+		b[13] |= throttledFlag
 	}
 	le.PutUint16(b[14:], uint16(r.Status))
 	le.PutUint64(b[24:], uint64(r.Incarnation))
@@ -182,7 +187,8 @@ func DecodeReply(b []byte) (Reply, error) {
 		Incarnation: layout.Incarnation(le.Uint64(b[24:])),
 		Queue:       time.Duration(le.Uint32(b[32:])) * time.Microsecond,
 		Service:     time.Duration(le.Uint32(b[36:])) * time.Microsecond,
-		Generation:  layout.Generation(le.Uint32(b[40:])), Load: le.Uint32(b[44:]), Reading: b[13]&readingFlag != 0, Limited: b[13]&limitedFlag != 0,
+		Generation:  layout.Generation(le.Uint32(b[40:])), Load: le.Uint32(b[44:]),
+		Reading: b[13]&readingFlag != 0, Limited: b[13]&limitedFlag != 0, Throttled: b[13]&throttledFlag != 0,
 		Meta: int(le.Uint32(b[4:])), Payload: int(le.Uint32(b[8:])),
 	}, nil
 }

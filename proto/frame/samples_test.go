@@ -54,21 +54,24 @@ func samples() map[string]sample {
 	reading.reply.Reading = true
 	limited := reply(Ping, errs.OK, nil, 0)
 	limited.reply.Limited = true
+	throttled := reply(Ping, errs.OK, nil, 0)
+	throttled.reply.Limited, throttled.reply.Throttled = true, true
 	return map[string]sample{
-		"reading-reply": reading,
-		"limited-reply": limited,
-		"hello":         request(Hello, 0, hello.AppendTo(nil), 0),
-		"hello-reply":   reply(Hello, errs.OK, helloReply.AppendTo(nil), 0),
-		"append":        request(Append, Durable, appendBody.AppendTo(nil), 8192),
-		"append-reply":  reply(Append, errs.OK, nil, 0),
-		"read":          request(Read, Headers, readBody.AppendTo(nil), 0),
-		"read-reply":    reply(Read, errs.OK, []byte{1, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0}, 12288),
-		"sync":          request(Sync, 0, syncBody.AppendTo(nil), 0),
-		"sync-reply":    reply(Sync, errs.OK, nil, 0),
-		"list":          request(List, Recovery, listBody.AppendTo(nil), 0),
-		"list-reply":    reply(List, errs.OK, listReply.AppendTo(nil), 240),
-		"ping":          request(Ping, 0, nil, 0),
-		"ping-reply":    reply(Ping, errs.OK, nil, 0),
-		"error-reply":   reply(Append, errs.StaleEpoch, AppendError(nil, refusal), 0),
+		"reading-reply":   reading,
+		"limited-reply":   limited,
+		"throttled-reply": throttled,
+		"hello":           request(Hello, 0, hello.AppendTo(nil), 0),
+		"hello-reply":     reply(Hello, errs.OK, helloReply.AppendTo(nil), 0),
+		"append":          request(Append, Durable, appendBody.AppendTo(nil), 8192),
+		"append-reply":    reply(Append, errs.OK, nil, 0),
+		"read":            request(Read, Headers, readBody.AppendTo(nil), 0),
+		"read-reply":      reply(Read, errs.OK, []byte{1, 0, 0, 0, 2, 0, 0, 0, 3, 0, 0, 0}, 12288),
+		"sync":            request(Sync, 0, syncBody.AppendTo(nil), 0),
+		"sync-reply":      reply(Sync, errs.OK, nil, 0),
+		"list":            request(List, Recovery, listBody.AppendTo(nil), 0),
+		"list-reply":      reply(List, errs.OK, listReply.AppendTo(nil), 240),
+		"ping":            request(Ping, 0, nil, 0),
+		"ping-reply":      reply(Ping, errs.OK, nil, 0),
+		"error-reply":     reply(Append, errs.StaleEpoch, AppendError(nil, refusal), 0),
 	}
 }

@@ -42,6 +42,7 @@ type Core struct {
 	running, waiting int
 	extra            int           // of running, beside the width
 	turned           time.Duration // when one of the others came or went
+	movedAt          time.Duration // while running is not 0: when one ended, or the first began
 	width            width
 	costs            costs
 	latencies        [2][sizes]latency
@@ -169,8 +170,8 @@ func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 		c.rebase()
 	}
 	r.state, r.dispatched = running, now
-	if f.running == 0 {
-		f.movedAt = now
+	if c.running == 0 {
+		c.movedAt = now
 	}
 	f.running++
 	c.running++
@@ -234,8 +235,8 @@ func (c *Core) Return(now time.Duration, r *Request) { c.ended(now, r) }
 func (c *Core) ended(now time.Duration, r *Request) *flow {
 	f := r.flow
 	r.state, r.flow = idle, nil
-	f.running, f.movedAt = f.running-1, now
-	c.running--
+	f.running--
+	c.running, c.movedAt = c.running-1, now
 	if r.extra {
 		c.extra--
 	} else {

@@ -350,34 +350,38 @@ func TestRequestsAllocateNothing(t *testing.T) {
 	}
 }
 
-// TestALimitExcusesNoDeviceThatHangs: who waits for an answer is told of a limit only
-// while nothing else holds the flow's work up.
-func TestALimitExcusesNoDeviceThatHangs(t *testing.T) {
+// TestALimitExcusesOnlyWhatItHoldsUp: not a flow that stays below it, and not a device
+// that hangs, with whoever's work.
+func TestALimitExcusesOnlyWhatItHoldsUp(t *testing.T) {
 	c := New(Options{})
-	k := flowOf(one, 1)
-	if c.Limited(0, k) {
-		t.Error("limited without a limit")
+	is := func(now time.Duration, want Restraint, when string) {
+		t.Helper()
+		if got := c.Restraint(now, flowOf(one, 1)); got != want {
+			t.Errorf("%s: restraint %d, want %d", when, got, want)
+		}
 	}
-	if err := c.SetClass(0, one, Params{Limit: Rate{Ops: 1}}); err != nil {
-		t.Fatal(err)
-	}
-	if !c.Limited(0, k) {
-		t.Error("not limited before its first request")
-	}
-	first, second := &Request{Class: one, Tenant: 1}, &Request{Class: one, Tenant: 1}
-	for _, r := range []*Request{first, second} {
+	send := func(tenant layout.TenantID) *Request {
+		r := &Request{Class: one, Tenant: tenant}
 		if err := c.Enqueue(0, r); err != nil {
 			t.Fatal(err)
 		}
+		c.Next(0)
+		return r
 	}
-	if r, _ := c.Next(0); r != first {
-		t.Fatal("the first request does not run")
+	is(0, Unlimited, "without a limit")
+	if err := c.SetClass(0, one, Params{Limit: Rate{Ops: 1}}); err != nil {
+		t.Fatal(err)
 	}
-	if !c.Limited(stuck-1, k) || c.Limited(stuck, k) {
-		t.Error("a device that ends nothing is excused for longer than a second")
-	}
-	c.Done(stuck, first, stuck)
-	if !c.Limited(time.Hour, k) {
-		t.Error("what waits for its limit alone is not told so")
-	}
+	is(0, Within, "before the first request")
+	first := send(1)
+	is(0, Within, "with one request at the device")
+	c.Done(0, first, 0)
+	second, others := send(1), send(2)
+	is(stuck-1, Throttled, "with a request that waits for the limit")
+	is(stuck, Stuck, "while another's request hangs")
+	c.Done(stuck, others, stuck)
+	c.Next(stuck)
+	c.Done(stuck, second, 0)
+	is(stuck, Throttled, "when what waited is answered")
+	is(stuck+heldFor, Within, "a while later")
 }

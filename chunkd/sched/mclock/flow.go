@@ -40,9 +40,9 @@ type flow struct {
 	reserve, limit tag
 	p              int64 // virtual start tag
 	running        int
-	movedAt        time.Duration // while running is not 0: when one ended, or the first began
 	idleSince      time.Duration // while running and queue are both 0
 	throttledFrom  time.Duration // since when it waits for its limit; -1: it does not
+	heldUntil      time.Duration // it counts as throttled until then
 
 	stat flowStat
 }

@@ -124,7 +124,7 @@ func (s *flowStat) done(r *Request, took time.Duration) {
 func (f *flow) throttled(now time.Duration, yes bool) {
 	if f.throttledFrom >= 0 {
 		f.stat.throttled += now - f.throttledFrom
-		f.throttledFrom = -1
+		f.throttledFrom, f.heldUntil = -1, now+heldFor
 	}
 	if yes {
 		f.throttledFrom = now
@@ -148,20 +148,6 @@ func (c *Core) Stats() Stats {
 
 // Load is the number of requests that run or wait.
 func (c *Core) Load() int { return c.running + c.waiting }
-
-// stuck is for how long a device may have work of a flow and end none, before its limit
-// is no reason for waiting any more.
-const stuck = time.Second
-
-// Limited tells whether a flow has a limit, and nothing else is known to keep its work
-// waiting: whoever waits for an answer need not take that for a slow device.
-func (c *Core) Limited(now time.Duration, k Key) bool {
-	f := c.flows[k]
-	if f == nil {
-		return !c.ParamsOf(k).Limit.IsZero()
-	}
-	return !f.params.Limit.IsZero() && (f.running == 0 || now-f.movedAt < stuck)
-}
 
 // Free tells whether a request that comes now would be served at once.
 func (c *Core) Free(now time.Duration, k Key) bool {
