@@ -106,6 +106,7 @@ type Cell struct {
 	shards  *shardServers
 	reports reporter
 	buffers buffers
+	bulk    bulk
 	maps    mapAccount
 	waits   *waits
 	classes sync.Map        // numbers by names of classes that were asked for, see knownClass
@@ -135,7 +136,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	}
 	c := &Cell{cfg: cfg, meta: meta, places: newPlacements(meta), volumes: map[layout.VolumeID]*Volume{}, deposed: map[*Volume]bool{},
 		pins: map[uint64]int{}, unpinning: map[uint64]chan struct{}{}, opening: map[string]bool{}, ended: make(chan struct{})}
-	c.waits = newWaits(c)
+	c.waits, c.bulk = newWaits(c), newBulk()
 	c.life, c.die = context.WithCancel(context.Background())
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

@@ -242,13 +242,13 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	if c.Reply.Kind != 0 {
 		f.v.cell.shards.limits.heard(f.class, &c.Reply, now)
 	}
+	if c.Reply.Reading && f.class == layout.ClassBackground {
+		f.v.cell.shards.noteReading(now)
+	}
 	switch pace := f.v.cell.shards.pace; {
-	case kind == errs.OK && c.Reply.Limited:
+	case kind == errs.OK && c.Reply.Throttled:
 		pace.heard(c.to.server, now)
 	case kind == errs.OK:
-		if c.Reply.Reading && f.class == layout.ClassBackground {
-			f.v.cell.shards.noteReading(now)
-		}
 		if pace.got(c.to.server, c.req.Bytes(), now.Sub(c.sentAt), c.Reply.Queue, now) {
 			f.probe(c)
 		}

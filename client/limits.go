@@ -13,12 +13,11 @@ import (
 )
 
 // A class's limit makes its requests slow, and no server bad. Chunk servers say in each
-// answer whether the request's class has a limit there. Where one of the latest answers in
-// a class said so, or none came lately, the time that a request takes is no sign of
-// anything: the server is asked, by a ping that waits for no device, and what it says
-// counts. So a server that is gone is left also then, and reads of other classes are as
-// quick to ask other servers as ever. Such a class has connections of its own, since a
-// server stops reading from one whose writes it can't take.
+// answer whether the request's class has a limit there, and whether its work waits for it.
+// Where one of the latest answers in a class told of a limit, or none came lately, a request
+// that takes long is no sign of anything yet: the server is asked, by a ping that waits for
+// no device, and what it says counts. So a server that is gone or slow is left also then,
+// and reads of other classes are as quick to ask other servers as ever.
 
 const (
 	// limitKnown is how long an answer counts that told of no limit, and, against those
@@ -28,6 +27,9 @@ const (
 	// askTick how often who waits for the word looks for it.
 	heldFor = 250 * time.Millisecond
 	askTick = 5 * time.Millisecond
+	// askFor is how long a read waits for that word, unless its class was throttled
+	// lately: a server that stands still never gives it.
+	askFor = 50 * time.Millisecond
 	// maxAsked bounds what is remembered of such words.
 	maxAsked = 4096
 )
@@ -40,9 +42,9 @@ type limits struct {
 	asked map[heldBy]*word // guarded by mu
 }
 
-// saying is when the newest answer in a class came, and the newest that told of a limit;
-// in Unix ns, 0: none did.
-type saying struct{ any, limited atomic.Int64 }
+// saying is when the newest answer in a class came, the newest that told of a limit, and
+// of waiting for it; in Unix ns, 0: none did.
+type saying struct{ any, limited, throttled atomic.Int64 }
 
 // heldBy is a server, and whose work it may hold back.
 type heldBy struct {
@@ -55,7 +57,7 @@ type heldBy struct {
 type word struct {
 	under bool // it is asked now
 	held  bool
-	at    time.Time // of the answer
+	at    time.Time // of the question while it is asked, else of the answer
 }
 
 // heard takes in what an answer says of its class.
@@ -64,6 +66,9 @@ func (l *limits) heard(class layout.Class, r *frame.Reply, now time.Time) {
 	s.any.Store(now.UnixNano())
 	if r.Limited {
 		s.limited.Store(now.UnixNano())
+	}
+	if r.Throttled {
+		s.throttled.Store(now.UnixNano())
 	}
 }
 
@@ -79,30 +84,23 @@ func (l *limits) none(class layout.Class, now time.Time) bool {
 	return !l.has(class) && now.UnixNano()-l.said[class].any.Load() < int64(limitKnown)
 }
 
-// lane is where a class's requests go.
-func (l *limits) lane(class layout.Class) transport.Lane {
-	if l.has(class) {
-		return transport.Lane(class)
-	}
-	return transport.Shared
+// throttled tells whether a class waited for its limit lately, at any server.
+func (l *limits) throttled(class layout.Class, now time.Time) bool {
+	return now.UnixNano()-l.said[class].throttled.Load() < int64(limitKnown)
 }
 
-// pingLane is that of pings, where no payload stands before them.
-const pingLane transport.Lane = 256
-
-// held asks a server whether work waits there for its limit alone.
-func (s *shardServers) held(ctx context.Context, by heldBy) bool {
-	if s.limits.none(by.class, time.Now()) {
-		return false
-	}
+// ask asks a server whether work waits there for its limit. One that is only slow
+// answers; else it is silent.
+func (s *shardServers) ask(ctx context.Context, by heldBy) (held, silent bool) {
 	reply, err := s.ping(ctx, by)
-	if err == nil {
-		s.limits.heard(by.class, &reply, time.Now())
+	if err != nil {
+		return false, errs.KindOf(err) == errs.Deadline
 	}
-	return err == nil && reply.Limited
+	s.limits.heard(by.class, &reply, time.Now())
+	return reply.Throttled, false
 }
 
-// heldNow is held for who can't wait: it gives the newest word, and when to look again;
+// heldNow is ask for who can't wait: it gives the newest word, and when to look again;
 // 0: the work is not held.
 func (s *shardServers) heldNow(by heldBy, now time.Time) (again time.Duration) {
 	l := &s.limits
@@ -119,27 +117,23 @@ func (s *shardServers) heldNow(by heldBy, now time.Time) (again time.Duration) {
 		}
 		a = &word{}
 		l.asked[by] = a
-	case a.under:
+	case a.under && (now.Sub(a.at) < askFor || l.throttled(by.class, now)):
 		return askTick
+	case a.under:
+		return 0
 	case now.Sub(a.at) < heldFor && a.held:
 		return heldFor
 	case now.Sub(a.at) < heldFor:
 		return 0
 	}
+	a.at = now
 	a.under = s.work.start(func() {
-		held := s.held(s.cell.life, by)
+		held, _ := s.ask(s.cell.life, by)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		a.under, a.held, a.at = false, held, time.Now()
 	})
 	return askTick
-}
-
-// silent tells whether a server does not even answer a ping. A server that is only
-// slow does.
-func (s *shardServers) silent(ctx context.Context, server layout.ServerID) bool {
-	_, err := s.ping(ctx, heldBy{server: server, class: layout.ClassInference})
-	return errs.KindOf(err) == errs.Deadline
 }
 
 // ping asks a server for a sign of life, over a connection of its own.

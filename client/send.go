@@ -13,7 +13,7 @@ import (
 func (w *writer) perform(j *job) {
 	switch j.kind {
 	case write.Cut, write.Move, write.Retry:
-		j.flight.send()
+		w.v.cell.bulk.do(j.flight.bytes(), j.flight.send)
 	case write.SendSync:
 		w.sendSync(j.core, j.sync)
 	case write.Allocate:
@@ -49,16 +49,30 @@ func (w *writer) seal(c core, s *stripe.Seal) {
 // it has something.
 func (w *writer) requestMove(c core, server layout.ServerID) {
 	w.calls.start(func() {
-		granted, retry := false, heldFor
-		if !w.v.cell.shards.held(w.life, heldBy{server, w.v.class, w.v.tenant}) {
-			granted, retry = w.budgetedMove(server)
-			granted = granted || w.v.cell.shards.silent(w.life, server)
-		}
+		granted, retry := w.mayMove(server)
 		w.input(func(now time.Duration) { c.MoveGranted(now, server, granted, retry) })
 		if granted {
 			w.keepOff(server)
 		}
 	})
+}
+
+// mayMove asks the server once at most, since a silent one takes its time.
+func (w *writer) mayMove(server layout.ServerID) (granted bool, retry time.Duration) {
+	shards := w.v.cell.shards
+	unlimited := shards.limits.none(w.v.class, time.Now())
+	if unlimited {
+		if granted, retry = w.budgetedMove(server); granted {
+			return true, 0
+		}
+	}
+	switch held, silent := shards.ask(w.life, heldBy{server, w.v.class, w.v.tenant}); {
+	case held:
+		return false, heldFor
+	case silent || unlimited:
+		return silent, retry
+	}
+	return w.budgetedMove(server)
 }
 
 func (w *writer) budgetedMove(server layout.ServerID) (granted bool, retry time.Duration) {

@@ -120,13 +120,26 @@ func (s *shardServers) deliver(ctx context.Context, t target, class layout.Class
 	}
 }
 
+// laneOf gives each class connections of its own: a read must not stand behind the
+// payload of its process's checkpoint, and a server stops reading from a connection whose
+// writes it can't take. They open on first use, so who uses one class has one to a server.
+func laneOf(class layout.Class) transport.Lane {
+	if class == layout.ClassTraining {
+		return transport.Shared
+	}
+	return transport.Lane(class)
+}
+
+// pingLane is that of pings, where no payload stands before them.
+const pingLane transport.Lane = 256
+
 // peek gives a server's connection for a class if it works now, else nil.
 func (s *shardServers) peek(server layout.ServerID, class layout.Class) transport.Conn {
 	a, ok := s.cell.places.address(server)
 	if !ok {
 		return nil
 	}
-	conn, ok := s.pool.Peek(a.data, s.limits.lane(class))
+	conn, ok := s.pool.Peek(a.data, laneOf(class))
 	if !ok || conn.Peer().Server != server {
 		return nil
 	}
@@ -149,7 +162,7 @@ func (s *shardServers) dial(ctx context.Context, server layout.ServerID, class l
 	if !ok {
 		return nil, errs.New(errs.Unavailable, "", "no address is known")
 	}
-	conn, err := s.pool.GetLane(ctx, a.data, s.limits.lane(class))
+	conn, err := s.pool.GetLane(ctx, a.data, laneOf(class))
 	if errs.KindOf(err) == errs.Overloaded {
 		conn, err = s.pool.Get(ctx, a.data)
 	}

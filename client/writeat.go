@@ -107,7 +107,7 @@ func (v *Volume) write(ctx context.Context, p []byte, off int64, done *Completio
 		err = v.readEdges(ctx, data, r, head, len(p))
 	}
 	if err == nil {
-		copy(data[head:], p)
+		v.cell.bulk.copy(data[head:], p)
 		v.stats.copiedBytes.Add(uint64(len(p)))
 		v.stats.writes.Add(1)
 		v.stats.writtenBytes.Add(uint64(len(p)))

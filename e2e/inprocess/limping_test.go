@@ -111,10 +111,12 @@ func TestAServerThatAnswersNobodyGetsNoSegments(t *testing.T) {
 		readers = append(readers, open(t, cell, "v", client.OpenOptions{}))
 	}
 	c.Chunkds[at].data.pause()
-	for _, r := range readers {
-		holds(t, r, want, 0)
-	}
-	waitForState(t, c, cells[0], mute, "limping")
+	c.Eventually("the device limps", func() error {
+		for _, r := range readers { // a single read may be saved by a hedge, and suspect nobody
+			holds(t, r, want, 0)
+		}
+		return stateOf(t, cells[0], mute, "limping")
+	})
 	create(t, cells[0], "w", 16*mib, 2, 1)
 	w := open(t, cells[0], "w", writing)
 	write(t, w, want, 0)

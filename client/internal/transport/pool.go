@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// maxConns bounds the connections of a pool by default.
-	maxConns = 4096
+	// maxConns bounds the connections of a pool by default: half of it holds the
+	// classes that are built in, and pings, to each of 1,000 servers.
+	maxConns = 10240
 	// dialTimeout bounds one attempt to connect; a caller's context may end its
 	// own wait earlier.
 	dialTimeout = 2 * time.Second

@@ -1,0 +1,38 @@
+package client
+
+import (
+	"runtime"
+	"slices"
+)
+
+// bulk keeps large writes from taking every processor of the Go scheduler, which knows
+// no priorities: a small read of the same process would stand in line behind each
+// goroutine that copies or encodes, milliseconds for each. They take turns instead, on
+// all processors but one. Nothing in a turn waits for anything. Safe for concurrent use.
+type bulk chan struct{}
+
+func newBulk() bulk { return make(bulk, max(1, runtime.GOMAXPROCS(0)-1)) }
+
+// do runs work on n bytes, in a turn unless they are few.
+func (b bulk) do(n int, work func()) {
+	if n > smallJob {
+		b <- struct{}{}
+		defer func() { <-b }()
+	}
+	work()
+}
+
+// copy copies in steps, since the garbage collector can't stop a goroutine within one,
+// and all others stand still until it has.
+func (b bulk) copy(dst, src []byte) {
+	b.do(len(src), func() {
+		for step := range slices.Chunk(src, smallJob) {
+			dst = copyStep(dst, step)
+		}
+	})
+}
+
+// copyStep gives what is left of dst. Its call is where a goroutine can be stopped.
+//
+//go:noinline
+func copyStep(dst, src []byte) []byte { return dst[copy(dst, src):] }

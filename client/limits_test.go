@@ -1,0 +1,27 @@
+package client
+
+import (
+	"testing"
+	"time"
+
+	"strake/internal/layout"
+	"strake/proto/frame"
+)
+
+// A client that is new, or was idle, knows nothing of limits and asks; a server that
+// stands still must not hold its read for as long as a ping may take.
+func TestAPingWithoutAnAnswerHoldsNoReadUpForLong(t *testing.T) {
+	now, by := time.Now(), heldBy{server: 1, class: layout.ClassInference}
+	s := &shardServers{}
+	s.limits.asked = map[heldBy]*word{by: {under: true, at: now}}
+	if s.heldNow(by, now.Add(askFor-1)) == 0 {
+		t.Error("the server gets no time to answer")
+	}
+	if s.heldNow(by, now.Add(askFor)) != 0 {
+		t.Error("a silent server is waited for")
+	}
+	s.limits.heard(by.class, &frame.Reply{Limited: true, Throttled: true}, now)
+	if s.heldNow(by, now.Add(askFor)) == 0 {
+		t.Error("a class that is at its limit spends it on hedges before the server has answered")
+	}
+}
