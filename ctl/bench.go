@@ -46,7 +46,7 @@ With all, each of them runs but limping-* and gap-*, which take a server's speed
 		},
 	}
 	benchFlags(c, &o)
-	c.AddCommand(a.benchReport(), a.benchInterference(), a.benchWorker())
+	c.AddCommand(a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchWorker())
 	return c
 }
 
@@ -75,22 +75,30 @@ func benchFlags(c *cobra.Command, o *bench.Options) {
 
 // bench measures as the flags say; the global --cell names a cell that is there.
 func (a *app) bench(cmd *cobra.Command, o bench.Options) (*bench.Result, error) {
-	if err := a.untraced(); err != nil {
+	if err := a.benchOptions(cmd, &o); err != nil {
 		return nil, err
+	}
+	return bench.Run(cmd.Context(), o)
+}
+
+// benchOptions completes what the flags say by what every bench needs.
+func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
+	if err := a.untraced(); err != nil {
+		return err
 	}
 	binary, err := os.Executable()
 	if err != nil {
-		return nil, errs.As(err, errs.Unavailable, "find this program")
+		return errs.As(err, errs.Unavailable, "find this program")
 	}
 	if o.Chunkds < 2 || o.Chunkds > maxDevServers {
-		return nil, usagef("%d chunk servers: 2 to %d are possible", o.Chunkds, maxDevServers)
+		return usagef("%d chunk servers: 2 to %d are possible", o.Chunkds, maxDevServers)
 	}
 	if cmd.Flags().Changed("cell") {
 		o.Cell = a.config.Cell
 	}
 	o.Binary, o.Version, o.Commit, o.Progress = binary, Version, Commit, a.benchProgress()
 	o.Command = "strake " + shellWords(os.Args[1:])
-	return bench.Run(cmd.Context(), o)
+	return nil
 }
 
 // shellWords writes arguments so that a shell reads them back as they are.

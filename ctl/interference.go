@@ -3,14 +3,12 @@ package ctl
 import (
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
 	"strake/e2e/bench"
-	"strake/internal/errs"
 )
 
 const (
@@ -33,21 +31,11 @@ at a fixed rate and their latency counts from when each operation was due.
 
 Victims: ` + strings.Join(victims, ", ") + `. Aggressors: ` + strings.Join(aggressors, ", ") + `.`,
 		Example: "  strake bench interference --seconds 5\n  strake bench interference --pairs 'inference-*:checkpoint-writes' --repeat 5 -o json",
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if err := a.untraced(); err != nil {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := a.throwaway(cmd, &o, bytes); err != nil {
 				return err
 			}
-			if o.Binary, err = os.Executable(); err != nil {
-				return errs.As(err, errs.Unavailable, "find this program")
-			}
-			if cmd.Flags().Changed("cell") {
-				o.Cell, o.Volume = a.config.Cell, "bench"
-			}
-			if o.Dir == "" && o.Emulate != "" {
-				o.Dir = inMemory()
-			}
-			o.Size, o.Version, o.Progress = int64(bytes), Version, a.pairProgress()
-			o.Command = strings.Join(append([]string{"strake"}, os.Args[1:]...), " ")
+			o.Progress = a.pairProgress()
 			r, err := bench.Interfere(cmd.Context(), o, pairs)
 			if err != nil {
 				return err
@@ -64,6 +52,15 @@ Victims: ` + strings.Join(victims, ", ") + `. Aggressors: ` + strings.Join(aggre
 	f.StringVar(&o.Emulate, "emulate-device", matrixDevices, "shape of each device; empty: as they are")
 	f.StringVar(&o.Dir, "dir", "", "where the throwaway cells' data goes (default: memory, so that emulated devices alone are slow; else the temporary directory)")
 	return c
+}
+
+// throwaway completes the options of a bench that does harm to cells of its own.
+func (a *app) throwaway(cmd *cobra.Command, o *bench.Options, bytes size) error {
+	if o.Dir == "" && o.Emulate != "" {
+		o.Dir = inMemory()
+	}
+	o.Size, o.Volume = int64(bytes), "bench"
+	return a.benchOptions(cmd, o)
 }
 
 const (

@@ -12,7 +12,7 @@ var verbs = []string{
 	"class ls", "class show", "class set", "class add", "class rm",
 	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
 	"top", "slo", "explain class",
-	"bench", "bench report", "bench interference",
+	"bench", "bench report", "bench interference", "bench rebuild",
 	"events", "explain volume", "volume recover", "meta backup", "meta restore",
 	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",
 	"tag create", "tag ls", "tag hold", "tag release", "tag verify",

@@ -5,7 +5,7 @@ import (
 	"errors"
 )
 
-// inside is a writer in the victim's process, on its connections. Its volume goes with
+// inside is a writer in the victim's process, through its client. Its volume goes with
 // it.
 type inside struct {
 	i      *interference

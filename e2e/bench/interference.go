@@ -101,17 +101,11 @@ func (i *interference) inCell(ctx context.Context) (err error) {
 // hire starts the victims' processes and opens their volume.
 func (i *interference) hire(ctx context.Context, volume string) (err error) {
 	for _, v := range victims() {
-		h, err := i.crew.hire()
+		h, err := i.hireVictim(ctx, v, volume)
 		if err != nil {
 			return err
 		}
 		i.victims[v.Name] = h
-		j := job{Cell: i.target.address, Volume: volume, Case: v, Size: i.Size, Seed: i.Seed, Clients: 1, Seconds: i.Seconds, Gen: readGen}
-		for _, o := range []order{{Do: orderOpen, Job: &j}, {Do: orderWarm}} {
-			if _, err := h.do(ctx, o); err != nil {
-				return errs.Wrap(err, "victim %s", v.Name)
-			}
-		}
 	}
 	if i.off {
 		return nil // the control is measured once
@@ -127,6 +121,22 @@ func (i *interference) hire(ctx context.Context, volume string) (err error) {
 	served, err := i.far.do(ctx, order{Do: orderServe, Ceiling: &shape})
 	i.echo = order{Do: orderEcho, Ceiling: &shape, Address: served.Address, Rate: c.Rate, Seconds: i.Seconds}
 	return err
+}
+
+// hireVictim starts one victim's process, opens its volume and warms it up.
+func (b *bench) hireVictim(ctx context.Context, v Case, volume string) (*hand, error) {
+	h, err := b.crew.hire()
+	if err != nil {
+		return nil, err
+	}
+	j := job{Cell: b.target.address, Volume: volume, Case: v, Size: b.Size, Seed: b.Seed, Clients: 1, Seconds: b.Seconds, Gen: readGen}
+	for _, o := range []order{{Do: orderOpen, Job: &j}, {Do: orderWarm}} {
+		if _, err := h.do(ctx, o); err != nil {
+			h.dismiss()
+			return nil, errs.Wrap(err, "victim %s", v.Name)
+		}
+	}
+	return h, nil
 }
 
 // beside measures all victims of an aggressor, each in a window of its own.

@@ -34,8 +34,8 @@ func aggressorLoads() []Case {
 	}
 }
 
-// sharing is an aggressor in the victim's own process and on its connections: what
-// checkpoint-writes does. It tells whether classes want connections of their own, and
+// sharing is an aggressor in the victim's own process and client: what
+// checkpoint-writes does. It tells how well one client keeps its classes apart, and
 // is no part of the matrix unless it is named.
 const sharing = "own-checkpoint-writes"
 

@@ -127,17 +127,23 @@ func (f *Figures) fields() []*float64 {
 // degraded is the share of operations that were degraded reads.
 func (f *Figures) degraded() float64 { return ratio(f.DegradedReads, f.Ops) }
 
+// figuresOf points to a struct that lists its figures.
+type figuresOf[F any] interface {
+	*F
+	fields() []*float64
+}
+
 // summarize gives the median of each figure, and the least and greatest.
-func summarize(runs []Figures) (median, least, greatest Figures) {
-	for i := range median.fields() {
+func summarize[F any, P figuresOf[F]](runs []F) (median, least, greatest F) {
+	for i := range P(&median).fields() {
 		var values []float64
 		for r := range runs {
-			values = append(values, *runs[r].fields()[i])
+			values = append(values, *P(&runs[r]).fields()[i])
 		}
 		slices.Sort(values)
 		if n := len(values); n > 0 {
-			*least.fields()[i], *greatest.fields()[i] = rounded(values[0]), rounded(values[n-1])
-			*median.fields()[i] = rounded((values[(n-1)/2] + values[n/2]) / 2)
+			*P(&least).fields()[i], *P(&greatest).fields()[i] = rounded(values[0]), rounded(values[n-1])
+			*P(&median).fields()[i] = rounded((values[(n-1)/2] + values[n/2]) / 2)
 		}
 	}
 	return median, least, greatest
