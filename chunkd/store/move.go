@@ -8,6 +8,7 @@ import (
 
 	"strake/chunkd/format"
 	"strake/internal/layout"
+	"strake/internal/planted"
 )
 
 // mover empties full log files in the background, one at a time.
@@ -157,6 +158,9 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 	}
 	if err := w.flush(); err != nil {
 		return err
+	}
+	if planted.Is(planted.LogFreedBeforeSync) {
+		return nil
 	}
 	return w.sync()
 }

@@ -24,13 +24,18 @@ const (
 	FreedWhileReachable         // a segment that begins before a snapshot and ends after it is not needed by it
 	PinForgotten                // a removed snapshot goes while somebody reads it
 	RelocationBlind             // a relocation does not look for what was written meanwhile
+	SyncCoversLater             // a writer takes a sync to cover what was stored while it was under way
+	LogFreedBeforeSync          // units leave the append log before their data file is synced
+	StraddlerNotReplayed        // a sealed segment of which a map root covers a part is not replayed
+	FirstRotOnly                // of several wrong places in a reply only the first is decoded
 	last
 )
 
 var names = [...]string{"none", "ack before fsync", "fence not persisted", "fence not on recovery reads", "never had it for a CRC error",
 	"stale generation accepted", "incarnation ignored", "seq gap not cut", "placement moved before the new shard is durable",
 	"delete before proof", "padding not zeroed", "lease by wall clock", "flush error dropped", "what was decided is not looked for",
-	"map root before flush", "barrier answered before flush", "freed while reachable", "an open snapshot freed", "relocation over a newer write"}
+	"map root before flush", "barrier answered before flush", "freed while reachable", "an open snapshot freed", "relocation over a newer write",
+	"sync covers later appends", "log freed before the data file is synced", "half-covered segment not replayed", "only the first rot is decoded"}
 
 // String names it.
 func (b Bug) String() string { return names[b] }

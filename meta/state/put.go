@@ -5,6 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/planted"
 )
 
 // put and drop are the only functions that change records; they keep every
@@ -149,6 +150,9 @@ func (t *tables) segmentPlaces(s *Segment, v *Volume) (places [7]struct {
 
 // replayed: who opens the volume reads the segment's headers.
 func (s *Segment) replayed(v *Volume) bool {
+	if planted.Is(planted.StraddlerNotReplayed) && s.Seal.First <= v.Root.Covers {
+		return false
+	}
 	return !s.Map && (s.State == Sealed || s.State == Finalized) && s.Retired == 0 && s.Seal.Last > v.Root.Covers
 }
 

@@ -3,6 +3,7 @@ package read
 import (
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/planted"
 )
 
 // state of a request.
@@ -241,6 +242,9 @@ func (o *Op) succeed(r *Request, v *Verdict) {
 // corrupt goes on after a reply with wrong blocks: only these are decoded.
 func (o *Op) corrupt(r *Request, v *Verdict) {
 	bad := r.badRuns(v.Bad)
+	if planted.Is(planted.FirstRotOnly) {
+		bad = bad[:1]
+	}
 	o.do(Action{Kind: Report, Segment: r.Segment, Shard: r.Shard, Reason: errs.Corrupt, Offset: bad[0].offset})
 	err := errs.New(errs.Corrupt, "", "%d blocks from %d on", len(v.Bad), bad[0].offset)
 	r.state = failed

@@ -137,6 +137,9 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 		for _, m := range s.covers {
 			sh := &m.seg.shards[m.shard]
 			sh.synced = max(sh.synced, m.stored)
+			if planted.Is(planted.SyncCoversLater) {
+				sh.synced = sh.stored
+			}
 		}
 	} else {
 		c.fault(now, f, &first.seg.shards[first.shard], first.seg)
