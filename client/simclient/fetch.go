@@ -110,7 +110,7 @@ func (t *fetcher) into(c *shardCall) [][]byte {
 	if c.err != nil {
 		return nil
 	}
-	if c.req.Headers {
+	if c.req.Degraded() {
 		c.own = c.reply.Bytes
 		return [][]byte{c.own}
 	}
