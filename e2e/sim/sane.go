@@ -49,8 +49,8 @@ func (s *Sim) finalized(c *chunkServer, key layout.ShardKey, err error) {
 func (s *Sim) replaced(v *state.View, e state.ShardReplaced) {
 	s.moved = true
 	c := s.onDevice(v, e.New.Device)
-	if c == nil || c.store == nil {
-		return // it fell since: the end tells whether it has the shard
+	if c == nil || c.store == nil || c.store.Err() != nil {
+		return // it fell or failed since: the end tells whether it has the shard
 	}
 	st, err := c.store.Stat(frame.ShardRef{ShardKey: e.Shard, Generation: e.New.Generation})
 	if err != nil || st.State != store.StateFinalized {
@@ -107,7 +107,7 @@ func (s *Sim) mayGo(c *chunkServer, ref frame.ShardRef) {
 			s.fail("redundancy: server %d deletes shard %v of generation %d, which is placed there", c.id, ref.ShardKey, ref.Generation)
 		}
 		holder := s.onDevice(v, p.Device)
-		if holder == nil || holder.store == nil {
+		if holder == nil || holder.store == nil || holder.store.Err() != nil {
 			continue // nothing can be said of it now
 		}
 		if st, err := holder.store.Stat(frame.ShardRef{ShardKey: at, Generation: p.Generation}); err != nil || st.State != store.StateFinalized && g.State == state.Finalized {
