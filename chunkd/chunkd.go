@@ -33,7 +33,8 @@ type Server struct {
 	data, control               net.Listener
 	id                          layout.ServerID // written at start, then by heartbeats alone
 
-	metas []string // noted on the devices; of start, then of heartbeats alone
+	metas  []string // noted on the devices; of start, then of noting alone
+	noting errand
 
 	plane        *server.Server
 	classes      *classes

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"sync/atomic"
 
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
@@ -26,6 +27,9 @@ type device struct {
 	super format.Superblock // as found; zero: not formatted
 	store *store.Store
 	sched sched.Scheduler // of the store that is open
+
+	measuring errand
+	usage     atomic.Pointer[store.Usage] // the latest that the disk told
 }
 
 func (d *device) formatted() bool { return d.super.UUID != layout.UUID{} }

@@ -13,16 +13,7 @@ import (
 // A device that answers nothing does not fail by itself: what it holds would never be
 // made again elsewhere. Should it answer after all, it is up again.
 func TestADeviceThatHangsIsDownUntilItAnswers(t *testing.T) {
-	disk := vfs.NewMem(vfs.MemOptions{Capacity: 1 << 30})
-	if err := store.Format(disk, format.Superblock{Cell: 1, UUID: layout.UUID{1}}); err != nil {
-		t.Fatal(err)
-	}
-	st, err := store.Open(disk, format.Superblock{}, store.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer st.Close()
-	d := &device{store: st}
+	d := deviceOn(t, vfs.NewMem(vfs.MemOptions{Capacity: 1 << 30}))
 	p := newProber(d)
 	s := &Server{devices: []*device{d}, probers: []*prober{p}}
 	said := func(want string) {
@@ -38,4 +29,40 @@ func TestADeviceThatHangsIsDownUntilItAnswers(t *testing.T) {
 	said("down")
 	p.begins(time.Time{})
 	said("up")
+}
+
+func TestADiskThatHangsHoldsNoHeartbeatUp(t *testing.T) {
+	disk := vfs.NewFault(vfs.NewMem(vfs.MemOptions{Capacity: 1 << 30}))
+	s := &Server{devices: []*device{deviceOn(t, disk)}}
+	defer s.done.Wait()
+	s.report()
+	answers := make(chan struct{})
+	defer close(answers)
+	disk.Hook(func(vfs.Op) error { <-answers; return nil })
+	told := make(chan uint64, 1)
+	s.done.Go(func() {
+		s.report()
+		told <- s.report()[0].TotalBytes
+	})
+	select {
+	case total := <-told:
+		if total != 1<<30 {
+			t.Errorf("the device is said to have %d bytes, want what it had before", total)
+		}
+	case <-time.After(5 * time.Second):
+		t.Error("the report waits for the disk")
+	}
+}
+
+func deviceOn(t *testing.T, disk vfs.FS) *device {
+	t.Helper()
+	if err := store.Format(disk, format.Superblock{Cell: 1, UUID: layout.UUID{1}}); err != nil {
+		t.Fatal(err)
+	}
+	st, err := store.Open(disk, format.Superblock{}, store.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { st.Close() })
+	return &device{store: st}
 }

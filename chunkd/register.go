@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -101,7 +102,7 @@ func (s *Server) register(ctx context.Context) error {
 func (s *Server) report() []*pb.Device {
 	var list []*pb.Device
 	for i, d := range s.devices {
-		super, usage := d.store.Superblock(), d.store.Usage()
+		super, usage := d.store.Superblock(), s.usage(d)
 		state := "up"
 		if d.store.Err() != nil || i < len(s.probers) && s.probers[i].hangs(time.Now()) > hungAfter {
 			state = "down"
@@ -110,6 +111,21 @@ func (s *Server) report() []*pb.Device {
 			ReservedBytes: usage.Reserved - min(usage.Reserved, usage.Stored), OtherBytes: usage.Other, Incarnation: uint64(super.Incarnation), Path: d.dir, State: state})
 	}
 	return list
+}
+
+// usage is a device's fill; of one that hangs, what it was last. The first is waited
+// for: a device can't be registered without its size.
+func (s *Server) usage(d *device) *store.Usage {
+	measure := func() {
+		u := d.store.Usage()
+		d.usage.Store(&u)
+	}
+	if d.usage.Load() == nil {
+		measure()
+	} else {
+		d.measuring.run(&s.done, measure)
+	}
+	return d.usage.Load()
 }
 
 // heartbeats tells the leader at its interval that the server lives. The first
@@ -126,7 +142,7 @@ func (s *Server) heartbeats(ctx context.Context) {
 		switch {
 		case err == nil:
 			interval = told
-			s.keepMetas()
+			s.noting.run(&s.done, s.keepMetas)
 			if silent {
 				s.log.Info("metadata service answers again")
 			}
