@@ -22,6 +22,11 @@ func (m *Map) Moved(old, new *stripe.Header) error {
 		return errs.New(errs.Internal, "move stripe", "seq %d moves, but the root covers %d", old.Seq, m.covers)
 	}
 	add(&m.active().delta, uint64(new.Segment), 0)
+	if c := m.checkpoint; c != nil && old.Seq <= c.covers {
+		// Nobody replays what a root covers: only the root can tell a later writer of
+		// the segment, which is to be retired if nothing in it is live.
+		add(&m.frozen().delta, uint64(new.Segment), 0)
+	}
 	for i := len(m.layers) - 1; i >= 0; i-- {
 		for _, r := range old.Ranges {
 			if r.Kind == stripe.Write {
