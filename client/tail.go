@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"time"
 
 	"strake/client/internal/recovery"
 	"strake/client/internal/transport"
@@ -86,13 +87,31 @@ func (l lease) readUnit(ctx context.Context, s *segment, h *stripe.Header, shard
 	unit := make([]byte, h.Shape.Unit)
 	body := frame.ReadBody{Shard: s.ref(shard), Ranges: []frame.ReadRange{{Offset: h.Offset, Length: h.Shape.Unit}}}
 	call := &transport.Call{
-		Request: frame.Request{Kind: frame.Read, Flags: frame.Recovery | frame.NoCRCs, Class: layout.ClassBackground, Epoch: l.epoch},
+		Request: frame.Request{Kind: frame.Read, Flags: frame.Recovery | frame.NoCRCs},
 		Meta:    body.AppendTo(nil), Into: [][]byte{unit},
 	}
-	if err := l.cell.shards.doWithin(ctx, tailTimeout, target{s.shards[shard].server, s.id}, call); err != nil {
+	if err := l.ask(ctx, target{s.shards[shard].server, s.id}, call); err != nil {
 		return nil, err
 	}
 	return unit, checkUnit(h, shard, unit)
+}
+
+// ask sends a request of a tail copy and waits for its answer. It goes with the urgent
+// rebuilds, which no limit on background holds: the tail lacks shards too, and nobody
+// can write the volume meanwhile. A server that is overloaded has not failed.
+func (l lease) ask(ctx context.Context, to target, call *transport.Call) error {
+	call.Request.Class, call.Request.Tenant, call.Request.Epoch = layout.ClassBackground, layout.UrgentTenantID, l.epoch
+	begun := time.Now()
+	for wait := overloadedPause; ; wait = min(2*wait, tailPause) {
+		call.Err = nil
+		err := l.cell.shards.doWithin(ctx, tailTimeout, to, call)
+		if errs.KindOf(err) != errs.Overloaded || time.Since(begun) > tailPatience {
+			return err
+		}
+		if pause(ctx, wait); ctx.Err() != nil {
+			return errs.Wrap(ctx.Err(), "wait for server %d, which is overloaded", to.server)
+		}
+	}
 }
 
 // checkUnit compares a unit with the checksums in its stripe's header.

@@ -20,8 +20,12 @@ import (
 const (
 	// tailTries bounds the segments tried for the tail copy.
 	tailTries = 4
-	// tailTimeout bounds one append or sync of a tail copy.
+	// tailTimeout bounds one read, append or sync of a tail copy.
 	tailTimeout = 10 * time.Second
+	// tailPatience is for how long one is sent again that a server refuses as
+	// overloaded, and tailPause the longest wait in between.
+	tailPatience = 30 * time.Second
+	tailPause    = 250 * time.Millisecond
 	// tailMemory bounds the payload in flight of a tail copy, in bytes, and
 	// tailLeast what a small stripe counts, so that there are at most 64.
 	tailMemory = 64 << 20
@@ -32,7 +36,8 @@ const (
 // durably, in a fresh segment, on other servers than those to avoid if there are
 // enough. It gives that segment's seal, none when there was nothing to copy, and those of
 // segments that it gave up. These hold nothing: what was copied to them in part is not
-// to be taken for the copy that counts by whoever recovers the volume next.
+// to be taken for the copy that counts by whoever recovers the volume next. So they
+// come also with the error that no further segment can be had.
 func (l lease) copyTail(ctx context.Context, plan recovery.Plan, unsealed []*segment, avoid []layout.ServerID) (seals []stripe.Seal, err error) {
 	if len(plan.Tail) == 0 {
 		return nil, nil
@@ -40,7 +45,7 @@ func (l lease) copyTail(ctx context.Context, plan recovery.Plan, unsealed []*seg
 	for try := 1; ; try++ {
 		to, err := l.tailSegment(ctx, plan.Tail, avoid)
 		if err != nil {
-			return nil, err
+			return seals, err
 		}
 		c := newTailCopy(l, to, unsealed)
 		seal, err := c.run(ctx, plan)
@@ -132,7 +137,7 @@ func (c *tailCopy) copy(ctx context.Context, t recovery.Tail, h *stripe.Header) 
 		h.Shard, _ = m.Nth(0)
 		shard := h.Shard
 		body := frame.AppendBody{Shard: c.to.ref(shard), Header: h.AppendTo(nil)}
-		call := &transport.Call{Request: frame.Request{Kind: frame.Append, Class: layout.ClassBackground, Epoch: c.l.epoch},
+		call := &transport.Call{Request: frame.Request{Kind: frame.Append},
 			Meta: body.AppendTo(nil), Payload: units.Of(shard)}
 		group.Go(func() error {
 			return errs.Wrap(c.send(ctx, shard, call), "append stripe %d to shard %d/%d", h.Seq, c.to.id, shard)
@@ -144,7 +149,7 @@ func (c *tailCopy) copy(ctx context.Context, t recovery.Tail, h *stripe.Header) 
 // send sends an append and checks that the device lives on meanwhile.
 func (c *tailCopy) send(ctx context.Context, shard layout.ShardIndex, call *transport.Call) error {
 	server := c.to.shards[shard].server
-	err := c.l.cell.shards.doWithin(ctx, tailTimeout, target{server, c.to.id}, call)
+	err := c.l.ask(ctx, target{server, c.to.id}, call)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	life := call.Reply.Incarnation
@@ -175,9 +180,9 @@ func (c *tailCopy) sync(ctx context.Context) error {
 		}
 		at := c.to.shards[i]
 		body := frame.SyncBody{Incarnation: life, Device: at.device, Shards: []frame.ShardRef{c.to.ref(layout.ShardIndex(i))}}
-		call := &transport.Call{Request: frame.Request{Kind: frame.Sync, Class: layout.ClassBackground, Epoch: c.l.epoch}, Meta: body.AppendTo(nil)}
+		call := &transport.Call{Request: frame.Request{Kind: frame.Sync}, Meta: body.AppendTo(nil)}
 		group.Go(func() error {
-			err := c.l.cell.shards.doWithin(ctx, tailTimeout, target{at.server, c.to.id}, call)
+			err := c.l.ask(ctx, target{at.server, c.to.id}, call)
 			if err != nil {
 				c.mu.Lock()
 				defer c.mu.Unlock()

@@ -31,8 +31,8 @@ func (n VolumeName) String() string {
 const (
 	DefaultTenant   = "default"
 	DefaultTenantID = TenantID(1)
-	// UrgentTenantID is nobody's: rebuilds of data that may be lost soon go by it, in the
-	// class background, so that schedulers tell them from other work there.
+	// UrgentTenantID is nobody's: rebuilds of data that may be lost soon and tail copies go
+	// by it, in the class background, so that schedulers tell them from other work there.
 	UrgentTenantID = TenantID(1<<32 - 1)
 )
 
