@@ -30,7 +30,7 @@ func (s *Sim) fault() {
 	}{
 		{14, s.faultCrash}, {10, s.faultPowerCut}, {6, s.faultPause}, {10, s.faultPartition}, {6, s.faultIsolate},
 		{8, s.faultSlow}, {10, s.faultWeather}, {8, s.faultLeader}, {4, s.faultSnapshot}, {8, s.faultClientDies},
-		{6, s.faultClientSleeps}, {3, s.faultClock}, {8, s.faultRot}, {2, s.faultLoss}, {4, s.faultOutage}, {3, s.faultRotAndDeath}, {5, s.faultDrain}, {5, s.faultRebalance}, {4, s.faultBadWrite}, {5, s.faultDeposedSleeper}, {6, s.faultDiskError}, {5, s.faultHang},
+		{6, s.faultClientSleeps}, {6, s.faultClock}, {8, s.faultRot}, {2, s.faultLoss}, {4, s.faultOutage}, {3, s.faultRotAndDeath}, {5, s.faultDrain}, {5, s.faultRebalance}, {4, s.faultBadWrite}, {5, s.faultDeposedSleeper}, {6, s.faultDiskError}, {5, s.faultHang},
 	}
 	total := 0
 	for _, k := range kinds {
@@ -175,12 +175,22 @@ func (s *Sim) faultDeposedSleeper() {
 	p.pause(d)
 }
 
-// faultClock makes a process's clock jump ahead, as a suspended machine's does.
+// faultClock makes the clock of a client, a chunk server or the metadata leader jump
+// ahead or fall behind. None runs backwards: all that decides reads monotonic ones.
 func (s *Sim) faultClock() {
-	p := s.clients[s.rand.IntN(len(s.clients))]
-	d := s.between(time.Millisecond, 20*time.Second)
-	s.note("clock jumps", uint64(p.number), uint64(d))
-	p.skew += d
+	roles := [...]*process{&s.clients[s.rand.IntN(len(s.clients))].process, &s.anyChunk().process, &s.meta.leading.process}
+	p := roles[s.rand.IntN(len(roles))]
+	if s.chance(500) {
+		d := s.between(time.Millisecond, 20*time.Second)
+		s.note("clock jumps", uint64(p.at), uint64(d))
+		s.rare("a clock jumped ahead")
+		p.skew += d
+		return
+	}
+	d := s.between(time.Millisecond, 8*time.Second)
+	s.note("clock stops", uint64(p.at), uint64(d))
+	s.rare("a clock fell behind")
+	p.stopClock(d)
 }
 
 // faultDrain empties a device for a while, and at times the next ones after it: an

@@ -31,7 +31,8 @@ func (m *metaService) begin() {
 	limits.RecoverAfter, limits.CreateWithin, limits.RebuildAfter = 2*time.Second, 10*time.Second, rebuildAfter
 	limits.DeleteAfter = deleteAfter
 	limits.CleanAfter, limits.GarbageLeast = cleanAfter, 4*leastGarbage
-	m.planner, m.began = reconcile.New(limits), m.s.now
+	m.leading = m.replicas[m.leader]
+	m.planner, m.began = reconcile.New(limits), m.leading.clock()
 	m.sessions, m.nextID = map[layout.SessionID][]simclient.Event{}, m.term<<32
 	m.heard, m.figures = map[layout.ServerID]time.Duration{}, map[layout.DeviceID]state.DeviceUpdate{}
 	m.downs, m.creating = map[layout.ServerID]bool{}, map[layout.SegmentID]bool{}
@@ -41,23 +42,23 @@ func (m *metaService) begin() {
 		m.sessions[s.ID] = nil
 	}
 	for _, s := range m.view().Servers() {
-		m.heard[s.ID] = m.s.now
+		m.heard[s.ID] = m.clock()
 		m.downs[s.ID] = !s.Up
 	}
 	m.control(m.term)
 }
 
-func (m *metaService) clock() time.Duration { return m.s.now - m.began }
+func (m *metaService) clock() time.Duration { return m.leading.clock() - m.began }
 
 func (m *metaService) hear(id layout.ServerID) {
-	m.heard[id] = m.s.now
+	m.heard[id] = m.clock()
 	m.planner.Heard(id, m.clock())
 }
 
 // alive tells whether a server was heard lately.
 func (m *metaService) alive(id layout.ServerID) bool {
 	at, ok := m.heard[id]
-	return ok && m.s.now-at < serverSilence
+	return ok && m.clock()-at < serverSilence
 }
 
 // happened takes what a command changed, on the leader.

@@ -27,7 +27,8 @@ type metaService struct {
 
 	// Of the term.
 	planner  *reconcile.Planner
-	began    time.Duration
+	leading  *replica
+	began    time.Duration // by its clock
 	sessions map[layout.SessionID][]simclient.Event
 	nextID   uint64
 	heard    map[layout.ServerID]time.Duration

@@ -11,10 +11,22 @@ type process struct {
 	up       bool
 	standing time.Duration // until when it stands still
 	skew     time.Duration // of its clock
+	stopped  time.Duration // what its clock showed when it stopped last
+	missed   time.Duration // by its clock, in all stops
 }
 
 // clock is the process's monotonic clock.
-func (p *process) clock() time.Duration { return p.l.now + p.skew }
+func (p *process) clock() time.Duration { return max(p.l.now+p.skew, p.stopped) }
+
+// stopClock makes the clock, and the timers with it, stand for a while.
+func (p *process) stopClock(d time.Duration) {
+	if p.stopped = p.clock(); p.behind() == 0 {
+		p.skew, p.missed = p.skew-d, p.missed+d
+	}
+}
+
+// behind is for how long the clock will still stand.
+func (p *process) behind() time.Duration { return p.clock() - p.l.now - p.skew }
 
 // do runs f now, or when the process moves again, unless it dies before.
 func (p *process) do(f func()) {
@@ -32,9 +44,18 @@ func (p *process) do(f func()) {
 
 // after runs f later, unless the process dies before.
 func (p *process) after(d time.Duration, f func()) {
-	life := p.life
+	p.wait(d+p.behind(), f)
+}
+
+// wait runs f after a time and all stops of the clock that begin in it.
+func (p *process) wait(d time.Duration, f func()) {
+	life, missed := p.life, p.missed
 	p.l.after(d, func() {
-		if p.life == life && p.up {
+		switch {
+		case p.life != life || !p.up:
+		case p.missed > missed:
+			p.wait(p.missed-missed, f)
+		default:
 			p.do(f)
 		}
 	})

@@ -141,6 +141,7 @@ var mustReach = []string{
 	"a shard moved by a rebalance", "a removed snapshot read on", "a clone flattened", "a volume cleaned by a janitor",
 	"a device failed and answered no more", "a call met a disk that hangs", "a disk hung until its device was down",
 	"what snapshots hold for now was emptied", "nothing left but what is live",
+	"a clock jumped ahead", "a clock fell behind",
 }
 
 // It is the same on a bench that has run others, too: a batch's seed can be replayed alone.
