@@ -36,7 +36,7 @@ fuzz: ## each fuzz target for SECONDS; a failure does not stop the others
 	$(GO) run ./internal/tidy/fuzz -seconds $(SECONDS)
 
 sim: ## the seeded cluster: SEEDS=n [FIRST=seed], or SEED=n for one
-	$(GO) test ./e2e/sim -run TestSeeds -count=1 -v -args -seeds=$(if $(SEED),1,$(SEEDS)) -first=$(if $(SEED),$(SEED),$(or $(FIRST),1))
+	$(GO) test ./e2e/sim -run TestSeeds -count=1 -timeout 0 -v -args -seeds=$(if $(SEED),1,$(SEEDS)) -first=$(if $(SEED),$(SEED),$(or $(FIRST),1))
 
 torture: ## does harm to a cell of processes under a verifying writer: MINUTES=n or FAULTS=n, [SEED=n]
 	$(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -torture.minutes=$(or $(MINUTES),$(if $(FAULTS),0,10)) -torture.faults=$(or $(FAULTS),20) -torture.seed=$(or $(SEED),0)
