@@ -36,8 +36,9 @@ type chunkServer struct {
 	cut       *powerCut // waits for a call to hit
 	calls     []*flight // under way to this life
 	janitors  []*simclient.Client
-	fibers    simclient.Fibers         // of rebuilds
-	busy      map[layout.ShardKey]bool // shards that a task works on
+	fibers    simclient.Fibers                    // of rebuilds
+	busy      map[layout.ShardKey]bool            // shards that a task works on
+	heldUp    map[layout.ShardKey]*simclient.Read // in the network, through all lives
 }
 
 // powerCut cuts the power in the middle of a call.
@@ -202,6 +203,7 @@ func (c *chunkServer) onDisk(request any, f *flight, k kind) {
 		return
 	}
 	c.hang.caught = false
+	c.holdUp(request)
 	r, err := c.handle(request)
 	if c.cut != nil && c.cut.left != nil {
 		c.s.note("power cut in a call", uint64(c.number))

@@ -42,14 +42,16 @@ func (c *chunkServer) rebuild(r *pb.RebuildShard, done func(*pb.RebuiltShard, er
 		return
 	}
 	c.busy[key] = true
+	c.s.upset(r)
 	c.fibers.Go(func(f *simclient.Fiber) {
 		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: cutStore{c.store, c, f}, Sched: inTurn{}}, Coders: &c.s.bench.coders,
-			Remote: remote{c, f}, Pace: func(context.Context, int64) error { return nil }, Together: oneByOne}
+			Remote: remote{c, f, key}, Pace: func(context.Context, int64) error { return nil }, Together: oneByOne}
 		out := w.Rebuild(context.Background(), r)
 		if f.Alive() {
 			delete(c.busy, key)
 			if out.Result.Kind == uint32(errs.OK) {
 				c.s.remade(c, frame.ShardRef{ShardKey: key, Generation: layout.Generation(r.Target.Shard.Generation)})
+				c.letThrough(key)
 			}
 			c.s.note("rebuilt", uint64(c.number), uint64(key.Segment)<<8|uint64(key.Shard), uint64(r.Target.Shard.Generation), uint64(out.Result.Kind))
 			done(out, nil)
@@ -65,8 +67,9 @@ func oneByOne(list []func()) {
 
 // remote reads other servers' shards for a fiber. An address is a server's number.
 type remote struct {
-	c *chunkServer
-	f *simclient.Fiber
+	c      *chunkServer
+	f      *simclient.Fiber
+	making layout.ShardKey
 }
 
 func (r remote) call(addr string, request any) (reply *simclient.ChunkReply, err error) {
@@ -74,9 +77,10 @@ func (r remote) call(addr string, request any) (reply *simclient.ChunkReply, err
 	if err != nil {
 		return nil, err
 	}
-	over := false
+	source := r.c.s.chunks[number]
+	over, life := false, source.life
 	ok := r.f.Wait(func(done func()) {
-		r.c.s.call(&r.c.process, r.c.s.chunks[number], request, func(got *simclient.ChunkReply, e error) {
+		r.c.s.call(&r.c.process, source, request, func(got *simclient.ChunkReply, e error) {
 			if !over {
 				over, reply, err = true, got, e
 				done()
@@ -91,6 +95,9 @@ func (r remote) call(addr string, request any) (reply *simclient.ChunkReply, err
 	})
 	if !ok {
 		return nil, errs.New(errs.Canceled, "", "the server is no more")
+	}
+	if err != nil && source.life != life {
+		r.c.s.crashedIn[r.making] = "a source"
 	}
 	return reply, err
 }

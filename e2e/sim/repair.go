@@ -61,6 +61,11 @@ func (m *metaService) rebuild(f *simclient.Fiber, t reconcile.Rebuild) error {
 			_, _ = m.ask(f, id, &deleteShard{ref}, chunkCall) // else its server asks for its leftovers
 		},
 	}.Run(t)
+	if key := (layout.ShardKey{Segment: t.Segment, Shard: t.Shard}); !f.Alive() {
+		m.s.crashedIn[key] = "the leader"
+	} else if err == nil && result != nil {
+		m.s.resumed(key)
+	}
 	to := m.s.servers[t.Server]
 	switch {
 	case result == nil && err != nil && to != nil && (!to.up || to.lost):

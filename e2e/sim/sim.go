@@ -95,6 +95,7 @@ type Sim struct {
 	hurt      map[layout.DeviceID]bool // devices whose stored bytes were damaged
 	healed    bool
 	fences    map[layout.ShardKey]layout.Epoch // highest answered
+	crashedIn map[layout.ShardKey]string       // who, in a rebuild that has not ended since
 	faulted   int
 	moved     bool                 // a shard was rebuilt elsewhere
 	doomed    map[epochOf]*process // recoverers that die when their epoch is closed
@@ -109,7 +110,8 @@ func (b *Bench) newSim(o Options) *Sim {
 		o.Ops = 300
 	}
 	s := &Sim{loop: newLoop(o.Seed), bench: b, opts: o, servers: map[layout.ServerID]*chunkServer{},
-		counts: map[string]int{}, frozen: map[layout.SnapshotID]*snapshot{}, sealed: map[layout.SegmentID]*sealing{}, hurt: map[layout.DeviceID]bool{}, fences: map[layout.ShardKey]layout.Epoch{}, doomed: map[epochOf]*process{}}
+		counts: map[string]int{}, frozen: map[layout.SnapshotID]*snapshot{}, sealed: map[layout.SegmentID]*sealing{}, hurt: map[layout.DeviceID]bool{}, fences: map[layout.ShardKey]layout.Epoch{}, doomed: map[epochOf]*process{},
+		crashedIn: map[layout.ShardKey]string{}}
 	s.log.trace = o.Trace
 	return s
 }
@@ -180,7 +182,8 @@ func (s *Sim) build() {
 			s.fail("format device: %v", err)
 			return
 		}
-		c := &chunkServer{process: process{l: s.loop, at: node(metaServers + i)}, s: s, number: i, disk: disk}
+		c := &chunkServer{process: process{l: s.loop, at: node(metaServers + i)}, s: s, number: i, disk: disk,
+			heldUp: map[layout.ShardKey]*simclient.Read{}}
 		s.chunks = append(s.chunks, c)
 	}
 	s.setUp()

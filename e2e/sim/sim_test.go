@@ -142,6 +142,7 @@ var mustReach = []string{
 	"a device failed and answered no more", "a call met a disk that hangs", "a disk hung until its device was down",
 	"what snapshots hold for now was emptied", "nothing left but what is live",
 	"a clock jumped ahead", "a clock fell behind",
+	"a rebuild resumed after a crash of the leader", "a rebuild resumed after a crash of a source",
 }
 
 // It is the same on a bench that has run others, too: a batch's seed can be replayed alone.
