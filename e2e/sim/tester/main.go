@@ -37,6 +37,10 @@ func main() {
 		began := time.Now()
 		h := hunt(*first, *most)
 		if h.complaint != "" {
+			if err := unplanted(h.seed); err != nil {
+				fmt.Printf("%-48s not judged: seed %d fails without it too: %.160s\n", bug, h.seed, err)
+				continue
+			}
 			caught++
 		}
 		fmt.Printf("%-48s %s (%.0f s)\n", bug, h.text(*most), time.Since(began).Seconds())
@@ -45,6 +49,14 @@ func main() {
 	if caught < all {
 		os.Exit(1)
 	}
+}
+
+// unplanted runs a seed without a bug: one that fails anyway has caught nothing.
+func unplanted(seed uint64) error {
+	planted.Plant(planted.None)
+	bench := sim.NewBench()
+	defer bench.Close()
+	return bench.Run(sim.Options{Seed: seed}).Err
 }
 
 // result is the first complaint of a hunt, by seed.
