@@ -51,6 +51,7 @@ func (c *chunkServer) handle(request any) (*simclient.ChunkReply, error) {
 		err = c.sync(q)
 	case *simclient.Read:
 		err = c.read(q, r)
+		c.s.unreadable = c.s.unreadable || c.failing && errs.KindOf(err) == errs.Corrupt
 	case *simclient.List:
 		r.Bytes, _, r.Next, err = c.store.List(q.Ref, q.From, q.Most)
 	case *simclient.Fence:

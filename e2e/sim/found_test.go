@@ -27,6 +27,9 @@ var found = []struct {
 	{1039216, "the checker took a cell for settled while a purged volume still had segments that nothing needed"},
 	{1040069, "the checker wanted a removed snapshot to outlive the session of its only reader"},
 	{2001344, "a tail's copy that was given up half-way stayed unsealed, and a later recovery took it for the copy that counts: sealed, it could not be finalized"},
+	{1039682, "a stripe without a live block moved while the map was frozen: no root listed its new segment, which stayed for ever"},
+	{1021522, "a tail's copy that was given up was sealed only when a root covered it: no map knew it, and it stayed for ever"},
+	{3001165, "the checker took a read that met more than m failed disks for damage without a cause"},
 	{511, "a rebuild tried for ever to put a shard beside its own older generation"},
 }
 

@@ -71,35 +71,36 @@ const (
 // Sim is one run.
 type Sim struct {
 	*loop
-	bench     *Bench
-	opts      Options
-	stores    storeKind
-	net       *network
-	linear    *linear.Log // of a seed whose clients take turns on single blocks
-	meta      *metaService
-	chunks    []*chunkServer
-	servers   map[layout.ServerID]*chunkServer
-	clients   []*clientProcess
-	volumes   []*history
-	seen      int // log index up to which the checkers looked
-	counts    map[string]int
-	ops       int
-	parity    int // the least m of the volumes
-	frozen    map[layout.SnapshotID]*snapshot
-	habits    habits
-	versions  uint64 // of blocks that were submitted
-	snapshots int    // that were asked for
-	scale     uint64 // devices say that they are so many times smaller than they are
-	blocks    int    // of each volume
-	sealed    map[layout.SegmentID]*sealing
-	hurt      map[layout.DeviceID]bool // devices whose stored bytes were damaged
-	healed    bool
-	fences    map[layout.ShardKey]layout.Epoch // highest answered
-	crashedIn map[layout.ShardKey]string       // who, in a rebuild that has not ended since
-	faulted   int
-	moved     bool                 // a shard was rebuilt elsewhere
-	doomed    map[epochOf]*process // recoverers that die when their epoch is closed
-	buffers   [][]byte             // of reads that are over
+	bench      *Bench
+	opts       Options
+	stores     storeKind
+	net        *network
+	linear     *linear.Log // of a seed whose clients take turns on single blocks
+	meta       *metaService
+	chunks     []*chunkServer
+	servers    map[layout.ServerID]*chunkServer
+	clients    []*clientProcess
+	volumes    []*history
+	seen       int // log index up to which the checkers looked
+	counts     map[string]int
+	ops        int
+	parity     int // the least m of the volumes
+	frozen     map[layout.SnapshotID]*snapshot
+	habits     habits
+	versions   uint64 // of blocks that were submitted
+	snapshots  int    // that were asked for
+	scale      uint64 // devices say that they are so many times smaller than they are
+	blocks     int    // of each volume
+	sealed     map[layout.SegmentID]*sealing
+	hurt       map[layout.DeviceID]bool // devices whose stored bytes were damaged
+	unreadable bool                     // a disk that failed has refused a read, which is told as damage
+	healed     bool
+	fences     map[layout.ShardKey]layout.Epoch // highest answered
+	crashedIn  map[layout.ShardKey]string       // who, in a rebuild that has not ended since
+	faulted    int
+	moved      bool                 // a shard was rebuilt elsewhere
+	doomed     map[epochOf]*process // recoverers that die when their epoch is closed
+	buffers    [][]byte             // of reads that are over
 }
 
 // Run runs one seed.

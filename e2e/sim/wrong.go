@@ -97,7 +97,7 @@ func (r *reading) end(data []byte, err error) {
 	h.s.buffers = append(h.s.buffers, data)
 	h.s.note("read", uint64(h.id), uint64(r.first), uint64(len(r.want)), uint64(errs.KindOf(err)))
 	if err != nil {
-		if errs.KindOf(err) == errs.Corrupt && len(h.s.hurt) == 0 || h.s.healed {
+		if errs.KindOf(err) == errs.Corrupt && len(h.s.hurt) == 0 && !h.s.unreadable || h.s.healed {
 			h.s.fail("P1: volume %d, blocks %d+%d can't be read: %v", h.id, r.first, len(r.want), err)
 		}
 		return
