@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -31,6 +32,8 @@ var harms = []struct {
 	{6, (*torture).killLeader},
 	{6, (*torture).pauseMeta},
 	{6, (*torture).pauseWriter},
+	{6, (*torture).drain},
+	{4, (*torture).rebalance},
 	{8, func(x *torture) {
 		x.damage("corrupt a shard file", func(path string) error { return corrupt(path, x.r) })
 	}},
@@ -146,6 +149,52 @@ func (x *torture) hangDisk() {
 	d := x.disks[v.Name]
 	d.Hang()
 	x.later(func() error { d.Heal(); return nil }, x.upTo(6*time.Second))
+}
+
+// drain takes the last drain back and begins another, which goes on under the faults
+// that follow.
+func (x *torture) drain() {
+	x.heal()
+	v := x.victim()
+	x.note("drain", v)
+	x.administer(func(cell *client.Cell) error {
+		if x.drained != 0 {
+			if _, err := cell.ChangeServer(x.t.Context(), x.drained, client.UndrainDevices); err != nil {
+				return err
+			}
+		}
+		list, err := cell.Servers(x.t.Context())
+		i := slices.IndexFunc(list, func(s client.ServerInfo) bool { return s.Address == v.Addr })
+		if i < 0 {
+			return errors.Join(err, fmt.Errorf("%s is not listed", v.Name))
+		}
+		x.drained = list[i].ID
+		_, err = cell.ChangeServer(x.t.Context(), x.drained, client.DrainDevices)
+		return err
+	})
+}
+
+func (x *torture) rebalance() {
+	x.note("rebalance", x.c.Metas[0])
+	x.administer(func(cell *client.Cell) error {
+		_, err := cell.Rebalance(x.t.Context(), client.StartRebalance)
+		return err
+	})
+}
+
+// administer tries until it is done: the cell may just be without a leader.
+func (x *torture) administer(do func(*client.Cell) error) {
+	eventually(x.t, "an administrator's command is taken", time.Minute, func() bool {
+		cell, err := x.c.Dial(x.t.Context())
+		if err == nil {
+			defer cell.Close()
+			err = do(cell)
+		}
+		if err != nil {
+			x.t.Log(err)
+		}
+		return err == nil
+	})
 }
 
 // killLeader cuts the power of the metadata server that leads.

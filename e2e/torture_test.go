@@ -110,6 +110,7 @@ type torture struct {
 	counts   map[string]int
 	restore  func() error // ends the fault that lasts; nil: none does
 	due      time.Time    // of restore
+	drained  uint64       // the server that was last; 0: none
 }
 
 // damagedServer is the one whose files are damaged.
