@@ -86,7 +86,7 @@ func TestTenantsShareWhatTheirClassHas(t *testing.T) {
 	c, at := newClasses(s, uncalibrated), time.Unix(100, 0)
 	work := func(tenants ...layout.TenantID) {
 		for _, tenant := range tenants {
-			if err := s.Sched(1).Do(t.Context(), sched.Tag{Class: layout.ClassTraining, Tenant: tenant, Bytes: 4096}, func() {}); err != nil {
+			if err := s.Sched(1).Do(t.Context(), sched.Tag{Class: layout.ClassTraining, Tenant: tenant, Bytes: 64}, func() {}); err != nil {
 				t.Fatal(err)
 			}
 		}

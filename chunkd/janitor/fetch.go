@@ -12,7 +12,7 @@ import (
 const (
 	// batchBytes bounds what a batch reads from its sources together, and
 	// batchStripes its stripes; a single stripe may be larger.
-	batchBytes   = 8 << 20
+	batchBytes   = 4 << 20
 	batchStripes = 512
 )
 

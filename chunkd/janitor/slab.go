@@ -6,9 +6,9 @@ import (
 	"strake/internal/spare"
 )
 
-// slabBytes is what a batch takes as a rule: what is read for it, and what is made
-// of that. A batch of large stripes may take more.
-const slabBytes = batchBytes + batchBytes/2
+// slabBytes is what a batch takes as a rule: what is read for it, which its last stripe
+// may double, and what is made of that. A batch of large stripes may take more.
+const slabBytes = 3 * batchBytes
 
 // Slabs keeps the memory of batches for the next ones. Memory that is new for each
 // costs more, in page faults and clearing, than all else that is done with the

@@ -102,16 +102,7 @@ func (r *Interference) finish() {
 // summarize makes medians of the runs.
 func (p *Pair) summarize() {
 	var least, greatest PairFigures
-	for f := range p.fields() {
-		var values []float64
-		for n := range p.runs {
-			values = append(values, *p.runs[n].fields()[f])
-		}
-		slices.Sort(values)
-		n := len(values)
-		*p.fields()[f] = rounded((values[(n-1)/2] + values[n/2]) / 2)
-		*least.fields()[f], *greatest.fields()[f] = rounded(values[0]), rounded(values[n-1])
-	}
+	p.PairFigures, least, greatest = summarize(p.runs)
 	if len(p.runs) > 1 {
 		p.Min, p.Max = &least, &greatest
 	}

@@ -107,10 +107,7 @@ func (c *Core) forget(now time.Duration) {
 }
 
 // retarget finds the smallest latency target in use and the longest quantum that
-// takes no more than half of it; while nobody has a target quanta are long. Costs
-// are learnt from a saturated device alone; one that a few callers keep busy, each
-// with a long piece, is never that: there a quantum is too long also when it was
-// seen to take longer than the target with nothing beside it.
+// takes no more than half of it; while nobody has a target quanta are long.
 func (c *Core) retarget(now time.Duration) {
 	c.target, c.quick = bulkTarget, false
 	for i := range c.classes {
@@ -120,7 +117,7 @@ func (c *Core) retarget(now time.Duration) {
 	}
 	for kind := range c.quanta {
 		n := MaxQuantum
-		for c.quick && n > MinQuantum && (c.costs.of(kind == 1, n) > c.target/2 || c.latencies[kind][sizeOf(n)].alone > c.target) {
+		for c.quick && n > MinQuantum && c.tooLong(kind, n) && !c.cutInVain(kind, n) {
 			n /= 2
 		}
 		c.quanta[kind] = n
@@ -128,6 +125,36 @@ func (c *Core) retarget(now time.Duration) {
 	if !c.quick {
 		c.quanta[kindOf(true)] = MaxWrite
 	}
+}
+
+// tooLong tells whether a quantum of n bytes would break the target. Costs are learnt
+// from a saturated device alone; one that a few callers keep busy, each with a long
+// piece, is never that: there a quantum is too long also when it was seen to take longer
+// than the target with nothing beside it.
+func (c *Core) tooLong(kind, n int) bool {
+	return c.costs.of(kind == 1, n) > c.target/2 || c.latencies[kind][sizeOf(n)].alone > c.target
+}
+
+// cutInVain tells whether a quantum of n bytes is slow for being an operation, not for its
+// bytes: at the rate at which the device did pieces as long or longer, they take no more
+// than half of the target. Shorter ones would be as slow, and more. What a longer piece
+// took is out of date once a shorter one takes longer. Of reads it can't be told: the quick
+// ones may have come from the page cache.
+func (c *Core) cutInVain(kind, n int) bool {
+	if kind == kindOf(false) {
+		return false
+	}
+	var shorter time.Duration
+	for long := n; long <= MaxWrite; long *= 2 {
+		l := &c.latencies[kind][sizeOf(long)]
+		if l.best > shorter && l.best/time.Duration(long/n) <= c.target/2 {
+			return true
+		}
+		if l.seen == settled {
+			shorter = max(shorter, l.best)
+		}
+	}
+	return false
 }
 
 // Quantum is how many bytes one piece of work should have at most now.

@@ -217,7 +217,7 @@ func (c *Core) Done(now time.Duration, r *Request, took time.Duration) {
 	f := c.ended(now, r)
 	f.stat.done(r, took)
 	lat := c.latency(r)
-	smooth(&lat.usual, took)
+	lat.took(took)
 	c.width.done(r, took, lat.allowed(c.target, c.quick), lat)
 	if c.quick && lat.alone > c.target && r.Bytes == c.quanta[kindOf(r.Write)] && r.Bytes > MinQuantum {
 		c.retarget(now)

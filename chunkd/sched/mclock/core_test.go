@@ -385,3 +385,31 @@ func TestALimitExcusesOnlyWhatItHoldsUp(t *testing.T) {
 	is(stuck, Throttled, "when what waited is answered")
 	is(stuck+heldFor, Within, "a while later")
 }
+
+// TestQuantaGetShortOnlyWhereThatHelps: a device that takes long for any operation, as
+// a disk over a network does, would lose most of its rate for nothing.
+func TestQuantaGetShortOnlyWhereThatHelps(t *testing.T) {
+	c, now := New(Options{}), time.Duration(0)
+	serve := func(r *Request, op, mebibyte time.Duration) {
+		if err := c.Enqueue(now, r); err != nil {
+			t.Fatal(err)
+		}
+		c.Next(now)
+		took := op + mebibyte*time.Duration(r.Bytes)>>20
+		now += took
+		c.Done(now, r, took)
+	}
+	settle := func(op, mebibyte time.Duration) int {
+		for range 1000 {
+			serve(&Request{Class: layout.ClassCheckpoint, Write: true, Bytes: c.Quantum(true)}, op, mebibyte)
+			serve(&Request{Class: layout.ClassInference, Bytes: 4096}, op, mebibyte)
+		}
+		return c.Quantum(true)
+	}
+	if n := settle(600*time.Microsecond, time.Millisecond); n != 128<<10 {
+		t.Errorf("600 us an operation, 1 GB/s: quanta of %d bytes, want 128 KiB", n)
+	}
+	if n := settle(100*time.Microsecond, 16*time.Millisecond); n != MinQuantum {
+		t.Errorf("once it has slowed down to 60 MiB/s: quanta of %d bytes, want the shortest", n)
+	}
+}

@@ -186,6 +186,23 @@ func correct(figure *float64, part, least, most float64) {
 type latency struct {
 	usual time.Duration // recently
 	alone time.Duration // with nothing beside; 0: not known
+	best  time.Duration // what the quicker ones take, to whose time no wait for a processor was added; 0: not known
+	seen  int           // requests, up to settled
+}
+
+// settled is after how many requests a slow first one no longer shows in best.
+const settled = 64
+
+// took takes in a request's time. best follows quicker ones fast, and slower ones by a
+// small step each, however slow they are: it settles where few are quicker.
+func (l *latency) took(d time.Duration) {
+	smooth(&l.usual, d)
+	l.seen = min(l.seen+1, settled)
+	if l.best == 0 || d < l.best {
+		smooth(&l.best, d)
+	} else {
+		l.best = min(d, l.best+l.best/64+1)
+	}
 }
 
 // smooth moves an average an eighth of the way to a sample.

@@ -38,7 +38,8 @@
 // the smallest latency target among the classes in use, less when they are not,
 // and never less than the device needs to be busy, which is told from how long a
 // request takes alone. The longest piece of work (Quantum) follows the same
-// target, so that on a slow device nobody stands behind a quarter MiB.
+// target, so that on a slow device nobody stands behind a quarter MiB, as far as
+// shorter pieces are any quicker.
 //
 // Invariants (Check names the one that is broken):
 //
