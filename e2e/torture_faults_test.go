@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"strake/client"
 	"strake/e2e/cluster"
 	"strake/e2e/workload"
@@ -325,7 +327,10 @@ func corrupt(path string, r *rand.Rand) error {
 	}
 	for range 8 {
 		var b [1]byte
-		at := r.Int64N(info.Size())
+		at, err := f.Seek(r.Int64N(info.Size()), unix.SEEK_DATA) // an open shard is mostly a hole
+		if err != nil {
+			at, _ = f.Seek(0, unix.SEEK_DATA)
+		}
 		if _, err := f.ReadAt(b[:], at); err != nil {
 			return err
 		}
