@@ -22,3 +22,24 @@ func TestLargeWritesLeaveAProcessorToSmallOnes(t *testing.T) {
 		b.do(smallJob, func() {}) // if it waited, nothing would end it
 	})
 }
+
+func TestAStripeIsSentBeforeMostOfWhatWaitsToBeCopied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, end := bulk{make(chan struct{}, 1), make(chan struct{}, 1)}, make(chan struct{})
+		go b.do(smallJob+1, func() { <-end })
+		synctest.Wait()
+		var copied atomic.Int32
+		for range 8 {
+			go func() { b.copy(make([]byte, 2*smallJob), make([]byte, 2*smallJob)); copied.Add(1) }()
+		}
+		synctest.Wait()
+		sent := make(chan struct{})
+		defer close(sent)
+		go b.do(smallJob+1, func() { <-sent })
+		synctest.Wait()
+		close(end)
+		if synctest.Wait(); copied.Load() != 1 {
+			t.Errorf("%d writes were copied first", copied.Load())
+		}
+	})
+}

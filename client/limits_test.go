@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"strake/client/internal/transport"
 	"strake/internal/layout"
 	"strake/proto/frame"
 )
@@ -23,5 +24,20 @@ func TestAPingWithoutAnAnswerHoldsNoReadUpForLong(t *testing.T) {
 	s.limits.heard(by.class, &frame.Reply{Limited: true, Throttled: true}, now)
 	if s.heldNow(by, now.Add(askFor)) == 0 {
 		t.Error("a class that is at its limit spends it on hedges before the server has answered")
+	}
+}
+
+// A server stops reading from a connection for one tenant's limit, and tells only that
+// tenant why.
+func TestNoTwoFlowsShareALane(t *testing.T) {
+	seen := map[transport.Lane]bool{pingLane: true}
+	for _, tenant := range []layout.TenantID{layout.DefaultTenantID, 77, layout.UrgentTenantID} {
+		for class := range 256 {
+			lane := laneOf(&frame.Request{Tenant: tenant, Class: layout.Class(class)})
+			if seen[lane] {
+				t.Fatalf("class %d of tenant %d has another's lane", class, tenant)
+			}
+			seen[lane] = true
+		}
 	}
 }

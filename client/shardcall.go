@@ -114,7 +114,7 @@ func (f *fetcher) call(r *read.Request) *shardCall {
 // submit sends the call over a connection that works now; else it waits in the
 // background, for a connection or for room in its window.
 func (c *shardCall) submit(ctx context.Context, alone bool) {
-	if conn := c.f.v.cell.shards.peek(c.to.server, c.Request.Class); conn != nil {
+	if conn := c.f.v.cell.shards.peek(c.to.server, laneOf(&c.Request)); conn != nil {
 		if c.Attended = alone; c.try(conn) == nil {
 			if alone {
 				c.f.attends = conn
@@ -136,7 +136,7 @@ func (c *shardCall) later(ctx context.Context, after time.Duration) {
 		if after > 0 {
 			pause(ctx, after)
 		}
-		if err := shards.deliver(ctx, to, c.Request.Class, c.try); err != nil {
+		if err := shards.deliver(ctx, to, laneOf(&c.Request), c.try); err != nil {
 			c.finish(err)
 		}
 	})

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"sync/atomic"
 	"time"
@@ -86,7 +87,7 @@ func submit(conn transport.Conn, call *transport.Call) error {
 // nothing: a connection that has to be made, or room in its window, is waited
 // for in the background, until ctx ends.
 func (s *shardServers) submit(ctx context.Context, t target, call *transport.Call) {
-	if conn := s.peek(t.server, call.Request.Class); conn != nil && submit(conn, call) == nil {
+	if conn := s.peek(t.server, laneOf(&call.Request)); conn != nil && submit(conn, call) == nil {
 		return
 	}
 	fail := func(err error) {
@@ -94,7 +95,7 @@ func (s *shardServers) submit(ctx context.Context, t target, call *transport.Cal
 		call.Done(call)
 	}
 	if !s.work.start(func() {
-		if err := s.deliver(ctx, t, call.Request.Class, func(conn transport.Conn) error { return submit(conn, call) }); err != nil {
+		if err := s.deliver(ctx, t, laneOf(&call.Request), func(conn transport.Conn) error { return submit(conn, call) }); err != nil {
 			fail(err)
 		}
 	}) {
@@ -103,8 +104,8 @@ func (s *shardServers) submit(ctx context.Context, t target, call *transport.Cal
 }
 
 // deliver waits for a connection and for room in its window.
-func (s *shardServers) deliver(ctx context.Context, t target, class layout.Class, submit func(transport.Conn) error) error {
-	conn, err := s.connect(ctx, t, class)
+func (s *shardServers) deliver(ctx context.Context, t target, lane transport.Lane, submit func(transport.Conn) error) error {
+	conn, err := s.connect(ctx, t, lane)
 	if err != nil {
 		return err
 	}
@@ -120,26 +121,27 @@ func (s *shardServers) deliver(ctx context.Context, t target, class layout.Class
 	}
 }
 
-// laneOf gives each class connections of its own: a read must not stand behind the
+// laneOf gives each tenant's class connections of its own: a read must not stand behind the
 // payload of its process's checkpoint, and a server stops reading from a connection whose
 // writes it can't take. They open on first use, so who uses one class has one to a server.
-func laneOf(class layout.Class) transport.Lane {
-	if class == layout.ClassTraining {
+func laneOf(r *frame.Request) transport.Lane {
+	tenant := cmp.Or(r.Tenant, layout.DefaultTenantID)
+	if tenant == layout.DefaultTenantID && r.Class == layout.ClassTraining {
 		return transport.Shared
 	}
-	return transport.Lane(class)
+	return transport.Lane(tenant)<<8 | transport.Lane(r.Class)
 }
 
 // pingLane is that of pings, where no payload stands before them.
-const pingLane transport.Lane = 256
+const pingLane transport.Lane = 1
 
-// peek gives a server's connection for a class if it works now, else nil.
-func (s *shardServers) peek(server layout.ServerID, class layout.Class) transport.Conn {
+// peek gives a server's connection for a lane if it works now, else nil.
+func (s *shardServers) peek(server layout.ServerID, lane transport.Lane) transport.Conn {
 	a, ok := s.cell.places.address(server)
 	if !ok {
 		return nil
 	}
-	conn, ok := s.pool.Peek(a.data, laneOf(class))
+	conn, ok := s.pool.Peek(a.data, lane)
 	if !ok || conn.Peer().Server != server {
 		return nil
 	}
@@ -148,21 +150,21 @@ func (s *shardServers) peek(server layout.ServerID, class layout.Class) transpor
 
 // connect gives a working connection to a server. When there is none, or another
 // server is found there, the address may have changed: then it is asked for.
-func (s *shardServers) connect(ctx context.Context, t target, class layout.Class) (transport.Conn, error) {
-	conn, err := s.dial(ctx, t.server, class)
+func (s *shardServers) connect(ctx context.Context, t target, lane transport.Lane) (transport.Conn, error) {
+	conn, err := s.dial(ctx, t.server, lane)
 	if err != nil && ctx.Err() == nil && s.cell.places.moved(ctx, t) {
-		conn, err = s.dial(ctx, t.server, class)
+		conn, err = s.dial(ctx, t.server, lane)
 	}
 	return conn, errs.Wrap(err, "server %d", t.server)
 }
 
-// dial gives the connection for a class, or, where there are too many, the shared one.
-func (s *shardServers) dial(ctx context.Context, server layout.ServerID, class layout.Class) (transport.Conn, error) {
+// dial gives the connection for a lane, or, where there are too many, the shared one.
+func (s *shardServers) dial(ctx context.Context, server layout.ServerID, lane transport.Lane) (transport.Conn, error) {
 	a, ok := s.cell.places.address(server)
 	if !ok {
 		return nil, errs.New(errs.Unavailable, "", "no address is known")
 	}
-	conn, err := s.pool.GetLane(ctx, a.data, laneOf(class))
+	conn, err := s.pool.GetLane(ctx, a.data, lane)
 	if errs.KindOf(err) == errs.Overloaded {
 		conn, err = s.pool.Get(ctx, a.data)
 	}
@@ -181,7 +183,7 @@ func (s *shardServers) do(ctx context.Context, t target, call *transport.Call) e
 	done := make(chan struct{})
 	call.Done = func(*transport.Call) { close(done) }
 	var conn transport.Conn
-	err := s.deliver(ctx, t, call.Request.Class, func(c transport.Conn) error {
+	err := s.deliver(ctx, t, laneOf(&call.Request), func(c transport.Conn) error {
 		conn = c
 		return submit(c, call)
 	})

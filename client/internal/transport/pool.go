@@ -45,7 +45,7 @@ type Pool struct {
 
 // Lane tells the connections to one address apart: those must not share one that
 // would wait for each other's payloads.
-type Lane uint16
+type Lane uint64
 
 // Shared is the lane of whoever needs none of his own.
 const Shared Lane = 0
