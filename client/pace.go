@@ -105,6 +105,12 @@ type serverPace struct {
 	slowKind int           // and of which kind it was
 }
 
+// answersSlowly notes that a silence ended with a slow answer. So do those of all servers
+// after a stall of the network: nobody is told before the next probe was slow too.
+func (s *serverPace) answersSlowly(kind int) {
+	s.limps, s.streak, s.slowest, s.slowKind = true, 0, 0, kind
+}
+
 func newPace() *pace {
 	return &pace{servers: map[layout.ServerID]*serverPace{}, budget: newExtra * hedgePart}
 }
@@ -201,9 +207,7 @@ func (p *pace) got(id layout.ServerID, bytes int, took, queue time.Duration, now
 	s.answered, s.waited = now, 0
 	if s.suspect && !s.limps {
 		if own := took - queue; own >= minLimp && p.isSlow(kind, own) {
-			// It answers, but how. So do all after a stall of the network: nobody is
-			// told before a probe was slow too.
-			s.limps, s.streak, s.slowest, s.slowKind = true, 0, 0, kind
+			s.answersSlowly(kind)
 			return false
 		}
 		p.clear(s)
@@ -302,12 +306,17 @@ func (p *pace) probed(id layout.ServerID, bytes int, took time.Duration, now tim
 	defer p.mu.Unlock()
 	s := p.of(id)
 	s.answered, s.waited = now, 0
+	kind := kindOf(bytes)
+	if p.slowness(kind).half == 0 { // nobody else reads so little
+		kind = s.slowKind
+	}
+	slow := took >= minLimp && p.isSlow(kind, took)
+	if slow && s.suspect && !s.limps {
+		s.answersSlowly(kind)
+		return false
+	}
 	if s.limps {
-		kind := kindOf(bytes)
-		if p.slowness(kind).half == 0 { // nobody else reads so little
-			kind = s.slowKind
-		}
-		if s.streak++; took >= minLimp && p.isSlow(kind, took) {
+		if s.streak++; slow {
 			s.streak, s.slowest, s.slowKind = 0, took, kind
 		}
 		if s.streak < soundStreak {

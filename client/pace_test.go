@@ -284,6 +284,16 @@ func TestALateAnswerAfterASilenceIsNoSignOfHealth(t *testing.T) {
 	}
 }
 
+// Hedges outrun every request of a slow server, so that only a probe hears from it.
+func TestASlowProbeAfterASilenceIsNoSignOfHealth(t *testing.T) {
+	now := time.Now()
+	p := pacedServers(now)
+	p.hedge(1, 4096, now, now.Add(newSilent))
+	if p.probed(1, 4096, 50*time.Millisecond, now) || !p.suspect(1) {
+		t.Error("reads go back to a server that is as slow as ever")
+	}
+}
+
 // Large reads alone, of which the others' take 10 ms: a server that takes 50 more is
 // seen by these, and its probes are as large.
 func TestAServerThatLimpsIsSeenByLargeReadsAlone(t *testing.T) {
