@@ -124,7 +124,7 @@ func (c *classes) capacity(d server.DeviceStats, total qos.Rate, now time.Time) 
 		out.AgeS = uint64(now.Sub(p.at).Seconds())
 	}
 	if d.Lessons > 0 {
-		rate := d.Cost.Capacity()
+		rate := d.Capacity
 		out.Rate, out.How, out.AgeS = rateOut(qos.Rate{Bytes: max(p.rate.Bytes, rate.Bytes), Ops: max(p.rate.Ops, rate.Ops)}), "scheduler", uint64(d.LessonAge.Seconds())
 	}
 	if out.Rate.Bytes == 0 && out.Rate.Ops == 0 {

@@ -413,3 +413,10 @@ func TestQuantaGetShortOnlyWhereThatHelps(t *testing.T) {
 		t.Errorf("once it has slowed down to 60 MiB/s: quanta of %d bytes, want the shortest", n)
 	}
 }
+
+// TestCapacityIsWhatASaturatedDeviceDid: reservations are admitted against it.
+func TestCapacityIsWhatASaturatedDeviceDid(t *testing.T) {
+	d := newDisk(t, Options{}, &load{Key: flowOf(one, 1), bytes: MaxQuantum, depth: 64})
+	d.run(20 * time.Second)
+	within(t, "bytes a second", float64(d.core.Stats().Capacity.Bytes), 60*mib, 0.05)
+}

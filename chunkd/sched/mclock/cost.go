@@ -81,12 +81,11 @@ type costs struct {
 // work is what completed of one kind and size in a lesson.
 type work struct{ ops, bytes float64 }
 
-// Capacity is what a device of that cost does in a second: of bytes in the longest
-// quanta, or of the smallest requests, each of reads or writes, whichever is slower.
-func (c Cost) Capacity() Rate {
-	quantum := max(c.ReadOp+c.ReadByte*MaxQuantum, c.WriteOp+c.WriteByte*MaxQuantum)
-	block := max(c.ReadOp+c.ReadByte*4096, c.WriteOp+c.WriteByte*4096)
-	return Rate{Bytes: int64(MaxQuantum * float64(time.Second) / max(1, quantum)), Ops: int64(float64(time.Second) / max(1, block))}
+// capacity is what the device does in a second: of bytes in the longest quanta, or of
+// the smallest requests, each of reads or writes, whichever is slower.
+func (c *costs) capacity() Rate {
+	slower := func(n int) time.Duration { return max(c.of(false, n), c.of(true, n)) }
+	return Rate{Bytes: int64(MaxQuantum * time.Second / slower(MaxQuantum)), Ops: int64(time.Second / slower(4096))}
 }
 
 func newCosts(first Cost) costs {

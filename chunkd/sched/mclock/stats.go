@@ -88,6 +88,7 @@ type Stats struct {
 	Quantum                 [2]int // of reads and writes
 	Target                  time.Duration
 	Cost                    Cost
+	Capacity                Rate          // a second, by the costs that were learnt
 	Lessons                 uint64        // that Cost was learnt from, while the device was saturated
 	Taught                  time.Duration // when the last one ended, in the core's time
 	LessonAge               time.Duration // since then; the shell's to fill in
@@ -134,7 +135,7 @@ func (f *flow) throttled(now time.Duration, yes bool) {
 // Stats gives a copy of all figures, flows in the order in which they came.
 func (c *Core) Stats() Stats {
 	s := Stats{Width: c.width.now, Running: c.running, Waiting: c.waiting, Quantum: c.quanta, Target: c.target, Cost: c.costs.line(),
-		Lessons: c.stat.lessons, Taught: c.stat.taught,
+		Capacity: c.costs.capacity(), Lessons: c.stat.lessons, Taught: c.stat.taught,
 		Refused: c.stat.refused, Flows: make([]FlowStats, 0, len(c.order))}
 	for _, f := range c.order {
 		t := &f.stat
