@@ -139,25 +139,28 @@ func (b *bench) hireVictim(ctx context.Context, v Case, volume string) (*hand, e
 	return h, nil
 }
 
-// beside measures all victims of an aggressor, each in a window of its own.
+// beside measures all victims of an aggressor, each in a window of its own. The control
+// shares the first one's, so that both feel the same of the machine.
 func (i *interference) beside(ctx context.Context, name, volume string, run int) error {
-	list := i.matrix.victims[name]
-	if !i.off && name != sharing { // the echo's process has no cell to write to
-		list = append(list[:len(list):len(list)], control())
-	}
-	for _, v := range list {
+	for n, v := range i.matrix.victims[name] {
 		a, err := i.newAggressor(name, volume, i.victims[v.Name])
 		if err != nil {
 			return err
 		}
 		i.tellRun(i.modeName()+v.Name+" beside "+name, run, nil)
-		p, err := i.pair(ctx, v, a)
+		names, hands := []string{v.Name}, team{i.victims[v.Name]}
+		if n == 0 && !i.off && name != sharing { // the echo's process has no cell to write to
+			names, hands = append(names, control().Name), append(hands, i.control)
+		}
+		pairs, err := i.window(ctx, hands, a)
 		if err != nil {
 			return errs.Wrap(err, "victim %s", v.Name)
 		}
-		p.Victim, p.Aggressor = v.Name, name
-		i.result.add(p, i.off, v.Name == control().Name, run)
-		i.tellRun(i.modeName()+v.Name+" beside "+name, run, &Figures{IOPS: p.IOPS, P50: p.P50, P99: p.P99, MiBPerS: p.AggressorRate})
+		for at, p := range pairs {
+			p.Victim, p.Aggressor = names[at], name
+			i.result.add(p, i.off, hands[at] == i.control, run)
+			i.tellRun(i.modeName()+p.Victim+" beside "+name, run, &Figures{IOPS: p.IOPS, P50: p.P50, P99: p.P99, MiBPerS: p.AggressorRate})
+		}
 	}
 	return nil
 }
@@ -169,8 +172,8 @@ func (i *interference) modeName() string {
 	return "qos on: "
 }
 
-// pair measures one victim beside one aggressor.
-func (i *interference) pair(ctx context.Context, v Case, a aggressor) (p *Pair, err error) {
+// window measures a victim, and the control if it follows in hands, beside one aggressor.
+func (i *interference) window(ctx context.Context, hands team, a aggressor) (pairs []*Pair, err error) {
 	if err := a.begin(ctx); err != nil {
 		return nil, errors.Join(err, a.close())
 	}
@@ -180,16 +183,13 @@ func (i *interference) pair(ctx context.Context, v Case, a aggressor) (p *Pair, 
 		}
 	}()
 	time.Sleep(leadIn)
-	h, o := i.control, i.echo
-	if v.Name != control().Name {
-		h, o = i.victims[v.Name], order{Do: orderRun, Seconds: i.Seconds}
-	}
-	meter := i.target.with(append(a.pids(), h.pid()))
+	orders := []order{{Do: orderRun, Seconds: i.Seconds}, i.echo}
+	meter := i.target.with(append(a.pids(), hands.pids()...))
 	before, err := meter.read()
 	if err != nil {
 		return nil, err
 	}
-	r, err := h.do(ctx, o)
+	reports, err := hands.all(ctx, func(n int) order { return orders[n] })
 	if err != nil {
 		return nil, err
 	}
@@ -198,18 +198,22 @@ func (i *interference) pair(ctx context.Context, v Case, a aggressor) (p *Pair, 
 		return nil, err
 	}
 	i.others = append(i.others, after.othersBusy(before))
-	s, err := newSample([]*tally{r.Tally})
-	if err != nil {
+	var f PairFigures
+	for _, seconds := range after.used(before) {
+		f.Cores += seconds / max(after.at.Sub(before.at).Seconds(), 1e-3)
+	}
+	if f.AggressorRate, err = a.end(ctx, reports[0].Tally.Bytes); err != nil {
 		return nil, err
 	}
-	p = &Pair{Quantiles: s.quantiles}
-	p.P50, p.P99, p.P999, p.IOPS, p.Unserved = s.P50, s.P99, s.P999, s.IOPS, float64(r.Tally.Unserved)
-	for _, seconds := range after.used(before) {
-		p.Cores += seconds
+	for _, r := range reports {
+		s, err := newSample([]*tally{r.Tally})
+		if err != nil {
+			return nil, err
+		}
+		f.P50, f.P99, f.P999, f.IOPS, f.Unserved = s.P50, s.P99, s.P999, s.IOPS, float64(r.Tally.Unserved)
+		pairs = append(pairs, &Pair{PairFigures: f, Quantiles: s.quantiles})
 	}
-	p.Cores /= max(after.at.Sub(before.at).Seconds(), 1e-3)
-	p.AggressorRate, err = a.end(ctx, r.Tally.Bytes)
-	return p, err
+	return pairs, nil
 }
 
 // describe fills in what was measured on what.

@@ -18,8 +18,9 @@ func victims() []Case {
 }
 
 // control is the victim that uses nothing of strake: 4 KiB over bare TCP. What
-// happens to it, the machine does, not the cell.
-func control() Case { return Case{Name: "tcp-echo", Block: 4 * kib, Depth: 1, Rate: 250} }
+// happens to it, the machine does, not the cell. Its rate keeps it out of step with
+// the victim beside it.
+func control() Case { return Case{Name: "tcp-echo", Block: 4 * kib, Depth: 1, Rate: 241} }
 
 // alone is the aggressor that does nothing.
 const alone = "none"

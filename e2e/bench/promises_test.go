@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"flag"
 	"slices"
 	"testing"
 	"time"
@@ -21,8 +22,13 @@ const (
 	promiseWindow, promiseWindows = 10, 5
 )
 
+// Each device keeps its part of a promise to a load that has work waiting there. A shallow
+// one leaves some devices without now and then, and idle time earns no credit.
+var promiseDepth = flag.Int("promises.depth", 256, "reads that each load of BenchmarkPromises has under way")
+
 // BenchmarkPromises is for people: what real processes get of reservations, limits and
-// weights on six emulated devices, two loads of 1 MiB reads beside each other. It wants a
+// weights on six emulated devices, two loads of 256 KiB reads beside each other. The volume
+// is 5+1, so that its data lies on as many devices as the cell's capacity counts. It wants a
 // quiet machine: where timers are late, emulated devices are slow.
 //
 //	go test ./e2e/bench -run '^$' -bench Promises -benchtime 1x
@@ -31,7 +37,7 @@ func BenchmarkPromises(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	p := &promises{b: b, bench: bench{Options: Options{Binary: binary, Chunkds: 6, K: matrixK, M: matrixM, Size: 256 * mib, Seed: 1, Seconds: settling + promiseWindow*promiseWindows,
+	p := &promises{b: b, bench: bench{Options: Options{Binary: binary, Chunkds: 6, K: 5, M: 1, Size: 256 * mib, Seed: 1, Seconds: settling + promiseWindow*promiseWindows,
 		Emulate: promisedDevices, Dir: b.TempDir(), Progress: func(Event) {}}, filled: map[string]bool{}, crew: newCrew(binary)}}
 	defer p.crew.close()
 	if p.target, err = newTarget(b.Context(), p.Options); err != nil {
@@ -82,7 +88,7 @@ func (p *promises) run(b *testing.B, classes ...string) []float64 {
 			b.Fatal(err)
 		}
 		defer h.dismiss()
-		j := job{Cell: p.target.address, Volume: p.volume, Case: Case{Block: mib, Depth: 16, Random: true, Class: class}, Size: p.Size, Seed: uint64(i), Clients: 1, Gen: readGen}
+		j := job{Cell: p.target.address, Volume: p.volume, Case: Case{Block: 256 * kib, Depth: *promiseDepth, Random: true, Class: class}, Size: p.Size, Seed: uint64(i), Clients: 1, Gen: readGen}
 		if _, err := h.do(b.Context(), order{Do: orderOpen, Job: &j}); err != nil {
 			b.Fatal(err)
 		}
@@ -147,6 +153,12 @@ func (p *promises) reservation(b *testing.B) {
 	p.set(b, "checkpoint", func(c *client.Class) { c.Weight = 10000 })
 	ask := client.Reservation{Job: "bench", Class: "training", Rate: client.Rate{Bytes: 1}, TTL: time.Hour}
 	dry, err := p.target.cell.Reserve(b.Context(), ask, true)
+	untold := func(d client.DeviceCapacity) bool { return d.How != "calibrated" }
+	for err == nil && (dry.Unmeasured > 0 || slices.ContainsFunc(dry.Devices, untold)) { // until the next heartbeats
+		if err = pause(b.Context()); err == nil {
+			dry, err = p.target.cell.Reserve(b.Context(), ask, true)
+		}
+	}
 	if err != nil {
 		b.Fatal(err)
 	}
