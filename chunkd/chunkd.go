@@ -83,7 +83,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		s.Close()
 		return nil, err
 	}
-	s.log.Info("chunk server started", "server", s.ID(), "cell", fmt.Sprintf("%x", uint64(s.identity.cell)), "data", s.dataAddress, "control", s.controlAddress, "devices", len(s.devices))
+	s.log.Info("chunk server started", "server", s.ID(), "cell", fmt.Sprintf("%016x", uint64(s.identity.cell)), "data", s.dataAddress, "control", s.controlAddress, "devices", len(s.devices))
 	return s, nil
 }
 

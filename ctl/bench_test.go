@@ -25,6 +25,7 @@ func TestBenchHelpsItself(t *testing.T) {
 func TestBenchRefusesBeforeItStarts(t *testing.T) {
 	for _, args := range [][]string{
 		{"bench", "--case", "warpread"}, {"bench", "--seconds", "0"}, {"bench", "--chunkds", "1"}, {"bench", "--clients", "0"},
+		{"bench", "rebuild", "--m", "0"}, {"bench", "rebuild", "--emulate-device", "bad"},
 		{"bench", "--size", "1MiB"}, {"bench", "--trace", "/nonexistent/f"}, {"bench", "interference", "--trace", "/nonexistent/f"}, {"bench", "--cell", "127.0.0.1:1"}, {"bench", "report"}, {"bench", "report", "x", "--from", "/nonexistent"},
 	} {
 		out, bad, code := run(append(args, "-o", "json")...)

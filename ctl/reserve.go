@@ -82,7 +82,7 @@ func capacityLines(w io.Writer, devices []client.DeviceCapacity, unmeasured int)
 
 func expectedText(a client.Admission) string {
 	if a.Expected == 0 {
-		return "no reservation that ends makes room for it: ask for less, or add servers"
+		return "no reservation that ends makes room for it: `strake server calibrate` if the devices can do more than they have shown, else ask for less, or add servers"
 	}
 	return fmt.Sprintf("enough ends in %v unless it is renewed", a.Expected.Round(time.Second))
 }

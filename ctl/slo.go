@@ -89,7 +89,10 @@ func sloTable(w io.Writer, list []attainment) {
 	var rows [][]string
 	for _, o := range list {
 		met := "met"
-		if !o.Met {
+		switch {
+		case o.Judged1h == 0:
+			met = "no requests"
+		case !o.Met:
 			met = "MISSED"
 		}
 		rows = append(rows, []string{o.Class, sloText(client.Class{SLO: time.Duration(o.P99Ns), SLOBytes: o.Bytes}), fmt.Sprintf("%.3f%%", 100*o.Kept5m), fmt.Sprintf("%.2f", o.Burn5m),

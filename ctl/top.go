@@ -18,7 +18,8 @@ func (a *app) topCommand() *cobra.Command {
 		Use: "top", Short: "show what classes, servers and volumes do now", Args: exactArgs(0),
 		Long: `Show, again and again, what each class, server and volume does: rates, the time in the queue
 apart from the time at the device, and how much of the devices' time each class takes. At a
-terminal the view stays in place; else, and with -o json, one follows the other.`,
+terminal the view stays in place; else, and with -o json, one follows the other.
+Bytes are what devices move, so writes count with their parity; the network leaves loopback out.`,
 		Example: "  strake top\n  strake top --interval 5s --rounds 1 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if interval < 100*time.Millisecond || rounds < 0 {

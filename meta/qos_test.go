@@ -44,7 +44,7 @@ func measuredCell(t *testing.T) *apiClient {
 func TestARefusalSaysWhatIsFreeShortAndExpected(t *testing.T) {
 	c := measuredCell(t)
 	_, err := call(c, pb.MetaClient.Reserve, &pb.ReserveRequest{Command: 2, Reservation: job("b", 1000, 0, 60_000)})
-	if !errors.Is(err, errs.NoSpace) || !strings.Contains(err.Error(), "800 or 80 are free") || !strings.Contains(errs.HintOf(err), "200 bytes/s and 0 ops/s are short; enough ends in") {
+	if !errors.Is(err, errs.NoSpace) || !strings.Contains(err.Error(), "800 bytes/s or 80 ops/s are free") || !strings.Contains(errs.HintOf(err), "200 bytes/s and 0 ops/s are short; enough ends in") {
 		t.Errorf("more than is free: %v; %s", err, errs.HintOf(err))
 	}
 	_, err = call(c, pb.MetaClient.Reserve, &pb.ReserveRequest{Command: 3, Reservation: job("b", 2001, 0, 60_000)})

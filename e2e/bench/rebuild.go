@@ -43,7 +43,7 @@ type RebuildFigures struct {
 	MiBPerS float64 `json:"mib_per_s"`
 	// OfBound is the rate over the survivors' bandwidth / (k+1): a byte made again is k
 	// read and one written. 0 unless devices are emulated with a rate.
-	OfBound   float64 `json:"ratio_to_bound"`
+	OfBound   float64 `json:"ratio_to_bound,omitempty"`
 	CPUPerGiB float64 `json:"cpu_s_per_gib"` // of all servers
 	// Of 4 KiB reads in the class for inference, in microseconds: with all servers well,
 	// with the one gone, and while it is rebuilt.
@@ -62,6 +62,9 @@ func (f *RebuildFigures) fields() []*float64 {
 func Rebuild(ctx context.Context, o Options) (*Rebuilt, error) {
 	if o.Cell != "" {
 		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "it destroys a server: a cell that is in use can't be measured").WithHint("leave --cell out")
+	}
+	if o.K < 1 || o.M < 1 {
+		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "geometry %d+%d: a rebuild needs data and parity", o.K, o.M).WithHint("--k 4 --m 2")
 	}
 	if o.Chunkds <= o.K+o.M {
 		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "%d servers less one have no place for %d+%d", o.Chunkds, o.K, o.M).
@@ -99,7 +102,7 @@ func (r *Rebuilt) Text(w io.Writer) {
 		return []string{name, bytesText(f.Bytes), fmt.Sprintf("%.1f", f.Seconds), fmt.Sprintf("%.1f", f.MiBPerS), bound,
 			fmt.Sprintf("%.2f", f.CPUPerGiB), micros(f.Healthy), micros(f.Degraded), micros(f.During)}
 	}
-	columns(w, "RUNS,REBUILT,SECONDS,MiB/s,OF BOUND,CPU s/GiB,READ p99 us,DEGRADED,REBUILDING",
+	columns(w, "RUNS,REBUILT,SECONDS,MiB/s,OF BOUND,CPU s/GiB,READ p99 us,DEGRADED p99,REBUILDING p99",
 		[][]string{row("median", r.RebuildFigures), row("least", r.Min), row("greatest", r.Max)})
 }
 

@@ -7,6 +7,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/vfs"
 )
 
 const (
@@ -60,7 +61,7 @@ func (o Options) check() error {
 	const op = "bench"
 	switch {
 	case o.Seconds <= 0 || o.Repeat < 1 || o.Repeat > maxRepeat:
-		return errs.New(errs.InvalidArgument, op, "%g seconds, %d times", o.Seconds, o.Repeat).WithHint("--seconds 5 --repeat 5")
+		return errs.New(errs.InvalidArgument, op, "runs of %g seconds, %d of them: a run takes some time, and there are 1 to %d", o.Seconds, o.Repeat, maxRepeat).WithHint("--seconds 5 --repeat 5")
 	case o.Clients < 1 || o.Clients > maxClients:
 		return errs.New(errs.InvalidArgument, op, "%d clients", o.Clients).WithHint("1 to %d", maxClients)
 	case o.Size < 16*mib || o.Size%bodyBytes != 0:
@@ -68,7 +69,8 @@ func (o Options) check() error {
 	case o.Cell != "" && o.Volume == "":
 		return errs.New(errs.InvalidArgument, op, "no volume named in the cell").WithHint("--volume NAME: the bench writes to it")
 	}
-	return nil
+	_, err := vfs.ParseShape(o.Emulate)
+	return err
 }
 
 // bench is one run of the bench.

@@ -130,7 +130,8 @@ func less(a, b qos.Rate) qos.Rate { return qos.Rate{Bytes: a.Bytes - b.Bytes, Op
 // shortOf says what is free, what is short, and when more is expected.
 func shortOf(op string, want qos.Rate, r *pb.ReserveReply, unmeasured int) error {
 	free := qos.Free(rateIn(r.Capacity), rateIn(r.Reserved))
-	err := errs.New(errs.NoSpace, op, "%d bytes/s and %d ops/s are wanted, %d or %d are free: the cell was measured to do %d or %d less one server, of which %d and %d are reserved",
+	err := errs.New(errs.NoSpace, op, "%d bytes/s and %d ops/s are wanted, %d bytes/s or %d ops/s are free: "+
+		"the cell was measured to do %d bytes/s or %d ops/s less one server, of which %d and %d are reserved",
 		want.Bytes, want.Ops, free.Bytes, free.Ops, r.Capacity.Bytes, r.Capacity.Ops, r.Reserved.Bytes, r.Reserved.Ops)
 	switch {
 	case r.ExpectedMs > 0:
@@ -138,7 +139,7 @@ func shortOf(op string, want qos.Rate, r *pb.ReserveReply, unmeasured int) error
 	case unmeasured > 0:
 		return err.WithHint("%d devices were never measured and count for nothing until they have served some load (`strake reserve ls` tells): `strake server calibrate`, and ask again", unmeasured)
 	}
-	return err.WithHint("ask for less, or add servers: no reservation that ends makes room for that")
+	return err.WithHint("no reservation that ends makes room for that: `strake server calibrate` if the devices can do more than they have shown, else ask for less, or add servers")
 }
 
 // RenewReservation implements pb.MetaServer.

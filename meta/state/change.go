@@ -56,7 +56,7 @@ func (c ChangeDevices) change(d *Device, r *Result) {
 	switch c.Change {
 	case DrainDevice:
 		if d.Wish != WishDrained {
-			r.emit(DeviceDrained{d.ID})
+			r.emit(DrainBegun{d.ID})
 		}
 		d.Wish, d.State = WishDrained, d.drained()
 	case UndrainDevice:

@@ -128,7 +128,7 @@ type (
 	ShardRepaired   struct{ Shard layout.ShardKey } // in place
 	RebalanceBegan  struct{}
 	RebalanceEnded  struct{ Why string }             // empty: people ended it
-	DeviceDrained   struct{ Device layout.DeviceID } // by wish; it is emptied from now on
+	DrainBegun      struct{ Device layout.DeviceID } // by wish; it is emptied from now on
 	DeviceRemoved   struct{ Device layout.DeviceID } // by wish, for ever
 	ServerForgotten struct{ Server layout.ServerID }
 	ClassChanged    struct {
@@ -180,7 +180,7 @@ func (ShardLost) event()          {}
 func (ShardRepaired) event()      {}
 func (RebalanceBegan) event()     {}
 func (RebalanceEnded) event()     {}
-func (DeviceDrained) event()      {}
+func (DrainBegun) event()         {}
 func (DeviceRemoved) event()      {}
 func (ServerForgotten) event()    {}
 func (ClassChanged) event()       {}
