@@ -36,7 +36,7 @@ func TestAVictimThatCannotBeReadDoesNotEndTheCleaning(t *testing.T) {
 	closed(t, v)
 	for _, s := range c.Chunkds { // the second row, the odd block of every unit, and a shard's parity
 		for _, name := range fresh {
-			if _, err := s.Disk.Stat("shards/" + name); err == nil {
+			if info, err := s.Disk.Stat("shards/" + name); err == nil && info.Size() > 0 { // spares are empty, and may not be gone yet
 				if err := s.Disk.FlipBit("shards/"+name, block+100, 3); err != nil {
 					t.Fatal(err)
 				}
