@@ -124,6 +124,12 @@ func (s *Store) writeUnits(sh *shard, units []Unit, views []format.View, turns T
 		return err
 	}
 	defer s.files.release(file)
+	r := s.table.row(sh.slot)
+	if r.state != format.ShardFinalized {
+		if err := file.stretch(int64(r.lengthBytes())); err != nil {
+			return err
+		}
+	}
 	wrote := false
 	for i := range units {
 		if len(units[i].Payload) == 0 {
@@ -140,7 +146,7 @@ func (s *Store) writeUnits(sh *shard, units []Unit, views []format.View, turns T
 	if err := file.Sync(); err != nil {
 		return err
 	}
-	vfs.DropCached(file.File) // who reads it back wants to know what the device has
+	vfs.DropCached(file.File) // for who reads it back where the page cache can't be passed by
 	return nil
 }
 

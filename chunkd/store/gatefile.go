@@ -23,6 +23,15 @@ func (f *gateFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
+func (f *gateFile) ReadDirect(p []byte, off int64) (int, error) {
+	if err := f.gate.dev.err(); err != nil {
+		return 0, err
+	}
+	n, err := f.File.ReadDirect(p, off)
+	f.gate.dev.read.Add(uint64(n))
+	return n, err
+}
+
 func (f *gateFile) ReadvAt(bufs [][]byte, off int64) (int, error) {
 	if err := f.gate.dev.err(); err != nil {
 		return 0, err

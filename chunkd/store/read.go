@@ -8,6 +8,7 @@ import (
 	"strake/chunkd/format"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/vfs"
 	"strake/proto/frame"
 )
 
@@ -16,14 +17,27 @@ import (
 // stripe covers reads as zeros. The bytes are not verified here: their CRCs are,
 // by the reader. A unit that is known to be damaged is Corrupt.
 func (s *Store) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
-	n, err := s.read(ref, ranges, dst)
+	return s.read(ref, ranges, dst, vfs.File.ReadAt)
+}
+
+// ReadDirect is Read past the page cache, if dst is aligned (vfs.AlignedBytes). A scrub
+// must see what the device has, and a rebuild must not push out what clients read.
+func (s *Store) ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
+	return s.read(ref, ranges, dst, vfs.File.ReadDirect)
+}
+
+// fileRead is one of the ways to read a file.
+type fileRead func(f vfs.File, p []byte, off int64) (int, error)
+
+func (s *Store) read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte, how fileRead) (int, error) {
+	n, err := s.readRanges(ref, ranges, dst, how)
 	if err != nil {
 		return 0, typedRead(err, "read shard %v", ref.ShardKey)
 	}
 	return n, nil
 }
 
-func (s *Store) read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
+func (s *Store) readRanges(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte, how fileRead) (int, error) {
 	r, file, sh, err := s.openRead(ref)
 	if err != nil {
 		return 0, err
@@ -42,7 +56,7 @@ func (s *Store) read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (
 				return 0, err
 			}
 		}
-		if err := s.readRange(sh, file, g.Offset, dst[n:n+int(g.Length)]); err != nil {
+		if err := s.readRange(sh, file, g.Offset, dst[n:n+int(g.Length)], how); err != nil {
 			return 0, err
 		}
 		n += int(g.Length)
@@ -87,14 +101,14 @@ func (r *row) checkRange(g frame.ReadRange) error {
 // readRange reads one range. A unit may move from memory to the log to the data
 // file while it is read; drops counts the moves, and when one came between, the
 // range is read again.
-func (s *Store) readRange(sh *shard, file *handle, off layout.ShardOffset, p []byte) error {
+func (s *Store) readRange(sh *shard, file *handle, off layout.ShardOffset, p []byte, how fileRead) error {
 	if sh == nil {
-		return readFile(file, int64(off), p)
+		return readFile(file, int64(off), p, how)
 	}
 	for {
 		drops, covered := sh.look(off, len(p))
 		if !covered {
-			if err := readFile(file, int64(off), p); err != nil {
+			if err := readFile(file, int64(off), p, how); err != nil {
 				return err
 			}
 		}
@@ -106,8 +120,8 @@ func (s *Store) readRange(sh *shard, file *handle, off layout.ShardOffset, p []b
 }
 
 // readFile reads from a data file; what lies past its end reads as zeros.
-func readFile(file *handle, off int64, p []byte) error {
-	n, err := file.ReadAt(p, off)
+func readFile(file *handle, off int64, p []byte, how fileRead) error {
+	n, err := how(file.File, p, off)
 	if errors.Is(err, io.EOF) {
 		clear(p[n:])
 		return nil

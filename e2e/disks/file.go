@@ -39,6 +39,9 @@ func (r *remoteFile) ReadAt(p []byte, off int64) (int, error) {
 	return r.ReadvAt([][]byte{p}, off)
 }
 
+// ReadDirect implements vfs.File.
+func (r *remoteFile) ReadDirect(p []byte, off int64) (int, error) { return r.ReadAt(p, off) }
+
 // ReadvAt implements vfs.File.
 func (r *remoteFile) ReadvAt(bufs [][]byte, off int64) (int, error) {
 	var want int64

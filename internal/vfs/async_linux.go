@@ -10,19 +10,19 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// asyncDepth is how many writes of a file system the kernel has at once; others hold
+// asyncDepth is how many transfers of a file system the kernel has at once; others hold
 // a thread each.
 const asyncDepth = 64
 
-// async has the kernel write past the page cache while no thread waits for it (Linux
-// AIO). A thread that waits in a system call keeps a processor of the Go scheduler,
+// async has the kernel read and write past the page cache while no thread waits for it
+// (Linux AIO). A thread that waits in a system call keeps a processor of the Go scheduler,
 // and wakes the scheduler's watchdog, which then looks every few microseconds what
-// became of it: that took more processor time than the write itself.
+// became of it: that took more processor time than the transfer itself.
 //
-// A write takes a slot, is submitted, and waits. One of those who wait is the reaper:
+// A transfer takes a slot, is submitted, and waits. One of those who wait is the reaper:
 // it waits for the kernel's event, as one waits for a socket, and hands out what is
-// done; with its own write done it leaves that to another. So a write alone is handed
-// over to nobody, and no goroutine outlives the writes.
+// done; with its own done it leaves that to another. So a transfer alone is handed
+// over to nobody, and no goroutine outlives the transfers.
 type async struct {
 	once  sync.Once // makes what follows, to the blank line
 	queue uintptr   // the kernel's; 0: there is none
@@ -35,13 +35,13 @@ type async struct {
 	count int
 
 	mu      sync.Mutex // guards all below
-	slots   [asyncDepth]asyncWrite
+	slots   [asyncDepth]asyncSlot
 	free    []int // slots that nobody has
 	reaping bool
 }
 
-// asyncWrite is one write. What it writes stays referred to until it is done.
-type asyncWrite struct {
+// asyncSlot is one transfer. Its bytes stay referred to until it is done.
+type asyncSlot struct {
 	control ioControl
 	bytes   []byte
 	taken   bool
@@ -73,11 +73,12 @@ type ioEvent struct {
 }
 
 const (
+	ioRead       = 0 // IOCB_CMD_PREAD
 	ioWrite      = 1 // IOCB_CMD_PWRITE
 	ioTellsEvent = 1 // IOCB_FLAG_RESFD
 )
 
-// start asks the kernel for a queue; without one all writes hold a thread.
+// start asks the kernel for a queue; without one all transfers hold a thread.
 func (a *async) start() {
 	fd, err := unix.Eventfd(0, unix.EFD_NONBLOCK|unix.EFD_CLOEXEC)
 	if err != nil {
@@ -99,10 +100,10 @@ func (a *async) start() {
 	}
 }
 
-// write writes p at off. ok is false when the kernel did not take it: then nothing was
-// written, and the caller has to do it. It must not lengthen the file, for which the
-// kernel would wait right away.
-func (a *async) write(fd uintptr, p []byte, off int64, flags int) (n int, ok bool, err error) {
+// transfer reads or writes p at off. ok is false when the kernel did not take it: then
+// nothing was done, and the caller has to do it. It must not lengthen the file, for which
+// the kernel would wait right away.
+func (a *async) transfer(opcode uint16, fd uintptr, p []byte, off int64, flags int) (n int, ok bool, err error) {
 	a.once.Do(a.start)
 	w := a.take()
 	if w == nil {
@@ -110,7 +111,7 @@ func (a *async) write(fd uintptr, p []byte, off int64, flags int) (n int, ok boo
 	}
 	w.bytes = p
 	c := &w.control
-	c.flags, c.opcode, c.fd, c.off = uint32(flags), ioWrite, uint32(fd), off
+	c.flags, c.opcode, c.fd, c.off = uint32(flags), opcode, uint32(fd), off
 	c.buf, c.n = uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p)))), uint64(len(p))
 	c.options, c.eventFd = ioTellsEvent, a.fd
 	// The Go scheduler is told: submitting may wait for the file system's journal or for
@@ -129,7 +130,7 @@ func (a *async) write(fd uintptr, p []byte, off int64, flags int) (n int, ok boo
 }
 
 // take gives a free slot; nil when there is none.
-func (a *async) take() *asyncWrite {
+func (a *async) take() *asyncSlot {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if len(a.free) == 0 {
@@ -142,9 +143,9 @@ func (a *async) take() *asyncWrite {
 	return w
 }
 
-// put frees a slot. Whoever leaves, also with a write that the kernel refused, wakes
+// put frees a slot. Whoever leaves, also with a transfer that the kernel refused, wakes
 // another to be the reaper if there is none.
-func (a *async) put(w *asyncWrite) {
+func (a *async) put(w *asyncSlot) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	w.taken, w.bytes = false, nil
@@ -161,7 +162,7 @@ func (a *async) put(w *asyncWrite) {
 }
 
 // wait returns once w is done.
-func (a *async) wait(w *asyncWrite) {
+func (a *async) wait(w *asyncSlot) {
 	for {
 		a.mu.Lock()
 		done, reap := w.done, !w.done && !a.reaping
@@ -179,10 +180,10 @@ func (a *async) wait(w *asyncWrite) {
 }
 
 // reap hands out what is done, until w is.
-func (a *async) reap(w *asyncWrite) {
+func (a *async) reap(w *asyncSlot) {
 	for done := false; !done; {
 		if err := a.event.Read(a.look); err != nil {
-			panic("the event of asynchronous writes: " + err.Error())
+			panic("the event of asynchronous transfers: " + err.Error())
 		}
 		done = a.handOut(w)
 	}
@@ -199,8 +200,8 @@ func (a *async) collect(uintptr) bool {
 	return a.count > 0
 }
 
-// handOut wakes those whose writes are done. With w done its owner reaps no more.
-func (a *async) handOut(w *asyncWrite) bool {
+// handOut wakes those whose transfers are done. With w done its owner reaps no more.
+func (a *async) handOut(w *asyncSlot) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, e := range a.found[:a.count] {
@@ -215,7 +216,7 @@ func (a *async) handOut(w *asyncWrite) bool {
 }
 
 // tell has a waiter look again; one that was told already will.
-func (w *asyncWrite) tell() {
+func (w *asyncSlot) tell() {
 	select {
 	case w.wake <- struct{}{}:
 	default:

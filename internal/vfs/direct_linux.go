@@ -12,7 +12,7 @@ import (
 )
 
 // direct is a file's second descriptor, one that passes the page cache by. It is
-// opened with the first direct write.
+// opened with the first direct transfer.
 type direct struct {
 	once   sync.Once
 	file   *osFile // nil: there is none; set by once, as is sector
@@ -68,6 +68,34 @@ func (d *direct) close() error {
 	return d.file.Close()
 }
 
+// ReadDirect implements File with O_DIRECT. What that leaves, at the end of the file or
+// where it can't be, is read as ever.
+func (o *osFile) ReadDirect(p []byte, off int64) (n int, err error) {
+	if o.memory || len(p) == 0 {
+		return o.ReadAt(p, off)
+	}
+	if d := o.direct.of(o.f, o.memory); d != nil && alignedTo(p, off, o.direct.sector) {
+		n, err = o.readDirect(d, p, off)
+	}
+	if n == len(p) || err != nil && !errors.Is(err, unix.EINVAL) {
+		return n, err
+	}
+	more, err := o.ReadAt(p[n:], off+int64(n))
+	return n + more, err
+}
+
+// readDirect reads once through d, the second descriptor.
+func (o *osFile) readDirect(d *osFile, p []byte, off int64) (n int, err error) {
+	err = d.call("pread", func(fd int) (err error) {
+		var taken bool
+		if n, taken, err = o.direct.async.transfer(ioRead, uintptr(fd), p, off, 0); !taken {
+			n, err = unix.Pread(fd, p, off)
+		}
+		return err
+	})
+	return max(n, 0), err
+}
+
 // WriteDirect implements File with O_DIRECT, and O_DSYNC where it shall be
 // durable: one system call, and no copy. Where that can't be, it is a write, and
 // a fdatasync or the begin of one.
@@ -111,7 +139,7 @@ func (o *osFile) writeDirect(d *osFile, p []byte, off int64, durable bool) (n in
 	err = d.call("pwritev2", func(fd int) (err error) {
 		n, err = vector(func(fd int, iovs [][]byte, off int64) (int, error) {
 			if inside {
-				if n, ok, err := o.direct.async.write(uintptr(fd), iovs[0], off, flags); ok {
+				if n, ok, err := o.direct.async.transfer(ioWrite, uintptr(fd), iovs[0], off, flags); ok {
 					return n, err
 				}
 			}

@@ -15,6 +15,14 @@ func (f *faultFile) ReadAt(p []byte, off int64) (int, error) {
 	return f.below.ReadAt(p, off)
 }
 
+// ReadDirect implements File.
+func (f *faultFile) ReadDirect(p []byte, off int64) (int, error) {
+	if err := f.fs.begin(OpRead, f.path); err != nil {
+		return 0, err
+	}
+	return f.below.ReadDirect(p, off)
+}
+
 // WriteAt implements File.
 func (f *faultFile) WriteAt(p []byte, off int64) (int, error) {
 	if err := f.fs.begin(OpWrite, f.path); err != nil {

@@ -81,6 +81,9 @@ func (f *memFile) WriteAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
+// ReadDirect implements File.
+func (f *memFile) ReadDirect(p []byte, off int64) (int, error) { return f.ReadAt(p, off) }
+
 // ReadvAt implements File.
 func (f *memFile) ReadvAt(bufs [][]byte, off int64) (int, error) {
 	total := 0

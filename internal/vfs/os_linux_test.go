@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"strake/internal/vfs"
 	"strake/internal/vfs/vfstest"
 )
@@ -120,5 +122,33 @@ func TestOSReadAllocatesNothing(t *testing.T) {
 	}
 	if n := testing.AllocsPerRun(100, func() { f.ReadAt(p, 0) }); n > 0 && !raceEnabled {
 		t.Fatalf("%v allocations", n)
+	}
+}
+
+// A scrub that is served from the page cache would not see what rots below it.
+func TestADirectReadAsksTheDeviceForWhatIsCached(t *testing.T) {
+	f, err := openOS(t).Create("a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	p := vfs.AlignedBytes(1 << 20)
+	if _, err := f.WriteDirect(p, 0, true); err != nil {
+		t.Fatal(err)
+	}
+	fromDevice := func(read func([]byte, int64) (int, error)) int64 {
+		var before, after unix.Rusage
+		_ = unix.Getrusage(unix.RUSAGE_SELF, &before)
+		if _, err := read(p, 0); err != nil {
+			t.Fatal(err)
+		}
+		_ = unix.Getrusage(unix.RUSAGE_SELF, &after)
+		return (after.Inblock - before.Inblock) * 512
+	}
+	if fromDevice(f.ReadAt) < int64(len(p)) {
+		t.Skip("this file system has no device whose reads are counted")
+	}
+	if n := fromDevice(f.ReadDirect); n < int64(len(p)) {
+		t.Errorf("%d of %d bytes came from the device", n, len(p))
 	}
 }

@@ -16,6 +16,12 @@ func (f *shapeFile) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
+// ReadDirect implements File.
+func (f *shapeFile) ReadDirect(p []byte, off int64) (int, error) {
+	defer f.fs.disk.wait(f.fs.read(len(p)))
+	return f.File.ReadDirect(p, off)
+}
+
 // ReadvAt implements File.
 func (f *shapeFile) ReadvAt(bufs [][]byte, off int64) (int, error) {
 	total := 0

@@ -77,6 +77,10 @@ type File interface {
 	ReadvAt(bufs [][]byte, off int64) (int, error)
 	// WritevAt writes the buffers one after another at off.
 	WritevAt(bufs [][]byte, off int64) (int, error)
+	// ReadDirect is ReadAt for who wants to know what the device has, or reads bytes
+	// once: past the page cache where a WriteDirect would pass it by, else through it.
+	// It sees what was written and not synced.
+	ReadDirect(p []byte, off int64) (int, error)
 	// WriteDirect is WriteAt for bytes that nobody is about to read: they go to the
 	// device at once, past the page cache where the platform and the file system
 	// can and p and off are aligned to DirectAlign, else through it. With durable

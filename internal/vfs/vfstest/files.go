@@ -71,6 +71,27 @@ func testVectors(t *testing.T, fsys vfs.FS) {
 	}
 }
 
+// testReadDirect: aligned or not, over the end or not, and with nothing synced.
+func testReadDirect(t *testing.T, fsys vfs.FS) {
+	f := create(t, fsys, "a")
+	write(t, f, strings.Repeat("direct_", 3000), 0)
+	memory := vfs.AlignedBytes(32 << 10)
+	for _, c := range []struct {
+		from, to int
+		off      int64
+	}{{0, 8192, 4096}, {1, 4097, 0}, {0, 100, 3}, {0, 32 << 10, 0}, {0, 4096, 1 << 20}, {0, 0, 0}} {
+		got, want := memory[c.from:c.to], make([]byte, c.to-c.from)
+		n, err := f.ReadDirect(got, c.off)
+		m, end := f.ReadAt(want, c.off)
+		if err != end {
+			t.Fatalf("%+v: got %v, want %v", c, err, end)
+		}
+		equal(t, got[:n], want[:m])
+	}
+	_, err := f.ReadDirect(memory, -4096)
+	is(t, err, nil)
+}
+
 func testWriteDirect(t *testing.T, fsys vfs.FS) {
 	f := create(t, fsys, "a")
 	whole64 := bytes.Repeat([]byte("direct__"), 8<<10) // memory of its own pages
