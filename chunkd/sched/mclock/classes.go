@@ -109,7 +109,7 @@ func (c *Core) forget(now time.Duration) {
 // retarget finds the smallest latency target in use and the longest quantum that
 // takes no more than half of it; while nobody has a target quanta are long.
 func (c *Core) retarget(now time.Duration) {
-	c.target, c.quick = bulkTarget, false
+	c.target, c.quick, c.targeted = bulkTarget, false, now
 	for i := range c.classes {
 		if cl := &c.classes[i]; cl.used && cl.params.Target > 0 && now-cl.lastUsed <= inUse {
 			c.target, c.quick = min(c.target, cl.params.Target), true
@@ -130,23 +130,33 @@ func (c *Core) retarget(now time.Duration) {
 // tooLong tells whether a quantum of n bytes would break the target. Costs are learnt
 // from a saturated device alone; one that a few callers keep busy, each with a long
 // piece, is never that: there a quantum is too long also when it was seen to take longer
-// than the target with nothing beside it.
+// than the target with nothing beside it, or at best.
 func (c *Core) tooLong(kind, n int) bool {
-	return c.costs.of(kind == 1, n) > c.target/2 || c.latencies[kind][sizeOf(n)].alone > c.target
+	l := &c.latencies[kind][sizeOf(n)]
+	return c.costs.of(kind == 1, n) > c.target/2 || max(l.alone, l.best) > c.target || c.untried(kind, n)
+}
+
+// untried tells whether no piece of n bytes was seen yet, and the longest that was would
+// break the target if all its time went with its bytes. Quanta grow as they prove quick:
+// the first burst of long ones would fill a slow device for a hundred targets.
+func (c *Core) untried(kind, n int) bool {
+	for size := sizeOf(n); size >= 0; size-- {
+		if l := &c.latencies[kind][size]; l.seen > 0 {
+			return size < sizeOf(n) && l.best<<(sizeOf(n)-size) > c.target
+		}
+	}
+	return false
 }
 
 // cutInVain tells whether a quantum of n bytes is slow for being an operation, not for its
 // bytes: at the rate at which the device did pieces as long or longer, they take no more
 // than half of the target. Shorter ones would be as slow, and more. What a longer piece
-// took is out of date once a shorter one takes longer. Of reads it can't be told: the quick
-// ones may have come from the page cache.
+// took is out of date once a shorter one takes longer. Of reads only upkeep's tell: other
+// quick ones may have come from the page cache.
 func (c *Core) cutInVain(kind, n int) bool {
-	if kind == kindOf(false) {
-		return false
-	}
 	var shorter time.Duration
 	for long := n; long <= MaxWrite; long *= 2 {
-		l := &c.latencies[kind][sizeOf(long)]
+		l := c.uncached(kind, long)
 		if l.best > shorter && l.best/time.Duration(long/n) <= c.target/2 {
 			return true
 		}
@@ -159,3 +169,17 @@ func (c *Core) cutInVain(kind, n int) bool {
 
 // Quantum is how many bytes one piece of work should have at most now.
 func (c *Core) Quantum(write bool) int { return c.quanta[kindOf(write)] }
+
+// QuantumOf is Quantum for the reads of one class. Those of a class with a latency target
+// are whole up to wholeRead: others would get their turns between the pieces.
+func (c *Core) QuantumOf(class layout.Class) int {
+	if c.classes[class].params.Target > 0 {
+		return max(c.Quantum(false), wholeRead)
+	}
+	return c.Quantum(false)
+}
+
+const wholeRead = 64 << 10
+
+// Quick tells whether a class with a latency target is in use.
+func (c *Core) Quick() bool { return c.quick }

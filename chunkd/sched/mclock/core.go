@@ -22,6 +22,9 @@ const (
 	// extraWidth is how many requests of classes with a latency target may run
 	// beside the width, see urgent.
 	extraWidth = 4
+	// retargetEvery is how often target and quanta are found anew at least, while they are
+	// a class's: it may be in use no longer, and the device never saturated.
+	retargetEvery = 100 * time.Millisecond
 	// rebaseAt keeps P tags from overflowing.
 	rebaseAt = 1 << 60
 )
@@ -46,8 +49,11 @@ type Core struct {
 	width            width
 	costs            costs
 	latencies        [2][sizes]latency
+	direct           [sizes]latency // of the reads of upkeep alone
+	crowding         crowding
 	target           time.Duration // smallest of the classes in use
 	quick            bool          // one of them has a target
+	targeted         time.Duration // when these were found
 	quanta           [2]int        // of reads and writes
 
 	stat coreStat
@@ -72,7 +78,7 @@ func New(opts Options) *Core {
 	}
 	c.width = width{least: c.opts.MinWidth, most: c.opts.MaxWidth, probed: -probeEvery}
 	c.width.now = min(max(firstWidth, c.opts.MinWidth), c.opts.MaxWidth)
-	c.costs = newCosts(firstCost)
+	c.costs, c.crowding.next = newCosts(firstCost), -slowAfter
 	c.late = errs.New(errs.Deadline, "", "the device can't serve this before its deadline")
 	c.full = errs.New(errs.Overloaded, "", "too many requests of this tenant and class wait for the device").WithHint("back off and try again")
 	c.tooMany = errs.New(errs.Overloaded, "", "more tenants and classes use the device than it keeps apart").WithHint("back off and try again")
@@ -216,10 +222,22 @@ func (c *Core) place(now time.Duration, f *flow) {
 func (c *Core) Done(now time.Duration, r *Request, took time.Duration) {
 	f := c.ended(now, r)
 	f.stat.done(r, took)
+	if !r.Service || r.Upkeep {
+		c.measure(now, r, took)
+	}
+}
+
+// measure learns from a transfer what the device takes. A list of headers is none: it
+// would pass for a long read that is very quick.
+func (c *Core) measure(now time.Duration, r *Request, took time.Duration) {
 	lat := c.latency(r)
 	lat.took(took)
+	if r.Upkeep {
+		c.upkept(now, r, took)
+	}
 	c.width.done(r, took, lat.allowed(c.target, c.quick), lat)
-	if c.quick && lat.alone > c.target && r.Bytes == c.quanta[kindOf(r.Write)] && r.Bytes > MinQuantum {
+	broke := lat.alone > c.target && r.Bytes == c.quanta[kindOf(r.Write)] && r.Bytes > MinQuantum
+	if c.quick && (broke || lat.seen == 1 || now-c.targeted >= retargetEvery) {
 		c.retarget(now)
 	}
 	if c.costs.done(now, c.width.now, r.Write, r.Bytes) {
@@ -277,7 +295,7 @@ func (c *Core) left(now time.Duration, f *flow) {
 func (c *Core) watch(now time.Duration, saturated bool) {
 	c.costs.saturated(now, saturated)
 	if saturated {
-		c.width.saturated(now)
+		c.width.saturated(now, c.quick)
 	}
 }
 

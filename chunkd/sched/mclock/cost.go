@@ -2,6 +2,7 @@ package mclock
 
 import (
 	"math/bits"
+	"slices"
 	"time"
 )
 
@@ -187,6 +188,8 @@ type latency struct {
 	alone time.Duration // with nothing beside; 0: not known
 	best  time.Duration // what the quicker ones take, to whose time no wait for a processor was added; 0: not known
 	seen  int           // requests, up to settled
+
+	lone [loneKept]time.Duration // the last that ran alone, the newest last; 0: there were fewer
 }
 
 // settled is after how many requests a slow first one no longer shows in best.
@@ -202,6 +205,20 @@ func (l *latency) took(d time.Duration) {
 	} else {
 		l.best = min(d, l.best+l.best/64+1)
 	}
+}
+
+// loneKept is of how many requests alone is the median.
+const loneKept = 5
+
+// tookAlone takes in the time of a request that had nothing beside it. An average would
+// not do: one stall in it, and the width grows until all requests are as slow.
+func (l *latency) tookAlone(d time.Duration) {
+	copy(l.lone[:], l.lone[1:])
+	l.lone[loneKept-1] = max(1, d)
+	sorted := l.lone
+	slices.Sort(sorted[:])
+	none, _ := slices.BinarySearch(sorted[:], 1)
+	l.alone = sorted[(none+loneKept-1)/2]
 }
 
 // smooth moves an average an eighth of the way to a sample.

@@ -39,7 +39,8 @@
 // and never less than the device needs to be busy, which is told from how long a
 // request takes alone. The longest piece of work (Quantum) follows the same
 // target, so that on a slow device nobody stands behind a quarter MiB, as far as
-// shorter pieces are any quicker.
+// shorter pieces are any quicker. Where that is not enough, because processors or a bus
+// are short, rebuilds and scrubs are slowed down (Rest).
 //
 // Invariants (Check names the one that is broken):
 //

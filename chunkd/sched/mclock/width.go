@@ -16,8 +16,10 @@ const (
 	// roundMin is the fewest completions that the width is judged by.
 	roundMin = 8
 	// probeEvery is how often, while saturated, a few requests run alone to see
-	// what the device takes without a queue. probeRequests is how many.
+	// what the device takes without a queue; probeQuickly while a class has a target,
+	// which suffers for as long as that is overrated. probeRequests is how many.
 	probeEvery    = 10 * time.Second
+	probeQuickly  = time.Second
 	probeRequests = 8
 	// inUse is how long after its last request a class's target still counts.
 	inUse = 10 * time.Second
@@ -48,9 +50,9 @@ func (w *width) allows() int {
 }
 
 // saturated notes that requests wait because the width is used up.
-func (w *width) saturated(now time.Duration) {
+func (w *width) saturated(now time.Duration, quick bool) {
 	w.wanted = true
-	if now-w.probed >= probeEvery {
+	if since := now - w.probed; since >= probeEvery || quick && since >= probeQuickly {
 		w.probed, w.probe = now, probeRequests
 	}
 }
@@ -78,7 +80,7 @@ func (l *latency) allowed(target time.Duration, quick bool) time.Duration {
 func (w *width) done(r *Request, took, allowed time.Duration, lat *latency) {
 	if w.lone == r {
 		w.lone = nil
-		smooth(&lat.alone, took)
+		lat.tookAlone(took)
 	}
 	if w.probe > 0 {
 		w.probe--

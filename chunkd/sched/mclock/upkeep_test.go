@@ -1,0 +1,140 @@
+package mclock
+
+import (
+	"testing"
+	"time"
+
+	"strake/internal/layout"
+)
+
+// single serves one request at a time, each in the time that it is told.
+type single struct {
+	*Core
+	t   *testing.T
+	now time.Duration
+}
+
+func newSingle(t *testing.T) *single { return &single{New(Options{}), t, time.Second} }
+
+func (s *single) serve(r Request, took time.Duration) {
+	s.t.Helper()
+	if err := s.Enqueue(s.now, &r); err != nil {
+		s.t.Fatal(err)
+	}
+	if got, _ := s.Next(s.now); got != &r {
+		s.t.Fatalf("%+v is not served at once", r)
+	}
+	s.now += took
+	s.Done(s.now, &r, took)
+}
+
+func (s *single) infer(took time.Duration) {
+	s.serve(Request{Class: layout.ClassInference, Bytes: 4096}, took)
+}
+
+const (
+	upkeepBytes = 64 << 10
+	upkeepTakes = 100 * time.Microsecond
+	upkeepRate  = float64(upkeepBytes * time.Second / upkeepTakes)
+)
+
+// upkeep runs for a time, every fourth piece with a stall. It gives its bytes a second, and
+// the part of the time that went in stalls.
+func (s *single) upkeep(d, stall time.Duration) (rate, stalled float64) {
+	for i, end := 0, s.now+d; s.now < end; i++ {
+		took := upkeepTakes
+		if i%4 == 3 {
+			took, stalled = took+stall, stalled+stall.Seconds()
+		}
+		s.now += s.Rest(s.now, Key{Class: layout.ClassBackground}, upkeepBytes)
+		s.serve(Request{Class: layout.ClassBackground, Upkeep: true, Bytes: upkeepBytes}, took)
+		rate += upkeepBytes
+	}
+	return rate / d.Seconds(), stalled / d.Seconds()
+}
+
+func TestUpkeepGivesWayOnlyWhileATargetSuffers(t *testing.T) {
+	s := newSingle(t)
+	if _, stalled := s.upkeep(time.Second, 3*ms); stalled < 0.85 {
+		t.Errorf("it rests for nobody: stalls take only %.2f of the time", stalled)
+	}
+	s.infer(upkeepTakes)
+	if rate, _ := s.upkeep(time.Second, 0); rate < 0.99*upkeepRate {
+		t.Errorf("%.0f bytes a second of %.0f where it harms nobody", rate, upkeepRate)
+	}
+	if _, stalled := s.upkeep(3*time.Second, 3*ms); stalled > 2./crowdedShare {
+		t.Errorf("stalls take %.2f of the time beside inference", stalled)
+	}
+	if rate, _ := s.upkeep(2*time.Second, 10*ms); rate < 0.95*leastUpkeep {
+		t.Errorf("%.0f bytes a second are below the floor", rate)
+	}
+	if err := s.SetClass(s.now, layout.ClassBackground, Params{Reservation: Rate{Bytes: 8 * leastUpkeep}}); err != nil {
+		t.Fatal(err)
+	}
+	if rate, _ := s.upkeep(time.Second, 1500*time.Microsecond); rate < 0.95*8*leastUpkeep {
+		t.Errorf("%.0f bytes a second are below its reservation", rate)
+	}
+	s.upkeep(time.Second, 0)
+	if rate, _ := s.upkeep(time.Second, 0); rate < 0.99*upkeepRate {
+		t.Errorf("%.0f bytes a second of %.0f a second after the last stall", rate, upkeepRate)
+	}
+}
+
+func TestUpkeepBeginsSlowlyBesideATarget(t *testing.T) {
+	s := newSingle(t)
+	s.infer(upkeepTakes)
+	if rate, _ := s.upkeep(100*ms, 0); rate > 2*leastUpkeep {
+		t.Errorf("it begins at %.0f bytes a second", rate)
+	}
+	for range 1000 {
+		if rest := s.Rest(s.now, Key{}, MaxBytesOfRequest); rest < 0 || rest > maxRest {
+			t.Fatalf("one of many callers rests for %v", rest)
+		}
+	}
+}
+
+func TestQuantaAreShortUntilLongOnesProveQuick(t *testing.T) {
+	slow := newSingle(t)
+	slow.infer(350 * time.Microsecond)
+	slow.serve(Request{Class: layout.ClassBackground, Service: true, Bytes: 64 << 10}, 20*time.Microsecond) // a list
+	if n := slow.Quantum(false); n != MinQuantum {
+		t.Errorf("quanta of %d on a slow device that has seen small reads alone", n)
+	}
+	if own, other := slow.QuantumOf(layout.ClassInference), slow.QuantumOf(layout.ClassTraining); own != wholeRead || other != MinQuantum {
+		t.Errorf("quanta of %d for inference and %d for training", own, other)
+	}
+	quick := newSingle(t)
+	quick.infer(80 * time.Microsecond)
+	for range 4 {
+		n := quick.Quantum(false)
+		quick.serve(Request{Class: layout.ClassTraining, Bytes: n}, 80*time.Microsecond+time.Duration(n/3))
+	}
+	if n := quick.Quantum(false); n != MaxQuantum {
+		t.Errorf("quanta of %d on a quick device after four", n)
+	}
+}
+
+func TestATargetEndsAlsoOnADeviceThatIsNeverSaturated(t *testing.T) {
+	s := newSingle(t)
+	s.infer(ms)
+	s.upkeep(inUse+time.Second, 0)
+	if s.Quick() || s.Quantum(false) != MaxQuantum {
+		t.Errorf("quanta of %d long after the last inference read", s.Quantum(false))
+	}
+}
+
+// The width grows until requests take twice what they do alone.
+func TestAStallIsNotTakenForWhatARequestTakesAlone(t *testing.T) {
+	s := newSingle(t)
+	for _, took := range []time.Duration{ms, 20 * ms, ms, ms, 30 * ms} {
+		if s.infer(took); s.latencies[0][0].alone != ms {
+			t.Fatalf("%v after one of %v", s.latencies[0][0].alone, took)
+		}
+	}
+	for range loneKept {
+		s.infer(5 * ms)
+	}
+	if got := s.latencies[0][0].alone; got != 5*ms {
+		t.Errorf("%v on a device that takes %v by now", got, 5*ms)
+	}
+}
