@@ -3,6 +3,8 @@ package client
 import (
 	"runtime"
 	"slices"
+
+	"strake/internal/yield"
 )
 
 // bulk keeps large writes from taking every processor of the Go scheduler, which knows
@@ -14,11 +16,12 @@ type bulk struct {
 	// Who copies waits here first, so that few stand before a stripe that is to be sent:
 	// its time runs from its cut, and its servers would be taken for late.
 	copiers chan struct{}
+	yield   *yield.Yielder
 }
 
-func newBulk() bulk {
+func newBulk(y *yield.Yielder) bulk {
 	n := max(1, runtime.GOMAXPROCS(0)-1)
-	return bulk{make(chan struct{}, n), make(chan struct{}, n)}
+	return bulk{make(chan struct{}, n), make(chan struct{}, n), y}
 }
 
 // do runs work on n bytes, in a turn unless they are few.
@@ -40,6 +43,7 @@ func (b bulk) copy(dst, src []byte) {
 	b.do(len(src), func() {
 		for step := range slices.Chunk(src, smallJob) {
 			dst = copyStep(dst, step)
+			b.yield.After(len(step))
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 
 func TestLargeWritesLeaveAProcessorToSmallOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, all, end := newBulk(), runtime.GOMAXPROCS(0), make(chan struct{})
+		b, all, end := newBulk(nil), runtime.GOMAXPROCS(0), make(chan struct{})
 		defer close(end)
 		var running atomic.Int32
 		for range all + 1 {
@@ -25,7 +25,7 @@ func TestLargeWritesLeaveAProcessorToSmallOnes(t *testing.T) {
 
 func TestAStripeIsSentBeforeMostOfWhatWaitsToBeCopied(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b, end := bulk{make(chan struct{}, 1), make(chan struct{}, 1)}, make(chan struct{})
+		b, end := bulk{make(chan struct{}, 1), make(chan struct{}, 1), nil}, make(chan struct{})
 		go b.do(smallJob+1, func() { <-end })
 		synctest.Wait()
 		var copied atomic.Int32

@@ -17,6 +17,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/tls"
+	"strake/internal/yield"
 	"strake/proto/pb"
 )
 
@@ -55,6 +56,7 @@ type Config struct {
 	Tuning Tuning
 
 	transport transport.Transport // tests put another in
+	yield     *yield.Yielder      // that the transport has; nil: a new one
 	janitor   bool                // others take its leases without force
 }
 
@@ -130,13 +132,16 @@ type Cell struct {
 // metadata server answers; the error names the address tried and the reason.
 func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	cfg = cfg.withDefaults()
+	if cfg.yield == nil {
+		cfg.yield = yield.New()
+	}
 	meta, err := dial.NewMeta(cfg.Addresses, tls.Policy{})
 	if err != nil {
 		return nil, err
 	}
 	c := &Cell{cfg: cfg, meta: meta, places: newPlacements(meta), volumes: map[layout.VolumeID]*Volume{}, deposed: map[*Volume]bool{},
 		pins: map[uint64]int{}, unpinning: map[uint64]chan struct{}{}, opening: map[string]bool{}, ended: make(chan struct{})}
-	c.waits, c.bulk = newWaits(c), newBulk()
+	c.waits, c.bulk = newWaits(c), newBulk(cfg.yield)
 	c.life, c.die = context.WithCancel(context.Background())
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()

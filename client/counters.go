@@ -3,6 +3,7 @@ package client
 import (
 	"strake/client/internal/transport"
 	"strake/internal/tls"
+	"strake/internal/yield"
 )
 
 // TransportCounters tell what the data connections of a cell did.
@@ -11,7 +12,8 @@ type TransportCounters = transport.Counters
 // Counted gives a configuration whose cells' data connections are counted
 // together, and the function that reads the counters.
 func Counted(cfg Config) (Config, func() TransportCounters) {
-	tcp := transport.NewTCP(tls.Policy{}, transport.Settings{})
+	cfg.yield = yield.New()
+	tcp := transport.NewTCP(tls.Policy{}, transport.Settings{Yield: cfg.yield})
 	cfg.transport = tcp
 	return cfg, tcp.Counters
 }

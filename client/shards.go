@@ -59,12 +59,13 @@ type target struct {
 func newShardServers(c *Cell) *shardServers {
 	t := c.cfg.transport
 	if t == nil {
-		t = transport.NewTCP(tls.Policy{}, transport.Settings{})
+		t = transport.NewTCP(tls.Policy{}, transport.Settings{Yield: c.cfg.yield})
 	}
 	coders := &erasure.Set{}
 	hello := func(string) frame.HelloBody { return frame.HelloBody{Cell: c.session.name} }
 	s := &shardServers{cell: c, pool: transport.NewPool(t, transport.PoolOptions{Hello: hello}),
 		coders: coders, builder: build.New(coders), pace: newPace()}
+	s.builder.Yield = c.cfg.yield
 	s.watch.start()
 	return s
 }

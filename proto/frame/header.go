@@ -67,11 +67,12 @@ const KnownFlags = Durable | Recovery | NoCRCs | Headers
 
 const replyBit = 0x80
 
-// Flags of a reply: Reading, Limited and Throttled.
+// Flags of a reply: Reading, Limited, Throttled and Quick.
 const (
 	readingFlag   = 1
 	limitedFlag   = 2
 	throttledFlag = 4
+	quickFlag     = 8
 )
 
 // Request is the header of a request.
@@ -103,6 +104,7 @@ type Reply struct {
 	Reading     bool   // somebody read at the device in the last second, not in the background
 	Limited     bool   // the request's class has a limit, for which its work may wait here
 	Throttled   bool   // and it does, or did in the last second
+	Quick       bool   // a class with a latency target uses the device
 	Meta        int
 	Payload     int
 }
@@ -136,6 +138,9 @@ func (r *Reply) Encode(b, meta []byte) {
 	}
 	if r.Limited {
 		b[13] |= limitedFlag
+	}
+	if r.Quick {
+		b[13] |= quickFlag
 	}
 	if r.Throttled {
 		b[13] |= throttledFlag
@@ -188,7 +193,7 @@ func DecodeReply(b []byte) (Reply, error) {
 		Queue:       time.Duration(le.Uint32(b[32:])) * time.Microsecond,
 		Service:     time.Duration(le.Uint32(b[36:])) * time.Microsecond,
 		Generation:  layout.Generation(le.Uint32(b[40:])), Load: le.Uint32(b[44:]),
-		Reading: b[13]&readingFlag != 0, Limited: b[13]&limitedFlag != 0, Throttled: b[13]&throttledFlag != 0,
+		Reading: b[13]&readingFlag != 0, Limited: b[13]&limitedFlag != 0, Throttled: b[13]&throttledFlag != 0, Quick: b[13]&quickFlag != 0,
 		Meta: int(le.Uint32(b[4:])), Payload: int(le.Uint32(b[8:])),
 	}, nil
 }

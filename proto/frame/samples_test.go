@@ -54,11 +54,14 @@ func samples() map[string]sample {
 	reading.reply.Reading = true
 	limited := reply(Ping, errs.OK, nil, 0)
 	limited.reply.Limited = true
+	quick := reply(Ping, errs.OK, nil, 0)
+	quick.reply.Quick = true
 	throttled := reply(Ping, errs.OK, nil, 0)
 	throttled.reply.Limited, throttled.reply.Throttled = true, true
 	return map[string]sample{
 		"reading-reply":   reading,
 		"limited-reply":   limited,
+		"quick-reply":     quick,
 		"throttled-reply": throttled,
 		"hello":           request(Hello, 0, hello.AppendTo(nil), 0),
 		"hello-reply":     reply(Hello, errs.OK, helloReply.AppendTo(nil), 0),

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
@@ -30,6 +31,7 @@ import (
 //	I4  Somebody has the reading duty while a call is under way, but for the moment
 //	    between the Submit and the Attend of a caller that said it would attend.
 type conn struct {
+	yield    *yield.Yielder
 	link     link
 	addr     string
 	window   int
@@ -64,7 +66,7 @@ type conn struct {
 }
 
 func newConn(l link, addr string, s Settings, n *counters) *conn {
-	c := &conn{link: l, addr: addr, window: s.Window, idle: s.Idle, counters: n, reader: make(chan struct{}), turn: make(chan struct{}, 1)}
+	c := &conn{yield: s.Yield, link: l, addr: addr, window: s.Window, idle: s.Idle, counters: n, reader: make(chan struct{}), turn: make(chan struct{}, 1)}
 	c.ended = sync.NewCond(&c.mu)
 	c.tryStep, c.waitStep, c.readStep = c.tryOnce, c.waitOnce, c.readOnce
 	c.mu.Lock()

@@ -6,6 +6,8 @@ import (
 	"os"
 	"syscall"
 	"time"
+
+	"strake/internal/yield"
 )
 
 // errAgain: the socket has no room, or no bytes, at the moment.
@@ -40,9 +42,9 @@ type link interface {
 
 // newLink takes the direct way for sockets; other streams (TLS) go through
 // buffers.
-func newLink(c net.Conn) link {
+func newLink(c net.Conn, y *yield.Yielder) link {
 	if s, ok := c.(syscall.Conn); ok {
-		if l, err := newSocket(c, s); err == nil {
+		if l, err := newSocket(c, s, y); err == nil {
 			return l
 		}
 	}

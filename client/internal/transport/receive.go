@@ -92,6 +92,9 @@ func (c *conn) readHead() error {
 	if err := frame.Verify(header, meta); err != nil {
 		return err
 	}
+	if reply.Quick {
+		c.yield.Ask()
+	}
 	f, err := c.match(&reply)
 	if err != nil {
 		return err

@@ -2,11 +2,14 @@ package transport
 
 import (
 	"io"
+	"math"
 	"net"
 	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"strake/internal/yield"
 )
 
 // maxPieces is how many buffers one system call takes (IOV_MAX).
@@ -26,17 +29,19 @@ type socket struct {
 }
 
 type half struct {
-	fd   uintptr
-	step func() bool
-	iov  [maxPieces]unix.Iovec
+	yield *yield.Yielder
+	fd    uintptr
+	step  func() bool
+	iov   [maxPieces]unix.Iovec
 }
 
-func newSocket(c net.Conn, s syscall.Conn) (*socket, error) {
+func newSocket(c net.Conn, s syscall.Conn, y *yield.Yielder) (*socket, error) {
 	raw, err := s.SyscallConn()
 	if err != nil {
 		return nil, err
 	}
 	l := &socket{conn: c, raw: raw}
+	l.out.yield, l.in.yield = y, y
 	l.sendFn, l.receiveFn = l.out.run, l.in.run
 	return l, nil
 }
@@ -80,12 +85,12 @@ func (l *socket) Close() error { return l.conn.Close() }
 // processor away from a large one. The table of buffers is cleared after it, so
 // that it keeps nobody's memory alive.
 func (h *half) transfer(trap uintptr, pieces [][]byte) (int, error) {
-	n := 0
+	n, left := 0, h.yield.Limit(math.MaxInt)
 	for _, p := range pieces[:min(len(pieces), maxPieces)] {
-		if len(p) > 0 {
+		if p = p[:min(len(p), left)]; len(p) > 0 {
 			h.iov[n].Base = unsafe.SliceData(p)
 			h.iov[n].SetLen(len(p))
-			n++
+			n, left = n+1, left-len(p)
 		}
 	}
 	defer clear(h.iov[:n])
@@ -93,6 +98,7 @@ func (h *half) transfer(trap uintptr, pieces [][]byte) (int, error) {
 		moved, _, errno := unix.RawSyscall(trap, h.fd, uintptr(unsafe.Pointer(&h.iov[0])), uintptr(n))
 		switch errno {
 		case 0:
+			h.yield.After(int(moved))
 			return int(moved), nil
 		case unix.EINTR:
 		case unix.EAGAIN:

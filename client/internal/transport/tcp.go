@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/tls"
+	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
@@ -20,8 +21,9 @@ const (
 
 // Settings of a TCP transport. The zero value means the defaults.
 type Settings struct {
-	Window int           // payload bytes under way in each direction
-	Idle   time.Duration // a connection closes after one to two times this without calls
+	Window int            // payload bytes under way in each direction
+	Idle   time.Duration  // a connection closes after one to two times this without calls
+	Yield  *yield.Yielder // is asked when a reply says Quick, and followed by large transfers; may be nil
 }
 
 // TCP is the transport over TCP. Safe for concurrent use.
@@ -40,7 +42,7 @@ func NewTCP(policy tls.Policy, s Settings) *TCP {
 	if s.Idle <= 0 {
 		s.Idle = DefaultIdle
 	}
-	return &TCP{policy: policy, settings: s, link: newLink}
+	return &TCP{policy: policy, settings: s, link: func(c net.Conn) link { return newLink(c, s.Yield) }}
 }
 
 // Dial connects and says hello.

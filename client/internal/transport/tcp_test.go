@@ -12,6 +12,7 @@ import (
 	"strake/client/internal/transport/transporttest"
 	"strake/internal/errs"
 	"strake/internal/tls"
+	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
@@ -95,6 +96,21 @@ func TestMalformedRepliesBreakTheConnection(t *testing.T) {
 				t.Fatalf("got %v, want unavailable because of %v", err, c.kind)
 			}
 		})
+	}
+}
+
+func TestAReplyThatSaysQuickHasBulkWorkYield(t *testing.T) {
+	for _, quick := range []bool{false, true} {
+		s := serveRaw(t, func(req frame.Request) []byte {
+			return transporttest.Encode(req, frame.Reply{Quick: quick}, nil, make([]byte, 4096))
+		})
+		y := yield.New()
+		if err := oneRead(t, transport.NewTCP(tls.Policy{}, transport.Settings{Yield: y}), s.addr); err != nil {
+			t.Fatal(err)
+		}
+		if n := y.Limit(1 << 20); (n == yield.Step) != quick {
+			t.Errorf("steps of %d after a reply with Quick %v", n, quick)
+		}
 	}
 }
 

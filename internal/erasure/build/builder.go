@@ -8,6 +8,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/spare"
+	"strake/internal/yield"
 	"strake/proto/stripe"
 )
 
@@ -24,6 +25,8 @@ var zeros [64 << 10]byte
 
 // Builder makes units. Safe for concurrent use.
 type Builder struct {
+	Yield *yield.Yielder // is told after each column; may be set before the first Build
+
 	coders  *erasure.Set
 	zeroCRC uint32
 	units   sync.Pool                   // *Units

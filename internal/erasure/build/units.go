@@ -101,6 +101,7 @@ func (u *Units) encode(h *stripe.Header, coder *erasure.Coder) error {
 		}
 		u.sum(h, &units, done)
 		done += n
+		u.builder.Yield.After(n * h.Participants().Count())
 	}
 	return nil
 }

@@ -1,0 +1,49 @@
+package yield
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestWorkYieldsOnlyWhileThatIsAskedFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		y, offers := New(), 0
+		y.offer = func() { offers++ }
+		work := func(when string, n, wantOffers, wantLimit int) {
+			t.Helper()
+			offers = 0
+			if y.After(n); offers != wantOffers || y.Limit(1<<20) != wantLimit {
+				t.Errorf("%s: %d offers and steps of %d, want %d and %d", when, offers, y.Limit(1<<20), wantOffers, wantLimit)
+			}
+		}
+		work("at first", Step, 0, 1<<20)
+		for range 4 {
+			y.Ask()
+			time.Sleep(askedFor / 2)
+			work("asked", Step, 1, Step)
+		}
+		work("a short transfer", 4096, 0, Step)
+		time.Sleep(askedFor)
+		work("asked no more", Step, 0, 1<<20)
+		y = nil
+		y.Ask()
+		work("without one", Step, 0, 1<<20)
+	})
+}
+
+func TestAThreadThatNeverSleepsIsGivenABoundedShare(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const all, slice, step = 5 * time.Second, 3 * time.Millisecond, 50 * time.Microsecond
+		y, lost := New(), time.Duration(0)
+		y.offer = func() { time.Sleep(slice); lost += slice }
+		for time.Since(y.start) < all {
+			y.Ask()
+			time.Sleep(step)
+			y.After(Step)
+		}
+		if share := all / lostShare; lost < share || lost > share+lostBurst+slice {
+			t.Errorf("%v of %v went to it, want about %v", lost, all, share)
+		}
+	})
+}
