@@ -143,7 +143,7 @@ func (s *Server) serve() {
 	for _, d := range cfg.Devices {
 		keep.Devices = append(keep.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID)})
 	}
-	keep.Made, keep.Gone = s.plane.Made, s.plane.Gone
+	keep.Made, keep.Gone, keep.Yield = s.plane.Made, s.plane.Gone, s.plane.Yielder()
 	s.janitor = janitor.New(keep)
 	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), server.Typed()...)...)
 	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta})

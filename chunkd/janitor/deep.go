@@ -28,7 +28,7 @@ func (s *scrub) compare(ctx context.Context, ref frame.ShardRef) {
 		s.notCompared(ctx, ref, err)
 		return
 	}
-	defer t.memory.end()
+	defer t.memory.release()
 	s.compareAll(ctx, t)
 }
 
@@ -111,7 +111,7 @@ func (s *scrub) compareBatch(ctx context.Context, t *task, list []sealed, odd []
 	batch := make([]*wanted, len(list))
 	var bytes int64
 	parity := t.spec.Geometry.ParityMask()
-	t.memory.again()
+	t.memory.release()
 	for i := range list {
 		// Parity counts as tried: what is compared must come from data alone.
 		batch[i] = &wanted{sealed: list[i], units: make([][]byte, t.spec.Geometry.Shards()), tried: parity}

@@ -40,8 +40,9 @@
 // # Pace
 //
 // All work at devices passes their schedulers under the background class, in
-// quanta. On top, rebuilds have a ceiling, in bytes a second of this server (Config);
-// that of a segment that can lose no more shard has none. A scrub reads what its
+// quanta and past the page cache, and they slow it down while a latency target can't be
+// met (sched.Tag.Upkeep). On top, rebuilds have a ceiling, in bytes a second of this server
+// (Config); that of a segment that can lose no more shard has neither. A scrub reads what its
 // cycle needs to end in its time, and as fast as Config says when it is asked for.
 //
 // # Concurrency
@@ -53,6 +54,6 @@
 // pool, a few for each address.
 //
 // Memory: a task holds its shard's headers (at most some 34 MiB, for a shard of
-// 1 GiB in 4 KiB units; 2 MiB for one of the default length) and one batch,
-// 12 MiB as a rule, which it hands on to the next task.
+// 1 GiB in 4 KiB units; 2 MiB for one of the default length) and two batches,
+// 5 MiB each as a rule, which it hands on to the next task.
 package janitor

@@ -2,6 +2,7 @@ package janitor
 
 import (
 	"context"
+	"slices"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -38,9 +39,9 @@ func (t *task) gather(ctx context.Context, batch []*wanted, itself layout.ShardI
 			return err
 		}
 		var reads []func()
-		for _, src := range t.sources {
+		for _, src := range t.line {
 			if list := plan[src]; len(list) > 0 {
-				reads = append(reads, func() { t.read(ctx, src, list) })
+				reads = append(reads, func() { t.read(ctx, src, list); t.answered(src) })
 			}
 		}
 		t.Together(reads)
@@ -98,12 +99,10 @@ func (t *task) holder(w *wanted, itself layout.ShardIndex) *source {
 }
 
 // order gives the sources that can be tried for a stripe: whole ones that answer
-// first, each batch beginning with another, so that all of them are read alike.
+// first, and else as they stand in line.
 func (t *task) order(w *wanted) (list []*source) {
-	n := len(t.sources)
 	for _, doubtful := range []bool{false, true} {
-		for i := range n {
-			s := t.sources[(i+t.turn)%n]
+		for _, s := range t.line {
 			worse := s.doubtful || s.failed
 			if worse == doubtful && w.header.Participants().Has(s.ref.Shard) && !w.tried.Has(s.ref.Shard) {
 				list = append(list, s)
@@ -111,6 +110,14 @@ func (t *task) order(w *wanted) (list []*source) {
 		}
 	}
 	return list
+}
+
+// answered puts a source at the end of the line. So equal sources are read alike, and
+// where there are more than are needed, the busiest is left out of the next batch.
+func (t *task) answered(src *source) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.line = append(slices.DeleteFunc(t.line, func(s *source) bool { return s == src }), src)
 }
 
 // read reads one source's units of stripes, and keeps those that are right.
@@ -178,6 +185,7 @@ func (t *task) keep(src *source, list []*wanted, buf []byte) {
 		} else {
 			bad = true
 		}
+		t.Yield.After(len(unit))
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()

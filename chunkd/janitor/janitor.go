@@ -16,6 +16,7 @@ import (
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -29,7 +30,7 @@ type Store interface {
 	Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error
 	Delete(ref frame.ShardRef) error
 	Discard(ref frame.ShardRef) error
-	Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error)
+	ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error)
 	List(ref frame.ShardRef, from layout.Seq, most int) (headers []byte, count int, next layout.Seq, err error)
 	Stat(ref frame.ShardRef) (store.Stat, error)
 	Each(visit func(store.Stat) bool)
@@ -62,10 +63,11 @@ type Config struct {
 	// Made and Gone are told of shards that came to a device or left it.
 	Made, Gone func(ref frame.ShardRef, device layout.DeviceID)
 
-	RebuildRate int64         // ceiling of rebuilds, bytes written a second; 0: none
-	ScrubRate   int64         // of scrubs that are asked for, bytes read a second of each device, or what the cycle needs if that is more; 0: 64 MiB
-	ScrubCycle  time.Duration // in which a device is read once; 0: a week; negative: never
-	SweepEvery  time.Duration // how often leftovers are looked for; 0: an hour
+	RebuildRate int64          // ceiling of rebuilds, bytes written a second; 0: none
+	ScrubRate   int64          // of scrubs that are asked for, bytes read a second of each device, or what the cycle needs if that is more; 0: 64 MiB
+	ScrubCycle  time.Duration  // in which a device is read once; 0: a week; negative: never
+	SweepEvery  time.Duration  // how often leftovers are looked for; 0: an hour
+	Yield       *yield.Yielder // the server's; may be nil
 	Logger      *slog.Logger
 }
 
@@ -120,6 +122,7 @@ func New(cfg Config) *Janitor {
 	cfg.defaults()
 	j := &Janitor{cfg: cfg, log: cfg.Logger, sources: newPool(cfg.Dial, cfg.Cell), busy: map[layout.ShardKey]struct{}{}}
 	j.ctx, j.cancel = context.WithCancel(context.Background())
+	j.sources.yield = cfg.Yield
 	j.rebuilt.set(cfg.RebuildRate)
 	for _, d := range cfg.Devices {
 		s := newScrub(j, d)
@@ -170,19 +173,13 @@ func (j *Janitor) device(id layout.DeviceID) (*Device, error) {
 	return nil, errs.New(errs.NotHere, "", "device %d is not on this server", id)
 }
 
-// turn runs work on n bytes when the device's turn for background work comes. It
-// pays for each quantum; the last one carries the work.
-func (d *Device) turn(ctx context.Context, write bool, n int, work func() error) (err error) {
-	tag := d.background(write, sched.Quantum)
-	for ; n > sched.Quantum; n -= sched.Quantum {
-		if err := d.Sched.Do(ctx, tag, func() {}); err != nil {
-			return err
-		}
-		tag.Part = true
-	}
-	tag.Bytes = n
-	if e := d.Sched.Do(ctx, tag, func() { err = work() }); e != nil {
-		return e
+// turn runs work, which changes a shard's record, when the device's turn for background
+// work comes.
+func (d *Device) turn(ctx context.Context, work func() error) (err error) {
+	tag := d.background(true, 1)
+	tag.Upkeep, tag.Service = false, true // its time says nothing of what a piece takes
+	if refused := d.Sched.Do(ctx, tag, func() { err = work() }); refused != nil {
+		return refused
 	}
 	return err
 }
@@ -205,7 +202,7 @@ func (d *Device) read(ctx context.Context, ref frame.ShardRef, at layout.ShardOf
 // for the operation.
 func (d *Device) readQuanta(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte, part bool) (err error) {
 	var one [1]frame.ReadRange
-	work := func() { _, err = d.Store.Read(ref, one[:], buf[:one[0].Length]) }
+	work := func() { _, err = d.Store.ReadDirect(ref, one[:], buf[:one[0].Length]) }
 	for ; len(buf) > 0 && err == nil; part = true {
 		tag := d.background(false, min(len(buf), d.Sched.Quantum(false)))
 		tag.Part, one[0] = part, frame.ReadRange{Offset: at, Length: uint32(tag.Bytes)}
@@ -246,5 +243,5 @@ func (t *fillTurns) Turn(n int, work func() error) (err error) {
 func (t *fillTurns) Wait() error { return nil }
 
 func (d *Device) background(write bool, n int) sched.Tag {
-	return sched.Tag{Class: layout.ClassBackground, Tenant: cmp.Or(d.tenant, layout.DefaultTenantID), Write: write, Bytes: n}
+	return sched.Tag{Class: layout.ClassBackground, Tenant: cmp.Or(d.tenant, layout.DefaultTenantID), Write: write, Upkeep: true, Bytes: n}
 }

@@ -9,6 +9,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
@@ -21,6 +22,7 @@ type link struct {
 	nc     net.Conn
 	in     *bufio.Reader
 	handle layout.TokenHandle
+	yield  *yield.Yielder
 	id     uint64
 	out    []byte // the request's header and meta
 	meta   []byte // of the last reply
@@ -63,8 +65,13 @@ func (l *link) call(ctx context.Context, req *frame.Request, meta, into []byte) 
 	if reply.Payload != len(into) {
 		return nil, errs.New(errs.Unavailable, req.Kind.String(), "a payload of %d bytes, want %d", reply.Payload, len(into))
 	}
-	if _, err := io.ReadFull(l.in, into); err != nil {
-		return nil, broken(ctx, err)
+	for len(into) > 0 {
+		n, err := io.ReadFull(l.in, into[:l.yield.Limit(len(into))])
+		if err != nil {
+			return nil, broken(ctx, err)
+		}
+		into = into[n:]
+		l.yield.After(n)
 	}
 	return l.meta, nil
 }

@@ -8,8 +8,9 @@ import (
 	"strake/proto/stripe"
 )
 
-// listPage is how many bytes of headers one request asks for.
-const listPage = 1 << 20
+// listPage is how many bytes of headers one request asks for: a source charges
+// them as one piece, however few it has.
+const listPage = 64 << 10
 
 // sealed is one stripe of the agreed list, in which the target takes part.
 type sealed struct {

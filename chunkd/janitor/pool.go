@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"strake/internal/layout"
+	"strake/internal/yield"
 )
 
 // idleLinks bounds the idle links to one address.
@@ -12,8 +13,9 @@ const idleLinks = 8
 
 // pool keeps idle links by address.
 type pool struct {
-	dial dialFunc
-	cell layout.CellID
+	dial  dialFunc
+	cell  layout.CellID
+	yield *yield.Yielder // of its links
 
 	mu     sync.Mutex
 	idle   map[string][]*link // guarded by mu
@@ -38,6 +40,7 @@ func (p *pool) with(ctx context.Context, addr string, do func(*link) error) erro
 	if err != nil {
 		return err
 	}
+	l.yield = p.yield
 	err = do(l)
 	p.put(addr, l, err)
 	return err

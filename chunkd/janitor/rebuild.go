@@ -1,6 +1,7 @@
 package janitor
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -64,18 +65,19 @@ type task struct {
 	*job
 	Work
 	memory memory // of the batch under way
-	turn   int    // which source comes first; the next batch begins with the next
 
 	written uint64
 	stripes uint32
 
 	mu        sync.Mutex
-	readBytes uint64 // guarded by mu while sources are read
-	last      error  // guarded by mu while sources are read: why one failed
+	line      []*source // guarded by mu while sources are read: the first is asked first, see answered
+	readBytes uint64    // guarded by mu while sources are read
+	last      error     // guarded by mu while sources are read: why one failed
 }
 
 func newTask(b *job, w Work) *task {
-	return &task{job: b, Work: w, memory: memory{slabs: w.Slabs}, turn: int(b.spec.Key.Segment)}
+	first := uint64(b.spec.Key.Segment) % uint64(max(1, len(b.sources)))
+	return &task{job: b, Work: w, memory: memory{slabs: w.Slabs}, line: slices.Concat(b.sources[first:], b.sources[:first])}
 }
 
 func (t *task) run(ctx context.Context) error {
@@ -90,18 +92,13 @@ func (t *task) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for len(list) > 0 {
-		batch := cutBatch(list)
-		if err := t.batch(ctx, batch); err != nil {
-			return err
-		}
-		list = list[len(batch):]
-		t.turn++
+	if err := t.batches(ctx, list); err != nil {
+		return err
 	}
 	if err := t.proved(ctx); err != nil {
 		return err
 	}
-	return t.Device.turn(ctx, true, 1, func() error { return t.Device.Store.Mend(t.ref(), t.seal.Last, t.goal()) })
+	return t.Device.turn(ctx, func() error { return t.Device.Store.Mend(t.ref(), t.seal.Last, t.goal()) })
 }
 
 // create makes the shard, or finds the one that an earlier try left.
@@ -110,7 +107,7 @@ func (t *task) create(ctx context.Context) error {
 		_, err := t.Device.Store.Stat(t.ref())
 		return err
 	}
-	return t.Device.turn(ctx, true, 1, func() error { return t.Device.Store.Create(t.spec) })
+	return t.Device.turn(ctx, func() error { return t.Device.Store.Create(t.spec) })
 }
 
 // cutBatch gives the stripes of the next batch.
@@ -126,11 +123,29 @@ func cutBatch(list []sealed) []sealed {
 	return list[:n]
 }
 
-// batch makes the target's units of some stripes, and writes them.
-func (t *task) batch(ctx context.Context, list []sealed) error {
-	units, err := t.make(ctx, list)
-	if err != nil {
-		return err
+// batches makes the target's units and writes them, each batch while the next is made:
+// else the target's device and the sources' would wait for each other.
+func (t *task) batches(ctx context.Context, list []sealed) error {
+	var units []store.Unit
+	for len(list) > 0 || len(units) > 0 {
+		made, held, batch := units, t.memory.handOver(), cutBatch(list)
+		var notWritten, notMade error
+		t.Together([]func(){
+			func() { notWritten = t.write(ctx, made); held.release() },
+			func() { units, notMade = t.make(ctx, batch) },
+		})
+		if err := cmp.Or(notWritten, notMade); err != nil {
+			return err
+		}
+		list = list[len(batch):]
+	}
+	return nil
+}
+
+// write fills units into the target.
+func (t *task) write(ctx context.Context, units []store.Unit) error {
+	if len(units) == 0 {
+		return nil
 	}
 	stripes, bytes := uint32(0), 0
 	for _, u := range units {
@@ -148,11 +163,11 @@ func (t *task) batch(ctx context.Context, list []sealed) error {
 }
 
 // make makes the target's units of some stripes from the sources. They are there until
-// it is called again.
+// it is called again, unless their memory was handed over.
 func (t *task) make(ctx context.Context, list []sealed) ([]store.Unit, error) {
 	batch := make([]*wanted, len(list))
 	target := t.spec.Key.Shard
-	t.memory.again()
+	t.memory.release()
 	for i := range list {
 		batch[i] = &wanted{sealed: list[i], units: make([][]byte, t.spec.Geometry.Shards())}
 		if t.inPlace {
@@ -174,6 +189,7 @@ func (t *task) make(ctx context.Context, list []sealed) ([]store.Unit, error) {
 			return nil, err
 		}
 		units[i] = store.Unit{Header: w.raw, Payload: unit}
+		t.Yield.After(len(unit))
 	}
 	return units, nil
 }
@@ -238,7 +254,7 @@ func (t *task) readOwn(ctx context.Context, batch []*wanted) error {
 		if n == 0 {
 			continue
 		}
-		buf = slices.Grow(buf[:0], n)[:n]
+		buf = aligned(buf, n)
 		err := t.Device.read(ctx, t.ref(), w.header.Offset, buf)
 		if ctx.Err() != nil {
 			return ctx.Err()

@@ -1,66 +1,81 @@
 package janitor
 
 import (
+	"math/bits"
 	"sync"
 
+	"strake/internal/layout"
 	"strake/internal/spare"
+	"strake/internal/vfs"
 )
 
-// slabBytes is what a batch takes as a rule: what is read for it, which its last stripe
-// may double, and what is made of that. A batch of large stripes may take more.
-const slabBytes = 3 * batchBytes
+// slabClasses is the number of lengths that are kept: a block, doubled up to the longest unit.
+const slabClasses = 13
+
+// A class too few would not compile.
+const _ = uint(layout.BlockSize<<(slabClasses-1) - layout.MaxStripePayload)
 
 // Slabs keeps the memory of batches for the next ones. Memory that is new for each
 // costs more, in page faults and clearing, than all else that is done with the
 // bytes. What nobody used for a while goes. Safe for concurrent use.
-type Slabs struct{ pool spare.List[*[slabBytes]byte] }
+type Slabs struct {
+	pool [slabClasses]spare.List[[]byte]
+}
 
-func (p *Slabs) get() *[slabBytes]byte {
-	if s, ok := p.pool.Get(); ok {
+func slabClass(n int) int { return bits.Len(uint(max(n, 1)-1) / layout.BlockSize) }
+
+func (p *Slabs) get(n int) []byte {
+	if s, ok := p.pool[slabClass(n)].Get(); ok {
 		return s
 	}
-	return new([slabBytes]byte)
+	return vfs.AlignedBytes(layout.BlockSize << slabClass(n))
 }
 
-func (p *Slabs) put(s *[slabBytes]byte) { p.pool.Put(s) }
+func (p *Slabs) put(s []byte) { p.pool[slabClass(len(s))].Put(s) }
 
-// memory hands out pieces of one slab, until the next batch begins.
+// memory is the slabs of one batch.
 type memory struct {
-	slabs *Slabs // nil: no slab is kept, each piece is made
+	slabs *Slabs // nil: none is kept, each is made
 
 	mu   sync.Mutex
-	slab *[slabBytes]byte // guarded by mu; nil until the first piece
-	used int              // guarded by mu
+	held [][]byte // guarded by mu
 }
 
-// bytes gives n bytes that nobody else has, with anything in them.
+// bytes gives n bytes, at most a unit's, that nobody else has, with anything in them.
 func (m *memory) bytes(n int) []byte {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.slabs == nil || n > slabBytes-m.used {
+	if m.slabs == nil {
 		return make([]byte, n)
 	}
-	if m.slab == nil {
-		m.slab = m.slabs.get()
-	}
-	b := m.slab[m.used : m.used+n : m.used+n]
-	m.used += n
-	return b
-}
-
-// again takes all pieces back: nobody uses the last batch's.
-func (m *memory) again() {
+	slab := m.slabs.get(n)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.used = 0
+	m.held = append(m.held, slab)
+	return slab[:n:n]
 }
 
-// end gives the slab back; nobody uses its pieces.
-func (m *memory) end() {
+// handOver gives all that was taken so far to another owner.
+func (m *memory) handOver() *memory {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.slab != nil {
-		m.slabs.put(m.slab)
-		m.slab = nil
+	other := &memory{slabs: m.slabs, held: m.held}
+	m.held = nil
+	return other
+}
+
+// release gives all back: nobody uses them any more.
+func (m *memory) release() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, slab := range m.held {
+		m.slabs.put(slab)
 	}
+	m.held = nil
+}
+
+// aligned gives n bytes that a device can read into directly: buf's, if it has as many.
+func aligned(buf []byte, n int) []byte {
+	if n > cap(buf) {
+		return vfs.AlignedBytes(n)
+	}
+	return buf[:n]
 }

@@ -33,9 +33,8 @@ func (t *task) supersede(ctx context.Context, refused error) error {
 			return err
 		}
 		list = list[len(batch):]
-		t.turn++
 	}
-	if err := t.Device.turn(ctx, true, 1, func() error { return t.Device.Store.Delete(old) }); err != nil {
+	if err := t.Device.turn(ctx, func() error { return t.Device.Store.Delete(old) }); err != nil {
 		return err
 	}
 	return t.create(ctx)

@@ -42,7 +42,7 @@ func (t *turns) Do(_ context.Context, tag sched.Tag, fn func()) error {
 // content is a store whose bytes tell their offset.
 type content struct{ Store }
 
-func (content) Read(_ frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
+func (content) ReadDirect(_ frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
 	for i := range dst {
 		dst[i] = byte((int(ranges[0].Offset) + i) / layout.BlockSize)
 	}
@@ -61,7 +61,7 @@ func TestOwnReadsTakeATurnForEachQuantum(t *testing.T) {
 	var sizes []int
 	whole := 0
 	for i, tag := range s.tags {
-		if sizes = append(sizes, tag.Bytes); tag.Class != layout.ClassBackground || tag.Write {
+		if sizes = append(sizes, tag.Bytes); tag.Class != layout.ClassBackground || tag.Write || !tag.Upkeep {
 			t.Errorf("turn %d: %+v", i, tag)
 		}
 		if !tag.Part {
@@ -72,7 +72,7 @@ func TestOwnReadsTakeATurnForEachQuantum(t *testing.T) {
 		t.Errorf("turns of %v bytes, %d of which stand for the read", sizes, whole)
 	}
 	want := make([]byte, len(buf))
-	content{}.Read(frame.ShardRef{}, []frame.ReadRange{{Offset: 1 << 20}}, want)
+	content{}.ReadDirect(frame.ShardRef{}, []frame.ReadRange{{Offset: 1 << 20}}, want)
 	if !bytes.Equal(buf, want) {
 		t.Error("the pieces do not fit together")
 	}
@@ -105,7 +105,7 @@ type goroutines struct {
 	seen []string // guarded by mu
 }
 
-func (g *goroutines) Read(_ frame.ShardRef, _ []frame.ReadRange, dst []byte) (int, error) {
+func (g *goroutines) ReadDirect(_ frame.ShardRef, _ []frame.ReadRange, dst []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.seen = append(g.seen, goroutine())

@@ -2,7 +2,6 @@ package janitor
 
 import (
 	"context"
-	"slices"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -10,8 +9,13 @@ import (
 	"strake/proto/stripe"
 )
 
-// verifyRead is the most that is read at once to be held against headers.
-const verifyRead = 1 << 20
+const (
+	// verifyRead is the most that is read at once to be held against headers, and
+	// verifyPage how many bytes of those are listed at once. Both fit a processor's cache,
+	// and keep it from requests for some tens of microseconds.
+	verifyRead = 256 << 10
+	verifyPage = 32 << 10
+)
 
 // Verify holds every unit of a shard against its header. read reads the shard's
 // bytes from an offset on; units that lie next to each other are read together. n is
@@ -21,7 +25,7 @@ func Verify(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf [
 	v := verifier{shard: ref.Shard, read: read}
 	for next := layout.Seq(1); next != 0 && err == nil; {
 		var page []byte
-		if page, _, next, err = st.List(ref, next, listPage); err != nil {
+		if page, _, next, err = st.List(ref, next, verifyPage); err != nil {
 			return v.done, 0, err
 		}
 		at, err = v.page(page)
@@ -72,7 +76,7 @@ func (v *verifier) check() (at layout.ShardOffset, err error) {
 	v.crcs = v.crcs[:0]
 	for at = v.from; len(crcs) > 0; {
 		blocks := min(len(crcs), verifyRead/layout.BlockSize)
-		v.buf = slices.Grow(v.buf[:0], blocks*layout.BlockSize)[:blocks*layout.BlockSize]
+		v.buf = aligned(v.buf, blocks*layout.BlockSize)
 		if err := v.read(at, v.buf); err != nil {
 			return at, err
 		}

@@ -8,6 +8,7 @@ import (
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -18,7 +19,8 @@ import (
 type Work struct {
 	Device   *Device
 	Coders   *erasure.Set
-	Slabs    *Slabs // nil: none are kept
+	Slabs    *Slabs         // nil: none are kept
+	Yield    *yield.Yielder // may be nil
 	Remote   Remote
 	Pace     func(ctx context.Context, bytes int64) error // of what is written, unless it is urgent
 	Together func(list []func())                          // runs all, beside each other or not, and waits
@@ -48,7 +50,7 @@ func (w Work) rebuild(ctx context.Context, r *pb.RebuildShard, out *pb.RebuiltSh
 		return err
 	}
 	t := newTask(b, w)
-	defer t.memory.end()
+	defer t.memory.release()
 	err = t.run(ctx)
 	if err != nil && t.last != nil && errs.KindOf(err) == errs.Unavailable {
 		err = errs.New(errs.Unavailable, "", "%v (last: %v)", err, t.last)
@@ -71,7 +73,7 @@ func (j *Janitor) work(d *Device, urgent bool) Work {
 		own.tenant, from.tenant = layout.UrgentTenantID, layout.UrgentTenantID
 		d = &own
 	}
-	return Work{Device: d, Coders: &j.coders, Slabs: &j.slabs, Remote: from, Pace: j.rebuilt.take, Together: together}
+	return Work{Device: d, Coders: &j.coders, Slabs: &j.slabs, Yield: j.cfg.Yield, Remote: from, Pace: j.rebuilt.take, Together: together}
 }
 
 func together(list []func()) {

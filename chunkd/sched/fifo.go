@@ -7,6 +7,7 @@ import (
 
 	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 const (
@@ -82,6 +83,12 @@ func (f *FIFO) Stats() mclock.Stats {
 	defer f.mu.Unlock()
 	return mclock.Stats{Width: f.width, Running: f.running, Waiting: f.waiting, Quantum: [2]int{Quantum, Quantum}}
 }
+
+// QuantumOf implements Scheduler.
+func (f *FIFO) QuantumOf(layout.Class) int { return f.Quantum(false) }
+
+// Quick implements Scheduler: it knows no targets.
+func (f *FIFO) Quick() bool { return false }
 
 // Restraint implements Scheduler.
 func (f *FIFO) Restraint(Tag) mclock.Restraint { return mclock.Unlimited }

@@ -44,6 +44,11 @@ func (q *QoS) now() time.Duration { return time.Since(q.start) }
 
 // Do implements Scheduler.
 func (q *QoS) Do(ctx context.Context, tag Tag, fn func()) error {
+	if tag.Upkeep && tag.Tenant != UrgentKey.Tenant {
+		if err := q.rest(ctx, tag); err != nil {
+			return err
+		}
+	}
 	w, began, err := q.enter(ctx, tag)
 	if err != nil {
 		return err
@@ -51,6 +56,22 @@ func (q *QoS) Do(ctx context.Context, tag Tag, fn func()) error {
 	defer q.leave(w, began)
 	fn()
 	return nil
+}
+
+// rest waits for as long as the core asks of upkeep.
+func (q *QoS) rest(ctx context.Context, tag Tag) error {
+	q.mu.Lock()
+	d := q.core.Rest(q.now(), mclock.Key{Tenant: tag.Tenant, Class: tag.Class}, tag.Bytes)
+	q.mu.Unlock()
+	if d == 0 {
+		return nil
+	}
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return abandoned(ctx)
+	}
 }
 
 // enter waits for a turn, if it does not come at once.
@@ -147,7 +168,7 @@ func (q *QoS) wait(ctx context.Context, w *pending, tag Tag) error {
 	case <-expired:
 		return q.giveUp(w, tooLate())
 	case <-ctx.Done():
-		return q.giveUp(w, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "wait for the device"))
+		return q.giveUp(w, abandoned(ctx))
 	}
 }
 
@@ -250,6 +271,20 @@ func (q *QoS) Quantum(write bool) int {
 	return q.core.Quantum(write)
 }
 
+// QuantumOf implements Scheduler.
+func (q *QoS) QuantumOf(class layout.Class) int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.core.QuantumOf(class)
+}
+
+// Quick implements Scheduler.
+func (q *QoS) Quick() bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.core.Quick()
+}
+
 // Load implements Scheduler.
 func (q *QoS) Load() int {
 	q.mu.Lock()
@@ -301,7 +336,8 @@ func (q *QoS) take(tag Tag) *pending {
 	}
 	w.next, w.granted, w.gate = nil, false, false
 	r := &w.req
-	r.Class, r.Tenant, r.Write, r.Part, r.Service, r.Bytes, r.Deadline, r.Late = tag.Class, tag.Tenant, tag.Write, tag.Part, tag.Service, tag.Bytes, 0, false
+	r.Class, r.Tenant, r.Write, r.Bytes = tag.Class, tag.Tenant, tag.Write, tag.Bytes
+	r.Part, r.Service, r.Upkeep, r.Deadline, r.Late = tag.Part, tag.Service, tag.Upkeep, 0, false
 	if !tag.Deadline.IsZero() {
 		r.Deadline = max(1, tag.Deadline.Sub(q.start))
 	}
@@ -312,6 +348,10 @@ func (q *QoS) take(tag Tag) *pending {
 func (q *QoS) recycle(w *pending) { w.next, q.free = q.free, w }
 
 func keyOf(r *mclock.Request) mclock.Key { return mclock.Key{Tenant: r.Tenant, Class: r.Class} }
+
+func abandoned(ctx context.Context) error {
+	return errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "wait for the device")
+}
 
 func tooLate() error {
 	return errs.New(errs.Deadline, "", "the device's turn did not come in time to meet the deadline")

@@ -238,3 +238,27 @@ func BenchmarkContended(b *testing.B) {
 		})
 	}
 }
+
+func TestUpkeepRestsBesideATargetUnlessItIsUrgent(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := NewOwn()
+		waits := func(ctx context.Context, tag Tag) (bool, error) {
+			began := time.Now()
+			err := errors.Join(q.Do(ctx, tag, func() {}), q.Do(ctx, tag, func() {}))
+			return time.Since(began) > 0, err
+		}
+		upkeep := Tag{Class: layout.ClassBackground, Tenant: layout.DefaultTenantID, Upkeep: true, Bytes: Quantum}
+		urgent := upkeep
+		urgent.Tenant = UrgentKey.Tenant
+		for _, tag := range []Tag{{Class: layout.ClassInference, Bytes: 4096}, upkeep, urgent} {
+			if waited, err := waits(t.Context(), tag); err != nil || waited != (tag == upkeep) {
+				t.Errorf("%+v: waited %v, %v", tag, waited, err)
+			}
+		}
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		if waited, err := waits(ended, upkeep); waited || !errors.Is(err, errs.Canceled) {
+			t.Errorf("after its context ended: waited %v, %v", waited, err)
+		}
+	})
+}

@@ -19,6 +19,7 @@ type Tag struct {
 	Write    bool
 	Part     bool      // of an operation that an earlier piece stands for
 	Service  bool      // what a client asks for on its own account, such as headers: it has its class's place, and does not bring its latency target into force
+	Upkeep   bool      // of a rebuild or a scrub: unless it is urgent, it slows down while a latency target can't be met
 	Bytes    int       // to transfer; a read at most Quantum, a write the longest unit
 	Deadline time.Time // answered Deadline when it can't be done before; zero: none
 }
@@ -44,6 +45,10 @@ type Scheduler interface {
 	// Quantum is how many bytes a piece of work should have now: a read at most
 	// Quantum, a write at most mclock.MaxWrite.
 	Quantum(write bool) int
+	// QuantumOf is the same for the reads of one class.
+	QuantumOf(class layout.Class) int
+	// Quick tells whether a class with a latency target is in use.
+	Quick() bool
 	// Load is the number of pieces that run or wait.
 	Load() int
 	// Stats gives the figures so far.

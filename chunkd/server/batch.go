@@ -104,5 +104,5 @@ func (b *batch) clear() {
 // piece is a part of a payload that does not stand in the slab.
 type piece struct {
 	bytes []byte
-	buf   *buffer // that bytes is in; nil when it is not pooled
+	buf   *buffer // that bytes is in; nil when it is not pooled, or an earlier piece's
 }

@@ -10,6 +10,7 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
@@ -28,6 +29,7 @@ type device struct {
 	reads, writes pace
 	lastRead      atomic.Int64 // ns since made: a read that is no background work
 	made          time.Time
+	yield         *yield.Yielder // the server's
 }
 
 // readingFor is how long after a read somebody counts as reading.
@@ -92,7 +94,7 @@ type devices struct {
 	where map[frame.ShardRef]*device // guarded by mu; nil with one device
 }
 
-func newDevices(list []Device, fifo bool) *devices {
+func newDevices(list []Device, fifo bool, y *yield.Yielder) *devices {
 	ds := &devices{}
 	for _, d := range list {
 		switch {
@@ -102,7 +104,7 @@ func newDevices(list []Device, fifo bool) *devices {
 		default:
 			d.Sched = sched.NewQoS(mclock.Options{})
 		}
-		ds.all = append(ds.all, &device{Device: d, made: time.Now()})
+		ds.all = append(ds.all, &device{Device: d, made: time.Now(), yield: y})
 	}
 	if len(ds.all) < 2 {
 		return ds

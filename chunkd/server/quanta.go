@@ -71,18 +71,30 @@ func (q *quanta) end() error {
 	return q.err
 }
 
-// fillPieces gives the ranges buffers of a piece each and reads them.
-func (c *conn) fillPieces(r *request, out *batch) error {
+// allot cuts the ranges into pieces of memory. Short ranges share a buffer: with one
+// each, many single blocks would take sixteen times the memory that was granted.
+func (r *request) allot(pool *buffers) {
+	var room []byte
+	wanted := r.read.Bytes()
 	for _, g := range r.read.Ranges {
-		for left := g.Length; left > 0; {
-			n := min(left, sched.Quantum)
-			buf := c.srv.pool.get(int(n))
-			r.pieces = append(r.pieces, piece{buf.bytes[:n], buf})
-			left -= n
+		for left := int(g.Length); left > 0; {
+			var buf *buffer
+			if len(room) == 0 {
+				buf = pool.get(min(wanted, sched.Quantum))
+				room = buf.bytes
+			}
+			n := min(left, len(room))
+			r.pieces = append(r.pieces, piece{room[:n], buf})
+			room, left, wanted = room[n:], left-n, wanted-n
 		}
 	}
+}
+
+// fillPieces gives the ranges memory and reads them.
+func (c *conn) fillPieces(r *request, out *batch) error {
+	r.allot(&c.srv.pool)
 	r.quanta.begin(r.pieces, r.read.Ranges)
-	if quantum := r.dev.Sched.Quantum(false); quantum < sched.Quantum && r.read.Bytes() > quantum {
+	if quantum := r.dev.Sched.QuantumOf(r.Class); quantum < sched.Quantum && r.read.Bytes() > quantum {
 		r.beside.running.Go(func() { c.fillBeside(r) })
 	}
 	c.fillQuanta(r, out)
@@ -94,7 +106,7 @@ func (c *conn) fillPieces(r *request, out *batch) error {
 // once, the replies that were made before go out.
 func (c *conn) fillQuanta(r *request, out *batch) {
 	for {
-		quantum := r.dev.Sched.Quantum(false)
+		quantum := r.dev.Sched.QuantumOf(r.Class)
 		if out.bytes > 0 && !r.free(false, quantum) {
 			if err := c.flush(out); err != nil {
 				r.quanta.fail(err)
@@ -128,7 +140,7 @@ func (c *conn) fillBeside(r *request) {
 	b := &r.beside
 	defer func() { b.dst = nil }()
 	for {
-		offset, dst, ok := r.quanta.next(r.dev.Sched.Quantum(false))
+		offset, dst, ok := r.quanta.next(r.dev.Sched.QuantumOf(r.Class))
 		if !ok {
 			return
 		}

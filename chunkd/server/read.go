@@ -148,9 +148,14 @@ func (r *request) readPart() {
 	r.dev.reads.measured(len(r.dst), r.ended(from))
 }
 
-// readInto reads ranges of the request's shard.
+// readInto reads ranges of the request's shard. Nobody comes back for what another
+// server's janitor reads, so that passes the page cache by.
 func (r *request) readInto(ranges []frame.ReadRange, dst []byte) error {
-	n, err := r.dev.Store.Read(r.read.Shard, ranges, dst)
+	read := Store.Read
+	if r.upkeep() {
+		read = Store.ReadDirect
+	}
+	n, err := read(r.dev.Store, r.read.Shard, ranges, dst)
 	if err == nil && n != len(dst) {
 		err = errs.New(errs.Internal, "read "+r.read.Shard.String(), "%d bytes, want %d", n, len(dst))
 	}

@@ -81,7 +81,7 @@ func (r *request) late() error {
 
 // tag tells the scheduler about n bytes of this request.
 func (r *request) tag(write bool, n int) sched.Tag {
-	return sched.Tag{Class: r.Class, Tenant: cmp.Or(r.Tenant, layout.DefaultTenantID), Write: write, Service: r.service(), Bytes: n, Deadline: r.deadline()}
+	return sched.Tag{Class: r.Class, Tenant: cmp.Or(r.Tenant, layout.DefaultTenantID), Write: write, Service: r.service(), Upkeep: r.upkeep(), Bytes: n, Deadline: r.deadline()}
 }
 
 // service tells a request that no user of its class made: lists of headers, which
@@ -90,6 +90,11 @@ func (r *request) tag(write bool, n int) sched.Tag {
 // as use of it, whoever writes beside would do so in the shortest pieces for a while.
 func (r *request) service() bool {
 	return r.Kind == frame.List || r.Kind == frame.Read && r.Flags&frame.NoCRCs != 0
+}
+
+// upkeep tells a read of another server's janitor, which has the checksums already.
+func (r *request) upkeep() bool {
+	return r.Kind == frame.Read && r.Flags == frame.NoCRCs && r.Class == layout.ClassBackground
 }
 
 // free tells whether n bytes would have the device's turn at once. Work that has
@@ -130,6 +135,9 @@ func (r *request) served() {
 			r.dev.noteRead(r.received)
 		}
 		r.reply.Reading = r.dev.reading(r.received)
+		if r.reply.Quick = r.dev.Sched.Quick(); r.reply.Quick {
+			r.dev.yield.Ask()
+		}
 		r.restrained(r.dev.Sched.Restraint(r.tag(false, 0)))
 	}
 }

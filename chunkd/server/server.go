@@ -12,6 +12,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/yield"
 )
 
 // Limits bound what peers can take; zero stands for the default of each.
@@ -77,6 +78,7 @@ type Server struct {
 	Counters Counters
 
 	pool     buffers
+	yield    *yield.Yielder
 	memory   *budget
 	requests sync.Pool // of *request
 	batches  sync.Pool // of *batch
@@ -96,7 +98,8 @@ type Server struct {
 
 // New makes a server; Serve starts it.
 func New(cfg Config) *Server {
-	s := &Server{cell: cfg.Cell, id: cfg.Server, devices: newDevices(cfg.Devices, cfg.FIFO), limits: cfg.Limits.orDefaults(), log: cfg.Logger,
+	y := yield.New()
+	s := &Server{cell: cfg.Cell, id: cfg.Server, yield: y, devices: newDevices(cfg.Devices, cfg.FIFO, y), limits: cfg.Limits.orDefaults(), log: cfg.Logger,
 		accepts: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{}}
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
@@ -232,3 +235,7 @@ func (s *Server) getBatch() *batch {
 }
 
 func (s *Server) putBatch(b *batch) { s.batches.Put(b) }
+
+// Yielder is asked while a class with a latency target uses one of the devices. Other
+// bulk work of the process should follow it.
+func (s *Server) Yielder() *yield.Yielder { return s.yield }

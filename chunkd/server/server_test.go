@@ -94,6 +94,45 @@ func TestBackgroundWorkIsToldOfReaders(t *testing.T) {
 	})
 }
 
+// Beside inference large transfers go in steps, and those who make them are told so.
+func TestLargeTransfersAreWholeBesideInference(t *testing.T) {
+	eachStore(t, func(t *testing.T, c *cluster, s Store) {
+		shard(t, s, ref(9, 0), 4<<20)
+		p := c.connect(t)
+		for i, quick := range []bool{false, true} {
+			at := layout.ShardOffset(i << 20)
+			meta, payload := unit(ref(9, 0), layout.Seq(i+1), at, 1<<20)
+			wrote, _, _ := p.call(frame.Request{Kind: frame.Append, Class: layout.ClassCheckpoint, Epoch: 1}, meta, payload)
+			read, _, got := p.call(frame.Request{Kind: frame.Read, Class: layout.ClassBackground, Flags: frame.NoCRCs},
+				readMeta(ref(9, 0), frame.ReadRange{Offset: at, Length: 4096}, frame.ReadRange{Offset: at + 4096, Length: 1<<20 - 4096}), nil)
+			if wrote.Quick != quick || read.Quick != quick || !bytes.Equal(got, payload) {
+				t.Errorf("want Quick %v and the bytes that were written: %+v, %+v", quick, wrote, read)
+			}
+			p.call(frame.Request{Kind: frame.Read, Class: layout.ClassInference}, readMeta(ref(9, 0), frame.ReadRange{Length: 4096}), nil)
+		}
+		if f, ok := s.(*fakeStore); ok && f.direct.Load() != 2<<20 {
+			t.Errorf("%d bytes were read past the page cache, want those of upkeep alone", f.direct.Load())
+		}
+	})
+}
+
+func TestManyShortRangesTakeNoMoreMemoryThanTheirBytes(t *testing.T) {
+	r := newRequest()
+	for i := range 128 {
+		r.read.Ranges = append(r.read.Ranges, frame.ReadRange{Offset: layout.ShardOffset(i * 8192), Length: 4096})
+	}
+	r.allot(&buffers{})
+	held := 0
+	for _, p := range r.pieces {
+		if p.buf != nil {
+			held += len(p.buf.bytes)
+		}
+	}
+	if held != r.read.Bytes() {
+		t.Errorf("%d bytes of memory for %d", held, r.read.Bytes())
+	}
+}
+
 func TestHeadersComeWhole(t *testing.T) {
 	eachStore(t, func(t *testing.T, c *cluster, s Store) {
 		shard(t, s, ref(9, 0), 4<<20)

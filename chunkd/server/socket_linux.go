@@ -2,6 +2,7 @@ package server
 
 import (
 	"io"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -9,6 +10,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"strake/internal/yield"
 )
 
 // maxPieces is how many buffers one system call takes (IOV_MAX).
@@ -25,6 +28,7 @@ type socket struct {
 	nc    net.Conn
 	raw   syscall.RawConn // nil: not a socket
 	calls *atomic.Uint64  // system calls of all sockets, counted
+	yield *yield.Yielder
 
 	// The call under way, each way.
 	in, out  []byte
@@ -48,8 +52,8 @@ type vector [maxPieces]unix.Iovec
 
 var vectors = sync.Pool{New: func() any { return new(vector) }}
 
-func newSocket(nc net.Conn, calls *atomic.Uint64) *socket {
-	s := &socket{nc: nc, calls: calls}
+func newSocket(nc net.Conn, calls *atomic.Uint64, y *yield.Yielder) *socket {
+	s := &socket{nc: nc, calls: calls, yield: y}
 	if c, ok := nc.(syscall.Conn); ok {
 		s.raw, _ = c.SyscallConn()
 	}
@@ -62,9 +66,10 @@ func (s *socket) Read(p []byte) (int, error) {
 	if s.raw == nil || len(p) == 0 {
 		return s.nc.Read(p)
 	}
-	s.in, s.read = p, moved{}
+	s.in, s.read = p[:s.yield.Limit(len(p))], moved{}
 	err := s.raw.Read(s.readFn)
 	s.in = nil
+	s.yield.After(s.read.n)
 	switch {
 	case err != nil:
 		return 0, err
@@ -137,12 +142,12 @@ func (s *socket) Writev(pieces net.Buffers) error {
 func (s *socket) tryWritev(fd uintptr) bool {
 	sends(fd)
 	for len(s.pieces) > 0 {
-		count := 0
+		count, left := 0, s.yield.Limit(math.MaxInt)
 		for _, p := range s.pieces[:min(len(s.pieces), maxPieces)] {
-			if len(p) > 0 {
+			if p = p[:min(len(p), left)]; len(p) > 0 {
 				s.vector[count].Base = unsafe.SliceData(p)
 				s.vector[count].SetLen(len(p))
-				count++
+				count, left = count+1, left-len(p)
 			}
 		}
 		s.calls.Add(1)
@@ -153,6 +158,7 @@ func (s *socket) tryWritev(fd uintptr) bool {
 			return errno != unix.EAGAIN
 		}
 		s.advance(n)
+		s.yield.After(n)
 	}
 	s.written.err = nil
 	return true

@@ -33,7 +33,7 @@ func socketPair(t *testing.T, pipe bool) (s *socket, peer net.Conn) {
 		}
 	}
 	t.Cleanup(func() { near.Close(); far.Close() })
-	return newSocket(near, new(atomic.Uint64)), far
+	return newSocket(near, new(atomic.Uint64), nil), far
 }
 
 func eachPair(t *testing.T, test func(t *testing.T, s *socket, peer net.Conn)) {

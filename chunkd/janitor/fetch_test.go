@@ -1,0 +1,38 @@
+package janitor
+
+import (
+	"slices"
+	"testing"
+)
+
+func TestTheSourceThatAnsweredLastIsAskedLast(t *testing.T) {
+	r := newRow(t)
+	b, err := jobOf(r.request(0, 2, 1, 2))
+	r.must(err)
+	w := r.work()
+	inOrder := w.Together
+	w.Together = func(reads []func()) { slices.Reverse(reads); inOrder(reads) }
+	task := newTask(b, w)
+	list, err := task.list(t.Context())
+	r.must(err)
+	stripe := &wanted{sealed: list[0]}
+	slowest := task.order(stripe)[0]
+	_, err = task.make(t.Context(), list)
+	r.must(err)
+	if got := task.order(stripe); len(got) != 2 || got[1] != slowest {
+		t.Errorf("shard %d answered last, and is asked first again", slowest.ref.Shard)
+	}
+}
+
+// A batch is written from its memory while the next one is made.
+func TestMemoryThatWasHandedOverIsNotUsedUntilItsRelease(t *testing.T) {
+	m := memory{slabs: &Slabs{}}
+	first := &m.bytes(12 << 10)[0]
+	held := m.handOver()
+	if m.release(); &m.bytes(12 << 10)[0] == first {
+		t.Error("it was given out twice")
+	}
+	if held.release(); &m.bytes(16 << 10)[0] != first {
+		t.Error("it was not used again")
+	}
+}
