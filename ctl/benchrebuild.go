@@ -8,7 +8,8 @@ import (
 
 func (a *app) benchRebuild() *cobra.Command {
 	o := bench.Options{Clients: 1, Seed: benchSeed}
-	bytes := size(2 << 30)
+	bytes, shardLength := size(2<<30), size(64<<20)
+	var alone bool
 	c := &cobra.Command{
 		Use: "rebuild", Short: "measure how fast a lost server is made again, and what a reader feels of it", Args: exactArgs(0),
 		Long: `Fill a volume in a throwaway cell, kill one chunk server, give it up, and measure the rebuild:
@@ -20,7 +21,8 @@ the survivors' bandwidth / (k+1).`,
 			if err := a.throwaway(cmd, &o, bytes); err != nil {
 				return err
 			}
-			r, err := bench.Rebuild(cmd.Context(), o)
+			o.ShardLength = int64(shardLength)
+			r, err := bench.Rebuild(cmd.Context(), o, alone)
 			if err != nil {
 				return err
 			}
@@ -31,6 +33,8 @@ the survivors' bandwidth / (k+1).`,
 	f.Float64Var(&o.Seconds, "seconds", 5, "how long reads are measured before the loss, and after it")
 	f.IntVar(&o.Repeat, "repeat", 1, "runs, each in a new cell; figures are medians, with the least and greatest beside")
 	f.Var(&bytes, "size", "of the volume")
+	f.Var(&shardLength, "shard-length", "longest shard, 4MiB to 1GiB, a power of two; with short ones a small volume has many, as a full server has")
+	f.BoolVar(&alone, "alone", false, "without the reader, to which a rebuild gives way")
 	f.IntVar(&o.K, "k", 4, "data shards")
 	f.IntVar(&o.M, "m", 2, "parity shards")
 	f.IntVar(&o.Chunkds, "chunkds", 8, "chunk servers, the lost one among them")

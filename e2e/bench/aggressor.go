@@ -2,6 +2,7 @@ package bench
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -251,17 +252,40 @@ func (a *upkeep) settled(ctx context.Context) error {
 // their own that is under way would go on at its leisure if it were not told.
 func (a *upkeep) scrub(ctx context.Context) error {
 	for {
-		for _, s := range a.i.target.servers {
-			conn, err := a.i.target.control.Get(s.Control)
-			if err != nil {
-				return err
-			}
-			if _, err := pb.NewChunkClient(conn).Scrub(ctx, &pb.ScrubRequest{Start: true}); err != nil {
-				return pb.FromStatus(err)
-			}
+		if _, err := a.i.target.scrub(ctx, true); err != nil {
+			return err
 		}
 		if err := pause(ctx); err != nil {
 			return nil
+		}
+	}
+}
+
+// scrub tells whether any device is scrubbed, with start after asking for a cycle.
+func (t *target) scrub(ctx context.Context, start bool) (running bool, err error) {
+	for _, s := range t.servers {
+		conn, err := t.control.Get(s.Control)
+		if err != nil {
+			return false, err
+		}
+		r, err := pb.NewChunkClient(conn).Scrub(ctx, &pb.ScrubRequest{Start: start})
+		if err != nil {
+			return false, pb.FromStatus(err)
+		}
+		running = running || slices.ContainsFunc(r.Devices, (*pb.ScrubDevice).GetRunning)
+	}
+	return running, nil
+}
+
+// scrubbed waits for the cycles that were asked for, which would else be measured with
+// the next aggressor.
+func (t *target) scrubbed(ctx context.Context) error {
+	for {
+		if running, err := t.scrub(ctx, false); !running {
+			return err
+		}
+		if err := pause(ctx); err != nil {
+			return err
 		}
 	}
 }

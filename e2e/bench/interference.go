@@ -13,6 +13,8 @@ const (
 	leadIn = 500 * time.Millisecond
 	// The geometry of the matrix: one server of six can be drained.
 	matrixK, matrixM = 3, 2
+	// matrixWrites is what all devices of the matrix take in a second, in bytes.
+	matrixWrites = 6 * 60 * mib
 )
 
 // interference is one run of the matrix.
@@ -45,6 +47,7 @@ func Interfere(ctx context.Context, o Options, pairs string) (*Interference, err
 	if err != nil {
 		return nil, err
 	}
+	defer prefault(o.Dir, 2*o.Size+int64(o.Seconds*matrixWrites))()
 	r := &Interference{}
 	for _, off := range []bool{false, true} {
 		i := &interference{bench: bench{Options: o, filled: map[string]bool{}, crew: newCrew(o.Binary)}, matrix: m, victims: map[string]*hand{}, result: r, off: off}
@@ -161,6 +164,9 @@ func (i *interference) beside(ctx context.Context, name, volume string, run int)
 			i.result.add(p, i.off, hands[at] == i.control, run)
 			i.tellRun(i.modeName()+p.Victim+" beside "+name, run, &Figures{IOPS: p.IOPS, P50: p.P50, P99: p.P99, MiBPerS: p.AggressorRate})
 		}
+	}
+	if name == scrubbing {
+		return i.target.scrubbed(ctx)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/vfs"
 )
 
@@ -46,7 +47,7 @@ type RebuildFigures struct {
 	OfBound   float64 `json:"ratio_to_bound,omitempty"`
 	CPUPerGiB float64 `json:"cpu_s_per_gib"` // of all servers
 	// Of 4 KiB reads in the class for inference, in microseconds: with all servers well,
-	// with the one gone, and while it is rebuilt.
+	// with the one gone, and while it is rebuilt. 0 for a rebuild alone.
 	Healthy  float64 `json:"healthy_p99_us"`
 	Degraded float64 `json:"degraded_p99_us"`
 	During   float64 `json:"rebuilding_p99_us"`
@@ -58,8 +59,8 @@ func (f *RebuildFigures) fields() []*float64 {
 }
 
 // Rebuild loses one chunk server of a throwaway cell for ever, a new cell for each run,
-// and measures the rebuild beside a reader. Errors are Run's.
-func Rebuild(ctx context.Context, o Options) (*Rebuilt, error) {
+// and measures the rebuild: beside a reader, to which it gives way, or alone. Errors are Run's.
+func Rebuild(ctx context.Context, o Options, alone bool) (*Rebuilt, error) {
 	if o.Cell != "" {
 		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "it destroys a server: a cell that is in use can't be measured").WithHint("leave --cell out")
 	}
@@ -70,15 +71,19 @@ func Rebuild(ctx context.Context, o Options) (*Rebuilt, error) {
 		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "%d servers less one have no place for %d+%d", o.Chunkds, o.K, o.M).
 			WithHint("--chunkds %d or more", o.K+o.M+1)
 	}
+	if n := o.ShardLength; n != 0 && (n < layout.FirstShardLength || n > layout.MaxShardLength || n&(n-1) != 0) {
+		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "shards of %d bytes", n).WithHint("--shard-length takes a power of two from 4MiB to 1GiB")
+	}
 	if err := o.check(); err != nil {
 		return nil, err
 	}
 	r := &Rebuilt{Machine: thisMachine(), Cell: CellInfo{K: o.K, M: o.M, ChunkServers: o.Chunkds, Counted: o.Chunkds, Sync: "fdatasync on flush", PageCache: "warm", Emulated: o.Emulate}}
+	defer prefault(o.Dir, o.Size*int64(o.K+o.M+2)/int64(o.K))()
 	var runs []RebuildFigures
 	for run := range o.Repeat {
 		l := &loss{bench: bench{Options: o, filled: map[string]bool{}, crew: newCrew(o.Binary)}}
 		l.tellRun(rebuilding, run, nil)
-		err := errors.Join(l.run(ctx), l.end())
+		err := errors.Join(l.run(ctx, alone), l.end())
 		l.crew.close()
 		if err != nil {
 			return nil, err
@@ -109,11 +114,11 @@ func (r *Rebuilt) Text(w io.Writer) {
 // loss is one run of Rebuild.
 type loss struct {
 	bench
-	reader  *hand
+	reader  *hand // nil: the rebuild is alone
 	figures RebuildFigures
 }
 
-func (l *loss) run(ctx context.Context) (err error) {
+func (l *loss) run(ctx context.Context, alone bool) (err error) {
 	if l.target, err = newTarget(ctx, l.Options); err != nil {
 		return err
 	}
@@ -121,6 +126,17 @@ func (l *loss) run(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if !alone {
+		return l.besideReader(ctx, volume)
+	}
+	server, err := l.lose(ctx)
+	if err != nil {
+		return err
+	}
+	return l.rebuild(ctx, server)
+}
+
+func (l *loss) besideReader(ctx context.Context, volume string) (err error) {
 	if l.reader, err = l.hireVictim(ctx, victims()[0], volume); err != nil {
 		return err
 	}
@@ -142,7 +158,7 @@ func (l *loss) run(ctx context.Context) (err error) {
 		l.figures.During, err = l.read(ctx, readerWindow, func() bool { return !over.Load() })
 		return err
 	})
-	err = l.rebuild(ctx, server)
+	err = l.rebuild(ctx, server, l.reader.pid())
 	over.Store(true)
 	return errors.Join(err, beside.Wait())
 }
@@ -180,8 +196,8 @@ func (l *loss) lose(ctx context.Context) (uint64, error) {
 }
 
 // rebuild gives the server up and reads the meters around what follows.
-func (l *loss) rebuild(ctx context.Context, server uint64) error {
-	meter := l.target.with([]int{l.reader.pid()})
+func (l *loss) rebuild(ctx context.Context, server uint64, clients ...int) error {
+	meter := l.target.with(clients)
 	before, err := meter.read()
 	if err != nil {
 		return err

@@ -30,12 +30,13 @@ type Options struct {
 	Size    int64 // bytes of the working set; multiple of 4 MiB
 	Seed    uint64
 
-	K, M    int    // 0: what the cell gives
-	Chunkds int    // of a throwaway cell
-	Metas   int    // metadata servers of it; 0: one
-	Dir     string // where a throwaway cell's data goes; empty: the temporary directory
-	Emulate string // its devices' shape; empty: as they are
-	FIFO    bool   // its chunk servers have no quality of service
+	K, M        int    // 0: what the cell gives
+	Chunkds     int    // of a throwaway cell
+	Metas       int    // metadata servers of it; 0: one
+	Dir         string // where a throwaway cell's data goes; empty: the temporary directory
+	Emulate     string // its devices' shape; empty: as they are
+	FIFO        bool   // its chunk servers have no quality of service
+	ShardLength int64  // bytes of its longest shards; 0: the default
 
 	Cell      string // a cell that is there; empty: a throwaway one
 	Volume    string // a volume in it

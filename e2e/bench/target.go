@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strconv"
 	"time"
 
 	"strake/client"
@@ -62,6 +63,9 @@ func (t *target) start(ctx context.Context, o Options) (err error) {
 	options := cluster.Options{Binary: o.Binary, Dir: t.dir, Chunkds: o.Chunkds, Meta: o.Metas}
 	if o.Emulate != "" {
 		options.ChunkdArgs = []string{"--emulate-device", o.Emulate}
+	}
+	if o.ShardLength != 0 {
+		options.MetaArgs = []string{"--shard-length", strconv.FormatInt(o.ShardLength, 10)}
 	}
 	if o.FIFO {
 		options.ChunkdArgs = append(options.ChunkdArgs, "--qos=off")

@@ -31,8 +31,9 @@ type Options struct {
 	Dir     string // where data and logs go; must exist
 	Meta    int    // metadata servers: 1 (default) or 3
 	Chunkds int    // chunk servers, default 6
-	// ChunkdArgs are added to every chunk server's command line.
-	ChunkdArgs []string
+	// ChunkdArgs are added to every chunk server's command line, MetaArgs to every
+	// metadata server's.
+	ChunkdArgs, MetaArgs []string
 	// Program gives what runs as a server, with what environment on top of this
 	// process's, where it is not the strake command; nil, or an empty binary: it is.
 	Program func(server string) (binary string, env []string)
@@ -93,7 +94,8 @@ func (c *Cluster) define() error {
 	c.Cell = strings.Join(cell, ",")
 	for i, addr := range cell {
 		name := fmt.Sprintf("meta-%d", i+1)
-		c.Metas = append(c.Metas, c.server(name, addr, "meta", "serve", "--listen", addr, "--peers", c.Cell, "--dir", filepath.Join(c.opts.Dir, name)))
+		args := []string{"meta", "serve", "--listen", addr, "--peers", c.Cell, "--dir", filepath.Join(c.opts.Dir, name)}
+		c.Metas = append(c.Metas, c.server(name, addr, append(args, c.opts.MetaArgs...)...))
 	}
 	for i := range c.opts.Chunkds {
 		name, data, control := fmt.Sprintf("chunkd-%d", i+1), next(), next()
