@@ -52,6 +52,8 @@ type Config struct {
 	// Trace records every read, write, flush and discard of the cell's volumes. nil:
 	// none.
 	Trace *Trace
+	// Meter counts and times them, by volume and class. nil: none.
+	Meter *Meter
 	// Tuning is for tests.
 	Tuning Tuning
 
@@ -112,6 +114,7 @@ type Cell struct {
 	maps    mapAccount
 	waits   *waits
 	classes sync.Map        // numbers by names of classes that were asked for, see knownClass
+	names   sync.Map        // names by numbers of classes that were met, see nameOfClass
 	life    context.Context // ends with Close
 	die     context.CancelFunc
 

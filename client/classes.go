@@ -118,15 +118,28 @@ func (c *Cell) classNumber(ctx context.Context, op, name string) (uint32, error)
 	if errs.KindOf(err) == errs.NotFound {
 		return 0, errs.New(errs.InvalidArgument, op, "no class %q", name).WithHint("%s", errs.HintOf(err))
 	}
-	return class.Number, errs.Wrap(err, "%s", op)
+	if err != nil {
+		return 0, errs.Wrap(err, "%s", op)
+	}
+	c.names.Store(layout.Class(class.Number), name)
+	return class.Number, nil
+}
+
+// nameOfClass names a class that is built in, was asked for, or is an open volume's.
+func (c *Cell) nameOfClass(class layout.Class) string {
+	if name, ok := c.names.Load(class); ok {
+		return name.(string)
+	}
+	return class.String()
 }
 
 // knownClass is classNumber for every read: a class that is not built in is asked for
 // once. A name must be given.
-func (c *Cell) knownClass(ctx context.Context, op, name string) (layout.Class, error) {
+func (c *Cell) knownClass(ctx context.Context, volume, name string) (layout.Class, error) {
 	if n, ok := c.classes.Load(name); ok {
 		return n.(layout.Class), nil
 	}
+	op := "read " + volume
 	if name == "" {
 		return 0, errs.New(errs.InvalidArgument, op, "no class is named").WithHint("name one: see `strake class ls`")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"strake/internal/errs"
 )
@@ -15,15 +16,14 @@ type Completion struct {
 	finished atomic.Bool // finish was called
 	left     bool        // nobody waits for it any more; guarded by the volume's mutex
 	err      error       // set before done is closed
+
+	// Of WriteAsync's: where it counts when it ends (nil: nowhere), and as what.
+	tally *tally
+	began time.Time
+	bytes int
 }
 
 func newCompletion() *Completion { return &Completion{done: make(chan struct{})} }
-
-func completed(err error) *Completion {
-	c := newCompletion()
-	c.finish(err)
-	return c
-}
 
 // completions keeps completions that one caller waits for, so that a write or a flush
 // allocates nothing.
@@ -90,6 +90,7 @@ func (c *Completion) finish(err error) {
 		return
 	}
 	c.err = err
+	c.tally.ended(TraceWrite, c.bytes, c.began, err)
 	if c.single {
 		c.done <- struct{}{}
 	} else {

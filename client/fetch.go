@@ -241,6 +241,7 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	now := time.Now()
 	if c.Reply.Kind != 0 {
 		f.v.cell.shards.limits.heard(f.class, &c.Reply, now)
+		f.v.tally(f.class).heard(&c.Reply)
 	}
 	if c.Reply.Reading && f.class == layout.ClassBackground {
 		f.v.cell.shards.noteReading(now)
@@ -327,6 +328,7 @@ func (f *fetcher) tellLate(ctx context.Context) {
 		if !f.hedged {
 			f.hedged = true
 			f.v.stats.hedged.Add(1)
+			f.v.tally(f.class).hedge()
 		}
 		before := f.extra
 		f.act(ctx, f.op.Late(id))
@@ -428,6 +430,7 @@ func (f *fetcher) decode(g *read.Group) error {
 	if !f.degraded {
 		f.degraded = true
 		f.v.stats.degraded.Add(1)
+		f.v.tally(f.class).degrade()
 	}
 	coder, err := f.v.cell.shards.coders.For(g.Geometry())
 	if err != nil {

@@ -228,6 +228,7 @@ func (c *Cell) newVolume(p *pb.Volume) *Volume {
 		geometry: layout.Geometry{K: uint8(p.GetGeometry().GetK()), M: uint8(p.GetGeometry().GetM())},
 		ended:    make(chan struct{}),
 	}
+	c.names.Store(v.class, className(p))
 	v.size.Store(int64(p.SizeBytes))
 	return v
 }

@@ -24,10 +24,7 @@ type quantile struct {
 }
 
 func (q *quantile) add(d time.Duration) {
-	us := max(uint64(d/time.Microsecond), 1)
-	octave := bits.Len64(us) - 1
-	half := us << 1 >> octave & 1
-	q.buckets[min(2*octave+int(half), quantileBuckets-1)]++
+	q.buckets[bucketOf(d)]++
 	q.total++
 	q.fresh++
 	if q.total >= quantileWindow {
@@ -59,6 +56,13 @@ func (q *quantile) rank(n int) (bucket int) {
 		bucket++
 	}
 	return bucket
+}
+
+func bucketOf(d time.Duration) int {
+	us := max(uint64(d/time.Microsecond), 1)
+	octave := bits.Len64(us) - 1
+	half := us << 1 >> octave & 1
+	return min(2*octave+int(half), quantileBuckets-1)
 }
 
 // edge is the lower end of a bucket.

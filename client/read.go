@@ -22,9 +22,9 @@ func (v *Volume) ReadAtContext(ctx context.Context, p []byte, off int64) (int, e
 	r := reads.Get().(*readPlan)
 	defer r.free()
 	r.one[0] = p
-	began := v.cell.cfg.Trace.now()
+	began := v.begin()
 	n, err := v.readv(ctx, r, r.one[:], off)
-	v.cell.cfg.Trace.note(v, TraceRead, off, n, began, err)
+	v.note(v.class, TraceRead, off, n, began, err)
 	return n, err
 }
 
@@ -33,16 +33,16 @@ func (v *Volume) ReadAtContext(ctx context.Context, p []byte, off int64) (int, e
 // load come in the handle's class. Errors: ErrInvalidArgument (the cell has no such
 // class), ReadAtContext's.
 func (v *Volume) ReadIn(ctx context.Context, class string, p []byte, off int64) (int, error) {
-	number, err := v.cell.knownClass(ctx, "read "+v.name, class)
+	number, err := v.cell.knownClass(ctx, v.name, class)
 	if err != nil {
 		return 0, err
 	}
 	r := reads.Get().(*readPlan)
 	defer r.free()
 	r.one[0], r.class = p, number
-	began := v.cell.cfg.Trace.now()
+	began := v.begin()
 	n, err := v.readv(ctx, r, r.one[:], off)
-	v.cell.cfg.Trace.noteIn(v, number, TraceRead, off, n, began, err)
+	v.note(number, TraceRead, off, n, began, err)
 	return n, err
 }
 
@@ -50,9 +50,9 @@ func (v *Volume) ReadIn(ctx context.Context, class string, p []byte, off int64) 
 func (v *Volume) Readv(ctx context.Context, bufs [][]byte, off int64) (int, error) {
 	r := reads.Get().(*readPlan)
 	defer r.free()
-	began := v.cell.cfg.Trace.now()
+	began := v.begin()
 	n, err := v.readv(ctx, r, bufs, off)
-	v.cell.cfg.Trace.note(v, TraceRead, off, n, began, err)
+	v.note(v.class, TraceRead, off, n, began, err)
 	return n, err
 }
 

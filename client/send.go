@@ -89,6 +89,7 @@ func (w *writer) budgetedMove(server layout.ServerID) (granted bool, retry time.
 func (w *writer) heard(r *frame.Reply) {
 	if r.Kind != 0 {
 		w.v.cell.shards.limits.heard(w.v.class, r, time.Now())
+		w.v.tally(w.v.class).heard(r)
 	}
 }
 

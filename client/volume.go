@@ -23,6 +23,7 @@ type Volume struct {
 	tenant   layout.TenantID
 	locks    rangeLock
 	stats    volumeStats
+	tallies  sync.Map // of the meter, by class, see tally
 	ahead    readAhead
 
 	mu      sync.Mutex
@@ -69,10 +70,10 @@ func (v *Volume) Flush(ctx context.Context) error {
 		return err
 	}
 	v.stats.flushes.Add(1)
-	began := v.cell.cfg.Trace.now()
+	began := v.begin()
 	_, err := v.w.flush(oneWait(), false).await(ctx)
 	err = errs.Wrap(err, "%s", op)
-	v.cell.cfg.Trace.note(v, TraceFlush, 0, 0, began, err)
+	v.note(v.class, TraceFlush, 0, 0, began, err)
 	return err
 }
 

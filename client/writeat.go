@@ -23,8 +23,8 @@ const (
 // later. Errors: ErrOutOfRange, ErrNoSpace, ErrReadOnly, ErrStaleEpoch,
 // ErrLeaseLost, ErrDeadline, ErrClosed.
 func (v *Volume) WriteAtContext(ctx context.Context, p []byte, off int64) (n int, err error) {
-	began := v.cell.cfg.Trace.now()
-	defer func() { v.cell.cfg.Trace.note(v, TraceWrite, off, n, began, err) }()
+	began := v.begin()
+	defer func() { v.note(v.class, TraceWrite, off, n, began, err) }()
 	if err := v.writable("write "+v.name, off, int64(len(p))); err != nil {
 		return 0, err
 	}
@@ -57,23 +57,22 @@ type pendingPiece struct {
 // memory cap is reached or edge blocks must be read first. p is copied before it
 // returns.
 func (v *Volume) WriteAsync(p []byte, off int64) *Completion {
-	op := "write " + v.name
-	if err := v.writable(op, off, int64(len(p))); err != nil {
-		return completed(err)
+	op, done := "write "+v.name, newCompletion()
+	done.tally, done.began, done.bytes = v.tally(v.class), v.begin(), len(p)
+	err := v.writable(op, off, int64(len(p)))
+	if err == nil && len(p) > maxPiece {
+		err = errs.New(errs.TooLarge, op, "%d bytes in one asynchronous write", len(p)).
+			WithHint("at most %d; WriteAt takes any length", maxPiece)
 	}
-	if len(p) == 0 {
-		return completed(nil)
+	if err != nil || len(p) == 0 {
+		done.finish(err)
+		return done
 	}
-	if len(p) > maxPiece {
-		return completed(errs.New(errs.TooLarge, op, "%d bytes in one asynchronous write", len(p)).
-			WithHint("at most %d; WriteAt takes any length", maxPiece))
-	}
-	began, n := v.cell.cfg.Trace.now(), len(p)
-	done := v.writeAsync(v.w.life, p, off, newCompletion())
-	if v.cell.cfg.Trace != nil {
+	v.writeAsync(v.w.life, p, off, done)
+	if v.cell.cfg.Trace != nil { // it does I/O, and writes end under the volume's mutex
 		go func() {
 			<-done.Done()
-			v.cell.cfg.Trace.note(v, TraceWrite, off, n, began, done.Err())
+			v.cell.cfg.Trace.note(v, TraceWrite, off, done.bytes, done.began, done.Err())
 		}()
 	}
 	return done
@@ -164,8 +163,8 @@ func (v *Volume) WriteZeroes(ctx context.Context, off, n int64) error {
 
 // clear submits a range without payload, in as few stripes as can be.
 func (v *Volume) clear(ctx context.Context, op string, off, n int64, kind stripe.RangeKind) (err error) {
-	began := v.cell.cfg.Trace.now()
-	defer func() { v.cell.cfg.Trace.note(v, TraceClear, off, int(n), began, err) }()
+	began := v.begin()
+	defer func() { v.note(v.class, TraceClear, off, int(n), began, err) }()
 	if err := v.writable(op, off, n); err != nil {
 		return err
 	}

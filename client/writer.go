@@ -277,6 +277,7 @@ func (w *writer) awaitRoom(ctx context.Context) error {
 	room := w.room
 	w.v.mu.Unlock()
 	defer w.v.mu.Lock()
+	defer w.v.tally(w.v.class).pacedSince(w.v.begin())
 	select {
 	case <-room:
 		return nil

@@ -1,19 +1,20 @@
 package inprocess
 
 import (
+	"context"
 	"testing"
 
 	"strake/client"
 )
 
 // TestASmallReadAllocatesNothing counts what a 4 KiB read allocates on its whole way:
-// the client, the sockets, the chunk server and its store, all in this process. What
+// the client with a meter, the sockets, the chunk server and its store, all in this process. What
 // the servers do beside it, heartbeats and the like, is not in the least of many counts.
 func TestASmallReadAllocatesNothing(t *testing.T) {
 	if slow > 1 {
 		t.Skip("the race detector allocates")
 	}
-	c := Start(t, Options{Chunkds: 3})
+	c := Start(t, Options{Chunkds: 3, Client: client.Config{Meter: &client.Meter{}}})
 	cell, v := volume(t, c, mib, 2, 1)
 	want := pattern(1, mib)
 	write(t, v, want, 0)
@@ -22,6 +23,9 @@ func TestASmallReadAllocatesNothing(t *testing.T) {
 	buffer, at := make([]byte, 4096), int64(0)
 	read := func() {
 		if _, err := v.ReadAt(buffer, at); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := v.ReadIn(context.Background(), "training", buffer, at); err != nil {
 			t.Fatal(err)
 		}
 		at = (at + 37*4096) % mib

@@ -1,0 +1,184 @@
+package client
+
+import (
+	"maps"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/frame"
+)
+
+// maxMetered bounds the pairs of volume and class that a meter counts apart.
+const maxMetered = 1024
+
+// Meter counts what the volumes of the cells do that it is given to (Config.Meter),
+// by the names of volume and class; package metrics gives that to Prometheus. Counts
+// outlive their handles, so that none goes back. After a handle's first operation in a
+// class, counting takes no lock and allocates nothing. The zero value is ready; safe
+// for concurrent use.
+type Meter struct {
+	mu      sync.Mutex
+	tallies map[metered]*tally // guarded by mu
+}
+
+// metered is whose work a tally counts.
+type metered struct{ volume, class string }
+
+// Usage is what was done with a volume, and with its snapshots, in a class.
+type Usage struct {
+	Volume string // empty: all that came after the first 1024 pairs
+	Class  string
+
+	Reads, Writes, Flushes, Clears Operations // as the program asked for them
+
+	// The rest counts the library's own work too: reading ahead, the map, cleaning.
+	Hedged    uint64        // reads in which other shards were asked beside a late one
+	Degraded  uint64        // reads in which a unit was decoded from others
+	Replies   uint64        // of chunk servers, to reads and appends
+	Queued    time.Duration // these waited for their devices, together
+	Throttled time.Duration // of that, where the class's limit held work back
+	Paced     time.Duration // writes waited at Config.MemoryCap, together
+}
+
+// Operations count calls of one kind. All but Failed is of those that succeeded.
+type Operations struct {
+	Done, Failed, Bytes uint64
+	Took                time.Duration // together
+	Times               []uint64      // histogram from call to outcome, see BucketEnd
+}
+
+// BucketEnd is where a bucket of Operations.Times ends; there are two for each doubling.
+func BucketEnd(i int) time.Duration { return edge(i + 1) }
+
+// Usage gives what was counted so far, in no order.
+func (m *Meter) Usage() (list []Usage) {
+	m.mu.Lock()
+	all := maps.Clone(m.tallies)
+	m.mu.Unlock()
+	for who, t := range all {
+		list = append(list, Usage{Volume: who.volume, Class: who.class,
+			Reads: t.of(TraceRead).load(), Writes: t.of(TraceWrite).load(), Flushes: t.of(TraceFlush).load(), Clears: t.of(TraceClear).load(),
+			Hedged: t.hedged.Load(), Degraded: t.degraded.Load(), Replies: t.replies.Load(),
+			Queued: time.Duration(t.queued.Load()), Throttled: time.Duration(t.throttled.Load()), Paced: time.Duration(t.paced.Load())})
+	}
+	return list
+}
+
+// tally finds or makes one.
+func (m *Meter) tally(who metered) *tally {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.tallies == nil {
+		m.tallies = map[metered]*tally{}
+	}
+	if m.tallies[who] == nil && len(m.tallies) >= maxMetered {
+		who.volume = ""
+	}
+	if m.tallies[who] == nil {
+		m.tallies[who] = &tally{}
+	}
+	return m.tallies[who]
+}
+
+// tally gives where the handle's work in a class is counted; nil without a meter.
+func (v *Volume) tally(class layout.Class) *tally {
+	meter := v.cell.cfg.Meter
+	if meter == nil {
+		return nil
+	}
+	if t, ok := v.tallies.Load(class); ok {
+		return t.(*tally)
+	}
+	volume, _, _ := strings.Cut(v.name, "@")
+	t := meter.tally(metered{volume, v.cell.nameOfClass(class)})
+	v.tallies.Store(class, t)
+	return t
+}
+
+// begin is when an operation begins; the clock is not asked when nobody wants to know.
+func (v *Volume) begin() time.Time {
+	if v.cell.cfg.Meter != nil {
+		return time.Now()
+	}
+	return v.cell.cfg.Trace.now()
+}
+
+// note tells meter and trace of an operation that began then and has ended.
+func (v *Volume) note(class layout.Class, op TraceOp, off int64, n int, began time.Time, err error) {
+	v.tally(class).ended(op, n, began, err)
+	v.cell.cfg.Trace.noteIn(v, class, op, off, n, began, err)
+}
+
+// tally is a Usage while it is counted. A nil one counts nothing.
+type tally struct {
+	ops                       [TraceClear]opTally
+	hedged, degraded, replies atomic.Uint64
+	queued, throttled, paced  atomic.Int64 // ns
+}
+
+func (t *tally) of(op TraceOp) *opTally { return &t.ops[op-TraceRead] }
+
+func (t *tally) ended(op TraceOp, n int, began time.Time, err error) {
+	if t != nil {
+		t.of(op).add(n, time.Since(began), err)
+	}
+}
+
+func (t *tally) heard(r *frame.Reply) {
+	if t == nil {
+		return
+	}
+	t.replies.Add(1)
+	t.queued.Add(int64(r.Queue))
+	if r.Throttled {
+		t.throttled.Add(int64(r.Queue))
+	}
+}
+
+func (t *tally) hedge() {
+	if t != nil {
+		t.hedged.Add(1)
+	}
+}
+
+func (t *tally) degrade() {
+	if t != nil {
+		t.degraded.Add(1)
+	}
+}
+
+func (t *tally) pacedSince(began time.Time) {
+	if t != nil {
+		t.paced.Add(int64(time.Since(began)))
+	}
+}
+
+// opTally is Operations while they are counted.
+type opTally struct {
+	failed, bytes atomic.Uint64
+	took          atomic.Int64 // ns
+	times         [quantileBuckets]atomic.Uint64
+}
+
+func (o *opTally) add(n int, took time.Duration, err error) {
+	if kindOfEnd(err) != errs.OK {
+		o.failed.Add(1)
+		return
+	}
+	o.bytes.Add(uint64(n))
+	o.took.Add(int64(took))
+	o.times[bucketOf(took)].Add(1)
+}
+
+func (o *opTally) load() Operations {
+	out := Operations{Failed: o.failed.Load(), Bytes: o.bytes.Load(), Took: time.Duration(o.took.Load()), Times: make([]uint64, len(o.times))}
+	for i := range o.times {
+		out.Times[i] = o.times[i].Load()
+		out.Done += out.Times[i]
+	}
+	return out
+}

@@ -1,0 +1,75 @@
+package metrics
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"strake/client"
+	"strake/internal/telemetry"
+)
+
+type collector struct {
+	meter *client.Meter
+	all   []*prometheus.Desc
+
+	done, failed, bytes, times                          *prometheus.Desc
+	hedged, degraded, replies, queued, throttled, paced *prometheus.Desc
+}
+
+// NewCollector makes metrics of a meter, by volume and class.
+func NewCollector(meter *client.Meter) prometheus.Collector {
+	c := &collector{meter: meter}
+	desc := func(name, help string, more ...string) *prometheus.Desc {
+		d := prometheus.NewDesc("strake_client_"+name, help, append([]string{"volume", "class"}, more...), nil)
+		c.all = append(c.all, d)
+		return d
+	}
+	c.done = desc("operations_total", "Calls that succeeded.", "op")
+	c.failed = desc("failures_total", "Calls that failed.", "op")
+	c.bytes = desc("bytes_total", "Bytes of calls that succeeded, parity not counted.", "op")
+	c.times = desc("operation_seconds", "Time of calls that succeeded, as their callers saw it.", "op")
+	c.hedged = desc("hedged_reads_total", "Reads in which other shards were asked beside a late one.")
+	c.degraded = desc("degraded_reads_total", "Reads in which a unit was decoded from others.")
+	c.replies = desc("replies_total", "Replies of chunk servers to reads and appends.")
+	c.queued = desc("queue_seconds_total", "Time that reads and appends waited for devices, by their replies.")
+	c.throttled = desc("throttled_seconds_total", "Time that they waited for devices at which their class's limit held work back.")
+	c.paced = desc("paced_seconds_total", "Time that writes waited at the memory cap.")
+	return c
+}
+
+// Describe implements prometheus.Collector.
+func (c *collector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range c.all {
+		ch <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *collector) Collect(ch chan<- prometheus.Metric) {
+	for _, u := range c.meter.Usage() {
+		c.operations(ch, u.Reads, u.Volume, u.Class, "read")
+		c.operations(ch, u.Writes, u.Volume, u.Class, "write")
+		c.operations(ch, u.Flushes, u.Volume, u.Class, "flush")
+		c.operations(ch, u.Clears, u.Volume, u.Class, "clear")
+		ch <- counter(c.hedged, float64(u.Hedged), u.Volume, u.Class)
+		ch <- counter(c.degraded, float64(u.Degraded), u.Volume, u.Class)
+		ch <- counter(c.replies, float64(u.Replies), u.Volume, u.Class)
+		ch <- counter(c.queued, u.Queued.Seconds(), u.Volume, u.Class)
+		ch <- counter(c.throttled, u.Throttled.Seconds(), u.Volume, u.Class)
+		ch <- counter(c.paced, u.Paced.Seconds(), u.Volume, u.Class)
+	}
+}
+
+// operations gives the calls of one kind, unless there were none.
+func (c *collector) operations(ch chan<- prometheus.Metric, o client.Operations, labels ...string) {
+	if o.Done+o.Failed == 0 {
+		return
+	}
+	ch <- counter(c.done, float64(o.Done), labels...)
+	ch <- counter(c.failed, float64(o.Failed), labels...)
+	ch <- counter(c.bytes, float64(o.Bytes), labels...)
+	ch <- telemetry.Histogram(c.times, o.Times, o.Took, client.BucketEnd, labels...)
+}
+
+func counter(desc *prometheus.Desc, n float64, labels ...string) prometheus.Metric {
+	return prometheus.MustNewConstMetric(desc, prometheus.CounterValue, n, labels...)
+}
