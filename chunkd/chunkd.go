@@ -109,7 +109,7 @@ func (s *Server) start(ctx context.Context) (err error) {
 	s.keepMetas()
 	s.serve()
 	if s.cfg.Metrics != "" {
-		s.metrics, err = telemetry.Listen(ctx, s.cfg.Policy, s.cfg.Metrics, s.log, newFigures(s.plane, s.classes.name))
+		s.metrics, err = telemetry.Listen(ctx, s.cfg.Policy, s.cfg.Metrics, s.log, s.Figures())
 	}
 	return err
 }

@@ -28,6 +28,9 @@ type figures struct {
 	objective *prometheus.Desc
 }
 
+// Figures gives the server's metrics, for a process that has an endpoint of its own.
+func (s *Server) Figures() prometheus.Collector { return newFigures(s.plane, s.classes.name) }
+
 func newFigures(plane *server.Server, name func(layout.Class) string) *figures {
 	f := &figures{plane: plane, name: name, byClass: map[string]*prometheus.Desc{}, byDevice: map[string]*prometheus.Desc{}}
 	class := func(key, name, help string, more ...string) {

@@ -62,7 +62,7 @@ func (a *app) withCell(ctx context.Context, f func(context.Context, *client.Cell
 			err = e
 		}
 	}()
-	cell, err := client.Dial(ctx, client.Config{Addresses: a.config.Cell, Waiting: a.waiting, Trace: trace})
+	cell, err := client.Dial(ctx, client.Config{Addresses: a.config.Cell, Waiting: a.waiting, Trace: trace, Meter: a.meter})
 	if err != nil {
 		return err
 	}

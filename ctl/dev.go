@@ -17,6 +17,7 @@ import (
 	"strake/chunkd"
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/telemetry"
 	"strake/internal/vfs"
 	"strake/meta"
 )
@@ -33,6 +34,7 @@ type devOptions struct {
 	keep    bool
 	chunkds int
 	listen  string
+	metrics string
 	verbose bool
 }
 
@@ -43,7 +45,7 @@ func (a *app) devCommand() *cobra.Command {
 		Long: `Run a whole cell in this process: one metadata server and six chunk servers, which give
 4+2 volumes by default. It listens on loopback and stops at Ctrl-C. Its data goes with it
 unless --keep or --dir is given; the same --dir brings it back.`,
-		Example: "  strake dev\n  strake dev --dir /var/tmp/cell --chunkds 4\n  strake dev --listen 127.0.0.1:7500",
+		Example: "  strake dev\n  strake dev --dir /var/tmp/cell --chunkds 4\n  strake dev --listen 127.0.0.1:7500 --metrics 127.0.0.1:9400",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.chunkds < 2 || o.chunkds > maxDevServers {
 				return usagef("%d chunk servers: 2 to %d are possible", o.chunkds, maxDevServers)
@@ -56,6 +58,7 @@ unless --keep or --dir is given; the same --dir brings it back.`,
 	f.BoolVar(&o.keep, "keep", false, "keep the temporary directory")
 	f.IntVar(&o.chunkds, "chunkds", 6, "number of chunk servers")
 	f.StringVar(&o.listen, "listen", defaultCell, "address of the metadata server; loopback only")
+	f.StringVar(&o.metrics, "metrics", "", loopbackMetrics)
 	f.BoolVar(&o.verbose, "verbose", false, "log what the servers do")
 	return a.profiled(c)
 }
@@ -77,8 +80,8 @@ func (a *app) dev(ctx context.Context, o devOptions) (err error) {
 		}
 		return err
 	}
-	err = a.print(map[string]any{"cell": cell.address, "dir": o.dir, "chunk_servers": o.chunkds},
-		func(w io.Writer) { devHelp(w, o, cell.address) })
+	err = a.print(map[string]any{"cell": cell.address, "dir": o.dir, "chunk_servers": o.chunkds, "metrics": cell.metrics.URL()},
+		func(w io.Writer) { devHelp(w, o, cell.address, cell.metrics.URL()) })
 	if err == nil {
 		select {
 		case <-ctx.Done():
@@ -94,6 +97,7 @@ type devCell struct {
 	meta    *meta.Server
 	chunkds []*chunkd.Server
 	janitor *client.Janitor
+	metrics *telemetry.Endpoint // nil: none
 }
 
 // startDev starts a cell and tells how far it is; it is up when all chunk servers
@@ -130,7 +134,10 @@ func startDev(ctx context.Context, o devOptions, log *slog.Logger, tell func(for
 			return errs.Wrap(err, "chunk server %d", i+1)
 		})
 	}
-	if err := group.Wait(); err != nil {
+	if err = group.Wait(); err == nil {
+		err = d.serveMetrics(ctx, o.metrics, log)
+	}
+	if err != nil {
 		return nil, errors.Join(err, d.stop())
 	}
 	return d, nil
@@ -156,6 +163,7 @@ func (a *app) tell(format string, args ...any) {
 
 // stop stops everything, the metadata server last.
 func (d *devCell) stop() error {
+	d.metrics.Close()
 	var group errgroup.Group
 	for _, s := range d.chunkds {
 		if s != nil {
@@ -191,7 +199,7 @@ func (a *app) devLogger(verbose bool) *slog.Logger {
 }
 
 // devHelp says what to try.
-func devHelp(w io.Writer, o devOptions, address string) {
+func devHelp(w io.Writer, o devOptions, address, metrics string) {
 	cell := ""
 	if address != defaultCell {
 		cell = " --cell " + address
@@ -204,6 +212,9 @@ func devHelp(w io.Writer, o devOptions, address string) {
 		"strake%s status",
 	} {
 		fmt.Fprintf(w, "  "+line+"\n", cell)
+	}
+	if metrics != "" {
+		fmt.Fprintf(w, "  curl %s\n", metrics)
 	}
 	fmt.Fprintf(w, "\nCtrl-C stops it\n")
 }

@@ -18,6 +18,7 @@ type exportOptions struct {
 	offset, bytes size
 	all           bool // to the volume's end
 	force         bool
+	class         string
 }
 
 func (a *app) volumeExport() *cobra.Command {
@@ -30,7 +31,7 @@ A file appears under its name when it is complete. What was never written become
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.all = !cmd.Flags().Changed("bytes")
 			return a.withVolume(cmd.Context(), "export", args[0], func(ctx context.Context, cell *client.Cell) error {
-				vol, err := cell.Open(ctx, args[0], client.OpenOptions{})
+				vol, err := cell.Open(ctx, args[0], client.OpenOptions{Class: o.class})
 				if err != nil {
 					return err
 				}
@@ -46,7 +47,8 @@ A file appears under its name when it is complete. What was never written become
 	c.Flags().Var(&o.offset, "offset", "where in the volume to begin")
 	c.Flags().Var(&o.bytes, "bytes", "how much (default: to the volume's end)")
 	c.Flags().BoolVar(&o.force, "force", false, "overwrite an existing file")
-	return c
+	c.Flags().StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
+	return a.metered(c)
 }
 
 // exported prints the result; on stderr when stdout took the data.

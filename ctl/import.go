@@ -39,6 +39,7 @@ func (c copied) text(w io.Writer, verb string) {
 type importOptions struct {
 	offset, flushEvery, skip size
 	force                    bool
+	class                    string
 }
 
 func (a *app) volumeImport() *cobra.Command {
@@ -61,7 +62,7 @@ signal ends it at once.`,
 			}
 			defer src.Close()
 			return a.withVolume(cmd.Context(), "import", args[0], func(ctx context.Context, cell *client.Cell) error {
-				vol, err := cell.Open(ctx, args[0], client.OpenOptions{Write: true, Force: o.force})
+				vol, err := cell.Open(ctx, args[0], client.OpenOptions{Write: true, Force: o.force, Class: o.class})
 				if err != nil {
 					return takeOverHint(err, args)
 				}
@@ -73,7 +74,8 @@ signal ends it at once.`,
 	c.Flags().Var(&o.skip, "skip", "go on with an import that stopped: leave out so many bytes of the source, which are in the volume already")
 	c.Flags().Var(&o.flushEvery, "flush-every", "make what was written durable after each such amount, at least 4MiB")
 	c.Flags().BoolVar(&o.force, "force", false, "take the volume over from a live writer, which is shut out")
-	return c
+	c.Flags().StringVar(&o.class, "class", "", "class of its writes (default: the volume's)")
+	return a.metered(c)
 }
 
 // importInto copies the source into the volume, closes it, and tells the outcome:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"strake/client"
 	"strake/internal/errs"
 )
 
@@ -20,8 +21,9 @@ const (
 // app is what every verb shares.
 type app struct {
 	out, err io.Writer
-	output   string // -o: "text" or "json"
-	trace    string // --trace: where reads and writes are recorded; empty: nowhere
+	output   string        // -o: "text" or "json"
+	trace    string        // --trace: where reads and writes are recorded; empty: nowhere
+	meter    *client.Meter // --metrics: where they are counted; nil: nowhere
 	config   config
 	began    bool // a verb runs: from here on, an error is no wrong usage
 	exit     int  // set by a verb that ends with something else than 0 (status)

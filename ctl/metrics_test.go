@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 	"time"
 
@@ -138,4 +139,61 @@ func TestAlertsNameMetricsThatAreServed(t *testing.T) {
 			t.Errorf("%s is no native histogram: %v", name, h)
 		}
 	}
+}
+
+// labelled gives the values that a label has in a family, each once.
+func labelled(f *dto.MetricFamily, label string) (values []string) {
+	for _, m := range f.GetMetric() {
+		for _, l := range m.Label {
+			if l.GetName() == label {
+				values = append(values, l.GetValue())
+			}
+		}
+	}
+	slices.Sort(values)
+	return slices.Compact(values)
+}
+
+func TestDevServesAllItsServersAtOneEndpoint(t *testing.T) {
+	o := devOptions{dir: t.TempDir(), chunkds: 2, listen: "127.0.0.1:0", metrics: "127.0.0.1:0"}
+	cell, err := startDev(t.Context(), o, slog.New(slog.DiscardHandler), t.Logf)
+	must(t, err)
+	t.Cleanup(func() { must(t, cell.stop()) })
+	served := scrape(t, cell.metrics.Address())
+	if servers := labelled(served["strake_device_width"], "server"); len(servers) != 2 || served["strake_meta_leading"] == nil {
+		t.Errorf("chunk servers %v; of the metadata server: %v", servers, served["strake_meta_leading"])
+	}
+	refusedAll(t, cell.address, []refusal{
+		{"dev --chunkds 2 --listen 127.0.0.1:0 --metrics " + cell.metrics.Address(), "busy", "serve metrics"},
+		{"tag verify v@t --metrics " + cell.metrics.Address(), "busy", "serve metrics"},
+		{"volume import v - --metrics 0.0.0.0:0", "permission-denied", "loopback only"},
+	})
+}
+
+// writerFunc looks at the world whenever a verb prints.
+type writerFunc func()
+
+func (f writerFunc) Write(p []byte) (int, error) { f(); return len(p), nil }
+
+// TestAnExportServesItsReadsWhileItRuns, in the class that it was told or the volume's.
+func TestAnExportServesItsReadsWhileItRuns(t *testing.T) {
+	cell := devTest(t, 2)
+	asked(t, cell, &client.Class{}, "class", "add", "nightly")
+	asked(t, cell, &client.VolumeInfo{}, "volume", "create", "v", "--size", "64KiB", "--class", "nightly")
+	for class, want := range map[string]string{"": "nightly", "background": "background"} {
+		var served map[string]*dto.MetricFamily
+		at := freeAddress(t)
+		args := []string{"volume", "export", "v", filepath.Join(t.TempDir(), "out"), "--metrics", at, "--class", class, "--cell", cell}
+		if code := Main(args, writerFunc(func() { served = scrape(t, at) }), t.Output()); code != 0 {
+			t.Fatalf("exit %d", code)
+		}
+		bytes := served["strake_client_bytes_total"]
+		if got := slices.Concat(labelled(bytes, "class"), labelled(bytes, "op")); !slices.Equal(got, []string{want, "read"}) || bytes.Metric[0].Counter.GetValue() != 64<<10 {
+			t.Fatalf("--class %q: %v", class, bytes)
+		}
+		if h := served["strake_client_operation_seconds"].Metric[0].Histogram; h.GetSampleCount() == 0 || len(h.PositiveSpan) == 0 {
+			t.Errorf("no native histogram: %v", h)
+		}
+	}
+	refusedAll(t, cell, []refusal{{"volume import v metrics.go --class fast", "invalid-argument", "nightly"}})
 }

@@ -12,7 +12,7 @@ import (
 
 func (a *app) tagCommand() *cobra.Command {
 	return group("tag", "publish what a volume is under a name that never changes",
-		a.tagCreate(), a.tagList(), a.tagHold("hold", false), a.tagHold("release", true), a.tagVerify())
+		a.tagCreate(), a.tagList(), a.tagHold("hold", false), a.tagHold("release", true), a.metered(a.tagVerify()))
 }
 
 func (a *app) tagCreate() *cobra.Command {

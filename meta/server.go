@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
 	"strake/internal/dial"
@@ -152,6 +153,9 @@ func (s *Server) happened(at time.Time, events []state.Event) {
 
 // Addr is the address that the server listens on.
 func (s *Server) Addr() net.Addr { return s.mux.GRPC().Addr() }
+
+// Figures gives the server's metrics, for a process that has an endpoint of its own.
+func (s *Server) Figures() prometheus.Collector { return s.api.Figures() }
 
 // Fatal gives the reason when the server can't go on.
 func (s *Server) Fatal() <-chan error { return s.fatal }

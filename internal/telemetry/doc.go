@@ -1,4 +1,4 @@
-// Package telemetry is what every daemon has of measurements: a Prometheus endpoint
+// Package telemetry is what every process has of measurements: a Prometheus endpoint
 // with native histograms, Go's own figures (GC pauses among them), and what the
 // machine's network does.
 //

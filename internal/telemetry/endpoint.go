@@ -60,6 +60,14 @@ func Listen(ctx context.Context, policy tls.Policy, addr string, log *slog.Logge
 // Address is where it listens.
 func (e *Endpoint) Address() string { return e.listener.Addr().String() }
 
+// URL is what to scrape; a nil endpoint has none.
+func (e *Endpoint) URL() string {
+	if e == nil {
+		return ""
+	}
+	return "http://" + e.Address() + "/metrics"
+}
+
 // Close ends scrapes under way and waits for the endpoint's goroutine; a nil
 // endpoint has nothing to close.
 func (e *Endpoint) Close() {
