@@ -244,8 +244,11 @@ func (c *classes) renamed() {
 	c.names.Store(&names)
 }
 
-// name gives a class's name. Safe for concurrent use.
+// name gives a class's name; measurements have none. Safe for concurrent use.
 func (c *classes) name(n layout.Class) string {
+	if n == sched.TrialKey.Class {
+		return ""
+	}
 	if names := c.names.Load(); names != nil && (*names)[n] != "" {
 		return (*names)[n]
 	}

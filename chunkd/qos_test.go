@@ -172,3 +172,9 @@ func TestUrgentRebuildsHaveAFloor(t *testing.T) {
 		}
 	}
 }
+
+func TestMeasurementsAreOfNoClassInMetrics(t *testing.T) {
+	if name := new(classes).name(sched.TrialKey.Class); name != "" {
+		t.Errorf("they are of class %q", name)
+	}
+}

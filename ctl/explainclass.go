@@ -107,6 +107,9 @@ func explain(class client.Class, r *rates) explanation {
 	if c.Refused > 0 {
 		add(1e5, "refused", "", "%.1f requests a second were refused: too late, or queues full", c.Refused)
 	}
+	if r.Calibrating > busyPart {
+		add(c.QueueP99, "device", "", "%s", r.calibratingText())
+	}
 	e.slowDevices(class.Number, r)
 	e.servers(r)
 	e.sort()
@@ -160,14 +163,14 @@ func (e *explanation) leases(volumes []client.Explanation) {
 	e.sort()
 }
 
-// others is the part of the devices' time that other classes take.
+// others is the part of the devices' time that other classes and measurements take.
 func others(number uint32, r *rates) (sum float64) {
 	for _, c := range r.Classes {
 		if c.Number != number {
 			sum += c.DeviceTime
 		}
 	}
-	return sum
+	return sum + r.Calibrating
 }
 
 // slowDevices names devices that are much slower than the median.

@@ -76,6 +76,9 @@ type rates struct {
 	Classes []classRate  `json:"classes"`
 	Servers []serverRate `json:"servers"`
 	Volumes []volumeRate `json:"volumes"`
+	// Calibrating is the part of all devices' time in which they were measured. That
+	// counts for their servers, and for no class.
+	Calibrating float64 `json:"calibrating"`
 
 	perDevice []classRate
 }
@@ -111,14 +114,14 @@ func takeLook(ctx context.Context, cell *client.Cell) (*look, error) {
 }
 
 // since compares a look with one before. Counters that went back, of a server that
-// started again, count from 0.
+// started again, count from 0. One that gave none before has no rates yet.
 func (l *look) since(before *look) *rates {
 	r := &rates{Seconds: max(l.at.Sub(before.at).Seconds(), 1e-3)}
 	classes, volumes, devices := map[uint32]*classRate{}, map[uint64]*volumeRate{}, 0
 	for i := range l.servers {
 		now := &l.servers[i]
-		was := &client.ServerFigures{}
-		if k := slices.IndexFunc(before.servers, func(s client.ServerFigures) bool { return s.Server.ID == now.Server.ID }); k >= 0 {
+		was := now
+		if k := slices.IndexFunc(before.servers, func(s client.ServerFigures) bool { return s.Server.ID == now.Server.ID }); k >= 0 && before.servers[k].Err == nil {
 			was = &before.servers[k]
 		}
 		s := serverRate{Server: now.Server.ID, State: now.Server.State, RoundTrip: micro(now.RoundTrip), Link: now.Link}
@@ -133,6 +136,10 @@ func (l *look) since(before *look) *rates {
 		devices += len(now.Devices)
 		for _, one := range l.onDevices(now, was, r.Seconds) {
 			s.ReadMiB, s.WriteMiB, s.Ops = s.ReadMiB+one.ReadBytes, s.WriteMiB+one.WroteBytes, s.Ops+one.Ops
+			if one.Number == 0 {
+				r.Calibrating += one.DeviceTime
+				continue
+			}
 			if classes[one.Number] == nil {
 				classes[one.Number] = &classRate{Class: one.Class, Number: one.Number}
 			}
@@ -163,6 +170,7 @@ func (l *look) onDevices(now, was *client.ServerFigures, seconds float64) (list 
 }
 
 func (r *rates) finish(classes map[uint32]*classRate, volumes map[uint64]*volumeRate, devices int, l *look) {
+	r.Calibrating /= float64(max(1, devices))
 	var ends []time.Duration
 	for _, s := range l.servers {
 		if len(s.BucketEnds) > 0 {
@@ -194,10 +202,7 @@ func (l *look) classSince(c client.ClassFigures, before *client.ServerFigures, s
 		}
 	}
 	name := l.names[c.Class]
-	switch {
-	case c.Class == 0 && c.Tenant == 0:
-		name = "calibrate"
-	case name == "":
+	if name == "" {
 		name = fmt.Sprintf("class-%d", c.Class)
 	}
 	return classRate{Class: name, Number: c.Class, Device: c.Device, Waiting: c.Waiting, Reserved: c.Reservation.Bytes, Limit: c.Limit.Bytes,
@@ -306,6 +311,9 @@ func (r *rates) text(w io.Writer) {
 			fmt.Sprintf("%.0f%%", 100*c.DeviceTime), fmt.Sprintf("%.0f%%", 100*c.Throttled), fmt.Sprint(c.Waiting), rateText(client.Rate{Bytes: c.Reserved})})
 	}
 	table(w, []string{"CLASS", "READ MiB/s", "WRITE MiB/s", "OPS/s", "QUEUE p50 us", "p99", "p99.9", "DEVICE p50 us", "p99", "p99.9", "OF DEVICES", "THROTTLED", "WAITING", "RESERVED"}, rows)
+	if r.Calibrating > 0 {
+		fmt.Fprintln(w, r.calibratingText())
+	}
 	rows = nil
 	for _, s := range r.Servers {
 		network := mib(s.Network)
@@ -323,6 +331,10 @@ func (r *rates) text(w io.Writer) {
 	}
 	fmt.Fprintln(w)
 	table(w, []string{"VOLUME", "READ MiB/s", "WRITE MiB/s", "OPS/s", "REQUEST p50 us", "p99", "p99.9"}, rows)
+}
+
+func (r *rates) calibratingText() string {
+	return fmt.Sprintf("devices are being measured, which takes %.0f%% of their time", 100*r.Calibrating)
 }
 
 // shownVolumes are the busiest.

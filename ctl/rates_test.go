@@ -80,10 +80,14 @@ func TestPartsOfTimeAreOfAllDevices(t *testing.T) {
 	at := time.Unix(1000, 0)
 	before, now := &look{at: at, servers: figures(0)}, &look{at: at.Add(2 * time.Second), servers: figures(2)}
 	r := now.since(before)
-	if len(r.Classes) != 2 || r.Classes[0].Class != "calibrate" || len(r.perDevice) != 2 {
-		t.Fatalf("%+v", r.Classes)
+	if len(r.Classes) != 1 || len(r.perDevice) != 1 || r.Servers[0].Ops != 3 {
+		t.Fatalf("%+v", r)
 	}
-	if c := r.Classes[1]; c.DeviceTime < 0.399 || c.DeviceTime > 0.401 || c.Throttled < 0.099 || c.Throttled > 0.101 {
+	var text bytes.Buffer
+	if r.text(&text); !strings.Contains(text.String(), "measured, which takes 20%") {
+		t.Errorf("nothing of the measurement in\n%s", &text)
+	}
+	if c := r.Classes[0]; c.DeviceTime < 0.399 || c.DeviceTime > 0.401 || c.Throttled < 0.099 || c.Throttled > 0.101 {
 		t.Errorf("two tenants that use 0.4 of one device of two each take %g of them and are throttled %g of the time", c.DeviceTime, c.Throttled)
 	}
 	if d := r.perDevice[0]; d.DeviceTime < 0.799 || d.DeviceTime > 0.801 || d.Ops != 2 {
@@ -157,5 +161,23 @@ func TestBurnIsLateOverAllowed(t *testing.T) {
 	sloTable(&text, list)
 	if !strings.Contains(text.String(), "95.000%") {
 		t.Errorf("%s", text.String())
+	}
+}
+
+func TestAServerThatAnswersAgainDidNotDoItsLifesWorkInOneLook(t *testing.T) {
+	before, now := twoLooks()
+	before.servers[0] = client.ServerFigures{Server: before.servers[0].Server, Err: errors.New("too late")}
+	now.servers[0].NetworkIn = 1 << 40
+	if s := now.since(before).Servers[0]; s.Ops != 0 || s.Network != 0 {
+		t.Errorf("%+v", s)
+	}
+}
+
+func TestAnAttainmentNamesTheServersThatItLacks(t *testing.T) {
+	_, now := twoLooks()
+	var text bytes.Buffer
+	sloTable(&text, attainments([]client.Class{{Number: 1, SLO: time.Second}}, now.servers))
+	if !strings.Contains(text.String(), "servers [4] did not answer") {
+		t.Error(&text)
 	}
 }

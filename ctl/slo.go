@@ -26,6 +26,8 @@ type attainment struct {
 	Kept1h   float64 `json:"kept_1h"`
 	Burn1h   float64 `json:"burn_1h"`
 	Met      bool    `json:"met"` // over the hour
+
+	Silent []uint64 `json:"silent_servers,omitempty"` // their requests are not counted
 }
 
 func (a *app) sloCommand() *cobra.Command {
@@ -55,6 +57,12 @@ what they refuse for want of time or room, or fail to do, counts as late.`,
 
 // attainments sums the servers' counts up.
 func attainments(classes []client.Class, servers []client.ServerFigures) (list []attainment) {
+	var silent []uint64
+	for _, s := range servers {
+		if s.Err != nil {
+			silent = append(silent, s.Server.ID)
+		}
+	}
 	for _, c := range classes {
 		if c.SLO == 0 {
 			continue
@@ -76,7 +84,7 @@ func attainments(classes []client.Class, servers []client.ServerFigures) (list [
 		}
 		short, hour := late(sum.Late5m, sum.Judged5m), late(sum.Late1h, sum.Judged1h)
 		list = append(list, attainment{Class: c.Name, P99Ns: int64(c.SLO), Bytes: c.SLOBytes, Judged5m: sum.Judged5m, Kept5m: 1 - short, Burn5m: short / sloMissed,
-			Judged1h: sum.Judged1h, Kept1h: 1 - hour, Burn1h: hour / sloMissed, Met: hour <= sloMissed})
+			Judged1h: sum.Judged1h, Kept1h: 1 - hour, Burn1h: hour / sloMissed, Met: hour <= sloMissed, Silent: silent})
 	}
 	return list
 }
@@ -99,4 +107,7 @@ func sloTable(w io.Writer, list []attainment) {
 			fmt.Sprintf("%.3f%%", 100*o.Kept1h), fmt.Sprintf("%.2f", o.Burn1h), fmt.Sprint(o.Judged1h), met})
 	}
 	table(w, []string{"CLASS", "OBJECTIVE", "KEPT 5m", "BURN 5m", "KEPT 1h", "BURN 1h", "REQUESTS 1h", ""}, rows)
+	if silent := list[0].Silent; len(silent) > 0 {
+		fmt.Fprintf(w, "\n! chunk servers %v did not answer: their requests are not counted\n", silent)
+	}
 }
