@@ -66,8 +66,9 @@ func capacitiesFromPB(list []*pb.DeviceCapacity) (out []DeviceCapacity) {
 
 // Reserve keeps bandwidth for a job until its TTL is over; an equal repeat for the
 // same job succeeds. With dry, nothing is kept and the answer says whether it would
-// fit. Errors: ErrInvalidArgument, ErrNotFound for the class, ErrConflict when the
-// job has other figures, ErrNoSpace telling what is free, short and expected.
+// fit. Errors: ErrInvalidArgument (also for more than the class's limit), ErrNotFound
+// for the class, ErrConflict when the job has other figures, ErrNoSpace telling
+// what is free, short and expected.
 func (c *Cell) Reserve(ctx context.Context, r Reservation, dry bool) (Admission, error) {
 	op := "reserve for job " + r.Job
 	if r.TTL < 0 {
@@ -84,8 +85,8 @@ func (c *Cell) Reserve(ctx context.Context, r Reservation, dry bool) (Admission,
 // RenewReservation begins a reservation's time anew; a ttl of 0 keeps the one it
 // has. Errors: ErrNotFound, ErrInvalidArgument.
 func (c *Cell) RenewReservation(ctx context.Context, job string, ttl time.Duration) (Reservation, error) {
-	if ttl < 0 {
-		return Reservation{}, errs.New(errs.InvalidArgument, "renew reservation of job "+job, "a time of %v, want more than nothing", ttl)
+	if ttl != 0 && ttl < time.Millisecond { // the wire has milliseconds, and 0 means another thing
+		return Reservation{}, errs.New(errs.InvalidArgument, "renew reservation of job "+job, "a time of %v, want at least 1s", ttl)
 	}
 	request := &pb.RenewReservationRequest{Command: newCommand(), Job: job, TtlMs: uint64(ttl.Milliseconds())}
 	r, err := call(ctx, c, "renew reservation of job "+job, func(ctx context.Context, m pb.MetaClient) (*pb.RenewReservationReply, error) {

@@ -126,6 +126,9 @@ func TestRefusalsOfClassesAndReservations(t *testing.T) {
 	refusedAll(t, devTest(t, 2), []refusal{
 		{"class show nobody", "not-found", "inference, training"},
 		{"class set nobody --weight 3", "not-found", "nobody"},
+		{"class set inference --weight 0", "invalid-argument", "1 to 10000"},
+		{"class add idle --weight 0", "invalid-argument", "1 to 10000"},
+		{"reserve renew job --ttl 1us", "invalid-argument", "at least 1s"},
 		{"class set inference --weight -4", "invalid-argument", "weight -4"},
 		{"class set inference --weight 10001", "invalid-argument", "1 to 10000"},
 		{"class set training --limit 1MiB --reserve 2MiB", "invalid-argument", "below the reservation"},

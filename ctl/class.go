@@ -12,6 +12,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/qos"
 )
 
 func (a *app) classCommand() *cobra.Command {
@@ -27,18 +28,47 @@ func (a *app) classList() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.print(orEmpty(list), func(w io.Writer) { classTable(w, list) })
+				jobs, _, err := cell.Reservations(ctx, "")
+				if err != nil {
+					return err
+				}
+				var shown []bookedClass
+				for _, c := range list {
+					shown = append(shown, booked(c, jobs))
+				}
+				return a.print(orEmpty(shown), func(w io.Writer) { classTable(w, shown) })
 			})
 		},
 	}
 }
 
-func classTable(w io.Writer, list []client.Class) {
+// bookedClass is a class with what jobs of all tenants reserved in it, which comes on
+// top of its own reservation.
+type bookedClass struct {
+	client.Class
+	Jobs   int         `json:"jobs"`
+	ByJobs client.Rate `json:"reserved_by_jobs"`
+}
+
+func booked(c client.Class, jobs []client.Reservation) bookedClass {
+	b := bookedClass{Class: c}
+	for _, r := range jobs {
+		if r.Class == c.Name {
+			b.Jobs++
+			b.ByJobs.Bytes += r.Rate.Bytes
+			b.ByJobs.Ops += r.Rate.Ops
+		}
+	}
+	return b
+}
+
+func classTable(w io.Writer, list []bookedClass) {
 	var rows [][]string
 	for _, c := range list {
-		rows = append(rows, []string{c.Name, strconv.FormatInt(c.Weight, 10), rateText(c.Reservation), rateText(c.Limit), latencyText(c.Target), sloText(c)})
+		rows = append(rows, []string{c.Name, strconv.FormatInt(c.Weight, 10), rateText(c.Reservation), strconv.Itoa(c.Jobs), rateText(c.ByJobs),
+			rateText(c.Limit), latencyText(c.Target), sloText(c.Class)})
 	}
-	table(w, []string{"CLASS", "WEIGHT", "RESERVATION", "LIMIT", "DEVICE TARGET", "OBJECTIVE"}, rows)
+	table(w, []string{"CLASS", "WEIGHT", "RESERVATION", "JOBS", "RESERVED BY JOBS", "LIMIT", "DEVICE TARGET", "OBJECTIVE"}, rows)
 }
 
 // rateText writes a rate as people read it.
@@ -80,19 +110,24 @@ func (a *app) classShow() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.print(c, func(w io.Writer) { classText(w, c) })
+				jobs, _, err := cell.Reservations(ctx, "")
+				if err != nil {
+					return err
+				}
+				b := booked(c, jobs)
+				return a.print(b, func(w io.Writer) { classText(w, c, [2]string{"reserved by jobs", rateText(b.ByJobs)}) })
 			})
 		},
 	}
 }
 
-func classText(w io.Writer, c client.Class) {
+func classText(w io.Writer, c client.Class, more ...[2]string) {
 	kind := "added"
 	if c.Builtin {
 		kind = "built in"
 	}
-	pairs(w, [][2]string{{"class", fmt.Sprintf("%s (%d, %s)", c.Name, c.Number, kind)}, {"weight", strconv.FormatInt(c.Weight, 10)},
-		{"reservation", rateText(c.Reservation)}, {"limit", rateText(c.Limit)}, {"device target", latencyText(c.Target)}, {"objective", sloText(c)}})
+	pairs(w, append([][2]string{{"class", fmt.Sprintf("%s (%d, %s)", c.Name, c.Number, kind)}, {"weight", strconv.FormatInt(c.Weight, 10)},
+		{"reservation", rateText(c.Reservation)}, {"limit", rateText(c.Limit)}, {"device target", latencyText(c.Target)}, {"objective", sloText(c)}}, more...))
 }
 
 // classFlags are the figures that class set and class add take. Only those that
@@ -114,11 +149,12 @@ func (o *classFlags) add(f *pflag.FlagSet) {
 	f.Var(&o.sloSize, "slo-size", "the objective is for requests of at most that; 0: any")
 }
 
-// into changes what was given.
-func (o *classFlags) into(f *pflag.FlagSet, c *client.Class) {
+// into changes what was given, and tells whether anything was.
+func (o *classFlags) into(f *pflag.FlagSet, c *client.Class) (given bool) {
 	set := func(name string, change func()) {
 		if f.Changed(name) {
 			change()
+			given = true
 		}
 	}
 	set("weight", func() { c.Weight = o.weight })
@@ -129,6 +165,16 @@ func (o *classFlags) into(f *pflag.FlagSet, c *client.Class) {
 	set("target", func() { c.Target = o.target })
 	set("slo", func() { c.SLO = o.slo })
 	set("slo-size", func() { c.SLOBytes = int64(o.sloSize) })
+	return given
+}
+
+// check refuses a weight of 0: who gives it means no share, and the cell would take it
+// for the default.
+func (o *classFlags) check(f *pflag.FlagSet, op string) error {
+	if f.Changed("weight") && o.weight == 0 {
+		return errs.New(errs.InvalidArgument, op, "weight 0, want 1 to %d", qos.MaxWeight).WithHint("the least share is --weight 1; --limit holds a class back")
+	}
+	return nil
 }
 
 func (a *app) classSet() *cobra.Command {
@@ -137,12 +183,15 @@ func (a *app) classSet() *cobra.Command {
 		Use: "set CLASS", Short: "change a class; chunk servers have it within a second", Args: exactArgs(1),
 		Example: "  strake class set inference --slo 2ms --slo-size 64KiB\n  strake class set checkpoint --limit 2GiB --weight 40",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.check(cmd.Flags(), "set class "+args[0]); err != nil {
+				return err
+			}
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				c, err := cell.Class(ctx, args[0])
 				if err != nil {
 					return err
 				}
-				if o.into(cmd.Flags(), &c); cmd.Flags().NFlag() == 0 {
+				if !o.into(cmd.Flags(), &c) {
 					return usagef("nothing to change; %s --help lists the figures", cmd.CommandPath())
 				}
 				if c, err = cell.SetClass(ctx, c); err != nil {
@@ -161,6 +210,9 @@ func (a *app) classAdd() *cobra.Command {
 	c := &cobra.Command{
 		Use: "add NAME", Short: "add a class", Args: exactArgs(1), Example: "  strake class add nightly --weight 20 --limit 500MiB",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := o.check(cmd.Flags(), "add class "+args[0]); err != nil {
+				return err
+			}
 			c := client.Class{Name: args[0], Weight: 100}
 			o.into(cmd.Flags(), &c)
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) (err error) {

@@ -81,6 +81,7 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 			t.Errorf("%s: exit %d, %s", refused, code, bad)
 		}
 	}
+	classesShowTheJob(t, cell)
 	var e explanation
 	asked(t, cell, &e, "explain", "class", "nightly", "--window", "200ms")
 	if len(e.Reasons) == 0 || e.Class.Class != "nightly" {
@@ -92,6 +93,29 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	asked(t, cell, &map[string]string{}, "reserve", "rm", "job-1")
+}
+
+// classesShowTheJob wants 4 KiB a second in nightly, and nothing in another class.
+func classesShowTheJob(t *testing.T, cell string) {
+	t.Helper()
+	var list []bookedClass
+	asked(t, cell, &list, "class", "ls")
+	for _, c := range list {
+		if want := map[string]int{"nightly": 1}[c.Name]; c.Jobs != want || c.ByJobs.Bytes != int64(want)*4096 {
+			t.Errorf("%+v, want %d jobs", c, want)
+		}
+	}
+	for _, verb := range []string{"class ls", "class show nightly"} {
+		if out, _, _ := run(append(strings.Fields(verb), "--cell", cell)...); !strings.Contains(out, rateText(client.Rate{Bytes: 4096})) {
+			t.Errorf("%s:\n%s", verb, out)
+		}
+	}
+}
+
+func TestAGlobalFlagIsNoChangeOfAClass(t *testing.T) {
+	if _, bad, code := run("class", "set", "training", "--cell", devTest(t, 2)); code != exitUsage {
+		t.Errorf("exit %d, %s", code, bad)
+	}
 }
 
 // traceHas wants writes of a class in a trace.
