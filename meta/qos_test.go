@@ -48,7 +48,7 @@ func TestARefusalSaysWhatIsFreeShortAndExpected(t *testing.T) {
 		t.Errorf("more than is free: %v; %s", err, errs.HintOf(err))
 	}
 	_, err = call(c, pb.MetaClient.Reserve, &pb.ReserveRequest{Command: 3, Reservation: job("b", 2001, 0, 60_000)})
-	if !errors.Is(err, errs.NoSpace) || !strings.Contains(errs.HintOf(err), "no reservation that ends") {
+	if !errors.Is(err, errs.NoSpace) || !strings.Contains(errs.HintOf(err), "1201 bytes/s and 0 ops/s are short; no reservation that ends") {
 		t.Errorf("more than there is: %v; %s", err, errs.HintOf(err))
 	}
 	_, err = call(c, pb.MetaClient.Reserve, &pb.ReserveRequest{Command: 4, Reservation: job("b", 700, 70, 60_000)})
@@ -162,5 +162,29 @@ func TestAReservationIsForATenant(t *testing.T) {
 	}
 	if _, err := call(c, pb.MetaClient.Reserve, &pb.ReserveRequest{Command: 33, Reservation: of("Not/One")}); !errors.Is(err, errs.InvalidArgument) {
 		t.Errorf("an impossible tenant: %v", err)
+	}
+}
+
+// TestAReservationIsNoWayPastALimit, which is each tenant's.
+func TestAReservationIsNoWayPastALimit(t *testing.T) {
+	c := measuredCell(t)
+	must(c, pb.MetaClient.SetClass, &pb.SetClassRequest{Command: 41, Class: &pb.QosClass{Number: 2, Name: "training", Reservation: &pb.Rate{Ops: 2}, Limit: &pb.Rate{Ops: 10}}})
+	for i, step := range []struct {
+		job, tenant string
+		ops         int64
+		dry         bool
+		want        errs.Kind
+	}{
+		{"b", "", 9, true, errs.InvalidArgument},
+		{"b", "", 8, false, errs.OK},
+		{"b", "", 8, false, errs.OK},
+		{"c", "default", 1, false, errs.InvalidArgument},
+		{"c", "team", 8, false, errs.OK},
+	} {
+		r := job(step.job, 0, step.ops, 60_000)
+		r.Tenant = step.tenant
+		if _, err := call(c, pb.MetaClient.Reserve, &pb.ReserveRequest{Command: uint64(42 + i), DryRun: step.dry, Reservation: r}); errs.KindOf(err) != step.want {
+			t.Errorf("%+v: %v", step, err)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -38,6 +39,9 @@ func (s *Server) Reserve(ctx context.Context, r *pb.ReserveRequest) (*pb.Reserve
 		return nil, err
 	}
 	repeat, err := view.Repeats(cmd)
+	if err == nil && !repeat {
+		err = withinLimit(view, class, cmd.Reservation)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -61,6 +65,26 @@ func (s *Server) Reserve(ctx context.Context, r *pb.ReserveRequest) (*pb.Reserve
 	reply = s.admission(view, "", qos.Rate{}, capacity)
 	reply.Reservation, reply.Fits = s.reservationOut(view, got), true
 	return reply, nil
+}
+
+// withinLimit refuses a job with which its tenant would have more reserved in a class than
+// the class's limit. Chunk servers put what was admitted before a limit, so reserving
+// would be a way past it. Error: InvalidArgument.
+func withinLimit(view *state.View, class state.ClassRecord, want state.Reservation) error {
+	has := class.Reserved()
+	for _, r := range view.Reservations() {
+		if r.Class == want.Class && r.Tenant == want.Tenant {
+			has = has.Plus(r.Rate())
+		}
+	}
+	check := func(unit string, wanted, reserved, limit int64) error {
+		if wanted == 0 || limit == 0 || wanted+reserved <= limit {
+			return nil
+		}
+		return errs.New(errs.InvalidArgument, "reserve for job "+want.Job, "%d %s are wanted; class %s is limited to %d, of which it and the tenant's jobs have reserved %d",
+			wanted, unit, class.Name, limit, reserved).WithHint("ask for less, or raise the limit with `strake class set %s`", class.Name)
+	}
+	return cmp.Or(check("bytes/s", want.Bytes, has.Bytes, class.LimitBytes), check("ops/s", want.Ops, has.Ops, class.LimitOps))
 }
 
 // keepForClass holds what a class is to keep against what is free, where that is more
@@ -133,13 +157,14 @@ func shortOf(op string, want qos.Rate, r *pb.ReserveReply, unmeasured int) error
 	err := errs.New(errs.NoSpace, op, "%d bytes/s and %d ops/s are wanted, %d bytes/s or %d ops/s are free: "+
 		"the cell was measured to do %d bytes/s or %d ops/s less one server, of which %d and %d are reserved",
 		want.Bytes, want.Ops, free.Bytes, free.Ops, r.Capacity.Bytes, r.Capacity.Ops, r.Reserved.Bytes, r.Reserved.Ops)
+	short := fmt.Sprintf("%d bytes/s and %d ops/s are short", r.Short.Bytes, r.Short.Ops)
 	switch {
 	case r.ExpectedMs > 0:
-		return err.WithHint("%d bytes/s and %d ops/s are short; enough ends in %v unless it is renewed", r.Short.Bytes, r.Short.Ops, time.Duration(r.ExpectedMs)*time.Millisecond)
+		return err.WithHint("%s; enough ends in %v unless it is renewed", short, time.Duration(r.ExpectedMs)*time.Millisecond)
 	case unmeasured > 0:
-		return err.WithHint("%d devices were never measured and count for nothing until they have served some load (`strake reserve ls` tells): `strake server calibrate`, and ask again", unmeasured)
+		return err.WithHint("%s; %d devices were never measured and count for nothing until they have served some load (`strake reserve ls` tells): `strake server calibrate`, and ask again", short, unmeasured)
 	}
-	return err.WithHint("no reservation that ends makes room for that: `strake server calibrate` if the devices can do more than they have shown, else ask for less, or add servers")
+	return err.WithHint("%s; no reservation that ends makes room for that: `strake server calibrate` if the devices can do more than they have shown, else ask for less, or add servers", short)
 }
 
 // RenewReservation implements pb.MetaServer.
