@@ -53,7 +53,7 @@ spec:
       containers:
         - name: chunkd
           image: strake:latest
-          args: [chunkd, serve, --device, /var/lib/strake/device, --listen, "0.0.0.0:7410", --insecure-anyone-can-read-and-destroy-data]
+          args: [chunkd, serve, --device, /var/lib/strake/device, --listen, "0.0.0.0:7410", --metrics, "0.0.0.0:9410", --insecure-anyone-can-read-and-destroy-data]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
@@ -65,6 +65,7 @@ spec:
           ports:
             - {name: data, containerPort: 7410}
             - {name: control, containerPort: 8410}
+            - {name: metrics, containerPort: 9410}
           # No liveness probe: a chunk server answers once it is registered, and one that
           # waits for the metadata service must not be ended for it. It ends by itself
           # when it can't go on.

@@ -53,7 +53,7 @@ spec:
       containers:
         - name: meta
           image: strake:latest
-          args: [meta, serve, --dir, /var/lib/strake/meta, --listen, "0.0.0.0:7400", --bootstrap, "3", --insecure-anyone-can-read-and-destroy-data]
+          args: [meta, serve, --dir, /var/lib/strake/meta, --listen, "0.0.0.0:7400", --bootstrap, "3", --metrics, "0.0.0.0:9400", --insecure-anyone-can-read-and-destroy-data]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: STRAKE_META_ADVERTISE, value: "$(POD_NAME).strake-meta:7400"}
@@ -61,6 +61,7 @@ spec:
             - configMapRef: {name: strake}
           ports:
             - {name: meta, containerPort: 7400}
+            - {name: metrics, containerPort: 9400}
           # Alive: it answers at all. A server that waits for the others is alive; ending
           # it would only keep the cell from forming.
           livenessProbe:
