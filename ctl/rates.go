@@ -170,7 +170,7 @@ func (l *look) onDevices(now, was *client.ServerFigures, seconds float64) (list 
 }
 
 func (r *rates) finish(classes map[uint32]*classRate, volumes map[uint64]*volumeRate, devices int, l *look) {
-	r.Calibrating /= float64(max(1, devices))
+	r.Calibrating = min(1, r.Calibrating/float64(max(1, devices))) // by estimated costs, which may be too high
 	var ends []time.Duration
 	for _, s := range l.servers {
 		if len(s.BucketEnds) > 0 {
