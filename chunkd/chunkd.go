@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/chunkd/calibrate"
+	"strake/chunkd/errand"
 	"strake/chunkd/janitor"
 	"strake/chunkd/server"
 	"strake/chunkd/store"
@@ -34,7 +35,7 @@ type Server struct {
 	id                          layout.ServerID // written at start, then by heartbeats alone
 
 	metas  []string // noted on the devices; of start, then of noting alone
-	noting errand
+	noting errand.Errand
 
 	plane        *server.Server
 	classes      *classes
@@ -146,7 +147,7 @@ func (s *Server) serve() {
 	keep.Made, keep.Gone, keep.Yield = s.plane.Made, s.plane.Gone, s.plane.Yielder()
 	s.janitor = janitor.New(keep)
 	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), server.Typed()...)...)
-	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta})
+	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices})
 	health.Register(s.grpc, s.ready)
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -201,17 +202,24 @@ type control struct {
 	*server.Control
 	*janitor.Janitor
 	*calibrations
-	meta *dial.Meta
+	meta    *dial.Meta
+	devices []*device // in the data plane's order
 }
 
-// ChunkStatus implements pb.ChunkServer.
+// ChunkStatus implements pb.ChunkServer. It asks no disk, for one may hang: a device's
+// fill is what the last heartbeat told.
 func (c *control) ChunkStatus(ctx context.Context, r *pb.ChunkStatusRequest) (*pb.ChunkStatusReply, error) {
 	reply, err := c.Control.ChunkStatus(ctx, r)
-	if err == nil {
-		addr, ago := c.meta.Heard()
-		reply.Meta, reply.MetaMs = addr, uint64(ago.Milliseconds())
+	if err != nil {
+		return nil, err
 	}
-	return reply, err
+	for i, out := range reply.Devices {
+		u := c.devices[i].usage.Load()
+		out.Shards, out.StoredBytes, out.ReservedBytes, out.TotalBytes = u.Shards, u.Stored, u.Reserved, u.Total
+	}
+	addr, ago := c.meta.Heard()
+	reply.Meta, reply.MetaMs = addr, uint64(ago.Milliseconds())
+	return reply, nil
 }
 
 // unless logs why a listener ended, unless it was asked to.

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"sync/atomic"
 
+	"strake/chunkd/errand"
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
@@ -28,7 +29,7 @@ type device struct {
 	store *store.Store
 	sched sched.Scheduler // of the store that is open
 
-	measuring errand
+	measuring errand.Errand
 	usage     atomic.Pointer[store.Usage] // the latest that the disk told
 }
 

@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -8,6 +9,7 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/proto/pb"
 )
 
 // A device that answers nothing does not fail by itself: what it holds would never be
@@ -51,6 +53,26 @@ func TestADiskThatHangsHoldsNoHeartbeatUp(t *testing.T) {
 		}
 	case <-time.After(5 * time.Second):
 		t.Error("the report waits for the disk")
+	}
+}
+
+func TestADiskThatHangsHoldsNoStatusUp(t *testing.T) {
+	disk := vfs.NewFault(vfs.NewMem(vfs.MemOptions{Capacity: 1 << 30}))
+	cfg := disks{}.config(startMeta(t), "a")
+	cfg.FS = func(string) (vfs.FS, error) { return disk, nil }
+	s := started(t, cfg)
+	conn, err := s.meta.Pool().Get(s.ControlAddress())
+	if err != nil {
+		t.Fatal(err)
+	}
+	answers := make(chan struct{})
+	defer close(answers)
+	disk.Hook(func(vfs.Op) error { <-answers; return nil })
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	got, err := pb.NewChunkClient(conn).ChunkStatus(ctx, &pb.ChunkStatusRequest{})
+	if err != nil || got.Devices[0].TotalBytes != 1<<30 {
+		t.Errorf("got %v (%v), want the size that the device had before", got, err)
 	}
 }
 

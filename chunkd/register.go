@@ -22,6 +22,9 @@ const (
 	defaultInterval  = time.Second
 	shortestInterval = 10 * time.Millisecond
 	longestInterval  = 10 * time.Second
+	// diskWait is how long a heartbeat waits for a disk. It may hang, and the server's
+	// other devices would be taken for dead with it.
+	diskWait = 100 * time.Millisecond
 	// firstTelling and longestTelling bound the times between two log lines about a
 	// metadata service that can't be reached.
 	firstTelling   = 5 * time.Second
@@ -123,7 +126,7 @@ func (s *Server) usage(d *device) *store.Usage {
 	if d.usage.Load() == nil {
 		measure()
 	} else {
-		d.measuring.run(&s.done, measure)
+		d.measuring.Run(&s.done, diskWait, measure)
 	}
 	return d.usage.Load()
 }
@@ -142,7 +145,7 @@ func (s *Server) heartbeats(ctx context.Context) {
 		switch {
 		case err == nil:
 			interval = told
-			s.noting.run(&s.done, s.keepMetas)
+			s.noting.Run(&s.done, diskWait, s.keepMetas)
 			if silent {
 				s.log.Info("metadata service answers again")
 			}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"strake/chunkd/errand"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -23,8 +24,10 @@ const (
 	sweepTimeout = 20 * time.Second
 )
 
-// sweeps looks for leftovers now and then.
+// sweeps looks for leftovers now and then, on one device after the other, since two
+// may claim the same shard; but none waits for ever behind a disk that hangs.
 func (j *Janitor) sweeps() {
+	errands := make([]errand.Errand, len(j.cfg.Devices))
 	for wait := min(firstSweep, j.cfg.SweepEvery); ; wait = j.cfg.SweepEvery {
 		select {
 		case <-j.ctx.Done():
@@ -32,9 +35,11 @@ func (j *Janitor) sweeps() {
 		case <-time.After(wait):
 		}
 		for i := range j.cfg.Devices {
-			if err := j.sweep(j.ctx, &j.cfg.Devices[i]); err != nil && j.ctx.Err() == nil {
-				j.log.Warn("leftovers not looked for", "device", j.cfg.Devices[i].ID, "err", err)
-			}
+			errands[i].Run(&j.done, sweepTimeout, func() {
+				if err := j.sweep(j.ctx, &j.cfg.Devices[i]); err != nil && j.ctx.Err() == nil {
+					j.log.Warn("leftovers not looked for", "device", j.cfg.Devices[i].ID, "err", err)
+				}
+			})
 		}
 	}
 }

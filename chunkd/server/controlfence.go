@@ -114,18 +114,18 @@ func (c *Control) StatShards(_ context.Context, req *pb.StatShardsRequest) (*pb.
 	return reply, nil
 }
 
-// ChunkStatus implements pb.ChunkServer.
+// ChunkStatus implements pb.ChunkServer, from memory: it leaves out the devices' fill,
+// which only a disk can tell.
 func (c *Control) ChunkStatus(context.Context, *pb.ChunkStatusRequest) (*pb.ChunkStatusReply, error) {
 	reply := &pb.ChunkStatusReply{Server: uint64(c.srv.id)}
 	for _, d := range c.srv.devices.all {
-		u, n := d.Store.Usage(), d.Store.Counters()
+		n := d.Store.Counters()
 		state := "up"
 		if d.err() != nil {
 			state = "down"
 		}
 		reply.Devices = append(reply.Devices, &pb.DeviceStatus{
-			Device: uint64(d.ID), Path: d.Path, Incarnation: uint64(d.Store.Incarnation()), Shards: u.Shards,
-			StoredBytes: u.Stored, ReservedBytes: u.Reserved, TotalBytes: u.Total, State: state,
+			Device: uint64(d.ID), Path: d.Path, Incarnation: uint64(d.Store.Incarnation()), State: state,
 			BytesWritten: n.DataBytes + n.LogBytes + n.IndexBytes, BytesRead: n.ReadBytes,
 			BadFrames: c.srv.Counters.BadFrames.Load(),
 		})

@@ -46,9 +46,6 @@ func newFakeStore() *fakeStore {
 
 func (f *fakeStore) Superblock() format.Superblock   { return format.Superblock{Cell: testCell} }
 func (f *fakeStore) Incarnation() layout.Incarnation { return f.incarnation }
-func (f *fakeStore) Usage() store.Usage {
-	return store.Usage{Total: 1 << 30, Shards: uint64(len(f.shards))}
-}
 func (f *fakeStore) Counters() store.Counters {
 	return store.Counters{DataBytes: 1, LogBytes: 2, IndexBytes: 4}
 }

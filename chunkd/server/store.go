@@ -33,7 +33,6 @@ type Store interface {
 	Stat(ref frame.ShardRef) (store.Stat, error)
 	Volume(ref frame.ShardRef) layout.VolumeID
 	Each(visit func(store.Stat) bool)
-	Usage() store.Usage
 	Counters() store.Counters
 	Failed() <-chan struct{}
 	Err() error
