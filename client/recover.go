@@ -64,6 +64,7 @@ func (l lease) carryOut(ctx context.Context, plan recovery.Plan, in recovery.Inp
 	case accepted != nil && errs.KindOf(err) == errs.Frozen:
 		plan.Seals = plan.InPlace
 	default:
+		l.dropCopies(ctx, copies)
 		return errs.Wrap(err, "copy the log's tail")
 	}
 	request := l.closing(plan)
@@ -71,7 +72,7 @@ func (l lease) carryOut(ctx context.Context, plan recovery.Plan, in recovery.Inp
 		request.AcceptLoss, request.AcceptAfter = true, uint64(*accepted)
 	}
 	if err := l.closeEpoch(ctx, request); err != nil {
-		return errs.Wrap(err, "close the epoch")
+		return errs.Wrap(err, "close the epoch") // it may be closed all the same: the copy stays
 	}
 	if len(copies) == 0 {
 		return nil

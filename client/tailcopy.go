@@ -36,8 +36,8 @@ const (
 // durably, in a fresh segment, on other servers than those to avoid if there are
 // enough. It gives that segment's seal, none when there was nothing to copy, and those of
 // segments that it gave up. These hold nothing: what was copied to them in part is not
-// to be taken for the copy that counts by whoever recovers the volume next. So they
-// come also with the error that no further segment can be had.
+// to be taken for the copy that counts by whoever recovers the volume next. They
+// come with an error too, and then are all there is.
 func (l lease) copyTail(ctx context.Context, plan recovery.Plan, unsealed []*segment, avoid []layout.ServerID) (seals []stripe.Seal, err error) {
 	if len(plan.Tail) == 0 {
 		return nil, nil
@@ -49,11 +49,26 @@ func (l lease) copyTail(ctx context.Context, plan recovery.Plan, unsealed []*seg
 		}
 		c := newTailCopy(l, to, unsealed)
 		seal, err := c.run(ctx, plan)
-		if err == nil || try == tailTries || ctx.Err() != nil {
-			return append(seals, seal), err
+		if err == nil {
+			return append(seals, seal), nil
 		}
 		seals, avoid = append(seals, stripe.NewSeal(to.id, to.geometry)), append(avoid, c.failed...)
+		if try == tailTries || ctx.Err() != nil {
+			return seals, err
+		}
 	}
+}
+
+// dropCopies seals the segments of a copy that failed, at its best. The epoch is not
+// closed, so the tail still stands where it was. Left unsealed, they would pile up with
+// each recovery that fails, until the volume may have no further one to copy to.
+func (l lease) dropCopies(ctx context.Context, empty []stripe.Seal) {
+	if len(empty) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveUpTimeout)
+	defer cancel()
+	_ = l.seal(ctx, empty...) // else the next recovery does
 }
 
 // tailCopy copies a tail into one segment, many stripes at once; one Sync for

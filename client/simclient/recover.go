@@ -48,6 +48,9 @@ func (l lease) recover(f *Fiber, g *Granted) (layout.Seq, error) {
 	}
 	copies, err := l.copyTail(f, plan, unsealed, in.SilentServers())
 	if err != nil {
+		if len(copies) > 0 && !f.dead {
+			_ = l.c.seal(f, l.volume, l.epoch, copies...) // else the next recovery does
+		}
 		return 0, errs.Wrap(err, "copy the log's tail")
 	}
 	if err := l.closeEpoch(f, plan, ""); err != nil {
@@ -145,7 +148,7 @@ func (l lease) closeEpoch(f *Fiber, p recovery.Plan, undecided string) error {
 
 // copyTail appends the standing stripes of the tail again under the new epoch,
 // durably, in a fresh segment, and gives that segment's seal, with those of segments
-// that it gave up: these hold nothing.
+// that it gave up: these hold nothing, and come with an error too.
 func (l lease) copyTail(f *Fiber, plan recovery.Plan, unsealed []*Segment, avoid []layout.ServerID) (seals []stripe.Seal, err error) {
 	if len(plan.Tail) == 0 {
 		return nil, nil
@@ -157,13 +160,16 @@ func (l lease) copyTail(f *Fiber, plan recovery.Plan, unsealed []*Segment, avoid
 	for try := 1; ; try++ {
 		to, err := l.tailSegment(f, plan.Tail, avoid)
 		if err != nil {
-			return nil, err
+			return seals, err
 		}
 		seal, failed, err := l.tryCopy(f, plan.Tail, byID, to)
-		if err == nil || try == tailTries || f.dead {
-			return append(seals, seal), err
+		if err == nil {
+			return append(seals, seal), nil
 		}
 		seals, avoid = append(seals, stripe.NewSeal(to.ID, to.Geometry)), append(avoid, failed...)
+		if try == tailTries || f.dead {
+			return seals, err
+		}
 	}
 }
 
