@@ -42,6 +42,7 @@ type ServerInfo struct {
 	Control  string       `json:"control_address"`
 	Domain   string       `json:"domain"`
 	State    string       `json:"state"`
+	Drained  bool         `json:"drained"` // its drain is done: it is safe to remove
 	SilentMs uint64       `json:"silent_ms"`
 	Version  string       `json:"version,omitempty"`
 	Devices  []DeviceInfo `json:"devices"`
@@ -52,13 +53,13 @@ type DeviceInfo struct {
 	ID            uint64 `json:"id"`
 	UUID          string `json:"uuid"`
 	Path          string `json:"path"`
-	State         string `json:"state"`
+	State         string `json:"state"` // up, limping, draining, drained (no shard is left), down, dead
 	TotalBytes    uint64 `json:"total_bytes"`
 	UsedBytes     uint64 `json:"used_bytes"`
 	ReservedBytes uint64 `json:"reserved_bytes"`
 	OtherBytes    uint64 `json:"other_bytes"` // logs, index, others' files
 	Incarnation   uint64 `json:"incarnation"`
-	Note          string `json:"note,omitempty"` // what is odd about it: a copy of it that still runs, why it limps
+	Note          string `json:"note,omitempty"` // what is odd about it: a copy of it that still runs, why it limps, what its drain waits for
 	// Capacity is what it was measured to do; nil: it was not.
 	Capacity *DeviceCapacity `json:"capacity,omitempty"`
 }
@@ -100,7 +101,7 @@ func (c *Cell) Servers(ctx context.Context) ([]ServerInfo, error) {
 	var list []ServerInfo
 	for _, s := range r.Servers {
 		info := ServerInfo{ID: s.Id, Address: s.DataAddress, Control: s.ControlAddress, Domain: s.Domain,
-			State: s.State, SilentMs: s.SilentMs, Version: s.Version}
+			State: s.State, Drained: s.Drained, SilentMs: s.SilentMs, Version: s.Version}
 		for _, d := range s.Devices {
 			info.Devices = append(info.Devices, DeviceInfo{d.Id, uuidText(d.Uuid), d.Path, d.State,
 				d.TotalBytes, d.UsedBytes, d.ReservedBytes, d.OtherBytes, d.Incarnation, d.Note, capacityFromPB(d.Capacity)})

@@ -38,7 +38,7 @@ func (a *app) numbered(verb, what, short, example string, do func(context.Contex
 func (a *app) serverDrain() *cobra.Command {
 	return a.numbered("drain", "server", "move all shards of a server elsewhere; it takes no new ones",
 		"  strake server drain 3\n  strake rebuild status", func(ctx context.Context, cell *client.Cell, id uint64) error {
-			return a.changeServer(ctx, cell, id, client.DrainDevices, "draining", "see how far it is:  strake rebuild status")
+			return a.changeServer(ctx, cell, id, client.DrainDevices, "draining", "see how far it is:  strake rebuild status\nit is done when this says drained:  strake server ls")
 		})
 }
 

@@ -97,6 +97,9 @@ func serverTable(w io.Writer, list []client.ServerInfo) {
 	}
 	table(w, []string{"ID", "ADDRESS", "DOMAIN", "STATE", "DEVICE", "STATE", "USED", "RESERVED", "TOTAL", "CAPACITY", "PATH"}, rows)
 	for _, s := range list {
+		if s.Drained {
+			fmt.Fprintf(w, "\nserver %d is drained and safe to remove; once it is stopped:  strake server rm %d --yes\n", s.ID, s.ID)
+		}
 		for _, d := range s.Devices {
 			if d.Note != "" {
 				fmt.Fprintf(w, "\n! %s\n", d.Note)

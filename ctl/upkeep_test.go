@@ -283,11 +283,17 @@ func TestUpkeepVerbs(t *testing.T) {
 	verb(0, "server", "drain", "2")
 	c.eventually("server 2 is empty", func() string {
 		r, _ := c.status()
-		if c.devices("draining") == 1 && r.MovingShards == 0 && r.Running == 0 && len(c.files(c.at(2))) == 0 {
+		if c.devices("drained") == 1 && r.MovingShards == 0 && r.Running == 0 && len(c.files(c.at(2))) == 0 {
 			return ""
 		}
 		return r.String()
 	})
+	if out := verb(0, "server", "ls"); strings.Count(out, `"drained": true`) != 1 {
+		t.Errorf("one server is drained: %s", out)
+	}
+	if out, _, _ := run("server", "ls", "--cell", c.address); !strings.Contains(out, "server 2 is drained") {
+		t.Errorf("server 2 is drained: %s", out)
+	}
 	if out := verb(1, "server", "drain", "3"); !strings.Contains(out, "frozen") || !strings.Contains(out, "v") {
 		t.Errorf("a drain that leaves 5 servers for 4+2: %s", out)
 	}

@@ -116,3 +116,33 @@ func TestADrainCountsWhatOthersStillHaveToMove(t *testing.T) {
 		t.Fatalf("the second drain alone: %v", err)
 	}
 }
+
+func TestAServerIsDrainedOnceNoShardIsLeft(t *testing.T) {
+	_, c, servers := chunks(t, 4)
+	w := write(c, "a", 1, 1)
+	w.keep()
+	open := must(c, pb.MetaClient.AllocateSegments, w.request(1)).Segments[0]
+	holds := func(f *fakeChunk) bool {
+		return f.device == open.Placements[0].Device || f.device == open.Placements[1].Device
+	}
+	holder := servers[slices.IndexFunc(servers, holds)]
+	empty := servers[slices.IndexFunc(servers, func(f *fakeChunk) bool { return !holds(f) })]
+	for i, step := range []struct {
+		server      *fakeChunk
+		change      pb.ChangeDevicesRequest_Change
+		state, note string
+	}{
+		{holder, pb.ChangeDevicesRequest_DRAIN, "draining", "volumes a"},
+		{empty, pb.ChangeDevicesRequest_DRAIN, "drained", ""},
+		{empty, pb.ChangeDevicesRequest_UNDRAIN, "up", ""},
+	} {
+		if err := step.server.change(uint64(i+1), step.change); err != nil {
+			t.Fatal(err)
+		}
+		list := must(c, pb.MetaClient.ListServers, &pb.ListServersRequest{}).Servers
+		got := list[slices.IndexFunc(list, func(s *pb.Server) bool { return s.Id == step.server.id })]
+		if d := got.Devices[0]; d.State != step.state || got.Drained != (step.state == "drained") || !strings.Contains(d.Note, step.note) {
+			t.Errorf("after %v: got %v, want %s %q", step.change, got, step.state, step.note)
+		}
+	}
+}

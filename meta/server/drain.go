@@ -2,6 +2,8 @@ package server
 
 import (
 	"context"
+	"fmt"
+	"slices"
 
 	"strake/internal/errs"
 	"strake/meta/state"
@@ -73,6 +75,32 @@ func devicesIn(view *state.View, r *pb.ChangeDevicesRequest) (ids []deviceID, er
 		}
 	}
 	return ids, nil
+}
+
+// drained tells whether a server's drain is done: no device of it holds a shard, and
+// none takes one.
+func drained(view *state.View, srv *state.Server) (wished bool) {
+	for _, id := range srv.Devices {
+		d, _ := view.Device(id)
+		if left, _ := view.SegmentsOnDevice(id, 0, 1); len(left) > 0 || d.Wish == state.WishNone {
+			return false
+		}
+		wished = wished || d.Wish == state.WishDrained
+	}
+	return wished
+}
+
+// drainOut tells of a draining device that nothing is left on it, or nothing but open
+// segments, which no task moves.
+func drainOut(view *state.View, id deviceID, out *pb.Device) {
+	left, _ := view.SegmentsOnDevice(id, 0, maxPage)
+	switch {
+	case len(left) == 0:
+		out.State = "drained"
+	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !s.Unsealed() }):
+		out.Note = fmt.Sprintf("the drain of device %d waits for open segments of %s: they move once they are full, or their writers close",
+			id, names(volumesOn(view, []deviceID{id}, (*state.Segment).Unsealed)))
+	}
 }
 
 // RemoveServer implements pb.MetaServer.

@@ -146,7 +146,7 @@ func deviceOut(d *state.Device) *pb.Device {
 func (s *Server) serverOut(view *state.View, srv *state.Server) *pb.Server {
 	out := &pb.Server{
 		Id: uint64(srv.ID), Uuid: slices.Clone(srv.UUID[:]), DataAddress: srv.DataAddress, ControlAddress: srv.ControlAddress,
-		Domain: srv.Domain, Version: srv.Version, State: "down",
+		Domain: srv.Domain, Version: srv.Version, State: "down", Drained: drained(view, srv),
 	}
 	if srv.Up && s.alive.up(srv.ID) {
 		out.State = "up"
@@ -166,6 +166,9 @@ func (s *Server) serverOut(view *state.View, srv *state.Server) *pb.Server {
 		dev := deviceOut(&d)
 		if dev.Note = s.alive.rival(id); dev.Note == "" && d.State == state.DeviceLimping {
 			_, dev.Note = s.control.limps(&d)
+		}
+		if d.State == state.DeviceDraining {
+			drainOut(view, id, dev)
 		}
 		dev.OtherBytes, dev.Capacity = said.other, s.qos.capacityOf(id)
 		out.Devices = append(out.Devices, dev)

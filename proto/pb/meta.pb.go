@@ -815,7 +815,7 @@ type Device struct {
 	ReservedBytes uint64                 `protobuf:"varint,5,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"` // promised to shards beyond what is stored
 	Incarnation   uint64                 `protobuf:"varint,6,opt,name=incarnation,proto3" json:"incarnation,omitempty"`
 	Path          string                 `protobuf:"bytes,7,opt,name=path,proto3" json:"path,omitempty"`
-	State         string                 `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`                               // up, limping, down, dead, draining
+	State         string                 `protobuf:"bytes,8,opt,name=state,proto3" json:"state,omitempty"`                               // up, limping, down, dead, draining; in ListServers also drained: no shard is left
 	Note          string                 `protobuf:"bytes,9,opt,name=note,proto3" json:"note,omitempty"`                                 // for people: what is odd about it, empty when nothing is
 	OtherBytes    uint64                 `protobuf:"varint,10,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"` // on the disk, but neither stored nor promised: logs, index, others' files
 	Capacity      *DeviceCapacity        `protobuf:"bytes,11,opt,name=capacity,proto3" json:"capacity,omitempty"`                        // what it was measured to do; ListServers alone tells
@@ -941,6 +941,7 @@ type Server struct {
 	State          string                 `protobuf:"bytes,7,opt,name=state,proto3" json:"state,omitempty"`                        // up, down
 	SilentMs       uint64                 `protobuf:"varint,8,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"` // since the last heartbeat
 	Version        string                 `protobuf:"bytes,9,opt,name=version,proto3" json:"version,omitempty"`
+	Drained        bool                   `protobuf:"varint,10,opt,name=drained,proto3" json:"drained,omitempty"` // its drain is done: no device of it holds or takes a shard
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1036,6 +1037,13 @@ func (x *Server) GetVersion() string {
 		return x.Version
 	}
 	return ""
+}
+
+func (x *Server) GetDrained() bool {
+	if x != nil {
+		return x.Drained
+	}
+	return false
 }
 
 type RegisterServerRequest struct {
@@ -9349,7 +9357,7 @@ const file_meta_proto_rawDesc = "" +
 	"\vother_bytes\x18\n" +
 	" \x01(\x04R\n" +
 	"otherBytes\x125\n" +
-	"\bcapacity\x18\v \x01(\v2\x19.strake.v1.DeviceCapacityR\bcapacity\"\x8a\x02\n" +
+	"\bcapacity\x18\v \x01(\v2\x19.strake.v1.DeviceCapacityR\bcapacity\"\xa4\x02\n" +
 	"\x06Server\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12!\n" +
@@ -9359,7 +9367,9 @@ const file_meta_proto_rawDesc = "" +
 	"\adevices\x18\x06 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12\x14\n" +
 	"\x05state\x18\a \x01(\tR\x05state\x12\x1b\n" +
 	"\tsilent_ms\x18\b \x01(\x04R\bsilentMs\x12\x18\n" +
-	"\aversion\x18\t \x01(\tR\aversion\"\xea\x01\n" +
+	"\aversion\x18\t \x01(\tR\aversion\x12\x18\n" +
+	"\adrained\x18\n" +
+	" \x01(\bR\adrained\"\xea\x01\n" +
 	"\x15RegisterServerRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12!\n" +
