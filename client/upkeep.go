@@ -102,7 +102,7 @@ type ScrubInfo struct {
 	Device         uint64         `json:"device"`
 	Running        bool           `json:"running"`
 	Deep           bool           `json:"deep"`
-	Shards         uint64         `json:"shards"` // checked in this cycle
+	Shards         uint64         `json:"shards"` // checked in this cycle; while none runs, in the last
 	Bytes          uint64         `json:"bytes"`
 	TotalShards    uint64         `json:"total_shards"`
 	TotalBytes     uint64         `json:"total_bytes"`
@@ -110,9 +110,12 @@ type ScrubInfo struct {
 	Found          uint64         `json:"found"`  // the same: shards with wrong bytes
 	ParityCompared uint64         `json:"parity_compared_bytes"`
 	ETASeconds     uint64         `json:"eta_s"`
-	LateSeconds    uint64         `json:"late_s"`          // how long after its time the cycle will end, by its pace so far
-	Findings       []ScrubFinding `json:"findings"`        // the latest
-	Error          string         `json:"error,omitempty"` // the server did not answer; only Server is set beside
+	LateSeconds    uint64         `json:"late_s"`               // how long after its time the cycle will end, by its pace so far
+	FinishedAt     time.Time      `json:"finished_at,omitzero"` // of the last cycle; zero: none ended since the server's start
+	NextAt         time.Time      `json:"next_at,omitzero"`     // when the next is due; zero: one runs, or none begins by itself
+	Queued         bool           `json:"queued"`               // one was asked for, and follows the one that runs
+	Findings       []ScrubFinding `json:"findings"`             // the latest
+	Error          string         `json:"error,omitempty"`      // the server did not answer; only Server is set beside
 }
 
 // ScrubFinding is a shard in which wrong bytes were found.
@@ -164,11 +167,20 @@ func (c *Cell) scrubOne(ctx context.Context, s ServerInfo, start, deep bool) (li
 	for _, d := range r.Devices {
 		info := ScrubInfo{Server: s.ID, Device: d.Device, Running: d.Running, Deep: d.Deep, Shards: d.Shards, Bytes: d.Bytes,
 			TotalShards: d.TotalShards, TotalBytes: d.TotalBytes, Cycles: d.Cycles, Found: d.Found,
-			ParityCompared: d.ParityCompared, ETASeconds: d.EtaS, LateSeconds: d.LateS, Findings: []ScrubFinding{}}
+			ParityCompared: d.ParityCompared, ETASeconds: d.EtaS, LateSeconds: d.LateS, Findings: []ScrubFinding{},
+			FinishedAt: unixTime(d.FinishedUnix), NextAt: unixTime(d.NextUnix), Queued: d.Queued}
 		for _, f := range d.Findings {
 			info.Findings = append(info.Findings, ScrubFinding{f.GetShard().GetSegment(), f.GetShard().GetShard(), f.Offset, f.Message})
 		}
 		list = append(list, info)
 	}
 	return list
+}
+
+// unixTime gives the zero time for 0.
+func unixTime(seconds int64) time.Time {
+	if seconds == 0 {
+		return time.Time{}
+	}
+	return time.Unix(seconds, 0).UTC()
 }

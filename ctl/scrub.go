@@ -29,7 +29,7 @@ func (a *app) scrubStart() *cobra.Command {
 
 func (a *app) scrubStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "how the cycles stand, and what they found", Args: exactArgs(0),
+		Use: "status", Short: "how far each cycle is, when the last ended and the next is due, and what they found", Args: exactArgs(0),
 		Example: "  strake scrub status\n  strake scrub status -o json",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.scrub(cmd.Context(), false, false) },
 	}
@@ -41,28 +41,43 @@ func (a *app) scrub(ctx context.Context, start, deep bool) error {
 		if err != nil {
 			return err
 		}
-		return a.print(map[string]any{"devices": orEmpty(list)}, func(w io.Writer) { scrubText(w, list) })
+		text := scrubText
+		if start {
+			text = scrubStartText
+		}
+		return a.print(map[string]any{"devices": orEmpty(list)}, func(w io.Writer) { text(w, list) })
 	})
 }
 
+// scrubStartText tells where a cycle begins, and where none does.
+func scrubStartText(w io.Writer, list []client.ScrubInfo) {
+	var begun, queued int
+	for i := range list {
+		switch d := &list[i]; {
+		case d.Error != "":
+			fmt.Fprintf(w, "! server %d did not answer: %s\n", d.Server, d.Error)
+		case d.Queued:
+			queued++
+		default:
+			begun++
+		}
+	}
+	if begun > 0 || queued == 0 {
+		fmt.Fprintf(w, "a cycle begins on %d devices\n", begun)
+	}
+	if queued > 0 {
+		fmt.Fprintf(w, "on %d devices a cycle runs already: it hurries up, and the new one follows\n", queued)
+	}
+	fmt.Fprintln(w, "\nsee how far it is:  strake scrub status")
+}
+
 func scrubText(w io.Writer, list []client.ScrubInfo) {
-	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
 	var rows [][]string
 	for i := range list {
-		d := &list[i]
-		state := "waits"
-		switch {
-		case d.Error != "":
-			state = "no answer"
-		case d.Running && d.Deep:
-			state = "deep"
-		case d.Running:
-			state = "running"
-		}
-		rows = append(rows, []string{number(d.Server), number(d.Device), state, number(d.Shards) + "/" + number(d.TotalShards),
-			sizeText(d.Bytes) + " of " + sizeText(d.TotalBytes), strconv.FormatUint(d.ETASeconds, 10) + "s", number(d.Cycles), number(d.Found)})
+		rows = append(rows, scrubRow(&list[i]))
 	}
-	table(w, []string{"SERVER", "DEVICE", "STATE", "SHARDS", "BYTES", "ETA", "CYCLES", "FOUND"}, rows)
+	table(w, []string{"SERVER", "DEVICE", "STATE", "PROGRESS", "ETA", "LAST FINISHED", "NEXT DUE", "FOUND"}, rows)
+	fmt.Fprintln(w, "\nLAST FINISHED and FOUND go back to each server's start.")
 	for i := range list {
 		for _, f := range list[i].Findings {
 			fmt.Fprintf(w, "\n! shard %d/%d on device %d at %d: %s\n", f.Segment, f.Shard, list[i].Device, f.Offset, f.Message)
@@ -74,4 +89,38 @@ func scrubText(w io.Writer, list []client.ScrubInfo) {
 			fmt.Fprintf(w, "\n! server %d: %s\n", list[i].Server, list[i].Error)
 		}
 	}
+}
+
+func scrubRow(d *client.ScrubInfo) []string {
+	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
+	if d.Error != "" {
+		return []string{number(d.Server), "-", "no answer", "-", "-", "-", "-", "-"}
+	}
+	state, progress, eta, next := "running", "-", "-", "-"
+	switch {
+	case !d.Running:
+		state, next = "idle", timeOr(d.NextAt, "when asked")
+	case d.TotalShards == 0:
+		state = "starting"
+	default:
+		progress = fmt.Sprintf("%d/%d shards, %s of %s", d.Shards, d.TotalShards, sizeText(d.Bytes), sizeText(d.TotalBytes))
+	}
+	if d.Running && d.Deep {
+		state += " (deep)"
+	}
+	if d.ETASeconds > 0 {
+		eta = (time.Duration(d.ETASeconds) * time.Second).String()
+	}
+	if d.Queued {
+		next = "after this one"
+	}
+	return []string{number(d.Server), number(d.Device), state, progress, eta, timeOr(d.FinishedAt, "-"), next, number(d.Found)}
+}
+
+// timeOr gives a time for people, or a word for the zero time.
+func timeOr(t time.Time, none string) string {
+	if t.IsZero() {
+		return none
+	}
+	return t.Local().Format(time.DateTime)
 }

@@ -308,7 +308,7 @@ func TestUpkeepVerbs(t *testing.T) {
 	verb(0, "scrub", "start", "--deep")
 	c.eventually("every device was scrubbed", func() string {
 		out := verb(0, "scrub", "status")
-		if strings.Count(out, `"cycles": 1`) == 7 {
+		if strings.Count(out, `"cycles": 1`) == 7 && strings.Count(out, `"finished_at"`) == 7 {
 			return ""
 		}
 		return out

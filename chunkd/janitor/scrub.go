@@ -42,23 +42,23 @@ type scrub struct {
 	deep     bool       // the same compares parity
 	running  bool
 	began    time.Time
+	due      time.Time      // of the next cycle, if they begin by themselves
 	needed   int64          // bytes a second that the cycle under way needs to end in its time
 	met      pb.ScrubDevice // figures
 	findings []*pb.ScrubFinding
 }
 
 func newScrub(j *Janitor, d Device) *scrub {
-	return &scrub{janitor: j, dev: d, kick: make(chan struct{}, 1)}
+	return &scrub{janitor: j, dev: d, kick: make(chan struct{}, 1), due: time.Now().Add(firstScrub)}
 }
 
 // run begins a cycle when the last one's time is over, or when it is asked to.
 func (s *scrub) run() {
 	ctx := s.janitor.ctx
-	wait := firstScrub
 	for {
 		timer := (<-chan time.Time)(nil)
 		if s.janitor.cfg.ScrubCycle > 0 {
-			timer = time.After(wait)
+			timer = time.After(s.untilDue())
 		}
 		select {
 		case <-ctx.Done():
@@ -66,13 +66,18 @@ func (s *scrub) run() {
 		case <-s.kick:
 		case <-timer:
 		}
-		began := time.Now()
 		s.cycle(ctx)
-		wait = max(time.Second, s.janitor.cfg.ScrubCycle-time.Since(began))
 	}
 }
 
-// start asks for a cycle now; one under way hurries up.
+// untilDue is the wait for the next cycle, a second at least.
+func (s *scrub) untilDue() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return max(time.Second, time.Until(s.due))
+}
+
+// start asks for a cycle now; one under way hurries up, and the new one follows it.
 func (s *scrub) start(deep bool) {
 	s.mu.Lock()
 	s.forced, s.deep = true, s.deep || deep
@@ -107,11 +112,12 @@ func (s *scrub) cycle(ctx context.Context) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.running = false
-	if ctx.Err() != nil {
+	s.running, s.due = false, s.began.Add(s.janitor.cfg.ScrubCycle)
+	if ctx.Err() != nil || s.dev.Store.Err() != nil {
 		return
 	}
 	s.met.Cycles++
+	s.met.FinishedUnix = time.Now().Unix()
 	if took := time.Since(s.began); s.janitor.cfg.ScrubCycle > 0 && took > s.janitor.cfg.ScrubCycle {
 		s.janitor.log.Warn("a scrub took longer than its cycle: the device was busy, or is slow", "device", s.dev.ID, "dur", took)
 	}
@@ -284,10 +290,17 @@ func (s *scrub) status() *pb.ScrubDevice {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	m := &s.met
-	out := &pb.ScrubDevice{Device: uint64(s.dev.ID), Running: s.running || s.forced, Deep: m.Deep || s.deep, Shards: m.Shards, Bytes: m.Bytes,
-		TotalShards: m.TotalShards, TotalBytes: m.TotalBytes, Cycles: m.Cycles, Found: m.Found, ParityCompared: m.ParityCompared,
-		Findings: slices.Clone(s.findings)}
+	out := &pb.ScrubDevice{Device: uint64(s.dev.ID), Running: s.running || s.forced, Queued: s.running && s.forced,
+		Cycles: m.Cycles, FinishedUnix: m.FinishedUnix, Found: m.Found, ParityCompared: m.ParityCompared, Findings: slices.Clone(s.findings)}
+	if s.forced && !s.running { // about to begin: the figures are still the last cycle's
+		out.Deep = s.deep
+		return out
+	}
+	out.Deep, out.Shards, out.Bytes, out.TotalShards, out.TotalBytes = m.Deep, m.Shards, m.Bytes, m.TotalShards, m.TotalBytes
 	if !s.running {
+		if s.janitor.cfg.ScrubCycle > 0 {
+			out.NextUnix = s.due.Unix()
+		}
 		return out
 	}
 	took := time.Since(s.began)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -219,3 +220,44 @@ func TestACycleThatWillEndLateSaysSo(t *testing.T) {
 		t.Errorf("in time, and %d s late", late)
 	}
 }
+
+func TestAScrubTellsWhenItEndedAndWhenItIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		j := New(Config{Meta: &listener{}, ScrubCycle: time.Hour, Devices: []Device{{ID: 1, Store: empty{listed: func() {}}}}})
+		defer j.Close()
+		first := time.Now().Add(firstScrub)
+		if got := j.scrubs[0].status(); got.FinishedUnix != 0 || got.NextUnix != first.Unix() {
+			t.Errorf("before the first cycle, at %d: %v", first.Unix(), got)
+		}
+		time.Sleep(2 * firstScrub)
+		if got := j.scrubs[0].status(); got.FinishedUnix != first.Unix() || got.NextUnix != first.Add(time.Hour).Unix() {
+			t.Errorf("after the first cycle, at %d: %v", first.Unix(), got)
+		}
+	})
+}
+
+func TestACycleThatIsAskedForIsNotMixedWithTheOneBefore(t *testing.T) {
+	s := newScrub(&Janitor{}, Device{})
+	s.met.Deep, s.met.Shards, s.met.TotalShards = true, 4, 4
+	s.start(false)
+	if got := s.status(); !got.Running || got.Deep || got.Queued || got.Shards != 0 || got.TotalShards != 0 {
+		t.Errorf("a plain cycle after a deep one that has ended: %v", got)
+	}
+	s.running, s.met.Deep = true, false
+	s.start(true)
+	if got := s.status(); got.Deep || !got.Queued || got.Shards != 4 {
+		t.Errorf("a deep cycle after a plain one that runs: %v", got)
+	}
+}
+
+func TestAFailedDeviceFinishesNoCycle(t *testing.T) {
+	s := newScrub(&Janitor{}, Device{Store: failedStore{empty{listed: func() {}}}})
+	s.cycle(t.Context())
+	if got := s.status(); got.Cycles != 0 || got.FinishedUnix != 0 {
+		t.Errorf("nothing was read: %v", got)
+	}
+}
+
+type failedStore struct{ empty }
+
+func (failedStore) Err() error { return errs.New(errs.Unavailable, "", "the device failed") }

@@ -2358,7 +2358,7 @@ type ScrubDevice struct {
 	Device         uint64                 `protobuf:"varint,1,opt,name=device,proto3" json:"device,omitempty"`
 	Running        bool                   `protobuf:"varint,2,opt,name=running,proto3" json:"running,omitempty"`
 	Deep           bool                   `protobuf:"varint,3,opt,name=deep,proto3" json:"deep,omitempty"`
-	Shards         uint64                 `protobuf:"varint,4,opt,name=shards,proto3" json:"shards,omitempty"` // checked in this cycle
+	Shards         uint64                 `protobuf:"varint,4,opt,name=shards,proto3" json:"shards,omitempty"` // checked in this cycle; while none runs, in the last
 	Bytes          uint64                 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`
 	TotalShards    uint64                 `protobuf:"varint,6,opt,name=total_shards,json=totalShards,proto3" json:"total_shards,omitempty"` // to check in this cycle
 	TotalBytes     uint64                 `protobuf:"varint,7,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
@@ -2368,6 +2368,9 @@ type ScrubDevice struct {
 	Findings       []*ScrubFinding        `protobuf:"bytes,11,rep,name=findings,proto3" json:"findings,omitempty"`                                    // the latest
 	EtaS           uint64                 `protobuf:"varint,12,opt,name=eta_s,json=etaS,proto3" json:"eta_s,omitempty"`                               // until the cycle's end
 	LateS          uint64                 `protobuf:"varint,13,opt,name=late_s,json=lateS,proto3" json:"late_s,omitempty"`                            // how long after its time that will be, by its pace so far; 0: in time
+	FinishedUnix   int64                  `protobuf:"varint,14,opt,name=finished_unix,json=finishedUnix,proto3" json:"finished_unix,omitempty"`       // when the last cycle ended; 0: none has since the start
+	NextUnix       int64                  `protobuf:"varint,15,opt,name=next_unix,json=nextUnix,proto3" json:"next_unix,omitempty"`                   // when the next is due; 0: one runs, or none begins by itself
+	Queued         bool                   `protobuf:"varint,16,opt,name=queued,proto3" json:"queued,omitempty"`                                       // one was asked for, and follows the one that runs
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2491,6 +2494,27 @@ func (x *ScrubDevice) GetLateS() uint64 {
 		return x.LateS
 	}
 	return 0
+}
+
+func (x *ScrubDevice) GetFinishedUnix() int64 {
+	if x != nil {
+		return x.FinishedUnix
+	}
+	return 0
+}
+
+func (x *ScrubDevice) GetNextUnix() int64 {
+	if x != nil {
+		return x.NextUnix
+	}
+	return 0
+}
+
+func (x *ScrubDevice) GetQueued() bool {
+	if x != nil {
+		return x.Queued
+	}
+	return false
 }
 
 type ScrubFinding struct {
@@ -2944,7 +2968,7 @@ const file_chunk_proto_rawDesc = "" +
 	"\x04deep\x18\x02 \x01(\bR\x04deep\">\n" +
 	"\n" +
 	"ScrubReply\x120\n" +
-	"\adevices\x18\x01 \x03(\v2\x16.strake.v1.ScrubDeviceR\adevices\"\xfd\x02\n" +
+	"\adevices\x18\x01 \x03(\v2\x16.strake.v1.ScrubDeviceR\adevices\"\xd7\x03\n" +
 	"\vScrubDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12\x12\n" +
@@ -2960,7 +2984,10 @@ const file_chunk_proto_rawDesc = "" +
 	" \x01(\x04R\x0eparityCompared\x123\n" +
 	"\bfindings\x18\v \x03(\v2\x17.strake.v1.ScrubFindingR\bfindings\x12\x13\n" +
 	"\x05eta_s\x18\f \x01(\x04R\x04etaS\x12\x15\n" +
-	"\x06late_s\x18\r \x01(\x04R\x05lateS\"k\n" +
+	"\x06late_s\x18\r \x01(\x04R\x05lateS\x12#\n" +
+	"\rfinished_unix\x18\x0e \x01(\x03R\ffinishedUnix\x12\x1b\n" +
+	"\tnext_unix\x18\x0f \x01(\x03R\bnextUnix\x12\x16\n" +
+	"\x06queued\x18\x10 \x01(\bR\x06queued\"k\n" +
 	"\fScrubFinding\x12)\n" +
 	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x18\n" +
