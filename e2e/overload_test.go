@@ -51,7 +51,9 @@ func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 	after := pressed(t, volumes, overloadDepth, usual)
 	t.Logf("MiB/s: before %.1f, during %v of %d times as many writes %.1f, in the %v after %.1f: %.0f %%",
 		before, 2*usual, overloadTimes, during, usual, after, 100*after/before)
-	if 2*usual >= overloadOfBar && after < 0.9*before {
+	if 2*usual < overloadOfBar {
+		t.Log("NOT CHECKED: that throughput is back to 90 %; `make overload` does")
+	} else if after < 0.9*before {
 		t.Errorf("%.1f MiB/s after the overload, %.1f before it: less than 90 %%", after, before)
 	}
 	for i, v := range volumes {
