@@ -241,7 +241,7 @@ func (c *chunkServer) underCut(single bool, call func() error) error {
 	if cut == nil || c.s.stores.mode == modeData && !single {
 		return call()
 	}
-	prefix := "log/"
+	prefix := logDir + "/"
 	if c.s.stores.mode == modeData {
 		prefix = "shards/"
 	}

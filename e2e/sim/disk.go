@@ -16,6 +16,7 @@ import (
 const (
 	diskBytes = 64 << 20
 	indexDir  = "index"
+	logDir    = "log"
 	leastLog  = 256 << 10 // of the store's log
 )
 

@@ -33,24 +33,29 @@ type shardFile struct {
 	pages []int64 // offsets of those that hold more than zeros
 }
 
-// shardFile chooses a data file of a server whose bytes don't depend on the pace
-// of the store's background work, of a shard in a state (0: any).
-func (s *Sim) shardFile(c *chunkServer, want store.State) (f shardFile) {
-	var list []store.Stat
+// shardFile chooses the data file of one of steadyShards.
+func (s *Sim) shardFile(c *chunkServer, want store.State) shardFile {
+	list := s.steadyShards(c, want)
+	if len(list) == 0 {
+		return shardFile{}
+	}
+	ref := list[s.rand.IntN(len(list))].Ref
+	return c.shardPath(ref.ShardKey, ref.Generation)
+}
+
+// steadyShards lists a server's shards in a state (0: any) whose bytes and records
+// don't depend on the pace of the store's background work.
+func (s *Sim) steadyShards(c *chunkServer, want store.State) (list []store.Stat) {
 	c.store.Each(func(st store.Stat) bool {
 		if (st.State == store.StateFinalized || s.stores.mode == modeData) && (want == 0 || st.State == want) {
 			list = append(list, st)
 		}
 		return true
 	})
-	if len(list) == 0 {
-		return f
-	}
 	slices.SortFunc(list, func(a, b store.Stat) int {
 		return cmp.Or(cmp.Compare(a.Ref.Segment, b.Ref.Segment), cmp.Compare(a.Ref.Shard, b.Ref.Shard))
 	})
-	st := list[s.rand.IntN(len(list))]
-	return c.shardPath(st.Ref.ShardKey, st.Ref.Generation)
+	return list
 }
 
 // shardPath is a shard's data file.
@@ -143,6 +148,11 @@ func (s *Sim) faultRotAndDeath() {
 	for range 4 {
 		s.flip(c, s.shardFile(c, store.StateOpen))
 	}
+	s.killClients()
+}
+
+// killClients takes all clients away for a while: what they wrote is recovered.
+func (s *Sim) killClients() {
 	for _, p := range s.clients {
 		p.kill()
 		s.after(s.between(10*time.Millisecond, 2*time.Second), p.start)

@@ -11,6 +11,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"math/rand/v2"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -42,6 +43,21 @@ func (d *Disk) After() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return &Disk{keys: d.keys.Copy()}
+}
+
+// FlipBit damages the value of one of the keys in [from, to); false: there is none.
+func (d *Disk) FlipBit(from, to []byte, rng *rand.Rand) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	list := engine{d}.between(from, to)
+	if len(list) == 0 {
+		return false
+	}
+	p := list[rng.IntN(len(list))]
+	value := bytes.Clone(p.value)
+	value[rng.IntN(len(value))] ^= 1 << rng.IntN(8)
+	d.keys.Set(pair{p.key, value})
+	return true
 }
 
 // Open opens the index on the disk; it is a store's Options.Engine.
