@@ -184,7 +184,8 @@ func (p *Pool) settle(l *lane, conn Conn, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if err == nil && p.closed {
-		p.dials.Go(func() { conn.Close() })
+		late := conn
+		p.dials.Go(func() { late.Close() })
 		conn, err = nil, errs.New(errs.Closed, "connect", "the pool is closed")
 	}
 	l.err = err
