@@ -146,3 +146,46 @@ func TestAServerIsDrainedOnceNoShardIsLeft(t *testing.T) {
 		}
 	}
 }
+
+// TestAReplacedDeviceHoldsUpNoChangeOfItsServer, though the server lists it for ever.
+func TestAReplacedDeviceHoldsUpNoChangeOfItsServer(t *testing.T) {
+	_, c, servers := chunks(t, 2)
+	f := servers[0]
+	if err := f.change(1, pb.ChangeDevicesRequest_REMOVE); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.change(2, pb.ChangeDevicesRequest_DRAIN); errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), "all devices") {
+		t.Errorf("a drain with no other device: got %v, want a conflict that says so", err)
+	}
+	f.silence()
+	again := f.registration(f.life + 1)
+	again.Devices[0].Uuid[0]++
+	fresh := must(c, pb.MetaClient.RegisterServer, again).Devices[0].Id
+	for i, change := range []pb.ChangeDevicesRequest_Change{pb.ChangeDevicesRequest_UNDRAIN, pb.ChangeDevicesRequest_DRAIN} {
+		r, err := call(c, pb.MetaClient.ChangeDevices, &pb.ChangeDevicesRequest{Command: uint64(3 + i), Server: f.id, Change: change})
+		if err != nil || !slices.Equal(r.Devices, []uint64{fresh}) {
+			t.Errorf("%v: got %v, %v, want device %d", change, r, err, fresh)
+		}
+	}
+	if got := must(c, pb.MetaClient.ListServers, &pb.ListServersRequest{}).Servers[0]; !got.Drained {
+		t.Errorf("not drained: %v", got)
+	}
+	eventually(t, "the server is removed", func() bool {
+		_, err := call(c, pb.MetaClient.RemoveServer, &pb.RemoveServerRequest{Server: f.id})
+		return err == nil
+	})
+}
+
+// TestADrainNeedsNoRoomForADeviceWithoutShardsThatIsGone: its fill is the last that it told.
+func TestADrainNeedsNoRoomForADeviceWithoutShardsThatIsGone(t *testing.T) {
+	_, c, servers := chunks(t, 1)
+	f := newChunk(t, c, 2)
+	first, again := f.registration(1), f.registration(2)
+	first.Devices[0].TotalBytes, first.Devices[0].UsedBytes = 4*servers[0].total, 2*servers[0].total
+	again.Devices[0].Uuid[0]++
+	must(c, pb.MetaClient.RegisterServer, first)
+	f.id = must(c, pb.MetaClient.RegisterServer, again).Server
+	if err := f.change(1, pb.ChangeDevicesRequest_DRAIN); err != nil {
+		t.Error(err)
+	}
+}

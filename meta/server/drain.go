@@ -67,7 +67,12 @@ func devicesIn(view *state.View, r *pb.ChangeDevicesRequest) (ids []deviceID, er
 		if !ok {
 			return nil, errs.New(errs.NotFound, "change devices", "server %d is not known", id).WithHint("`strake server ls` lists them")
 		}
-		ids = append(ids, srv.Devices...)
+		own := changeable(view, &srv, r.GetChange())
+		if len(own) == 0 {
+			return nil, errs.New(errs.Conflict, "change devices", "all devices of server %d were replaced, or have left it", id).
+				WithHint("start it with an empty device, or stop it and: strake server rm %d", id)
+		}
+		ids = append(ids, own...)
 	}
 	for _, id := range ids {
 		if _, ok := view.Device(id); !ok {
@@ -75,6 +80,17 @@ func devicesIn(view *state.View, r *pb.ChangeDevicesRequest) (ids []deviceID, er
 		}
 	}
 	return ids, nil
+}
+
+// changeable gives the devices that a change of their server is about. A server lists
+// those that were replaced for ever; they can only be given up once more.
+func changeable(view *state.View, srv *state.Server, change pb.ChangeDevicesRequest_Change) (ids []deviceID) {
+	for _, id := range srv.Devices {
+		if d, _ := view.Device(id); d.Wish != state.WishRemoved || change == pb.ChangeDevicesRequest_REMOVE {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // drained tells whether a server's drain is done: no device of it holds a shard, and

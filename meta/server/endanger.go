@@ -102,7 +102,7 @@ func (s *Server) without(view *state.View, ids []deviceID) (left remainder) {
 			d.Total, d.Used, d.Reserved = said.Total, said.Used, said.Reserved+said.other
 		}
 		if slices.Contains(ids, d.ID) || d.State == state.DeviceDraining {
-			left.used += d.Used
+			left.used += toMove(view, &d)
 			continue
 		}
 		srv, _ := view.Server(d.Server)
@@ -116,6 +116,16 @@ func (s *Server) without(view *state.View, ids []deviceID) (left remainder) {
 		left.free += d.Total - min(d.Total, d.Used+d.Reserved+layout.ForUpkeep.Kept(d.Total))
 	}
 	return left
+}
+
+// toMove is how many bytes must leave a device. The fill of one that is gone stays what
+// it told last, also when all its shards were made again.
+func toMove(view *state.View, d *state.Device) uint64 {
+	gone := d.State == state.DeviceDown || d.State == state.DeviceDead
+	if left, _ := view.SegmentsOnDevice(d.ID, 0, 1); gone && len(left) == 0 {
+		return 0
+	}
+	return d.Used
 }
 
 // volumesOn names the volumes with a segment on the devices that matters.
