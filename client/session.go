@@ -96,6 +96,7 @@ func (s *session) keep(ctx context.Context) error {
 				s.deliver(ctx, e)
 				seen = max(seen, e.Id)
 			}
+			s.vacate(segmentIDs(r.Vacate))
 		case kind == errs.LeaseLost || kind == errs.NotFound:
 			return err
 		default:
@@ -143,6 +144,16 @@ func (s *session) deliver(ctx context.Context, e *pb.SessionEvent) {
 			v.lose(errs.New(errs.LeaseLost, "write "+v.name, "another writer took the volume over").
 				WithHint("open it again to take it back"))
 		}
+	}
+}
+
+// vacate has the writers seal segments whose devices are to be emptied.
+func (s *session) vacate(segments []layout.SegmentID) {
+	if len(segments) == 0 {
+		return
+	}
+	for _, v := range s.cell.writers() {
+		v.w.vacate(segments)
 	}
 }
 

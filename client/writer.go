@@ -62,6 +62,7 @@ type core interface {
 	Sealed(now time.Duration, segment layout.SegmentID, err error)
 	MoveGranted(now time.Duration, server layout.ServerID, granted bool, retryAfter time.Duration)
 	ServerDown(now time.Duration, server layout.ServerID)
+	Vacate(now time.Duration, segments []layout.SegmentID)
 	LeaseLost(now time.Duration, err error)
 	Tick(now time.Duration)
 	NextTick() (at time.Duration, ok bool)
@@ -98,6 +99,14 @@ func (w *writer) serverDown(server layout.ServerID) {
 	w.input(func(now time.Duration) {
 		for _, c := range w.cores() {
 			c.ServerDown(now, server)
+		}
+	})
+}
+
+func (w *writer) vacate(segments []layout.SegmentID) {
+	w.input(func(now time.Duration) {
+		for _, c := range w.cores() {
+			c.Vacate(now, segments)
 		}
 	})
 }

@@ -189,3 +189,28 @@ func TestADrainNeedsNoRoomForADeviceWithoutShardsThatIsGone(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestEachRenewalNamesTheSegmentsToVacate(t *testing.T) {
+	_, c, servers := chunks(t, 3)
+	w := write(c, "a", 1, 1)
+	w.keep()
+	open := must(c, pb.MetaClient.AllocateSegments, w.request(1)).Segments[0]
+	holder := servers[slices.IndexFunc(servers, func(f *fakeChunk) bool { return f.device == open.Placements[0].Device })]
+	for i, step := range []struct {
+		change pb.ChangeDevicesRequest_Change
+		want   []uint64
+	}{
+		{pb.ChangeDevicesRequest_DRAIN, []uint64{open.Id}},
+		{pb.ChangeDevicesRequest_UNDRAIN, nil},
+		{pb.ChangeDevicesRequest_REMOVE, []uint64{open.Id}},
+	} {
+		if err := holder.changeAt(true, uint64(i+1), step.change); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 {
+			if got := must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session}).Vacate; !slices.Equal(got, step.want) {
+				t.Errorf("after %v: got %v, want %v", step.change, got, step.want)
+			}
+		}
+	}
+}

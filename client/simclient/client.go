@@ -133,6 +133,7 @@ func (c *Client) keep(f *Fiber) (lost bool) {
 				c.deliver(e)
 				seen = max(seen, e.ID)
 			}
+			c.vacate(r.Vacate)
 		case kind == errs.LeaseLost || kind == errs.NotFound:
 			for _, v := range append([]*Volume(nil), c.writers...) {
 				v.w.leaseLost(errs.As(err, errs.LeaseLost, "write volume %d", v.ID))
@@ -156,6 +157,16 @@ func (c *Client) deliver(e Event) {
 		case e.Volume == v.ID:
 			v.w.leaseLost(errs.New(errs.LeaseLost, "write", "another writer took volume %d over", v.ID))
 		}
+	}
+}
+
+// vacate has the writers seal segments whose devices are to be emptied.
+func (c *Client) vacate(segments []layout.SegmentID) {
+	if len(segments) == 0 {
+		return
+	}
+	for _, v := range append([]*Volume(nil), c.writers...) {
+		v.w.vacate(segments)
 	}
 }
 

@@ -104,7 +104,10 @@ type (
 		Session layout.SessionID
 		Seen    uint64
 	}
-	Kept  struct{ Events []Event }
+	Kept struct {
+		Events []Event
+		Vacate []layout.SegmentID
+	}
 	Event struct {
 		ID     uint64
 		Server layout.ServerID // went down; 0: the lease of Volume is lost,

@@ -110,7 +110,11 @@ func (m *metaService) keep(q *simclient.KeepSession) (any, error) {
 	m.planner.Kept(q.Session, m.clock())
 	queue = slices.DeleteFunc(slices.Clone(queue), func(e simclient.Event) bool { return e.ID <= q.Seen })
 	m.sessions[q.Session] = queue
-	return &simclient.Kept{Events: queue}, nil
+	vacate := server.ToVacate(m.view(), q.Session)
+	if len(vacate) > 0 {
+		m.s.rare("a writer told to vacate a segment")
+	}
+	return &simclient.Kept{Events: queue, Vacate: vacate}, nil
 }
 
 // control looks at the state now and then, and begins the planner's tasks.

@@ -142,7 +142,7 @@ var mustReach = []string{
 	"a device failed and answered no more", "a call met a disk that hangs", "a disk hung until its device was down",
 	"what snapshots hold for now was emptied", "nothing left but what is live",
 	"a log record's head rots", "a log record's body rots", "a stripe's record rots in the index",
-	"a clock jumped ahead", "a clock fell behind",
+	"a clock jumped ahead", "a clock fell behind", "a writer told to vacate a segment",
 	"a rebuild resumed after a crash of the leader", "a rebuild resumed after a crash of a source",
 }
 

@@ -114,7 +114,7 @@ func drainOut(view *state.View, id deviceID, out *pb.Device) {
 	case len(left) == 0:
 		out.State = "drained"
 	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !s.Unsealed() }):
-		out.Note = fmt.Sprintf("the drain of device %d waits for open segments of %s: they move once they are full, or their writers close",
+		out.Note = fmt.Sprintf("the drain of device %d waits for open segments of %s: they move once their writers, who are told to, or a recovery have sealed them",
 			id, names(volumesOn(view, []deviceID{id}, (*state.Segment).Unsealed)))
 	}
 }

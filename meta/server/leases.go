@@ -31,10 +31,18 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	wait := time.Duration(r.GetWaitMs()) * time.Millisecond
 	id := sessionID(r.GetSession())
 	events, err := s.sessions.keep(ctx, id, r.GetSeenEvent(), wait)
-	if _, ok := s.machine.View().Session(id); err == nil && !ok { // its end was applied, and is about to be told here
-		err = sessionEnded(id)
+	if err != nil {
+		return nil, err
 	}
-	return &pb.KeepSessionReply{Events: events}, err
+	view := s.machine.View()
+	if _, ok := view.Session(id); !ok { // its end was applied, and is about to be told here
+		return nil, sessionEnded(id)
+	}
+	reply := &pb.KeepSessionReply{Events: events}
+	for _, segment := range ToVacate(view, id) {
+		reply.Vacate = append(reply.Vacate, uint64(segment))
+	}
+	return reply, nil
 }
 
 // CloseSession implements pb.MetaServer.

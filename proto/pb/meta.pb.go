@@ -2254,6 +2254,7 @@ func (x *SessionEvent) GetRoot() bool {
 type KeepSessionReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Events        []*SessionEvent        `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
+	Vacate        []uint64               `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"` // its open segments on devices that drain or were replaced: seal them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2291,6 +2292,13 @@ func (*KeepSessionReply) Descriptor() ([]byte, []int) {
 func (x *KeepSessionReply) GetEvents() []*SessionEvent {
 	if x != nil {
 		return x.Events
+	}
+	return nil
+}
+
+func (x *KeepSessionReply) GetVacate() []uint64 {
+	if x != nil {
+		return x.Vacate
 	}
 	return nil
 }
@@ -9473,9 +9481,10 @@ const file_meta_proto_rawDesc = "" +
 	"\vSERVER_DOWN\x10\x01\x12\x0e\n" +
 	"\n" +
 	"LEASE_LOST\x10\x02\x12\v\n" +
-	"\aBARRIER\x10\x03\"C\n" +
+	"\aBARRIER\x10\x03\"[\n" +
 	"\x10KeepSessionReply\x12/\n" +
-	"\x06events\x18\x01 \x03(\v2\x17.strake.v1.SessionEventR\x06events\"/\n" +
+	"\x06events\x18\x01 \x03(\v2\x17.strake.v1.SessionEventR\x06events\x12\x16\n" +
+	"\x06vacate\x18\x02 \x03(\x04R\x06vacate\"/\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\"\x13\n" +
 	"\x11CloseSessionReply\"\xdf\a\n" +

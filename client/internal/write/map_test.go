@@ -99,6 +99,8 @@ func (m *mapShell) step() {
 		s.Down = !s.Down
 	case x < 5:
 		m.cell.Full = !m.cell.Full
+	case x < 7:
+		m.w.Vacate(m.now, someSegments(m.cell))
 	case x < 15:
 		m.now += time.Duration(m.r.IntN(20)) * time.Millisecond
 		m.w.Tick(m.now)

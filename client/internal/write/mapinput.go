@@ -42,6 +42,12 @@ func (w *MapWriter) ServerDown(now time.Duration, server layout.ServerID) {
 	w.step(now)
 }
 
+// Vacate ends segments as if they were full; a checkpoint under way goes on.
+func (w *MapWriter) Vacate(now time.Duration, ids []layout.SegmentID) {
+	w.c.Vacate(now, ids)
+	w.step(now)
+}
+
 // LeaseLost ends the map writer.
 func (w *MapWriter) LeaseLost(now time.Duration, err error) { w.c.LeaseLost(now, err) }
 

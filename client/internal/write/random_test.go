@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -83,6 +84,8 @@ func (w *world) event(trouble int) {
 		}
 	case x < 40:
 		d.Tick(30 * time.Millisecond)
+	case x < 41:
+		d.Do(func(c *write.Core) { c.Vacate(d.Now, someSegments(w.cell)) })
 	case r.IntN(100) >= trouble || x < 80:
 		w.cell.Deliver()
 	case x < 84:
@@ -108,6 +111,11 @@ func (w *world) event(trouble int) {
 		w.cell.Epoch = 2
 		s.Fence = 2
 	}
+}
+
+// someSegments draws half of all segments, whatever their state.
+func someSegments(c *writetest.Cell) []layout.SegmentID {
+	return slices.DeleteFunc(slices.Clone(c.Order), func(layout.SegmentID) bool { return c.Rand.IntN(2) == 0 })
 }
 
 func (w *world) submit() {

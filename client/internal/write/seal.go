@@ -1,12 +1,28 @@
 package write
 
 import (
+	"slices"
 	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"
 )
+
+// Vacate ends segments as if they were full, since a device of theirs is to be emptied.
+// It still serves, so no stripe is displaced and no server avoided. Segments that are
+// neither open nor spare here are passed over.
+func (c *Core) Vacate(now time.Duration, ids []layout.SegmentID) {
+	if c.err != nil {
+		return
+	}
+	for _, s := range slices.Concat(c.open, c.spares) {
+		if slices.Contains(ids, s.pub.ID) {
+			c.close(s, full)
+		}
+	}
+	c.step(now)
+}
 
 // sealAll seals closed segments whose current stripes are all flushed: a seal
 // never holds a stripe that isn't. A segment that was left has none by then.
