@@ -178,7 +178,7 @@ func (c *Core) abort(err error) {
 	}
 	for _, list := range [][]*segment{c.open, c.closed} {
 		for _, s := range list {
-			s.live, s.flight = 0, 0
+			s.live, s.flight, s.seal = 0, 0, s.recorded.Clone()
 		}
 	}
 	c.do(Action{Kind: Aborted, Err: err})

@@ -1,12 +1,14 @@
 package write_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"strake/client/internal/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/stripe"
 )
 
 // TestAnAbortedMapCheckpointLetsTheNextBegin aborts one whose pages wait for a
@@ -42,6 +44,39 @@ func TestAnAbortedMapCheckpointLetsTheNextBegin(t *testing.T) {
 		w.Abort(time.Second, errs.Corrupt) // none is under way
 		if got := w.Take(nil); len(got) != 0 {
 			t.Errorf("an abort of nothing gave %v", got)
+		}
+	}
+}
+
+// TestNoRootListsWhatAnAbortedMapCheckpointFlushed, though the seal of its segment is
+// not answered yet: a list that differs from the seal would end the writer.
+func TestNoRootListsWhatAnAbortedMapCheckpointFlushed(t *testing.T) {
+	m := newMapShell(1)
+	checkpoint := func() []stripe.Seal {
+		m.pages, m.placed = []layout.BlockCount{1}, 0
+		if err := errors.Join(m.w.Begin(0), m.w.Place(0, m.pages)); err != nil {
+			t.Fatal(err)
+		}
+		m.w.Finish(0)
+		for range 100 {
+			for _, a := range m.w.Take(nil) {
+				if a.Kind == write.Checkpointed {
+					return a.Lists
+				}
+				if a.Kind != write.SealSegment {
+					m.act(a)
+				}
+			}
+			m.answer()
+		}
+		t.Fatal("the checkpoint does not end")
+		return nil
+	}
+	aborted := checkpoint()[0].Segment
+	m.w.Recorded(0, errs.Unavailable)
+	for _, l := range checkpoint() {
+		if l.Segment == aborted {
+			t.Errorf("segment %d is being sealed empty, and listed with %d stripes", aborted, l.Count)
 		}
 	}
 }
