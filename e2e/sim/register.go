@@ -75,10 +75,13 @@ func (c *chunkServer) register() {
 	})
 }
 
-// stored is how many bytes the device's shards have.
+// stored is how many bytes the device's shards have. Under a mover, how much of one that
+// is not finalized counts as durable depends on its pace, and would steer a rebalance.
 func (c *chunkServer) stored() (bytes uint64) {
 	c.store.Each(func(st store.Stat) bool {
-		bytes += uint64(st.Stored)
+		if st.State == store.StateFinalized || c.s.stores.mode == modeData {
+			bytes += uint64(st.Stored)
+		}
 		return true
 	})
 	return bytes
