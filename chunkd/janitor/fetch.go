@@ -15,6 +15,9 @@ const (
 	// batchStripes its stripes; a single stripe may be larger.
 	batchBytes   = 4 << 20
 	batchStripes = 512
+	// readUnits bounds the units of one request: the source may rest before each, and must
+	// be through within callTimeout.
+	readUnits = min(128, frame.MaxReadRanges)
 )
 
 // wanted is one stripe of a batch: what is at hand of it.
@@ -124,7 +127,7 @@ func (t *task) answered(src *source) {
 func (t *task) read(ctx context.Context, src *source, list []*wanted) {
 	for len(list) > 0 {
 		n, bytes := 0, 0
-		for n < len(list) && n < frame.MaxReadRanges && (n == 0 || bytes+int(list[n].header.Shape.Unit) <= batchBytes) {
+		for n < len(list) && n < readUnits && (n == 0 || bytes+int(list[n].header.Shape.Unit) <= batchBytes) {
 			bytes += int(list[n].header.Shape.Unit)
 			n++
 		}

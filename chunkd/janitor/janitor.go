@@ -173,17 +173,6 @@ func (j *Janitor) device(id layout.DeviceID) (*Device, error) {
 	return nil, errs.New(errs.NotHere, "", "device %d is not on this server", id)
 }
 
-// turn runs work, which changes a shard's record, when the device's turn for background
-// work comes.
-func (d *Device) turn(ctx context.Context, work func() error) (err error) {
-	tag := d.background(true, 1)
-	tag.Upkeep, tag.Service = false, true // its time says nothing of what a piece takes
-	if refused := d.Sched.Do(ctx, tag, func() { err = work() }); refused != nil {
-		return refused
-	}
-	return err
-}
-
 // read fills buf from a shard, each quantum in a turn of its own, so that others
 // get theirs in between. While quanta are short its halves are read side by side: else
 // the device would be idle from the end of one quantum to the begin of the next.

@@ -81,7 +81,7 @@ func newTask(b *job, w Work) *task {
 }
 
 func (t *task) run(ctx context.Context) error {
-	err := t.create(ctx)
+	err := t.create()
 	if errs.KindOf(err) == errs.Conflict {
 		err = t.supersede(ctx, err)
 	}
@@ -98,16 +98,17 @@ func (t *task) run(ctx context.Context) error {
 	if err := t.proved(ctx); err != nil {
 		return err
 	}
-	return t.Device.turn(ctx, func() error { return t.Device.Store.Mend(t.ref(), t.seal.Last, t.goal()) })
+	return t.Device.Store.Mend(t.ref(), t.seal.Last, t.goal())
 }
 
-// create makes the shard, or finds the one that an earlier try left.
-func (t *task) create(ctx context.Context) error {
+// create makes the shard, or finds the one that an earlier try left. Like all that
+// changes records it needs no turn: the store takes its own, and would wait behind that one.
+func (t *task) create() error {
 	if t.inPlace {
 		_, err := t.Device.Store.Stat(t.ref())
 		return err
 	}
-	return t.Device.turn(ctx, func() error { return t.Device.Store.Create(t.spec) })
+	return t.Device.Store.Create(t.spec)
 }
 
 // cutBatch gives the stripes of the next batch.

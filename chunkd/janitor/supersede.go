@@ -34,10 +34,10 @@ func (t *task) supersede(ctx context.Context, refused error) error {
 		}
 		list = list[len(batch):]
 	}
-	if err := t.Device.turn(ctx, func() error { return t.Device.Store.Delete(old) }); err != nil {
+	if err := t.Device.Store.Delete(old); err != nil {
 		return err
 	}
-	return t.create(ctx)
+	return t.create()
 }
 
 // older finds an older generation of the shard on the target's device.

@@ -250,7 +250,13 @@ func TestUpkeepRestsBesideATargetUnlessItIsUrgent(t *testing.T) {
 		upkeep := Tag{Class: layout.ClassBackground, Tenant: layout.DefaultTenantID, Upkeep: true, Bytes: Quantum}
 		urgent := upkeep
 		urgent.Tenant = UrgentKey.Tenant
-		for _, tag := range []Tag{{Class: layout.ClassInference, Bytes: 4096}, upkeep, urgent} {
+		inference := Tag{Class: layout.ClassInference, Bytes: 4096}
+		crowded := errors.Join(q.Do(t.Context(), inference, func() {}),
+			q.Do(t.Context(), upkeep, func() { time.Sleep(time.Microsecond) }), q.Do(t.Context(), upkeep, func() { time.Sleep(time.Second) }))
+		if crowded != nil {
+			t.Fatal(crowded)
+		}
+		for _, tag := range []Tag{inference, upkeep, urgent} {
 			if waited, err := waits(t.Context(), tag); err != nil || waited != (tag == upkeep) {
 				t.Errorf("%+v: waited %v, %v", tag, waited, err)
 			}

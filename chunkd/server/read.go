@@ -27,7 +27,7 @@ func (c *conn) read(r *request) (err error) {
 	switch {
 	case r.Flags&(frame.Recovery|frame.Headers) != 0 || r.dev.reads.expects(n) > inlineRead || !r.free(false, n):
 		return c.spawn((*conn).readAside)
-	case n > smallRead:
+	case n > smallRead || r.upkeep(): // a place in the slab is not aligned for the device
 		return c.readLarge(r, n)
 	}
 	if err := c.room(smallReply(r, n)); err != nil {
@@ -40,7 +40,7 @@ func (c *conn) read(r *request) (err error) {
 // readAside serves a read on its own goroutine.
 func (c *conn) readAside(r *request, out *batch) {
 	n := r.read.Bytes()
-	if n <= smallRead && r.Flags&frame.Headers == 0 {
+	if n <= smallRead && r.Flags&frame.Headers == 0 && !r.upkeep() {
 		c.readSmall(r, n, out)
 		return
 	}
@@ -145,7 +145,9 @@ func (r *request) readPart() {
 		return
 	}
 	r.err = r.readInto(r.part.Ranges, r.dst)
-	r.dev.reads.measured(len(r.dst), r.ended(from))
+	if took := r.ended(from); !r.upkeep() { // which says nothing of reads from the page cache
+		r.dev.reads.measured(len(r.dst), took)
+	}
 }
 
 // readInto reads ranges of the request's shard. Nobody comes back for what another

@@ -148,6 +148,22 @@ func (c *Core) untried(kind, n int) bool {
 	return false
 }
 
+// reprieveAfter is how long a size that was found slow is not tried again.
+const reprieveAfter = time.Second
+
+// reprieve forgets what is known of pieces twice as long as a quantum that just ended, if
+// that is old and this one speaks against it. Else one stall would rule them out for ever.
+func (c *Core) reprieve(now time.Duration, r *Request, lat *latency) {
+	lat.at = now
+	kind := kindOf(r.Write)
+	if r.Bytes != c.quanta[kind] || r.Bytes >= MaxQuantum || 2*max(lat.alone, lat.best) > c.target {
+		return
+	}
+	if longer := &c.latencies[kind][sizeOf(2*r.Bytes)]; now-longer.at >= reprieveAfter {
+		*longer = latency{}
+	}
+}
+
 // cutInVain tells whether a quantum of n bytes is slow for being an operation, not for its
 // bytes: at the rate at which the device did pieces as long or longer, they take no more
 // than half of the target. Shorter ones would be as slow, and more. What a longer piece

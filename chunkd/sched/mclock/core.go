@@ -78,7 +78,7 @@ func New(opts Options) *Core {
 	}
 	c.width = width{least: c.opts.MinWidth, most: c.opts.MaxWidth, probed: -probeEvery}
 	c.width.now = min(max(firstWidth, c.opts.MinWidth), c.opts.MaxWidth)
-	c.costs, c.crowding.next = newCosts(firstCost), -slowAfter
+	c.costs = newCosts(firstCost)
 	c.late = errs.New(errs.Deadline, "", "the device can't serve this before its deadline")
 	c.full = errs.New(errs.Overloaded, "", "too many requests of this tenant and class wait for the device").WithHint("back off and try again")
 	c.tooMany = errs.New(errs.Overloaded, "", "more tenants and classes use the device than it keeps apart").WithHint("back off and try again")
@@ -224,6 +224,12 @@ func (c *Core) Done(now time.Duration, r *Request, took time.Duration) {
 	f.stat.done(r, took)
 	if !r.Service || r.Upkeep {
 		c.measure(now, r, took)
+	} else {
+		c.width.skipped()
+		c.costs.spoilt(now)
+	}
+	if c.quick && now-c.targeted >= retargetEvery {
+		c.retarget(now)
 	}
 }
 
@@ -236,8 +242,9 @@ func (c *Core) measure(now time.Duration, r *Request, took time.Duration) {
 		c.upkept(now, r, took)
 	}
 	c.width.done(r, took, lat.allowed(c.target, c.quick), lat)
+	c.reprieve(now, r, lat)
 	broke := lat.alone > c.target && r.Bytes == c.quanta[kindOf(r.Write)] && r.Bytes > MinQuantum
-	if c.quick && (broke || lat.seen == 1 || now-c.targeted >= retargetEvery) {
+	if c.quick && (broke || lat.seen == 1) {
 		c.retarget(now)
 	}
 	if c.costs.done(now, c.width.now, r.Write, r.Bytes) {

@@ -149,6 +149,14 @@ func (c *costs) done(now time.Duration, width int, write bool, bytes int) (learn
 	return true
 }
 
+// spoilt takes the time since the last event out of the lesson: it went to work that is
+// not counted.
+func (c *costs) spoilt(now time.Duration) {
+	if c.since >= 0 {
+		c.since = now
+	}
+}
+
 // learn corrects first the line, then the sizes, each by a part of the error.
 func (c *costs) learn() {
 	var ops, bytes [2]float64
@@ -188,6 +196,7 @@ type latency struct {
 	alone time.Duration // with nothing beside; 0: not known
 	best  time.Duration // what the quicker ones take, to whose time no wait for a processor was added; 0: not known
 	seen  int           // requests, up to settled
+	at    time.Duration // when the last one ended
 
 	lone [loneKept]time.Duration // the last that ran alone, the newest last; 0: there were fewer
 }

@@ -4,8 +4,10 @@ import "time"
 
 const (
 	// crowdedAfter is by how many latency targets a piece must be slower than the quicker
-	// ones of its size for the rest of its time to count as crowded.
+	// ones of its size for the rest of its time to count as crowded. Up to jitter times what
+	// it takes alone is the device's own doing, which no rest would lessen.
 	crowdedAfter = 2
+	jitter       = 3
 	// crowdedShare: one part of so many of all time may be crowded, and crowdedBurst at once.
 	crowdedShare = 25
 	crowdedBurst = 10 * time.Millisecond
@@ -13,9 +15,6 @@ const (
 	// bytes a second or what its flow has reserved.
 	crowdedMost = 20 * time.Millisecond
 	leastUpkeep = 4 << 20
-	// slowAfter is after how long without upkeep the next begins at its floor. A rebuild
-	// begins on all servers at once, with memory that is new and widths that were never tried.
-	slowAfter = 5 * time.Second
 	// maxRest bounds one wait, so that no request runs out of time however many there are.
 	maxRest = 50 * time.Millisecond
 )
@@ -46,7 +45,8 @@ func (c *Core) upkept(now time.Duration, r *Request, took time.Duration) {
 	if !r.Write {
 		lat.took(took)
 	}
-	if over := now - r.dispatched - lat.best - crowdedAfter*c.target; c.quick && over > 0 {
+	usual := max(lat.best+crowdedAfter*c.target, jitter*c.latency(r).alone)
+	if over := now - r.dispatched - usual; c.quick && over > 0 {
 		c.crowding.add(now, over)
 	}
 }
@@ -63,14 +63,10 @@ func (c *Core) uncached(kind, n int) *latency {
 // enqueued: the ceiling that foreground latency sets. It is 0 while no class with a
 // latency target is in use.
 func (c *Core) Rest(now time.Duration, k Key, n int) time.Duration {
-	cr := &c.crowding
 	if !c.quick {
-		cr.next = now
 		return 0
 	}
-	if now-cr.next >= slowAfter {
-		cr.level, cr.at = crowdedBurst+crowdedMost, now
-	}
+	cr := &c.crowding
 	rest := min(max(0, cr.next-now), maxRest)
 	atFloor := time.Duration(n) * time.Second / time.Duration(max(leastUpkeep, c.ParamsOf(k).Reservation.Bytes))
 	cr.next = now + rest + atFloor*max(0, cr.levelAt(now)-crowdedBurst)/crowdedMost

@@ -1,6 +1,7 @@
 package mclock
 
 import (
+	"math/rand/v2"
 	"testing"
 	"time"
 
@@ -80,12 +81,48 @@ func TestUpkeepGivesWayOnlyWhileATargetSuffers(t *testing.T) {
 	}
 }
 
-func TestUpkeepBeginsSlowlyBesideATarget(t *testing.T) {
+func TestADevicesOwnJitterIsNoCrowding(t *testing.T) {
+	s, random := newSingle(t), rand.New(rand.NewPCG(1, 2))
+	s.infer(ms)
+	var rested time.Duration
+	for end := s.now + 5*time.Second; s.now < end; {
+		rest := s.Rest(s.now, Key{}, MinQuantum)
+		s.now, rested = s.now+rest, rested+rest
+		s.serve(Request{Class: layout.ClassBackground, Upkeep: true, Bytes: MinQuantum}, ms+time.Duration(random.ExpFloat64()*float64(ms)))
+	}
+	if rested > time.Second/2 {
+		t.Errorf("upkeep rested for %v of 5s", rested)
+	}
+}
+
+func TestOneStallDoesNotKeepQuantaShort(t *testing.T) {
+	s := newSingle(t)
+	s.infer(80 * time.Microsecond)
+	s.serve(Request{Class: layout.ClassTraining, Bytes: 32 << 10}, 3*ms)
+	for end := s.now + 2*reprieveAfter; s.now < end; {
+		s.serve(Request{Class: layout.ClassTraining, Bytes: s.Quantum(false)}, 150*time.Microsecond)
+	}
+	if n := s.Quantum(false); n != MaxQuantum {
+		t.Errorf("quanta of %d", n)
+	}
+}
+
+func TestListsAloneEndATargetAndAProbe(t *testing.T) {
+	s := newSingle(t)
+	s.infer(ms)
+	s.width.probe, s.now = probeRequests, s.now+inUse
+	for range probeRequests {
+		s.serve(Request{Class: layout.ClassInference, Service: true, Bytes: 1 << 20}, ms)
+	}
+	if s.Quick() || s.width.allows() == 1 {
+		t.Errorf("a target in force: %v; a width of %d", s.Quick(), s.width.allows())
+	}
+}
+
+func TestARestIsBounded(t *testing.T) {
 	s := newSingle(t)
 	s.infer(upkeepTakes)
-	if rate, _ := s.upkeep(100*ms, 0); rate > 2*leastUpkeep {
-		t.Errorf("it begins at %.0f bytes a second", rate)
-	}
+	s.upkeep(time.Second, 10*ms)
 	for range 1000 {
 		if rest := s.Rest(s.now, Key{}, MaxBytesOfRequest); rest < 0 || rest > maxRest {
 			t.Fatalf("one of many callers rests for %v", rest)

@@ -76,6 +76,9 @@ func (l *latency) allowed(target time.Duration, quick bool) time.Duration {
 	return max(target, busy)
 }
 
+// skipped notes a completion that tells nothing. A probe must end all the same.
+func (w *width) skipped() { w.probe = max(0, w.probe-1) }
+
 // done judges a completion by what it was allowed.
 func (w *width) done(r *Request, took, allowed time.Duration, lat *latency) {
 	if w.lone == r {
