@@ -54,6 +54,6 @@
 // pool, a few for each address.
 //
 // Memory: a task holds its shard's headers (at most some 34 MiB, for a shard of
-// 1 GiB in 4 KiB units; 2 MiB for one of the default length) and two batches,
-// 5 MiB each as a rule, which it hands on to the next task.
+// 1 GiB in 4 KiB units; 2 MiB for one of the default length) and one batch,
+// 5 MiB as a rule, which it hands on to the next task.
 package janitor

@@ -24,15 +24,14 @@ func TestTheSourceThatAnsweredLastIsAskedLast(t *testing.T) {
 	}
 }
 
-// A batch is written from its memory while the next one is made.
-func TestMemoryThatWasHandedOverIsNotUsedUntilItsRelease(t *testing.T) {
+func TestMemoryIsUsedAgainOnlyAfterItsRelease(t *testing.T) {
 	m := memory{slabs: &Slabs{}}
 	first := &m.bytes(12 << 10)[0]
-	held := m.handOver()
-	if m.release(); &m.bytes(12 << 10)[0] == first {
+	other := memory{slabs: m.slabs}
+	if &other.bytes(12 << 10)[0] == first {
 		t.Error("it was given out twice")
 	}
-	if held.release(); &m.bytes(16 << 10)[0] != first {
+	if m.release(); &other.bytes(16 << 10)[0] != first {
 		t.Error("it was not used again")
 	}
 }

@@ -1,7 +1,6 @@
 package janitor
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -92,9 +91,14 @@ func (t *task) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := t.batches(ctx, list); err != nil {
-		return err
+	for len(list) > 0 {
+		batch := cutBatch(list)
+		if err := t.batch(ctx, batch); err != nil {
+			return err
+		}
+		list = list[len(batch):]
 	}
+	t.memory.release()
 	if err := t.proved(ctx); err != nil {
 		return err
 	}
@@ -124,29 +128,11 @@ func cutBatch(list []sealed) []sealed {
 	return list[:n]
 }
 
-// batches makes the target's units and writes them, each batch while the next is made:
-// else the target's device and the sources' would wait for each other.
-func (t *task) batches(ctx context.Context, list []sealed) error {
-	var units []store.Unit
-	for len(list) > 0 || len(units) > 0 {
-		made, held, batch := units, t.memory.handOver(), cutBatch(list)
-		var notWritten, notMade error
-		t.Together([]func(){
-			func() { notWritten = t.write(ctx, made); held.release() },
-			func() { units, notMade = t.make(ctx, batch) },
-		})
-		if err := cmp.Or(notWritten, notMade); err != nil {
-			return err
-		}
-		list = list[len(batch):]
-	}
-	return nil
-}
-
-// write fills units into the target.
-func (t *task) write(ctx context.Context, units []store.Unit) error {
-	if len(units) == 0 {
-		return nil
+// batch makes the target's units of some stripes, and writes them.
+func (t *task) batch(ctx context.Context, list []sealed) error {
+	units, err := t.make(ctx, list)
+	if err != nil {
+		return err
 	}
 	stripes, bytes := uint32(0), 0
 	for _, u := range units {
@@ -164,7 +150,7 @@ func (t *task) write(ctx context.Context, units []store.Unit) error {
 }
 
 // make makes the target's units of some stripes from the sources. They are there until
-// it is called again, unless their memory was handed over.
+// it is called again.
 func (t *task) make(ctx context.Context, list []sealed) ([]store.Unit, error) {
 	batch := make([]*wanted, len(list))
 	target := t.spec.Key.Shard

@@ -53,15 +53,6 @@ func (m *memory) bytes(n int) []byte {
 	return slab[:n:n]
 }
 
-// handOver gives all that was taken so far to another owner.
-func (m *memory) handOver() *memory {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	other := &memory{slabs: m.slabs, held: m.held}
-	m.held = nil
-	return other
-}
-
 // release gives all back: nobody uses them any more.
 func (m *memory) release() {
 	m.mu.Lock()
