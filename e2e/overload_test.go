@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"sync"
@@ -11,9 +10,6 @@ import (
 
 	"strake/client"
 	"strake/e2e/cluster"
-	metadial "strake/internal/dial"
-	"strake/internal/tls"
-	"strake/proto/pb"
 )
 
 var overloadSeconds = flag.Int("overload.seconds", 6, "how long the overload lasts")
@@ -24,20 +20,22 @@ const (
 	overloadDepth   = 2         // writes of a volume on their way, which is enough for its devices
 	overloadTimes   = 10
 	mostEarlySeals  = 10
-	// overloadOfBar is how long an overload must last for the bar to count: what was
+	// overloadOfBar is how long an overload must last for the bars to count: what was
 	// measured for a few seconds says little.
 	overloadOfBar = time.Minute
 )
 
 // TestAnOverloadMovesNoVolumeAround writes to a cell of slow devices as fast as they
 // go, then with ten times as many writes on their way, then as before: writers wait,
-// and hardly any segment is left before it is full. It tells how fast the cell was
-// before and after.
+// and no write fails. It tells how fast the cell was before and after, and how many
+// segments were left before they were full; a long run holds both against their bars.
 func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 	if testing.Short() {
 		t.Skip("NOT CHECKED: the long tests overload a cell")
 	}
 	c := start(t, cluster.Options{Chunkds: 6, ChunkdArgs: []string{"--emulate-device", "read=20MiB,write=20MiB,iops=2000,latency=100us"}})
+	tap := newSealTap(t, c.Cell)
+	c.Cell = tap.address
 	var volumes []*client.Volume
 	for i := range overloadVolumes {
 		name := fmt.Sprintf("v%d", i)
@@ -52,16 +50,22 @@ func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 	t.Logf("MiB/s: before %.1f, during %v of %d times as many writes %.1f, in the %v after %.1f: %.0f %%",
 		before, 2*usual, overloadTimes, during, usual, after, 100*after/before)
 	if 2*usual < overloadOfBar {
-		t.Log("NOT CHECKED: that throughput is back to 90 %; `make overload` does")
+		t.Log("NOT CHECKED: that throughput is back to 90 %, and that few seals are early; `make overload` does")
 	} else if after < 0.9*before {
 		t.Errorf("%.1f MiB/s after the overload, %.1f before it: less than 90 %%", after, before)
 	}
 	for i, v := range volumes {
+		check(t, v.Flush(t.Context()))
+		info, err := dial(t, c).Volume(t.Context(), v.Name())
+		check(t, err)
+		early, empty, of := tap.count(info.ID) // before the close, which seals whatever is open
+		t.Logf("volume %d: %d of %d segments were sealed before they were full, %d of them empty; %d stripes moved", i, early, of, empty, v.Stats().Moves)
+		if 2*usual >= overloadOfBar && early > mostEarlySeals {
+			t.Errorf("volume %d: %d early seals, at most %d", i, early, mostEarlySeals)
+		}
 		check(t, v.Close())
-		if n, of := earlySeals(t, c, fmt.Sprintf("v%d", i)); n > mostEarlySeals {
-			t.Errorf("volume %d: %d of %d segments were sealed before they were full", i, n, of)
-		} else {
-			t.Logf("volume %d: %d of %d segments were sealed before they were full", i, n, of)
+		if _, _, of := tap.count(info.ID); of == 0 {
+			t.Errorf("volume %d: no seal passed the tap", i)
 		}
 	}
 }
@@ -89,34 +93,4 @@ func pressed(t *testing.T, volumes []*client.Volume, depth int, d time.Duration)
 	}
 	wg.Wait()
 	return float64(done.Load()) / (1 << 20) / time.Since(begun).Seconds()
-}
-
-// earlySeals counts a volume's data segments that were sealed with room for a stripe,
-// but the last one, which the volume's close seals.
-func earlySeals(t *testing.T, c *cluster.Cluster, name string) (early, of int) {
-	t.Helper()
-	m, err := metadial.NewMeta(c.Cell, tls.Policy{})
-	check(t, err)
-	defer m.Close()
-	check(t, m.Do(t.Context(), func(ctx context.Context, m pb.MetaClient) error {
-		v, err := m.GetVolume(ctx, &pb.GetVolumeRequest{Name: name, Tenant: "default"})
-		if err != nil {
-			return err
-		}
-		r, err := m.ListSegments(ctx, &pb.ListSegmentsRequest{Volume: v.Volume.Id})
-		for _, s := range r.GetSegments() {
-			if s.Map || s.GetSeal().GetCount() == 0 {
-				continue
-			}
-			longest := uint64(0)
-			for _, sh := range s.Seal.Shards {
-				longest = max(longest, sh.Length)
-			}
-			if of++; longest+1<<20 < s.ShardLength {
-				early++
-			}
-		}
-		return err
-	}))
-	return max(0, early-1), of
 }
