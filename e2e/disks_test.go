@@ -37,6 +37,7 @@ func serveOn(address string, args []string) error {
 		peers := flags.String("peers", "", "")
 		flags.StringVar(&cfg.Dir, "dir", "", "")
 		flags.StringVar(&cfg.Listen, "listen", "", "")
+		flags.DurationVar(&cfg.RebuildAfter, "rebuild-after", 0, "")
 		err := flags.Parse(args[2:])
 		if err == nil {
 			cfg.Peers = strings.Split(*peers, ",")

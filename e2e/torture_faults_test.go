@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -46,6 +48,13 @@ var harms = []struct {
 // next that lasts.
 func (x *torture) fault() {
 	x.t.Helper()
+	for done := len(x.timeline); len(x.timeline) == done; { // a harm may find nothing to do
+		x.anyHarm()
+	}
+	x.progress(5)
+}
+
+func (x *torture) anyHarm() {
 	sum := 0
 	for _, h := range harms {
 		sum += h.often
@@ -54,10 +63,9 @@ func (x *torture) fault() {
 	for _, h := range harms {
 		if n -= h.often; n < 0 {
 			h.do(x)
-			break
+			return
 		}
 	}
-	x.progress(5)
 }
 
 // victim is a chunk server that harm may come to for a while.
@@ -298,23 +306,33 @@ func (x *torture) pause() time.Duration {
 }
 
 func (x *torture) later(restore func() error, after time.Duration) {
-	x.restore, x.due = restore, time.Now().Add(after)
+	x.restore, x.since, x.due = restore, time.Now(), time.Now().Add(after)
 }
 
 // damage does harm to one of the damaged server's shard files.
 func (x *torture) damage(what string, harm func(path string) error) {
-	files, err := filepath.Glob(filepath.Join(x.c.Dir(), x.c.Chunkds[damagedServer].Name, "shards", "*"))
-	check(x.t, err)
-	if len(files) == 0 {
-		return
-	}
-	x.note(what, x.c.Chunkds[damagedServer])
-	if err := harm(files[x.r.IntN(len(files))]); err != nil && !errors.Is(err, os.ErrNotExist) {
-		x.t.Fatal(err)
+	if files := x.shardFiles(); len(files) > 0 && x.harmed(harm(files[x.r.IntN(len(files))])) {
+		x.note(what, x.c.Chunkds[damagedServer])
 	}
 }
 
-// corrupt flips bytes of a file.
+// shardFiles are those of the damaged server.
+func (x *torture) shardFiles() []string {
+	files, err := filepath.Glob(filepath.Join(x.c.Dir(), x.c.Chunkds[damagedServer].Name, "shards", "*"))
+	check(x.t, err)
+	return files
+}
+
+// harmed tells by its error whether a harm was done: the file may be gone, or empty.
+func (x *torture) harmed(err error) bool {
+	if errors.Is(err, os.ErrNotExist) || errors.Is(err, io.EOF) {
+		return false
+	}
+	check(x.t, err)
+	return true
+}
+
+// corrupt flips bytes of a file. Error: io.EOF when it has none.
 func corrupt(path string, r *rand.Rand) error {
 	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
@@ -323,7 +341,7 @@ func corrupt(path string, r *rand.Rand) error {
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil || info.Size() == 0 {
-		return err
+		return cmp.Or(err, io.EOF)
 	}
 	for range 8 {
 		var b [1]byte

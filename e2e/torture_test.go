@@ -24,6 +24,7 @@ const (
 	tortureServers = 8
 	tortureOnDisks = 4  // of them, whose disks are with a disks.Host
 	verifyEvery    = 5  // faults
+	outageEvery    = 15 // faults
 	usualFaults    = 20 // of a run that is not long
 
 	tortureDiskBytes = 1 << 30 // of a disks.Disk; what is not written takes no memory
@@ -36,7 +37,9 @@ const (
 // P3). At most two servers have lost bytes or are away at a time: one whose shard
 // files are damaged, and one that is killed, stands still or has a disk that ails.
 // The metadata servers and half of the chunk servers have disks whose power can be
-// cut, of all of them at once too.
+// cut, of all of them at once too. Now and then a server is away until its shards were made
+// again. At the end one is lost for ever, all damage must be repaired, and the volumes
+// are read without two more.
 func TestTorture(t *testing.T) {
 	if testing.Short() {
 		t.Skip("NOT CHECKED: the long tests torture")
@@ -50,24 +53,36 @@ func TestTorture(t *testing.T) {
 	t.Cleanup(func() { check(t, h.Close()) })
 	x := &torture{t: t, r: rand.New(rand.NewPCG(seed, 1)), disks: map[string]*disks.Disk{},
 		history: workload.NewHistory("v", volumeBlocks), began: time.Now(), counts: map[string]int{}}
-	x.c = start(t, cluster.Options{Meta: 3, Chunkds: tortureServers, Program: x.program(h)})
+	x.c = start(t, cluster.Options{Meta: 3, Chunkds: tortureServers, Program: x.program(h),
+		MetaArgs: []string{"--rebuild-after", rebuildAfter.String()}})
 	defer func() {
 		if t.Failed() {
 			t.Logf("replay: make torture SEED=%d (the faults are the same, their instants are not)\ntimeline:\n%s\nlogs: %s", seed, strings.Join(x.timeline, "\n"), x.c.Dir())
 		}
 	}()
+	rested := x.rest()
 	create(t, x.c, "v", volumeBlocks)
 	x.spawn()
 	until := time.Now().Add(time.Duration(*tortureMinutes) * time.Minute)
 	for n := 1; n <= *tortureFaults || time.Now().Before(until); n++ {
-		x.fault()
+		if n%outageEvery == 0 {
+			x.outage()
+		} else {
+			x.fault()
+		}
 		if n%verifyEvery == 0 {
 			x.verify()
 		}
 	}
-	x.heal()
-	x.verify()
+	x.lose("lost for ever")
 	check(t, x.writer.Kill())
+	x.checkLeft()
+	x.repair()
+	for _, p := range x.holders()[:2] {
+		check(t, p.Kill())
+	}
+	verify(t, x.c, rested, resting)
+	verify(t, x.c, x.history, "v")
 	t.Logf("%d faults in %.0f s: %v; %d operations there at the end", len(x.timeline), time.Since(x.began).Seconds(), x.counts, x.history.Last())
 }
 
@@ -109,6 +124,7 @@ type torture struct {
 	timeline []string
 	counts   map[string]int
 	restore  func() error // ends the fault that lasts; nil: none does
+	since    time.Time    // of the fault that lasts
 	due      time.Time    // of restore
 	drained  uint64       // the server that was last; 0: none
 }
@@ -149,9 +165,14 @@ func (x *torture) verify() {
 // takeOver checks what a writer left that writes no more, and starts the next.
 func (x *torture) takeOver() {
 	x.t.Helper()
+	x.checkLeft()
+	x.spawn()
+}
+
+func (x *torture) checkLeft() {
+	x.t.Helper()
 	began, flushed := workload.Progress(x.out.String())
 	verifyCrash(x.t, x.c, x.history, x.plan, flushed, began)
-	x.spawn()
 }
 
 // heal ends the fault that lasts.
@@ -161,5 +182,8 @@ func (x *torture) heal() {
 		check(x.t, x.restore())
 		x.restore = nil
 		check(x.t, x.c.WaitComplete(x.t.Context()))
+		if time.Since(x.since) > rebuildAfter { // it may have been given up, and the next would be the third
+			x.await("no shard is lost", x.whole)
+		}
 	}
 }

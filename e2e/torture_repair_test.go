@@ -1,0 +1,164 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"strake/client"
+	"strake/e2e/cluster"
+	"strake/e2e/workload"
+	metadial "strake/internal/dial"
+	"strake/internal/tls"
+	"strake/proto/pb"
+)
+
+const (
+	// resting is a volume that is written once, before the faults. The writer's own
+	// segments are soon overwritten, and go without anybody making their shards again.
+	resting = "resting"
+
+	rebuildAfter = 4 * time.Second // of a server that is down
+	repairWithin = 3 * time.Minute
+	repairPoll   = 100 * time.Millisecond
+	mostScrubs   = 5 // until one finds nothing
+)
+
+// rest writes the resting volume.
+func (x *torture) rest() *workload.History {
+	l := startLoad(x.t, x.c, resting)
+	l.progress(x.t, 40, time.Minute)
+	return l.end(x.t)
+}
+
+// outage takes a server away until its shards were made again.
+func (x *torture) outage() {
+	v := x.lose("away until rebuilt")
+	check(x.t, v.Restart())
+	x.later(func() error { return nil }, 0) // it is up before the next that lasts
+}
+
+// lose kills a server that has shards of the resting volume, and waits until others have them.
+func (x *torture) lose(what string) *cluster.Process {
+	x.heal()
+	holders := x.holders()
+	v := holders[x.r.IntN(len(holders))]
+	x.note(what, v)
+	check(x.t, v.Kill())
+	x.await("the shards of "+v.Name+" are made again", func(*client.Cell) error {
+		if slices.Contains(x.holders(), v) {
+			return errors.New("some are still placed there")
+		}
+		return nil
+	})
+	x.await("no shard is lost", x.whole)
+	return v
+}
+
+// holders are the servers with shards of the resting volume, but for the damaged one.
+func (x *torture) holders() []*cluster.Process {
+	m, err := metadial.NewMeta(x.c.Cell, tls.Policy{})
+	check(x.t, err)
+	defer m.Close()
+	ctx, cancel := context.WithTimeout(x.t.Context(), repairWithin)
+	defer cancel()
+	var r *pb.ListSegmentsReply
+	check(x.t, m.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
+		v, err := m.GetVolume(ctx, &pb.GetVolumeRequest{Name: resting, Tenant: "default"})
+		if err == nil {
+			r, err = m.ListSegments(ctx, &pb.ListSegmentsRequest{Volume: v.Volume.Id})
+		}
+		return err
+	}))
+	return slices.DeleteFunc(slices.Clone(x.c.Chunkds[:damagedServer]), func(p *cluster.Process) bool {
+		return !slices.ContainsFunc(r.Servers, func(s *pb.ServerAddress) bool { return s.DataAddress == p.Addr })
+	})
+}
+
+// repair damages every file of the damaged server, so that there is something to find,
+// and scrubs until nothing is found and no shard is lost.
+func (x *torture) repair() {
+	v := x.c.Chunkds[damagedServer]
+	x.note("corrupt every shard file", v)
+	for _, path := range x.shardFiles() {
+		x.harmed(corrupt(path, x.r))
+	}
+	for range mostScrubs {
+		before := x.found()
+		x.await("a scrub begins", func(cell *client.Cell) error {
+			_, err := x.scrubs(cell, true)
+			return err
+		})
+		x.await("the scrub ends", x.scrubbed)
+		x.await("no shard is lost", x.whole)
+		n := x.found() - before
+		if x.t.Logf("a scrub found %d bad shards", n); n == 0 {
+			return
+		}
+	}
+	x.t.Fatalf("each of %d scrubs found bad shards", mostScrubs)
+}
+
+// scrubs asks all servers, of which only the one that is lost for ever may be silent.
+func (x *torture) scrubs(cell *client.Cell, start bool) ([]client.ScrubInfo, error) {
+	list, err := cell.Scrub(x.t.Context(), start, false)
+	list = slices.DeleteFunc(list, func(d client.ScrubInfo) bool { return d.Error != "" })
+	if err == nil && len(list) < tortureServers-1 {
+		err = fmt.Errorf("%d servers answer", len(list))
+	}
+	return list, err
+}
+
+func (x *torture) scrubbed(cell *client.Cell) error {
+	list, err := x.scrubs(cell, false)
+	if i := slices.IndexFunc(list, func(d client.ScrubInfo) bool { return d.Running }); i >= 0 {
+		return fmt.Errorf("%+v", list[i])
+	}
+	return err
+}
+
+// found counts the bad shards that scrubs have found so far.
+func (x *torture) found() (n uint64) {
+	var list []client.ScrubInfo
+	x.await("servers tell of their scrubs", func(cell *client.Cell) (err error) {
+		list, err = x.scrubs(cell, false)
+		return err
+	})
+	for i := range list {
+		n += list[i].Found
+	}
+	return n
+}
+
+// whole is nil when every segment has all its shards.
+func (x *torture) whole(cell *client.Cell) error {
+	s, err := cell.Status(x.t.Context())
+	if err != nil {
+		return err
+	}
+	r, err := cell.Rebuild(x.t.Context())
+	if err == nil && r.LostShards+s.SegmentsDegraded+s.SegmentsAtRisk+s.SegmentsLost > 0 {
+		err = fmt.Errorf("%+v; %+v", r, s)
+	}
+	return err
+}
+
+// await asks until the answer is nil, or fails the test with the last one.
+func (x *torture) await(what string, ask func(*client.Cell) error) {
+	x.t.Helper()
+	for deadline := time.Now().Add(repairWithin); ; time.Sleep(repairPoll) {
+		cell, err := x.c.Dial(x.t.Context())
+		if err == nil {
+			err = ask(cell)
+			cell.Close()
+		}
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			x.t.Fatalf("not within %v: %s: %v", repairWithin, what, err)
+		}
+	}
+}
