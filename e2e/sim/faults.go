@@ -9,6 +9,7 @@ import (
 	"strake/meta/state"
 )
 
+// leastFaults are drawn in each seed; those that find nothing to harm count too.
 const leastFaults = 6
 
 // faults makes one fault after another until the cell is healed.
