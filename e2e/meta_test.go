@@ -1,12 +1,20 @@
 package e2e
 
 import (
+	"context"
+	"slices"
 	"testing"
 	"time"
+
+	"google.golang.org/grpc"
 
 	"strake/client"
 	"strake/e2e/cluster"
 	"strake/e2e/workload"
+	metadial "strake/internal/dial"
+	"strake/internal/errs"
+	"strake/internal/tls"
+	"strake/proto/pb"
 )
 
 // TestMetadataLeaderDies kills the leader of three: open volumes go on, and new
@@ -17,9 +25,9 @@ func TestMetadataLeaderDies(t *testing.T) {
 	l.progress(t, 40, 30*time.Second)
 	leader, err := c.Leader(t.Context())
 	check(t, err)
+	begun := time.Now()
 	check(t, leader.Kill())
 	l.progress(t, 40, 30*time.Second)
-	begun := time.Now()
 	create(t, c, "w", 256)
 	vol := open(t, c, "w", client.OpenOptions{Write: true})
 	t.Logf("a new volume was created and opened %.1f s after the leader's death", time.Since(begun).Seconds())
@@ -68,6 +76,12 @@ func TestMetadataLeaderHangs(t *testing.T) {
 	l.progress(t, 40, 30*time.Second)
 	leader, err := c.Leader(t.Context())
 	check(t, err)
+	pool := metadial.NewPool(tls.Policy{})
+	defer pool.Close()
+	conn, err := pool.Get(leader.Addr)
+	check(t, err)
+	_, err = pb.NewMetaClient(conn).Peek(t.Context(), &pb.PeekRequest{}, grpc.WaitForReady(true))
+	check(t, err)
 	check(t, leader.Pause())
 	l.progress(t, 40, 30*time.Second)
 	create(t, c, "w", 256)
@@ -75,7 +89,25 @@ func TestMetadataLeaderHangs(t *testing.T) {
 	_, err = vol.WriteAt([]byte("hello"), 4095)
 	check(t, err)
 	check(t, vol.Close())
-	check(t, leader.Resume())
+	if err := askAsItWakes(t, leader, conn, "w"); !slices.Contains([]errs.Kind{errs.OK, errs.NotLeader, errs.Unavailable}, errs.KindOf(err)) {
+		t.Errorf("the old leader, of a volume that was made while it stood still: %v", err)
+	}
 	check(t, c.WaitHealthy(t.Context()))
 	verify(t, c, l.end(t), "v")
+}
+
+// askAsItWakes asks a server that stands still for a volume, and then lets it go on: it
+// finds the question beside the news of its successor.
+func askAsItWakes(t *testing.T, server *cluster.Process, conn *grpc.ClientConn, volume string) error {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	answer := make(chan error)
+	go func() {
+		_, err := pb.NewMetaClient(conn).GetVolume(ctx, &pb.GetVolumeRequest{Name: volume, Tenant: "default"})
+		answer <- pb.FromStatus(err)
+	}()
+	time.Sleep(100 * time.Millisecond) // a question that comes later is only an easier one
+	check(t, server.Resume())
+	return <-answer
 }

@@ -47,7 +47,7 @@ func TestTheMatrixRunsWithEveryKindOfAggressor(t *testing.T) {
 			if p.IOPS == 0 || p.P50 == 0 || p.P99 < p.P50 || len(p.Quantiles) == 0 {
 				t.Errorf("%s beside %s: %+v", p.Victim, p.Aggressor, p.PairFigures)
 			}
-			if work := p.AggressorRate > 0; work != (p.Aggressor != "none") && p.Aggressor != "scrub" {
+			if work := p.AggressorRate > 0; work != (p.Aggressor != "none") {
 				t.Errorf("%s moved %g MiB/s", p.Aggressor, p.AggressorRate)
 			}
 		}

@@ -2,6 +2,7 @@ package bench
 
 import (
 	"flag"
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -20,6 +21,8 @@ const (
 	settling = 4
 	// A window in seconds, and how many of them; figures are their medians.
 	promiseWindow, promiseWindows = 10, 5
+	// By what part a promise may be missed. A reservation is a floor: more is no miss.
+	limitBar, weightsBar, reservationBar = 0.03, 0.10, 0.05
 )
 
 // Each device keeps its part of a promise to a load that has work waiting there. A shallow
@@ -29,7 +32,7 @@ var promiseDepth = flag.Int("promises.depth", 256, "reads that each load of Benc
 // BenchmarkPromises is for people: what real processes get of reservations, limits and
 // weights on six emulated devices, two loads of 256 KiB reads beside each other. The volume
 // is 5+1, so that its data lies on as many devices as the cell's capacity counts. It wants a
-// quiet machine: where timers are late, emulated devices are slow.
+// quiet machine: where timers are late, emulated devices are slow. It fails outside the bars.
 //
 //	go test ./e2e/bench -run '^$' -bench Promises -benchtime 1x
 func BenchmarkPromises(b *testing.B) {
@@ -122,6 +125,14 @@ func windows(timeline []int64) float64 {
 	return rates[len(rates)/2]
 }
 
+// kept fails unless the part of a promise that was measured is within its bar.
+func kept(b *testing.B, promise string, got, least, most float64) {
+	b.Helper()
+	if math.IsNaN(got) || got < least || got > most {
+		b.Errorf("%.3f of %s, want %.2f to %.2f", got, promise, least, most)
+	}
+}
+
 // limit has a class read alone that may have a quarter of the devices.
 func (p *promises) limit(b *testing.B) {
 	const limit = 90 * mib
@@ -130,6 +141,7 @@ func (p *promises) limit(b *testing.B) {
 	for range b.N {
 		got := p.run(b, "training")
 		b.ReportMetric(got[0]/limit, "of-the-limit")
+		kept(b, "the limit", got[0]/limit, 1-limitBar, 1+limitBar)
 	}
 }
 
@@ -140,6 +152,7 @@ func (p *promises) weights(b *testing.B) {
 		got := p.run(b, "training", "checkpoint")
 		b.ReportMetric(got[1]/got[0], "ratio-of-2")
 		b.ReportMetric((got[0]+got[1])/mib, "MiB/s")
+		kept(b, "the ratio of the weights", got[1]/got[0]/2, 1-weightsBar, 1+weightsBar)
 	}
 }
 
@@ -171,6 +184,7 @@ func (p *promises) reservation(b *testing.B) {
 		b.ReportMetric(got[0]/float64(ask.Rate.Bytes), "of-the-reservation")
 		b.ReportMetric(float64(ask.Rate.Bytes)/mib, "reserved-MiB/s")
 		b.ReportMetric(got[1]/mib, "other-MiB/s")
+		kept(b, "the reservation", got[0]/float64(ask.Rate.Bytes), 1-reservationBar, math.Inf(1))
 	}
 	b.Logf("the cell can promise %.0f MiB/s", float64(dry.Capacity.Bytes)/mib)
 }
