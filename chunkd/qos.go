@@ -201,10 +201,14 @@ func (c *classes) share(want map[workOn]qos.Params, own map[workOn]qos.Rate) {
 			continue
 		}
 		n := max(1, users[all])
-		p.Reservation = qos.Rate{Bytes: p.Reservation.Bytes / n, Ops: p.Reservation.Ops / n}.Plus(own[k])
+		p.Reservation = qos.Rate{Bytes: evenPart(p.Reservation.Bytes, n), Ops: evenPart(p.Reservation.Ops, n)}.Plus(own[k])
 		want[k] = limitAbove(p)
 	}
 }
+
+// evenPart is one of n parts of a reserved figure. It is not rounded down to 0, with
+// which a reservation has no bound in that unit.
+func evenPart(figure, n int64) int64 { return max(figure/n, min(figure, 1)) }
 
 // paramsOf is what work is to have, or its class has by itself.
 func paramsOf(want map[workOn]qos.Params, k workOn) qos.Params {

@@ -188,3 +188,33 @@ func TestAReservationIsNoWayPastALimit(t *testing.T) {
 		}
 	}
 }
+
+// TestAReservationNamesEachUnitThatIsLimited, a job's and a class's own.
+func TestAReservationNamesEachUnitThatIsLimited(t *testing.T) {
+	c := measuredCell(t)
+	var command, changed uint64 = 50, 0
+	set := func(reservation, limit *pb.Rate) error {
+		command++
+		r, err := call(c, pb.MetaClient.SetClass, &pb.SetClassRequest{Command: command,
+			Class: &pb.QosClass{Number: 2, Name: "training", Reservation: reservation, Limit: limit, Changed: changed}})
+		changed = max(changed, r.GetClass().GetChanged())
+		return err
+	}
+	for _, step := range []struct {
+		rate, limit *pb.Rate
+		want        errs.Kind
+	}{
+		{&pb.Rate{Ops: 1}, &pb.Rate{Bytes: 1 << 20}, errs.InvalidArgument},
+		{&pb.Rate{Bytes: 1}, &pb.Rate{Ops: 10}, errs.InvalidArgument},
+		{&pb.Rate{Bytes: 1}, &pb.Rate{Bytes: 1 << 20}, errs.OK},
+		{&pb.Rate{Bytes: 1, Ops: 1}, &pb.Rate{Ops: 10}, errs.OK},
+	} {
+		if err := set(nil, step.limit); err != nil {
+			t.Fatal(err)
+		}
+		_, ofJob := call(c, pb.MetaClient.Reserve, &pb.ReserveRequest{Command: 2, DryRun: true, Reservation: job("b", step.rate.Bytes, step.rate.Ops, 60_000)})
+		if ofClass := set(step.rate, step.limit); errs.KindOf(ofJob) != step.want || errs.KindOf(ofClass) != step.want {
+			t.Errorf("%v under a limit of %v: for a job %v, for the class %v; want %v", step.rate, step.limit, ofJob, ofClass, step.want)
+		}
+	}
+}

@@ -41,12 +41,26 @@ func (s SLO) Check() error {
 // than go slowly: one piece of 256 KiB takes a second.
 const MinLimitBytes = 256 << 10
 
-// CheckLimit refuses a limit that holds work up for ever. It is asked for changes that
-// people make; a device's part of a limit, and what is on record, may be less.
-// Errors: InvalidArgument.
+// CheckLimit refuses a limit that holds work up for ever, or that the reservation is a way
+// past. It is asked for changes that people make; a device's part of a limit, and what is
+// on record, may be less. Errors: InvalidArgument.
 func (p Params) CheckLimit() error {
 	if p.Limit.Bytes > 0 && p.Limit.Bytes < MinLimitBytes {
 		return refuse("a limit of %d bytes/s, want at least %d", p.Limit.Bytes, MinLimitBytes).WithHint("0 is no limit")
+	}
+	return p.Reservation.CheckUnits(p.Limit)
+}
+
+// CheckUnits refuses a reservation that leaves out a unit which is limited. What is
+// reserved is served before a limit is looked at, and operations alone may be of any
+// size, bytes alone in any number of operations. Error: InvalidArgument.
+func (r Rate) CheckUnits(limit Rate) error {
+	const hint = "reserve both bytes and operations: the one that is used up first counts"
+	switch {
+	case r.Ops > 0 && r.Bytes == 0 && limit.Bytes > 0:
+		return refuse("operations alone are reserved under a limit of %d bytes/s", limit.Bytes).WithHint(hint)
+	case r.Bytes > 0 && r.Ops == 0 && limit.Ops > 0:
+		return refuse("bytes alone are reserved under a limit of %d ops/s", limit.Ops).WithHint(hint)
 	}
 	return nil
 }

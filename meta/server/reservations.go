@@ -68,9 +68,12 @@ func (s *Server) Reserve(ctx context.Context, r *pb.ReserveRequest) (*pb.Reserve
 }
 
 // withinLimit refuses a job with which its tenant would have more reserved in a class than
-// the class's limit. Chunk servers put what was admitted before a limit, so reserving
-// would be a way past it. Error: InvalidArgument.
+// the class's limit, or that leaves out a unit which is limited. Chunk servers put what was
+// admitted before a limit, so reserving would be a way past it. Error: InvalidArgument.
 func withinLimit(view *state.View, class state.ClassRecord, want state.Reservation) error {
+	if err := want.Rate().CheckUnits(class.Class().Params.Limit); err != nil {
+		return errs.Wrap(err, "reserve for job %s in class %s", want.Job, class.Name)
+	}
 	has := class.Reserved()
 	for _, r := range view.Reservations() {
 		if r.Class == want.Class && r.Tenant == want.Tenant {
@@ -78,7 +81,7 @@ func withinLimit(view *state.View, class state.ClassRecord, want state.Reservati
 		}
 	}
 	check := func(unit string, wanted, reserved, limit int64) error {
-		if wanted == 0 || limit == 0 || wanted+reserved <= limit {
+		if limit == 0 || wanted+reserved <= limit {
 			return nil
 		}
 		return errs.New(errs.InvalidArgument, "reserve for job "+want.Job, "%d %s are wanted; class %s is limited to %d, of which it and the tenant's jobs have reserved %d",
