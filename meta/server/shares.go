@@ -202,7 +202,8 @@ func (s *shares) left(r state.Reservation) time.Duration {
 }
 
 // capacity is what the cell's devices do together, less the server whose loss
-// would take most, by what was measured of each.
+// would take most, by what was measured of each. One that limps does not do what was
+// measured, and one that is drained will have nothing to serve: neither counts.
 func (s *shares) capacity(view *state.View, up func(serverID) bool) (total qos.Rate, devices []*pb.DeviceCapacity, unmeasured int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -211,7 +212,7 @@ func (s *shares) capacity(view *state.View, up func(serverID) bool) (total qos.R
 		var sum qos.Rate
 		for _, id := range srv.Devices {
 			d, _ := view.Device(id)
-			if d.State == state.DeviceDead || d.State == state.DeviceDown || !up(srv.ID) {
+			if d.State != state.DeviceUp || !up(srv.ID) {
 				continue
 			}
 			c, ok := s.capacities[id]

@@ -5,6 +5,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/meta/state"
 	"strake/proto/pb"
 )
 
@@ -89,5 +90,23 @@ func TestATenantsPartsFollowItsOwnDemand(t *testing.T) {
 	}
 	if served := s.servedOf(layout.ClassTraining, 7); served.Ops != 25 || served.Bytes != 0 {
 		t.Errorf("it gets %+v, half of 50 of the first heartbeat", served)
+	}
+}
+
+func TestNothingIsPromisedOfADeviceThatLimpsOrIsDrained(t *testing.T) {
+	s, cell := newShares(), state.New()
+	commands := []state.Command{state.FormCell{Cell: 1}}
+	for i, is := range []state.DeviceState{state.DeviceUp, state.DeviceLimping, state.DeviceUp, state.DeviceUp} {
+		commands = append(commands, state.RegisterServer{UUID: layout.UUID{byte(i + 1)},
+			Devices: []state.DeviceReport{{UUID: layout.UUID{1, byte(i + 1)}, Total: 1 << 30, Incarnation: 1, State: is}}})
+		s.capacities[deviceID(i+1)] = &pb.DeviceCapacity{Rate: &pb.Rate{Bytes: 1000}}
+	}
+	for i, c := range append(commands, state.ChangeDevices{Devices: []deviceID{1}, Change: state.DrainDevice}) {
+		if r := cell.Apply(uint64(i+1), c); r.Err != nil {
+			t.Fatal(r.Err)
+		}
+	}
+	if total, devices, _ := s.capacity(cell.View(), func(serverID) bool { return true }); total.Bytes != 1000 || len(devices) != 2 {
+		t.Errorf("%d bytes/s of %d devices, want 1000 of 2, less one server", total.Bytes, len(devices))
 	}
 }
