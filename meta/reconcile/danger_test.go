@@ -53,7 +53,7 @@ func TestWhatLosesASecondShardWhileItWaitsGoesFirst(t *testing.T) {
 	limits := DefaultLimits()
 	limits.PerTarget, limits.Scan = 1, 8
 	w := newWorld(t, limits, 7)
-	const segments, endangered = 60, 5
+	const segments, endangered = 60, 8 // more than find a place at once
 	list := w.stored(segments, func(i int) []layout.DeviceID {
 		if i >= segments-endangered {
 			return []layout.DeviceID{1, 2, 3}
@@ -117,4 +117,32 @@ func TestMoreThanCanWaitIsCountedAndTheWorstIsFound(t *testing.T) {
 	if !slices.ContainsFunc(running, func(r Rebuild) bool { return r.Segment == list[segments-1] }) {
 		t.Errorf("segment %d, which can lose no more shard, waits behind others: %d rebuilds began", list[segments-1], len(running))
 	}
+}
+
+// TestUrgentRebuildsWaitOnlyForEachOther: all are repairs at server 1, where those that
+// began first never end.
+func TestUrgentRebuildsWaitOnlyForEachOther(t *testing.T) {
+	limits := DefaultLimits()
+	w := newWorld(t, limits, 3)
+	list := w.stored(20, func(int) []layout.DeviceID { return []layout.DeviceID{1, 2, 3} })
+	lose := func(shard layout.ShardIndex, segments []layout.SegmentID) {
+		for _, id := range segments {
+			s, _ := w.state.View().Segment(id)
+			w.must(state.MarkLost{Shards: []state.ShardAt{{Segment: id, Shard: shard, Generation: s.Placements[shard].Generation}}})
+		}
+	}
+	begin := func(want int, urgent bool) []Rebuild {
+		t.Helper()
+		got := slices.Concat(w.rebuilds(1, 2, 3), w.rebuilds(1, 2, 3))
+		if len(got) != want || slices.ContainsFunc(got, func(r Rebuild) bool { return r.Urgent != urgent }) {
+			t.Fatalf("%+v begin; want %d, urgent: %v", got, want, urgent)
+		}
+		return got
+	}
+	lose(0, list)
+	begin(limits.PerTarget, false)
+	lose(1, list[10:])
+	first := begin(limits.PerTarget, true)[0]
+	w.planner.Done(first, false, w.now)
+	begin(1, true)
 }

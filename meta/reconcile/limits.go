@@ -19,7 +19,7 @@ type Limits struct {
 	Scan      int // records read of each listing for one plan
 	InFlight  int // tasks of one kind handed out and not done
 	Rebuild   int // rebuilds and repairs handed out and not done, in the cell
-	PerTarget int // of these, for one server
+	PerTarget int // of these, for one server; urgent ones count only each other, so twice as many at most
 	Waiting   int // segments that wait for rebuild in memory; others are found again in the next pass
 	Digests   int // tags whose digest is computed at once
 	Cleans    int // volumes that janitors clean at once

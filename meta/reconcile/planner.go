@@ -26,6 +26,7 @@ type Planner struct {
 
 	rebuilds rebuilds
 	targets  map[layout.ServerID]int // rebuilds handed out and not done, by server
+	urgent   map[layout.ServerID]int // the urgent ones of these
 	balance  balancing
 	cleaning cleaning
 
@@ -66,6 +67,7 @@ func New(limits Limits) *Planner {
 		gone:      newSightings[layout.DeviceID](),
 		rebuilds:  newRebuilds(limits.Waiting),
 		targets:   make(map[layout.ServerID]int),
+		urgent:    make(map[layout.ServerID]int),
 		balance:   newBalancing(),
 		cleaning:  newCleaning()}
 }
@@ -92,6 +94,9 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 		p.inFlight[k.kind]--
 		if r, is := t.(Rebuild); is {
 			p.targets[r.Server]--
+			if r.Urgent {
+				p.urgent[r.Server]--
+			}
 			if r.Balance {
 				p.balance.done(&r, ok)
 			}

@@ -85,7 +85,7 @@ func (b *builder) waits(id layout.SegmentID) (s state.Segment, j judgement, ok b
 // task hands out the task for a segment. False: it must wait for a server that
 // has a hand free.
 func (b *builder) task(s *state.Segment, j *judgement) bool {
-	t := Rebuild{Segment: s.ID, Spare: j.spare, Move: j.lost == 0}
+	t := Rebuild{Segment: s.ID, Spare: j.spare, Move: j.lost == 0, Urgent: j.lost != 0 && Urgent(s.Geometry, j.spare)}
 	var ok bool
 	if t.Shard, ok = j.lost.Nth(0); !ok {
 		t.Shard, _ = j.moving.Nth(0)
@@ -95,12 +95,28 @@ func (b *builder) task(s *state.Segment, j *judgement) bool {
 		b.pl.p.rebuilds.pass.Homeless++
 		return true
 	}
-	if b.pl.p.targets[t.Server] >= b.pl.p.limits.PerTarget {
+	if !b.pl.p.occupy(&t) {
 		return false
 	}
 	t.Sources = b.pl.sources(s, j, &t)
-	b.pl.p.targets[t.Server]++
 	b.pl.add(t)
+	return true
+}
+
+// occupy takes a place at the task's server, if one is free. An urgent task waits only
+// for urgent ones: the others may rest beside a latency target for a long time.
+func (p *Planner) occupy(t *Rebuild) bool {
+	rivals := p.targets
+	if t.Urgent {
+		rivals = p.urgent
+	}
+	if rivals[t.Server] >= p.limits.PerTarget {
+		return false
+	}
+	p.targets[t.Server]++
+	if t.Urgent {
+		p.urgent[t.Server]++
+	}
 	return true
 }
 

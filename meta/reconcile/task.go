@@ -122,6 +122,7 @@ type Rebuild struct {
 	Device  layout.DeviceID // where it will be; in place: where it is
 	Server  layout.ServerID // that device's, who does the work
 	Spare   int             // shards that the segment can lose now; below 0: it lacks some
+	Urgent  bool            // a shard is lost, and the segment is in danger: see Urgent
 	Move    bool            // nothing is lost, the device is being drained, or gives to emptier ones
 	Balance bool            // the latter
 	Bytes   int64           // with Balance: that the shard may hold

@@ -97,7 +97,7 @@ func RebuildOut(view *state.View, seg *state.Segment, t reconcile.Rebuild) *pb.R
 			Shard:  &pb.ShardRef{Segment: uint64(seg.ID), Shard: uint32(t.Shard), Generation: uint32(generation), Device: uint64(t.Device)},
 			Volume: uint64(seg.Volume), Epoch: uint64(seg.Epoch), Geometry: geometryOut(seg.Geometry), Length: uint64(length), Map: seg.Map, Cell: uint64(view.Cell().ID),
 		},
-		InPlace: t.InPlace, Seal: sealOut(&seg.Seal), Urgent: reconcile.Urgent(seg.Geometry, t.Spare) && !t.Move,
+		InPlace: t.InPlace, Seal: sealOut(&seg.Seal), Urgent: t.Urgent,
 	}
 	for _, src := range t.Sources {
 		if srv, ok := view.Server(src.Server); ok {
