@@ -50,7 +50,7 @@ func (s *Server) callRebuild(ctx context.Context, id serverID, r *pb.RebuildShar
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.opts.Timing.RebuildCall)
+	ctx, cancel := context.WithTimeout(ctx, s.opts.Timing.rebuildCall(r))
 	defer cancel()
 	reply, err := c.RebuildShards(ctx, &pb.RebuildShardsRequest{Shards: []*pb.RebuildShard{r}})
 	if err != nil {

@@ -5,6 +5,8 @@ import (
 
 	"strake/internal/layout"
 	"strake/meta/limping"
+	"strake/meta/reconcile"
+	"strake/proto/pb"
 )
 
 type (
@@ -32,7 +34,7 @@ type Timing struct {
 	CleanAfter    time.Duration // 10 s: how long a volume that holds garbage must lack a writer before a janitor cleans it
 	RebuildAfter  time.Duration // 10 min: how long a server or device may be gone before its shards are made again
 	DeleteAfter   time.Duration // 30 s: how long a server or device may be gone before segments are deleted without it
-	RebuildCall   time.Duration // 30 min: for the rebuild of one shard
+	RebuildCall   time.Duration // 30 min: for the rebuild of one shard, and more for one that may rest: see rebuildCall
 	PurgeAfter    time.Duration // 24 h: how long a removed volume can be brought back
 	LimpingHold   time.Duration // 30 s: how long a device that limped must be quick before it is up again
 }
@@ -56,4 +58,19 @@ func (t Timing) withDefaults() Timing {
 	or(&t.PurgeAfter, 24*time.Hour)
 	or(&t.LimpingHold, limping.DefaultLimits().Hold)
 	return t
+}
+
+// slowestRebuilds is what all rebuilds that are not urgent are taken to get of a device,
+// in bytes a second: half of its scheduler's floor beside a latency target, since a scrub
+// shares that, and some sources are asked more than others.
+const slowestRebuilds = 2 << 20
+
+// rebuildCall is how long a rebuild may take. For each task of its server a device reads
+// what is there, writes the shard and reads it back, and is a source of k others.
+func (t Timing) rebuildCall(r *pb.RebuildShard) time.Duration {
+	if r.GetUrgent() {
+		return t.RebuildCall
+	}
+	passes := uint64(reconcile.DefaultLimits().PerTarget) * uint64(3+r.GetTarget().GetGeometry().GetK())
+	return t.RebuildCall + time.Duration(passes*r.GetTarget().GetLength()/slowestRebuilds)*time.Second
 }
