@@ -35,7 +35,8 @@ type scrub struct {
 	janitor *Janitor
 	dev     Device
 	pace    pace
-	kick    chan struct{} // a place for one: begin now
+	kick    chan struct{}     // a place for one: begin now
+	untold  []*pb.ShardReport // of the last check, see retell; only the cycle touches it
 
 	mu       sync.Mutex // guards all below
 	forced   bool       // the next cycle, or the one under way, goes as fast as it may
@@ -132,6 +133,7 @@ func (s *scrub) round(ctx context.Context, list []frame.ShardRef) (again []frame
 		if !s.check(ctx, ref) {
 			again = append(again, ref)
 		}
+		s.retell(ctx)
 	}
 	return again
 }
@@ -228,50 +230,6 @@ func (s *scrub) verify(ctx context.Context, ref frame.ShardRef) (n int64, at lay
 		}
 		return s.dev.read(ctx, ref, at, buf)
 	})
-}
-
-// finding is what is wrong with a shard.
-type finding struct {
-	shard *pb.ShardRef
-	at    layout.ShardOffset
-	kind  errs.Kind // Corrupt: the metadata service has it made again; Internal: nothing can
-	text  string
-}
-
-func refOut(ref frame.ShardRef, device layout.DeviceID) *pb.ShardRef {
-	return &pb.ShardRef{Segment: uint64(ref.Segment), Shard: uint32(ref.Shard), Generation: uint32(ref.Generation), Device: uint64(device)}
-}
-
-// report counts findings and tells the metadata service.
-func (s *scrub) report(ctx context.Context, list ...finding) {
-	var reports []*pb.ShardReport
-	s.mu.Lock()
-	for _, f := range list {
-		s.janitor.log.Warn("scrub found a bad shard", "segment", f.shard.Segment, "shard", f.shard.Shard, "device", f.shard.Device, "err", f.text)
-		s.met.Found++
-		s.findings = append(s.findings, &pb.ScrubFinding{Shard: f.shard, Offset: uint64(f.at), Message: f.text})
-		reports = append(reports, &pb.ShardReport{Shard: f.shard, Kind: uint32(f.kind), Offset: uint64(f.at), Detail: "scrub: " + f.text})
-	}
-	s.findings = s.findings[max(0, len(s.findings)-keptFindings):]
-	s.mu.Unlock()
-	if len(reports) > 0 {
-		s.janitor.tell(ctx, reports)
-	}
-}
-
-// tellTimeout bounds the report of a finding; the next cycle finds it again.
-const tellTimeout = 30 * time.Second
-
-func (j *Janitor) tell(ctx context.Context, reports []*pb.ShardReport) {
-	ctx, cancel := context.WithTimeout(ctx, tellTimeout)
-	defer cancel()
-	err := j.cfg.Meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
-		_, err := m.ReportShards(ctx, &pb.ReportShardsRequest{Reports: reports})
-		return err
-	})
-	if err != nil && ctx.Err() == nil {
-		j.log.Warn("bad shards not reported", "err", err)
-	}
 }
 
 // Scrub implements pb.ChunkServer.

@@ -15,6 +15,7 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
+	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -27,6 +28,7 @@ type listener struct {
 	pb.MetaClient
 	mu   sync.Mutex
 	said []string // guarded by mu
+	deaf int      // guarded by mu: so many reports fail first
 }
 
 func (l *listener) Do(ctx context.Context, call func(context.Context, pb.MetaClient) error) error {
@@ -40,6 +42,10 @@ func (l *listener) CheckShards(context.Context, *pb.CheckShardsRequest, ...grpc.
 func (l *listener) ReportShards(_ context.Context, q *pb.ReportShardsRequest, _ ...grpc.CallOption) (*pb.ReportShardsReply, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if l.deaf > 0 {
+		l.deaf--
+		return nil, errs.New(errs.Unavailable, "", "no leader")
+	}
 	for _, r := range q.Reports {
 		l.said = append(l.said, told(errs.Kind(r.Kind), r.Shard, r.Offset))
 	}
@@ -261,3 +267,43 @@ func TestAFailedDeviceFinishesNoCycle(t *testing.T) {
 type failedStore struct{ empty }
 
 func (failedStore) Err() error { return errs.New(errs.Unavailable, "", "the device failed") }
+
+// shelf is a store of finalized shards without stripes, one of each of some segments.
+type shelf struct {
+	empty
+	segments []layout.SegmentID
+	read     func(layout.SegmentID) error
+}
+
+func (s shelf) Each(visit func(store.Stat) bool) {
+	for _, id := range s.segments {
+		visit(store.Stat{Ref: frame.ShardRef{ShardKey: layout.ShardKey{Segment: id}}, State: store.StateFinalized})
+	}
+}
+
+func (s shelf) List(ref frame.ShardRef, _ layout.Seq, _ int) ([]byte, int, layout.Seq, error) {
+	return nil, 0, 0, s.read(ref.Segment)
+}
+
+// scrub gives the shelf's, which begins no cycle by itself.
+func (s shelf) scrub(t *testing.T, meta Meta) *scrub {
+	j := New(Config{Meta: meta})
+	t.Cleanup(j.Close)
+	return newScrub(j, Device{ID: 1, Store: s})
+}
+
+// unreadable is a shelf of two shards that fail in one way.
+func unreadable(kind errs.Kind) shelf {
+	return shelf{segments: []layout.SegmentID{1, 2}, read: func(layout.SegmentID) error { return errs.New(kind, "", "unreadable") }}
+}
+
+func TestAFindingIsReportedUntilItIsTaken(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		heard := &listener{deaf: 100}
+		s := unreadable(errs.Corrupt).scrub(t, heard)
+		s.cycle(t.Context())
+		if found := s.status().Found; len(heard.said) != 2 || found != 2 {
+			t.Errorf("%d found, reported %v; want both shards once", found, heard.said)
+		}
+	})
+}
