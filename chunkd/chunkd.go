@@ -141,8 +141,8 @@ func (s *Server) serve() {
 	s.plane = server.New(cfg)
 	s.calibrations = newCalibrations(s.measurables)
 	s.classes = newClasses(s.plane, s.calibrations.of)
-	for _, d := range cfg.Devices {
-		keep.Devices = append(keep.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID)})
+	for i, d := range cfg.Devices {
+		keep.Devices = append(keep.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs})
 	}
 	keep.Made, keep.Gone, keep.Yield = s.plane.Made, s.plane.Gone, s.plane.Yielder()
 	s.janitor = janitor.New(keep)

@@ -14,6 +14,7 @@
 //	SUPERBLOCK        two slots
 //	LOCK              held by the process that has the device open
 //	RESERVE           zeros, given up when the disk is really full
+//	SCRUB             where the scrub goes on (cursor.go); may be missing
 //	index/            Pebble: shards, stripes, tombstones, doubts, marks
 //	log/N             the append log's files, N from 0, of fixed length
 //	shards/SSSS-XX-GG one sparse data file per shard (see ShardFileName)

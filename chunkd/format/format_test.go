@@ -85,6 +85,10 @@ var codecs = []struct {
 		u, err := DecodeDoubt(b)
 		return AppendDoubt(nil, u), err
 	}},
+	{"cursor", func() []byte { return AppendCursor(nil, layout.ShardKey{Segment: 7, Shard: 3}) }, func(b []byte) ([]byte, error) {
+		k, err := DecodeCursor(b)
+		return AppendCursor(nil, k), err
+	}},
 	{"logrecord-v1", sampleLogRecord, againLogRecord},
 }
 

@@ -29,6 +29,7 @@ func FuzzShard(f *testing.F)      { fuzzCodec(f, "shard-v1") }
 func FuzzMark(f *testing.F)       { fuzzCodec(f, "mark-v1") }
 func FuzzTombstone(f *testing.F)  { fuzzCodec(f, "tombstone-v1") }
 func FuzzDoubt(f *testing.F)      { fuzzCodec(f, "doubt-v1") }
+func FuzzCursor(f *testing.F)     { fuzzCodec(f, "cursor") }
 func FuzzLogRecord(f *testing.F)  { fuzzCodec(f, "logrecord-v1") }
 
 func FuzzKeys(f *testing.F) {

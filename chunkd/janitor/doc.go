@@ -33,7 +33,8 @@
 //	I4  One task at a time works on a shard of this server, removal included.
 //	I5  A scrub cycle reads every finalized shard once, unless a device was too busy
 //	    for minutes; what it finds it reports, and repairs nothing by itself. That a
-//	    device is busy says nothing of a shard.
+//	    device is busy says nothing of a shard. After a restart it goes on behind the
+//	    cursor, which passes no shard whose findings were not taken.
 //	I6  A sweep looks for what the state places on a device only after the state
 //	    named it: what it reports missing then is lost, whatever ran meanwhile.
 //

@@ -16,6 +16,7 @@ import (
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/vfs"
 	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/pb"
@@ -44,6 +45,7 @@ type Device struct {
 	ID    layout.DeviceID
 	Store Store
 	Sched sched.Scheduler
+	Dir   vfs.FS // its directory, for the scrub's cursor; nil: none is kept
 
 	tenant layout.TenantID // whose turns it takes; 0: the default tenant's
 }

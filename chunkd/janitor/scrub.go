@@ -1,8 +1,8 @@
 package janitor
 
 import (
+	"cmp"
 	"context"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -92,20 +92,17 @@ func (s *scrub) start(deep bool) {
 	}
 }
 
-// cycle checks every finalized shard once, beginning anywhere, so that a server
+// cycle checks every finalized shard once, from the cursor on, so that a server
 // that restarts often gets everywhere in time. A shard that another task works on,
 // or that the device was too busy for, is looked at again at the end.
 func (s *scrub) cycle(ctx context.Context) {
-	list := s.begin()
-	if n := len(list); n > 0 {
-		from := rand.IntN(n)
-		list = slices.Concat(list[from:], list[:from])
-	}
+	list := s.firstRound(ctx, s.dev.fromCursor(s.begin()))
 	wait := putOff
 	for range putOffRounds {
-		if list = s.round(ctx, list); len(list) == 0 || pause(ctx, wait) != nil {
+		if len(list) == 0 || pause(ctx, wait) != nil {
 			break
 		}
+		list = s.round(ctx, list)
 		wait *= 2
 	}
 	if len(list) > 0 && ctx.Err() == nil {
@@ -122,6 +119,22 @@ func (s *scrub) cycle(ctx context.Context) {
 	if took := time.Since(s.began); s.janitor.cfg.ScrubCycle > 0 && took > s.janitor.cfg.ScrubCycle {
 		s.janitor.log.Warn("a scrub took longer than its cycle: the device was busy, or is slow", "device", s.dev.ID, "dur", took)
 	}
+}
+
+// firstRound is a round that the cursor follows.
+func (s *scrub) firstRound(ctx context.Context, list []frame.ShardRef) (again []frame.ShardRef) {
+	var unkept error
+	for i, ref := range list {
+		again = append(again, s.round(ctx, list[i:i+1])...)
+		if ctx.Err() != nil || s.dev.Store.Err() != nil {
+			return nil
+		}
+		unkept = cmp.Or(unkept, s.dev.setCursor(ref.ShardKey))
+	}
+	if unkept != nil {
+		s.janitor.log.Warn("the scrub's cursor was not kept", "device", s.dev.ID, "err", unkept)
+	}
+	return again
 }
 
 // round checks shards one after the other and gives those to be looked at again.

@@ -18,6 +18,7 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/vfs"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -306,4 +307,30 @@ func TestAFindingIsReportedUntilItIsTaken(t *testing.T) {
 			t.Errorf("%d found, reported %v; want both shards once", found, heard.said)
 		}
 	})
+}
+
+// TestACycleGoesOnAfterARestart: each life ends in its third shard, and adds two segments.
+func TestACycleGoesOnAfterARestart(t *testing.T) {
+	dev := Device{Dir: vfs.NewMem(vfs.MemOptions{Capacity: 1 << 20})}
+	if err := dev.setCursor(layout.ShardKey{Segment: 8}); err != nil { // of a shard that is gone
+		t.Fatal(err)
+	}
+	var read []layout.SegmentID
+	segments := []layout.SegmentID{3, 1, 9, 2, 7, 5, 6, 4}
+	for life := range layout.SegmentID(4) {
+		ctx, stop := context.WithCancel(t.Context())
+		segments = append(segments, 10+2*life, 11+2*life)
+		s := shelf{segments: segments, read: func(id layout.SegmentID) error {
+			if read = append(read, id); len(read)%3 == 0 {
+				stop()
+			}
+			return nil
+		}}.scrub(t, &listener{})
+		s.dev.Dir = dev.Dir
+		s.cycle(ctx)
+		stop()
+	}
+	if want := []layout.SegmentID{7, 6, 5, 5, 4, 3, 3, 2, 1, 1, 17, 16}; !slices.Equal(read, want) {
+		t.Errorf("segments %v were read, want %v", read, want)
+	}
 }
