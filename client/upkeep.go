@@ -106,8 +106,10 @@ type ScrubInfo struct {
 	Bytes          uint64         `json:"bytes"`
 	TotalShards    uint64         `json:"total_shards"`
 	TotalBytes     uint64         `json:"total_bytes"`
-	Cycles         uint64         `json:"cycles"` // since the server's start
-	Found          uint64         `json:"found"`  // the same: shards with wrong bytes
+	Cycles         uint64         `json:"cycles"`  // since the server's start
+	Found          uint64         `json:"found"`   // the same: shards with wrong bytes
+	Skipped        uint64         `json:"skipped"` // the same: shards not verified, or whose parity was not compared
+	Failed         bool           `json:"failed"`  // the device has failed, and is not scrubbed
 	ParityCompared uint64         `json:"parity_compared_bytes"`
 	ETASeconds     uint64         `json:"eta_s"`
 	LateSeconds    uint64         `json:"late_s"`               // how long after its time the cycle will end, by its pace so far
@@ -166,7 +168,7 @@ func (c *Cell) scrubOne(ctx context.Context, s ServerInfo, start, deep bool) (li
 	}
 	for _, d := range r.Devices {
 		info := ScrubInfo{Server: s.ID, Device: d.Device, Running: d.Running, Deep: d.Deep, Shards: d.Shards, Bytes: d.Bytes,
-			TotalShards: d.TotalShards, TotalBytes: d.TotalBytes, Cycles: d.Cycles, Found: d.Found,
+			TotalShards: d.TotalShards, TotalBytes: d.TotalBytes, Cycles: d.Cycles, Found: d.Found, Skipped: d.Skipped, Failed: d.Failed,
 			ParityCompared: d.ParityCompared, ETASeconds: d.EtaS, LateSeconds: d.LateS, Findings: []ScrubFinding{},
 			FinishedAt: unixTime(d.FinishedUnix), NextAt: unixTime(d.NextUnix), Queued: d.Queued}
 		for _, f := range d.Findings {

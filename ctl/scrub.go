@@ -56,6 +56,8 @@ func scrubStartText(w io.Writer, list []client.ScrubInfo) {
 		switch d := &list[i]; {
 		case d.Error != "":
 			fmt.Fprintf(w, "! server %d did not answer: %s\n", d.Server, d.Error)
+		case d.Failed:
+			fmt.Fprintf(w, "! device %d has failed\n", d.Device)
 		case d.Queued:
 			queued++
 		default:
@@ -76,8 +78,8 @@ func scrubText(w io.Writer, list []client.ScrubInfo) {
 	for i := range list {
 		rows = append(rows, scrubRow(&list[i]))
 	}
-	table(w, []string{"SERVER", "DEVICE", "STATE", "PROGRESS", "ETA", "LAST FINISHED", "NEXT DUE", "FOUND"}, rows)
-	fmt.Fprintln(w, "\nLAST FINISHED and FOUND go back to each server's start.")
+	table(w, []string{"SERVER", "DEVICE", "STATE", "PROGRESS", "ETA", "LAST FINISHED", "NEXT DUE", "FOUND", "SKIPPED"}, rows)
+	fmt.Fprintln(w, "\nLAST FINISHED, FOUND and SKIPPED go back to each server's start; its log tells why shards were skipped.")
 	for i := range list {
 		for _, f := range list[i].Findings {
 			fmt.Fprintf(w, "\n! shard %d/%d on device %d at %d: %s\n", f.Segment, f.Shard, list[i].Device, f.Offset, f.Message)
@@ -94,10 +96,12 @@ func scrubText(w io.Writer, list []client.ScrubInfo) {
 func scrubRow(d *client.ScrubInfo) []string {
 	number := func(n uint64) string { return strconv.FormatUint(n, 10) }
 	if d.Error != "" {
-		return []string{number(d.Server), "-", "no answer", "-", "-", "-", "-", "-"}
+		return []string{number(d.Server), "-", "no answer", "-", "-", "-", "-", "-", "-"}
 	}
 	state, progress, eta, next := "running", "-", "-", "-"
 	switch {
+	case d.Failed:
+		state = "failed"
 	case !d.Running:
 		state, next = "idle", timeOr(d.NextAt, "when asked")
 	case d.TotalShards == 0:
@@ -114,7 +118,7 @@ func scrubRow(d *client.ScrubInfo) []string {
 	if d.Queued {
 		next = "after this one"
 	}
-	return []string{number(d.Server), number(d.Device), state, progress, eta, timeOr(d.FinishedAt, "-"), next, number(d.Found)}
+	return []string{number(d.Server), number(d.Device), state, progress, eta, timeOr(d.FinishedAt, "-"), next, number(d.Found), number(d.Skipped)}
 }
 
 // timeOr gives a time for people, or a word for the zero time.

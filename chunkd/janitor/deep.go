@@ -32,8 +32,10 @@ func (s *scrub) compare(ctx context.Context, ref frame.ShardRef) {
 	s.compareAll(ctx, t)
 }
 
+// notCompared counts a shard as skipped, unless the state has no such finalized segment.
 func (s *scrub) notCompared(ctx context.Context, ref frame.ShardRef, err error) {
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && errs.KindOf(err) != errs.NotFound {
+		s.skip(1)
 		s.janitor.log.Warn("parity not compared", "segment", ref.Segment, "err", err)
 	}
 }

@@ -107,6 +107,7 @@ func (s *scrub) cycle(ctx context.Context) {
 	}
 	if len(list) > 0 && ctx.Err() == nil {
 		s.janitor.log.Warn("shards not scrubbed in this cycle: they could not be read", "device", s.dev.ID, "count", len(list))
+		s.skip(len(list))
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -219,10 +220,18 @@ func (s *scrub) check(ctx context.Context, ref frame.ShardRef) (through bool) {
 	case kind == errs.OK, kind == errs.NotHere, kind == errs.StaleGeneration: // it has moved, or it is sound
 	case kind == errs.Version: // a newer build wrote it: nothing to repair, and not for this one to judge
 		s.janitor.log.Warn("shard not verified", "segment", ref.Segment, "shard", ref.Shard, "err", err)
+		s.skip(1)
 	default:
 		s.report(ctx, finding{shard: refOut(ref, s.dev.ID), at: at, kind: errs.Corrupt, text: err.Error()})
 	}
 	return true
+}
+
+// skip counts shards of which a cycle can't say whether they are sound.
+func (s *scrub) skip(shards int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.met.Skipped += uint64(shards)
 }
 
 // passing tells whether an error says nothing of the shard: the device was busy, or
@@ -262,7 +271,11 @@ func (s *scrub) status() *pb.ScrubDevice {
 	defer s.mu.Unlock()
 	m := &s.met
 	out := &pb.ScrubDevice{Device: uint64(s.dev.ID), Running: s.running || s.forced, Queued: s.running && s.forced,
-		Cycles: m.Cycles, FinishedUnix: m.FinishedUnix, Found: m.Found, ParityCompared: m.ParityCompared, Findings: slices.Clone(s.findings)}
+		Cycles: m.Cycles, FinishedUnix: m.FinishedUnix, Found: m.Found, Skipped: m.Skipped, ParityCompared: m.ParityCompared, Findings: slices.Clone(s.findings)}
+	if s.dev.Store.Err() != nil {
+		out.Failed, out.Running, out.Queued = true, false, false
+		return out
+	}
 	if s.forced && !s.running { // about to begin: the figures are still the last cycle's
 		out.Deep = s.deep
 		return out

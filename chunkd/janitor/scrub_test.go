@@ -244,7 +244,7 @@ func TestAScrubTellsWhenItEndedAndWhenItIsDue(t *testing.T) {
 }
 
 func TestACycleThatIsAskedForIsNotMixedWithTheOneBefore(t *testing.T) {
-	s := newScrub(&Janitor{}, Device{})
+	s := newScrub(&Janitor{}, Device{Store: empty{}})
 	s.met.Deep, s.met.Shards, s.met.TotalShards = true, 4, 4
 	s.start(false)
 	if got := s.status(); !got.Running || got.Deep || got.Queued || got.Shards != 0 || got.TotalShards != 0 {
@@ -258,9 +258,9 @@ func TestACycleThatIsAskedForIsNotMixedWithTheOneBefore(t *testing.T) {
 }
 
 func TestAFailedDeviceFinishesNoCycle(t *testing.T) {
-	s := newScrub(&Janitor{}, Device{Store: failedStore{empty{listed: func() {}}}})
+	s := newScrub(&Janitor{cfg: Config{ScrubCycle: time.Hour}}, Device{Store: failedStore{empty{listed: func() {}}}})
 	s.cycle(t.Context())
-	if got := s.status(); got.Cycles != 0 || got.FinishedUnix != 0 {
+	if got := s.status(); got.Cycles != 0 || got.FinishedUnix != 0 || got.NextUnix != 0 || !got.Failed {
 		t.Errorf("nothing was read: %v", got)
 	}
 }
@@ -332,5 +332,27 @@ func TestACycleGoesOnAfterARestart(t *testing.T) {
 	}
 	if want := []layout.SegmentID{7, 6, 5, 5, 4, 3, 3, 2, 1, 1, 17, 16}; !slices.Equal(read, want) {
 		t.Errorf("segments %v were read, want %v", read, want)
+	}
+}
+
+func TestWhatACycleCouldNotVerifyCountsAsSkipped(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for kind, want := range map[errs.Kind]uint64{errs.Overloaded: 2, errs.Version: 2, errs.NotHere: 0, errs.Corrupt: 0} {
+			s := unreadable(kind).scrub(t, &listener{})
+			s.cycle(t.Context())
+			if got := s.status().Skipped; got != want {
+				t.Errorf("%v: %d shards skipped, want %d", kind, got, want)
+			}
+		}
+	})
+}
+
+func TestParityThatWasNotComparedCountsAsSkipped(t *testing.T) {
+	r := newRow(t)
+	s, _ := r.scrubOf(rowParity, &turns{quantum: 1 << 20})
+	r.must(r.stores[0].Delete(r.ref(0, 1)))
+	r.deep(s)
+	if got := s.status(); got.Skipped != 1 {
+		t.Errorf("without a data shard: %v", got)
 	}
 }

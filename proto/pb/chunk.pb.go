@@ -2371,6 +2371,8 @@ type ScrubDevice struct {
 	FinishedUnix   int64                  `protobuf:"varint,14,opt,name=finished_unix,json=finishedUnix,proto3" json:"finished_unix,omitempty"`       // when the last cycle ended; 0: none has since the start
 	NextUnix       int64                  `protobuf:"varint,15,opt,name=next_unix,json=nextUnix,proto3" json:"next_unix,omitempty"`                   // when the next is due; 0: one runs, or none begins by itself
 	Queued         bool                   `protobuf:"varint,16,opt,name=queued,proto3" json:"queued,omitempty"`                                       // one was asked for, and follows the one that runs
+	Skipped        uint64                 `protobuf:"varint,17,opt,name=skipped,proto3" json:"skipped,omitempty"`                                     // shards that a cycle could not verify, or whose parity it could not compare, since the start
+	Failed         bool                   `protobuf:"varint,18,opt,name=failed,proto3" json:"failed,omitempty"`                                       // the device has failed: no cycle runs, and none is due
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2513,6 +2515,20 @@ func (x *ScrubDevice) GetNextUnix() int64 {
 func (x *ScrubDevice) GetQueued() bool {
 	if x != nil {
 		return x.Queued
+	}
+	return false
+}
+
+func (x *ScrubDevice) GetSkipped() uint64 {
+	if x != nil {
+		return x.Skipped
+	}
+	return 0
+}
+
+func (x *ScrubDevice) GetFailed() bool {
+	if x != nil {
+		return x.Failed
 	}
 	return false
 }
@@ -2968,7 +2984,7 @@ const file_chunk_proto_rawDesc = "" +
 	"\x04deep\x18\x02 \x01(\bR\x04deep\">\n" +
 	"\n" +
 	"ScrubReply\x120\n" +
-	"\adevices\x18\x01 \x03(\v2\x16.strake.v1.ScrubDeviceR\adevices\"\xd7\x03\n" +
+	"\adevices\x18\x01 \x03(\v2\x16.strake.v1.ScrubDeviceR\adevices\"\x89\x04\n" +
 	"\vScrubDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x18\n" +
 	"\arunning\x18\x02 \x01(\bR\arunning\x12\x12\n" +
@@ -2987,7 +3003,9 @@ const file_chunk_proto_rawDesc = "" +
 	"\x06late_s\x18\r \x01(\x04R\x05lateS\x12#\n" +
 	"\rfinished_unix\x18\x0e \x01(\x03R\ffinishedUnix\x12\x1b\n" +
 	"\tnext_unix\x18\x0f \x01(\x03R\bnextUnix\x12\x16\n" +
-	"\x06queued\x18\x10 \x01(\bR\x06queued\"k\n" +
+	"\x06queued\x18\x10 \x01(\bR\x06queued\x12\x18\n" +
+	"\askipped\x18\x11 \x01(\x04R\askipped\x12\x16\n" +
+	"\x06failed\x18\x12 \x01(\bR\x06failed\"k\n" +
 	"\fScrubFinding\x12)\n" +
 	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x18\n" +
