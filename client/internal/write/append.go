@@ -19,6 +19,7 @@ func (c *Core) Appended(now time.Duration, r Reply, err error) {
 	}
 	e := c.entry(r.Seq)
 	if e == nil || e.seg == nil || e.stripe.Copy != r.Copy || r.Shard >= layout.MaxShards || !(e.parts &^ e.stored).Has(r.Shard) {
+		c.patience.belated(now, owed{append: r}, f)
 		return // of a copy that counts no more
 	}
 	sh := &e.seg.shards[r.Shard]
@@ -31,7 +32,9 @@ func (c *Core) Appended(now time.Duration, r Reply, err error) {
 		c.leaveAll(now, func(s *segment) bool { return s == e.seg })
 	case e.seg != nil: // not left just now, on the news of another segment's device
 		c.peers.answered(sh.device.server, e.sentAt)
+		c.patience.answered(now, e.sentAt)
 		sh.device.server.appends.add(now, now-e.sentAt)
+		sh.device.stored(now, e.sentAt)
 		c.store(e, sh, r.Shard)
 	}
 	c.step(now)

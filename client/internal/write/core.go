@@ -62,6 +62,7 @@ type Core struct {
 	moves      int           // since the last progress
 	failures   int           // of servers, so far
 	pauseUntil time.Duration // nothing is placed before
+	patience   patience
 	scanAt     time.Duration // next look for late participants
 
 	waiting    bool // Wait was said

@@ -10,7 +10,7 @@ import (
 // servers.
 func (c *Core) scan(now time.Duration) {
 	c.scanAt = now + scanEvery
-	c.eachLate(now, func(v *server) {
+	c.eachLate(now, func(v *server, _ owed, _ time.Duration) {
 		if !v.asked && now >= v.moveAt {
 			v.asked = true
 			c.do(Action{Kind: RequestMove, Server: v.id})
@@ -19,35 +19,42 @@ func (c *Core) scan(now time.Duration) {
 }
 
 // eachLate calls f with the server of each participant that owes an answer for
-// longer than it may.
-func (c *Core) eachLate(now time.Duration, f func(*server)) {
+// longer than it may, with that answer and since when.
+func (c *Core) eachLate(now time.Duration, f func(*server, owed, time.Duration)) {
+	least := c.patience.least(now)
 	for _, e := range c.flight {
 		for p := e.parts &^ e.stored; p != 0; p &= p - 1 {
 			i, _ := p.Nth(0)
-			if v := e.seg.shards[i].device.server; c.overdue(now, v, &v.appends, e.sentAt) {
-				f(v)
+			if d := e.seg.shards[i].device; c.overdue(now-d.turnOf(e.sentAt), least, d.server, &d.server.appends, e.sentAt) {
+				f(d.server, owed{append: Reply{Seq: e.stripe.Header.Seq, Copy: e.stripe.Copy, Shard: i}}, e.sentAt)
 			}
 		}
 	}
 	for _, d := range c.round {
-		if c.overdue(now, d.server, &d.server.syncs, d.sentAt) {
-			f(d.server)
+		if c.overdue(now-max(d.sentAt, d.syncBehind), least, d.server, &d.server.syncs, d.sentAt) {
+			f(d.server, owed{sync: d.sync.ID}, d.sentAt)
 		}
 	}
 }
 
-// late tells whether a server owes an answer for longer than it may.
-func (c *Core) late(now time.Duration, v *server) (late bool) {
-	c.eachLate(now, func(o *server) { late = late || o == v })
-	return late
+// leaveIfLate leaves a server that owes an answer for longer than it may.
+func (c *Core) leaveIfLate(now time.Duration, v *server) {
+	late := false
+	c.eachLate(now, func(of *server, o owed, sentAt time.Duration) {
+		if of == v && !late {
+			late, c.patience.left, c.patience.sentAt = true, o, sentAt
+		}
+	})
+	if late {
+		c.leaveServer(now, v)
+	}
 }
 
-// overdue: past a few times the server's recent p99, provided that others have
+// overdue: an age past least and a few times the server's recent p99, provided that others have
 // answered since (else we or the network are slow, and a move wouldn't help);
 // past MaxLate in any case.
-func (c *Core) overdue(now time.Duration, v *server, l *latency, sentAt time.Duration) bool {
-	age := now - sentAt
-	return age > MaxLate || age > MinLate && age > l.limit() && c.peers.othersAnswered(v, sentAt)
+func (c *Core) overdue(age, least time.Duration, v *server, l *latency, sentAt time.Duration) bool {
+	return age > MaxLate || age > least && age > l.limit() && c.peers.othersAnswered(v, sentAt)
 }
 
 // MoveGranted answers a RequestMove. One that is refused is asked for again soon,
@@ -58,11 +65,10 @@ func (c *Core) MoveGranted(now time.Duration, id layout.ServerID, granted bool, 
 		return
 	}
 	s.asked = false
-	switch {
-	case !granted:
+	if granted {
+		c.leaveIfLate(now, s)
+	} else {
 		s.moveAt = now + min(max(retryAfter, retryFirst), moveAgain)
-	case c.late(now, s):
-		c.leaveServer(now, s)
 	}
 	c.step(now)
 }

@@ -27,6 +27,28 @@ type device struct {
 	sync   *Sync              // under way or waiting to go again
 	sentAt time.Duration      // of sync
 	again  time.Duration      // when sync goes again; 0: it is under way
+
+	// The last append that it stored: when that was sent, and answered.
+	lastSent, lastStored time.Duration
+	syncBehind           time.Duration // when it last stored one that was sent before sync
+}
+
+// stored notes the answer to an append.
+func (d *device) stored(now, sentAt time.Duration) {
+	d.lastSent, d.lastStored = sentAt, now
+	if sentAt <= d.sentAt {
+		d.syncBehind = now
+	}
+}
+
+// turnOf is since when an append waits for nothing that the writer sent before it. A
+// device that works those off is not late, however many they are: a move sends all that
+// is not flushed at once, and would else bring about the next.
+func (d *device) turnOf(sentAt time.Duration) time.Duration {
+	if d.lastSent <= sentAt {
+		return max(sentAt, d.lastStored)
+	}
+	return sentAt
 }
 
 // peers are the servers and devices that segments were granted on.

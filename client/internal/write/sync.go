@@ -122,6 +122,7 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 	}
 	d := c.syncing(id)
 	if d == nil {
+		c.patience.belated(now, owed{sync: id}, f)
 		return // of a server that was left meanwhile
 	}
 	if f == later {
@@ -133,6 +134,7 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 	first := s.covers[0]
 	if f == none {
 		c.peers.answered(d.server, d.sentAt)
+		c.patience.answered(now, d.sentAt)
 		d.server.syncs.add(now, now-d.sentAt)
 		for _, m := range s.covers {
 			sh := &m.seg.shards[m.shard]
