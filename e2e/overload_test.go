@@ -19,7 +19,10 @@ const (
 	overloadWrite   = 256 << 10 // bytes of a write
 	overloadDepth   = 2         // writes of a volume on their way, which is enough for its devices
 	overloadTimes   = 10
-	mostEarlySeals  = 10
+	// overloadSize is of a volume. Nothing is written twice, so that no cleaner runs after
+	// the overload that did not before it.
+	overloadSize   = 16 << 30
+	mostEarlySeals = 10
 	// overloadOfBar is how long an overload must last for the bars to count: what was
 	// measured for a few seconds says little.
 	overloadOfBar = time.Minute
@@ -28,7 +31,8 @@ const (
 // TestAnOverloadMovesNoVolumeAround writes to a cell of slow devices as fast as they
 // go, then with ten times as many writes on their way, then as before: writers wait,
 // and no write fails. It tells how fast the cell was before and after, and how many
-// segments were left before they were full; a long run holds both against their bars.
+// segments were left before they were full from its begin on; a long run holds both
+// against their bars.
 func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 	if testing.Short() {
 		t.Skip("NOT CHECKED: the long tests overload a cell")
@@ -36,15 +40,16 @@ func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 	c := start(t, cluster.Options{Chunkds: 6, ChunkdArgs: []string{"--emulate-device", "read=20MiB,write=20MiB,iops=2000,latency=100us"}})
 	tap := newSealTap(t, c.Cell)
 	c.Cell = tap.address
-	var volumes []*client.Volume
+	var volumes []*stream
 	for i := range overloadVolumes {
 		name := fmt.Sprintf("v%d", i)
-		create(t, c, name, 256<<20/4096)
-		volumes = append(volumes, open(t, c, name, client.OpenOptions{Write: true}))
+		create(t, c, name, overloadSize/4096)
+		volumes = append(volumes, &stream{Volume: open(t, c, name, client.OpenOptions{Write: true})})
 	}
 	usual := time.Duration(*overloadSeconds) * time.Second / 2
 	pressed(t, volumes, overloadDepth, usual/2) // segments grow, schedulers learn
 	before := pressed(t, volumes, overloadDepth, usual)
+	t.Logf("%d seals before the overload", tap.forget())
 	during := pressed(t, volumes, overloadDepth*overloadTimes, 2*usual)
 	after := pressed(t, volumes, overloadDepth, usual)
 	t.Logf("MiB/s: before %.1f, during %v of %d times as many writes %.1f, in the %v after %.1f: %.0f %%",
@@ -70,19 +75,25 @@ func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 	}
 }
 
+// stream is a volume that is written in sequence.
+type stream struct {
+	*client.Volume
+	at atomic.Int64
+}
+
 // pressed keeps depth writes of each volume on their way for a while, and gives MiB a
 // second that were acknowledged.
-func pressed(t *testing.T, volumes []*client.Volume, depth int, d time.Duration) float64 {
+func pressed(t *testing.T, volumes []*stream, depth int, d time.Duration) float64 {
 	t.Helper()
 	p := make([]byte, overloadWrite)
 	var done atomic.Int64
 	var wg sync.WaitGroup
 	begun := time.Now()
 	for _, v := range volumes {
-		for n := range depth {
+		for range depth {
 			wg.Go(func() {
-				for at := int64(n); time.Since(begun) < d; at += int64(depth) {
-					if _, err := v.WriteAt(p, at*overloadWrite%(256<<20)); err != nil {
+				for time.Since(begun) < d {
+					if _, err := v.WriteAt(p, v.at.Add(overloadWrite)%overloadSize); err != nil {
 						t.Error(err)
 						return
 					}

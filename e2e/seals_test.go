@@ -108,3 +108,11 @@ func (s *sealTap) count(volume uint64) (early, empty, of int) {
 	}
 	return early, empty, of
 }
+
+// forget begins the count anew, and tells how many seals there were.
+func (s *sealTap) forget() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer clear(s.seals)
+	return len(s.seals)
+}
