@@ -29,7 +29,8 @@ const (
 	CutAfter            = time.Millisecond      // pending bytes wait no longer
 	SyncAfter           = time.Second           // un-flushed stripes wait no longer
 	MinLate             = 20 * time.Millisecond // a participant is never late before
-	MaxLate             = 2 * time.Second       // and always after
+	MaxLate             = 2 * time.Second       // and always after, counted from a request's turn
+	MaxBehind           = 2 * MaxLate           // counted from its sending, however much stands before it
 	GatherLeast         = 256 << 10             // bytes pending that are cut when a place in flight comes free
 	EagerMost           = 256 << 10             // bytes of a write that is made durable ahead of its Flush
 	MaxOpen             = 4                     // open segments of one volume, the cold one not counted

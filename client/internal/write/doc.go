@@ -33,7 +33,8 @@
 // always lies in the youngest segment of all copies: so whoever sees several knows it.
 // The segment left behind is sealed at its flushed stripes; until the metadata
 // service takes the seal it is asked again. A late participant is one whose
-// answer takes longer than four times its recent p99, within 20 ms and 2 s,
+// answer takes longer than four times its recent p99, within 20 ms and 2 s
+// from its turn (see turnOf, and patience),
 // while others answered what was sent since; then a move is asked for
 // (RequestMove), also right after another: the budget has one a second, but a
 // server that is silent is left without it. A refused request is no lateness. After three moves without progress the core pauses,

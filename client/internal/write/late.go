@@ -21,17 +21,16 @@ func (c *Core) scan(now time.Duration) {
 // eachLate calls f with the server of each participant that owes an answer for
 // longer than it may, with that answer and since when.
 func (c *Core) eachLate(now time.Duration, f func(*server, owed, time.Duration)) {
-	least := c.patience.least(now)
 	for _, e := range c.flight {
 		for p := e.parts &^ e.stored; p != 0; p &= p - 1 {
 			i, _ := p.Nth(0)
-			if d := e.seg.shards[i].device; c.overdue(now-d.turnOf(e.sentAt), least, d.server, &d.server.appends, e.sentAt) {
+			if d := e.seg.shards[i].device; c.overdue(now, d.server, &d.server.appends, e.sentAt, d.turnOf(e.sentAt)) {
 				f(d.server, owed{append: Reply{Seq: e.stripe.Header.Seq, Copy: e.stripe.Copy, Shard: i}}, e.sentAt)
 			}
 		}
 	}
 	for _, d := range c.round {
-		if c.overdue(now-max(d.sentAt, d.syncBehind), least, d.server, &d.server.syncs, d.sentAt) {
+		if c.overdue(now, d.server, &d.server.syncs, d.sentAt, max(d.sentAt, d.syncBehind)) {
 			f(d.server, owed{sync: d.sync.ID}, d.sentAt)
 		}
 	}
@@ -50,11 +49,13 @@ func (c *Core) leaveIfLate(now time.Duration, v *server) {
 	}
 }
 
-// overdue: an age past least and a few times the server's recent p99, provided that others have
-// answered since (else we or the network are slow, and a move wouldn't help);
-// past MaxLate in any case.
-func (c *Core) overdue(age, least time.Duration, v *server, l *latency, sentAt time.Duration) bool {
-	return age > MaxLate || age > least && age > l.limit() && c.peers.othersAnswered(v, sentAt)
+// overdue: a few times the server's recent p99 past its turn, or MaxBehind past its
+// sending, provided that others have answered since (else we or the network are slow, and
+// a move wouldn't help); MaxLate past its turn in any case.
+func (c *Core) overdue(now time.Duration, v *server, l *latency, sentAt, turn time.Duration) bool {
+	age := now - turn
+	slow := age > c.patience.least(now) && age > l.limit() || now-sentAt > MaxBehind
+	return age > MaxLate || slow && c.peers.othersAnswered(v, sentAt)
 }
 
 // MoveGranted answers a RequestMove. One that is refused is asked for again soon,

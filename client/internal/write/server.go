@@ -42,7 +42,7 @@ func (d *device) stored(now, sentAt time.Duration) {
 }
 
 // turnOf is since when an append waits for nothing that the writer sent before it. A
-// device that works those off is not late, however many they are: a move sends all that
+// device that works those off is not late until MaxBehind: a move sends all that
 // is not flushed at once, and would else bring about the next.
 func (d *device) turnOf(sentAt time.Duration) time.Duration {
 	if d.lastSent <= sentAt {
