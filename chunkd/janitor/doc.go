@@ -34,7 +34,8 @@
 //	I5  A scrub cycle reads every finalized shard once, unless a device was too busy
 //	    for minutes; what it finds it reports, and repairs nothing by itself. That a
 //	    device is busy says nothing of a shard. After a restart it goes on behind the
-//	    cursor, which passes no shard whose findings were not taken.
+//	    cursor, which passes no shard whose findings were not taken; one that was put off
+//	    then waits a lap, and a server that never lives through one shard gets no further.
 //	I6  A sweep looks for what the state places on a device only after the state
 //	    named it: what it reports missing then is lost, whatever ran meanwhile.
 //

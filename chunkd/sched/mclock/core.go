@@ -222,7 +222,7 @@ func (c *Core) place(now time.Duration, f *flow) {
 func (c *Core) Done(now time.Duration, r *Request, took time.Duration) {
 	f := c.ended(now, r)
 	f.stat.done(r, took)
-	if !r.Service || r.Upkeep {
+	if r.transfers() {
 		c.measure(now, r, took)
 	} else {
 		c.width.skipped()

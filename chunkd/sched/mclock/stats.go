@@ -115,7 +115,9 @@ func (s *flowStat) done(r *Request, took time.Duration) {
 		s.wroteBytes += uint64(r.Bytes)
 	} else {
 		s.reads += uint64(r.ops())
-		s.readBytes += uint64(r.Bytes)
+		if r.transfers() {
+			s.readBytes += uint64(r.Bytes)
+		}
 	}
 	s.deviceTime += r.cost
 	s.service.add(took)

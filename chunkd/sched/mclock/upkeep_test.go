@@ -114,6 +114,9 @@ func TestListsAloneEndATargetAndAProbe(t *testing.T) {
 	for range probeRequests {
 		s.serve(Request{Class: layout.ClassInference, Service: true, Bytes: 1 << 20}, ms)
 	}
+	if n := s.order[0].stat.readBytes; n != 4096 {
+		t.Errorf("%d bytes count as read, want the one block", n)
+	}
 	if s.Quick() || s.width.allows() == 1 {
 		t.Errorf("a target in force: %v; a width of %d", s.Quick(), s.width.allows())
 	}
