@@ -100,15 +100,24 @@ func (r *Rebuilt) Text(w io.Writer) {
 	fmt.Fprintf(w, "one of %d chunk servers is lost at %d+%d; %d cores, %.2f of them kept busy by others\n\n",
 		r.Cell.ChunkServers, r.Cell.K, r.Cell.M, r.Machine.Cores, r.Others)
 	row := func(name string, f RebuildFigures) []string {
-		bound := "-"
-		if f.OfBound > 0 {
-			bound = fmt.Sprintf("%.2f", f.OfBound)
+		measured := func(figure float64, text string) string {
+			if figure == 0 {
+				return "-"
+			}
+			return text
 		}
-		return []string{name, bytesText(f.Bytes), fmt.Sprintf("%.1f", f.Seconds), fmt.Sprintf("%.1f", f.MiBPerS), bound,
-			fmt.Sprintf("%.2f", f.CPUPerGiB), micros(f.Healthy), micros(f.Degraded), micros(f.During)}
+		cells := []string{name, bytesText(f.Bytes), fmt.Sprintf("%.1f", f.Seconds), fmt.Sprintf("%.1f", f.MiBPerS),
+			measured(f.OfBound, fmt.Sprintf("%.2f", f.OfBound)), fmt.Sprintf("%.2f", f.CPUPerGiB)}
+		for _, p99 := range []float64{f.Healthy, f.Degraded, f.During} {
+			cells = append(cells, measured(p99, micros(p99)))
+		}
+		return cells
 	}
-	columns(w, "RUNS,REBUILT,SECONDS,MiB/s,OF BOUND,CPU s/GiB,READ p99 us,DEGRADED p99,REBUILDING p99",
-		[][]string{row("median", r.RebuildFigures), row("least", r.Min), row("greatest", r.Max)})
+	rows := [][]string{row("median", r.RebuildFigures)}
+	if r.Min != r.Max {
+		rows = append(rows, row("least", r.Min), row("greatest", r.Max))
+	}
+	columns(w, "RUNS,REBUILT,SECONDS,MiB/s,OF BOUND,CPU s/GiB,READ p99 us,DEGRADED p99,REBUILDING p99", rows)
 }
 
 // loss is one run of Rebuild.
