@@ -2,6 +2,7 @@ package inprocess
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -223,8 +224,20 @@ func TestSpaceAndWritesOfARandomOverwriteStayWithinTheirBars(t *testing.T) {
 	o := overwrite{size: 24 * mib, times: 2, depth: 32}
 	c := Start(t, Options{Direct: true, Client: unattended})
 	cell, v := volume(t, c, o.size, 4, 2)
+	var relocated float64
 	a := o.run(t, c, cell, v, func() {
-		if _, err := v.Clean(t.Context()); err != nil {
+		// The next writer cleans: open segments are not cleaned, each is as large as this
+		// volume, and how many there are depends on how fast servers answered.
+		if err := v.Close(); err != nil {
+			t.Fatal(err)
+		}
+		next, err := cell.Open(t.Context(), "v", writing)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = next.Clean(t.Context())
+		relocated = float64(next.Stats().AppendedBytes)
+		if err := errors.Join(err, next.Close()); err != nil {
 			t.Fatal(err)
 		}
 		c.Eventually("what was cleaned is freed", func() error {
@@ -234,10 +247,10 @@ func TestSpaceAndWritesOfARandomOverwriteStayWithinTheirBars(t *testing.T) {
 			return nil
 		})
 	})
+	a.write += relocated / float64(o.size) / float64(o.times)
 	t.Log(a)
-	const smallest = 0.5 // half of what the writer's open segment may hold in vain is much of so small a volume
-	if a.write > writeBar || a.space < 1.5 || a.space > spaceBar+smallest {
-		t.Errorf("want writes of at most %.2f and space from 1.5 to %.2f", writeBar, spaceBar+smallest)
+	if a.write > writeBar || a.space < 1.5 || a.space > spaceBar {
+		t.Errorf("want writes of at most %.2f and space from 1.5 to %.2f", writeBar, spaceBar)
 	}
 }
 
