@@ -2,7 +2,6 @@ package server
 
 import (
 	"io"
-	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -142,12 +141,12 @@ func (s *socket) Writev(pieces net.Buffers) error {
 func (s *socket) tryWritev(fd uintptr) bool {
 	sends(fd)
 	for len(s.pieces) > 0 {
-		count, left := 0, s.yield.Limit(math.MaxInt)
+		count := 0
 		for _, p := range s.pieces[:min(len(s.pieces), maxPieces)] {
-			if p = p[:min(len(p), left)]; len(p) > 0 {
+			if len(p) > 0 {
 				s.vector[count].Base = unsafe.SliceData(p)
 				s.vector[count].SetLen(len(p))
-				count, left = count+1, left-len(p)
+				count++
 			}
 		}
 		s.calls.Add(1)
@@ -158,7 +157,6 @@ func (s *socket) tryWritev(fd uintptr) bool {
 			return errno != unix.EAGAIN
 		}
 		s.advance(n)
-		s.yield.After(n)
 	}
 	s.written.err = nil
 	return true
