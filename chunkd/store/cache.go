@@ -4,13 +4,17 @@ import (
 	"sync"
 	"unsafe"
 
+	"strake/chunkd/format"
 	"strake/internal/layout"
 	"strake/proto/frame"
 )
 
 // spanBlocks is how many blocks' checksums stand together in the cache: 64 KiB
 // of data, so that a miss among 4 KiB stripes reads at most 16 headers.
-const spanBlocks = 16
+const (
+	spanBlocks = 16
+	spanBytes  = spanBlocks * layout.BlockSize
+)
 
 // span holds the checksums of spanBlocks blocks of a finalized shard. It never
 // goes stale: what it describes is immutable, and a shard that comes back has
@@ -68,12 +72,17 @@ func (c *crcCache) get(ref frame.ShardRef, index uint32, crcs *[spanBlocks]uint3
 	return false
 }
 
-// put stores a span in place of one that was not used lately.
+// put stores a span in place of one that was not used lately, unless it is there.
 func (c *crcCache) put(ref frame.ShardRef, index uint32, crcs *[spanBlocks]uint32) {
 	i := c.set(ref, index)
 	lock := &c.locks[i%spanLocks]
 	lock.Lock()
 	defer lock.Unlock()
+	for w := range c.sets[i] {
+		if c.sets[i][w].is(ref, index) {
+			return
+		}
+	}
 	hand := c.hands[i]
 	for c.sets[i][hand%spanWays].used {
 		c.sets[i][hand%spanWays].used = false
@@ -101,13 +110,25 @@ func (s *Store) cachedCRCs(ref frame.ShardRef, g frame.ReadRange, dst []uint32) 
 	return dst, nil
 }
 
+// loadSpan reads a span from the index. The other spans of its units are kept as well: their
+// header is read and verified already, which is nearly all that a miss costs.
 func (s *Store) loadSpan(ref frame.ShardRef, index uint32, crcs *[spanBlocks]uint32) error {
-	g := frame.ReadRange{Offset: layout.ShardOffset(index) * spanBlocks * layout.BlockSize, Length: spanBlocks * layout.BlockSize}
-	list, err := s.rangeCRCs(nil, ref, g, make([]uint32, 0, spanBlocks))
-	if err != nil {
-		return err
+	from := layout.ShardOffset(index) * spanBytes
+	err := s.coverIndex(ref.ShardKey, from, from+spanBytes, func(v *format.View, _ []byte) {
+		copyCRCs(crcs[:], from, v)
+		s.crcs.putUnit(ref, v)
+	})
+	if err == nil {
+		s.crcs.put(ref, index, crcs)
 	}
-	copy(crcs[:], list)
-	s.crcs.put(ref, index, crcs)
-	return nil
+	return err
+}
+
+// putUnit stores the spans that lie wholly in one unit.
+func (c *crcCache) putUnit(ref frame.ShardRef, v *format.View) {
+	var crcs [spanBlocks]uint32
+	for index := (v.Offset + spanBytes - 1) / spanBytes; index < v.End()/spanBytes; index++ {
+		copyCRCs(crcs[:], index*spanBytes, v)
+		c.put(ref, uint32(index), &crcs)
+	}
 }

@@ -76,13 +76,15 @@ func (s *Store) rangeCRCs(sh *shard, ref frame.ShardRef, g frame.ReadRange, dst 
 	for range g.Length / layout.BlockSize {
 		dst = append(dst, 0)
 	}
-	end := g.Offset + layout.ShardOffset(g.Length)
-	err := s.cover(sh, ref, g, func(v *format.View, _ []byte) {
-		for o := max(g.Offset, v.Offset); o < min(end, v.End()); o += layout.BlockSize {
-			dst[at+int((o-g.Offset)/layout.BlockSize)] = v.BlockCRC(int((o - v.Offset) / layout.BlockSize))
-		}
-	})
-	return dst, err
+	return dst, s.cover(sh, ref, g, func(v *format.View, _ []byte) { copyCRCs(dst[at:], g.Offset, v) })
+}
+
+// copyCRCs fills in what a header knows of dst, the checksums of the blocks from an offset on.
+func copyCRCs(dst []uint32, from layout.ShardOffset, v *format.View) {
+	end := from + layout.ShardOffset(len(dst))*layout.BlockSize
+	for o := max(from, v.Offset); o < min(end, v.End()); o += layout.BlockSize {
+		dst[(o-from)/layout.BlockSize] = v.BlockCRC(int((o - v.Offset) / layout.BlockSize))
+	}
 }
 
 // cover visits the headers of all stripes with bytes in a range. First those in

@@ -193,8 +193,7 @@ func (s *Store) putRecords(sh *shard, rec *format.Shard, units []Unit, views []f
 // forget drops the checksums of a stripe that were cached while its record was
 // missing.
 func (c *crcCache) forget(ref frame.ShardRef, v *format.View) {
-	const bytes = spanBlocks * layout.BlockSize
-	for at := v.Offset / bytes; at*bytes < v.End(); at++ {
+	for at := v.Offset / spanBytes; at*spanBytes < v.End(); at++ {
 		c.forgetSpan(ref, uint32(at))
 	}
 }

@@ -32,8 +32,10 @@ type index struct {
 const IndexVersion = int(pebble.FormatNewest)
 
 const (
-	indexCacheBytes    = 8 << 20
 	indexMemTableBytes = 4 << 20
+	// indexCacheBytes leaves 8 MiB for blocks: Pebble counts its memtables against the cache,
+	// the one in use and the one that it keeps for the next.
+	indexCacheBytes = 8<<20 + 2*indexMemTableBytes
 	// indexSyncBytes is how much of a table is written at a time, in one turn.
 	indexSyncBytes = 64 << 10
 )
