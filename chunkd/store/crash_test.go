@@ -10,8 +10,8 @@ import (
 )
 
 // workload touches every path: creates, small and large appends, discards, syncs
-// of one and several shards, enough small appends to move log files, a fence, a
-// finalize that drops a tail, a delete, two lives.
+// of one and several shards, enough small appends to move log files and to pass
+// them by, a fence, a finalize that drops a tail, a delete, two lives.
 func workload(m *model, fsys vfs.FS) {
 	if Format(fsys, testID) != nil {
 		return
@@ -48,6 +48,10 @@ func workload(m *model, fsys vfs.FS) {
 		for i := range 12 {
 			r.append(5, 4096, i%2 == 0)
 		}
+		for range 5 {
+			r.append(5, 8192, false)
+		}
+		r.sync(4, 5)
 		r.fence(4, 7)
 		r.delete(1)
 		r.append(5, 4096, false)

@@ -14,7 +14,8 @@
 // That record is the truth, and needs no index write. In the background, when a
 // log file is full, its units are moved, out of memory: data files written,
 // fdatasync, one synced index batch, and only then is the log file free for use
-// again, and the memory.
+// again, and the memory. Small units that have grown into long runs by the time of
+// their Sync pass the log by, and go on as large ones do.
 //
 //	            Append         Sync                          move
 //	large  ---> data file ---> fdatasync, record in index

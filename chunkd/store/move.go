@@ -138,7 +138,7 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 		return err
 	}
 	defer s.files.release(file)
-	w := runs{file: file, own: s.opts.Queue, buf: &s.moveBuf}
+	w := s.runsOf(file)
 	for i := range m.entries {
 		e := &m.entries[i]
 		header, payload, err := s.smallUnit(e)

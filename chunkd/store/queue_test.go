@@ -154,7 +154,7 @@ func TestTheStoresOwnWritesTakeTurns(t *testing.T) {
 func TestALongRecordIsABatchAlone(t *testing.T) {
 	q := newLoneQueue(4096)
 	fsys := formatted(t, newMem())
-	s, err := Open(fsys, format.Superblock{}, Options{Queue: q, LogBytes: 8 << 20})
+	s, err := Open(fsys, format.Superblock{}, Options{Queue: q, LogBytes: 16 << 20})
 	ok(t, err)
 	ok(t, s.Create(testSpec(1)))
 	for n := range 3 {
@@ -186,8 +186,8 @@ func TestTheIndexOfALongMoveTakesTurns(t *testing.T) {
 		ok(t, s.Create(testSpec(g+1)))
 		for n := range units {
 			ok(t, s.Append(unitOf(g+1, 5, layout.Seq(n+1), layout.ShardOffset(n)*4096, 4096)))
+			synced(t, s, g+1)
 		}
-		synced(t, s, g+1)
 	}
 	before := s.Counters().IndexBytes
 	ok(t, s.moveAll())

@@ -4,6 +4,7 @@ import (
 	"math/bits"
 
 	"strake/internal/layout"
+	"strake/internal/spare"
 	"strake/internal/vfs"
 )
 
@@ -21,11 +22,15 @@ const (
 type runs struct {
 	file  *handle
 	own   Queue
-	buf   *[]byte // where a long run is put together; made with the first
-	at    int64   // where the run begins
+	bufs  *spare.List[[]byte] // in which long runs are put together
+	at    int64               // where the run begins
 	bytes int
 	units [][]byte
 	dirty int // bytes in the page cache that no sync covers
+}
+
+func (s *Store) runsOf(file *handle) runs {
+	return runs{file: file, own: s.opts.Queue, bufs: &s.runBufs}
 }
 
 // add takes the next unit, in ascending order; its bytes are looked at until the
@@ -49,14 +54,16 @@ func (r *runs) flush() (err error) {
 	switch {
 	case r.bytes == 0:
 	case r.bytes >= directFrom || r.bytes > r.own.Piece():
-		if len(*r.buf) < r.bytes {
-			*r.buf = vfs.AlignedBytes(1 << bits.Len(uint(r.bytes-1)))
+		buf, _ := r.bufs.Get()
+		if len(buf) < r.bytes {
+			buf = vfs.AlignedBytes(1 << bits.Len(uint(r.bytes-1)))
 		}
 		n := 0
 		for _, u := range r.units {
-			n += copy((*r.buf)[n:], u)
+			n += copy(buf[n:], u)
 		}
-		err = r.direct((*r.buf)[:n])
+		err = r.direct(buf[:n])
+		r.bufs.Put(buf)
 	default:
 		err = r.cached()
 	}

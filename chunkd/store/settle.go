@@ -39,8 +39,7 @@ func (s *Store) settle(sh *shard, more func(b *pebble.Batch) error) error {
 // settleEntries writes what is in memory or in the log to the data file and adds
 // all records to the batch.
 func (s *Store) settleEntries(sh *shard, file *handle, b *pebble.Batch) (lost []entry, err error) {
-	var buf []byte
-	w := runs{file: file, own: s.opts.Queue, buf: &buf}
+	w := s.runsOf(file)
 	for i := range sh.entries { // nobody else is inside: no lock
 		e := &sh.entries[i]
 		header, payload := e.large, []byte(nil)

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"slices"
 	"sync"
 
@@ -23,6 +24,7 @@ const (
 //
 //	large: writing -> written -> (fdatasync, index batch) -> gone
 //	small: written -> (log write, fdatasync) -> logged -> (move) -> gone
+//	small, of a stream: written -> (data file, fdatasync, index batch) -> gone
 type entry struct {
 	offset layout.ShardOffset
 	seq    layout.Seq
@@ -100,15 +102,11 @@ func (sh *shard) search(offset layout.ShardOffset, seq layout.Seq) (i int, found
 			return n, false
 		}
 	}
-	return slices.BinarySearchFunc(sh.entries, entry{offset: offset, seq: seq}, func(a, b entry) int {
-		if a.offset != b.offset {
-			return int(a.offset - b.offset)
-		}
-		if a.seq < b.seq {
-			return -1
-		}
-		return int(min(a.seq-b.seq, 1))
-	})
+	return slices.BinarySearchFunc(sh.entries, entry{offset: offset, seq: seq}, byPlace)
+}
+
+func byPlace(a, b entry) int {
+	return cmp.Or(cmp.Compare(a.offset, b.offset), cmp.Compare(a.seq, b.seq))
 }
 
 // drop removes the entries that gone selects. Called with mu held.

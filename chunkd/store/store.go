@@ -10,6 +10,7 @@ import (
 	"strake/chunkd/format"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/spare"
 	"strake/internal/vfs"
 )
 
@@ -27,6 +28,7 @@ type Store struct {
 	files   *handles
 	crcs    *crcCache
 	pool    records
+	runBufs spare.List[[]byte]
 	ballast ballast
 
 	creating [64]sync.Mutex // by key; see Create
@@ -36,12 +38,11 @@ type Store struct {
 	super   atomic.Pointer[format.Superblock]
 	pending atomic.Int64 // bytes of records that wait for a sync
 
-	wake    chan struct{} // asks the mover for a move; capacity 1
-	stop    chan struct{}
-	done    sync.WaitGroup // the mover
-	moveMu  sync.Mutex     // one move at a time
-	moveBuf []byte         // guarded by moveMu; see runs
-	quiet   sync.Map       // when shards took an append last; see byclock.go
+	wake   chan struct{} // asks the mover for a move; capacity 1
+	stop   chan struct{}
+	done   sync.WaitGroup // the mover
+	moveMu sync.Mutex     // one move at a time
+	quiet  sync.Map       // when shards took an append last; see byclock.go
 }
 
 // Superblock is the device's identity.

@@ -100,8 +100,9 @@ func (s *Store) syncShards(shards []*shard) error {
 	work := make([]syncWork, len(shards))
 	for i, sh := range shards {
 		work[i] = sh.unsynced()
+		s.bypass(&work[i])
 	}
-	if err := s.syncLarge(work); err != nil {
+	if err := s.syncFiled(work); err != nil {
 		return err
 	}
 	return s.syncSmall(work)
@@ -116,9 +117,9 @@ func leaveAll(shards []*shard) {
 // syncWork is what one shard has to sync.
 type syncWork struct {
 	sh    *shard
-	file  *handle // nil: nothing in the data file
-	large []entry
-	small []*record
+	file  *handle   // nil: nothing in the data file
+	filed []entry   // in the data file, ascending
+	small []*record // for the log, ascending
 }
 
 // unsynced takes a shard's work. The caller holds syncMu, so that what is taken
@@ -134,20 +135,20 @@ func (sh *shard) unsynced() syncWork {
 		case e.record != nil:
 			w.small = append(w.small, e.record)
 		default:
-			w.large = append(w.large, *e)
+			w.filed = append(w.filed, *e)
 		}
 	}
 	return w
 }
 
-// syncLarge: data first, then the records in one synced batch (I1).
-func (s *Store) syncLarge(work []syncWork) error {
+// syncFiled: data first, then the records in one synced batch (I1).
+func (s *Store) syncFiled(work []syncWork) error {
 	var g errgroup.Group
 	g.SetLimit(maxParallelSyncs)
 	any := false
 	for i := range work {
 		if w := &work[i]; w.file != nil {
-			any = any || len(w.large) > 0
+			any = any || len(w.filed) > 0
 			if len(work) == 1 {
 				return s.syncOne(w)
 			}
@@ -157,15 +158,15 @@ func (s *Store) syncLarge(work []syncWork) error {
 	if err := g.Wait(); err != nil || !any {
 		return err
 	}
-	return s.indexLarge(work)
+	return s.indexFiled(work)
 }
 
-// syncOne is syncLarge for one shard, without goroutines.
+// syncOne is syncFiled for one shard, without goroutines.
 func (s *Store) syncOne(w *syncWork) error {
-	if err := s.syncFile(w.file); err != nil || len(w.large) == 0 {
+	if err := s.syncFile(w.file); err != nil || len(w.filed) == 0 {
 		return err
 	}
-	return s.indexLarge([]syncWork{*w})
+	return s.indexFiled([]syncWork{*w})
 }
 
 func (s *Store) syncFile(f *handle) error {
@@ -178,12 +179,12 @@ func (s *Store) syncFile(f *handle) error {
 	return err
 }
 
-func (s *Store) indexLarge(work []syncWork) error {
+func (s *Store) indexFiled(work []syncWork) error {
 	b := s.batch()
 	for i := range work {
-		for j := range work[i].large {
-			e := &work[i].large[j]
-			if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, work[i].sh.ref.ShardKey, e.offset, e.seq), e.large, nil); err != nil {
+		for j := range work[i].filed {
+			e := &work[i].filed[j]
+			if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, work[i].sh.ref.ShardKey, e.offset, e.seq), e.headerBytes(), nil); err != nil {
 				return err
 			}
 		}
@@ -192,16 +193,14 @@ func (s *Store) indexLarge(work []syncWork) error {
 		return err
 	}
 	for i := range work {
-		s.indexed(work[i].sh, func(e *entry) bool { return e.state == written && e.record == nil && has(work[i].large, e) })
+		s.indexed(work[i].sh, func(e *entry) bool { return e.state == written && has(work[i].filed, e) })
 	}
 	return nil
 }
 
 // has tells whether a sorted list holds an entry.
 func has(list []entry, e *entry) bool {
-	_, found := slices.BinarySearchFunc(list, e, func(a entry, b *entry) int {
-		return cmp.Or(cmp.Compare(a.offset, b.offset), cmp.Compare(a.seq, b.seq))
-	})
+	_, found := slices.BinarySearchFunc(list, *e, byPlace)
 	return found
 }
 
