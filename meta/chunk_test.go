@@ -34,6 +34,7 @@ type fakeChunk struct {
 	longest   uint64               // guarded by mu: the longest shard for which there is room; 0: any
 	creates   func() errs.Kind     // guarded by mu: called before each CreateShards, without mu; its kind refuses
 	recovered []uint64             // guarded by mu: volumes
+	rebuild   *pb.RebuildShard     // guarded by mu: the last that was asked for
 	heard     string               // guarded by mu: the metadata server that it says answered last
 	heardAgo  time.Duration        // guarded by mu
 	capacity  *pb.Rate             // guarded by mu: what heartbeats tell of the device; nil: nothing
@@ -219,4 +220,19 @@ func (f *fakeChunk) asked() int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.recovered)
+}
+
+// RebuildShards works until the call is ended.
+func (f *fakeChunk) RebuildShards(ctx context.Context, r *pb.RebuildShardsRequest) (*pb.RebuildShardsReply, error) {
+	f.mu.Lock()
+	f.rebuild = r.Shards[0]
+	f.mu.Unlock()
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func (f *fakeChunk) rebuilds(urgent bool) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.rebuild != nil && f.rebuild.Urgent == urgent
 }

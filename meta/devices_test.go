@@ -214,3 +214,21 @@ func TestEachRenewalNamesTheSegmentsToVacate(t *testing.T) {
 		}
 	}
 }
+
+func TestARunningRebuildTurnsUrgentWithTheSecondLoss(t *testing.T) {
+	_, c, servers := chunks(t, 3)
+	w := write(c, "a", 1, 2)
+	w.keep()
+	seg := w.finalized()
+	for shard, urgent := range []bool{false, true} {
+		at := seg.Placements[shard]
+		ref := &pb.ShardRef{Segment: seg.Id, Shard: uint32(shard), Generation: at.Generation, Device: at.Device}
+		must(c, pb.MetaClient.ReportShards, &pb.ReportShardsRequest{Reports: []*pb.ShardReport{{Shard: ref, Kind: uint32(errs.Corrupt)}}})
+		eventually(t, "a rebuild runs that is as urgent as its segment", func() bool {
+			return slices.ContainsFunc(servers, func(f *fakeChunk) bool { return f.rebuilds(urgent) })
+		})
+	}
+	if got := must(c, pb.MetaClient.RebuildStatus, &pb.RebuildStatusRequest{}); got.Failed != 0 || got.Running != 1 {
+		t.Errorf("got %v, want one that runs and none that failed", got)
+	}
+}

@@ -146,3 +146,24 @@ func TestUrgentRebuildsWaitOnlyForEachOther(t *testing.T) {
 	w.planner.Done(first, false, w.now)
 	begin(1, true)
 }
+
+// TestARebuildIsRecalledWhenItsSegmentTurnsUrgent, and is handed out again without a wait.
+func TestARebuildIsRecalledWhenItsSegmentTurnsUrgent(t *testing.T) {
+	limits := DefaultLimits()
+	limits.Backoff = limits.MaxBackoff
+	w := newWorld(t, limits, 4)
+	w.stored(1, func(int) []layout.DeviceID { return []layout.DeviceID{1, 2, 3} })
+	recalled := func(r Rebuild) bool { return w.planner.Recall(w.state.View(), r, w.now) }
+	w.dies(1)
+	first := w.rebuilds(2, 3, 4)[0]
+	if recalled(first) {
+		t.Fatal("it is recalled with one shard missing")
+	}
+	if w.dies(2); !recalled(first) {
+		t.Fatal("it is not recalled with two shards missing")
+	}
+	w.planner.Done(first, false, w.now)
+	if next := w.rebuilds(3, 4); len(next) != 1 || !next[0].Urgent || recalled(next[0]) {
+		t.Errorf("%+v follow; want an urgent one that is left to run", next)
+	}
+}

@@ -22,6 +22,8 @@ func (j *judgement) possible(s *state.Segment) bool {
 	return (j.readable | j.doubtful).Count() >= int(s.Geometry.K)
 }
 
+func (j *judgement) urgent(s *state.Segment) bool { return j.lost != 0 && Urgent(s.Geometry, j.spare) }
+
 func (j *judgement) danger() int {
 	if j.lost == 0 {
 		return dangers - 1

@@ -50,6 +50,7 @@ type pulse struct {
 // try is a task's history.
 type try struct {
 	running  bool
+	recalled bool // while it runs: see Recall
 	failures int
 	ended    time.Duration // when the last one failed
 }
@@ -100,9 +101,12 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 			if r.Balance {
 				p.balance.done(&r, ok)
 			}
+			if was.recalled {
+				p.rebuilds.waiting.put(r.Segment, 0) // the next plan finds its true danger
+			}
 		}
 	}
-	if ok {
+	if ok || was.recalled {
 		if c, is := t.(Clean); is {
 			p.cleaning.ended[c.Volume] = true
 		}

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"math/rand/v2"
+	"time"
 
 	"strake/internal/layout"
 	"strake/meta/placement"
@@ -19,6 +20,24 @@ const (
 // Rebuilds tells whether a task about the segment is handed out.
 func (p *Planner) Rebuilds(id layout.SegmentID) bool {
 	return p.tries[key{kindRebuild, uint64(id)}].running
+}
+
+// Recall tells whether a rebuild that is handed out is to be ended, because its segment
+// has turned urgent since. That end is no failure: after Done the segment waits with the
+// other urgent ones.
+func (p *Planner) Recall(view *state.View, t Rebuild, now time.Duration) bool {
+	s, ok := view.Segment(t.Segment)
+	if !ok || t.Urgent {
+		return false
+	}
+	pl := plan{p: p, view: view, now: now}
+	if j, _ := pl.judge(&s); !j.urgent(&s) || !j.possible(&s) {
+		return false
+	}
+	was := p.tries[t.key()]
+	was.recalled = true
+	p.tries[t.key()] = was
+	return true
 }
 
 // giveUps declares devices dead that were gone for too long: with their server,
@@ -85,7 +104,7 @@ func (b *builder) waits(id layout.SegmentID) (s state.Segment, j judgement, ok b
 // task hands out the task for a segment. False: it must wait for a server that
 // has a hand free.
 func (b *builder) task(s *state.Segment, j *judgement) bool {
-	t := Rebuild{Segment: s.ID, Spare: j.spare, Move: j.lost == 0, Urgent: j.lost != 0 && Urgent(s.Geometry, j.spare)}
+	t := Rebuild{Segment: s.ID, Spare: j.spare, Move: j.lost == 0, Urgent: j.urgent(s)}
 	var ok bool
 	if t.Shard, ok = j.lost.Nth(0); !ok {
 		t.Shard, _ = j.moving.Nth(0)

@@ -104,6 +104,11 @@ func (c *control) plan(view *state.View) (tasks []reconcile.Task) {
 	return tasks
 }
 
+func (c *control) recall(view *state.View, t reconcile.Rebuild) (recalled bool) {
+	c.with(func(p *reconcile.Planner, now time.Duration) { recalled = p.Recall(view, t, now) })
+	return recalled
+}
+
 func (c *control) done(t reconcile.Task, ok bool) {
 	c.with(func(p *reconcile.Planner, now time.Duration) { p.Done(t, ok, now) })
 }

@@ -33,7 +33,8 @@
 // gRPC runs each call on one of its own. While this server leads, Lead's
 // goroutine owns the controllers: a loop that wakes once a second, and when the
 // state changed, asks the planner for tasks and starts a goroutine for each;
-// the planner bounds their number by what was handed out and not done. When the
+// the planner bounds their number by what was handed out and not done. A
+// rebuild owns a second one, which asks the planner whether it is recalled. When the
 // term ends its context ends the tasks, Lead waits for them, and callers that
 // wait in KeepSession are sent on. Happened is called by the state machine's
 // goroutine and only notes: it takes short locks and never waits. The planner

@@ -13,10 +13,13 @@ import (
 	"strake/proto/pb"
 )
 
+// errRecalled ends a rebuild that is handed out again as an urgent one.
+var errRecalled = errs.New(errs.Busy, "", "the segment has turned urgent")
+
 // rebuild has a server make one shard again, and counts it.
 func (s *Server) rebuild(ctx context.Context, t reconcile.Rebuild) error {
 	began := time.Now()
-	result, err := s.remake(ctx).Run(t)
+	result, err := s.remake(ctx, t).Run(t)
 	s.made.note(t, result, err, time.Now())
 	if err != nil {
 		return errs.Wrap(err, "rebuild shard %d/%d on device %d", t.Segment, t.Shard, t.Device)
@@ -27,12 +30,14 @@ func (s *Server) rebuild(ctx context.Context, t reconcile.Rebuild) error {
 }
 
 // remake is how this server makes a shard again.
-func (s *Server) remake(ctx context.Context) Remake {
+func (s *Server) remake(ctx context.Context, t reconcile.Rebuild) Remake {
 	return Remake{
 		View:    s.machine.View,
 		Up:      s.alive.up,
 		Propose: func(cmd state.Command) error { return s.do(ctx, cmd) },
 		Ask: func(id serverID, r *pb.RebuildShard) (*pb.RebuiltShard, error) {
+			ctx, stop := s.untilRecalled(ctx, t)
+			defer stop()
 			return s.callRebuild(ctx, id, r)
 		},
 		Delete: func(id serverID, seg *state.Segment, shard layout.ShardIndex, at state.Placement) {
@@ -44,6 +49,24 @@ func (s *Server) remake(ctx context.Context) Remake {
 	}
 }
 
+// untilRecalled gives a context that ends, with the cause errRecalled, when the planner
+// recalls a task. It is for the chunk server's work alone: a shard that was made is recorded.
+func (s *Server) untilRecalled(ctx context.Context, t reconcile.Rebuild) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	var watch sync.WaitGroup
+	watch.Go(func() {
+		for !s.control.recall(s.machine.View(), t) {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(s.opts.Timing.Control):
+			}
+		}
+		cancel(errRecalled)
+	})
+	return ctx, func() { cancel(nil); watch.Wait() }
+}
+
 // callRebuild asks a chunk server to make a shard.
 func (s *Server) callRebuild(ctx context.Context, id serverID, r *pb.RebuildShard) (*pb.RebuiltShard, error) {
 	c, err := s.chunk(s.machine.View(), id)
@@ -53,6 +76,9 @@ func (s *Server) callRebuild(ctx context.Context, id serverID, r *pb.RebuildShar
 	ctx, cancel := context.WithTimeout(ctx, s.opts.Timing.rebuildCall(r))
 	defer cancel()
 	reply, err := c.RebuildShards(ctx, &pb.RebuildShardsRequest{Shards: []*pb.RebuildShard{r}})
+	if err != nil && context.Cause(ctx) == errRecalled {
+		return nil, errRecalled
+	}
 	if err != nil {
 		return nil, errs.Wrap(pb.FromStatus(err), "chunk server %d", id)
 	}
@@ -88,6 +114,7 @@ func (m *made) note(t reconcile.Rebuild, r *pb.RebuiltShard, err error, now time
 	defer m.mu.Unlock()
 	m.turn(now)
 	switch {
+	case err == errRecalled: // no failure
 	case err != nil:
 		m.failed++
 		m.lastErr = fmt.Sprintf("shard %d/%d on device %d: %v", t.Segment, t.Shard, t.Device, err)
