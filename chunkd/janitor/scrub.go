@@ -92,7 +92,7 @@ func (s *scrub) start(deep bool) {
 	}
 }
 
-// cycle checks every finalized shard once, from the cursor on, so that a server
+// cycle checks every shard once, from the cursor on, so that a server
 // that restarts often gets everywhere in time. A shard that another task works on,
 // or that the device was too busy for, is looked at again at the end.
 func (s *scrub) cycle(ctx context.Context) {
@@ -165,7 +165,7 @@ func pause(ctx context.Context, d time.Duration) error {
 func (s *scrub) begin() (list []frame.ShardRef) {
 	var bytes int64
 	s.dev.Store.Each(func(st store.Stat) bool {
-		if st.State == store.StateFinalized {
+		if st.State != store.StateIncomplete { // that is known to be bad
 			list = append(list, st.Ref)
 			bytes += st.Stored
 		}
@@ -244,14 +244,26 @@ func passing(err error) bool {
 	return false
 }
 
-// verify holds every unit of a shard against its header.
+// verify holds every durable unit of a shard against its header. One that is finalized
+// meanwhile drops what lies beyond its seal, which then reads wrong: it counts as busy.
 func (s *scrub) verify(ctx context.Context, ref frame.ShardRef) (n int64, at layout.ShardOffset, err error) {
-	return Verify(s.dev.Store, ref, func(at layout.ShardOffset, buf []byte) error {
+	before := s.state(ref)
+	n, at, err = Verify(s.dev.Store, ref, func(at layout.ShardOffset, buf []byte) error {
 		if err := s.pace.take(ctx, int64(len(buf))); err != nil {
 			return err
 		}
 		return s.dev.read(ctx, ref, at, buf)
 	})
+	if err != nil && s.state(ref) != before {
+		err = errs.New(errs.Busy, "", "shard %v changed while it was read", ref.ShardKey)
+	}
+	return n, at, err
+}
+
+// state is a shard's; 0 when it is gone.
+func (s *scrub) state(ref frame.ShardRef) store.State {
+	st, _ := s.dev.Store.Stat(ref)
+	return st.State
 }
 
 // Scrub implements pb.ChunkServer.

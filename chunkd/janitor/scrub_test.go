@@ -16,6 +16,7 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
+	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -101,6 +102,41 @@ func TestScrubFindsWrongBytes(t *testing.T) {
 			t.Errorf("%d shards in the cycle, %d cycles; want 1 and 2", st.Shards, st.Cycles)
 		}
 	}
+}
+
+func TestScrubReadsWhatIsDurableOfAnOpenShard(t *testing.T) {
+	r := newOpenRow(t, 0)
+	r.append(build.New(&r.coders), rowStripes+1) // not synced
+	s, heard := r.scrubOf(0, &turns{quantum: 1 << 20})
+	s.cycle(t.Context())
+	r.found(s, heard)
+	r.flip(0, 2)
+	s.cycle(t.Context())
+	r.found(s, heard, "corrupt 5/0.1 device 1 at 4096")
+}
+
+// overtaken is a store in which something happens before each read.
+type overtaken struct {
+	Store
+	by func()
+}
+
+func (o overtaken) ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
+	o.by()
+	return o.Store.ReadDirect(ref, ranges, dst)
+}
+
+func TestScrubBlamesNoShardForWhatItsSealCutOff(t *testing.T) {
+	r := newOpenRow(t, 0)
+	st, ref, seal := r.stores[0], r.ref(0, 1), r.seal.Shards[0]
+	r.append(build.New(&r.coders), rowStripes+1)
+	r.must(st.Sync(1, st.Incarnation(), []frame.ShardRef{ref}))
+	s, heard := r.scrubOf(0, &turns{quantum: 1 << 20})
+	s.dev.Store = overtaken{st, func() { r.must(st.Finalize(ref, rowStripes, seal)) }}
+	if first, second := s.check(t.Context(), ref), s.check(t.Context(), ref); first || !second {
+		t.Errorf("through at the first look: %v, at the second: %v; want the second", first, second)
+	}
+	r.found(s, heard)
 }
 
 // crowded is a scheduler that refuses some requests at the door.
@@ -280,6 +316,10 @@ func (s shelf) Each(visit func(store.Stat) bool) {
 	for _, id := range s.segments {
 		visit(store.Stat{Ref: frame.ShardRef{ShardKey: layout.ShardKey{Segment: id}}, State: store.StateFinalized})
 	}
+}
+
+func (shelf) Stat(ref frame.ShardRef) (store.Stat, error) {
+	return store.Stat{Ref: ref, State: store.StateFinalized}, nil
 }
 
 func (s shelf) List(ref frame.ShardRef, _ layout.Seq, _ int) ([]byte, int, layout.Seq, error) {

@@ -54,6 +54,15 @@ func newRow(t *testing.T) *row { return newOddRow(t, 0) }
 
 // newOddRow makes one whose writer encoded a stripe wrongly.
 func newOddRow(t *testing.T, odd layout.Seq) *row {
+	r := newOpenRow(t, odd)
+	for i, s := range r.stores {
+		r.must(s.Finalize(r.ref(layout.ShardIndex(i), 1), r.seal.Last, r.seal.Shards[i]))
+	}
+	return r
+}
+
+// newOpenRow makes one that is durable and not finalized.
+func newOpenRow(t *testing.T, odd layout.Seq) *row {
 	r := &row{t: t, seal: stripe.NewSeal(rowSegment, rowGeometry), odd: odd}
 	for i := range r.stores {
 		r.disks[i] = vfs.NewMem(vfs.MemOptions{Capacity: 64 << 20})
@@ -72,7 +81,6 @@ func newOddRow(t *testing.T, odd layout.Seq) *row {
 	for i, s := range r.stores {
 		ref := r.ref(layout.ShardIndex(i), 1)
 		r.must(s.Sync(1, s.Incarnation(), []frame.ShardRef{ref}))
-		r.must(s.Finalize(ref, r.seal.Last, r.seal.Shards[i]))
 	}
 	return r
 }

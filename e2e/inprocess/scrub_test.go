@@ -123,6 +123,31 @@ func TestScrubFindsRotAndItIsRepaired(t *testing.T) {
 	closed(t, v)
 }
 
+func TestRotUnderAnIdleWriterIsFoundAndRepaired(t *testing.T) {
+	c := Start(t, Options{Chunkds: 4})
+	cell, v := volume(t, c, 16*mib, 2, 2)
+	want := pattern(1, mib)
+	write(t, v, want, 0)
+	flush(t, v)
+	s, path := placed(c, segments(t, c, "v")[0], 2)
+	if err := s.Disk.FlipBit(path, 100, 3); err != nil {
+		t.Fatal(err)
+	}
+	if found, _ := scrubbed(t, c, cell, false); len(found) != 1 {
+		t.Fatalf("found %v, want %s", found, path)
+	}
+	c.Eventually("it is repaired", func() error {
+		r, err := cell.Rebuild(t.Context())
+		if err == nil && (r.RepairedShards != 1 || r.LostShards != 0) {
+			err = fmt.Errorf("%+v", r)
+		}
+		return err
+	})
+	write(t, v, want, mib)
+	holds(t, v, want, 0)
+	closed(t, v)
+}
+
 // TestAShardThatVanishedIsMissedAndMadeAgain: the metadata service places a shard on
 // a server that does not have it, as after a backup older than a move was restored.
 // It is one of parity, which no reader asks for.

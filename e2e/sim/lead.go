@@ -110,7 +110,7 @@ func (m *metaService) keep(q *simclient.KeepSession) (any, error) {
 	m.planner.Kept(q.Session, m.clock())
 	queue = slices.DeleteFunc(slices.Clone(queue), func(e simclient.Event) bool { return e.ID <= q.Seen })
 	m.sessions[q.Session] = queue
-	vacate := server.ToVacate(m.view(), q.Session)
+	vacate := server.ToVacate(m.view(), q.Session, func(*state.Segment) []state.ShardAt { return nil })
 	if len(vacate) > 0 {
 		m.s.rare("a writer told to vacate a segment")
 	}

@@ -266,7 +266,7 @@ func (c *chunkServer) scrub(at int) {
 	})
 }
 
-// finalized lists the shards that can be scrubbed, in order.
+// finalized lists the shards that seeds scrub, in order.
 func (c *chunkServer) finalized() (list []frame.ShardRef) {
 	c.store.Each(func(st store.Stat) bool {
 		if st.State == store.StateFinalized && !c.busy[st.Ref.ShardKey] {

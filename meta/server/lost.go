@@ -49,9 +49,8 @@ func lasting(err error) bool {
 	return true
 }
 
-// markReported marks shards lost that were found bad where they are placed.
-func (s *Server) markReported(ctx context.Context, reports []*pb.ShardReport) error {
-	lost := Reported(s.machine.View(), reports)
+// markLost marks shards lost, if there are any.
+func (s *Server) markLost(ctx context.Context, lost []state.ShardAt) error {
 	if len(lost) == 0 {
 		return nil
 	}

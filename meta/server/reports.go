@@ -5,13 +5,15 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/state"
 )
 
 // maxReports bounds the bad shards that are remembered.
 const maxReports = 4096
 
-// reports remembers shards that clients and scrubs found bad, for the status; it
-// is soft and starts empty. Slowness is not remembered.
+// reports remembers shards that clients and scrubs found bad, for the status, and
+// until their segments are finalized and they can be marked lost. It is soft and starts
+// empty: the next scrub finds again what it missed. Slowness is not remembered.
 type reports struct {
 	mu  sync.Mutex
 	bad map[layout.ShardKey]errs.Kind // guarded by mu
@@ -35,7 +37,19 @@ func (r *reports) note(shard layout.ShardKey, kind errs.Kind) bool {
 	return true
 }
 
-// forget drops what was said of a shard that was made whole.
+// corrupt gives the shards of a segment in which wrong bytes were found.
+func (r *reports) corrupt(seg *state.Segment) (list []state.ShardAt) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i, p := range seg.Placements {
+		if shard := layout.ShardIndex(i); r.bad[layout.ShardKey{Segment: seg.ID, Shard: shard}] == errs.Corrupt {
+			list = append(list, state.ShardAt{Segment: seg.ID, Shard: shard, Generation: p.Generation})
+		}
+	}
+	return list
+}
+
+// forget drops what was said of a shard that was made whole, or deleted.
 func (r *reports) forget(shard layout.ShardKey) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

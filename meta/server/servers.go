@@ -151,5 +151,5 @@ func (s *Server) ReportShards(ctx context.Context, r *pb.ReportShardsRequest) (*
 		}
 	}
 	s.blamed(s.machine.View(), sessionID(r.GetSession()), r.GetDevices())
-	return &pb.ReportShardsReply{}, s.markReported(ctx, r.GetReports())
+	return &pb.ReportShardsReply{}, s.markLost(ctx, Reported(s.machine.View(), r.GetReports()))
 }

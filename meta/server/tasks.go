@@ -184,13 +184,17 @@ func (s *Server) delete(ctx context.Context, t reconcile.Delete) error {
 	if err := first(s.deleteShards(ctx, view, shardsOf(&seg, t.Shards))); err != nil {
 		return err
 	}
+	for i := range seg.Placements {
+		s.reports.forget(layout.ShardKey{Segment: seg.ID, Shard: layout.ShardIndex(i)})
+	}
 	return s.do(ctx, state.MarkDeleted{Segments: []layout.SegmentID{t.Segment}})
 }
 
 // finalize brings a segment's seal to its shards, then records that they have it.
 // Shards that do not match it, or are not there, are marked lost before, as are
 // those that were not asked because their device is dead: should it come back,
-// they are not taken for whole.
+// they are not taken for whole. Those reported corrupt until then are marked last, so
+// that no report falls in between, and a repeat asks them too: most of their bytes are good.
 func (s *Server) finalize(ctx context.Context, t reconcile.Finalize) error {
 	view := s.machine.View()
 	seg, ok := view.Segment(t.Segment)
@@ -202,12 +206,13 @@ func (s *Server) finalize(ctx context.Context, t reconcile.Finalize) error {
 	if err != nil {
 		return err
 	}
-	if len(lost) > 0 {
-		if err := s.do(ctx, state.MarkLost{Shards: lost}); err != nil {
-			return err
-		}
+	if err := s.markLost(ctx, lost); err != nil {
+		return err
 	}
-	return s.do(ctx, state.MarkFinalized{Segments: []layout.SegmentID{t.Segment}})
+	if err := s.do(ctx, state.MarkFinalized{Segments: []layout.SegmentID{t.Segment}}); err != nil {
+		return err
+	}
+	return s.markLost(ctx, s.reports.corrupt(&seg))
 }
 
 func shardsOf(seg *state.Segment, shards []reconcile.Shard) map[serverID][]placed {

@@ -2254,7 +2254,7 @@ func (x *SessionEvent) GetRoot() bool {
 type KeepSessionReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Events        []*SessionEvent        `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
-	Vacate        []uint64               `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"` // its open segments on devices that drain or were replaced: seal them
+	Vacate        []uint64               `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"` // its open segments on devices that drain or were replaced, or with a corrupt shard: seal them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
