@@ -34,8 +34,8 @@
 //	I5  A scrub cycle reads what is durable of every shard once, unless a device was too busy
 //	    for minutes; what it finds it reports, and repairs nothing by itself. That a
 //	    device is busy says nothing of a shard. After a restart it goes on behind the
-//	    cursor, which passes no shard whose findings were not taken; one that was put off
-//	    then waits a lap, and a server that never lives through one shard gets no further.
+//	    cursor, which passes no shard whose findings were not taken, but for a cycle's
+//	    first: so each life gets further. That one, and any that was put off, then wait a lap.
 //	I6  A sweep looks for what the state places on a device only after the state
 //	    named it: what it reports missing then is lost, whatever ran meanwhile.
 //

@@ -122,9 +122,13 @@ func (s *scrub) cycle(ctx context.Context) {
 	}
 }
 
-// firstRound is a round that the cursor follows.
+// firstRound is a round that the cursor follows. It passes the first shard beforehand:
+// the last life may have ended in that one, and so might every other.
 func (s *scrub) firstRound(ctx context.Context, list []frame.ShardRef) (again []frame.ShardRef) {
-	var unkept error
+	if len(list) == 0 {
+		return nil
+	}
+	unkept := s.dev.setCursor(list[0].ShardKey)
 	for i, ref := range list {
 		again = append(again, s.round(ctx, list[i:i+1])...)
 		if ctx.Err() != nil || s.dev.Store.Err() != nil {

@@ -375,6 +375,29 @@ func TestACycleGoesOnAfterARestart(t *testing.T) {
 	}
 }
 
+func TestAShardThatNoLifeGetsThroughDoesNotPinTheCursor(t *testing.T) {
+	dev := Device{Dir: vfs.NewMem(vfs.MemOptions{Capacity: 1 << 20})}
+	if err := dev.setCursor(layout.ShardKey{Segment: 4}); err != nil {
+		t.Fatal(err)
+	}
+	var read []layout.SegmentID
+	for range 3 {
+		ctx, stop := context.WithCancel(t.Context())
+		s := shelf{segments: []layout.SegmentID{1, 2, 3}, read: func(id layout.SegmentID) error {
+			if read = append(read, id); id == 2 {
+				stop()
+			}
+			return nil
+		}}.scrub(t, &listener{})
+		s.dev.Dir = dev.Dir
+		s.cycle(ctx)
+		stop()
+	}
+	if want := []layout.SegmentID{3, 2, 2, 1, 3, 2}; !slices.Equal(read, want) {
+		t.Errorf("segments %v were read, want %v", read, want)
+	}
+}
+
 func TestWhatACycleCouldNotVerifyCountsAsSkipped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for kind, want := range map[errs.Kind]uint64{errs.Overloaded: 2, errs.Version: 2, errs.NotHere: 0, errs.Corrupt: 0} {
