@@ -3,6 +3,8 @@ package janitor
 import (
 	"slices"
 	"testing"
+
+	"strake/internal/spare"
 )
 
 func TestTheSourceThatAnsweredLastIsAskedLast(t *testing.T) {
@@ -25,7 +27,7 @@ func TestTheSourceThatAnsweredLastIsAskedLast(t *testing.T) {
 }
 
 func TestMemoryIsUsedAgainOnlyAfterItsRelease(t *testing.T) {
-	m := memory{slabs: &Slabs{}}
+	m := memory{slabs: &spare.Bytes{}}
 	first := &m.bytes(12 << 10)[0]
 	other := memory{slabs: m.slabs}
 	if &other.bytes(12 << 10)[0] == first {

@@ -16,6 +16,7 @@ import (
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/spare"
 	"strake/internal/vfs"
 	"strake/internal/yield"
 	"strake/proto/frame"
@@ -106,7 +107,7 @@ type Janitor struct {
 	log     *slog.Logger
 	sources *pool
 	coders  erasure.Set
-	slabs   Slabs
+	slabs   spare.Bytes
 	rebuilt pace
 	scrubs  []*scrub
 

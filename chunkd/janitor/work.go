@@ -8,6 +8,7 @@ import (
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/spare"
 	"strake/internal/yield"
 	"strake/proto/frame"
 	"strake/proto/pb"
@@ -19,7 +20,7 @@ import (
 type Work struct {
 	Device   *Device
 	Coders   *erasure.Set
-	Slabs    *Slabs         // nil: none are kept
+	Slabs    *spare.Bytes   // nil: none are kept
 	Yield    *yield.Yielder // may be nil
 	Remote   Remote
 	Pace     func(ctx context.Context, bytes int64) error // of what is written, unless it is urgent

@@ -1,7 +1,6 @@
 package build
 
 import (
-	"math/bits"
 	"sync"
 
 	"strake/internal/erasure"
@@ -12,13 +11,8 @@ import (
 	"strake/proto/stripe"
 )
 
-const (
-	// column bounds the bytes of one unit that are worked on at once.
-	column = 16 << 10
-	// smallest is the size of the smallest pooled buffer; classes double.
-	smallest = layout.BlockSize
-	classes  = 15 // up to MaxParity x MaxStripePayload
-)
+// column bounds the bytes of one unit that are worked on at once.
+const column = 16 << 10
 
 // zeros pads the last unit. It is never written to.
 var zeros [64 << 10]byte
@@ -29,8 +23,8 @@ type Builder struct {
 
 	coders  *erasure.Set
 	zeroCRC uint32
-	units   sync.Pool                   // *Units
-	parity  [classes]spare.List[[]byte] // of smallest << class bytes
+	units   sync.Pool // *Units
+	parity  spare.Bytes
 }
 
 // New makes a builder.
@@ -91,14 +85,4 @@ func checkPayload(h *stripe.Header, payload [][]byte) error {
 		return bad("%d blocks in %d units of %d blocks", n, units, unit)
 	}
 	return nil
-}
-
-// buffer gives at least n bytes.
-func (b *Builder) buffer(n int) ([]byte, int) {
-	class := max(0, bits.Len(uint(n-1))-bits.Len(smallest-1))
-	p, ok := b.parity[class].Get()
-	if !ok {
-		p = make([]byte, smallest<<class)
-	}
-	return p, class
 }

@@ -16,7 +16,6 @@ type Units struct {
 	padding int                        // pieces at the end of the last data unit that are zeros
 	last    layout.ShardIndex          // the last data unit
 	parity  []byte                     // all parity units; nil when there are none
-	class   int                        // of parity
 }
 
 // Of gives one participant's unit in pieces, to be sent one after another.
@@ -29,7 +28,7 @@ func (u *Units) Release() {
 		u.pieces[s] = u.pieces[s][:0]
 	}
 	if u.parity != nil {
-		u.builder.parity[u.class].Put(u.parity)
+		u.builder.parity.Put(u.parity)
 		u.parity = nil
 	}
 	u.builder.units.Put(u)
@@ -71,7 +70,7 @@ func (u *Units) addParity(h *stripe.Header) {
 	if unit == 0 {
 		return
 	}
-	u.parity, u.class = u.builder.buffer(unit * int(h.Geometry.M))
+	u.parity = u.builder.parity.Get(unit*int(h.Geometry.M), func(n int) []byte { return make([]byte, n) })
 	for m := range int(h.Geometry.M) {
 		s := int(h.Geometry.K) + m
 		u.pieces[s] = append(u.pieces[s][:0], u.parity[m*unit:(m+1)*unit])
