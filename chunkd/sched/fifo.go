@@ -72,7 +72,7 @@ func (f *FIFO) Admit(context.Context, Tag) error { return nil }
 func (f *FIFO) Release(Tag) {}
 
 // Free implements Scheduler.
-func (f *FIFO) Free(Tag) bool { return f.Load() < f.width }
+func (f *FIFO) Free(tag Tag) bool { return f.State(tag).Load < f.width }
 
 // Quantum implements Scheduler.
 func (f *FIFO) Quantum(bool) int { return Quantum }
@@ -87,17 +87,11 @@ func (f *FIFO) Stats() mclock.Stats {
 // QuantumOf implements Scheduler.
 func (f *FIFO) QuantumOf(layout.Class) int { return f.Quantum(false) }
 
-// Quick implements Scheduler: it knows no targets.
-func (f *FIFO) Quick() bool { return false }
-
-// Restraint implements Scheduler.
-func (f *FIFO) Restraint(Tag) mclock.Restraint { return mclock.Unlimited }
-
-// Load implements Scheduler.
-func (f *FIFO) Load() int {
+// State implements Scheduler: FIFO knows neither targets nor limits.
+func (f *FIFO) State(Tag) State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.running + f.waiting
+	return State{Load: f.running + f.waiting}
 }
 
 // enter takes a slot, at once or when one is handed over.

@@ -19,8 +19,8 @@ func TestUncontendedWorkAllocatesNothing(t *testing.T) {
 		if err := f.Do(t.Context(), Tag{}, fn); err != nil {
 			t.Fatal(err)
 		}
-	}); got != 0 || n == 0 || f.Load() != 0 {
-		t.Errorf("%v allocations, %d runs, load %d", got, n, f.Load())
+	}); got != 0 || n == 0 || f.State(Tag{}).Load != 0 {
+		t.Errorf("%v allocations, %d runs, load %d", got, n, f.State(Tag{}).Load)
 	}
 }
 
@@ -45,8 +45,8 @@ func TestWorkIsBoundedAndInOrder(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		if f.Load() != 10 {
-			t.Errorf("load %d, want 10", f.Load())
+		if f.State(Tag{}).Load != 10 {
+			t.Errorf("load %d, want 10", f.State(Tag{}).Load)
 		}
 		if err := f.Do(t.Context(), Tag{}, func() {}); !errors.Is(err, errs.Overloaded) {
 			t.Errorf("an eleventh: got %v, want overloaded", err)
@@ -58,8 +58,8 @@ func TestWorkIsBoundedAndInOrder(t *testing.T) {
 				t.Errorf("order %v", order)
 			}
 		}
-		if most.Load() != 2 || len(order) != 10 || f.Load() != 0 {
-			t.Errorf("at most %d at once, %d ran, load %d", most.Load(), len(order), f.Load())
+		if most.Load() != 2 || len(order) != 10 || f.State(Tag{}).Load != 0 {
+			t.Errorf("at most %d at once, %d ran, load %d", most.Load(), len(order), f.State(Tag{}).Load)
 		}
 	})
 }
@@ -79,8 +79,8 @@ func TestDeadlineAndCancelLeaveNoSlotBehind(t *testing.T) {
 		if err := f.Do(t.Context(), Tag{Deadline: time.Now().Add(time.Millisecond)}, never); !errors.Is(err, errs.Deadline) {
 			t.Errorf("deadline passed while waiting: got %v, want deadline", err)
 		}
-		if f.Load() != 0 {
-			t.Errorf("load %d after all have left", f.Load())
+		if f.State(Tag{}).Load != 0 {
+			t.Errorf("load %d after all have left", f.State(Tag{}).Load)
 		}
 	})
 }
@@ -99,8 +99,8 @@ func TestSlotsSurviveCancelsAtTheHandOff(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if f.Load() != 0 {
-		t.Errorf("load %d after all have left", f.Load())
+	if f.State(Tag{}).Load != 0 {
+		t.Errorf("load %d after all have left", f.State(Tag{}).Load)
 	}
 }
 

@@ -63,8 +63,8 @@ func TestAStoreWaitsForItsTurnAndNotForEver(t *testing.T) {
 		}
 		close(end)
 		synctest.Wait()
-		if q.Load() != 0 {
-			t.Errorf("load %d after all have left", q.Load())
+		if q.State(Tag{}).Load != 0 {
+			t.Errorf("load %d after all have left", q.State(Tag{}).Load)
 		}
 	})
 }

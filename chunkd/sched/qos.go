@@ -257,11 +257,12 @@ func (q *QoS) Free(tag Tag) bool {
 	return q.core.Free(q.now(), mclock.Key{Tenant: tag.Tenant, Class: tag.Class})
 }
 
-// Restraint implements Scheduler.
-func (q *QoS) Restraint(tag Tag) mclock.Restraint {
+// State implements Scheduler.
+func (q *QoS) State(tag Tag) State {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.core.Restraint(q.now(), mclock.Key{Tenant: tag.Tenant, Class: tag.Class})
+	key := mclock.Key{Tenant: tag.Tenant, Class: tag.Class}
+	return State{Load: q.core.Load(), Quick: q.core.Quick(), Restraint: q.core.Restraint(q.now(), key)}
 }
 
 // Quantum implements Scheduler.
@@ -276,20 +277,6 @@ func (q *QoS) QuantumOf(class layout.Class) int {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	return q.core.QuantumOf(class)
-}
-
-// Quick implements Scheduler.
-func (q *QoS) Quick() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.core.Quick()
-}
-
-// Load implements Scheduler.
-func (q *QoS) Load() int {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return q.core.Load()
 }
 
 // Stats implements Scheduler.

@@ -28,8 +28,8 @@ func TestUncontendedQoSAllocatesNothing(t *testing.T) {
 			t.Fatal("not admitted")
 		}
 		q.Release(Tag{Bytes: 4096})
-	}); got != 0 || n == 0 || q.Load() != 0 {
-		t.Errorf("%v allocations, %d runs, load %d", got, n, q.Load())
+	}); got != 0 || n == 0 || q.State(Tag{}).Load != 0 {
+		t.Errorf("%v allocations, %d runs, load %d", got, n, q.State(Tag{}).Load)
 	}
 }
 
@@ -117,8 +117,8 @@ func TestQoSDeadlineAndCancelLeaveNoTurnBehind(t *testing.T) {
 			t.Errorf("deadline passed while waiting: got %v after %v, want deadline", err, time.Since(from))
 		}
 		time.Sleep(2 * time.Second)
-		if q.Load() != 0 {
-			t.Errorf("load %d after all have left", q.Load())
+		if q.State(Tag{}).Load != 0 {
+			t.Errorf("load %d after all have left", q.State(Tag{}).Load)
 		}
 		if err := q.Do(t.Context(), Tag{Deadline: time.Now().Add(time.Millisecond)}, never); !errors.Is(err, errs.Deadline) {
 			t.Errorf("1 ms on a device that takes a second: got %v, want deadline", err)
@@ -184,8 +184,8 @@ func TestTurnsSurviveCancelsAtTheHandOff(t *testing.T) {
 			t.Errorf("%v: %d bytes held, %d at the gate", f.Key, f.HeldBytes, f.AtGate)
 		}
 	}
-	if q.Load() != 0 || q.core.Check() != nil {
-		t.Errorf("load %d after all have left: %v", q.Load(), q.core.Check())
+	if q.State(Tag{}).Load != 0 || q.core.Check() != nil {
+		t.Errorf("load %d after all have left: %v", q.State(Tag{}).Load, q.core.Check())
 	}
 }
 

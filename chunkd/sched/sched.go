@@ -24,6 +24,13 @@ type Tag struct {
 	Deadline time.Time // answered Deadline when it can't be done before; zero: none
 }
 
+// State is what a reply tells its client of the device.
+type State struct {
+	Load      int              // pieces that run or wait
+	Quick     bool             // a class with a latency target is in use
+	Restraint mclock.Restraint // whether the work has a limit, and waits for it
+}
+
 // Scheduler orders the work of one device. Safe for concurrent use.
 type Scheduler interface {
 	// Do waits for its turn, then runs fn on the caller's goroutine. Errors, with
@@ -40,17 +47,13 @@ type Scheduler interface {
 	Release(tag Tag)
 	// Free tells whether Do would probably run such work at once.
 	Free(tag Tag) bool
-	// Restraint tells whether such work has a limit, and waits for it.
-	Restraint(tag Tag) mclock.Restraint
+	// State is how the device stands for such work. Each reply asks, so it is one call.
+	State(tag Tag) State
 	// Quantum is how many bytes a piece of work should have now: a read at most
 	// Quantum, a write at most mclock.MaxWrite.
 	Quantum(write bool) int
 	// QuantumOf is the same for the reads of one class.
 	QuantumOf(class layout.Class) int
-	// Quick tells whether a class with a latency target is in use.
-	Quick() bool
-	// Load is the number of pieces that run or wait.
-	Load() int
 	// Stats gives the figures so far.
 	Stats() mclock.Stats
 }

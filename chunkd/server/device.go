@@ -150,7 +150,7 @@ func (ds *devices) nearest(ref frame.ShardRef) *device {
 // restraint tells what their limit does to such requests, of all devices together.
 func (ds *devices) restraint(r *request) (most mclock.Restraint) {
 	for _, d := range ds.all {
-		most = max(most, d.Sched.Restraint(r.tag(false, 0)))
+		most = max(most, d.Sched.State(r.tag(false, 0)).Restraint)
 	}
 	return most
 }

@@ -130,15 +130,16 @@ func (r *request) ended(from time.Time) time.Duration {
 func (r *request) served() {
 	if r.dev != nil {
 		r.reply.Incarnation = r.dev.Store.Incarnation()
-		r.reply.Load = uint32(r.dev.Sched.Load())
+		state := r.dev.Sched.State(r.tag(false, 0))
+		r.reply.Load, r.reply.Quick = uint32(state.Load), state.Quick
 		if r.Kind == frame.Read && r.Class != layout.ClassBackground && !r.service() {
 			r.dev.noteRead(r.received)
 		}
 		r.reply.Reading = r.dev.reading(r.received)
-		if r.reply.Quick = r.dev.Sched.Quick(); r.reply.Quick {
+		if state.Quick {
 			r.dev.yield.Ask()
 		}
-		r.restrained(r.dev.Sched.Restraint(r.tag(false, 0)))
+		r.restrained(state.Restraint)
 	}
 }
 
