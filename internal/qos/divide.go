@@ -51,3 +51,15 @@ func (r Rate) Divide(demand []Rate) []Rate {
 	}
 	return parts
 }
+
+// Toward smooths a demand: it moves half of the way to what was heard.
+func (r Rate) Toward(heard Rate) Rate {
+	half := func(a, b int64) int64 { return a/2 + min(max(0, b), MaxBytes)/2 }
+	return Rate{Bytes: half(r.Bytes, heard.Bytes), Ops: half(r.Ops, heard.Ops)}
+}
+
+// Near tells whether two parts differ by an eighth at most, which is not worth a change.
+func (r Rate) Near(o Rate) bool {
+	near := func(a, b int64) bool { return max(a, b)-min(a, b) <= max(a, b)/8 }
+	return near(r.Bytes, o.Bytes) && near(r.Ops, o.Ops)
+}

@@ -68,20 +68,14 @@ func (s *shares) heard(own []layout.DeviceID, r *pb.HeartbeatRequest) {
 		if !slices.Contains(own, k.device) || d.GetClass() > 255 {
 			continue
 		}
-		s.wanted[k] = smoothed(s.wanted[k], d.GetWanted())
-		s.served[k] = smoothed(s.served[k], d.GetServed())
+		s.wanted[k] = s.wanted[k].Toward(rateIn(d.GetWanted()))
+		s.served[k] = s.served[k].Toward(rateIn(d.GetServed()))
 	}
 	for _, c := range r.GetCapacities()[:min(len(r.GetCapacities()), state.MaxServerDevices)] {
 		if slices.Contains(own, layout.DeviceID(c.GetDevice())) {
 			s.capacities[layout.DeviceID(c.GetDevice())] = c
 		}
 	}
-}
-
-// smoothed moves a figure half of the way to what was heard.
-func smoothed(old qos.Rate, now *pb.Rate) qos.Rate {
-	half := func(a, b int64) int64 { return a/2 + min(max(0, b), qos.MaxBytes)/2 }
-	return qos.Rate{Bytes: half(old.Bytes, now.GetBytes()), Ops: half(old.Ops, now.GetOps())}
 }
 
 // divide gives each of the devices that are up its part of what classes have in the
@@ -157,11 +151,9 @@ func (s *shares) adds(c claim, devices []layout.DeviceID) bool {
 		exact(c.limit.Bytes, sum.limit.Bytes) && exact(c.limit.Ops, sum.limit.Ops)
 }
 
-// near tells whether two parts differ by less than an eighth.
+// near tells whether two parts hardly differ.
 func near(a, b part) bool {
-	close := func(x, y int64) bool { return max(x, y)-min(x, y) <= max(x, y)/8 }
-	return close(a.reservation.Bytes, b.reservation.Bytes) && close(a.reservation.Ops, b.reservation.Ops) &&
-		close(a.limit.Bytes, b.limit.Bytes) && close(a.limit.Ops, b.limit.Ops)
+	return a.reservation.Near(b.reservation) && a.limit.Near(b.limit)
 }
 
 // of lists the parts of a server's devices.
