@@ -23,11 +23,15 @@ const (
 	promiseWindow, promiseWindows = 10, 5
 	// By what part a promise may be missed. A reservation is a floor: more is no miss.
 	limitBar, weightsBar, reservationBar = 0.03, 0.10, 0.05
+	// shallowFloor is what 16 reads must get of their limit. They are known to miss its bar.
+	shallowFloor = 0.8
 )
 
 // Each device keeps its part of a promise to a load that has work waiting there. A shallow
-// one leaves some devices without now and then, and idle time earns no credit.
+// one leaves some devices without now and then.
 var promiseDepth = flag.Int("promises.depth", 256, "reads that each load of BenchmarkPromises has under way")
+
+func deepReads() Case { return Case{Block: 256 * kib, Depth: *promiseDepth, Random: true} }
 
 // BenchmarkPromises is for people: what real processes get of reservations, limits and
 // weights on six emulated devices, two loads of 256 KiB reads beside each other. The volume
@@ -54,7 +58,8 @@ func BenchmarkPromises(b *testing.B) {
 	if p.volume, err = p.readVolume(b.Context()); err != nil {
 		b.Fatal(err)
 	}
-	b.Run("limit", p.limit)
+	b.Run("limit", func(b *testing.B) { p.limit(b, deepReads(), 1-limitBar) })
+	b.Run("shallow", func(b *testing.B) { p.limit(b, Case{Block: mib, Depth: 16, Random: true}, shallowFloor) })
 	b.Run("weights", p.weights)
 	b.Run("reservation", p.reservation)
 }
@@ -81,7 +86,7 @@ func (p *promises) set(b *testing.B, name string, change func(*client.Class)) {
 
 // run has processes read in classes at once, each as fast as it can, and gives their
 // bytes a second: medians of the windows.
-func (p *promises) run(b *testing.B, classes ...string) []float64 {
+func (p *promises) run(b *testing.B, reads Case, classes ...string) []float64 {
 	b.Helper()
 	rates := make([]float64, len(classes))
 	var group errgroup.Group
@@ -91,7 +96,8 @@ func (p *promises) run(b *testing.B, classes ...string) []float64 {
 			b.Fatal(err)
 		}
 		defer h.dismiss()
-		j := job{Cell: p.target.address, Volume: p.volume, Case: Case{Block: 256 * kib, Depth: *promiseDepth, Random: true, Class: class}, Size: p.Size, Seed: uint64(i), Clients: 1, Gen: readGen}
+		reads.Class = class
+		j := job{Cell: p.target.address, Volume: p.volume, Case: reads, Size: p.Size, Seed: uint64(i), Clients: 1, Gen: readGen}
 		if _, err := h.do(b.Context(), order{Do: orderOpen, Job: &j}); err != nil {
 			b.Fatal(err)
 		}
@@ -134,14 +140,14 @@ func kept(b *testing.B, promise string, got, least, most float64) {
 }
 
 // limit has a class read alone that may have a quarter of the devices.
-func (p *promises) limit(b *testing.B) {
+func (p *promises) limit(b *testing.B, reads Case, least float64) {
 	const limit = 90 * mib
 	p.set(b, "training", func(c *client.Class) { c.Limit.Bytes = limit })
 	defer p.set(b, "training", func(c *client.Class) { c.Limit.Bytes = 0 })
 	for range b.N {
-		got := p.run(b, "training")
+		got := p.run(b, reads, "training")
 		b.ReportMetric(got[0]/limit, "of-the-limit")
-		kept(b, "the limit", got[0]/limit, 1-limitBar, 1+limitBar)
+		kept(b, "the limit", got[0]/limit, least, 1+limitBar)
 	}
 }
 
@@ -149,7 +155,7 @@ func (p *promises) limit(b *testing.B) {
 func (p *promises) weights(b *testing.B) {
 	p.set(b, "checkpoint", func(c *client.Class) { c.Weight = 200 })
 	for range b.N {
-		got := p.run(b, "training", "checkpoint")
+		got := p.run(b, deepReads(), "training", "checkpoint")
 		b.ReportMetric(got[1]/got[0], "ratio-of-2")
 		b.ReportMetric((got[0]+got[1])/mib, "MiB/s")
 		kept(b, "the ratio of the weights", got[1]/got[0]/2, 1-weightsBar, 1+weightsBar)
@@ -180,7 +186,7 @@ func (p *promises) reservation(b *testing.B) {
 		b.Fatal(err)
 	}
 	for range b.N {
-		got := p.run(b, "training", "checkpoint")
+		got := p.run(b, deepReads(), "training", "checkpoint")
 		b.ReportMetric(got[0]/float64(ask.Rate.Bytes), "of-the-reservation")
 		b.ReportMetric(float64(ask.Rate.Bytes)/mib, "reserved-MiB/s")
 		b.ReportMetric(got[1]/mib, "other-MiB/s")

@@ -59,13 +59,15 @@ func (c *Core) ParamsOf(k Key) Params {
 
 // adopt changes a flow's parameters. What it got ahead of its limit, or by its
 // reservation, stays on its account: parts of cell-wide figures change each second, and
-// each change would let one piece more through.
+// each change would let one piece more through. So does what it has saved of its limit.
 func (c *Core) adopt(now time.Duration, f *flow, p Params) {
 	if f.params == p {
 		c.place(now, f) // the class's target may be another
 		return
 	}
 	at := now - c.behind
+	f.reserve.raise(at)
+	f.limit.raise(now - burst)
 	f.reserve, f.limit = f.reserve.rescaled(at, f.params.Reservation, p.Reservation), f.limit.rescaled(now, f.params.Limit, p.Limit)
 	f.params = p
 	f.p = max(f.p, c.virtual)
@@ -89,7 +91,7 @@ func (c *Core) newFlow(now time.Duration, k Key) *flow {
 		c.stat.refused++
 		return nil
 	}
-	f := &flow{key: k, params: c.ParamsOf(k), idleSince: now - slack - 1, throttledFrom: -1}
+	f := &flow{key: k, params: c.ParamsOf(k), limit: tag{now, now}, idleSince: now - slack - 1, throttledFrom: -1}
 	c.flows[k] = f
 	c.order = append(c.order, f)
 	return f

@@ -29,9 +29,9 @@
 // Where this differs from the paper. P is virtual time (start-time fair queueing)
 // and not wall time, so that a flow which comes back need not shift the tags of
 // all others. A tag may lag behind the clock by a named bound only (catchUp,
-// slack), else a flow that was hindered for a second would then hinder all others
-// for one. At least a twentieth of the device goes by weight even when too much
-// is reserved (floorShare): an admission control whose figure of the capacity was
+// slack, burst), else a flow that was hindered for a second would then hinder all
+// others for one. At least a twentieth of the device goes by weight even when too
+// much is reserved (floorShare): an admission control whose figure of the capacity was
 // wrong must not starve anybody.
 //
 // Concurrency follows latency (Width): more while most requests are quicker than

@@ -13,10 +13,16 @@ type Key struct {
 }
 
 const (
-	// slack is how far tags may lag behind the clock for a flow that was busy a
+	// slack is how far R tags may lag behind the clock for a flow that was busy a
 	// moment ago. It makes up for late timers and for the gap between a reply and
-	// the next request; a limit is exceeded by no more than this, once.
+	// the next request.
 	slack = 10 * time.Millisecond
+	// burst is how far L tags may lag: a load with few requests under way is now at one
+	// device and now at another, and would lose each one's part of its limit in between.
+	// A limit is exceeded by no more than this, once: by 2.5 % over ten seconds.
+	burst = 250 * time.Millisecond
+	// away: a flow idle for so long comes back without a burst.
+	away = time.Second
 	// catchUp is for how long a reservation that couldn't be met is made good.
 	catchUp = 100 * time.Millisecond
 	// forgiven: a flow idle for so long comes back without debts by weight.
@@ -67,20 +73,24 @@ func (t *tag) advance(r Rate, n, ops int64) {
 	}
 }
 
-// rescaled is a tag after a change of its rate: as many units ahead of a time as before,
-// at the new rate, and never behind.
+// rescaled is a tag after a change of its rate: as many units ahead of a time or behind
+// it as before, at the new rate.
 func (t tag) rescaled(from time.Duration, old, now Rate) tag {
 	unit := func(at time.Duration, old, now int64) time.Duration {
-		if at <= from || old == 0 || now == 0 {
+		switch {
+		case old == now:
+			return at
+		case old == 0, now == 0:
 			return from
 		}
-		return from + min(longest, time.Duration(float64(at-from)*float64(old)/float64(now)))
+		ahead := float64(at-from) * float64(old) / float64(now)
+		return from + time.Duration(min(max(ahead, -longest), longest))
 	}
 	return tag{unit(t.bytes, old.Bytes, now.Bytes), unit(t.ops, old.Ops, now.Ops)}
 }
 
-// longest bounds how far a tag lies ahead after a change.
-const longest = time.Hour
+// longest bounds how far a tag lies from the clock after a change.
+const longest = float64(time.Hour)
 
 // perSecond is how long n units take at a rate, rounded up.
 func perSecond(n, rate int64) time.Duration {
@@ -104,14 +114,17 @@ func (f *flow) forgettable(now, behind time.Duration) bool {
 }
 
 // activate prepares the tags of a flow whose queue was empty. Time that it was
-// idle gives no credit, see slack.
+// idle gives no credit beyond slack and burst.
 func (f *flow) activate(now, behind time.Duration, virtual int64) {
 	floor := now
 	if f.running > 0 || now-f.idleSince <= slack {
 		floor = now - slack
 	}
 	f.reserve.raise(floor - behind)
-	f.limit.raise(floor)
+	if f.running == 0 && now-f.idleSince > away {
+		f.limit.raise(now)
+	}
+	f.limit.raise(now - burst)
 	if f.running == 0 && now-f.idleSince > forgiven {
 		f.p = virtual
 	}
@@ -123,7 +136,7 @@ func (f *flow) charge(now time.Duration, r *Request, reserved bool, cost int64) 
 	if reserved {
 		f.reserve.advance(f.params.Reservation, int64(r.Bytes), r.ops())
 	}
-	f.limit.raise(now - slack)
+	f.limit.raise(now - burst)
 	f.limit.advance(f.params.Limit, int64(r.Bytes), r.ops())
 	f.p += cost * weightScale / int64(f.params.Weight)
 }
