@@ -1,112 +1,67 @@
 package mclock
 
 import (
+	"fmt"
 	"testing"
-	"time"
-
-	"strake/internal/qos"
 )
 
-// cluster is servers of one device each. A job's load comes to them unevenly; a
-// greedy one of a thousand times its weight wants all of each.
-type cluster struct {
-	disks []*disk
-	jobs  []*load // by disk
-	total int64   // that is reserved for the job, operations a second
-	last  []qos.Rate
+// outcome is what a job got of its rate in three windows: under a steady skew, right after
+// all of it moved to other devices, and in the next.
+type outcome struct{ steady, moved, later float64 }
+
+func contest(j job, by rule) outcome {
+	c := newCell(j, by)
+	steady := c.run(window)
+	c.first = j.devices / 2
+	return outcome{steady, c.run(window), c.run(window)}
 }
 
-// newCluster makes n servers of 1000 operations a second; hot of them get 90 % of
-// the job's requests.
-func newCluster(t *testing.T, n, hot int, total int64) *cluster {
-	c := &cluster{total: total, last: make([]qos.Rate, n)}
-	for range n {
-		job := &load{Key: flowOf(one, 1), bytes: 4096}
-		greedy := &load{Key: flowOf(four, 1), bytes: 4096, depth: 64}
-		d := newDisk(t, Options{}, job, greedy).perOp(1000)
-		d.set(four, Params{Weight: 1000})
-		c.disks, c.jobs = append(c.disks, d), append(c.jobs, job)
-	}
-	c.skew(0, hot)
-	return c
+func (o outcome) String() string {
+	return fmt.Sprintf("%.2f / %.2f / %.2f", o.steady, o.moved, o.later)
 }
 
-// skew has servers from a first on get 90 % of the job's requests.
-func (c *cluster) skew(first, hot int) {
-	n := len(c.jobs)
-	for i, job := range c.jobs {
-		rate := 0.1 * float64(c.total) / float64(n-hot)
-		if (i-first+n)%n < hot {
-			rate = 0.9 * float64(c.total) / float64(hot)
-		}
-		job.every, job.next = time.Duration(float64(time.Second)/rate), c.disks[i].now
+// between fails unless each window has its least, and none more than most.
+func (o outcome) between(t *testing.T, what string, least outcome, most float64) {
+	t.Helper()
+	if o.steady < least.steady || o.moved < least.moved || o.later < least.later || max(o.steady, o.moved, o.later) > most {
+		t.Errorf("%s: %v, want from %v to %.2f", what, o, least, most)
 	}
 }
 
-// second runs all servers for one. With divided, the parts then follow what was
-// asked for, as the metadata leader has them do; else they are even.
-func (c *cluster) second(divided bool) {
-	demand := make([]qos.Rate, len(c.disks))
-	for i, d := range c.disks {
-		d.run(time.Second)
-		for _, f := range d.core.Stats().Flows {
-			if f.Class == one {
-				demand[i].Ops = int64(f.Reads) - c.last[i].Ops + int64(f.Waiting)
-				c.last[i].Ops = int64(f.Reads)
+// TestDividingByDemandKeepsPromisesOverSkewedServers, beside dmClock: 90 % of a job's reads
+// go to a tenth of the devices. The bars hold for a deep load, whatever its clients. They
+// are missed right after the skew moved, and by a shallow load: there floors keep that from
+// getting worse. With -v it prints the table of docs/performance.md.
+func TestDividingByDemandKeepsPromisesOverSkewedServers(t *testing.T) {
+	t.Log("| devices | reads | clients (idle) | reservation | limit | dmClock, one tag | a tag for each client |")
+	for _, j := range []job{
+		{devices: 10, depth: 256, clients: 1},
+		{devices: 10, depth: 256, clients: 16},
+		{devices: 10, depth: 256, clients: 16, idle: 8},
+		{devices: 40, depth: 1024, clients: 1},
+		{devices: 40, depth: 1024, clients: 64},
+		{devices: 40, depth: 256, clients: 1},
+		{devices: 10, depth: 16, clients: 1},
+		{devices: 10, depth: 16, clients: 16},
+	} {
+		j.hot, j.quanta, j.rate = j.devices/10, 1, int64(j.devices)*5*mib
+		limit := contest(j, newByDemand(t, j))
+		j.reserved = true
+		reservation := contest(j, newByDemand(t, j))
+		shared, apart := contest(j, newDMClock(j, 1)), contest(j, newDMClock(j, j.clients))
+		row := fmt.Sprintf("| %d | %d | %d (%d) |", j.devices, j.depth, j.clients, j.idle)
+		t.Logf("%s %v | %v | %v | %v |", row, reservation, limit, shared, apart)
+
+		least := func(bar float64) outcome {
+			if j.depth < 25*j.devices {
+				return outcome{0.9, 0.7, 0.9}
 			}
+			return outcome{bar, 0.85, bar}
 		}
-	}
-	if !divided {
-		demand = make([]qos.Rate, len(c.disks))
-	}
-	for i, part := range (qos.Rate{Ops: c.total}).Divide(demand) {
-		c.disks[i].set(one, Params{Reservation: part, Weight: 1})
-	}
-}
-
-// served is what the job got since the last reset.
-func (c *cluster) served() (sum int64) {
-	for _, job := range c.jobs {
-		sum += job.ops
-	}
-	return sum
-}
-
-func (c *cluster) reset() {
-	for _, d := range c.disks {
-		d.reset()
-	}
-}
-
-// TestDividingByDemandMeetsAReservationOverSkewedServers: 90 % of a job's requests
-// go to a tenth of the servers. Even parts give it little more than a fifth of what
-// was reserved; parts that follow demand give it all, also when the skew moves.
-func TestDividingByDemandMeetsAReservationOverSkewedServers(t *testing.T) {
-	for _, n := range []int{10, 20, 40} {
-		hot := n / 10
-		total := int64(900 * hot)
-		even, divided := newCluster(t, n, hot, total), newCluster(t, n, hot, total)
-		for range 3 {
-			even.second(false)
-			divided.second(true)
+		reservation.between(t, row+" reservation", least(0.95), 1.05)
+		limit.between(t, row+" limit", least(0.97), 1.03)
+		if j.clients == 1 { // the paper's case: a reference that fails it is no opponent
+			shared.between(t, row+" dmClock", outcome{0.99, 0.99, 0.99}, 1.01)
 		}
-		even.reset()
-		divided.reset()
-		for range 5 {
-			even.second(false)
-			divided.second(true)
-		}
-		if got := float64(even.served()) / float64(5*total); got > 0.4 {
-			t.Errorf("%d servers, even parts: %.2f of the reservation, so that this test shows nothing", n, got)
-		}
-		within(t, "divided by demand", float64(divided.served()), float64(5*total), 0.05)
-		divided.skew(n/2, hot)
-		divided.second(true)
-		divided.second(true)
-		divided.reset()
-		for range 5 {
-			divided.second(true)
-		}
-		within(t, "two seconds after the skew moved", float64(divided.served()), float64(5*total), 0.05)
 	}
 }

@@ -67,6 +67,27 @@ func TestLimitsAreKept(t *testing.T) {
 	}
 }
 
+// TestWhatWasSavedKeepsALimitWithinItsBar: a flow asks for a tenth of its limit, then for all.
+func TestWhatWasSavedKeepsALimitWithinItsBar(t *testing.T) {
+	modest := &load{Key: flowOf(one, 1), bytes: 4096, every: 20 * ms, until: window}
+	greedy := &load{Key: flowOf(one, 1), bytes: 4096, depth: 64, from: window}
+	d := newDisk(t, Options{}, modest, greedy)
+	d.set(one, Params{Limit: Rate{Ops: 500}})
+	d.warmed(window, window)
+	within(t, "500 ops/s", float64(greedy.ops), 5000, 0.03)
+}
+
+// TestAShallowLoadGetsMostOfItsLimit: 16 reads of 1 MiB often leave one of six devices
+// without work. With no burst they get three quarters.
+func TestAShallowLoadGetsMostOfItsLimit(t *testing.T) {
+	j := job{devices: 6, clients: 1, depth: 16, quanta: 4, rate: 90 * mib}
+	got := newCell(j, newByDemand(t, j)).run(20 * window)
+	t.Logf("%.2f of the limit; by delta and rho %.2f", got, newCell(j, newDMClock(j, 1)).run(20*window))
+	if got < 0.83 || got > 1 {
+		t.Errorf("%.3f of the limit, want 0.83 to 1", got)
+	}
+}
+
 // TestTenantsShareNoLimit: each tenant's flow has the class's figures for itself.
 func TestTenantsShareNoLimit(t *testing.T) {
 	a := &load{Key: flowOf(one, 1), bytes: 4096, depth: 4}

@@ -1,0 +1,66 @@
+package mclock
+
+import (
+	"slices"
+	"sort"
+	"time"
+)
+
+// dmClock is the rule of the paper's section 3.2. Each device knows the whole figure. With
+// a request a client says how many of its requests other devices have served since its last
+// to this one, plus one: delta counts all, rho those served by reservation. On arrival
+//
+//	R = max(R + rho/reservation, now)
+//	L = max(L + delta/limit, now)
+//
+// Beside a rival of overwhelming weight a job is served when R is due and only then, so rho
+// is delta; alone under a limit it is served when L is due. One tag thus stands for either.
+//
+// The paper promises to a client, strake to a tenant. Either its clients share one tag at
+// a device, or each has its own and an even part of the figure.
+type dmClock struct {
+	each      time.Duration     // what a quantum takes at a tag's rate
+	tags      [][]time.Duration // by client, or one for all, and device
+	elsewhere [][]int           // delta less one, by client and device
+	queues    [][]tagged        // by device, in the order of tags
+}
+
+type tagged struct {
+	*read
+	due time.Duration
+}
+
+func newDMClock(j job, tags int) *dmClock {
+	d := &dmClock{each: perSecond(MaxQuantum, j.rate/int64(tags)), queues: make([][]tagged, j.devices)}
+	for range tags {
+		d.tags = append(d.tags, make([]time.Duration, j.devices))
+	}
+	for range j.clients {
+		d.elsewhere = append(d.elsewhere, make([]int, j.devices))
+	}
+	return d
+}
+
+func (d *dmClock) send(now time.Duration, r *read) {
+	delta := 1 + d.elsewhere[r.client][r.device]
+	d.elsewhere[r.client][r.device] = 0
+	tag, q := &d.tags[r.client%len(d.tags)][r.device], d.queues[r.device]
+	*tag = max(*tag+time.Duration(delta)*d.each, now)
+	at := sort.Search(len(q), func(i int) bool { return q[i].due > *tag })
+	d.queues[r.device] = slices.Insert(q, at, tagged{r, *tag})
+}
+
+func (d *dmClock) serve(now time.Duration) (served []*read) {
+	for device, q := range d.queues {
+		if len(q) == 0 || q[0].due > now {
+			continue
+		}
+		served, d.queues[device] = append(served, q[0].read), q[1:]
+		for other := range d.queues {
+			if other != device {
+				d.elsewhere[q[0].client][other]++
+			}
+		}
+	}
+	return served
+}
