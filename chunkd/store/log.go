@@ -183,14 +183,14 @@ func (l *appendLog) waitForMove() error {
 	return l.moveErr
 }
 
-// batch writes and syncs as many records as fit into f and a turn at pos, in one call. A
+// batch writes and syncs as many records as fit into f at pos, up to maxRun. A
 // failed write latches: which LSNs are on the disk is then unknown, and the files
 // were written before, so that a disk that is merely full can't fail here.
 func (l *appendLog) batch(f *logFile, pos int64, records []*record) (int, error) {
-	first, end, n, longest := l.next, pos, 0, maxBatch(l.own)
+	first, end, n := l.next, pos, 0
 	for ; n < len(records); n++ {
 		r := records[n]
-		if most := end + r.length(); most > f.size || n > 0 && most-pos > longest {
+		if most := end + r.length(); most > f.size || n > 0 && most-pos > maxRun {
 			break
 		}
 		r.head.LSN, r.head.First = l.next, first
@@ -200,13 +200,24 @@ func (l *appendLog) batch(f *logFile, pos int64, records []*record) (int, error)
 		end += r.length()
 	}
 	whole := l.laidOut(records[:n], (end-pos+f.step-1)&^(f.step-1))
-	var err error
-	l.own.Turn(len(whole), func() { _, err = f.file.WriteDirect(whole, pos, !planted.Is(planted.AckBeforeFsync)) })
-	if err != nil {
+	if err := l.put(f.file, whole, pos); err != nil {
 		return 0, l.dev.fail(fmt.Errorf("write log: %w", err))
 	}
 	l.settled(f, pos+int64(len(whole)), records[:n])
 	return n, nil
+}
+
+// put makes a batch durable: in one call, unless that would keep the device from others for
+// longer than a piece.
+func (l *appendLog) put(file vfs.File, batch []byte, pos int64) (err error) {
+	if len(batch) <= l.own.Piece() {
+		l.own.Turn(len(batch), func() { _, err = file.WriteDirect(batch, pos, !planted.Is(planted.AckBeforeFsync)) })
+		return err
+	}
+	if err = writeInTurns(l.own, file, batch, pos); err == nil {
+		l.own.Turn(0, func() { err = file.Sync() })
+	}
+	return err
 }
 
 // laidOut puts a batch together as it will stand in the log, padded to length.

@@ -1,5 +1,10 @@
 package store
 
+import (
+	"strake/internal/layout"
+	"strake/internal/vfs"
+)
+
 // Queue is the device's scheduler for what the store does by itself: it writes
 // the log and the index and moves units, in pieces between which others get their
 // turns. (A large unit's turns are its Append's.) Safe for concurrent use.
@@ -20,9 +25,18 @@ type atOnce struct{}
 func (atOnce) Piece() int           { return maxRun }
 func (atOnce) Turn(_ int, w func()) { w() }
 
-// leastBatch is the longest batch of the log that is written in one turn however
-// short pieces are: its latency is paid once for all that it holds.
+// writeInTurns writes p past the page cache, each piece in its turn.
+func writeInTurns(q Queue, file vfs.File, p []byte, at int64) (err error) {
+	for len(p) > 0 && err == nil {
+		n := min(len(p), max(layout.BlockSize, q.Piece()&^(layout.BlockSize-1)))
+		q.Turn(n, func() { _, err = file.WriteDirect(p[:n], at, false) })
+		p, at = p[n:], at+int64(n)
+	}
+	return err
+}
+
+// leastBatch is how many bytes are worth a sync of their own, however short pieces are.
 const leastBatch = 32 << 10
 
-// maxBatch is how long a batch of the log may be now; a longer record is one alone.
+// maxBatch is how much the index may write now before it is synced.
 func maxBatch(q Queue) int64 { return int64(min(maxRun, max(leastBatch, q.Piece()))) }

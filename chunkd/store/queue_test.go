@@ -150,22 +150,19 @@ func TestTheStoresOwnWritesTakeTurns(t *testing.T) {
 	ok(t, s.Close())
 }
 
-// TestALongRecordIsABatchAlone: one that is longer than a turn's batch is written.
-func TestALongRecordIsABatchAlone(t *testing.T) {
-	q := newLoneQueue(4096)
-	fsys := formatted(t, newMem())
-	s, err := Open(fsys, format.Superblock{}, Options{Queue: q, LogBytes: 16 << 20})
+func TestALongBatchOfTheLogGoesInPiecesAndIsDurable(t *testing.T) {
+	const piece = 16 << 10
+	q, mem := newLoneQueue(piece), newMem()
+	s, err := Open(formatted(t, mem), format.Superblock{}, Options{Queue: q, LogBytes: 16 << 20})
 	ok(t, err)
-	ok(t, s.Create(testSpec(1)))
-	for n := range 3 {
-		ok(t, s.Append(unitOf(1, 5, layout.Seq(n+1), layout.ShardOffset(n)*(64<<10), 64<<10)))
-	}
+	list := appended(t, s, 40, 4096)
 	synced(t, s, 1)
-	q.mu.Lock()
-	if n := len(slices.DeleteFunc(slices.Clone(q.turns), func(n int) bool { return n <= 64<<10 })); n != 3 {
-		t.Errorf("turns of %v, want three of more than 64 KiB", q.turns)
+	if longest, _ := q.taken(); longest != piece {
+		t.Errorf("turns of up to %d bytes, want %d", longest, piece)
 	}
-	q.mu.Unlock()
+	after := opened(t, mem.CrashClone(nil, 0))
+	checkAll(t, after, list)
+	ok(t, after.Close())
 	ok(t, s.Close())
 }
 

@@ -3,7 +3,6 @@ package store
 import (
 	"math/bits"
 
-	"strake/internal/layout"
 	"strake/internal/spare"
 	"strake/internal/vfs"
 )
@@ -62,23 +61,13 @@ func (r *runs) flush() (err error) {
 		for _, u := range r.units {
 			n += copy(buf[n:], u)
 		}
-		err = r.direct(buf[:n])
+		err = writeInTurns(r.own, r.file, buf[:n], r.at)
 		r.bufs.Put(buf)
 	default:
 		err = r.cached()
 	}
 	clear(r.units)
 	r.units, r.bytes = r.units[:0], 0
-	return err
-}
-
-// direct writes a long run past the page cache, each piece in its turn.
-func (r *runs) direct(p []byte) (err error) {
-	for at := r.at; len(p) > 0 && err == nil; {
-		n := min(len(p), max(layout.BlockSize, r.own.Piece()&^(layout.BlockSize-1)))
-		r.own.Turn(n, func() { _, err = r.file.WriteDirect(p[:n], at, false) })
-		p, at = p[n:], at+int64(n)
-	}
 	return err
 }
 
