@@ -5,8 +5,10 @@ import (
 	"context"
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
 
+	"strake/chunkd/socket"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/yield"
@@ -20,9 +22,9 @@ const callTimeout = 20 * time.Second
 // at a time. After an error it is of no more use.
 type link struct {
 	nc     net.Conn
-	in     *bufio.Reader
+	sock   *socket.Socket // over nc
+	in     *bufio.Reader  // over sock
 	handle layout.TokenHandle
-	yield  *yield.Yielder
 	id     uint64
 	out    []byte // the request's header and meta
 	meta   []byte // of the last reply
@@ -32,12 +34,13 @@ type link struct {
 type dialFunc func(ctx context.Context, addr string) (net.Conn, error)
 
 // connect opens a link and says hello.
-func connect(ctx context.Context, dial dialFunc, addr string, cell layout.CellID) (*link, error) {
+func connect(ctx context.Context, dial dialFunc, addr string, cell layout.CellID, y *yield.Yielder) (*link, error) {
 	nc, err := dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	l := &link{nc: nc, in: bufio.NewReaderSize(nc, 64<<10)}
+	sock := socket.New(nc, new(atomic.Uint64), y)
+	l := &link{nc: nc, sock: sock, in: bufio.NewReader(sock)}
 	hello := frame.HelloBody{Cell: cell}
 	meta, err := l.call(ctx, &frame.Request{Kind: frame.Hello}, hello.AppendTo(nil), nil)
 	if err == nil {
@@ -65,13 +68,8 @@ func (l *link) call(ctx context.Context, req *frame.Request, meta, into []byte) 
 	if reply.Payload != len(into) {
 		return nil, errs.New(errs.Unavailable, req.Kind.String(), "a payload of %d bytes, want %d", reply.Payload, len(into))
 	}
-	for len(into) > 0 {
-		n, err := io.ReadFull(l.in, into[:l.yield.Limit(len(into))])
-		if err != nil {
-			return nil, broken(ctx, err)
-		}
-		into = into[n:]
-		l.yield.After(n)
+	if _, err := io.ReadFull(l.in, into); err != nil {
+		return nil, broken(ctx, err)
 	}
 	return l.meta, nil
 }
@@ -103,7 +101,7 @@ func (l *link) send(ctx context.Context, req *frame.Request, meta []byte) (frame
 	defer context.AfterFunc(ctx, func() { l.nc.SetDeadline(time.Unix(1, 0)) })()
 	l.out = append(append(l.out[:0], make([]byte, frame.HeaderLen)...), meta...)
 	req.Encode(l.out, meta)
-	if _, err := l.nc.Write(l.out); err != nil {
+	if err := l.sock.Write(l.out); err != nil {
 		return frame.Reply{}, err
 	}
 	var head [frame.HeaderLen]byte

@@ -36,11 +36,10 @@ func (p *pool) with(ctx context.Context, addr string, do func(*link) error) erro
 			return err
 		}
 	}
-	l, err := connect(ctx, p.dial, addr, p.cell)
+	l, err := connect(ctx, p.dial, addr, p.cell, p.yield)
 	if err != nil {
 		return err
 	}
-	l.yield = p.yield
 	err = do(l)
 	p.put(addr, l, err)
 	return err

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"strake/chunkd/socket"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -15,7 +16,7 @@ import (
 type conn struct {
 	srv     *Server
 	nc      net.Conn
-	sock    *socket // over nc
+	sock    *socket.Socket // over nc
 	in      input
 	out     batch // replies made on this goroutine, not yet written
 	current *request
@@ -40,7 +41,7 @@ type grant struct {
 const maxGrants = 1024
 
 func newConn(s *Server, nc net.Conn) *conn {
-	c := &conn{srv: s, nc: nc, sock: newSocket(nc, &s.Counters.Calls, s.yield), current: s.getRequest(), slots: make(chan struct{}, s.limits.ConnRequests)}
+	c := &conn{srv: s, nc: nc, sock: socket.New(nc, &s.Counters.Calls, s.yield), current: s.getRequest(), slots: make(chan struct{}, s.limits.ConnRequests)}
 	c.in = input{nc: nc, sock: c.sock, pool: &s.pool, copied: &s.Counters.CopiedBytes, idle: s.limits.Idle, received: time.Now()}
 	c.out = batch{pool: &s.pool, memory: s.memory}
 	return c

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/chunkd/socket"
 	"strake/internal/errs"
 	"strake/proto/frame"
 )
@@ -35,7 +36,7 @@ var (
 // others.
 type input struct {
 	nc       net.Conn
-	sock     *socket // over nc
+	sock     *socket.Socket // over nc
 	pool     *buffers
 	copied   *atomic.Uint64 // bytes, of payloads, for all connections
 	idle     time.Duration

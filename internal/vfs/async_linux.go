@@ -114,9 +114,7 @@ func (a *async) transfer(opcode uint16, fd uintptr, p []byte, off int64, flags i
 	c.flags, c.opcode, c.fd, c.off = uint32(flags), opcode, uint32(fd), off
 	c.buf, c.n = uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p)))), uint64(len(p))
 	c.options, c.eventFd = ioTellsEvent, a.fd
-	// The Go scheduler is told: submitting may wait for the file system's journal or for
-	// room in the device's queue, and the next garbage collection would wait with it.
-	if _, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, a.queue, 1, uintptr(unsafe.Pointer(&c))); errno != 0 {
+	if a.submit(c) != 0 {
 		a.put(w)
 		return 0, false, nil
 	}
@@ -127,6 +125,18 @@ func (a *async) transfer(opcode uint16, fd uintptr, p []byte, off int64, flags i
 		return 0, true, syscall.Errno(-result)
 	}
 	return int(result), true, nil
+}
+
+// submit hands a transfer to the kernel. That may wait for the file system's journal or for
+// room in the device's queue, and the next garbage collection would wait with it: so the Go
+// scheduler is told, unless the transfer is to fail rather than wait.
+func (a *async) submit(c *ioControl) (errno syscall.Errno) {
+	if c.flags&unix.RWF_NOWAIT != 0 {
+		_, _, errno = unix.RawSyscall(unix.SYS_IO_SUBMIT, a.queue, 1, uintptr(unsafe.Pointer(&c)))
+	} else {
+		_, _, errno = unix.Syscall(unix.SYS_IO_SUBMIT, a.queue, 1, uintptr(unsafe.Pointer(&c)))
+	}
+	return errno
 }
 
 // take gives a free slot; nil when there is none.

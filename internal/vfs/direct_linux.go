@@ -84,11 +84,11 @@ func (o *osFile) ReadDirect(p []byte, off int64) (n int, err error) {
 	return n + more, err
 }
 
-// readDirect reads once through d, the second descriptor.
+// readDirect reads through d, the second descriptor. Only what the kernel can't begin as a
+// whole without waiting holds a thread, and only there do errors count.
 func (o *osFile) readDirect(d *osFile, p []byte, off int64) (n int, err error) {
 	err = d.call("pread", func(fd int) (err error) {
-		var taken bool
-		if n, taken, err = o.direct.async.transfer(ioRead, uintptr(fd), p, off, 0); !taken {
+		if n, _, _ = o.direct.async.transfer(ioRead, uintptr(fd), p, off, unix.RWF_NOWAIT); n < len(p) {
 			n, err = unix.Pread(fd, p, off)
 		}
 		return err

@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"bytes"
@@ -16,7 +16,7 @@ import (
 
 // socketPair gives both ends of a connection over loopback, or of a pipe, which is
 // no socket.
-func socketPair(t *testing.T, pipe bool) (s *socket, peer net.Conn) {
+func socketPair(t *testing.T, pipe bool) (s *Socket, peer net.Conn) {
 	t.Helper()
 	near, far := net.Pipe()
 	if !pipe {
@@ -33,10 +33,10 @@ func socketPair(t *testing.T, pipe bool) (s *socket, peer net.Conn) {
 		}
 	}
 	t.Cleanup(func() { near.Close(); far.Close() })
-	return newSocket(near, new(atomic.Uint64), nil), far
+	return New(near, new(atomic.Uint64), nil), far
 }
 
-func eachPair(t *testing.T, test func(t *testing.T, s *socket, peer net.Conn)) {
+func eachPair(t *testing.T, test func(t *testing.T, s *Socket, peer net.Conn)) {
 	for name, pipe := range map[string]bool{"socket": false, "pipe": true} {
 		t.Run(name, func(t *testing.T) {
 			s, peer := socketPair(t, pipe)
@@ -48,7 +48,7 @@ func eachPair(t *testing.T, test func(t *testing.T, s *socket, peer net.Conn)) {
 // TestSocketWritesAllPieces: more than the socket's buffer takes, in more pieces
 // than one system call does, some of them empty.
 func TestSocketWritesAllPieces(t *testing.T) {
-	eachPair(t, func(t *testing.T, s *socket, peer net.Conn) {
+	eachPair(t, func(t *testing.T, s *Socket, peer net.Conn) {
 		r := rand.New(rand.NewSource(1))
 		var pieces net.Buffers
 		var want []byte
@@ -78,7 +78,7 @@ func TestSocketWritesAllPieces(t *testing.T) {
 }
 
 func TestSocketReadsUntilTheEnd(t *testing.T) {
-	eachPair(t, func(t *testing.T, s *socket, peer net.Conn) {
+	eachPair(t, func(t *testing.T, s *Socket, peer net.Conn) {
 		go func() {
 			peer.Write([]byte("abc"))
 			peer.Close()
@@ -91,7 +91,7 @@ func TestSocketReadsUntilTheEnd(t *testing.T) {
 }
 
 func TestSocketHonoursDeadlinesAndClose(t *testing.T) {
-	eachPair(t, func(t *testing.T, s *socket, peer net.Conn) {
+	eachPair(t, func(t *testing.T, s *Socket, peer net.Conn) {
 		s.nc.SetDeadline(time.Now().Add(time.Millisecond))
 		if _, err := s.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Fatalf("read: %v", err)

@@ -1,4 +1,4 @@
-package server
+package socket
 
 import (
 	"io"
@@ -16,14 +16,9 @@ import (
 // maxPieces is how many buffers one system call takes (IOV_MAX).
 const maxPieces = 1024
 
-// socket makes a connection's transfers. Reads and writes of a socket that never
-// wait are made without telling the Go scheduler: telling it wakes its watchdog
-// thread when the process was idle, as it is between two small requests, and lets
-// it take the processor away in the middle of a large copy. Waiting is left to the
-// poller. Other streams than sockets are used as they are.
-//
-// One goroutine reads and one writes at a time.
-type socket struct {
+// Socket makes a connection's transfers; deadlines and Close stay the connection's. One
+// goroutine reads and one writes at a time.
+type Socket struct {
 	nc    net.Conn
 	raw   syscall.RawConn // nil: not a socket
 	calls *atomic.Uint64  // system calls of all sockets, counted
@@ -51,8 +46,10 @@ type vector [maxPieces]unix.Iovec
 
 var vectors = sync.Pool{New: func() any { return new(vector) }}
 
-func newSocket(nc net.Conn, calls *atomic.Uint64, y *yield.Yielder) *socket {
-	s := &socket{nc: nc, calls: calls, yield: y}
+// New makes a Socket that adds its system calls to calls. Long reads go in the steps of y,
+// which may be nil.
+func New(nc net.Conn, calls *atomic.Uint64, y *yield.Yielder) *Socket {
+	s := &Socket{nc: nc, calls: calls, yield: y}
 	if c, ok := nc.(syscall.Conn); ok {
 		s.raw, _ = c.SyscallConn()
 	}
@@ -61,7 +58,7 @@ func newSocket(nc net.Conn, calls *atomic.Uint64, y *yield.Yielder) *socket {
 }
 
 // Read reads once, as net.Conn does.
-func (s *socket) Read(p []byte) (int, error) {
+func (s *Socket) Read(p []byte) (int, error) {
 	if s.raw == nil || len(p) == 0 {
 		return s.nc.Read(p)
 	}
@@ -81,7 +78,7 @@ func (s *socket) Read(p []byte) (int, error) {
 }
 
 // tryRead is false when there is nothing to read yet.
-func (s *socket) tryRead(fd uintptr) bool {
+func (s *Socket) tryRead(fd uintptr) bool {
 	s.calls.Add(1)
 	n, errno := transfer(unix.SYS_READ, fd, unsafe.Pointer(unsafe.SliceData(s.in)), len(s.in))
 	s.read = moved{n, asError(errno)}
@@ -92,7 +89,7 @@ func (s *socket) tryRead(fd uintptr) bool {
 }
 
 // Write writes all of p.
-func (s *socket) Write(p []byte) error {
+func (s *Socket) Write(p []byte) error {
 	if s.raw == nil {
 		_, err := s.nc.Write(p)
 		return err
@@ -107,7 +104,7 @@ func (s *socket) Write(p []byte) error {
 }
 
 // tryWrite is false while the socket has no room for the rest.
-func (s *socket) tryWrite(fd uintptr) bool {
+func (s *Socket) tryWrite(fd uintptr) bool {
 	sends(fd)
 	for len(s.out) > 0 {
 		s.calls.Add(1)
@@ -123,7 +120,7 @@ func (s *socket) tryWrite(fd uintptr) bool {
 }
 
 // Writev writes all pieces, and uses their list up.
-func (s *socket) Writev(pieces net.Buffers) error {
+func (s *Socket) Writev(pieces net.Buffers) error {
 	if s.raw == nil {
 		_, err := pieces.WriteTo(s.nc)
 		return err
@@ -138,7 +135,7 @@ func (s *socket) Writev(pieces net.Buffers) error {
 	return s.written.err
 }
 
-func (s *socket) tryWritev(fd uintptr) bool {
+func (s *Socket) tryWritev(fd uintptr) bool {
 	sends(fd)
 	for len(s.pieces) > 0 {
 		count := 0
@@ -163,7 +160,7 @@ func (s *socket) tryWritev(fd uintptr) bool {
 }
 
 // advance takes n written bytes, and empty pieces, off the list.
-func (s *socket) advance(n int) {
+func (s *Socket) advance(n int) {
 	for len(s.pieces) > 0 && n >= len(s.pieces[0]) {
 		n -= len(s.pieces[0])
 		s.pieces[0] = nil

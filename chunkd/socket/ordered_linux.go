@@ -1,6 +1,6 @@
 //go:build !race
 
-package server
+package socket
 
 // What the race detector is told of transfers; see ordered_race_linux.go.
 
