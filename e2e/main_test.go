@@ -2,10 +2,10 @@ package e2e
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -18,7 +18,7 @@ import (
 	"strake/e2e/workload"
 )
 
-// writerEnv makes this test binary a writer, to be killed: CELL PLAN.
+// writerEnv makes this test binary a writer, to be killed: CELL PLAN, the plan as JSON.
 const writerEnv = "STRAKE_E2E_WRITER"
 
 // exitDeposed is how a writer ends whose lease is over.
@@ -79,24 +79,21 @@ func start(t *testing.T, opts cluster.Options) *cluster.Cluster {
 // writer is the main of a writer process: it opens the volume, taking it over if
 // need be, and writes until it is killed.
 func writer(ctx context.Context, spec string) error {
-	f := strings.Fields(spec)
-	var n [4]uint64
-	for i := range n {
-		var err error
-		if n[i], err = strconv.ParseUint(f[2+i], 10, 64); err != nil {
-			return err
-		}
+	address, text, _ := strings.Cut(spec, " ")
+	var plan workload.Plan
+	if err := json.Unmarshal([]byte(text), &plan); err != nil {
+		return err
 	}
-	cell, err := client.Dial(ctx, client.Config{Addresses: f[0]})
+	cell, err := client.Dial(ctx, client.Config{Addresses: address})
 	if err != nil {
 		return err
 	}
-	vol, err := cell.Open(ctx, f[1], client.OpenOptions{Write: true, Force: true})
+	vol, err := cell.Open(ctx, plan.Volume, client.OpenOptions{Write: true, Force: true})
 	if err != nil {
 		return err
 	}
 	fmt.Println("open")
-	return workload.Write(ctx, vol, workload.Plan{Volume: f[1], Seed: n[0], First: n[1], Blocks: n[2], Most: n[3]}, os.Stdout)
+	return workload.Write(ctx, vol, plan, os.Stdout)
 }
 
 // lines collects a writer's output.
@@ -123,9 +120,11 @@ func spawnWriter(t *testing.T, c *cluster.Cluster, p workload.Plan) (*cluster.Pr
 	t.Helper()
 	exe, err := os.Executable()
 	check(t, err)
+	plan, err := json.Marshal(p)
+	check(t, err)
 	out := &lines{}
 	w, err := c.Spawn(fmt.Sprintf("writer-%d", p.First), cluster.Program{Binary: exe, Stdout: out,
-		Env: []string{fmt.Sprintf("%s=%s %s %d %d %d %d", writerEnv, c.Cell, p.Volume, p.Seed, p.First, p.Blocks, p.Most)}})
+		Env: []string{fmt.Sprintf("%s=%s %s", writerEnv, c.Cell, plan)}})
 	check(t, err)
 	return w, out
 }
