@@ -291,7 +291,7 @@ func (w *writer) awaitRoom(ctx context.Context) error {
 	case <-room:
 		return nil
 	case <-ctx.Done():
-		return errs.Wrap(ctx.Err(), "wait for memory: %d bytes are not flushed yet", w.v.cell.cfg.MemoryCap)
+		return errs.Wrap(ctx.Err(), "wait for memory: %s are not flushed yet", layout.SizeText(uint64(w.v.cell.cfg.MemoryCap)))
 	}
 }
 

@@ -133,7 +133,7 @@ func TestRefusalsOfClassesAndReservations(t *testing.T) {
 		{"class set inference --weight 10001", "invalid-argument", "1 to 10000"},
 		{"class set training --limit 1MiB --reserve 2MiB", "invalid-argument", "below the reservation"},
 		{"class set training --limit-iops -1", "invalid-argument", "less than nothing"},
-		{"class set training --limit 1", "invalid-argument", "at least 262144"},
+		{"class set training --limit 1", "invalid-argument", "at least 256 KiB/s"},
 		{"explain class nobody", "not-found", "inference, training"},
 		{"volume create v --size 1MiB --class nobody", "invalid-argument", "inference, training"},
 		{"reserve create \u00e4 --iops 5", "invalid-argument", "printable characters"},

@@ -76,12 +76,10 @@ func rateText(r client.Rate) string {
 	switch {
 	case r.Bytes == 0 && r.Ops == 0:
 		return "-"
-	case r.Bytes == 0:
-		return fmt.Sprintf("%d ops/s", r.Ops)
-	case r.Ops == 0:
-		return sizeText(uint64(max(0, r.Bytes))) + "/s"
+	case r.Bytes == 0 || r.Ops == 0:
+		return qos.Rate(r).String()
 	}
-	return fmt.Sprintf("%s/s, %d ops/s", sizeText(uint64(max(0, r.Bytes))), r.Ops)
+	return qos.BytesText(r.Bytes) + ", " + qos.OpsText(r.Ops)
 }
 
 func latencyText(d time.Duration) string {

@@ -76,11 +76,7 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 	if again.Reservation.ID != got.Reservation.ID || got.Reserved.Bytes != 4096 {
 		t.Errorf("an equal repeat gives %+v, the first %+v", again, got)
 	}
-	for _, refused := range []string{"reserve create job-1 --class nightly --bandwidth 5KiB", "reserve create job-2 --bandwidth 900TiB --dry-run", "class rm nightly --yes"} {
-		if _, bad, code := run(append(strings.Fields(refused), "--cell", cell)...); code != exitFailed {
-			t.Errorf("%s: exit %d, %s", refused, code, bad)
-		}
-	}
+	refusalsAreForPeople(t, cell)
 	classesShowTheJob(t, cell)
 	var e explanation
 	asked(t, cell, &e, "explain", "class", "nightly", "--window", "200ms")
@@ -93,6 +89,22 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	asked(t, cell, &map[string]string{}, "reserve", "rm", "job-1")
+}
+
+// refusalsAreForPeople wants rates with their units, and classes by their names.
+func refusalsAreForPeople(t *testing.T, cell string) {
+	t.Helper()
+	for refused, says := range map[string]string{
+		"reserve create job-1 --class nightly --bandwidth 5KiB": "it has 4 KiB/s in class nightly",
+		"reserve create job-2 --bandwidth 900TiB":               "900 TiB/s are wanted",
+		"reserve create job-2 --bandwidth 900TiB --dry-run":     "900 TiB/s",
+		"class set nightly --limit 1KiB":                        "1 KiB/s, want at least 256 KiB/s",
+		"class rm nightly --yes":                                "class nightly",
+	} {
+		if out, bad, code := run(append(strings.Fields(refused), "--cell", cell)...); code != exitFailed || !strings.Contains(out+bad, says) {
+			t.Errorf("%s: exit %d, %s%s; want %q", refused, code, out, bad, says)
+		}
+	}
 }
 
 // classesShowTheJob wants 4 KiB a second in nightly, and nothing in another class.

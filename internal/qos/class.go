@@ -32,7 +32,7 @@ func (s SLO) Check() error {
 	case s.P99 < MinSLO || s.P99 > MaxSLO:
 		return refuse("an objective of %v, want %v to %v", s.P99, MinSLO, MaxSLO)
 	case s.Bytes < 0 || s.Bytes > MaxSLOBytes:
-		return refuse("an objective for requests of %d bytes, want 0 (all) to %d", s.Bytes, MaxSLOBytes)
+		return refuse("an objective for requests of %s, want 0 (all) to %s", sizeText(s.Bytes), sizeText(MaxSLOBytes))
 	}
 	return nil
 }
@@ -46,7 +46,7 @@ const MinLimitBytes = 256 << 10
 // on record, may be less. Errors: InvalidArgument.
 func (p Params) CheckLimit() error {
 	if p.Limit.Bytes > 0 && p.Limit.Bytes < MinLimitBytes {
-		return refuse("a limit of %d bytes/s, want at least %d", p.Limit.Bytes, MinLimitBytes).WithHint("0 is no limit")
+		return refuse("a limit of %s, want at least %s", BytesText(p.Limit.Bytes), BytesText(MinLimitBytes)).WithHint("0 is no limit")
 	}
 	return p.Reservation.CheckUnits(p.Limit)
 }
@@ -58,9 +58,9 @@ func (r Rate) CheckUnits(limit Rate) error {
 	const hint = "reserve both bytes and operations: the one that is used up first counts"
 	switch {
 	case r.Ops > 0 && r.Bytes == 0 && limit.Bytes > 0:
-		return refuse("operations alone are reserved under a limit of %d bytes/s", limit.Bytes).WithHint(hint)
+		return refuse("operations alone are reserved under a limit of %s", BytesText(limit.Bytes)).WithHint(hint)
 	case r.Bytes > 0 && r.Ops == 0 && limit.Ops > 0:
-		return refuse("bytes alone are reserved under a limit of %d ops/s", limit.Ops).WithHint(hint)
+		return refuse("bytes alone are reserved under a limit of %s", OpsText(limit.Ops)).WithHint(hint)
 	}
 	return nil
 }

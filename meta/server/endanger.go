@@ -21,7 +21,7 @@ func (s *Server) mayDrain(view *state.View, ids []deviceID) error {
 	}
 	if left.used > left.free {
 		all := volumesOn(view, ids, func(*state.Segment) bool { return true })
-		return errs.New(errs.NoSpace, op, "%d bytes must move, of %s among others, and the other devices have room for %d", left.used, names(all), left.free).
+		return errs.New(errs.NoSpace, op, "%s must move, of %s among others, and the other devices have room for %s", layout.SizeText(left.used), names(all), layout.SizeText(left.free)).
 			WithHint("add devices first, or delete data")
 	}
 	return nil

@@ -80,14 +80,14 @@ func withinLimit(view *state.View, class state.ClassRecord, want state.Reservati
 			has = has.Plus(r.Rate())
 		}
 	}
-	check := func(unit string, wanted, reserved, limit int64) error {
+	check := func(text func(int64) string, wanted, reserved, limit int64) error {
 		if limit == 0 || wanted+reserved <= limit {
 			return nil
 		}
-		return errs.New(errs.InvalidArgument, "reserve for job "+want.Job, "%d %s are wanted; class %s is limited to %d, of which it and the tenant's jobs have reserved %d",
-			wanted, unit, class.Name, limit, reserved).WithHint("ask for less, or raise the limit with `strake class set %s`", class.Name)
+		return errs.New(errs.InvalidArgument, "reserve for job "+want.Job, "%s are wanted; class %s is limited to %s, of which it and the tenant's jobs have reserved %s",
+			text(wanted), class.Name, text(limit), text(reserved)).WithHint("ask for less, or raise the limit with `strake class set %s`", class.Name)
 	}
-	return cmp.Or(check("bytes/s", want.Bytes, has.Bytes, class.LimitBytes), check("ops/s", want.Ops, has.Ops, class.LimitOps))
+	return cmp.Or(check(qos.BytesText, want.Bytes, has.Bytes, class.LimitBytes), check(qos.OpsText, want.Ops, has.Ops, class.LimitOps))
 }
 
 // keepForClass holds what a class is to keep against what is free, where that is more
@@ -157,10 +157,9 @@ func less(a, b qos.Rate) qos.Rate { return qos.Rate{Bytes: a.Bytes - b.Bytes, Op
 // shortOf says what is free, what is short, and when more is expected.
 func shortOf(op string, want qos.Rate, r *pb.ReserveReply, unmeasured int) error {
 	free := qos.Free(rateIn(r.Capacity), rateIn(r.Reserved))
-	err := errs.New(errs.NoSpace, op, "%d bytes/s and %d ops/s are wanted, %d bytes/s or %d ops/s are free: "+
-		"the cell was measured to do %d bytes/s or %d ops/s less one server, of which %d and %d are reserved",
-		want.Bytes, want.Ops, free.Bytes, free.Ops, r.Capacity.Bytes, r.Capacity.Ops, r.Reserved.Bytes, r.Reserved.Ops)
-	short := fmt.Sprintf("%d bytes/s and %d ops/s are short", r.Short.Bytes, r.Short.Ops)
+	err := errs.New(errs.NoSpace, op, "%v are wanted, %s are free: the cell was measured to do %s less one server, of which %v are reserved",
+		want, free.Either(), rateIn(r.Capacity).Either(), rateIn(r.Reserved))
+	short := fmt.Sprintf("%v are short", rateIn(r.Short))
 	switch {
 	case r.ExpectedMs > 0:
 		return err.WithHint("%s; enough ends in %v unless it is renewed", short, time.Duration(r.ExpectedMs)*time.Millisecond)

@@ -104,7 +104,7 @@ func (c SetClass) apply(t *tables, r *Result) error {
 	added := false
 	switch {
 	case c.Add && known:
-		return errs.New(errs.AlreadyExists, "add class "+c.Class.Name, "there is class %d of that name", was.Number).WithHint("`strake class set %s` changes it", was.Name)
+		return errs.New(errs.AlreadyExists, "add class "+c.Class.Name, "there is a class of that name").WithHint("`strake class set %s` changes it", was.Name)
 	case c.Add:
 		number, err := t.classes.freeNumber(t.last.Class)
 		if err != nil {
@@ -249,7 +249,7 @@ func (t *tables) setClass(c ClassRecord) {
 
 // checkClass tells whether a class's number is known; 0 is each volume's default.
 func (t *tables) checkClass(op string, n layout.Class) error {
-	if _, ok := t.classes.byNumber(n); ok || n == layout.ClassDefault || qos.IsBuiltin(n) {
+	if _, ok := t.class(n); ok || n == layout.ClassDefault {
 		return nil
 	}
 	return errs.New(errs.NotFound, op, "there is no class %d", n).WithHint("`strake class ls` lists them")
@@ -288,8 +288,11 @@ func (v *View) ClassByName(name string) (ClassRecord, error) {
 }
 
 // ClassByNumber finds a class.
-func (v *View) ClassByNumber(n layout.Class) (ClassRecord, bool) {
-	if c, ok := v.t.classes.byNumber(n); ok || !qos.IsBuiltin(n) {
+func (v *View) ClassByNumber(n layout.Class) (ClassRecord, bool) { return v.t.class(n) }
+
+// class finds a class, built in or not.
+func (t *tables) class(n layout.Class) (ClassRecord, bool) {
+	if c, ok := t.classes.byNumber(n); ok || !qos.IsBuiltin(n) {
 		return c, ok
 	}
 	return RecordOf(qos.Class{Number: n, Name: n.String(), Params: qos.Defaults(n)}), true

@@ -155,7 +155,8 @@ func (c Reserve) repeats(t *tables) (bool, error) {
 	want := c.Reservation
 	want.ID, want.Renewed = was.ID, was.Renewed
 	if was != want {
-		return false, errs.New(errs.Conflict, "reserve for job "+want.Job, "it has %d bytes/s and %d ops/s in class %d of tenant %s for %v", was.Bytes, was.Ops, was.Class, cmp.Or(was.Tenant, layout.DefaultTenant), time.Duration(was.TTLNs)).
+		class, _ := t.class(was.Class)
+		return false, errs.New(errs.Conflict, "reserve for job "+want.Job, "it has %v in class %s of tenant %s for %v", was.Rate(), class.Name, cmp.Or(was.Tenant, layout.DefaultTenant), time.Duration(was.TTLNs)).
 			WithHint("`strake reserve rm %s` ends that one; `strake reserve renew` begins its time anew", want.Job)
 	}
 	return true, nil
@@ -169,7 +170,7 @@ func (c Reserve) admit(t *tables, op string) error {
 	}
 	sum := t.reservations.sum()
 	if want.Bytes > 0 && sum.Bytes+want.Bytes > capacity.Bytes || want.Ops > 0 && sum.Ops+want.Ops > capacity.Ops {
-		return short(op, want, capacity, qos.Rate{Bytes: capacity.Bytes - sum.Bytes, Ops: capacity.Ops - sum.Ops})
+		return short(op, want, capacity, qos.Rate{Bytes: max(0, capacity.Bytes-sum.Bytes), Ops: max(0, capacity.Ops-sum.Ops)})
 	}
 	return nil
 }
@@ -183,8 +184,7 @@ func admitted(op string, want, capacity, reserved qos.Rate) error {
 }
 
 func short(op string, want, capacity, free qos.Rate) error {
-	return errs.New(errs.NoSpace, op, "%d bytes/s and %d ops/s are wanted, %d or %d are free of the cell's %d or %d less one server",
-		want.Bytes, want.Ops, max(0, free.Bytes), max(0, free.Ops), capacity.Bytes, capacity.Ops).
+	return errs.New(errs.NoSpace, op, "%v are wanted, %s are free of the cell's %s less one server", want, free.Either(), capacity.Either()).
 		WithHint("`strake reserve create --dry-run` tells when more is expected")
 }
 

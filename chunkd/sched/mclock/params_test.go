@@ -17,7 +17,7 @@ func TestBadParametersAreRefused(t *testing.T) {
 		says string
 	}{
 		{Params{Reservation: Rate{Bytes: -1}}, "reservation of -1"},
-		{Params{Limit: Rate{Ops: -5}}, "limit of 0 bytes/s, -5"},
+		{Params{Limit: Rate{Ops: -5}}, "limit of -5 ops/s"},
 		{Params{Reservation: Rate{Bytes: 2}, Limit: Rate{Bytes: 1}}, "below the reservation"},
 		{Params{Reservation: Rate{Ops: 2}, Limit: Rate{Ops: 1}}, "below the reservation"},
 		{Params{Limit: Rate{Bytes: 1 << 51}}, "want at most"},

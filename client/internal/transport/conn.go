@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/yield"
 	"strake/proto/frame"
 )
@@ -116,7 +117,7 @@ func (c *conn) admit(f *flight, call *Call, out, in int) error {
 	}
 	received := int(c.inBytes.Load())
 	if c.outBytes+out > c.window && c.outBytes > 0 || received+in > c.window && received > 0 || !c.table.add(f) {
-		return errs.New(errs.Overloaded, "submit to "+c.addr, "%d bytes to send and %d to receive are under way", c.outBytes, received)
+		return errs.New(errs.Overloaded, "submit to "+c.addr, "%s to send and %s to receive are under way", layout.SizeText(uint64(c.outBytes)), layout.SizeText(uint64(received)))
 	}
 	c.touched = true
 	c.count(call)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/proto/frame"
 )
 
@@ -57,7 +58,7 @@ func (c *memConn) Submit(call *Call) error {
 		return c.err
 	case c.out+f.out > window && c.out > 0, c.in+f.in > window && c.in > 0, len(c.calls) == maxCalls:
 		defer c.mu.Unlock()
-		return errs.New(errs.Overloaded, "submit to "+c.addr, "%d bytes to send and %d to receive are under way", c.out, c.in)
+		return errs.New(errs.Overloaded, "submit to "+c.addr, "%s to send and %s to receive are under way", layout.SizeText(uint64(c.out)), layout.SizeText(uint64(c.in)))
 	}
 	c.out, c.in, c.nextID = c.out+f.out, c.in+f.in, c.nextID+1
 	c.calls = append(c.calls, f)
