@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/discovery"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 // fleetAtOnce bounds the cells that are asked at once.
@@ -121,5 +122,5 @@ func FindVolume(ctx context.Context, cfg Config, name string) (address string, e
 		return "", errs.As(errors.New(strings.Join(silent, "; ")), errs.Unavailable, "%s, not in the cells that answer", op).(*errs.Error).
 			WithHint("try again when all cells answer; strake cell ls tells which do")
 	}
-	return "", errs.New(errs.NotFound, op, "none of the fleet's %d cells has it", len(list)).WithHint("strake cell ls lists them")
+	return "", errs.New(errs.NotFound, op, "it is not in the fleet's %s", layout.CountText(len(list), "cell", "cells")).WithHint("strake cell ls lists them")
 }

@@ -110,7 +110,7 @@ func (c *tailCopy) run(ctx context.Context, plan recovery.Plan) (seal stripe.Sea
 		return seal, err
 	}
 	if err := ctx.Err(); err != nil {
-		return seal, errs.Wrap(err, "copy %d stripes", len(headers))
+		return seal, errs.Wrap(err, "copy %s", layout.CountText(len(headers), "stripe", "stripes"))
 	}
 	if err := c.sync(ctx); err != nil {
 		return seal, err

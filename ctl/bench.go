@@ -91,7 +91,7 @@ func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
 		return errs.As(err, errs.Unavailable, "find this program")
 	}
 	if o.Chunkds < 2 || o.Chunkds > maxDevServers {
-		return usagef("%d chunk servers: 2 to %d are possible", o.Chunkds, maxDevServers)
+		return usagef("--chunkds %d: 2 to %d are possible", o.Chunkds, maxDevServers)
 	}
 	if cmd.Flags().Changed("cell") {
 		o.Cell = a.config.Cell

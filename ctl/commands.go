@@ -42,7 +42,7 @@ func group(use, short string, verbs ...*cobra.Command) *cobra.Command {
 func exactArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != n {
-			return usagef("%s wants %d argument(s), got %d: %s", cmd.CommandPath(), n, len(args), cmd.UseLine())
+			return usagef("%s wants %s, got %d: %s", cmd.CommandPath(), layout.CountText(n, "argument", "arguments"), len(args), cmd.UseLine())
 		}
 		return nil
 	}

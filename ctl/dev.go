@@ -48,7 +48,7 @@ unless --keep or --dir is given; the same --dir brings it back.`,
 		Example: "  strake dev\n  strake dev --dir /var/tmp/cell --chunkds 4\n  strake dev --listen 127.0.0.1:7500 --metrics 127.0.0.1:9400",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.chunkds < 2 || o.chunkds > maxDevServers {
-				return usagef("%d chunk servers: 2 to %d are possible", o.chunkds, maxDevServers)
+				return usagef("--chunkds %d: 2 to %d are possible", o.chunkds, maxDevServers)
 			}
 			return a.dev(cmd.Context(), o)
 		},

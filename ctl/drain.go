@@ -10,6 +10,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 // idArgument reads the id that a verb names.
@@ -55,7 +56,7 @@ func (a *app) changeServer(ctx context.Context, cell *client.Cell, id uint64, ch
 		return err
 	}
 	return a.print(map[string]any{"server": id, "devices": orEmpty(devices), "done": done}, func(w io.Writer) {
-		fmt.Fprintf(w, "server %d: %d devices %s\n", id, len(devices), done)
+		fmt.Fprintf(w, "server %d: %s %s\n", id, layout.CountText(len(devices), "device", "devices"), done)
 		if next != "" {
 			fmt.Fprintf(w, "\n%s\n", next)
 		}
@@ -71,7 +72,7 @@ func (a *app) serverRemove() *cobra.Command {
 				return err
 			}
 			if !yes {
-				return errs.New(errs.InvalidArgument, "remove server "+strconv.FormatUint(id, 10), "%s with %d devices would be forgotten; it could come back as a new server only", s.Address, len(s.Devices)).
+				return errs.New(errs.InvalidArgument, "remove server "+strconv.FormatUint(id, 10), "%s with %s would be forgotten; it could come back as a new server only", s.Address, layout.CountText(len(s.Devices), "device", "devices")).
 					WithHint("add --yes to forget it")
 			}
 			if err := cell.RemoveServer(ctx, id); err != nil {

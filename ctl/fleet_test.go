@@ -73,9 +73,9 @@ func TestAVolumeIsFoundAcrossTheCellsOfAFleet(t *testing.T) {
 	}
 	refusedAll(t, fleet, []refusal{
 		{"snapshot create both@a", "invalid-argument", "cells east, west each have one"},
-		{"snapshot show nowhere@a", "not-found", "none of the fleet's 2 cells has it"},
+		{"snapshot show nowhere@a", "not-found", "it is not in the fleet's 2 cells"},
 		{"volume show both", "invalid-argument", "cells east, west each have one"},
-		{"volume show nowhere", "not-found", "none of the fleet's 2 cells has it"},
+		{"volume show nowhere", "not-found", "it is not in the fleet's 2 cells"},
 		{"volume create new --size 4KiB", "invalid-argument", "etcd has 2: east, west"},
 		{"status", "invalid-argument", "etcd has 2: east, west"},
 	})

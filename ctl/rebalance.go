@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/internal/layout"
 )
 
 func (a *app) rebalanceCommand() *cobra.Command {
@@ -38,7 +39,7 @@ func (a *app) rebalanceVerb(verb, short string, change client.RebalanceChange) *
 func rebalanceText(w io.Writer, r *client.RebalanceInfo) {
 	running, eta := "no", "nothing to do"
 	if r.Running {
-		running = fmt.Sprintf("%d moves, %s/s", r.Tasks, sizeText(r.BytesPerSecond))
+		running = fmt.Sprintf("%s, %s/s", layout.CountText(r.Tasks, "move", "moves"), sizeText(r.BytesPerSecond))
 	}
 	switch {
 	case r.LeftBytes > 0 && !r.Running:
@@ -52,7 +53,7 @@ func rebalanceText(w io.Writer, r *client.RebalanceInfo) {
 		{"running", running},
 		{"spread", fmt.Sprintf("%.1f %% between the fullest device and the emptiest; done at %.0f %%", float64(r.SpreadPermille)/10, float64(r.GoalPermille)/10)},
 		{"left", sizeText(r.LeftBytes)},
-		{"moved", fmt.Sprintf("%d shards, %s", r.MovedShards, sizeText(r.MovedBytes))},
+		{"moved", fmt.Sprintf("%s, %s", layout.CountText(r.MovedShards, "shard", "shards"), sizeText(r.MovedBytes))},
 		{"eta", eta},
 	})
 	var rows [][]string

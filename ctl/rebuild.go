@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/internal/layout"
 )
 
 func (a *app) rebuildCommand() *cobra.Command {
@@ -30,11 +31,11 @@ func (a *app) rebuildCommand() *cobra.Command {
 
 func rebuildText(w io.Writer, r *client.RebuildInfo) {
 	lines := [][2]string{
-		{"lost", fmt.Sprintf("%d shards, %s", r.LostShards, sizeText(r.LostBytes))},
-		{"moving", fmt.Sprintf("%d shards, %s", r.MovingShards, sizeText(r.MovingBytes))},
-		{"at risk", fmt.Sprintf("%d segments", r.AtRisk)},
-		{"running", fmt.Sprintf("%d tasks, %s/s", r.Running, sizeText(r.BytesPerSecond))},
-		{"done", fmt.Sprintf("%d shards made again, %s; %d repaired in place", r.RebuiltShards, sizeText(r.RebuiltBytes), r.RepairedShards)},
+		{"lost", fmt.Sprintf("%s, %s", layout.CountText(r.LostShards, "shard", "shards"), sizeText(r.LostBytes))},
+		{"moving", fmt.Sprintf("%s, %s", layout.CountText(r.MovingShards, "shard", "shards"), sizeText(r.MovingBytes))},
+		{"at risk", layout.CountText(r.AtRisk, "segment", "segments")},
+		{"running", fmt.Sprintf("%s, %s/s", layout.CountText(r.Running, "task", "tasks"), sizeText(r.BytesPerSecond))},
+		{"done", fmt.Sprintf("%s made again, %s; %d repaired in place", layout.CountText(r.RebuiltShards, "shard", "shards"), sizeText(r.RebuiltBytes), r.RepairedShards)},
 		{"eta", etaText(r)},
 	}
 	if r.Failed > 0 {
@@ -45,10 +46,10 @@ func rebuildText(w io.Writer, r *client.RebuildInfo) {
 		fmt.Fprintf(w, "\nnot given up for %v: %s\n", time.Duration(r.RebuildAfterMs)*time.Millisecond, strings.Join(r.Waiting, "; "))
 	}
 	if r.Lacking > 0 {
-		fmt.Fprintf(w, "\n! %d segments have fewer than k shards at hand: bring their servers back\n", r.Lacking)
+		fmt.Fprintf(w, "\n! %s fewer than k shards at hand: bring the missing servers back\n", layout.CountText(r.Lacking, "segment has", "segments have"))
 	}
 	if r.Homeless > 0 {
-		fmt.Fprintf(w, "\n! for shards of %d segments no device is left: add servers or devices\n", r.Homeless)
+		fmt.Fprintf(w, "\n! for shards of %s no device is left: add servers or devices\n", layout.CountText(r.Homeless, "segment", "segments"))
 	}
 }
 

@@ -37,7 +37,7 @@ func TestRemovedNamesakesByHand(t *testing.T) {
 	for range 2 {
 		do("volume create v --size 1MiB", 0, "")
 		do("snapshot create v@a", 0, "")
-		do("volume rm v", 1, "its 1 snapshots and tags")
+		do("volume rm v", 1, "its 1 snapshot or tag")
 		do("volume rm v --yes", 0, "removed v")
 	}
 	two := ids()

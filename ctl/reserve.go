@@ -76,7 +76,7 @@ func capacityLines(w io.Writer, devices []client.DeviceCapacity, unmeasured int)
 		fmt.Fprintf(w, "  device %d: %s\n", devices[i].Device, capacityText(&devices[i]))
 	}
 	if unmeasured > 0 {
-		fmt.Fprintf(w, "  %d devices were not measured and count for nothing: `strake server calibrate`\n", unmeasured)
+		fmt.Fprintf(w, "  %s for nothing: `strake server calibrate`\n", layout.CountText(unmeasured, "unmeasured device counts", "unmeasured devices count"))
 	}
 }
 

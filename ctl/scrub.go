@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/internal/layout"
 )
 
 func (a *app) scrubCommand() *cobra.Command {
@@ -65,10 +66,10 @@ func scrubStartText(w io.Writer, list []client.ScrubInfo) {
 		}
 	}
 	if begun > 0 || queued == 0 {
-		fmt.Fprintf(w, "a cycle begins on %d devices\n", begun)
+		fmt.Fprintf(w, "a cycle begins on %s\n", layout.CountText(begun, "device", "devices"))
 	}
 	if queued > 0 {
-		fmt.Fprintf(w, "on %d devices a cycle runs already: it hurries up, and the new one follows\n", queued)
+		fmt.Fprintf(w, "on %s a cycle runs already: it hurries up, and the new one follows\n", layout.CountText(queued, "device", "devices"))
 	}
 	fmt.Fprintln(w, "\nsee how far it is:  strake scrub status")
 }

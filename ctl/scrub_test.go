@@ -30,7 +30,7 @@ func TestScrubStatusTellsProgressOfRunningCyclesOnly(t *testing.T) {
 func TestScrubStartTellsWhereACycleBegins(t *testing.T) {
 	var out strings.Builder
 	scrubStartText(&out, []client.ScrubInfo{{}, {}, {Queued: true}, {Device: 7, Failed: true}, {Server: 4, Error: "refused"}})
-	for _, want := range []string{"begins on 2 devices", "on 1 devices a cycle runs already", "device 7 has failed", "server 4 did not answer"} {
+	for _, want := range []string{"begins on 2 devices", "on 1 device a cycle runs already", "device 7 has failed", "server 4 did not answer"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in:\n%s", want, &out)
 		}

@@ -294,7 +294,7 @@ func TestUpkeepVerbs(t *testing.T) {
 	if out, _, _ := run("server", "ls", "--cell", c.address); !strings.Contains(out, "server 2 is drained") {
 		t.Errorf("server 2 is drained: %s", out)
 	}
-	if out := verb(1, "server", "drain", "3"); !strings.Contains(out, "frozen") || !strings.Contains(out, "too few for volumes v") {
+	if out := verb(1, "server", "drain", "3"); !strings.Contains(out, "frozen") || !strings.Contains(out, "too few for volume v") {
 		t.Errorf("a drain that leaves 5 servers for 4+2: %s", out)
 	}
 	verb(0, "server", "undrain", "2")

@@ -10,6 +10,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 func (a *app) volumeResize() *cobra.Command {
@@ -124,7 +125,7 @@ func (a *app) removedBefore(ctx context.Context, cell *client.Cell, name string,
 			return v, nil
 		}
 	}
-	return client.VolumeInfo{}, errs.New(errs.InvalidArgument, "remove volume "+name, "%d removed volumes are called so, none has id %d", len(list), id).
+	return client.VolumeInfo{}, errs.New(errs.InvalidArgument, "remove volume "+name, "%s called so, none has id %d", layout.CountText(len(list), "removed volume is", "removed volumes are"), id).
 		WithHint("`strake volume ls --removed` lists them; --id says which one")
 }
 
@@ -132,7 +133,7 @@ func (a *app) removedBefore(ctx context.Context, cell *client.Cell, name string,
 func lostWith(v *client.VolumeInfo, now bool) string {
 	with, back := "", "it could be brought back within 24 h"
 	if v.Snapshots > 0 {
-		with = fmt.Sprintf(", and with it its %d snapshots and tags", v.Snapshots)
+		with = fmt.Sprintf(", and with it its %s", layout.CountText(v.Snapshots, "snapshot or tag", "snapshots and tags"))
 		back = "they could be brought back within 24 h"
 	}
 	if now {

@@ -9,6 +9,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 func (a *app) volumeRecover() *cobra.Command {
@@ -71,6 +72,6 @@ func lossText(r client.Recovered) string {
 	if r.LostStripes == 0 {
 		return "what no server within reach has seen"
 	}
-	return fmt.Sprintf("%d stripes with %s, up to seq %d, that some server still shows, and what none within reach has seen",
-		r.LostStripes, sizeText(r.LostBytes), r.LastLost)
+	return fmt.Sprintf("%s with %s, up to seq %d, that some server still shows, and what none within reach has seen",
+		layout.CountText(r.LostStripes, "stripe", "stripes"), sizeText(r.LostBytes), r.LastLost)
 }

@@ -48,7 +48,7 @@ func TestNoDeviceIsGivenUpThatDataNeeds(t *testing.T) {
 		seg := w.finalized()
 		holder := servers[slices.IndexFunc(servers, func(f *fakeChunk) bool { return f.device == seg.Placements[0].Device })]
 		err := holder.change(1, pb.ChangeDevicesRequest_REMOVE)
-		if errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), one.says) || !strings.Contains(err.Error(), "volumes a") {
+		if errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), one.says) || !strings.Contains(err.Error(), "volume a") {
 			t.Errorf("1+%d on %d servers: got %v, want a conflict that names volume a: %s", one.m, one.servers, err, one.says)
 		}
 		if err := holder.changeAt(true, 2, pb.ChangeDevicesRequest_REMOVE); err != nil {
@@ -73,7 +73,7 @@ func TestDevicesGivenUpTogetherAreJudgedTogether(t *testing.T) {
 	for i, err := range results {
 		if err == nil {
 			done++
-		} else if errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), "volumes a") {
+		} else if errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), "volume a") {
 			t.Errorf("server %d: got %v, want a conflict that names volume a", servers[i].id, err)
 		}
 	}
@@ -132,7 +132,7 @@ func TestAServerIsDrainedOnceNoShardIsLeft(t *testing.T) {
 		change      pb.ChangeDevicesRequest_Change
 		state, note string
 	}{
-		{holder, pb.ChangeDevicesRequest_DRAIN, "draining", "volumes a"},
+		{holder, pb.ChangeDevicesRequest_DRAIN, "draining", "volume a"},
 		{empty, pb.ChangeDevicesRequest_DRAIN, "drained", ""},
 		{empty, pb.ChangeDevicesRequest_UNDRAIN, "up", ""},
 	} {

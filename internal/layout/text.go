@@ -15,3 +15,11 @@ func SizeText(n uint64) string {
 	}
 	return fmt.Sprintf("%.1f %s", v, units[i])
 }
+
+// CountText writes a number with the words that agree with it: `1 shard is`, `2 shards are`.
+func CountText[N ~int | ~uint32 | ~uint64](n N, one, many string) string {
+	if n == 1 {
+		return "1 " + one
+	}
+	return fmt.Sprintf("%d %s", n, many)
+}

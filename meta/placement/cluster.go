@@ -108,6 +108,11 @@ func (l level) String() string {
 	return [...]string{"zones", "racks", "hosts", "servers", "devices"}[l]
 }
 
+// counted writes a number of the level's domains.
+func (l level) counted(n int) string {
+	return layout.CountText(n, strings.TrimSuffix(l.String(), "s"), l.String())
+}
+
 // domain is the device's failure domain at a level. Paths are compared as
 // written; one that is too short for the level counts whole.
 func (d *Device) domain(l level) domain {

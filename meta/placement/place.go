@@ -357,7 +357,7 @@ func (p *Placer) refuse(req *Request) error {
 	last := levels[len(levels)-1]
 	healthy := p.usable(req, nil, false)
 	if n := p.count(last, healthy); n < need {
-		return errs.New(errs.Frozen, op, "%d %s can take shards, %d are needed for m=%d (%s)", n, last, need, req.Geometry.M, p.unfit()).
+		return errs.New(errs.Frozen, op, "%s can take shards, %d are needed for m=%d (%s)", last.counted(n), need, req.Geometry.M, p.unfit()).
 			WithHint("bring servers back or add some; writing goes on by itself then")
 	}
 	var full []string
@@ -366,7 +366,7 @@ func (p *Placer) refuse(req *Request) error {
 			full = append(full, fmt.Sprintf("device %d on server %d has %d bytes", d.ID, d.Server, d.free(req.Purpose)))
 		}
 	}
-	return errs.New(errs.NoSpace, op, "no room for shards of %d bytes on %d %s: %s", req.ShardLength, need, last, shorten(full)).
+	return errs.New(errs.NoSpace, op, "no room for shards of %d bytes on %s: %s", req.ShardLength, last.counted(need), shorten(full)).
 		WithHint("delete data, or add devices")
 }
 

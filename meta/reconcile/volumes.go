@@ -31,7 +31,7 @@ func reason(v *state.Volume) string {
 	if v.Undecided != "" {
 		return "undecided: " + v.Undecided
 	}
-	return fmt.Sprintf("%d unsealed segments without a writer", v.Unsealed)
+	return fmt.Sprintf("%s without a writer", layout.CountText(v.Unsealed, "unsealed segment", "unsealed segments"))
 }
 
 // upServers are the servers that can be asked, in id order.

@@ -204,7 +204,7 @@ func (a *allocation) refusal() error {
 			kind = errs.Unavailable
 		}
 	}
-	err := &errs.Error{Kind: kind, Op: fmt.Sprintf("allocate segments: no shard on %d devices", len(a.failed)), Cause: last}
+	err := &errs.Error{Kind: kind, Op: fmt.Sprintf("allocate segments: no shard on %s", layout.CountText(len(a.failed), "device", "devices")), Cause: last}
 	if kind == errs.NoSpace {
 		err.Hint = "delete something, or add devices"
 	}

@@ -87,9 +87,9 @@ type remainder struct {
 
 func (r *remainder) what() string {
 	if r.devices {
-		return fmt.Sprintf("%d devices", r.places)
+		return layout.CountText(r.places, "device", "devices")
 	}
-	return fmt.Sprintf("%d servers", r.places)
+	return layout.CountText(r.places, "server", "servers")
 }
 
 // without tells what is left without some devices: used is what has to leave them, and
@@ -153,6 +153,9 @@ func volumesOn(view *state.View, ids []deviceID, matters func(*state.Segment) bo
 // names shortens a list of volumes.
 func names(list []string) string {
 	const most = 5
+	if len(list) == 1 {
+		return "volume " + list[0]
+	}
 	if more := len(list) - most; more > 0 {
 		return fmt.Sprintf("volumes %s and %d more", strings.Join(list[:most], ", "), more)
 	}

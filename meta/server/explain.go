@@ -72,7 +72,7 @@ func (e *explanation) recovery() {
 			"it can't be recovered: %s", e.v.Undecided)
 	case e.v.Holder == 0 && e.v.Unsealed > 0:
 		e.wrong("the next `strake volume import` or reader recovers it at once, the cell does within a minute",
-			"%d segments that its last writer left are not sealed yet", e.v.Unsealed)
+			"its last writer left %s that nobody has sealed yet", layout.CountText(e.v.Unsealed, "segment", "segments"))
 	default:
 		e.well("nothing of it waits to be recovered")
 	}
@@ -103,20 +103,20 @@ func (e *explanation) segments() {
 		}
 	}
 	if lost > 0 {
-		e.wrong("bring the servers below back, with their devices", "%d segments have lost more shards than their parity covers", lost)
+		e.wrong("bring the servers below back, with their devices", "%s lost more shards than parity covers", layout.CountText(lost, "segment has", "segments have"))
 	}
 	if risk > 0 {
-		e.wrong("strake rebuild status", "%d segments can lose no more shard", risk)
+		e.wrong("strake rebuild status", "%s can lose no more shard", layout.CountText(risk, "segment", "segments"))
 	}
 	if degraded > 0 {
-		e.wrong("strake rebuild status", "%d segments miss a shard", degraded)
+		e.wrong("strake rebuild status", "%s a shard", layout.CountText(degraded, "segment misses", "segments miss"))
 	}
 	if lost+risk+degraded == 0 {
 		e.well("all its segments have all their shards")
 	}
 	for _, srv := range e.view.Servers() {
 		if n := missing[srv.ID]; n > 0 {
-			e.wrong("", "%d of its shards are missing on chunk server %d at %s, which is %s", n, srv.ID, srv.DataAddress, e.stateOf(&srv))
+			e.wrong("", "%s missing on chunk server %d at %s, which is %s", layout.CountText(n, "of its shards is", "of its shards are"), srv.ID, srv.DataAddress, e.stateOf(&srv))
 		}
 	}
 }
@@ -157,11 +157,11 @@ func (e *explanation) servers() {
 	switch g := e.v.Geometry; {
 	case up < int(g.M)+1:
 		e.wrong("bring servers back or add some; writing goes on by itself then",
-			"writes stand still: %d servers are up, and with m=%d at least %d are needed", up, g.M, g.M+1)
+			"writes stand still: %s up, and with m=%d at least %d are needed", layout.CountText(up, "server is", "servers are"), g.M, g.M+1)
 	case up < g.Shards():
-		e.wrong("bring servers back or add some", "new segments are narrower than %v: %d servers are up", g, up)
+		e.wrong("bring servers back or add some", "new segments are narrower than %v: %s up", g, layout.CountText(up, "server is", "servers are"))
 	default:
-		e.well("%d servers are up, enough for new segments of %v", up, g)
+		e.well("%s up, enough for new segments of %v", layout.CountText(up, "server is", "servers are"), g)
 	}
 }
 

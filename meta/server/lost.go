@@ -28,7 +28,7 @@ func LostOf(seg *state.Segment, asked []reconcile.Shard, failed map[layout.Shard
 		}
 	}
 	if sound.Count() < int(seg.Geometry.K) {
-		return nil, errs.As(err, errs.Undecided, "finalize segment %d: %d sound shards of %v", seg.ID, sound.Count(), seg.Geometry)
+		return nil, errs.As(err, errs.Undecided, "finalize segment %d: %s of %v", seg.ID, layout.CountText(sound.Count(), "sound shard", "sound shards"), seg.Geometry)
 	}
 	for i, p := range seg.Placements {
 		if !sound.Has(layout.ShardIndex(i)) {

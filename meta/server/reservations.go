@@ -164,7 +164,7 @@ func shortOf(op string, want qos.Rate, r *pb.ReserveReply, unmeasured int) error
 	case r.ExpectedMs > 0:
 		return err.WithHint("%s; enough ends in %v unless it is renewed", short, time.Duration(r.ExpectedMs)*time.Millisecond)
 	case unmeasured > 0:
-		return err.WithHint("%s; %d devices were never measured and count for nothing until they have served some load (`strake reserve ls` tells): `strake server calibrate`, and ask again", short, unmeasured)
+		return err.WithHint("%s; %s for nothing before serving some load (`strake reserve ls` tells): `strake server calibrate`, and ask again", short, layout.CountText(unmeasured, "unmeasured device counts", "unmeasured devices count"))
 	}
 	return err.WithHint("%s; no reservation that ends makes room for that: `strake server calibrate` if the devices can do more than they have shown, else ask for less, or add servers", short)
 }

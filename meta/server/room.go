@@ -15,7 +15,7 @@ func (s *Server) lackOfRoom(view *state.View, add func(string, ...any)) {
 	placer := placement.New(cluster)
 	for _, g := range geometries(view) {
 		if n, need := placer.Room(layout.ForData), int(g.M)+1; n < need {
-			add("no new segment of %v finds room: %d of %d servers have some, %d are needed; writes are refused, delete data or add devices", g, n, placer.Servers(), need)
+			add("no new segment of %v finds room: there is some on %d of %s, %d are needed; writes are refused, delete data or add devices", g, n, layout.CountText(placer.Servers(), "server", "servers"), need)
 		}
 	}
 	for i := range cluster.Devices {

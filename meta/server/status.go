@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"strake/internal/layout"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -66,10 +67,10 @@ func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
 		}
 	}
 	if r.SegmentsLost > 0 {
-		add("%d segments have lost more shards than their parity covers; bring their servers back", r.SegmentsLost)
+		add("%s lost more shards than parity covers; bring the missing servers back", layout.CountText(r.SegmentsLost, "segment has", "segments have"))
 	}
 	if r.SegmentsAtRisk > 0 {
-		add("%d segments can lose no more shard", r.SegmentsAtRisk)
+		add("%s can lose no more shard", layout.CountText(r.SegmentsAtRisk, "segment", "segments"))
 	}
 	s.lackOfRoom(view, add)
 	s.stuckVolumes(view, add)
@@ -77,7 +78,7 @@ func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
 		if !m.Reachable {
 			add("metadata server %s does not answer", m.Address)
 		} else if !m.Voter {
-			add("metadata server %s has no vote yet: it is %d entries behind", m.Address, m.Lag)
+			add("metadata server %s has no vote yet: it is %s behind", m.Address, layout.CountText(m.Lag, "entry", "entries"))
 		}
 	}
 	for _, srv := range view.Servers() {
@@ -101,10 +102,10 @@ func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
 		}
 	}
 	if n := s.reports.count(); n > 0 {
-		add("clients and scrubs found %d shards missing or corrupt since this server leads", n)
+		add("clients and scrubs found %s missing or corrupt since this server leads", layout.CountText(n, "shard", "shards"))
 	}
 	if r.SegmentsDegraded > r.SegmentsAtRisk+r.SegmentsLost {
-		add("%d segments miss a shard", r.SegmentsDegraded)
+		add("%s a shard", layout.CountText(r.SegmentsDegraded, "segment misses", "segments miss"))
 	}
 	return list
 }
