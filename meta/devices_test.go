@@ -131,10 +131,11 @@ func TestAServerIsDrainedOnceNoShardIsLeft(t *testing.T) {
 		server      *fakeChunk
 		change      pb.ChangeDevicesRequest_Change
 		state, note string
+		advice      string // for its removal
 	}{
-		{holder, pb.ChangeDevicesRequest_DRAIN, "draining", "volume a"},
-		{empty, pb.ChangeDevicesRequest_DRAIN, "drained", ""},
-		{empty, pb.ChangeDevicesRequest_UNDRAIN, "up", ""},
+		{holder, pb.ChangeDevicesRequest_DRAIN, "draining", "volume a", "wait until"},
+		{empty, pb.ChangeDevicesRequest_DRAIN, "drained", "", "it is drained: stop it"},
+		{empty, pb.ChangeDevicesRequest_UNDRAIN, "up", "", "drain it"},
 	} {
 		if err := step.server.change(uint64(i+1), step.change); err != nil {
 			t.Fatal(err)
@@ -143,6 +144,10 @@ func TestAServerIsDrainedOnceNoShardIsLeft(t *testing.T) {
 		got := list[slices.IndexFunc(list, func(s *pb.Server) bool { return s.Id == step.server.id })]
 		if d := got.Devices[0]; d.State != step.state || got.Drained != (step.state == "drained") || !strings.Contains(d.Note, step.note) {
 			t.Errorf("after %v: got %v, want %s %q", step.change, got, step.state, step.note)
+		}
+		_, err := call(c, pb.MetaClient.RemoveServer, &pb.RemoveServerRequest{Server: step.server.id})
+		if hint := errs.HintOf(err); !strings.HasPrefix(hint, step.advice) {
+			t.Errorf("the removal of a server that is %s: got %q, want %q", step.state, hint, step.advice)
 		}
 	}
 }

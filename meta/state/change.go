@@ -93,12 +93,11 @@ func (c RemoveServer) apply(t *tables, r *Result) error {
 		return errs.New(errs.NotFound, op, "server %d is not known", c.Server).WithHint("`strake server ls` lists them")
 	}
 	if s.Up {
-		return errs.New(errs.Busy, op, "server %d at %s is up", s.ID, s.ControlAddress).WithHint("drain it, stop it, then remove it")
+		return errs.New(errs.Busy, op, "server %d at %s is up", s.ID, s.ControlAddress).WithHint("%s, then remove it", t.beforeRemoval(s.Devices))
 	}
 	for _, id := range s.Devices {
 		if t.byDevice.owns(uint64(id)) {
-			return errs.New(errs.Busy, op, "device %d of server %d holds shards", id, s.ID).
-				WithHint("`strake server drain %d` moves them; `strake device replace %d` gives a device up", s.ID, id)
+			return t.holdsShards(op, id)
 		}
 	}
 	for _, id := range slices.Clone(s.Devices) {
@@ -109,4 +108,31 @@ func (c RemoveServer) apply(t *tables, r *Result) error {
 	t.serverByUUID.Delete(string(s.UUID[:]))
 	r.emit(ServerForgotten{s.ID})
 	return nil
+}
+
+// beforeRemoval tells what is left to do for a server that is up with these devices.
+func (t *tables) beforeRemoval(devices []layout.DeviceID) string {
+	steps := "it is drained: stop it"
+	for _, id := range devices {
+		switch d, _ := t.devices.Get(id); {
+		case d.Wish == WishNone:
+			return "drain it, stop it"
+		case t.byDevice.owns(uint64(id)):
+			steps = "wait until its shards have left (`strake rebuild status`), stop it"
+		}
+	}
+	return steps
+}
+
+// holdsShards refuses to forget a device, and advises nothing that was done already.
+func (t *tables) holdsShards(op string, id layout.DeviceID) error {
+	d, _ := t.devices.Get(id)
+	err := errs.New(errs.Busy, op, "device %d of server %d holds shards", id, d.Server)
+	switch {
+	case d.State == DeviceDead:
+		return err.WithHint("it is given up: `strake rebuild status` tells when they are made again")
+	case d.Wish == WishDrained:
+		return err.WithHint("its drain is not done: start the server again, or `strake device replace %d` gives the device up", id)
+	}
+	return err.WithHint("`strake server drain %d` moves them; `strake device replace %d` gives a device up", d.Server, id)
 }
