@@ -32,9 +32,10 @@ type RebuildInfo struct {
 	RepairedShards uint64   `json:"repaired_shards"` // in place
 	Failed         uint64   `json:"failed"`
 	BytesPerSecond uint64   `json:"bytes_per_s"`
-	ETASeconds     uint64   `json:"eta_s"`            // 0: nothing to do, or unknown
-	RebuildAfterMs uint64   `json:"rebuild_after_ms"` // how long a server may be gone before
-	Waiting        []string `json:"waiting"`          // gone and not given up yet
+	ETASeconds     uint64   `json:"eta_s"`                // 0: nothing to do, or unknown
+	RebuildAfterMs uint64   `json:"rebuild_after_ms"`     // how long a server may be gone before
+	Waiting        []string `json:"waiting"`              // gone and not given up yet
+	HeldUpBy       string   `json:"held_up_by,omitempty"` // what is left to do while no shard is lost or moving
 	LastError      string   `json:"last_error,omitempty"`
 }
 
@@ -49,7 +50,7 @@ func (c *Cell) Rebuild(ctx context.Context) (RebuildInfo, error) {
 	return RebuildInfo{LostShards: r.LostShards, LostBytes: r.LostBytes, MovingShards: r.MovingShards, MovingBytes: r.MovingBytes,
 		AtRisk: r.AtRisk, Lacking: r.Lacking, Homeless: r.Homeless, Running: r.Running, RebuiltShards: r.RebuiltShards,
 		RebuiltBytes: r.RebuiltBytes, RepairedShards: r.RepairedShards, Failed: r.Failed, BytesPerSecond: r.BytesPerSecond,
-		ETASeconds: r.EtaS, RebuildAfterMs: r.RebuildAfterMs, Waiting: append([]string{}, r.Waiting...), LastError: r.LastError}, nil
+		ETASeconds: r.EtaS, RebuildAfterMs: r.RebuildAfterMs, Waiting: append([]string{}, r.Waiting...), HeldUpBy: r.HeldUpBy, LastError: r.LastError}, nil
 }
 
 // DeviceChange is what an administrator wants of devices.

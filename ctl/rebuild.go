@@ -55,7 +55,9 @@ func rebuildText(w io.Writer, r *client.RebuildInfo) {
 
 func etaText(r *client.RebuildInfo) string {
 	switch {
-	case r.LostBytes+r.MovingBytes == 0:
+	case r.HeldUpBy != "":
+		return "held up by " + r.HeldUpBy
+	case r.LostShards+r.MovingShards+r.Running == 0:
 		return "nothing to do"
 	case r.ETASeconds == 0:
 		return "not known yet"

@@ -152,6 +152,23 @@ func TestAServerIsDrainedOnceNoShardIsLeft(t *testing.T) {
 	}
 }
 
+func TestOpenSegmentsAreSaidToHoldADrainUp(t *testing.T) {
+	_, c, servers := chunks(t, 4)
+	w := write(c, "a", 1, 1)
+	w.keep()
+	open := must(c, pb.MetaClient.AllocateSegments, w.request(1)).Segments[0]
+	holder := servers[slices.IndexFunc(servers, func(f *fakeChunk) bool { return f.device == open.Placements[0].Device })]
+	for i, change := range []pb.ChangeDevicesRequest_Change{pb.ChangeDevicesRequest_DRAIN, pb.ChangeDevicesRequest_UNDRAIN} {
+		if err := holder.change(uint64(i+1), change); err != nil {
+			t.Fatal(err)
+		}
+		got := must(c, pb.MetaClient.RebuildStatus, &pb.RebuildStatusRequest{}).HeldUpBy
+		if strings.Contains(got, "open segments of volume a") != (change == pb.ChangeDevicesRequest_DRAIN) {
+			t.Errorf("after %v: held up by %q", change, got)
+		}
+	}
+}
+
 // TestAReplacedDeviceHoldsUpNoChangeOfItsServer, though the server lists it for ever.
 func TestAReplacedDeviceHoldsUpNoChangeOfItsServer(t *testing.T) {
 	_, c, servers := chunks(t, 2)

@@ -119,6 +119,21 @@ func drainOut(view *state.View, id deviceID, out *pb.Device) {
 	}
 }
 
+// heldUpBy names the open segments on devices that drain or are dead. The planner does
+// not count them, since no task moves them.
+func heldUpBy(view *state.View) string {
+	var leaving []deviceID
+	for _, d := range view.Devices() {
+		if d.Wish == state.WishDrained || d.State == state.DeviceDead {
+			leaving = append(leaving, d.ID)
+		}
+	}
+	if open := volumesOn(view, leaving, (*state.Segment).Unsealed); len(open) > 0 {
+		return "open segments of " + names(open) + ", which move once they are sealed"
+	}
+	return ""
+}
+
 // RemoveServer implements pb.MetaServer.
 func (s *Server) RemoveServer(ctx context.Context, r *pb.RemoveServerRequest) (*pb.RemoveServerReply, error) {
 	return &pb.RemoveServerReply{}, s.do(ctx, state.RemoveServer{Server: serverID(r.GetServer())})

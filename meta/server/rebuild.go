@@ -164,6 +164,9 @@ func (s *Server) RebuildStatus(ctx context.Context, _ *pb.RebuildStatusRequest) 
 		r.LostShards, r.LostBytes, r.MovingShards, r.MovingBytes = uint64(met.Shards), met.Bytes, uint64(met.Moving), met.MoveBytes
 		r.AtRisk, r.Lacking, r.Homeless, r.Running = uint64(met.AtRisk), uint64(met.Lacking), uint64(met.Homeless), uint64(running)
 	})
+	if r.LostShards+r.MovingShards == 0 {
+		r.HeldUpBy = heldUpBy(view)
+	}
 	m := s.made
 	m.mu.Lock()
 	defer m.mu.Unlock()

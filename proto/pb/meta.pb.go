@@ -7529,6 +7529,7 @@ type RebuildStatusReply struct {
 	RebuildAfterMs uint64                 `protobuf:"varint,15,opt,name=rebuild_after_ms,json=rebuildAfterMs,proto3" json:"rebuild_after_ms,omitempty"`
 	Waiting        []string               `protobuf:"bytes,16,rep,name=waiting,proto3" json:"waiting,omitempty"` // servers and devices that are gone and not given up yet
 	LastError      string                 `protobuf:"bytes,17,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	HeldUpBy       string                 `protobuf:"bytes,18,opt,name=held_up_by,json=heldUpBy,proto3" json:"held_up_by,omitempty"` // why shards that must leave their devices count neither as lost nor as moving
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -7678,6 +7679,13 @@ func (x *RebuildStatusReply) GetWaiting() []string {
 func (x *RebuildStatusReply) GetLastError() string {
 	if x != nil {
 		return x.LastError
+	}
+	return ""
+}
+
+func (x *RebuildStatusReply) GetHeldUpBy() string {
+	if x != nil {
+		return x.HeldUpBy
 	}
 	return ""
 }
@@ -9885,7 +9893,7 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"BackupPart\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\"\x16\n" +
-	"\x14RebuildStatusRequest\"\xb4\x04\n" +
+	"\x14RebuildStatusRequest\"\xd2\x04\n" +
 	"\x12RebuildStatusReply\x12\x1f\n" +
 	"\vlost_shards\x18\x01 \x01(\x04R\n" +
 	"lostShards\x12\x1d\n" +
@@ -9907,7 +9915,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x10rebuild_after_ms\x18\x0f \x01(\x04R\x0erebuildAfterMs\x12\x18\n" +
 	"\awaiting\x18\x10 \x03(\tR\awaiting\x12\x1d\n" +
 	"\n" +
-	"last_error\x18\x11 \x01(\tR\tlastError\"\x91\x01\n" +
+	"last_error\x18\x11 \x01(\tR\tlastError\x12\x1c\n" +
+	"\n" +
+	"held_up_by\x18\x12 \x01(\tR\bheldUpBy\"\x91\x01\n" +
 	"\x10RebalanceRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12:\n" +
 	"\x06change\x18\x02 \x01(\x0e2\".strake.v1.RebalanceRequest.ChangeR\x06change\"'\n" +
