@@ -137,7 +137,7 @@ type classFlags struct {
 }
 
 func (o *classFlags) add(f *pflag.FlagSet) {
-	f.Int64Var(&o.weight, "weight", 0, "share of what is not reserved, against all other weights, 1 to 10000 (default 100)")
+	f.Int64Var(&o.weight, "weight", o.weight, "share of what is not reserved, against all other weights, 1 to 10000")
 	f.Var(&o.reserve, "reserve", "bytes a second kept for the class in the whole cell, parity counted; 0: none")
 	f.Int64Var(&o.reserveOps, "reserve-iops", 0, "operations a second kept for the class; 0: none")
 	f.Var(&o.limit, "limit", "bytes a second that each tenant's work in the class gets at most, parity counted; at least 256KiB; 0: any")
@@ -179,6 +179,7 @@ func (a *app) classSet() *cobra.Command {
 	var o classFlags
 	c := &cobra.Command{
 		Use: "set CLASS", Short: "change a class; chunk servers have it within a second", Args: exactArgs(1),
+		Long:    "Change the figures that are given; the others stay. Chunk servers have them within a second.",
 		Example: "  strake class set inference --slo 2ms --slo-size 64KiB\n  strake class set checkpoint --limit 2GiB --weight 40",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.check(cmd.Flags(), "set class "+args[0]); err != nil {
@@ -204,14 +205,14 @@ func (a *app) classSet() *cobra.Command {
 }
 
 func (a *app) classAdd() *cobra.Command {
-	var o classFlags
+	o := classFlags{weight: qos.DefaultWeight}
 	c := &cobra.Command{
 		Use: "add NAME", Short: "add a class", Args: exactArgs(1), Example: "  strake class add nightly --weight 20 --limit 500MiB",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.check(cmd.Flags(), "add class "+args[0]); err != nil {
 				return err
 			}
-			c := client.Class{Name: args[0], Weight: 100}
+			c := client.Class{Name: args[0], Weight: o.weight}
 			o.into(cmd.Flags(), &c)
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) (err error) {
 				if c, err = cell.AddClass(ctx, c); err != nil {

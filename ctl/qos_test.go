@@ -150,3 +150,11 @@ func traceHas(t *testing.T, path string, class uint32) {
 		t.Errorf("%d bytes written and %d flushes in the trace, %v", written, flushes, err)
 	}
 }
+
+func TestOnlyANewClassHasADefaultWeight(t *testing.T) {
+	for verb, want := range map[string]bool{"add": true, "set": false} {
+		if out, _, _ := run("class", verb, "--help"); strings.Contains(out, "(default 100)") != want {
+			t.Errorf("class %s, want a default: %v\n%s", verb, want, out)
+		}
+	}
+}

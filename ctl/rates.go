@@ -32,8 +32,8 @@ type classRate struct {
 	DeviceTime  float64 `json:"device_time"`  // part of all devices' time
 	Waiting     int     `json:"waiting"`
 	Refused     float64 `json:"refused_per_s"`
-	Reserved    int64   `json:"reserved_bytes_per_s"`
-	Limit       int64   `json:"limit_bytes_per_s"`
+	Reserved    int64   `json:"reserved_bytes_per_s"` // in the cell, by the class and its jobs
+	Limit       int64   `json:"limit_bytes_per_s"`    // in the cell, for each tenant
 
 	queue, service []uint64
 	gateTime       float64 // us a second
@@ -83,23 +83,27 @@ type rates struct {
 	perDevice []classRate
 }
 
-// look asks all servers; names are the classes'.
+// look is what all servers said at one time.
 type look struct {
 	at      time.Time
 	servers []client.ServerFigures
-	names   map[uint32]string
+	classes map[uint32]bookedClass
 	volumes map[uint64]string
 }
 
 // takeLook asks the cell for everything that rates are made of.
 func takeLook(ctx context.Context, cell *client.Cell) (*look, error) {
-	l := &look{names: map[uint32]string{}, volumes: map[uint64]string{}}
+	l := &look{classes: map[uint32]bookedClass{}, volumes: map[uint64]string{}}
 	classes, err := cell.Classes(ctx)
 	if err != nil {
 		return nil, err
 	}
+	jobs, _, err := cell.Reservations(ctx, "")
+	if err != nil {
+		return nil, err
+	}
 	for _, c := range classes {
-		l.names[c.Number] = c.Name
+		l.classes[c.Number] = booked(c, jobs)
 	}
 	volumes, err := cell.Volumes(ctx, "", false)
 	if err != nil {
@@ -166,11 +170,25 @@ func (l *look) onDevices(now, was *client.ServerFigures, seconds float64) (list 
 		}
 		list = append(list, one)
 	}
+	fitTimes(list)
 	return list
 }
 
+// fitTimes keeps what classes take of a device within all of its time. Costs are
+// estimates and may be too high; tenants may be throttled at the same time.
+func fitTimes(list []classRate) {
+	busy := map[uint64]float64{}
+	for _, c := range list {
+		busy[c.Device] += c.DeviceTime
+	}
+	for i := range list {
+		c := &list[i]
+		c.DeviceTime, c.Throttled = c.DeviceTime/max(1, busy[c.Device]), min(1, c.Throttled)
+	}
+}
+
 func (r *rates) finish(classes map[uint32]*classRate, volumes map[uint64]*volumeRate, devices int, l *look) {
-	r.Calibrating = min(1, r.Calibrating/float64(max(1, devices))) // by estimated costs, which may be too high
+	r.Calibrating /= float64(max(1, devices))
 	var ends []time.Duration
 	for _, s := range l.servers {
 		if len(s.BucketEnds) > 0 {
@@ -178,6 +196,9 @@ func (r *rates) finish(classes map[uint32]*classRate, volumes map[uint64]*volume
 		}
 	}
 	for _, c := range classes {
+		// Devices' parts don't add up to these: they are told once for each tenant, and move while servers are asked.
+		b := l.classes[c.Number]
+		c.Reserved, c.Limit = b.Reservation.Bytes+b.ByJobs.Bytes, b.Limit.Bytes
 		c.finish(ends, devices)
 		r.Classes = append(r.Classes, *c)
 	}
@@ -201,11 +222,11 @@ func (l *look) classSince(c client.ClassFigures, before *client.ServerFigures, s
 			was = o
 		}
 	}
-	name := l.names[c.Class]
+	name := l.classes[c.Class].Name
 	if name == "" {
 		name = fmt.Sprintf("class-%d", c.Class)
 	}
-	return classRate{Class: name, Number: c.Class, Device: c.Device, Waiting: c.Waiting, Reserved: c.Reservation.Bytes, Limit: c.Limit.Bytes,
+	return classRate{Class: name, Number: c.Class, Device: c.Device, Waiting: c.Waiting,
 		ReadBytes: per(c.ReadBytes, was.ReadBytes, seconds), WroteBytes: per(c.WroteBytes, was.WroteBytes, seconds),
 		Ops: per(c.Reads+c.Writes, was.Reads+was.Writes, seconds), Refused: per(c.Late+c.Refused, was.Late+was.Refused, seconds),
 		Throttled: per(uint64(c.Throttled), uint64(was.Throttled), seconds) / 1e9, DeviceTime: per(uint64(c.DeviceTime), uint64(was.DeviceTime), seconds) / 1e9,
@@ -237,7 +258,6 @@ func (c *classRate) add(o classRate) {
 	c.ReadBytes, c.WroteBytes, c.Ops, c.Refused = c.ReadBytes+o.ReadBytes, c.WroteBytes+o.WroteBytes, c.Ops+o.Ops, c.Refused+o.Refused
 	c.Throttled, c.DeviceTime, c.Waiting = c.Throttled+o.Throttled, c.DeviceTime+o.DeviceTime, c.Waiting+o.Waiting
 	c.Gated, c.gateTime = c.Gated+o.Gated, c.gateTime+o.gateTime
-	c.Reserved, c.Limit = c.Reserved+o.Reserved, c.Limit+o.Limit
 	c.queue, c.service = addCounts(c.queue, o.queue), addCounts(c.service, o.service)
 }
 

@@ -3,6 +3,7 @@ package ctl
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -29,10 +30,11 @@ func twoLooks() (before, now *look) {
 			Volumes: []client.VolumeFigures{{Volume: 7, Reads: ops, ReadBytes: ops * 4096, Times: service}},
 			SLOs:    []client.SLOFigures{{Class: 1, Judged5m: 100, Late5m: 5, Judged1h: 1000, Late1h: 9}}}
 	}
-	names, volumes := map[uint32]string{1: "inference", 2: "training"}, map[uint64]string{7: "models"}
+	classes := map[uint32]bookedClass{1: {Class: client.Class{Name: "inference"}}, 2: {Class: client.Class{Name: "training"}}}
+	volumes := map[uint64]string{7: "models"}
 	gone := client.ServerFigures{Server: client.ServerInfo{ID: 4, State: "down"}, Err: errors.New("connection refused")}
-	before = &look{at: at, names: names, volumes: volumes, servers: []client.ServerFigures{figures(1, 100, 1), figures(2, 0, 1), figures(3, 0, 2), gone}}
-	now = &look{at: at.Add(2 * time.Second), names: names, volumes: volumes, servers: []client.ServerFigures{figures(1, 300, 1), figures(2, 200, 1), figures(3, 200, 2), gone}}
+	before = &look{at: at, classes: classes, volumes: volumes, servers: []client.ServerFigures{figures(1, 100, 1), figures(2, 0, 1), figures(3, 0, 2), gone}}
+	now = &look{at: at.Add(2 * time.Second), classes: classes, volumes: volumes, servers: []client.ServerFigures{figures(1, 300, 1), figures(2, 200, 1), figures(3, 200, 2), gone}}
 	return before, now
 }
 
@@ -74,8 +76,10 @@ func TestPartsOfTimeAreOfAllDevices(t *testing.T) {
 		one := func(tenant uint64, class uint32) client.ClassFigures {
 			return client.ClassFigures{Device: 1, Tenant: tenant, Class: class, Reads: uint64(seconds), DeviceTime: took, Throttled: took / 4, Gated: uint64(seconds), GateTime: took}
 		}
+		measurement := one(0, 0)
+		measurement.Device = 2
 		return []client.ServerFigures{{Server: client.ServerInfo{ID: 1, State: "up"}, Devices: []client.DeviceFigures{{Device: 1}, {Device: 2}},
-			Classes: []client.ClassFigures{one(1, 2), one(7, 2), one(0, 0)}}}
+			Classes: []client.ClassFigures{one(1, 2), one(7, 2), measurement}}}
 	}
 	at := time.Unix(1000, 0)
 	before, now := &look{at: at, servers: figures(0)}, &look{at: at.Add(2 * time.Second), servers: figures(2)}
@@ -179,5 +183,28 @@ func TestAnAttainmentNamesTheServersThatItLacks(t *testing.T) {
 	sloTable(&text, attainments([]client.Class{{Number: 1, SLO: time.Second}}, now.servers))
 	if !strings.Contains(text.String(), "servers [4] did not answer") {
 		t.Error(&text)
+	}
+}
+
+func TestClassesHaveNoMoreThanThereIs(t *testing.T) {
+	before, now := twoLooks()
+	now.at = before.at.Add(100 * time.Millisecond) // costs are 18 times that
+	now.servers[0].Classes[1].Reservation.Bytes = 900
+	now.classes[2] = booked(client.Class{Name: "training", Reservation: client.Rate{Bytes: 100}}, []client.Reservation{{Class: "training", Rate: client.Rate{Bytes: 20}}})
+	r := now.since(before)
+	inference, training := r.Classes[0], r.Classes[1]
+	if got, want := fmt.Sprintf("%.2f %.2f %.2f", inference.DeviceTime, training.DeviceTime, training.Throttled), "0.11 0.89 1.00"; got != want {
+		t.Errorf("two parts of the devices and the time throttled: got %s, want %s", got, want)
+	}
+	if training.Reserved != 120 {
+		t.Errorf("%d are reserved, want the class's 100 and the job's 20", training.Reserved)
+	}
+}
+
+func TestATimeWithoutRequestsShowsNoAttainment(t *testing.T) {
+	var text bytes.Buffer
+	sloTable(&text, []attainment{{Kept5m: 1, Kept1h: 1}, {Kept5m: 1, Judged1h: 2, Kept1h: 0.5}})
+	if got := text.String(); strings.Count(got, "%") != 1 || !strings.Contains(got, "50.000%") {
+		t.Errorf("want one figure, the second class's hour:\n%s", got)
 	}
 }

@@ -103,11 +103,20 @@ func sloTable(w io.Writer, list []attainment) {
 		case !o.Met:
 			met = "MISSED"
 		}
-		rows = append(rows, []string{o.Class, sloText(client.Class{SLO: time.Duration(o.P99Ns), SLOBytes: o.Bytes}), fmt.Sprintf("%.3f%%", 100*o.Kept5m), fmt.Sprintf("%.2f", o.Burn5m),
-			fmt.Sprintf("%.3f%%", 100*o.Kept1h), fmt.Sprintf("%.2f", o.Burn1h), fmt.Sprint(o.Judged1h), met})
+		kept5m, burn5m := windowText(o.Judged5m, o.Kept5m, o.Burn5m)
+		kept1h, burn1h := windowText(o.Judged1h, o.Kept1h, o.Burn1h)
+		rows = append(rows, []string{o.Class, sloText(client.Class{SLO: time.Duration(o.P99Ns), SLOBytes: o.Bytes}), kept5m, burn5m, kept1h, burn1h, fmt.Sprint(o.Judged1h), met})
 	}
 	table(w, []string{"CLASS", "OBJECTIVE", "KEPT 5m", "BURN 5m", "KEPT 1h", "BURN 1h", "REQUESTS 1h", ""}, rows)
 	if silent := list[0].Silent; len(silent) > 0 {
 		fmt.Fprintf(w, "\n! chunk servers %v did not answer: their requests are not counted\n", silent)
 	}
+}
+
+// windowText writes the part kept and the burn; a time without requests has neither.
+func windowText(judged uint64, kept, burn float64) (string, string) {
+	if judged == 0 {
+		return "-", "-"
+	}
+	return fmt.Sprintf("%.3f%%", 100*kept), fmt.Sprintf("%.2f", burn)
 }
