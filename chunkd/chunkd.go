@@ -2,6 +2,7 @@ package chunkd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -224,7 +225,7 @@ func (c *control) ChunkStatus(ctx context.Context, r *pb.ChunkStatusRequest) (*p
 
 // unless logs why a listener ended, unless it was asked to.
 func (s *Server) unless(what string, err error) {
-	if err != nil {
+	if err != nil && !errors.Is(err, grpc.ErrServerStopped) { // stopped before it began to serve
 		s.log.Error("listener failed", "listener", what, "err", err)
 	}
 }
