@@ -36,7 +36,7 @@ func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 		if r.extra = extra; extra {
 			c.extra++
 		} else {
-			c.turned = now
+			c.turn(now)
 		}
 	}
 	c.place(now, f)
@@ -53,16 +53,31 @@ func (c *Core) promote(now time.Duration) {
 // urgent gives a flow that may run beside all that the width allows: one of a
 // class with a latency target, once nothing of the rest has come or gone for as
 // long as that target. Else a width of one and one write that takes a second
-// would hold up everybody. wait is when to ask again.
+// would hold up everybody. A lone request whose turn is the next anyway does not wait at all:
+// it takes nothing from anybody, and may be served from memory or beside the others.
+// wait is when to ask again.
 func (c *Core) urgent(now time.Duration) (f *flow, wait time.Duration) {
 	f, _ = c.heaps[byUrgency].top()
 	if f == nil || c.extra >= extraWidth {
 		return nil, 0
 	}
-	if left := c.turned + c.target - now; left > 0 {
+	if left := c.turned + c.target - now; left > 0 && !c.nextAlone(now, f) {
 		return nil, left
 	}
 	return f, 0
+}
+
+// turn notes that a request within the width came or went. Those beside the width are given
+// their time first: who waits behind them is not stuck, else they would make room for the
+// next of their kind for ever.
+func (c *Core) turn(now time.Duration) { c.turned = now + time.Duration(c.extra)*c.target }
+
+// nextAlone tells whether a flow has a single request, which is the next by weight, while no
+// reservation is due and nothing else runs beside the width.
+func (c *Core) nextAlone(now time.Duration, f *flow) bool {
+	share, _ := c.heaps[byWeight].top()
+	due, at := c.heaps[byReserve].top()
+	return f == share && f.queue.n+f.running == 1 && c.extra == 0 && (due == nil || due == f || at > int64(now-c.behind))
 }
 
 // pick chooses the flow to serve: the reservation that is due first, else the

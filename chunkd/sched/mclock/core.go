@@ -44,7 +44,7 @@ type Core struct {
 
 	running, waiting int
 	extra            int           // of running, beside the width
-	turned           time.Duration // when one of the others came or went
+	turned           time.Duration // since when the others count as stuck, see turn
 	movedAt          time.Duration // while running is not 0: when one ended, or the first began
 	width            width
 	costs            costs
@@ -265,7 +265,7 @@ func (c *Core) ended(now time.Duration, r *Request) *flow {
 	if r.extra {
 		c.extra--
 	} else {
-		c.turned = now
+		c.turn(now)
 	}
 	c.left(now, f)
 	return f

@@ -129,11 +129,16 @@ func TestAStuckWriteHoldsUpNoSmallRead(t *testing.T) {
 		t.Fatalf("first came %+v", r)
 	}
 	bulk, small := enqueue(layout.ClassTraining), enqueue(layout.ClassInference)
+	if r, _ := c.Next(now); r != small {
+		t.Fatalf("a lone read whose turn is next waits: second came %+v", r)
+	}
+	first, small := small, enqueue(layout.ClassInference)
 	r, wait := c.Next(now)
 	if r != nil || wait != Defaults(layout.ClassInference).Target {
-		t.Fatalf("second came %+v, wait %v", r, wait)
+		t.Fatalf("third came %+v, wait %v", r, wait)
 	}
 	now += wait
+	c.Done(now, first, wait)
 	for range 3 { // one after another
 		if r, _ = c.Next(now); r != small {
 			t.Fatalf("beside the stuck one came %+v", r)
