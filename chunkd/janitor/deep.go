@@ -77,9 +77,10 @@ func (j *Janitor) segmentTask(ctx context.Context, ref frame.ShardRef, dev *Devi
 func (s *scrub) compareAll(ctx context.Context, t *task) {
 	odd := make([]oddParity, t.spec.Geometry.Shards())
 	list, err := t.list(ctx)
-	for err == nil && len(list) > 0 {
-		batch := cutBatch(list)
-		list = list[len(batch):]
+	for batch := range parts(list, batchBytes) {
+		if err != nil {
+			break
+		}
 		err = s.compareBatch(ctx, t, batch, odd)
 	}
 	if err != nil {

@@ -14,7 +14,7 @@
 //	read d units of each stripe       many stripes a request, from any d of its
 //	                                  participants, each held against the header
 //	decode, hold against the header   wrong bytes never reach the disk
-//	fill: data, fdatasync, records
+//	fill; fdatasync, then records     the last two for many batches together
 //	read all of it back               from the device, held against the headers
 //	mend: the own list's digest must be the seal's; finalized
 //	-> the answer; the leader then compares and sets the placement

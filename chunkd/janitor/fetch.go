@@ -15,6 +15,8 @@ const (
 	// batchStripes its stripes; a single stripe may be larger.
 	batchBytes   = 4 << 20
 	batchStripes = 512
+	// recordBytes is of how much data the units are made durable together: that takes two syncs.
+	recordBytes = 16 * batchBytes
 	// readUnits bounds the units of one request: the source may rest before each, and must
 	// be through within callTimeout.
 	readUnits = min(128, frame.MaxReadRanges)

@@ -4,7 +4,9 @@ import (
 	"slices"
 	"testing"
 
+	"strake/internal/layout"
 	"strake/internal/spare"
+	"strake/proto/stripe"
 )
 
 func TestTheSourceThatAnsweredLastIsAskedLast(t *testing.T) {
@@ -35,5 +37,22 @@ func TestMemoryIsUsedAgainOnlyAfterItsRelease(t *testing.T) {
 	}
 	if m.release(); &other.bytes(16 << 10)[0] != first {
 		t.Error("it was not used again")
+	}
+}
+
+func TestPartsHoldEachStripeOnceWithinTheirBounds(t *testing.T) {
+	for _, c := range []struct {
+		stripes int
+		unit    uint32
+		want    []int
+	}{{0, 0, nil}, {5, batchBytes / 4, []int{2, 2, 1}}, {2, batchBytes, []int{1, 1}}, {batchStripes + 1, 0, []int{batchStripes, 1}}} {
+		list := slices.Repeat([]sealed{{header: &stripe.Header{Shape: layout.Shape{Unit: c.unit, Data: 0b11}}}}, c.stripes)
+		var got []int
+		for part := range parts(list, batchBytes) {
+			got = append(got, len(part))
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%d stripes of two units of %d bytes: parts of %v, want %v", c.stripes, c.unit, got, c.want)
+		}
 	}
 }

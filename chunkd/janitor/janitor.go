@@ -29,6 +29,7 @@ type Store interface {
 	Superblock() format.Superblock
 	Create(spec store.ShardSpec) error
 	Fill(ref frame.ShardRef, units []store.Unit, turns store.Turns) error
+	Record(ref frame.ShardRef, units []store.Unit) error
 	Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error
 	Delete(ref frame.ShardRef) error
 	Discard(ref frame.ShardRef) error

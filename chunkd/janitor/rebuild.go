@@ -2,6 +2,7 @@ package janitor
 
 import (
 	"context"
+	"iter"
 	"slices"
 	"sync"
 
@@ -91,12 +92,10 @@ func (t *task) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for len(list) > 0 {
-		batch := cutBatch(list)
-		if err := t.batch(ctx, batch); err != nil {
+	for part := range parts(list, recordBytes) {
+		if err := t.fill(ctx, part); err != nil {
 			return err
 		}
-		list = list[len(batch):]
 	}
 	t.memory.release()
 	if err := t.proved(ctx); err != nil {
@@ -115,17 +114,35 @@ func (t *task) create() error {
 	return t.Device.Store.Create(t.spec)
 }
 
-// cutBatch gives the stripes of the next batch.
-func cutBatch(list []sealed) []sealed {
-	n, bytes := 0, 0
-	for n < len(list) && n < batchStripes {
-		h := list[n].header
-		bytes += int(h.Shape.Unit) * h.Shape.Data.Count()
-		if n++; bytes >= batchBytes {
-			break
+// fill makes and writes the target's units of some stripes, batch by batch, and records them.
+func (t *task) fill(ctx context.Context, list []sealed) error {
+	for batch := range parts(list, batchBytes) {
+		if err := t.batch(ctx, batch); err != nil {
+			return err
 		}
 	}
-	return list[:n]
+	units := make([]store.Unit, len(list))
+	for i := range list {
+		units[i].Header = list[i].raw
+	}
+	return t.Device.Store.Record(t.ref(), units)
+}
+
+// parts cuts a list after each stripe that brings a part to so many bytes of data, or to
+// batchStripes.
+func parts(list []sealed, most int) iter.Seq[[]sealed] {
+	return func(yield func([]sealed) bool) {
+		from, bytes := 0, 0
+		for i, s := range list {
+			bytes += int(s.header.Shape.Unit) * s.header.Shape.Data.Count()
+			if to := i + 1; bytes >= most || to-from == batchStripes || to == len(list) {
+				if !yield(list[from:to]) {
+					return
+				}
+				from, bytes = to, 0
+			}
+		}
+	}
 }
 
 // batch makes the target's units of some stripes, and writes them.

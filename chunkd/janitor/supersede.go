@@ -27,12 +27,10 @@ func (t *task) supersede(ctx context.Context, refused error) error {
 	if err != nil {
 		return err
 	}
-	for len(list) > 0 {
-		batch := cutBatch(list)
+	for batch := range parts(list, batchBytes) {
 		if _, err := t.make(ctx, batch); err != nil {
 			return err
 		}
-		list = list[len(batch):]
 	}
 	if err := t.Device.Store.Delete(old); err != nil {
 		return err

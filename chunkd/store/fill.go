@@ -21,24 +21,37 @@ type Unit struct {
 	Payload []byte // nil: the bytes that are there are right
 }
 
-// Fill puts stripes of a sealed list into a shard, durably: data written,
-// fdatasync, one synced batch with the records. It writes over what is there,
-// which can only be wrong: a sealed stripe has one place and one content, and
-// the units are held against their headers' checksums first. An equal record is
-// left alone. It is for a shard under rebuild, and for one whose bytes or
-// records are damaged; Mend ends it.
+// Fill writes units of a sealed list to a shard's data file; Record makes them count. It
+// writes over what is there, which can only be wrong: a sealed stripe has one place and one
+// content, and the units are held against their headers' checksums first. It is for a shard
+// under rebuild, and for one whose bytes or records are damaged; Mend ends it.
 //
 // Errors: NotHere, StaleGeneration, Corrupt (a unit does not fit its header, or
 // the header the shard), OutOfRange, NoSpace. Data is written in turns, nil: at
 // once; nobody else is inside the shard meanwhile.
 func (s *Store) Fill(ref frame.ShardRef, units []Unit, turns Turns) error {
-	if err := s.fill(ref, units, turns); err != nil {
-		return typed(err, "fill shard %v", ref.ShardKey)
-	}
-	return nil
+	err := s.admitted(ref, units, func(sh *shard, file *handle, views []format.View) error {
+		return s.writeUnits(sh, file, units, views, turns)
+	})
+	return typed(err, "fill shard %v", ref.ShardKey)
 }
 
-func (s *Store) fill(ref frame.ShardRef, units []Unit, turns Turns) error {
+// Record makes units durable that were given to Fill, in any number of calls: fdatasync,
+// then one synced batch with the records (I1). It needs their headers alone. An equal record
+// is left as it is. Errors are Fill's.
+func (s *Store) Record(ref frame.ShardRef, units []Unit) error {
+	err := s.admitted(ref, units, func(sh *shard, file *handle, views []format.View) error {
+		if err := file.Sync(); err != nil {
+			return err
+		}
+		vfs.DropCached(file.File) // for who reads it back where the page cache can't be passed by
+		return s.putRecords(sh, units, views)
+	})
+	return typed(err, "record stripes of shard %v", ref.ShardKey)
+}
+
+// admitted runs do alone in a shard, if it admits all the units.
+func (s *Store) admitted(ref frame.ShardRef, units []Unit, do func(*shard, *handle, []format.View) error) error {
 	return s.alone(ref, func(sh *shard) error {
 		rec, err := s.loadShard(ref.ShardKey)
 		if err != nil {
@@ -50,10 +63,12 @@ func (s *Store) fill(ref frame.ShardRef, units []Unit, turns Turns) error {
 				return err
 			}
 		}
-		if err := s.writeUnits(sh, units, views, turns); err != nil {
+		file, err := s.files.acquire(fileName{ref.ShardKey, ref.Generation})
+		if err != nil {
 			return err
 		}
-		return s.putRecords(sh, &rec, units, views)
+		defer s.files.release(file)
+		return do(sh, file, views)
 	})
 }
 
@@ -118,41 +133,27 @@ func admits(r *format.Shard, u *Unit) (format.View, error) {
 	return v, errs.Wrap(v.Verify(u.Payload), "stripe %d", v.Seq)
 }
 
-func (s *Store) writeUnits(sh *shard, units []Unit, views []format.View, turns Turns) error {
-	file, err := s.files.acquire(fileName{sh.ref.ShardKey, sh.ref.Generation})
-	if err != nil {
-		return err
-	}
-	defer s.files.release(file)
+func (s *Store) writeUnits(sh *shard, file *handle, units []Unit, views []format.View, turns Turns) error {
 	r := s.table.row(sh.slot)
 	if r.state != format.ShardFinalized {
 		if err := file.stretch(int64(r.lengthBytes())); err != nil {
 			return err
 		}
 	}
-	wrote := false
 	for i := range units {
 		if len(units[i].Payload) == 0 {
 			continue
 		}
-		wrote = true
 		if err := writePieces(file, units[i].Payload, int64(views[i].Offset), turns); err != nil {
 			return err
 		}
 	}
-	if !wrote {
-		return nil
-	}
-	if err := file.Sync(); err != nil {
-		return err
-	}
-	vfs.DropCached(file.File) // for who reads it back where the page cache can't be passed by
 	return nil
 }
 
 // putRecords puts the records that are missing or differ, and takes doubts about
 // the stripes back.
-func (s *Store) putRecords(sh *shard, rec *format.Shard, units []Unit, views []format.View) error {
+func (s *Store) putRecords(sh *shard, units []Unit, views []format.View) error {
 	b := s.batch()
 	var blocks, stripes uint32
 	changed := false
@@ -184,7 +185,7 @@ func (s *Store) putRecords(sh *shard, rec *format.Shard, units []Unit, views []f
 	sh.mu.Lock()
 	sh.known = false // the tail is read again
 	sh.mu.Unlock()
-	if rec.State != format.ShardFinalized {
+	if s.table.row(sh.slot).state != format.ShardFinalized {
 		s.table.update(sh.slot, func(r *row) { r.stored, r.stripes = r.stored+blocks, r.stripes+stripes })
 	}
 	return nil

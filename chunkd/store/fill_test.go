@@ -20,6 +20,16 @@ func unitsOf(appends ...Append) (units []Unit) {
 }
 
 // someStripes are small, large and empty ones, without gaps.
+// filled fills units into the first shard one by one, and records them together.
+func filled(s *Store, list ...Append) error {
+	for _, a := range list {
+		if err := s.Fill(testRef(1), unitsOf(a), nil); err != nil {
+			return err
+		}
+	}
+	return s.Record(testRef(1), unitsOf(list...))
+}
+
 func someStripes(segment layout.SegmentID) (list []Append) {
 	at := layout.ShardOffset(0)
 	for i, unit := range []uint32{4096, 64 << 10, 0, 8192, 4096, 128 << 10} {
@@ -51,9 +61,9 @@ func TestAFilledShardIsASource(t *testing.T) {
 	s := opened(t, fsys)
 	list := someStripes(1)
 	ok(t, s.Create(testSpec(1)))
-	ok(t, s.Fill(testRef(1), unitsOf(list[:3]...), nil))
-	ok(t, s.Fill(testRef(1), unitsOf(list[2:]...), nil))
-	ok(t, s.Fill(testRef(1), unitsOf(list[1]), nil))
+	ok(t, filled(s, list[:3]...))
+	ok(t, filled(s, list[2:]...))
+	ok(t, filled(s, list[1]))
 	ok(t, s.Mend(testRef(1), 6, sealOf(list...)))
 	ok(t, s.Mend(testRef(1), 6, sealOf(list...)))
 	ok(t, s.Finalize(testRef(1), 6, sealOf(list...)))
@@ -74,7 +84,7 @@ func TestAnIncompleteShardIsMended(t *testing.T) {
 	seal := sealOf(list...)
 	is(t, s.Finalize(testRef(1), 6, seal), errs.Corrupt)
 	is(t, s.Mend(testRef(1), 6, seal), errs.Corrupt)
-	ok(t, s.Fill(testRef(1), unitsOf(list[4:]...), nil))
+	ok(t, filled(s, list[4:]...))
 	ok(t, s.Mend(testRef(1), 6, seal))
 	checkAll(t, s, list)
 	ok(t, s.Close())
@@ -85,14 +95,14 @@ func TestRottenBytesAndAMissingFileAreMended(t *testing.T) {
 	s := opened(t, fsys)
 	list := someStripes(1)
 	ok(t, s.Create(testSpec(1)))
-	ok(t, s.Fill(testRef(1), unitsOf(list...), nil))
+	ok(t, filled(s, list...))
 	ok(t, s.Mend(testRef(1), 6, sealOf(list...)))
 	path := fileName{testRef(1).ShardKey, 1}.path()
 	f, err := fsys.Open(path)
 	ok(t, err)
 	_, err = f.WriteAt([]byte("rot"), 70<<10)
 	ok(t, errors.Join(err, f.Close()))
-	ok(t, s.Fill(testRef(1), unitsOf(list[3]), nil))
+	ok(t, filled(s, list[3]))
 	checkAll(t, s, list)
 	ok(t, s.Close())
 	ok(t, fsys.Remove(path))
@@ -100,7 +110,7 @@ func TestRottenBytesAndAMissingFileAreMended(t *testing.T) {
 	if _, _, _, err := s.List(testRef(1), 0, 1<<20); err == nil {
 		t.Fatal("a shard without its file lists as if nothing were wrong")
 	}
-	ok(t, s.Fill(testRef(1), unitsOf(list...), nil))
+	ok(t, filled(s, list...))
 	ok(t, s.Mend(testRef(1), 6, sealOf(list...)))
 	checkAll(t, s, list)
 	ok(t, s.Close())
@@ -136,13 +146,13 @@ func TestAFillIsWholeOrGoesOnAfterAPowerCut(t *testing.T) {
 		ok(t, s.Create(testSpec(1)))
 		from := fault.Ops()
 		fault.CutAt(from + n)
-		err := errors.Join(s.Fill(testRef(1), unitsOf(list[:4]...), nil), s.Fill(testRef(1), unitsOf(list[4:]...), nil), s.Mend(testRef(1), 6, sealOf(list...)))
+		err := errors.Join(filled(s, list[:4]...), filled(s, list[4:]...), s.Mend(testRef(1), 6, sealOf(list...)))
 		whole := fault.Ops() < from+n
 		disk = disk.Crash(rand.New(rand.NewPCG(uint64(n), 1)), int(n%3)*50)
 		_ = s.Close()
 		s = opened(t, disk)
 		ok(t, s.Check())
-		ok(t, s.Fill(testRef(1), unitsOf(list...), nil))
+		ok(t, filled(s, list...))
 		ok(t, s.Mend(testRef(1), 6, sealOf(list...)))
 		checkAll(t, s, list)
 		ok(t, s.Close())
@@ -167,7 +177,7 @@ func TestAFillThatAnErrorMetIsNotToldWhole(t *testing.T) {
 			ok(t, s.Create(testSpec(1)))
 			from := fault.Ops()
 			fault.FailAt(from+n, bad)
-			err := errors.Join(s.Fill(testRef(1), unitsOf(list[:4]...), nil), s.Fill(testRef(1), unitsOf(list[4:]...), nil), s.Mend(testRef(1), 6, sealOf(list...)))
+			err := errors.Join(filled(s, list[:4]...), filled(s, list[4:]...), s.Mend(testRef(1), 6, sealOf(list...)))
 			met := fault.Ops() >= from+n
 			tried := err != nil && n%2 == 1
 			gone := tried && s.Discard(testRef(1)) == nil
@@ -181,7 +191,7 @@ func TestAFillThatAnErrorMetIsNotToldWhole(t *testing.T) {
 			case gone:
 				t.Fatalf("operation %d fails with %v: the shard was discarded and is there: %v", n, bad, there)
 			case err != nil:
-				ok(t, s.Fill(testRef(1), unitsOf(list...), nil))
+				ok(t, filled(s, list...))
 				ok(t, s.Mend(testRef(1), 6, sealOf(list...)))
 				fallthrough
 			default:

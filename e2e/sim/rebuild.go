@@ -157,6 +157,10 @@ func (s cutStore) Fill(ref frame.ShardRef, units []store.Unit, turns store.Turns
 	return s.under(func() error { return s.Store.Fill(ref, units, turns) })
 }
 
+func (s cutStore) Record(ref frame.ShardRef, units []store.Unit) error {
+	return s.under(func() error { return s.Store.Record(ref, units) })
+}
+
 func (s cutStore) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
 	return s.under(func() error { return s.Store.Mend(ref, last, seal) })
 }
