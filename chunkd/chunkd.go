@@ -20,6 +20,7 @@ import (
 	"strake/internal/health"
 	"strake/internal/layout"
 	"strake/internal/telemetry"
+	"strake/internal/yield"
 	"strake/proto/pb"
 )
 
@@ -80,6 +81,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	cfg.yield = yield.New()
 	s := &Server{cfg: cfg, log: cfg.Logger, meta: meta, stop: func() {}}
 	if err := s.start(ctx); err != nil {
 		s.Close()
@@ -133,8 +135,8 @@ func (s *Server) listen(ctx context.Context) (err error) {
 
 // serve starts all goroutines.
 func (s *Server) serve() {
-	cfg := server.Config{Cell: s.identity.cell, Server: s.id, Limits: s.cfg.Limits, Logger: s.log}
-	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: s.cfg.Policy.Dial, Logger: s.log,
+	cfg := server.Config{Cell: s.identity.cell, Server: s.id, Limits: s.cfg.Limits, Logger: s.log, Yield: s.cfg.yield}
+	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: s.cfg.Policy.Dial, Logger: s.log, Yield: s.cfg.yield,
 		RebuildRate: s.cfg.Upkeep.RebuildRate, ScrubRate: s.cfg.Upkeep.ScrubRate, ScrubCycle: s.cfg.Upkeep.ScrubCycle, SweepEvery: s.cfg.Upkeep.SweepEvery}
 	for _, d := range s.devices {
 		cfg.Devices = append(cfg.Devices, server.Device{ID: d.store.Superblock().Device, Path: d.dir, Store: d.store, Sched: d.sched})
@@ -145,7 +147,7 @@ func (s *Server) serve() {
 	for i, d := range cfg.Devices {
 		keep.Devices = append(keep.Devices, janitor.Device{ID: d.ID, Store: s.device(d.ID), Sched: s.plane.Sched(d.ID), Dir: s.devices[i].fs})
 	}
-	keep.Made, keep.Gone, keep.Yield = s.plane.Made, s.plane.Gone, s.plane.Yielder()
+	keep.Made, keep.Gone = s.plane.Made, s.plane.Gone
 	s.janitor = janitor.New(keep)
 	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), server.Typed()...)...)
 	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices})

@@ -14,6 +14,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/tls"
 	"strake/internal/vfs"
+	"strake/internal/yield"
 )
 
 const (
@@ -51,6 +52,8 @@ type Config struct {
 	// FS opens a device's directory; nil: the real file system. Tests put another
 	// in its place.
 	FS func(dir string) (vfs.FS, error)
+
+	yield *yield.Yielder // of all bulk work; made by Start
 }
 
 // Upkeep says how fast shards are made again, checked and cleared away; zero

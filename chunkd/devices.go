@@ -192,7 +192,7 @@ func (d *device) open(ctx context.Context, id identity, cfg *Config) error {
 		return err
 	}
 	want := format.Superblock{Cell: id.cell, Server: id.server, UUID: d.super.UUID}
-	opts := store.Options{Logger: cfg.Logger}
+	opts := store.Options{Logger: cfg.Logger, Yield: cfg.yield}
 	if cfg.FIFO {
 		d.sched = sched.NewFIFO(0, 0)
 	} else {

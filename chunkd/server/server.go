@@ -57,6 +57,8 @@ type Config struct {
 	FIFO    bool // no quality of service: devices serve in the order of arrival
 	Limits  Limits
 	Logger  *slog.Logger // nil: no log lines
+	// Yield is asked while a class with a latency target uses one of the devices; may be nil.
+	Yield *yield.Yielder
 }
 
 // Counters count what happened since the start.
@@ -98,8 +100,7 @@ type Server struct {
 
 // New makes a server; Serve starts it.
 func New(cfg Config) *Server {
-	y := yield.New()
-	s := &Server{cell: cfg.Cell, id: cfg.Server, yield: y, devices: newDevices(cfg.Devices, cfg.FIFO, y), limits: cfg.Limits.orDefaults(), log: cfg.Logger,
+	s := &Server{cell: cfg.Cell, id: cfg.Server, yield: cfg.Yield, devices: newDevices(cfg.Devices, cfg.FIFO, cfg.Yield), limits: cfg.Limits.orDefaults(), log: cfg.Logger,
 		accepts: map[net.Listener]struct{}{}, conns: map[*conn]struct{}{}}
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
@@ -235,7 +236,3 @@ func (s *Server) getBatch() *batch {
 }
 
 func (s *Server) putBatch(b *batch) { s.batches.Put(b) }
-
-// Yielder is asked while a class with a latency target uses one of the devices. Other
-// bulk work of the process should follow it.
-func (s *Server) Yielder() *yield.Yielder { return s.yield }

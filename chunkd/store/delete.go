@@ -6,6 +6,7 @@ import (
 
 	"strake/chunkd/format"
 	"strake/internal/errs"
+	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
@@ -114,9 +115,33 @@ func (s *Store) forget(sh *shard) {
 // unlink removes a data file. Should it fail, the next Open removes it: the
 // tombstone stands.
 func (s *Store) unlink(name fileName) error {
-	s.files.forget(name)
+	var last *handle
+	if s.opts.Yield.Asked() {
+		last, _ = s.files.acquire(name) // without one the file goes at once
+	}
+	if last != nil {
+		defer s.files.release(last)
+	}
+	users := s.files.forget(name)
 	if err := s.data.Remove(name.path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	if last != nil && users == 1 {
+		s.shrink(last)
+	}
 	return s.data.SyncDir(shardDir)
+}
+
+// shrinkStep is how many bytes of a file are freed between two offers of the processor.
+const shrinkStep = 4 * yield.Step
+
+// shrink frees a removed file in steps. The kernel keeps its processor for a millisecond for
+// every few MiB of pages that it frees, and the shards of a segment go at the same moment.
+// What is left after an error goes when the file is closed.
+func (s *Store) shrink(file *handle) {
+	for size, err := file.Size(); err == nil && size > shrinkStep && s.opts.Yield.Asked(); {
+		size -= shrinkStep
+		err = file.Truncate(size)
+		s.opts.Yield.After(shrinkStep)
+	}
 }

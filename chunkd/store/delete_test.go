@@ -1,9 +1,13 @@
 package store
 
 import (
+	"fmt"
 	"testing"
 
+	"strake/chunkd/format"
 	"strake/internal/errs"
+	"strake/internal/vfs"
+	"strake/internal/yield"
 )
 
 // A create that was held up comes after the delete that gave its segment up: what
@@ -20,4 +24,38 @@ func TestCreateAfterItsDeleteIsRefused(t *testing.T) {
 	is(t, s.Delete(testRef(1)), errs.OK)
 	ok(t, s.Check())
 	ok(t, s.Close())
+}
+
+func TestBesideShortReadsAFileGoesInStepsButNeverUnderAReader(t *testing.T) {
+	for _, c := range []struct{ asked, read, steps bool }{{true, false, true}, {false, false, false}, {true, true, false}} {
+		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+			fsys, opts := vfs.NewFault(formatted(t, newMem())), testOptions
+			opts.Yield = yield.New()
+			s, err := Open(fsys, format.Superblock{}, opts)
+			ok(t, err)
+			defer s.Close()
+			ok(t, s.Create(testSpec(1)))
+			ok(t, s.Append(unitOf(1, 5, 1, 0, 1<<20)))
+			if c.asked {
+				opts.Yield.Ask()
+			}
+			if c.read {
+				file, err := s.files.acquire(fileName{testRef(1).ShardKey, 1})
+				ok(t, err)
+				defer s.files.release(file)
+			}
+			n := 0
+			fsys.Hook(func(op vfs.Op) error {
+				if op.Kind == vfs.OpTruncate {
+					n++
+				}
+				return nil
+			})
+			ok(t, s.Delete(testRef(1)))
+			if n > 0 != c.steps {
+				t.Errorf("%d steps", n)
+			}
+			ok(t, s.Check())
+		})
+	}
 }

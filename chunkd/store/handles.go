@@ -137,13 +137,13 @@ func (h *handles) release(f *handle) {
 	}
 }
 
-// forget closes a file that was removed, once nobody uses it.
-func (h *handles) forget(name fileName) {
+// forget closes a file that was removed, once nobody uses it, and tells how many do.
+func (h *handles) forget(name fileName) (users int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f := h.open[name]
 	if f == nil {
-		return
+		return 0
 	}
 	delete(h.open, name)
 	f.dead = true
@@ -152,6 +152,7 @@ func (h *handles) forget(name fileName) {
 		h.idles--
 		_ = f.Close()
 	}
+	return f.refs
 }
 
 // close closes all files; nobody may use one any more.

@@ -44,9 +44,12 @@ func (y *Yielder) Ask() {
 	}
 }
 
+// Asked tells whether bulk work should go in steps now.
+func (y *Yielder) Asked() bool { return y != nil && y.until.Load() != 0 }
+
 // Limit is how many of n bytes should be worked on before After is called.
 func (y *Yielder) Limit(n int) int {
-	if y == nil || y.until.Load() == 0 {
+	if !y.Asked() {
 		return n
 	}
 	return min(n, Step)
