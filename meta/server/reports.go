@@ -21,7 +21,8 @@ type reports struct {
 
 func newReports() *reports { return &reports{bad: map[layout.ShardKey]errs.Kind{}} }
 
-// note remembers one and tells whether it is new.
+// note remembers one and tells whether it is new. Nothing takes the place of wrong bytes,
+// whose repair may depend on this memory.
 func (r *reports) note(shard layout.ShardKey, kind errs.Kind) bool {
 	switch kind {
 	case errs.Corrupt, errs.NotHere, errs.Internal:
@@ -30,7 +31,7 @@ func (r *reports) note(shard layout.ShardKey, kind errs.Kind) bool {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if old, ok := r.bad[shard]; ok && old == kind || len(r.bad) >= maxReports {
+	if old, ok := r.bad[shard]; old == kind || old == errs.Corrupt || !ok && len(r.bad) >= maxReports {
 		return false
 	}
 	r.bad[shard] = kind

@@ -1,0 +1,19 @@
+package server
+
+import (
+	"testing"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/state"
+)
+
+func TestWrongBytesAreNotForgottenOverALaterReport(t *testing.T) {
+	r, seg := newReports(), &state.Segment{ID: 7, Placements: make([]state.Placement, 3)}
+	for _, kind := range []errs.Kind{errs.Internal, errs.Corrupt, errs.NotHere} {
+		r.note(layout.ShardKey{Segment: seg.ID, Shard: 1}, kind)
+	}
+	if got := r.corrupt(seg); len(got) != 1 || got[0].Shard != 1 {
+		t.Errorf("corrupt are %v, want shard 1", got)
+	}
+}
