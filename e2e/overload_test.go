@@ -12,17 +12,17 @@ import (
 	"strake/e2e/cluster"
 )
 
-var overloadSeconds = flag.Int("overload.seconds", 6, "how long the overload lasts")
+var (
+	overloadSeconds = flag.Int("overload.seconds", 6, "how long the overload lasts")
+	overloadMiB     = flag.Int64("overload.mib", 16<<10, "the size of a volume: small ones are overwritten, and cleaned meanwhile")
+)
 
 const (
 	overloadVolumes = 4
 	overloadWrite   = 256 << 10 // bytes of a write
 	overloadDepth   = 2         // writes of a volume on their way, which is enough for its devices
 	overloadTimes   = 10
-	// overloadSize is of a volume. Nothing is written twice, so that no cleaner runs after
-	// the overload that did not before it.
-	overloadSize   = 16 << 30
-	mostEarlySeals = 10
+	mostEarlySeals  = 10
 	// overloadOfBar is how long an overload must last for the bars to count: what was
 	// measured for a few seconds says little.
 	overloadOfBar = time.Minute
@@ -43,7 +43,7 @@ func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 	var volumes []*stream
 	for i := range overloadVolumes {
 		name := fmt.Sprintf("v%d", i)
-		create(t, c, name, overloadSize/4096)
+		create(t, c, name, *overloadMiB<<20/4096)
 		volumes = append(volumes, &stream{Volume: open(t, c, name, client.OpenOptions{Write: true})})
 	}
 	usual := time.Duration(*overloadSeconds) * time.Second / 2
@@ -93,7 +93,7 @@ func pressed(t *testing.T, volumes []*stream, depth int, d time.Duration) float6
 		for range depth {
 			wg.Go(func() {
 				for time.Since(begun) < d {
-					if _, err := v.WriteAt(p, v.at.Add(overloadWrite)%overloadSize); err != nil {
+					if _, err := v.WriteAt(p, v.at.Add(overloadWrite)%(*overloadMiB<<20)); err != nil {
 						t.Error(err)
 						return
 					}

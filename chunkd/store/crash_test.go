@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"strake/internal/vfs"
+	"strake/internal/yield"
 )
 
 // workload touches every path: creates, small and large appends, discards, syncs
@@ -17,7 +18,7 @@ func workload(m *model, fsys vfs.FS) {
 		return
 	}
 	m.formatted = true
-	m.life(fsys, func(r *run) {
+	m.life(fsys, testOptions, func(r *run) {
 		for id := range 4 {
 			r.create(segment(id + 1))
 		}
@@ -40,7 +41,7 @@ func workload(m *model, fsys vfs.FS) {
 		r.delete(3)
 		r.append(4, 4096, false)
 	})
-	m.life(fsys, func(r *run) {
+	m.life(fsys, besideInference(), func(r *run) {
 		r.append(4, 4096, false)
 		r.append(4, 40<<10, false)
 		r.sync(4)
@@ -54,9 +55,24 @@ func workload(m *model, fsys vfs.FS) {
 		r.sync(4, 5)
 		r.fence(4, 7)
 		r.delete(1)
+		r.create(6)
+		r.append(6, 12<<10, true)
+		r.delete(6)
 		r.append(5, 4096, false)
 	})
 }
+
+// besideInference has the log written in pieces, and files freed in steps.
+func besideInference() Options {
+	opts := testOptions
+	opts.Queue, opts.Yield = shortPieces{}, yield.New()
+	opts.Yield.Ask()
+	return opts
+}
+
+type shortPieces struct{ atOnce }
+
+func (shortPieces) Piece() int { return 8 << 10 }
 
 // countOps counts the disk operations of the workload without faults.
 func countOps(t *testing.T) int64 {

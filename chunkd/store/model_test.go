@@ -128,8 +128,8 @@ func (r *run) delete(id layout.SegmentID) {
 
 // life opens a store, runs a script, and closes it. Units that were not synced
 // before are not expected any more.
-func (m *model) life(fsys vfs.FS, script func(*run)) {
-	s, err := Open(fsys, format.Superblock{}, testOptions)
+func (m *model) life(fsys vfs.FS, opts Options, script func(*run)) {
+	s, err := Open(fsys, format.Superblock{}, opts)
 	if err != nil {
 		return
 	}

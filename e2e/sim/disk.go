@@ -98,7 +98,7 @@ type storeMode uint8
 
 const (
 	modeData  storeMode = iota // no log: all units go to the data files
-	modeLog                    // a log that hardly ever fills
+	modeLog                    // a log that hardly ever fills, written in short pieces
 	modeMover                  // the smallest log: it is emptied all the time
 	modes
 )
@@ -113,10 +113,16 @@ func (k storeKind) open(d *disk, clock func() time.Duration) (*store.Store, erro
 	case modeData:
 		o.SmallAppend = 1
 	case modeLog:
-		o.LogBytes = 3 * leastLog
+		o.LogBytes, o.Queue = 3*leastLog, shortPieces{}
 	}
 	return store.Open(d.fs(), format.Superblock{}, o)
 }
+
+// shortPieces is the queue of a device that inference uses, without the waits.
+type shortPieces struct{}
+
+func (shortPieces) Piece() int              { return 2 * layout.BlockSize }
+func (shortPieces) Turn(_ int, work func()) { work() }
 
 const cellID layout.CellID = 0xce11
 

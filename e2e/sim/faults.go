@@ -9,7 +9,8 @@ import (
 	"strake/meta/state"
 )
 
-// leastFaults are drawn in each seed; those that find nothing to harm count too.
+// leastFaults happen in each seed. One that leaves no event found nothing to harm, or not
+// yet, and does not count.
 const leastFaults = 6
 
 // faults makes one fault after another until the cell is healed.
@@ -41,8 +42,10 @@ func (s *Sim) fault() {
 	n := s.rand.IntN(total)
 	for _, k := range kinds {
 		if n -= k.weight; n < 0 {
-			s.faulted++
-			k.do()
+			events := s.log.n
+			if k.do(); s.log.n > events {
+				s.faulted++
+			}
 			return
 		}
 	}

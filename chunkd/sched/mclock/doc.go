@@ -40,7 +40,8 @@
 // request takes alone. The longest piece of work (Quantum) follows the same
 // target, so that on a slow device nobody stands behind a quarter MiB, as far as
 // shorter pieces are any quicker. Where that is not enough, because processors or a bus
-// are short, rebuilds and scrubs are slowed down (Rest).
+// are short, rebuilds and scrubs are slowed down (Rest). A few requests of a class with
+// a target may run beside the width (urgent).
 //
 // Invariants (Check names the one that is broken):
 //

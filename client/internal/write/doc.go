@@ -46,7 +46,7 @@
 // of the last minute, whichever is more, 2 to 64,
 // from the first write on. Spares on servers that failed in the last 10 s are
 // not used, and are given back (sealed empty) once others are there. Segments on
-// a device that is to be emptied end as full ones do (Vacate).
+// a device that is to be emptied, or with a corrupt shard, end as full ones do (Vacate).
 //
 // Invariants, held after each step (Check names the broken one):
 //
