@@ -254,3 +254,18 @@ func TestARunningRebuildTurnsUrgentWithTheSecondLoss(t *testing.T) {
 		t.Errorf("got %v, want one that runs and none that failed", got)
 	}
 }
+
+func TestOnlyAReportOfWhatIsPlacedHasASegmentVacated(t *testing.T) {
+	_, c, _ := chunks(t, 3)
+	w := write(c, "a", 1, 1)
+	w.keep()
+	seg := must(c, pb.MetaClient.AllocateSegments, w.request(1)).Segments[0]
+	at := seg.Placements[0]
+	placed := &pb.ShardRef{Segment: seg.Id, Generation: at.Generation, Device: at.Device}
+	for _, ref := range []*pb.ShardRef{{Segment: seg.Id, Generation: 77, Device: at.Device}, {Segment: seg.Id, Generation: at.Generation, Device: 99}, placed} {
+		must(c, pb.MetaClient.ReportShards, &pb.ReportShardsRequest{Reports: []*pb.ShardReport{{Shard: ref, Kind: uint32(errs.Corrupt)}}})
+		if got := must(c, pb.MetaClient.KeepSession, &pb.KeepSessionRequest{Session: w.session}).Vacate; len(got) > 0 != (ref == placed) {
+			t.Errorf("after a report of %v: %v are to be vacated", ref, got)
+		}
+	}
+}

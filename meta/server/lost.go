@@ -68,14 +68,21 @@ func Reported(view *state.View, reports []*pb.ShardReport) (lost []state.ShardAt
 			continue
 		}
 		at := shardAt(r.GetShard())
-		seg, ok := view.Segment(at.Segment)
-		if !ok || seg.State != state.Finalized || int(r.GetShard().GetShard()) >= len(seg.Placements) || seg.Lost.Has(at.Shard) {
-			continue
-		}
-		p := seg.Placements[at.Shard]
-		if p.Generation == at.Generation && uint64(p.Device) == r.GetShard().GetDevice() && len(lost) < state.MaxSegmentList {
+		seg, ok := placedIn(view, r.GetShard())
+		if ok && seg.State == state.Finalized && !seg.Lost.Has(at.Shard) && len(lost) < state.MaxSegmentList {
 			lost = append(lost, at)
 		}
 	}
 	return lost
+}
+
+// placedIn gives a shard's segment, if that has it in this generation on this device.
+func placedIn(view *state.View, shard *pb.ShardRef) (state.Segment, bool) {
+	at := shardAt(shard)
+	seg, ok := view.Segment(at.Segment)
+	if !ok || int(shard.GetShard()) >= len(seg.Placements) {
+		return seg, false
+	}
+	p := seg.Placements[at.Shard]
+	return seg, p.Generation == at.Generation && uint64(p.Device) == shard.GetDevice()
 }

@@ -8,7 +8,8 @@ import (
 	"strake/meta/state"
 )
 
-// maxReports bounds the bad shards that are remembered.
+// maxReports bounds the bad shards that are remembered. As many more may be corrupt ones of
+// segments that are not finalized, of which nothing else knows.
 const maxReports = 4096
 
 // reports remembers shards that clients and scrubs found bad, for the status, and
@@ -23,15 +24,19 @@ func newReports() *reports { return &reports{bad: map[layout.ShardKey]errs.Kind{
 
 // note remembers one and tells whether it is new. Nothing takes the place of wrong bytes,
 // whose repair may depend on this memory.
-func (r *reports) note(shard layout.ShardKey, kind errs.Kind) bool {
+func (r *reports) note(seg *state.Segment, index layout.ShardIndex, kind errs.Kind) bool {
 	switch kind {
 	case errs.Corrupt, errs.NotHere, errs.Internal:
 	default:
 		return false
 	}
+	shard, most := layout.ShardKey{Segment: seg.ID, Shard: index}, maxReports
+	if kind == errs.Corrupt && seg.State != state.Finalized {
+		most *= 2
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if old, ok := r.bad[shard]; old == kind || old == errs.Corrupt || !ok && len(r.bad) >= maxReports {
+	if old, ok := r.bad[shard]; old == kind || old == errs.Corrupt || !ok && len(r.bad) >= most {
 		return false
 	}
 	r.bad[shard] = kind
