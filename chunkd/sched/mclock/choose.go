@@ -36,7 +36,7 @@ func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 		if r.extra = extra; extra {
 			c.extra++
 		} else {
-			c.turn(now)
+			c.turned = c.stuckFrom(now)
 		}
 	}
 	c.place(now, f)
@@ -67,10 +67,12 @@ func (c *Core) urgent(now time.Duration) (f *flow, wait time.Duration) {
 	return f, 0
 }
 
-// turn notes that a request within the width came or went. Those beside the width are given
-// their time first: who waits behind them is not stuck, else they would make room for the
-// next of their kind for ever.
-func (c *Core) turn(now time.Duration) { c.turned = now + time.Duration(c.extra)*c.target }
+// stuckFrom is from when on the requests within the width wait for nothing but themselves.
+// Those beside it are given their time first, else they would make room for the next of their
+// kind for ever.
+func (c *Core) stuckFrom(now time.Duration) time.Duration {
+	return now + time.Duration(c.extra)*c.target
+}
 
 // nextAlone tells whether a flow has a single request, which is the next by weight, while no
 // reservation is due and nothing else runs beside the width.

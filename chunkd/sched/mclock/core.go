@@ -44,7 +44,7 @@ type Core struct {
 
 	running, waiting int
 	extra            int           // of running, beside the width
-	turned           time.Duration // since when the others count as stuck, see turn
+	turned           time.Duration // since when the others count as stuck, see stuckFrom
 	movedAt          time.Duration // while running is not 0: when one ended, or the first began
 	width            width
 	costs            costs
@@ -264,8 +264,9 @@ func (c *Core) ended(now time.Duration, r *Request) *flow {
 	c.running, c.movedAt = c.running-1, now
 	if r.extra {
 		c.extra--
+		c.turned = min(c.turned, c.stuckFrom(now))
 	} else {
-		c.turn(now)
+		c.turned = c.stuckFrom(now)
 	}
 	c.left(now, f)
 	return f

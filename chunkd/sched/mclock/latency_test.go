@@ -214,3 +214,23 @@ func TestServiceRequestsBringNoTargetIntoForce(t *testing.T) {
 		t.Errorf("pieces of %d after a read", c.Quantum(true))
 	}
 }
+
+func TestNobodyWaitsForARequestBesideTheWidthThatHasEnded(t *testing.T) {
+	c, now := New(Options{MaxWidth: 1}), time.Second
+	offer := func(classes ...layout.Class) (*Request, time.Duration) {
+		for _, class := range classes {
+			if err := c.Enqueue(now, &Request{Class: class, Bytes: 4096}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		return c.Next(now)
+	}
+	bulk, _ := offer(layout.ClassTraining)
+	beside, _ := offer(layout.ClassInference)
+	c.Done(now, bulk, ms)
+	offer(layout.ClassTraining)
+	c.Done(now, beside, ms)
+	if _, wait := offer(layout.ClassInference, layout.ClassInference); wait != Defaults(layout.ClassInference).Target {
+		t.Errorf("two reads wait for %v, want their target", wait)
+	}
+}
