@@ -31,7 +31,7 @@
 //	I3  A rebuild that fails leaves its shard where it is: a repeat goes on with
 //	    it. Only CheckShards' answer removes one.
 //	I4  One task at a time works on a shard of this server, removal included.
-//	I5  A scrub cycle reads what is durable of every shard once, unless a device was too busy
+//	I5  A scrub cycle reads what is durable of every shard that counts, unless a device was too busy
 //	    for minutes; what it finds it reports, and repairs nothing by itself. That a
 //	    device is busy says nothing of a shard. After a restart it goes on behind the
 //	    cursor, which passes no shard whose findings were not taken, but for a cycle's

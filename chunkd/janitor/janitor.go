@@ -37,6 +37,7 @@ type Store interface {
 	List(ref frame.ShardRef, from layout.Seq, most int) (headers []byte, count int, next layout.Seq, err error)
 	Stat(ref frame.ShardRef) (store.Stat, error)
 	Each(visit func(store.Stat) bool)
+	MoveLog()
 	Err() error
 }
 
@@ -165,6 +166,23 @@ func (j *Janitor) begin(key layout.ShardKey) (end func(), err error) {
 		j.mu.Unlock()
 		j.done.Done()
 	}, nil
+}
+
+// A rebuild looks so often, so far apart, whether its shard has come free.
+const (
+	claimTries = 20
+	claimPause = 50 * time.Millisecond
+)
+
+// beginSoon is begin for who may follow on the heels of a task that was recalled, and is
+// still ending.
+func (j *Janitor) beginSoon(ctx context.Context, key layout.ShardKey) (end func(), err error) {
+	for range claimTries {
+		if end, err = j.begin(key); errs.KindOf(err) != errs.Busy || pause(ctx, claimPause) != nil {
+			break
+		}
+	}
+	return end, err
 }
 
 // device gives a device by its id. Error: NotHere.

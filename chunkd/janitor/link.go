@@ -58,7 +58,8 @@ func connect(ctx context.Context, dial dialFunc, addr string, cell layout.CellID
 // and its payload into `into`, which it must fill; a nil `into` takes none. An
 // error of kind Canceled, Deadline or Unavailable means a broken link.
 func (l *link) call(ctx context.Context, req *frame.Request, meta, into []byte) ([]byte, error) {
-	reply, err := l.send(ctx, req, meta)
+	defer l.bound(ctx)()
+	reply, err := l.send(req, meta)
 	if err != nil {
 		return nil, broken(ctx, err)
 	}
@@ -76,7 +77,8 @@ func (l *link) call(ctx context.Context, req *frame.Request, meta, into []byte) 
 
 // callSized is call for a reply whose payload's length only the reply tells.
 func (l *link) callSized(ctx context.Context, req *frame.Request, meta []byte, most int) (head, payload []byte, err error) {
-	reply, err := l.send(ctx, req, meta)
+	defer l.bound(ctx)()
+	reply, err := l.send(req, meta)
 	if err != nil {
 		return nil, nil, broken(ctx, err)
 	}
@@ -93,12 +95,16 @@ func (l *link) callSized(ctx context.Context, req *frame.Request, meta []byte, m
 	return l.meta, payload, nil
 }
 
+// bound has transfers fail after callTimeout or the end of ctx, until stop.
+func (l *link) bound(ctx context.Context) (stop func() bool) {
+	l.nc.SetDeadline(time.Now().Add(callTimeout))
+	return context.AfterFunc(ctx, func() { l.nc.SetDeadline(time.Unix(1, 0)) })
+}
+
 // send writes a request and reads the reply up to its payload.
-func (l *link) send(ctx context.Context, req *frame.Request, meta []byte) (frame.Reply, error) {
+func (l *link) send(req *frame.Request, meta []byte) (frame.Reply, error) {
 	l.id++
 	req.ID, req.Token, req.Class = l.id, l.handle, layout.ClassBackground
-	l.nc.SetDeadline(time.Now().Add(callTimeout))
-	defer context.AfterFunc(ctx, func() { l.nc.SetDeadline(time.Unix(1, 0)) })()
 	l.out = append(append(l.out[:0], make([]byte, frame.HeaderLen)...), meta...)
 	req.Encode(l.out, meta)
 	if err := l.sock.Write(l.out); err != nil {

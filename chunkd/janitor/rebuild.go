@@ -44,7 +44,7 @@ func (j *Janitor) rebuild(ctx context.Context, r *pb.RebuildShard) *pb.RebuiltSh
 	if err != nil {
 		return refused(err)
 	}
-	end, err := j.begin(b.spec.Key)
+	end, err := j.beginSoon(ctx, b.spec.Key)
 	if err != nil {
 		return refused(err)
 	}

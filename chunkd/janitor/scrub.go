@@ -96,6 +96,7 @@ func (s *scrub) start(deep bool) {
 // that restarts often gets everywhere in time. A shard that another task works on,
 // or that the device was too busy for, is looked at again at the end.
 func (s *scrub) cycle(ctx context.Context) {
+	s.dev.Store.MoveLog()
 	list := s.firstRound(ctx, s.dev.fromCursor(s.begin()))
 	wait := putOff
 	for range putOffRounds {
@@ -169,7 +170,7 @@ func pause(ctx context.Context, d time.Duration) error {
 func (s *scrub) begin() (list []frame.ShardRef) {
 	var bytes int64
 	s.dev.Store.Each(func(st store.Stat) bool {
-		if st.State != store.StateIncomplete { // that is known to be bad
+		if scrubbed(st) {
 			list = append(list, st.Ref)
 			bytes += st.Stored
 		}
@@ -192,6 +193,12 @@ func (s *scrub) begin() (list []frame.ShardRef) {
 	s.met.TotalShards, s.met.TotalBytes = uint64(len(list)), uint64(bytes)
 	s.forced, s.deep = false, false
 	return list
+}
+
+// scrubbed leaves out a shard that is known to be bad, and one that a rebuild has not finished:
+// nothing counts on that, and the next try must not wait for a scrub.
+func scrubbed(st store.Stat) bool {
+	return st.State == store.StateFinalized || st.State != store.StateIncomplete && st.Ref.Generation == 1
 }
 
 // neededRate is how many bytes a second a cycle reads to end in its time: in three

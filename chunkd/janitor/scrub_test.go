@@ -318,6 +318,8 @@ func (s shelf) Each(visit func(store.Stat) bool) {
 	}
 }
 
+func (shelf) MoveLog() {}
+
 func (shelf) Stat(ref frame.ShardRef) (store.Stat, error) {
 	return store.Stat{Ref: ref, State: store.StateFinalized}, nil
 }
@@ -417,5 +419,17 @@ func TestParityThatWasNotComparedCountsAsSkipped(t *testing.T) {
 	r.deep(s)
 	if got := s.status(); got.Skipped != 1 {
 		t.Errorf("without a data shard: %v", got)
+	}
+}
+
+func TestScrubLeavesAHalfMadeShardToItsRebuild(t *testing.T) {
+	r := newRow(t)
+	r.must(r.stores[0].Delete(r.ref(0, 1)))
+	b, err := jobOf(r.request(0, 2, 1, 2))
+	r.must(err)
+	r.must(r.stores[0].Create(b.spec))
+	s, _ := r.scrubOf(0, &turns{quantum: 1 << 20})
+	if list := s.begin(); len(list) > 0 {
+		t.Errorf("%v would be scrubbed", list)
 	}
 }

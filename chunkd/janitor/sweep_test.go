@@ -15,6 +15,7 @@ type empty struct {
 	listed func()
 }
 
+func (empty) MoveLog()                     {}
 func (e empty) Each(func(store.Stat) bool) { e.listed() }
 func (empty) Err() error                   { return nil }
 

@@ -55,3 +55,15 @@ func TestAStreamThatFindsTheDiskFullGoesToTheLog(t *testing.T) {
 	checkAll(t, s, list)
 	ok(t, s.Close())
 }
+
+func TestAStreamAndALargeUnitBehindItAreSyncedTogether(t *testing.T) {
+	s := opened(t, formatted(t, newMem()))
+	list := append(appended(t, s, 16, 4096), unitOf(1, 5, 17, 16*4096, 64<<10))
+	ok(t, s.Append(list[16]))
+	synced(t, s, 1)
+	if st, err := s.Stat(testRef(1)); err != nil || st.Stripes != 17 {
+		t.Errorf("%d stripes are durable, %v; want 17", st.Stripes, err)
+	}
+	checkAll(t, s, list)
+	ok(t, s.Close())
+}

@@ -2,12 +2,14 @@ package store
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"strake/chunkd/format"
 	"strake/internal/errs"
 	"strake/internal/vfs"
 	"strake/internal/yield"
+	"strake/proto/frame"
 )
 
 // A create that was held up comes after the delete that gave its segment up: what
@@ -57,5 +59,37 @@ func TestBesideShortReadsAFileGoesInStepsButNeverUnderAReader(t *testing.T) {
 			}
 			ok(t, s.Check())
 		})
+	}
+}
+
+func TestAReadThatADeleteOvertakesFindsNoShard(t *testing.T) {
+	fsys := vfs.NewFault(formatted(t, newMem()))
+	s := opened(t, fsys)
+	defer s.Close()
+	ok(t, s.Finalize(testRef(1), 1, sealOf(appended(t, s, 1, 4096)...)))
+	s.files.close() // the read has to open the file
+	opening, removing, read := make(chan struct{}), make(chan struct{}), make(chan error)
+	var got error
+	fsys.Hook(func(op vfs.Op) error {
+		switch {
+		case !strings.HasPrefix(op.Path, shardDir):
+		case op.Kind == vfs.OpOpen:
+			close(opening)
+			<-removing
+		case op.Kind == vfs.OpRemove:
+			close(removing)
+			got = <-read
+		}
+		return nil
+	})
+	go func() {
+		_, err := s.Read(testRef(1), []frame.ReadRange{{Length: 4096}}, make([]byte, 4096))
+		read <- err
+	}()
+	<-opening
+	ok(t, s.Delete(testRef(1)))
+	is(t, got, errs.NotHere)
+	if n := len(s.files.open); n != 0 {
+		t.Errorf("%d files stay open", n)
 	}
 }

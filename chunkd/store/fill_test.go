@@ -19,7 +19,6 @@ func unitsOf(appends ...Append) (units []Unit) {
 	return units
 }
 
-// someStripes are small, large and empty ones, without gaps.
 // filled fills units into the first shard one by one, and records them together.
 func filled(s *Store, list ...Append) error {
 	for _, a := range list {
@@ -30,6 +29,7 @@ func filled(s *Store, list ...Append) error {
 	return s.Record(testRef(1), unitsOf(list...))
 }
 
+// someStripes are small, large and empty ones, without gaps.
 func someStripes(segment layout.SegmentID) (list []Append) {
 	at := layout.ShardOffset(0)
 	for i, unit := range []uint32{4096, 64 << 10, 0, 8192, 4096, 128 << 10} {

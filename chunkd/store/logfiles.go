@@ -22,8 +22,11 @@ func (l *appendLog) oldestFull() *logFile {
 	return oldest
 }
 
-// retire makes the active file full, so that a move takes it too.
+// retire makes the active file full, so that a move takes it too. It waits for a batch that
+// is being written there: the move would free the file under it.
 func (l *appendLog) retire() {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if f := l.active; f != nil {

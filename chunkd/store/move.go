@@ -72,6 +72,13 @@ func (s *Store) startLog() error {
 	return nil
 }
 
+// MoveLog has all that the log holds moved to the data files, in the background. Else the
+// last units of a quiet device stay there, where no read would notice that they rot.
+func (s *Store) MoveLog() {
+	s.log.retire()
+	s.kick()
+}
+
 // moveAll empties the log.
 func (s *Store) moveAll() error {
 	s.log.retire()

@@ -74,13 +74,31 @@ func (s *Store) openRead(ref frame.ShardRef) (r row, file *handle, sh *shard, er
 	if err != nil {
 		return row{}, nil, nil, err
 	}
-	if file, err = s.files.acquire(fileName{ref.ShardKey, r.generation}); err != nil {
+	if file, err = s.fileOf(r.ref()); err != nil {
 		return row{}, nil, nil, typed(err, "open data file")
 	}
 	if r.state != format.ShardFinalized {
 		sh = s.table.pinActive(i, ref)
 	}
 	return r, file, sh, nil
+}
+
+// fileOf gives the data file of a shard that nothing keeps from being deleted. A delete knows
+// only of those who have the file already: who opens it looks again.
+func (s *Store) fileOf(ref frame.ShardRef) (*handle, error) {
+	name := fileName{ref.ShardKey, ref.Generation}
+	if file := s.files.share(name); file != nil {
+		return file, nil
+	}
+	file, err := s.files.acquire(name)
+	if _, _, gone := s.table.find(ref); gone != nil {
+		if file != nil {
+			s.files.forget(name)
+			s.files.release(file)
+		}
+		return nil, gone
+	}
+	return file, err
 }
 
 func (s *Store) closeRead(file *handle, sh *shard) {

@@ -301,3 +301,17 @@ func TestRotOfIndexIsNeverTakenForAbsence(t *testing.T) {
 		}
 	}
 }
+
+func TestMovingTheLogHealsWhatRottedThere(t *testing.T) {
+	mem := newMem()
+	s := opened(t, formatted(t, mem))
+	defer s.Close()
+	list := appended(t, s, 2, 4096)
+	synced(t, s, 1)
+	ok(t, mem.FlipBit(logDir+"/0", 2000, 3))
+	s.MoveLog()
+	ok(t, s.moveFull()) // with or after the mover
+	after := opened(t, mem.CrashClone(nil, 0))
+	defer after.Close()
+	checkAll(t, after, list)
+}
