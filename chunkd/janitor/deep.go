@@ -23,13 +23,30 @@ func (s *scrub) compare(ctx context.Context, ref frame.ShardRef) {
 	if err != nil || int(ref.Shard) != int(st.Geometry.K) {
 		return
 	}
-	t, err := s.janitor.segmentTask(ctx, ref, &s.dev)
-	if err != nil {
-		s.notCompared(ctx, ref, err)
+	s.compareAt(ctx, ref, func() (*task, error) { return s.janitor.segmentTask(ctx, ref, &s.dev) })
+}
+
+// compareTries bounds how often a comparison is begun because shards moved under it.
+const compareTries = 3
+
+// compareAt compares a segment where locate finds it, and reports what is wrong with it.
+func (s *scrub) compareAt(ctx context.Context, ref frame.ShardRef, locate func() (*task, error)) {
+	for try := 1; ; try++ {
+		t, err := locate()
+		if err != nil {
+			s.notCompared(ctx, ref, err)
+			return
+		}
+		found, err := s.compareAll(ctx, t)
+		if err != nil {
+			if why := errs.KindOf(t.last); try < compareTries && (why == errs.NotHere || why == errs.StaleGeneration) {
+				continue
+			}
+			s.notCompared(ctx, ref, err)
+		}
+		s.report(ctx, found...)
 		return
 	}
-	defer t.memory.release()
-	s.compareAll(ctx, t)
 }
 
 // notCompared counts a shard as skipped, unless the state has no such finalized segment.
@@ -72,9 +89,10 @@ func (j *Janitor) segmentTask(ctx context.Context, ref frame.ShardRef, dev *Devi
 	return newTask(b, j.work(dev, false)), nil
 }
 
-// compareAll goes through the segment batch by batch, and reports what it found:
+// compareAll goes through the segment batch by batch, and gives what it found before any error:
 // sources with wrong bytes, and parity that is not what the data encodes to.
-func (s *scrub) compareAll(ctx context.Context, t *task) {
+func (s *scrub) compareAll(ctx context.Context, t *task) (found []finding, err error) {
+	defer t.memory.release()
 	odd := make([]oddParity, t.spec.Geometry.Shards())
 	list, err := t.list(ctx)
 	for batch := range parts(list, batchBytes) {
@@ -83,10 +101,6 @@ func (s *scrub) compareAll(ctx context.Context, t *task) {
 		}
 		err = s.compareBatch(ctx, t, batch, odd)
 	}
-	if err != nil {
-		s.notCompared(ctx, t.ref(), err)
-	}
-	var found []finding
 	for _, src := range t.sources {
 		shard := refOut(src.ref, src.device)
 		if src.found {
@@ -98,7 +112,7 @@ func (s *scrub) compareAll(ctx context.Context, t *task) {
 					"it can't be made again from them: have the data written again (copy it, or clean the volume)", o.stripes, o.first)})
 		}
 	}
-	s.report(ctx, found...)
+	return found, err
 }
 
 // oddParity counts a parity shard's stripes that do not match their data.

@@ -198,7 +198,23 @@ func TestScrubBlamesNoShardOfANewerBuild(t *testing.T) {
 func (r *row) deep(s *scrub) {
 	b, err := jobOf(r.request(rowParity, 1, 0, 1, rowParity))
 	r.must(err)
-	s.compareAll(r.t.Context(), newTask(b, r.work()))
+	s.compareAt(r.t.Context(), r.ref(rowParity, 1), func() (*task, error) { return newTask(b, r.work()), nil })
+}
+
+func TestADeepScrubFollowsAShardThatMoved(t *testing.T) {
+	r := newRow(t)
+	r.must(r.stores[0].Delete(r.ref(0, 1)))
+	r.rebuild(2)
+	s, heard := r.scrubOf(rowParity, &turns{quantum: 1 << 20})
+	placed := r.request(rowParity, 1, 0, 1, rowParity)
+	s.compareAt(t.Context(), r.ref(rowParity, 1), func() (*task, error) {
+		b, err := jobOf(placed)
+		placed.Sources[0].Generation = 2
+		return newTask(b, r.work()), err
+	})
+	if n := s.status().Skipped; n > 0 || len(heard.said) > 0 {
+		t.Errorf("%d skipped, %v reported", n, heard.said)
+	}
 }
 
 // TestADeepScrubFindsParityThatIsNotTheDatas, though each unit has its checksum.
