@@ -140,7 +140,7 @@ func (o *classFlags) add(f *pflag.FlagSet) {
 	f.Int64Var(&o.weight, "weight", o.weight, "share of what is not reserved, against all other weights, 1 to 10000")
 	f.Var(&o.reserve, "reserve", "bytes a second kept for the class in the whole cell, parity counted; 0: none")
 	f.Int64Var(&o.reserveOps, "reserve-iops", 0, "operations a second kept for the class; 0: none")
-	f.Var(&o.limit, "limit", "bytes a second that each tenant's work in the class gets at most, parity counted; at least 256KiB; 0: any")
+	f.Var(&o.limit, "limit", "bytes a second that each tenant's work in the class gets at most, unless its jobs reserved more before; parity counted; at least 256KiB; 0: any")
 	f.Int64Var(&o.limitOps, "limit-iops", 0, "operations a second, on all devices together, that it gets at most; 0: any")
 	f.DurationVar(&o.target, "target", 0, "how long one request should take at a device while the class is in use; 0: any")
 	f.DurationVar(&o.slo, "slo", 0, "objective: 99 of 100 requests take at most that; 0: none")
@@ -231,10 +231,14 @@ func (a *app) classRemove() *cobra.Command {
 	c := &cobra.Command{
 		Use: "rm NAME", Short: "remove a class that was added and that nothing uses", Args: exactArgs(1), Example: "  strake class rm nightly --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if !yes {
-				return errs.New(errs.InvalidArgument, "remove class "+args[0], "its figures would be lost, and programs that ask for it refused").WithHint("add --yes")
-			}
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				class, err := cell.Class(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				if !yes && !class.Builtin { // the cell refuses those, and says why
+					return errs.New(errs.InvalidArgument, "remove class "+args[0], "its figures would be lost, and programs that ask for it refused").WithHint("add --yes")
+				}
 				if err := cell.RemoveClass(ctx, args[0]); err != nil {
 					return err
 				}

@@ -100,6 +100,7 @@ func refusalsAreForPeople(t *testing.T, cell string) {
 		"reserve create job-2 --bandwidth 900TiB --dry-run":     "900 TiB/s",
 		"class set nightly --limit 1KiB":                        "1 KiB/s, want at least 256 KiB/s",
 		"class rm nightly --yes":                                "class nightly",
+		"class rm nightly":                                      "--yes",
 	} {
 		if out, bad, code := run(append(strings.Fields(refused), "--cell", cell)...); code != exitFailed || !strings.Contains(out+bad, says) {
 			t.Errorf("%s: exit %d, %s%s; want %q", refused, code, out, bad, says)

@@ -177,7 +177,7 @@ func (s *Server) RebuildStatus(ctx context.Context, _ *pb.RebuildStatusRequest) 
 	for _, d := range view.Devices() {
 		srv, _ := view.Server(d.Server)
 		if d.State != state.DeviceDead && (d.State == state.DeviceDown || !srv.Up) {
-			r.Waiting = append(r.Waiting, fmt.Sprintf("device %d of server %d at %s", d.ID, srv.ID, srv.ControlAddress))
+			r.Waiting = append(r.Waiting, fmt.Sprintf("device %d of server %d at %s", d.ID, srv.ID, srv.DataAddress))
 		}
 	}
 	return r, nil

@@ -84,9 +84,9 @@ func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
 	for _, srv := range view.Servers() {
 		switch {
 		case !srv.Up || !s.alive.present(srv.ID):
-			add("chunk server %d at %s is down", srv.ID, srv.ControlAddress)
+			add("chunk server %d at %s is down", srv.ID, srv.DataAddress)
 		case !s.alive.up(srv.ID):
-			add("chunk server %d at %s was not heard by the new leader yet", srv.ID, srv.ControlAddress)
+			add("chunk server %d at %s was not heard by the new leader yet", srv.ID, srv.DataAddress)
 		}
 	}
 	for _, d := range view.Devices() {

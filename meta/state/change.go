@@ -93,7 +93,7 @@ func (c RemoveServer) apply(t *tables, r *Result) error {
 		return errs.New(errs.NotFound, op, "server %d is not known", c.Server).WithHint("`strake server ls` lists them")
 	}
 	if s.Up {
-		return errs.New(errs.Busy, op, "server %d at %s is up", s.ID, s.ControlAddress).WithHint("%s, then remove it", t.beforeRemoval(s.Devices))
+		return errs.New(errs.Busy, op, "server %d at %s is up", s.ID, s.DataAddress).WithHint("%s, and remove it once `strake server ls` says down", t.beforeRemoval(s.Devices))
 	}
 	for _, id := range s.Devices {
 		if t.byDevice.owns(uint64(id)) {
