@@ -6,7 +6,6 @@ import (
 
 	"strake/chunkd/format"
 	"strake/internal/errs"
-	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
@@ -127,21 +126,7 @@ func (s *Store) unlink(name fileName) error {
 		return err
 	}
 	if last != nil && users == 1 {
-		s.shrink(last)
+		s.shrinkLater(last)
 	}
 	return s.data.SyncDir(shardDir)
-}
-
-// shrinkStep is how many bytes of a file are freed between two offers of the processor.
-const shrinkStep = 4 * yield.Step
-
-// shrink frees a removed file in steps. The kernel keeps its processor for a millisecond for
-// every few MiB of pages that it frees, and the shards of a segment go at the same moment.
-// What is left after an error goes when the file is closed.
-func (s *Store) shrink(file *handle) {
-	for size, err := file.Size(); err == nil && size > shrinkStep && s.opts.Yield.Asked(); {
-		size -= shrinkStep
-		err = file.Truncate(size)
-		s.opts.Yield.After(shrinkStep)
-	}
 }

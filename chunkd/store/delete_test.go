@@ -1,9 +1,9 @@
 package store
 
 import (
-	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"strake/chunkd/format"
 	"strake/internal/errs"
@@ -30,12 +30,11 @@ func TestCreateAfterItsDeleteIsRefused(t *testing.T) {
 
 func TestBesideShortReadsAFileGoesInStepsButNeverUnderAReader(t *testing.T) {
 	for _, c := range []struct{ asked, read, steps bool }{{true, false, true}, {false, false, false}, {true, true, false}} {
-		t.Run(fmt.Sprintf("%+v", c), func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
 			fsys, opts := vfs.NewFault(formatted(t, newMem())), testOptions
 			opts.Yield = yield.New()
 			s, err := Open(fsys, format.Superblock{}, opts)
 			ok(t, err)
-			defer s.Close()
 			ok(t, s.Create(testSpec(1)))
 			ok(t, s.Append(unitOf(1, 5, 1, 0, 1<<20)))
 			if c.asked {
@@ -54,10 +53,11 @@ func TestBesideShortReadsAFileGoesInStepsButNeverUnderAReader(t *testing.T) {
 				return nil
 			})
 			ok(t, s.Delete(testRef(1)))
-			if n > 0 != c.steps {
-				t.Errorf("%d steps", n)
-			}
 			ok(t, s.Check())
+			ok(t, s.Close())
+			if n > 0 != c.steps {
+				t.Errorf("%+v: %d steps", c, n)
+			}
 		})
 	}
 }

@@ -55,8 +55,8 @@
 // of keys), shard.mu, then table.mu, appendLog.mu or handles.mu, which are leaves.
 // Appends and reads of one shard run beside each other; shard.mu is held to look
 // and to enter, not across I/O but where admit.go says so. A fence, finalize or
-// delete is alone in its shard (shard.go tells how). The one goroutine is the
-// mover; Close waits for it.
+// delete is alone in its shard (shard.go tells how). The goroutines are the
+// mover and the shrinker; Close waits for them.
 //
 // Turns. What the store writes by itself (the log, the index, moves and the syncs
 // of both) waits for the device's scheduler (Queue), in pieces, and with shards

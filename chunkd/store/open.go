@@ -8,6 +8,7 @@ import (
 	"strake/chunkd/format"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/spare"
 	"strake/internal/vfs"
 )
 
@@ -77,8 +78,8 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 	s := &Store{
 		opts: opts, logger: opts.Logger.With("device", sb.UUID.String()), dev: dev, lock: lock,
 		data:  &gate{fs: fsys, dev: dev, kind: dataTraffic},
-		table: newTable(), crcs: newCRCCache(opts.HeaderCacheBytes),
-		wake: make(chan struct{}, 1), stop: make(chan struct{}),
+		table: newTable(), crcs: newCRCCache(opts.HeaderCacheBytes), runBufs: new(spare.List[[]byte]),
+		wake: make(chan struct{}, 1), removed: make(chan *handle, maxShrinking), stop: make(chan struct{}),
 	}
 	s.files = newHandles(s.data)
 	s.log = newAppendLog(&gate{fs: fsys, dev: dev, kind: logTraffic}, dev, opts.Queue, sb.LogKey, s.kick)
@@ -142,6 +143,7 @@ func (s *Store) start() error {
 	}
 	s.done.Add(1)
 	go s.mover()
+	s.done.Go(s.shrinker)
 	return nil
 }
 

@@ -29,7 +29,7 @@ type runs struct {
 }
 
 func (s *Store) runsOf(file *handle) runs {
-	return runs{file: file, own: s.opts.Queue, bufs: &s.runBufs}
+	return runs{file: file, own: s.opts.Queue, bufs: s.runBufs}
 }
 
 // add takes the next unit, in ascending order; its bytes are looked at until the

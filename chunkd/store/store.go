@@ -28,7 +28,7 @@ type Store struct {
 	files   *handles
 	crcs    *crcCache
 	pool    records
-	runBufs spare.List[[]byte]
+	runBufs *spare.List[[]byte] // apart, or its timer would keep a closed store alive
 	ballast ballast
 
 	creating [64]sync.Mutex // by key; see Create
@@ -38,11 +38,12 @@ type Store struct {
 	super   atomic.Pointer[format.Superblock]
 	pending atomic.Int64 // bytes of records that wait for a sync
 
-	wake   chan struct{} // asks the mover for a move; capacity 1
-	stop   chan struct{}
-	done   sync.WaitGroup // the mover
-	moveMu sync.Mutex     // one move at a time
-	quiet  sync.Map       // when shards took an append last; see byclock.go
+	wake    chan struct{} // asks the mover for a move; capacity 1
+	removed chan *handle  // to the shrinker
+	stop    chan struct{}
+	done    sync.WaitGroup // the mover and the shrinker
+	moveMu  sync.Mutex     // one move at a time
+	quiet   sync.Map       // when shards took an append last; see byclock.go
 }
 
 // Superblock is the device's identity.

@@ -17,7 +17,7 @@ type Options struct {
 	SmallAppend      int            // payloads up to this many bytes go to the log; default 64 KiB
 	HeaderCacheBytes int64          // bound of the cache of checksums; default 8 MiB
 	Queue            Queue          // the device's scheduler, for the store's own work; nil: it is done at once
-	Yield            *yield.Yielder // that long work for the processor follows; may be nil
+	Yield            *yield.Yielder // while it is asked, files are freed in steps; may be nil
 	// Engine opens the index in a folder; nil: Pebble.
 	Engine func(fsys vfs.FS, dir string) (Engine, error)
 	// Clock is a clock for a planted bug to trust; the store itself looks at none.

@@ -45,11 +45,11 @@ func (y *Yielder) Ask() {
 }
 
 // Asked tells whether bulk work should go in steps now.
-func (y *Yielder) Asked() bool { return y != nil && y.until.Load() != 0 }
+func (y *Yielder) Asked() bool { return y != nil && y.now() < y.until.Load() }
 
 // Limit is how many of n bytes should be worked on before After is called.
 func (y *Yielder) Limit(n int) int {
-	if !y.Asked() {
+	if y == nil || y.until.Load() == 0 {
 		return n
 	}
 	return min(n, Step)
