@@ -111,6 +111,7 @@ type Janitor struct {
 	coders  erasure.Set
 	slabs   spare.Bytes
 	rebuilt pace
+	stagger stagger
 	scrubs  []*scrub
 
 	ctx    context.Context // ends with Close

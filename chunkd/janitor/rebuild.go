@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -43,6 +44,11 @@ func (j *Janitor) rebuild(ctx context.Context, r *pb.RebuildShard) *pb.RebuiltSh
 	b, err := jobOf(r)
 	if err != nil {
 		return refused(err)
+	}
+	if !b.urgent && j.cfg.Yield.Asked() {
+		if err := pause(ctx, j.stagger.delay(time.Now())); err != nil {
+			return refused(err)
+		}
 	}
 	end, err := j.beginSoon(ctx, b.spec.Key)
 	if err != nil {
