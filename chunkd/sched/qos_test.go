@@ -46,13 +46,13 @@ func TestInferenceOvertakesWhatWaits(t *testing.T) {
 				ran, place := 0, 0
 				do := func(class layout.Class) {
 					if err := c.s.Do(t.Context(), Tag{Class: class, Tenant: 1, Bytes: 4096}, func() {
-						time.Sleep(time.Millisecond)
 						mu.Lock()
-						defer mu.Unlock()
 						if class == layout.ClassInference {
 							place = ran
 						}
 						ran++
+						mu.Unlock()
+						time.Sleep(time.Millisecond)
 					}); err != nil {
 						t.Error(err)
 					}
