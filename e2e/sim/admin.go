@@ -147,7 +147,7 @@ func (x *script) lookAtSnapshot() bool {
 
 // cantOpen judges why a snapshot could not be opened.
 func (x *script) cantOpen(n *snapshot, err error) bool {
-	if kind := errs.KindOf(err); kind == errs.Corrupt && len(x.s.hurt) == 0 || kind == errs.NotFound && !n.hidden {
+	if x.s.causeless(err) || errs.KindOf(err) == errs.NotFound && !n.hidden {
 		x.s.fail("P5: snapshot %d of volume %d can't be opened: %v", n.id, n.of.id, err)
 	}
 	return true

@@ -214,6 +214,9 @@ func (s *Sim) unsettled() (what string) {
 	if id := s.outlived(); id != 0 {
 		what += fmt.Sprintf(" segment %d of a purged volume is needed no more", id)
 	}
+	if id := s.pinning(); id != 0 {
+		what += fmt.Sprintf(" session %d keeps a snapshot open", id)
+	}
 	if freeing, _ := v.Freeing(0, 0); len(freeing) > 0 {
 		what += fmt.Sprintf(" volume %d is looked through for what it can free", freeing[0].ID)
 	}

@@ -30,6 +30,10 @@ var found = []struct {
 	{1039682, "a stripe without a live block moved while the map was frozen: no root listed its new segment, which stayed for ever"},
 	{1021522, "a tail's copy that was given up was sealed only when a root covered it: no map knew it, and it stayed for ever"},
 	{3001165, "the checker took a read that met more than m failed disks for damage without a cause"},
+	{8016812, "the same of a snapshot's read"},
+	{8046091, "the same of a snapshot's read, at 2+1"},
+	{8010614, "the checker wanted a purged volume gone while a dead reader's session, which a slow clock kept alive, pinned its snapshot"},
+	{8045324, "the same of a retired map segment"},
 	{511, "a rebuild tried for ever to put a shard beside its own older generation"},
 }
 

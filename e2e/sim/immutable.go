@@ -96,8 +96,7 @@ func (s *Sim) readSnapshot(f *simclient.Fiber, v *simclient.Volume, first layout
 	}
 	s.note("read snapshot", uint64(n.id), uint64(first), uint64(count), uint64(errs.KindOf(err)))
 	if err != nil {
-		kind := errs.KindOf(err)
-		if s.healed || s.kept(n, v) && (kind == errs.NotFound || kind == errs.Corrupt && len(s.hurt) == 0) {
+		if s.healed || s.kept(n, v) && (errs.KindOf(err) == errs.NotFound || s.causeless(err)) {
 			s.fail("P5: snapshot %d of volume %d can't be read: %v", n.id, n.of.id, err)
 		}
 		return true

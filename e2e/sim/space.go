@@ -19,7 +19,19 @@ func (s *Sim) settled() bool {
 	allocated, _ := v.Allocated(0, 1)
 	orphans, _ := v.Unrecovered(0, 1)
 	freeing, _ := v.Freeing(0, 1)
-	return len(unfinalized)+len(deletable)+len(allocated)+len(orphans)+len(freeing) == 0 && s.lingering() == nil && s.lacking() == 0 && s.strays() == 0 && s.outlived() == 0
+	return len(unfinalized)+len(deletable)+len(allocated)+len(orphans)+len(freeing) == 0 &&
+		s.lingering() == nil && s.lacking() == 0 && s.strays() == 0 && s.outlived() == 0 && s.pinning() == 0
+}
+
+// pinning gives a session that keeps a snapshot open; 0: none. That of a dead reader
+// lasts longer than its time to live when the leader's clock has fallen behind.
+func (s *Sim) pinning() layout.SessionID {
+	for _, session := range s.meta.view().Sessions() {
+		if len(session.Pins) > 0 {
+			return session.ID
+		}
+	}
+	return 0
 }
 
 // lingering gives a volume that was purged and on which nothing stands, and that is

@@ -97,7 +97,7 @@ func (r *reading) end(data []byte, err error) {
 	h.s.buffers = append(h.s.buffers, data)
 	h.s.note("read", uint64(h.id), uint64(r.first), uint64(len(r.want)), uint64(errs.KindOf(err)))
 	if err != nil {
-		if errs.KindOf(err) == errs.Corrupt && len(h.s.hurt) == 0 && !h.s.unreadable || h.s.healed {
+		if h.s.causeless(err) || h.s.healed {
 			h.s.fail("P1: volume %d, blocks %d+%d can't be read: %v", h.id, r.first, len(r.want), err)
 		}
 		return
@@ -118,6 +118,12 @@ func (r *reading) end(data []byte, err error) {
 			return
 		}
 	}
+}
+
+// causeless tells whether an error speaks of damage though no medium was harmed, and no
+// disk has refused a read.
+func (s *Sim) causeless(err error) bool {
+	return errs.KindOf(err) == errs.Corrupt && len(s.hurt) == 0 && !s.unreadable
 }
 
 // came tells whether the writer itself submitted the version while it was reading.
