@@ -2,10 +2,13 @@ package inprocess
 
 import (
 	"bytes"
+	"cmp"
 	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"strake/client"
+	"strake/proto/pb"
 )
 
 // aheadVolume gives a volume of 16 MiB that is written, by a closed handle, and what
@@ -108,9 +111,15 @@ func TestReadAheadSurvivesLostServers(t *testing.T) {
 	closed(t, v)
 	v = open(t, cell, "v", client.OpenOptions{})
 	const size = 128 << 10
+	data := slices.DeleteFunc(segments(t, c, "v"), (*pb.Segment).GetMap)
+	last := slices.MaxFunc(data, func(a, b *pb.Segment) int { return cmp.Compare(a.GetSeal().GetLastSeq(), b.GetSeal().GetLastSeq()) })
+	lostAt := map[int]*Chunkd{}
+	for shard, at := range []int{4 * mib, 8 * mib} { // data shards: no read would miss parity
+		lostAt[at], _ = placed(c, last, shard)
+	}
 	for at := 0; at < len(want); at += size {
-		if at == 4*mib || at == 8*mib {
-			c.Chunkds[at/(4*mib)].Kill()
+		if s := lostAt[at]; s != nil {
+			s.Kill()
 		}
 		holds(t, v, want[at:at+size], int64(at))
 	}
