@@ -109,6 +109,7 @@ type Cell struct {
 	places  *placements
 	shards  *shardServers
 	reports reporter
+	recheck rechecker
 	buffers buffers
 	bulk    bulk
 	maps    mapAccount
@@ -144,6 +145,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	}
 	c := &Cell{cfg: cfg, meta: meta, places: newPlacements(meta), volumes: map[layout.VolumeID]*Volume{}, deposed: map[*Volume]bool{},
 		pins: map[uint64]int{}, unpinning: map[uint64]chan struct{}{}, opening: map[string]bool{}, ended: make(chan struct{})}
+	c.recheck.ask = func(list []layout.SegmentID) bool { return c.places.recheck(c.life, list) }
 	c.waits, c.bulk = newWaits(c), newBulk(cfg.yield)
 	c.life, c.die = context.WithCancel(context.Background())
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
@@ -181,6 +183,7 @@ func (c *Cell) Close() error {
 	c.die()
 	c.waits.done.Wait()
 	c.reports.done.close()
+	c.recheck.done.close()
 	c.session.close()
 	c.shards.close()
 	c.meta.Close()
@@ -205,6 +208,7 @@ func (c *Cell) Abandon() {
 	}
 	c.shards.close()
 	c.reports.done.close()
+	c.recheck.done.close()
 	c.session.stop()
 	c.meta.Close()
 	c.endErr = errs.New(errs.Closed, "", "the cell was abandoned")

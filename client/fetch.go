@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,7 @@ type fetcher struct {
 	broke    bool           // a connection ended under a call
 	nowhere  bool           // a shard was not where its placement says
 	away     bool           // a server was out of reach
+	moved    bool           // a segment was found to lie elsewhere meanwhile
 	attends  transport.Conn // took the only request under way: its replies are to be read here
 	whole    []byte         // for decoding into a buffer in pieces
 
@@ -59,7 +61,8 @@ var fetchers = sync.Pool{New: func() any { return &fetcher{wake: make(chan struc
 // connections broke under a read that can't do without, it is made again over new
 // ones: when all addresses change, all connections end, and no server is lost. They
 // end one after another, as they are used, hence more than one attempt. Servers out of
-// reach that a read can't do without are waited for a while.
+// reach that a read can't do without are waited for a while. A read that failed by a
+// placement that has changed since begins anew.
 func (v *Volume) fetch(ctx context.Context, bufs vec, pieces []readPiece) error {
 	return v.fetchAs(ctx, v.class, bufs, pieces)
 }
@@ -74,12 +77,13 @@ func (v *Volume) fetchAs(ctx context.Context, class layout.Class, bufs vec, piec
 	around, err := f.run(ctx, pieces, true)
 	var w awaiting
 	for try := 0; errs.KindOf(err) == errs.Unavailable && ctx.Err() == nil; try++ {
-		again := try < fetchTries && (around || f.broke)
+		moved := f.moved
+		again := moved || try < fetchTries && (around || f.broke)
 		if !again && !(f.maySoonGoOn() && w.more(ctx, v, err)) {
 			break
 		}
 		f.reset()
-		around, err = f.run(ctx, pieces, false)
+		around, err = f.run(ctx, pieces, moved)
 	}
 	w.over()
 	watch.remove(f)
@@ -127,7 +131,7 @@ func freed(err error) bool {
 
 func (f *fetcher) reset() {
 	f.gone, f.failed, f.over, f.degraded, f.hedged, f.extra = nil, nil, false, false, false, 0
-	f.broke, f.nowhere, f.away = false, false, false
+	f.broke, f.nowhere, f.away, f.moved = false, false, false, false
 	f.pieces = f.pieces[:0]
 	clear(f.segments)
 	f.segments = f.segments[:0]
@@ -146,7 +150,10 @@ func (f *fetcher) run(ctx context.Context, pieces []readPiece, avoid bool) (arou
 			Shape: p.Place.Shape, Index: layout.BlockCount(p.Place.Index), Count: p.Count, Into: int64(p.at)}
 		if avoid {
 			piece.Down = f.v.cell.shards.pace.down(s)
-			around = around || piece.Down != 0
+		}
+		if piece.Down != 0 {
+			around = true
+			f.recheck(s.id)
 		}
 		f.pieces = append(f.pieces, piece)
 	}
@@ -265,6 +272,9 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	}
 	f.broke = f.broke || kind == errs.Unavailable && c.broke()
 	f.away = f.away || kind == errs.Unavailable && c.Reply.Status == errs.OK // none came
+	if kind == errs.Unavailable || kind == errs.Corrupt {
+		f.recheck(c.req.Segment)
+	}
 	f.nowhere = f.nowhere || kind == errs.NotHere
 	if kind == errs.StaleEpoch && f.v.w != nil {
 		f.v.lose(errs.New(errs.StaleEpoch, "write "+f.v.name, "a newer writer holds the volume"))
@@ -277,81 +287,6 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	}
 	verdict := c.req.Check(c.ReplyMeta, c.Into, c.Err)
 	f.act(ctx, f.op.Replied(c.id, verdict))
-}
-
-// tooLate deals with a call that ended with Deadline, and tells whether that is all.
-// A server that says so at once spares the caller the wait: the read ends, unless
-// others may be asked within the budget of hedges. Asking them always would multiply
-// what an overload refuses. A connection that took too long is one of a server that
-// is out of reach.
-func (f *fetcher) tooLate(ctx context.Context, c *shardCall) (done bool) {
-	switch pace := f.v.cell.shards.pace; {
-	case c.Reply.Status != errs.Deadline || c.Request.Deadline == 0:
-		c.Err = errs.As(c.Err, errs.Unavailable, "")
-	case c.req.Degraded() || c.late: // others are asked already
-	case pace.retry(c.to.server):
-		before := f.extra
-		f.act(ctx, f.op.Replied(c.id, c.req.Check(nil, nil, c.Err)))
-		pace.spend(f.extra - before)
-		return true
-	default:
-		f.act(ctx, f.op.Abort(c.Err))
-		return true
-	}
-	return false
-}
-
-// tellLate tells of the calls that take too long, where others may be asked, and
-// looks again later where the budget is used up.
-func (f *fetcher) tellLate(ctx context.Context) {
-	now := time.Now()
-	shards := f.v.cell.shards
-	n := len(f.calls)
-	for id := 0; id < n && !f.over; id++ {
-		c := f.calls[id]
-		if c == nil || c.answered || c.canceled || c.late || now.Before(c.lateAt) {
-			continue
-		}
-		if again := shards.heldNow(heldBy{c.to.server, f.class, f.v.tenant}, now); again > 0 {
-			c.lateAt = now.Add(again)
-			continue
-		}
-		granted, fresh, again := shards.pace.hedge(c.to.server, c.req.Bytes(), c.sentAt, now)
-		if !granted {
-			c.lateAt = now.Add(again)
-			continue
-		}
-		if fresh {
-			f.probe(c)
-		}
-		c.late = true
-		if !f.hedged {
-			f.hedged = true
-			f.v.stats.hedged.Add(1)
-			f.v.tally(f.class).hedge()
-		}
-		before := f.extra
-		f.act(ctx, f.op.Late(id))
-		if !shards.pace.suspect(c.to.server) { // else what is asked is that server's share
-			shards.pace.spend(f.extra - before)
-		}
-	}
-	f.setLate()
-}
-
-// setLate tells the watch of the next call that may become late.
-func (f *fetcher) setLate() {
-	var next time.Time
-	for _, c := range f.calls {
-		if c != nil && !c.answered && !c.canceled && !c.late && (next.IsZero() || c.lateAt.Before(next)) {
-			next = c.lateAt
-		}
-	}
-	if next.IsZero() {
-		f.lateAt.Store(0)
-		return
-	}
-	f.lateAt.Store(f.v.cell.shards.watch.at(next))
 }
 
 // nudge wakes the reading goroutine.
@@ -419,11 +354,14 @@ func (f *fetcher) relocate(ctx context.Context, id layout.SegmentID) error {
 	}
 	for i, s := range f.segments {
 		if s.id == id && err == nil {
-			f.segments[i] = now
+			f.segments[i], f.moved = now, f.moved || !slices.Equal(now.shards, s.shards)
 		}
 	}
 	return err
 }
+
+// recheck has it asked, without waiting for that, whether a segment still lies where it did.
+func (f *fetcher) recheck(id layout.SegmentID) { f.v.cell.recheck.add(f.v.cell.life, id) }
 
 // decode computes lost units from others.
 func (f *fetcher) decode(g *read.Group) error {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -57,7 +58,7 @@ type serverAddress struct {
 
 // placements caches where segments lie and how servers are reached. What it
 // holds may be outdated; the chunk server then answers not-here, and refresh
-// asks again. Safe for concurrent use.
+// asks again, or it does not answer, and the rechecker does. Safe for concurrent use.
 type placements struct {
 	meta *dial.Meta
 
@@ -106,26 +107,56 @@ func (p *placements) refresh(ctx context.Context, id layout.SegmentID) (*segment
 	return p.ask(ctx, locateTimeout, id)
 }
 
+// recheck is refresh of several segments; it tells whether that taught anything.
+func (p *placements) recheck(ctx context.Context, list []layout.SegmentID) (moved bool) {
+	var before []*segment
+	for _, id := range list {
+		if s := p.cached(id); s != nil {
+			before = append(before, s)
+		}
+	}
+	_, err := p.askAll(ctx, locateTimeout, list)
+	return err == nil && slices.ContainsFunc(before, p.outdated)
+}
+
+// outdated tells whether a segment has since been found to lie elsewhere, or nowhere.
+func (p *placements) outdated(s *segment) bool {
+	now := p.cached(s.id)
+	return now == nil || !slices.Equal(now.shards, s.shards)
+}
+
 func (p *placements) ask(ctx context.Context, timeout time.Duration, id layout.SegmentID) (*segment, error) {
+	found, err := p.askAll(ctx, timeout, []layout.SegmentID{id})
+	if err == nil && found[id] == nil {
+		return nil, errs.New(errs.NotFound, "", "segment %d does not exist any more", id)
+	}
+	return found[id], errs.Wrap(err, "locate segment %d", id)
+}
+
+// askAll learns where segments lie, and forgets those that are no more.
+func (p *placements) askAll(ctx context.Context, timeout time.Duration, list []layout.SegmentID) (map[layout.SegmentID]*segment, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	var r *pb.GetSegmentsReply
 	err := p.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) (err error) {
-		r, err = m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: []uint64{uint64(id)}})
+		r, err = m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: ids(list)})
 		return err
 	})
 	if err != nil {
-		return nil, errs.Wrap(err, "locate segment %d", id)
+		return nil, err
 	}
+	found := map[layout.SegmentID]*segment{}
 	for _, s := range p.learn(r.Segments, r.Servers) {
-		if s.id == id {
-			return s, nil
-		}
+		found[s.id] = s
 	}
 	p.mu.Lock()
-	delete(p.segments, id)
-	p.mu.Unlock()
-	return nil, errs.New(errs.NotFound, "", "segment %d does not exist any more", id)
+	defer p.mu.Unlock()
+	for _, id := range list {
+		if found[id] == nil {
+			delete(p.segments, id)
+		}
+	}
+	return found, nil
 }
 
 // moved asks whether a server that can't be reached has another address now, by

@@ -1,0 +1,91 @@
+package inprocess
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"strake/client"
+	"strake/proto/pb"
+)
+
+// spread is a volume at 2+1 of many segments, and a reader that knows where they lie.
+type spread struct {
+	*Cell
+	t      *testing.T
+	admin  *client.Cell
+	reader *client.Volume
+	want   []byte
+}
+
+const (
+	spreadSegments = 64
+	spreadPart     = 8 << 10 // bytes in each
+)
+
+func newSpread(t *testing.T) *spread {
+	s := &spread{Cell: Start(t, Options{}), t: t, want: pattern(1, spreadSegments*spreadPart)}
+	s.admin = s.Dial()
+	create(t, s.admin, "v", mib, 2, 1)
+	for at := 0; at < len(s.want); at += spreadPart {
+		v := open(t, s.admin, "v", client.OpenOptions{Write: true})
+		write(t, v, s.want[at:at+spreadPart], int64(at))
+		closed(t, v)
+	}
+	finalized(t, s.Cell, "v")
+	s.reader = open(t, s.Dial(), "v", client.OpenOptions{})
+	s.read()
+	return s
+}
+
+// read reads all, backwards so that nothing is read ahead, and counts the degraded reads.
+func (s *spread) read() uint64 {
+	before := s.reader.Stats().DegradedReads
+	for at := len(s.want) - spreadPart; at >= 0; at -= spreadPart {
+		holds(s.t, s.reader, s.want[at:at+spreadPart], int64(at))
+	}
+	return s.reader.Stats().DegradedReads - before
+}
+
+// retire drains a server and then takes it away.
+func (s *spread) retire(server *Chunkd, away func(*Chunkd)) {
+	id := uint64(server.ID())
+	if _, err := s.admin.ChangeServer(s.t.Context(), id, client.DrainDevices); err != nil {
+		s.t.Fatal(err)
+	}
+	s.Eventually("the server is drained", func() error {
+		for _, seg := range segments(s.t, s.Cell, "v") {
+			if slices.ContainsFunc(seg.Placements, func(p *pb.Placement) bool { return p.Server == id }) {
+				return fmt.Errorf("segment %d has a shard there", seg.Id)
+			}
+		}
+		return nil
+	})
+	away(server)
+}
+
+// A server that is gone can't answer that a shard is not there any more.
+func TestAReaderFindsTheShardsOfServersThatAreGone(t *testing.T) {
+	for name, gone := range map[string]struct {
+		servers int
+		away    func(*Chunkd)
+	}{
+		"one refuses":            {1, (*Chunkd).Kill},
+		"one is silent":          {1, (*Chunkd).Pause},
+		"more than m refuse":     {3, (*Chunkd).Kill},
+		"more than m are silent": {3, (*Chunkd).Pause},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSpread(t)
+			for _, server := range s.Chunkds[:gone.servers] {
+				s.retire(server, gone.away)
+			}
+			s.Eventually("no read is degraded", func() error {
+				if n := s.read(); n > 0 {
+					return fmt.Errorf("%d of %d are", n, spreadSegments)
+				}
+				return nil
+			})
+		})
+	}
+}
