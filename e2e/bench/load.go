@@ -47,8 +47,9 @@ type load struct {
 	borrowed bool // the cell is another load's
 	counters func() client.TransportCounters
 	volume   *client.Volume
-	buffers  [][]byte // by slot
-	written  []int64  // offsets of the last run's writes, a sample
+	buffers  [][]byte     // by slot
+	randoms  []*rand.Rand // by slot; they go on from run to run, or each would find the last one's blocks cached
+	written  []int64      // offsets of the last run's writes, a sample
 }
 
 // newLoad connects, and opens the volume unless that belongs to the time.
@@ -64,10 +65,11 @@ func newLoad(ctx context.Context, j job) (*load, error) {
 // newLoadIn is newLoad through a connection that is there.
 func newLoadIn(ctx context.Context, j job, cell *client.Cell, counters func() client.TransportCounters) (l *load, err error) {
 	l = &load{job: j, content: newContent(), cell: cell, counters: counters}
-	for range j.Case.Depth {
+	for slot := range j.Case.Depth {
 		buf := make([]byte, j.Case.Block)
 		l.content.fill(buf, 0, 0) // so that the kernel finds its pages before the clock runs
 		l.buffers = append(l.buffers, buf)
+		l.randoms = append(l.randoms, rand.New(rand.NewPCG(j.Seed, uint64(j.Client)<<16|uint64(slot))))
 	}
 	if !j.Case.Cold {
 		err = l.open(ctx)
@@ -192,8 +194,7 @@ func (l *load) slots(ctx context.Context, r *recorder, seconds float64, least in
 
 // slot gives one slot of the queue depth, which draws places of its own.
 func (l *load) slot(r *recorder, n int) *slotLoad {
-	return &slotLoad{load: l, buf: l.buffers[n], recorder: r, next: &atomic.Int64{},
-		random: rand.New(rand.NewPCG(l.job.Seed, uint64(l.job.Client)<<16|uint64(n)))}
+	return &slotLoad{load: l, buf: l.buffers[n], recorder: r, next: &atomic.Int64{}, random: l.randoms[n]}
 }
 
 // firstOperation spreads the clients of a sequential read over the working set;
