@@ -21,6 +21,8 @@ func TestEventsAreToldForPeople(t *testing.T) {
 	}{
 		{state.LeaseTaken{Volume: 3, Epoch: 2, Session: 9}, "volume 3 (team/data), epoch 2, session 9"},
 		{state.VolumePurged{Volume: 4}, "volume 4"},
+		{state.ClassChanged{Class: 16, Name: "nightly"}, "class 16, name nightly"},
+		{state.ClassRemoved{Class: 16, Name: "nightly"}, "class 16, name nightly"},
 		{state.ServerRegistered{Server: 1, New: true}, "server 1, new"},
 		{state.ServerRegistered{Server: 1}, "server 1"},
 		{state.RecoveryBlocked{Volume: 3, Epoch: 2, Reason: "shard 1 is silent"}, "volume 3 (team/data), epoch 2, reason shard 1 is silent"},
