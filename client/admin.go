@@ -48,7 +48,8 @@ type VolumeInfo struct {
 	Inherited     uint64    `json:"inherited_bytes"` // of these, in segments of what the volume began as
 	GarbageBytes  uint64    `json:"garbage_bytes"`   // of the stored ones, about what cleaning would give back, snapshots' needs aside
 	Flattening    bool      `json:"flattening,omitempty"`
-	Origin        string    `json:"origin,omitempty"` // volume@snapshot that it began as and still needs
+	Origin        string    `json:"origin,omitempty"`     // volume@snapshot that it began as and still needs
+	FormerIDs     []uint64  `json:"former_ids,omitempty"` // before rollbacks; chunk servers know what was written then by these
 }
 
 // Loss is on record when people gave up what could not be recovered.
@@ -281,7 +282,7 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 		info.Losses = append(info.Losses, Loss{l.Epoch, l.Cut, l.By, time.Unix(int64(l.AtUnix), 0).UTC()})
 	}
 	info.LiveBytes, info.Inherited, info.GarbageBytes, info.Flattening = v.LiveBytes, v.InheritedBytes, v.GarbageBytes, v.Flattening
-	info.Snapshots, info.SnapshotBytes, info.Origin = v.Snapshots, v.SnapshotBytes, v.OriginName
+	info.Snapshots, info.SnapshotBytes, info.Origin, info.FormerIDs = v.Snapshots, v.SnapshotBytes, v.OriginName, v.FormerIds
 	if v.RemovedAtUnix != 0 {
 		info.RemovedAt = time.Unix(int64(v.RemovedAtUnix), 0).UTC()
 	}

@@ -89,11 +89,12 @@ type look struct {
 	servers []client.ServerFigures
 	classes map[uint32]bookedClass
 	volumes map[uint64]string
+	heirs   map[uint64]uint64 // a volume's id, by those that it had before rollbacks
 }
 
 // takeLook asks the cell for everything that rates are made of.
 func takeLook(ctx context.Context, cell *client.Cell) (*look, error) {
-	l := &look{classes: map[uint32]bookedClass{}, volumes: map[uint64]string{}}
+	l := &look{classes: map[uint32]bookedClass{}, volumes: map[uint64]string{}, heirs: map[uint64]uint64{}}
 	classes, err := cell.Classes(ctx)
 	if err != nil {
 		return nil, err
@@ -111,6 +112,9 @@ func takeLook(ctx context.Context, cell *client.Cell) (*look, error) {
 	}
 	for _, v := range volumes {
 		l.volumes[v.ID] = v.Name
+		for _, id := range v.FormerIDs {
+			l.heirs[id] = v.ID
+		}
 	}
 	l.servers, err = cell.Figures(ctx)
 	l.at = time.Now()
@@ -242,10 +246,11 @@ func (l *look) volumesSince(into map[uint64]*volumeRate, now, was *client.Server
 				old = o
 			}
 		}
-		if into[v.Volume] == nil {
-			into[v.Volume] = &volumeRate{Volume: v.Volume, Name: l.volumes[v.Volume]}
+		id := cmp.Or(l.heirs[v.Volume], v.Volume)
+		if into[id] == nil {
+			into[id] = &volumeRate{Volume: id, Name: l.volumes[id]}
 		}
-		r := into[v.Volume]
+		r := into[id]
 		r.ReadBytes += per(v.ReadBytes, old.ReadBytes, seconds)
 		r.WroteBytes += per(v.WroteBytes, old.WroteBytes, seconds)
 		r.Ops += per(v.Reads+v.Writes, old.Reads+old.Writes, seconds)

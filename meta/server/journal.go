@@ -80,8 +80,8 @@ func (s *Server) note(at time.Time, events []state.Event) {
 		}
 		name := strings.TrimPrefix(fmt.Sprintf("%T", e), "state.")
 		s.journal.addAt(view.Applied()*eventsOfEntry+uint64(i), at, apart(name, '-'), told(e, func(id layout.VolumeID) string {
-			v, err := view.Resolve(state.VolumeRef{ID: id})
-			if err != nil {
+			v, ok := view.Volume(id)
+			if !ok {
 				return ""
 			}
 			return layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String()

@@ -74,6 +74,10 @@ func (v *View) Resolve(ref VolumeRef) (Volume, error) {
 	return *found, nil
 }
 
+// FormerIDs are the ids that a volume had before rollbacks, while snapshots keep what
+// was written under them.
+func (v *View) FormerIDs(vol *Volume) []layout.VolumeID { return v.records(vol)[1:] }
+
 // Open gives what a reader of the volume needs.
 func (v *View) Open(ref VolumeRef) (OpenVolume, error) {
 	found, err := v.t.resolve("open volume", ref)

@@ -2417,6 +2417,7 @@ type Volume struct {
 	Pressed        bool                   `protobuf:"varint,31,opt,name=pressed,proto3" json:"pressed,omitempty"`                                     // the cell's space is short: cleaning is urgent
 	OutlivedSeq    uint64                 `protobuf:"varint,33,opt,name=outlived_seq,json=outlivedSeq,proto3" json:"outlived_seq,omitempty"`          // of the newest snapshot that was removed as the oldest of this branch, as far as known; GetVolume alone tells
 	Blocked        string                 `protobuf:"bytes,32,opt,name=blocked,proto3" json:"blocked,omitempty"`                                      // for how long its acknowledgements have been blocked, by which server, and why; GetVolume alone tells
+	FormerIds      []uint64               `protobuf:"varint,34,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"`         // before rollbacks; chunk servers know what was written then by these
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2673,6 +2674,13 @@ func (x *Volume) GetBlocked() string {
 		return x.Blocked
 	}
 	return ""
+}
+
+func (x *Volume) GetFormerIds() []uint64 {
+	if x != nil {
+		return x.FormerIds
+	}
+	return nil
 }
 
 type Loss struct {
@@ -9495,7 +9503,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06vacate\x18\x02 \x03(\x04R\x06vacate\"/\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\"\x13\n" +
-	"\x11CloseSessionReply\"\xdf\a\n" +
+	"\x11CloseSessionReply\"\xfe\a\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -9537,7 +9545,9 @@ const file_meta_proto_rawDesc = "" +
 	"flattening\x12\x18\n" +
 	"\apressed\x18\x1f \x01(\bR\apressed\x12!\n" +
 	"\foutlived_seq\x18! \x01(\x04R\voutlivedSeq\x12\x18\n" +
-	"\ablocked\x18  \x01(\tR\ablocked\"m\n" +
+	"\ablocked\x18  \x01(\tR\ablocked\x12\x1d\n" +
+	"\n" +
+	"former_ids\x18\" \x03(\x04R\tformerIds\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
