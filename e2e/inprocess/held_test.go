@@ -73,3 +73,34 @@ func TestWhatAHiddenSnapshotHoldsIsTold(t *testing.T) {
 		t.Errorf("its %d snapshots hold %d bytes, %v", info.Snapshots, info.SnapshotBytes, err)
 	}
 }
+
+// TestWhatIsLiveAfterARollbackIsNotTheSnapshots: it lies in a former record's segments,
+// and becomes theirs as it is overwritten.
+func TestWhatIsLiveAfterARollbackIsNotTheSnapshots(t *testing.T) {
+	const part, stored = 4 * mib, 6 * mib // without parity, and with it
+	c := Start(t, Options{Chunkds: 3, Client: client.Config{Tuning: client.Tuning{CloseHeaders: 1}}})
+	cell, v := volume(t, c, 3*part, 2, 1)
+	write(t, v, pattern(1, 3*part), 0)
+	closed(t, v)
+	for i := range uint64(2) { // the second stands on two records
+		name := fmt.Sprint("v@s", i)
+		freeze(t, cell, name)
+		if _, _, err := cell.RollbackVolume(t.Context(), name, false); err != nil {
+			t.Fatal(err)
+		}
+		snapshotsHold(t, cell, i*stored)
+		v = open(t, cell, "v", writing)
+		write(t, v, pattern(2+i, part), 0)
+		closed(t, v)
+		snapshotsHold(t, cell, (i+1)*stored)
+	}
+}
+
+// snapshotsHold wants the snapshots of v alone to need so many bytes, map pages aside.
+func snapshotsHold(t *testing.T, cell *client.Cell, want uint64) {
+	t.Helper()
+	info, err := cell.Volume(t.Context(), "v")
+	if err != nil || info.SnapshotBytes/mib != want/mib {
+		t.Errorf("of %d stored bytes snapshots hold %d, want %d: %v", info.StoredBytes, info.SnapshotBytes, want, err)
+	}
+}

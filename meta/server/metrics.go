@@ -37,7 +37,7 @@ func (s *Server) Figures() prometheus.Collector {
 		capacity:     desc("capacity_per_second", "What the cell was measured to do, less one server.", "unit"),
 		reservations: desc("reserved_per_second", "What all reservations hold, those of classes among them.", "unit"),
 		space: desc("volume_bytes", "Of all volumes: live data as of their newest map roots (parity not counted), what their sealed segments store, and garbage in these; "+
-			"stored over live is the space amplification. Apart from these, what sealed segments store of volumes that have no map root yet (uncounted) and of removed ones.", "what"),
+			"stored over live is the space amplification. Apart from these, what sealed segments store from before a volume's first map root or its rollback (uncounted), and of removed volumes.", "what"),
 		cleaned:    desc("janitor_relocated_bytes", "Live data that janitors relocated while they cleaned, since this server started."),
 		blocked:    desc("acknowledgement_blocked_seconds", "For how long a writer's acknowledgements have been blocked by a chunk server: the longest now; server 0: by the want of a segment.", "server"),
 		reservable: desc("devices_unmeasured", "Devices that were never measured and count for nothing in admissions."),

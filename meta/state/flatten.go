@@ -105,7 +105,7 @@ type Space struct {
 	Live      uint64 // as of the newest roots, parity not counted
 	Stored    uint64 // in sealed segments of volumes whose live data was counted
 	Garbage   uint64 // of these
-	Uncounted uint64 // in sealed segments of volumes that had no root yet
+	Uncounted uint64 // in sealed segments of volumes that had no root yet, and in those from before a rollback
 	Removed   uint64 // in sealed segments of volumes that were removed: kept for undelete, or on their way out
 }
 
@@ -113,6 +113,8 @@ type Space struct {
 func (v *View) Space() (s Space) {
 	v.t.volumes.Scan(func(_ layout.VolumeID, vol *Volume) bool {
 		switch {
+		case v.rolledBack(vol):
+			s.Uncounted += vol.StoredBytes
 		case vol.Removed || vol.Purged:
 			s.Removed += vol.StoredBytes
 		case vol.Counted():
@@ -123,4 +125,13 @@ func (v *View) Space() (s Space) {
 		return true
 	})
 	return s
+}
+
+// rolledBack tells whether a record's volume lives on in a newer one.
+func (v *View) rolledBack(vol *Volume) bool {
+	if !vol.Purged {
+		return false
+	}
+	head, ok := v.VolumeByName(vol.Tenant, vol.Name)
+	return ok && head.Family == vol.family()
 }

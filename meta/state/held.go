@@ -18,10 +18,39 @@ func (v *View) HeldBySnapshots(vol *Volume) (bytes uint64) {
 			}
 		})
 	}
+	bytes -= min(bytes, v.inherited(vol, vol.Root))
 	if newest := v.t.newest(vol.ID); newest != nil {
 		bytes += v.uncleaned(vol, 0, newest.Seq)
 	}
 	return bytes
+}
+
+// inherited is about what a record, as of one of its roots, still needs of the records
+// that it was rolled back from, parity included: all that its origin needs, until its
+// own writer has counted less.
+func (v *View) inherited(vol *Volume, root Root) uint64 {
+	origin, ok := v.t.frozen.Get(vol.Origin)
+	if !ok || origin.Family != vol.Family {
+		return 0
+	}
+	bytes := v.inherited(v.t.volume(origin.Volume), origin.Root)
+	v.eachRetired(origin.Volume, func(s *Segment, _ *Frozen) {
+		if origin.needs(s) {
+			bytes += s.Seal.storedBytes()
+		}
+	})
+	if root.Pages == 0 {
+		return bytes // the root is the origin's
+	}
+	return min(bytes, vol.striped(root.Live-min(root.Live, root.Own)))
+}
+
+// needs tells whether a snapshot was taken in the life of a sealed segment of its branch.
+func (f *Frozen) needs(s *Segment) bool {
+	if s.Map {
+		return s.Born <= f.Root.Number && (s.Retired == 0 || uint64(f.Root.Number) < s.Retired)
+	}
+	return s.Seal.First <= f.Seq && (s.Retired == 0 || uint64(f.Root.Covers) < s.Retired)
 }
 
 // Frees is what removing a snapshot gives back at once, and about what cleaning can
@@ -97,11 +126,12 @@ func (v *View) uncleaned(vol *Volume, above, upTo layout.Seq) uint64 {
 	return uint64(float64(garbage) * float64(within) / float64(stored))
 }
 
-// needs is what the blocks that the newest root counts take in full stripes, in bytes
-// on all shards.
-func (v *Volume) needs() uint64 {
-	blocks := layout.BlockCount(v.Root.Own + v.Root.Pages)
-	return uint64(blocks.Bytes()) / uint64(v.Geometry.K) * uint64(v.Geometry.Shards())
+// needs is what the blocks that the newest root counts take.
+func (v *Volume) needs() uint64 { return v.striped(v.Root.Own + v.Root.Pages) }
+
+// striped is what so many blocks take in full stripes, in bytes on all shards.
+func (v *Volume) striped(blocks uint64) uint64 {
+	return blocks * layout.BlockSize / uint64(v.Geometry.K) * uint64(v.Geometry.Shards())
 }
 
 // records are the records of a volume as people see it: its own, and those that
