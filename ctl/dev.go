@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -112,35 +111,33 @@ func startDev(ctx context.Context, o devOptions, log *slog.Logger, tell func(for
 	if err != nil {
 		return nil, err
 	}
-	d := &devCell{meta: m, address: m.Addr().String(), chunkds: make([]*chunkd.Server, o.chunkds)}
+	d := &devCell{meta: m, address: m.Addr().String()}
 	d.janitor = client.NewJanitor(client.Config{Addresses: d.address, Logger: log})
 	ready, cancel := context.WithTimeout(ctx, devReady)
 	defer cancel()
-	group, ready := errgroup.WithContext(ready)
-	tell("starting %d chunk servers", o.chunkds)
-	var mu sync.Mutex
-	up := 0 // guarded by mu
-	for i, dir := range devices {
-		cfg := chunkd.Config{Cell: d.address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
-			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, Recoverer: d.janitor, Logger: log, Version: Version, FS: sharedBy(o.chunkds)}
-		group.Go(func() (err error) {
-			d.chunkds[i], err = chunkd.Start(ready, cfg)
-			if err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				up++
-				tell("%d of %d chunk servers are up", up, o.chunkds)
-			}
-			return errs.Wrap(err, "chunk server %d", i+1)
-		})
-	}
-	if err = group.Wait(); err == nil {
+	if err = d.startChunkds(ready, devices, log, tell); err == nil {
 		err = d.serveMetrics(ctx, o.metrics, log)
 	}
 	if err != nil {
 		return nil, errors.Join(err, d.stop())
 	}
 	return d, nil
+}
+
+// startChunkds starts a chunk server on each device, one after another: ids are given in
+// the order of registration, and people take the number in a name for the id.
+func (d *devCell) startChunkds(ctx context.Context, devices []string, log *slog.Logger, tell func(format string, args ...any)) error {
+	tell("starting %d chunk servers", len(devices))
+	for i, dir := range devices {
+		s, err := chunkd.Start(ctx, chunkd.Config{Cell: d.address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
+			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, Recoverer: d.janitor, Logger: log, Version: Version, FS: sharedBy(len(devices))})
+		if err != nil {
+			return errs.Wrap(err, "chunk server %d", i+1)
+		}
+		d.chunkds = append(d.chunkds, s)
+		tell("%d of %d chunk servers are up", i+1, len(devices))
+	}
+	return nil
 }
 
 // sharedBy opens devices that lie on one disk.
@@ -166,9 +163,7 @@ func (d *devCell) stop() error {
 	d.metrics.Close()
 	var group errgroup.Group
 	for _, s := range d.chunkds {
-		if s != nil {
-			group.Go(s.Close)
-		}
+		group.Go(s.Close)
 	}
 	return errors.Join(group.Wait(), d.janitor.Close(), d.meta.Close())
 }

@@ -100,3 +100,14 @@ func TestSigtermEndsEveryDaemonCleanly(t *testing.T) {
 		check(t, p.Stop())
 	}
 }
+
+// TestServersHaveTheIdsInTheirNames: people drain and remove those of `make run` by id.
+func TestServersHaveTheIdsInTheirNames(t *testing.T) {
+	servers, err := dial(t, start(t, cluster.Options{})).Servers(t.Context())
+	check(t, err)
+	for _, s := range servers {
+		if filepath.Base(s.Domain) != fmt.Sprint("chunkd-", s.ID) {
+			t.Errorf("server %d is %s", s.ID, s.Domain)
+		}
+	}
+}

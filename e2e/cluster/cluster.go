@@ -62,10 +62,8 @@ func Start(ctx context.Context, opts Options) (*Cluster, error) {
 	}
 	c := &Cluster{opts: opts, spawner: newSpawner()}
 	err := c.define()
-	for _, p := range c.Servers() {
-		if err == nil {
-			err = p.start()
-		}
+	if err == nil {
+		err = c.start(ctx)
 	}
 	if err == nil {
 		err = c.WaitHealthy(ctx)
@@ -108,6 +106,25 @@ func (c *Cluster) define() error {
 		p := c.server(name, data, append(args, c.opts.ChunkdArgs...)...)
 		p.Control = control
 		c.Chunkds = append(c.Chunkds, p)
+	}
+	return nil
+}
+
+// start starts all servers, each chunk server once the one before is registered: so
+// their ids are the numbers in their names.
+func (c *Cluster) start(ctx context.Context) error {
+	for _, p := range c.Metas {
+		if err := p.start(); err != nil {
+			return err
+		}
+	}
+	for i, p := range c.Chunkds {
+		if err := p.start(); err != nil {
+			return err
+		}
+		if err := c.WaitStatus(ctx, "joined by "+p.Name, func(s client.CellStatus) bool { return int(s.ServersUp) > i }); err != nil {
+			return err
+		}
 	}
 	return nil
 }
