@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/meta/state"
 )
 
 func (a *app) reserveCommand() *cobra.Command {
@@ -31,6 +33,9 @@ The same again for the same job succeeds.`,
 		Example: "  strake reserve create job-4711 --class training --bandwidth 8GiB --ttl 2h\n  strake reserve create job-4711 --class inference --iops 20000 --ttl 24h --dry-run",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Job, r.Rate.Bytes = args[0], int64(bandwidth)
+			if err := cmp.Or(checkRate(qos.Rate(r.Rate)), checkTTL(r.TTL)); err != nil {
+				return err
+			}
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				got, err := cell.Reserve(ctx, r, dry)
 				if err != nil {
@@ -51,6 +56,22 @@ The same again for the same job succeeds.`,
 	f.DurationVar(&r.TTL, "ttl", time.Hour, "how long it lasts unless it is renewed")
 	f.BoolVar(&dry, "dry-run", false, "say whether it would fit, keep nothing")
 	return c
+}
+
+// checkRate calls a rate that no cell would reserve wrong usage.
+func checkRate(r qos.Rate) error {
+	if r.IsZero() || r.Ops < 0 || r.Bytes > qos.MaxBytes || r.Ops > qos.MaxOps {
+		return usagef("--bandwidth or --iops is wanted: more than 0, at most %v", qos.Rate{Bytes: qos.MaxBytes, Ops: qos.MaxOps})
+	}
+	return nil
+}
+
+// checkTTL calls a time that no reservation may last wrong usage.
+func checkTTL(ttl time.Duration) error {
+	if ttl < state.MinTTL || ttl > state.MaxTTL {
+		return usagef("--ttl %v: %v to %v are possible", ttl, state.MinTTL, state.MaxTTL)
+	}
+	return nil
 }
 
 func admissionText(w io.Writer, a client.Admission, dry bool) {
@@ -137,6 +158,9 @@ func (a *app) reserveRenew() *cobra.Command {
 	c := &cobra.Command{
 		Use: "renew JOB", Short: "begin a reservation's time anew", Args: exactArgs(1), Example: "  strake reserve renew job-4711\n  strake reserve renew job-4711 --ttl 8h",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := checkTTL(ttl); err != nil && ttl != 0 {
+				return err
+			}
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				r, err := cell.RenewReservation(ctx, args[0], ttl)
 				if err != nil {

@@ -139,6 +139,9 @@ func TestWrongUsageExits2(t *testing.T) {
 		{"volume", "create", "x", "--size", "-1"}, {"volume", "create", "x", "--size", "1GiB", "--k", "two"},
 		{"volume", "create", "x", "--size", "1GiB", "--k", "5"}, {"volume", "create", "x", "--size", "1GiB", "--m", "1"},
 		{"volume", "import", "x"}, {"volume", "export", "x"}, {"meta", "serve"}, {"chunkd", "serve"}, {"dev", "--chunkds", "1"},
+		{"reserve", "create", "j"}, {"reserve", "create", "j", "--bandwidth", "0"}, {"reserve", "create", "j", "--iops", "-5"},
+		{"reserve", "create", "j", "--iops", "5", "--ttl", "-1s"}, {"reserve", "create", "j", "--iops", "5", "--ttl", "0"},
+		{"reserve", "create", "j", "--iops", "5", "--ttl", "9000h"}, {"reserve", "renew", "j", "--ttl", "1us"},
 	}
 	for _, args := range cases {
 		out, bad, code := run(args...)
