@@ -60,7 +60,7 @@ func (s *Store) reserve(n int64, purpose layout.Purpose) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if free := before.free(disk.Free, t.sums()) - int64(purpose.Kept(disk.Total)); n > free {
-		return errs.New(errs.NoSpace, "", "the shard wants %d bytes, %d are free for new shards", n, max(0, free)).
+		return errs.New(errs.NoSpace, "", "the shard wants %s, %s are free for new shards", layout.SizeText(uint64(n)), layout.SizeText(uint64(max(0, free)))).
 			WithHint("delete something, or add a device")
 	}
 	t.charged += n

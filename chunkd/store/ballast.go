@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 // ballast is a file of zeros that is given up when the index finds the disk
@@ -72,7 +73,7 @@ func (b *ballast) restore(s *Store) error {
 		return err
 	}
 	if int64(u.Free) < 2*b.size {
-		return errs.New(errs.NoSpace, "", "the disk is full, only %d bytes are free", u.Free).WithHint("delete something")
+		return errs.New(errs.NoSpace, "", "the disk is full, only %s are free", layout.SizeText(u.Free)).WithHint("delete something")
 	}
 	if err := b.write(s); err != nil {
 		_ = s.data.Remove(reserveFile)

@@ -26,7 +26,7 @@ func (s *Store) NewTrial(size int64, enough func() bool) (*Trial, error) {
 		return nil, typed(err, "make a trial file")
 	}
 	if free := s.table.account().free(disk.Free, s.table.account()) - int64(layout.ForUpkeep.Kept(disk.Total)); size > free {
-		return nil, errs.New(errs.NoSpace, "make a trial file", "%d bytes are wanted, %d are free", size, max(0, free))
+		return nil, errs.New(errs.NoSpace, "make a trial file", "%s are wanted, %s are free", layout.SizeText(uint64(size)), layout.SizeText(uint64(max(0, free))))
 	}
 	s.trials.Lock() // held across the I/O: the name is one
 	defer s.trials.Unlock()

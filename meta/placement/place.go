@@ -363,10 +363,10 @@ func (p *Placer) refuse(req *Request) error {
 	var full []string
 	for i, ok := range healthy {
 		if d := &p.c.Devices[i]; ok && req.tooLong(d) {
-			full = append(full, fmt.Sprintf("device %d on server %d has %d bytes", d.ID, d.Server, d.free(req.Purpose)))
+			full = append(full, fmt.Sprintf("device %d on server %d has %s", d.ID, d.Server, layout.SizeText(d.free(req.Purpose))))
 		}
 	}
-	return errs.New(errs.NoSpace, op, "no room for shards of %d bytes on %s: %s", req.ShardLength, last.counted(need), shorten(full)).
+	return errs.New(errs.NoSpace, op, "no room for shards of %s on %s: %s", layout.SizeText(uint64(req.ShardLength)), last.counted(need), shorten(full)).
 		WithHint("delete data, or add devices")
 }
 

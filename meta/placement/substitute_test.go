@@ -3,6 +3,7 @@ package placement
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"strake/internal/errs"
@@ -86,5 +87,16 @@ func TestAShardThatMovesComesNoNearerToTheOthers(t *testing.T) {
 	req.AvoidDevices, req.Keep = []layout.DeviceID{5, 6, 11, 12}, 0
 	if got, err := New(c).Substitute(req, rand.NewPCG(1, 1)); err != nil || got < 7 {
 		t.Errorf("a lost shard: got device %d, %v", got, err)
+	}
+}
+
+func TestAShardWithoutRoomIsToldInUnits(t *testing.T) {
+	c := clusterOf(2, 2)
+	for i := range c.Devices {
+		c.Devices[i].Used = c.Devices[i].Total
+	}
+	_, err := New(c).Substitute(Substitution{Length: 64 << 20}, rand.NewPCG(1, 1))
+	if errs.KindOf(err) != errs.NoSpace || !strings.Contains(err.Error(), "no room for 64.0 MiB") {
+		t.Errorf("got %v", err)
 	}
 }
