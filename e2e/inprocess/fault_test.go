@@ -26,7 +26,8 @@ func TestAHungServerCostsOneReadAQuarterOfASecond(t *testing.T) {
 	for range 3 {
 		holds(t, v, want, 0)
 	}
-	c.Chunkds[2].Pause()
+	hung, _ := placed(c, segments(t, c, "v")[0], 0) // a data shard: no read would miss parity
+	hung.Pause()
 	begun := time.Now()
 	r := rand.New(rand.NewPCG(1, 1))
 	slow, most := 0, time.Duration(0)
@@ -45,7 +46,7 @@ func TestAHungServerCostsOneReadAQuarterOfASecond(t *testing.T) {
 	if most > time.Second || slow > 10 { // this machine may be slow itself
 		t.Errorf("%d reads took more than 100 ms, the slowest %v", slow, most)
 	}
-	c.Chunkds[2].Resume()
+	hung.Resume()
 	c.Eventually("the server is read again", func() error {
 		before := v.Stats().DegradedReads
 		for at := int64(0); at < 16*mib; at += mib {

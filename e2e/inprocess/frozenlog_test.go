@@ -21,15 +21,16 @@ func TestASnapshotOutlastsARecoveryThatSeesNotAllShards(t *testing.T) {
 		write(t, v, want[at:][:64<<10], at)
 	}
 	freeze(t, admin, "v@a")
+	lost, _ := placed(c, segments(t, c, "v")[0], 0) // one of the four holds nothing of it
 	cell.Abandon()
-	c.Chunkds[0].Kill()
+	lost.Kill()
 	w := open(t, admin, "v", forced)
 	holds(t, w, want, 0)
 	frozenAs(t, admin, "v@a", want, 0)
 	write(t, w, pattern(2, 2*mib), 0)
 	closed(t, w)
 	frozenAs(t, admin, "v@a", want, 0)
-	c.Chunkds[0].Restart()
+	lost.Restart()
 	c.WaitUp(admin, 4)
 	frozenAs(t, admin, "v@a", want, 0)
 	c.Eventually("the volume is whole", func() error {
