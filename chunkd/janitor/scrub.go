@@ -170,7 +170,7 @@ func pause(ctx context.Context, d time.Duration) error {
 func (s *scrub) begin() (list []frame.ShardRef) {
 	var bytes int64
 	s.dev.Store.Each(func(st store.Stat) bool {
-		if scrubbed(st) {
+		if Scrubbed(st) {
 			list = append(list, st.Ref)
 			bytes += st.Stored
 		}
@@ -195,9 +195,9 @@ func (s *scrub) begin() (list []frame.ShardRef) {
 	return list
 }
 
-// scrubbed leaves out a shard that is known to be bad, and one that a rebuild has not finished:
-// nothing counts on that, and the next try must not wait for a scrub.
-func scrubbed(st store.Stat) bool {
+// Scrubbed tells whether a cycle reads a shard: not one that is known to be bad, nor one that a
+// rebuild has not finished. Nothing counts on that, and the next try must not wait for a scrub.
+func Scrubbed(st store.Stat) bool {
 	return st.State == store.StateFinalized || st.State != store.StateIncomplete && st.Ref.Generation == 1
 }
 

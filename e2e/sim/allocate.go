@@ -235,16 +235,11 @@ func (m *metaService) finalizeSegment(f *simclient.Fiber, t reconcile.Finalize) 
 			m.s.rare("a shard found incomplete at its seal")
 		}
 	}
-	lost, err := server.LostOf(&g, t.Shards, byShard)
-	if err != nil {
-		return err
+	corrupt := m.reports.Corrupt(&g)
+	err := server.RecordFinalized(&g, t.Shards, byShard, m.reports, func(cmd state.Command) error { _, err := m.propose(f, cmd); return err })
+	if err == nil {
+		m.checkMarked(g.ID, corrupt)
 	}
-	if len(lost) > 0 {
-		if _, err := m.propose(f, state.MarkLost{Shards: lost}); err != nil {
-			return err
-		}
-	}
-	_, err = m.propose(f, state.MarkFinalized{Segments: []layout.SegmentID{t.Segment}})
 	return err
 }
 

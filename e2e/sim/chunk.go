@@ -187,7 +187,7 @@ func (c *chunkServer) serve(request any, f *flight, k kind) {
 				c.clean(q.volume, func(err error) { c.answer(f, k, &simclient.ChunkReply{}, err) })
 				return
 			case *rebuildShard:
-				c.rebuild(q.request, func(r *pb.RebuiltShard, err error) { c.answer(f, k, &simclient.ChunkReply{Other: r}, err) })
+				c.rebuild(q, func(r *pb.RebuiltShard, err error) { c.answer(f, k, &simclient.ChunkReply{Other: r}, err) })
 				return
 			}
 			c.onDisk(request, f, k)

@@ -87,7 +87,7 @@ func (s *Sim) scrubAll() (found int) {
 		if c.store == nil || c.lost {
 			continue
 		}
-		for _, ref := range c.finalized() {
+		for _, ref := range c.scrubbed() {
 			if !s.short(ref.Segment) {
 				found += c.scrubOne(ref)
 			}

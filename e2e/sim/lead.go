@@ -37,7 +37,7 @@ func (m *metaService) begin() {
 	m.heard, m.figures = map[layout.ServerID]time.Duration{}, map[layout.DeviceID]state.DeviceUpdate{}
 	m.downs, m.creating = map[layout.ServerID]bool{}, map[layout.SegmentID]bool{}
 	m.barriers = map[uint64]barrier{}
-	m.moves = server.Moves{}
+	m.moves, m.reports = server.Moves{}, server.NewReports()
 	for _, s := range m.view().Sessions() {
 		m.sessions[s.ID] = nil
 	}
@@ -110,9 +110,13 @@ func (m *metaService) keep(q *simclient.KeepSession) (any, error) {
 	m.planner.Kept(q.Session, m.clock())
 	queue = slices.DeleteFunc(slices.Clone(queue), func(e simclient.Event) bool { return e.ID <= q.Seen })
 	m.sessions[q.Session] = queue
-	vacate := server.ToVacate(m.view(), q.Session, func(*state.Segment) []state.ShardAt { return nil })
-	if len(vacate) > 0 {
-		m.s.rare("a writer told to vacate a segment")
+	vacate := server.ToVacate(m.view(), q.Session, m.reports)
+	for _, id := range vacate {
+		if g, _ := m.view().Segment(id); len(m.reports.Corrupt(&g)) > 0 {
+			m.s.rare("a writer told to vacate a corrupt shard")
+		} else {
+			m.s.rare("a writer told to vacate a segment")
+		}
 	}
 	return &simclient.Kept{Events: queue, Vacate: vacate}, nil
 }
@@ -222,25 +226,31 @@ func (m *metaService) clean(f *simclient.Fiber, t reconcile.Clean) error {
 }
 
 // ask calls a chunk server and waits for its answer, for a while.
-func (m *metaService) ask(f *simclient.Fiber, id layout.ServerID, request any, limit time.Duration) (reply *simclient.ChunkReply, err error) {
+func (m *metaService) ask(f *simclient.Fiber, id layout.ServerID, request any, limit time.Duration) (*simclient.ChunkReply, error) {
+	return m.askUntil(f, id, request, limit, func(func(error)) {})
+}
+
+// askUntil is ask with a watch, which is given the means to end the wait with an error.
+func (m *metaService) askUntil(f *simclient.Fiber, id layout.ServerID, request any, limit time.Duration, watch func(end func(error))) (reply *simclient.ChunkReply, err error) {
 	to := m.s.servers[id]
 	if to == nil {
 		return nil, errs.New(errs.Unavailable, "", "chunk server %d is not known", id)
 	}
 	over := false
 	ok := f.Wait(func(done func()) {
-		m.s.call(&m.replicas[m.leader].process, to, request, func(r *simclient.ChunkReply, e error) {
+		end := func(r *simclient.ChunkReply, e error) {
 			if !over {
 				over, reply, err = true, r, e
 				done()
 			}
-		})
+		}
+		m.s.call(&m.replicas[m.leader].process, to, request, end)
 		m.s.after(limit, func() {
 			if !over {
-				over, err = true, errs.New(errs.Unavailable, "", "chunk server %d does not answer", id)
-				done()
+				end(nil, errs.New(errs.Unavailable, "", "chunk server %d does not answer", id))
 			}
 		})
+		watch(func(e error) { end(nil, e) })
 	})
 	if !ok {
 		return nil, errs.New(errs.Unavailable, "", "the term ended")

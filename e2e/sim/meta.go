@@ -36,6 +36,7 @@ type metaService struct {
 	downs    map[layout.ServerID]bool
 	creating map[layout.SegmentID]bool
 	moves    server.Moves
+	reports  *server.Reports
 	barriers map[uint64]barrier
 }
 

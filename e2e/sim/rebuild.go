@@ -21,7 +21,17 @@ import (
 // scrubs; and the search for leftovers.
 
 // rebuildShard asks a server to make a shard again.
-type rebuildShard struct{ request *pb.RebuildShard }
+type rebuildShard struct {
+	request *pb.RebuildShard
+	cancel  context.CancelFunc // of the work; nil until it begins
+}
+
+// end is the end of the call, as its server hears of it.
+func (q *rebuildShard) end() {
+	if q.cancel != nil {
+		q.cancel()
+	}
+}
 
 const (
 	sourceCall  = 3 * time.Second
@@ -31,7 +41,8 @@ const (
 )
 
 // rebuild makes a shard again, and answers when it is done.
-func (c *chunkServer) rebuild(r *pb.RebuildShard, done func(*pb.RebuiltShard, error)) {
+func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error)) {
+	r := q.request
 	key := layout.ShardKey{Segment: layout.SegmentID(r.Target.Shard.Segment), Shard: layout.ShardIndex(r.Target.Shard.Shard)}
 	if layout.DeviceID(r.Target.Shard.Device) != c.device {
 		done(nil, errs.New(errs.NotHere, "", "device %d is not on this server", r.Target.Shard.Device))
@@ -44,9 +55,12 @@ func (c *chunkServer) rebuild(r *pb.RebuildShard, done func(*pb.RebuiltShard, er
 	c.busy[key] = true
 	c.s.upset(r)
 	c.fibers.Go(func(f *simclient.Fiber) {
+		ctx, cancel := context.WithCancel(context.Background())
+		defer cancel()
+		q.cancel = cancel
 		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: cutStore{c.store, c, f}, Sched: inTurn{}}, Coders: &c.s.bench.coders,
-			Remote: remote{c, f, key}, Pace: func(context.Context, int64) error { return nil }, Together: oneByOne}
-		out := w.Rebuild(context.Background(), r)
+			Remote: remote{c, f, key}, Pace: func(ctx context.Context, _ int64) error { return ctx.Err() }, Together: oneByOne}
+		out := w.Rebuild(ctx, r)
 		if f.Alive() {
 			delete(c.busy, key)
 			if out.Result.Kind == uint32(errs.OK) {
@@ -258,10 +272,10 @@ func (c *chunkServer) askFor(request any, answered func(any, error), lost func()
 	})
 }
 
-// scrub reads some finalized shards now and then, and reports what is wrong.
+// scrub reads some shards now and then, and reports what is wrong.
 func (c *chunkServer) scrub(at int) {
 	c.after(scrubEvery, func() {
-		list := c.finalized()
+		list := c.scrubbed()
 		for n := 0; n < scrubShards && c.looksAfter() && len(list) > 0; n++ {
 			at = (at + 1) % len(list)
 			c.scrubOne(list[at])
@@ -270,10 +284,10 @@ func (c *chunkServer) scrub(at int) {
 	})
 }
 
-// finalized lists the shards that seeds scrub, in order.
-func (c *chunkServer) finalized() (list []frame.ShardRef) {
+// scrubbed lists the shards that a scrub reads, in order.
+func (c *chunkServer) scrubbed() (list []frame.ShardRef) {
 	c.store.Each(func(st store.Stat) bool {
-		if st.State == store.StateFinalized && !c.busy[st.Ref.ShardKey] {
+		if janitor.Scrubbed(st) && !c.busy[st.Ref.ShardKey] {
 			list = append(list, st.Ref)
 		}
 		return true
@@ -293,6 +307,9 @@ func (c *chunkServer) scrubOne(ref frame.ShardRef) int {
 	}
 	c.s.note("scrub finds", uint64(c.number), uint64(ref.Segment)<<8|uint64(ref.Shard))
 	c.s.rare("a scrub found a bad shard")
+	if g, ok := c.s.meta.view().Segment(ref.Segment); ok && g.Unsealed() {
+		c.s.rare("a scrub found a bad shard of an unsealed segment")
+	}
 	if !c.s.hurt[c.device] {
 		c.s.fail("P3: server %d, whose medium is sound, has a bad shard %v: %v", c.id, ref.ShardKey, err)
 	}

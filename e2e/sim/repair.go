@@ -50,7 +50,7 @@ func (m *metaService) rebuild(f *simclient.Fiber, t reconcile.Rebuild) error {
 		View: m.view, Up: m.alive,
 		Propose: func(cmd state.Command) error { _, err := m.propose(f, cmd); return err },
 		Ask: func(id layout.ServerID, r *pb.RebuildShard) (*pb.RebuiltShard, error) {
-			reply, err := m.ask(f, id, &rebuildShard{r}, rebuildCall)
+			reply, err := m.askUntilRecalled(f, id, t, &rebuildShard{request: r})
 			if err != nil {
 				return nil, err
 			}
@@ -83,8 +83,49 @@ func (m *metaService) rebuild(f *simclient.Fiber, t reconcile.Rebuild) error {
 	return err
 }
 
-// markReported marks shards lost that were found bad where they are placed.
+// askUntilRecalled asks for a rebuild, and ends the call when the planner recalls it. The
+// target hears of that through the network, or never.
+func (m *metaService) askUntilRecalled(f *simclient.Fiber, id layout.ServerID, t reconcile.Rebuild, q *rebuildShard) (*simclient.ChunkReply, error) {
+	waiting := true
+	defer func() { waiting = false }()
+	var watch func(end func(error))
+	watch = func(end func(error)) {
+		m.s.after(controlEvery, func() {
+			switch {
+			case !waiting || !f.Alive():
+			case m.planner.Recall(m.view(), t, m.clock()):
+				m.s.note("recall", uint64(t.Segment)<<8|uint64(t.Shard))
+				m.s.rare("a rebuild recalled")
+				m.s.net.send(m.leading.at, m.s.servers[id].at, kindControl, false, q.end)
+				end(errs.New(errs.Busy, "", "the segment has turned urgent"))
+			default:
+				watch(end)
+			}
+		})
+	}
+	return m.askUntil(f, id, q, rebuildCall, watch)
+}
+
+// checkMarked checks that a segment which was finalized just now has its corrupt shards marked lost.
+func (m *metaService) checkMarked(id layout.SegmentID, corrupt []state.ShardAt) {
+	g, ok := m.view().Segment(id)
+	if !ok || g.State != state.Finalized {
+		return
+	}
+	for _, at := range corrupt {
+		m.s.rare("a shard reported before its finalization marked lost")
+		if !g.Lost.Has(at.Shard) {
+			m.s.fail("shard %d/%d was reported corrupt, and is finalized as a sound one", g.ID, at.Shard)
+		}
+	}
+}
+
+// markReported remembers shards that were found bad where they are placed, and marks
+// those lost that can be.
 func (m *metaService) markReported(f *simclient.Fiber, list []*pb.ShardReport) error {
+	for _, r := range list {
+		m.reports.Take(m.view(), r)
+	}
 	lost := server.Reported(m.view(), list)
 	if len(lost) == 0 {
 		return nil

@@ -143,7 +143,9 @@ var mustReach = []string{
 	"what snapshots hold for now was emptied", "nothing left but what is live",
 	"a log record's head rots", "a log record's body rots", "a stripe's record rots in the index",
 	"a clock jumped ahead", "a clock fell behind", "a writer told to vacate a segment",
-	"a rebuild resumed after a crash of the leader", "a rebuild resumed after a crash of a source",
+	"a rebuild resumed after a crash of the leader", "a rebuild resumed after a crash of a source", "a rebuild recalled",
+	"a scrub found a bad shard of an unsealed segment", "a writer told to vacate a corrupt shard",
+	"a shard reported before its finalization marked lost",
 }
 
 // It is the same on a bench that has run others, too: a batch's seed can be replayed alone.

@@ -39,7 +39,7 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 		return nil, sessionEnded(id)
 	}
 	reply := &pb.KeepSessionReply{Events: events}
-	for _, segment := range ToVacate(view, id, s.reports.corrupt) {
+	for _, segment := range ToVacate(view, id, s.reports) {
 		reply.Vacate = append(reply.Vacate, uint64(segment))
 	}
 	return reply, nil

@@ -10,12 +10,36 @@ import (
 	"strake/proto/pb"
 )
 
-// LostOf gives the shards of a segment that its finalization goes on without, by
+// RecordFinalized records that the shards which were asked have their segment's seal.
+// Shards that do not match it, or are not there, are marked lost before, as are
+// those that were not asked because their device is dead: should it come back,
+// they are not taken for whole. Those reported corrupt until then are marked last, so
+// that no report falls in between, and a repeat asks them too: most of their bytes are good.
+func RecordFinalized(seg *state.Segment, asked []reconcile.Shard, failed map[layout.ShardIndex]error, reports *Reports, propose func(state.Command) error) error {
+	lost, err := lostOf(seg, asked, failed)
+	if err != nil {
+		return err
+	}
+	if len(lost) > 0 {
+		if err := propose(state.MarkLost{Shards: lost}); err != nil {
+			return err
+		}
+	}
+	if err := propose(state.MarkFinalized{Segments: []layout.SegmentID{seg.ID}}); err != nil {
+		return err
+	}
+	if lost = reports.Corrupt(seg); len(lost) > 0 {
+		return propose(state.MarkLost{Shards: lost})
+	}
+	return nil
+}
+
+// lostOf gives the shards of a segment that its finalization goes on without, by
 // what went wrong with each of those that were asked. An error means that it can't go
 // on: a server did not answer for its shard, or fewer than k are sound. Whatever a
 // server says of a shard itself costs that shard alone: it is rebuilt, and nothing
 // waits for it.
-func LostOf(seg *state.Segment, asked []reconcile.Shard, failed map[layout.ShardIndex]error) (lost []state.ShardAt, err error) {
+func lostOf(seg *state.Segment, asked []reconcile.Shard, failed map[layout.ShardIndex]error) (lost []state.ShardAt, err error) {
 	var sound layout.Mask
 	for _, a := range asked {
 		switch bad := failed[a.Index]; {

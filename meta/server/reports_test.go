@@ -9,14 +9,14 @@ import (
 )
 
 func TestWrongBytesAreNotForgottenOverOtherReports(t *testing.T) {
-	r, seg := newReports(), &state.Segment{ID: 7, Placements: make([]state.Placement, 3)}
+	r, seg := NewReports(), &state.Segment{ID: 7, Placements: make([]state.Placement, 3)}
 	for id := range layout.SegmentID(maxReports) {
 		r.note(&state.Segment{ID: 100 + id}, 0, errs.NotHere)
 	}
 	for _, kind := range []errs.Kind{errs.Internal, errs.Corrupt, errs.NotHere} {
 		r.note(seg, 1, kind)
 	}
-	if got := r.corrupt(seg); len(got) != 1 || got[0].Shard != 1 {
+	if got := r.Corrupt(seg); len(got) != 1 || got[0].Shard != 1 {
 		t.Errorf("corrupt are %v, want shard 1", got)
 	}
 }

@@ -54,7 +54,7 @@ type Server struct {
 	alive    *liveness
 	control  *control
 	moves    termMoves
-	reports  *reports
+	reports  *Reports
 	journal  *journal
 	qos      *shares
 	blocked  *blockedWriters
@@ -80,7 +80,7 @@ func New(opts Options) *Server {
 	s := &Server{
 		opts: opts, replica: opts.Replica, machine: opts.Machine, log: opts.Logger,
 		alive: newLiveness(opts.Timing.ServerSilence), control: newControl(opts.Timing),
-		reports: newReports(), journal: &journal{}, blocked: newBlockedWriters(), made: &made{}, qos: newShares(), kick: make(chan struct{}, 1), changing: make(chan struct{}, 1),
+		reports: NewReports(), journal: &journal{}, blocked: newBlockedWriters(), made: &made{}, qos: newShares(), kick: make(chan struct{}, 1), changing: make(chan struct{}, 1),
 		downs: map[serverID]struct{}{},
 	}
 	s.sessions = newSessions(opts.Timing.SessionTTL, s.control.kept)

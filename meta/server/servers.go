@@ -145,7 +145,7 @@ func (s *Server) ReportShards(ctx context.Context, r *pb.ReportShardsRequest) (*
 	for _, report := range r.GetReports() {
 		shard := layout.ShardKey{Segment: layout.SegmentID(report.GetShard().GetSegment()), Shard: layout.ShardIndex(report.GetShard().GetShard())}
 		kind := errs.Kind(report.GetKind())
-		if seg, ok := placedIn(s.machine.View(), report.GetShard()); ok && s.reports.note(&seg, shard.Shard, kind) {
+		if s.reports.Take(s.machine.View(), report) {
 			s.log.Warn("bad shard reported", "segment", shard.Segment, "shard", shard.Shard,
 				"device", report.GetShard().GetDevice(), "err", kind.String()+": "+report.GetDetail())
 		}

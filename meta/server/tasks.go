@@ -191,10 +191,6 @@ func (s *Server) delete(ctx context.Context, t reconcile.Delete) error {
 }
 
 // finalize brings a segment's seal to its shards, then records that they have it.
-// Shards that do not match it, or are not there, are marked lost before, as are
-// those that were not asked because their device is dead: should it come back,
-// they are not taken for whole. Those reported corrupt until then are marked last, so
-// that no report falls in between, and a repeat asks them too: most of their bytes are good.
 func (s *Server) finalize(ctx context.Context, t reconcile.Finalize) error {
 	view := s.machine.View()
 	seg, ok := view.Segment(t.Segment)
@@ -202,17 +198,7 @@ func (s *Server) finalize(ctx context.Context, t reconcile.Finalize) error {
 		return nil
 	}
 	failed := s.finalizeShards(ctx, view, shardsOf(&seg, t.Shards))
-	lost, err := LostOf(&seg, t.Shards, byShard(failed))
-	if err != nil {
-		return err
-	}
-	if err := s.markLost(ctx, lost); err != nil {
-		return err
-	}
-	if err := s.do(ctx, state.MarkFinalized{Segments: []layout.SegmentID{t.Segment}}); err != nil {
-		return err
-	}
-	return s.markLost(ctx, s.reports.corrupt(&seg))
+	return RecordFinalized(&seg, t.Shards, byShard(failed), s.reports, func(cmd state.Command) error { return s.do(ctx, cmd) })
 }
 
 func shardsOf(seg *state.Segment, shards []reconcile.Shard) map[serverID][]placed {

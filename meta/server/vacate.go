@@ -14,7 +14,7 @@ const maxVacate = 4096
 // or was replaced, or one that is corrupt. No task moves or repairs them, so their writers
 // must seal them. Each renewal works them out anew: an event would be lost with its leader,
 // and would miss a segment whose grant is under way.
-func ToVacate(view *state.View, session layout.SessionID, corrupt func(*state.Segment) []state.ShardAt) (list []layout.SegmentID) {
+func ToVacate(view *state.View, session layout.SessionID, reports *Reports) (list []layout.SegmentID) {
 	unwanted := func(p state.Placement) bool {
 		d, _ := view.Device(p.Device)
 		return d.Wish != state.WishNone
@@ -26,7 +26,7 @@ func ToVacate(view *state.View, session layout.SessionID, corrupt func(*state.Se
 			for i := range page {
 				seg := &page[i]
 				after = seg.ID
-				if seg.State == state.Open && (slices.ContainsFunc(seg.Placements, unwanted) || len(corrupt(seg)) > 0) {
+				if seg.State == state.Open && (slices.ContainsFunc(seg.Placements, unwanted) || len(reports.Corrupt(seg)) > 0) {
 					list = append(list, seg.ID)
 				}
 			}
