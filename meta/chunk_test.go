@@ -30,6 +30,8 @@ type fakeChunk struct {
 	mu        sync.Mutex
 	shards    map[[2]uint64]string // guarded by mu: segment and shard, and its state
 	failed    bool                 // guarded by mu: the device, as heartbeats tell
+	slow      bool                 // guarded by mu: calls of Finalize time out
+	timedOut  int                  // guarded by mu: so many did
 	refuse    errs.Kind            // guarded by mu: what CreateShards answers
 	longest   uint64               // guarded by mu: the longest shard for which there is room; 0: any
 	creates   func() errs.Kind     // guarded by mu: called before each CreateShards, without mu; its kind refuses
@@ -130,6 +132,18 @@ func (f *fakeChunk) setRefuse(k errs.Kind) {
 	f.refuse = k
 }
 
+func (f *fakeChunk) setSlow(slow bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.slow = slow
+}
+
+func (f *fakeChunk) hasTimedOut() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.timedOut > 0
+}
+
 func (f *fakeChunk) setLongest(bytes uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -188,6 +202,10 @@ func (f *fakeChunk) CreateShards(_ context.Context, r *pb.CreateShardsRequest) (
 func (f *fakeChunk) Finalize(_ context.Context, r *pb.FinalizeRequest) (*pb.FinalizeReply, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if f.slow {
+		f.timedOut++
+		return nil, context.DeadlineExceeded
+	}
 	reply := &pb.FinalizeReply{}
 	for _, s := range r.Shards {
 		reply.Results = append(reply.Results, f.set(s.Shard, "finalized"))

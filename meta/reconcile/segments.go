@@ -104,7 +104,6 @@ func (pl *plan) frees() {
 // finds its shard to be a leftover when it comes back. Else one server that is down
 // would keep all space of a cell of k+m servers from coming back.
 func (pl *plan) delete(s *state.Segment) {
-	s.Lost = 0 // a lost shard is deleted like any other
 	shards, all := pl.shards(s)
 	if all || pl.othersGone(s, shards) {
 		pl.add(Delete{Segment: s.ID, Shards: shards})
@@ -135,13 +134,14 @@ func (pl *plan) endangered(s *state.Segment) bool {
 	})
 }
 
-// shards are where a segment's shards must be asked; dead devices have none, and
-// those marked lost are not asked. all is false when one can't be asked now.
+// shards are where a segment's shards must be asked; dead devices have none. Those marked
+// lost are asked too: most of their bytes may be good, and without them fewer than k may
+// be left. all is false when one can't be asked now.
 func (pl *plan) shards(s *state.Segment) (shards []Shard, all bool) {
 	all = true
 	for i, place := range s.Placements {
 		d, _ := pl.view.Device(place.Device)
-		if d.State == state.DeviceDead || s.Lost.Has(layout.ShardIndex(i)) {
+		if d.State == state.DeviceDead {
 			continue
 		}
 		if server, _ := pl.view.Server(d.Server); !server.Up || d.State == state.DeviceDown || pl.silent(server.ID) {

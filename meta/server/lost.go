@@ -13,25 +13,19 @@ import (
 // RecordFinalized records that the shards which were asked have their segment's seal.
 // Shards that do not match it, or are not there, are marked lost before, as are
 // those that were not asked because their device is dead: should it come back,
-// they are not taken for whole. Those reported corrupt until then are marked last, so
-// that no report falls in between, and a repeat asks them too: most of their bytes are good.
+// they are not taken for whole. So are those reported corrupt: only a segment that is not
+// finalized is looked at again when a command fails. Later reports are Reported's.
 func RecordFinalized(seg *state.Segment, asked []reconcile.Shard, failed map[layout.ShardIndex]error, reports *Reports, propose func(state.Command) error) error {
 	lost, err := lostOf(seg, asked, failed)
 	if err != nil {
 		return err
 	}
-	if len(lost) > 0 {
+	if lost = append(lost, reports.Corrupt(seg)...); len(lost) > 0 {
 		if err := propose(state.MarkLost{Shards: lost}); err != nil {
 			return err
 		}
 	}
-	if err := propose(state.MarkFinalized{Segments: []layout.SegmentID{seg.ID}}); err != nil {
-		return err
-	}
-	if lost = reports.Corrupt(seg); len(lost) > 0 {
-		return propose(state.MarkLost{Shards: lost})
-	}
-	return nil
+	return propose(state.MarkFinalized{Segments: []layout.SegmentID{seg.ID}})
 }
 
 // lostOf gives the shards of a segment that its finalization goes on without, by
@@ -83,7 +77,8 @@ func (s *Server) markLost(ctx context.Context, lost []state.ShardAt) error {
 
 // Reported gives the shards that were found corrupt, or missing, or in another
 // generation, where their segment's placement says they are. What was said of an
-// older placement, or of a segment that is still written, is passed over.
+// older placement, or of a segment that is still written, is passed over. Between seal
+// and finalization only wrong bytes count: the finalization finds the rest.
 func Reported(view *state.View, reports []*pb.ShardReport) (lost []state.ShardAt) {
 	for _, r := range reports {
 		switch errs.Kind(r.GetKind()) {
@@ -93,7 +88,8 @@ func Reported(view *state.View, reports []*pb.ShardReport) (lost []state.ShardAt
 		}
 		at := shardAt(r.GetShard())
 		seg, ok := placedIn(view, r.GetShard())
-		if ok && seg.State == state.Finalized && !seg.Lost.Has(at.Shard) && len(lost) < state.MaxSegmentList {
+		due := seg.State == state.Finalized || seg.State == state.Sealed && errs.Kind(r.GetKind()) == errs.Corrupt
+		if ok && due && !seg.Lost.Has(at.Shard) && len(lost) < state.MaxSegmentList {
 			lost = append(lost, at)
 		}
 	}

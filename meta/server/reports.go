@@ -14,7 +14,7 @@ import (
 const maxReports = 4096
 
 // Reports remembers shards that clients and scrubs found bad, for the status, and
-// until their segments are finalized and they can be marked lost. It is soft and starts
+// until their segments are sealed and they can be marked lost. It is soft and starts
 // empty: the next scrub finds again what it missed. Slowness is not remembered.
 type Reports struct {
 	mu  sync.Mutex
