@@ -167,3 +167,33 @@ func TestARebuildIsRecalledWhenItsSegmentTurnsUrgent(t *testing.T) {
 		t.Errorf("%+v follow; want an urgent one that is left to run", next)
 	}
 }
+
+// TestARecallKeepsEarlierFailures: they choose the target and the next wait.
+func TestARecallKeepsEarlierFailures(t *testing.T) {
+	w := newWorld(t, DefaultLimits(), 4)
+	w.stored(1, func(int) []layout.DeviceID { return []layout.DeviceID{1, 2, 3} })
+	next := func() (r Rebuild, seconds int) {
+		for seconds = 1; seconds < 60; seconds++ {
+			if list := w.rebuilds(2, 3, 4); len(list) > 0 {
+				return list[0], seconds
+			}
+		}
+		t.Fatal("no rebuild is handed out")
+		return r, 0
+	}
+	w.dies(1)
+	r, _ := next()
+	var waits []int
+	for _, recall := range []bool{false, false, true, false} {
+		if recall {
+			w.dies(2)
+			w.planner.Recall(w.state.View(), r, w.now)
+		}
+		w.planner.Done(r, false, w.now)
+		again, seconds := next()
+		r, waits = again, append(waits, seconds)
+	}
+	if want := []int{1, 2, 1, 4}; !slices.Equal(waits, want) {
+		t.Errorf("after two failures, a recall and a failure it waited %v s, want %v", waits, want)
+	}
+}

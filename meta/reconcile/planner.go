@@ -50,9 +50,9 @@ type pulse struct {
 // try is a task's history.
 type try struct {
 	running  bool
-	recalled bool // while it runs: see Recall
+	recalled bool // the one that runs, or else the last: see Recall
 	failures int
-	ended    time.Duration // when the last one failed
+	ended    time.Duration // when the last one failed or was recalled
 }
 
 // New makes the Planner of a term that begins.
@@ -106,14 +106,18 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 			}
 		}
 	}
-	if ok || was.recalled {
+	if ok {
 		if c, is := t.(Clean); is {
 			p.cleaning.ended[c.Volume] = true
 		}
 		delete(p.tries, k)
 		return
 	}
-	p.tries[k] = try{failures: was.failures + 1, ended: now}
+	if !was.recalled {
+		was.failures++
+	}
+	was.running, was.ended = false, now
+	p.tries[k] = was
 }
 
 // Plan gives the tasks that should be begun now. The order is that of urgency:
@@ -153,7 +157,7 @@ func (pl *plan) full(k kind) bool {
 // waits tells whether a task is running, or waits after a failure.
 func (pl *plan) waits(k key) bool {
 	was := pl.p.tries[k]
-	return was.running || was.failures > 0 && pl.now-was.ended < pl.p.backoff(was.failures)
+	return was.running || was.failures > 0 && !was.recalled && pl.now-was.ended < pl.p.backoff(was.failures)
 }
 
 // add hands a task out unless it is running, waits after a failure, or there
@@ -164,7 +168,7 @@ func (pl *plan) add(t Task) {
 	if pl.waits(k) || pl.full(k.kind) {
 		return
 	}
-	was.running = true
+	was.running, was.recalled = true, false
 	pl.p.tries[k] = was
 	pl.p.inFlight[k.kind]++
 	pl.tasks = append(pl.tasks, t)

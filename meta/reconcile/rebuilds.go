@@ -23,8 +23,8 @@ func (p *Planner) Rebuilds(id layout.SegmentID) bool {
 }
 
 // Recall tells whether a rebuild that is handed out is to be ended, because its segment
-// has turned urgent since. That end is no failure: after Done the segment waits with the
-// other urgent ones.
+// has turned urgent since. That end is no failure, and undoes none: after Done the segment
+// waits with the other urgent ones.
 func (p *Planner) Recall(view *state.View, t Rebuild, now time.Duration) bool {
 	s, ok := view.Segment(t.Segment)
 	if !ok || t.Urgent {
