@@ -40,6 +40,14 @@ func TestCorruptShardsOfASealedSegmentAreMarkedAtOnce(t *testing.T) {
 	finish()
 }
 
+func TestAFinalizationThatTimesOutCostsNoShard(t *testing.T) {
+	c, _, finish := heldUp(t)
+	finish()
+	if got := markedLost(c); got != 0 {
+		t.Errorf("%d shards are marked lost", got)
+	}
+}
+
 func markedLost(c *apiClient) (shards int) {
 	for _, e := range must(c, pb.MetaClient.ListEvents, &pb.ListEventsRequest{}).Events {
 		if e.Name == "shard-lost" {

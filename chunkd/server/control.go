@@ -91,7 +91,8 @@ func (c *Control) create(s *pb.ShardSpec) error {
 	return nil
 }
 
-// Finalize implements pb.ChunkServer.
+// Finalize implements pb.ChunkServer. It goes on when its caller gives up: on a slow
+// device it outlasts the call, and the repeat finds it done.
 func (c *Control) Finalize(_ context.Context, req *pb.FinalizeRequest) (*pb.FinalizeReply, error) {
 	if err := bounded(len(req.Shards)); err != nil {
 		return nil, err
