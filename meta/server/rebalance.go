@@ -33,10 +33,12 @@ func (s *Server) Rebalance(ctx context.Context, r *pb.RebalanceRequest) (*pb.Reb
 
 func (s *Server) rebalanceOut(view *state.View) *pb.RebalanceReply {
 	out := &pb.RebalanceReply{Running: view.Cell().Rebalancing != 0, GoalPermille: reconcile.BalanceGoal}
+	var underWay uint64
 	s.control.with(func(p *reconcile.Planner, _ time.Duration) {
+		underWay = p.Moving()
 		fills := p.Fills(view)
 		b := reconcile.BalanceOf(fills)
-		out.SpreadPermille, out.LeftBytes, out.Tasks = uint64(b.Spread), b.Bytes+p.Moving(), uint64(p.Moves())
+		out.SpreadPermille, out.LeftBytes, out.Tasks = uint64(b.Spread), b.Bytes+underWay, uint64(p.Moves())
 		for _, f := range fills {
 			out.Fills = append(out.Fills, &pb.DeviceFill{Device: uint64(f.Device), Server: uint64(f.Server), TotalBytes: f.Total, HeldBytes: uint64(f.Holds)})
 		}
@@ -45,8 +47,6 @@ func (s *Server) rebalanceOut(view *state.View) *pb.RebalanceReply {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	out.MovedShards, out.MovedBytes, out.BytesPerSecond = m.moved, m.movedBytes, m.rate(time.Now())
-	if out.BytesPerSecond > 0 {
-		out.EtaS = (out.LeftBytes + out.BytesPerSecond - 1) / out.BytesPerSecond
-	}
+	out.EtaS = m.eta(out.LeftBytes, underWay, out.BytesPerSecond)
 	return out
 }

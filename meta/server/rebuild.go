@@ -18,15 +18,25 @@ var errRecalled = errs.New(errs.Busy, "", "the segment has turned urgent")
 
 // rebuild has a server make one shard again, and counts it.
 func (s *Server) rebuild(ctx context.Context, t reconcile.Rebuild) error {
-	began := time.Now()
+	began, length := time.Now(), lengthOf(s.machine.View(), t)
+	s.made.start(began)
 	result, err := s.remake(ctx, t).Run(t)
-	s.made.note(t, result, err, time.Now())
+	s.made.note(t, length, result, err, time.Now())
 	if err != nil {
 		return errs.Wrap(err, "rebuild shard %d/%d on device %d", t.Segment, t.Shard, t.Device)
 	}
 	s.log.Info("shard made again", "segment", t.Segment, "shard", t.Shard, "device", t.Device, "old", t.Old.Device,
 		"bytes", result.GetWrittenBytes(), "dur", time.Since(began))
 	return nil
+}
+
+// lengthOf is what a task's shard counts for among the bytes that are left.
+func lengthOf(view *state.View, t reconcile.Rebuild) uint64 {
+	seg, ok := view.Segment(t.Segment)
+	if !ok || seg.State != state.Finalized {
+		return 0
+	}
+	return uint64(seg.Seal.Shards[t.Shard].Length)
 }
 
 // remake is how this server makes a shard again.
@@ -88,8 +98,12 @@ func (s *Server) callRebuild(ctx context.Context, id serverID, r *pb.RebuildShar
 	return reply.Results[0], nil
 }
 
-// rateWindow is over how long the speed of rebuilds is taken.
-const rateWindow = 20 * time.Second
+const (
+	// rateWindow is over how long the speed of rebuilds is taken.
+	rateWindow = 20 * time.Second
+	// spellGap is for how long no task runs before the next begins another spell of work.
+	spellGap = 3 * time.Second
+)
 
 // made counts what was made again since this server leads.
 type made struct {
@@ -99,6 +113,10 @@ type made struct {
 	moved, movedBytes         uint64 // by rebalances
 	lastErr                   string
 
+	// The speed counts shards by their length, as what is left does: a repair writes little.
+	running          int       // tasks
+	ended            time.Time // when the last one did
+	spell            uint64    // bytes in this spell of work
 	begun            time.Time // of the window under way
 	window, previous uint64    // bytes in it and in the one before
 }
@@ -107,12 +125,24 @@ func (m *made) begin() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.rebuilt, m.repaired, m.failed, m.bytes, m.moved, m.movedBytes, m.lastErr, m.window, m.previous = 0, 0, 0, 0, 0, 0, "", 0, 0
+	m.ended = time.Time{}
 }
 
-func (m *made) note(t reconcile.Rebuild, r *pb.RebuiltShard, err error, now time.Time) {
+// start counts a task until note. The idle time before a spell is no part of its speed.
+func (m *made) start(now time.Time) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.running == 0 && now.Sub(m.ended) > spellGap {
+		m.begun, m.window, m.previous, m.spell = now, 0, 0, 0
+	}
+	m.running++
+}
+
+func (m *made) note(t reconcile.Rebuild, length uint64, r *pb.RebuiltShard, err error, now time.Time) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.turn(now)
+	m.running, m.ended = m.running-1, now
 	switch {
 	case err == errRecalled: // no failure
 	case err != nil:
@@ -128,7 +158,8 @@ func (m *made) note(t reconcile.Rebuild, r *pb.RebuiltShard, err error, now time
 	}
 	if err == nil {
 		m.bytes += r.GetWrittenBytes()
-		m.window += r.GetWrittenBytes()
+		m.window += length
+		m.spell += length
 	}
 }
 
@@ -152,6 +183,16 @@ func (m *made) rate(now time.Time) uint64 {
 	return uint64(float64(m.window+m.previous) / max(1, seconds))
 }
 
+// eta is the seconds that the bytes left take; 0: not known. The rate knows nothing of the
+// shards under way, and the smallest end first, so it tells nothing before the spell has
+// made half as much as these hold.
+func (m *made) eta(left, underWay, rate uint64) uint64 {
+	if rate == 0 || m.spell < underWay/2 {
+		return 0
+	}
+	return (left + rate - 1) / rate
+}
+
 // RebuildStatus implements pb.MetaServer.
 func (s *Server) RebuildStatus(ctx context.Context, _ *pb.RebuildStatusRequest) (*pb.RebuildStatusReply, error) {
 	view, err := s.fresh(ctx)
@@ -171,8 +212,9 @@ func (s *Server) RebuildStatus(ctx context.Context, _ *pb.RebuildStatusRequest) 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	r.RebuiltShards, r.RebuiltBytes, r.RepairedShards, r.Failed, r.LastError = m.rebuilt, m.bytes, m.repaired, m.failed, m.lastErr
-	if r.BytesPerSecond = m.rate(time.Now()); r.BytesPerSecond > 0 {
-		r.EtaS = (r.LostBytes + r.MovingBytes + r.BytesPerSecond - 1) / r.BytesPerSecond
+	r.BytesPerSecond = m.rate(time.Now())
+	if left, shards := r.LostBytes+r.MovingBytes, r.LostShards+r.MovingShards; shards > 0 {
+		r.EtaS = m.eta(left, left/shards*max(1, r.Running), r.BytesPerSecond)
 	}
 	for _, d := range view.Devices() {
 		srv, _ := view.Server(d.Server)

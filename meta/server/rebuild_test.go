@@ -27,7 +27,8 @@ func TestTheRateOfRebuildsIsThatOfLately(t *testing.T) {
 		{"when they succeed again", 45, 1000, nil, 900, 1100},
 	} {
 		for range phase.seconds {
-			m.note(reconcile.Rebuild{}, &pb.RebuiltShard{WrittenBytes: phase.bytes}, phase.err, now)
+			m.start(now)
+			m.note(reconcile.Rebuild{}, phase.bytes, &pb.RebuiltShard{WrittenBytes: phase.bytes}, phase.err, now)
 			now = now.Add(time.Second)
 		}
 		if got := m.rate(now); got < phase.least || got > phase.most {
@@ -36,5 +37,29 @@ func TestTheRateOfRebuildsIsThatOfLately(t *testing.T) {
 	}
 	if got := m.rate(now.Add(3 * rateWindow)); got != 0 {
 		t.Errorf("long after the last shard: %d bytes a second", got)
+	}
+}
+
+// TestTheFirstETAHasABasis: eight shards at a time take 4 s, and a tiny one ends before them.
+func TestTheFirstETAHasABasis(t *testing.T) {
+	const shard, tiny, atOnce = 64 << 20, 8 << 10, 8
+	for what, written := range map[string]uint64{"rebuilds": shard, "repairs": tiny} {
+		var m made
+		at := func(second int64) time.Time { return time.Unix(1000+second, 0) }
+		eta := func(second int64) uint64 { return m.eta(10*atOnce*shard, atOnce*shard, m.rate(at(second))) }
+		eta(-15) // somebody watches the idle cell
+		for range 1 + atOnce {
+			m.start(at(0))
+		}
+		m.note(reconcile.Rebuild{}, tiny, &pb.RebuiltShard{WrittenBytes: tiny}, nil, at(1))
+		if got := eta(1); got != 0 {
+			t.Errorf("%s, after the tiny shard: %d s, want none", what, got)
+		}
+		for range atOnce {
+			m.note(reconcile.Rebuild{}, shard, &pb.RebuiltShard{WrittenBytes: written}, nil, at(4))
+		}
+		if got := eta(4); got != 40 {
+			t.Errorf("%s, with ten rounds left: %d s, want 40", what, got)
+		}
 	}
 }
