@@ -107,9 +107,7 @@ func (s *scrub) compareAll(ctx context.Context, t *task) (found []finding, err e
 			found = append(found, finding{shard: shard, kind: errs.Corrupt, text: "deep scrub: wrong bytes were read"})
 		}
 		if o := odd[src.ref.Shard]; o.stripes > 0 {
-			found = append(found, finding{shard: shard, at: o.at, kind: errs.Internal,
-				text: fmt.Sprintf("deep scrub: the parity of %d stripes, the first of them %d, is not what their data encodes to; "+
-					"it can't be made again from them: have the data written again (copy it, or clean the volume)", o.stripes, o.first)})
+			found = append(found, finding{shard: shard, at: o.at, kind: errs.Internal, text: o.text(t.spec.Volume)})
 		}
 	}
 	return found, err
@@ -120,6 +118,15 @@ type oddParity struct {
 	stripes int
 	first   layout.Seq
 	at      layout.ShardOffset
+}
+
+// text tells of it, and of the remedy. Right parity would not match the sealed headers, and
+// the cleaner leaves a segment without garbage alone, so the volume has to go.
+func (o oddParity) text(volume layout.VolumeID) string {
+	return fmt.Sprintf("deep scrub: the parity of %s, from seq %d on, is not what the data encodes to, and can't be repaired. "+
+		"Copy the volume with id %d (`strake volume ls -o json`) while nobody writes it, and likewise its clones and the snapshots that you need: "+
+		"`strake volume create NEW --size SIZE`, `strake volume export NAME FILE`, `strake volume import NEW FILE`; "+
+		"when all are copied, `strake volume rm NAME --yes`", layout.CountText(o.stripes, "stripe", "stripes"), o.first, volume)
 }
 
 // compareBatch compares some stripes. Where wrong bytes keep one from being read,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -228,6 +229,11 @@ func TestADeepScrubFindsParityThatIsNotTheDatas(t *testing.T) {
 			r.found(s, heard)
 		} else {
 			r.found(s, heard, "internal 5/2.1 device 3 at 4096")
+		}
+		for _, f := range s.status().Findings {
+			if !strings.Contains(f.Message, "volume with id 1 ") || !strings.Contains(f.Message, "strake volume export") {
+				t.Errorf("%q: want the volume and the remedy", f.Message)
+			}
 		}
 		if st := s.status(); st.ParityCompared != rowStripes*layout.BlockSize {
 			t.Errorf("%d bytes of parity compared, want %d", st.ParityCompared, rowStripes*layout.BlockSize)
