@@ -36,6 +36,7 @@ type census struct {
 	inherited []clean.Segment    // of ancestors, with live blocks
 	foreign   []layout.SegmentID // map segments of ancestors
 	blocked   int64              // bytes in segments that snapshots need
+	unsealed  layout.BlockCount  // live in own segments that are not sealed
 	head      layout.Seq
 }
 
@@ -130,6 +131,7 @@ func (c *census) add(s extent.SegmentLive, info segmentInfo, held layout.Held) {
 			c.inherited = append(c.inherited, one)
 		}
 	case !info.sealed:
+		c.unsealed += one.Live
 	case held.Holds(info.first) && s.Blocks > 0:
 		c.blocked += info.stored
 		if one.Held = true; held.Rolls(info.first) {

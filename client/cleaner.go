@@ -265,8 +265,9 @@ func (c *cleaner) next(ctx context.Context, all *census, s situation, r *CleanRe
 
 func (c *cleaner) plan(all *census, s situation) round {
 	goal, r := clean.Idle, round{inTurn: s.pressed}
+	var fresh int64 // without it, blocks would be moved that a writer in order is about to overwrite
 	if s.busy && !s.pressed {
-		goal = clean.Busy
+		goal, fresh = clean.Busy, clean.Needs(all.unsealed, c.geometry)
 	}
 	if s.begun {
 		goal.Start = goal.Stop
@@ -275,7 +276,8 @@ func (c *cleaner) plan(all *census, s situation) round {
 	if s.pressed {
 		list = clean.Free(list)
 	}
-	excess := goal.Excess(clean.Garbage(list, c.geometry))
+	garbage, needed := clean.Garbage(list, c.geometry)
+	excess := goal.Excess(garbage, needed+fresh)
 	for _, v := range clean.Choose(list, c.geometry, all.head, excess, layout.Blocks(s.most())) {
 		if v.Live == 0 {
 			r.empty = append(r.empty, v.ID)

@@ -3,6 +3,10 @@ package client
 import (
 	"testing"
 	"time"
+
+	"strake/client/internal/clean"
+	"strake/client/internal/extent"
+	"strake/internal/layout"
 )
 
 // A cleaner that is told of readers slows down for a while, unless space is short.
@@ -41,5 +45,21 @@ func TestACleanerKnowsWhenAClientStopsWriting(t *testing.T) {
 		if got := l.within(time.Second, step.count, begun.Add(step.after)); got != step.want {
 			t.Errorf("after %v with count %d: %v", step.after, step.count, got)
 		}
+	}
+}
+
+// A volume that is overwritten in order empties its old segment by itself.
+func TestWhatIsLiveInOpenSegmentsCountsAsNeeded(t *testing.T) {
+	const blocks = 1 << 16
+	c := cleaner{geometry: layout.Geometry{K: 4, M: 2}}
+	var all census
+	old := segmentInfo{own: true, sealed: true, first: 1, geometry: c.geometry, stored: clean.Needs(blocks, c.geometry)}
+	all.add(extent.SegmentLive{Segment: 1, Blocks: blocks / 4}, old, layout.Held{})
+	if r := c.plan(&all, situation{busy: true}); len(r.victims) != 1 {
+		t.Errorf("victims %v of a volume that is three quarters garbage", r.victims)
+	}
+	all.add(extent.SegmentLive{Segment: 2, Blocks: blocks * 3 / 4}, segmentInfo{own: true, geometry: c.geometry}, layout.Held{})
+	if r := c.plan(&all, situation{busy: true}); len(r.victims) != 0 {
+		t.Errorf("victims %v though there is less garbage than live data", r.victims)
 	}
 }
