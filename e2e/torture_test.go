@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"strake/client"
 	"strake/e2e/cluster"
 	"strake/e2e/disks"
 	"strake/e2e/workload"
@@ -39,7 +40,7 @@ const (
 // The metadata servers and half of the chunk servers have disks whose power can be
 // cut, of all of them at once too. Now and then a server is away until its shards were made
 // again. At the end one is lost for ever, all damage must be repaired, and the volumes
-// are read without two more.
+// are read without two more. One reader stays open through all of it.
 func TestTorture(t *testing.T) {
 	if testing.Short() {
 		t.Skip("NOT CHECKED: the long tests torture")
@@ -61,6 +62,7 @@ func TestTorture(t *testing.T) {
 		}
 	}()
 	rested := x.rest()
+	veteran := open(t, x.c, resting, client.OpenOptions{})
 	create(t, x.c, "v", volumeBlocks)
 	x.spawn()
 	until := time.Now().Add(time.Duration(*tortureMinutes) * time.Minute)
@@ -72,6 +74,7 @@ func TestTorture(t *testing.T) {
 		}
 		if n%verifyEvery == 0 {
 			x.verify()
+			check(t, rested.Check(veteran))
 		}
 	}
 	x.lose("lost for ever")
@@ -81,6 +84,7 @@ func TestTorture(t *testing.T) {
 	for _, p := range x.holders()[:2] {
 		check(t, p.Kill())
 	}
+	check(t, rested.Check(veteran))
 	verify(t, x.c, rested, resting)
 	verify(t, x.c, x.history, "v")
 	t.Logf("%d faults in %.0f s: %v; %d operations there at the end", len(x.timeline), time.Since(x.began).Seconds(), x.counts, x.history.Last())
