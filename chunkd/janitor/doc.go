@@ -20,7 +20,8 @@
 //	-> the answer; the leader then compares and sets the placement
 //
 // A repair is the same in the shard's own place: units that read right are left
-// alone. It needs no new generation, as a sealed stripe has one content.
+// alone. It needs no new generation, as a sealed stripe has one content. A stripe
+// with too few whole units is decoded row by row, from the blocks that are right.
 //
 // # Invariants
 //

@@ -29,14 +29,28 @@ type wanted struct {
 	have  layout.Mask // held against the header
 	tried layout.Mask
 	done  bool // nothing more is needed
+
+	flawed map[layout.ShardIndex][]byte // units with wrong blocks; guarded by task.mu while sources are read
 }
 
 // needs is how many units decode the stripe.
 func (w *wanted) needs() int { return w.header.Shape.Data.Count() }
 
+// zero are the data shards that take no part in it.
+func (w *wanted) zero() layout.Mask { return w.header.Geometry.DataMask() &^ w.header.Shape.Data }
+
+// cameOut holds a unit that was decoded against the header.
+func (w *wanted) cameOut(s layout.ShardIndex, unit []byte) error {
+	if !unitFits(w.header, s, unit) {
+		return errs.New(errs.Corrupt, "", "stripe %d of segment %d: shard %d does not come out as its checksums say", w.header.Seq, w.header.Segment, s)
+	}
+	return nil
+}
+
 // gather reads units until each stripe of a batch can be decoded, or has the
 // unit that is wanted itself (by index; MaxShards: none is). Sources that don't
-// answer, or hold wrong bytes, are replaced by others as long as there are any.
+// answer, or hold wrong bytes, are replaced by others as long as there are any. After
+// that flawed units count towards one that is wanted, see salvage.
 func (t *task) gather(ctx context.Context, batch []*wanted, itself layout.ShardIndex) error {
 	for round := 0; ; round++ {
 		plan, err := t.choose(batch, itself)
@@ -85,7 +99,7 @@ func (t *task) choose(batch []*wanted, itself layout.ShardIndex) (map[*source][]
 			w.tried = w.tried.With(s.ref.Shard)
 			missing--
 		}
-		if missing > 0 {
+		if missing > len(w.flawed) || missing > 0 && itself == layout.MaxShards {
 			return nil, errs.New(errs.Unavailable, "", "stripe %d of segment %d: %d good units of %d", w.header.Seq, w.header.Segment, w.needs()-missing, w.needs()).
 				WithHint("bring servers with its shards back")
 		}
@@ -189,6 +203,7 @@ func (t *task) keep(src *source, list []*wanted, buf []byte) {
 			w.units[src.ref.Shard] = unit
 		} else {
 			bad = true
+			t.keepFlawed(w, src.ref.Shard, unit)
 		}
 		t.Yield.After(len(unit))
 	}
@@ -203,7 +218,7 @@ func (t *task) keep(src *source, list []*wanted, buf []byte) {
 // unitFits tells whether a unit's blocks have the checksums in the header.
 func unitFits(h *stripe.Header, shard layout.ShardIndex, unit []byte) bool {
 	for i, want := range h.UnitCRCs(shard) {
-		if stripe.BlockCRC(unit[i*layout.BlockSize:(i+1)*layout.BlockSize]) != want {
+		if stripe.BlockCRC(blockOf(unit, i)) != want {
 			return false
 		}
 	}

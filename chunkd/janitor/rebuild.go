@@ -216,29 +216,18 @@ func (t *task) paced(ctx context.Context, n int) error {
 // there is none.
 func (t *task) unit(w *wanted) ([]byte, error) {
 	target := t.spec.Key.Shard
-	if w.done || w.header.Shape.Unit == 0 {
+	switch {
+	case w.done || w.header.Shape.Unit == 0:
 		return nil, nil
+	case w.have.Has(target):
+		return w.units[target], nil
+	case w.have.Count() < w.needs():
+		return t.salvage(w, target)
 	}
-	if !w.have.Has(target) {
-		if err := t.decode(w, layout.Mask(0).With(target)); err != nil {
-			return nil, err
-		}
+	if err := t.encode(w, layout.Mask(0).With(target)); err != nil {
+		return nil, err
 	}
-	return w.units[target], nil
-}
-
-// decode computes units from those at hand and holds them against the header.
-func (t *task) decode(w *wanted, want layout.Mask) error {
-	if err := t.encode(w, want); err != nil {
-		return err
-	}
-	for m := want; m != 0; m &= m - 1 {
-		s, _ := m.Nth(0)
-		if !unitFits(w.header, s, w.units[s]) {
-			return errs.New(errs.Corrupt, "", "stripe %d of segment %d: shard %d does not come out as its checksums say", w.header.Seq, w.header.Segment, s)
-		}
-	}
-	return nil
+	return w.units[target], w.cameOut(target, w.units[target])
 }
 
 // encode computes units from those at hand.
@@ -251,8 +240,7 @@ func (t *task) encode(w *wanted, want layout.Mask) error {
 		s, _ := m.Nth(0)
 		w.units[s] = t.memory.bytes(int(w.header.Shape.Unit))
 	}
-	zero := w.header.Geometry.DataMask() &^ w.header.Shape.Data
-	return coder.Reconstruct(w.units, w.have&^want, zero, want)
+	return coder.Reconstruct(w.units, w.have&^want, w.zero(), want)
 }
 
 // readOwn reads the shard's own units and marks the stripes whose bytes are
@@ -270,6 +258,9 @@ func (t *task) readOwn(ctx context.Context, batch []*wanted) error {
 			return ctx.Err()
 		}
 		w.done = err == nil && unitFits(w.header, t.spec.Key.Shard, buf)
+		if err == nil && !w.done {
+			t.keepFlawed(w, t.spec.Key.Shard, slices.Clone(buf))
+		}
 	}
 	return nil
 }
