@@ -76,9 +76,14 @@ func (v *Volume) fetchAs(ctx context.Context, class layout.Class, bufs vec, piec
 	watch.add(f)
 	around, err := f.run(ctx, pieces, true)
 	var w awaiting
+	asked := false // once: the rechecker goes on, at its pace
 	for try := 0; errs.KindOf(err) == errs.Unavailable && ctx.Err() == nil; try++ {
-		moved := f.moved
+		moved := f.moved || f.anyMoved()
 		again := moved || try < fetchTries && (around || f.broke)
+		if !again && f.away && !asked {
+			asked, moved = true, f.relocateAll(ctx)
+			again = moved
+		}
 		if !again && !(f.maySoonGoOn() && w.more(ctx, v, err)) {
 			break
 		}
@@ -87,6 +92,11 @@ func (v *Volume) fetchAs(ctx context.Context, class layout.Class, bufs vec, piec
 	}
 	w.over()
 	watch.remove(f)
+	if errs.KindOf(err) == errs.Deadline { // maybe too soon for a server to count as silent
+		for _, s := range f.segments {
+			f.recheck(s.id)
+		}
+	}
 	if f.mayBeOutdated(err) {
 		err = outdated{err}
 	}
@@ -359,9 +369,6 @@ func (f *fetcher) relocate(ctx context.Context, id layout.SegmentID) error {
 	}
 	return err
 }
-
-// recheck has it asked, without waiting for that, whether a segment still lies where it did.
-func (f *fetcher) recheck(id layout.SegmentID) { f.v.cell.recheck.add(f.v.cell.life, id) }
 
 // decode computes lost units from others.
 func (f *fetcher) decode(g *read.Group) error {

@@ -72,3 +72,24 @@ func (r *rechecker) take(mayEnd bool) (list []layout.SegmentID, over bool) {
 	defer clear(r.waiting)
 	return slices.Collect(maps.Keys(r.waiting)), false
 }
+
+// recheck has it asked, without waiting for that, whether a segment still lies where it did.
+func (f *fetcher) recheck(id layout.SegmentID) { f.v.cell.recheck.add(f.v.cell.life, id) }
+
+// relocateAll asks where the segments of a read that failed lie now, and tells whether one
+// has moved. The read ended at the first that failed it, so it says nothing of the others.
+func (f *fetcher) relocateAll(ctx context.Context) bool {
+	var list []layout.SegmentID
+	for _, s := range f.segments {
+		list = append(list, s.id)
+	}
+	for part := range slices.Chunk(list, maxRechecks) {
+		if _, err := f.v.cell.places.askAll(ctx, locateTimeout, part); err != nil {
+			break // the read's own error says more
+		}
+	}
+	return f.anyMoved()
+}
+
+// anyMoved tells whether the read went by a placement that is known to have changed.
+func (f *fetcher) anyMoved() bool { return slices.ContainsFunc(f.segments, f.v.cell.places.outdated) }

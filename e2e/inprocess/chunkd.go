@@ -40,6 +40,20 @@ func newChunkd(c *Cell, i int) (s *Chunkd, err error) {
 	return s, err
 }
 
+// AddChunkd starts one more chunk server.
+func (c *Cell) AddChunkd() *Chunkd {
+	c.t.Helper()
+	s, err := newChunkd(c, len(c.Chunkds))
+	if err == nil {
+		c.Chunkds = append(c.Chunkds, s)
+		err = s.start()
+	}
+	if err != nil {
+		c.t.Fatalf("add a chunk server: %v", err)
+	}
+	return s
+}
+
 // ID is what the metadata service calls the server.
 func (s *Chunkd) ID() layout.ServerID { return s.server.ID() }
 

@@ -1,9 +1,11 @@
 package inprocess
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"strake/client"
 	"strake/proto/pb"
@@ -64,6 +66,17 @@ func (s *spread) retire(server *Chunkd, away func(*Chunkd)) {
 	away(server)
 }
 
+// replaceAll retires all servers for new ones.
+func (s *spread) replaceAll(away func(*Chunkd)) {
+	old := s.Chunkds
+	for range 3 {
+		s.AddChunkd()
+	}
+	for _, server := range old {
+		s.retire(server, away)
+	}
+}
+
 // A server that is gone can't answer that a shard is not there any more.
 func TestAReaderFindsTheShardsOfServersThatAreGone(t *testing.T) {
 	for name, gone := range map[string]struct {
@@ -88,4 +101,24 @@ func TestAReaderFindsTheShardsOfServersThatAreGone(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A read ends at the first segment that fails it, and background work waits for no server.
+func TestOneReadFindsAllItsSegmentsOnNewServers(t *testing.T) {
+	s := newSpread(t)
+	background := open(t, s.Dial(), "v", client.OpenOptions{Class: "background"})
+	s.replaceAll((*Chunkd).Kill)
+	holds(t, background, s.want, 0)
+	holds(t, s.reader, s.want, 0)
+}
+
+// Each of these reads is over before a server counts as silent.
+func TestReadsWithDeadlinesFindNewServers(t *testing.T) {
+	s := newSpread(t)
+	s.replaceAll((*Chunkd).Pause)
+	s.Within(slow*3*time.Second, "a read is in time", func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Millisecond)
+		defer cancel()
+		return reads(ctx, s.reader, s.want[:4096], 0)
+	})
 }
