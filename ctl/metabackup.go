@@ -56,8 +56,10 @@ chunk servers heard last are asked. Only a refused connection says that nobody i
 what says nothing, because its machine is lost too, must be named with --gone.
 
 What happened after the backup is forgotten: volumes go back to about that time, and
-what was moved or deleted since may be lost. Chunk servers keep what they have of the
-time that the backup knows nothing of. Then start it, and add other servers:
+what was moved or deleted since may be lost. So back up anew after each drain, rebuild
+and rebalance. A volume that had a writer then may need strake volume recover with
+--accept-loss-after. Chunk servers keep what they have of the time that the backup knows
+nothing of. Then start it, and add other servers:
   strake meta serve --dir DIR --listen HOST:PORT
   strake meta add ADDRESS`,
 		Example: "  strake meta restore /backup/cell-2026-11-30 --dir /var/lib/strake/meta --advertise a:7400 --yes",

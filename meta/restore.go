@@ -86,5 +86,5 @@ func restored(about backup.About, snapshot io.Reader) (*state.State, error) {
 		return nil, errs.New(errs.Corrupt, "", "it says that it is of cell %016x at entry %d, and holds cell %016x at %d",
 			about.Cell, about.Applied, uint64(id), st.View().Applied())
 	}
-	return st, st.Apply(about.Applied+1, state.RestoreCell{}).Err
+	return st, st.Apply(about.Applied+1, state.RestoreCell{AtUnixMs: uint64(time.Now().UnixMilli())}).Err
 }

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 
+	"strake/client"
 	"strake/internal/vfs"
 	"strake/meta"
 )
@@ -18,6 +19,28 @@ type Meta struct {
 
 	mu     sync.Mutex
 	server *meta.Server // guarded by mu; nil while it is stopped
+}
+
+// AddMeta starts one more metadata server and has a client make it a member. Cell.Address
+// stays as it is.
+func (c *Cell) AddMeta(by *client.Cell) *Meta {
+	c.t.Helper()
+	m := &Meta{cell: c, disk: vfs.NewMem(vfs.MemOptions{})}
+	c.Eventually("another metadata server starts", func() error {
+		free, err := freeAddresses(1)
+		if err != nil {
+			return err
+		}
+		m.address, m.peers = free[0], c.Metas[0].peers
+		return m.start()
+	})
+	c.Metas = append(c.Metas, m)
+	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	defer cancel()
+	if err := by.AddMember(ctx, m.address); err != nil {
+		c.t.Fatalf("%v", err)
+	}
+	return m
 }
 
 // Stop stops the server in good order.
@@ -43,7 +66,7 @@ func (m *Meta) start() error {
 		Listen: m.address, FS: m.disk, ShardLength: m.cell.o.ShardLength,
 		Timing: m.cell.o.Timing, Raft: quickRaft, Logger: m.cell.logger("meta " + m.address),
 	}
-	if len(m.peers) > 1 {
+	if len(m.peers) > 1 || m.peers[0] != m.address {
 		cfg.Advertise, cfg.Peers = m.address, m.peers
 	}
 	s, err := meta.Start(context.Background(), cfg)

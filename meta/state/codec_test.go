@@ -52,7 +52,7 @@ func samples() []Command {
 		Reserve{ID: 1, Reservation: Reservation{2, "job", 3, 4, 5, 6, 7, "t"}, CapacityBytes: 8, CapacityOps: 9, Joint: true},
 		RenewReservation{ID: 1, Job: "job", TTLNs: 2},
 		EndReservation{ID: 1, Job: "job", Renewed: 2},
-		RestoreCell{ID: 1},
+		RestoreCell{ID: 1, AtUnixMs: 2},
 		RecordMember{ID: 1, Member: Member{Address: "a:1", Directory: 2, Life: 3}},
 		CreateSnapshots{ID: 1, Items: []SnapshotItem{{Volume: ref, Name: "s", Epoch: 2, Seq: 3}}, Tag: true, AtUnix: 77},
 		RemoveSnapshot{ID: 1, Volume: ref, Name: "s"},

@@ -369,6 +369,9 @@ type RemoveServer struct {
 // backup is not known any more, so no id or epoch of that time may come again.
 type RestoreCell struct {
 	ID CommandID `cbor:"1,keyasint,omitempty"`
+	// AtUnixMs is all that tells this restoration from earlier ones that the backup does
+	// not know of.
+	AtUnixMs uint64 `cbor:"2,keyasint,omitempty" since:"6"`
 }
 
 // RecordMember records that a metadata server runs: the directory that it runs on,

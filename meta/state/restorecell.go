@@ -13,6 +13,9 @@ const (
 	// than any cell hands out between two backups.
 	restoreIDs    = 1 << 40
 	restoreEpochs = 1 << 32
+	// perMs is more ids of a kind, or epochs of a volume, than a cell uses in a millisecond,
+	// and few enough for the numbers to stay exact in JSON's floats.
+	perMs = 1 << 10
 )
 
 func (c RestoreCell) check() error { return nil }
@@ -32,18 +35,18 @@ func (c RestoreCell) apply(t *tables, r *Result) error {
 		}
 	}
 	gap := Gap{After: t.last.Segment}
-	t.last.Server += restoreIDs
-	t.last.Device += restoreIDs
-	t.last.Session += restoreIDs
-	t.last.Volume += restoreIDs
-	t.last.Segment += restoreIDs
-	t.last.Snapshot += restoreIDs
+	skip(&t.last.Server, restoreIDs, c.AtUnixMs)
+	skip(&t.last.Device, restoreIDs, c.AtUnixMs)
+	skip(&t.last.Session, restoreIDs, c.AtUnixMs)
+	skip(&t.last.Volume, restoreIDs, c.AtUnixMs)
+	skip(&t.last.Segment, restoreIDs, c.AtUnixMs)
+	skip(&t.last.Snapshot, restoreIDs, c.AtUnixMs)
 	gap.Last = t.last.Segment
 	t.cell.Restored = append(slices.Clone(t.cell.Restored), gap)
 	t.cell.Members = nil
 	t.volumes.Copy().Scan(func(_ layout.VolumeID, v *Volume) bool {
 		if v.Epoch > 0 && !v.Purged {
-			t.skipEpochs(v.ID, r)
+			t.skipEpochs(v.ID, c.AtUnixMs, r)
 		}
 		return true
 	})
@@ -52,10 +55,21 @@ func (c RestoreCell) apply(t *tables, r *Result) error {
 	return nil
 }
 
+// skip takes a counter to a number that grows with the time, faster than any cell counts:
+// a fixed step would lead two restorations of one backup to the same numbers. The step
+// remains for a clock that is behind the backup's counter.
+func skip[N ~uint64](last *N, step N, atUnixMs uint64) {
+	if byClock := step + N(atUnixMs*perMs); byClock > *last {
+		*last = byClock
+	} else {
+		*last += step
+	}
+}
+
 // skipEpochs begins a later epoch that nobody writes, as taking the lease would.
-func (t *tables) skipEpochs(id layout.VolumeID, r *Result) {
+func (t *tables) skipEpochs(id layout.VolumeID, atUnixMs uint64, r *Result) {
 	v := t.volume(id)
-	v.Epoch += restoreEpochs
+	skip(&v.Epoch, restoreEpochs, atUnixMs)
 	v.Closed = t.endUnsealed(v, r, false) == 0
 	if v.Closed {
 		v.Undecided = ""

@@ -1,0 +1,90 @@
+package inprocess
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"strake/client"
+	"strake/internal/vfs"
+	"strake/meta"
+)
+
+// backUp makes a backup of the metadata; restore puts it in place of the only metadata
+// server. The chunk servers that it knows start anew: running ones would be listened to.
+func backUp(t *testing.T, c *Cell) (restore func()) {
+	t.Helper()
+	var b bytes.Buffer
+	file, known := filepath.Join(t.TempDir(), "backup"), slices.Clone(c.Chunkds)
+	_, err := c.Dial().Backup(t.Context(), &b)
+	if err == nil {
+		err = os.WriteFile(file, b.Bytes(), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return func() {
+		t.Helper()
+		m := c.Metas[0]
+		if err := m.Stop(); err != nil {
+			t.Fatal(err)
+		}
+		KillAll(known...)
+		m.disk = vfs.NewMem(vfs.MemOptions{})
+		cfg := meta.Config{Advertise: m.address, FS: m.disk, Raft: quickRaft, Logger: c.logger("restore")}
+		if _, err := meta.Restore(t.Context(), cfg, meta.Restoration{File: file, Yes: true}); err != nil {
+			t.Fatal(err)
+		}
+		m.Start()
+		for _, s := range known {
+			s.Restart()
+		}
+	}
+}
+
+// rewritten writes the beginning of volume v as a new client, and reads it as another.
+func rewritten(t *testing.T, c *Cell, seed uint64) {
+	t.Helper()
+	v := open(t, c.Dial(), "v", client.OpenOptions{Write: true})
+	write(t, v, pattern(seed, 64<<10), 0)
+	closed(t, v)
+	holds(t, open(t, c.Dial(), "v", client.OpenOptions{}), pattern(seed, 64<<10), 0)
+}
+
+func TestABackupThatIsRestoredTwiceUsesNothingTwice(t *testing.T) {
+	c := Start(t, Options{Chunkds: 3})
+	create(t, c.Dial(), "v", mib, 2, 1)
+	rewritten(t, c, 1)
+	finalized(t, c, "v")
+	restore := backUp(t, c)
+	restore()
+	rewritten(t, c, 2)
+	first := finalized(t, c, "v")[1]
+	restore()
+	rewritten(t, c, 3)
+	if second := finalized(t, c, "v")[1]; second.Id <= first.Id || second.Epoch <= first.Epoch {
+		t.Errorf("segment %d of epoch %d came after segment %d of epoch %d", second.Id, second.Epoch, first.Id, first.Epoch)
+	}
+}
+
+// The spare segments that the backup knows were deleted since, and nobody can tell that
+// they were empty.
+func TestAVolumeThatWasWrittenDuringTheBackupIsRecoveredByHand(t *testing.T) {
+	c := Start(t, Options{Chunkds: 3})
+	_, v := volume(t, c, mib, 2, 1)
+	want := pattern(1, 64<<10)
+	write(t, v, want, 0)
+	flush(t, v)
+	restore := backUp(t, c)
+	closed(t, v)
+	finalized(t, c, "v")
+	restore()
+	cell := c.Dial()
+	c.Eventually("the volume is recovered", func() error {
+		_, err := cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{AcceptLoss: true, LossAfter: 1, Commit: true})
+		return err
+	})
+	holds(t, open(t, cell, "v", client.OpenOptions{Write: true}), want, 0)
+}
