@@ -35,6 +35,7 @@ type Server struct {
 	dataAddress, controlAddress string // as advertised
 	data, control               net.Listener
 	id                          layout.ServerID // written at start, then by heartbeats alone
+	renumbered                  chan struct{}   // closed when the ids that it serves under count no more
 
 	metas  []string // noted on the devices; of start, then of noting alone
 	noting errand.Errand
@@ -54,20 +55,27 @@ type Server struct {
 }
 
 // Run runs a chunk server until ctx ends, then drains, syncs and closes it. It
-// returns nil after a clean stop.
+// returns nil after a clean stop. A server that is given new ids, by a metadata service
+// restored from a backup that did not know it or one of its devices, is started anew.
 func Run(ctx context.Context, cfg Config) error {
-	s, err := Start(ctx, cfg)
-	if err != nil {
-		switch errs.KindOf(err) {
-		case errs.Unavailable, errs.Canceled, errs.Deadline:
-			if ctx.Err() != nil {
-				return nil // asked to stop while it waited for the metadata service
+	for {
+		s, err := Start(ctx, cfg)
+		if err != nil {
+			switch errs.KindOf(err) {
+			case errs.Unavailable, errs.Canceled, errs.Deadline:
+				if ctx.Err() != nil {
+					return nil // asked to stop while it waited for the metadata service
+				}
 			}
+			return err
 		}
-		return err
+		select {
+		case <-ctx.Done():
+			return s.Close()
+		case <-s.renumbered:
+			_ = s.Close() // a device that failed is the next start's to tell of
+		}
 	}
-	<-ctx.Done()
-	return s.Close()
 }
 
 // Start starts a chunk server and returns once it is registered and serves. It
@@ -82,7 +90,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		return nil, err
 	}
 	cfg.yield = yield.New()
-	s := &Server{cfg: cfg, log: cfg.Logger, meta: meta, stop: func() {}}
+	s := &Server{cfg: cfg, log: cfg.Logger, meta: meta, renumbered: make(chan struct{}), stop: func() {}}
 	if err := s.start(ctx); err != nil {
 		s.Close()
 		return nil, err

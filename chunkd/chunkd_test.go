@@ -241,6 +241,23 @@ func TestRunStopsCleanlyWithItsContext(t *testing.T) {
 	}
 }
 
+func TestRunStartsAnewUnderNewIDs(t *testing.T) {
+	m, d := startMeta(t), disks{}
+	ctx, cancel := context.WithCancel(t.Context())
+	result := make(chan error, 1)
+	go func() { result <- Run(ctx, d.config(m, "a")) }()
+	uuid := (<-m.beats).Devices[0].Uuid
+	m.set(func() { m.forget, m.devices[string(uuid)] = true, 77 })
+	beat := <-m.beats
+	for beat.Devices[0].Id != 77 {
+		beat = <-m.beats
+	}
+	cancel()
+	if err := <-result; err != nil || beat.Devices[0].Incarnation != 2 {
+		t.Errorf("got %v after heartbeat %v, want nil after one of the second life", err, beat)
+	}
+}
+
 // logLines collects log lines and says when one has come.
 type logLines struct {
 	mu   sync.Mutex

@@ -2,6 +2,7 @@ package chunkd
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -30,6 +31,9 @@ const (
 	firstTelling   = 5 * time.Second
 	longestTelling = time.Minute
 )
+
+// errRenumbered says that a server was given other ids than those that it serves under.
+var errRenumbered = errors.New("the metadata service gave this server or one of its devices a new id")
 
 // persist calls the metadata service until it answers or ctx ends; the first
 // failure is logged, and what it waits for again after 5 s, 10 s, 20 s and so on, then
@@ -76,7 +80,7 @@ func (s *Server) findCell(ctx context.Context) (cell layout.CellID, err error) {
 }
 
 // register records address, devices and incarnations at the metadata leader, and
-// takes over the ids that it gives.
+// takes over the ids that it gives. Error: errRenumbered.
 func (s *Server) register(ctx context.Context) error {
 	req := &pb.RegisterServerRequest{Cell: uint64(s.identity.cell), Uuid: s.identity.server[:], DataAddress: s.dataAddress,
 		ControlAddress: s.controlAddress, Domain: s.cfg.Domain, Version: s.cfg.Version, Devices: s.report()}
@@ -91,6 +95,10 @@ func (s *Server) register(ctx context.Context) error {
 	if layout.CellID(reply.Cell) != s.identity.cell || len(reply.Devices) != len(s.devices) {
 		return errs.New(errs.WrongCell, "register", "cell %x answered with %d devices, this server has %d of cell %x",
 			reply.Cell, len(reply.Devices), len(s.devices), uint64(s.identity.cell))
+	}
+	sameID := func(a, b *pb.Device) bool { return a.Id == b.Id }
+	if s.id != 0 && (s.id != layout.ServerID(reply.Server) || !slices.EqualFunc(req.Devices, reply.Devices, sameID)) {
+		return errRenumbered
 	}
 	s.id = layout.ServerID(reply.Server)
 	for i, d := range s.devices {
@@ -150,8 +158,15 @@ func (s *Server) heartbeats(ctx context.Context) {
 				s.log.Info("metadata service answers again")
 			}
 		case errs.KindOf(err) == errs.NotFound:
-			s.log.Info("metadata service does not know this server, registering again")
+			if !silent {
+				s.log.Info("metadata service does not know this server, registering again")
+			}
 			err = s.register(ctx)
+		}
+		if errors.Is(err, errRenumbered) {
+			s.log.Warn("chunk server has to start anew", "err", err)
+			close(s.renumbered)
+			return
 		}
 		if err != nil && ctx.Err() == nil && !silent {
 			s.log.Warn("heartbeat failed", "err", err)

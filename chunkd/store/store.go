@@ -52,16 +52,14 @@ func (s *Store) Superblock() format.Superblock { return *s.super.Load() }
 // Incarnation is this life of the store.
 func (s *Store) Incarnation() layout.Incarnation { return s.super.Load().Incarnation }
 
-// SetDevice records the id that the metadata service gave the device, durably.
+// SetDevice records the id that the metadata service gave the device, durably. It gives
+// another when it was restored from a backup that is older than the device.
 func (s *Store) SetDevice(id layout.DeviceID) error {
 	s.superMu.Lock()
 	defer s.superMu.Unlock()
 	sb := s.Superblock()
 	if sb.Device == id {
 		return nil
-	}
-	if sb.Device != 0 {
-		return errs.New(errs.Conflict, "set device", "it is registered as device %d, not %d", sb.Device, id)
 	}
 	sb.Device = id
 	if err := writeSuperblock(s.data, sb); err != nil {

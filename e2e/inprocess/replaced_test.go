@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/errs"
 	"strake/proto/pb"
 )
 
@@ -121,4 +122,16 @@ func TestReadsWithDeadlinesFindNewServers(t *testing.T) {
 		defer cancel()
 		return reads(ctx, s.reader, s.want[:4096], 0)
 	})
+}
+
+func TestARemovedServerThatStartsAgainLeavesNoRecord(t *testing.T) {
+	c := Start(t, Options{Chunkds: 1})
+	cell, server := c.Dial(), c.Chunkds[0]
+	id := uint64(server.ID())
+	server.Kill()
+	c.Eventually("the server is removed", func() error { return cell.RemoveServer(t.Context(), id) })
+	fails(t, "its start", server.start(), errs.Conflict)
+	if list, err := cell.Servers(t.Context()); err != nil || len(list) > 0 {
+		t.Errorf("got %v, %v; want no server", list, err)
+	}
 }

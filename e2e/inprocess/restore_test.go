@@ -88,3 +88,16 @@ func TestAVolumeThatWasWrittenDuringTheBackupIsRecoveredByHand(t *testing.T) {
 	})
 	holds(t, open(t, cell, "v", client.OpenOptions{Write: true}), want, 0)
 }
+
+func TestAServerThatIsYoungerThanTheBackupJoinsAgain(t *testing.T) {
+	c := Start(t, Options{Chunkds: 2})
+	restore := backUp(t, c)
+	young := c.AddChunkd()
+	young.Kill()
+	restore()
+	if err := young.start(); err != nil {
+		t.Fatal(err)
+	}
+	create(t, c.Dial(), "v", mib, 1, 2)
+	rewritten(t, c, 1)
+}

@@ -17,6 +17,9 @@ func (s *Server) RegisterServer(ctx context.Context, r *pb.RegisterServerRequest
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkNotRemoved(ctx, r); err != nil {
+		return nil, err
+	}
 	if err := s.checkAlone(ctx, &cmd); err != nil {
 		return nil, err
 	}
@@ -34,6 +37,25 @@ func (s *Server) RegisterServer(ctx context.Context, r *pb.RegisterServerRequest
 		reply.Devices = append(reply.Devices, deviceOut(&d))
 	}
 	return reply, nil
+}
+
+// checkNotRemoved refuses a device that has an id of this cell which the state has
+// forgotten. In a restored cell it may be younger than the backup, and joins as new.
+func (s *Server) checkNotRemoved(ctx context.Context, r *pb.RegisterServerRequest) error {
+	view, err := s.fresh(ctx)
+	if err != nil {
+		return err
+	}
+	if cell := view.Cell(); uint64(cell.ID) != r.GetCell() || len(cell.Restored) > 0 {
+		return nil
+	}
+	for _, d := range r.GetDevices() {
+		if _, ok := view.Device(deviceID(d.GetId())); !ok && d.GetId() != 0 {
+			return errs.New(errs.Conflict, "register server", "device %d at %s was removed from the cell with its server", d.GetId(), d.GetPath()).
+				WithHint("empty the server's devices, and it joins as a new one")
+		}
+	}
+	return nil
 }
 
 // probeCall bounds the question whether a server still runs at its old address.
@@ -86,7 +108,10 @@ func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.Heart
 	reply := &pb.HeartbeatReply{IntervalMs: uint32(s.opts.Timing.ServerSilence.Milliseconds() / heartbeatsPerSilence)}
 	for i, u := range updates {
 		d, ok := view.Device(u.Device)
-		if !ok || d.Server != srv.ID {
+		if !ok {
+			return nil, errs.New(errs.NotFound, "heartbeat", "device %d is not registered", u.Device).WithHint("register again")
+		}
+		if d.Server != srv.ID {
 			return nil, errs.New(errs.InvalidArgument, "heartbeat", "device %d is not one of server %d", u.Device, srv.ID)
 		}
 		if said := r.GetDevices()[i].GetIncarnation(); said < uint64(d.Incarnation) {
