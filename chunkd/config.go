@@ -26,6 +26,13 @@ const (
 	maxDevices   = 64
 )
 
+// Recoverer does the leader's jobs as a client of the cell.
+type Recoverer interface {
+	server.Recoverer
+	// Follow tells it where the metadata servers are now, in the form of Config.Cell.
+	Follow(addresses string)
+}
+
 // Config is what a chunk server runs with.
 type Config struct {
 	Cell             string   // metadata addresses, comma-separated
@@ -42,7 +49,7 @@ type Config struct {
 	Metrics string // HOST:PORT of the Prometheus endpoint; empty: none
 
 	Policy    tls.Policy
-	Recoverer server.Recoverer // nil: RecoverVolume is refused
+	Recoverer Recoverer // nil: RecoverVolume is refused
 	Limits    server.Limits
 	Upkeep    Upkeep
 	Drain     time.Duration // bound of a clean stop; default 10 s

@@ -12,8 +12,9 @@ import (
 	"strake/internal/vfs"
 )
 
-// The addresses of the metadata servers, as etcd told them last, stand in each device's
-// directory, so that a chunk server that starts while etcd is away finds its cell. They
+// The addresses of the metadata servers, as etcd or else the leader told them last, stand
+// in each device's directory, so that a chunk server finds its cell that starts while etcd
+// is away, or after all metadata servers that it is given were replaced. They
 // are a hint: a file that is missing, damaged or of another version is passed over, and
 // what etcd says counts as soon as it answers.
 //
@@ -80,7 +81,15 @@ func readMetas(fsys vfs.FS) []string {
 	return decodeMetas(b)
 }
 
-// keepMetas writes down where the metadata servers are, when etcd says another thing
+// learnMetas takes in the members that the leader names, for the recoverer too.
+func (s *Server) learnMetas(members []string) {
+	s.meta.Learn(members)
+	if s.cfg.Recoverer != nil {
+		s.cfg.Recoverer.Follow(s.meta.Whereabouts())
+	}
+}
+
+// keepMetas writes down where the metadata servers are, when it is told another thing
 // than before. A device that can't be written is another's to tell of.
 func (s *Server) keepMetas() {
 	list := s.meta.Known()

@@ -191,6 +191,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 	})
 	if err == nil {
 		interval = time.Duration(reply.IntervalMs) * time.Millisecond
+		s.learnMetas(reply.Members)
 		s.obey(reply.Refused)
 		s.probe(reply.Probe)
 		err = s.classes.learn(reply)

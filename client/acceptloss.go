@@ -47,7 +47,9 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 	if err != nil {
 		return Recovered{}, err
 	}
-	own, err := Dial(ctx, c.cfg) // its session ends with it, and the lease too
+	cfg := c.cfg
+	cfg.Addresses = c.meta.Whereabouts()
+	own, err := Dial(ctx, cfg) // its session ends with it, and the lease too
 	if err != nil {
 		return Recovered{}, err
 	}

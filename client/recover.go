@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"strake/client/internal/recovery"
@@ -140,10 +141,25 @@ func (l lease) closeEpoch(ctx context.Context, request *pb.CloseEpochRequest) er
 // Janitor recovers volumes whose writer is gone, and cleans those that nobody
 // writes, for a chunk server that the metadata leader asks to. Each recovery has a session of its own, so that it
 // never holds a lease longer than its work. Safe for concurrent use.
-type Janitor struct{ cfg Config }
+type Janitor struct {
+	cfg       Config
+	addresses atomic.Pointer[string] // in place of those of cfg; nil: none were told
+}
 
 // NewJanitor makes a janitor; it connects when it is first asked.
 func NewJanitor(cfg Config) *Janitor { return &Janitor{cfg: cfg} }
+
+// Follow tells it where the cell is now. Between its jobs it has no session that would.
+func (j *Janitor) Follow(addresses string) { j.addresses.Store(&addresses) }
+
+// config is what a job dials with.
+func (j *Janitor) config() Config {
+	cfg := j.cfg
+	if now := j.addresses.Load(); now != nil {
+		cfg.Addresses = *now
+	}
+	return cfg
+}
 
 // Close ends the janitor. It holds nothing between recoveries.
 func (j *Janitor) Close() error { return nil }
@@ -152,7 +168,7 @@ func (j *Janitor) Close() error { return nil }
 // what blocks it, with an error of kind Undecided or Unavailable. A volume that
 // a live writer holds is left alone: ErrLeaseHeld.
 func (j *Janitor) RecoverVolume(ctx context.Context, id layout.VolumeID, reason string) (cut layout.Seq, sealed int, undecided string, err error) {
-	cell, err := Dial(ctx, j.cfg)
+	cell, err := Dial(ctx, j.config())
 	if err != nil {
 		return 0, 0, "", err
 	}

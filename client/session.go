@@ -92,6 +92,7 @@ func (s *session) keep(ctx context.Context) error {
 		r, err := s.renew(ctx, seen)
 		switch kind := errs.KindOf(err); {
 		case kind == errs.OK:
+			s.cell.meta.Learn(r.Members)
 			for _, e := range r.Events {
 				s.deliver(ctx, e)
 				seen = max(seen, e.Id)

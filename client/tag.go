@@ -49,7 +49,7 @@ func (c *Cell) DigestTag(ctx context.Context, id uint64) error {
 
 // DigestTag has the digest of a tag computed, under a session of its own.
 func (j *Janitor) DigestTag(ctx context.Context, id layout.SnapshotID) error {
-	cell, err := Dial(ctx, j.cfg)
+	cell, err := Dial(ctx, j.config())
 	if err != nil {
 		return err
 	}

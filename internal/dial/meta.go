@@ -40,9 +40,10 @@ type Meta struct {
 	follower *discovery.Follower // who knows them
 
 	mu      sync.Mutex
-	leader  string  // guarded by mu: where the last call succeeded; empty at first
-	heard   heard   // guarded by mu
-	trouble Trouble // guarded by mu: of the attempts since the last success
+	members []string // guarded by mu, never changed in place: as the leader named them last
+	leader  string   // guarded by mu: where the last call succeeded; empty at first
+	heard   heard    // guarded by mu
+	trouble Trouble  // guarded by mu: of the attempts since the last success
 }
 
 // NewMeta makes a Meta for a cell: its addresses, comma-separated, or an etcd URL
@@ -80,30 +81,6 @@ func followed(url string, policy tls.Policy) (*Meta, error) {
 		return nil, err
 	}
 	return &Meta{pool: NewPool(policy), follower: f}, nil
-}
-
-// Addresses are the cell's addresses: as given, or as etcd has them now. Only the
-// first answer of etcd is waited for, until ctx ends.
-func (m *Meta) Addresses(ctx context.Context) ([]string, error) {
-	if m.follower != nil {
-		return m.follower.Addresses(ctx)
-	}
-	return m.static, nil
-}
-
-// Known gives the addresses that etcd told last; none where they were given.
-func (m *Meta) Known() []string {
-	if m.follower == nil {
-		return nil
-	}
-	return m.follower.Known()
-}
-
-// Remember gives it addresses that etcd told before, for as long as etcd does not answer.
-func (m *Meta) Remember(list []string) {
-	if m.follower != nil {
-		m.follower.Remember(list)
-	}
 }
 
 // Pool is the pool that Meta's connections live in; callers may share it.
@@ -190,7 +167,7 @@ func (m *Meta) first(addresses []string) string {
 // asked anew.
 func (m *Meta) again(addresses []string, tries int) []string {
 	if m.follower == nil {
-		return addresses
+		return union(m.static, m.Known())
 	}
 	if roundEnds(tries, len(addresses)) {
 		m.follower.ResolveNow()

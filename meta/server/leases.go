@@ -38,7 +38,7 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	if _, ok := view.Session(id); !ok { // its end was applied, and is about to be told here
 		return nil, sessionEnded(id)
 	}
-	reply := &pb.KeepSessionReply{Events: events}
+	reply := &pb.KeepSessionReply{Events: events, Members: s.memberAddresses()}
 	for _, segment := range ToVacate(view, id, s.reports) {
 		reply.Vacate = append(reply.Vacate, uint64(segment))
 	}

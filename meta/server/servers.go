@@ -129,7 +129,7 @@ func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.Heart
 		s.wake()
 	}
 	s.measured(&srv, r)
-	reply.Probe = s.suspected(&srv)
+	reply.Probe, reply.Members = s.suspected(&srv), s.memberAddresses()
 	s.qosHeartbeat(view, &srv, r, reply)
 	return reply, nil
 }

@@ -1368,6 +1368,7 @@ type HeartbeatReply struct {
 	Shares        []*ClassShare          `protobuf:"bytes,4,rep,name=shares,proto3" json:"shares,omitempty"`       // of this server's devices in what is reserved or limited
 	Refused       []*RefusedDevice       `protobuf:"bytes,5,rep,name=refused,proto3" json:"refused,omitempty"`     // a later incarnation registered: these must stop answering
 	Probe         []uint64               `protobuf:"varint,6,rep,packed,name=probe,proto3" json:"probe,omitempty"` // devices that limp: measure them before the next heartbeat
+	Members       []string               `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`     // addresses of the metadata servers, where there are several
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1440,6 +1441,13 @@ func (x *HeartbeatReply) GetRefused() []*RefusedDevice {
 func (x *HeartbeatReply) GetProbe() []uint64 {
 	if x != nil {
 		return x.Probe
+	}
+	return nil
+}
+
+func (x *HeartbeatReply) GetMembers() []string {
+	if x != nil {
+		return x.Members
 	}
 	return nil
 }
@@ -2255,6 +2263,7 @@ type KeepSessionReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Events        []*SessionEvent        `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"`
 	Vacate        []uint64               `protobuf:"varint,2,rep,packed,name=vacate,proto3" json:"vacate,omitempty"` // its open segments on devices that drain or were replaced, or with a corrupt shard: seal them
+	Members       []string               `protobuf:"bytes,3,rep,name=members,proto3" json:"members,omitempty"`       // as in HeartbeatReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2299,6 +2308,13 @@ func (x *KeepSessionReply) GetEvents() []*SessionEvent {
 func (x *KeepSessionReply) GetVacate() []uint64 {
 	if x != nil {
 		return x.Vacate
+	}
+	return nil
+}
+
+func (x *KeepSessionReply) GetMembers() []string {
+	if x != nil {
+		return x.Members
 	}
 	return nil
 }
@@ -9421,7 +9437,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\aread_ns\x18\x02 \x01(\x04R\x06readNs\x12\x19\n" +
 	"\bwrite_ns\x18\x03 \x01(\x04R\awriteNs\x12\x1e\n" +
-	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\xfa\x01\n" +
+	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\x94\x02\n" +
 	"\x0eHeartbeatReply\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\rR\n" +
 	"intervalMs\x12\x1f\n" +
@@ -9430,7 +9446,8 @@ const file_meta_proto_rawDesc = "" +
 	"\aclasses\x18\x03 \x03(\v2\x13.strake.v1.QosClassR\aclasses\x12-\n" +
 	"\x06shares\x18\x04 \x03(\v2\x15.strake.v1.ClassShareR\x06shares\x122\n" +
 	"\arefused\x18\x05 \x03(\v2\x18.strake.v1.RefusedDeviceR\arefused\x12\x14\n" +
-	"\x05probe\x18\x06 \x03(\x04R\x05probe\"i\n" +
+	"\x05probe\x18\x06 \x03(\x04R\x05probe\x12\x18\n" +
+	"\amembers\x18\a \x03(\tR\amembers\"i\n" +
 	"\rRefusedDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
@@ -9497,10 +9514,11 @@ const file_meta_proto_rawDesc = "" +
 	"\vSERVER_DOWN\x10\x01\x12\x0e\n" +
 	"\n" +
 	"LEASE_LOST\x10\x02\x12\v\n" +
-	"\aBARRIER\x10\x03\"[\n" +
+	"\aBARRIER\x10\x03\"u\n" +
 	"\x10KeepSessionReply\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.strake.v1.SessionEventR\x06events\x12\x16\n" +
-	"\x06vacate\x18\x02 \x03(\x04R\x06vacate\"/\n" +
+	"\x06vacate\x18\x02 \x03(\x04R\x06vacate\x12\x18\n" +
+	"\amembers\x18\x03 \x03(\tR\amembers\"/\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\"\x13\n" +
 	"\x11CloseSessionReply\"\xfe\a\n" +
