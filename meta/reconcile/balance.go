@@ -240,7 +240,7 @@ func (m *mover) target(s *state.Segment, t *Rebuild) (layout.DeviceID, bool) {
 func (b *builder) placerNow() *placement.Placer {
 	if b.placer == nil {
 		up := func(id layout.ServerID) bool { return !b.pl.silent(id) }
-		b.placer = placement.New(placement.Of(b.pl.view, up, nil))
+		b.placer = placement.New(placement.Of(b.pl.view, up, b.pl.p.figuresOf))
 	}
 	return b.placer
 }

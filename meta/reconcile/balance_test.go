@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/placement"
 	"strake/meta/state"
 )
 
@@ -146,5 +147,21 @@ func TestARebalanceEndsWhereNothingCanMove(t *testing.T) {
 	}
 	if w.state.View().Cell().Rebalancing != 0 {
 		t.Error("it goes on for ever")
+	}
+}
+
+func TestNoShardGoesToADeviceThatOtherFilesFill(t *testing.T) {
+	w := uneven(t, 5, 30)
+	w.must(state.ChangeDevices{ID: w.next(), Devices: []layout.DeviceID{1}, Change: state.RemoveDevice})
+	w.hearAll()
+	w.planner.Figures(4, placement.Figures{Other: 99_000_000})
+	to := map[layout.DeviceID]int{}
+	for _, task := range w.planner.Plan(w.state.View(), w.now) {
+		if r, ok := task.(Rebuild); ok {
+			to[r.Device]++
+		}
+	}
+	if to[4] > 0 || to[5] == 0 {
+		t.Errorf("rebuilds by device: %v; want none on 4, some on 5", to)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/placement"
 	"strake/meta/state"
 )
 
@@ -14,6 +15,7 @@ type Planner struct {
 	heard     map[layout.ServerID]pulse
 	firstSeen map[layout.ServerID]time.Duration // servers not heard in this term
 	kept      map[layout.SessionID]time.Duration
+	figures   map[layout.DeviceID]placement.Figures
 
 	tries    map[key]try // tasks in flight, and those that failed lately
 	inFlight [kinds]int
@@ -61,6 +63,7 @@ func New(limits Limits) *Planner {
 		heard:     make(map[layout.ServerID]pulse),
 		firstSeen: make(map[layout.ServerID]time.Duration),
 		kept:      make(map[layout.SessionID]time.Duration),
+		figures:   make(map[layout.DeviceID]placement.Figures),
 		tries:     make(map[key]try),
 		allocated: newSightings[layout.SegmentID](),
 		orphaned:  newSightings[layout.VolumeID](),
@@ -81,6 +84,15 @@ func (p *Planner) Heard(id layout.ServerID, now time.Duration) {
 	}
 	h.last = now
 	p.heard[id] = h
+}
+
+// Figures notes how full a device says that it is. The record is coarse, and knows nothing
+// of what the disk holds beside shards: by it alone rebuilds would go to full devices.
+func (p *Planner) Figures(id layout.DeviceID, f placement.Figures) { p.figures[id] = f }
+
+func (p *Planner) figuresOf(id layout.DeviceID) (placement.Figures, bool) {
+	f, ok := p.figures[id]
+	return f, ok
 }
 
 // Kept notes that a session was renewed.

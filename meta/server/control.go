@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/meta/limping"
+	"strake/meta/placement"
 	"strake/meta/reconcile"
 	"strake/meta/state"
 )
@@ -80,6 +81,7 @@ func (c *control) holds(devices []saying) {
 	c.with(func(p *reconcile.Planner, _ time.Duration) {
 		for _, d := range devices {
 			p.Holds(d.Device, d.Used)
+			p.Figures(d.Device, placement.Figures{Used: d.Used, Reserved: d.Reserved, Other: d.other})
 		}
 	})
 }
