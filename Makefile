@@ -7,7 +7,7 @@ SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
 COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose) -p strake -f deploy/compose/compose.yaml
 
-.PHONY: torture overload test-the-tester build test race lint generate generate-check fuzz sim demo run bench image up down e2e clean help
+.PHONY: linearizable torture overload test-the-tester build test race lint generate generate-check fuzz sim demo run bench image up down e2e clean help
 
 build: ## the static binary bin/strake
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w -X strake/ctl.Version=$(VERSION) -X strake/ctl.Commit=$(COMMIT)" -o bin/strake ./cmd/strake
@@ -40,6 +40,9 @@ sim: ## the seeded cluster: SEEDS=n [FIRST=seed], or SEED=n for one
 
 torture: ## does harm to a cell of processes under a verifying writer: MINUTES=n or FAULTS=n, [SEED=n]
 	$(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -torture.minutes=$(or $(MINUTES),$(if $(FAULTS),0,10)) -torture.faults=$(or $(FAULTS),20) -torture.seed=$(or $(SEED),0)
+
+linearizable: ## a long history of clients that fight for a volume while servers die and stand still
+	$(GO) test ./e2e -run TestBlocksAreLinearizable -count=1 -timeout 0 -v -args -linear.rounds=30
 
 overload: ## ten times the load for 60 s; fails unless throughput is back to 90 % after it
 	$(GO) test ./e2e -run TestAnOverload -count=1 -v -args -overload.seconds=60

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"context"
+	"flag"
 	"strings"
 	"sync"
 	"testing"
@@ -12,10 +13,9 @@ import (
 	"strake/e2e/workload"
 )
 
-const (
-	fighters = 3  // clients that take the volume from each other
-	fights   = 90 // operations of all of them
-)
+const fighters = 3 // clients that take the volume from each other
+
+var linearRounds = flag.Int("linear.rounds", 1, "how often two servers are killed and one is stopped under the fighters")
 
 // TestBlocksAreLinearizableUnderLeaseHandOver has clients take a volume from each
 // other by force, read and write single blocks durably, and lose it, while servers
@@ -41,19 +41,21 @@ func TestBlocksAreLinearizableUnderLeaseHandOver(t *testing.T) {
 		}
 		return n
 	}
-	for _, victim := range c.Chunkds[:2] {
+	goOn := func(when string) {
 		from := ended()
-		eventually(t, "10 more operations", time.Minute, func() bool { return ended() >= from+10 })
-		check(t, victim.Kill())
-		from = ended()
-		eventually(t, "10 more operations without a server", time.Minute, func() bool { return ended() >= from+10 })
-		check(t, victim.Restart())
+		eventually(t, "10 more operations "+when, time.Minute, func() bool { return ended() >= from+10 })
 	}
-	from := ended()
-	check(t, c.Chunkds[2].Pause())
-	eventually(t, "10 more operations while a server stands still", time.Minute, func() bool { return ended() >= from+10 })
-	check(t, c.Chunkds[2].Resume())
-	eventually(t, "enough operations to mean anything", 2*time.Minute, func() bool { return ended() >= fights/2 })
+	for n := range 3 * *linearRounds {
+		victim := c.Chunkds[n%len(c.Chunkds)]
+		harm, heal := victim.Kill, func() error { return victim.Restart() }
+		if n%3 == 2 {
+			harm, heal = victim.Pause, victim.Resume
+		}
+		goOn("with all servers")
+		check(t, harm())
+		goOn("without " + victim.Name)
+		check(t, heal())
+	}
 	cancel()
 	all.Wait()
 	var log history.Log
