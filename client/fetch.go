@@ -319,7 +319,7 @@ func (f *fetcher) act(ctx context.Context, actions []read.Action) {
 			f.send(ctx, a.Request, len(actions) == 1 && f.under == 0)
 			sent = true
 		case read.Cancel:
-			f.cancel(a.Request.ID)
+			f.cancel(ctx, a.Request.ID)
 		case read.Report:
 			f.report(&a)
 		case read.Decode, read.Refresh:

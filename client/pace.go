@@ -96,6 +96,7 @@ type serverPace struct {
 	queue    time.Duration
 	answered time.Time     // when the latest answer came
 	waited   time.Duration // how long requests since then had waited in vain when others were quicker
+	owes     time.Time     // when the first request since then was sent whose read ran out of time
 	suspect  bool
 	silent   time.Time     // while it is suspect for its silence: since when it owes an answer
 	limps    bool          // suspect for its slowness, not for its silence
@@ -326,64 +327,6 @@ func (p *pace) probed(id layout.ServerID, bytes int, took time.Duration, now tim
 	}
 	p.clear(s)
 	return true
-}
-
-// hedge asks whether other shards may be asked beside a request that is late; what
-// is sent then is told to spend. If they may not, again is when to ask next. fresh
-// tells that the server became suspect by this: it is to be probed.
-func (p *pace) hedge(id layout.ServerID, bytes int, sentAt, now time.Time) (granted, fresh bool, again time.Duration) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	s := p.of(id)
-	since := sentAt
-	if s.answered.After(since) {
-		since = s.answered
-	}
-	silent := now.Sub(since) + s.waited
-	most := newSilent
-	if usual := s.kinds[kindOf(bytes)].get(); usual > 0 {
-		most = min(max(minSilent, lateTimes*usual), maxSilent)
-	}
-	if silent >= most {
-		fresh = !s.suspect
-		if fresh {
-			s.suspect, s.silent = true, since
-			p.suspects.Add(1)
-		}
-		return true, fresh, 0
-	}
-	return p.affords(s), false, max(most-silent, watchTick)
-}
-
-// retry asks whether other shards may be asked in place of one whose server won't
-// answer in time; what is sent then is told to spend.
-func (p *pace) retry(id layout.ServerID) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.affords(p.of(id))
-}
-
-// spend takes extra requests out of the budget.
-func (p *pace) spend(requests int) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.budget -= requests * hedgePart
-}
-
-// affords tells whether servers but one may be asked for what that one should give.
-// mu is held.
-func (p *pace) affords(but *serverPace) bool { return p.budget >= hedgePart && !p.busy(but) }
-
-// busy tells whether the servers but one are too busy to be asked twice. mu is held.
-func (p *pace) busy(but *serverPace) bool {
-	var sum time.Duration
-	n := time.Duration(0)
-	for _, s := range p.servers {
-		if s != but && !s.suspect {
-			sum, n = sum+s.queue, n+1
-		}
-	}
-	return n > 0 && sum/n > busyQueue
 }
 
 func (p *pace) suspect(id layout.ServerID) bool {

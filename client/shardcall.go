@@ -178,7 +178,7 @@ func (c *shardCall) broke() bool {
 }
 
 // cancel ends a request. When it returns its buffers are not in use any more.
-func (f *fetcher) cancel(id int) {
+func (f *fetcher) cancel(ctx context.Context, id int) {
 	c := f.calls[id]
 	c.mu.Lock()
 	c.canceled = true
@@ -189,10 +189,14 @@ func (f *fetcher) cancel(id int) {
 	} else if c.giveUp != nil {
 		c.giveUp()
 	}
-	if !c.late {
-		return
+	fresh := false
+	switch pace, now := f.v.cell.shards.pace, time.Now(); {
+	case c.late:
+		fresh = pace.outrun(c.to.server, c.req.Bytes(), now.Sub(c.sentAt), now)
+	case ctx.Err() == context.DeadlineExceeded && !f.v.cell.shards.limits.throttled(f.class, now):
+		fresh = pace.missed(c.to.server, c.req.Bytes(), c.sentAt, now)
 	}
-	if now := time.Now(); f.v.cell.shards.pace.outrun(c.to.server, c.req.Bytes(), now.Sub(c.sentAt), now) {
+	if fresh {
 		f.probe(c)
 	}
 }

@@ -83,3 +83,25 @@ func TestALoneReadEndsWithItsContext(t *testing.T) {
 	holds(t, v, pattern(1, mib), 0)
 	closed(t, v)
 }
+
+// Each read gives up before its request counts as late.
+func TestImpatientReadsGetAroundASilentServer(t *testing.T) {
+	c := Start(t, Options{Chunkds: 3})
+	cell, v := volume(t, c, mib, 2, 1)
+	want := pattern(1, mib)
+	write(t, v, want, 0)
+	closed(t, v)
+	s, _ := placed(c, finalized(t, c, "v")[0], 0)
+	v = open(t, cell, "v", client.OpenOptions{})
+	holds(t, v, want[:4096], 0) // connects
+	s.Pause()
+	defer s.Resume()
+	c.Eventually("a read is in time", func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+		defer cancel()
+		return reads(ctx, v, want[:4096], 0)
+	})
+	if v.Stats().DegradedReads == 0 {
+		t.Error("no read missed the server")
+	}
+}
