@@ -60,7 +60,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	f.Var(&capacity, "capacity", "most bytes that a device takes (default 0: its whole file system)")
 	f.StringVar(&cfg.Metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: not at all)")
 	f.Var((*qosSwitch)(&cfg.FIFO), "qos", "on: by class, reservation, weight and limit; off: in the order of arrival, to compare with")
-	f.BoolVar(&cfg.Calibrate, "calibrate", true, "measure each device for a second once the server serves, for `strake reserve`")
+	f.BoolVar(&cfg.Calibrate, "calibrate", true, "measure each device for a second once the server serves, for 'strake reserve'")
 	upkeep.add(f)
 	f.BoolVar(&insecure, tls.InsecureFlag, false, "listen beyond loopback without any security")
 	_ = c.MarkFlagRequired("device")
@@ -79,8 +79,8 @@ func newUpkeepFlags() *upkeepFlags {
 
 func (u *upkeepFlags) add(f *pflag.FlagSet) {
 	f.Var(&u.rebuildRate, "rebuild-rate", "most bytes a second that rebuilds write here; 0: what the devices have left. Data that can lose no more shard does not wait for it")
-	f.Var(&u.scrubRate, "scrub-rate", "bytes a second that `strake scrub start` reads of each device; cycles read what they need")
-	f.DurationVar(&u.scrubCycle, "scrub-cycle", u.scrubCycle, "in which time each device is read once; 0: only by `strake scrub start`")
+	f.Var(&u.scrubRate, "scrub-rate", "bytes a second that 'strake scrub start' reads of each device; cycles read what they need")
+	f.DurationVar(&u.scrubCycle, "scrub-cycle", u.scrubCycle, "in which time each device is read once; 0: only by 'strake scrub start'")
 }
 
 // into hands the flags over. Error: InvalidArgument for what can't be.

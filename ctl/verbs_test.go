@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // run runs the command and gives what it printed and its exit code.
@@ -54,6 +55,21 @@ func TestTableOfVerbsIsTheCommandTree(t *testing.T) {
 		if !slices.Contains(verbs, v) {
 			t.Errorf("%q is in the command and not in the table", v)
 		}
+	}
+}
+
+// TestFlagsNameTheirValuesByType: help takes what stands in backticks for the name of
+// the flag's value.
+func TestFlagsNameTheirValuesByType(t *testing.T) {
+	root := (&app{}).root()
+	tree := verbsOf(root, "")
+	tree["strake"] = root
+	for verb, c := range tree {
+		c.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if strings.Contains(f.Usage, "`") {
+				t.Errorf("%s --%s: backticks in %q", verb, f.Name, f.Usage)
+			}
+		})
 	}
 }
 

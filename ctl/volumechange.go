@@ -73,7 +73,7 @@ before, which --id names where several removed volumes have had the name.`,
 		},
 	}
 	c.Flags().BoolVar(&now, "now", false, "free its space at once; it can't be brought back")
-	c.Flags().Uint64Var(&id, "id", 0, "with --now: the removed volume with this id, as `volume ls --removed` shows it")
+	c.Flags().Uint64Var(&id, "id", 0, "with --now: the removed volume with this id, as 'volume ls --removed' shows it")
 	c.Flags().BoolVar(&yes, "yes", false, "do it")
 	return c
 }
