@@ -76,12 +76,13 @@ func (r *reporter) start(c *Cell) {
 	}
 }
 
-// send waits for more reports and sends all of them.
+// send waits for more reports and sends all of them, also when the cell is closed
+// meanwhile: a program whose read has failed mostly ends at once.
 func (r *reporter) send(c *Cell) {
 	pause(c.life, reportEvery)
 	request := &pb.ReportShardsRequest{Session: uint64(c.session.current())}
 	request.Reports, request.Devices = r.take()
-	ctx, cancel := context.WithTimeout(c.life, reportEvery)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.life), reportEvery)
 	defer cancel()
 	_ = c.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
 		_, err := m.ReportShards(ctx, request)
