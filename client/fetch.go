@@ -161,6 +161,9 @@ func (f *fetcher) run(ctx context.Context, pieces []readPiece, avoid bool) (arou
 		if avoid {
 			piece.Down = f.v.cell.shards.pace.down(s)
 		}
+		if f.v.salvaged {
+			piece.Down |= f.v.cell.places.down(s)
+		}
 		if piece.Down != 0 {
 			around = true
 			f.recheck(s.id)

@@ -18,6 +18,8 @@ type OpenOptions struct {
 	Force bool
 	// Class is the QoS class of this handle's I/O; "" is the volume's default.
 	Class string
+
+	salvage *Salvage // not nil: a log that can't be listed to its end is read as far as it can
 }
 
 // Open opens a volume, or a snapshot of one for reading (volume@snapshot). A writer whose predecessor did not close recovers the
@@ -56,7 +58,7 @@ func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 	return v, nil
 }
 
-func (c *Cell) openReader(ctx context.Context, n layout.VolumeName, _ OpenOptions) (*Volume, error) {
+func (c *Cell) openReader(ctx context.Context, n layout.VolumeName, o OpenOptions) (*Volume, error) {
 	r, err := c.view(ctx, n)
 	if err != nil {
 		return nil, err
@@ -70,7 +72,12 @@ func (c *Cell) openReader(ctx context.Context, n layout.VolumeName, _ OpenOption
 		}
 	}
 	v := c.newVolume(r.Volume)
-	return v, v.follow(ctx, n, r)
+	err = v.follow(ctx, n, r)
+	hung := errs.KindOf(err) == errs.Deadline && ctx.Err() == nil // a server's silence, not the caller's hurry
+	if o.salvage != nil && (hung || beyondParity(err)) {
+		err = o.salvage.loadPrefix(ctx, v, r)
+	}
+	return v, err
 }
 
 // recoverElsewhere recovers a volume under a session of its own, which takes

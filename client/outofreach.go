@@ -23,8 +23,12 @@ type awaiting struct {
 	end   func()
 }
 
-// more waits before the servers are asked again; false: not any longer.
+// more waits before the servers are asked again; false: not any longer. A salvage has
+// given them up.
 func (w *awaiting) more(ctx context.Context, v *Volume, why error) bool {
+	if v.salvaged {
+		return false
+	}
 	if w.end == nil {
 		w.until, w.next = time.Now().Add(outOfReach), reachPause
 		w.end = v.cell.waits.begin("read "+v.name, why.Error())

@@ -33,6 +33,7 @@ type Volume struct {
 	mapGone bool        // guarded by mu: the account forgot it for ever
 
 	frozen   *frozen       // the snapshot that the handle reads, nil for a volume
+	salvaged bool          // it is read by a Salvage
 	w        *writer       // nil when read-only
 	closed   atomic.Bool   // Close began
 	ended    chan struct{} // closed when Close is done

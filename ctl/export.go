@@ -1,9 +1,11 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"io"
 	"time"
 
@@ -15,10 +17,10 @@ import (
 
 // exportOptions say what is copied out.
 type exportOptions struct {
-	offset, bytes size
-	all           bool // to the volume's end
-	force         bool
-	class         string
+	offset, bytes  size
+	all            bool // to the volume's end
+	force, salvage bool
+	class          string
 }
 
 func (a *app) volumeExport() *cobra.Command {
@@ -26,12 +28,17 @@ func (a *app) volumeExport() *cobra.Command {
 	c := &cobra.Command{
 		Use: "export NAME FILE", Short: "copy a volume out, to a file or standard output (-)", Args: exactArgs(2),
 		Long: `Copy a volume, or a range of it, to a file, a device or standard output (-).
-A file appears under its name when it is complete. What was never written becomes holes in it.`,
-		Example: "  strake volume export train train.img\n  strake volume export train - --bytes 1GiB | tar x",
+A file appears under its name when it is complete. What was never written becomes holes in it.
+
+--salvage keeps what is left of a volume that has lost more shards than parity covers. What
+can't be read becomes zeros and is listed, by its offset in the volume. Where a part of the log
+can't be read, the copy is the volume as it was before that part. A copy that lacks anything is
+kept, and the exit code is 1.`,
+		Example: "  strake volume export train train.img\n  strake volume export train - --bytes 1GiB | tar x\n  strake volume export train rest.img --salvage",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.all = !cmd.Flags().Changed("bytes")
 			return a.withVolume(cmd.Context(), "export", args[0], func(ctx context.Context, cell *client.Cell) error {
-				vol, err := cell.Open(ctx, args[0], client.OpenOptions{Class: o.class})
+				vol, cut, err := openExport(ctx, cell, args[0], o)
 				if err != nil {
 					return err
 				}
@@ -40,13 +47,16 @@ A file appears under its name when it is complete. What was never written become
 				if err != nil {
 					return errs.Wrap(err, "export %s", args[0])
 				}
-				return a.exported(r, args[1])
+				r.Cut = cut
+				r.Complete = r.none()
+				return cmp.Or(a.exported(r, args[1]), r.failure(args[0]))
 			})
 		},
 	}
 	c.Flags().Var(&o.offset, "offset", "where in the volume to begin")
 	c.Flags().Var(&o.bytes, "bytes", "how much (default: to the volume's end)")
 	c.Flags().BoolVar(&o.force, "force", false, "overwrite an existing file")
+	c.Flags().BoolVar(&o.salvage, "salvage", false, "go on past what can't be read, and list it")
 	c.Flags().StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
 	return a.metered(c)
 }
@@ -58,12 +68,14 @@ func (a *app) exported(r copied, path string) error {
 	}
 	if !a.json() {
 		r.text(a.err, "exported")
+	} else if !r.Complete {
+		return json.NewEncoder(a.err).Encode(r)
 	}
 	return nil
 }
 
 // export copies a range of a volume to a file.
-func (a *app) export(ctx context.Context, vol *client.Volume, path string, o exportOptions) (copied, error) {
+func (a *app) export(ctx context.Context, vol exportable, path string, o exportOptions) (copied, error) {
 	at, n := int64(o.offset), int64(o.bytes)
 	if o.all {
 		n = max(0, vol.Size()-at)
@@ -78,7 +90,9 @@ func (a *app) export(ctx context.Context, vol *client.Volume, path string, o exp
 	}
 	bar := a.newProgress("exporting", n)
 	begun, sum := time.Now(), sha256.New()
-	err = readAhead(ctx, vol, at, n, func(p []byte) error {
+	var lacks gaps
+	err = readAhead(ctx, vol, at, n, func(p []byte, unreadable []client.Span) error {
+		lacks.add(unreadable)
 		sum.Write(p)
 		bar.add(int64(len(p)))
 		_, err := out.Write(p)
@@ -92,5 +106,5 @@ func (a *app) export(ctx context.Context, vol *client.Volume, path string, o exp
 		out.Abort()
 	}
 	return copied{Volume: vol.Name(), Bytes: n, SHA256: hex.EncodeToString(sum.Sum(nil)),
-		Seconds: time.Since(begun).Seconds(), Degraded: vol.Stats().DegradedReads, Complete: err == nil}, err
+		Seconds: time.Since(begun).Seconds(), Degraded: vol.Stats().DegradedReads, gaps: lacks}, err
 }

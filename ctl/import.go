@@ -24,7 +24,8 @@ type copied struct {
 	Seconds  float64 `json:"seconds"`
 	Flushed  int64   `json:"flushed_bytes,omitempty"`
 	Degraded uint64  `json:"degraded_reads"`
-	Complete bool    `json:"complete"` // false: it was told to stop before the source ended
+	Complete bool    `json:"complete"` // false: it was told to stop before the source ended, or has gaps
+	gaps
 }
 
 func (c copied) text(w io.Writer, verb string) {
@@ -33,6 +34,7 @@ func (c copied) text(w io.Writer, verb string) {
 	if c.Degraded > 0 {
 		fmt.Fprintf(w, "reads decoded from other shards, as one was slow or away: %d\n", c.Degraded)
 	}
+	c.list(w)
 }
 
 // importOptions say where the bytes go.

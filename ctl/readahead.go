@@ -8,15 +8,16 @@ import (
 
 // piece is one read under way.
 type piece struct {
-	buf  []byte
-	done chan error
+	buf        []byte
+	unreadable []client.Span // set before done is
+	done       chan error
 }
 
 // readAhead reads [at, at+n) with several reads under way and hands the pieces
 // to f in order.
-func readAhead(ctx context.Context, vol *client.Volume, at, n int64, f func([]byte) error) error {
+func readAhead(ctx context.Context, vol exportable, at, n int64, f func([]byte, []client.Span) error) error {
 	ctx, cancel := context.WithCancel(ctx)
-	var under []piece
+	var under []*piece
 	defer func() {
 		cancel()
 		for _, p := range under {
@@ -38,7 +39,7 @@ func readAhead(ctx context.Context, vol *client.Volume, at, n int64, f func([]by
 		if err := <-first.done; err != nil {
 			return err
 		}
-		if err := f(first.buf); err != nil {
+		if err := f(first.buf, first.unreadable); err != nil {
 			return err
 		}
 		free = append(free, first.buf[:cap(first.buf)])
@@ -46,10 +47,11 @@ func readAhead(ctx context.Context, vol *client.Volume, at, n int64, f func([]by
 	return nil
 }
 
-func startRead(ctx context.Context, vol *client.Volume, buf []byte, off int64) piece {
-	p := piece{buf, make(chan error, 1)}
+func startRead(ctx context.Context, vol exportable, buf []byte, off int64) *piece {
+	p := &piece{buf: buf, done: make(chan error, 1)}
 	go func() {
-		_, err := vol.ReadAtContext(ctx, p.buf, off)
+		var err error
+		p.unreadable, err = vol.Read(ctx, p.buf, off)
 		p.done <- err
 	}()
 	return p

@@ -1,0 +1,185 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"strake/client/internal/extent"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// Salvage reads what is left of a volume that has lost more shards than parity covers.
+// It neither asks servers that the cell knows to be down nor waits for any. Safe for
+// concurrent use.
+type Salvage struct {
+	v *Volume
+	// Cut is nil unless a part of the log can't be listed. Nobody knows then which blocks
+	// that part wrote, and the volume is read as it was at this seq.
+	Cut *uint64
+}
+
+// Span is a range of a volume's bytes.
+type Span struct {
+	Offset int64 `json:"offset"`
+	Bytes  int64 `json:"bytes"`
+}
+
+// Salvage opens what is left of a volume or a snapshot, to be read in a class; "" is
+// the volume's. Errors: Open's.
+func (c *Cell) Salvage(ctx context.Context, name, class string) (*Salvage, error) {
+	s := &Salvage{}
+	v, err := c.Open(ctx, name, OpenOptions{Class: class, salvage: s})
+	if err != nil {
+		return nil, err
+	}
+	s.v, v.salvaged = v, true
+	return s, nil
+}
+
+// loadPrefix builds the map of the log up to the first segment that can't be listed.
+func (s *Salvage) loadPrefix(ctx context.Context, v *Volume, r *pb.OpenVolumeReply) error {
+	unlisted := func(p *pb.Segment) bool {
+		_, err := v.cell.headerLists(ctx, layout.Seq(r.GetRoot().GetCovers()), []*pb.Segment{p})
+		return err != nil
+	}
+	r.Segments = slices.DeleteFunc(r.Segments, unlisted)
+	for _, a := range r.Ancestors {
+		a.Segments = slices.DeleteFunc(a.Segments, unlisted)
+	}
+	l, err := v.build(ctx, r)
+	if err = cmp.Or(err, ctx.Err()); err != nil {
+		return err
+	}
+	v.install(l.tree)
+	cut := uint64(l.tree.Applied())
+	s.Cut = &cut
+	return nil
+}
+
+// Name is the volume's name.
+func (s *Salvage) Name() string { return s.v.Name() }
+
+// Size is the volume's size in bytes.
+func (s *Salvage) Size() int64 { return s.v.Size() }
+
+// Stats are the figures of its reads.
+func (s *Salvage) Stats() VolumeStats { return s.v.Stats() }
+
+// Close ends the handle.
+func (s *Salvage) Close() error { return s.v.Close() }
+
+// Read fills p from off, of any alignment. What can't be read is zeros in p, and is
+// listed, ascending; all other bytes are right. Errors: ErrOutOfRange, ErrDeadline, and
+// those of the metadata service.
+func (s *Salvage) Read(ctx context.Context, p []byte, off int64) (unreadable []Span, err error) {
+	op, end := "salvage "+s.v.name, off+int64(len(p))
+	if off < 0 || off > s.Size()-int64(len(p)) {
+		return nil, errs.New(errs.OutOfRange, op, "%d bytes at %d of %d", len(p), off, s.Size())
+	}
+	if len(p) == 0 {
+		return nil, nil
+	}
+	head := off % layout.BlockSize
+	whole := layout.Range{Start: layout.BlockNumber(off / layout.BlockSize), Count: layout.Blocks(head + int64(len(p)))}
+	sv := sieve{v: s.v, whole: whole, buf: make([]byte, whole.Count.Bytes())}
+	if err := sv.fill(ctx); err != nil {
+		return nil, errs.Wrap(err, "%s: %d bytes at %d", op, len(p), off)
+	}
+	copy(p, sv.buf[head:])
+	for _, r := range sv.lost {
+		from, to := max(off, int64(blockBytes(r.Start))), min(end, int64(blockBytes(r.End())))
+		clear(p[from-off : to-off])
+		unreadable = append(unreadable, Span{from, to - from})
+	}
+	return unreadable, nil
+}
+
+// sieve parts the blocks of a range that can be read from those that can't.
+type sieve struct {
+	v     *Volume
+	whole layout.Range
+	buf   []byte
+	lost  []layout.Range // ascending once it is filled; buf holds anything there
+}
+
+// fill looks the range up, as far as the map's pages are left, and reads what they name.
+func (s *sieve) fill(ctx context.Context) error {
+	var found []extent.Extent
+	err := s.sift(s.whole, func(r layout.Range) error {
+		list, err := s.v.extents(ctx, r)
+		found = append(found, list...)
+		return err
+	})
+	for _, e := range found {
+		if err == nil && !e.Zero {
+			err = s.read(ctx, e)
+		}
+	}
+	slices.SortFunc(s.lost, func(a, b layout.Range) int { return cmp.Compare(a.Start, b.Start) })
+	return cmp.Or(err, ctx.Err())
+}
+
+// read reads an extent unit by unit: one whose shard is left needs no other.
+func (s *sieve) read(ctx context.Context, e extent.Extent) error {
+	_, err := s.v.cell.places.segment(ctx, e.Place.Segment) // not to know where it lies is no loss
+	try := func(r layout.Range) error {
+		part := e.Part(layout.BlockCount(r.Start-e.Start), r.Count)
+		return s.v.fetch(ctx, vec{s.buf}, []readPiece{{part, blockBytes(r.Start - s.whole.Start)}})
+	}
+	unit := e.Place.Shape.UnitBlocks()
+	for i := layout.BlockCount(0); i < e.Count && err == nil; {
+		n := min(e.Count-i, unit-(layout.BlockCount(e.Place.Index)+i)%unit)
+		err = s.sift(e.Part(i, n).Range, try)
+		i += n
+	}
+	return err
+}
+
+// sift tries a range, and ever smaller parts of one that fails. One that fails at both
+// ends is given up whole: else a lost shard would cost two reads for each of its blocks.
+func (s *sieve) sift(r layout.Range, try func(layout.Range) error) error {
+	if r.Count == 0 {
+		return nil
+	}
+	if err := try(r); !beyondParity(err) {
+		return err
+	}
+	if r.Count == 1 {
+		s.lost = append(s.lost, r)
+		return nil
+	}
+	part := func(from, to layout.BlockNumber) error {
+		return s.sift(layout.Range{Start: from, Count: layout.BlockCount(to - from)}, try)
+	}
+	before, middle := len(s.lost), r.Start+layout.BlockNumber(r.Count/2)
+	if err := cmp.Or(part(r.Start, r.Start+1), part(r.End()-1, r.End())); err != nil {
+		return err
+	}
+	if len(s.lost) == before+2 {
+		s.lost = append(s.lost[:before], r)
+		return nil
+	}
+	return cmp.Or(part(r.Start+1, middle), part(middle, r.End()-1))
+}
+
+// beyondParity tells whether a read or a list failed for want of shards.
+func beyondParity(err error) bool {
+	switch errs.KindOf(err) {
+	case errs.Unavailable, errs.Corrupt, errs.NotHere, errs.StaleGeneration:
+		return true
+	}
+	return false
+}
+
+// down gives the shards of a segment whose servers the metadata service calls down.
+func (p *placements) down(s *segment) (shards layout.Mask) {
+	for i, at := range s.shards {
+		if a, known := p.address(at.server); known && !a.up {
+			shards = shards.With(layout.ShardIndex(i))
+		}
+	}
+	return shards
+}

@@ -1,0 +1,86 @@
+package ctl
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	"strake/client"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// exportable is what an export reads: all of a volume, or what is left of it.
+type exportable interface {
+	Name() string
+	Size() int64
+	Stats() client.VolumeStats
+	Read(ctx context.Context, p []byte, off int64) (unreadable []client.Span, err error)
+	Close() error
+}
+
+// openExport opens a volume to be copied out; cut is that of client.Salvage.
+func openExport(ctx context.Context, cell *client.Cell, name string, o exportOptions) (_ exportable, cut *uint64, err error) {
+	if !o.salvage {
+		vol, err := cell.Open(ctx, name, client.OpenOptions{Class: o.class})
+		return entire{vol}, nil, err
+	}
+	s, err := cell.Salvage(ctx, name, o.class)
+	if err != nil {
+		return nil, nil, err
+	}
+	return s, s.Cut, nil
+}
+
+// entire is a volume of which every byte is wanted.
+type entire struct{ *client.Volume }
+
+// Read gives all bytes or an error.
+func (v entire) Read(ctx context.Context, p []byte, off int64) ([]client.Span, error) {
+	_, err := v.ReadAtContext(ctx, p, off)
+	return nil, err
+}
+
+// gaps is what a salvaged copy lacks.
+type gaps struct {
+	Unreadable []client.Span `json:"unreadable,omitempty"` // ascending, each as long as can be
+	Cut        *uint64       `json:"as_of_seq,omitempty"`  // later writes are missing, wherever they went
+}
+
+// add takes ranges behind those that it has.
+func (g *gaps) add(list []client.Span) {
+	for _, s := range list {
+		if n := len(g.Unreadable) - 1; n >= 0 && g.Unreadable[n].Offset+g.Unreadable[n].Bytes == s.Offset {
+			g.Unreadable[n].Bytes += s.Bytes
+		} else {
+			g.Unreadable = append(g.Unreadable, s)
+		}
+	}
+}
+
+func (g *gaps) none() bool { return len(g.Unreadable) == 0 && g.Cut == nil }
+
+func (g *gaps) list(w io.Writer) {
+	for _, s := range g.Unreadable {
+		fmt.Fprintf(w, "unreadable: %d bytes at %d\n", s.Bytes, s.Offset)
+	}
+}
+
+// failure keeps a copy with gaps from passing for a success.
+func (g *gaps) failure(name string) error {
+	if g.none() {
+		return nil
+	}
+	var bytes int64
+	for _, s := range g.Unreadable {
+		bytes += s.Bytes
+	}
+	text := "the copy is written"
+	if g.Cut != nil {
+		text += fmt.Sprintf(", without any write after seq %d, from where on the log can't be read", *g.Cut)
+	}
+	if bytes > 0 {
+		text += fmt.Sprintf(", with zeros for %s in %s that can't be read", sizeText(uint64(bytes)), layout.CountText(len(g.Unreadable), "range", "ranges"))
+	}
+	return errs.New(errs.Unavailable, "export "+name, "%s", text).WithHint("`strake status` tells what could bring the rest back")
+}
