@@ -21,7 +21,7 @@ type RecoverOptions struct {
 // Recovered is the outcome of a recovery by hand.
 type Recovered struct {
 	Volume string `json:"volume"`
-	// Cut is the log's last seq: all up to there stands and is readable.
+	// Cut is the log's last seq: all up to there stands, and is readable unless Lost says otherwise.
 	Cut uint64 `json:"cut"`
 	// Blocked says why it can't be decided without loss; empty when it can.
 	Blocked string `json:"blocked,omitempty"`
@@ -30,6 +30,9 @@ type Recovered struct {
 	LostStripes uint64 `json:"lost_stripes"`
 	LostBytes   uint64 `json:"lost_bytes"`
 	LastLost    uint64 `json:"last_lost_seq,omitempty"`
+	// Lost and LostHint are those of VolumeInfo: no recovery brings sealed segments back.
+	Lost     string `json:"lost,omitempty"`
+	LostHint string `json:"lost_hint,omitempty"`
 	// Done says that the decision is recorded, for ever.
 	Done bool `json:"done"`
 }
@@ -41,6 +44,7 @@ type Recovered struct {
 // it; ErrUndecided and ErrUnavailable, which name the servers that must come back
 // (with AcceptLoss too, where what an earlier recovery decided is out of reach);
 // ErrInvalidArgument when more would be lost than was accepted, which names the seq.
+// ErrUnavailable also when the log is whole and sealed segments are lost.
 func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions) (Recovered, error) {
 	op := "recover volume " + name
 	n, err := parseName(op, name)
@@ -56,6 +60,14 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 	defer own.Close()
 	r, err := own.recoverByHand(ctx, n, o)
 	r.Volume = n.String()
+	if err != nil {
+		return r, errs.Wrap(err, "%s", op)
+	}
+	v, err := c.Volume(ctx, name)
+	r.Lost, r.LostHint = v.Lost, v.LostHint
+	if r.Lost != "" && r.Blocked == "" {
+		return r, errs.New(errs.Unavailable, op, "its log stands up to seq %d, but %s, which no recovery mends", r.Cut, r.Lost).WithHint("%s", r.LostHint)
+	}
 	return r, errs.Wrap(err, "%s", op)
 }
 

@@ -30,7 +30,7 @@ type VolumeInfo struct {
 	K             int       `json:"k"`
 	M             int       `json:"m"`
 	Class         string    `json:"class"`
-	State         string    `json:"state"` // idle, open, recovering, undecided, removed
+	State         string    `json:"state"` // idle, lost (idle, with lost segments), open, recovering, undecided, removed
 	Holder        string    `json:"holder,omitempty"`
 	Epoch         uint64    `json:"epoch"`
 	Segments      uint64    `json:"segments"`
@@ -40,6 +40,8 @@ type VolumeInfo struct {
 	MapRoot       uint64    `json:"map_root"`
 	Undecided     string    `json:"undecided,omitempty"` // the servers and shards that block its recovery, and why
 	Blocked       string    `json:"blocked,omitempty"`   // for how long acknowledgements have been blocked, by which server, and why; Volume alone tells
+	Lost          string    `json:"lost,omitempty"`      // how many segments that it needs have lost more shards than parity covers
+	LostHint      string    `json:"lost_hint,omitempty"` // what to do about them
 	Losses        []Loss    `json:"accepted_losses,omitempty"`
 	RemovedAt     time.Time `json:"removed_at,omitzero"`
 	Snapshots     uint64    `json:"snapshots"`       // tags and automatic ones among them
@@ -277,6 +279,7 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 		K: int(v.GetGeometry().GetK()), M: int(v.GetGeometry().GetM()), Class: className(v),
 		State: v.State, Holder: v.Holder, Epoch: v.Epoch, Segments: v.Segments, Unsealed: v.Unsealed,
 		StoredBytes: v.StoredBytes, ReservedBytes: v.ReservedBytes, MapRoot: v.RootNumber, Undecided: v.Undecided, Blocked: v.Blocked,
+		Lost: v.Lost, LostHint: v.LostHint,
 	}
 	for _, l := range v.Losses {
 		info.Losses = append(info.Losses, Loss{l.Epoch, l.Cut, l.By, time.Unix(int64(l.AtUnix), 0).UTC()})

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc"
 
 	"strake/internal/errs"
 	"strake/proto/pb"
@@ -68,22 +69,37 @@ const (
 // ErrNotFound; ErrNoSpace, Frozen or Conflict when data would be endangered, with
 // the volumes.
 func (c *Cell) ChangeServer(ctx context.Context, server uint64, change DeviceChange) ([]uint64, error) {
-	return c.changeDevices(ctx, &pb.ChangeDevicesRequest{Server: server}, change)
+	return c.changeDevices(ctx, pb.MetaClient.ChangeDevices, &pb.ChangeDevicesRequest{Server: server}, change)
 }
 
 // ChangeDevice changes one device. Errors as ChangeServer's.
 func (c *Cell) ChangeDevice(ctx context.Context, device uint64, change DeviceChange) error {
-	_, err := c.changeDevices(ctx, &pb.ChangeDevicesRequest{Devices: []uint64{device}}, change)
+	_, err := c.changeDevices(ctx, pb.MetaClient.ChangeDevices, &pb.ChangeDevicesRequest{Devices: []uint64{device}}, change)
 	return err
 }
 
-func (c *Cell) changeDevices(ctx context.Context, r *pb.ChangeDevicesRequest, change DeviceChange) ([]uint64, error) {
+// MayChangeServer refuses what ChangeServer would refuse for the data's sake, and changes nothing.
+func (c *Cell) MayChangeServer(ctx context.Context, server uint64, change DeviceChange) error {
+	_, err := c.changeDevices(ctx, pb.MetaClient.MayChangeDevices, &pb.ChangeDevicesRequest{Server: server}, change)
+	return err
+}
+
+// MayChangeDevice is MayChangeServer for one device.
+func (c *Cell) MayChangeDevice(ctx context.Context, device uint64, change DeviceChange) error {
+	_, err := c.changeDevices(ctx, pb.MetaClient.MayChangeDevices, &pb.ChangeDevicesRequest{Devices: []uint64{device}}, change)
+	return err
+}
+
+// devicesCall makes a change of devices, or only judges it.
+type devicesCall func(pb.MetaClient, context.Context, *pb.ChangeDevicesRequest, ...grpc.CallOption) (*pb.ChangeDevicesReply, error)
+
+func (c *Cell) changeDevices(ctx context.Context, do devicesCall, r *pb.ChangeDevicesRequest, change DeviceChange) ([]uint64, error) {
 	if change == RemoveAtRisk {
 		r.AtRisk, change = true, RemoveDevices
 	}
 	r.Command, r.Change = newCommand(), pb.ChangeDevicesRequest_Change(change)
 	reply, err := call(ctx, c, "change devices", func(ctx context.Context, m pb.MetaClient) (*pb.ChangeDevicesReply, error) {
-		return m.ChangeDevices(ctx, r)
+		return do(m, ctx, r)
 	})
 	return reply.GetDevices(), err
 }
@@ -93,6 +109,14 @@ func (c *Cell) changeDevices(ctx context.Context, r *pb.ChangeDevicesRequest, ch
 func (c *Cell) RemoveServer(ctx context.Context, server uint64) error {
 	_, err := call(ctx, c, "remove server", func(ctx context.Context, m pb.MetaClient) (*pb.RemoveServerReply, error) {
 		return m.RemoveServer(ctx, &pb.RemoveServerRequest{Server: server})
+	})
+	return err
+}
+
+// MayRemoveServer refuses a known server as RemoveServer would, and changes nothing.
+func (c *Cell) MayRemoveServer(ctx context.Context, server uint64) error {
+	_, err := call(ctx, c, "remove server", func(ctx context.Context, m pb.MetaClient) (*pb.RemoveServerReply, error) {
+		return m.MayRemoveServer(ctx, &pb.RemoveServerRequest{Server: server})
 	})
 	return err
 }

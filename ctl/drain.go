@@ -72,6 +72,9 @@ func (a *app) serverRemove() *cobra.Command {
 				return err
 			}
 			if !yes {
+				if err := cell.MayRemoveServer(ctx, id); err != nil {
+					return err
+				}
 				return errs.New(errs.InvalidArgument, "remove server "+strconv.FormatUint(id, 10), "%s with %s would be forgotten; it could come back as a new server only", s.Address, layout.CountText(len(s.Devices), "device", "devices")).
 					WithHint("add --yes to forget it")
 			}
@@ -128,8 +131,11 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 				continue
 			}
 			if !yes {
+				if err := cell.MayChangeDevice(ctx, id, change); err != nil {
+					return err
+				}
 				return errs.New(errs.InvalidArgument, op, "%s in %s of server %d would be given up for ever and made again from the other shards", sizeText(d.UsedBytes), d.Path, s.ID).
-					WithHint("add --yes; `strake server drain %d` empties it first, with no loss of redundancy", s.ID)
+					WithHint("add --yes%s", orDrain(ctx, cell, &s, &d))
 			}
 			if err := cell.ChangeDevice(ctx, id, change); err != nil {
 				return err
@@ -140,4 +146,12 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 		}
 	}
 	return errs.New(errs.NotFound, op, "it is not known").WithHint("`strake server ls` lists devices")
+}
+
+// orDrain advises a drain where the device can be read and the cell would take one.
+func orDrain(ctx context.Context, cell *client.Cell, s *client.ServerInfo, d *client.DeviceInfo) string {
+	if d.State != "up" && d.State != "limping" || cell.MayChangeServer(ctx, s.ID, client.DrainDevices) != nil {
+		return ""
+	}
+	return fmt.Sprintf("; `strake server drain %d` empties it first, with no loss of redundancy", s.ID)
 }

@@ -127,7 +127,7 @@ const maxLeased = 64
 func leased(ctx context.Context, cell *client.Cell, class string) (list []client.Explanation, err error) {
 	volumes, err := cell.Volumes(ctx, "", false)
 	for _, v := range volumes {
-		if v.Class != class || v.State == "idle" || v.State == "removed" || len(list) == maxLeased {
+		if v.Class != class || v.State == "idle" || v.State == "lost" || v.State == "removed" || len(list) == maxLeased {
 			continue
 		}
 		one, err := cell.ExplainVolume(ctx, v.Name)

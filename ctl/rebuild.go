@@ -46,7 +46,7 @@ func rebuildText(w io.Writer, r *client.RebuildInfo) {
 		fmt.Fprintf(w, "\nnot given up for %v: %s\n", time.Duration(r.RebuildAfterMs)*time.Millisecond, strings.Join(r.Waiting, "; "))
 	}
 	if r.Lacking > 0 {
-		fmt.Fprintf(w, "\n! %s fewer than k shards at hand: bring the missing servers back\n", layout.CountText(r.Lacking, "segment has", "segments have"))
+		fmt.Fprintf(w, "\n! %s fewer than k shards at hand: `strake status` tells what to do\n", layout.CountText(r.Lacking, "segment has", "segments have"))
 	}
 	if r.Homeless > 0 {
 		fmt.Fprintf(w, "\n! for shards of %s no device is left: add servers or devices\n", layout.CountText(r.Homeless, "segment", "segments"))

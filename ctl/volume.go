@@ -173,6 +173,14 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 		{"reserved", sizeText(v.ReservedBytes) + " by unsealed segments"},
 		{"map root", strconv.FormatUint(v.MapRoot, 10)},
 	})
+	lostLines(w, v.Lost, v.LostHint)
+}
+
+// lostLines tells of a volume's lost segments, if it has any.
+func lostLines(w io.Writer, lost, hint string) {
+	if lost != "" {
+		fmt.Fprintf(w, "\n! %s\n    try: %s\n", lost, hint)
+	}
 }
 
 // liveText tells what is live, as far as the map was written.

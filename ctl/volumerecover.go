@@ -23,7 +23,10 @@ When that can't be decided, because more servers are out of reach than the parit
 covers, it says which. They may come back: then nothing is lost. Only when they are
 lost for ever, --accept-loss-after SEQ gives up what can't be decided: the volume's log
 ends where it stands, at SEQ or later, and stays readable up to there. Without --yes it
-tells what would be lost. The cell keeps on record who accepted the loss.`,
+tells what would be lost. The cell keeps on record who accepted the loss.
+
+Recovery decides where the log ends. It can't mend sealed segments that have lost more
+shards than parity covers; it tells of them, and of what is left to do.`,
 		Example: "  strake volume recover train\n  strake volume recover train --accept-loss-after 1234\n  strake volume recover train --accept-loss-after 1234 --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o := client.RecoverOptions{AcceptLoss: cmd.Flags().Changed("accept-loss-after"), LossAfter: uint64(max(after, 0)), Commit: yes}
@@ -42,6 +45,9 @@ tells what would be lost. The cell keeps on record who accepted the loss.`,
 
 func (a *app) recoverVolume(ctx context.Context, cell *client.Cell, name string, o client.RecoverOptions) error {
 	r, err := cell.RecoverVolume(ctx, name, o)
+	if err != nil && r.Done {
+		return err // nothing is left to accept
+	}
 	if err != nil {
 		return recoverHint(err, name, o)
 	}
@@ -55,6 +61,7 @@ func (a *app) recoverVolume(ctx context.Context, cell *client.Cell, name string,
 			return
 		}
 		fmt.Fprintf(w, "%s ends at seq %d now; lost: %s\n", r.Volume, r.Cut, lossText(r))
+		lostLines(w, r.Lost, r.LostHint)
 	})
 }
 

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -39,6 +40,19 @@ func (s *Server) ChangeDevices(ctx context.Context, r *pb.ChangeDevicesRequest) 
 		reply.Devices = append(reply.Devices, uint64(id))
 	}
 	return reply, nil
+}
+
+// MayChangeDevices implements pb.MetaServer.
+func (s *Server) MayChangeDevices(ctx context.Context, r *pb.ChangeDevicesRequest) (*pb.ChangeDevicesReply, error) {
+	view, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ids, err := devicesIn(view, r)
+	if err == nil {
+		_, err = s.judgedChange(view, r, ids)
+	}
+	return &pb.ChangeDevicesReply{}, err
 }
 
 // judgedChange gives the command for what is asked, unless it would endanger data.
@@ -136,5 +150,23 @@ func heldUpBy(view *state.View) string {
 
 // RemoveServer implements pb.MetaServer.
 func (s *Server) RemoveServer(ctx context.Context, r *pb.RemoveServerRequest) (*pb.RemoveServerReply, error) {
+	if _, err := s.MayRemoveServer(ctx, r); err != nil {
+		return nil, err
+	}
 	return &pb.RemoveServerReply{}, s.do(ctx, state.RemoveServer{Server: serverID(r.GetServer())})
+}
+
+// MayRemoveServer implements pb.MetaServer. To the state's advice it adds what only the
+// leader knows. Of a server that is not known, RemoveServer alone tells.
+func (s *Server) MayRemoveServer(ctx context.Context, r *pb.RemoveServerRequest) (*pb.RemoveServerReply, error) {
+	view, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	srv, _ := view.Server(serverID(r.GetServer()))
+	if err = view.MayForget(&srv); err == nil {
+		return &pb.RemoveServerReply{}, nil
+	}
+	hint := cmp.Or(s.lossOn(view, srv.Devices), s.beforeDrain(view, srv.Devices)+errs.HintOf(err))
+	return nil, errs.As(err, errs.Busy, "").(*errs.Error).WithHint("%s", hint)
 }

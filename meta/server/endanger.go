@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -37,19 +38,19 @@ func (s *Server) mayRemove(view *state.View, ids []deviceID, atRisk bool) error 
 		return after > int(seg.Geometry.M)
 	})
 	if len(lost) > 0 {
-		return errs.New(errs.Conflict, op, "data of %s would be lost", names(lost)).
-			WithHint("bring the servers back that are down, wait for the rebuild (strake rebuild status), or drain the devices instead")
+		hint := cmp.Or(s.lossOn(view, ids), "bring back what is down, or wait for the rebuild (strake rebuild status)")
+		return errs.New(errs.Conflict, op, "data of %s would be lost", names(lost)).WithHint("%s", hint)
 	}
 	if atRisk {
 		return nil
 	}
-	const hint = "empty the device first (strake server drain), or take the risk: --at-risk"
+	hint := s.beforeDrain(view, ids) + "empty the device (strake server drain), or take the risk: --at-risk"
 	bare := volumesOn(view, ids, func(seg *state.Segment) bool {
 		before, after := s.missing(view, seg, ids)
 		return after > before && after == int(seg.Geometry.M)
 	})
 	if len(bare) > 0 {
-		return errs.New(errs.Conflict, op, "%s could lose no more shard until those on the device are made again", names(bare)).WithHint(hint)
+		return errs.New(errs.Conflict, op, "%s could lose no more shard until those on the device are made again", names(bare)).WithHint("%s", hint)
 	}
 	left := s.without(view, ids)
 	homeless := volumesOn(view, ids, func(seg *state.Segment) bool {
@@ -57,9 +58,29 @@ func (s *Server) mayRemove(view *state.View, ids []deviceID, atRisk bool) error 
 		return after > before && seg.Geometry.Shards() > left.places
 	})
 	if len(homeless) > 0 {
-		return errs.New(errs.Conflict, op, "%s would be left to take shards, too few to make those of %s again", left.what(), names(homeless)).WithHint(hint)
+		return errs.New(errs.Conflict, op, "%s would be left to take shards, too few to make those of %s again", left.what(), names(homeless)).WithHint("%s", hint)
 	}
 	return nil
+}
+
+// beforeDrain begins the advice to drain devices with what it takes, if the drain would
+// be refused now.
+func (s *Server) beforeDrain(view *state.View, ids []deviceID) string {
+	if err := s.mayDrain(view, ids); err != nil {
+		return errs.HintOf(err) + "; "
+	}
+	return ""
+}
+
+// lossOn tells of the cell's loss if the devices have a part in it: no rebuild and no
+// drain empties them then.
+func (s *Server) lossOn(view *state.View, ids []deviceID) string {
+	for _, seg := range view.Lost(s.alive.present).All() {
+		if slices.ContainsFunc(seg.Placements, func(p state.Placement) bool { return slices.Contains(ids, p.Device) }) {
+			return s.cellLoss(view)
+		}
+	}
+	return ""
 }
 
 // missing counts a segment's shards that can't be read now, and those that can't
@@ -151,13 +172,16 @@ func volumesOn(view *state.View, ids []deviceID, matters func(*state.Segment) bo
 }
 
 // names shortens a list of volumes.
-func names(list []string) string {
+func names(list []string) string { return listed("volume", list) }
+
+// listed shortens a list of things of a kind.
+func listed(noun string, list []string) string {
 	const most = 5
 	if len(list) == 1 {
-		return "volume " + list[0]
+		return noun + " " + list[0]
 	}
 	if more := len(list) - most; more > 0 {
-		return fmt.Sprintf("volumes %s and %d more", strings.Join(list[:most], ", "), more)
+		return fmt.Sprintf("%ss %s and %d more", noun, strings.Join(list[:most], ", "), more)
 	}
-	return "volumes " + strings.Join(list, ", ")
+	return noun + "s " + strings.Join(list, ", ")
 }

@@ -25,11 +25,12 @@ func (s *Server) ExplainVolume(ctx context.Context, r *pb.ExplainVolumeRequest) 
 	}
 	e := &explanation{view: view, up: s.alive.up, v: &v, name: layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String()}
 	reply := &pb.ExplainVolumeReply{Volume: volumeOut(view, &v)}
+	s.tellLoss(view, view.Lost(s.alive.present), &v, reply.Volume)
 	if w, ok := s.blocked.of(v.ID, time.Now()); ok {
 		reply.Blocked = e.blocked(w)
 	}
 	e.recovery()
-	e.segments()
+	e.segments(reply.Volume)
 	e.servers()
 	e.writer()
 	e.losses()
@@ -78,8 +79,9 @@ func (e *explanation) recovery() {
 	}
 }
 
-// segments counts those that miss shards, and on which servers.
-func (e *explanation) segments() {
+// segments counts those that miss shards, and on which servers. The lost ones are those
+// of the volume's description, which knows what a clone has inherited.
+func (e *explanation) segments(told *pb.Volume) {
 	var degraded, risk, lost, looked int
 	missing := map[serverID]int{}
 	for after, more := layout.SegmentID(0), true; more && looked < maxExplained; {
@@ -102,8 +104,8 @@ func (e *explanation) segments() {
 			}
 		}
 	}
-	if lost > 0 {
-		e.wrong("bring the servers below back, with their devices", "%s lost more shards than parity covers", layout.CountText(lost, "segment has", "segments have"))
+	if told.Lost != "" {
+		e.wrong(told.LostHint, "%s", told.Lost)
 	}
 	if risk > 0 {
 		e.wrong("strake rebuild status", "%s can lose no more shard", layout.CountText(risk, "segment", "segments"))
@@ -111,7 +113,7 @@ func (e *explanation) segments() {
 	if degraded > 0 {
 		e.wrong("strake rebuild status", "%s a shard", layout.CountText(degraded, "segment misses", "segments miss"))
 	}
-	if lost+risk+degraded == 0 {
+	if lost+risk+degraded == 0 && told.Lost == "" {
 		e.well("all its segments have all their shards")
 	}
 	for _, srv := range e.view.Servers() {

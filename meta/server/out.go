@@ -173,6 +173,9 @@ func (s *Server) serverOut(view *state.View, srv *state.Server) *pb.Server {
 		if d.State == state.DeviceDraining {
 			drainOut(view, id, dev)
 		}
+		if out.State == "down" && (d.State == state.DeviceUp || d.State == state.DeviceLimping) {
+			dev.State = "down" // the record has what its server said last
+		}
 		dev.OtherBytes, dev.Capacity = said.other, s.qos.capacityOf(id)
 		out.Devices = append(out.Devices, dev)
 	}

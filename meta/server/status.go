@@ -67,7 +67,7 @@ func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
 		}
 	}
 	if r.SegmentsLost > 0 {
-		add("%s lost more shards than parity covers; bring the missing servers back", layout.CountText(r.SegmentsLost, "segment has", "segments have"))
+		add("%s", s.cellLoss(view))
 	}
 	if r.SegmentsAtRisk > 0 {
 		add("%s can lose no more shard", layout.CountText(r.SegmentsAtRisk, "segment", "segments"))

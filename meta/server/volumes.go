@@ -60,6 +60,7 @@ func (s *Server) GetVolume(ctx context.Context, r *pb.GetVolumeRequest) (*pb.Get
 	}
 	if r.GetId() == 0 { // it reads all of its segments; programs ask by id
 		out.SnapshotBytes = view.HeldBySnapshots(&v)
+		s.tellLoss(view, view.Lost(s.alive.present), &v, out)
 	}
 	return &pb.GetVolumeReply{Volume: out}, nil
 }
@@ -76,8 +77,10 @@ func (s *Server) ListVolumes(ctx context.Context, r *pb.ListVolumesRequest) (*pb
 	}
 	page, more := list(r.GetTenant(), r.GetAfter(), pageOf(r.GetMost()))
 	reply := &pb.ListVolumesReply{More: more}
+	lost := view.Lost(s.alive.present)
 	for i := range page {
 		reply.Volumes = append(reply.Volumes, volumeOut(view, &page[i]))
+		s.tellLoss(view, lost, &page[i], reply.Volumes[i])
 	}
 	return reply, nil
 }

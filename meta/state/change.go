@@ -92,13 +92,8 @@ func (c RemoveServer) apply(t *tables, r *Result) error {
 		}
 		return errs.New(errs.NotFound, op, "server %d is not known", c.Server).WithHint("`strake server ls` lists them")
 	}
-	if s.Up {
-		return errs.New(errs.Busy, op, "server %d at %s is up", s.ID, s.DataAddress).WithHint("%s, and remove it once `strake server ls` says down", t.beforeRemoval(s.Devices))
-	}
-	for _, id := range s.Devices {
-		if t.byDevice.owns(uint64(id)) {
-			return t.holdsShards(op, id)
-		}
+	if err := t.mayForget(s); err != nil {
+		return err
 	}
 	for _, id := range slices.Clone(s.Devices) {
 		d, _ := t.devices.Delete(id)
@@ -107,6 +102,22 @@ func (c RemoveServer) apply(t *tables, r *Result) error {
 	t.servers.Delete(s.ID)
 	t.serverByUUID.Delete(string(s.UUID[:]))
 	r.emit(ServerForgotten{s.ID})
+	return nil
+}
+
+// MayForget refuses what RemoveServer would refuse of a server that is known.
+func (v *View) MayForget(s *Server) error { return v.t.mayForget(s) }
+
+func (t *tables) mayForget(s *Server) error {
+	const op = "remove server"
+	if s.Up {
+		return errs.New(errs.Busy, op, "server %d at %s is up", s.ID, s.DataAddress).WithHint("%s, and remove it once `strake server ls` says down", t.beforeRemoval(s.Devices))
+	}
+	for _, id := range s.Devices {
+		if t.byDevice.owns(uint64(id)) {
+			return t.holdsShards(op, id)
+		}
+	}
 	return nil
 }
 

@@ -1,6 +1,13 @@
 package state
 
-import "strake/internal/layout"
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+
+	"strake/internal/layout"
+)
 
 // Counts are cell-wide figures.
 type Counts struct {
@@ -48,6 +55,22 @@ type Health struct {
 // servers that are not up by the predicate, on devices that are down or dead,
 // and those marked lost. It takes the time of the segments on such devices.
 func (v *View) Health(up func(layout.ServerID) bool) Health {
+	var h Health
+	for s, n := range v.degraded(up) { // sums only: the order does not matter
+		h.Degraded++
+		switch m := s.Geometry.M; {
+		case n == m:
+			h.AtRisk++
+		case n > m:
+			h.Lost++
+		}
+	}
+	return h
+}
+
+// degraded gives the segments that somebody needs and that miss shards, with how many,
+// in no order. A clone, or a volume that was rolled back, needs those of a purged record.
+func (v *View) degraded(up func(layout.ServerID) bool) iter.Seq2[*Segment, uint8] {
 	missing := make(map[layout.SegmentID]uint8)
 	v.t.devices.Scan(func(id layout.DeviceID, d *Device) bool {
 		if d.State != DeviceDown && d.State != DeviceDead && up(d.Server) {
@@ -66,19 +89,69 @@ func (v *View) Health(up func(layout.ServerID) bool) Health {
 		}
 		return true
 	})
-	var h Health
-	for id, n := range missing { // sums only: the order does not matter
-		s := v.t.segment(id)
-		if vol, _ := v.t.volumes.Get(s.Volume); s.State == Dropped || vol.Purged {
-			continue
-		}
-		h.Degraded++
-		switch m := s.Geometry.M; {
-		case n == m:
-			h.AtRisk++
-		case n > m:
-			h.Lost++
+	return func(yield func(*Segment, uint8) bool) {
+		for id, n := range missing {
+			if s := v.t.segment(id); v.Needed(s) && !yield(s, n) {
+				return
+			}
 		}
 	}
-	return h
+}
+
+// LostSegments are those that Health counts as lost.
+type LostSegments struct {
+	view *View
+	by   map[layout.VolumeID][]*Segment // by the record that wrote them, ascending
+}
+
+// Lost finds the segments that miss more than m shards, in the time of Health.
+func (v *View) Lost(up func(layout.ServerID) bool) LostSegments {
+	l := LostSegments{v, map[layout.VolumeID][]*Segment{}}
+	for s, n := range v.degraded(up) {
+		if n > s.Geometry.M {
+			l.by[s.Volume] = append(l.by[s.Volume], s)
+		}
+	}
+	for _, list := range l.by {
+		slices.SortFunc(list, func(a, b *Segment) int { return cmp.Compare(a.ID, b.ID) })
+	}
+	return l
+}
+
+// All lists them.
+func (l LostSegments) All() (list []*Segment) {
+	for _, id := range slices.Sorted(maps.Keys(l.by)) {
+		list = append(list, l.by[id]...)
+	}
+	return list
+}
+
+// Of lists those of a volume and its snapshots, and those of what it is a clone of.
+func (l LostSegments) Of(vol *Volume) (list []*Segment) {
+	if len(l.by) == 0 {
+		return nil
+	}
+	t, own := l.view.t, l.view.records(vol)
+	for _, id := range own {
+		list = append(list, l.by[id]...)
+	}
+	for f, ok := t.frozen.Get(vol.Origin); ok; f, ok = t.frozen.Get(t.volume(f.Volume).Origin) {
+		for _, s := range l.by[f.Volume] {
+			if !slices.Contains(own, s.Volume) && f.needs(s) {
+				list = append(list, s)
+			}
+		}
+	}
+	return list
+}
+
+// Volumes lists the volumes that have any, removed ones too.
+func (l LostSegments) Volumes() (list []Volume) {
+	l.view.t.volumes.Scan(func(_ layout.VolumeID, v *Volume) bool {
+		if !v.Purged && len(l.Of(v)) > 0 {
+			list = append(list, *v)
+		}
+		return true
+	})
+	return list
 }

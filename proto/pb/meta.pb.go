@@ -2416,7 +2416,7 @@ type Volume struct {
 	RootNumber     uint64                 `protobuf:"varint,13,opt,name=root_number,json=rootNumber,proto3" json:"root_number,omitempty"`
 	Covers         uint64                 `protobuf:"varint,14,opt,name=covers,proto3" json:"covers,omitempty"`
 	Unsealed       uint64                 `protobuf:"varint,15,opt,name=unsealed,proto3" json:"unsealed,omitempty"`                                  // segments
-	State          string                 `protobuf:"bytes,16,opt,name=state,proto3" json:"state,omitempty"`                                         // idle, open, recovering, undecided, removed
+	State          string                 `protobuf:"bytes,16,opt,name=state,proto3" json:"state,omitempty"`                                         // idle, lost (idle, with lost segments), open, recovering, undecided, removed
 	Undecided      string                 `protobuf:"bytes,17,opt,name=undecided,proto3" json:"undecided,omitempty"`                                 // the blocking server, shard and reason
 	RemovedAtUnix  uint64                 `protobuf:"varint,18,opt,name=removed_at_unix,json=removedAtUnix,proto3" json:"removed_at_unix,omitempty"` // for display only; no decision uses it
 	Losses         []*Loss                `protobuf:"bytes,19,rep,name=losses,proto3" json:"losses,omitempty"`                                       // that people accepted, oldest first
@@ -2434,6 +2434,8 @@ type Volume struct {
 	OutlivedSeq    uint64                 `protobuf:"varint,33,opt,name=outlived_seq,json=outlivedSeq,proto3" json:"outlived_seq,omitempty"`          // of the newest snapshot that was removed as the oldest of this branch, as far as known; GetVolume alone tells
 	Blocked        string                 `protobuf:"bytes,32,opt,name=blocked,proto3" json:"blocked,omitempty"`                                      // for how long its acknowledgements have been blocked, by which server, and why; GetVolume alone tells
 	FormerIds      []uint64               `protobuf:"varint,34,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"`         // before rollbacks; chunk servers know what was written then by these
+	Lost           string                 `protobuf:"bytes,35,opt,name=lost,proto3" json:"lost,omitempty"`                                            // how many of the segments that it needs miss more than m shards; told by name and in lists
+	LostHint       string                 `protobuf:"bytes,36,opt,name=lost_hint,json=lostHint,proto3" json:"lost_hint,omitempty"`                    // what to do about them
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -2697,6 +2699,20 @@ func (x *Volume) GetFormerIds() []uint64 {
 		return x.FormerIds
 	}
 	return nil
+}
+
+func (x *Volume) GetLost() string {
+	if x != nil {
+		return x.Lost
+	}
+	return ""
+}
+
+func (x *Volume) GetLostHint() string {
+	if x != nil {
+		return x.LostHint
+	}
+	return ""
 }
 
 type Loss struct {
@@ -9521,7 +9537,7 @@ const file_meta_proto_rawDesc = "" +
 	"\amembers\x18\x03 \x03(\tR\amembers\"/\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\"\x13\n" +
-	"\x11CloseSessionReply\"\xfe\a\n" +
+	"\x11CloseSessionReply\"\xaf\b\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -9565,7 +9581,9 @@ const file_meta_proto_rawDesc = "" +
 	"\foutlived_seq\x18! \x01(\x04R\voutlivedSeq\x12\x18\n" +
 	"\ablocked\x18  \x01(\tR\ablocked\x12\x1d\n" +
 	"\n" +
-	"former_ids\x18\" \x03(\x04R\tformerIds\"m\n" +
+	"former_ids\x18\" \x03(\x04R\tformerIds\x12\x12\n" +
+	"\x04lost\x18# \x01(\tR\x04lost\x12\x1b\n" +
+	"\tlost_hint\x18$ \x01(\tR\blostHint\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
@@ -10066,7 +10084,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04stop\x18\x03 \x01(\bR\x04stop\"?\n" +
 	"\x12FlattenVolumeReply\x12)\n" +
-	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume2\xe9 \n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume2\x8e\"\n" +
 	"\x04Meta\x124\n" +
 	"\x04Peek\x12\x16.strake.v1.PeekRequest\x1a\x14.strake.v1.PeekReply\x12:\n" +
 	"\x06Status\x12\x18.strake.v1.StatusRequest\x1a\x16.strake.v1.StatusReply\x12C\n" +
@@ -10114,7 +10132,9 @@ const file_meta_proto_rawDesc = "" +
 	"\rRebuildStatus\x12\x1f.strake.v1.RebuildStatusRequest\x1a\x1d.strake.v1.RebuildStatusReply\x12C\n" +
 	"\tRebalance\x12\x1b.strake.v1.RebalanceRequest\x1a\x19.strake.v1.RebalanceReply\x12O\n" +
 	"\rChangeDevices\x12\x1f.strake.v1.ChangeDevicesRequest\x1a\x1d.strake.v1.ChangeDevicesReply\x12L\n" +
-	"\fRemoveServer\x12\x1e.strake.v1.RemoveServerRequest\x1a\x1c.strake.v1.RemoveServerReply\x12F\n" +
+	"\fRemoveServer\x12\x1e.strake.v1.RemoveServerRequest\x1a\x1c.strake.v1.RemoveServerReply\x12R\n" +
+	"\x10MayChangeDevices\x12\x1f.strake.v1.ChangeDevicesRequest\x1a\x1d.strake.v1.ChangeDevicesReply\x12O\n" +
+	"\x0fMayRemoveServer\x12\x1e.strake.v1.RemoveServerRequest\x1a\x1c.strake.v1.RemoveServerReply\x12F\n" +
 	"\n" +
 	"ListEvents\x12\x1c.strake.v1.ListEventsRequest\x1a\x1a.strake.v1.ListEventsReply\x12I\n" +
 	"\vListClasses\x12\x1d.strake.v1.ListClassesRequest\x1a\x1b.strake.v1.ListClassesReply\x12@\n" +
@@ -10424,74 +10444,78 @@ var file_meta_proto_depIdxs = []int32{
 	113, // 132: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
 	116, // 133: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
 	118, // 134: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	120, // 135: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	123, // 136: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	125, // 137: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	127, // 138: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	130, // 139: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	132, // 140: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	134, // 141: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	136, // 142: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	103, // 143: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	107, // 144: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	109, // 145: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 146: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	6,   // 147: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	9,   // 148: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	11,  // 149: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	15,  // 150: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	18,  // 151: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	26,  // 152: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	28,  // 153: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	31,  // 154: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	33,  // 155: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	37,  // 156: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	39,  // 157: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	41,  // 158: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	43,  // 159: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	45,  // 160: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	47,  // 161: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	50,  // 162: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	52,  // 163: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	54,  // 164: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	56,  // 165: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	58,  // 166: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	60,  // 167: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	62,  // 168: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	64,  // 169: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	66,  // 170: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	139, // 171: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	68,  // 172: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	70,  // 173: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	77,  // 174: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	80,  // 175: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	82,  // 176: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	84,  // 177: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	86,  // 178: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	88,  // 179: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	90,  // 180: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	92,  // 181: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	94,  // 182: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	96,  // 183: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	100, // 184: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	102, // 185: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	112, // 186: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	114, // 187: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	117, // 188: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	119, // 189: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	121, // 190: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	124, // 191: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	126, // 192: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	128, // 193: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	131, // 194: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	133, // 195: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	135, // 196: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	137, // 197: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	104, // 198: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	108, // 199: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	110, // 200: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	146, // [146:201] is the sub-list for method output_type
-	91,  // [91:146] is the sub-list for method input_type
+	116, // 135: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	118, // 136: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	120, // 137: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	123, // 138: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	125, // 139: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	127, // 140: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	130, // 141: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	132, // 142: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	134, // 143: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	136, // 144: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	103, // 145: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	107, // 146: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	109, // 147: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 148: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	6,   // 149: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	9,   // 150: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	11,  // 151: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	15,  // 152: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	18,  // 153: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	26,  // 154: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	28,  // 155: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	31,  // 156: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	33,  // 157: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	37,  // 158: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	39,  // 159: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	41,  // 160: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	43,  // 161: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	45,  // 162: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	47,  // 163: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	50,  // 164: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	52,  // 165: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	54,  // 166: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	56,  // 167: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	58,  // 168: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	60,  // 169: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	62,  // 170: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	64,  // 171: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	66,  // 172: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	139, // 173: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	68,  // 174: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	70,  // 175: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	77,  // 176: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	80,  // 177: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	82,  // 178: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	84,  // 179: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	86,  // 180: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	88,  // 181: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	90,  // 182: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	92,  // 183: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	94,  // 184: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	96,  // 185: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	100, // 186: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	102, // 187: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	112, // 188: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	114, // 189: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	117, // 190: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	119, // 191: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	117, // 192: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	119, // 193: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	121, // 194: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	124, // 195: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	126, // 196: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	128, // 197: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	131, // 198: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	133, // 199: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	135, // 200: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	137, // 201: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	104, // 202: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	108, // 203: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	110, // 204: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	148, // [148:205] is the sub-list for method output_type
+	91,  // [91:148] is the sub-list for method input_type
 	91,  // [91:91] is the sub-list for extension type_name
 	91,  // [91:91] is the sub-list for extension extendee
 	0,   // [0:91] is the sub-list for field type_name

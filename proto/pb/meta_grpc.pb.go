@@ -67,6 +67,8 @@ const (
 	Meta_Rebalance_FullMethodName        = "/strake.v1.Meta/Rebalance"
 	Meta_ChangeDevices_FullMethodName    = "/strake.v1.Meta/ChangeDevices"
 	Meta_RemoveServer_FullMethodName     = "/strake.v1.Meta/RemoveServer"
+	Meta_MayChangeDevices_FullMethodName = "/strake.v1.Meta/MayChangeDevices"
+	Meta_MayRemoveServer_FullMethodName  = "/strake.v1.Meta/MayRemoveServer"
 	Meta_ListEvents_FullMethodName       = "/strake.v1.Meta/ListEvents"
 	Meta_ListClasses_FullMethodName      = "/strake.v1.Meta/ListClasses"
 	Meta_SetClass_FullMethodName         = "/strake.v1.Meta/SetClass"
@@ -162,6 +164,10 @@ type MetaClient interface {
 	ChangeDevices(ctx context.Context, in *ChangeDevicesRequest, opts ...grpc.CallOption) (*ChangeDevicesReply, error)
 	// RemoveServer forgets a server that is down and holds nothing.
 	RemoveServer(ctx context.Context, in *RemoveServerRequest, opts ...grpc.CallOption) (*RemoveServerReply, error)
+	// MayChangeDevices and MayRemoveServer refuse as those do, and change nothing. They are
+	// calls of their own: a server that did not know a field for it would do the deed.
+	MayChangeDevices(ctx context.Context, in *ChangeDevicesRequest, opts ...grpc.CallOption) (*ChangeDevicesReply, error)
+	MayRemoveServer(ctx context.Context, in *RemoveServerRequest, opts ...grpc.CallOption) (*RemoveServerReply, error)
 	// ListEvents gives what happened lately, as the leader saw it.
 	ListEvents(ctx context.Context, in *ListEventsRequest, opts ...grpc.CallOption) (*ListEventsReply, error)
 	ListClasses(ctx context.Context, in *ListClassesRequest, opts ...grpc.CallOption) (*ListClassesReply, error)
@@ -632,6 +638,26 @@ func (c *metaClient) RemoveServer(ctx context.Context, in *RemoveServerRequest, 
 	return out, nil
 }
 
+func (c *metaClient) MayChangeDevices(ctx context.Context, in *ChangeDevicesRequest, opts ...grpc.CallOption) (*ChangeDevicesReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ChangeDevicesReply)
+	err := c.cc.Invoke(ctx, Meta_MayChangeDevices_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *metaClient) MayRemoveServer(ctx context.Context, in *RemoveServerRequest, opts ...grpc.CallOption) (*RemoveServerReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveServerReply)
+	err := c.cc.Invoke(ctx, Meta_MayRemoveServer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *metaClient) ListEvents(ctx context.Context, in *ListEventsRequest, opts ...grpc.CallOption) (*ListEventsReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ListEventsReply)
@@ -833,6 +859,10 @@ type MetaServer interface {
 	ChangeDevices(context.Context, *ChangeDevicesRequest) (*ChangeDevicesReply, error)
 	// RemoveServer forgets a server that is down and holds nothing.
 	RemoveServer(context.Context, *RemoveServerRequest) (*RemoveServerReply, error)
+	// MayChangeDevices and MayRemoveServer refuse as those do, and change nothing. They are
+	// calls of their own: a server that did not know a field for it would do the deed.
+	MayChangeDevices(context.Context, *ChangeDevicesRequest) (*ChangeDevicesReply, error)
+	MayRemoveServer(context.Context, *RemoveServerRequest) (*RemoveServerReply, error)
 	// ListEvents gives what happened lately, as the leader saw it.
 	ListEvents(context.Context, *ListEventsRequest) (*ListEventsReply, error)
 	ListClasses(context.Context, *ListClassesRequest) (*ListClassesReply, error)
@@ -994,6 +1024,12 @@ func (UnimplementedMetaServer) ChangeDevices(context.Context, *ChangeDevicesRequ
 }
 func (UnimplementedMetaServer) RemoveServer(context.Context, *RemoveServerRequest) (*RemoveServerReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveServer not implemented")
+}
+func (UnimplementedMetaServer) MayChangeDevices(context.Context, *ChangeDevicesRequest) (*ChangeDevicesReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method MayChangeDevices not implemented")
+}
+func (UnimplementedMetaServer) MayRemoveServer(context.Context, *RemoveServerRequest) (*RemoveServerReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method MayRemoveServer not implemented")
 }
 func (UnimplementedMetaServer) ListEvents(context.Context, *ListEventsRequest) (*ListEventsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListEvents not implemented")
@@ -1841,6 +1877,42 @@ func _Meta_RemoveServer_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Meta_MayChangeDevices_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ChangeDevicesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MetaServer).MayChangeDevices(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Meta_MayChangeDevices_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MetaServer).MayChangeDevices(ctx, req.(*ChangeDevicesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Meta_MayRemoveServer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveServerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MetaServer).MayRemoveServer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Meta_MayRemoveServer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MetaServer).MayRemoveServer(ctx, req.(*RemoveServerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Meta_ListEvents_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ListEventsRequest)
 	if err := dec(in); err != nil {
@@ -2214,6 +2286,14 @@ var Meta_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveServer",
 			Handler:    _Meta_RemoveServer_Handler,
+		},
+		{
+			MethodName: "MayChangeDevices",
+			Handler:    _Meta_MayChangeDevices_Handler,
+		},
+		{
+			MethodName: "MayRemoveServer",
+			Handler:    _Meta_MayRemoveServer_Handler,
 		},
 		{
 			MethodName: "ListEvents",
