@@ -194,7 +194,8 @@ func (c *Cell) Close() error {
 // Abandon lets go of everything at once, as a crash of the process would:
 // nothing is flushed, no lease is released, and the session is left to expire.
 // Writes that were not flushed may be lost. For who must not wait, and for
-// tests of what recovery makes of it.
+// tests of what recovery makes of it. Only reports of bad shards are still sent, for up
+// to a second.
 func (c *Cell) Abandon() {
 	open, first := c.shut()
 	if !first {
