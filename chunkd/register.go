@@ -80,7 +80,8 @@ func (s *Server) findCell(ctx context.Context) (cell layout.CellID, err error) {
 }
 
 // register records address, devices and incarnations at the metadata leader, and
-// takes over the ids that it gives. Error: errRenumbered.
+// takes over the ids that it gives. An older leader lists after them the devices that
+// the server once had. Error: errRenumbered.
 func (s *Server) register(ctx context.Context) error {
 	req := &pb.RegisterServerRequest{Cell: uint64(s.identity.cell), Uuid: s.identity.server[:], DataAddress: s.dataAddress,
 		ControlAddress: s.controlAddress, Domain: s.cfg.Domain, Version: s.cfg.Version, Devices: s.report()}
@@ -92,12 +93,12 @@ func (s *Server) register(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if layout.CellID(reply.Cell) != s.identity.cell || len(reply.Devices) != len(s.devices) {
+	if layout.CellID(reply.Cell) != s.identity.cell || len(reply.Devices) < len(s.devices) {
 		return errs.New(errs.WrongCell, "register", "cell %x answered with %d devices, this server has %d of cell %x",
 			reply.Cell, len(reply.Devices), len(s.devices), uint64(s.identity.cell))
 	}
 	sameID := func(a, b *pb.Device) bool { return a.Id == b.Id }
-	if s.id != 0 && (s.id != layout.ServerID(reply.Server) || !slices.EqualFunc(req.Devices, reply.Devices, sameID)) {
+	if s.id != 0 && (s.id != layout.ServerID(reply.Server) || !slices.EqualFunc(req.Devices, reply.Devices[:len(req.Devices)], sameID)) {
 		return errRenumbered
 	}
 	s.id = layout.ServerID(reply.Server)

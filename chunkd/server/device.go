@@ -111,7 +111,12 @@ func newDevices(list []Device, fifo bool, y *yield.Yielder) *devices {
 	}
 	ds.where = map[frame.ShardRef]*device{}
 	for _, d := range ds.all {
-		d.Store.Each(func(s store.Stat) bool { ds.where[s.Ref] = d; return true })
+		d.Store.Each(func(s store.Stat) bool {
+			if ds.where[s.Ref] == nil || s.State == store.StateFinalized { // another may hold what a rebuild left
+				ds.where[s.Ref] = d
+			}
+			return true
+		})
 	}
 	return ds
 }
@@ -137,14 +142,19 @@ func (ds *devices) find(ref frame.ShardRef) (*device, error) {
 	return d, d.err()
 }
 
-// nearest is find for a shard that no device has in this generation.
+// nearest is find for a shard that the index does not name. That names one device, and
+// a second may have had the shard too.
 func (ds *devices) nearest(ref frame.ShardRef) *device {
+	near := ds.all[0]
 	for _, d := range ds.all {
-		if _, err := d.Store.Stat(ref); errs.KindOf(err) == errs.StaleGeneration {
+		switch _, err := d.Store.Stat(ref); errs.KindOf(err) {
+		case errs.OK:
 			return d
+		case errs.StaleGeneration:
+			near = d
 		}
 	}
-	return ds.all[0]
+	return near
 }
 
 // restraint tells what their limit does to such requests, of all devices together.

@@ -7,6 +7,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/proto/frame"
+	"strake/proto/stripe"
 )
 
 // TestAShardOnTwoDevicesIsServedByGeneration: while it moves, the old generation
@@ -35,4 +36,26 @@ func TestAShardOnTwoDevicesIsServedByGeneration(t *testing.T) {
 	read := frame.Request{Kind: frame.Read}
 	p.refused(errs.OK, read, readMeta(moved, frame.ReadRange{Length: 4096}), nil)
 	p.refused(errs.StaleGeneration, read, readMeta(old, frame.ReadRange{Length: 4096}), nil)
+}
+
+// TestWhatARebuildLeftOnAnotherDeviceHidesNoShard: its first try ended with that device.
+func TestWhatARebuildLeftOnAnotherDeviceHidesNoShard(t *testing.T) {
+	var stores []Store
+	for range 3 {
+		stores = append(stores, openStore(t, vfs.NewMem(vfs.MemOptions{})))
+		shard(t, stores[len(stores)-1], ref(9, 0), 4<<20)
+	}
+	if err := stores[1].Finalize(ref(9, 0), 0, stripe.ShardSeal{}); err != nil {
+		t.Fatal(err)
+	}
+	c := start(t, Limits{}, stores...)
+	for _, i := range []layout.DeviceID{1, 0, 2} {
+		if d, err := c.devices.find(ref(9, 0)); err != nil || d.ID != testDevice+i {
+			t.Fatalf("served by device %d, %v; want %d", d.ID, err, testDevice+i)
+		}
+		if err := stores[i].Delete(ref(9, 0)); err != nil {
+			t.Fatal(err)
+		}
+		c.Gone(ref(9, 0), testDevice+i)
+	}
 }

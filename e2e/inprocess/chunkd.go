@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"strake/chunkd"
@@ -20,10 +21,12 @@ const (
 	portTries = 10
 )
 
-// Chunkd is one chunk server with one device. Its addresses and disk stay over
-// restarts.
+// Chunkd is one chunk server with one device, as a rule. Its addresses and disk stay
+// over restarts.
 type Chunkd struct {
 	Disk *vfs.Mem // its device; another one after a cut of the power
+	// Disks are its devices in place of Disk, from its next start on. No crash touches them.
+	Disks []vfs.FS
 
 	cell          *Cell
 	number        int
@@ -62,6 +65,9 @@ func (s *Chunkd) start() error {
 		Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
 		Recoverer: s.cell.janitor, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
+	if s.Disks != nil {
+		cfg.Devices, cfg.FS = mounted(s.Disks)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	if s.cell.o.Direct {
@@ -97,6 +103,14 @@ func (s *Chunkd) open(string) (vfs.FS, error) {
 		return s.cell.o.Disk(s.number)
 	}
 	return s.Disk, nil
+}
+
+// mounted gives each disk a directory.
+func mounted(disks []vfs.FS) (dirs []string, open func(string) (vfs.FS, error)) {
+	for i := range disks {
+		dirs = append(dirs, fmt.Sprintf("disk-%d", i))
+	}
+	return dirs, func(dir string) (vfs.FS, error) { return disks[slices.Index(dirs, dir)], nil }
 }
 
 // stop stops the server in good order.

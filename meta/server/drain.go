@@ -120,6 +120,13 @@ func drained(view *state.View, srv *state.Server) (wished bool) {
 	return wished
 }
 
+// replaced tells whether a device was given up for ever and its shards have left it:
+// nothing remains to be done.
+func replaced(view *state.View, d *state.Device) bool {
+	left, _ := view.SegmentsOnDevice(d.ID, 0, 1)
+	return d.Wish == state.WishRemoved && len(left) == 0
+}
+
 // drainOut tells of a draining device that nothing is left on it, or nothing but open
 // segments, which no task moves.
 func drainOut(view *state.View, id deviceID, out *pb.Device) {

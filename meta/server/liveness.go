@@ -60,6 +60,15 @@ func (l *liveness) report(id serverID, devices []saying) {
 	}
 }
 
+// forget drops what was said of devices: their server's registration is newer.
+func (l *liveness) forget(devices []deviceID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, id := range devices {
+		delete(l.said, id)
+	}
+}
+
 // silent is how long a server has said nothing; one never heard in this term
 // has been silent for ever.
 func (l *liveness) silent(id serverID) time.Duration {

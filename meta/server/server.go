@@ -213,6 +213,8 @@ func (s *Server) Happened(at time.Time, events []state.Event) {
 				s.sessions.tell(e.Old, &pb.SessionEvent{Kind: pb.SessionEvent_LEASE_LOST, Volume: uint64(e.Volume)})
 			}
 		case state.ServerRegistered:
+			srv, _ := s.machine.View().Server(e.Server)
+			s.alive.forget(srv.Devices)
 			s.heard(e.Server, nil)
 		case state.ServerWentDown:
 			s.mustTell(e.Server)

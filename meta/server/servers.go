@@ -29,7 +29,7 @@ func (s *Server) RegisterServer(ctx context.Context, r *pb.RegisterServerRequest
 	}
 	view := s.machine.View()
 	reply := &pb.RegisterServerReply{Cell: uint64(result.Cell), Server: uint64(result.Server)}
-	for _, id := range result.Devices {
+	for _, id := range result.Devices[:len(cmd.Devices)] { // those that were left out follow
 		d, ok := view.Device(id)
 		if !ok {
 			return nil, errs.New(errs.Internal, "register server", "device %d is gone", id)
@@ -124,7 +124,7 @@ func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.Heart
 	if len(reply.Refused) > 0 {
 		return reply, nil
 	}
-	s.heard(srv.ID, updates)
+	s.heard(srv.ID, append(updates, leftOut(view, &srv, updates)...))
 	if !srv.Up {
 		s.wake()
 	}
@@ -132,6 +132,17 @@ func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.Heart
 	reply.Probe, reply.Members = s.suspected(&srv), s.memberAddresses()
 	s.qosHeartbeat(view, &srv, r, reply)
 	return reply, nil
+}
+
+// leftOut says for a heartbeat that the devices which it does not name are down. So
+// nothing lasts that was recorded late of the server's former life.
+func leftOut(view *state.View, srv *state.Server, named []saying) (list []saying) {
+	for _, id := range srv.Devices {
+		if d, _ := view.Device(id); !slices.ContainsFunc(named, func(u saying) bool { return u.Device == id }) {
+			list = append(list, saying{DeviceUpdate: state.DeviceUpdate{Device: id, State: state.DeviceDown, Total: d.Total, Used: d.Used, Reserved: d.Reserved}})
+		}
+	}
+	return list
 }
 
 // refuse turns a device's older life away.

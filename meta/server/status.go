@@ -97,7 +97,7 @@ func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
 			_, why := s.control.limps(&d)
 			add("device %d of server %d limps and gets no new segments: %s", d.ID, d.Server, why)
 		}
-		if d.State == state.DeviceDown || d.State == state.DeviceDead {
+		if d.State == state.DeviceDown || d.State == state.DeviceDead && !replaced(view, &d) {
 			add("device %d of server %d is %s", d.ID, d.Server, d.State)
 		}
 	}
