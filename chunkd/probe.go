@@ -65,6 +65,7 @@ func (p *prober) run(ctx context.Context) {
 		case <-p.asked:
 		}
 		p.begins(time.Now())
+		p.device.store.CheckDirectory()
 		if trial == nil {
 			var err error
 			if trial, err = p.device.store.NewTrial(probeFile, func() bool { return false }); err != nil {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -77,28 +78,45 @@ func (x *torture) holders() []*cluster.Process {
 	})
 }
 
-// repair damages every file of the damaged server, so that there is something to find,
-// and scrubs until nothing is found and no shard is lost.
+// repair damages or deletes every file of the damaged server, so that there is something to
+// find, and scrubs until nothing is found. That must hold after a restart too: a process
+// reads files that the next one can't open.
 func (x *torture) repair() {
 	v := x.c.Chunkds[damagedServer]
-	x.note("corrupt every shard file", v)
-	for _, path := range x.shardFiles() {
-		x.harmed(corrupt(path, x.r))
-	}
-	for range mostScrubs {
-		before := x.found()
-		x.await("a scrub begins", func(cell *client.Cell) error {
-			_, err := x.scrubs(cell, true)
-			return err
-		})
-		x.await("the scrub ends", x.scrubbed)
-		x.await("no shard is lost", x.whole)
-		n := x.found() - before
-		if x.t.Logf("a scrub found %d bad shards", n); n == 0 {
-			return
+	x.scrub() // the server has its files open then
+	x.note("corrupt or delete every shard file", v)
+	for i, path := range x.shardFiles() {
+		if i%2 == 0 {
+			x.harmed(os.Remove(path))
+		} else {
+			x.harmed(corrupt(path, x.r))
 		}
 	}
-	x.t.Fatalf("each of %d scrubs found bad shards", mostScrubs)
+	for n := 1; x.scrub() > 0; n++ {
+		if n == mostScrubs {
+			x.t.Fatalf("each of %d scrubs found bad shards", mostScrubs)
+		}
+	}
+	x.note("restart after the repair", v)
+	check(x.t, v.Kill())
+	check(x.t, v.Restart())
+	if n := x.scrub(); n > 0 {
+		x.t.Fatalf("%d bad shards were found only after a restart", n)
+	}
+}
+
+// scrub runs a cycle everywhere, waits until no shard is lost, and counts what was found.
+func (x *torture) scrub() uint64 {
+	before := x.found()
+	x.await("a scrub begins", func(cell *client.Cell) error {
+		_, err := x.scrubs(cell, true)
+		return err
+	})
+	x.await("the scrub ends", x.scrubbed)
+	x.await("no shard is lost", x.whole)
+	n := x.found() - before
+	x.t.Logf("a scrub found %d bad shards", n)
+	return n
 }
 
 // scrubs asks all servers, of which only the one that is lost for ever may be silent.

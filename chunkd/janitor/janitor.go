@@ -37,6 +37,9 @@ type Store interface {
 	List(ref frame.ShardRef, from layout.Seq, most int) (headers []byte, count int, next layout.Seq, err error)
 	Stat(ref frame.ShardRef) (store.Stat, error)
 	Each(visit func(store.Stat) bool)
+	CheckFile(ref frame.ShardRef) error
+	Reopen(ref frame.ShardRef) error
+	CheckDirectory()
 	MoveLog()
 	Err() error
 }

@@ -98,6 +98,9 @@ func (t *task) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := t.reopen(); err != nil {
+		return err
+	}
 	for part := range parts(list, recordBytes) {
 		if err := t.fill(ctx, part); err != nil {
 			return err

@@ -96,6 +96,7 @@ func (s *scrub) start(deep bool) {
 // that restarts often gets everywhere in time. A shard that another task works on,
 // or that the device was too busy for, is looked at again at the end.
 func (s *scrub) cycle(ctx context.Context) {
+	s.dev.Store.CheckDirectory()
 	s.dev.Store.MoveLog()
 	list := s.firstRound(ctx, s.dev.fromCursor(s.begin()))
 	wait := putOff
@@ -126,7 +127,7 @@ func (s *scrub) cycle(ctx context.Context) {
 // firstRound is a round that the cursor follows. It passes the first shard beforehand:
 // the last life may have ended in that one, and so might every other.
 func (s *scrub) firstRound(ctx context.Context, list []frame.ShardRef) (again []frame.ShardRef) {
-	if len(list) == 0 {
+	if len(list) == 0 || s.dev.Store.Err() != nil {
 		return nil
 	}
 	unkept := s.dev.setCursor(list[0].ShardKey)

@@ -105,6 +105,19 @@ func TestScrubFindsWrongBytes(t *testing.T) {
 	}
 }
 
+func TestASweepMissesADataFile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRow(t)
+		s, heard := r.scrubOf(0, &turns{quantum: 1 << 20})
+		r.must(r.disks[0].Remove("shards/" + format.ShardFileName(r.ref(0, 1).ShardKey, 1)))
+		time.Sleep(2 * firstSweep)
+		s.janitor.Close()
+		if want := []string{"corrupt 5/0.1 device 1 at 0"}; !slices.Equal(heard.said, want) {
+			t.Errorf("reported %v, want %v", heard.said, want)
+		}
+	})
+}
+
 func TestScrubReadsWhatIsDurableOfAnOpenShard(t *testing.T) {
 	r := newOpenRow(t, 0)
 	r.append(build.New(&r.coders), rowStripes+1) // not synced

@@ -39,6 +39,7 @@ func (j *Janitor) sweeps() {
 				if err := j.sweep(j.ctx, &j.cfg.Devices[i]); err != nil && j.ctx.Err() == nil {
 					j.log.Warn("leftovers not looked for", "device", j.cfg.Devices[i].ID, "err", err)
 				}
+				j.missed(j.ctx, &j.cfg.Devices[i], j.cfg.Devices[i].fileless())
 			})
 		}
 	}
@@ -94,15 +95,24 @@ func (j *Janitor) sweepPage(ctx context.Context, d *Device, refs []frame.ShardRe
 	if err == nil {
 		err = j.remove(d, claimed, reply.Abandoned, d.Store.Discard)
 	}
-	j.missed(ctx, d, reply.Missing)
+	j.missed(ctx, d, Lacking(d.Store, reply.Missing))
 	return err
 }
 
-// missed reports the shards that the state places on a device, and that it does not
-// have. It looks for them after the state named them: what a rebuild has made since
-// the sweep began is there.
-func (j *Janitor) missed(ctx context.Context, d *Device, list []*pb.ShardRef) {
-	reports := Lacking(d.Store, list)
+// fileless gives a report of each shard whose data file is gone. That takes no read, and
+// need not wait until a scrub comes round.
+func (d *Device) fileless() (reports []*pb.ShardReport) {
+	d.Store.Each(func(st store.Stat) bool {
+		if err := d.Store.CheckFile(st.Ref); errs.KindOf(err) == errs.Corrupt {
+			reports = append(reports, &pb.ShardReport{Shard: refOut(st.Ref, d.ID), Kind: uint32(errs.Corrupt), Detail: "sweep: " + err.Error()})
+		}
+		return true
+	})
+	return reports
+}
+
+// missed reports shards that a device should have, and does not.
+func (j *Janitor) missed(ctx context.Context, d *Device, reports []*pb.ShardReport) {
 	for _, r := range reports {
 		j.log.Warn("shard missed", "segment", r.Shard.Segment, "shard", r.Shard.Shard, "device", d.ID, "err", r.Detail)
 	}
@@ -114,7 +124,8 @@ func (j *Janitor) missed(ctx context.Context, d *Device, list []*pb.ShardRef) {
 }
 
 // Lacking gives a report of each shard that a store does not have, or has in another
-// generation only.
+// generation only. It looks after the state named them: what a rebuild has made since
+// the sweep began is there.
 func Lacking(s Store, list []*pb.ShardRef) (reports []*pb.ShardReport) {
 	for _, p := range list {
 		ref := frame.ShardRef{ShardKey: layout.ShardKey{Segment: layout.SegmentID(p.Segment), Shard: layout.ShardIndex(p.Shard)}, Generation: layout.Generation(p.Generation)}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/chunkd/store"
+	"strake/proto/frame"
 )
 
 // empty is a store without shards that tells when they are listed.
@@ -15,9 +16,11 @@ type empty struct {
 	listed func()
 }
 
-func (empty) MoveLog()                     {}
-func (e empty) Each(func(store.Stat) bool) { e.listed() }
-func (empty) Err() error                   { return nil }
+func (empty) CheckFile(frame.ShardRef) error { return nil }
+func (empty) CheckDirectory()                {}
+func (empty) MoveLog()                       {}
+func (e empty) Each(func(store.Stat) bool)   { e.listed() }
+func (empty) Err() error                     { return nil }
 
 func TestADiskThatHangsHoldsNoOthersSweepUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -30,8 +33,8 @@ func TestADiskThatHangsHoldsNoOthersSweepUp(t *testing.T) {
 		defer j.Close()
 		defer close(answers)
 		time.Sleep(150 * time.Minute)
-		if hung.Load() != 1 || sound.Load() != 3 {
-			t.Errorf("%d sweeps of the disk that hangs and %d of the other, want 1 and 3", hung.Load(), sound.Load())
+		if hung.Load() != 1 || sound.Load() != 3*2 { // a sweep lists twice
+			t.Errorf("%d listings of the disk that hangs and %d of the other, want 1 and 6", hung.Load(), sound.Load())
 		}
 	})
 }

@@ -20,7 +20,7 @@ const (
 // Verify holds every unit of a shard against its header. read reads the shard's
 // bytes from an offset on; units that lie next to each other are read together. n is
 // how many bytes were read, at where the first wrong one was found, or where those
-// begin that can't be read.
+// begin that can't be read. Right bytes count only in a file that a restart would find.
 func Verify(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf []byte) error) (n int64, at layout.ShardOffset, err error) {
 	v := verifier{shard: ref.Shard, read: read}
 	for next := layout.Seq(1); next != 0 && err == nil; {
@@ -32,6 +32,9 @@ func Verify(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf [
 	}
 	if err == nil {
 		at, err = v.check()
+	}
+	if err == nil {
+		return v.done, 0, st.CheckFile(ref)
 	}
 	return v.done, at, err
 }
@@ -90,6 +93,16 @@ func (v *verifier) check() (at layout.ShardOffset, err error) {
 		crcs = crcs[blocks:]
 	}
 	return at, nil
+}
+
+// reopen gives up a data file that has lost its name, unless too few others are there to
+// make it again: then it is what readers live on, and the proof fails.
+func (t *task) reopen() error {
+	err := t.Device.Store.CheckFile(t.ref())
+	if errs.KindOf(err) != errs.Corrupt || len(t.sources) < int(t.spec.Geometry.K) {
+		return nil
+	}
+	return t.Device.Store.Reopen(t.ref())
 }
 
 // proved reads the whole shard back, from the device where that can be: a write that was

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -55,7 +56,7 @@ func (g *gate) again(err error) bool {
 
 // told is what the caller is told of a mutation that failed.
 func (g *gate) told(err error) error {
-	if err == nil || g.kind != indexTraffic || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist) {
+	if err == nil || g.kind != indexTraffic || errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	_ = g.dev.fail(fmt.Errorf("index: %w", err))
@@ -118,7 +119,15 @@ func (g *gate) Remove(path string) error {
 			return err
 		}
 	}
-	return g.mutate(func() error { return g.fs.Remove(path) })
+	var absent error // the one mutation for which that is no failure of the device
+	err := g.mutate(func() error {
+		err := g.fs.Remove(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			absent, err = err, nil
+		}
+		return err
+	})
+	return cmp.Or(err, absent)
 }
 
 func (g *gate) Open(path string) (vfs.File, error)     { return g.open(path, g.fs.Open) }

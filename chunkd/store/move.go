@@ -140,7 +140,11 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 	if len(m.entries) == 0 {
 		return nil
 	}
-	file, err := s.files.acquire(fileName{m.sh.ref.ShardKey, m.sh.ref.Generation})
+	name := fileName{m.sh.ref.ShardKey, m.sh.ref.Generation}
+	if err := s.ensureFile(name); err != nil { // or one lost file would block the log of all shards
+		return err
+	}
+	file, err := s.files.acquire(name)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -198,6 +199,35 @@ func TestMissingDataFileIsCannotTell(t *testing.T) {
 	_, err := s.Fence(testRef(1), 6)
 	is(t, err, errs.Corrupt)
 	ok(t, s.Close())
+}
+
+func TestAMissingDataFileHoldsTheLogNotUp(t *testing.T) {
+	mem := newMem()
+	s := opened(t, formatted(t, mem))
+	ok(t, s.Create(testSpec(1)))
+	ok(t, s.Append(unitOf(1, 5, 1, 0, 16<<10)))
+	ok(t, s.Append(unitOf(1, 5, 2, 16<<10, 4096)))
+	synced(t, s, 1)
+	ok(t, mem.Remove(fileName{testRef(1).ShardKey, 1}.path()))
+	ok(t, mem.SyncDir(shardDir))
+	after := mem.Crash(rand.New(rand.NewPCG(1, 1)), 100)
+	_ = s.Close() // its disk is gone
+	s = opened(t, after)
+	_, err := s.Fence(testRef(1), 6)
+	is(t, err, errs.Corrupt)
+	ok(t, s.Close())
+}
+
+func TestAnIndexThatIsRemovedEndsTheDeviceAndNotTheProcess(t *testing.T) {
+	mem := newMem()
+	s := opened(t, formatted(t, mem))
+	names, err := mem.List(indexDir)
+	ok(t, err)
+	for _, name := range names {
+		ok(t, mem.Remove(indexDir+"/"+name))
+	}
+	ok(t, mem.Remove(indexDir))
+	is(t, s.Close(), errs.Unavailable)
 }
 
 func TestWipedIndexIsRefused(t *testing.T) {

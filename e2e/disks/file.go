@@ -102,6 +102,12 @@ func (r *remoteFile) Size() (int64, error) {
 	return a.N, nil
 }
 
+// Named implements vfs.File.
+func (r *remoteFile) Named() (bool, error) {
+	a, err := r.do(request{Call: callNamed})
+	return err == nil && a.Named, err
+}
+
 // Fd implements vfs.File: there is none.
 func (r *remoteFile) Fd() (uintptr, bool) { return 0, false }
 

@@ -142,6 +142,9 @@ func onFile(f vfs.File, q *request, a *reply) (err error) {
 		err = f.Truncate(q.N)
 	case callPunch:
 		err = f.PunchHole(q.Off, q.N)
+	case callNamed:
+		a.Named, err = f.Named()
+		return err
 	case callSize:
 		a.N, err = f.Size()
 		return err

@@ -35,6 +35,7 @@ const (
 	callTruncate
 	callPunch
 	callSize
+	callNamed
 	callClose // of a file or a lock
 )
 
@@ -62,6 +63,7 @@ type reply struct {
 	Data   []byte
 	Names  []string
 	Dir    bool
+	Named  bool
 	Usage  vfs.Usage
 	Err    *failure
 }

@@ -104,6 +104,14 @@ func (f *faultFile) Size() (int64, error) {
 	return f.below.Size()
 }
 
+// Named implements File.
+func (f *faultFile) Named() (bool, error) {
+	if err := f.fs.begin(OpStat, f.path); err != nil {
+		return false, err
+	}
+	return f.below.Named()
+}
+
 // Sector implements File. It is not counted.
 func (f *faultFile) Sector() int64 { return f.below.Sector() }
 

@@ -3,6 +3,7 @@ package vfs
 import (
 	"bytes"
 	"os"
+	"path"
 	"syscall"
 )
 
@@ -167,6 +168,16 @@ func (f *memFile) Size() (size int64, err error) {
 		return nil
 	})
 	return size, err
+}
+
+// Named implements File.
+func (f *memFile) Named() (named bool, err error) {
+	err = f.at("stat", func(*content) error {
+		n, err := f.m.find(path.Clean(f.name))
+		named = err == nil && n == f.n
+		return nil
+	})
+	return named, err
 }
 
 // Fd implements File: there is none.

@@ -147,6 +147,19 @@ func (o *osFile) Size() (int64, error) {
 	return info.Size(), nil
 }
 
+// Named implements File. It goes by the root's name, not by its descriptor.
+func (o *osFile) Named() (bool, error) {
+	own, err := o.f.Stat()
+	if err != nil {
+		return false, err
+	}
+	named, err := os.Stat(o.f.Name())
+	if errors.Is(err, os.ErrNotExist) {
+		return false, nil
+	}
+	return err == nil && os.SameFile(own, named), err
+}
+
 // Fd implements File.
 func (o *osFile) Fd() (uintptr, bool) { return o.f.Fd(), true }
 

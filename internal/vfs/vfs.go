@@ -104,6 +104,10 @@ type File interface {
 	PunchHole(off, n int64) error
 	// Size is the length in bytes.
 	Size() (int64, error)
+	// Named tells whether the path that the file was opened by still leads to it, for
+	// a process that starts now: not when it was removed, renamed or replaced, or the
+	// root was.
+	Named() (bool, error)
 	// Fd is the descriptor for sendfile and the like; ok is false when there is
 	// none (in memory, shaped or faulty): the caller then reads and copies.
 	Fd() (fd uintptr, ok bool)

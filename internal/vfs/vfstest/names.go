@@ -98,6 +98,21 @@ func testRename(t *testing.T, fsys vfs.FS) {
 	same(t, content(t, fsys, "c"), "one")
 }
 
+func testNamed(t *testing.T, fsys vfs.FS) {
+	ok(t, fsys.MkdirAll("d"))
+	files := map[string]vfs.File{}
+	for _, name := range []string{"d/kept", "removed", "renamed", "replaced"} {
+		files[name] = create(t, fsys, name)
+	}
+	ok(t, fsys.Remove("removed"))
+	ok(t, fsys.Rename("renamed", "replaced"))
+	for name, f := range files {
+		if named, err := f.Named(); err != nil || named != (name == "d/kept") {
+			t.Errorf("%s: named %v, %v", name, named, err)
+		}
+	}
+}
+
 func testLink(t *testing.T, fsys vfs.FS) {
 	is(t, fsys.Link("a", "b"), fs.ErrNotExist)
 	put(t, fsys, "a", "one")

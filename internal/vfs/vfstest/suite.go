@@ -21,6 +21,7 @@ func Run(t *testing.T, open func(t *testing.T) vfs.FS) {
 		{"OpenReadRefusesWrites", testOpenRead},
 		{"RemoveKeepsOpenFile", testRemove},
 		{"RenameReplacesTarget", testRename},
+		{"NamedEndsWithTheName", testNamed},
 		{"LinkSharesContent", testLink},
 		{"MkdirAllIsIdempotent", testMkdirAll},
 		{"ListIsSorted", testList},
