@@ -1,6 +1,7 @@
 package inprocess
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/errs"
 	"strake/internal/vfs"
 	"strake/proto/pb"
 )
@@ -144,6 +146,13 @@ func TestADeviceThatWasLeftOutComesBackInAnyOrderWithItsShards(t *testing.T) {
 	had := r.shardsOn(0)
 	r.restart(r.b)
 	r.read()
+	ask(t, r.Cell, func(ctx context.Context, m pb.MetaClient) error { // as readers do, in their own time
+		seg := segments(t, r.Cell, "v")[0]
+		shard := &pb.ShardRef{Segment: seg.Id, Generation: 1, Device: r.devices()[0].ID}
+		shard.Shard = uint32(slices.IndexFunc(seg.Placements, func(p *pb.Placement) bool { return p.Device == shard.Device }))
+		_, err := m.ReportShards(ctx, &pb.ReportShardsRequest{Reports: []*pb.ShardReport{{Shard: shard, Kind: uint32(errs.NotHere)}}})
+		return err
+	})
 	r.grow()
 	r.are("down up")
 	r.restart(r.b, r.a)

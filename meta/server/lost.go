@@ -87,13 +87,23 @@ func Reported(view *state.View, reports []*pb.ShardReport) (lost []state.ShardAt
 			continue
 		}
 		at := shardAt(r.GetShard())
-		seg, ok := placedIn(view, r.GetShard())
+		seg, ok := concerned(view, r)
 		due := seg.State == state.Finalized || seg.State == state.Sealed && errs.Kind(r.GetKind()) == errs.Corrupt
 		if ok && due && !seg.Lost.Has(at.Shard) && len(lost) < state.MaxSegmentList {
 			lost = append(lost, at)
 		}
 	}
 	return lost
+}
+
+// concerned gives a report's segment, if the report counts. A server that runs without
+// one of its devices knows none of the shards there, which may all come back.
+func concerned(view *state.View, r *pb.ShardReport) (state.Segment, bool) {
+	seg, ok := placedIn(view, r.GetShard())
+	d, _ := view.Device(deviceID(r.GetShard().GetDevice()))
+	away := d.State == state.DeviceDown || d.State == state.DeviceDead
+	kind := errs.Kind(r.GetKind())
+	return seg, ok && (!away || kind != errs.NotHere && kind != errs.StaleGeneration)
 }
 
 // placedIn gives a shard's segment, if that has it in this generation on this device.

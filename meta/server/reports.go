@@ -26,7 +26,7 @@ func NewReports() *Reports { return &Reports{bad: map[layout.ShardKey]errs.Kind{
 
 // Take remembers a report of a shard that is placed where it says, and tells whether it is new.
 func (r *Reports) Take(view *state.View, report *pb.ShardReport) bool {
-	seg, ok := placedIn(view, report.GetShard())
+	seg, ok := concerned(view, report)
 	return ok && r.note(&seg, shardAt(report.GetShard()).Shard, errs.Kind(report.GetKind()))
 }
 
