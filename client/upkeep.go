@@ -132,7 +132,7 @@ type ScrubInfo struct {
 	TotalShards    uint64         `json:"total_shards"`
 	TotalBytes     uint64         `json:"total_bytes"`
 	Cycles         uint64         `json:"cycles"`  // since the server's start
-	Found          uint64         `json:"found"`   // the same: shards with wrong bytes
+	Found          uint64         `json:"found"`   // the same: shards that are missing or have wrong bytes
 	Skipped        uint64         `json:"skipped"` // the same: shards not verified, or whose parity was not compared
 	Failed         bool           `json:"failed"`  // the device has failed, and is not scrubbed
 	ParityCompared uint64         `json:"parity_compared_bytes"`
@@ -143,14 +143,6 @@ type ScrubInfo struct {
 	Queued         bool           `json:"queued"`               // one was asked for, and follows the one that runs
 	Findings       []ScrubFinding `json:"findings"`             // the latest
 	Error          string         `json:"error,omitempty"`      // the server did not answer; only Server is set beside
-}
-
-// ScrubFinding is a shard in which wrong bytes were found.
-type ScrubFinding struct {
-	Segment uint64 `json:"segment"`
-	Shard   uint32 `json:"shard"`
-	Offset  uint64 `json:"offset"`
-	Message string `json:"message"`
 }
 
 // Scrub tells how the scrubs of all devices stand, and with start begins a cycle
@@ -177,6 +169,8 @@ func (c *Cell) Scrub(ctx context.Context, start, deep bool) ([]ScrubInfo, error)
 	if !answered {
 		return nil, errs.New(errs.Unavailable, "scrub", "no chunk server answers: %s", list[0].Error)
 	}
+	dropEchoes(list)
+	c.addOutcomes(ctx, list)
 	return list, nil
 }
 
@@ -197,7 +191,7 @@ func (c *Cell) scrubOne(ctx context.Context, s ServerInfo, start, deep bool) (li
 			ParityCompared: d.ParityCompared, ETASeconds: d.EtaS, LateSeconds: d.LateS, Findings: []ScrubFinding{},
 			FinishedAt: unixTime(d.FinishedUnix), NextAt: unixTime(d.NextUnix), Queued: d.Queued}
 		for _, f := range d.Findings {
-			info.Findings = append(info.Findings, ScrubFinding{f.GetShard().GetSegment(), f.GetShard().GetShard(), f.Offset, f.Message})
+			info.Findings = append(info.Findings, findingIn(f))
 		}
 		list = append(list, info)
 	}

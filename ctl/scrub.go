@@ -83,7 +83,11 @@ func scrubText(w io.Writer, list []client.ScrubInfo) {
 	fmt.Fprintln(w, "\nLAST FINISHED, FOUND and SKIPPED go back to each server's start; its log tells why shards were skipped.")
 	for i := range list {
 		for _, f := range list[i].Findings {
-			fmt.Fprintf(w, "\n! shard %d/%d on device %d at %d: %s\n", f.Segment, f.Shard, list[i].Device, f.Offset, f.Message)
+			mark := "!"
+			if f.Outcome != "" {
+				mark = f.Outcome + ":"
+			}
+			fmt.Fprintf(w, "\n%s shard %d/%d on device %d at %d: %s\n", mark, f.Segment, f.Shard, f.Device, f.Offset, f.Message)
 		}
 		if late := list[i].LateSeconds; late > 0 {
 			fmt.Fprintf(w, "\n! device %d is read too slowly: its cycle will end %v late\n", list[i].Device, time.Duration(late)*time.Second)

@@ -29,6 +29,16 @@ func TestScrubStatusTellsProgressOfRunningCyclesOnly(t *testing.T) {
 	}
 }
 
+func TestScrubStatusWarnsOnlyOfFindingsThatStand(t *testing.T) {
+	var out strings.Builder
+	scrubText(&out, []client.ScrubInfo{{Device: 4, Findings: []client.ScrubFinding{{Segment: 1, Device: 5}, {Segment: 2, Device: 4, Outcome: "repaired"}}}})
+	for _, want := range []string{"\n! shard 1/0 on device 5", "\nrepaired: shard 2/0 on device 4"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("no %q in:\n%s", want, &out)
+		}
+	}
+}
+
 func TestScrubStartTellsWhereACycleBegins(t *testing.T) {
 	var out strings.Builder
 	scrubStartText(&out, []client.ScrubInfo{{}, {}, {Queued: true}, {Device: 7, Failed: true}, {Server: 4, Error: "refused"}})

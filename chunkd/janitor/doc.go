@@ -52,7 +52,8 @@
 //
 // A call of RebuildShards runs on its caller's goroutines, as many at once as the
 // leader asks for. Each device has a goroutine that scrubs, and the janitor one
-// that sweeps; Close ends them and waits, as it waits for calls under way. A
+// that sweeps, as does a scrub that is asked for.
+// Close ends them and waits, as it waits for calls under way. A
 // connection to a source belongs to one request at a time; idle ones wait in the
 // pool, a few for each address.
 //

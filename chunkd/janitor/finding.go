@@ -21,8 +21,16 @@ const (
 type finding struct {
 	shard *pb.ShardRef
 	at    layout.ShardOffset
-	kind  errs.Kind // Corrupt: the metadata service has it made again; Internal: nothing can
+	kind  errs.Kind // Internal: nothing can repair it; else the metadata service has it made again
 	text  string
+	taken bool // by the metadata service
+}
+
+func findingsOut(list []finding) (out []*pb.ScrubFinding) {
+	for _, f := range list {
+		out = append(out, &pb.ScrubFinding{Shard: f.shard, Offset: uint64(f.at), Message: f.text, Kind: uint32(f.kind), Taken: f.taken})
+	}
+	return out
 }
 
 func refOut(ref frame.ShardRef, device layout.DeviceID) *pb.ShardRef {
@@ -36,12 +44,12 @@ func (s *scrub) report(ctx context.Context, list ...finding) {
 	for _, f := range list {
 		s.janitor.log.Warn("scrub found a bad shard", "segment", f.shard.Segment, "shard", f.shard.Shard, "device", f.shard.Device, "err", f.text)
 		s.met.Found++
-		s.findings = append(s.findings, &pb.ScrubFinding{Shard: f.shard, Offset: uint64(f.at), Message: f.text})
+		s.findings = append(s.findings, f)
 		reports = append(reports, &pb.ShardReport{Shard: f.shard, Kind: uint32(f.kind), Offset: uint64(f.at), Detail: "scrub: " + f.text})
 	}
 	s.findings = s.findings[max(0, len(s.findings)-keptFindings):]
 	s.mu.Unlock()
-	if len(reports) > 0 && !s.janitor.tell(ctx, reports) {
+	if len(reports) > 0 && !s.tell(ctx, reports) {
 		s.untold = reports
 	}
 }
@@ -51,10 +59,23 @@ func (s *scrub) report(ctx context.Context, list ...finding) {
 // service nothing is repaired anyway.
 func (s *scrub) retell(ctx context.Context) {
 	for len(s.untold) > 0 && pause(ctx, retellAfter) == nil {
-		if s.janitor.tell(ctx, s.untold) {
+		if s.tell(ctx, s.untold) {
 			s.untold = nil
 		}
 	}
+}
+
+// tell tries once to report the latest findings; all before them were taken.
+func (s *scrub) tell(ctx context.Context, reports []*pb.ShardReport) (taken bool) {
+	if !s.janitor.tell(ctx, reports) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i := range s.findings {
+		s.findings[i].taken = true
+	}
+	return true
 }
 
 // tell tries once to report bad shards.

@@ -3,7 +3,6 @@ package janitor
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -46,7 +45,7 @@ type scrub struct {
 	due      time.Time      // of the next cycle, if they begin by themselves
 	needed   int64          // bytes a second that the cycle under way needs to end in its time
 	met      pb.ScrubDevice // figures
-	findings []*pb.ScrubFinding
+	findings []finding
 }
 
 func newScrub(j *Janitor, d Device) *scrub {
@@ -98,7 +97,11 @@ func (s *scrub) start(deep bool) {
 func (s *scrub) cycle(ctx context.Context) {
 	s.dev.Store.CheckDirectory()
 	s.dev.Store.MoveLog()
-	list := s.firstRound(ctx, s.dev.fromCursor(s.begin()))
+	list, asked := s.begin()
+	if asked {
+		s.sweep(ctx)
+	}
+	list = s.firstRound(ctx, s.dev.fromCursor(list))
 	wait := putOff
 	for range putOffRounds {
 		if len(list) == 0 || pause(ctx, wait) != nil {
@@ -167,8 +170,8 @@ func pause(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// begin lists what the cycle will check and sets its pace.
-func (s *scrub) begin() (list []frame.ShardRef) {
+// begin lists what the cycle will check, sets its pace, and tells whether it was asked for.
+func (s *scrub) begin() (list []frame.ShardRef, asked bool) {
 	var bytes int64
 	s.dev.Store.Each(func(st store.Stat) bool {
 		if Scrubbed(st) {
@@ -192,8 +195,8 @@ func (s *scrub) begin() (list []frame.ShardRef) {
 	s.running, s.began = true, time.Now()
 	s.met.Deep, s.met.Shards, s.met.Bytes = s.deep, 0, 0
 	s.met.TotalShards, s.met.TotalBytes = uint64(len(list)), uint64(bytes)
-	s.forced, s.deep = false, false
-	return list
+	asked, s.forced, s.deep = s.forced, false, false
+	return list, asked
 }
 
 // Scrubbed tells whether a cycle reads a shard: not one that is known to be bad, nor one that a
@@ -295,7 +298,7 @@ func (s *scrub) status() *pb.ScrubDevice {
 	defer s.mu.Unlock()
 	m := &s.met
 	out := &pb.ScrubDevice{Device: uint64(s.dev.ID), Running: s.running || s.forced, Queued: s.running && s.forced,
-		Cycles: m.Cycles, FinishedUnix: m.FinishedUnix, Found: m.Found, Skipped: m.Skipped, ParityCompared: m.ParityCompared, Findings: slices.Clone(s.findings)}
+		Cycles: m.Cycles, FinishedUnix: m.FinishedUnix, Found: m.Found, Skipped: m.Skipped, ParityCompared: m.ParityCompared, Findings: findingsOut(s.findings)}
 	if s.dev.Store.Err() != nil {
 		out.Failed, out.Running, out.Queued = true, false, false
 		return out

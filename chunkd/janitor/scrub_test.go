@@ -464,7 +464,7 @@ func TestScrubLeavesAHalfMadeShardToItsRebuild(t *testing.T) {
 	r.must(err)
 	r.must(r.stores[0].Create(b.spec))
 	s, _ := r.scrubOf(0, &turns{quantum: 1 << 20})
-	if list := s.begin(); len(list) > 0 {
+	if list, _ := s.begin(); len(list) > 0 {
 		t.Errorf("%v would be scrubbed", list)
 	}
 }

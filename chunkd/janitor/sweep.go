@@ -35,20 +35,40 @@ func (j *Janitor) sweeps() {
 		case <-time.After(wait):
 		}
 		for i := range j.cfg.Devices {
+			d := &j.cfg.Devices[i]
 			errands[i].Run(&j.done, sweepTimeout, func() {
-				if err := j.sweep(j.ctx, &j.cfg.Devices[i]); err != nil && j.ctx.Err() == nil {
-					j.log.Warn("leftovers not looked for", "device", j.cfg.Devices[i].ID, "err", err)
+				missed := func(reports []*pb.ShardReport) { j.missed(j.ctx, d, reports) }
+				if err := j.sweep(j.ctx, d, missed); err != nil && j.ctx.Err() == nil {
+					j.log.Warn("leftovers not looked for", "device", d.ID, "err", err)
 				}
-				j.missed(j.ctx, &j.cfg.Devices[i], j.cfg.Devices[i].fileless())
+				missed(d.fileless())
 			})
 		}
+	}
+}
+
+// sweep makes findings of the shards that the device has no trace of, and no cycle would
+// come across.
+func (s *scrub) sweep(ctx context.Context) {
+	var list []finding
+	err := s.janitor.sweep(ctx, &s.dev, func(reports []*pb.ShardReport) {
+		for _, r := range reports {
+			list = append(list, finding{shard: r.Shard, kind: errs.Kind(r.Kind), text: r.Detail})
+		}
+	})
+	if err != nil && ctx.Err() == nil {
+		s.janitor.log.Warn("missing shards not looked for", "device", s.dev.ID, "err", err)
+	}
+	for page := range slices.Chunk(list, sweepPage) {
+		s.report(ctx, page...)
+		s.retell(ctx)
 	}
 }
 
 // sweep asks of every shard of a device whether it is needed, and whether others are
 // missed. The shards of a question are claimed first, so that no rebuild begins on
 // one that the answer gives up.
-func (j *Janitor) sweep(ctx context.Context, d *Device) error {
+func (j *Janitor) sweep(ctx context.Context, d *Device, missed func([]*pb.ShardReport)) error {
 	var all []frame.ShardRef
 	d.Store.Each(func(st store.Stat) bool { all = append(all, st.Ref); return true })
 	slices.SortFunc(all, func(a, b frame.ShardRef) int {
@@ -59,7 +79,7 @@ func (j *Janitor) sweep(ctx context.Context, d *Device) error {
 		if more = n < len(all); more {
 			through = all[n-1].Segment
 		}
-		if err := j.sweepPage(ctx, d, all[:n], after, through); err != nil {
+		if err := j.sweepPage(ctx, d, all[:n], after, through, missed); err != nil {
 			return err
 		}
 		all, after = all[n:], through
@@ -69,7 +89,7 @@ func (j *Janitor) sweep(ctx context.Context, d *Device) error {
 
 // sweepPage asks about some of a device's shards: all that it has in segments above
 // one, up to another.
-func (j *Janitor) sweepPage(ctx context.Context, d *Device, refs []frame.ShardRef, after, through layout.SegmentID) error {
+func (j *Janitor) sweepPage(ctx context.Context, d *Device, refs []frame.ShardRef, after, through layout.SegmentID, missed func([]*pb.ShardReport)) error {
 	req := &pb.CheckShardsRequest{Server: uint64(j.cfg.Server), Device: uint64(d.ID), After: uint64(after), Through: uint64(through)}
 	claimed := map[layout.ShardKey]frame.ShardRef{}
 	for _, ref := range refs {
@@ -95,7 +115,7 @@ func (j *Janitor) sweepPage(ctx context.Context, d *Device, refs []frame.ShardRe
 	if err == nil {
 		err = j.remove(d, claimed, reply.Abandoned, d.Store.Discard)
 	}
-	j.missed(ctx, d, Lacking(d.Store, reply.Missing))
+	missed(Lacking(d.Store, reply.Missing))
 	return err
 }
 

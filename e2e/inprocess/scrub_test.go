@@ -158,18 +158,8 @@ func TestAShardThatVanishedIsMissedAndMadeAgain(t *testing.T) {
 	write(t, v, want, 0)
 	closed(t, v)
 	seg := finalized(t, c, "v")[0]
-	s, _ := placed(c, seg, 3)
 	p := seg.Placements[3]
-	pool := dial.NewPool(tls.Policy{})
-	defer pool.Close()
-	conn, err := pool.Get(s.control.address)
-	if err != nil {
-		t.Fatal(err)
-	}
-	gone := &pb.ShardRef{Segment: seg.Id, Shard: 3, Generation: p.Generation, Device: p.Device}
-	if r, err := pb.NewChunkClient(conn).DeleteShards(t.Context(), &pb.DeleteShardsRequest{Shards: []*pb.ShardRef{gone}}); err != nil || r.Results[0].Kind != 0 {
-		t.Fatal(r, err)
-	}
+	vanish(t, c, seg, 3)
 	c.Eventually("it is made again", func() error {
 		r, err := cell.Rebuild(t.Context())
 		now := segments(t, c, "v")[0].Placements[3]
@@ -184,4 +174,50 @@ func TestAShardThatVanishedIsMissedAndMadeAgain(t *testing.T) {
 	v = open(t, cell, "v", client.OpenOptions{})
 	holds(t, v, want, 0)
 	closed(t, v)
+}
+
+// vanish deletes a shard behind the metadata service's back.
+func vanish(t *testing.T, c *Cell, seg *pb.Segment, shard int) {
+	s, _ := placed(c, seg, shard)
+	p := seg.Placements[shard]
+	pool := dial.NewPool(tls.Policy{})
+	defer pool.Close()
+	conn, err := pool.Get(s.control.address)
+	if err != nil {
+		t.Fatal(err)
+	}
+	gone := &pb.ShardRef{Segment: seg.Id, Shard: uint32(shard), Generation: p.Generation, Device: p.Device}
+	if r, err := pb.NewChunkClient(conn).DeleteShards(t.Context(), &pb.DeleteShardsRequest{Shards: []*pb.ShardRef{gone}}); err != nil || r.Results[0].Kind != 0 {
+		t.Fatal(r, err)
+	}
+}
+
+func TestAScrubThatIsAskedForMissesAShardAndTellsWhenItIsRepaired(t *testing.T) {
+	c := Start(t, Options{Chunkds: 3})
+	cell, v := volume(t, c, 16*mib, 2, 1)
+	write(t, v, pattern(1, mib), 0)
+	closed(t, v)
+	seg := finalized(t, c, "v")[0]
+	source, _ := placed(c, seg, 0)
+	vanish(t, c, seg, 2)
+	source.data.pause()
+	if found, _ := scrubbed(t, c, cell, false); len(found) != 1 {
+		t.Fatalf("found %v, want shard 2", found)
+	}
+	is := func(outcome string) error {
+		list, err := cell.Scrub(t.Context(), false, false)
+		for _, d := range list {
+			for _, f := range d.Findings {
+				if f.Outcome != outcome || f.Device != seg.Placements[2].Device {
+					return fmt.Errorf("%+v", f)
+				}
+			}
+		}
+		return err
+	}
+	if err := is(""); err != nil {
+		t.Errorf("while a source is silent: %v", err)
+	}
+	source.Resume()
+	c.Eventually("it is told as repaired", func() error { return is("repaired") })
 }

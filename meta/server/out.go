@@ -85,6 +85,9 @@ func segmentOut(view *state.View, s *state.Segment) *pb.Segment {
 	if s.State == state.Sealed || s.State == state.Finalized {
 		out.Seal = sealOut(&s.Seal)
 	}
+	if out.Finalized {
+		out.Sound = uint32((s.Geometry.DataMask() | s.Geometry.ParityMask()) &^ s.Lost)
+	}
 	return out
 }
 

@@ -2538,6 +2538,8 @@ type ScrubFinding struct {
 	Shard         *ShardRef              `protobuf:"bytes,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Offset        uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
+	Kind          uint32                 `protobuf:"varint,4,opt,name=kind,proto3" json:"kind,omitempty"`   // of its report
+	Taken         bool                   `protobuf:"varint,5,opt,name=taken,proto3" json:"taken,omitempty"` // the metadata service has taken that
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2591,6 +2593,20 @@ func (x *ScrubFinding) GetMessage() string {
 		return x.Message
 	}
 	return ""
+}
+
+func (x *ScrubFinding) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *ScrubFinding) GetTaken() bool {
+	if x != nil {
+		return x.Taken
+	}
+	return false
 }
 
 type CalibrateRequest struct {
@@ -3005,11 +3021,13 @@ const file_chunk_proto_rawDesc = "" +
 	"\tnext_unix\x18\x0f \x01(\x03R\bnextUnix\x12\x16\n" +
 	"\x06queued\x18\x10 \x01(\bR\x06queued\x12\x18\n" +
 	"\askipped\x18\x11 \x01(\x04R\askipped\x12\x16\n" +
-	"\x06failed\x18\x12 \x01(\bR\x06failed\"k\n" +
+	"\x06failed\x18\x12 \x01(\bR\x06failed\"\x95\x01\n" +
 	"\fScrubFinding\x12)\n" +
 	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x18\n" +
-	"\amessage\x18\x03 \x01(\tR\amessage\"E\n" +
+	"\amessage\x18\x03 \x01(\tR\amessage\x12\x12\n" +
+	"\x04kind\x18\x04 \x01(\rR\x04kind\x12\x14\n" +
+	"\x05taken\x18\x05 \x01(\bR\x05taken\"E\n" +
 	"\x10CalibrateRequest\x12\x18\n" +
 	"\adevices\x18\x01 \x03(\x04R\adevices\x12\x17\n" +
 	"\amost_ms\x18\x02 \x01(\rR\x06mostMs\"B\n" +

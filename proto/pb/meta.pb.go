@@ -5010,6 +5010,7 @@ type Segment struct {
 	Placements    []*Placement           `protobuf:"bytes,7,rep,name=placements,proto3" json:"placements,omitempty"` // k+m, by shard
 	Seal          *Seal                  `protobuf:"bytes,8,opt,name=seal,proto3" json:"seal,omitempty"`             // set when sealed
 	Finalized     bool                   `protobuf:"varint,9,opt,name=finalized,proto3" json:"finalized,omitempty"`
+	Sound         uint32                 `protobuf:"varint,10,opt,name=sound,proto3" json:"sound,omitempty"` // once finalized: a bit for each shard that is not marked lost
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5105,6 +5106,13 @@ func (x *Segment) GetFinalized() bool {
 		return x.Finalized
 	}
 	return false
+}
+
+func (x *Segment) GetSound() uint32 {
+	if x != nil {
+		return x.Sound
+	}
+	return 0
 }
 
 // ServerAddress is where a server that a placement names can be reached.
@@ -9752,7 +9760,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x03 \x01(\rR\n" +
-	"generation\"\xa6\x02\n" +
+	"generation\"\xbc\x02\n" +
 	"\aSegment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x14\n" +
@@ -9764,7 +9772,9 @@ const file_meta_proto_rawDesc = "" +
 	"placements\x18\a \x03(\v2\x14.strake.v1.PlacementR\n" +
 	"placements\x12#\n" +
 	"\x04seal\x18\b \x01(\v2\x0f.strake.v1.SealR\x04seal\x12\x1c\n" +
-	"\tfinalized\x18\t \x01(\bR\tfinalized\"\x83\x01\n" +
+	"\tfinalized\x18\t \x01(\bR\tfinalized\x12\x14\n" +
+	"\x05sound\x18\n" +
+	" \x01(\rR\x05sound\"\x83\x01\n" +
 	"\rServerAddress\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12!\n" +
 	"\fdata_address\x18\x02 \x01(\tR\vdataAddress\x12'\n" +
