@@ -130,7 +130,15 @@ func (g *gate) Remove(path string) error {
 	return cmp.Or(err, absent)
 }
 
-func (g *gate) Open(path string) (vfs.File, error)     { return g.open(path, g.fs.Open) }
+// Open is a mutation to the index, which uses an old log again by it.
+func (g *gate) Open(path string) (vfs.File, error) {
+	f, err := g.open(path, g.fs.Open)
+	if err != nil && g.told(err) == nil {
+		return &gateFile{File: nowhere{}, gate: g}, nil
+	}
+	return f, err
+}
+
 func (g *gate) OpenRead(path string) (vfs.File, error) { return g.open(path, g.fs.OpenRead) }
 
 func (g *gate) open(path string, open func(string) (vfs.File, error)) (f vfs.File, err error) {

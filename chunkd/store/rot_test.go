@@ -230,6 +230,18 @@ func TestAnIndexThatIsRemovedEndsTheDeviceAndNotTheProcess(t *testing.T) {
 	is(t, s.Close(), errs.Unavailable)
 }
 
+func TestADiskThatFailsAsTheIndexReusesALogEndsNoProcess(t *testing.T) {
+	fault := vfs.NewFault(newMem())
+	s := opened(t, formatted(t, fault))
+	for i := range 3 {
+		ok(t, s.Create(testSpec(segment(i+1))))
+		ok(t, s.index.db.(pebbleEngine).db.Flush())
+	}
+	fault.Cut()
+	_ = s.index.db.(pebbleEngine).db.Flush() // it is told less than the truth
+	is(t, s.Close(), errs.Unavailable)
+}
+
 func TestWipedIndexIsRefused(t *testing.T) {
 	mem := newMem()
 	s := opened(t, formatted(t, mem))
