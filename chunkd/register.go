@@ -143,7 +143,7 @@ func (s *Server) usage(d *device) *store.Usage {
 // heartbeats tells the leader at its interval that the server lives. The first
 // one goes out soon: it tells the interval.
 func (s *Server) heartbeats(ctx context.Context) {
-	interval, silent := shortestInterval, false
+	interval, failure := shortestInterval, errs.OK
 	for {
 		select {
 		case <-ctx.Done():
@@ -155,11 +155,11 @@ func (s *Server) heartbeats(ctx context.Context) {
 		case err == nil:
 			interval = told
 			s.noting.Run(&s.done, diskWait, s.keepMetas)
-			if silent {
+			if failure != errs.OK {
 				s.log.Info("metadata service answers again")
 			}
 		case errs.KindOf(err) == errs.NotFound:
-			if !silent {
+			if failure == errs.OK {
 				s.log.Info("metadata service does not know this server, registering again")
 			}
 			err = s.register(ctx)
@@ -169,10 +169,10 @@ func (s *Server) heartbeats(ctx context.Context) {
 			close(s.renumbered)
 			return
 		}
-		if err != nil && ctx.Err() == nil && !silent {
+		if err != nil && ctx.Err() == nil && errs.KindOf(err) != failure {
 			s.log.Warn("heartbeat failed", "err", err)
 		}
-		silent = err != nil
+		failure = errs.KindOf(err)
 	}
 }
 

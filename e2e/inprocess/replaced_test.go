@@ -4,11 +4,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/vfs"
 	"strake/proto/pb"
 )
 
@@ -134,4 +136,24 @@ func TestARemovedServerThatStartsAgainLeavesNoRecord(t *testing.T) {
 	if list, err := cell.Servers(t.Context()); err != nil || len(list) > 0 {
 		t.Errorf("got %v, %v; want no server", list, err)
 	}
+}
+
+func TestAServerThatIsRefusedAfterAnOutageSaysWhy(t *testing.T) {
+	c := Start(t, Options{Chunkds: 1})
+	logged := func(line string) {
+		c.Eventually("the chunk server logs "+line, func() error {
+			if !strings.Contains(c.log.String(), line) {
+				return fmt.Errorf("it has not")
+			}
+			return nil
+		})
+	}
+	m := c.Metas[0]
+	if err := m.Stop(); err != nil {
+		t.Fatal(err)
+	}
+	logged("heartbeat failed")
+	m.disk = vfs.NewMem(vfs.MemOptions{}) // another cell
+	m.Start()
+	logged(`err="register`)
 }
