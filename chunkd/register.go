@@ -195,6 +195,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 		s.learnMetas(reply.Members)
 		s.obey(reply.Refused)
 		s.probe(reply.Probe)
+		s.janitor.Restored(reply.Restored)
 		err = s.classes.learn(reply)
 	}
 	if interval == 0 {

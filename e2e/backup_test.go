@@ -3,21 +3,18 @@ package e2e
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"strake/client"
 	"strake/e2e/cluster"
 )
 
-// TestABackupBringsTheMetadataBack, by the commands that an administrator types, after
-// the only metadata server was lost with its directory.
-func TestABackupBringsTheMetadataBack(t *testing.T) {
-	c := start(t, cluster.Options{})
-	l := startLoad(t, c, "v")
-	l.progress(t, 40, time.Minute)
-	history := l.end(t)
-	typed := func(code int, says string, args ...string) {
+// typist gives a function that runs a command, which must exit with a code and say something.
+func typist(t *testing.T, c *cluster.Cluster) func(code int, says string, args ...string) {
+	return func(code int, says string, args ...string) {
 		t.Helper()
 		r, err := c.Run(t.Context(), args...)
 		check(t, err)
@@ -25,10 +22,23 @@ func TestABackupBringsTheMetadataBack(t *testing.T) {
 			t.Fatalf("%v: %+v, want exit %d and %q", args, r, code, says)
 		}
 	}
+}
+
+// TestABackupBringsTheMetadataBack, by the commands that an administrator types, after
+// the only metadata server was lost with its directory. More shards than parity covers have
+// moved since, to servers that the backup does not know; all chunk servers keep running.
+func TestABackupBringsTheMetadataBack(t *testing.T) {
+	c := start(t, cluster.Options{})
+	l := startLoad(t, c, "v")
+	l.progress(t, 40, time.Minute)
+	history := l.end(t)
+	typed := typist(t, c)
 	m, file := c.Metas[0], filepath.Join(t.TempDir(), "backup")
+	replace(t, c, "1") // so all segments are finalized
 	typed(0, "wrote "+file, "meta", "backup", file)
 	typed(1, "--force", "meta", "backup", file)
 	typed(1, m.Addr, "meta", "restore", file, "--dir", t.TempDir(), "--advertise", m.Addr, "--yes") // the cell lives
+	replace(t, c, "2", "3", "4")
 
 	dir := filepath.Join(c.Dir(), m.Name)
 	check(t, m.Kill())
@@ -41,6 +51,35 @@ func TestABackupBringsTheMetadataBack(t *testing.T) {
 	})
 	typed(0, "restored cell", append(restore, "--yes")...)
 	check(t, m.Restart())
-	check(t, c.WaitComplete(t.Context()))
+	check(t, c.WaitStatus(t.Context(), "joined by all", func(s client.CellStatus) bool { return s.ServersUp == 10 }))
+	drain(t, c, "2", "3", "4") // ends only when the state knows where their shards are
 	verify(t, c, history, "v")
+}
+
+// replace moves the shards of chunk servers to as many new ones.
+func replace(t *testing.T, c *cluster.Cluster, ids ...string) {
+	for _, id := range ids {
+		name := "successor-" + id
+		dir := filepath.Join(c.Dir(), name)
+		check(t, os.Mkdir(dir, 0o755))
+		_, err := c.Spawn(name, cluster.Program{Args: []string{"chunkd", "serve", "--listen", "127.0.0.1:0", "--control", "127.0.0.1:0",
+			"--device", dir, "--domain", "zone/rack/" + name, "--calibrate=false"}})
+		check(t, err)
+	}
+	drain(t, c, ids...)
+}
+
+// drain drains chunk servers as soon as the cell lets it, and waits for the end.
+func drain(t *testing.T, c *cluster.Cluster, ids ...string) {
+	for _, id := range ids {
+		eventually(t, "server "+id+" is drained", time.Minute, func() bool {
+			r, err := c.Run(t.Context(), "server", "drain", id)
+			check(t, err)
+			if r.Code == 0 {
+				r, err = c.Run(t.Context(), "server", "ls")
+				check(t, err)
+			}
+			return regexp.MustCompile(`(?m)^` + id + ` .* drained `).MatchString(r.Stdout)
+		})
+	}
 }

@@ -39,6 +39,8 @@
 //	    first: so each life gets further. That one, and any that was put off, then wait a lap.
 //	I6  A sweep looks for what the state places on a device only after the state
 //	    named it: what it reports missing then is lost, whatever ran meanwhile.
+//	I7  A stray is offered only when it is finalized, its list is the sealed one and
+//	    every byte was read. One that fails stays as it is.
 //
 // # Pace
 //

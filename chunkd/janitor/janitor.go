@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -117,6 +118,9 @@ type Janitor struct {
 	stagger stagger
 	scrubs  []*scrub
 
+	restored atomic.Uint64 // the last restore that it was told of
+	hurry    chan struct{} // to the sweeps: that has changed
+
 	ctx    context.Context // ends with Close
 	cancel context.CancelFunc
 	done   sync.WaitGroup // goroutines and calls
@@ -129,7 +133,7 @@ type Janitor struct {
 // New starts a janitor. Close it.
 func New(cfg Config) *Janitor {
 	cfg.defaults()
-	j := &Janitor{cfg: cfg, log: cfg.Logger, sources: newPool(cfg.Dial, cfg.Cell), busy: map[layout.ShardKey]struct{}{}}
+	j := &Janitor{cfg: cfg, log: cfg.Logger, sources: newPool(cfg.Dial, cfg.Cell), busy: map[layout.ShardKey]struct{}{}, hurry: make(chan struct{}, 1)}
 	j.ctx, j.cancel = context.WithCancel(context.Background())
 	j.sources.yield = cfg.Yield
 	j.rebuilt.set(cfg.RebuildRate)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"strake/chunkd/errand"
@@ -19,39 +20,69 @@ const (
 	// firstSweep is how long after the start leftovers are looked for first: a
 	// server that was away may have missed deletes.
 	firstSweep = 5 * time.Second
+	// restoredSweep is how long after the news of a restore.
+	restoredSweep = 250 * time.Millisecond
 	// sweepPage bounds the shards of one question.
 	sweepPage    = 1024
 	sweepTimeout = 20 * time.Second
 )
 
-// sweeps looks for leftovers now and then, on one device after the other, since two
-// may claim the same shard; but none waits for ever behind a disk that hangs.
+// Restored takes the number that tells the cell's last restore from others, 0 for none. After
+// a new one the state may be wrong about any shard, and the devices are swept at once.
+func (j *Janitor) Restored(number uint64) {
+	if j.restored.Swap(number) != number {
+		select {
+		case j.hurry <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// sweeps looks for leftovers now and then. After a restore it does so in times that double,
+// until all is settled: a stray is wanted only once another server has missed the placed one.
 func (j *Janitor) sweeps() {
 	errands := make([]errand.Errand, len(j.cfg.Devices))
-	for wait := min(firstSweep, j.cfg.SweepEvery); ; wait = j.cfg.SweepEvery {
+	next := j.cfg.SweepEvery
+	for wait := firstSweep; ; wait = next {
 		select {
 		case <-j.ctx.Done():
 			return
-		case <-time.After(wait):
-		}
-		for i := range j.cfg.Devices {
-			d := &j.cfg.Devices[i]
-			errands[i].Run(&j.done, sweepTimeout, func() {
-				missed := func(reports []*pb.ShardReport) { j.missed(j.ctx, d, reports) }
-				if err := j.sweep(j.ctx, d, missed); err != nil && j.ctx.Err() == nil {
-					j.log.Warn("leftovers not looked for", "device", d.ID, "err", err)
-				}
-				missed(d.fileless())
-			})
+		case <-j.hurry:
+			next = restoredSweep
+		case <-time.After(min(wait, j.cfg.SweepEvery)):
+			next = min(2*next, j.cfg.SweepEvery)
+			if j.sweepAll(errands) {
+				next = j.cfg.SweepEvery
+			}
 		}
 	}
+}
+
+// sweepAll sweeps one device after the other, since two may claim the same shard; but none
+// waits for ever behind a disk that hangs. It tells whether all of them are settled.
+func (j *Janitor) sweepAll(errands []errand.Errand) bool {
+	var settled atomic.Int64
+	for i := range j.cfg.Devices {
+		d := &j.cfg.Devices[i]
+		errands[i].Run(&j.done, sweepTimeout, func() {
+			missed := func(reports []*pb.ShardReport) { j.missed(j.ctx, d, reports) }
+			switch astray, err := j.sweep(j.ctx, d, missed); {
+			case err == nil && astray == 0:
+				settled.Add(1)
+			case err != nil && j.ctx.Err() == nil:
+				j.log.Warn("leftovers not looked for", "device", d.ID, "err", err)
+			}
+			missed(d.fileless())
+		})
+	}
+	return int(settled.Load()) == len(errands)
 }
 
 // sweep makes findings of the shards that the device has no trace of, and no cycle would
 // come across.
 func (s *scrub) sweep(ctx context.Context) {
 	var list []finding
-	err := s.janitor.sweep(ctx, &s.dev, func(reports []*pb.ShardReport) {
+	_, err := s.janitor.sweep(ctx, &s.dev, func(reports []*pb.ShardReport) {
 		for _, r := range reports {
 			list = append(list, finding{shard: r.Shard, kind: errs.Kind(r.Kind), text: r.Detail})
 		}
@@ -67,8 +98,8 @@ func (s *scrub) sweep(ctx context.Context) {
 
 // sweep asks of every shard of a device whether it is needed, and whether others are
 // missed. The shards of a question are claimed first, so that no rebuild begins on
-// one that the answer gives up.
-func (j *Janitor) sweep(ctx context.Context, d *Device, missed func([]*pb.ShardReport)) error {
+// one that the answer gives up. astray counts the shards that were missed, and the strays.
+func (j *Janitor) sweep(ctx context.Context, d *Device, missed func([]*pb.ShardReport)) (astray int, err error) {
 	var all []frame.ShardRef
 	d.Store.Each(func(st store.Stat) bool { all = append(all, st.Ref); return true })
 	slices.SortFunc(all, func(a, b frame.ShardRef) int {
@@ -79,17 +110,27 @@ func (j *Janitor) sweep(ctx context.Context, d *Device, missed func([]*pb.ShardR
 		if more = n < len(all); more {
 			through = all[n-1].Segment
 		}
-		if err := j.sweepPage(ctx, d, all[:n], after, through, missed); err != nil {
-			return err
+		reply, err := j.sweepPage(ctx, d, all[:n], after, through, missed)
+		if err != nil {
+			return astray, err
+		}
+		astray += len(reply.Missing) + len(reply.Strays)
+		for _, stray := range reply.Strays {
+			if err := j.offer(ctx, d, stray); err != nil && ctx.Err() == nil {
+				j.log.Warn("stray shard not adopted", "segment", stray.Shard.GetSegment(), "shard", stray.Shard.GetShard(), "device", d.ID, "err", err)
+			}
+		}
+		if named := len(reply.Missing); named >= sweepPage { // the answer may be cut short
+			n, through, more = 0, layout.SegmentID(reply.Missing[named-1].Segment), true
 		}
 		all, after = all[n:], through
 	}
-	return d.Store.Err()
+	return astray, d.Store.Err()
 }
 
 // sweepPage asks about some of a device's shards: all that it has in segments above
 // one, up to another.
-func (j *Janitor) sweepPage(ctx context.Context, d *Device, refs []frame.ShardRef, after, through layout.SegmentID, missed func([]*pb.ShardReport)) error {
+func (j *Janitor) sweepPage(ctx context.Context, d *Device, refs []frame.ShardRef, after, through layout.SegmentID, missed func([]*pb.ShardReport)) (*pb.CheckShardsReply, error) {
 	req := &pb.CheckShardsRequest{Server: uint64(j.cfg.Server), Device: uint64(d.ID), After: uint64(after), Through: uint64(through)}
 	claimed := map[layout.ShardKey]frame.ShardRef{}
 	for _, ref := range refs {
@@ -109,14 +150,14 @@ func (j *Janitor) sweepPage(ctx context.Context, d *Device, refs []frame.ShardRe
 		return err
 	})
 	if err != nil {
-		return err
+		return nil, err
 	}
 	err = j.remove(d, claimed, reply.Leftovers, d.Store.Delete)
 	if err == nil {
 		err = j.remove(d, claimed, reply.Abandoned, d.Store.Discard)
 	}
 	missed(Lacking(d.Store, reply.Missing))
-	return err
+	return reply, err
 }
 
 // fileless gives a report of each shard whose data file is gone. That takes no read, and
@@ -148,13 +189,16 @@ func (j *Janitor) missed(ctx context.Context, d *Device, reports []*pb.ShardRepo
 // the sweep began is there.
 func Lacking(s Store, list []*pb.ShardRef) (reports []*pb.ShardReport) {
 	for _, p := range list {
-		ref := frame.ShardRef{ShardKey: layout.ShardKey{Segment: layout.SegmentID(p.Segment), Shard: layout.ShardIndex(p.Shard)}, Generation: layout.Generation(p.Generation)}
-		_, err := s.Stat(ref)
+		_, err := s.Stat(refIn(p))
 		if kind := errs.KindOf(err); kind == errs.NotHere || kind == errs.StaleGeneration {
 			reports = append(reports, &pb.ShardReport{Shard: p, Kind: uint32(kind), Detail: "sweep: " + err.Error()})
 		}
 	}
 	return reports
+}
+
+func refIn(p *pb.ShardRef) frame.ShardRef {
+	return frame.ShardRef{ShardKey: layout.ShardKey{Segment: layout.SegmentID(p.GetSegment()), Shard: layout.ShardIndex(p.GetShard())}, Generation: layout.Generation(p.GetGeneration())}
 }
 
 // remove removes the shards that an answer names, if they were asked about.

@@ -1,13 +1,17 @@
 package janitor
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"strake/chunkd/store"
 	"strake/proto/frame"
+	"strake/proto/pb"
 )
 
 // empty is a store without shards that tells when they are listed.
@@ -37,4 +41,59 @@ func TestADiskThatHangsHoldsNoOthersSweepUp(t *testing.T) {
 			t.Errorf("%d listings of the disk that hangs and %d of the other, want 1 and 6", hung.Load(), sound.Load())
 		}
 	})
+}
+
+func TestEachRestoreIsFollowedByOneSweep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var sweeps atomic.Int32
+		j := New(Config{Meta: &listener{}, ScrubCycle: -1, Devices: []Device{{ID: 1, Store: empty{listed: func() { sweeps.Add(1) }}}}})
+		defer j.Close()
+		for _, number := range []uint64{0, 0, 7, 7, 9} {
+			j.Restored(number)
+			time.Sleep(time.Minute)
+		}
+		if sweeps.Load() != 3*2 {
+			t.Errorf("%d listings, want two by the first sweep and two after each of two restores", sweeps.Load())
+		}
+	})
+}
+
+func TestAStrayIsProvedByItsOwnSealAlone(t *testing.T) {
+	r := newRow(t)
+	d, seal := r.work().Device, r.request(0, 1).Seal.Shards[0]
+	r.must(d.prove(t.Context(), r.ref(0, 1), seal))
+	seal.Digest[0]++
+	if err := d.prove(t.Context(), r.ref(0, 1), seal); err == nil || !r.reads(1) {
+		t.Errorf("got %v under another seal; want an error, and the shard as it was", err)
+	}
+}
+
+// curt is a metadata service that places a shard of so many segments on a device, and names
+// a page of them at a time.
+type curt struct {
+	*listener
+	segments uint64
+}
+
+func (c curt) Do(ctx context.Context, call func(context.Context, pb.MetaClient) error) error {
+	return call(ctx, c)
+}
+
+func (c curt) CheckShards(_ context.Context, q *pb.CheckShardsRequest, _ ...grpc.CallOption) (*pb.CheckShardsReply, error) {
+	reply := &pb.CheckShardsReply{}
+	for id := q.After + 1; id <= min(c.segments, q.After+sweepPage); id++ {
+		reply.Missing = append(reply.Missing, &pb.ShardRef{Segment: id, Shard: 1, Generation: 1})
+	}
+	return reply, nil
+}
+
+func TestOneSweepMissesMoreShardsThanAnAnswerNames(t *testing.T) {
+	r, meta := newRow(t), curt{&listener{}, 2*sweepPage + 1}
+	j := New(Config{Meta: meta})
+	defer j.Close()
+	missed := 0
+	_, err := j.sweep(t.Context(), r.work().Device, func(list []*pb.ShardReport) { missed += len(list) })
+	if err != nil || missed != int(meta.segments) {
+		t.Errorf("%d reported, %v; want %d", missed, err, meta.segments)
+	}
 }

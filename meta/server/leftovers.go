@@ -26,7 +26,7 @@ func (s *Server) CheckShards(ctx context.Context, r *pb.CheckShardsRequest) (*pb
 	if len(r.GetShards()) > maxChecked {
 		return nil, errs.New(errs.TooLarge, "check shards", "%d shards, at most %d", len(r.GetShards()), maxChecked)
 	}
-	reply := &pb.CheckShardsReply{}
+	reply := &pb.CheckShardsReply{Strays: strays(s.machine.View(), r)}
 	if r.GetDevice() != 0 {
 		reply.Missing = Missing(s.machine.View(), r)
 	}
@@ -147,9 +147,7 @@ func whole(view *state.View, up func(serverID) bool, seg *state.Segment) bool {
 		return false
 	}
 	for _, p := range seg.Placements {
-		d, _ := view.Device(p.Device)
-		srv, _ := view.Server(d.Server)
-		if d.State == state.DeviceDead || d.State == state.DeviceDown || !srv.Up || !up(srv.ID) {
+		if d, _ := view.Device(p.Device); !serves(view, p.Device) || !up(d.Server) {
 			return false
 		}
 	}

@@ -55,6 +55,7 @@ type Server struct {
 	control  *control
 	moves    termMoves
 	reports  *Reports
+	offers   offers
 	journal  *journal
 	qos      *shares
 	blocked  *blockedWriters

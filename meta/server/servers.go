@@ -130,6 +130,9 @@ func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.Heart
 	}
 	s.measured(&srv, r)
 	reply.Probe, reply.Members = s.suspected(&srv), s.memberAddresses()
+	if gaps := view.Cell().Restored; len(gaps) > 0 {
+		reply.Restored = uint64(gaps[len(gaps)-1].Last)
+	}
 	s.qosHeartbeat(view, &srv, r, reply)
 	return reply, nil
 }

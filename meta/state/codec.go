@@ -112,6 +112,7 @@ var kinds = [1 << 8]kind{
 	TypeFreeSegments:     of[FreeSegments](),
 	TypeRebalance:        of[Rebalance](),
 	TypeFlattenVolume:    of[FlattenVolume](),
+	TypeAdoptShards:      of[AdoptShards](),
 }
 
 func decodeAs[T Command](b []byte) (Command, error) {

@@ -65,6 +65,7 @@ func samples() []Command {
 		FreeSegments{ID: 1, Volume: 3},
 		Rebalance{ID: 1, On: true, Began: 5, Why: "even"},
 		FlattenVolume{ID: 1, Volume: ref, Stop: true},
+		AdoptShards{ID: 1, Segment: 2, Shards: []Stray{{3, Placement{4, 5}}}},
 	}
 }
 
@@ -83,8 +84,8 @@ func TestEveryCommandRoundTrips(t *testing.T) {
 		}
 		seen[want.Type()] = true
 	}
-	if len(seen) != int(TypeFlattenVolume) {
-		t.Errorf("%d types have samples, there are %d", len(seen), TypeFlattenVolume)
+	if len(seen) != int(TypeAdoptShards) {
+		t.Errorf("%d types have samples, there are %d", len(seen), TypeAdoptShards)
 	}
 }
 

@@ -52,6 +52,7 @@ const (
 	TypeFreeSegments     Type = 43
 	TypeRebalance        Type = 44
 	TypeFlattenVolume    Type = 45
+	TypeAdoptShards      Type = 46
 )
 
 // Command is one of the command structs below, by value.

@@ -27,6 +27,7 @@
 // device lives: it was incomplete when it was finalized, or found corrupt or
 // missing. Finalizing and deleting go on without lost shards. ReplaceShard gives
 // a lost shard another place and generation, MarkSound ends its loss in place.
+// AdoptShards does what the moves did that a restored cell has forgotten.
 // A device that was given up because its server was gone for long is alive again
 // when the server registers, with every shard that was not replaced meanwhile.
 //

@@ -183,8 +183,8 @@ func (s SegmentState) String() string {
 
 // Placement says where one shard lives. The server is the device's.
 type Placement struct {
-	Device     layout.DeviceID   `cbor:"1,keyasint"`
-	Generation layout.Generation `cbor:"2,keyasint"`
+	Device     layout.DeviceID   `cbor:"1,keyasint,omitempty" since:"7"`
+	Generation layout.Generation `cbor:"2,keyasint,omitempty" since:"7"`
 }
 
 // Segment is a segment's record, unpacked.

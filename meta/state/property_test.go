@@ -57,7 +57,7 @@ func TestInvariantsHoldAfterEachCommand(t *testing.T) {
 			}
 		})
 	}
-	for typ := TypeFormCell; typ <= TypeFlattenVolume; typ++ {
+	for typ := TypeFormCell; typ <= TypeAdoptShards; typ++ {
 		switch typ {
 		case TypeCloseSession, TypeRemoveServer, TypeRestoreCell, TypeRecordMember, TypeRebalance:
 			continue // not drawn

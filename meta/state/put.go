@@ -102,13 +102,14 @@ func (t *tables) putSegment(s *Segment, v *Volume) {
 		t.byVolume.add(uint64(s.Volume), uint64(s.ID))
 	}
 	for i, p := range s.Placements {
-		if old != nil && old.Placements[i].Device == p.Device {
-			continue
-		}
-		if old != nil {
+		if old != nil && old.Placements[i].Device != p.Device {
 			t.byDevice.remove(uint64(old.Placements[i].Device), uint64(s.ID))
 		}
-		t.byDevice.add(uint64(p.Device), uint64(s.ID))
+	}
+	for i, p := range s.Placements { // only now: one shard may come where another has left
+		if old == nil || old.Placements[i].Device != p.Device {
+			t.byDevice.add(uint64(p.Device), uint64(s.ID))
+		}
 	}
 }
 

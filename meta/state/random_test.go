@@ -308,5 +308,9 @@ func (g *commander) replace(v *View) Command {
 	}
 	s := page[g.rnd.Intn(len(page))]
 	shard := g.rnd.Intn(len(s.Placements))
-	return ReplaceShard{Segment: s.ID, Shard: layout.ShardIndex(shard), Generation: s.Placements[shard].Generation, Device: devices[g.rnd.Intn(len(devices))].ID}
+	to := devices[g.rnd.Intn(len(devices))].ID
+	if shard%2 == 1 { // and shard 0 takes its place
+		return AdoptShards{Segment: s.ID, Shards: []Stray{{layout.ShardIndex(shard), Placement{to, 3}}, {0, Placement{s.Placements[shard].Device, 2}}}}
+	}
+	return ReplaceShard{Segment: s.ID, Shard: layout.ShardIndex(shard), Generation: s.Placements[shard].Generation, Device: to}
 }

@@ -123,7 +123,7 @@ func (x RebalanceRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RebalanceRequest_Change.Descriptor instead.
 func (RebalanceRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{110, 0}
+	return file_meta_proto_rawDescGZIP(), []int{113, 0}
 }
 
 type ChangeDevicesRequest_Change int32
@@ -175,7 +175,7 @@ func (x ChangeDevicesRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeDevicesRequest_Change.Descriptor instead.
 func (ChangeDevicesRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{113, 0}
+	return file_meta_proto_rawDescGZIP(), []int{116, 0}
 }
 
 type PeekRequest struct {
@@ -1369,6 +1369,7 @@ type HeartbeatReply struct {
 	Refused       []*RefusedDevice       `protobuf:"bytes,5,rep,name=refused,proto3" json:"refused,omitempty"`     // a later incarnation registered: these must stop answering
 	Probe         []uint64               `protobuf:"varint,6,rep,packed,name=probe,proto3" json:"probe,omitempty"` // devices that limp: measure them before the next heartbeat
 	Members       []string               `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`     // addresses of the metadata servers, where there are several
+	Restored      uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"`  // another number after each restore, 0 before the first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1450,6 +1451,13 @@ func (x *HeartbeatReply) GetMembers() []string {
 		return x.Members
 	}
 	return nil
+}
+
+func (x *HeartbeatReply) GetRestored() uint64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
 }
 
 type RefusedDevice struct {
@@ -7019,6 +7027,7 @@ type CheckShardsReply struct {
 	Leftovers     []*ShardRef            `protobuf:"bytes,1,rep,name=leftovers,proto3" json:"leftovers,omitempty"` // of which the state has a newer placement, or none any more
 	Abandoned     []*ShardRef            `protobuf:"bytes,2,rep,name=abandoned,proto3" json:"abandoned,omitempty"` // made by rebuilds that came to nothing
 	Missing       []*ShardRef            `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`     // placed on the device and not among those asked about: the server looks, and reports those that it doesn't have
+	Strays        []*StrayShard          `protobuf:"bytes,4,rep,name=strays,proto3" json:"strays,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7074,6 +7083,154 @@ func (x *CheckShardsReply) GetMissing() []*ShardRef {
 	return nil
 }
 
+func (x *CheckShardsReply) GetStrays() []*StrayShard {
+	if x != nil {
+		return x.Strays
+	}
+	return nil
+}
+
+// StrayShard is a shard of a restored cell that is newer than the placed one.
+type StrayShard struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shard         *ShardRef              `protobuf:"bytes,1,opt,name=shard,proto3" json:"shard,omitempty"`
+	Seal          *ShardSeal             `protobuf:"bytes,2,opt,name=seal,proto3" json:"seal,omitempty"` // to prove it by; absent while it is not wanted
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StrayShard) Reset() {
+	*x = StrayShard{}
+	mi := &file_meta_proto_msgTypes[100]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StrayShard) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StrayShard) ProtoMessage() {}
+
+func (x *StrayShard) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[100]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StrayShard.ProtoReflect.Descriptor instead.
+func (*StrayShard) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{100}
+}
+
+func (x *StrayShard) GetShard() *ShardRef {
+	if x != nil {
+		return x.Shard
+	}
+	return nil
+}
+
+func (x *StrayShard) GetSeal() *ShardSeal {
+	if x != nil {
+		return x.Seal
+	}
+	return nil
+}
+
+type OfferShardRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Server        uint64                 `protobuf:"varint,1,opt,name=server,proto3" json:"server,omitempty"`
+	Stray         *StrayShard            `protobuf:"bytes,2,opt,name=stray,proto3" json:"stray,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OfferShardRequest) Reset() {
+	*x = OfferShardRequest{}
+	mi := &file_meta_proto_msgTypes[101]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OfferShardRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OfferShardRequest) ProtoMessage() {}
+
+func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[101]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OfferShardRequest.ProtoReflect.Descriptor instead.
+func (*OfferShardRequest) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{101}
+}
+
+func (x *OfferShardRequest) GetServer() uint64 {
+	if x != nil {
+		return x.Server
+	}
+	return 0
+}
+
+func (x *OfferShardRequest) GetStray() *StrayShard {
+	if x != nil {
+		return x.Stray
+	}
+	return nil
+}
+
+type OfferShardReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OfferShardReply) Reset() {
+	*x = OfferShardReply{}
+	mi := &file_meta_proto_msgTypes[102]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OfferShardReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OfferShardReply) ProtoMessage() {}
+
+func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[102]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OfferShardReply.ProtoReflect.Descriptor instead.
+func (*OfferShardReply) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{102}
+}
+
 type ExplainVolumeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -7084,7 +7241,7 @@ type ExplainVolumeRequest struct {
 
 func (x *ExplainVolumeRequest) Reset() {
 	*x = ExplainVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7096,7 +7253,7 @@ func (x *ExplainVolumeRequest) String() string {
 func (*ExplainVolumeRequest) ProtoMessage() {}
 
 func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7109,7 +7266,7 @@ func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{100}
+	return file_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ExplainVolumeRequest) GetTenant() string {
@@ -7138,7 +7295,7 @@ type ExplainVolumeReply struct {
 
 func (x *ExplainVolumeReply) Reset() {
 	*x = ExplainVolumeReply{}
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7150,7 +7307,7 @@ func (x *ExplainVolumeReply) String() string {
 func (*ExplainVolumeReply) ProtoMessage() {}
 
 func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7163,7 +7320,7 @@ func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeReply.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{101}
+	return file_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ExplainVolumeReply) GetVolume() *Volume {
@@ -7205,7 +7362,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7217,7 +7374,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7230,7 +7387,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{102}
+	return file_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *Finding) GetBad() bool {
@@ -7266,7 +7423,7 @@ type Blocked struct {
 
 func (x *Blocked) Reset() {
 	*x = Blocked{}
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7278,7 +7435,7 @@ func (x *Blocked) String() string {
 func (*Blocked) ProtoMessage() {}
 
 func (x *Blocked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7291,7 +7448,7 @@ func (x *Blocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
 func (*Blocked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{103}
+	return file_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *Blocked) GetServer() uint64 {
@@ -7336,7 +7493,7 @@ type ReportBlockedRequest struct {
 
 func (x *ReportBlockedRequest) Reset() {
 	*x = ReportBlockedRequest{}
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7348,7 +7505,7 @@ func (x *ReportBlockedRequest) String() string {
 func (*ReportBlockedRequest) ProtoMessage() {}
 
 func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7361,7 +7518,7 @@ func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedRequest.ProtoReflect.Descriptor instead.
 func (*ReportBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{104}
+	return file_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ReportBlockedRequest) GetSession() uint64 {
@@ -7414,7 +7571,7 @@ type ReportBlockedReply struct {
 
 func (x *ReportBlockedReply) Reset() {
 	*x = ReportBlockedReply{}
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7426,7 +7583,7 @@ func (x *ReportBlockedReply) String() string {
 func (*ReportBlockedReply) ProtoMessage() {}
 
 func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7439,7 +7596,7 @@ func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedReply.ProtoReflect.Descriptor instead.
 func (*ReportBlockedReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{105}
+	return file_meta_proto_rawDescGZIP(), []int{108}
 }
 
 type BackupRequest struct {
@@ -7450,7 +7607,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7462,7 +7619,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7475,7 +7632,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{106}
+	return file_meta_proto_rawDescGZIP(), []int{109}
 }
 
 type BackupPart struct {
@@ -7487,7 +7644,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7499,7 +7656,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7512,7 +7669,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{107}
+	return file_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -7530,7 +7687,7 @@ type RebuildStatusRequest struct {
 
 func (x *RebuildStatusRequest) Reset() {
 	*x = RebuildStatusRequest{}
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7542,7 +7699,7 @@ func (x *RebuildStatusRequest) String() string {
 func (*RebuildStatusRequest) ProtoMessage() {}
 
 func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7555,7 +7712,7 @@ func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebuildStatusRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{108}
+	return file_meta_proto_rawDescGZIP(), []int{111}
 }
 
 type RebuildStatusReply struct {
@@ -7584,7 +7741,7 @@ type RebuildStatusReply struct {
 
 func (x *RebuildStatusReply) Reset() {
 	*x = RebuildStatusReply{}
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7596,7 +7753,7 @@ func (x *RebuildStatusReply) String() string {
 func (*RebuildStatusReply) ProtoMessage() {}
 
 func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7609,7 +7766,7 @@ func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusReply.ProtoReflect.Descriptor instead.
 func (*RebuildStatusReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{109}
+	return file_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *RebuildStatusReply) GetLostShards() uint64 {
@@ -7748,7 +7905,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7760,7 +7917,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7773,7 +7930,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{110}
+	return file_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *RebalanceRequest) GetCommand() uint64 {
@@ -7808,7 +7965,7 @@ type RebalanceReply struct {
 
 func (x *RebalanceReply) Reset() {
 	*x = RebalanceReply{}
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7820,7 +7977,7 @@ func (x *RebalanceReply) String() string {
 func (*RebalanceReply) ProtoMessage() {}
 
 func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7833,7 +7990,7 @@ func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceReply.ProtoReflect.Descriptor instead.
 func (*RebalanceReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{111}
+	return file_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RebalanceReply) GetRunning() bool {
@@ -7918,7 +8075,7 @@ type DeviceFill struct {
 
 func (x *DeviceFill) Reset() {
 	*x = DeviceFill{}
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7930,7 +8087,7 @@ func (x *DeviceFill) String() string {
 func (*DeviceFill) ProtoMessage() {}
 
 func (x *DeviceFill) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7943,7 +8100,7 @@ func (x *DeviceFill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceFill.ProtoReflect.Descriptor instead.
 func (*DeviceFill) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{112}
+	return file_meta_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *DeviceFill) GetDevice() uint64 {
@@ -7987,7 +8144,7 @@ type ChangeDevicesRequest struct {
 
 func (x *ChangeDevicesRequest) Reset() {
 	*x = ChangeDevicesRequest{}
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7999,7 +8156,7 @@ func (x *ChangeDevicesRequest) String() string {
 func (*ChangeDevicesRequest) ProtoMessage() {}
 
 func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8012,7 +8169,7 @@ func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{113}
+	return file_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ChangeDevicesRequest) GetCommand() uint64 {
@@ -8059,7 +8216,7 @@ type ChangeDevicesReply struct {
 
 func (x *ChangeDevicesReply) Reset() {
 	*x = ChangeDevicesReply{}
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8071,7 +8228,7 @@ func (x *ChangeDevicesReply) String() string {
 func (*ChangeDevicesReply) ProtoMessage() {}
 
 func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8084,7 +8241,7 @@ func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesReply.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{114}
+	return file_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ChangeDevicesReply) GetDevices() []uint64 {
@@ -8103,7 +8260,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8115,7 +8272,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8128,7 +8285,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{115}
+	return file_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RemoveServerRequest) GetServer() uint64 {
@@ -8146,7 +8303,7 @@ type RemoveServerReply struct {
 
 func (x *RemoveServerReply) Reset() {
 	*x = RemoveServerReply{}
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8158,7 +8315,7 @@ func (x *RemoveServerReply) String() string {
 func (*RemoveServerReply) ProtoMessage() {}
 
 func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8171,7 +8328,7 @@ func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerReply.ProtoReflect.Descriptor instead.
 func (*RemoveServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{116}
+	return file_meta_proto_rawDescGZIP(), []int{119}
 }
 
 type ListEventsRequest struct {
@@ -8184,7 +8341,7 @@ type ListEventsRequest struct {
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8196,7 +8353,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8209,7 +8366,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{117}
+	return file_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ListEventsRequest) GetAfter() uint64 {
@@ -8235,7 +8392,7 @@ type ListEventsReply struct {
 
 func (x *ListEventsReply) Reset() {
 	*x = ListEventsReply{}
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8247,7 +8404,7 @@ func (x *ListEventsReply) String() string {
 func (*ListEventsReply) ProtoMessage() {}
 
 func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8260,7 +8417,7 @@ func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsReply.ProtoReflect.Descriptor instead.
 func (*ListEventsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{118}
+	return file_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *ListEventsReply) GetEvents() []*Event {
@@ -8282,7 +8439,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8294,7 +8451,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8307,7 +8464,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{119}
+	return file_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *Event) GetId() uint64 {
@@ -8346,7 +8503,7 @@ type ListClassesRequest struct {
 
 func (x *ListClassesRequest) Reset() {
 	*x = ListClassesRequest{}
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8358,7 +8515,7 @@ func (x *ListClassesRequest) String() string {
 func (*ListClassesRequest) ProtoMessage() {}
 
 func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8371,7 +8528,7 @@ func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesRequest.ProtoReflect.Descriptor instead.
 func (*ListClassesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{120}
+	return file_meta_proto_rawDescGZIP(), []int{123}
 }
 
 type ListClassesReply struct {
@@ -8384,7 +8541,7 @@ type ListClassesReply struct {
 
 func (x *ListClassesReply) Reset() {
 	*x = ListClassesReply{}
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8396,7 +8553,7 @@ func (x *ListClassesReply) String() string {
 func (*ListClassesReply) ProtoMessage() {}
 
 func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8409,7 +8566,7 @@ func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesReply.ProtoReflect.Descriptor instead.
 func (*ListClassesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{121}
+	return file_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ListClassesReply) GetClasses() []*QosClass {
@@ -8437,7 +8594,7 @@ type SetClassRequest struct {
 
 func (x *SetClassRequest) Reset() {
 	*x = SetClassRequest{}
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8449,7 +8606,7 @@ func (x *SetClassRequest) String() string {
 func (*SetClassRequest) ProtoMessage() {}
 
 func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8462,7 +8619,7 @@ func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
 func (*SetClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{122}
+	return file_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *SetClassRequest) GetCommand() uint64 {
@@ -8495,7 +8652,7 @@ type SetClassReply struct {
 
 func (x *SetClassReply) Reset() {
 	*x = SetClassReply{}
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8507,7 +8664,7 @@ func (x *SetClassReply) String() string {
 func (*SetClassReply) ProtoMessage() {}
 
 func (x *SetClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8520,7 +8677,7 @@ func (x *SetClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassReply.ProtoReflect.Descriptor instead.
 func (*SetClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{123}
+	return file_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *SetClassReply) GetClass() *QosClass {
@@ -8540,7 +8697,7 @@ type RemoveClassRequest struct {
 
 func (x *RemoveClassRequest) Reset() {
 	*x = RemoveClassRequest{}
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8552,7 +8709,7 @@ func (x *RemoveClassRequest) String() string {
 func (*RemoveClassRequest) ProtoMessage() {}
 
 func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8565,7 +8722,7 @@ func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassRequest.ProtoReflect.Descriptor instead.
 func (*RemoveClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{124}
+	return file_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *RemoveClassRequest) GetCommand() uint64 {
@@ -8590,7 +8747,7 @@ type RemoveClassReply struct {
 
 func (x *RemoveClassReply) Reset() {
 	*x = RemoveClassReply{}
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8602,7 +8759,7 @@ func (x *RemoveClassReply) String() string {
 func (*RemoveClassReply) ProtoMessage() {}
 
 func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8615,7 +8772,7 @@ func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassReply.ProtoReflect.Descriptor instead.
 func (*RemoveClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{125}
+	return file_meta_proto_rawDescGZIP(), []int{128}
 }
 
 type Reservation struct {
@@ -8634,7 +8791,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8646,7 +8803,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8659,7 +8816,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{126}
+	return file_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Reservation) GetId() uint64 {
@@ -8729,7 +8886,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8741,7 +8898,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8754,7 +8911,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{127}
+	return file_meta_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ReserveRequest) GetCommand() uint64 {
@@ -8794,7 +8951,7 @@ type ReserveReply struct {
 
 func (x *ReserveReply) Reset() {
 	*x = ReserveReply{}
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8806,7 +8963,7 @@ func (x *ReserveReply) String() string {
 func (*ReserveReply) ProtoMessage() {}
 
 func (x *ReserveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8819,7 +8976,7 @@ func (x *ReserveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveReply.ProtoReflect.Descriptor instead.
 func (*ReserveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{128}
+	return file_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ReserveReply) GetReservation() *Reservation {
@@ -8889,7 +9046,7 @@ type RenewReservationRequest struct {
 
 func (x *RenewReservationRequest) Reset() {
 	*x = RenewReservationRequest{}
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8901,7 +9058,7 @@ func (x *RenewReservationRequest) String() string {
 func (*RenewReservationRequest) ProtoMessage() {}
 
 func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8914,7 +9071,7 @@ func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationRequest.ProtoReflect.Descriptor instead.
 func (*RenewReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{129}
+	return file_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *RenewReservationRequest) GetCommand() uint64 {
@@ -8947,7 +9104,7 @@ type RenewReservationReply struct {
 
 func (x *RenewReservationReply) Reset() {
 	*x = RenewReservationReply{}
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8959,7 +9116,7 @@ func (x *RenewReservationReply) String() string {
 func (*RenewReservationReply) ProtoMessage() {}
 
 func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8972,7 +9129,7 @@ func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationReply.ProtoReflect.Descriptor instead.
 func (*RenewReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{130}
+	return file_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RenewReservationReply) GetReservation() *Reservation {
@@ -8992,7 +9149,7 @@ type EndReservationRequest struct {
 
 func (x *EndReservationRequest) Reset() {
 	*x = EndReservationRequest{}
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9004,7 +9161,7 @@ func (x *EndReservationRequest) String() string {
 func (*EndReservationRequest) ProtoMessage() {}
 
 func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9017,7 +9174,7 @@ func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationRequest.ProtoReflect.Descriptor instead.
 func (*EndReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{131}
+	return file_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *EndReservationRequest) GetCommand() uint64 {
@@ -9042,7 +9199,7 @@ type EndReservationReply struct {
 
 func (x *EndReservationReply) Reset() {
 	*x = EndReservationReply{}
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9054,7 +9211,7 @@ func (x *EndReservationReply) String() string {
 func (*EndReservationReply) ProtoMessage() {}
 
 func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9067,7 +9224,7 @@ func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationReply.ProtoReflect.Descriptor instead.
 func (*EndReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{132}
+	return file_meta_proto_rawDescGZIP(), []int{135}
 }
 
 type ListReservationsRequest struct {
@@ -9079,7 +9236,7 @@ type ListReservationsRequest struct {
 
 func (x *ListReservationsRequest) Reset() {
 	*x = ListReservationsRequest{}
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9091,7 +9248,7 @@ func (x *ListReservationsRequest) String() string {
 func (*ListReservationsRequest) ProtoMessage() {}
 
 func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9104,7 +9261,7 @@ func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
 func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{133}
+	return file_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ListReservationsRequest) GetJob() string {
@@ -9126,7 +9283,7 @@ type ListReservationsReply struct {
 
 func (x *ListReservationsReply) Reset() {
 	*x = ListReservationsReply{}
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9138,7 +9295,7 @@ func (x *ListReservationsReply) String() string {
 func (*ListReservationsReply) ProtoMessage() {}
 
 func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9151,7 +9308,7 @@ func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsReply.ProtoReflect.Descriptor instead.
 func (*ListReservationsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{134}
+	return file_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListReservationsReply) GetReservations() []*Reservation {
@@ -9193,7 +9350,7 @@ type FlattenVolumeRequest struct {
 
 func (x *FlattenVolumeRequest) Reset() {
 	*x = FlattenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9205,7 +9362,7 @@ func (x *FlattenVolumeRequest) String() string {
 func (*FlattenVolumeRequest) ProtoMessage() {}
 
 func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9218,7 +9375,7 @@ func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{135}
+	return file_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *FlattenVolumeRequest) GetTenant() string {
@@ -9251,7 +9408,7 @@ type FlattenVolumeReply struct {
 
 func (x *FlattenVolumeReply) Reset() {
 	*x = FlattenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9263,7 +9420,7 @@ func (x *FlattenVolumeReply) String() string {
 func (*FlattenVolumeReply) ProtoMessage() {}
 
 func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9276,7 +9433,7 @@ func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeReply.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{136}
+	return file_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *FlattenVolumeReply) GetVolume() *Volume {
@@ -9297,7 +9454,7 @@ type CreateSnapshotsRequest_Item struct {
 
 func (x *CreateSnapshotsRequest_Item) Reset() {
 	*x = CreateSnapshotsRequest_Item{}
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9309,7 +9466,7 @@ func (x *CreateSnapshotsRequest_Item) String() string {
 func (*CreateSnapshotsRequest_Item) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9461,7 +9618,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\aread_ns\x18\x02 \x01(\x04R\x06readNs\x12\x19\n" +
 	"\bwrite_ns\x18\x03 \x01(\x04R\awriteNs\x12\x1e\n" +
-	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\x94\x02\n" +
+	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\xb0\x02\n" +
 	"\x0eHeartbeatReply\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\rR\n" +
 	"intervalMs\x12\x1f\n" +
@@ -9471,7 +9628,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x06shares\x18\x04 \x03(\v2\x15.strake.v1.ClassShareR\x06shares\x122\n" +
 	"\arefused\x18\x05 \x03(\v2\x18.strake.v1.RefusedDeviceR\arefused\x12\x14\n" +
 	"\x05probe\x18\x06 \x03(\x04R\x05probe\x12\x18\n" +
-	"\amembers\x18\a \x03(\tR\amembers\"i\n" +
+	"\amembers\x18\a \x03(\tR\amembers\x12\x1a\n" +
+	"\brestored\x18\b \x01(\x04R\brestored\"i\n" +
 	"\rRefusedDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
@@ -9915,11 +10073,20 @@ const file_meta_proto_rawDesc = "" +
 	"\x06shards\x18\x02 \x03(\v2\x13.strake.v1.ShardRefR\x06shards\x12\x16\n" +
 	"\x06device\x18\x03 \x01(\x04R\x06device\x12\x14\n" +
 	"\x05after\x18\x04 \x01(\x04R\x05after\x12\x18\n" +
-	"\athrough\x18\x05 \x01(\x04R\athrough\"\xa7\x01\n" +
+	"\athrough\x18\x05 \x01(\x04R\athrough\"\xd6\x01\n" +
 	"\x10CheckShardsReply\x121\n" +
 	"\tleftovers\x18\x01 \x03(\v2\x13.strake.v1.ShardRefR\tleftovers\x121\n" +
 	"\tabandoned\x18\x02 \x03(\v2\x13.strake.v1.ShardRefR\tabandoned\x12-\n" +
-	"\amissing\x18\x03 \x03(\v2\x13.strake.v1.ShardRefR\amissing\"B\n" +
+	"\amissing\x18\x03 \x03(\v2\x13.strake.v1.ShardRefR\amissing\x12-\n" +
+	"\x06strays\x18\x04 \x03(\v2\x15.strake.v1.StrayShardR\x06strays\"a\n" +
+	"\n" +
+	"StrayShard\x12)\n" +
+	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12(\n" +
+	"\x04seal\x18\x02 \x01(\v2\x14.strake.v1.ShardSealR\x04seal\"X\n" +
+	"\x11OfferShardRequest\x12\x16\n" +
+	"\x06server\x18\x01 \x01(\x04R\x06server\x12+\n" +
+	"\x05stray\x18\x02 \x01(\v2\x15.strake.v1.StrayShardR\x05stray\"\x11\n" +
+	"\x0fOfferShardReply\"B\n" +
 	"\x14ExplainVolumeRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\xb7\x01\n" +
@@ -10094,7 +10261,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04stop\x18\x03 \x01(\bR\x04stop\"?\n" +
 	"\x12FlattenVolumeReply\x12)\n" +
-	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume2\x8e\"\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume2\xd6\"\n" +
 	"\x04Meta\x124\n" +
 	"\x04Peek\x12\x16.strake.v1.PeekRequest\x1a\x14.strake.v1.PeekReply\x12:\n" +
 	"\x06Status\x12\x18.strake.v1.StatusRequest\x1a\x16.strake.v1.StatusReply\x12C\n" +
@@ -10138,7 +10305,9 @@ const file_meta_proto_rawDesc = "" +
 	"\vGetSegments\x12\x1d.strake.v1.GetSegmentsRequest\x1a\x1b.strake.v1.GetSegmentsReply\x12L\n" +
 	"\fListSegments\x12\x1e.strake.v1.ListSegmentsRequest\x1a\x1c.strake.v1.ListSegmentsReply\x12L\n" +
 	"\fReportShards\x12\x1e.strake.v1.ReportShardsRequest\x1a\x1c.strake.v1.ReportShardsReply\x12I\n" +
-	"\vCheckShards\x12\x1d.strake.v1.CheckShardsRequest\x1a\x1b.strake.v1.CheckShardsReply\x12O\n" +
+	"\vCheckShards\x12\x1d.strake.v1.CheckShardsRequest\x1a\x1b.strake.v1.CheckShardsReply\x12F\n" +
+	"\n" +
+	"OfferShard\x12\x1c.strake.v1.OfferShardRequest\x1a\x1a.strake.v1.OfferShardReply\x12O\n" +
 	"\rRebuildStatus\x12\x1f.strake.v1.RebuildStatusRequest\x1a\x1d.strake.v1.RebuildStatusReply\x12C\n" +
 	"\tRebalance\x12\x1b.strake.v1.RebalanceRequest\x1a\x19.strake.v1.RebalanceReply\x12O\n" +
 	"\rChangeDevices\x12\x1f.strake.v1.ChangeDevicesRequest\x1a\x1d.strake.v1.ChangeDevicesReply\x12L\n" +
@@ -10171,7 +10340,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 138)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 141)
 var file_meta_proto_goTypes = []any{
 	(SessionEvent_Kind)(0),              // 0: strake.v1.SessionEvent.Kind
 	(RebalanceRequest_Change)(0),        // 1: strake.v1.RebalanceRequest.Change
@@ -10276,47 +10445,51 @@ var file_meta_proto_goTypes = []any{
 	(*ReportShardsReply)(nil),           // 100: strake.v1.ReportShardsReply
 	(*CheckShardsRequest)(nil),          // 101: strake.v1.CheckShardsRequest
 	(*CheckShardsReply)(nil),            // 102: strake.v1.CheckShardsReply
-	(*ExplainVolumeRequest)(nil),        // 103: strake.v1.ExplainVolumeRequest
-	(*ExplainVolumeReply)(nil),          // 104: strake.v1.ExplainVolumeReply
-	(*Finding)(nil),                     // 105: strake.v1.Finding
-	(*Blocked)(nil),                     // 106: strake.v1.Blocked
-	(*ReportBlockedRequest)(nil),        // 107: strake.v1.ReportBlockedRequest
-	(*ReportBlockedReply)(nil),          // 108: strake.v1.ReportBlockedReply
-	(*BackupRequest)(nil),               // 109: strake.v1.BackupRequest
-	(*BackupPart)(nil),                  // 110: strake.v1.BackupPart
-	(*RebuildStatusRequest)(nil),        // 111: strake.v1.RebuildStatusRequest
-	(*RebuildStatusReply)(nil),          // 112: strake.v1.RebuildStatusReply
-	(*RebalanceRequest)(nil),            // 113: strake.v1.RebalanceRequest
-	(*RebalanceReply)(nil),              // 114: strake.v1.RebalanceReply
-	(*DeviceFill)(nil),                  // 115: strake.v1.DeviceFill
-	(*ChangeDevicesRequest)(nil),        // 116: strake.v1.ChangeDevicesRequest
-	(*ChangeDevicesReply)(nil),          // 117: strake.v1.ChangeDevicesReply
-	(*RemoveServerRequest)(nil),         // 118: strake.v1.RemoveServerRequest
-	(*RemoveServerReply)(nil),           // 119: strake.v1.RemoveServerReply
-	(*ListEventsRequest)(nil),           // 120: strake.v1.ListEventsRequest
-	(*ListEventsReply)(nil),             // 121: strake.v1.ListEventsReply
-	(*Event)(nil),                       // 122: strake.v1.Event
-	(*ListClassesRequest)(nil),          // 123: strake.v1.ListClassesRequest
-	(*ListClassesReply)(nil),            // 124: strake.v1.ListClassesReply
-	(*SetClassRequest)(nil),             // 125: strake.v1.SetClassRequest
-	(*SetClassReply)(nil),               // 126: strake.v1.SetClassReply
-	(*RemoveClassRequest)(nil),          // 127: strake.v1.RemoveClassRequest
-	(*RemoveClassReply)(nil),            // 128: strake.v1.RemoveClassReply
-	(*Reservation)(nil),                 // 129: strake.v1.Reservation
-	(*ReserveRequest)(nil),              // 130: strake.v1.ReserveRequest
-	(*ReserveReply)(nil),                // 131: strake.v1.ReserveReply
-	(*RenewReservationRequest)(nil),     // 132: strake.v1.RenewReservationRequest
-	(*RenewReservationReply)(nil),       // 133: strake.v1.RenewReservationReply
-	(*EndReservationRequest)(nil),       // 134: strake.v1.EndReservationRequest
-	(*EndReservationReply)(nil),         // 135: strake.v1.EndReservationReply
-	(*ListReservationsRequest)(nil),     // 136: strake.v1.ListReservationsRequest
-	(*ListReservationsReply)(nil),       // 137: strake.v1.ListReservationsReply
-	(*FlattenVolumeRequest)(nil),        // 138: strake.v1.FlattenVolumeRequest
-	(*FlattenVolumeReply)(nil),          // 139: strake.v1.FlattenVolumeReply
-	(*CreateSnapshotsRequest_Item)(nil), // 140: strake.v1.CreateSnapshotsRequest.Item
-	(*Geometry)(nil),                    // 141: strake.v1.Geometry
-	(*Seal)(nil),                        // 142: strake.v1.Seal
-	(*ShardRef)(nil),                    // 143: strake.v1.ShardRef
+	(*StrayShard)(nil),                  // 103: strake.v1.StrayShard
+	(*OfferShardRequest)(nil),           // 104: strake.v1.OfferShardRequest
+	(*OfferShardReply)(nil),             // 105: strake.v1.OfferShardReply
+	(*ExplainVolumeRequest)(nil),        // 106: strake.v1.ExplainVolumeRequest
+	(*ExplainVolumeReply)(nil),          // 107: strake.v1.ExplainVolumeReply
+	(*Finding)(nil),                     // 108: strake.v1.Finding
+	(*Blocked)(nil),                     // 109: strake.v1.Blocked
+	(*ReportBlockedRequest)(nil),        // 110: strake.v1.ReportBlockedRequest
+	(*ReportBlockedReply)(nil),          // 111: strake.v1.ReportBlockedReply
+	(*BackupRequest)(nil),               // 112: strake.v1.BackupRequest
+	(*BackupPart)(nil),                  // 113: strake.v1.BackupPart
+	(*RebuildStatusRequest)(nil),        // 114: strake.v1.RebuildStatusRequest
+	(*RebuildStatusReply)(nil),          // 115: strake.v1.RebuildStatusReply
+	(*RebalanceRequest)(nil),            // 116: strake.v1.RebalanceRequest
+	(*RebalanceReply)(nil),              // 117: strake.v1.RebalanceReply
+	(*DeviceFill)(nil),                  // 118: strake.v1.DeviceFill
+	(*ChangeDevicesRequest)(nil),        // 119: strake.v1.ChangeDevicesRequest
+	(*ChangeDevicesReply)(nil),          // 120: strake.v1.ChangeDevicesReply
+	(*RemoveServerRequest)(nil),         // 121: strake.v1.RemoveServerRequest
+	(*RemoveServerReply)(nil),           // 122: strake.v1.RemoveServerReply
+	(*ListEventsRequest)(nil),           // 123: strake.v1.ListEventsRequest
+	(*ListEventsReply)(nil),             // 124: strake.v1.ListEventsReply
+	(*Event)(nil),                       // 125: strake.v1.Event
+	(*ListClassesRequest)(nil),          // 126: strake.v1.ListClassesRequest
+	(*ListClassesReply)(nil),            // 127: strake.v1.ListClassesReply
+	(*SetClassRequest)(nil),             // 128: strake.v1.SetClassRequest
+	(*SetClassReply)(nil),               // 129: strake.v1.SetClassReply
+	(*RemoveClassRequest)(nil),          // 130: strake.v1.RemoveClassRequest
+	(*RemoveClassReply)(nil),            // 131: strake.v1.RemoveClassReply
+	(*Reservation)(nil),                 // 132: strake.v1.Reservation
+	(*ReserveRequest)(nil),              // 133: strake.v1.ReserveRequest
+	(*ReserveReply)(nil),                // 134: strake.v1.ReserveReply
+	(*RenewReservationRequest)(nil),     // 135: strake.v1.RenewReservationRequest
+	(*RenewReservationReply)(nil),       // 136: strake.v1.RenewReservationReply
+	(*EndReservationRequest)(nil),       // 137: strake.v1.EndReservationRequest
+	(*EndReservationReply)(nil),         // 138: strake.v1.EndReservationReply
+	(*ListReservationsRequest)(nil),     // 139: strake.v1.ListReservationsRequest
+	(*ListReservationsReply)(nil),       // 140: strake.v1.ListReservationsReply
+	(*FlattenVolumeRequest)(nil),        // 141: strake.v1.FlattenVolumeRequest
+	(*FlattenVolumeReply)(nil),          // 142: strake.v1.FlattenVolumeReply
+	(*CreateSnapshotsRequest_Item)(nil), // 143: strake.v1.CreateSnapshotsRequest.Item
+	(*Geometry)(nil),                    // 144: strake.v1.Geometry
+	(*Seal)(nil),                        // 145: strake.v1.Seal
+	(*ShardRef)(nil),                    // 146: strake.v1.ShardRef
+	(*ShardSeal)(nil),                   // 147: strake.v1.ShardSeal
 }
 var file_meta_proto_depIdxs = []int32{
 	7,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
@@ -10341,15 +10514,15 @@ var file_meta_proto_depIdxs = []int32{
 	13,  // 19: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
 	0,   // 20: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
 	30,  // 21: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
-	141, // 22: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
+	144, // 22: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
 	35,  // 23: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	141, // 24: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	144, // 24: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
 	34,  // 25: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
 	34,  // 26: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
 	34,  // 27: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
 	34,  // 28: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
 	34,  // 29: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	140, // 30: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	143, // 30: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
 	48,  // 31: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
 	48,  // 32: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
 	48,  // 33: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
@@ -10359,9 +10532,9 @@ var file_meta_proto_depIdxs = []int32{
 	34,  // 37: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
 	48,  // 38: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
 	48,  // 39: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	141, // 40: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	144, // 40: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
 	71,  // 41: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	142, // 42: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	145, // 42: strake.v1.Segment.seal:type_name -> strake.v1.Seal
 	34,  // 43: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
 	74,  // 44: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
 	75,  // 45: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
@@ -10372,163 +10545,169 @@ var file_meta_proto_depIdxs = []int32{
 	77,  // 50: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
 	72,  // 51: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
 	73,  // 52: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	142, // 53: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	142, // 54: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	145, // 53: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	145, // 54: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
 	74,  // 55: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	142, // 56: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	145, // 56: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
 	72,  // 57: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
 	73,  // 58: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
 	72,  // 59: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
 	73,  // 60: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	143, // 61: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	146, // 61: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
 	97,  // 62: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
 	98,  // 63: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	143, // 64: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	143, // 65: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	143, // 66: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	143, // 67: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	34,  // 68: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	105, // 69: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	106, // 70: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 71: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	115, // 72: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 73: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	122, // 74: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	24,  // 75: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	24,  // 76: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	24,  // 77: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	20,  // 78: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	20,  // 79: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	129, // 80: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	129, // 81: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	20,  // 82: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	20,  // 83: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	20,  // 84: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	23,  // 85: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	129, // 86: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	129, // 87: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	20,  // 88: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	23,  // 89: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	34,  // 90: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 91: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 92: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	8,   // 93: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	10,  // 94: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	14,  // 95: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	16,  // 96: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	25,  // 97: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	27,  // 98: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	29,  // 99: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	32,  // 100: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	36,  // 101: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	38,  // 102: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	40,  // 103: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	42,  // 104: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	44,  // 105: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	46,  // 106: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	49,  // 107: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	51,  // 108: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	53,  // 109: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	55,  // 110: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	57,  // 111: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	59,  // 112: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	61,  // 113: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	63,  // 114: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	65,  // 115: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	138, // 116: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	67,  // 117: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	69,  // 118: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	76,  // 119: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	79,  // 120: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	81,  // 121: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	83,  // 122: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	85,  // 123: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	87,  // 124: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	89,  // 125: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	91,  // 126: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	93,  // 127: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	95,  // 128: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	99,  // 129: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	101, // 130: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	111, // 131: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	113, // 132: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	116, // 133: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	118, // 134: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	116, // 135: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	118, // 136: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	120, // 137: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	123, // 138: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	125, // 139: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	127, // 140: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	130, // 141: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	132, // 142: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	134, // 143: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	136, // 144: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	103, // 145: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	107, // 146: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	109, // 147: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 148: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	6,   // 149: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	9,   // 150: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	11,  // 151: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	15,  // 152: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	18,  // 153: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	26,  // 154: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	28,  // 155: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	31,  // 156: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	33,  // 157: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	37,  // 158: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	39,  // 159: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	41,  // 160: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	43,  // 161: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	45,  // 162: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	47,  // 163: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	50,  // 164: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	52,  // 165: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	54,  // 166: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	56,  // 167: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	58,  // 168: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	60,  // 169: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	62,  // 170: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	64,  // 171: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	66,  // 172: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	139, // 173: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	68,  // 174: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	70,  // 175: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	77,  // 176: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	80,  // 177: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	82,  // 178: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	84,  // 179: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	86,  // 180: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	88,  // 181: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	90,  // 182: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	92,  // 183: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	94,  // 184: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	96,  // 185: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	100, // 186: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	102, // 187: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	112, // 188: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	114, // 189: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	117, // 190: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	119, // 191: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	117, // 192: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	119, // 193: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	121, // 194: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	124, // 195: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	126, // 196: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	128, // 197: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	131, // 198: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	133, // 199: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	135, // 200: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	137, // 201: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	104, // 202: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	108, // 203: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	110, // 204: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	148, // [148:205] is the sub-list for method output_type
-	91,  // [91:148] is the sub-list for method input_type
-	91,  // [91:91] is the sub-list for extension type_name
-	91,  // [91:91] is the sub-list for extension extendee
-	0,   // [0:91] is the sub-list for field type_name
+	146, // 64: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	146, // 65: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	146, // 66: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	146, // 67: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	103, // 68: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	146, // 69: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	147, // 70: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	103, // 71: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	34,  // 72: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	108, // 73: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	109, // 74: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 75: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	118, // 76: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 77: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	125, // 78: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	24,  // 79: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	24,  // 80: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	24,  // 81: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	20,  // 82: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	20,  // 83: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	132, // 84: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	132, // 85: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	20,  // 86: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	20,  // 87: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	20,  // 88: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	23,  // 89: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	132, // 90: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	132, // 91: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	20,  // 92: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	23,  // 93: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	34,  // 94: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 95: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 96: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	8,   // 97: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	10,  // 98: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	14,  // 99: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	16,  // 100: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	25,  // 101: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	27,  // 102: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	29,  // 103: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	32,  // 104: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	36,  // 105: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	38,  // 106: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	40,  // 107: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	42,  // 108: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	44,  // 109: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	46,  // 110: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	49,  // 111: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	51,  // 112: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	53,  // 113: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	55,  // 114: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	57,  // 115: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	59,  // 116: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	61,  // 117: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	63,  // 118: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	65,  // 119: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	141, // 120: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	67,  // 121: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	69,  // 122: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	76,  // 123: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	79,  // 124: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	81,  // 125: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	83,  // 126: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	85,  // 127: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	87,  // 128: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	89,  // 129: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	91,  // 130: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	93,  // 131: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	95,  // 132: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	99,  // 133: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	101, // 134: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	104, // 135: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	114, // 136: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	116, // 137: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	119, // 138: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	121, // 139: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	119, // 140: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	121, // 141: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	123, // 142: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	126, // 143: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	128, // 144: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	130, // 145: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	133, // 146: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	135, // 147: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	137, // 148: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	139, // 149: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	106, // 150: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	110, // 151: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	112, // 152: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 153: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	6,   // 154: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	9,   // 155: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	11,  // 156: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	15,  // 157: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	18,  // 158: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	26,  // 159: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	28,  // 160: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	31,  // 161: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	33,  // 162: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	37,  // 163: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	39,  // 164: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	41,  // 165: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	43,  // 166: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	45,  // 167: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	47,  // 168: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	50,  // 169: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	52,  // 170: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	54,  // 171: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	56,  // 172: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	58,  // 173: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	60,  // 174: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	62,  // 175: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	64,  // 176: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	66,  // 177: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	142, // 178: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	68,  // 179: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	70,  // 180: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	77,  // 181: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	80,  // 182: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	82,  // 183: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	84,  // 184: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	86,  // 185: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	88,  // 186: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	90,  // 187: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	92,  // 188: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	94,  // 189: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	96,  // 190: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	100, // 191: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	102, // 192: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	105, // 193: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	115, // 194: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	117, // 195: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	120, // 196: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	122, // 197: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	120, // 198: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	122, // 199: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	124, // 200: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	127, // 201: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	129, // 202: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	131, // 203: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	134, // 204: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	136, // 205: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	138, // 206: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	140, // 207: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	107, // 208: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	111, // 209: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	113, // 210: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	153, // [153:211] is the sub-list for method output_type
+	95,  // [95:153] is the sub-list for method input_type
+	95,  // [95:95] is the sub-list for extension type_name
+	95,  // [95:95] is the sub-list for extension extendee
+	0,   // [0:95] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -10543,7 +10722,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   138,
+			NumMessages:   141,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

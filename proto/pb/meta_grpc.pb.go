@@ -63,6 +63,7 @@ const (
 	Meta_ListSegments_FullMethodName     = "/strake.v1.Meta/ListSegments"
 	Meta_ReportShards_FullMethodName     = "/strake.v1.Meta/ReportShards"
 	Meta_CheckShards_FullMethodName      = "/strake.v1.Meta/CheckShards"
+	Meta_OfferShard_FullMethodName       = "/strake.v1.Meta/OfferShard"
 	Meta_RebuildStatus_FullMethodName    = "/strake.v1.Meta/RebuildStatus"
 	Meta_Rebalance_FullMethodName        = "/strake.v1.Meta/Rebalance"
 	Meta_ChangeDevices_FullMethodName    = "/strake.v1.Meta/ChangeDevices"
@@ -154,6 +155,8 @@ type MetaClient interface {
 	ReportShards(ctx context.Context, in *ReportShardsRequest, opts ...grpc.CallOption) (*ReportShardsReply, error)
 	// CheckShards tells a chunk server which of its shards nothing needs any more.
 	CheckShards(ctx context.Context, in *CheckShardsRequest, opts ...grpc.CallOption) (*CheckShardsReply, error)
+	// OfferShard tells that a stray was proved: its list is the seal's, its bytes are the list's.
+	OfferShard(ctx context.Context, in *OfferShardRequest, opts ...grpc.CallOption) (*OfferShardReply, error)
 	// RebuildStatus tells what is lost and how its rebuild goes.
 	RebuildStatus(ctx context.Context, in *RebuildStatusRequest, opts ...grpc.CallOption) (*RebuildStatusReply, error)
 	// Rebalance begins or ends the moving of sealed segments from full devices to
@@ -598,6 +601,16 @@ func (c *metaClient) CheckShards(ctx context.Context, in *CheckShardsRequest, op
 	return out, nil
 }
 
+func (c *metaClient) OfferShard(ctx context.Context, in *OfferShardRequest, opts ...grpc.CallOption) (*OfferShardReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(OfferShardReply)
+	err := c.cc.Invoke(ctx, Meta_OfferShard_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *metaClient) RebuildStatus(ctx context.Context, in *RebuildStatusRequest, opts ...grpc.CallOption) (*RebuildStatusReply, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RebuildStatusReply)
@@ -849,6 +862,8 @@ type MetaServer interface {
 	ReportShards(context.Context, *ReportShardsRequest) (*ReportShardsReply, error)
 	// CheckShards tells a chunk server which of its shards nothing needs any more.
 	CheckShards(context.Context, *CheckShardsRequest) (*CheckShardsReply, error)
+	// OfferShard tells that a stray was proved: its list is the seal's, its bytes are the list's.
+	OfferShard(context.Context, *OfferShardRequest) (*OfferShardReply, error)
 	// RebuildStatus tells what is lost and how its rebuild goes.
 	RebuildStatus(context.Context, *RebuildStatusRequest) (*RebuildStatusReply, error)
 	// Rebalance begins or ends the moving of sealed segments from full devices to
@@ -1012,6 +1027,9 @@ func (UnimplementedMetaServer) ReportShards(context.Context, *ReportShardsReques
 }
 func (UnimplementedMetaServer) CheckShards(context.Context, *CheckShardsRequest) (*CheckShardsReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method CheckShards not implemented")
+}
+func (UnimplementedMetaServer) OfferShard(context.Context, *OfferShardRequest) (*OfferShardReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method OfferShard not implemented")
 }
 func (UnimplementedMetaServer) RebuildStatus(context.Context, *RebuildStatusRequest) (*RebuildStatusReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RebuildStatus not implemented")
@@ -1805,6 +1823,24 @@ func _Meta_CheckShards_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Meta_OfferShard_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(OfferShardRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MetaServer).OfferShard(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Meta_OfferShard_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MetaServer).OfferShard(ctx, req.(*OfferShardRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Meta_RebuildStatus_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RebuildStatusRequest)
 	if err := dec(in); err != nil {
@@ -2270,6 +2306,10 @@ var Meta_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CheckShards",
 			Handler:    _Meta_CheckShards_Handler,
+		},
+		{
+			MethodName: "OfferShard",
+			Handler:    _Meta_OfferShard_Handler,
 		},
 		{
 			MethodName: "RebuildStatus",

@@ -1,0 +1,104 @@
+package inprocess
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"strake/client"
+	"strake/proto/pb"
+)
+
+// backedUp is a cell of three servers with a volume at 2+1, and a backup of that.
+func backedUp(t *testing.T) (s *spread, restore func()) {
+	s = &spread{Cell: Start(t, Options{Chunkds: 3}), t: t, want: pattern(1, 64<<10)}
+	s.admin = s.Dial()
+	create(t, s.admin, "v", mib, 2, 1)
+	rewritten(t, s.Cell, 1)
+	finalized(t, s.Cell, "v")
+	return s, backUp(t, s.Cell)
+}
+
+// emptied drains a server, waits until its shards are deleted, and lets it take others.
+func (s *spread) emptied(server *Chunkd) {
+	s.retire(server, func(*Chunkd) {})
+	s.Eventually("its shards are deleted", func() error {
+		if left := shardsOn(s.t, server); len(left) > 0 {
+			return fmt.Errorf("it has %v", left)
+		}
+		return nil
+	})
+	if _, err := s.admin.ChangeServer(s.t.Context(), uint64(server.ID()), client.UndrainDevices); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// readsAgain waits until the restored cell gives the volume's content.
+func (s *spread) readsAgain() {
+	s.Eventually("the shards are found", func() error {
+		for _, seg := range segments(s.t, s.Cell, "v") {
+			if slices.ContainsFunc(seg.Placements, func(p *pb.Placement) bool { return p.Generation == 1 }) {
+				return fmt.Errorf("segment %d is at %v", seg.Id, seg.Placements)
+			}
+		}
+		return nil
+	})
+	holds(s.t, open(s.t, s.Dial(), "v", client.OpenOptions{}), s.want, 0)
+}
+
+// Each shard ends where the backup has another, and one has moved twice.
+func TestShardsThatChangedPlacesAfterTheBackupAreAdopted(t *testing.T) {
+	s, restore := backedUp(t)
+	spare := s.AddChunkd()
+	for _, server := range s.Chunkds {
+		s.emptied(server)
+	}
+	spare.Kill()
+	restore()
+	s.readsAgain()
+}
+
+func TestOnlyAProvedStrayIsAdopted(t *testing.T) {
+	s, restore := backedUp(t)
+	for _, server := range s.Chunkds[:3] {
+		s.AddChunkd()
+		s.retire(server, func(*Chunkd) {})
+	}
+	moved := segments(t, s.Cell, "v")[0]
+	rotten, path := placed(s.Cell, moved, 2)
+	sound, _ := placed(s.Cell, moved, 0)
+	KillAll(s.Chunkds[3:]...)
+	flip := func() {
+		if err := rotten.Disk.FlipBit(path, 0, 3); err != nil {
+			t.Fatal(err)
+		}
+	}
+	flip()
+	restore()
+	KillAll(s.Chunkds[:3]...)
+	rotten.Restart()
+	sound.Restart()
+	s.Eventually("one stray is adopted and one refused", func() error {
+		if now := segments(t, s.Cell, "v")[0].Placements; now[0].Server != uint64(sound.ID()) || !strings.Contains(s.log.String(), "has another checksum") {
+			return fmt.Errorf("the shards are at %v", now)
+		}
+		return nil
+	})
+	ask(t, s.Cell, func(ctx context.Context, m pb.MetaClient) error {
+		id := uint64(rotten.ID()) // its device's too
+		_, err := m.OfferShard(ctx, &pb.OfferShardRequest{Server: id, Stray: &pb.StrayShard{
+			Shard: &pb.ShardRef{Segment: moved.Id, Shard: 2, Generation: 2, Device: id}, Seal: &pb.ShardSeal{Count: 1}}})
+		return err
+	})
+	if p := segments(t, s.Cell, "v")[0].Placements[2]; p.Generation != 1 {
+		t.Fatalf("a rotten shard, offered under another seal, is placed: %v", p)
+	}
+	flip() // it was kept
+	for _, server := range s.Chunkds[3:] {
+		server.Kill()
+		server.Restart()
+	}
+	s.readsAgain()
+}
