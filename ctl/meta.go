@@ -24,7 +24,7 @@ const memberTimeout = time.Minute
 const minRebuildAfter = 10 * time.Second
 
 func (a *app) metaCommand() *cobra.Command {
-	return group("meta", "metadata servers", a.metaServe(), a.metaAdd(), a.metaRemove(), a.metaBackup(), a.metaRestore())
+	return group("meta", "metadata servers", a.metaServe(), a.metaAdd(), a.metaRemove(), a.metaBackup(), a.metaRestore(), a.metaRecover())
 }
 
 func (a *app) metaServe() *cobra.Command {

@@ -10,6 +10,7 @@ import (
 	"strake/client"
 	"strake/internal/errs"
 	"strake/meta"
+	"strake/meta/backup"
 )
 
 func (a *app) metaBackup() *cobra.Command {
@@ -45,9 +46,7 @@ their segments lie, leases. The volumes' data is not in it. - is standard output
 }
 
 func (a *app) metaRestore() *cobra.Command {
-	var cfg meta.Config
-	var r meta.Restoration
-	c := &cobra.Command{
+	return a.restoring(meta.Restore, "restored", &cobra.Command{
 		Use: "restore FILE --dir DIR --advertise HOST:PORT", Short: "make a new metadata server of a backup, when all of them are lost", Args: exactArgs(1),
 		Long: `Make the directory of a metadata server of a backup, when all metadata servers of a cell
 are lost for ever. The directory must be new or empty, and no metadata server of the
@@ -56,24 +55,49 @@ chunk servers heard last are asked. Only a refused connection says that nobody i
 what says nothing, because its machine is lost too, must be named with --gone.
 
 What happened after the backup is forgotten: volumes go back to about that time, and
-what was moved or deleted since may be lost. So back up anew after each drain, rebuild
-and rebalance. A volume that had a writer then may need strake volume recover with
---accept-loss-after. Chunk servers keep what they have of the time that the backup knows
-nothing of. Then start it, and add other servers:
+what was deleted or cleaned since may be lost. Shards that a drain, rebuild or rebalance
+has moved are found again. A volume that had a writer then may need strake volume recover
+with --accept-loss-after. Chunk servers keep what they have of the time that the backup
+knows nothing of. Then start it, and add other servers:
   strake meta serve --dir DIR --listen HOST:PORT
   strake meta add ADDRESS`,
 		Example: "  strake meta restore /backup/cell-2026-11-30 --dir /var/lib/strake/meta --advertise a:7400 --yes",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			cfg.Logger = a.devLogger(false)
-			r.File, r.Cell = args[0], a.config.Cell
-			about, err := meta.Restore(cmd.Context(), cfg, r)
-			if err != nil {
-				return err
-			}
-			return a.print(about, func(w io.Writer) {
-				fmt.Fprintf(w, "restored cell %016x as of log entry %d\n\nstart it:  strake meta serve --dir %s --listen %s\n", about.Cell, about.Applied, cfg.Dir, cfg.Advertise)
-			})
-		},
+	})
+}
+
+func (a *app) metaRecover() *cobra.Command {
+	return a.restoring(meta.Recover, "recovered", &cobra.Command{
+		Use: "recover OLD-DIR --dir DIR --advertise HOST:PORT", Short: "make a new metadata server of one that is left, when most are lost", Args: exactArgs(1),
+		Long: `Make the directory of a cell's only metadata server from that of one that is left, when
+most are lost for ever, or all addresses changed at once. It is strake meta restore with
+OLD-DIR as the backup: DIR must be new or empty, no metadata server of the cell may run, and
+what says nothing must be named with --gone.
+
+What the others did without this server is forgotten; if it kept up, that is their last
+moment at most. Writers have to open their volumes again. Without --yes it tells its last
+log entry: of several that are left take the one with the highest term, then entry.
+
+No old directory may be served again. Start the new one, and add others that are empty:
+  strake meta serve --dir DIR --listen HOST:PORT
+  strake meta add ADDRESS`,
+		Example: "  strake meta recover /var/lib/strake/meta.old --dir /var/lib/strake/meta --advertise a:7400 --gone b:7400,c:7400 --yes",
+	})
+}
+
+// restoring completes a verb that makes a metadata server's directory of its argument.
+func (a *app) restoring(do func(context.Context, meta.Config, meta.Restoration) (backup.About, error), done string, c *cobra.Command) *cobra.Command {
+	var cfg meta.Config
+	var r meta.Restoration
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		cfg.Logger = a.devLogger(false)
+		r.File, r.Cell = args[0], a.config.Cell
+		about, err := do(cmd.Context(), cfg, r)
+		if err != nil {
+			return err
+		}
+		return a.print(about, func(w io.Writer) {
+			fmt.Fprintf(w, "%s cell %016x as of log entry %d\n\nstart it:  strake meta serve --dir %s --listen %s\n", done, about.Cell, about.Applied, cfg.Dir, cfg.Advertise)
+		})
 	}
 	f := c.Flags()
 	f.StringVar(&cfg.Dir, "dir", "", "the new server's directory")

@@ -13,7 +13,7 @@ var verbs = []string{
 	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
 	"top", "slo", "explain class",
 	"bench", "bench report", "bench interference", "bench rebuild",
-	"events", "explain volume", "volume recover", "meta backup", "meta restore",
+	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",
 	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",
 	"tag create", "tag ls", "tag hold", "tag release", "tag verify",
 	"config show", "config check", "version", "completion",

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -82,4 +83,51 @@ func drain(t *testing.T, c *cluster.Cluster, ids ...string) {
 			return regexp.MustCompile(`(?m)^` + id + ` .* drained `).MatchString(r.Stdout)
 		})
 	}
+}
+
+// TestOneMetadataServerOfThreeBringsTheCellBack, though the others went on without it: what
+// they gave out is on the devices, and must not be given out again.
+func TestOneMetadataServerOfThreeBringsTheCellBack(t *testing.T) {
+	c := start(t, cluster.Options{Meta: 3})
+	typed := typist(t, c)
+	written := func(name string) (verified func()) {
+		l := startLoad(t, c, name)
+		l.progress(t, 40, time.Minute)
+		history := l.end(t)
+		return func() { verify(t, c, history, name) }
+	}
+	before := written("v")
+	left, err := c.Leader(t.Context())
+	check(t, err)
+	lost := slices.DeleteFunc(slices.Clone(c.Metas), func(m *cluster.Process) bool { return m == left })
+	dir, old := filepath.Join(c.Dir(), left.Name), filepath.Join(c.Dir(), "old")
+	from := func(old string, more ...string) []string {
+		return append([]string{"meta", "recover", old, "--dir", dir, "--advertise", left.Addr}, more...)
+	}
+	typed(1, "no metadata server's directory", from(t.TempDir(), "--yes")...)
+	typed(1, "its server runs", from(dir, "--yes")...)
+	check(t, left.Kill())
+	check(t, os.Rename(dir, old))
+	written("forgotten")
+	typed(1, "the cell lives", from(old, "--yes")...)
+
+	for _, m := range lost {
+		check(t, m.Kill())
+		check(t, os.RemoveAll(filepath.Join(c.Dir(), m.Name)))
+	}
+	eventually(t, "without --yes it tells what it would forget", time.Minute, func() bool {
+		r, err := c.Run(t.Context(), from(old)...)
+		check(t, err)
+		return r.Code == 1 && strings.Contains(r.Stderr, "would be forgotten")
+	})
+	typed(0, "recovered cell", from(old, "--yes")...)
+	check(t, left.Restart())
+	for _, m := range lost {
+		check(t, m.Restart())
+		typed(0, "added", "meta", "add", m.Addr)
+	}
+	check(t, c.WaitComplete(t.Context()))
+	after := written("w")
+	before()
+	after()
 }

@@ -120,7 +120,7 @@ func (l *life) server(ctx context.Context, address string) error {
 		l.doubt(address, err)
 	case layout.CellID(p.GetCell()) == l.cell:
 		return errs.New(errs.Conflict, "", "the cell lives: a metadata server of it answers at %s", address).
-			WithHint("add servers to it instead: strake meta add ADDRESS")
+			WithHint("add servers to it instead: strake meta add ADDRESS; if most are lost for ever, stop the others, then: strake meta recover")
 	case p.GetCell() == 0 && p.GetFormed():
 		l.doubt(address, errs.New(errs.Unavailable, "", "a metadata server starts there, of which cell it does not say yet"))
 	}

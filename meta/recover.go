@@ -1,27 +1,45 @@
 package meta
 
 import (
-	"slices"
+	"context"
+	"fmt"
 
 	"strake/internal/errs"
+	"strake/internal/vfs"
+	"strake/meta/backup"
 	"strake/meta/replica"
 	"strake/meta/server"
 )
 
-// Recover makes the stopped server of cfg.Dir, under the name cfg.Advertise, the
-// member of a cell that consists of members: when most metadata servers are lost
-// for ever, or all addresses changed at once. What the lost servers acknowledged
-// and this one never got is gone; run it on the server whose status showed the
-// highest applied index, on one server only, and add the others as new.
-func Recover(cfg Config, members []string) error {
-	if cfg.Advertise == "" || !slices.Contains(members, cfg.Advertise) {
-		return errs.New(errs.InvalidArgument, "recover the cell", "the members must name this server's advertised address")
-	}
-	fs, err := cfg.open()
+// Recover is Restore from the directory of a stopped metadata server, which r.File names:
+// for when most of them are lost for ever, or all addresses changed at once. The others may
+// have gone on without this one, so its state counts for no more than a backup's.
+func Recover(ctx context.Context, cfg Config, r Restoration) (backup.About, error) {
+	const op = "recover the metadata"
+	machine := server.NewMachine(nil)
+	last, err := replay(cfg, r.File, machine)
 	if err != nil {
-		return err
+		return backup.About{}, errs.Wrap(err, "%s from %s", op, r.File)
 	}
-	return replica.Recover(replica.Options{
-		ID: cfg.Advertise, FS: fs, Machine: server.NewMachine(nil), Logger: cfg.Logger, Timing: cfg.Raft,
-	}, members)
+	about := backup.About{Cell: uint64(machine.View().Cell().ID), Applied: last.Index, Members: last.Members}
+	since := fmt.Sprintf("log entry %d of term %d", last.Index, last.Term)
+	return about, errs.Wrap(r.plant(ctx, cfg, about, machine, since), op)
+}
+
+// replay gives a machine the state of a server's directory.
+func replay(cfg Config, dir string, machine *server.Machine) (last replica.Replayed, err error) {
+	fs, err := vfs.NewOS(dir)
+	if err != nil {
+		return last, errs.As(err, errs.NotFound, "open the directory")
+	}
+	last, err = replica.Replay(replica.Options{FS: fs, Machine: machine, Logger: cfg.Logger, Timing: cfg.Raft})
+	switch {
+	case errs.KindOf(err) == errs.Busy:
+		return last, errs.New(errs.Conflict, "", "its server runs").WithHint("if most metadata servers are lost for ever, stop those that are left")
+	case errs.KindOf(err) == errs.Corrupt: // whose own advice is to empty it
+		return last, errs.New(errs.Corrupt, "", "%v", err).WithHint("take another server's directory, or a backup")
+	case err == nil && machine.View().Cell().ID == 0:
+		return last, errs.New(errs.InvalidArgument, "", "it holds no cell")
+	}
+	return last, err
 }

@@ -11,12 +11,11 @@ import (
 	"strake/meta/backup"
 	"strake/meta/replica"
 	"strake/meta/server"
-	"strake/meta/state"
 )
 
 // Restoration says what is restored.
 type Restoration struct {
-	File string // the backup
+	File string // the backup; for Recover, a server's directory
 	// Cell is where the cell's metadata servers may be, beside those that the backup
 	// names: addresses, or an etcd URL; empty: nowhere else.
 	Cell string
@@ -39,25 +38,33 @@ func Restore(ctx context.Context, cfg Config, r Restoration) (backup.About, erro
 		return about, errs.Wrap(err, op)
 	}
 	defer done()
-	st, err := restored(about, snapshot)
+	machine, err := restored(about, snapshot)
 	if err != nil {
 		return about, errs.Wrap(err, op)
 	}
-	if err := dead(ctx, cfg, about, st.View(), r.Cell, r.Gone); err != nil {
-		return about, errs.Wrap(err, op)
+	since := time.Unix(int64(about.AtUnix), 0).UTC().Format(time.DateTime)
+	return about, errs.Wrap(r.plant(ctx, cfg, about, machine, since), op)
+}
+
+// plant begins a cell that is gone anew, from a state that knows nothing since some moment.
+func (r Restoration) plant(ctx context.Context, cfg Config, about backup.About, machine *server.Machine, since string) error {
+	if err := machine.Resume(about.Applied+1, time.Now()); err != nil {
+		return err
+	}
+	view := machine.View()
+	if err := dead(ctx, cfg, about, view, r.Cell, r.Gone); err != nil {
+		return err
 	}
 	if !r.Yes {
-		return about, errs.New(errs.InvalidArgument, op, "all that happened in cell %016x since %s would be forgotten",
-			about.Cell, time.Unix(int64(about.AtUnix), 0).UTC().Format(time.DateTime)).
-			WithHint("be sure that all its metadata servers are lost for ever, then add --yes")
+		return errs.New(errs.InvalidArgument, "", "all that happened in cell %016x since %s would be forgotten", about.Cell, since).
+			WithHint("be sure that none of its metadata servers ever runs again on its old directory, then add --yes")
 	}
 	fs, err := cfg.open()
 	if err != nil {
-		return about, errs.Wrap(err, op)
+		return err
 	}
-	err = replica.Plant(replica.Options{ID: cfg.Advertise, FS: fs, Machine: server.NewMachine(nil), Logger: cfg.Logger, Timing: cfg.Raft},
-		about.Applied+1, st.Snapshot())
-	return about, errs.Wrap(err, op)
+	return replica.Plant(replica.Options{ID: cfg.Advertise, FS: fs, Machine: machine, Logger: cfg.Logger, Timing: cfg.Raft},
+		about.Applied+1, view.Snapshot())
 }
 
 func openBackup(file string) (about backup.About, snapshot io.Reader, done func(), err error) {
@@ -76,15 +83,15 @@ func openBackup(file string) (about backup.About, snapshot io.Reader, done func(
 	return about, snapshot, func() { f.Close() }, nil
 }
 
-// restored is the state of a backup, with nothing under way in it.
-func restored(about backup.About, snapshot io.Reader) (*state.State, error) {
-	st, err := state.Restore(snapshot)
-	if err != nil {
+// restored is the state of a backup.
+func restored(about backup.About, snapshot io.Reader) (*server.Machine, error) {
+	machine := server.NewMachine(nil)
+	if err := machine.Restore(snapshot); err != nil {
 		return nil, err
 	}
-	if id := st.View().Cell().ID; id != layout.CellID(about.Cell) || st.View().Applied() != about.Applied {
+	if view := machine.View(); view.Cell().ID != layout.CellID(about.Cell) || view.Applied() != about.Applied {
 		return nil, errs.New(errs.Corrupt, "", "it says that it is of cell %016x at entry %d, and holds cell %016x at %d",
-			about.Cell, about.Applied, uint64(id), st.View().Applied())
+			about.Cell, about.Applied, uint64(view.Cell().ID), view.Applied())
 	}
-	return st, st.Apply(about.Applied+1, state.RestoreCell{AtUnixMs: uint64(time.Now().UnixMilli())}).Err
+	return machine, nil
 }

@@ -164,22 +164,22 @@ func TestAWipedMemberRejoinsAsNew(t *testing.T) {
 	}
 }
 
-func TestRecoverMakesAGroupOfOneFromASurvivor(t *testing.T) {
+func TestReplayGivesASurvivorsSnapshotAndLog(t *testing.T) {
 	members := group(t, 3)
 	leader := leaderOf(t, members...)
 	leader.propose("a")
+	if err := leader.raft.Snapshot().Error(); err != nil {
+		t.Fatal(err)
+	}
+	leader.propose("b")
 	for _, m := range members {
 		m.stop()
 	}
-	moved := newMember(t)
-	moved.fs = leader.fs
-	if err := Recover(moved.options(), []string{moved.addr}); err != nil {
-		t.Fatal(err)
-	}
-	moved.start()
-	leaderOf(t, moved).propose("b")
-	if got := moved.list.all(); !slices.Equal(got, []string{"a", "b"}) {
-		t.Fatalf("got %q", got)
+	reader := newMember(t)
+	reader.fs = leader.fs
+	last, err := Replay(reader.options())
+	if got := reader.list.all(); err != nil || !slices.Equal(got, []string{"a", "b"}) || len(last.Members) != 3 {
+		t.Fatalf("got %q, %+v, %v; want a and b, of three members", got, last, err)
 	}
 }
 

@@ -80,7 +80,7 @@ func (d *disk) open(opts Options) (err error) {
 	}
 	if d.marker.Member != "" && d.marker.Member != opts.ID {
 		return errs.New(errs.InvalidArgument, "open the directory", "it belongs to member %s, not to %s", d.marker.Member, opts.ID).
-			WithHint("advertise %s, or recover the cell under new addresses", d.marker.Member)
+			WithHint("advertise %s, or recover the cell under new addresses: strake meta recover", d.marker.Member)
 	}
 	if err := d.openLog(opts); err != nil {
 		return err

@@ -65,6 +65,13 @@ func (m *Machine) Restore(r io.Reader) error {
 	return nil
 }
 
+// Resume makes a state of the past fit to go on from now, with an entry that stands in no log.
+func (m *Machine) Resume(index uint64, now time.Time) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.st.Apply(index, state.RestoreCell{AtUnixMs: uint64(now.UnixMilli())}).Err
+}
+
 // View gives the state as it is now; it never changes.
 func (m *Machine) View() *state.View {
 	m.mu.Lock()
