@@ -21,7 +21,7 @@ func TestTheSourceThatAnsweredLastIsAskedLast(t *testing.T) {
 	r.must(err)
 	stripe := &wanted{sealed: list[0]}
 	slowest := task.order(stripe)[0]
-	_, err = task.make(t.Context(), list)
+	_, err = task.make(t.Context(), list, false)
 	r.must(err)
 	if got := task.order(stripe); len(got) != 2 || got[1] != slowest {
 		t.Errorf("shard %d answered last, and is asked first again", slowest.ref.Shard)

@@ -98,7 +98,7 @@ func (t *task) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := t.reopen(); err != nil {
+	if err := t.reopen(ctx); err != nil {
 		return err
 	}
 	for part := range parts(list, recordBytes) {
@@ -156,7 +156,7 @@ func parts(list []sealed, most int) iter.Seq[[]sealed] {
 
 // batch makes the target's units of some stripes, and writes them.
 func (t *task) batch(ctx context.Context, list []sealed) error {
-	units, err := t.make(ctx, list)
+	units, err := t.make(ctx, list, t.inPlace)
 	if err != nil {
 		return err
 	}
@@ -175,9 +175,9 @@ func (t *task) batch(ctx context.Context, list []sealed) error {
 	return t.Device.Store.Fill(t.ref(), units, t.Device.turns(ctx))
 }
 
-// make makes the target's units of some stripes from the sources. They are there until
-// it is called again.
-func (t *task) make(ctx context.Context, list []sealed) ([]store.Unit, error) {
+// make makes the target's units of some stripes from the sources, and with own from what
+// the target has. They are there until it is called again.
+func (t *task) make(ctx context.Context, list []sealed, own bool) ([]store.Unit, error) {
 	batch := make([]*wanted, len(list))
 	target := t.spec.Key.Shard
 	t.memory.release()
@@ -187,7 +187,7 @@ func (t *task) make(ctx context.Context, list []sealed) ([]store.Unit, error) {
 			batch[i].tried = batch[i].tried.With(target)
 		}
 	}
-	if t.inPlace {
+	if own {
 		if err := t.readOwn(ctx, batch); err != nil {
 			return nil, err
 		}

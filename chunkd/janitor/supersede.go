@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"strake/chunkd/store"
+	"strake/internal/errs"
 	"strake/proto/frame"
 )
 
@@ -23,19 +24,39 @@ func (t *task) supersede(ctx context.Context, refused error) error {
 	if !ok {
 		return refused
 	}
-	list, err := t.list(ctx)
-	if err != nil {
+	if err := t.rehearse(ctx); err != nil {
 		return err
-	}
-	for batch := range parts(list, batchBytes) {
-		if _, err := t.make(ctx, batch); err != nil {
-			return err
-		}
 	}
 	if err := t.Device.Store.Delete(old); err != nil {
 		return err
 	}
 	return t.create()
+}
+
+// reopen gives up a data file that has lost its name, once that is shown to be needed no
+// more. Until then it may be what readers live on.
+func (t *task) reopen(ctx context.Context) error {
+	if err := t.Device.Store.CheckFile(t.ref()); errs.KindOf(err) != errs.Corrupt {
+		return nil
+	}
+	if err := t.rehearse(ctx); err != nil {
+		return err
+	}
+	return t.Device.Store.Reopen(t.ref())
+}
+
+// rehearse makes the whole shard from the sources alone, and writes nothing.
+func (t *task) rehearse(ctx context.Context) error {
+	list, err := t.list(ctx)
+	if err != nil {
+		return err
+	}
+	for batch := range parts(list, batchBytes) {
+		if _, err := t.make(ctx, batch, false); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // older finds an older generation of the shard on the target's device.

@@ -95,16 +95,6 @@ func (v *verifier) check() (at layout.ShardOffset, err error) {
 	return at, nil
 }
 
-// reopen gives up a data file that has lost its name, unless too few others are there to
-// make it again: then it is what readers live on, and the proof fails.
-func (t *task) reopen() error {
-	err := t.Device.Store.CheckFile(t.ref())
-	if errs.KindOf(err) != errs.Corrupt || len(t.sources) < int(t.spec.Geometry.K) {
-		return nil
-	}
-	return t.Device.Store.Reopen(t.ref())
-}
-
 // proved reads the whole shard back, from the device where that can be: a write that was
 // lost, or went elsewhere, told of no error. What counts on this shard from now on, and
 // deletes another for it, needs its bytes.

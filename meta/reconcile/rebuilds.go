@@ -105,9 +105,10 @@ func (b *builder) waits(id layout.SegmentID) (s state.Segment, j judgement, ok b
 // has a hand free.
 func (b *builder) task(s *state.Segment, j *judgement) bool {
 	t := Rebuild{Segment: s.ID, Spare: j.spare, Move: j.lost == 0, Urgent: j.urgent(s)}
-	var ok bool
-	if t.Shard, ok = j.lost.Nth(0); !ok {
+	if t.Move {
 		t.Shard, _ = j.moving.Nth(0)
+	} else { // after two failures the next: its repair may be what this one lacks
+		t.Shard, _ = j.lost.Nth(b.pl.failures(t) / 2 % j.lost.Count())
 	}
 	t.Old = s.Placements[t.Shard]
 	if !b.place(&t, s, j) {
