@@ -102,14 +102,15 @@ type sieve struct {
 	v     *Volume
 	whole layout.Range
 	buf   []byte
-	lost  []layout.Range // ascending once it is filled; buf holds anything there
+	lost  []layout.Range   // ascending once it is filled; buf holds anything there
+	pages []extent.PageRef // of the map, that can't be read
 }
 
 // fill looks the range up, as far as the map's pages are left, and reads what they name.
 func (s *sieve) fill(ctx context.Context) error {
 	var found []extent.Extent
 	err := s.sift(s.whole, func(r layout.Range) error {
-		list, err := s.v.extents(ctx, r)
+		list, err := s.extents(ctx, r)
 		found = append(found, list...)
 		return err
 	})
@@ -122,11 +123,41 @@ func (s *sieve) fill(ctx context.Context) error {
 	return cmp.Or(err, ctx.Err())
 }
 
+// errHopeless stands for a read that is not tried.
+var errHopeless = errs.New(errs.Unavailable, "", "too few shards are left")
+
+// extents looks a range up, and asks for no page again that can't be read.
+func (s *sieve) extents(ctx context.Context, r layout.Range) ([]extent.Extent, error) {
+	if slices.ContainsFunc(s.needs(r), func(p extent.PageRef) bool { return slices.Contains(s.pages, p) }) {
+		return nil, errHopeless
+	}
+	list, err := s.v.extents(ctx, r)
+	if need := s.needs(r); beyondParity(err) && len(need) == 1 {
+		s.pages = append(s.pages, need[0])
+	}
+	return list, err
+}
+
+// needs gives the pages that a range can't be looked up without.
+func (s *sieve) needs(r layout.Range) []extent.PageRef {
+	s.v.mu.Lock()
+	defer s.v.mu.Unlock()
+	_, need := s.v.tree.Lookup(r, nil)
+	return need
+}
+
 // read reads an extent unit by unit: one whose shard is left needs no other.
 func (s *sieve) read(ctx context.Context, e extent.Extent) error {
-	_, err := s.v.cell.places.segment(ctx, e.Place.Segment) // not to know where it lies is no loss
+	seg, err := s.v.cell.places.segment(ctx, e.Place.Segment)
+	if err != nil {
+		return err // not to know where it lies is no loss
+	}
+	down := s.v.cell.places.down(seg) & (e.Place.Shape.Data | seg.geometry.ParityMask())
 	try := func(r layout.Range) error {
 		part := e.Part(layout.BlockCount(r.Start-e.Start), r.Count)
+		if shard, _ := e.Place.Shape.Locate(layout.BlockCount(part.Place.Index)); down.Has(shard) && down.Count() > int(seg.geometry.M) {
+			return errHopeless
+		}
 		return s.v.fetch(ctx, vec{s.buf}, []readPiece{{part, blockBytes(r.Start - s.whole.Start)}})
 	}
 	unit := e.Place.Shape.UnitBlocks()
@@ -138,12 +169,8 @@ func (s *sieve) read(ctx context.Context, e extent.Extent) error {
 	return err
 }
 
-// sift tries a range, and ever smaller parts of one that fails. One that fails at both
-// ends is given up whole: else a lost shard would cost two reads for each of its blocks.
+// sift tries a range, and the halves of one that fails, down to single blocks.
 func (s *sieve) sift(r layout.Range, try func(layout.Range) error) error {
-	if r.Count == 0 {
-		return nil
-	}
 	if err := try(r); !beyondParity(err) {
 		return err
 	}
@@ -151,18 +178,11 @@ func (s *sieve) sift(r layout.Range, try func(layout.Range) error) error {
 		s.lost = append(s.lost, r)
 		return nil
 	}
-	part := func(from, to layout.BlockNumber) error {
-		return s.sift(layout.Range{Start: from, Count: layout.BlockCount(to - from)}, try)
-	}
-	before, middle := len(s.lost), r.Start+layout.BlockNumber(r.Count/2)
-	if err := cmp.Or(part(r.Start, r.Start+1), part(r.End()-1, r.End())); err != nil {
+	first := layout.Range{Start: r.Start, Count: r.Count / 2}
+	if err := s.sift(first, try); err != nil {
 		return err
 	}
-	if len(s.lost) == before+2 {
-		s.lost = append(s.lost[:before], r)
-		return nil
-	}
-	return cmp.Or(part(r.Start+1, middle), part(middle, r.End()-1))
+	return s.sift(layout.Range{Start: first.End(), Count: r.Count - first.Count}, try)
 }
 
 // beyondParity tells whether a read or a list failed for want of shards.

@@ -159,11 +159,13 @@ func TestRotCostsASalvageItsBlocksAloneAndBlamesNoServer(t *testing.T) {
 	for shard := range 3 {
 		f, err := os.OpenFile(c.shardFile(seg, shard), os.O_WRONLY, 0)
 		must(t, err)
-		_, err = f.WriteAt([]byte("rot"), 300<<10)
-		must(t, err)
+		for _, at := range []int64{0, 300 << 10, 1<<20 - 10} { // both ends of a unit, too
+			_, err = f.WriteAt([]byte("rot"), at)
+			must(t, err)
+		}
 		must(t, f.Close())
 	}
-	c.salvaged("v", content, 0, 3*layout.BlockSize)
+	c.salvaged("v", content, 0, 9*layout.BlockSize)
 	c.says("status", 2, "1 lost", "damaged", "--salvage", "!bring")
 	c.says("explain volume v", 0, "damaged", "!bring")
 	c.says("rebuild status", 0, "!bring")
@@ -230,4 +232,23 @@ func TestSalvageListsWhatALostPageOfTheMapNamed(t *testing.T) {
 	c.down(0, 1, 2, 3, 4, 5)
 	c.comesToSay("status", 2, "6 down")
 	c.says("volume export v "+filepath.Join(t.TempDir(), "out")+" --salvage", 1, "unreadable: ", "in 1 range ")
+}
+
+func TestARepairKeepsARemovedFileThatIsTheOnlyCopy(t *testing.T) {
+	c := lossCell(t)
+	content, seg := c.imported("v", 1)
+	must(t, os.Remove(c.shardFile(seg, 0))) // its server has it open
+	for shard := 4; shard < 6; shard++ {
+		f, err := os.OpenFile(c.shardFile(seg, shard), os.O_WRONLY, 0)
+		must(t, err)
+		_, err = f.WriteString("rot")
+		must(t, err)
+		must(t, f.Close())
+	}
+	c.says("scrub start", 0)
+	c.comesToSay("rebuild status -o json", 0, `!"repaired_shards": 0`, `"lost_shards": 0`)
+	c.comesToSay("status", 0)
+	if out, bad, _ := run("volume", "export", "v", "-", "--cell", c.address); out != string(content) {
+		t.Errorf("the volume reads otherwise: %s", bad)
+	}
 }
