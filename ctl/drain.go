@@ -72,7 +72,7 @@ func (a *app) serverRemove() *cobra.Command {
 				return err
 			}
 			if !yes {
-				if err := cell.MayRemoveServer(ctx, id); err != nil {
+				if err := cell.MayRemoveServer(ctx, id); objects(err) {
 					return err
 				}
 				return errs.New(errs.InvalidArgument, "remove server "+strconv.FormatUint(id, 10), "%s with %s would be forgotten; it could come back as a new server only", s.Address, layout.CountText(len(s.Devices), "device", "devices")).
@@ -131,7 +131,7 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 				continue
 			}
 			if !yes {
-				if err := cell.MayChangeDevice(ctx, id, change); err != nil {
+				if err := cell.MayChangeDevice(ctx, id, change); objects(err) {
 					return err
 				}
 				return errs.New(errs.InvalidArgument, op, "%s in %s of server %d would be given up for ever and made again from the other shards", sizeText(d.UsedBytes), d.Path, s.ID).
@@ -155,3 +155,6 @@ func orDrain(ctx context.Context, cell *client.Cell, s *client.ServerInfo, d *cl
 	}
 	return fmt.Sprintf("; `strake server drain %d` empties it first, with no loss of redundancy", s.ID)
 }
+
+// objects tells a refusal from the answer of a leader that is too old to be asked beforehand.
+func objects(err error) bool { return err != nil && errs.KindOf(err) != errs.Version }
