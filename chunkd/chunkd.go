@@ -112,12 +112,14 @@ func (s *Server) start(ctx context.Context) (err error) {
 			return err
 		}
 	}
+	s.meta.Bind(uint64(s.identity.cell))
 	if s.devices, err = open(ctx, s.devices, s.identity, &s.cfg); err != nil {
 		return err
 	}
 	if err = s.register(ctx); err != nil {
 		return err
 	}
+	s.learnMetas(nil)
 	s.keepMetas()
 	s.serve()
 	if s.cfg.Metrics != "" {

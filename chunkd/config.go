@@ -12,6 +12,7 @@ import (
 
 	"strake/chunkd/server"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/tls"
 	"strake/internal/vfs"
 	"strake/internal/yield"
@@ -29,8 +30,8 @@ const (
 // Recoverer does the leader's jobs as a client of the cell.
 type Recoverer interface {
 	server.Recoverer
-	// Follow tells it where the metadata servers are now, in the form of Config.Cell.
-	Follow(addresses string)
+	// Follow tells it its cell, and where that is now, in the form of Config.Cell.
+	Follow(cell layout.CellID, addresses string)
 }
 
 // Config is what a chunk server runs with.

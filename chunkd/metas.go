@@ -85,7 +85,7 @@ func readMetas(fsys vfs.FS) []string {
 func (s *Server) learnMetas(members []string) {
 	s.meta.Learn(members)
 	if s.cfg.Recoverer != nil {
-		s.cfg.Recoverer.Follow(s.meta.Whereabouts())
+		s.cfg.Recoverer.Follow(s.identity.cell, s.meta.Whereabouts())
 	}
 }
 

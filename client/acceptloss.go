@@ -51,9 +51,7 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 	if err != nil {
 		return Recovered{}, err
 	}
-	cfg := c.cfg
-	cfg.Addresses = c.meta.Whereabouts()
-	own, err := Dial(ctx, cfg) // its session ends with it, and the lease too
+	own, err := Dial(ctx, c.config()) // its session ends with it, and the lease too
 	if err != nil {
 		return Recovered{}, err
 	}

@@ -59,6 +59,7 @@ type Config struct {
 
 	transport transport.Transport // tests put another in
 	yield     *yield.Yielder      // that the transport has; nil: a new one
+	cell      layout.CellID       // the only one that may answer; 0: any
 	janitor   bool                // others take its leases without force
 }
 
@@ -143,6 +144,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	if err != nil {
 		return nil, err
 	}
+	meta.Bind(uint64(cfg.cell))
 	c := &Cell{cfg: cfg, meta: meta, places: newPlacements(meta), volumes: map[layout.VolumeID]*Volume{}, deposed: map[*Volume]bool{},
 		pins: map[uint64]int{}, unpinning: map[uint64]chan struct{}{}, opening: map[string]bool{}, ended: make(chan struct{})}
 	c.recheck.ask = func(list []layout.SegmentID) bool { return c.places.recheck(c.life, list) }
@@ -155,10 +157,18 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		meta.Close()
 		return nil, err
 	}
+	meta.Bind(uint64(c.session.name))
 	c.shards = newShardServers(c)
 	c.session.start()
 	c.waits.start(c.life)
 	return c, nil
+}
+
+// config is what another session with the same cell dials with, wherever that is by now.
+func (c *Cell) config() Config {
+	cfg := c.cfg
+	cfg.cell, cfg.Addresses = c.session.name, c.meta.Whereabouts()
+	return cfg
 }
 
 // Close ends the session. Volumes still open for writing are closed first:

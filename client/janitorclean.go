@@ -25,7 +25,7 @@ func (j *Janitor) CleanVolume(ctx context.Context, id layout.VolumeID, reason st
 		return 0, 0, err
 	}
 	defer cell.Close()
-	j.cfg.withDefaults().Logger.Info("cleaning volume", "volume", id, "reason", reason)
+	j.config().withDefaults().Logger.Info("cleaning volume", "volume", id, "reason", reason)
 	r, err := cell.cleanVolume(ctx, id)
 	return uint64(r.Moved), uint64(r.Garbage), err
 }

@@ -83,7 +83,7 @@ func (c *Cell) openReader(ctx context.Context, n layout.VolumeName, o OpenOption
 // recoverElsewhere recovers a volume under a session of its own, which takes
 // the lease with it if that fails.
 func (c *Cell) recoverElsewhere(ctx context.Context, id layout.VolumeID) error {
-	_, _, _, err := NewJanitor(c.cfg).RecoverVolume(ctx, id, "it is opened for reading")
+	_, _, _, err := NewJanitor(c.config()).RecoverVolume(ctx, id, "it is opened for reading")
 	if errs.KindOf(err) == errs.LeaseHeld {
 		return nil // somebody writes it now
 	}

@@ -141,25 +141,24 @@ func (l lease) closeEpoch(ctx context.Context, request *pb.CloseEpochRequest) er
 // Janitor recovers volumes whose writer is gone, and cleans those that nobody
 // writes, for a chunk server that the metadata leader asks to. Each recovery has a session of its own, so that it
 // never holds a lease longer than its work. Safe for concurrent use.
-type Janitor struct {
-	cfg       Config
-	addresses atomic.Pointer[string] // in place of those of cfg; nil: none were told
-}
+type Janitor struct{ cfg atomic.Pointer[Config] }
 
 // NewJanitor makes a janitor; it connects when it is first asked.
-func NewJanitor(cfg Config) *Janitor { return &Janitor{cfg: cfg} }
+func NewJanitor(cfg Config) *Janitor {
+	j := &Janitor{}
+	j.cfg.Store(&cfg)
+	return j
+}
 
-// Follow tells it where the cell is now. Between its jobs it has no session that would.
-func (j *Janitor) Follow(addresses string) { j.addresses.Store(&addresses) }
+// Follow tells it its cell, and where that is now. Between its jobs it has no session that would.
+func (j *Janitor) Follow(cell layout.CellID, addresses string) {
+	cfg := j.config()
+	cfg.cell, cfg.Addresses = cell, addresses
+	j.cfg.Store(&cfg)
+}
 
 // config is what a job dials with.
-func (j *Janitor) config() Config {
-	cfg := j.cfg
-	if now := j.addresses.Load(); now != nil {
-		cfg.Addresses = *now
-	}
-	return cfg
-}
+func (j *Janitor) config() Config { return *j.cfg.Load() }
 
 // Close ends the janitor. It holds nothing between recoveries.
 func (j *Janitor) Close() error { return nil }
@@ -173,7 +172,7 @@ func (j *Janitor) RecoverVolume(ctx context.Context, id layout.VolumeID, reason 
 		return 0, 0, "", err
 	}
 	defer cell.Close()
-	j.cfg.withDefaults().Logger.Info("recovering volume", "volume", id, "reason", reason)
+	j.config().withDefaults().Logger.Info("recovering volume", "volume", id, "reason", reason)
 	r, err := cell.recoverVolume(ctx, id)
 	if kind := errs.KindOf(err); kind == errs.Undecided || kind == errs.Unavailable {
 		return 0, 0, err.Error(), err

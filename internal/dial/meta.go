@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -38,6 +39,7 @@ type Meta struct {
 	pool     *Pool
 	static   []string            // the addresses as given, or
 	follower *discovery.Follower // who knows them
+	cell     atomic.Uint64       // see Bind
 
 	mu      sync.Mutex
 	members []string // guarded by mu, never changed in place: as the leader named them last
@@ -83,6 +85,10 @@ func followed(url string, policy tls.Policy) (*Meta, error) {
 	return &Meta{pool: NewPool(policy), follower: f}, nil
 }
 
+// Bind has all later calls served by one cell alone; 0: by any. Servers of another are
+// passed over, and where there are only such the error is WrongCell.
+func (m *Meta) Bind(cell uint64) { m.cell.Store(cell) }
+
 // Pool is the pool that Meta's connections live in; callers may share it.
 func (m *Meta) Pool() *Pool { return m.pool }
 
@@ -112,6 +118,7 @@ func (m *Meta) DoWithin(ctx context.Context, attempt time.Duration, call func(co
 		return err
 	}
 	addr := m.first(addresses)
+	var foreign []string
 	for tries := 0; ; tries++ {
 		begun := time.Now()
 		err := m.try(ctx, attempt, addr, call)
@@ -123,6 +130,10 @@ func (m *Meta) DoWithin(ctx context.Context, attempt time.Duration, call func(co
 		case kind == errs.Deadline && !errors.Is(ctx.Err(), context.Canceled):
 			m.hung(addr, after(addresses, addr))
 			err = errs.New(errs.Unavailable, "", "no answer within %v", time.Since(begun).Round(100*time.Millisecond))
+		case kind == errs.WrongCell:
+			if foreign = union(foreign, []string{addr}); len(union(foreign, addresses)) == len(foreign) {
+				return err
+			}
 		case kind != errs.NotLeader && kind != errs.Unavailable:
 			return err
 		}
@@ -148,7 +159,7 @@ func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call
 	if err != nil {
 		return err
 	}
-	attemptCtx, cancel := context.WithTimeout(ctx, attempt)
+	attemptCtx, cancel := context.WithTimeout(pb.ForCell(ctx, m.cell.Load()), attempt)
 	defer cancel()
 	return pb.FromStatus(call(attemptCtx, pb.NewMetaClient(conn)))
 }

@@ -49,7 +49,7 @@ func (p *parts) Write(b []byte) (n int, err error) {
 
 // interceptStream is intercept for calls that stream.
 func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	err := s.leading()
+	err := s.admit(stream.Context())
 	if err == nil {
 		err = handle(srv, &pb.CheckedStream{ServerStream: stream, Method: info.FullMethod})
 	}

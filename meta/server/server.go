@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -104,7 +105,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 		return nil, pb.ToStatus(err)
 	}
 	if !strings.HasSuffix(info.FullMethod, "/Peek") && !strings.HasPrefix(info.FullMethod, "/grpc.health.") {
-		if err := s.leading(); err != nil {
+		if err := s.admit(ctx); err != nil {
 			return nil, pb.ToStatus(err)
 		}
 	}
@@ -113,6 +114,12 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 		return nil, pb.ToStatus(err)
 	}
 	return reply, nil
+}
+
+// admit refuses a call that is not for this cell's leader.
+func (s *Server) admit(ctx context.Context) error {
+	err := s.leading() // first: who leads knows its cell
+	return cmp.Or(pb.CheckCell(ctx, uint64(s.machine.View().Cell().ID)), err)
 }
 
 // leading refuses what another server, or none yet, can answer.
