@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 
 	"strake/internal/layout"
 	"strake/meta/state"
@@ -17,7 +18,7 @@ func (s *Server) tellLoss(view *state.View, lost state.LostSegments, v *state.Vo
 	if len(own) == 0 {
 		return
 	}
-	out.Lost, out.LostHint = lossText(len(own)), s.lossHint(view, own, layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String())
+	out.Lost, out.LostHint = lossText(len(own)), s.lossHint(view, own, wayOut(layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String(), *v))
 	if out.State == "idle" {
 		out.State = "lost"
 	}
@@ -26,8 +27,9 @@ func (s *Server) tellLoss(view *state.View, lost state.LostSegments, v *state.Vo
 // cellLoss says what the cell has lost, whose it is, and what to do.
 func (s *Server) cellLoss(view *state.View) string {
 	lost := view.Lost(s.alive.present)
+	volumes := lost.Volumes()
 	var list []string
-	for _, v := range lost.Volumes() {
+	for _, v := range volumes {
 		name := layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String()
 		if v.Removed {
 			name += fmt.Sprintf(" (removed, --id %d)", v.ID)
@@ -39,16 +41,41 @@ func (s *Server) cellLoss(view *state.View) string {
 	if len(list) > 0 { // else only the reader of a removed snapshot needs them
 		text += ", in " + names(list)
 	}
-	return text + "; " + s.lossHint(view, all, "NAME")
+	return text + "; " + s.lossHint(view, all, wayOut("NAME", volumes...))
 }
 
 func lossText(segments int) string {
 	return layout.CountText(segments, "segment has", "segments have") + " lost more shards than parity covers"
 }
 
-// lossHint names what would bring lost segments back, if anything, and the way out.
-func (s *Server) lossHint(view *state.View, lost []*state.Segment, volume string) string {
-	out := fmt.Sprintf("`strake volume export %s FILE --salvage` keeps what can be read, then `strake volume rm %[1]s --now` gives the volume up", volume)
+// wayOut gives the steps by which volumes are given up. One whose log has no end yet may
+// not open, even for a salvage.
+func wayOut(name string, volumes ...state.Volume) string {
+	out := fmt.Sprintf("`strake volume export %s FILE --salvage` keeps what can be read, then `strake volume rm %[1]s --now` gives the volume up", name)
+	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return v.Unsealed > 0 || v.Undecided != "" }) {
+		return fmt.Sprintf("with its writer gone `strake volume recover %s --accept-loss-after 0` tells how to end the log, then %s", name, out)
+	}
+	return out
+}
+
+// lossHint names what would bring lost segments back, if anything, before the way out.
+func (s *Server) lossHint(view *state.View, lost []*state.Segment, out string) string {
+	var hopes []string
+	if away := s.awayWith(view, lost); away != "" {
+		hopes = append(hopes, "bring back "+away)
+	}
+	if len(view.Cell().Restored) > 0 {
+		hopes = append(hopes, "the cell was restored, and the shards may have moved since its backup: "+
+			"start every chunk server, also those that the backup does not know, and wait until they have read and offered what they hold")
+	}
+	if len(hopes) == 0 {
+		return "the shards are damaged or gone, and no server that is away has them: " + out
+	}
+	return strings.Join(hopes, "; ") + "; failing that, " + out
+}
+
+// awayWith names the servers and devices that are away with shards of some segments, if any.
+func (s *Server) awayWith(view *state.View, lost []*state.Segment) string {
 	servers, devices := map[uint64]bool{}, map[uint64]bool{}
 	for _, seg := range lost {
 		for _, p := range seg.Placements {
@@ -61,16 +88,14 @@ func (s *Server) lossHint(view *state.View, lost []*state.Segment, volume string
 			}
 		}
 	}
-	away := numbered("chunk server", servers)
-	switch {
-	case len(servers)+len(devices) == 0:
-		return "the shards are damaged or gone, and no server that is away has them: " + out
-	case len(servers) == 0:
-		away = numbered("device", devices)
-	case len(devices) > 0:
-		away += " and " + numbered("device", devices)
+	var away []string
+	if len(servers) > 0 {
+		away = append(away, numbered("chunk server", servers))
 	}
-	return "bring back " + away + "; failing that, " + out
+	if len(devices) > 0 {
+		away = append(away, numbered("device", devices))
+	}
+	return strings.Join(away, " and ")
 }
 
 // numbered lists things of a kind by their ids.
