@@ -60,6 +60,18 @@ func TestShardsThatChangedPlacesAfterTheBackupAreAdopted(t *testing.T) {
 	s.readsAgain()
 }
 
+// Each shard has moved to where the backup has the one before, and the first is gone.
+func TestALostShardMakesWayForStrays(t *testing.T) {
+	s, restore := backedUp(t)
+	spare := s.AddChunkd()
+	for _, server := range s.Chunkds[:3] {
+		s.emptied(server)
+	}
+	spare.Kill()
+	restore()
+	s.readsAgain()
+}
+
 func TestOnlyAProvedStrayIsAdopted(t *testing.T) {
 	s, restore := backedUp(t)
 	for _, server := range s.Chunkds[:3] {

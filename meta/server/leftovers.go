@@ -147,7 +147,7 @@ func whole(view *state.View, up func(serverID) bool, seg *state.Segment) bool {
 		return false
 	}
 	for _, p := range seg.Placements {
-		if d, _ := view.Device(p.Device); !serves(view, p.Device) || !up(d.Server) {
+		if d, _ := view.Device(p.Device); !view.Serves(p.Device) || !up(d.Server) {
 			return false
 		}
 	}

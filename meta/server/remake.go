@@ -69,6 +69,9 @@ func (m Remake) markBad(bad []*pb.ShardRef) error {
 // settle records a shard that was made again, and has the old one deleted.
 func (m Remake) settle(t reconcile.Rebuild) error {
 	if t.InPlace {
+		if seg, ok := m.View().Segment(t.Segment); ok && seg.Placements[t.Shard] != t.Old {
+			return nil // one that made way for a stray keeps its generation, which is all that MarkSound compares
+		}
 		return m.Propose(state.MarkSound{Shards: []state.ShardAt{{Segment: t.Segment, Shard: t.Shard, Generation: t.Old.Generation}}})
 	}
 	if err := m.Propose(state.ReplaceShard{Segment: t.Segment, Shard: t.Shard, Generation: t.Old.Generation, Device: t.Device}); err != nil {

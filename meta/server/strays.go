@@ -47,15 +47,8 @@ func strayIn(view *state.View, holder serverID, ref *pb.ShardRef) (seg state.Seg
 // wanted tells whether a stray can be read, and the older shard in its place can't.
 func wanted(view *state.View, seg *state.Segment, stray state.Stray) bool {
 	placed := seg.Placements[stray.Shard]
-	return seg.State == state.Finalized && stray.At.Generation > placed.Generation && serves(view, stray.At.Device) &&
-		(seg.Lost.Has(stray.Shard) || !serves(view, placed.Device))
-}
-
-// serves tells whether the state has a device and its server as answering.
-func serves(view *state.View, id deviceID) bool {
-	d, _ := view.Device(id)
-	srv, _ := view.Server(d.Server)
-	return srv.Up && d.State != state.DeviceDead && d.State != state.DeviceDown
+	return seg.State == state.Finalized && stray.At.Generation > placed.Generation && view.Serves(stray.At.Device) &&
+		(seg.Lost.Has(stray.Shard) || !view.Serves(placed.Device))
 }
 
 // OfferShard implements pb.MetaServer. A proof does not go out of date: a seal never
