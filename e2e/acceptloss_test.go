@@ -87,7 +87,7 @@ func TestWhatCannotBeDecidedIsExplainedAndCanBeGivenUp(t *testing.T) {
 			abandoned(t, c, "v", blocks)
 			onlyLeft(t, c, placedOn(t, c, "v")[shard])
 			eventually(t, "its session has ended", 60*time.Second, func() bool {
-				return !strings.Contains(strake(t, c, 0, "volume", "show", "v").Stdout, "writer")
+				return !strings.Contains(strake(t, c, 0, "volume", "show", "v").Stdout, "\nwriter")
 			})
 			says(t, c, 1, []string{"on server", "--accept-loss-after 0"}, "volume", "recover", "v")
 			r := strake(t, c, 0, "explain", "volume", "v")

@@ -155,5 +155,5 @@ func TestAServerThatIsRefusedAfterAnOutageSaysWhy(t *testing.T) {
 	logged("heartbeat failed")
 	m.disk = vfs.NewMem(vfs.MemOptions{}) // another cell
 	m.Start()
-	logged(`err="register`)
+	logged("the caller belongs to cell")
 }
