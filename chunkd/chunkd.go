@@ -159,7 +159,7 @@ func (s *Server) serve() {
 	}
 	keep.Made, keep.Gone = s.plane.Made, s.plane.Gone
 	s.janitor = janitor.New(keep)
-	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), server.Typed()...)...)
+	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), server.Typed(s.identity.cell)...)...)
 	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices})
 	health.Register(s.grpc, s.ready)
 

@@ -40,7 +40,7 @@ func startMeta(t *testing.T) *fakeMeta {
 	}
 	m := &fakeMeta{addr: l.Addr().String(), cell: testCell, devices: map[string]uint64{},
 		beats: make(chan *pb.HeartbeatRequest), registered: make(chan *pb.RegisterServerRequest, 100)}
-	g := grpc.NewServer(server.Typed()...)
+	g := grpc.NewServer(server.Typed(0)...)
 	pb.RegisterMetaServer(g, m)
 	ended := make(chan error, 1)
 	go func() { ended <- g.Serve(l) }()

@@ -169,6 +169,9 @@ func (s *shardServers) dial(ctx context.Context, server layout.ServerID, lane tr
 	if errs.KindOf(err) == errs.Overloaded {
 		conn, err = s.pool.Get(ctx, a.data)
 	}
+	if errs.KindOf(err) == errs.WrongCell {
+		return nil, errs.New(errs.Unavailable, "", "a server of another cell answers at %s", a.data)
+	}
 	if err != nil {
 		return nil, err
 	}

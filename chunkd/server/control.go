@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"golang.org/x/sync/errgroup"
@@ -48,18 +49,30 @@ const (
 // Typed gives errors that leave a call the status that carries their kind, the
 // same for every method, and refuses calls that this program must not serve. It is for
 // the gRPC server that Control is registered at.
-func Typed() []grpc.ServerOption {
+func Typed(cell layout.CellID) []grpc.ServerOption {
 	unary := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
-		if err := pb.CheckCall(ctx, info.FullMethod, req); err != nil {
+		if err := cmp.Or(meantFor(ctx, cell), pb.CheckCall(ctx, info.FullMethod, req)); err != nil {
 			return nil, pb.ToStatus(err)
 		}
 		reply, err := handle(ctx, req)
 		return reply, pb.ToStatus(err)
 	}
 	stream := func(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+		if err := meantFor(ss.Context(), cell); err != nil {
+			return pb.ToStatus(err)
+		}
 		return pb.ToStatus(handle(srv, &pb.CheckedStream{ServerStream: ss, Method: info.FullMethod}))
 	}
 	return []grpc.ServerOption{grpc.UnaryInterceptor(unary), grpc.StreamInterceptor(stream)}
+}
+
+// meantFor refuses another cell's call as Unavailable: so is the server that it is for, which
+// had this address before.
+func meantFor(ctx context.Context, cell layout.CellID) error {
+	if err := pb.CheckCell(ctx, uint64(cell)); err != nil {
+		return errs.New(errs.Unavailable, "", "%v", err)
+	}
+	return nil
 }
 
 // CreateShards implements pb.ChunkServer.

@@ -27,7 +27,7 @@ func control(t *testing.T, c *cluster, recoverer Recoverer) pb.ChunkClient {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := grpc.NewServer(Typed()...)
+	g := grpc.NewServer(Typed(0)...)
 	pb.RegisterChunkServer(g, NewControl(c.Server, recoverer))
 	ended := make(chan error, 1)
 	go func() { ended <- g.Serve(l) }()

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -39,7 +38,6 @@ type Meta struct {
 	pool     *Pool
 	static   []string            // the addresses as given, or
 	follower *discovery.Follower // who knows them
-	cell     atomic.Uint64       // see Bind
 
 	mu      sync.Mutex
 	members []string // guarded by mu, never changed in place: as the leader named them last
@@ -87,7 +85,7 @@ func followed(url string, policy tls.Policy) (*Meta, error) {
 
 // Bind has all later calls served by one cell alone; 0: by any. Servers of another are
 // passed over, and where there are only such the error is WrongCell.
-func (m *Meta) Bind(cell uint64) { m.cell.Store(cell) }
+func (m *Meta) Bind(cell uint64) { m.pool.Bind(cell) }
 
 // Pool is the pool that Meta's connections live in; callers may share it.
 func (m *Meta) Pool() *Pool { return m.pool }
@@ -159,7 +157,7 @@ func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call
 	if err != nil {
 		return err
 	}
-	attemptCtx, cancel := context.WithTimeout(pb.ForCell(ctx, m.cell.Load()), attempt)
+	attemptCtx, cancel := context.WithTimeout(ctx, attempt)
 	defer cancel()
 	return pb.FromStatus(call(attemptCtx, pb.NewMetaClient(conn)))
 }

@@ -2,6 +2,7 @@ package dial
 
 import (
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 
@@ -16,6 +17,7 @@ const maxMessage = 64 << 20
 // Pool is a set of gRPC connections by address. Safe for concurrent use.
 type Pool struct {
 	policy tls.Policy
+	cell   atomic.Uint64
 
 	mu     sync.Mutex
 	conns  map[string]*grpc.ClientConn // guarded by mu
@@ -26,6 +28,9 @@ type Pool struct {
 func NewPool(policy tls.Policy) *Pool {
 	return &Pool{policy: policy, conns: map[string]*grpc.ClientConn{}}
 }
+
+// Bind has all later calls served by one cell alone; 0: by any.
+func (p *Pool) Bind(cell uint64) { p.cell.Store(cell) }
 
 // Get gives the connection to an address; it connects on first use, in the
 // background. Errors: InvalidArgument, Closed.
@@ -38,7 +43,7 @@ func (p *Pool) Get(addr string) (*grpc.ClientConn, error) {
 	if c, ok := p.conns[addr]; ok {
 		return c, nil
 	}
-	options := append(append(p.policy.DialOptions(), pb.CallOptions()...),
+	options := append(append(p.policy.DialOptions(), pb.CallOptions(p.cell.Load)...),
 		grpc.WithConnectParams(connectParams),
 		grpc.WithContextDialer(p.policy.DialControl), // resolves the name anew, and gives up on a silent peer
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)))

@@ -174,6 +174,7 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 		}
 		view = s.machine.View()
 	}
+	s.opts.Pool.Bind(uint64(view.Cell().ID))
 	s.sessions.begin(term, view.Sessions())
 	s.alive.begin()
 	s.moves.begin()

@@ -12,9 +12,9 @@ import (
 // cellKey names a call's metadata.
 const cellKey = "strake-cell"
 
-// ForCell has the calls under a context name the cell that they are meant for; 0: any.
+// forCell has the calls under a context name the cell that they are meant for; 0: any.
 // Addresses pass to other cells, whose servers, volumes and segments have the same ids.
-func ForCell(ctx context.Context, cell uint64) context.Context {
+func forCell(ctx context.Context, cell uint64) context.Context {
 	if cell == 0 {
 		return ctx
 	}

@@ -30,13 +30,14 @@ var reports = map[string]bool{
 	Meta_ReportShards_FullMethodName: true, Meta_ReportBlocked_FullMethodName: true,
 }
 
-// CallOptions have every call of a connection name this program's version.
-func CallOptions() []grpc.DialOption {
+// CallOptions have every call of a connection name this program's version, and the cell
+// that it is meant for.
+func CallOptions(cell func() uint64) []grpc.DialOption {
 	unary := func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-		return invoke(named(ctx), method, req, reply, conn, opts...)
+		return invoke(forCell(named(ctx), cell()), method, req, reply, conn, opts...)
 	}
 	stream := func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, begin grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-		return begin(named(ctx), desc, conn, method, opts...)
+		return begin(forCell(named(ctx), cell()), desc, conn, method, opts...)
 	}
 	return []grpc.DialOption{grpc.WithChainUnaryInterceptor(unary), grpc.WithChainStreamInterceptor(stream)}
 }
