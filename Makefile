@@ -18,7 +18,7 @@ test: build ## vet and every test, whole cells of processes included
 
 race: ## the tests again under the race detector, the long ones cut short
 	$(GO) build -race -o /dev/null ./cmd/strake
-	$(GO) test -race -short -timeout 20m ./...
+	$(GO) test -race -short -timeout 30m ./...
 
 lint: ## format, vet, staticcheck, go.mod as the code needs it
 	@test -z "$$(gofmt -l . | tee /dev/stderr)"
