@@ -92,6 +92,7 @@ func (v *Volume) fetchAs(ctx context.Context, class layout.Class, bufs vec, piec
 	}
 	w.over()
 	watch.remove(f)
+	err = cutShort(ctx, err)
 	if errs.KindOf(err) == errs.Deadline { // maybe too soon for a server to count as silent
 		for _, s := range f.segments {
 			f.recheck(s.id)

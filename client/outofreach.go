@@ -2,7 +2,10 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"time"
+
+	"strake/internal/errs"
 )
 
 const (
@@ -46,4 +49,13 @@ func (w *awaiting) over() {
 	if w.end != nil {
 		w.end()
 	}
+}
+
+// cutShort gives a read that lacked servers when its context ended the kind of that end,
+// whether it was asking them or pausing at that moment. The servers stay named.
+func cutShort(ctx context.Context, err error) error {
+	if errs.KindOf(err) != errs.Unavailable || ctx.Err() == nil {
+		return err
+	}
+	return errs.As(fmt.Errorf("%w: %w", ctx.Err(), err), errs.KindOf(ctx.Err()), "wait for the shards")
 }

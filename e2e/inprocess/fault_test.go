@@ -107,7 +107,7 @@ func TestAReadOutlastsARestartOfTooManyServers(t *testing.T) {
 	soon, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	_, err := v.ReadAtContext(soon, make([]byte, len(want)), 0)
-	fails(t, "a read with 3 of 6 servers gone and a deadline", err, client.ErrUnavailable, client.ErrDeadline)
+	fails(t, "a read with 3 of 6 servers gone and a deadline", err, client.ErrDeadline)
 	before := v.Stats().ShardRequests
 	read := make(chan error, 1)
 	go func() { read <- reads(t.Context(), v, want, 0) }()
