@@ -51,9 +51,8 @@ func (t *timer) run(fire func()) {
 		wait, due := t.due()
 		if due {
 			fire()
-			wait, _ = t.due()
 		}
-		clock.Reset(wait)
+		clock.Reset(wait) // none after a run, which may have asked for the next
 	}
 }
 

@@ -87,6 +87,9 @@ func (w *writer) tick() {
 	w.input(func(now time.Duration) {
 		for _, c := range w.cores() {
 			c.Tick(now)
+			if next, ok := c.NextTick(); ok && next <= now {
+				must(errs.New(errs.Internal, "tick", "the next is due at %v, and it is %v: the client would spin", next, now))
+			}
 		}
 	})
 }

@@ -120,6 +120,9 @@ func (d *Driver) Tick(most time.Duration) {
 	}
 	d.Now += step
 	d.Core.Tick(d.Now)
+	if at, ok := d.Core.NextTick(); ok && at <= d.Now {
+		d.bad("after a tick at %v the next is due at %v: a shell would spin", d.Now, at)
+	}
 	d.take()
 }
 
