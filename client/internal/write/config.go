@@ -37,6 +37,7 @@ const (
 	coldInFlight        = 2                     // relocations in flight: the log waits for them as for any stripe
 	MinSpare            = 2                     // segments allocated ahead
 	MaxSpare            = 64                    // and never more, used or not
+	maxAllocations      = 4                     // under way at once, the cold one not counted
 	MaxSegmentStripes   = 1 << 16               // a segment with so many is full
 	moveAgain           = time.Second / 4       // longest wait before a move is asked for again
 	AvoidFor            = 10 * time.Second      // a failed server gets no new segment

@@ -47,7 +47,7 @@ type Core struct {
 	needLength           layout.ShardOffset
 	lastLength           layout.ShardOffset // of the last grant
 	lastK                uint8              // of the last grant
-	allocation           *Allocation        // under way
+	allocations          []*Allocation      // under way, the oldest first
 	asking               backoff            // for what is needed
 	askingAhead          backoff            // for what isn't yet
 	requests             RequestID

@@ -45,7 +45,8 @@
 // asked for ahead: what the next ten seconds take at the rate of the last ten or
 // of the last minute, whichever is more, 2 to 64,
 // from the first write on. Spares on servers that failed in the last 10 s are
-// not used, and are given back (sealed empty) once others are there. Segments on
+// not used, and are given back (sealed empty) once others are there. A segment that is
+// needed is not waited for behind a request that may hang at such a server. Segments on
 // a device that is to be emptied, or with a corrupt shard, end as full ones do (Vacate).
 //
 // Invariants, held after each step (Check names the broken one):

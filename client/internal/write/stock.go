@@ -1,6 +1,7 @@
 package write
 
 import (
+	"slices"
 	"time"
 
 	"strake/internal/errs"
@@ -27,18 +28,18 @@ func (b *backoff) refused(now, most time.Duration) {
 	b.at = now + b.wait
 }
 
-// stock asks for segments: for what waits now, and ahead of need. One request
-// at a time. What is needed doesn't wait for what was refused ahead of need.
+// stock asks for segments: for what waits now, and ahead of need. What is needed
+// doesn't wait for what was refused ahead of need.
 func (c *Core) stock(now time.Duration) {
 	spare := c.askingAhead.passed(now)
-	if c.allocation != nil || !c.asking.passed(now) {
+	if !c.mayAsk() || !c.asking.passed(now) {
 		return
 	}
 	needed, ahead := 0, 0
 	if c.need {
 		needed = 1
 	}
-	if !c.mapped && !c.releasing && c.ordSubmit > 0 && spare {
+	if !c.mapped && !c.releasing && c.ordSubmit > 0 && spare && len(c.allocations) == 0 {
 		healthy, length := c.healthySpares(now)
 		want := c.wantSpares(now, healthy, length)
 		ahead = max(0, want-healthy)
@@ -46,21 +47,39 @@ func (c *Core) stock(now time.Duration) {
 			c.giveBack(now)
 		}
 	}
-	if c.need && len(c.spares) == MaxSpare { // none of them fits
+	if c.need && c.spareRoom() == 0 && len(c.spares) > 0 { // none of them fits
 		c.close(c.spares[0], left)
 	}
-	count := min(needed+ahead, MaxSpare-len(c.spares))
+	count := min(needed+ahead, c.spareRoom())
 	if count == 0 {
 		return
 	}
 	c.requests++
-	c.allocation = &Allocation{Request: c.requests, Map: c.mapped, Count: count, Ahead: count - min(count, needed), MinLength: c.needLength,
+	a := &Allocation{Request: c.requests, Map: c.mapped, Count: count, Ahead: count - min(count, needed), MinLength: c.needLength,
 		Avoid: c.peers.avoided(now), failures: c.failures}
 	if c.urgent() {
-		c.allocation.Urgent, c.allocation.Count, c.allocation.Ahead = true, 1, 0
-		c.allocation.MinLength = max(c.needLength, min(c.displaced(), mostUrgent))
+		a.Urgent, a.Count, a.Ahead = true, 1, 0
+		a.MinLength = max(c.needLength, min(c.displaced(), mostUrgent))
 	}
-	c.do(Action{Kind: Allocate, Allocation: c.allocation})
+	c.allocations = append(c.allocations, a)
+	c.do(Action{Kind: Allocate, Allocation: a})
+}
+
+// mayAsk tells whether a request for segments may go. They go one at a time, but what is
+// needed does not wait behind those that went before a server failed: they don't avoid
+// it, and creating a shard on one that stands still takes seconds.
+func (c *Core) mayAsk() bool {
+	n := len(c.allocations)
+	return n == 0 || c.need && n < maxAllocations && c.allocations[n-1].failures < c.failures
+}
+
+// spareRoom is how many segments may be asked for beside those that are there or under way.
+func (c *Core) spareRoom() int {
+	n := MaxSpare - len(c.spares)
+	for _, a := range c.allocations {
+		n -= a.Count
+	}
+	return n
 }
 
 // urgent tells whether what needs a segment may have it from the reserve: the cell
@@ -114,11 +133,12 @@ func (c *Core) giveBack(now time.Duration) {
 
 // Granted answers an Allocate.
 func (c *Core) Granted(now time.Duration, id RequestID, segments []Segment, err error) {
-	if c.err != nil || c.grantedCold(now, id, segments, err) || c.allocation == nil || c.allocation.Request != id {
+	at := slices.IndexFunc(c.allocations, func(a *Allocation) bool { return a.Request == id })
+	if c.err != nil || c.grantedCold(now, id, segments, err) || at < 0 {
 		return
 	}
-	asked := c.allocation
-	c.allocation = nil
+	asked := c.allocations[at]
+	c.allocations = slices.Delete(c.allocations, at, at+1)
 	if err == nil {
 		err = c.checkGrant(segments)
 	}

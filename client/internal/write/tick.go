@@ -52,7 +52,7 @@ func (c *Core) NextTick() (at time.Duration, ok bool) {
 // placeTick: what pending and displaced stripes wait for.
 func (c *Core) placeTick(want func(time.Duration)) {
 	for _, b := range []*backoff{&c.asking, &c.askingAhead} {
-		if b.at != 0 && c.allocation == nil {
+		if b.at != 0 && c.mayAsk() {
 			want(b.at)
 		}
 	}
