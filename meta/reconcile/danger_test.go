@@ -197,3 +197,19 @@ func TestARecallKeepsEarlierFailures(t *testing.T) {
 		t.Errorf("after two failures, a recall and a failure it waited %v s, want %v", waits, want)
 	}
 }
+
+// TestAShardWithoutAPlaceHoldsUpNoOther: of k+m servers one is gone for good, and a shard of
+// another rots.
+func TestAShardWithoutAPlaceHoldsUpNoOther(t *testing.T) {
+	w := newWorld(t, DefaultLimits(), 3)
+	id := w.stored(1, func(int) []layout.DeviceID { return []layout.DeviceID{1, 2, 3} })[0]
+	w.dies(1)
+	w.must(state.MarkLost{Shards: []state.ShardAt{{Segment: id, Shard: 2, Generation: 1}}})
+	w.live(5, nil, 2, 3)
+	if s, _ := w.state.View().Segment(id); s.Lost != 0 {
+		t.Error("the rotten shard is not repaired")
+	}
+	if met, _ := w.planner.Progress(); met.Homeless != 1 {
+		t.Errorf("%+v; want one segment with a shard that has no place", met)
+	}
+}

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 
@@ -105,13 +106,7 @@ func (b *builder) waits(id layout.SegmentID) (s state.Segment, j judgement, ok b
 // has a hand free.
 func (b *builder) task(s *state.Segment, j *judgement) bool {
 	t := Rebuild{Segment: s.ID, Spare: j.spare, Move: j.lost == 0, Urgent: j.urgent(s)}
-	if t.Move {
-		t.Shard, _ = j.moving.Nth(0)
-	} else { // after two failures the next: its repair may be what this one lacks
-		t.Shard, _ = j.lost.Nth(b.pl.failures(t) / 2 % j.lost.Count())
-	}
-	t.Old = s.Placements[t.Shard]
-	if !b.place(&t, s, j) {
+	if !b.choose(&t, s, j) {
 		b.pl.p.rebuilds.pass.Homeless++
 		return true
 	}
@@ -121,6 +116,19 @@ func (b *builder) task(s *state.Segment, j *judgement) bool {
 	t.Sources = b.pl.sources(s, j, &t)
 	b.pl.add(t)
 	return true
+}
+
+// choose decides which shard is made, and where: the first that has a place. After two
+// failures it begins with the next, whose repair may be what this one lacks.
+func (b *builder) choose(t *Rebuild, s *state.Segment, j *judgement) bool {
+	shards, first := cmp.Or(j.lost, j.moving), b.pl.failures(*t)/2
+	for i := range shards.Count() {
+		t.Shard, _ = shards.Nth((first + i) % shards.Count())
+		if t.Old = s.Placements[t.Shard]; b.place(t, s, j) {
+			return true
+		}
+	}
+	return false
 }
 
 // occupy takes a place at the task's server, if one is free. An urgent task waits only
