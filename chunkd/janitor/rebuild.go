@@ -107,7 +107,7 @@ func (t *task) run(ctx context.Context) error {
 		}
 	}
 	t.memory.release()
-	if err := t.proved(ctx); err != nil {
+	if err := t.proved(ctx, list); err != nil {
 		return err
 	}
 	return t.Device.Store.Mend(t.ref(), t.seal.Last, t.goal())

@@ -31,10 +31,7 @@ func Verify(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf [
 		at, err = v.page(page)
 	}
 	if err == nil {
-		at, err = v.check()
-	}
-	if err == nil {
-		return v.done, 0, st.CheckFile(ref)
+		at, err = v.end(st, ref)
 	}
 	return v.done, at, err
 }
@@ -73,6 +70,14 @@ func (v *verifier) page(page []byte) (at layout.ShardOffset, err error) {
 	return 0, nil
 }
 
+// end checks what is left, and that a restart would find the file.
+func (v *verifier) end(st Store, ref frame.ShardRef) (at layout.ShardOffset, err error) {
+	if at, err := v.check(); err != nil {
+		return at, err
+	}
+	return 0, st.CheckFile(ref)
+}
+
 // check reads what was collected and holds it against the checksums.
 func (v *verifier) check() (at layout.ShardOffset, err error) {
 	crcs := v.crcs
@@ -97,10 +102,18 @@ func (v *verifier) check() (at layout.ShardOffset, err error) {
 
 // proved reads the whole shard back, from the device where that can be: a write that was
 // lost, or went elsewhere, told of no error. What counts on this shard from now on, and
-// deletes another for it, needs its bytes.
-func (t *task) proved(ctx context.Context) error {
-	_, at, err := Verify(t.Device.Store, t.ref(), func(at layout.ShardOffset, buf []byte) error {
+// deletes another for it, needs its bytes. They are held against the sealed list: a shard
+// with doubts gives none of its own until Mend has compared that with the seal.
+func (t *task) proved(ctx context.Context, list []sealed) (err error) {
+	v := verifier{shard: t.spec.Key.Shard, read: func(at layout.ShardOffset, buf []byte) error {
 		return t.Device.read(ctx, t.ref(), at, buf)
-	})
+	}}
+	var at layout.ShardOffset
+	for i := 0; i < len(list) && err == nil; i++ {
+		at, err = v.page(list[i].raw)
+	}
+	if err == nil {
+		at, err = v.end(t.Device.Store, t.ref())
+	}
 	return errs.Wrap(err, "read back what was written, at %d", at)
 }

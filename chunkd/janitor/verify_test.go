@@ -46,3 +46,21 @@ func TestAShardIsAnsweredForOnlyWhenItReadsBack(t *testing.T) {
 		})
 	}
 }
+
+// TestAShardThatCannotListItselfIsRepairedInItsPlace: its store found no file when it was opened.
+func TestAShardThatCannotListItselfIsRepairedInItsPlace(t *testing.T) {
+	r := newRow(t)
+	r.must(r.stores[0].Close())
+	r.must(r.disks[0].Remove("shards/" + format.ShardFileName(r.ref(0, 1).ShardKey, 1)))
+	var err error
+	r.stores[0], err = store.Open(r.disks[0], format.Superblock{}, store.Options{LogBytes: 1 << 20})
+	r.must(err)
+	request := r.request(0, 1, 1, 2)
+	request.InPlace = true
+	if got := r.work().Rebuild(t.Context(), request).Result; got.Kind != 0 || !r.reads(1) {
+		t.Fatalf("the repair: %q; it reads back: %v", got.Message, r.reads(1))
+	}
+	_, err = sumUp(r.stores[0], r.ref(0, 1))
+	r.must(err)
+	r.must(r.stores[0].Check())
+}
