@@ -213,3 +213,20 @@ func TestAShardWithoutAPlaceHoldsUpNoOther(t *testing.T) {
 		t.Errorf("%+v; want one segment with a shard that has no place", met)
 	}
 }
+
+// TestFailuresOutlastALongLine: no repair succeeds in its place, and a segment's next turn
+// comes long after its backoff is over.
+func TestFailuresOutlastALongLine(t *testing.T) {
+	limits := DefaultLimits()
+	limits.PerTarget, limits.MaxBackoff = 1, time.Second
+	w := newWorld(t, limits, 4)
+	const segments = misses + 30
+	for _, id := range w.stored(segments, func(int) []layout.DeviceID { return []layout.DeviceID{1, 2, 3} }) {
+		w.must(state.MarkLost{Shards: []state.ShardAt{{Segment: id, Shard: 0, Generation: 1}}})
+	}
+	inPlace := func(task Task) bool { r, ok := task.(Rebuild); return ok && r.InPlace }
+	w.live(4*segments, inPlace, 1, 2, 3, 4)
+	if left, _ := w.state.View().Damaged(0, segments); len(left) > 0 {
+		t.Errorf("%d of %d segments are not made whole elsewhere", len(left), segments)
+	}
+}

@@ -61,6 +61,14 @@ func (pl *plan) judge(s *state.Segment) (j judgement, needs bool) {
 	return j, j.lost|j.moving != 0
 }
 
+// needsRebuild tells whether a segment has a shard that is lost, or must move.
+func (pl *plan) needsRebuild(id layout.SegmentID) (needs bool) {
+	if s, ok := pl.view.Segment(id); ok {
+		_, needs = pl.judge(&s)
+	}
+	return needs
+}
+
 // answers tells whether shards on a device can be read now.
 func (pl *plan) answers(d *state.Device) bool {
 	server, _ := pl.view.Server(d.Server)

@@ -149,7 +149,7 @@ func (p *Planner) Plan(view *state.View, now time.Duration) []Task {
 	pl.deletes()
 	pl.cleans()
 	pl.purges()
-	p.forget(now)
+	pl.forget()
 	return pl.tasks
 }
 
@@ -198,10 +198,17 @@ func (p *Planner) backoff(failures int) time.Duration {
 }
 
 // forget drops the history of failures that nobody asked for again: what they
-// were about is settled. The order in which a map is gone through does not matter.
-func (p *Planner) forget(now time.Duration) {
+// were about is settled. A rebuild may wait in line for longer, and without its failures
+// would try the same again for ever. The order in which a map is gone through does not matter.
+func (pl *plan) forget() {
+	p := pl.p
 	for k, t := range p.tries {
-		if !t.running && now-t.ended > 10*p.limits.MaxBackoff {
+		switch {
+		case t.running || pl.now-t.ended <= 10*p.limits.MaxBackoff:
+		case k.kind == kindRebuild && pl.needsRebuild(layout.SegmentID(k.id)):
+			t.ended = pl.now - p.limits.MaxBackoff // looked at again much later, and no wait begins
+			p.tries[k] = t
+		default:
 			delete(p.tries, k)
 		}
 	}
