@@ -97,7 +97,7 @@ func (m *metaService) askUntilRecalled(f *simclient.Fiber, id layout.ServerID, t
 				m.s.note("recall", uint64(t.Segment)<<8|uint64(t.Shard))
 				m.s.rare("a rebuild recalled")
 				m.s.net.send(m.leading.at, m.s.servers[id].at, kindControl, false, q.end)
-				end(errs.New(errs.Busy, "", "the segment has turned urgent"))
+				end(errs.New(errs.Busy, "", "the rebuild is recalled"))
 			default:
 				watch(end)
 			}

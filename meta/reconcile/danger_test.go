@@ -230,3 +230,29 @@ func TestFailuresOutlastALongLine(t *testing.T) {
 		t.Errorf("%d of %d segments are not made whole elsewhere", len(left), segments)
 	}
 }
+
+// TestARebuildIsRecalledWhenItsTargetIsDown: a server that stands still, or whose disk hangs,
+// keeps the call open.
+func TestARebuildIsRecalledWhenItsTargetIsDown(t *testing.T) {
+	for name, down := range map[string]func(Rebuild) state.Command{
+		"server": func(r Rebuild) state.Command { return state.SetServerState{Server: r.Server} },
+		"device": func(r Rebuild) state.Command {
+			return state.UpdateDevices{Devices: []state.DeviceUpdate{{Device: r.Device, State: state.DeviceDown, Total: 1 << 40}}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, DefaultLimits(), 5)
+			w.stored(1, func(int) []layout.DeviceID { return []layout.DeviceID{1, 2, 3} })
+			w.dies(1)
+			w.dies(2)
+			first := w.rebuilds(3, 4, 5)[0]
+			if w.must(down(first)); !w.planner.Recall(w.state.View(), first, w.now) {
+				t.Fatal("it is left to run into its time-out")
+			}
+			w.planner.Done(first, false, w.now)
+			if next := w.rebuilds(3, 4, 5); len(next) != 1 || next[0].Device == first.Device {
+				t.Errorf("%+v follow; want one to another device than %d", next, first.Device)
+			}
+		})
+	}
+}

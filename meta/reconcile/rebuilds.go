@@ -24,21 +24,27 @@ func (p *Planner) Rebuilds(id layout.SegmentID) bool {
 }
 
 // Recall tells whether a rebuild that is handed out is to be ended, because its segment
-// has turned urgent since. That end is no failure, and undoes none: after Done the segment
-// waits with the other urgent ones.
+// has turned urgent since, or its target is down: one that hangs would hold the segment
+// until the call's time is over. That end is no failure, and undoes none: after Done the
+// segment waits with the others in its danger.
 func (p *Planner) Recall(view *state.View, t Rebuild, now time.Duration) bool {
-	s, ok := view.Segment(t.Segment)
-	if !ok || t.Urgent {
-		return false
-	}
 	pl := plan{p: p, view: view, now: now}
-	if j, _ := pl.judge(&s); !j.urgent(&s) || !j.possible(&s) {
+	if view.Serves(t.Device) && !pl.turnedUrgent(&t) {
 		return false
 	}
 	was := p.tries[t.key()]
 	was.recalled = true
 	p.tries[t.key()] = was
 	return true
+}
+
+func (pl *plan) turnedUrgent(t *Rebuild) bool {
+	s, ok := pl.view.Segment(t.Segment)
+	if !ok || t.Urgent {
+		return false
+	}
+	j, _ := pl.judge(&s)
+	return j.urgent(&s) && j.possible(&s)
 }
 
 // giveUps declares devices dead that were gone for too long: with their server,

@@ -13,8 +13,8 @@ import (
 	"strake/proto/pb"
 )
 
-// errRecalled ends a rebuild that is handed out again as an urgent one.
-var errRecalled = errs.New(errs.Busy, "", "the segment has turned urgent")
+// errRecalled ends a rebuild that is handed out again: as an urgent one, or to another target.
+var errRecalled = errs.New(errs.Busy, "", "the segment has turned urgent, or the target is down")
 
 // rebuild has a server make one shard again, and counts it.
 func (s *Server) rebuild(ctx context.Context, t reconcile.Rebuild) error {
