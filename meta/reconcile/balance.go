@@ -107,7 +107,7 @@ func BalanceOf(fills []Fill) (b Balance) {
 }
 
 // rebalance moves sealed segments from full devices to empty ones while that is
-// wished, and nothing is lost or drained. It ends itself when devices are even, or
+// wished, and nothing is lost, drained or awaited. It ends itself when devices are even, or
 // when no segment of a full device can go anywhere.
 func (pl *plan) rebalance() {
 	b, began := &pl.p.balance, pl.view.Cell().Rebalancing
@@ -120,8 +120,8 @@ func (pl *plan) rebalance() {
 		return
 	}
 	fills := pl.p.Fills(pl.view)
-	if len(fills) < 2 {
-		return // a new leader has not heard them yet
+	if len(fills) < 2 || pl.awaitsDevice() {
+		return
 	}
 	goal := BalanceOf(fills)
 	if goal.Spread <= BalanceGoal {
@@ -141,6 +141,16 @@ func (pl *plan) rebalance() {
 	if !open && len(b.leaves) == 0 {
 		pl.add(EndRebalance{Began: began, Why: "no other segment can move: its failure domains leave no choice, or it is larger than the gap"})
 	}
+}
+
+// awaitsDevice tells whether a device that is to hold shards is away and not given up, or
+// has not told this leader its fill yet. Without it the others may look even, or as if
+// nothing could move.
+func (pl *plan) awaitsDevice() bool {
+	return slices.ContainsFunc(pl.view.Devices(), func(d state.Device) bool {
+		_, known := pl.p.balance.holds[d.ID]
+		return d.State != state.DeviceDead && d.Wish == state.WishNone && !(known && pl.answers(&d))
+	})
 }
 
 // mover makes the moves of one plan.

@@ -165,3 +165,26 @@ func TestNoShardGoesToADeviceThatOtherFilesFill(t *testing.T) {
 		t.Errorf("rebuilds by device: %v; want none on 4, some on 5", to)
 	}
 }
+
+// TestARebalanceWaitsForAServerThatIsAwayAMoment: the others are even without it.
+func TestARebalanceWaitsForAServerThatIsAwayAMoment(t *testing.T) {
+	for name, seconds := range map[string]int{"not heard by a new leader yet": 2, "down": 20} {
+		t.Run(name, func(t *testing.T) {
+			w := uneven(t, 4, 45)
+			w.must(state.Rebalance{ID: w.next(), On: true})
+			for id := range layout.DeviceID(3) {
+				w.planner.Holds(id+1, 30*2_048_000)
+			}
+			if seconds > 2 {
+				w.tellHolds()
+			}
+			if tasks := w.live(seconds, func(t Task) bool { _, is := t.(Rebuild); return is }, 1, 2, 3); w.state.View().Cell().Rebalancing == 0 {
+				t.Fatalf("it has ended: %s", show(tasks[len(tasks)-1:]))
+			}
+			w.must(state.SetServerState{Server: 4, Up: true})
+			if _, why := w.rounds(nil); w.spread() > BalanceGoal {
+				t.Errorf("ended with a spread of %d: %s", w.spread(), why)
+			}
+		})
+	}
+}
