@@ -29,8 +29,8 @@
 //	    a list whose digest is the seal's.
 //	I2  A shard is answered for only after it is durable, every byte of it read back
 //	    right, and finalized: another copy may be deleted for it.
-//	I3  A rebuild that fails leaves its shard where it is: a repeat goes on with
-//	    it. Only CheckShards' answer removes one.
+//	I3  A rebuild that fails removes its new shard, unless that was ever finalized: then it
+//	    may be placed, and only CheckShards' answer removes it. A repeat takes over what a crash left.
 //	I4  One task at a time works on a shard of this server, removal included.
 //	I5  A scrub cycle reads what is durable of every shard that counts, unless a device was too busy
 //	    for minutes; what it finds it reports, and repairs nothing by itself. That a

@@ -123,6 +123,15 @@ func (t *task) create() error {
 	return t.Device.Store.Create(t.spec)
 }
 
+// discard removes a new shard that was never finalized, so never answered for. A repeat uses
+// nothing of it, and may go to another device: a segment that can't be made whole would in
+// time take room on all of them. If this fails, it is a leftover.
+func (t *task) discard() {
+	if st, err := t.Device.Store.Stat(t.ref()); err == nil && !t.inPlace && st.State == store.StateOpen {
+		_ = t.Device.Store.Discard(t.ref())
+	}
+}
+
 // fill makes and writes the target's units of some stripes, batch by batch, and records them.
 func (t *task) fill(ctx context.Context, list []sealed) error {
 	for batch := range parts(list, batchBytes) {

@@ -182,3 +182,22 @@ func TestAnOlderGenerationStaysUntilTheNewOneIsProved(t *testing.T) {
 		t.Fatalf("the rebuild from damaged sources: %v; the older generation reads back: %v", kind, r.reads(1))
 	}
 }
+
+// TestARebuildThatFailsKeepsNoRoom, unless its shard was made before and may be placed.
+func TestARebuildThatFailsKeepsNoRoom(t *testing.T) {
+	r := newRow(t)
+	r.must(r.stores[0].Delete(r.ref(0, 1)))
+	rot := func() { r.must(r.disks[1].FlipBit("shards/"+format.ShardFileName(r.ref(1, 1).ShardKey, 1), 17, 3)) }
+	rot()
+	if kind, kept := r.rebuild(2), r.stores[0].Usage().Reserved; kind == errs.OK || kept > 0 {
+		t.Errorf("the rebuild from damaged sources: %v; it keeps %d bytes", kind, kept)
+	}
+	rot() // and back
+	if kind := r.rebuild(2); kind != errs.OK {
+		t.Fatalf("the rebuild from sound sources: %v", kind)
+	}
+	rot()
+	if kind := r.rebuild(2); kind == errs.OK || !r.reads(2) {
+		t.Errorf("a late repeat from damaged sources: %v; the shard reads back: %v", kind, r.reads(2))
+	}
+}

@@ -52,7 +52,9 @@ func (w Work) rebuild(ctx context.Context, r *pb.RebuildShard, out *pb.RebuiltSh
 	}
 	t := newTask(b, w)
 	defer t.memory.release()
-	err = t.run(ctx)
+	if err = t.run(ctx); err != nil {
+		t.discard()
+	}
 	if err != nil && t.last != nil && errs.KindOf(err) == errs.Unavailable {
 		err = errs.New(errs.Unavailable, "", "%v (last: %v)", err, t.last)
 	}

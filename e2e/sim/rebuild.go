@@ -167,6 +167,10 @@ func (s cutStore) Delete(ref frame.ShardRef) error {
 	return err
 }
 
+func (s cutStore) Discard(ref frame.ShardRef) error {
+	return s.under(func() error { return s.Store.Discard(ref) })
+}
+
 func (s cutStore) Fill(ref frame.ShardRef, units []store.Unit, turns store.Turns) error {
 	return s.under(func() error { return s.Store.Fill(ref, units, turns) })
 }
