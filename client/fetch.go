@@ -44,6 +44,7 @@ type fetcher struct {
 	broke    bool           // a connection ended under a call
 	nowhere  bool           // a shard was not where its placement says
 	away     bool           // a server was out of reach
+	unable   bool           // so, or it answered that the device has failed: it can't say what has moved
 	moved    bool           // a segment was found to lie elsewhere meanwhile
 	attends  transport.Conn // took the only request under way: its replies are to be read here
 	whole    []byte         // for decoding into a buffer in pieces
@@ -80,7 +81,7 @@ func (v *Volume) fetchAs(ctx context.Context, class layout.Class, bufs vec, piec
 	for try := 0; errs.KindOf(err) == errs.Unavailable && ctx.Err() == nil; try++ {
 		moved := f.moved || f.anyMoved()
 		again := moved || try < fetchTries && (around || f.broke)
-		if !again && f.away && !asked {
+		if !again && f.unable && !asked {
 			asked, moved = true, f.relocateAll(ctx)
 			again = moved
 		}
@@ -142,7 +143,7 @@ func freed(err error) bool {
 
 func (f *fetcher) reset() {
 	f.gone, f.failed, f.over, f.degraded, f.hedged, f.extra = nil, nil, false, false, false, 0
-	f.broke, f.nowhere, f.away, f.moved = false, false, false, false
+	f.broke, f.nowhere, f.away, f.unable, f.moved = false, false, false, false, false
 	f.pieces = f.pieces[:0]
 	clear(f.segments)
 	f.segments = f.segments[:0]
@@ -286,6 +287,7 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	}
 	f.broke = f.broke || kind == errs.Unavailable && c.broke()
 	f.away = f.away || kind == errs.Unavailable && c.Reply.Status == errs.OK // none came
+	f.unable = f.unable || kind == errs.Unavailable
 	if kind == errs.Unavailable || kind == errs.Corrupt {
 		f.recheck(c.req.Segment)
 	}

@@ -115,6 +115,25 @@ func TestOneReadFindsAllItsSegmentsOnNewServers(t *testing.T) {
 	holds(t, s.reader, s.want, 0)
 }
 
+// A server whose device has failed answers, but not that a shard is not there any more.
+func TestOneReadFindsTheShardsOfDevicesThatHaveFailed(t *testing.T) {
+	s := newSpread(t)
+	old := s.Chunkds
+	s.replaceAll(func(server *Chunkd) {
+		t.Cleanup(server.Kill) // a device that failed does not close
+		if err := server.Disk.Remove("SUPERBLOCK"); err != nil {
+			t.Fatal(err)
+		}
+	})
+	if _, err := s.admin.Scrub(t.Context(), true, false); err != nil { // sooner than a probe
+		t.Fatal(err)
+	}
+	for _, server := range old {
+		waitForState(t, s.Cell, s.admin, uint64(server.ID()), "down")
+	}
+	holds(t, s.reader, s.want, 0)
+}
+
 // Each of these reads is over before a server counts as silent.
 func TestReadsWithDeadlinesFindNewServers(t *testing.T) {
 	s := newSpread(t)
