@@ -84,8 +84,17 @@ func (p *placements) segment(ctx context.Context, id layout.SegmentID) (*segment
 	if s := p.cached(id); s != nil {
 		return s, nil
 	}
-	return p.ask(ctx, firstTimeout, id)
+	s, err := p.ask(ctx, firstTimeout, id)
+	if err != nil {
+		return nil, unlocated{err}
+	}
+	return s, nil
 }
+
+// unlocated is the failure to learn where a segment lies. It says nothing of its shards.
+type unlocated struct{ error }
+
+func (u unlocated) Unwrap() error { return u.error }
 
 func (p *placements) cached(id layout.SegmentID) *segment {
 	p.mu.Lock()

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	"strake/client/internal/extent"
@@ -189,7 +190,7 @@ func (s *sieve) sift(r layout.Range, try func(layout.Range) error) error {
 func beyondParity(err error) bool {
 	switch errs.KindOf(err) {
 	case errs.Unavailable, errs.Corrupt, errs.NotHere, errs.StaleGeneration:
-		return true
+		return !errors.As(err, &unlocated{})
 	}
 	return false
 }

@@ -1,0 +1,27 @@
+package client
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"strake/internal/dial"
+	"strake/internal/errs"
+	"strake/internal/tls"
+)
+
+// Who is told that a range is lost removes the volume next.
+func TestAMetadataServiceThatIsAwayIsNoLoss(t *testing.T) {
+	meta, err := dial.NewMeta("127.0.0.1:1", tls.Policy{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer meta.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+	defer cancel()
+	_, err = newPlacements(meta).segment(ctx, 7)
+	err = errs.Wrap(err, "load a page of the extent map")
+	if errs.KindOf(err) != errs.Unavailable || beyondParity(err) {
+		t.Errorf("%v: of kind %v, taken for a loss: %v", err, errs.KindOf(err), beyondParity(err))
+	}
+}
