@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/client/internal/transport"
+	"strake/client/internal/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -142,7 +143,7 @@ func (s *shardServers) ping(ctx context.Context, by heldBy) (frame.Reply, error)
 	if !ok {
 		return frame.Reply{}, errs.New(errs.Unavailable, "", "no address is known")
 	}
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+	ctx, cancel := context.WithTimeout(ctx, write.PingTimeout)
 	defer cancel()
 	conn, err := s.pool.GetLane(ctx, a.data, pingLane)
 	if err != nil {

@@ -114,7 +114,7 @@ func (m *mapper) act(a *write.Action) (j job, ok bool) {
 		m.cuts = append(m.cuts, a.Stripe)
 	case write.Retry:
 		return m.stripeJob(a.Kind, a.Stripe, a.Shards), true
-	case write.SendSync, write.Allocate, write.SealSegment, write.RequestMove:
+	case write.SendSync, write.Allocate, write.SealSegment, write.RequestMove, write.Ping:
 		return job{kind: a.Kind, core: m.w.maps, sync: a.Sync, allocation: a.Allocation, seal: a.Seal, server: a.Server}, true
 	case write.Flushed:
 		m.flushed(a.Seq)

@@ -22,6 +22,8 @@ func (w *writer) perform(j *job) {
 		w.seal(j.core, j.seal)
 	case write.RequestMove:
 		w.requestMove(j.core, j.server)
+	case write.Ping:
+		w.ping(j.core, j.server)
 	}
 }
 
@@ -52,6 +54,16 @@ func (w *writer) requestMove(c core, server layout.ServerID) {
 		granted, retry := w.mayMove(server)
 		w.input(func(now time.Duration) { c.MoveGranted(now, server, granted, retry) })
 		if granted {
+			w.keepOff(server)
+		}
+	})
+}
+
+func (w *writer) ping(c core, server layout.ServerID) {
+	w.calls.start(func() {
+		_, silent := w.v.cell.shards.ask(w.life, heldBy{server, w.v.class, w.v.tenant})
+		w.input(func(now time.Duration) { c.Pinged(now, server, silent) })
+		if silent {
 			w.keepOff(server)
 		}
 	})

@@ -20,9 +20,6 @@ const (
 	// windowPause is the wait before a call goes again to a connection whose window
 	// is full.
 	windowPause = 500 * time.Microsecond
-	// pingTimeout is how long a server may take to answer a ping before it counts
-	// as silent.
-	pingTimeout = time.Second
 )
 
 // shardServers reaches the chunk servers' data plane.

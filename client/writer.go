@@ -61,6 +61,7 @@ type core interface {
 	Synced(now time.Duration, id write.SyncID, err error)
 	Sealed(now time.Duration, segment layout.SegmentID, err error)
 	MoveGranted(now time.Duration, server layout.ServerID, granted bool, retryAfter time.Duration)
+	Pinged(now time.Duration, server layout.ServerID, silent bool)
 	ServerDown(now time.Duration, server layout.ServerID)
 	Vacate(now time.Duration, segments []layout.SegmentID)
 	LeaseLost(now time.Duration, err error)
@@ -369,7 +370,7 @@ func (w *writer) act(a *write.Action) (j job, ok bool) {
 		return w.stripeJob(a), true
 	case write.Retry:
 		return w.stripeJob(a), true
-	case write.SendSync, write.Allocate, write.SealSegment, write.RequestMove:
+	case write.SendSync, write.Allocate, write.SealSegment, write.RequestMove, write.Ping:
 		return job{kind: a.Kind, core: w.core, sync: a.Sync, allocation: a.Allocation, seal: a.Seal, server: a.Server}, true
 	case write.Flushed:
 		w.flushedUpTo(a.Seq)

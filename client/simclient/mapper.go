@@ -56,7 +56,7 @@ func (m *mapper) act(a *write.Action) {
 		m.cuts = append(m.cuts, a.Stripe)
 	case write.Retry:
 		m.w.send(m.w.maps, a.Stripe, a.Shards, m.gather(a.Stripe), false)
-	case write.SendSync, write.Allocate, write.SealSegment, write.RequestMove:
+	case write.SendSync, write.Allocate, write.SealSegment, write.RequestMove, write.Ping:
 		m.w.perform(m.w.maps, a)
 	case write.Checkpointed:
 		m.ready, m.lists = true, a.Lists

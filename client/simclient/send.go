@@ -67,6 +67,12 @@ func (w *writer) perform(to core, a *write.Action) {
 			granted, retry := w.requestMove(f, server)
 			w.input(func(now time.Duration) { to.MoveGranted(now, server, granted, retry) })
 		})
+	case write.Ping:
+		server := a.Server
+		w.c.Go(func(f *Fiber) {
+			silent := w.c.silent(f, server)
+			w.input(func(now time.Duration) { to.Pinged(now, server, silent) })
+		})
 	}
 }
 
@@ -118,9 +124,6 @@ func (w *writer) requestMove(f *Fiber, server layout.ServerID) (granted bool, re
 	return false, retry
 }
 
-// pingTimeout is after how long without an answer to a ping a server is silent.
-const pingTimeout = time.Second
-
 // silent tells whether a server does not even answer a ping.
 func (c *Client) silent(f *Fiber, server layout.ServerID) bool {
 	over, answered := false, false
@@ -132,7 +135,7 @@ func (c *Client) silent(f *Fiber, server layout.ServerID) bool {
 			}
 		}
 		c.chunk(server, &Ping{}, func(*ChunkReply, error) { end(true) })
-		c.after(pingTimeout, func() { end(false) })
+		c.after(write.PingTimeout, func() { end(false) })
 	})
 	return over && !answered
 }

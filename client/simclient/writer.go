@@ -45,6 +45,7 @@ type core interface {
 	Synced(now time.Duration, id write.SyncID, err error)
 	Sealed(now time.Duration, segment layout.SegmentID, err error)
 	MoveGranted(now time.Duration, server layout.ServerID, granted bool, retryAfter time.Duration)
+	Pinged(now time.Duration, server layout.ServerID, silent bool)
 	ServerDown(now time.Duration, server layout.ServerID)
 	Vacate(now time.Duration, segments []layout.SegmentID)
 	LeaseLost(now time.Duration, err error)
@@ -212,7 +213,7 @@ func (w *writer) act(a *write.Action) {
 		w.send(w.core, a.Stripe, a.Shards, w.gather(a.Stripe), true)
 	case write.Retry:
 		w.send(w.core, a.Stripe, a.Shards, w.gather(a.Stripe), false)
-	case write.SendSync, write.Allocate, write.SealSegment, write.RequestMove:
+	case write.SendSync, write.Allocate, write.SealSegment, write.RequestMove, write.Ping:
 		w.perform(w.core, a)
 	case write.Acked:
 		w.c.watch.Acked(w.v.ID, w.epoch, a.Seq)

@@ -119,6 +119,8 @@ const (
 	// RequestMove: ask the metadata service's budget for a move by time-out,
 	// report MoveGranted (refused, when it can't be asked). Field: Server.
 	RequestMove
+	// Ping: see whether Server answers within PingTimeout, report Pinged. Field: Server.
+	Ping
 	// Acked: all stripes up to Seq are acknowledged. Field: Seq.
 	Acked
 	// Flushed: all stripes up to Seq are flushed: their payload buffers may go,

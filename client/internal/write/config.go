@@ -31,6 +31,7 @@ const (
 	MinLate             = 20 * time.Millisecond // a participant is never late before
 	MaxLate             = 2 * time.Second       // and always after, counted from a request's turn
 	MaxBehind           = 2 * MaxLate           // counted from its sending, however much stands before it
+	PingTimeout         = time.Second           // a server that answers no ping for so long is silent
 	GatherLeast         = 256 << 10             // bytes pending that are cut when a place in flight comes free
 	EagerMost           = 256 << 10             // bytes of a write that is made durable ahead of its Flush
 	MaxOpen             = 4                     // open segments of one volume, the cold one not counted

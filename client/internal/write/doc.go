@@ -37,7 +37,8 @@
 // from its turn (see turnOf, and patience),
 // while others answered what was sent since; then a move is asked for
 // (RequestMove), also right after another: the budget has one a second, but a
-// server that is silent is left without it. A refused request is no lateness. After three moves without progress the core pauses,
+// server that is silent is left without it, and one that has owed an answer for a second
+// is pinged to know that by the time it is late. A refused request is no lateness. After three moves without progress the core pauses,
 // longer each time.
 //
 // Segments. One is open; a second one, up to four, when for 20 ms all places in

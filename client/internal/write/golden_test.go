@@ -110,6 +110,8 @@ func (g *golden) line(t *testing.T, f []string) error {
 		g.c.MoveGranted(g.now, layout.ServerID(arg(1)), true, 0)
 	case "move-refused":
 		g.c.MoveGranted(g.now, layout.ServerID(arg(1)), false, duration(t, f[2]))
+	case "pinged": // pinged SERVER silent|answers
+		g.c.Pinged(g.now, layout.ServerID(arg(1)), f[2] == "silent")
 	case "down":
 		g.c.ServerDown(g.now, layout.ServerID(arg(1)))
 	case "waits":

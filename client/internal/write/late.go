@@ -7,41 +7,51 @@ import (
 )
 
 // scan looks for participants that are late and asks for a move from their
-// servers.
+// servers. One that may take up to MaxLate is pinged before, so that its silence is
+// known by then, whatever the budget says.
 func (c *Core) scan(now time.Duration) {
 	c.scanAt = now + scanEvery
-	c.eachLate(now, func(v *server, _ owed, _ time.Duration) {
-		if !v.asked && now >= v.moveAt {
+	c.eachDebt(func(d debt) {
+		switch v, late := d.server, c.overdue(now, d); {
+		case v.asked:
+		case late && now >= v.moveAt:
 			v.asked = true
 			c.do(Action{Kind: RequestMove, Server: v.id})
+		case !late && now-d.turn > MaxLate-PingTimeout && !v.pinged && now >= v.pingAt:
+			v.pinged = true
+			c.do(Action{Kind: Ping, Server: v.id})
 		}
 	})
 }
 
-// eachLate calls f with the server of each participant that owes an answer for
-// longer than it may, with that answer and since when.
-func (c *Core) eachLate(now time.Duration, f func(*server, owed, time.Duration)) {
+// debt is an answer that a participant owes.
+type debt struct {
+	owed
+	server       *server
+	usual        *latency // of such answers
+	sentAt, turn time.Duration
+}
+
+// eachDebt calls f with all answers that are waited for.
+func (c *Core) eachDebt(f func(debt)) {
 	for _, e := range c.flight {
 		for p := e.parts &^ e.stored; p != 0; p &= p - 1 {
 			i, _ := p.Nth(0)
-			if d := e.seg.shards[i].device; c.overdue(now, d.server, &d.server.appends, e.sentAt, d.turnOf(e.sentAt)) {
-				f(d.server, owed{append: Reply{Seq: e.stripe.Header.Seq, Copy: e.stripe.Copy, Shard: i}}, e.sentAt)
-			}
+			d, o := e.seg.shards[i].device, owed{append: Reply{Seq: e.stripe.Header.Seq, Copy: e.stripe.Copy, Shard: i}}
+			f(debt{o, d.server, &d.server.appends, e.sentAt, d.turnOf(e.sentAt)})
 		}
 	}
 	for _, d := range c.round {
-		if c.overdue(now, d.server, &d.server.syncs, d.sentAt, max(d.sentAt, d.syncBehind)) {
-			f(d.server, owed{sync: d.sync.ID}, d.sentAt)
-		}
+		f(debt{owed{sync: d.sync.ID}, d.server, &d.server.syncs, d.sentAt, max(d.sentAt, d.syncBehind)})
 	}
 }
 
 // leaveIfLate leaves a server that owes an answer for longer than it may.
 func (c *Core) leaveIfLate(now time.Duration, v *server) {
 	late := false
-	c.eachLate(now, func(of *server, o owed, sentAt time.Duration) {
-		if of == v && !late {
-			late, c.patience.left, c.patience.sentAt = true, o, sentAt
+	c.eachDebt(func(d debt) {
+		if d.server == v && !late && c.overdue(now, d) {
+			late, c.patience.left, c.patience.sentAt = true, d.owed, d.sentAt
 		}
 	})
 	if late {
@@ -52,10 +62,10 @@ func (c *Core) leaveIfLate(now time.Duration, v *server) {
 // overdue: a few times the server's recent p99 past its turn, or MaxBehind past its
 // sending, provided that others have answered since (else we or the network are slow, and
 // a move wouldn't help); MaxLate past its turn in any case.
-func (c *Core) overdue(now time.Duration, v *server, l *latency, sentAt, turn time.Duration) bool {
-	age := now - turn
-	slow := age > c.patience.least(now) && age > l.limit() || now-sentAt > MaxBehind
-	return age > MaxLate || slow && c.peers.othersAnswered(v, sentAt)
+func (c *Core) overdue(now time.Duration, d debt) bool {
+	age := now - d.turn
+	slow := age > c.patience.least(now) && age > d.usual.limit() || now-d.sentAt > MaxBehind
+	return age > MaxLate || slow && c.peers.othersAnswered(d.server, d.sentAt)
 }
 
 // MoveGranted answers a RequestMove. One that is refused is asked for again soon,
@@ -70,6 +80,19 @@ func (c *Core) MoveGranted(now time.Duration, id layout.ServerID, granted bool, 
 		c.leaveIfLate(now, s)
 	} else {
 		s.moveAt = now + min(max(retryAfter, retryFirst), moveAgain)
+	}
+	c.step(now)
+}
+
+// Pinged answers a Ping. A server that is silent is left if it is late, without the budget.
+func (c *Core) Pinged(now time.Duration, id layout.ServerID, silent bool) {
+	s := c.peers.servers[id]
+	if c.err != nil || s == nil || !s.pinged {
+		return
+	}
+	s.pinged, s.pingAt = false, now+moveAgain
+	if silent {
+		c.leaveIfLate(now, s)
 	}
 	c.step(now)
 }

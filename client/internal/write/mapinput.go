@@ -36,6 +36,12 @@ func (w *MapWriter) MoveGranted(now time.Duration, server layout.ServerID, grant
 	w.step(now)
 }
 
+// Pinged answers a Ping.
+func (w *MapWriter) Pinged(now time.Duration, server layout.ServerID, silent bool) {
+	w.c.Pinged(now, server, silent)
+	w.step(now)
+}
+
 // ServerDown tells that a server is down.
 func (w *MapWriter) ServerDown(now time.Duration, server layout.ServerID) {
 	w.c.ServerDown(now, server)

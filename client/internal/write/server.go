@@ -17,6 +17,8 @@ type server struct {
 	failure    int           // number of its last failure, of all servers
 	asked      bool          // a RequestMove is under way
 	moveAt     time.Duration // no RequestMove before
+	pinged     bool          // a Ping is under way
+	pingAt     time.Duration // no Ping before
 }
 
 // device is what the core knows of one device.

@@ -186,6 +186,8 @@ func (d *Driver) act(a write.Action) {
 		d.onSeal(a.Seal)
 	case write.RequestMove:
 		d.onRequestMove(a.Server)
+	case write.Ping:
+		d.onPing(a.Server)
 	case write.Acked:
 		d.onAcked(a.Seq)
 	case write.Flushed:
@@ -252,6 +254,14 @@ func (d *Driver) onAllocate(a *write.Allocation) {
 			d.Core.Granted(d.Now, a.Request, granted, err)
 			d.take()
 		})
+	})
+}
+
+// onPing finds a server silent at random: when to move is no matter of safety.
+func (d *Driver) onPing(id layout.ServerID) {
+	d.Cell.send(nil, func() {
+		d.Core.Pinged(d.Now, id, d.granted && d.Cell.Rand.IntN(2) == 0)
+		d.take()
 	})
 }
 
