@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// stopLasts is how much longer than --seconds a stopped server is looked at: the
-	// longest that a writer waits for it.
-	stopLasts = 3.0
+	// faultLasts is how much longer than --seconds the loads run: until a chunk server is
+	// declared down, or another metadata server leads.
+	faultLasts = 3.0
 	// gapPoll is how often something is asked for again after a fault.
 	gapPoll = 20 * time.Millisecond
 	// gapSegments bounds a look at a volume's segments.
@@ -89,9 +89,9 @@ func (t *gapTeam) once(ctx context.Context, g *Gap, i int) error {
 // how long it took from there until a volume could be opened anew, where a leader
 // was killed.
 func (t *gapTeam) through(ctx context.Context, name string, server *cluster.Process) (reports []report, back time.Duration, err error) {
-	fault, seconds := server.Kill, t.Seconds
+	fault := server.Kill
 	if name == gapStop {
-		fault, seconds = server.Pause, t.Seconds+stopLasts
+		fault = server.Pause
 	}
 	var group errgroup.Group
 	timer := time.NewTimer(time.Duration(t.Seconds / 3 * float64(time.Second)))
@@ -109,7 +109,7 @@ func (t *gapTeam) through(ctx context.Context, name string, server *cluster.Proc
 		back = time.Since(begun)
 		return err
 	})
-	reports, err = t.team.all(ctx, same(order{Do: orderRun, Seconds: seconds}))
+	reports, err = t.team.all(ctx, same(order{Do: orderRun, Seconds: t.Seconds + faultLasts}))
 	if faultErr := group.Wait(); err == nil {
 		err = faultErr
 	}
