@@ -184,6 +184,8 @@ func (t *task) note(src *source, err error) {
 	switch kind := errs.KindOf(err); {
 	case !usable(err), kind == errs.NotHere, kind == errs.StaleGeneration:
 		src.failed = true
+	case kind == errs.Corrupt:
+		src.found = true
 	}
 }
 

@@ -16,7 +16,7 @@ type source struct {
 	addr     string
 	doubtful bool // a part of it may be wrong
 	failed   bool // it did not answer: asked only when there is no other
-	found    bool // wrong bytes were found in it
+	found    bool // wrong bytes were found in it, or its server says that it is corrupt
 }
 
 // job is the rebuild of one shard, as the leader asked for it.

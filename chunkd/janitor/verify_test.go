@@ -64,3 +64,19 @@ func TestAShardThatCannotListItselfIsRepairedInItsPlace(t *testing.T) {
 	r.must(err)
 	r.must(r.stores[0].Check())
 }
+
+// TestASourceThatSaysItIsCorruptIsReported: else it counts as sound until the next scrub, and
+// its segment as safer than it is.
+func TestASourceThatSaysItIsCorruptIsReported(t *testing.T) {
+	r := newRow(t)
+	r.must(r.stores[0].Delete(r.ref(0, 1)))
+	r.must(r.stores[1].Close())
+	r.must(r.disks[1].Remove("shards/" + format.ShardFileName(r.ref(1, 1).ShardKey, 1)))
+	var err error
+	r.stores[1], err = store.Open(r.disks[1], format.Superblock{}, store.Options{LogBytes: 1 << 20})
+	r.must(err)
+	got := r.work().Rebuild(t.Context(), r.request(0, 2, 1, 2))
+	if len(got.Bad) != 1 || got.Bad[0].Shard != 1 {
+		t.Errorf("the rebuild: %q; it reports %v, want shard 1", got.Result.Message, got.Bad)
+	}
+}
