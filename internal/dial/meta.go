@@ -145,8 +145,7 @@ func (m *Meta) DoWithin(ctx context.Context, attempt time.Duration, call func(co
 			next = after(addresses, addr)
 		}
 		if ctx.Err() != nil || !pause(ctx, tries, len(addresses)) {
-			return errs.New(errs.Unavailable, "", "metadata service at %s", tried).
-				WithHint("check that a metadata server listens there, or name another: --cell HOST:PORT[,HOST:PORT...]")
+			return errs.New(errs.Unavailable, "", "metadata service at %s", tried).WithHint("%s", tried.hint())
 		}
 		addr = next
 	}
@@ -247,26 +246,35 @@ type reasons struct {
 }
 
 type reason struct {
-	addr string
-	text string
+	addr       string
+	text       string
+	leaderless bool // it answered, and knows no leader
 }
 
 // note records an address's last error.
 func (r *reasons) note(addr string, err error) {
-	text := err.Error()
+	now := reason{addr, err.Error(), errs.KindOf(err) == errs.NotLeader && leaderOf(err) == ""}
 	for i := range r.list {
 		if r.list[i].addr == addr {
-			r.list[i].text = text
+			r.list[i] = now
 			return
 		}
 	}
 	if len(r.list) < maxReasons {
-		r.list = append(r.list, reason{addr, text})
+		r.list = append(r.list, now)
 	}
 }
 
 func (r reasons) has(addr string) bool {
 	return slices.ContainsFunc(r.list, func(one reason) bool { return one.addr == addr })
+}
+
+// hint says what people can do about them.
+func (r reasons) hint() string {
+	if slices.ContainsFunc(r.list, func(one reason) bool { return one.leaderless }) {
+		return "none leads unless most of the cell's metadata servers run and reach each other: start them; if they are lost for ever: strake meta recover --help"
+	}
+	return "check that a metadata server listens there, or name another: --cell HOST:PORT[,HOST:PORT...]"
 }
 
 func (r reasons) String() string {

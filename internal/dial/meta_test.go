@@ -3,11 +3,13 @@ package dial
 import (
 	"context"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"strake/internal/errs"
 	"strake/internal/tls"
 	"strake/proto/pb"
 )
@@ -74,6 +76,23 @@ func TestACallDoesNotBeginWhereTheLastOneHung(t *testing.T) {
 		}
 		if try == 3 {
 			t.Fatalf("the other server was not asked: %v", err)
+		}
+	}
+}
+
+func TestACellWithoutAMajorityIsToldFromAWrongAddress(t *testing.T) {
+	for kind, want := range map[errs.Kind]string{errs.NotLeader: "strake meta recover", errs.Unavailable: "--cell"} {
+		m, err := NewMeta("127.0.0.1:1", tls.Policy{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		err = m.Do(ctx, func(context.Context, pb.MetaClient) error {
+			cancel()
+			return pb.ToStatus(errs.New(kind, "", "no"))
+		})
+		if m.Close(); !strings.Contains(errs.HintOf(err), want) {
+			t.Errorf("after %v: %v, with the hint %q; want one with %q", kind, err, errs.HintOf(err), want)
 		}
 	}
 }
