@@ -35,14 +35,16 @@ func (a *app) metaServe() *cobra.Command {
 	c := &cobra.Command{
 		Use: "serve --dir DIR", Short: "run a metadata server", Args: exactArgs(0),
 		Long: `Run a metadata server. Give the same command on each of 1, 3 or 5 servers, with all of
-them in --peers: the cell forms once, when all of them answer and are empty. A server
-that comes later waits until it is added: strake meta add ADDRESS.
+them in --peers: the cell forms once, when all of them answer and are empty. Without
+--peers a server forms a cell by itself. One that comes later names members in --peers,
+not itself, and waits until it is added: strake meta add ADDRESS.
 
 Where etcd is there, --cell etcd://HOST:PORT/CELL lists the server under the cell's name for
 clients and chunk servers, and stands in for --peers: the first --bootstrap servers that are
 listed form the cell.`,
 		Example: "  strake meta serve --dir /var/lib/strake/meta\n" +
 			"  strake meta serve --dir /var/lib/strake/meta --listen a:7400 --peers a:7400,b:7400,c:7400\n" +
+			"  strake meta serve --dir /var/lib/strake/meta --listen d:7400 --peers a:7400\n" +
 			"  strake meta serve --dir /var/lib/strake/meta --listen a:7400 --cell etcd://e1,e2,e3/prod --bootstrap 3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cfg.RebuildAfter < minRebuildAfter {
@@ -64,7 +66,7 @@ listed form the cell.`,
 	f.StringVar(&cfg.Listen, "listen", defaultCell, "address to listen on")
 	f.StringVar(&cfg.Advertise, "advertise", "", "address that others reach it by, its name for ever (default: --listen)")
 	f.StringVar(&cfg.Metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: not at all)")
-	f.StringVar(&peers, "peers", "", "all metadata servers of the cell, this one included (default: this one alone)")
+	f.StringVar(&peers, "peers", "", "all servers that form the cell, or members of the one that will add it (default: this one alone)")
 	f.IntVar(&cfg.Bootstrap, "bootstrap", 3, "how many servers form the cell that etcd lists, where no --peers are given")
 	f.Var(&shardLength, "shard-length", "longest shard, 4MiB to 1GiB, a power of two; used when the cell forms")
 	f.DurationVar(&cfg.RebuildAfter, "rebuild-after", 10*time.Minute, "how long a chunk server may be gone before its shards are made again; the same on each server")
@@ -75,7 +77,8 @@ listed form the cell.`,
 
 func (a *app) metaAdd() *cobra.Command {
 	return a.memberVerb("add ADDRESS", "add a metadata server that runs and is empty", "added",
-		"  strake meta add d:7400", (*client.Cell).AddMember)
+		"  strake meta serve --dir /var/lib/strake/meta --listen d:7400 --peers a:7400\n  strake meta add d:7400",
+		(*client.Cell).AddMember)
 }
 
 func (a *app) metaRemove() *cobra.Command {

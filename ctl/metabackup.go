@@ -60,7 +60,8 @@ has moved are found again. A volume that had a writer then may need strake volum
 with --accept-loss-after. Chunk servers keep what they have of the time that the backup
 knows nothing of. Then start it, and add other servers:
   strake meta serve --dir DIR --listen HOST:PORT
-  strake meta add ADDRESS`,
+  strake meta serve --dir EMPTY-DIR --listen OTHER:PORT --peers HOST:PORT
+  strake meta add OTHER:PORT`,
 		Example: "  strake meta restore /backup/cell-2026-11-30 --dir /var/lib/strake/meta --advertise a:7400 --yes",
 	})
 }
@@ -79,7 +80,8 @@ log entry: of several that are left take the one with the highest term, then ent
 
 No old directory may be served again. Start the new one, and add others that are empty:
   strake meta serve --dir DIR --listen HOST:PORT
-  strake meta add ADDRESS`,
+  strake meta serve --dir EMPTY-DIR --listen OTHER:PORT --peers HOST:PORT
+  strake meta add OTHER:PORT`,
 		Example: "  strake meta recover /var/lib/strake/meta.old --dir /var/lib/strake/meta --advertise a:7400 --gone b:7400,c:7400 --yes",
 	})
 }

@@ -126,6 +126,9 @@ func TestACellIsFormedByOneThreeOrFiveServers(t *testing.T) {
 			t.Errorf("%d peers: %v, which does not say what to do", n, err)
 		}
 	}
+	if _, err := (Config{Advertise: "c:1", Peers: list[:2]}).check(bound); err != nil {
+		t.Errorf("a third that is to be added to two: %v", err)
+	}
 	if _, err := (Config{Advertise: "a:1", Directory: "etcd://e/c", Bootstrap: 2}).check(bound); errs.KindOf(err) != errs.InvalidArgument {
 		t.Errorf("two servers that etcd lists: %v", err)
 	}

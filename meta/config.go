@@ -31,7 +31,8 @@ type Config struct {
 	Dir string
 	// Peers are the advertised addresses of the servers that form the cell, the
 	// same list on each of them; empty: this one alone. Once the cell has
-	// formed, its own record of its members counts.
+	// formed, its own record of its members counts. A server that is not among
+	// its Peers forms no cell, and waits until theirs adds it.
 	Peers []string
 	// Directory is an etcd URL (see discovery.Address): the server is listed there,
 	// and where no Peers are given, the first Bootstrap servers that are listed form
@@ -85,9 +86,9 @@ func (c Config) check(bound net.Addr) (Config, error) {
 	if len(slices.Compact(slices.Clone(c.Peers))) != len(c.Peers) {
 		return c, errs.New(errs.InvalidArgument, "start", "a peer stands twice in the list").WithHint("name each server once in --peers")
 	}
-	if n := len(c.Peers); n > 0 && !formable(n) {
+	if n := len(c.Peers); slices.Contains(c.Peers, c.Advertise) && !formable(n) {
 		return c, errs.New(errs.InvalidArgument, "start", "%d peers, want 1, 3 or 5", n).
-			WithHint("leave servers out of --peers, and add them later: strake meta add ADDRESS")
+			WithHint("a server that comes later names others in --peers, not itself, and waits for: strake meta add ADDRESS")
 	}
 	for _, a := range append([]string{c.Advertise}, c.Peers...) {
 		host, port, err := net.SplitHostPort(a)
