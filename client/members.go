@@ -6,7 +6,7 @@ import (
 	"strake/proto/pb"
 )
 
-// AddMember adds a metadata server, which must run with --join and be empty. It
+// AddMember adds a metadata server, which must run and be empty. It
 // takes part in votes once it has caught up.
 func (c *Cell) AddMember(ctx context.Context, address string) error {
 	_, err := call(ctx, c, "add metadata server "+address, func(ctx context.Context, m pb.MetaClient) (*pb.AddMemberReply, error) {

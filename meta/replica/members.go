@@ -69,7 +69,7 @@ func (r *Replica) AddMember(ctx context.Context, addr string) error {
 		select {
 		case <-ctx.Done():
 			return errs.New(errs.Unavailable, "add member "+addr, "it is a member, but has not caught up yet").
-				WithHint("start it with: strake meta serve --listen %s; it gets its vote when it caught up", addr)
+				WithHint("keep it running; it gets its vote when it caught up")
 		case <-r.closed:
 			return errs.New(errs.Unavailable, "add member "+addr, "this server is stopping")
 		case <-time.After(memberPoll):

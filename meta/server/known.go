@@ -61,16 +61,3 @@ func (s *Server) membersBelow(ctx context.Context, version uint32) (older, silen
 	slices.Sort(silent)
 	return older, silent
 }
-
-// joinable refuses a new member that is there and could not read the state.
-func (s *Server) joinable(ctx context.Context, addr string) error {
-	p, err := s.ping(ctx, addr)
-	if err != nil {
-		return nil // it may be started later
-	}
-	if need := s.machine.View().Version(); need > state.FirstCounted && p.GetReads() < need {
-		return errs.New(errs.Version, "add member "+addr, "it reads version %d of the state, which is of version %d", p.GetReads(), need).
-			WithHint("start a newer program there")
-	}
-	return nil
-}

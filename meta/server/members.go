@@ -3,8 +3,11 @@ package server
 import (
 	"context"
 	"net"
+	"slices"
 
 	"strake/internal/errs"
+	"strake/meta/replica"
+	"strake/meta/state"
 	"strake/proto/pb"
 )
 
@@ -17,6 +20,29 @@ func (s *Server) AddMember(ctx context.Context, r *pb.AddMemberRequest) (*pb.Add
 		return nil, err
 	}
 	return &pb.AddMemberReply{}, s.replica.AddMember(ctx, r.GetAddress())
+}
+
+// joinable refuses a new member unless it is there, under this name, and empty: raft would
+// count a server that has two names twice, and take another log's entries for its own
+// where index and term are alike. It must be able to read the state, too.
+func (s *Server) joinable(ctx context.Context, addr string) error {
+	if slices.ContainsFunc(s.replica.Members(), func(m replica.Member) bool { return m.Address == addr }) {
+		return nil // a repeat
+	}
+	op, need := "add member "+addr, s.machine.View().Version()
+	switch p, err := s.ping(ctx, addr); {
+	case err != nil:
+		return errs.New(errs.Unavailable, op, "it does not answer, and has to run before it is added: %v", err)
+	case p.GetId() != addr:
+		return errs.New(errs.InvalidArgument, op, "the server there is %s", p.GetId()).WithHint("name it by the address that it advertises")
+	case !p.GetEmpty() && !p.GetWiped():
+		return errs.New(errs.Conflict, op, "its directory is not empty: it is another cell's, or a former member's").
+			WithHint("if nothing there is needed, empty it and start it with this cell's --peers, or --cell; without either it forms a cell of its own")
+	case need > state.FirstCounted && p.GetReads() < need:
+		return errs.New(errs.Version, op, "it reads version %d of the state, which is of version %d", p.GetReads(), need).
+			WithHint("start a newer program there")
+	}
+	return nil
 }
 
 // RemoveMember implements pb.MetaServer.
