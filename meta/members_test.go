@@ -9,6 +9,23 @@ import (
 	"strake/proto/pb"
 )
 
+// leaderOf gives the node that leads, and the others.
+func leaderOf(t *testing.T, nodes []*node) (leader *node, others []*node) {
+	t.Helper()
+	eventually(t, "one leads", func() bool {
+		leader, others = nil, nil
+		for _, n := range nodes {
+			if leader == nil && n.replica.Leading() == nil {
+				leader = n
+			} else {
+				others = append(others, n)
+			}
+		}
+		return leader != nil
+	})
+	return leader, others
+}
+
 func TestOnlyAnEmptyServerIsAddedAndByItsOwnName(t *testing.T) {
 	first, foreign := cell(t, 1)[0], cell(t, 1)[0]
 	must(api(t, first), pb.MetaClient.Status, &pb.StatusRequest{})
@@ -28,4 +45,20 @@ func TestOnlyAnEmptyServerIsAddedAndByItsOwnName(t *testing.T) {
 			t.Fatalf("%s: got %v and the members %v, want %v that says %q", c.what, err, first.replica.Members(), c.want, c.says)
 		}
 	}
+}
+
+func TestNoMemberIsRemovedThatTheMajorityNeeds(t *testing.T) {
+	nodes := cell(t, 3)
+	leader, others := leaderOf(t, nodes)
+	dead, live := others[0], others[1]
+	dead.Close()
+	c := api(t, leader, live)
+	for _, n := range []*node{live, leader} {
+		_, err := call(c, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: n.cfg.Advertise})
+		if errs.KindOf(err) != errs.Conflict || errs.HintOf(err) == "" {
+			t.Fatalf("one of the two that are left: %v", err)
+		}
+	}
+	must(c, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: dead.cfg.Advertise})
+	must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -14,6 +15,8 @@ const (
 	promoteLag = 64
 	// memberPoll is how often membership is looked at while waiting.
 	memberPoll = 50 * time.Millisecond
+	// answerWait is how long a removal waits for those that stay: several heartbeats.
+	answerWait = time.Second
 )
 
 // Member is one server of the group.
@@ -80,9 +83,11 @@ func (r *Replica) AddMember(ctx context.Context, addr string) error {
 	}
 }
 
-// RemoveMember removes a server. Error: NotFound, Conflict for the last voter.
+// RemoveMember removes a server. Error: NotFound, Conflict for the last voter, and for
+// one without which no majority answers.
 func (r *Replica) RemoveMember(_ context.Context, addr string) error {
-	if _, err := r.leading(); err != nil {
+	term, err := r.leading()
+	if err != nil {
 		return err
 	}
 	m, ok := r.member(addr)
@@ -100,10 +105,31 @@ func (r *Replica) RemoveMember(_ context.Context, addr string) error {
 		return errs.New(errs.Conflict, "remove member "+addr, "it is the only one that has a vote").
 			WithHint("add another member first")
 	}
+	if err := r.spared(addr, term); err != nil {
+		return err
+	}
 	if err := r.await(func() raft.Future { return r.raft.RemoveServer(raft.ServerID(addr), 0, 0) }); err != nil {
 		return r.typed(err, "remove member "+addr)
 	}
 	r.log.Info("member removed", "peer", addr)
+	return nil
+}
+
+// spared waits until a majority of the other voters answers. A removal counts from the moment
+// at which it is written: without such a majority nothing would be committed any more, nor
+// could it be taken back.
+func (r *Replica) spared(addr string, term uint64) error {
+	others := r.raft.GetConfiguration().Configuration()
+	others.Servers = slices.DeleteFunc(slices.Clone(others.Servers), func(s raft.Server) bool { return string(s.Address) == addr })
+	for round, begun := r.peers.begin(), time.Now(); !r.peers.confirm(r.id, others, round, term); time.Sleep(memberPoll) {
+		if _, err := r.leading(); err != nil {
+			return err
+		}
+		if time.Since(begun) > answerWait {
+			return errs.New(errs.Conflict, "remove member "+addr, "too few of the others answer: without it the cell would have no majority").
+				WithHint("bring back those that `strake status` names, or remove them first")
+		}
+	}
 	return nil
 }
 
