@@ -113,7 +113,7 @@ func (l *life) server(ctx context.Context, address string) error {
 	}
 	var p *pb.PeekReply
 	if err == nil {
-		p, err = l.peek(ctx, address)
+		p, err = peekAt(ctx, l.pool, address)
 	}
 	switch {
 	case err != nil:
@@ -127,8 +127,8 @@ func (l *life) server(ctx context.Context, address string) error {
 	return nil
 }
 
-func (l *life) peek(ctx context.Context, address string) (*pb.PeekReply, error) {
-	conn, err := l.pool.Get(address)
+func peekAt(ctx context.Context, pool *dial.Pool, address string) (*pb.PeekReply, error) {
+	conn, err := pool.Get(address)
 	if err != nil {
 		return nil, err
 	}

@@ -2,10 +2,14 @@ package meta
 
 import (
 	"context"
+	"log/slog"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"strake/internal/errs"
+	"strake/internal/vfs"
+	"strake/meta/replica"
 	"strake/proto/pb"
 )
 
@@ -61,4 +65,49 @@ func TestNoMemberIsRemovedThatTheMajorityNeeds(t *testing.T) {
 	}
 	must(c, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: dead.cfg.Advertise})
 	must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+}
+
+// sighting notes that a log has a line with some text.
+type sighting struct {
+	text string
+	seen atomic.Bool
+}
+
+func (s *sighting) Write(p []byte) (int, error) {
+	if strings.Contains(string(p), s.text) {
+		s.seen.Store(true)
+	}
+	return len(p), nil
+}
+
+// A member that lost its disk, and is started without peers, forms a cell of its own. The
+// first entries of both logs are alike by index and term, which is all that raft compares.
+func TestRaftSpeaksToNoServerOfAnotherCell(t *testing.T) {
+	addrs := addresses(t, 3)
+	refusal := &sighting{text: "belongs to cell"}
+	var nodes []*node
+	for _, a := range addrs {
+		n := newNode(t, a, addrs...)
+		n.cfg.Logger = slog.New(slog.NewTextHandler(refusal, &slog.HandlerOptions{Level: slog.LevelDebug}))
+		nodes = append(nodes, n.start())
+	}
+	must(api(t, nodes...), pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+	for _, n := range nodes {
+		eventually(t, "it knows the cell", func() bool { return n.machine.View().Cell().ID != 0 })
+	}
+	for _, n := range nodes {
+		n.Close()
+	}
+	foreign := nodes[0]
+	foreign.cfg.FS, foreign.cfg.Peers = vfs.NewMem(vfs.MemOptions{}), nil
+	must(api(t, foreign.start()), pb.MetaClient.Status, &pb.StatusRequest{})
+	foreign.Close()
+	foreign.cfg.Raft = replica.Timing{Heartbeat: 10 * patience} // it stays as it starts: nothing is applied
+	foreign.start()
+
+	must(api(t, nodes[1].start(), nodes[2].start()), pb.MetaClient.Status, &pb.StatusRequest{})
+	eventually(t, "it is met", func() bool { return refusal.seen.Load() || foreign.replica.Leader() != "" })
+	if leader := foreign.replica.Leader(); leader != "" {
+		t.Errorf("it follows %s", leader)
+	}
 }

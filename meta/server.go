@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -97,7 +98,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 func (s *Server) build(fs vfs.FS) (err error) {
 	s.machine = server.NewMachine(s.happened)
 	s.replica, err = replica.Open(replica.Options{
-		ID: s.cfg.Advertise, FS: fs, Machine: s.machine, Listener: s.mux.Raft(), Dial: s.cfg.Policy.Dial,
+		ID: s.cfg.Advertise, FS: fs, Machine: s.machine, Listener: s.mux.Raft(), Dial: s.dialPeer,
 		Lead:  func(ctx context.Context, term uint64) { s.api.Lead(ctx, term) },
 		Fatal: s.fail, Logger: s.cfg.Logger, Timing: s.cfg.Raft,
 	})
@@ -171,7 +172,7 @@ func (s *Server) fail(err error) {
 // peek says what this server is, and what it knows of the one that asks.
 func (s *Server) peek(r *pb.PeekRequest) *pb.PeekReply {
 	record := s.machine.View().Cell()
-	cell, known := uint64(record.ID), record.Member(r.GetMember())
+	cell, known := s.cell(), record.Member(r.GetMember())
 	directory, life := s.life()
 	return &pb.PeekReply{
 		Directory: directory, Life: life, KnownDirectory: known.Directory, KnownLife: known.Life,
@@ -180,6 +181,9 @@ func (s *Server) peek(r *pb.PeekRequest) *pb.PeekReply {
 		Reads: s.cfg.reads(),
 	}
 }
+
+// cell is this server's cell, also before its log is applied; 0: it is not known.
+func (s *Server) cell() uint64 { return cmp.Or(uint64(s.machine.View().Cell().ID), s.replica.Cell()) }
 
 // life tells which directory this is and its life, once the others were asked about
 // it. Told before, the leader would record a life that the others then name to this

@@ -169,6 +169,16 @@ func configurationOf(members []string) raft.Configuration {
 // SetCell makes the marker name the cell. Called when FormCell was applied.
 func (r *Replica) SetCell(cell uint64) error { return r.disk.mark(r.opts.ID, cell) }
 
+// Cell is the cell that the marker names, unless the directory had lost its state; 0: none.
+func (r *Replica) Cell() uint64 {
+	if r.disk.lost {
+		return 0
+	}
+	r.disk.mu.Lock()
+	defer r.disk.mu.Unlock()
+	return r.disk.marker.Cell
+}
+
 // started gives raft, or Unavailable before Start.
 func (r *Replica) started() (*raft.Raft, error) {
 	r.mu.Lock()

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -197,7 +198,7 @@ func (d *disk) mark(member string, cell uint64) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	m := d.marker
-	m.Member, m.Cell = member, max(cell, m.Cell)
+	m.Member, m.Cell = member, cmp.Or(cell, m.Cell)
 	return d.replace(m)
 }
 

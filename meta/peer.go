@@ -1,0 +1,38 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"net"
+
+	"strake/internal/dial"
+	"strake/internal/errs"
+)
+
+// dialPeer connects raft to a member, unless its address has passed to a server of another
+// cell. Raft names no cell, and takes entries for the same whose index and term are: it
+// would make one state of two, and count the stranger's vote. The question comes second, so
+// that a server which started in between is not the one that was connected to.
+func (s *Server) dialPeer(ctx context.Context, addr string) (net.Conn, error) {
+	conn, err := s.cfg.Policy.Dial(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.checkPeer(ctx, addr); err != nil {
+		return nil, errors.Join(err, conn.Close())
+	}
+	return conn, nil
+}
+
+// checkPeer asks over a connection of its own: one that failed lately would fail at once.
+func (s *Server) checkPeer(ctx context.Context, addr string) error {
+	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
+	defer cancel()
+	pool := dial.NewPool(s.cfg.Policy)
+	defer pool.Close()
+	p, err := peekAt(ctx, pool, addr)
+	if own := s.cell(); own != 0 && p.GetCell() != 0 && p.GetCell() != own {
+		return errs.New(errs.WrongCell, "", "the server at %s belongs to cell %x, this is cell %x", addr, p.GetCell(), own)
+	}
+	return err
+}
