@@ -2,6 +2,7 @@ package inprocess
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -16,8 +17,14 @@ import (
 // server. The chunk servers that it knows start anew: running ones would be listened to.
 func backUp(t *testing.T, c *Cell) (restore func()) {
 	t.Helper()
+	return backUpRestarting(t, c, slices.Clone(c.Chunkds))
+}
+
+// backUpRestarting is backUp, and only some chunk servers start anew.
+func backUpRestarting(t *testing.T, c *Cell, known []*Chunkd) (restore func()) {
+	t.Helper()
 	var b bytes.Buffer
-	file, known := filepath.Join(t.TempDir(), "backup"), slices.Clone(c.Chunkds)
+	file := filepath.Join(t.TempDir(), "backup")
 	_, err := c.Dial().Backup(t.Context(), &b)
 	if err == nil {
 		err = os.WriteFile(file, b.Bytes(), 0o600)
@@ -100,4 +107,27 @@ func TestAServerThatIsYoungerThanTheBackupJoinsAgain(t *testing.T) {
 	}
 	create(t, c.Dial(), "v", mib, 1, 2)
 	rewritten(t, c, 1)
+}
+
+// It has run since before the restore, so no start of it tells where it is.
+func TestAServerThatMovedAfterTheBackupIsFoundWhereItRuns(t *testing.T) {
+	s, _ := backedUp(t)
+	restore := backUpRestarting(t, s.Cell, nil)
+	for _, server := range s.Chunkds {
+		server.Kill()
+		server.Move()
+		server.Restart()
+	}
+	restore()
+	cell := s.Dial()
+	s.Eventually("the addresses are known", func() error {
+		list, err := cell.Servers(t.Context())
+		for _, server := range list {
+			if !slices.ContainsFunc(s.Chunkds, func(k *Chunkd) bool { return k.data.address == server.Address }) {
+				return fmt.Errorf("server %d is at %s", server.ID, server.Address)
+			}
+		}
+		return err
+	})
+	holds(t, open(t, cell, "v", client.OpenOptions{}), s.want, 0)
 }

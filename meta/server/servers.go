@@ -111,10 +111,14 @@ func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.Heart
 		if !ok {
 			return nil, errs.New(errs.NotFound, "heartbeat", "device %d is not registered", u.Device).WithHint("register again")
 		}
+		said := r.GetDevices()[i].GetIncarnation()
+		if said > uint64(d.Incarnation) { // a restore forgot its registration, and its addresses with it
+			return nil, errs.New(errs.NotFound, "heartbeat", "incarnation %d of device %d is not registered", said, d.ID).WithHint("register again")
+		}
 		if d.Server != srv.ID {
 			return nil, errs.New(errs.InvalidArgument, "heartbeat", "device %d is not one of server %d", u.Device, srv.ID)
 		}
-		if said := r.GetDevices()[i].GetIncarnation(); said < uint64(d.Incarnation) {
+		if said < uint64(d.Incarnation) {
 			reply.Refused = append(reply.Refused, s.refuse(&srv, &d, said, r.GetDataAddress()))
 		}
 		if d.State == state.DeviceDead && d.Wish != state.WishRemoved && u.State == state.DeviceUp {
