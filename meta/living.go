@@ -53,6 +53,7 @@ type life struct {
 func dead(ctx context.Context, cfg Config, about backup.About, view *state.View, at string, gone []string) error {
 	l := &life{cell: layout.CellID(about.Cell), gone: gone, pool: dial.NewPool(cfg.Policy)}
 	defer l.pool.Close()
+	l.pool.Bind(about.Cell) // another cell's chunk server hears its own leader
 	l.tcp = func(ctx context.Context, address string) error {
 		c, err := cfg.Policy.DialControl(ctx, address)
 		if err == nil {

@@ -131,3 +131,13 @@ func TestAServerThatMovedAfterTheBackupIsFoundWhereItRuns(t *testing.T) {
 	})
 	holds(t, open(t, cell, "v", client.OpenOptions{}), s.want, 0)
 }
+
+// The address of a chunk server has passed to one of another cell, which hears its own leader.
+func TestAnotherCellsChunkServerHoldsUpNoRestore(t *testing.T) {
+	c, other := Start(t, Options{Chunkds: 2}), Start(t, Options{Chunkds: 1})
+	restore, passed := backUpRestarting(t, c, c.Chunkds[:1]), c.Chunkds[1].control
+	passed.mu.Lock()
+	passed.target = other.Chunkds[0].control.address
+	passed.mu.Unlock()
+	restore()
+}
