@@ -121,7 +121,11 @@ func (c *Control) finalize(s *pb.FinalizeShard) error {
 		return err
 	}
 	return c.with(s.Shard, func(d *device, ref frame.ShardRef) error {
-		return d.Store.Finalize(ref, layout.Seq(s.LastSeq), seal)
+		err := d.Store.Finalize(ref, layout.Seq(s.LastSeq), seal)
+		if s.Restored && errs.KindOf(err) == errs.Conflict {
+			return d.Store.Mend(ref, layout.Seq(s.LastSeq), seal)
+		}
+		return err
 	})
 }
 

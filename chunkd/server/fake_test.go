@@ -249,6 +249,10 @@ func (f *fakeStore) Finalize(ref frame.ShardRef, _ layout.Seq, seal stripe.Shard
 	})
 }
 
+func (f *fakeStore) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
+	return f.Finalize(ref, last, seal)
+}
+
 func (f *fakeStore) Delete(ref frame.ShardRef) error {
 	return f.with(ref, func(*fakeShard) error { delete(f.shards, ref.ShardKey); return nil })
 }

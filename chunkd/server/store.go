@@ -20,6 +20,7 @@ type Store interface {
 	Sync(epoch layout.Epoch, incarnation layout.Incarnation, shards []frame.ShardRef) error
 	Fence(ref frame.ShardRef, epoch layout.Epoch) ([]store.Fenced, error)
 	Finalize(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error
+	Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error
 	Delete(ref frame.ShardRef) error
 
 	Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error)

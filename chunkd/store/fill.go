@@ -214,7 +214,7 @@ func (c *crcCache) forgetSpan(ref frame.ShardRef, index uint32) {
 // Mend ends a rebuild or repair whose caller has held every unit against its
 // header: the list must match the seal, whatever the shard was before, and the
 // shard is then finalized and without doubts. Else it is incomplete and the
-// error Corrupt.
+// error Corrupt. It also ends a finalized shard earlier, for a restored cell.
 func (s *Store) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
 	err := s.alone(ref, func(sh *shard) error {
 		rec, err := s.loadShard(ref.ShardKey)

@@ -2,6 +2,7 @@ package inprocess
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 	"strake/client"
 	"strake/internal/vfs"
 	"strake/meta"
+	"strake/proto/pb"
 )
 
 // backUp makes a backup of the metadata; restore puts it in place of the only metadata
@@ -130,6 +132,50 @@ func TestAServerThatMovedAfterTheBackupIsFoundWhereItRuns(t *testing.T) {
 		return err
 	})
 	holds(t, open(t, cell, "v", client.OpenOptions{}), s.want, 0)
+}
+
+// rooted writes the beginning of volume v until another map root is recorded.
+func rooted(t *testing.T, c *Cell, v *client.Volume, content []byte) {
+	t.Helper()
+	newest := func() (number uint64) {
+		ask(t, c, func(ctx context.Context, m pb.MetaClient) error {
+			r, err := m.GetVolume(ctx, &pb.GetVolumeRequest{Name: "v"})
+			number = r.GetVolume().GetRootNumber()
+			return err
+		})
+		return number
+	}
+	before := newest()
+	c.Eventually("a root is recorded", func() error {
+		write(t, v, content, 0)
+		flush(t, v)
+		if newest() == before {
+			return fmt.Errorf("it is still %d", before)
+		}
+		return nil
+	})
+}
+
+// The backup seals a map segment at its newest root; the shards were finalized with later pages.
+func TestASegmentThatGrewAfterTheBackupIsFinalizedAnew(t *testing.T) {
+	c := Start(t, Options{Chunkds: 3, Client: client.Config{Tuning: client.Tuning{MapHeaders: 1, CloseHeaders: 1, CleanEvery: -1}}})
+	_, v := volume(t, c, mib, 2, 1)
+	want := pattern(1, 64<<10)
+	rooted(t, c, v, want)
+	restore := backUp(t, c)
+	rooted(t, c, v, want)
+	rooted(t, c, v, want) // the one before may have been under way
+	closed(t, v)
+	finalized(t, c, "v")
+	restore()
+	cell := c.Dial()
+	c.Eventually("the volume is recovered", func() error {
+		_, err := cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{AcceptLoss: true, LossAfter: 1, Commit: true})
+		return err
+	})
+	finalized(t, c, "v")
+	c.Chunkds[0].Kill()
+	holds(t, open(t, cell, "v", client.OpenOptions{}), want, 0)
 }
 
 // The address of a chunk server has passed to one of another cell, which hears its own leader.

@@ -161,11 +161,13 @@ func (s *Server) createShards(ctx context.Context, view *state.View, segments []
 
 // finalizeShards tells shards their seals.
 func (s *Server) finalizeShards(ctx context.Context, view *state.View, shards map[serverID][]placed) []failure {
+	cell := view.Cell()
 	return s.everywhere(ctx, view, shards, func(ctx context.Context, c pb.ChunkClient, list []placed) ([]*pb.ShardResult, error) {
 		req := &pb.FinalizeRequest{}
 		for _, p := range list {
 			seal := &p.segment.Seal
-			req.Shards = append(req.Shards, &pb.FinalizeShard{Shard: p.ref(), LastSeq: uint64(seal.Last), Seal: shardSealOut(&seal.Shards[p.shard])})
+			req.Shards = append(req.Shards, &pb.FinalizeShard{Shard: p.ref(), LastSeq: uint64(seal.Last), Seal: shardSealOut(&seal.Shards[p.shard]),
+				Restored: cell.Older(p.segment.ID)})
 		}
 		r, err := c.Finalize(ctx, req)
 		return r.GetResults(), err

@@ -41,6 +41,12 @@ func (c *Cell) Unknown(id layout.SegmentID) bool {
 	return false
 }
 
+// Older tells whether a segment is older than the last restoration: more may have
+// happened to it than the state knows.
+func (c *Cell) Older(id layout.SegmentID) bool {
+	return len(c.Restored) > 0 && id <= c.Restored[len(c.Restored)-1].Last
+}
+
 // Member gives what is known of the server of an address; zero when nothing is.
 func (c *Cell) Member(address string) Member {
 	for _, m := range c.Members {

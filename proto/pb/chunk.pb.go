@@ -527,6 +527,7 @@ type FinalizeShard struct {
 	Shard         *ShardRef              `protobuf:"bytes,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	LastSeq       uint64                 `protobuf:"varint,2,opt,name=last_seq,json=lastSeq,proto3" json:"last_seq,omitempty"`
 	Seal          *ShardSeal             `protobuf:"bytes,3,opt,name=seal,proto3" json:"seal,omitempty"`
+	Restored      bool                   `protobuf:"varint,4,opt,name=restored,proto3" json:"restored,omitempty"` // the segment is older than a restore: this seal replaces one that the cell has forgotten
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -580,6 +581,13 @@ func (x *FinalizeShard) GetSeal() *ShardSeal {
 		return x.Seal
 	}
 	return nil
+}
+
+func (x *FinalizeShard) GetRestored() bool {
+	if x != nil {
+		return x.Restored
+	}
+	return false
 }
 
 type FinalizeReply struct {
@@ -2845,11 +2853,12 @@ const file_chunk_proto_rawDesc = "" +
 	"\x06header\x18\x02 \x01(\fR\x06header\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\rR\x04kind\"C\n" +
 	"\x0fFinalizeRequest\x120\n" +
-	"\x06shards\x18\x01 \x03(\v2\x18.strake.v1.FinalizeShardR\x06shards\"\x7f\n" +
+	"\x06shards\x18\x01 \x03(\v2\x18.strake.v1.FinalizeShardR\x06shards\"\x9b\x01\n" +
 	"\rFinalizeShard\x12)\n" +
 	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12\x19\n" +
 	"\blast_seq\x18\x02 \x01(\x04R\alastSeq\x12(\n" +
-	"\x04seal\x18\x03 \x01(\v2\x14.strake.v1.ShardSealR\x04seal\"A\n" +
+	"\x04seal\x18\x03 \x01(\v2\x14.strake.v1.ShardSealR\x04seal\x12\x1a\n" +
+	"\brestored\x18\x04 \x01(\bR\brestored\"A\n" +
 	"\rFinalizeReply\x120\n" +
 	"\aresults\x18\x01 \x03(\v2\x16.strake.v1.ShardResultR\aresults\"B\n" +
 	"\x13DeleteShardsRequest\x12+\n" +
