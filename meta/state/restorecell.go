@@ -41,11 +41,12 @@ func (c RestoreCell) apply(t *tables, r *Result) error {
 	skip(&t.last.Volume, restoreIDs, c.AtUnixMs)
 	skip(&t.last.Segment, restoreIDs, c.AtUnixMs)
 	skip(&t.last.Snapshot, restoreIDs, c.AtUnixMs)
+	skip(&t.last.Reservation, restoreIDs, c.AtUnixMs)
 	gap.Last = t.last.Segment
 	t.cell.Restored = append(slices.Clone(t.cell.Restored), gap)
 	t.cell.Members = nil
 	t.volumes.Copy().Scan(func(_ layout.VolumeID, v *Volume) bool {
-		if v.Epoch > 0 && !v.Purged {
+		if !v.Purged {
 			t.skipEpochs(v.ID, c.AtUnixMs, r)
 		}
 		return true

@@ -37,7 +37,7 @@ func TestARestoredStateUsesNothingTwice(t *testing.T) {
 		page, _ := before.Volumes("", "", 0)
 		for _, old := range page {
 			v, ok := after.Volume(old.ID)
-			if !ok || v.Holder != 0 || old.Epoch > 0 && v.Epoch <= old.Epoch {
+			if !ok || v.Holder != 0 || v.Epoch <= old.Epoch || v.Epoch < restoreEpochs {
 				t.Fatalf("seed %d: volume %+v, was %+v", seed, v, old)
 			}
 		}
