@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 
@@ -98,6 +99,11 @@ func (s *Server) ReportBlocked(_ context.Context, r *pb.ReportBlockedRequest) (*
 		return nil, err
 	}
 	s.blocked.note(v.ID, blockedWriter{at: time.Now(), server: serverID(r.GetServer()),
-		wait: time.Duration(r.GetMs()) * time.Millisecond, reason: r.GetReason()[:min(len(r.GetReason()), maxBlockedText)]})
+		wait: time.Duration(r.GetMs()) * time.Millisecond, reason: clip(r.GetReason(), maxBlockedText)})
 	return &pb.ReportBlockedReply{}, nil
+}
+
+// clip cuts a text for people down to so many bytes, between characters.
+func clip(text string, most int) string {
+	return strings.ToValidUTF8(text[:min(len(text), most)], "")
 }

@@ -114,7 +114,7 @@ func (s *Server) CloseEpoch(ctx context.Context, r *pb.CloseEpochRequest) (*pb.C
 	}
 	cmd := state.CloseEpoch{
 		ID: state.CommandID(r.GetCommand()), Volume: layout.VolumeID(r.GetVolume()), Epoch: layout.Epoch(r.GetEpoch()),
-		Cut: layout.Seq(r.GetCut()), Seals: seals, Undecided: r.GetUndecided(),
+		Cut: layout.Seq(r.GetCut()), Seals: seals, Undecided: clip(r.GetUndecided(), state.MaxUndecided),
 		AcceptLoss: r.GetAcceptLoss(), AcceptAfter: layout.Seq(r.GetAcceptAfter()), AtUnix: acceptedAt(r.GetAcceptLoss()),
 	}
 	if cmd.AcceptLoss {
