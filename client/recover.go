@@ -92,11 +92,14 @@ func (l lease) decide(ctx context.Context, in *recovery.Input, unsealed []*segme
 		}
 		plan, err := recovery.Decide(*in)
 		kind := errs.KindOf(err)
+		if kind == errs.Corrupt { // the answers contradict each other, and will again
+			l.recordBlocked(ctx, err.Error())
+		}
 		if kind != errs.Unavailable && kind != errs.Undecided {
 			return plan, err
 		}
 		if try == decideTries || ctx.Err() != nil {
-			l.recordBlocked(ctx, plan.Blocked)
+			l.recordBlocked(ctx, blockedText(plan.Blocked))
 			return plan, err
 		}
 		pause(ctx, wait)
@@ -105,11 +108,11 @@ func (l lease) decide(ctx context.Context, in *recovery.Input, unsealed []*segme
 }
 
 // recordBlocked has people see what blocks a recovery, at its best.
-func (l lease) recordBlocked(ctx context.Context, blocked []recovery.Blocker) {
+func (l lease) recordBlocked(ctx context.Context, why string) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), blockedTimeout)
 	defer cancel()
 	request := l.closing(recovery.Plan{})
-	request.Undecided = blockedText(blocked)
+	request.Undecided = why
 	_ = l.closeEpoch(ctx, request)
 }
 

@@ -69,7 +69,7 @@ func (e *explanation) blocked(w blockedWriter) *pb.Blocked {
 func (e *explanation) recovery() {
 	switch {
 	case e.v.Undecided != "":
-		e.wrong("bring the named servers back, with their devices; to see what giving up the rest would lose: strake volume recover "+e.name,
+		e.wrong("bring back any server that is named, with its devices; to see what giving up the rest would lose: strake volume recover "+e.name+" --accept-loss-after 0",
 			"it can't be recovered: %s", e.v.Undecided)
 	case e.v.Holder == 0 && e.v.Unsealed > 0:
 		e.wrong("the next `strake volume import` or reader recovers it at once, the cell does within a minute",
