@@ -96,6 +96,10 @@ func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o Recover
 		after := layout.Seq(o.LossAfter)
 		accepted, in.Accept = &after, &after
 		plan, err = recovery.Decide(in)
+		if errs.KindOf(err) == errs.Undecided {
+			err = errs.As(err, errs.Undecided, "that can't be given up").(*errs.Error).
+				WithHint("bring the named servers back; failing that, `strake volume export %s FILE --salvage` keeps what can be read", n)
+		}
 		err = heldBySnapshots(err, granted)
 	}
 	if err != nil {

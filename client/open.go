@@ -64,7 +64,12 @@ func (c *Cell) openReader(ctx context.Context, n layout.VolumeName, o OpenOption
 		return nil, err
 	}
 	if r.Volume.HolderSession == 0 && hasUnsealed(r) {
-		if err := c.recoverElsewhere(ctx, layout.VolumeID(r.Volume.Id)); err != nil {
+		err := c.recoverElsewhere(ctx, layout.VolumeID(r.Volume.Id))
+		if o.salvage != nil && (beyondParity(err) || errs.KindOf(err) == errs.Undecided) { // it may never be decided
+			v := c.newVolume(r.Volume)
+			return v, o.salvage.loadPrefix(ctx, v, r)
+		}
+		if err != nil {
 			return nil, err
 		}
 		if r, err = c.view(ctx, n); err != nil {

@@ -17,8 +17,8 @@ import (
 // concurrent use.
 type Salvage struct {
 	v *Volume
-	// Cut is nil unless a part of the log can't be listed. Nobody knows then which blocks
-	// that part wrote, and the volume is read as it was at this seq.
+	// Cut is nil unless a part of the log can't be listed, or its end can't be decided. Nobody
+	// knows then which blocks that part wrote, and the volume is read as it was at this seq.
 	Cut *uint64
 }
 

@@ -1,8 +1,11 @@
 package inprocess
 
 import (
+	"bytes"
 	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"strake/client"
 	"strake/internal/errs"
@@ -35,5 +38,39 @@ func TestAVolumeWhoseShardsContradictEachOtherIsToldAsUndecided(t *testing.T) {
 	_, refused := cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{})
 	if info, err := cell.Volume(t.Context(), "v"); err != nil || errors.Is(refused, errs.Corrupt) && info.Undecided == "" {
 		t.Errorf("after %q it is %s: %v", refused, info.State, err)
+	}
+}
+
+// The newest root names a stripe of the open segment, so the log can't end before it, with
+// whatever loss. What is left of the volume is not lost with it.
+func TestAVolumeWhoseLogCannotBeEndedIsSalvaged(t *testing.T) {
+	t.Parallel()
+	timing := quick()
+	timing.RecoverAfter = time.Hour // no janitor holds the lease
+	c := Start(t, Options{Chunkds: 3, Timing: timing, Client: client.Config{Tuning: client.Tuning{MapHeaders: 1, CleanEvery: -1}}})
+	first, v := volume(t, c, mib, 2, 1)
+	want := pattern(1, 64<<10)
+	rooted(t, c, v, want)
+	first.Abandon()
+	KillAll(c.Chunkds[1:]...)
+	cell := c.Dial()
+	_, err := cell.Open(t.Context(), "v", forced) // it lets the lease go
+	fails(t, "a take-over", err, client.ErrUnavailable)
+	_, err = cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{AcceptLoss: true})
+	if !errors.Is(err, client.ErrUndecided) || !strings.Contains(errs.HintOf(err), "--salvage") {
+		t.Errorf("got %v, with the advice %q", err, errs.HintOf(err))
+	}
+	s, err := cell.Salvage(t.Context(), "v", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	got := make([]byte, len(want))
+	lost, err := s.Read(t.Context(), got, 0)
+	for _, span := range lost {
+		clear(want[span.Offset:][:span.Bytes])
+	}
+	if err != nil || len(lost) == 0 || !bytes.Equal(got, want) {
+		t.Errorf("got %v, without %v; want all other bytes", err, lost)
 	}
 }

@@ -48,8 +48,8 @@ func lossText(segments int) string {
 	return layout.CountText(segments, "segment has", "segments have") + " lost more shards than parity covers"
 }
 
-// wayOut gives the steps by which volumes are given up. One whose log has no end yet may
-// not open, even for a salvage.
+// wayOut gives the steps by which volumes are given up. One whose log has no end yet is
+// recovered first, where that can be done: a salvage leaves out what it can't list.
 func wayOut(name string, volumes ...state.Volume) string {
 	out := fmt.Sprintf("`strake volume export %s FILE --salvage` keeps what can be read, then `strake volume rm %[1]s --now` gives the volume up", name)
 	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return v.Unsealed > 0 || v.Undecided != "" }) {
