@@ -91,10 +91,8 @@ func (c Config) check(bound net.Addr) (Config, error) {
 			WithHint("a server that comes later names others in --peers, not itself, and waits for: strake meta add ADDRESS")
 	}
 	for _, a := range append([]string{c.Advertise}, c.Peers...) {
-		host, port, err := net.SplitHostPort(a)
-		if ip := net.ParseIP(host); err != nil || port == "" || port == "0" || host == "" || ip != nil && ip.IsUnspecified() {
-			return c, errs.New(errs.InvalidArgument, "start", "%q is not an address that others can reach", a).
-				WithHint("give HOST:PORT with --advertise")
+		if err := checkReachable(a); err != nil {
+			return c, errs.Wrap(err, "start")
 		}
 	}
 	if c.ShardLength == 0 {
@@ -114,6 +112,16 @@ func (c Config) check(bound net.Addr) (Config, error) {
 		c.Timing.RebuildAfter = c.RebuildAfter
 	}
 	return c, nil
+}
+
+// checkReachable refuses what can't be a server's name.
+func checkReachable(address string) error {
+	host, port, err := net.SplitHostPort(address)
+	if ip := net.ParseIP(host); err != nil || port == "" || port == "0" || host == "" || ip != nil && ip.IsUnspecified() {
+		return errs.New(errs.InvalidArgument, "", "%q is not an address that others can reach", address).
+			WithHint("give HOST:PORT with --advertise")
+	}
+	return nil
 }
 
 // open gives the file system of the server's directory.

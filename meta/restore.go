@@ -48,6 +48,9 @@ func Restore(ctx context.Context, cfg Config, r Restoration) (backup.About, erro
 
 // plant begins a cell that is gone anew, from a state that knows nothing since some moment.
 func (r Restoration) plant(ctx context.Context, cfg Config, about backup.About, machine *server.Machine, since string) error {
+	if err := checkReachable(cfg.Advertise); err != nil {
+		return err
+	}
 	if err := machine.Resume(about.Applied+1, time.Now()); err != nil {
 		return err
 	}

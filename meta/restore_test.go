@@ -188,3 +188,15 @@ func silence(servers []*fakeChunk) {
 		f.silence()
 	}
 }
+
+func TestNoCellIsRestoredUnderANameThatNoServerMayHave(t *testing.T) {
+	n := cell(t, 1)[0]
+	file := backupOf(t, api(t, n))
+	n.Close()
+	for _, name := range []string{"0.0.0.0:1", ":1", "host", ""} {
+		_, err := Restore(t.Context(), Config{Advertise: name, FS: vfs.NewMem(vfs.MemOptions{})}, Restoration{File: file, Yes: true})
+		if errs.KindOf(err) != errs.InvalidArgument || !strings.Contains(errs.HintOf(err), "--advertise") {
+			t.Errorf("%q: got %v", name, err)
+		}
+	}
+}
