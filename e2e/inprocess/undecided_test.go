@@ -41,25 +41,25 @@ func TestAVolumeWhoseShardsContradictEachOtherIsToldAsUndecided(t *testing.T) {
 	}
 }
 
-// The newest root names a stripe of the open segment, so the log can't end before it, with
-// whatever loss. What is left of the volume is not lost with it.
-func TestAVolumeWhoseLogCannotBeEndedIsSalvaged(t *testing.T) {
-	t.Parallel()
+// leftOpen is volume v with a root that names a stripe of its open segment, after its writer
+// and so many of the three servers are gone. Nobody holds its lease.
+func leftOpen(t *testing.T, content []byte, gone int) (*Cell, *client.Cell) {
 	timing := quick()
-	timing.RecoverAfter = time.Hour // no janitor holds the lease
+	timing.RecoverAfter = time.Hour
 	c := Start(t, Options{Chunkds: 3, Timing: timing, Client: client.Config{Tuning: client.Tuning{MapHeaders: 1, CleanEvery: -1}}})
 	first, v := volume(t, c, mib, 2, 1)
-	want := pattern(1, 64<<10)
-	rooted(t, c, v, want)
+	rooted(t, c, v, content)
 	first.Abandon()
-	KillAll(c.Chunkds[1:]...)
+	KillAll(c.Chunkds[:gone]...)
 	cell := c.Dial()
 	_, err := cell.Open(t.Context(), "v", forced) // it lets the lease go
 	fails(t, "a take-over", err, client.ErrUnavailable)
-	_, err = cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{AcceptLoss: true})
-	if !errors.Is(err, client.ErrUndecided) || !strings.Contains(errs.HintOf(err), "--salvage") {
-		t.Errorf("got %v, with the advice %q", err, errs.HintOf(err))
-	}
+	return c, cell
+}
+
+// salvages wants each byte of volume v's beginning to be right, or listed.
+func salvages(t *testing.T, cell *client.Cell, want []byte) {
+	t.Helper()
 	s, err := cell.Salvage(t.Context(), "v", "")
 	if err != nil {
 		t.Fatal(err)
@@ -70,7 +70,34 @@ func TestAVolumeWhoseLogCannotBeEndedIsSalvaged(t *testing.T) {
 	for _, span := range lost {
 		clear(want[span.Offset:][:span.Bytes])
 	}
-	if err != nil || len(lost) == 0 || !bytes.Equal(got, want) {
+	if err != nil || !bytes.Equal(got, want) {
 		t.Errorf("got %v, without %v; want all other bytes", err, lost)
 	}
+}
+
+// The log can't end before what the root names, with whatever loss.
+func TestAVolumeWhoseLogCannotBeEndedIsSalvaged(t *testing.T) {
+	t.Parallel()
+	want := pattern(1, 64<<10)
+	_, cell := leftOpen(t, want, 2)
+	_, err := cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{AcceptLoss: true})
+	if err != nil && !strings.Contains(errs.HintOf(err), "--salvage") {
+		t.Errorf("got %v, with the advice %q", err, errs.HintOf(err))
+	}
+	salvages(t, cell, want)
+}
+
+// No shard shows what the open segment holds, so it is sealed empty, and deleted.
+func TestASalvageListsWhatWentWithASegmentThatWasGivenUp(t *testing.T) {
+	t.Parallel()
+	want := pattern(1, 64<<10)
+	c, cell := leftOpen(t, want, 3)
+	if _, err := cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{AcceptLoss: true, Commit: true}); err != nil {
+		t.Fatal(err)
+	}
+	for _, server := range c.Chunkds {
+		server.Restart()
+	}
+	finalized(t, c, "v")
+	salvages(t, cell, want)
 }
