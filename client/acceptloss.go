@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"slices"
 
 	"strake/client/internal/recovery"
 	"strake/internal/errs"
@@ -95,7 +96,7 @@ func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o Recover
 		r.Blocked = err.Error()
 		after := layout.Seq(o.LossAfter)
 		accepted, in.Accept = &after, &after
-		plan, err = recovery.Decide(in)
+		plan, err = c.decideWithLoss(ctx, in, granted.Open)
 		if errs.KindOf(err) == errs.Undecided {
 			err = errs.As(err, errs.Undecided, "that can't be given up").(*errs.Error).
 				WithHint("bring the named servers back; failing that, `strake volume export %s FILE --salvage` keeps what can be read", n)
@@ -115,4 +116,40 @@ func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o Recover
 	}
 	r.Done = true
 	return r, errs.Wrap(l.release(ctx, plan.Cut), "give the lease back")
+}
+
+// decideWithLoss decides an input that accepts loss. Where a stripe may lie unseen, it
+// first reads what the log below is made of, none of which may be given up.
+func (c *Cell) decideWithLoss(ctx context.Context, in recovery.Input, r *pb.OpenVolumeReply) (_ recovery.Plan, err error) {
+	if in.Blind() {
+		if in.Below, err = c.below(ctx, in.Covers, r); beyondParity(err) {
+			err = errs.As(err, errs.Undecided, "what the log holds before its tail is out of reach too")
+		}
+		if err != nil {
+			return recovery.Plan{}, err
+		}
+	}
+	return recovery.Decide(in)
+}
+
+func (c *Cell) below(ctx context.Context, covers layout.Seq, r *pb.OpenVolumeReply) (b recovery.Below, err error) {
+	v := c.newVolume(r.Volume)
+	defer c.maps.forget(v)
+	v.salvaged = true // servers were waited for
+	if v.tree, err = rootMap(r.GetRoot()); err != nil {
+		return b, err
+	}
+	named, err := v.liveSegments(ctx)
+	if err != nil {
+		return b, err
+	}
+	for _, s := range named {
+		b.Named = append(b.Named, s.Segment)
+	}
+	sealed := slices.DeleteFunc(slices.Clone(r.Segments), func(s *pb.Segment) bool { return s.Seal == nil })
+	headers, _, err := c.replayHeaders(ctx, covers, sealed)
+	for _, h := range headers {
+		b.Sealed = append(b.Sealed, h.Seq)
+	}
+	return b, err
 }

@@ -41,11 +41,9 @@ type replayed struct {
 // build makes an extent map of the newest root and the stripes after it, up to
 // the first that is missing.
 func (v *Volume) build(ctx context.Context, r *pb.OpenVolumeReply) (l replayed, err error) {
-	tree := extent.New()
-	if r.GetRoot().GetNumber() > 0 {
-		if tree, err = extent.Open(extent.Root(r.Root.Page)); err != nil {
-			return l, errs.Wrap(err, "read map root %d", r.Root.Number)
-		}
+	tree, err := rootMap(r.GetRoot())
+	if err != nil {
+		return l, err
 	}
 	var cuts []recovery.Cut
 	for _, k := range r.Cuts {
@@ -63,6 +61,15 @@ func (v *Volume) build(ctx context.Context, r *pb.OpenVolumeReply) (l replayed, 
 	headers = recovery.Replay(headers, cuts)
 	err = apply(tree, headers)
 	return replayed{tree, flushed, recovery.LastOf(headers, flushed, tree.Applied())}, err
+}
+
+// rootMap is the extent map as a root has it; the empty one where there is no root.
+func rootMap(root *pb.Root) (*extent.Map, error) {
+	if root.GetNumber() == 0 {
+		return extent.New(), nil
+	}
+	tree, err := extent.Open(extent.Root(root.Page))
+	return tree, errs.Wrap(err, "read map root %d", root.Number)
 }
 
 // apply maps headers up to the first that is missing.

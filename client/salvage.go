@@ -116,12 +116,8 @@ func (s *sieve) fill(ctx context.Context) error {
 		return err
 	})
 	for _, e := range found {
-		if err != nil || e.Zero {
-			continue
-		}
-		before := s.lost
-		if err = s.read(ctx, e); errs.KindOf(err) == errs.NotFound && s.current(ctx) {
-			s.lost, err = append(before, e.Range), nil // its segment went with a loss that was accepted
+		if err == nil && !e.Zero {
+			err = s.read(ctx, e)
 		}
 	}
 	slices.SortFunc(s.lost, func(a, b layout.Range) int { return cmp.Compare(a.Start, b.Start) })
@@ -172,17 +168,6 @@ func (s *sieve) read(ctx context.Context, e extent.Extent) error {
 		i += n
 	}
 	return err
-}
-
-// current tells whether no root is newer than the map, so that nothing that it names can
-// have been cleaned away.
-func (s *sieve) current(ctx context.Context) bool {
-	r, err := call(ctx, s.v.cell, "look the root up", func(ctx context.Context, m pb.MetaClient) (*pb.GetVolumeReply, error) {
-		return m.GetVolume(ctx, &pb.GetVolumeRequest{Id: uint64(s.v.id)})
-	})
-	s.v.mu.Lock()
-	defer s.v.mu.Unlock()
-	return err == nil && layout.Seq(r.GetVolume().GetCovers()) <= s.v.tree.Applied()
 }
 
 // sift tries a range, and the halves of one that fails, down to single blocks.

@@ -87,17 +87,20 @@ func TestAVolumeWhoseLogCannotBeEndedIsSalvaged(t *testing.T) {
 	salvages(t, cell, want)
 }
 
-// No shard shows what the open segment holds, so it is sealed empty, and deleted.
-func TestASalvageListsWhatWentWithASegmentThatWasGivenUp(t *testing.T) {
+// No shard shows what the open segment holds. Sealed empty it would be deleted, and the
+// servers' return would not help.
+func TestNoLossIsAcceptedThatTakesAlongWhatTheRootNames(t *testing.T) {
 	t.Parallel()
 	want := pattern(1, 64<<10)
 	c, cell := leftOpen(t, want, 3)
-	if _, err := cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{AcceptLoss: true, Commit: true}); err != nil {
-		t.Fatal(err)
-	}
+	_, err := cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{AcceptLoss: true, LossAfter: 1, Commit: true})
+	fails(t, "a loss after seq 1", err, client.ErrUndecided)
 	for _, server := range c.Chunkds {
 		server.Restart()
 	}
-	finalized(t, c, "v")
-	salvages(t, cell, want)
+	c.Eventually("the volume is recovered", func() error {
+		_, err := cell.RecoverVolume(t.Context(), "v", client.RecoverOptions{})
+		return err
+	})
+	holds(t, open(t, cell, "v", client.OpenOptions{}), want, 0)
 }

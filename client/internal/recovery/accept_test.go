@@ -83,3 +83,22 @@ func TestAcceptanceLosesNothingThatStands(t *testing.T) {
 		}
 	}
 }
+
+// TestAnAcceptedLossTakesNothingBelowItAlong: no shard of segment 7 answers.
+func TestAnAcceptedLossTakesNothingBelowItAlong(t *testing.T) {
+	for name, c := range map[string]struct {
+		below recovery.Below
+		want  errs.Kind
+	}{
+		"all lies elsewhere":          {recovery.Below{Named: []layout.SegmentID{6}, Sealed: []layout.Seq{5, 3, 4}}, errs.OK},
+		"the root's map names it":     {recovery.Below{Named: []layout.SegmentID{6, 7}, Sealed: []layout.Seq{3, 4, 5}}, errs.Undecided},
+		"it may fill a gap in a seal": {recovery.Below{Sealed: []layout.Seq{3, 5}}, errs.Undecided},
+	} {
+		in, accept := heldBy(0, 0b111), layout.Seq(5)
+		in.Covers, in.LastCut, in.Accept, in.Below = 2, 2, &accept, c.below
+		in.Sealed = []recovery.Sealed{{First: 3, Last: 5, Count: uint32(len(c.below.Sealed))}}
+		if plan, err := recovery.Decide(in); errs.KindOf(err) != c.want || err == nil && plan.Cut != 5 {
+			t.Errorf("%s: got cut %d, %v; want %v", name, plan.Cut, err, c.want)
+		}
+	}
+}

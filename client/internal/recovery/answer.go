@@ -51,6 +51,13 @@ type Sealed struct {
 	Count       uint32 // Last-First+1: all of them
 }
 
+// Below is what the log's decided part is made of. Answers don't show that where a
+// segment is blind.
+type Below struct {
+	Named  []layout.SegmentID // in which the newest root's map has live blocks
+	Sealed []layout.Seq       // that sealed segments hold above Covers, any order
+}
+
 // holds tells whether the segment holds a seq for sure.
 func (s Sealed) holds(seq layout.Seq) bool {
 	return s.First <= seq && seq <= s.Last && s.Last-s.First+1 == layout.Seq(s.Count)
@@ -65,7 +72,12 @@ type Input struct {
 	Segments []Segment  // every unsealed data segment of older epochs, empty ones too
 	// Accept is set when people give up whatever can't be decided above this seq.
 	Accept *layout.Seq
+	// Below must be there with Accept where the input is Blind.
+	Below Below
 }
+
+// Blind tells whether a stripe may lie in some segment that no answer shows (R6).
+func (in Input) Blind() bool { return len(blind(in.Segments)) > 0 }
 
 // SilentServers gives the servers that some segment's shard has no answer of, ascending.
 func (in Input) SilentServers() (list []layout.ServerID) {

@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"strake/internal/errs"
@@ -117,9 +118,30 @@ func (l *log) planWithLoss(cut layout.Seq) (Plan, error) {
 		return Plan{}, errs.New(errs.InvalidArgument, "recover volume", "the log stands up to seq %d, more would be lost than what follows seq %d", cut, *l.in.Accept).
 			WithHint("bring servers back, or accept the loss after seq %d", cut)
 	}
+	if l.in.Blind() {
+		if p, err := l.unseen(cut); err != nil {
+			return p, err
+		}
+	}
 	l.flushed = min(l.flushed, cut)
 	return Plan{Cut: cut, Flushed: l.flushed, Seals: l.seals(cut, l.sealed), Tail: l.tail(cut),
 		Lost: l.lost(cut), InPlace: l.seals(cut, l.standing)}, nil
+}
+
+// unseen refuses a loss that would take stripes below the cut along, which no answer shows:
+// those that the root's map names in a blind segment, and those in the gaps of a seal's range.
+func (l *log) unseen(cut layout.Seq) (Plan, error) {
+	named := slices.DeleteFunc(slices.Clone(l.in.Segments), func(s Segment) bool { return !slices.Contains(l.in.Below.Named, s.ID) })
+	if blocked := blind(named); len(blocked) > 0 {
+		return refuse(errs.Undecided, blocked, "the log stands up to seq %d, and a part of that may lie unseen", l.in.Covers)
+	}
+	sealed := slices.Sorted(slices.Values(l.in.Below.Sealed))
+	for seq := l.in.Covers + 1; seq <= cut; seq++ {
+		if _, held := slices.BinarySearch(sealed, seq); !held && l.latest(seq) == nil {
+			return refuse(errs.Undecided, blind(l.in.Segments), "the log stands up to seq %d, and seq %d is out of reach", cut, seq)
+		}
+	}
+	return Plan{}, nil
 }
 
 // refuse makes the error that names who must come back.

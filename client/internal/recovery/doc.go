@@ -32,7 +32,8 @@
 //	    root covers, those below a live seal or that a header calls flushed. If of one of
 //	    them only shards that can't tell may have the copy that counts, the log is
 //	    undecided; with the newest root that is the newest copy, as the map names no
-//	    other. If one is nowhere, that is an error.
+//	    other. If one is nowhere, that is an error. No accepted loss takes one along: not
+//	    in a blind segment that the root's map names, nor in a gap of a seal's range.
 //
 // R1 to R5 are design §6.3 to 6.6, each found necessary by the model there; the
 // tests run the same rules, and show what each one prevents.
