@@ -114,6 +114,27 @@ func (x *torture) cutPowerOfAll() {
 	x.later(func() error { return nil }, 0) // all are up before the next that lasts
 }
 
+// blackout ends the writer with all servers, and the disks keep nothing that was not
+// synced. A writer that lives on hides what a server has dropped: it overwrites it, and
+// its seal has the shard made again.
+func (x *torture) blackout() {
+	x.heal()
+	x.progress(20) // the client has seen the writer's habit, and no fault makes it sync
+	x.note("blackout", x.writer)
+	check(x.t, x.writer.Kill())
+	for _, p := range x.c.Servers() {
+		check(x.t, p.Kill())
+	}
+	for _, p := range x.c.Servers() {
+		if d := x.disks[p.Name]; d != nil {
+			d.Cut(x.r, 0)
+		}
+		check(x.t, p.Restart())
+	}
+	x.later(func() error { return nil }, 0)
+	x.heal()
+}
+
 func (x *torture) restart() {
 	x.heal()
 	v := x.victim()

@@ -23,10 +23,14 @@ var (
 
 const (
 	tortureServers = 8
-	tortureOnDisks = 4  // of them, whose disks are with a disks.Host
+	tortureOnDisks = 5  // of them, whose disks are with a disks.Host: more than m of any six
 	verifyEvery    = 5  // faults
 	outageEvery    = 15 // faults
 	usualFaults    = 20 // of a run that is not long
+
+	// eagerBlocks is the largest write that the client sends as a durable append. The
+	// flush of a larger one is a Sync, which would cover for the appends before it.
+	eagerBlocks = 64
 
 	tortureDiskBytes = 1 << 30 // of a disks.Disk; what is not written takes no memory
 
@@ -37,10 +41,11 @@ const (
 // after fault, and every few faults kills the writer and checks the volume (P1, P2,
 // P3). At most two servers have lost bytes or are away at a time: one whose shard
 // files are damaged, and one that is killed, stands still or has a disk that ails.
-// The metadata servers and half of the chunk servers have disks whose power can be
-// cut, of all of them at once too. Now and then a server is away until its shards were made
-// again. At the end one is lost for ever, all damage must be repaired, and the volumes
-// are read without two more. One reader stays open through all of it.
+// The metadata servers and most chunk servers have disks whose power can be cut, of all
+// of them at once too. Every second writer flushes each of its writes, and ends in a
+// blackout. Now and then a server is away until its shards were made again. At the end
+// one is lost for ever, all damage must be repaired, and the volumes are read without two
+// more. One reader stays open through all of it.
 func TestTorture(t *testing.T) {
 	if testing.Short() {
 		t.Skip("NOT CHECKED: the long tests torture")
@@ -64,6 +69,7 @@ func TestTorture(t *testing.T) {
 	rested := x.rest()
 	veteran := open(t, x.c, resting, client.OpenOptions{})
 	create(t, x.c, "v", volumeBlocks)
+	x.flushEach = true
 	x.spawn()
 	until := time.Now().Add(time.Duration(*tortureMinutes) * time.Minute)
 	for n := 1; n <= *tortureFaults || time.Now().Before(until); n++ {
@@ -73,7 +79,7 @@ func TestTorture(t *testing.T) {
 			x.fault()
 		}
 		if n%verifyEvery == 0 {
-			x.verify()
+			x.endRound()
 			check(t, rested.Check(veteran))
 		}
 	}
@@ -131,6 +137,8 @@ type torture struct {
 	since    time.Time    // of the fault that lasts
 	due      time.Time    // of restore
 	drained  uint64       // the server that was last; 0: none
+
+	flushEach bool // the writers of this round do
 }
 
 // damagedServer is the one whose files are damaged.
@@ -144,6 +152,9 @@ func (x *torture) note(what string, who *cluster.Process) {
 // spawn starts the next writer and waits until it writes.
 func (x *torture) spawn() {
 	x.plan = workload.Plan{Volume: "v", Seed: x.r.Uint64(), First: x.history.Last() + 1, Blocks: volumeBlocks, Most: mostBlocks, Every: 2 * time.Millisecond}
+	if x.flushEach {
+		x.plan.FlushEach, x.plan.Most = true, eagerBlocks
+	}
 	x.writer, x.out = spawnWriter(x.t, x.c, x.plan)
 	x.progress(1)
 }
@@ -156,6 +167,18 @@ func (x *torture) progress(n uint64) {
 		_, flushed := workload.Progress(x.out.String())
 		return flushed >= from+n && flushed > 0
 	})
+}
+
+// endRound checks the volume, and goes on with the other kind of writer.
+func (x *torture) endRound() {
+	x.t.Helper()
+	if x.flushEach {
+		x.blackout()
+	} else {
+		check(x.t, x.writer.Kill())
+	}
+	x.flushEach = !x.flushEach
+	x.takeOver()
 }
 
 // verify kills the writer, checks the volume from another process's view, and goes

@@ -22,6 +22,10 @@ type Plan struct {
 	Most   uint64 // blocks of one operation, at least 1
 
 	Every time.Duration // the least time between two operations; 0: as fast as it goes
+
+	// FlushEach has every operation followed by a flush, as a database's log has. The
+	// client then sends small writes as durable appends, and no Sync follows them.
+	FlushEach bool
 }
 
 // Ops gives the operations one after another.

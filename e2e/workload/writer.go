@@ -12,7 +12,7 @@ import (
 
 const (
 	flights    = 8  // writes under way
-	flushAbout = 20 // operations between flushes, in the mean
+	flushAbout = 20 // operations between flushes, in the mean, unless the plan flushes each
 )
 
 // Write carries a plan out until ctx ends or an operation fails, and tells w in
@@ -40,7 +40,7 @@ func Write(ctx context.Context, vol *client.Volume, p Plan, w io.Writer) error {
 			}
 			under = under[1:]
 		}
-		if pace.IntN(flushAbout) > 0 {
+		if !p.FlushEach && pace.IntN(flushAbout) > 0 {
 			continue
 		}
 		for _, u := range under {
