@@ -57,3 +57,19 @@ func TestOneLookAtAHeaderCachesTheChecksumsOfItsWholeUnit(t *testing.T) {
 	checkAll(t, s, list)
 	ok(t, s.Close())
 }
+
+// The index's scheduler has no timer (see openPebble): flushes must begin compactions, and
+// each that ends the next.
+func TestAnIndexIsCompactedUnasked(t *testing.T) {
+	s := opened(t, formatted(t, vfs.NewMem(vfs.MemOptions{})))
+	db := s.index.db.(pebbleEngine).db
+	for range 100 { // Pebble stops writes at 12 tables that overlap, until they are compacted
+		b := s.batch()
+		ok(t, b.Set([]byte("x"), nil, nil))
+		ok(t, s.index.commit(b))
+		ok(t, db.Flush())
+	}
+	if m := db.Metrics(); m.Compact.Count == 0 {
+		t.Errorf("no compaction:\n%v", m)
+	}
+}

@@ -134,9 +134,12 @@ func TestErrorAtEveryOperationKeepsPromises(t *testing.T) {
 						fault.FailAt(n, e)
 					}
 					m := newModel()
-					workload(m, fault)
+					begun := traced(fmt.Sprint(t.Name(), n), func() { workload(m, fault) })
 					after := mem.Crash(rand.New(rand.NewPCG(uint64(n), 1)), int(n%3)*50)
-					if !t.Run(fmt.Sprintf("n=%d", n), func(t *testing.T) { m.verify(t, after) }) {
+					if !t.Run(fmt.Sprintf("n=%d", n), func(t *testing.T) {
+						m.verify(t, after)
+						begun.end(t)
+					}) {
 						return
 					}
 				}

@@ -75,6 +75,11 @@ func openPebbles(fsys vfs.FS, dev *device, logger *slog.Logger, fresh bool) (*pe
 // openPebble gives up once the device failed, and then closes what may still be
 // opened.
 func openPebble(opts *pebble.Options, dev *device) (*pebble.DB, error) {
+	// Pebble's usual scheduler has a goroutine that an Open that fails leaves behind. It
+	// only looks whether more compactions at a time are allowed than before, and here it is
+	// always one. This is the same scheduler without it; each Open needs its own.
+	opts = opts.Clone()
+	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 	var db *pebble.DB
 	var err error
 	done := make(chan struct{})
