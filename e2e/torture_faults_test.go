@@ -364,12 +364,17 @@ func corrupt(path string, r *rand.Rand) error {
 	if err != nil || info.Size() == 0 {
 		return cmp.Or(err, io.EOF)
 	}
+	flipped := map[int64]bool{} // holes lead to the same byte, and a second flip would mend it
 	for range 8 {
 		var b [1]byte
 		at, err := f.Seek(r.Int64N(info.Size()), unix.SEEK_DATA) // an open shard is mostly a hole
 		if err != nil {
 			at, _ = f.Seek(0, unix.SEEK_DATA)
 		}
+		if flipped[at] {
+			continue
+		}
+		flipped[at] = true
 		if _, err := f.ReadAt(b[:], at); err != nil {
 			return err
 		}

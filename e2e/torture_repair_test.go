@@ -60,6 +60,24 @@ func (x *torture) lose(what string) *cluster.Process {
 
 // holders are the servers with shards of the resting volume, but for the damaged one.
 func (x *torture) holders() []*cluster.Process {
+	r := x.restingSegments()
+	return slices.DeleteFunc(slices.Clone(x.c.Chunkds[:damagedServer]), func(p *cluster.Process) bool {
+		return !slices.ContainsFunc(r.Servers, func(s *pb.ServerAddress) bool { return s.DataAddress == p.Addr })
+	})
+}
+
+// rests tells whether a server has bytes of the resting volume. Unlike the writer's, they
+// stay needed, whatever is cleaned meanwhile.
+func (x *torture) rests(on *cluster.Process) bool {
+	r := x.restingSegments()
+	at := slices.IndexFunc(r.Servers, func(s *pb.ServerAddress) bool { return s.DataAddress == on.Addr })
+	return at >= 0 && slices.ContainsFunc(r.Segments, func(s *pb.Segment) bool {
+		i := slices.IndexFunc(s.Placements, func(p *pb.Placement) bool { return p.Server == r.Servers[at].Server })
+		return !s.Map && s.Finalized && i >= 0 && s.Seal.Shards[i].Length > 0
+	})
+}
+
+func (x *torture) restingSegments() *pb.ListSegmentsReply {
 	m, err := metadial.NewMeta(x.c.Cell, tls.Policy{})
 	check(x.t, err)
 	defer m.Close()
@@ -73,9 +91,7 @@ func (x *torture) holders() []*cluster.Process {
 		}
 		return err
 	}))
-	return slices.DeleteFunc(slices.Clone(x.c.Chunkds[:damagedServer]), func(p *cluster.Process) bool {
-		return !slices.ContainsFunc(r.Servers, func(s *pb.ServerAddress) bool { return s.DataAddress == p.Addr })
-	})
+	return r
 }
 
 // repair damages or deletes every file of the damaged server, so that there is something to
@@ -84,6 +100,7 @@ func (x *torture) holders() []*cluster.Process {
 func (x *torture) repair() {
 	v := x.c.Chunkds[damagedServer]
 	x.scrub() // the server has its files open then
+	needed, before := x.rests(v), x.noticed()
 	x.note("corrupt or delete every shard file", v)
 	for i, path := range x.shardFiles() {
 		if i%2 == 0 {
@@ -97,12 +114,39 @@ func (x *torture) repair() {
 			x.t.Fatalf("each of %d scrubs found bad shards", mostScrubs)
 		}
 	}
+	switch after := x.noticed(); {
+	case after != before:
+		x.t.Logf("before the damage %+v, after it %+v", before, after)
+	case needed:
+		x.t.Fatalf("every shard file of %s was damaged, and nothing was found or repaired: %+v", v.Name, after)
+	default:
+		x.t.Logf("NOT CHECKED: that damage is found; placement has left %s without bytes of %s", v.Name, resting)
+	}
 	x.note("restart after the repair", v)
 	check(x.t, v.Kill())
 	check(x.t, v.Restart())
 	if n := x.scrub(); n > 0 {
 		x.t.Fatalf("%d bad shards were found only after a restart", n)
 	}
+}
+
+// notice is what the cell has made of damage so far. A sweep or a janitor's read may report
+// a shard, and have it made again, before any scrub comes to it.
+type notice struct {
+	found uint64 // by scrubs
+	made  uint64 // shards repaired or rebuilt; a new leader counts from 0
+}
+
+func (x *torture) noticed() notice {
+	n := notice{found: x.found()}
+	x.await("the cell tells of its rebuilds", func(cell *client.Cell) error {
+		r, err := cell.Rebuild(x.t.Context())
+		if err == nil {
+			n.made = r.RepairedShards + r.RebuiltShards
+		}
+		return err
+	})
+	return n
 }
 
 // scrub runs a cycle everywhere, waits until no shard is lost, and counts what was found.
