@@ -3,6 +3,10 @@ package e2e
 import (
 	"context"
 	"encoding/json"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -33,8 +37,8 @@ func abandoned(t *testing.T, c *cluster.Cluster, name string, n int) {
 
 func numbered(i int) []byte { return []byte(strings.Repeat(string(rune('a'+i)), 4096)) }
 
-// placedOn gives the server of each shard of a volume's one open segment.
-func placedOn(t *testing.T, c *cluster.Cluster, name string) (servers []uint64) {
+// segmentsOf gives a volume's segments.
+func segmentsOf(t *testing.T, c *cluster.Cluster, name string) (segments []*pb.Segment) {
 	t.Helper()
 	m, err := metadial.NewMeta(c.Cell, tls.Policy{})
 	check(t, err)
@@ -45,20 +49,44 @@ func placedOn(t *testing.T, c *cluster.Cluster, name string) (servers []uint64) 
 			return err
 		}
 		r, err := m.ListSegments(ctx, &pb.ListSegmentsRequest{Volume: v.Volume.Id})
-		if err != nil {
-			return err
-		}
-		servers = nil
-		for _, s := range r.Segments {
-			if !s.Map && len(servers) == 0 { // the first is the one that was written
-				for _, p := range s.Placements {
-					servers = append(servers, p.Server)
-				}
-			}
-		}
-		return nil
+		segments = r.GetSegments()
+		return err
 	}))
+	return segments
+}
+
+// placedOn gives the server of each shard of a volume's one open segment.
+func placedOn(t *testing.T, c *cluster.Cluster, name string) (servers []uint64) {
+	t.Helper()
+	segments := segmentsOf(t, c, name)
+	written := slices.IndexFunc(segments, func(s *pb.Segment) bool { return !s.Map }) // the first
+	for _, p := range segments[written].Placements {
+		servers = append(servers, p.Server)
+	}
 	return servers
+}
+
+// blames wants a text to name all servers that are down and no other, each with shards
+// that are placed on it. Which segments it tells of is open: a long list is cut short.
+func blames(t *testing.T, text string, segments []*pb.Segment, down []uint64) {
+	t.Helper()
+	placed := map[string]uint64{}
+	for _, s := range segments {
+		for i, p := range s.Placements {
+			placed[fmt.Sprintf("shard %d/%d on server %d", s.Id, i, p.Server)] = p.Server
+		}
+	}
+	named := map[uint64]bool{}
+	for _, shard := range regexp.MustCompile(`shard \d+/\d+ on server \d+`).FindAllString(text, -1) {
+		if server, ok := placed[shard]; ok {
+			named[server] = true
+		} else {
+			t.Errorf("there is no %s:\n%s", shard, text)
+		}
+	}
+	if got, want := slices.Sorted(maps.Keys(named)), slices.Sorted(slices.Values(down)); !slices.Equal(got, want) {
+		t.Errorf("servers %v are named, want %v:\n%s", got, want, text)
+	}
 }
 
 // onlyLeft kills all chunk servers but the one that the cell calls by a number.
@@ -85,20 +113,26 @@ func TestWhatCannotBeDecidedIsExplainedAndCanBeGivenUp(t *testing.T) {
 		t.Run(left, func(t *testing.T) {
 			c := start(t, cluster.Options{Chunkds: 4})
 			abandoned(t, c, "v", blocks)
-			onlyLeft(t, c, placedOn(t, c, "v")[shard])
+			servers := placedOn(t, c, "v")
+			onlyLeft(t, c, servers[shard])
+			down := slices.Delete(servers, shard, shard+1)
 			eventually(t, "its session has ended", 60*time.Second, func() bool {
 				return !strings.Contains(strake(t, c, 0, "volume", "show", "v").Stdout, "\nwriter")
 			})
-			says(t, c, 1, []string{"on server", "--accept-loss-after 0"}, "volume", "recover", "v")
-			r := strake(t, c, 0, "explain", "volume", "v")
-			for _, want := range []string{"not healthy", "can't be recovered", "on server", "which is down", "writes stand still"} {
+			segments := segmentsOf(t, c, "v")
+			r := says(t, c, 1, []string{"on server", "--accept-loss-after 0"}, "volume", "recover", "v")
+			blames(t, r.Stderr, segments, down)
+			r = strake(t, c, 0, "explain", "volume", "v")
+			blames(t, r.Stdout, segments, down)
+			for _, want := range []string{"not healthy", "can't be recovered", "which is down", "writes stand still"} {
 				if !strings.Contains(r.Stdout, want) {
 					t.Errorf("explain does not say %q:\n%s", want, r.Stdout)
 				}
 			}
-			if r = strake(t, c, 0, "volume", "show", "v"); !strings.Contains(r.Stdout, "undecided") || !strings.Contains(r.Stdout, "on server") {
+			if r = strake(t, c, 0, "volume", "show", "v"); !strings.Contains(r.Stdout, "undecided") {
 				t.Errorf("show says %s", r.Stdout)
 			}
+			blames(t, r.Stdout, segments, down)
 			says(t, c, 1, []string{"would be lost", "--yes"}, "volume", "recover", "v", "--accept-loss-after", "0")
 			says(t, c, 1, []string{"more would be lost"}, "volume", "recover", "v", "--accept-loss-after", "100", "--yes")
 			cut := accepted(t, c)
