@@ -14,8 +14,8 @@
 //
 // Two volumes, seven to nine chunk servers, three metadata states that apply the
 // log with lag, three clients with 100 operations and more each, and at least
-// six faults drawn, 26 on average. About one in nine finds nothing to harm, so that
-// about one seed in 150 suffers fewer than six.
+// six faults. One that finds nothing to harm does not count: the clients' time ends
+// only when six have happened.
 // In some seeds the clients take turns on single blocks (linear.go),
 // in some an administrator makes snapshots, clones and rollbacks (admin.go), in some
 // writers clean what they overwrite, and janitors what nobody writes.
