@@ -3,6 +3,7 @@ package e2e
 import (
 	"flag"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -26,13 +27,21 @@ const (
 	// overloadOfBar is how long an overload must last for the bars to count: what was
 	// measured for a few seconds says little.
 	overloadOfBar = time.Minute
+
+	// A rate has settled when it has not risen by more than settledWithin in two times of
+	// measurement in a row; one of mostSettling times must show that.
+	settledWithin = 1.02
+	mostSettling  = 10
+	// mostAfter is by how much the rate may be higher after the overload: with more, the one
+	// before it was too low to show a fall.
+	mostAfter = 1.1
 )
 
 // TestAnOverloadMovesNoVolumeAround writes to a cell of slow devices as fast as they
 // go, then with ten times as many writes on their way, then as before: writers wait,
 // and no write fails. It tells how fast the cell was before and after, and how many
-// segments were left before they were full from its begin on; a long run holds both
-// against their bars.
+// segments were left before they were full from its begin on; a long run first lets
+// the rate settle, and holds both against their bars.
 func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 	if testing.Short() {
 		t.Skip("NOT CHECKED: the long tests overload a cell")
@@ -48,6 +57,9 @@ func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 	}
 	usual := time.Duration(*overloadSeconds) * time.Second / 2
 	pressed(t, volumes, overloadDepth, usual/2) // segments grow, schedulers learn
+	if 2*usual >= overloadOfBar {
+		settle(t, volumes, usual/2)
+	}
 	before := pressed(t, volumes, overloadDepth, usual)
 	t.Logf("%d seals before the overload", tap.forget())
 	during := pressed(t, volumes, overloadDepth*overloadTimes, 2*usual)
@@ -58,6 +70,8 @@ func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 		t.Log("NOT CHECKED: that throughput is back to 90 %, and that few seals are early; `make overload` does")
 	} else if after < 0.9*before {
 		t.Errorf("%.1f MiB/s after the overload, %.1f before it: less than 90 %%", after, before)
+	} else if after > mostAfter*before {
+		t.Errorf("%.1f MiB/s after the overload, %.1f before it: that had not settled, and is no bar", after, before)
 	}
 	for i, v := range volumes {
 		check(t, v.Flush(t.Context()))
@@ -73,6 +87,20 @@ func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
 			t.Errorf("volume %d: no seal passed the tap", i)
 		}
 	}
+}
+
+// settle writes as usual until the rate rises no more, measured for d at a time.
+func settle(t *testing.T, volumes []*stream, d time.Duration) {
+	t.Helper()
+	var rates []float64
+	for n := 1; n <= mostSettling; n++ {
+		rates = append(rates, pressed(t, volumes, overloadDepth, d))
+		if n > 2 && slices.Max(rates[n-2:]) <= settledWithin*slices.Max(rates[:n-2]) {
+			t.Logf("MiB/s until they settled, each %v: %.1f", d, rates)
+			return
+		}
+	}
+	t.Fatalf("MiB/s, each %v: %.1f: they do not settle", d, rates)
 }
 
 // stream is a volume that is written in sequence.
