@@ -66,7 +66,11 @@ func (l lease) carryOut(ctx context.Context, plan recovery.Plan, in recovery.Inp
 		plan.Seals = plan.InPlace
 	default:
 		l.dropCopies(ctx, copies)
-		return errs.Wrap(err, "copy the log's tail")
+		err = errs.Wrap(err, "copy the log's tail")
+		if errs.KindOf(err) == errs.Frozen { // no further try helps until servers are back
+			l.recordBlocked(ctx, err.Error())
+		}
+		return err
 	}
 	request := l.closing(plan)
 	if accepted != nil {
