@@ -3,11 +3,19 @@ package client
 import (
 	"context"
 	"slices"
+	"time"
 
 	"strake/client/internal/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
+)
+
+const (
+	// jobPatience bounds the wait for a chunk server that recovers a volume, jobLook is how
+	// often it is looked at.
+	jobPatience = 2 * time.Minute
+	jobLook     = 250 * time.Millisecond
 )
 
 // RecoverOptions say how far a recovery by hand may go.
@@ -41,7 +49,8 @@ type Recovered struct {
 // RecoverVolume recovers a volume whose writer is gone, as opening it does. When
 // that can't be decided because too much is out of reach, and AcceptLoss is set, the
 // log ends where it stands: what stands stays readable, the rest is given up, and
-// the cell keeps on record who did that. Errors: ErrLeaseHeld when somebody writes
+// the cell keeps on record who did that. A chunk server that is recovering it is waited
+// for. Errors: ErrLeaseHeld when somebody writes
 // it; ErrUndecided and ErrUnavailable, which name the servers that must come back
 // (with AcceptLoss too, where what an earlier recovery decided is out of reach);
 // ErrInvalidArgument when more would be lost than was accepted, which names the seq.
@@ -81,7 +90,7 @@ func heldBySnapshots(err error, granted *pb.AcquireLeaseReply) error {
 }
 
 func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o RecoverOptions) (Recovered, error) {
-	l, granted, err := c.acquire(ctx, &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume})
+	l, granted, err := c.acquireAfterJob(ctx, n)
 	if err != nil {
 		return Recovered{}, err
 	}
@@ -152,4 +161,26 @@ func (c *Cell) below(ctx context.Context, covers layout.Seq, r *pb.OpenVolumeRep
 		b.Sealed = append(b.Sealed, h.Seq)
 	}
 	return b, err
+}
+
+// acquireAfterJob takes a lease once no chunk server's job has it.
+func (c *Cell) acquireAfterJob(ctx context.Context, n layout.VolumeName) (lease, *pb.AcquireLeaseReply, error) {
+	request, until := &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume}, time.Now().Add(jobPatience)
+	defer c.waits.begin("recover volume "+n.String(), "a chunk server is trying the same")()
+	for {
+		l, granted, err := c.acquire(ctx, request)
+		if errs.KindOf(err) != errs.LeaseHeld || time.Now().After(until) || !c.awaitJob(ctx, n, until) {
+			return l, granted, err
+		}
+	}
+}
+
+// awaitJob tells whether a volume came to have no holder, having had none but jobs.
+func (c *Cell) awaitJob(ctx context.Context, n layout.VolumeName, until time.Time) bool {
+	for ; time.Now().Before(until); pause(ctx, jobLook) {
+		if v, err := c.Volume(ctx, n.String()); err != nil || !layout.IsJob(v.Holder) {
+			return err == nil && v.Holder == ""
+		}
+	}
+	return false
 }

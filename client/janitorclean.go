@@ -18,7 +18,7 @@ const yieldTries = 5
 // (somebody writes it, and cleans it himself), ErrLeaseLost and ErrStaleEpoch
 // (somebody opened it meanwhile), ErrNotFound, ErrNoSpace.
 func (j *Janitor) CleanVolume(ctx context.Context, id layout.VolumeID, reason string) (moved, garbage uint64, err error) {
-	cfg := j.config()
+	cfg := j.configAs("cleaning")
 	cfg.janitor = true
 	cell, err := Dial(ctx, cfg)
 	if err != nil {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -167,6 +168,16 @@ func (j *Janitor) Follow(cell layout.CellID, addresses string) {
 // config is what a job dials with.
 func (j *Janitor) config() Config { return *j.cfg.Load() }
 
+// configAs is config for a job that takes a lease, whose holder people are told of.
+func (j *Janitor) configAs(job string) Config {
+	cfg := j.config()
+	if cfg.Owner == "" {
+		host, _ := os.Hostname()
+		cfg.Owner = layout.JobOwner(job, host)
+	}
+	return cfg
+}
+
 // Close ends the janitor. It holds nothing between recoveries.
 func (j *Janitor) Close() error { return nil }
 
@@ -174,7 +185,7 @@ func (j *Janitor) Close() error { return nil }
 // what blocks it, with an error of kind Undecided or Unavailable. A volume that
 // a live writer holds is left alone: ErrLeaseHeld.
 func (j *Janitor) RecoverVolume(ctx context.Context, id layout.VolumeID, reason string) (cut layout.Seq, sealed int, undecided string, err error) {
-	cell, err := Dial(ctx, j.config())
+	cell, err := Dial(ctx, j.configAs("recovery"))
 	if err != nil {
 		return 0, 0, "", err
 	}

@@ -46,6 +46,15 @@ func asUsage(err error, command string) error {
 	return errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint("%s", hint)
 }
 
+// takeOverHint adds how a command that has --force takes a volume from another writer.
+func takeOverHint(err error, command string) error {
+	if errs.KindOf(err) != errs.LeaseHeld {
+		return err
+	}
+	return errs.As(err, errs.LeaseHeld, "").(*errs.Error).
+		WithHint("%s\nor take it over: strake %s --force", or(errs.HintOf(err), "wait"), command)
+}
+
 // waiting tells on stderr what the verb waits for: a line for people, or one of JSON.
 // It is called on another goroutine than the verb's.
 func (a *app) waiting(w client.Waiting) {
@@ -67,6 +76,6 @@ func (a *app) printError(err error, asJSON bool) {
 	}
 	fmt.Fprintf(a.err, "strake: %v\n", err)
 	if hint != "" {
-		fmt.Fprintf(a.err, "  try: %s\n", hint)
+		hanging(a.err, "  try: ", hint)
 	}
 }

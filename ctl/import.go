@@ -66,7 +66,7 @@ signal ends it at once.`,
 			return a.withVolume(cmd.Context(), "import", args[0], func(ctx context.Context, cell *client.Cell) error {
 				vol, err := cell.Open(ctx, args[0], client.OpenOptions{Write: true, Force: o.force, Class: o.class})
 				if err != nil {
-					return takeOverHint(err, args)
+					return takeOverHint(err, "volume import "+args[0]+" "+args[1])
 				}
 				return a.importInto(ctx, vol, src, o, args)
 			})
@@ -132,15 +132,6 @@ func goOn(r copied, src source, o importOptions, args []string) string {
 		command += fmt.Sprintf(" --skip %d", skip)
 	}
 	return command
-}
-
-// takeOverHint tells how to take a volume from another writer.
-func takeOverHint(err error, args []string) error {
-	if errs.KindOf(err) != errs.LeaseHeld || errs.HintOf(err) != "" {
-		return err
-	}
-	return errs.Wrap(err, "import into %s", args[0]).(*errs.Error).
-		WithHint("wait, or take it over: strake volume import %s %s --force", args[0], args[1])
 }
 
 // imported prints the result. As JSON it is one line, after the lines of the flushes.

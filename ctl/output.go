@@ -55,6 +55,11 @@ func pairs(w io.Writer, lines [][2]string) {
 	t.Flush()
 }
 
+// hanging writes a text after a lead, and its further lines under its first.
+func hanging(w io.Writer, lead, text string) {
+	fmt.Fprintln(w, lead+strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(lead))))
+}
+
 // orEmpty makes an empty list of none, so that JSON has [] and not null.
 func orEmpty[T any](list []T) []T {
 	if list == nil {

@@ -229,7 +229,7 @@ It is refused while somebody writes the volume, unless --force shuts the writer 
 				}
 				v, kept, err := cell.RollbackVolume(ctx, args[0], force)
 				if err != nil {
-					return err
+					return takeOverHint(err, "snapshot rollback "+args[0]+" --yes")
 				}
 				return a.print(map[string]any{"volume": v, "kept": kept}, func(w io.Writer) {
 					fmt.Fprintf(w, "%s is what %s is\n\n", v.Name, args[0])

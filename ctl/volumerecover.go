@@ -17,7 +17,8 @@ func (a *app) volumeRecover() *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use: "recover NAME", Short: "recover a volume whose writer is gone, if need be with loss", Args: exactArgs(1),
-		Long: `Recover a volume whose writer is gone, as the next one that opens it would.
+		Long: `Recover a volume whose writer is gone, as the next one that opens it would. A chunk
+server that is trying the same is waited for.
 
 When that can't be decided, because more servers are out of reach than the parity
 covers, it says which. They may come back: then nothing is lost. Only when they are

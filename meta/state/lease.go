@@ -208,7 +208,12 @@ func (t *tables) writer(v *Volume) string {
 	return t.owner(v.Holder)
 }
 
+// leaseHeld advises no force: only the caller knows whether it has any.
 func (t *tables) leaseHeld(op string, v *Volume) error {
-	return errs.New(errs.LeaseHeld, op, "%s writes it (session %d, epoch %d)", t.owner(v.Holder), v.Holder, v.Epoch).
-		WithHint("close it there, or take over with --force")
+	owner := t.owner(v.Holder)
+	err := errs.New(errs.LeaseHeld, op, "%s writes it (session %d, epoch %d)", owner, v.Holder, v.Epoch)
+	if layout.IsJob(owner) {
+		return err.WithHint("leave the chunk server running, and repeat in a while")
+	}
+	return err.WithHint("close it there; the lease of one that was killed ends by itself")
 }

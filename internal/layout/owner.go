@@ -1,0 +1,13 @@
+package layout
+
+import "strings"
+
+// jobOwner begins the owner of a session that a chunk server has for one job.
+const jobOwner = "a chunk server's "
+
+// JobOwner names a chunk server's job on a volume to people. It has no pid: that of a
+// writer tells what to stop, and a chunk server is not to be stopped for its job.
+func JobOwner(job, host string) string { return jobOwner + job + " on " + host }
+
+// IsJob tells whether a session's owner is such a job, which ends by itself.
+func IsJob(owner string) bool { return strings.HasPrefix(owner, jobOwner) }
