@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,11 +41,11 @@ func rebuildText(w io.Writer, r *client.RebuildInfo) {
 		lines = append(lines, [2]string{"failed tries", fmt.Sprintf("%d, the last: %s", r.Failed, r.LastError)})
 	}
 	pairs(w, lines)
-	if len(r.Waiting) > 0 {
-		fmt.Fprintf(w, "\nnot given up for %v: %s\n", time.Duration(r.RebuildAfterMs)*time.Millisecond, strings.Join(r.Waiting, "; "))
+	for _, device := range r.Waiting {
+		fmt.Fprintf(w, "\nwaiting: %s\n", device)
 	}
 	if r.Lacking > 0 {
-		fmt.Fprintf(w, "\n! %s fewer than k shards at hand: `strake status` tells what to do\n", layout.CountText(r.Lacking, "segment has", "segments have"))
+		fmt.Fprintf(w, "\n! %s can't be rebuilt, with fewer than k shards at hand: `strake status` tells what to do\n", layout.CountText(r.Lacking, "segment", "segments"))
 	}
 	if r.Homeless > 0 {
 		fmt.Fprintf(w, "\n! for shards of %s no device is left: add servers or devices\n", layout.CountText(r.Homeless, "segment", "segments"))
@@ -55,6 +54,8 @@ func rebuildText(w io.Writer, r *client.RebuildInfo) {
 
 func etaText(r *client.RebuildInfo) string {
 	switch {
+	case r.Running == 0 && r.Lacking+r.Homeless > 0:
+		return "not without help, see below"
 	case r.HeldUpBy != "":
 		return "held up by " + r.HeldUpBy
 	case r.LostShards+r.MovingShards+r.Running == 0:

@@ -62,6 +62,15 @@ func (pl *plan) giveUps() {
 	pl.p.gone.passed()
 }
 
+// Gone tells for how long a device has been on its way to being given up, and how long
+// that still takes.
+func (p *Planner) Gone(id layout.DeviceID, now time.Duration) (gone, left time.Duration) {
+	if since, ok := p.gone.since[id]; ok {
+		gone = now - since
+	}
+	return gone, max(0, p.limits.RebuildAfter-gone)
+}
+
 // rebuild looks on for segments with lost shards, then hands tasks out.
 func (pl *plan) rebuild() {
 	pl.scanCeased()

@@ -123,8 +123,7 @@ func drained(view *state.View, srv *state.Server) (wished bool) {
 // replaced tells whether a device was given up for ever and its shards have left it:
 // nothing remains to be done.
 func replaced(view *state.View, d *state.Device) bool {
-	left, _ := view.SegmentsOnDevice(d.ID, 0, 1)
-	return d.Wish == state.WishRemoved && len(left) == 0
+	return d.Wish == state.WishRemoved && empty(view, d.ID)
 }
 
 // drainOut tells of a draining device that nothing is left on it, or nothing but open

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -205,8 +206,12 @@ func (s *Server) RebuildStatus(ctx context.Context, _ *pb.RebuildStatusRequest) 
 		r.LostShards, r.LostBytes, r.MovingShards, r.MovingBytes = uint64(met.Shards), met.Bytes, uint64(met.Moving), met.MoveBytes
 		r.AtRisk, r.Lacking, r.Homeless, r.Running = uint64(met.AtRisk), uint64(met.Lacking), uint64(met.Homeless), uint64(running)
 	})
+	// The planner counts nothing of a device before that is given up.
+	health := view.Health(s.alive.present)
+	r.AtRisk, r.Lacking = max(r.AtRisk, uint64(health.AtRisk)), max(r.Lacking, uint64(health.Lost))
+	r.Waiting = s.awaited(view)
 	if r.LostShards+r.MovingShards == 0 {
-		r.HeldUpBy = heldUpBy(view)
+		r.HeldUpBy = cmp.Or(heldUpBy(view), notBegun(health))
 	}
 	m := s.made
 	m.mu.Lock()
@@ -215,12 +220,6 @@ func (s *Server) RebuildStatus(ctx context.Context, _ *pb.RebuildStatusRequest) 
 	r.BytesPerSecond = m.rate(time.Now())
 	if left, shards := r.LostBytes+r.MovingBytes, r.LostShards+r.MovingShards; shards > 0 {
 		r.EtaS = m.eta(left, left/shards*max(1, r.Running), r.BytesPerSecond)
-	}
-	for _, d := range view.Devices() {
-		srv, _ := view.Server(d.Server)
-		if d.State != state.DeviceDead && (d.State == state.DeviceDown || !srv.Up) {
-			r.Waiting = append(r.Waiting, fmt.Sprintf("device %d of server %d at %s", d.ID, srv.ID, srv.DataAddress))
-		}
 	}
 	return r, nil
 }

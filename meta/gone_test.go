@@ -1,0 +1,45 @@
+package meta
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"strake/proto/pb"
+)
+
+// mirrored gives a cell of n servers with one segment of 1+1, and those two that hold it.
+func mirrored(t *testing.T, n int) (c *apiClient, holders []*fakeChunk) {
+	_, c, servers := chunks(t, n)
+	w := write(c, "a", 1, 1)
+	w.keep()
+	for _, p := range w.finalized().Placements {
+		holders = append(holders, servers[slices.IndexFunc(servers, func(f *fakeChunk) bool { return f.device == p.Device })])
+	}
+	return c, holders
+}
+
+func TestARebuildThatHasNotBegunTellsWhatItWaitsFor(t *testing.T) {
+	for _, one := range []struct {
+		servers, down int
+		says          string
+		lacking       uint64
+	}{
+		{3, 1, "or now: strake device replace", 0},
+		{2, 1, "add servers", 0},
+		{3, 2, "too many others are missing", 1},
+	} {
+		t.Run(fmt.Sprint(one.down, " of ", one.servers), func(t *testing.T) {
+			c, holders := mirrored(t, one.servers)
+			for _, f := range holders[:one.down] {
+				f.silence()
+			}
+			eventually(t, "it says "+one.says, func() bool {
+				r := must(c, pb.MetaClient.RebuildStatus, &pb.RebuildStatusRequest{})
+				return len(r.Waiting) == one.down && strings.Contains(r.Waiting[0], "is down for") && strings.Contains(r.Waiting[0], one.says) &&
+					strings.Contains(r.HeldUpBy, "1 segment") && r.Lacking == one.lacking
+			})
+		})
+	}
+}
