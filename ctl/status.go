@@ -57,7 +57,8 @@ func statusText(w io.Writer, s client.CellStatus) {
 	fmt.Fprintln(w)
 	table(w, []string{"METADATA SERVER", "ROLE", "STATE", "LAG"}, rows)
 	for _, p := range s.Problems {
-		fmt.Fprintf(w, "\n! %s\n", p)
+		fmt.Fprintln(w)
+		hanging(w, "! ", p)
 	}
 }
 

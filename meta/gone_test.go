@@ -43,3 +43,17 @@ func TestARebuildThatHasNotBegunTellsWhatItWaitsFor(t *testing.T) {
 		})
 	}
 }
+
+func TestStatusTellsHowToBeRidOfAnEmptyDeviceThatFailed(t *testing.T) {
+	_, c, servers := chunks(t, 2)
+	problems := func() string {
+		return strings.Join(must(c, pb.MetaClient.Status, &pb.StatusRequest{}).Problems, "\n")
+	}
+	servers[0].fail()
+	advice := fmt.Sprintf("strake device replace %d --yes", servers[0].device)
+	eventually(t, "it advises "+advice, func() bool { return strings.Contains(problems(), advice) })
+	if err := servers[0].change(1, pb.ChangeDevicesRequest_REMOVE); err != nil {
+		t.Fatal(err)
+	}
+	eventually(t, "no problem is left", func() bool { return problems() == "" })
+}

@@ -3,8 +3,10 @@ package server
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"strake/internal/layout"
+	"strake/meta/reconcile"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -72,6 +74,9 @@ func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
 	if r.SegmentsAtRisk > 0 {
 		add("%s can lose no more shard", layout.CountText(r.SegmentsAtRisk, "segment", "segments"))
 	}
+	if n := s.homeless(); n > 0 && r.SegmentsDegraded > 0 { // the planner's count is of its last look
+		add("the rebuild is stuck: for shards of %s no device is left; add servers or devices", layout.CountText(n, "segment", "segments"))
+	}
 	s.lackOfRoom(view, add)
 	s.stuckVolumes(view, add)
 	for _, m := range r.Members {
@@ -84,7 +89,7 @@ func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
 	for _, srv := range view.Servers() {
 		switch {
 		case !srv.Up || !s.alive.present(srv.ID):
-			add("chunk server %d at %s is down", srv.ID, srv.DataAddress)
+			add("chunk server %d at %s is down%s", srv.ID, srv.DataAddress, afterServer(view, &srv, r.SegmentsLost > 0))
 		case !s.alive.up(srv.ID):
 			add("chunk server %d at %s was not heard by the new leader yet", srv.ID, srv.DataAddress)
 		}
@@ -98,7 +103,7 @@ func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
 			add("device %d of server %d limps and gets no new segments: %s", d.ID, d.Server, why)
 		}
 		if d.State == state.DeviceDown || d.State == state.DeviceDead && !replaced(view, &d) {
-			add("device %d of server %d is %s", d.ID, d.Server, d.State)
+			add("device %d of server %d is %s%s", d.ID, d.Server, d.State, afterDevice(view, &d, r.SegmentsLost > 0))
 		}
 	}
 	if n := s.reports.count(); n > 0 {
@@ -108,6 +113,38 @@ func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
 		add("%s a shard", layout.CountText(r.SegmentsDegraded, "segment misses", "segments miss"))
 	}
 	return list
+}
+
+// homeless counts the segments with a shard for which the planner finds no device.
+func (s *Server) homeless() (n int) {
+	s.control.with(func(p *reconcile.Planner, _ time.Duration) {
+		met, _ := p.Progress()
+		n = met.Homeless
+	})
+	return n
+}
+
+// afterServer gives the next step for a server that is down. While segments are lost their
+// advice stands alone: a restored cell does not know all that a server holds.
+func afterServer(view *state.View, srv *state.Server, loss bool) string {
+	switch {
+	case loss:
+		return ""
+	case view.MayForget(srv) == nil:
+		return fmt.Sprintf(" and holds nothing any more\nstart it again, or forget it: strake server rm %d --yes", srv.ID)
+	}
+	return "\nstart it again, or see what becomes of its shards: strake rebuild status"
+}
+
+// afterDevice is the same for a device that is down or dead, unless its server's step covers it.
+func afterDevice(view *state.View, d *state.Device, loss bool) string {
+	switch srv, _ := view.Server(d.Server); {
+	case loss || !srv.Up:
+		return ""
+	case empty(view, d.ID):
+		return fmt.Sprintf(" and holds nothing any more\ngive it up for ever: strake device replace %d --yes", d.ID)
+	}
+	return "\nsee what becomes of its shards: strake rebuild status"
 }
 
 // stuckVolumes names volumes whose recovery can't decide.
