@@ -43,7 +43,7 @@ func explained(w io.Writer, e client.Explanation) {
 		}
 		fmt.Fprintf(w, "%s %s\n", mark, f.Text)
 		if f.Hint != "" {
-			fmt.Fprintf(w, "    try: %s\n", f.Hint)
+			hanging(w, "    try: ", f.Hint)
 		}
 	}
 }

@@ -119,7 +119,8 @@ func TestLossIsToldAndHasAWayOut(t *testing.T) {
 	for _, p := range gone {
 		c.down(c.at(layout.ServerID(p.Server)))
 	}
-	c.comesToSay("status", 2, "3 down", "in volumes v, w; bring back chunk servers")
+	c.comesToSay("status", 2, "3 down", "in volumes v, w\n  bring back chunk servers",
+		"\n  failing that:\n    1. keep what can be read: strake volume export NAME FILE --salvage\n    2. give")
 	if n := c.devices("up"); n != 3 {
 		t.Errorf("%d devices are up on three servers", n)
 	}
@@ -131,6 +132,7 @@ func TestLossIsToldAndHasAWayOut(t *testing.T) {
 		c.says("explain volume "+name, 0, way, "!all their shards")
 		c.salvaged(name, content, 0, 2<<20)
 	}
+	c.says("volume export v@s "+filepath.Join(t.TempDir(), "out"), 1, "strake explain volume v\n", "export v@s FILE --salvage")
 	c.salvaged("v@s", content, 3<<20+5, 1<<20-5)
 	c.says("volume ls", 0, "lost", "idle")
 	c.says("volume recover sound", 0, "nothing is lost")
@@ -141,7 +143,7 @@ func TestLossIsToldAndHasAWayOut(t *testing.T) {
 	c.says("volume rm v --yes", 0)
 	c.says("status", 2, "v (removed, --id 1)")
 	c.says("volume rm v --now --yes", 0)
-	c.says("status", 2, "in volume w;")
+	c.says("status", 2, "in volume w\n")
 	c.says("volume rm w --now --yes", 0)
 	for _, p := range gone {
 		c.join()

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"strake/client"
 	"strake/internal/errs"
@@ -23,7 +25,7 @@ type exportable interface {
 func openExport(ctx context.Context, cell *client.Cell, name string, o exportOptions) (_ exportable, cut *uint64, err error) {
 	if !o.salvage {
 		vol, err := cell.Open(ctx, name, client.OpenOptions{Class: o.class})
-		return entire{vol}, nil, err
+		return entire{vol, name}, nil, salvageHint(err, name)
 	}
 	s, err := cell.Salvage(ctx, name, o.class)
 	if err != nil {
@@ -33,12 +35,26 @@ func openExport(ctx context.Context, cell *client.Cell, name string, o exportOpt
 }
 
 // entire is a volume of which every byte is wanted.
-type entire struct{ *client.Volume }
+type entire struct {
+	*client.Volume
+	asked string // its name on the command line
+}
 
 // Read gives all bytes or an error.
 func (v entire) Read(ctx context.Context, p []byte, off int64) ([]client.Span, error) {
 	_, err := v.ReadAtContext(ctx, p, off)
-	return nil, err
+	return nil, salvageHint(err, v.asked)
+}
+
+// salvageHint tells what to do about shards that can't be read, unless the error does.
+func salvageHint(err error, name string) error {
+	kinds := []errs.Kind{errs.Unavailable, errs.Corrupt, errs.NotHere, errs.StaleGeneration, errs.Undecided}
+	if !slices.Contains(kinds, errs.KindOf(err)) || errs.HintOf(err) != "" {
+		return err
+	}
+	volume, _, _ := strings.Cut(name, "@")
+	return errs.As(err, errs.KindOf(err), "").(*errs.Error).
+		WithHint("see what is missing, and what brings it back: strake explain volume %s\nor keep what can be read: strake volume export %s FILE --salvage", volume, name)
 }
 
 // gaps is what a salvaged copy lacks.

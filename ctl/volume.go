@@ -179,7 +179,8 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 // lostLines tells of a volume's lost segments, if it has any.
 func lostLines(w io.Writer, lost, hint string) {
 	if lost != "" {
-		fmt.Fprintf(w, "\n! %s\n    try: %s\n", lost, hint)
+		fmt.Fprintf(w, "\n! %s\n", lost)
+		hanging(w, "    try: ", hint)
 	}
 }
 

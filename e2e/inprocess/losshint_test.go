@@ -10,7 +10,7 @@ import (
 
 // advises waits until both the cell's status and the volume's description match a pattern.
 func (s *spread) advises(pattern string) {
-	admin, want := s.Dial(), regexp.MustCompile(pattern)
+	admin, want := s.Dial(), regexp.MustCompile("(?s)"+pattern)
 	s.Eventually("the advice is "+pattern, func() error {
 		status, err := admin.Status(s.t.Context())
 		if err != nil {
@@ -32,7 +32,7 @@ func TestARestoredCellAdvisesToStartServersThatItDoesNotKnow(t *testing.T) {
 	}
 	KillAll(s.Chunkds[3:]...)
 	restore()
-	s.advises("the backup does not know.*failing that, `strake volume export")
+	s.advises("the backup does not know.*failing that:.*strake volume export")
 }
 
 func TestALogWithoutAnEndIsRecoveredBeforeItIsSalvaged(t *testing.T) {

@@ -41,19 +41,26 @@ func (s *Server) cellLoss(view *state.View) string {
 	if len(list) > 0 { // else only the reader of a removed snapshot needs them
 		text += ", in " + names(list)
 	}
-	return text + "; " + s.lossHint(view, all, wayOut("NAME", volumes...))
+	return text + "\n" + s.lossHint(view, all, wayOut("NAME", volumes...))
 }
 
 func lossText(segments int) string {
 	return layout.CountText(segments, "segment has", "segments have") + " lost more shards than parity covers"
 }
 
-// wayOut gives the steps by which volumes are given up. One whose log has no end yet is
-// recovered first, where that can be done: a salvage leaves out what it can't list.
-func wayOut(name string, volumes ...state.Volume) string {
-	out := fmt.Sprintf("`strake volume export %s FILE --salvage` keeps what can be read, then `strake volume rm %[1]s --now` gives the volume up", name)
+// wayOut gives the steps by which volumes are given up, each on a line of its own. One whose
+// log has no end yet is recovered first, where that can be done: a salvage leaves out what
+// it can't list.
+func wayOut(name string, volumes ...state.Volume) (out string) {
+	steps := []string{
+		"keep what can be read: strake volume export " + name + " FILE --salvage",
+		"give the volume up: strake volume rm " + name + " --now",
+	}
 	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return v.Unsealed > 0 || v.Undecided != "" }) {
-		return fmt.Sprintf("with its writer gone `strake volume recover %s --accept-loss-after 0` tells how to end the log, then %s", name, out)
+		steps = slices.Insert(steps, 0, "with its writer gone, see how to end its log: strake volume recover "+name+" --accept-loss-after 0")
+	}
+	for i, step := range steps {
+		out += fmt.Sprintf("\n  %d. %s", i+1, step)
 	}
 	return out
 }
@@ -65,13 +72,14 @@ func (s *Server) lossHint(view *state.View, lost []*state.Segment, out string) s
 		hopes = append(hopes, "bring back "+away)
 	}
 	if len(view.Cell().Restored) > 0 {
-		hopes = append(hopes, "the cell was restored, and the shards may have moved since its backup: "+
-			"start every chunk server, also those that the backup does not know, and wait until they have read and offered what they hold")
+		hopes = append(hopes, "the cell was restored, and the shards may have moved since its backup:",
+			"  start every chunk server, also those that the backup does not know,",
+			"  and wait until they have read and offered what they hold")
 	}
 	if len(hopes) == 0 {
-		return "the shards are damaged or gone, and no server that is away has them: " + out
+		return "the shards are damaged or gone, and no server that is away has them:" + out
 	}
-	return strings.Join(hopes, "; ") + "; failing that, " + out
+	return strings.Join(hopes, "\n") + "\nfailing that:" + out
 }
 
 // awayWith names the servers and devices that are away with shards of some segments, if any.
