@@ -42,7 +42,7 @@ func (a *app) volumeCreate() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.print(v, func(w io.Writer) { created(w, v) })
+				return a.print(v, func(w io.Writer) { created(w, v, geometryGiven) })
 			})
 		},
 	}
@@ -55,8 +55,12 @@ func (a *app) volumeCreate() *cobra.Command {
 }
 
 // created tells of a new volume and what to do next.
-func created(w io.Writer, v client.VolumeInfo) {
+func created(w io.Writer, v client.VolumeInfo, geometryGiven bool) {
 	fmt.Fprintf(w, "created %s: %s, %d+%d, class %s\n\n", v.Name, sizeText(uint64(v.Size)), v.K, v.M, v.Class)
+	if !geometryGiven && v.K+v.M < 4+2 {
+		fmt.Fprintf(w, "! %d+%d, since the usual 4+2 needs 6 chunk servers and the cell has fewer, dead ones aside: strake server ls\n"+
+			"  a volume keeps its geometry; for 4+2 add servers and create it anew\n\n", v.K, v.M)
+	}
 	pairs(w, [][2]string{
 		{"put data in:", "tar c DIR | strake volume import " + v.Name + " -"},
 		{"look at it:", "strake volume show " + v.Name},

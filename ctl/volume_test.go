@@ -25,3 +25,16 @@ func TestWhatWasNeverCountedIsNotToldAsNothing(t *testing.T) {
 		t.Errorf("with a root:\n%s", out)
 	}
 }
+
+func TestANarrowGeometryThatNobodyAskedForIsExplained(t *testing.T) {
+	for _, one := range []struct {
+		k           int
+		given, want bool
+	}{{2, false, true}, {2, true, false}, {4, false, false}} {
+		var out bytes.Buffer
+		created(&out, client.VolumeInfo{Name: "v", K: one.k, M: 2}, one.given)
+		if strings.Contains(out.String(), "4+2 needs 6 chunk servers") != one.want {
+			t.Errorf("%+v:\n%s", one, &out)
+		}
+	}
+}
