@@ -104,6 +104,9 @@ func told(e state.Event, volume func(layout.VolumeID) string) string {
 		case layout.Class: // its String knows the built-in names alone; the event has the name
 			parts = append(parts, fmt.Sprintf("%s %d", name, value))
 			return
+		case layout.CellID: // as status has it
+			parts = append(parts, fmt.Sprintf("%s %016x", name, uint64(value)))
+			return
 		case layout.VolumeID:
 			if n := volume(value); n != "" {
 				parts = append(parts, fmt.Sprintf("%s %d (%s)", name, value, n))

@@ -20,6 +20,7 @@ func TestEventsAreToldForPeople(t *testing.T) {
 		want  string
 	}{
 		{state.LeaseTaken{Volume: 3, Epoch: 2, Session: 9}, "volume 3 (team/data), epoch 2, session 9"},
+		{state.CellFormed{Cell: 0xabc}, "cell 0000000000000abc"},
 		{state.VolumePurged{Volume: 4}, "volume 4"},
 		{state.ClassChanged{Class: 16, Name: "nightly"}, "class 16, name nightly"},
 		{state.ClassRemoved{Class: 16, Name: "nightly"}, "class 16, name nightly"},
