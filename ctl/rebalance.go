@@ -38,7 +38,10 @@ func (a *app) rebalanceVerb(verb, short string, change client.RebalanceChange) *
 
 func rebalanceText(w io.Writer, r *client.RebalanceInfo) {
 	running, eta := "no", "nothing to do"
-	if r.Running {
+	switch {
+	case r.Running && r.Tasks == 0:
+		running = "yes, with no move under way"
+	case r.Running:
 		running = fmt.Sprintf("%s, %s/s", layout.CountText(r.Tasks, "move", "moves"), sizeText(r.BytesPerSecond))
 	}
 	switch {
@@ -51,7 +54,7 @@ func rebalanceText(w io.Writer, r *client.RebalanceInfo) {
 	}
 	pairs(w, [][2]string{
 		{"running", running},
-		{"spread", fmt.Sprintf("%.1f %% between the fullest device and the emptiest; done at %.0f %%", float64(r.SpreadPermille)/10, float64(r.GoalPermille)/10)},
+		{"spread", fmt.Sprintf("%.1f %% between the fullest device and the emptiest; up to %.0f %% is even enough", float64(r.SpreadPermille)/10, float64(r.GoalPermille)/10)},
 		{"left", sizeText(r.LeftBytes)},
 		{"moved", fmt.Sprintf("%s, %s", layout.CountText(r.MovedShards, "shard", "shards"), sizeText(r.MovedBytes))},
 		{"eta", eta},
