@@ -45,32 +45,57 @@ of what it was, too.`,
 	return c
 }
 
-// awaitFlat waits until a flatten has ended.
-func (a *app) awaitFlat(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (client.VolumeInfo, error) {
-	p := a.newProgress("flatten "+v.Name, int64(v.Inherited))
-	defer p.end()
-	for left := v.Inherited; v.Flattening; {
-		select {
-		case <-ctx.Done():
-			return v, errs.Wrap(ctx.Err(), "wait until %s is flat, which goes on in the background", v.Name)
-		case <-time.After(flattenLook):
-		}
-		now, err := cell.Volume(ctx, v.Name)
-		if err != nil {
+// awaitFlat waits until a flatten has ended. What a clone shares is counted by its map
+// roots, so there is no progress to show before the first.
+func (a *app) awaitFlat(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (_ client.VolumeInfo, err error) {
+	if v.Flattening && v.Inherited == 0 && !a.json() {
+		fmt.Fprintf(a.err, "flatten %s: %s\n", v.Name, toCopyText(v))
+	}
+	for v.Flattening && v.Inherited == 0 {
+		if v, err = lookAgain(ctx, cell, v); err != nil {
 			return v, err
 		}
-		p.add(int64(left) - int64(min(left, now.Inherited)))
-		v, left = now, min(left, now.Inherited)
+	}
+	if !v.Flattening {
+		return v, nil
+	}
+	p := a.newProgress("flatten "+v.Name, int64(v.Inherited))
+	defer p.end()
+	for left := v.Inherited; v.Flattening; left = min(left, v.Inherited) {
+		if v, err = lookAgain(ctx, cell, v); err != nil {
+			return v, err
+		}
+		p.add(int64(left - min(left, v.Inherited)))
 	}
 	return v, nil
 }
 
+// lookAgain gives a volume that is being flattened as it is a little later.
+func lookAgain(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (client.VolumeInfo, error) {
+	select {
+	case <-ctx.Done():
+		return v, errs.Wrap(ctx.Err(), "wait until %s is flat, which goes on in the background", v.Name)
+	case <-time.After(flattenLook):
+		return cell.Volume(ctx, v.Name)
+	}
+}
+
+// toCopyText tells what a flatten has left to do.
+func toCopyText(v client.VolumeInfo) string {
+	if v.Inherited == 0 {
+		return "what there is to copy is not counted yet"
+	}
+	return sizeText(v.Inherited) + " to copy"
+}
+
 func flattenText(w io.Writer, v client.VolumeInfo, stopped bool) {
 	switch {
+	case stopped && v.Origin != "" && v.MapRoot == 0:
+		fmt.Fprintf(w, "%s is a clone of %s as before\n", v.Name, v.Origin)
 	case stopped && v.Origin != "":
 		fmt.Fprintf(w, "%s is a clone of %s as before, and shares %s with it\n", v.Name, v.Origin, sizeText(v.Inherited))
 	case v.Flattening:
-		fmt.Fprintf(w, "%s is being flattened: %s to copy\n\nhow far it is:  strake volume show %s\n", v.Name, sizeText(v.Inherited), v.Name)
+		fmt.Fprintf(w, "%s is being flattened: %s\n\nhow far it is:  strake volume show %s\n", v.Name, toCopyText(v), v.Name)
 	case v.Origin != "":
 		fmt.Fprintf(w, "%s shares nothing with %s any more; snapshots of it that are older still do\n", v.Name, v.Origin)
 	default:

@@ -15,6 +15,8 @@ func TestWhatWasNeverCountedIsNotToldAsNothing(t *testing.T) {
 	var uncounted, counted bytes.Buffer
 	volumeTable(&uncounted, []client.VolumeInfo{v}, false)
 	volumePairs(&uncounted, v)
+	flattenText(&uncounted, v, true)
+	flattenText(&uncounted, client.VolumeInfo{Name: "w", Origin: "v@one", Flattening: true}, false)
 	if out := uncounted.String(); strings.Contains(out, "0 B") || !strings.Contains(out, "v@one") {
 		t.Errorf("without a root:\n%s", out)
 	}
