@@ -96,7 +96,7 @@ func serverTable(w io.Writer, list []client.ServerInfo) {
 			rows = append(rows, row)
 		}
 	}
-	table(w, []string{"ID", "ADDRESS", "DOMAIN", "STATE", "DEVICE", "STATE", "USED", "RESERVED", "TOTAL", "CAPACITY", "PATH"}, rows)
+	table(w, []string{"ID", "ADDRESS", "DOMAIN", "STATE", "DEVICE", "DEVICE STATE", "USED", "RESERVED", "TOTAL", "CAPACITY", "PATH"}, rows)
 	for _, s := range list {
 		if s.Drained {
 			fmt.Fprintf(w, "\nserver %d is drained and safe to remove; once it is stopped:  strake server rm %d --yes\n", s.ID, s.ID)

@@ -1,6 +1,11 @@
 package ctl
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"strake/client"
+)
 
 // TestStatusLeadsFromALostServerToAHealthyCell: each of six servers has a shard.
 func TestStatusLeadsFromALostServerToAHealthyCell(t *testing.T) {
@@ -12,4 +17,12 @@ func TestStatusLeadsFromALostServerToAHealthyCell(t *testing.T) {
 	c.comesToSay("status", 1, "is down and holds nothing any more\n  start it again, or forget it: strake server rm 3 --yes", "!stuck")
 	c.says("server rm 3 --yes", 0)
 	c.comesToSay("status", 0)
+}
+
+func TestTheStatesOfServerAndDeviceHaveHeadingsOfTheirOwn(t *testing.T) {
+	var out strings.Builder
+	serverTable(&out, []client.ServerInfo{{ID: 1}})
+	if !strings.Contains(out.String(), "STATE  DEVICE  DEVICE STATE") {
+		t.Error(out.String())
+	}
 }
