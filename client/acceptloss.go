@@ -166,7 +166,6 @@ func (c *Cell) below(ctx context.Context, covers layout.Seq, r *pb.OpenVolumeRep
 // acquireAfterJob takes a lease once no chunk server's job has it.
 func (c *Cell) acquireAfterJob(ctx context.Context, n layout.VolumeName) (lease, *pb.AcquireLeaseReply, error) {
 	request, until := &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume}, time.Now().Add(jobPatience)
-	defer c.waits.begin("recover volume "+n.String(), "a chunk server is trying the same")()
 	for {
 		l, granted, err := c.acquire(ctx, request)
 		if errs.KindOf(err) != errs.LeaseHeld || time.Now().After(until) || !c.awaitJob(ctx, n, until) {
@@ -177,6 +176,7 @@ func (c *Cell) acquireAfterJob(ctx context.Context, n layout.VolumeName) (lease,
 
 // awaitJob tells whether a volume came to have no holder, having had none but jobs.
 func (c *Cell) awaitJob(ctx context.Context, n layout.VolumeName, until time.Time) bool {
+	defer c.waits.begin("recover volume "+n.String(), "a chunk server is trying the same")()
 	for ; time.Now().Before(until); pause(ctx, jobLook) {
 		if v, err := c.Volume(ctx, n.String()); err != nil || !layout.IsJob(v.Holder) {
 			return err == nil && v.Holder == ""
