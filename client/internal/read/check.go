@@ -126,7 +126,7 @@ func (r *Request) identify(h *stripe.Header, p *run) error {
 	wrong := h.Cell != r.cell && r.cell != 0 || h.Volume != p.volume && p.volume != 0 || h.Segment != r.Segment ||
 		h.Shard != r.Shard || h.Geometry != r.Geometry || h.Shape != p.shape || h.Epoch == 0
 	if wrong {
-		return errs.New(errs.Corrupt, "check reply", "the header at %d is of cell %d, volume %d, segment %d, shard %d, %v, epoch %d",
+		return errs.New(errs.Corrupt, "check reply", "the header at %d is of cell %016x, volume %d, segment %d, shard %d, %v, epoch %d",
 			h.Offset, h.Cell, h.Volume, h.Segment, h.Shard, h.Geometry, h.Epoch)
 	}
 	return nil
