@@ -46,10 +46,11 @@ func (v entire) Read(ctx context.Context, p []byte, off int64) ([]client.Span, e
 	return nil, salvageHint(err, v.asked)
 }
 
-// salvageHint tells what to do about shards that can't be read, unless the error does.
+// salvageHint tells what to do about shards that can't be read. What is unavailable and
+// has advice of its own, as the metadata service has, keeps that.
 func salvageHint(err error, name string) error {
 	kinds := []errs.Kind{errs.Unavailable, errs.Corrupt, errs.NotHere, errs.StaleGeneration, errs.Undecided}
-	if !slices.Contains(kinds, errs.KindOf(err)) || errs.HintOf(err) != "" {
+	if kind := errs.KindOf(err); !slices.Contains(kinds, kind) || kind == errs.Unavailable && errs.HintOf(err) != "" {
 		return err
 	}
 	volume, _, _ := strings.Cut(name, "@")
