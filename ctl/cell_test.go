@@ -155,10 +155,7 @@ func TestRefusalsOfClassesAndReservations(t *testing.T) {
 // TestCellThatIsNotThereIsNamedWithin5Seconds: one address refuses, another takes the
 // connection and never answers.
 func TestCellThatIsNotThereIsNamedWithin5Seconds(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	refusing := l.Addr().String()
-	l.Close()
+	refusing := freeAddress(t)
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // the kernel takes the connections
 	must(t, err)
 	defer silent.Close()

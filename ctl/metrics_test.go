@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -18,6 +17,7 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
+	"strake/internal/porttest"
 	"strake/meta"
 	"strake/meta/server"
 )
@@ -25,10 +25,9 @@ import (
 // freeAddress is a loopback address that nobody listens on.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	address, err := porttest.Reserve(t)
 	must(t, err)
-	defer l.Close()
-	return l.Addr().String()
+	return address
 }
 
 // scrape asks an endpoint as Prometheus does that takes native histograms.

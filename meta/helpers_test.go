@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/dial"
+	"strake/internal/porttest"
 	"strake/internal/tls"
 	"strake/internal/vfs"
 	"strake/meta/replica"
@@ -32,17 +33,16 @@ var (
 	}
 )
 
-// addresses gives n free loopback addresses, sorted.
+// addresses gives n loopback addresses of the test's own, sorted.
 func addresses(t *testing.T, n int) []string {
 	t.Helper()
 	var list []string
 	for range n {
-		l, err := tls.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+		address, err := porttest.Reserve(t)
 		if err != nil {
 			t.Fatal(err)
 		}
-		defer l.Close()
-		list = append(list, l.Addr().String())
+		list = append(list, address)
 	}
 	slices.Sort(list)
 	return list

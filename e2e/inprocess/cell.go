@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
+	"strake/internal/porttest"
 	"strake/internal/vfs"
 	"strake/meta/replica"
 	"strake/meta/server"
@@ -129,12 +130,11 @@ func (c *Cell) start() error {
 	return group.Wait()
 }
 
-// startMetas starts the metadata servers. One alone takes any port; several must
-// know each other's before they start.
+// startMetas starts the metadata servers, which must know each other's addresses before.
 func (c *Cell) startMetas() (err error) {
-	addresses := []string{"127.0.0.1:0"}
-	if c.o.Metas > 1 {
-		if addresses, err = freeAddresses(c.o.Metas); err != nil {
+	addresses := make([]string, c.o.Metas)
+	for i := range addresses {
+		if addresses[i], err = porttest.Reserve(c.t); err != nil {
 			return err
 		}
 	}
@@ -149,10 +149,6 @@ func (c *Cell) startMetas() (err error) {
 		if err := m.start(); err != nil {
 			return err
 		}
-	}
-	if c.o.Metas == 1 {
-		c.Metas[0].settle()
-		addresses = c.Metas[0].peers
 	}
 	c.Address = strings.Join(addresses, ",")
 	return nil

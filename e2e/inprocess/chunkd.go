@@ -9,17 +9,13 @@ import (
 	"time"
 
 	"strake/chunkd"
-	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/porttest"
 	"strake/internal/vfs"
 )
 
-const (
-	// drain bounds a server's clean stop.
-	drain = time.Second
-	// portTries bounds the attempts to find ports that nobody takes first.
-	portTries = 10
-)
+// drain bounds a server's clean stop.
+const drain = time.Second
 
 // Chunkd is one chunk server with one device, as a rule. Its addresses and disk stay
 // over restarts.
@@ -37,10 +33,14 @@ type Chunkd struct {
 
 func newChunkd(c *Cell, i int) (s *Chunkd, err error) {
 	s = &Chunkd{Disk: vfs.NewMem(vfs.MemOptions{Capacity: c.o.DiskBytes}), cell: c, number: i, rng: rand.New(rand.NewPCG(c.o.Seed, uint64(i)))}
-	if s.data, err = newGate(); err == nil {
-		s.control, err = newGate()
+	return s, s.newGates()
+}
+
+func (s *Chunkd) newGates() (err error) {
+	if s.data, err = newGate(s.cell.t); err == nil {
+		s.control, err = newGate(s.cell.t)
 	}
-	return s, err
+	return err
 }
 
 // AddChunkd starts one more chunk server.
@@ -60,9 +60,8 @@ func (c *Cell) AddChunkd() *Chunkd {
 // ID is what the metadata service calls the server.
 func (s *Chunkd) ID() layout.ServerID { return s.server.ID() }
 
-func (s *Chunkd) start() error {
-	cfg := chunkd.Config{Cell: s.cell.Address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
-		Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
+func (s *Chunkd) start() (err error) {
+	cfg := chunkd.Config{Cell: s.cell.Address, Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
 		Recoverer: s.cell.janitor, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	if s.Disks != nil {
@@ -70,32 +69,24 @@ func (s *Chunkd) start() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	if s.cell.o.Direct {
-		server, err := chunkd.Start(ctx, cfg)
-		s.server = server
-		return err
-	}
-	// Until the server has started nobody knows where it listens, nor of it.
-	if err := errors.Join(s.data.open(), s.control.open()); err != nil {
-		return err
-	}
-	cfg.Advertise, cfg.AdvertiseControl = s.data.address, s.control.address
-	for try := 1; ; try++ {
-		listen, err := freeAddresses(2)
-		if err != nil {
+	if !s.cell.o.Direct {
+		// Until the server has started nobody knows where it listens, nor of it.
+		if err := errors.Join(s.data.open(), s.control.open()); err != nil {
 			return err
 		}
-		cfg.Listen, cfg.Control = listen[0], listen[1]
-		s.server, err = chunkd.Start(ctx, cfg)
-		switch {
-		case err == nil:
-			s.data.lead(cfg.Listen)
-			s.control.lead(cfg.Control)
-			return nil
-		case !errors.Is(err, errs.Busy) || try == portTries:
-			return err
-		}
+		cfg.Advertise, cfg.AdvertiseControl = s.data.address, s.control.address
 	}
+	if cfg.Listen, err = porttest.Reserve(s.cell.t); err != nil {
+		return err
+	}
+	if cfg.Control, err = porttest.Reserve(s.cell.t); err != nil {
+		return err
+	}
+	if s.server, err = chunkd.Start(ctx, cfg); err == nil && !s.cell.o.Direct {
+		s.data.lead(cfg.Listen)
+		s.control.lead(cfg.Control)
+	}
+	return err
 }
 
 func (s *Chunkd) open(string) (vfs.FS, error) {
@@ -172,11 +163,7 @@ func (s *Chunkd) Restart() {
 // Move gives the server other addresses, for its next start.
 func (s *Chunkd) Move() {
 	s.cell.t.Helper()
-	var err error
-	if s.data, err = newGate(); err == nil {
-		s.control, err = newGate()
-	}
-	if err != nil {
+	if err := s.newGates(); err != nil {
 		s.cell.t.Fatalf("move a chunk server: %v", err)
 	}
 }

@@ -3,6 +3,8 @@ package inprocess
 import (
 	"net"
 	"sync"
+
+	"strake/internal/porttest"
 )
 
 // gateBuffer is how much a gate moves at once, in bytes.
@@ -24,8 +26,12 @@ type gate struct {
 }
 
 // newGate makes an open gate.
-func newGate() (*gate, error) {
-	g := &gate{address: "127.0.0.1:0", conns: map[net.Conn]struct{}{}}
+func newGate(t T) (*gate, error) {
+	address, err := porttest.Reserve(t)
+	if err != nil {
+		return nil, err
+	}
+	g := &gate{address: address, conns: map[net.Conn]struct{}{}}
 	return g, g.open()
 }
 
@@ -40,7 +46,7 @@ func (g *gate) open() error {
 	if err != nil {
 		return err
 	}
-	g.listener, g.address, g.known = l, l.Addr().String(), make(chan struct{})
+	g.listener, g.known = l, make(chan struct{})
 	known := g.known
 	g.done.Go(func() { g.accept(l, known) })
 	return nil

@@ -2,10 +2,10 @@ package inprocess
 
 import (
 	"context"
-	"net"
 	"sync"
 
 	"strake/client"
+	"strake/internal/porttest"
 	"strake/internal/vfs"
 	"strake/meta"
 )
@@ -25,15 +25,14 @@ type Meta struct {
 // stays as it is.
 func (c *Cell) AddMeta(by *client.Cell) *Meta {
 	c.t.Helper()
-	m := &Meta{cell: c, disk: vfs.NewMem(vfs.MemOptions{})}
-	c.Eventually("another metadata server starts", func() error {
-		free, err := freeAddresses(1)
-		if err != nil {
-			return err
-		}
-		m.address, m.peers = free[0], c.Metas[0].peers
-		return m.start()
-	})
+	m := &Meta{cell: c, peers: c.Metas[0].peers, disk: vfs.NewMem(vfs.MemOptions{})}
+	var err error
+	if m.address, err = porttest.Reserve(c.t); err == nil {
+		err = m.start()
+	}
+	if err != nil {
+		c.t.Fatalf("start another metadata server: %v", err)
+	}
 	c.Metas = append(c.Metas, m)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
@@ -77,25 +76,4 @@ func (m *Meta) start() error {
 	m.server = s
 	m.mu.Unlock()
 	return nil
-}
-
-// settle keeps the port that the server was given.
-func (m *Meta) settle() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.address = m.server.Addr().String()
-	m.peers = []string{m.address}
-}
-
-// freeAddresses gives loopback addresses that nobody listens on.
-func freeAddresses(n int) (list []string, err error) {
-	for range n {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			return nil, err
-		}
-		defer l.Close()
-		list = append(list, l.Addr().String())
-	}
-	return list, nil
 }

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"strake/internal/errs"
+	"strake/internal/porttest"
 	"strake/internal/tls"
 	"strake/internal/vfs"
 )
@@ -92,12 +93,10 @@ type member struct {
 // newMember gives a member with a directory and an address, not yet open.
 func newMember(t *testing.T) *member {
 	t.Helper()
-	l, err := tls.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+	addr, err := porttest.Reserve(t)
 	if err != nil {
 		t.Fatal(err)
 	}
-	addr := l.Addr().String()
-	l.Close()
 	return &member{t: t, fs: vfs.NewMem(vfs.MemOptions{}), addr: addr, timing: quick}
 }
 
