@@ -135,7 +135,7 @@ func (m *Meta) DoWithin(ctx context.Context, attempt time.Duration, call func(co
 		case kind != errs.NotLeader && kind != errs.Unavailable:
 			return err
 		}
-		if ctx.Err() == nil || !tried.has(addr) { // else this try was cut short, and an earlier one says more
+		if !over(ctx) || !tried.has(addr) { // else this try was cut short, and an earlier one says more
 			tried.note(addr, err)
 		}
 		m.failed(begun, tried)
@@ -159,6 +159,13 @@ func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call
 	attemptCtx, cancel := context.WithTimeout(ctx, attempt)
 	defer cancel()
 	return pb.FromStatus(call(attemptCtx, pb.NewMetaClient(conn)))
+}
+
+// over tells whether ctx has ended or is due to. gRPC looks at the clock, and ends a call
+// before the context's own timer has run.
+func over(ctx context.Context) bool {
+	deadline, ok := ctx.Deadline()
+	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
 }
 
 // first is where a call begins: where the last one succeeded.

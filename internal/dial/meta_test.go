@@ -96,3 +96,31 @@ func TestACellWithoutAMajorityIsToldFromAWrongAddress(t *testing.T) {
 		}
 	}
 }
+
+// overdue is a context whose deadline has passed, and whose timer has not run yet.
+type overdue struct{ context.Context }
+
+func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
+
+// gRPC looks at the clock, and may end a try before its context does.
+func TestATryThatTheDeadlineCutsShortHidesNoEarlierAnswer(t *testing.T) {
+	m, err := NewMeta("127.0.0.1:1", tls.Policy{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer m.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	answers := []error{errs.New(errs.Unavailable, "", "no quorum"), context.DeadlineExceeded}
+	err = m.Do(overdue{ctx}, func(context.Context, pb.MetaClient) (err error) {
+		if len(answers) == 0 {
+			cancel()
+			return errs.New(errs.Unavailable, "", "given up")
+		}
+		err, answers = answers[0], answers[1:]
+		return err
+	})
+	if errs.KindOf(err) != errs.Unavailable || !strings.Contains(err.Error(), "no quorum") {
+		t.Errorf("got %v, want unavailable for want of a quorum", err)
+	}
+}
