@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"strake/proto/pb"
 )
 
 // TestAVictimThatCannotBeReadDoesNotEndTheCleaning lets every copy of a block of one
@@ -15,18 +17,9 @@ func TestAVictimThatCannotBeReadDoesNotEndTheCleaning(t *testing.T) {
 	c := Start(t, Options{Chunkds: 3, Client: unattended})
 	cell, v := volume(t, c, 4*part, 2, 1)
 	model := pattern(1, 4*part)
-	known := map[string]bool{}
-	var fresh []string // the shards of the second segment
 	for i := range int64(4) {
 		write(t, v, model[i*part:][:part], i*part)
 		closed(t, v)
-		names := shards(t, c)
-		if i == 1 {
-			fresh = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return known[name] })
-		}
-		for _, name := range names {
-			known[name] = true
-		}
 		v = open(t, cell, "v", writing)
 	}
 	for i := range int64(4 * part / block / 2) { // every second block
@@ -34,13 +27,11 @@ func TestAVictimThatCannotBeReadDoesNotEndTheCleaning(t *testing.T) {
 		v.WriteAsync(model[2*i*block:][:block], 2*i*block)
 	}
 	closed(t, v)
-	for _, s := range c.Chunkds { // the second row, the odd block of every unit, and a shard's parity
-		for _, name := range fresh {
-			if info, err := s.Disk.Stat("shards/" + name); err == nil && info.Size() > 0 { // spares are empty, and may not be gone yet
-				if err := s.Disk.FlipBit("shards/"+name, block+100, 3); err != nil {
-					t.Fatal(err)
-				}
-			}
+	second := slices.DeleteFunc(finalized(t, c, "v"), (*pb.Segment).GetMap)[1]
+	for shard := range second.Placements { // the second row, the odd block of every unit, and a shard's parity
+		s, path := placed(c, second, shard)
+		if err := s.Disk.FlipBit(path, block+100, 3); err != nil {
+			t.Fatal(err)
 		}
 	}
 	before := storedOf(t, cell)
@@ -68,15 +59,6 @@ func TestAVictimThatCannotBeReadDoesNotEndTheCleaning(t *testing.T) {
 	if log := c.log.String(); !strings.Contains(log, "segment not cleaned") {
 		t.Error("nobody says so")
 	}
-}
-
-// shards lists the names of all shards' files.
-func shards(t *testing.T, c *Cell) (list []string) {
-	t.Helper()
-	for _, s := range c.Chunkds {
-		list = append(list, shardsOn(t, s)...)
-	}
-	return list
 }
 
 // shardsOn lists the names of a chunk server's shards' files.
