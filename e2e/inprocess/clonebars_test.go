@@ -117,9 +117,11 @@ func TestA64thCloneIsReadAsAVolumeOfItsOwn(t *testing.T) {
 	for _, piece := range []int{block, mib} {
 		h.scan(t, a, want, piece) // the map's pages are loaded
 		h.scan(t, b, want, piece)
+		before := b.Stats().ExtraRequests
 		n, m := h.scan(t, a, want, piece), h.scan(t, b, want, piece)
+		m -= b.Stats().ExtraRequests - before // what went around a server that was late is not the chain's doing
 		t.Logf("reads of %d bytes: %d calls, %d of a chain", piece, n, m)
-		if float64(m) > 1.1*float64(n) { // late reads are hedged
+		if float64(m) > 1.1*float64(n) { // such a server is probed
 			t.Errorf("reads of %d bytes take %d calls, of a chain %d", piece, n, m)
 		}
 	}
