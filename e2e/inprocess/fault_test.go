@@ -401,10 +401,12 @@ func TestRottenBytesAreReadAroundAndReported(t *testing.T) {
 	want := pattern(1, 8*mib)
 	write(t, v, want, 0)
 	closed(t, v)
+	finalized(t, c, "v") // the spares' files are gone
 	cell := c.Dial()
 	v = open(t, cell, "v", client.OpenOptions{})
 	flipped := 0
 	for i, s := range c.Chunkds {
+		s.control.pause() // the status tells of a bad shard only until it is repaired
 		flipped += rot(t, s.Disk, int64(i)*64*block+100)
 	}
 	holds(t, v, want, 0)
