@@ -83,8 +83,13 @@ func (s *sighting) Write(p []byte) (int, error) {
 // A member that lost its disk, and is started without peers, forms a cell of its own. The
 // first entries of both logs are alike by index and term, which is all that raft compares.
 func TestRaftSpeaksToNoServerOfAnotherCell(t *testing.T) {
+	t.Run("formed", func(t *testing.T) { meetsAnotherCell(t, true, "belongs to cell") })
+	t.Run("forming", func(t *testing.T) { meetsAnotherCell(t, false, "a cell of its own") })
+}
+
+func meetsAnotherCell(t *testing.T, formed bool, logged string) {
 	addrs := addresses(t, 3)
-	refusal := &sighting{text: "belongs to cell"}
+	refusal := &sighting{text: logged}
 	var nodes []*node
 	for _, a := range addrs {
 		n := newNode(t, a, addrs...)
@@ -100,8 +105,10 @@ func TestRaftSpeaksToNoServerOfAnotherCell(t *testing.T) {
 	}
 	foreign := nodes[0]
 	foreign.cfg.FS, foreign.cfg.Peers = vfs.NewMem(vfs.MemOptions{}), nil
-	must(api(t, foreign.start()), pb.MetaClient.Status, &pb.StatusRequest{})
-	foreign.Close()
+	if formed {
+		must(api(t, foreign.start()), pb.MetaClient.Status, &pb.StatusRequest{})
+		foreign.Close()
+	}
 	foreign.cfg.Raft = replica.Timing{Heartbeat: 10 * patience} // it stays as it starts: nothing is applied
 	foreign.start()
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 
 	"strake/internal/dial"
 	"strake/internal/errs"
@@ -33,6 +34,9 @@ func (s *Server) checkPeer(ctx context.Context, addr string) error {
 	p, err := peekAt(ctx, pool, addr)
 	if own := s.cell(); own != 0 && p.GetCell() != 0 && p.GetCell() != own {
 		return errs.New(errs.WrongCell, "", "the server at %s belongs to cell %x, this is cell %x", addr, p.GetCell(), own)
+	}
+	if !p.GetFormed() && slices.Equal(p.GetPeers(), []string{addr}) { // it has forgotten its votes, and takes itself for a majority
+		return errs.New(errs.WrongCell, "", "the server at %s is empty and has no peers: it forms a cell of its own", addr)
 	}
 	return err
 }
