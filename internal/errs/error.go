@@ -28,21 +28,21 @@ func (e *Error) WithHint(format string, args ...any) *Error {
 	return e
 }
 
-// Wrap adds an operation to err and keeps its kind. Wrap once per boundary.
-// It returns nil for a nil err.
+// Wrap adds an operation to err and keeps its kind and hint, so that errors.As
+// finds both on the outermost error. Wrap once per boundary. It returns nil for a nil err.
 func Wrap(err error, op string, args ...any) error {
 	if err == nil {
 		return nil
 	}
-	return &Error{Op: fmt.Sprintf(op, args...), Kind: KindOf(err), Cause: err}
+	return &Error{Op: fmt.Sprintf(op, args...), Kind: KindOf(err), Hint: HintOf(err), Cause: err}
 }
 
-// As gives err a kind, whatever it was before.
+// As gives err a kind, whatever it was before, and keeps its hint.
 func As(err error, kind Kind, op string, args ...any) error {
 	if err == nil {
 		return nil
 	}
-	return &Error{Op: fmt.Sprintf(op, args...), Kind: kind, Cause: err}
+	return &Error{Op: fmt.Sprintf(op, args...), Kind: kind, Hint: HintOf(err), Cause: err}
 }
 
 // Error gives `op: message: cause`. An operation that the cause begins with again,
