@@ -31,6 +31,7 @@ type device struct {
 
 	measuring errand.Errand
 	usage     atomic.Pointer[store.Usage] // the latest that the disk told
+	condition condition
 }
 
 func (d *device) formatted() bool { return d.super.UUID != layout.UUID{} }

@@ -66,6 +66,7 @@ func (p *prober) run(ctx context.Context) {
 		}
 		p.begins(time.Now())
 		p.device.store.CheckDirectory()
+		p.device.condition.tryCreate(p.device.dir)
 		if trial == nil {
 			var err error
 			if trial, err = p.device.store.NewTrial(probeFile, func() bool { return false }); err != nil {

@@ -120,7 +120,8 @@ func (s *Server) report() []*pb.Device {
 			state = "down"
 		}
 		list = append(list, &pb.Device{Id: uint64(super.Device), Uuid: super.UUID[:], TotalBytes: usage.Total, UsedBytes: usage.Stored,
-			ReservedBytes: usage.Reserved - min(usage.Reserved, usage.Stored), OtherBytes: usage.Other, Incarnation: uint64(super.Incarnation), Path: d.dir, State: state})
+			ReservedBytes: usage.Reserved - min(usage.Reserved, usage.Stored), OtherBytes: usage.Other, Incarnation: uint64(super.Incarnation), Path: d.dir, State: state,
+			FileSystem: d.condition.fileSystem.Load(), Fault: d.fault(state)})
 	}
 	return list
 }
@@ -130,6 +131,7 @@ func (s *Server) report() []*pb.Device {
 func (s *Server) usage(d *device) *store.Usage {
 	measure := func() {
 		u := d.store.Usage()
+		d.condition.measure(d.dir)
 		d.usage.Store(&u)
 	}
 	if d.usage.Load() == nil {

@@ -120,9 +120,9 @@ func updatesIn(devices []*pb.Device) ([]saying, error) {
 		if err != nil {
 			return nil, err
 		}
-		list = append(list, saying{state.DeviceUpdate{
+		list = append(list, saying{DeviceUpdate: state.DeviceUpdate{
 			Device: layout.DeviceID(d.GetId()), Total: d.GetTotalBytes(), Used: d.GetUsedBytes(), Reserved: d.GetReservedBytes(), State: st,
-		}, d.GetOtherBytes()})
+		}, other: d.GetOtherBytes(), fileSystem: d.GetFileSystem(), fault: bounded(d.GetFault())})
 	}
 	return list, nil
 }

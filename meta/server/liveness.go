@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 // forever is the silence of a server that was never heard.
@@ -29,6 +30,9 @@ type liveness struct {
 type saying struct {
 	state.DeviceUpdate
 	other uint64 // bytes on the disk beside what is stored and promised
+
+	fileSystem *pb.FileSystem // nil: unknown
+	fault      string         // why it is down, or cannot create shards
 }
 
 // refusal is why a device's older life was turned away.

@@ -63,6 +63,7 @@ type Server struct {
 	cleaned  atomic.Uint64 // bytes that janitors relocated since this server leads or led
 	made     *made
 	creating creating
+	visitors visitors
 	kick     chan struct{} // a place for one: something happened that a controller may act on
 	changing chan struct{} // a place for one: a change of devices is judged and carried out
 	begun    atomic.Bool   // the soft state of a term in which this server leads is there
@@ -106,10 +107,12 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	}
 	if !strings.HasSuffix(info.FullMethod, "/Peek") && !strings.HasPrefix(info.FullMethod, "/grpc.health.") {
 		if err := s.admit(ctx); err != nil {
+			s.visitors.answered(ctx, req, err)
 			return nil, pb.ToStatus(err)
 		}
 	}
 	reply, err := handle(ctx, req)
+	s.visitors.answered(ctx, req, err)
 	if err != nil {
 		return nil, pb.ToStatus(err)
 	}

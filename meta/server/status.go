@@ -31,7 +31,14 @@ func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRep
 		r.Members = append(r.Members, &pb.Member{Address: m.Address, Leader: m.Leader, Voter: m.Voter, Reachable: m.Reachable, Lag: m.Lag})
 	}
 	s.countServers(view, r)
-	r.Problems = s.problems(view, r)
+	c := &conditions{}
+	for _, text := range s.problems(view, r) {
+		c.problem("other", "%s", text)
+	}
+	for _, check := range s.checks() {
+		check(view, c)
+	}
+	r.Problems, r.Warnings = sentences(c.problems), sentences(c.warnings)
 	return r, nil
 }
 

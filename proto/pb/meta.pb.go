@@ -74,7 +74,7 @@ func (x SessionEvent_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SessionEvent_Kind.Descriptor instead.
 func (SessionEvent_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27, 0}
+	return file_meta_proto_rawDescGZIP(), []int{29, 0}
 }
 
 type RebalanceRequest_Change int32
@@ -123,7 +123,7 @@ func (x RebalanceRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RebalanceRequest_Change.Descriptor instead.
 func (RebalanceRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{113, 0}
+	return file_meta_proto_rawDescGZIP(), []int{115, 0}
 }
 
 type ChangeDevicesRequest_Change int32
@@ -175,7 +175,7 @@ func (x ChangeDevicesRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeDevicesRequest_Change.Descriptor instead.
 func (ChangeDevicesRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{116, 0}
+	return file_meta_proto_rawDescGZIP(), []int{118, 0}
 }
 
 type PeekRequest struct {
@@ -236,7 +236,8 @@ type PeekReply struct {
 	Life           uint64                 `protobuf:"varint,10,opt,name=life,proto3" json:"life,omitempty"`
 	KnownDirectory uint64                 `protobuf:"varint,11,opt,name=known_directory,json=knownDirectory,proto3" json:"known_directory,omitempty"` // what the cell has on record of who asks
 	KnownLife      uint64                 `protobuf:"varint,12,opt,name=known_life,json=knownLife,proto3" json:"known_life,omitempty"`
-	Reads          uint32                 `protobuf:"varint,13,opt,name=reads,proto3" json:"reads,omitempty"` // the version of commands and state that it reads, see meta/state; 0: from before they were counted
+	Reads          uint32                 `protobuf:"varint,13,opt,name=reads,proto3" json:"reads,omitempty"`                                   // the version of commands and state that it reads, see meta/state; 0: from before they were counted
+	AppliedIndex   uint64                 `protobuf:"varint,14,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"` // log index of the last command that its state holds
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -362,6 +363,13 @@ func (x *PeekReply) GetReads() uint32 {
 	return 0
 }
 
+func (x *PeekReply) GetAppliedIndex() uint64 {
+	if x != nil {
+		return x.AppliedIndex
+	}
+	return 0
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -417,6 +425,7 @@ type StatusReply struct {
 	ShardLength           uint64                 `protobuf:"varint,15,opt,name=shard_length,json=shardLength,proto3" json:"shard_length,omitempty"`
 	AppliedIndex          uint64                 `protobuf:"varint,16,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	OtherBytes            uint64                 `protobuf:"varint,17,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"` // neither stored nor promised: logs, indexes, others' files
+	Warnings              []string               `protobuf:"bytes,18,rep,name=warnings,proto3" json:"warnings,omitempty"`                        // one sentence each; they do not make the cell unhealthy
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -568,6 +577,13 @@ func (x *StatusReply) GetOtherBytes() uint64 {
 		return x.OtherBytes
 	}
 	return 0
+}
+
+func (x *StatusReply) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type Member struct {
@@ -819,6 +835,8 @@ type Device struct {
 	Note          string                 `protobuf:"bytes,9,opt,name=note,proto3" json:"note,omitempty"`                                 // for people: what is odd about it, empty when nothing is
 	OtherBytes    uint64                 `protobuf:"varint,10,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"` // on the disk, but neither stored nor promised: logs, index, others' files
 	Capacity      *DeviceCapacity        `protobuf:"bytes,11,opt,name=capacity,proto3" json:"capacity,omitempty"`                        // what it was measured to do; ListServers alone tells
+	FileSystem    *FileSystem            `protobuf:"bytes,12,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"`  // in heartbeats; absent when unknown
+	Fault         string                 `protobuf:"bytes,13,opt,name=fault,proto3" json:"fault,omitempty"`                              // in heartbeats: why it is down or, while it is up, why it cannot create shards
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -930,6 +948,150 @@ func (x *Device) GetCapacity() *DeviceCapacity {
 	return nil
 }
 
+func (x *Device) GetFileSystem() *FileSystem {
+	if x != nil {
+		return x.FileSystem
+	}
+	return nil
+}
+
+func (x *Device) GetFault() string {
+	if x != nil {
+		return x.Fault
+	}
+	return ""
+}
+
+// FileSystem is the file system that holds a device's directory.
+type FileSystem struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`     // equal for directories that share their free space, until the host reboots
+	Type          string                 `protobuf:"bytes,2,opt,name=type,proto3" json:"type,omitempty"` // ext4, xfs, btrfs, ...
+	TotalBytes    uint64                 `protobuf:"varint,3,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	FreeBytes     uint64                 `protobuf:"varint,4,opt,name=free_bytes,json=freeBytes,proto3" json:"free_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FileSystem) Reset() {
+	*x = FileSystem{}
+	mi := &file_meta_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FileSystem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FileSystem) ProtoMessage() {}
+
+func (x *FileSystem) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
+func (*FileSystem) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *FileSystem) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *FileSystem) GetType() string {
+	if x != nil {
+		return x.Type
+	}
+	return ""
+}
+
+func (x *FileSystem) GetTotalBytes() uint64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *FileSystem) GetFreeBytes() uint64 {
+	if x != nil {
+		return x.FreeBytes
+	}
+	return 0
+}
+
+// UnusedDevice is a directory that a chunk server was given and runs without.
+type UnusedDevice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Hint          string                 `protobuf:"bytes,3,opt,name=hint,proto3" json:"hint,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UnusedDevice) Reset() {
+	*x = UnusedDevice{}
+	mi := &file_meta_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UnusedDevice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UnusedDevice) ProtoMessage() {}
+
+func (x *UnusedDevice) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UnusedDevice.ProtoReflect.Descriptor instead.
+func (*UnusedDevice) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *UnusedDevice) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *UnusedDevice) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *UnusedDevice) GetHint() string {
+	if x != nil {
+		return x.Hint
+	}
+	return ""
+}
+
 type Server struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Id             uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -948,7 +1110,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_meta_proto_msgTypes[10]
+	mi := &file_meta_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -960,7 +1122,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[10]
+	mi := &file_meta_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -973,7 +1135,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{10}
+	return file_meta_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Server) GetId() uint64 {
@@ -1061,7 +1223,7 @@ type RegisterServerRequest struct {
 
 func (x *RegisterServerRequest) Reset() {
 	*x = RegisterServerRequest{}
-	mi := &file_meta_proto_msgTypes[11]
+	mi := &file_meta_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1073,7 +1235,7 @@ func (x *RegisterServerRequest) String() string {
 func (*RegisterServerRequest) ProtoMessage() {}
 
 func (x *RegisterServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[11]
+	mi := &file_meta_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1086,7 +1248,7 @@ func (x *RegisterServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterServerRequest.ProtoReflect.Descriptor instead.
 func (*RegisterServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{11}
+	return file_meta_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RegisterServerRequest) GetCell() uint64 {
@@ -1149,7 +1311,7 @@ type RegisterServerReply struct {
 
 func (x *RegisterServerReply) Reset() {
 	*x = RegisterServerReply{}
-	mi := &file_meta_proto_msgTypes[12]
+	mi := &file_meta_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1161,7 +1323,7 @@ func (x *RegisterServerReply) String() string {
 func (*RegisterServerReply) ProtoMessage() {}
 
 func (x *RegisterServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[12]
+	mi := &file_meta_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1174,7 +1336,7 @@ func (x *RegisterServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterServerReply.ProtoReflect.Descriptor instead.
 func (*RegisterServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{12}
+	return file_meta_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RegisterServerReply) GetCell() uint64 {
@@ -1207,13 +1369,14 @@ type HeartbeatRequest struct {
 	Capacities    []*DeviceCapacity      `protobuf:"bytes,5,rep,name=capacities,proto3" json:"capacities,omitempty"`
 	DataAddress   string                 `protobuf:"bytes,6,opt,name=data_address,json=dataAddress,proto3" json:"data_address,omitempty"` // the sender's, for messages
 	Latencies     []*DeviceLatency       `protobuf:"bytes,7,rep,name=latencies,proto3" json:"latencies,omitempty"`                        // of devices that were measured since the last one
+	Unused        []*UnusedDevice        `protobuf:"bytes,8,rep,name=unused,proto3" json:"unused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_meta_proto_msgTypes[13]
+	mi := &file_meta_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1388,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[13]
+	mi := &file_meta_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1401,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{13}
+	return file_meta_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *HeartbeatRequest) GetServer() uint64 {
@@ -1290,6 +1453,13 @@ func (x *HeartbeatRequest) GetLatencies() []*DeviceLatency {
 	return nil
 }
 
+func (x *HeartbeatRequest) GetUnused() []*UnusedDevice {
+	if x != nil {
+		return x.Unused
+	}
+	return nil
+}
+
 // DeviceLatency is how long a small read and a small durable write took, by its
 // server's own measurement (0: none was made), and what the device moved meanwhile.
 type DeviceLatency struct {
@@ -1304,7 +1474,7 @@ type DeviceLatency struct {
 
 func (x *DeviceLatency) Reset() {
 	*x = DeviceLatency{}
-	mi := &file_meta_proto_msgTypes[14]
+	mi := &file_meta_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1316,7 +1486,7 @@ func (x *DeviceLatency) String() string {
 func (*DeviceLatency) ProtoMessage() {}
 
 func (x *DeviceLatency) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[14]
+	mi := &file_meta_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1329,7 +1499,7 @@ func (x *DeviceLatency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceLatency.ProtoReflect.Descriptor instead.
 func (*DeviceLatency) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{14}
+	return file_meta_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeviceLatency) GetDevice() uint64 {
@@ -1376,7 +1546,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_meta_proto_msgTypes[15]
+	mi := &file_meta_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1558,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[15]
+	mi := &file_meta_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1571,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{15}
+	return file_meta_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *HeartbeatReply) GetIntervalMs() uint32 {
@@ -1472,7 +1642,7 @@ type RefusedDevice struct {
 
 func (x *RefusedDevice) Reset() {
 	*x = RefusedDevice{}
-	mi := &file_meta_proto_msgTypes[16]
+	mi := &file_meta_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1484,7 +1654,7 @@ func (x *RefusedDevice) String() string {
 func (*RefusedDevice) ProtoMessage() {}
 
 func (x *RefusedDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[16]
+	mi := &file_meta_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1497,7 +1667,7 @@ func (x *RefusedDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedDevice.ProtoReflect.Descriptor instead.
 func (*RefusedDevice) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{16}
+	return file_meta_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RefusedDevice) GetDevice() uint64 {
@@ -1539,7 +1709,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_meta_proto_msgTypes[17]
+	mi := &file_meta_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1551,7 +1721,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[17]
+	mi := &file_meta_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1564,7 +1734,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{17}
+	return file_meta_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Rate) GetBytes() int64 {
@@ -1597,7 +1767,7 @@ type ClassDemand struct {
 
 func (x *ClassDemand) Reset() {
 	*x = ClassDemand{}
-	mi := &file_meta_proto_msgTypes[18]
+	mi := &file_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1779,7 @@ func (x *ClassDemand) String() string {
 func (*ClassDemand) ProtoMessage() {}
 
 func (x *ClassDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[18]
+	mi := &file_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1792,7 @@ func (x *ClassDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassDemand.ProtoReflect.Descriptor instead.
 func (*ClassDemand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{18}
+	return file_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ClassDemand) GetDevice() uint64 {
@@ -1675,7 +1845,7 @@ type ClassShare struct {
 
 func (x *ClassShare) Reset() {
 	*x = ClassShare{}
-	mi := &file_meta_proto_msgTypes[19]
+	mi := &file_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1687,7 +1857,7 @@ func (x *ClassShare) String() string {
 func (*ClassShare) ProtoMessage() {}
 
 func (x *ClassShare) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[19]
+	mi := &file_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1700,7 +1870,7 @@ func (x *ClassShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassShare.ProtoReflect.Descriptor instead.
 func (*ClassShare) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{19}
+	return file_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ClassShare) GetDevice() uint64 {
@@ -1751,7 +1921,7 @@ type DeviceCapacity struct {
 
 func (x *DeviceCapacity) Reset() {
 	*x = DeviceCapacity{}
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1763,7 +1933,7 @@ func (x *DeviceCapacity) String() string {
 func (*DeviceCapacity) ProtoMessage() {}
 
 func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1776,7 +1946,7 @@ func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCapacity.ProtoReflect.Descriptor instead.
 func (*DeviceCapacity) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{20}
+	return file_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *DeviceCapacity) GetDevice() uint64 {
@@ -1825,7 +1995,7 @@ type QosClass struct {
 
 func (x *QosClass) Reset() {
 	*x = QosClass{}
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1837,7 +2007,7 @@ func (x *QosClass) String() string {
 func (*QosClass) ProtoMessage() {}
 
 func (x *QosClass) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1850,7 +2020,7 @@ func (x *QosClass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QosClass.ProtoReflect.Descriptor instead.
 func (*QosClass) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{21}
+	return file_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *QosClass) GetNumber() uint32 {
@@ -1931,7 +2101,7 @@ type ListServersRequest struct {
 
 func (x *ListServersRequest) Reset() {
 	*x = ListServersRequest{}
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1943,7 +2113,7 @@ func (x *ListServersRequest) String() string {
 func (*ListServersRequest) ProtoMessage() {}
 
 func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1956,7 +2126,7 @@ func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersRequest.ProtoReflect.Descriptor instead.
 func (*ListServersRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{22}
+	return file_meta_proto_rawDescGZIP(), []int{24}
 }
 
 type ListServersReply struct {
@@ -1968,7 +2138,7 @@ type ListServersReply struct {
 
 func (x *ListServersReply) Reset() {
 	*x = ListServersReply{}
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1980,7 +2150,7 @@ func (x *ListServersReply) String() string {
 func (*ListServersReply) ProtoMessage() {}
 
 func (x *ListServersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1993,7 +2163,7 @@ func (x *ListServersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersReply.ProtoReflect.Descriptor instead.
 func (*ListServersReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{23}
+	return file_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListServersReply) GetServers() []*Server {
@@ -2014,7 +2184,7 @@ type OpenSessionRequest struct {
 
 func (x *OpenSessionRequest) Reset() {
 	*x = OpenSessionRequest{}
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2196,7 @@ func (x *OpenSessionRequest) String() string {
 func (*OpenSessionRequest) ProtoMessage() {}
 
 func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2209,7 @@ func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionRequest.ProtoReflect.Descriptor instead.
 func (*OpenSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{24}
+	return file_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *OpenSessionRequest) GetCommand() uint64 {
@@ -2074,7 +2244,7 @@ type OpenSessionReply struct {
 
 func (x *OpenSessionReply) Reset() {
 	*x = OpenSessionReply{}
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2086,7 +2256,7 @@ func (x *OpenSessionReply) String() string {
 func (*OpenSessionReply) ProtoMessage() {}
 
 func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2099,7 +2269,7 @@ func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionReply.ProtoReflect.Descriptor instead.
 func (*OpenSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *OpenSessionReply) GetSession() uint64 {
@@ -2134,7 +2304,7 @@ type KeepSessionRequest struct {
 
 func (x *KeepSessionRequest) Reset() {
 	*x = KeepSessionRequest{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2316,7 @@ func (x *KeepSessionRequest) String() string {
 func (*KeepSessionRequest) ProtoMessage() {}
 
 func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2329,7 @@ func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionRequest.ProtoReflect.Descriptor instead.
 func (*KeepSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *KeepSessionRequest) GetSession() uint64 {
@@ -2197,7 +2367,7 @@ type SessionEvent struct {
 
 func (x *SessionEvent) Reset() {
 	*x = SessionEvent{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2209,7 +2379,7 @@ func (x *SessionEvent) String() string {
 func (*SessionEvent) ProtoMessage() {}
 
 func (x *SessionEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2222,7 +2392,7 @@ func (x *SessionEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvent.ProtoReflect.Descriptor instead.
 func (*SessionEvent) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SessionEvent) GetId() uint64 {
@@ -2278,7 +2448,7 @@ type KeepSessionReply struct {
 
 func (x *KeepSessionReply) Reset() {
 	*x = KeepSessionReply{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2290,7 +2460,7 @@ func (x *KeepSessionReply) String() string {
 func (*KeepSessionReply) ProtoMessage() {}
 
 func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2303,7 +2473,7 @@ func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionReply.ProtoReflect.Descriptor instead.
 func (*KeepSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *KeepSessionReply) GetEvents() []*SessionEvent {
@@ -2336,7 +2506,7 @@ type CloseSessionRequest struct {
 
 func (x *CloseSessionRequest) Reset() {
 	*x = CloseSessionRequest{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2348,7 +2518,7 @@ func (x *CloseSessionRequest) String() string {
 func (*CloseSessionRequest) ProtoMessage() {}
 
 func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2361,7 +2531,7 @@ func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionRequest.ProtoReflect.Descriptor instead.
 func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CloseSessionRequest) GetSession() uint64 {
@@ -2379,7 +2549,7 @@ type CloseSessionReply struct {
 
 func (x *CloseSessionReply) Reset() {
 	*x = CloseSessionReply{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2391,7 +2561,7 @@ func (x *CloseSessionReply) String() string {
 func (*CloseSessionReply) ProtoMessage() {}
 
 func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2404,7 +2574,7 @@ func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionReply.ProtoReflect.Descriptor instead.
 func (*CloseSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 type Volume struct {
@@ -2450,7 +2620,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2632,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2645,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Volume) GetId() uint64 {
@@ -2736,7 +2906,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2748,7 +2918,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2761,7 +2931,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Loss) GetEpoch() uint64 {
@@ -2813,7 +2983,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2825,7 +2995,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2838,7 +3008,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CreateVolumeRequest) GetCommand() uint64 {
@@ -2886,13 +3056,14 @@ func (x *CreateVolumeRequest) GetClass() uint32 {
 type CreateVolumeReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2904,7 +3075,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2917,12 +3088,19 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CreateVolumeReply) GetVolume() *Volume {
 	if x != nil {
 		return x.Volume
+	}
+	return nil
+}
+
+func (x *CreateVolumeReply) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -2938,7 +3116,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2950,7 +3128,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2963,7 +3141,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GetVolumeRequest) GetTenant() string {
@@ -2996,7 +3174,7 @@ type GetVolumeReply struct {
 
 func (x *GetVolumeReply) Reset() {
 	*x = GetVolumeReply{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3008,7 +3186,7 @@ func (x *GetVolumeReply) String() string {
 func (*GetVolumeReply) ProtoMessage() {}
 
 func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3021,7 +3199,7 @@ func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeReply.ProtoReflect.Descriptor instead.
 func (*GetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *GetVolumeReply) GetVolume() *Volume {
@@ -3043,7 +3221,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3055,7 +3233,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3068,7 +3246,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListVolumesRequest) GetTenant() string {
@@ -3109,7 +3287,7 @@ type ListVolumesReply struct {
 
 func (x *ListVolumesReply) Reset() {
 	*x = ListVolumesReply{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3121,7 +3299,7 @@ func (x *ListVolumesReply) String() string {
 func (*ListVolumesReply) ProtoMessage() {}
 
 func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3134,7 +3312,7 @@ func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesReply.ProtoReflect.Descriptor instead.
 func (*ListVolumesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListVolumesReply) GetVolumes() []*Volume {
@@ -3166,7 +3344,7 @@ type ResizeVolumeRequest struct {
 
 func (x *ResizeVolumeRequest) Reset() {
 	*x = ResizeVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3356,7 @@ func (x *ResizeVolumeRequest) String() string {
 func (*ResizeVolumeRequest) ProtoMessage() {}
 
 func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3369,7 @@ func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ResizeVolumeRequest) GetCommand() uint64 {
@@ -3252,7 +3430,7 @@ type ResizeVolumeReply struct {
 
 func (x *ResizeVolumeReply) Reset() {
 	*x = ResizeVolumeReply{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3264,7 +3442,7 @@ func (x *ResizeVolumeReply) String() string {
 func (*ResizeVolumeReply) ProtoMessage() {}
 
 func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3277,7 +3455,7 @@ func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeReply.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ResizeVolumeReply) GetVolume() *Volume {
@@ -3300,7 +3478,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3312,7 +3490,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3325,7 +3503,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RemoveVolumeRequest) GetCommand() uint64 {
@@ -3371,7 +3549,7 @@ type RemoveVolumeReply struct {
 
 func (x *RemoveVolumeReply) Reset() {
 	*x = RemoveVolumeReply{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3383,7 +3561,7 @@ func (x *RemoveVolumeReply) String() string {
 func (*RemoveVolumeReply) ProtoMessage() {}
 
 func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3396,7 +3574,7 @@ func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeReply.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 type UndeleteVolumeRequest struct {
@@ -3411,7 +3589,7 @@ type UndeleteVolumeRequest struct {
 
 func (x *UndeleteVolumeRequest) Reset() {
 	*x = UndeleteVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3423,7 +3601,7 @@ func (x *UndeleteVolumeRequest) String() string {
 func (*UndeleteVolumeRequest) ProtoMessage() {}
 
 func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3436,7 +3614,7 @@ func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *UndeleteVolumeRequest) GetCommand() uint64 {
@@ -3476,7 +3654,7 @@ type UndeleteVolumeReply struct {
 
 func (x *UndeleteVolumeReply) Reset() {
 	*x = UndeleteVolumeReply{}
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3488,7 +3666,7 @@ func (x *UndeleteVolumeReply) String() string {
 func (*UndeleteVolumeReply) ProtoMessage() {}
 
 func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3501,7 +3679,7 @@ func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeReply.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44}
+	return file_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *UndeleteVolumeReply) GetVolume() *Volume {
@@ -3538,7 +3716,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3550,7 +3728,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3563,7 +3741,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45}
+	return file_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Snapshot) GetId() uint64 {
@@ -3710,7 +3888,7 @@ type CreateSnapshotsRequest struct {
 
 func (x *CreateSnapshotsRequest) Reset() {
 	*x = CreateSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3900,7 @@ func (x *CreateSnapshotsRequest) String() string {
 func (*CreateSnapshotsRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3913,7 @@ func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46}
+	return file_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CreateSnapshotsRequest) GetCommand() uint64 {
@@ -3768,7 +3946,7 @@ type CreateSnapshotsReply struct {
 
 func (x *CreateSnapshotsReply) Reset() {
 	*x = CreateSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +3958,7 @@ func (x *CreateSnapshotsReply) String() string {
 func (*CreateSnapshotsReply) ProtoMessage() {}
 
 func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +3971,7 @@ func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47}
+	return file_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *CreateSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -3816,7 +3994,7 @@ type AnswerBarrierRequest struct {
 
 func (x *AnswerBarrierRequest) Reset() {
 	*x = AnswerBarrierRequest{}
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3828,7 +4006,7 @@ func (x *AnswerBarrierRequest) String() string {
 func (*AnswerBarrierRequest) ProtoMessage() {}
 
 func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3841,7 +4019,7 @@ func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierRequest.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48}
+	return file_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AnswerBarrierRequest) GetSession() uint64 {
@@ -3887,7 +4065,7 @@ type AnswerBarrierReply struct {
 
 func (x *AnswerBarrierReply) Reset() {
 	*x = AnswerBarrierReply{}
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3899,7 +4077,7 @@ func (x *AnswerBarrierReply) String() string {
 func (*AnswerBarrierReply) ProtoMessage() {}
 
 func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3912,7 +4090,7 @@ func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierReply.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{49}
+	return file_meta_proto_rawDescGZIP(), []int{51}
 }
 
 type ListSnapshotsRequest struct {
@@ -3928,7 +4106,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3940,7 +4118,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3953,7 +4131,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{50}
+	return file_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListSnapshotsRequest) GetTenant() string {
@@ -4002,7 +4180,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4014,7 +4192,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4027,7 +4205,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{51}
+	return file_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -4063,7 +4241,7 @@ type GetSnapshotRequest struct {
 
 func (x *GetSnapshotRequest) Reset() {
 	*x = GetSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4075,7 +4253,7 @@ func (x *GetSnapshotRequest) String() string {
 func (*GetSnapshotRequest) ProtoMessage() {}
 
 func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4088,7 +4266,7 @@ func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*GetSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52}
+	return file_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *GetSnapshotRequest) GetTenant() string {
@@ -4128,7 +4306,7 @@ type GetSnapshotReply struct {
 
 func (x *GetSnapshotReply) Reset() {
 	*x = GetSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4140,7 +4318,7 @@ func (x *GetSnapshotReply) String() string {
 func (*GetSnapshotReply) ProtoMessage() {}
 
 func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4153,7 +4331,7 @@ func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotReply.ProtoReflect.Descriptor instead.
 func (*GetSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53}
+	return file_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *GetSnapshotReply) GetSnapshot() *Snapshot {
@@ -4175,7 +4353,7 @@ type RemoveSnapshotRequest struct {
 
 func (x *RemoveSnapshotRequest) Reset() {
 	*x = RemoveSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4187,7 +4365,7 @@ func (x *RemoveSnapshotRequest) String() string {
 func (*RemoveSnapshotRequest) ProtoMessage() {}
 
 func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4200,7 +4378,7 @@ func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{54}
+	return file_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *RemoveSnapshotRequest) GetCommand() uint64 {
@@ -4239,7 +4417,7 @@ type RemoveSnapshotReply struct {
 
 func (x *RemoveSnapshotReply) Reset() {
 	*x = RemoveSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4251,7 +4429,7 @@ func (x *RemoveSnapshotReply) String() string {
 func (*RemoveSnapshotReply) ProtoMessage() {}
 
 func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4264,7 +4442,7 @@ func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotReply.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{55}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 type OpenSnapshotRequest struct {
@@ -4280,7 +4458,7 @@ type OpenSnapshotRequest struct {
 
 func (x *OpenSnapshotRequest) Reset() {
 	*x = OpenSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4292,7 +4470,7 @@ func (x *OpenSnapshotRequest) String() string {
 func (*OpenSnapshotRequest) ProtoMessage() {}
 
 func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4305,7 +4483,7 @@ func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *OpenSnapshotRequest) GetSession() uint64 {
@@ -4353,7 +4531,7 @@ type OpenSnapshotReply struct {
 
 func (x *OpenSnapshotReply) Reset() {
 	*x = OpenSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4365,7 +4543,7 @@ func (x *OpenSnapshotReply) String() string {
 func (*OpenSnapshotReply) ProtoMessage() {}
 
 func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4378,7 +4556,7 @@ func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotReply.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *OpenSnapshotReply) GetOpen() *OpenVolumeReply {
@@ -4405,7 +4583,7 @@ type CloseSnapshotRequest struct {
 
 func (x *CloseSnapshotRequest) Reset() {
 	*x = CloseSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4417,7 +4595,7 @@ func (x *CloseSnapshotRequest) String() string {
 func (*CloseSnapshotRequest) ProtoMessage() {}
 
 func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4430,7 +4608,7 @@ func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *CloseSnapshotRequest) GetSession() uint64 {
@@ -4455,7 +4633,7 @@ type CloseSnapshotReply struct {
 
 func (x *CloseSnapshotReply) Reset() {
 	*x = CloseSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4467,7 +4645,7 @@ func (x *CloseSnapshotReply) String() string {
 func (*CloseSnapshotReply) ProtoMessage() {}
 
 func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4480,7 +4658,7 @@ func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotReply.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 type CloneVolumeRequest struct {
@@ -4497,7 +4675,7 @@ type CloneVolumeRequest struct {
 
 func (x *CloneVolumeRequest) Reset() {
 	*x = CloneVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4509,7 +4687,7 @@ func (x *CloneVolumeRequest) String() string {
 func (*CloneVolumeRequest) ProtoMessage() {}
 
 func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4522,7 +4700,7 @@ func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CloneVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CloneVolumeRequest) GetCommand() uint64 {
@@ -4576,7 +4754,7 @@ type CloneVolumeReply struct {
 
 func (x *CloneVolumeReply) Reset() {
 	*x = CloneVolumeReply{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4588,7 +4766,7 @@ func (x *CloneVolumeReply) String() string {
 func (*CloneVolumeReply) ProtoMessage() {}
 
 func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4601,7 +4779,7 @@ func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeReply.ProtoReflect.Descriptor instead.
 func (*CloneVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *CloneVolumeReply) GetVolume() *Volume {
@@ -4623,7 +4801,7 @@ type RollbackVolumeRequest struct {
 
 func (x *RollbackVolumeRequest) Reset() {
 	*x = RollbackVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4635,7 +4813,7 @@ func (x *RollbackVolumeRequest) String() string {
 func (*RollbackVolumeRequest) ProtoMessage() {}
 
 func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4648,7 +4826,7 @@ func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RollbackVolumeRequest) GetCommand() uint64 {
@@ -4689,7 +4867,7 @@ type RollbackVolumeReply struct {
 
 func (x *RollbackVolumeReply) Reset() {
 	*x = RollbackVolumeReply{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4701,7 +4879,7 @@ func (x *RollbackVolumeReply) String() string {
 func (*RollbackVolumeReply) ProtoMessage() {}
 
 func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4714,7 +4892,7 @@ func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeReply.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RollbackVolumeReply) GetVolume() *Volume {
@@ -4744,7 +4922,7 @@ type HoldTagRequest struct {
 
 func (x *HoldTagRequest) Reset() {
 	*x = HoldTagRequest{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4756,7 +4934,7 @@ func (x *HoldTagRequest) String() string {
 func (*HoldTagRequest) ProtoMessage() {}
 
 func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4769,7 +4947,7 @@ func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagRequest.ProtoReflect.Descriptor instead.
 func (*HoldTagRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *HoldTagRequest) GetTenant() string {
@@ -4816,7 +4994,7 @@ type HoldTagReply struct {
 
 func (x *HoldTagReply) Reset() {
 	*x = HoldTagReply{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4828,7 +5006,7 @@ func (x *HoldTagReply) String() string {
 func (*HoldTagReply) ProtoMessage() {}
 
 func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4841,7 +5019,7 @@ func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagReply.ProtoReflect.Descriptor instead.
 func (*HoldTagReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *HoldTagReply) GetSnapshot() *Snapshot {
@@ -4862,7 +5040,7 @@ type MarkTagReadyRequest struct {
 
 func (x *MarkTagReadyRequest) Reset() {
 	*x = MarkTagReadyRequest{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4874,7 +5052,7 @@ func (x *MarkTagReadyRequest) String() string {
 func (*MarkTagReadyRequest) ProtoMessage() {}
 
 func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4887,7 +5065,7 @@ func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyRequest.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *MarkTagReadyRequest) GetSnapshot() uint64 {
@@ -4919,7 +5097,7 @@ type MarkTagReadyReply struct {
 
 func (x *MarkTagReadyReply) Reset() {
 	*x = MarkTagReadyReply{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4931,7 +5109,7 @@ func (x *MarkTagReadyReply) String() string {
 func (*MarkTagReadyReply) ProtoMessage() {}
 
 func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4944,7 +5122,7 @@ func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyReply.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 type Placement struct {
@@ -4958,7 +5136,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4970,7 +5148,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4983,7 +5161,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *Placement) GetDevice() uint64 {
@@ -5025,7 +5203,7 @@ type Segment struct {
 
 func (x *Segment) Reset() {
 	*x = Segment{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5037,7 +5215,7 @@ func (x *Segment) String() string {
 func (*Segment) ProtoMessage() {}
 
 func (x *Segment) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5050,7 +5228,7 @@ func (x *Segment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Segment.ProtoReflect.Descriptor instead.
 func (*Segment) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Segment) GetId() uint64 {
@@ -5136,7 +5314,7 @@ type ServerAddress struct {
 
 func (x *ServerAddress) Reset() {
 	*x = ServerAddress{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5148,7 +5326,7 @@ func (x *ServerAddress) String() string {
 func (*ServerAddress) ProtoMessage() {}
 
 func (x *ServerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5161,7 +5339,7 @@ func (x *ServerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerAddress.ProtoReflect.Descriptor instead.
 func (*ServerAddress) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ServerAddress) GetServer() uint64 {
@@ -5206,7 +5384,7 @@ type Root struct {
 
 func (x *Root) Reset() {
 	*x = Root{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5218,7 +5396,7 @@ func (x *Root) String() string {
 func (*Root) ProtoMessage() {}
 
 func (x *Root) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5231,7 +5409,7 @@ func (x *Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Root.ProtoReflect.Descriptor instead.
 func (*Root) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Root) GetNumber() uint64 {
@@ -5287,7 +5465,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5299,7 +5477,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5312,7 +5490,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Cut) GetBeforeEpoch() uint64 {
@@ -5340,7 +5518,7 @@ type OpenVolumeRequest struct {
 
 func (x *OpenVolumeRequest) Reset() {
 	*x = OpenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5352,7 +5530,7 @@ func (x *OpenVolumeRequest) String() string {
 func (*OpenVolumeRequest) ProtoMessage() {}
 
 func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5365,7 +5543,7 @@ func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*OpenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *OpenVolumeRequest) GetSession() uint64 {
@@ -5403,7 +5581,7 @@ type OpenVolumeReply struct {
 
 func (x *OpenVolumeReply) Reset() {
 	*x = OpenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5415,7 +5593,7 @@ func (x *OpenVolumeReply) String() string {
 func (*OpenVolumeReply) ProtoMessage() {}
 
 func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5428,7 +5606,7 @@ func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeReply.ProtoReflect.Descriptor instead.
 func (*OpenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *OpenVolumeReply) GetVolume() *Volume {
@@ -5486,7 +5664,7 @@ type Ancestor struct {
 
 func (x *Ancestor) Reset() {
 	*x = Ancestor{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5498,7 +5676,7 @@ func (x *Ancestor) String() string {
 func (*Ancestor) ProtoMessage() {}
 
 func (x *Ancestor) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5511,7 +5689,7 @@ func (x *Ancestor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
 func (*Ancestor) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Ancestor) GetVolume() uint64 {
@@ -5549,7 +5727,7 @@ type AcquireLeaseRequest struct {
 
 func (x *AcquireLeaseRequest) Reset() {
 	*x = AcquireLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5561,7 +5739,7 @@ func (x *AcquireLeaseRequest) String() string {
 func (*AcquireLeaseRequest) ProtoMessage() {}
 
 func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5574,7 +5752,7 @@ func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseRequest.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *AcquireLeaseRequest) GetCommand() uint64 {
@@ -5632,7 +5810,7 @@ type AcquireLeaseReply struct {
 
 func (x *AcquireLeaseReply) Reset() {
 	*x = AcquireLeaseReply{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5644,7 +5822,7 @@ func (x *AcquireLeaseReply) String() string {
 func (*AcquireLeaseReply) ProtoMessage() {}
 
 func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5657,7 +5835,7 @@ func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseReply.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *AcquireLeaseReply) GetEpoch() uint64 {
@@ -5709,7 +5887,7 @@ type ReleaseLeaseRequest struct {
 
 func (x *ReleaseLeaseRequest) Reset() {
 	*x = ReleaseLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5721,7 +5899,7 @@ func (x *ReleaseLeaseRequest) String() string {
 func (*ReleaseLeaseRequest) ProtoMessage() {}
 
 func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5734,7 +5912,7 @@ func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ReleaseLeaseRequest) GetCommand() uint64 {
@@ -5787,7 +5965,7 @@ type ReleaseLeaseReply struct {
 
 func (x *ReleaseLeaseReply) Reset() {
 	*x = ReleaseLeaseReply{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5799,7 +5977,7 @@ func (x *ReleaseLeaseReply) String() string {
 func (*ReleaseLeaseReply) ProtoMessage() {}
 
 func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5812,7 +5990,7 @@ func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseReply.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 type AllocateSegmentsRequest struct {
@@ -5834,7 +6012,7 @@ type AllocateSegmentsRequest struct {
 
 func (x *AllocateSegmentsRequest) Reset() {
 	*x = AllocateSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5846,7 +6024,7 @@ func (x *AllocateSegmentsRequest) String() string {
 func (*AllocateSegmentsRequest) ProtoMessage() {}
 
 func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5859,7 +6037,7 @@ func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *AllocateSegmentsRequest) GetCommand() uint64 {
@@ -5949,7 +6127,7 @@ type AllocateSegmentsReply struct {
 
 func (x *AllocateSegmentsReply) Reset() {
 	*x = AllocateSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5961,7 +6139,7 @@ func (x *AllocateSegmentsReply) String() string {
 func (*AllocateSegmentsReply) ProtoMessage() {}
 
 func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5974,7 +6152,7 @@ func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsReply.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *AllocateSegmentsReply) GetSegments() []*Segment {
@@ -6003,7 +6181,7 @@ type SealSegmentsRequest struct {
 
 func (x *SealSegmentsRequest) Reset() {
 	*x = SealSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6015,7 +6193,7 @@ func (x *SealSegmentsRequest) String() string {
 func (*SealSegmentsRequest) ProtoMessage() {}
 
 func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6028,7 +6206,7 @@ func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*SealSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *SealSegmentsRequest) GetCommand() uint64 {
@@ -6067,7 +6245,7 @@ type SealSegmentsReply struct {
 
 func (x *SealSegmentsReply) Reset() {
 	*x = SealSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6079,7 +6257,7 @@ func (x *SealSegmentsReply) String() string {
 func (*SealSegmentsReply) ProtoMessage() {}
 
 func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6092,7 +6270,7 @@ func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsReply.ProtoReflect.Descriptor instead.
 func (*SealSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 type CloseEpochRequest struct {
@@ -6111,7 +6289,7 @@ type CloseEpochRequest struct {
 
 func (x *CloseEpochRequest) Reset() {
 	*x = CloseEpochRequest{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6123,7 +6301,7 @@ func (x *CloseEpochRequest) String() string {
 func (*CloseEpochRequest) ProtoMessage() {}
 
 func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6136,7 +6314,7 @@ func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochRequest.ProtoReflect.Descriptor instead.
 func (*CloseEpochRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *CloseEpochRequest) GetCommand() uint64 {
@@ -6203,7 +6381,7 @@ type CloseEpochReply struct {
 
 func (x *CloseEpochReply) Reset() {
 	*x = CloseEpochReply{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6215,7 +6393,7 @@ func (x *CloseEpochReply) String() string {
 func (*CloseEpochReply) ProtoMessage() {}
 
 func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6228,7 +6406,7 @@ func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochReply.ProtoReflect.Descriptor instead.
 func (*CloseEpochReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 type RecordRootRequest struct {
@@ -6248,7 +6426,7 @@ type RecordRootRequest struct {
 
 func (x *RecordRootRequest) Reset() {
 	*x = RecordRootRequest{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6260,7 +6438,7 @@ func (x *RecordRootRequest) String() string {
 func (*RecordRootRequest) ProtoMessage() {}
 
 func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6273,7 +6451,7 @@ func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootRequest.ProtoReflect.Descriptor instead.
 func (*RecordRootRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RecordRootRequest) GetCommand() uint64 {
@@ -6341,7 +6519,7 @@ type RecordRootReply struct {
 
 func (x *RecordRootReply) Reset() {
 	*x = RecordRootReply{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6353,7 +6531,7 @@ func (x *RecordRootReply) String() string {
 func (*RecordRootReply) ProtoMessage() {}
 
 func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6366,7 +6544,7 @@ func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootReply.ProtoReflect.Descriptor instead.
 func (*RecordRootReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RecordRootReply) GetRetired() []uint64 {
@@ -6388,7 +6566,7 @@ type RequestMoveRequest struct {
 
 func (x *RequestMoveRequest) Reset() {
 	*x = RequestMoveRequest{}
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6400,7 +6578,7 @@ func (x *RequestMoveRequest) String() string {
 func (*RequestMoveRequest) ProtoMessage() {}
 
 func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6413,7 +6591,7 @@ func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveRequest.ProtoReflect.Descriptor instead.
 func (*RequestMoveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{88}
+	return file_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RequestMoveRequest) GetSession() uint64 {
@@ -6454,7 +6632,7 @@ type RequestMoveReply struct {
 
 func (x *RequestMoveReply) Reset() {
 	*x = RequestMoveReply{}
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6466,7 +6644,7 @@ func (x *RequestMoveReply) String() string {
 func (*RequestMoveReply) ProtoMessage() {}
 
 func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6479,7 +6657,7 @@ func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveReply.ProtoReflect.Descriptor instead.
 func (*RequestMoveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{89}
+	return file_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RequestMoveReply) GetGranted() bool {
@@ -6505,7 +6683,7 @@ type GetSegmentsRequest struct {
 
 func (x *GetSegmentsRequest) Reset() {
 	*x = GetSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6517,7 +6695,7 @@ func (x *GetSegmentsRequest) String() string {
 func (*GetSegmentsRequest) ProtoMessage() {}
 
 func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6530,7 +6708,7 @@ func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*GetSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{90}
+	return file_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *GetSegmentsRequest) GetIds() []uint64 {
@@ -6550,7 +6728,7 @@ type GetSegmentsReply struct {
 
 func (x *GetSegmentsReply) Reset() {
 	*x = GetSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6562,7 +6740,7 @@ func (x *GetSegmentsReply) String() string {
 func (*GetSegmentsReply) ProtoMessage() {}
 
 func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6575,7 +6753,7 @@ func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsReply.ProtoReflect.Descriptor instead.
 func (*GetSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{91}
+	return file_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *GetSegmentsReply) GetSegments() []*Segment {
@@ -6603,7 +6781,7 @@ type ListSegmentsRequest struct {
 
 func (x *ListSegmentsRequest) Reset() {
 	*x = ListSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6615,7 +6793,7 @@ func (x *ListSegmentsRequest) String() string {
 func (*ListSegmentsRequest) ProtoMessage() {}
 
 func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6628,7 +6806,7 @@ func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{92}
+	return file_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ListSegmentsRequest) GetVolume() uint64 {
@@ -6663,7 +6841,7 @@ type ListSegmentsReply struct {
 
 func (x *ListSegmentsReply) Reset() {
 	*x = ListSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6675,7 +6853,7 @@ func (x *ListSegmentsReply) String() string {
 func (*ListSegmentsReply) ProtoMessage() {}
 
 func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6688,7 +6866,7 @@ func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsReply.ProtoReflect.Descriptor instead.
 func (*ListSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{93}
+	return file_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListSegmentsReply) GetSegments() []*Segment {
@@ -6724,7 +6902,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6736,7 +6914,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6749,7 +6927,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{94}
+	return file_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ShardReport) GetShard() *ShardRef {
@@ -6794,7 +6972,7 @@ type DeviceReport struct {
 
 func (x *DeviceReport) Reset() {
 	*x = DeviceReport{}
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6806,7 +6984,7 @@ func (x *DeviceReport) String() string {
 func (*DeviceReport) ProtoMessage() {}
 
 func (x *DeviceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6819,7 +6997,7 @@ func (x *DeviceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceReport.ProtoReflect.Descriptor instead.
 func (*DeviceReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{95}
+	return file_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *DeviceReport) GetDevice() uint64 {
@@ -6861,7 +7039,7 @@ type ReportShardsRequest struct {
 
 func (x *ReportShardsRequest) Reset() {
 	*x = ReportShardsRequest{}
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6873,7 +7051,7 @@ func (x *ReportShardsRequest) String() string {
 func (*ReportShardsRequest) ProtoMessage() {}
 
 func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6886,7 +7064,7 @@ func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsRequest.ProtoReflect.Descriptor instead.
 func (*ReportShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{96}
+	return file_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ReportShardsRequest) GetSession() uint64 {
@@ -6918,7 +7096,7 @@ type ReportShardsReply struct {
 
 func (x *ReportShardsReply) Reset() {
 	*x = ReportShardsReply{}
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6930,7 +7108,7 @@ func (x *ReportShardsReply) String() string {
 func (*ReportShardsReply) ProtoMessage() {}
 
 func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6943,7 +7121,7 @@ func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsReply.ProtoReflect.Descriptor instead.
 func (*ReportShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{97}
+	return file_meta_proto_rawDescGZIP(), []int{99}
 }
 
 type CheckShardsRequest struct {
@@ -6959,7 +7137,7 @@ type CheckShardsRequest struct {
 
 func (x *CheckShardsRequest) Reset() {
 	*x = CheckShardsRequest{}
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6971,7 +7149,7 @@ func (x *CheckShardsRequest) String() string {
 func (*CheckShardsRequest) ProtoMessage() {}
 
 func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6984,7 +7162,7 @@ func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsRequest.ProtoReflect.Descriptor instead.
 func (*CheckShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{98}
+	return file_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *CheckShardsRequest) GetServer() uint64 {
@@ -7034,7 +7212,7 @@ type CheckShardsReply struct {
 
 func (x *CheckShardsReply) Reset() {
 	*x = CheckShardsReply{}
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7046,7 +7224,7 @@ func (x *CheckShardsReply) String() string {
 func (*CheckShardsReply) ProtoMessage() {}
 
 func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7059,7 +7237,7 @@ func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsReply.ProtoReflect.Descriptor instead.
 func (*CheckShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{99}
+	return file_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *CheckShardsReply) GetLeftovers() []*ShardRef {
@@ -7101,7 +7279,7 @@ type StrayShard struct {
 
 func (x *StrayShard) Reset() {
 	*x = StrayShard{}
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7113,7 +7291,7 @@ func (x *StrayShard) String() string {
 func (*StrayShard) ProtoMessage() {}
 
 func (x *StrayShard) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7126,7 +7304,7 @@ func (x *StrayShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrayShard.ProtoReflect.Descriptor instead.
 func (*StrayShard) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{100}
+	return file_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *StrayShard) GetShard() *ShardRef {
@@ -7153,7 +7331,7 @@ type OfferShardRequest struct {
 
 func (x *OfferShardRequest) Reset() {
 	*x = OfferShardRequest{}
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7165,7 +7343,7 @@ func (x *OfferShardRequest) String() string {
 func (*OfferShardRequest) ProtoMessage() {}
 
 func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7178,7 +7356,7 @@ func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardRequest.ProtoReflect.Descriptor instead.
 func (*OfferShardRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{101}
+	return file_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *OfferShardRequest) GetServer() uint64 {
@@ -7203,7 +7381,7 @@ type OfferShardReply struct {
 
 func (x *OfferShardReply) Reset() {
 	*x = OfferShardReply{}
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7215,7 +7393,7 @@ func (x *OfferShardReply) String() string {
 func (*OfferShardReply) ProtoMessage() {}
 
 func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7228,7 +7406,7 @@ func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardReply.ProtoReflect.Descriptor instead.
 func (*OfferShardReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{102}
+	return file_meta_proto_rawDescGZIP(), []int{104}
 }
 
 type ExplainVolumeRequest struct {
@@ -7241,7 +7419,7 @@ type ExplainVolumeRequest struct {
 
 func (x *ExplainVolumeRequest) Reset() {
 	*x = ExplainVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7253,7 +7431,7 @@ func (x *ExplainVolumeRequest) String() string {
 func (*ExplainVolumeRequest) ProtoMessage() {}
 
 func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7266,7 +7444,7 @@ func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{103}
+	return file_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ExplainVolumeRequest) GetTenant() string {
@@ -7295,7 +7473,7 @@ type ExplainVolumeReply struct {
 
 func (x *ExplainVolumeReply) Reset() {
 	*x = ExplainVolumeReply{}
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7307,7 +7485,7 @@ func (x *ExplainVolumeReply) String() string {
 func (*ExplainVolumeReply) ProtoMessage() {}
 
 func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7320,7 +7498,7 @@ func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeReply.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{104}
+	return file_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ExplainVolumeReply) GetVolume() *Volume {
@@ -7354,15 +7532,16 @@ func (x *ExplainVolumeReply) GetBlocked() *Blocked {
 type Finding struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Bad           bool                   `protobuf:"varint,1,opt,name=bad,proto3" json:"bad,omitempty"`
-	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"` // one sentence
-	Hint          string                 `protobuf:"bytes,3,opt,name=hint,proto3" json:"hint,omitempty"` // what to do; may be empty
+	Text          string                 `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`        // one sentence
+	Hint          string                 `protobuf:"bytes,3,opt,name=hint,proto3" json:"hint,omitempty"`        // what to do; may be empty
+	Warning       bool                   `protobuf:"varint,4,opt,name=warning,proto3" json:"warning,omitempty"` // worth knowing, though not bad
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7374,7 +7553,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7387,7 +7566,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{105}
+	return file_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *Finding) GetBad() bool {
@@ -7411,6 +7590,13 @@ func (x *Finding) GetHint() string {
 	return ""
 }
 
+func (x *Finding) GetWarning() bool {
+	if x != nil {
+		return x.Warning
+	}
+	return false
+}
+
 type Blocked struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Server        uint64                 `protobuf:"varint,1,opt,name=server,proto3" json:"server,omitempty"` // 0: a segment
@@ -7423,7 +7609,7 @@ type Blocked struct {
 
 func (x *Blocked) Reset() {
 	*x = Blocked{}
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7435,7 +7621,7 @@ func (x *Blocked) String() string {
 func (*Blocked) ProtoMessage() {}
 
 func (x *Blocked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7448,7 +7634,7 @@ func (x *Blocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
 func (*Blocked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{106}
+	return file_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Blocked) GetServer() uint64 {
@@ -7493,7 +7679,7 @@ type ReportBlockedRequest struct {
 
 func (x *ReportBlockedRequest) Reset() {
 	*x = ReportBlockedRequest{}
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7505,7 +7691,7 @@ func (x *ReportBlockedRequest) String() string {
 func (*ReportBlockedRequest) ProtoMessage() {}
 
 func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7518,7 +7704,7 @@ func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedRequest.ProtoReflect.Descriptor instead.
 func (*ReportBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{107}
+	return file_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ReportBlockedRequest) GetSession() uint64 {
@@ -7571,7 +7757,7 @@ type ReportBlockedReply struct {
 
 func (x *ReportBlockedReply) Reset() {
 	*x = ReportBlockedReply{}
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7583,7 +7769,7 @@ func (x *ReportBlockedReply) String() string {
 func (*ReportBlockedReply) ProtoMessage() {}
 
 func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7596,7 +7782,7 @@ func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedReply.ProtoReflect.Descriptor instead.
 func (*ReportBlockedReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{108}
+	return file_meta_proto_rawDescGZIP(), []int{110}
 }
 
 type BackupRequest struct {
@@ -7607,7 +7793,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7619,7 +7805,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7632,7 +7818,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{109}
+	return file_meta_proto_rawDescGZIP(), []int{111}
 }
 
 type BackupPart struct {
@@ -7644,7 +7830,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7656,7 +7842,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7669,7 +7855,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{110}
+	return file_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -7687,7 +7873,7 @@ type RebuildStatusRequest struct {
 
 func (x *RebuildStatusRequest) Reset() {
 	*x = RebuildStatusRequest{}
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7699,7 +7885,7 @@ func (x *RebuildStatusRequest) String() string {
 func (*RebuildStatusRequest) ProtoMessage() {}
 
 func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7712,7 +7898,7 @@ func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebuildStatusRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{111}
+	return file_meta_proto_rawDescGZIP(), []int{113}
 }
 
 type RebuildStatusReply struct {
@@ -7741,7 +7927,7 @@ type RebuildStatusReply struct {
 
 func (x *RebuildStatusReply) Reset() {
 	*x = RebuildStatusReply{}
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7753,7 +7939,7 @@ func (x *RebuildStatusReply) String() string {
 func (*RebuildStatusReply) ProtoMessage() {}
 
 func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7766,7 +7952,7 @@ func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusReply.ProtoReflect.Descriptor instead.
 func (*RebuildStatusReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{112}
+	return file_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *RebuildStatusReply) GetLostShards() uint64 {
@@ -7905,7 +8091,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7917,7 +8103,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7930,7 +8116,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{113}
+	return file_meta_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *RebalanceRequest) GetCommand() uint64 {
@@ -7965,7 +8151,7 @@ type RebalanceReply struct {
 
 func (x *RebalanceReply) Reset() {
 	*x = RebalanceReply{}
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7977,7 +8163,7 @@ func (x *RebalanceReply) String() string {
 func (*RebalanceReply) ProtoMessage() {}
 
 func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7990,7 +8176,7 @@ func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceReply.ProtoReflect.Descriptor instead.
 func (*RebalanceReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{114}
+	return file_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *RebalanceReply) GetRunning() bool {
@@ -8075,7 +8261,7 @@ type DeviceFill struct {
 
 func (x *DeviceFill) Reset() {
 	*x = DeviceFill{}
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8087,7 +8273,7 @@ func (x *DeviceFill) String() string {
 func (*DeviceFill) ProtoMessage() {}
 
 func (x *DeviceFill) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8100,7 +8286,7 @@ func (x *DeviceFill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceFill.ProtoReflect.Descriptor instead.
 func (*DeviceFill) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{115}
+	return file_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *DeviceFill) GetDevice() uint64 {
@@ -8144,7 +8330,7 @@ type ChangeDevicesRequest struct {
 
 func (x *ChangeDevicesRequest) Reset() {
 	*x = ChangeDevicesRequest{}
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8156,7 +8342,7 @@ func (x *ChangeDevicesRequest) String() string {
 func (*ChangeDevicesRequest) ProtoMessage() {}
 
 func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8169,7 +8355,7 @@ func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{116}
+	return file_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ChangeDevicesRequest) GetCommand() uint64 {
@@ -8216,7 +8402,7 @@ type ChangeDevicesReply struct {
 
 func (x *ChangeDevicesReply) Reset() {
 	*x = ChangeDevicesReply{}
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8228,7 +8414,7 @@ func (x *ChangeDevicesReply) String() string {
 func (*ChangeDevicesReply) ProtoMessage() {}
 
 func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8241,7 +8427,7 @@ func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesReply.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{117}
+	return file_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *ChangeDevicesReply) GetDevices() []uint64 {
@@ -8260,7 +8446,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8272,7 +8458,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8285,7 +8471,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{118}
+	return file_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *RemoveServerRequest) GetServer() uint64 {
@@ -8303,7 +8489,7 @@ type RemoveServerReply struct {
 
 func (x *RemoveServerReply) Reset() {
 	*x = RemoveServerReply{}
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8315,7 +8501,7 @@ func (x *RemoveServerReply) String() string {
 func (*RemoveServerReply) ProtoMessage() {}
 
 func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8328,7 +8514,7 @@ func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerReply.ProtoReflect.Descriptor instead.
 func (*RemoveServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{119}
+	return file_meta_proto_rawDescGZIP(), []int{121}
 }
 
 type ListEventsRequest struct {
@@ -8341,7 +8527,7 @@ type ListEventsRequest struct {
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8353,7 +8539,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8366,7 +8552,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{120}
+	return file_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ListEventsRequest) GetAfter() uint64 {
@@ -8392,7 +8578,7 @@ type ListEventsReply struct {
 
 func (x *ListEventsReply) Reset() {
 	*x = ListEventsReply{}
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8404,7 +8590,7 @@ func (x *ListEventsReply) String() string {
 func (*ListEventsReply) ProtoMessage() {}
 
 func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8417,7 +8603,7 @@ func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsReply.ProtoReflect.Descriptor instead.
 func (*ListEventsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{121}
+	return file_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ListEventsReply) GetEvents() []*Event {
@@ -8439,7 +8625,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8451,7 +8637,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8464,7 +8650,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{122}
+	return file_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *Event) GetId() uint64 {
@@ -8503,7 +8689,7 @@ type ListClassesRequest struct {
 
 func (x *ListClassesRequest) Reset() {
 	*x = ListClassesRequest{}
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8515,7 +8701,7 @@ func (x *ListClassesRequest) String() string {
 func (*ListClassesRequest) ProtoMessage() {}
 
 func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8528,7 +8714,7 @@ func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesRequest.ProtoReflect.Descriptor instead.
 func (*ListClassesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{123}
+	return file_meta_proto_rawDescGZIP(), []int{125}
 }
 
 type ListClassesReply struct {
@@ -8541,7 +8727,7 @@ type ListClassesReply struct {
 
 func (x *ListClassesReply) Reset() {
 	*x = ListClassesReply{}
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8553,7 +8739,7 @@ func (x *ListClassesReply) String() string {
 func (*ListClassesReply) ProtoMessage() {}
 
 func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8566,7 +8752,7 @@ func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesReply.ProtoReflect.Descriptor instead.
 func (*ListClassesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{124}
+	return file_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ListClassesReply) GetClasses() []*QosClass {
@@ -8594,7 +8780,7 @@ type SetClassRequest struct {
 
 func (x *SetClassRequest) Reset() {
 	*x = SetClassRequest{}
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8606,7 +8792,7 @@ func (x *SetClassRequest) String() string {
 func (*SetClassRequest) ProtoMessage() {}
 
 func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8619,7 +8805,7 @@ func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
 func (*SetClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{125}
+	return file_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *SetClassRequest) GetCommand() uint64 {
@@ -8652,7 +8838,7 @@ type SetClassReply struct {
 
 func (x *SetClassReply) Reset() {
 	*x = SetClassReply{}
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8664,7 +8850,7 @@ func (x *SetClassReply) String() string {
 func (*SetClassReply) ProtoMessage() {}
 
 func (x *SetClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8677,7 +8863,7 @@ func (x *SetClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassReply.ProtoReflect.Descriptor instead.
 func (*SetClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{126}
+	return file_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *SetClassReply) GetClass() *QosClass {
@@ -8697,7 +8883,7 @@ type RemoveClassRequest struct {
 
 func (x *RemoveClassRequest) Reset() {
 	*x = RemoveClassRequest{}
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8709,7 +8895,7 @@ func (x *RemoveClassRequest) String() string {
 func (*RemoveClassRequest) ProtoMessage() {}
 
 func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8722,7 +8908,7 @@ func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassRequest.ProtoReflect.Descriptor instead.
 func (*RemoveClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{127}
+	return file_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *RemoveClassRequest) GetCommand() uint64 {
@@ -8747,7 +8933,7 @@ type RemoveClassReply struct {
 
 func (x *RemoveClassReply) Reset() {
 	*x = RemoveClassReply{}
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8759,7 +8945,7 @@ func (x *RemoveClassReply) String() string {
 func (*RemoveClassReply) ProtoMessage() {}
 
 func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8772,7 +8958,7 @@ func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassReply.ProtoReflect.Descriptor instead.
 func (*RemoveClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{128}
+	return file_meta_proto_rawDescGZIP(), []int{130}
 }
 
 type Reservation struct {
@@ -8791,7 +8977,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8803,7 +8989,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8816,7 +9002,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{129}
+	return file_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *Reservation) GetId() uint64 {
@@ -8886,7 +9072,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8898,7 +9084,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8911,7 +9097,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{130}
+	return file_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ReserveRequest) GetCommand() uint64 {
@@ -8951,7 +9137,7 @@ type ReserveReply struct {
 
 func (x *ReserveReply) Reset() {
 	*x = ReserveReply{}
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8963,7 +9149,7 @@ func (x *ReserveReply) String() string {
 func (*ReserveReply) ProtoMessage() {}
 
 func (x *ReserveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8976,7 +9162,7 @@ func (x *ReserveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveReply.ProtoReflect.Descriptor instead.
 func (*ReserveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{131}
+	return file_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ReserveReply) GetReservation() *Reservation {
@@ -9046,7 +9232,7 @@ type RenewReservationRequest struct {
 
 func (x *RenewReservationRequest) Reset() {
 	*x = RenewReservationRequest{}
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9058,7 +9244,7 @@ func (x *RenewReservationRequest) String() string {
 func (*RenewReservationRequest) ProtoMessage() {}
 
 func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9071,7 +9257,7 @@ func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationRequest.ProtoReflect.Descriptor instead.
 func (*RenewReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{132}
+	return file_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RenewReservationRequest) GetCommand() uint64 {
@@ -9104,7 +9290,7 @@ type RenewReservationReply struct {
 
 func (x *RenewReservationReply) Reset() {
 	*x = RenewReservationReply{}
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9116,7 +9302,7 @@ func (x *RenewReservationReply) String() string {
 func (*RenewReservationReply) ProtoMessage() {}
 
 func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9129,7 +9315,7 @@ func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationReply.ProtoReflect.Descriptor instead.
 func (*RenewReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{133}
+	return file_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *RenewReservationReply) GetReservation() *Reservation {
@@ -9149,7 +9335,7 @@ type EndReservationRequest struct {
 
 func (x *EndReservationRequest) Reset() {
 	*x = EndReservationRequest{}
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9161,7 +9347,7 @@ func (x *EndReservationRequest) String() string {
 func (*EndReservationRequest) ProtoMessage() {}
 
 func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9174,7 +9360,7 @@ func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationRequest.ProtoReflect.Descriptor instead.
 func (*EndReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{134}
+	return file_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *EndReservationRequest) GetCommand() uint64 {
@@ -9199,7 +9385,7 @@ type EndReservationReply struct {
 
 func (x *EndReservationReply) Reset() {
 	*x = EndReservationReply{}
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9211,7 +9397,7 @@ func (x *EndReservationReply) String() string {
 func (*EndReservationReply) ProtoMessage() {}
 
 func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9224,7 +9410,7 @@ func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationReply.ProtoReflect.Descriptor instead.
 func (*EndReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{135}
+	return file_meta_proto_rawDescGZIP(), []int{137}
 }
 
 type ListReservationsRequest struct {
@@ -9236,7 +9422,7 @@ type ListReservationsRequest struct {
 
 func (x *ListReservationsRequest) Reset() {
 	*x = ListReservationsRequest{}
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9248,7 +9434,7 @@ func (x *ListReservationsRequest) String() string {
 func (*ListReservationsRequest) ProtoMessage() {}
 
 func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9261,7 +9447,7 @@ func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
 func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{136}
+	return file_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ListReservationsRequest) GetJob() string {
@@ -9283,7 +9469,7 @@ type ListReservationsReply struct {
 
 func (x *ListReservationsReply) Reset() {
 	*x = ListReservationsReply{}
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9295,7 +9481,7 @@ func (x *ListReservationsReply) String() string {
 func (*ListReservationsReply) ProtoMessage() {}
 
 func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9308,7 +9494,7 @@ func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsReply.ProtoReflect.Descriptor instead.
 func (*ListReservationsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{137}
+	return file_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *ListReservationsReply) GetReservations() []*Reservation {
@@ -9350,7 +9536,7 @@ type FlattenVolumeRequest struct {
 
 func (x *FlattenVolumeRequest) Reset() {
 	*x = FlattenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9362,7 +9548,7 @@ func (x *FlattenVolumeRequest) String() string {
 func (*FlattenVolumeRequest) ProtoMessage() {}
 
 func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9375,7 +9561,7 @@ func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{138}
+	return file_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *FlattenVolumeRequest) GetTenant() string {
@@ -9408,7 +9594,7 @@ type FlattenVolumeReply struct {
 
 func (x *FlattenVolumeReply) Reset() {
 	*x = FlattenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9420,7 +9606,7 @@ func (x *FlattenVolumeReply) String() string {
 func (*FlattenVolumeReply) ProtoMessage() {}
 
 func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9433,7 +9619,7 @@ func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeReply.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{139}
+	return file_meta_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *FlattenVolumeReply) GetVolume() *Volume {
@@ -9454,7 +9640,7 @@ type CreateSnapshotsRequest_Item struct {
 
 func (x *CreateSnapshotsRequest_Item) Reset() {
 	*x = CreateSnapshotsRequest_Item{}
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9466,7 +9652,7 @@ func (x *CreateSnapshotsRequest_Item) String() string {
 func (*CreateSnapshotsRequest_Item) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9479,7 +9665,7 @@ func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest_Item.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest_Item) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46, 0}
+	return file_meta_proto_rawDescGZIP(), []int{48, 0}
 }
 
 func (x *CreateSnapshotsRequest_Item) GetTenant() string {
@@ -9510,7 +9696,7 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"meta.proto\x12\tstrake.v1\x1a\fcommon.proto\"%\n" +
 	"\vPeekRequest\x12\x16\n" +
-	"\x06member\x18\x01 \x01(\tR\x06member\"\xcb\x02\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\"\xf0\x02\n" +
 	"\tPeekReply\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05empty\x18\x02 \x01(\bR\x05empty\x12\x14\n" +
@@ -9526,8 +9712,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x0fknown_directory\x18\v \x01(\x04R\x0eknownDirectory\x12\x1d\n" +
 	"\n" +
 	"known_life\x18\f \x01(\x04R\tknownLife\x12\x14\n" +
-	"\x05reads\x18\r \x01(\rR\x05reads\"\x0f\n" +
-	"\rStatusRequest\"\xe6\x04\n" +
+	"\x05reads\x18\r \x01(\rR\x05reads\x12#\n" +
+	"\rapplied_index\x18\x0e \x01(\x04R\fappliedIndex\"\x0f\n" +
+	"\rStatusRequest\"\x82\x05\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.strake.v1.MemberR\amembers\x12\x1d\n" +
@@ -9550,7 +9737,8 @@ const file_meta_proto_rawDesc = "" +
 	"\fshard_length\x18\x0f \x01(\x04R\vshardLength\x12#\n" +
 	"\rapplied_index\x18\x10 \x01(\x04R\fappliedIndex\x12\x1f\n" +
 	"\vother_bytes\x18\x11 \x01(\x04R\n" +
-	"otherBytes\"\x80\x01\n" +
+	"otherBytes\x12\x1a\n" +
+	"\bwarnings\x18\x12 \x03(\tR\bwarnings\"\x80\x01\n" +
 	"\x06Member\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\bR\x06leader\x12\x14\n" +
@@ -9562,7 +9750,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x0eAddMemberReply\"/\n" +
 	"\x13RemoveMemberRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"\x13\n" +
-	"\x11RemoveMemberReply\"\xcb\x02\n" +
+	"\x11RemoveMemberReply\"\x99\x03\n" +
 	"\x06Device\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12\x1f\n" +
@@ -9578,7 +9766,22 @@ const file_meta_proto_rawDesc = "" +
 	"\vother_bytes\x18\n" +
 	" \x01(\x04R\n" +
 	"otherBytes\x125\n" +
-	"\bcapacity\x18\v \x01(\v2\x19.strake.v1.DeviceCapacityR\bcapacity\"\xa4\x02\n" +
+	"\bcapacity\x18\v \x01(\v2\x19.strake.v1.DeviceCapacityR\bcapacity\x126\n" +
+	"\vfile_system\x18\f \x01(\v2\x15.strake.v1.FileSystemR\n" +
+	"fileSystem\x12\x14\n" +
+	"\x05fault\x18\r \x01(\tR\x05fault\"p\n" +
+	"\n" +
+	"FileSystem\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
+	"\x04type\x18\x02 \x01(\tR\x04type\x12\x1f\n" +
+	"\vtotal_bytes\x18\x03 \x01(\x04R\n" +
+	"totalBytes\x12\x1d\n" +
+	"\n" +
+	"free_bytes\x18\x04 \x01(\x04R\tfreeBytes\"N\n" +
+	"\fUnusedDevice\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04hint\x18\x03 \x01(\tR\x04hint\"\xa4\x02\n" +
 	"\x06Server\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12!\n" +
@@ -9602,7 +9805,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x13RegisterServerReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12+\n" +
-	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\"\xc0\x02\n" +
+	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\"\xf1\x02\n" +
 	"\x10HeartbeatRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12+\n" +
 	"\adevices\x18\x02 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12\x1f\n" +
@@ -9613,7 +9816,8 @@ const file_meta_proto_rawDesc = "" +
 	"capacities\x18\x05 \x03(\v2\x19.strake.v1.DeviceCapacityR\n" +
 	"capacities\x12!\n" +
 	"\fdata_address\x18\x06 \x01(\tR\vdataAddress\x126\n" +
-	"\tlatencies\x18\a \x03(\v2\x18.strake.v1.DeviceLatencyR\tlatencies\"{\n" +
+	"\tlatencies\x18\a \x03(\v2\x18.strake.v1.DeviceLatencyR\tlatencies\x12/\n" +
+	"\x06unused\x18\b \x03(\v2\x17.strake.v1.UnusedDeviceR\x06unused\"{\n" +
 	"\rDeviceLatency\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\aread_ns\x18\x02 \x01(\x04R\x06readNs\x12\x19\n" +
@@ -9763,9 +9967,10 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"size_bytes\x18\x04 \x01(\x04R\tsizeBytes\x12/\n" +
 	"\bgeometry\x18\x05 \x01(\v2\x13.strake.v1.GeometryR\bgeometry\x12\x14\n" +
-	"\x05class\x18\x06 \x01(\rR\x05class\">\n" +
+	"\x05class\x18\x06 \x01(\rR\x05class\"Z\n" +
 	"\x11CreateVolumeReply\x12)\n" +
-	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"N\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"N\n" +
 	"\x10GetVolumeRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -10094,11 +10299,12 @@ const file_meta_proto_rawDesc = "" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x18\n" +
 	"\ahealthy\x18\x02 \x01(\bR\ahealthy\x12.\n" +
 	"\bfindings\x18\x03 \x03(\v2\x12.strake.v1.FindingR\bfindings\x12,\n" +
-	"\ablocked\x18\x04 \x01(\v2\x12.strake.v1.BlockedR\ablocked\"C\n" +
+	"\ablocked\x18\x04 \x01(\v2\x12.strake.v1.BlockedR\ablocked\"]\n" +
 	"\aFinding\x12\x10\n" +
 	"\x03bad\x18\x01 \x01(\bR\x03bad\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x12\n" +
-	"\x04hint\x18\x03 \x01(\tR\x04hint\"c\n" +
+	"\x04hint\x18\x03 \x01(\tR\x04hint\x12\x18\n" +
+	"\awarning\x18\x04 \x01(\bR\awarning\"c\n" +
 	"\aBlocked\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x0e\n" +
@@ -10340,7 +10546,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 141)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 143)
 var file_meta_proto_goTypes = []any{
 	(SessionEvent_Kind)(0),              // 0: strake.v1.SessionEvent.Kind
 	(RebalanceRequest_Change)(0),        // 1: strake.v1.RebalanceRequest.Change
@@ -10355,359 +10561,363 @@ var file_meta_proto_goTypes = []any{
 	(*RemoveMemberRequest)(nil),         // 10: strake.v1.RemoveMemberRequest
 	(*RemoveMemberReply)(nil),           // 11: strake.v1.RemoveMemberReply
 	(*Device)(nil),                      // 12: strake.v1.Device
-	(*Server)(nil),                      // 13: strake.v1.Server
-	(*RegisterServerRequest)(nil),       // 14: strake.v1.RegisterServerRequest
-	(*RegisterServerReply)(nil),         // 15: strake.v1.RegisterServerReply
-	(*HeartbeatRequest)(nil),            // 16: strake.v1.HeartbeatRequest
-	(*DeviceLatency)(nil),               // 17: strake.v1.DeviceLatency
-	(*HeartbeatReply)(nil),              // 18: strake.v1.HeartbeatReply
-	(*RefusedDevice)(nil),               // 19: strake.v1.RefusedDevice
-	(*Rate)(nil),                        // 20: strake.v1.Rate
-	(*ClassDemand)(nil),                 // 21: strake.v1.ClassDemand
-	(*ClassShare)(nil),                  // 22: strake.v1.ClassShare
-	(*DeviceCapacity)(nil),              // 23: strake.v1.DeviceCapacity
-	(*QosClass)(nil),                    // 24: strake.v1.QosClass
-	(*ListServersRequest)(nil),          // 25: strake.v1.ListServersRequest
-	(*ListServersReply)(nil),            // 26: strake.v1.ListServersReply
-	(*OpenSessionRequest)(nil),          // 27: strake.v1.OpenSessionRequest
-	(*OpenSessionReply)(nil),            // 28: strake.v1.OpenSessionReply
-	(*KeepSessionRequest)(nil),          // 29: strake.v1.KeepSessionRequest
-	(*SessionEvent)(nil),                // 30: strake.v1.SessionEvent
-	(*KeepSessionReply)(nil),            // 31: strake.v1.KeepSessionReply
-	(*CloseSessionRequest)(nil),         // 32: strake.v1.CloseSessionRequest
-	(*CloseSessionReply)(nil),           // 33: strake.v1.CloseSessionReply
-	(*Volume)(nil),                      // 34: strake.v1.Volume
-	(*Loss)(nil),                        // 35: strake.v1.Loss
-	(*CreateVolumeRequest)(nil),         // 36: strake.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),           // 37: strake.v1.CreateVolumeReply
-	(*GetVolumeRequest)(nil),            // 38: strake.v1.GetVolumeRequest
-	(*GetVolumeReply)(nil),              // 39: strake.v1.GetVolumeReply
-	(*ListVolumesRequest)(nil),          // 40: strake.v1.ListVolumesRequest
-	(*ListVolumesReply)(nil),            // 41: strake.v1.ListVolumesReply
-	(*ResizeVolumeRequest)(nil),         // 42: strake.v1.ResizeVolumeRequest
-	(*ResizeVolumeReply)(nil),           // 43: strake.v1.ResizeVolumeReply
-	(*RemoveVolumeRequest)(nil),         // 44: strake.v1.RemoveVolumeRequest
-	(*RemoveVolumeReply)(nil),           // 45: strake.v1.RemoveVolumeReply
-	(*UndeleteVolumeRequest)(nil),       // 46: strake.v1.UndeleteVolumeRequest
-	(*UndeleteVolumeReply)(nil),         // 47: strake.v1.UndeleteVolumeReply
-	(*Snapshot)(nil),                    // 48: strake.v1.Snapshot
-	(*CreateSnapshotsRequest)(nil),      // 49: strake.v1.CreateSnapshotsRequest
-	(*CreateSnapshotsReply)(nil),        // 50: strake.v1.CreateSnapshotsReply
-	(*AnswerBarrierRequest)(nil),        // 51: strake.v1.AnswerBarrierRequest
-	(*AnswerBarrierReply)(nil),          // 52: strake.v1.AnswerBarrierReply
-	(*ListSnapshotsRequest)(nil),        // 53: strake.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),          // 54: strake.v1.ListSnapshotsReply
-	(*GetSnapshotRequest)(nil),          // 55: strake.v1.GetSnapshotRequest
-	(*GetSnapshotReply)(nil),            // 56: strake.v1.GetSnapshotReply
-	(*RemoveSnapshotRequest)(nil),       // 57: strake.v1.RemoveSnapshotRequest
-	(*RemoveSnapshotReply)(nil),         // 58: strake.v1.RemoveSnapshotReply
-	(*OpenSnapshotRequest)(nil),         // 59: strake.v1.OpenSnapshotRequest
-	(*OpenSnapshotReply)(nil),           // 60: strake.v1.OpenSnapshotReply
-	(*CloseSnapshotRequest)(nil),        // 61: strake.v1.CloseSnapshotRequest
-	(*CloseSnapshotReply)(nil),          // 62: strake.v1.CloseSnapshotReply
-	(*CloneVolumeRequest)(nil),          // 63: strake.v1.CloneVolumeRequest
-	(*CloneVolumeReply)(nil),            // 64: strake.v1.CloneVolumeReply
-	(*RollbackVolumeRequest)(nil),       // 65: strake.v1.RollbackVolumeRequest
-	(*RollbackVolumeReply)(nil),         // 66: strake.v1.RollbackVolumeReply
-	(*HoldTagRequest)(nil),              // 67: strake.v1.HoldTagRequest
-	(*HoldTagReply)(nil),                // 68: strake.v1.HoldTagReply
-	(*MarkTagReadyRequest)(nil),         // 69: strake.v1.MarkTagReadyRequest
-	(*MarkTagReadyReply)(nil),           // 70: strake.v1.MarkTagReadyReply
-	(*Placement)(nil),                   // 71: strake.v1.Placement
-	(*Segment)(nil),                     // 72: strake.v1.Segment
-	(*ServerAddress)(nil),               // 73: strake.v1.ServerAddress
-	(*Root)(nil),                        // 74: strake.v1.Root
-	(*Cut)(nil),                         // 75: strake.v1.Cut
-	(*OpenVolumeRequest)(nil),           // 76: strake.v1.OpenVolumeRequest
-	(*OpenVolumeReply)(nil),             // 77: strake.v1.OpenVolumeReply
-	(*Ancestor)(nil),                    // 78: strake.v1.Ancestor
-	(*AcquireLeaseRequest)(nil),         // 79: strake.v1.AcquireLeaseRequest
-	(*AcquireLeaseReply)(nil),           // 80: strake.v1.AcquireLeaseReply
-	(*ReleaseLeaseRequest)(nil),         // 81: strake.v1.ReleaseLeaseRequest
-	(*ReleaseLeaseReply)(nil),           // 82: strake.v1.ReleaseLeaseReply
-	(*AllocateSegmentsRequest)(nil),     // 83: strake.v1.AllocateSegmentsRequest
-	(*AllocateSegmentsReply)(nil),       // 84: strake.v1.AllocateSegmentsReply
-	(*SealSegmentsRequest)(nil),         // 85: strake.v1.SealSegmentsRequest
-	(*SealSegmentsReply)(nil),           // 86: strake.v1.SealSegmentsReply
-	(*CloseEpochRequest)(nil),           // 87: strake.v1.CloseEpochRequest
-	(*CloseEpochReply)(nil),             // 88: strake.v1.CloseEpochReply
-	(*RecordRootRequest)(nil),           // 89: strake.v1.RecordRootRequest
-	(*RecordRootReply)(nil),             // 90: strake.v1.RecordRootReply
-	(*RequestMoveRequest)(nil),          // 91: strake.v1.RequestMoveRequest
-	(*RequestMoveReply)(nil),            // 92: strake.v1.RequestMoveReply
-	(*GetSegmentsRequest)(nil),          // 93: strake.v1.GetSegmentsRequest
-	(*GetSegmentsReply)(nil),            // 94: strake.v1.GetSegmentsReply
-	(*ListSegmentsRequest)(nil),         // 95: strake.v1.ListSegmentsRequest
-	(*ListSegmentsReply)(nil),           // 96: strake.v1.ListSegmentsReply
-	(*ShardReport)(nil),                 // 97: strake.v1.ShardReport
-	(*DeviceReport)(nil),                // 98: strake.v1.DeviceReport
-	(*ReportShardsRequest)(nil),         // 99: strake.v1.ReportShardsRequest
-	(*ReportShardsReply)(nil),           // 100: strake.v1.ReportShardsReply
-	(*CheckShardsRequest)(nil),          // 101: strake.v1.CheckShardsRequest
-	(*CheckShardsReply)(nil),            // 102: strake.v1.CheckShardsReply
-	(*StrayShard)(nil),                  // 103: strake.v1.StrayShard
-	(*OfferShardRequest)(nil),           // 104: strake.v1.OfferShardRequest
-	(*OfferShardReply)(nil),             // 105: strake.v1.OfferShardReply
-	(*ExplainVolumeRequest)(nil),        // 106: strake.v1.ExplainVolumeRequest
-	(*ExplainVolumeReply)(nil),          // 107: strake.v1.ExplainVolumeReply
-	(*Finding)(nil),                     // 108: strake.v1.Finding
-	(*Blocked)(nil),                     // 109: strake.v1.Blocked
-	(*ReportBlockedRequest)(nil),        // 110: strake.v1.ReportBlockedRequest
-	(*ReportBlockedReply)(nil),          // 111: strake.v1.ReportBlockedReply
-	(*BackupRequest)(nil),               // 112: strake.v1.BackupRequest
-	(*BackupPart)(nil),                  // 113: strake.v1.BackupPart
-	(*RebuildStatusRequest)(nil),        // 114: strake.v1.RebuildStatusRequest
-	(*RebuildStatusReply)(nil),          // 115: strake.v1.RebuildStatusReply
-	(*RebalanceRequest)(nil),            // 116: strake.v1.RebalanceRequest
-	(*RebalanceReply)(nil),              // 117: strake.v1.RebalanceReply
-	(*DeviceFill)(nil),                  // 118: strake.v1.DeviceFill
-	(*ChangeDevicesRequest)(nil),        // 119: strake.v1.ChangeDevicesRequest
-	(*ChangeDevicesReply)(nil),          // 120: strake.v1.ChangeDevicesReply
-	(*RemoveServerRequest)(nil),         // 121: strake.v1.RemoveServerRequest
-	(*RemoveServerReply)(nil),           // 122: strake.v1.RemoveServerReply
-	(*ListEventsRequest)(nil),           // 123: strake.v1.ListEventsRequest
-	(*ListEventsReply)(nil),             // 124: strake.v1.ListEventsReply
-	(*Event)(nil),                       // 125: strake.v1.Event
-	(*ListClassesRequest)(nil),          // 126: strake.v1.ListClassesRequest
-	(*ListClassesReply)(nil),            // 127: strake.v1.ListClassesReply
-	(*SetClassRequest)(nil),             // 128: strake.v1.SetClassRequest
-	(*SetClassReply)(nil),               // 129: strake.v1.SetClassReply
-	(*RemoveClassRequest)(nil),          // 130: strake.v1.RemoveClassRequest
-	(*RemoveClassReply)(nil),            // 131: strake.v1.RemoveClassReply
-	(*Reservation)(nil),                 // 132: strake.v1.Reservation
-	(*ReserveRequest)(nil),              // 133: strake.v1.ReserveRequest
-	(*ReserveReply)(nil),                // 134: strake.v1.ReserveReply
-	(*RenewReservationRequest)(nil),     // 135: strake.v1.RenewReservationRequest
-	(*RenewReservationReply)(nil),       // 136: strake.v1.RenewReservationReply
-	(*EndReservationRequest)(nil),       // 137: strake.v1.EndReservationRequest
-	(*EndReservationReply)(nil),         // 138: strake.v1.EndReservationReply
-	(*ListReservationsRequest)(nil),     // 139: strake.v1.ListReservationsRequest
-	(*ListReservationsReply)(nil),       // 140: strake.v1.ListReservationsReply
-	(*FlattenVolumeRequest)(nil),        // 141: strake.v1.FlattenVolumeRequest
-	(*FlattenVolumeReply)(nil),          // 142: strake.v1.FlattenVolumeReply
-	(*CreateSnapshotsRequest_Item)(nil), // 143: strake.v1.CreateSnapshotsRequest.Item
-	(*Geometry)(nil),                    // 144: strake.v1.Geometry
-	(*Seal)(nil),                        // 145: strake.v1.Seal
-	(*ShardRef)(nil),                    // 146: strake.v1.ShardRef
-	(*ShardSeal)(nil),                   // 147: strake.v1.ShardSeal
+	(*FileSystem)(nil),                  // 13: strake.v1.FileSystem
+	(*UnusedDevice)(nil),                // 14: strake.v1.UnusedDevice
+	(*Server)(nil),                      // 15: strake.v1.Server
+	(*RegisterServerRequest)(nil),       // 16: strake.v1.RegisterServerRequest
+	(*RegisterServerReply)(nil),         // 17: strake.v1.RegisterServerReply
+	(*HeartbeatRequest)(nil),            // 18: strake.v1.HeartbeatRequest
+	(*DeviceLatency)(nil),               // 19: strake.v1.DeviceLatency
+	(*HeartbeatReply)(nil),              // 20: strake.v1.HeartbeatReply
+	(*RefusedDevice)(nil),               // 21: strake.v1.RefusedDevice
+	(*Rate)(nil),                        // 22: strake.v1.Rate
+	(*ClassDemand)(nil),                 // 23: strake.v1.ClassDemand
+	(*ClassShare)(nil),                  // 24: strake.v1.ClassShare
+	(*DeviceCapacity)(nil),              // 25: strake.v1.DeviceCapacity
+	(*QosClass)(nil),                    // 26: strake.v1.QosClass
+	(*ListServersRequest)(nil),          // 27: strake.v1.ListServersRequest
+	(*ListServersReply)(nil),            // 28: strake.v1.ListServersReply
+	(*OpenSessionRequest)(nil),          // 29: strake.v1.OpenSessionRequest
+	(*OpenSessionReply)(nil),            // 30: strake.v1.OpenSessionReply
+	(*KeepSessionRequest)(nil),          // 31: strake.v1.KeepSessionRequest
+	(*SessionEvent)(nil),                // 32: strake.v1.SessionEvent
+	(*KeepSessionReply)(nil),            // 33: strake.v1.KeepSessionReply
+	(*CloseSessionRequest)(nil),         // 34: strake.v1.CloseSessionRequest
+	(*CloseSessionReply)(nil),           // 35: strake.v1.CloseSessionReply
+	(*Volume)(nil),                      // 36: strake.v1.Volume
+	(*Loss)(nil),                        // 37: strake.v1.Loss
+	(*CreateVolumeRequest)(nil),         // 38: strake.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),           // 39: strake.v1.CreateVolumeReply
+	(*GetVolumeRequest)(nil),            // 40: strake.v1.GetVolumeRequest
+	(*GetVolumeReply)(nil),              // 41: strake.v1.GetVolumeReply
+	(*ListVolumesRequest)(nil),          // 42: strake.v1.ListVolumesRequest
+	(*ListVolumesReply)(nil),            // 43: strake.v1.ListVolumesReply
+	(*ResizeVolumeRequest)(nil),         // 44: strake.v1.ResizeVolumeRequest
+	(*ResizeVolumeReply)(nil),           // 45: strake.v1.ResizeVolumeReply
+	(*RemoveVolumeRequest)(nil),         // 46: strake.v1.RemoveVolumeRequest
+	(*RemoveVolumeReply)(nil),           // 47: strake.v1.RemoveVolumeReply
+	(*UndeleteVolumeRequest)(nil),       // 48: strake.v1.UndeleteVolumeRequest
+	(*UndeleteVolumeReply)(nil),         // 49: strake.v1.UndeleteVolumeReply
+	(*Snapshot)(nil),                    // 50: strake.v1.Snapshot
+	(*CreateSnapshotsRequest)(nil),      // 51: strake.v1.CreateSnapshotsRequest
+	(*CreateSnapshotsReply)(nil),        // 52: strake.v1.CreateSnapshotsReply
+	(*AnswerBarrierRequest)(nil),        // 53: strake.v1.AnswerBarrierRequest
+	(*AnswerBarrierReply)(nil),          // 54: strake.v1.AnswerBarrierReply
+	(*ListSnapshotsRequest)(nil),        // 55: strake.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),          // 56: strake.v1.ListSnapshotsReply
+	(*GetSnapshotRequest)(nil),          // 57: strake.v1.GetSnapshotRequest
+	(*GetSnapshotReply)(nil),            // 58: strake.v1.GetSnapshotReply
+	(*RemoveSnapshotRequest)(nil),       // 59: strake.v1.RemoveSnapshotRequest
+	(*RemoveSnapshotReply)(nil),         // 60: strake.v1.RemoveSnapshotReply
+	(*OpenSnapshotRequest)(nil),         // 61: strake.v1.OpenSnapshotRequest
+	(*OpenSnapshotReply)(nil),           // 62: strake.v1.OpenSnapshotReply
+	(*CloseSnapshotRequest)(nil),        // 63: strake.v1.CloseSnapshotRequest
+	(*CloseSnapshotReply)(nil),          // 64: strake.v1.CloseSnapshotReply
+	(*CloneVolumeRequest)(nil),          // 65: strake.v1.CloneVolumeRequest
+	(*CloneVolumeReply)(nil),            // 66: strake.v1.CloneVolumeReply
+	(*RollbackVolumeRequest)(nil),       // 67: strake.v1.RollbackVolumeRequest
+	(*RollbackVolumeReply)(nil),         // 68: strake.v1.RollbackVolumeReply
+	(*HoldTagRequest)(nil),              // 69: strake.v1.HoldTagRequest
+	(*HoldTagReply)(nil),                // 70: strake.v1.HoldTagReply
+	(*MarkTagReadyRequest)(nil),         // 71: strake.v1.MarkTagReadyRequest
+	(*MarkTagReadyReply)(nil),           // 72: strake.v1.MarkTagReadyReply
+	(*Placement)(nil),                   // 73: strake.v1.Placement
+	(*Segment)(nil),                     // 74: strake.v1.Segment
+	(*ServerAddress)(nil),               // 75: strake.v1.ServerAddress
+	(*Root)(nil),                        // 76: strake.v1.Root
+	(*Cut)(nil),                         // 77: strake.v1.Cut
+	(*OpenVolumeRequest)(nil),           // 78: strake.v1.OpenVolumeRequest
+	(*OpenVolumeReply)(nil),             // 79: strake.v1.OpenVolumeReply
+	(*Ancestor)(nil),                    // 80: strake.v1.Ancestor
+	(*AcquireLeaseRequest)(nil),         // 81: strake.v1.AcquireLeaseRequest
+	(*AcquireLeaseReply)(nil),           // 82: strake.v1.AcquireLeaseReply
+	(*ReleaseLeaseRequest)(nil),         // 83: strake.v1.ReleaseLeaseRequest
+	(*ReleaseLeaseReply)(nil),           // 84: strake.v1.ReleaseLeaseReply
+	(*AllocateSegmentsRequest)(nil),     // 85: strake.v1.AllocateSegmentsRequest
+	(*AllocateSegmentsReply)(nil),       // 86: strake.v1.AllocateSegmentsReply
+	(*SealSegmentsRequest)(nil),         // 87: strake.v1.SealSegmentsRequest
+	(*SealSegmentsReply)(nil),           // 88: strake.v1.SealSegmentsReply
+	(*CloseEpochRequest)(nil),           // 89: strake.v1.CloseEpochRequest
+	(*CloseEpochReply)(nil),             // 90: strake.v1.CloseEpochReply
+	(*RecordRootRequest)(nil),           // 91: strake.v1.RecordRootRequest
+	(*RecordRootReply)(nil),             // 92: strake.v1.RecordRootReply
+	(*RequestMoveRequest)(nil),          // 93: strake.v1.RequestMoveRequest
+	(*RequestMoveReply)(nil),            // 94: strake.v1.RequestMoveReply
+	(*GetSegmentsRequest)(nil),          // 95: strake.v1.GetSegmentsRequest
+	(*GetSegmentsReply)(nil),            // 96: strake.v1.GetSegmentsReply
+	(*ListSegmentsRequest)(nil),         // 97: strake.v1.ListSegmentsRequest
+	(*ListSegmentsReply)(nil),           // 98: strake.v1.ListSegmentsReply
+	(*ShardReport)(nil),                 // 99: strake.v1.ShardReport
+	(*DeviceReport)(nil),                // 100: strake.v1.DeviceReport
+	(*ReportShardsRequest)(nil),         // 101: strake.v1.ReportShardsRequest
+	(*ReportShardsReply)(nil),           // 102: strake.v1.ReportShardsReply
+	(*CheckShardsRequest)(nil),          // 103: strake.v1.CheckShardsRequest
+	(*CheckShardsReply)(nil),            // 104: strake.v1.CheckShardsReply
+	(*StrayShard)(nil),                  // 105: strake.v1.StrayShard
+	(*OfferShardRequest)(nil),           // 106: strake.v1.OfferShardRequest
+	(*OfferShardReply)(nil),             // 107: strake.v1.OfferShardReply
+	(*ExplainVolumeRequest)(nil),        // 108: strake.v1.ExplainVolumeRequest
+	(*ExplainVolumeReply)(nil),          // 109: strake.v1.ExplainVolumeReply
+	(*Finding)(nil),                     // 110: strake.v1.Finding
+	(*Blocked)(nil),                     // 111: strake.v1.Blocked
+	(*ReportBlockedRequest)(nil),        // 112: strake.v1.ReportBlockedRequest
+	(*ReportBlockedReply)(nil),          // 113: strake.v1.ReportBlockedReply
+	(*BackupRequest)(nil),               // 114: strake.v1.BackupRequest
+	(*BackupPart)(nil),                  // 115: strake.v1.BackupPart
+	(*RebuildStatusRequest)(nil),        // 116: strake.v1.RebuildStatusRequest
+	(*RebuildStatusReply)(nil),          // 117: strake.v1.RebuildStatusReply
+	(*RebalanceRequest)(nil),            // 118: strake.v1.RebalanceRequest
+	(*RebalanceReply)(nil),              // 119: strake.v1.RebalanceReply
+	(*DeviceFill)(nil),                  // 120: strake.v1.DeviceFill
+	(*ChangeDevicesRequest)(nil),        // 121: strake.v1.ChangeDevicesRequest
+	(*ChangeDevicesReply)(nil),          // 122: strake.v1.ChangeDevicesReply
+	(*RemoveServerRequest)(nil),         // 123: strake.v1.RemoveServerRequest
+	(*RemoveServerReply)(nil),           // 124: strake.v1.RemoveServerReply
+	(*ListEventsRequest)(nil),           // 125: strake.v1.ListEventsRequest
+	(*ListEventsReply)(nil),             // 126: strake.v1.ListEventsReply
+	(*Event)(nil),                       // 127: strake.v1.Event
+	(*ListClassesRequest)(nil),          // 128: strake.v1.ListClassesRequest
+	(*ListClassesReply)(nil),            // 129: strake.v1.ListClassesReply
+	(*SetClassRequest)(nil),             // 130: strake.v1.SetClassRequest
+	(*SetClassReply)(nil),               // 131: strake.v1.SetClassReply
+	(*RemoveClassRequest)(nil),          // 132: strake.v1.RemoveClassRequest
+	(*RemoveClassReply)(nil),            // 133: strake.v1.RemoveClassReply
+	(*Reservation)(nil),                 // 134: strake.v1.Reservation
+	(*ReserveRequest)(nil),              // 135: strake.v1.ReserveRequest
+	(*ReserveReply)(nil),                // 136: strake.v1.ReserveReply
+	(*RenewReservationRequest)(nil),     // 137: strake.v1.RenewReservationRequest
+	(*RenewReservationReply)(nil),       // 138: strake.v1.RenewReservationReply
+	(*EndReservationRequest)(nil),       // 139: strake.v1.EndReservationRequest
+	(*EndReservationReply)(nil),         // 140: strake.v1.EndReservationReply
+	(*ListReservationsRequest)(nil),     // 141: strake.v1.ListReservationsRequest
+	(*ListReservationsReply)(nil),       // 142: strake.v1.ListReservationsReply
+	(*FlattenVolumeRequest)(nil),        // 143: strake.v1.FlattenVolumeRequest
+	(*FlattenVolumeReply)(nil),          // 144: strake.v1.FlattenVolumeReply
+	(*CreateSnapshotsRequest_Item)(nil), // 145: strake.v1.CreateSnapshotsRequest.Item
+	(*Geometry)(nil),                    // 146: strake.v1.Geometry
+	(*Seal)(nil),                        // 147: strake.v1.Seal
+	(*ShardRef)(nil),                    // 148: strake.v1.ShardRef
+	(*ShardSeal)(nil),                   // 149: strake.v1.ShardSeal
 }
 var file_meta_proto_depIdxs = []int32{
 	7,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
-	23,  // 1: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
-	12,  // 2: strake.v1.Server.devices:type_name -> strake.v1.Device
-	12,  // 3: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
-	12,  // 4: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
-	12,  // 5: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
-	21,  // 6: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
-	23,  // 7: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
-	17,  // 8: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
-	24,  // 9: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
-	22,  // 10: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
-	19,  // 11: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
-	20,  // 12: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
-	20,  // 13: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
-	20,  // 14: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
-	20,  // 15: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
-	20,  // 16: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
-	20,  // 17: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
-	20,  // 18: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
-	13,  // 19: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
-	0,   // 20: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
-	30,  // 21: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
-	144, // 22: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
-	35,  // 23: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	144, // 24: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
-	34,  // 25: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
-	34,  // 26: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
-	34,  // 27: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
-	34,  // 28: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
-	34,  // 29: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	143, // 30: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
-	48,  // 31: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	48,  // 32: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	48,  // 33: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	77,  // 34: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	48,  // 35: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	34,  // 36: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	34,  // 37: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	48,  // 38: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	48,  // 39: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	144, // 40: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	71,  // 41: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	145, // 42: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	34,  // 43: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	74,  // 44: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	75,  // 45: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	72,  // 46: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	73,  // 47: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	78,  // 48: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	72,  // 49: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	77,  // 50: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	72,  // 51: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	73,  // 52: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	145, // 53: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	145, // 54: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	74,  // 55: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	145, // 56: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	72,  // 57: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	73,  // 58: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	72,  // 59: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	73,  // 60: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	146, // 61: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	97,  // 62: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	98,  // 63: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	146, // 64: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	146, // 65: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	146, // 66: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	146, // 67: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	103, // 68: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	146, // 69: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	147, // 70: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	103, // 71: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	34,  // 72: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	108, // 73: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	109, // 74: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 75: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	118, // 76: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 77: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	125, // 78: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	24,  // 79: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	24,  // 80: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	24,  // 81: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	20,  // 82: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	20,  // 83: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	132, // 84: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	132, // 85: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	20,  // 86: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	20,  // 87: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	20,  // 88: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	23,  // 89: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	132, // 90: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	132, // 91: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	20,  // 92: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	23,  // 93: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	34,  // 94: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 95: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 96: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	8,   // 97: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	10,  // 98: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	14,  // 99: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	16,  // 100: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	25,  // 101: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	27,  // 102: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	29,  // 103: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	32,  // 104: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	36,  // 105: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	38,  // 106: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	40,  // 107: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	42,  // 108: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	44,  // 109: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	46,  // 110: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	49,  // 111: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	51,  // 112: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	53,  // 113: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	55,  // 114: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	57,  // 115: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	59,  // 116: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	61,  // 117: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	63,  // 118: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	65,  // 119: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	141, // 120: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	67,  // 121: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	69,  // 122: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	76,  // 123: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	79,  // 124: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	81,  // 125: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	83,  // 126: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	85,  // 127: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	87,  // 128: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	89,  // 129: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	91,  // 130: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	93,  // 131: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	95,  // 132: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	99,  // 133: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	101, // 134: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	104, // 135: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	114, // 136: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	116, // 137: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	119, // 138: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	121, // 139: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	119, // 140: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	121, // 141: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	123, // 142: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	126, // 143: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	128, // 144: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	130, // 145: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	133, // 146: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	135, // 147: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	137, // 148: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	139, // 149: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	106, // 150: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	110, // 151: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	112, // 152: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 153: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	6,   // 154: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	9,   // 155: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	11,  // 156: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	15,  // 157: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	18,  // 158: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	26,  // 159: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	28,  // 160: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	31,  // 161: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	33,  // 162: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	37,  // 163: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	39,  // 164: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	41,  // 165: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	43,  // 166: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	45,  // 167: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	47,  // 168: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	50,  // 169: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	52,  // 170: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	54,  // 171: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	56,  // 172: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	58,  // 173: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	60,  // 174: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	62,  // 175: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	64,  // 176: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	66,  // 177: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	142, // 178: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	68,  // 179: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	70,  // 180: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	77,  // 181: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	80,  // 182: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	82,  // 183: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	84,  // 184: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	86,  // 185: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	88,  // 186: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	90,  // 187: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	92,  // 188: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	94,  // 189: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	96,  // 190: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	100, // 191: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	102, // 192: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	105, // 193: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	115, // 194: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	117, // 195: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	120, // 196: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	122, // 197: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	120, // 198: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	122, // 199: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	124, // 200: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	127, // 201: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	129, // 202: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	131, // 203: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	134, // 204: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	136, // 205: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	138, // 206: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	140, // 207: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	107, // 208: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	111, // 209: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	113, // 210: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	153, // [153:211] is the sub-list for method output_type
-	95,  // [95:153] is the sub-list for method input_type
-	95,  // [95:95] is the sub-list for extension type_name
-	95,  // [95:95] is the sub-list for extension extendee
-	0,   // [0:95] is the sub-list for field type_name
+	25,  // 1: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
+	13,  // 2: strake.v1.Device.file_system:type_name -> strake.v1.FileSystem
+	12,  // 3: strake.v1.Server.devices:type_name -> strake.v1.Device
+	12,  // 4: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
+	12,  // 5: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
+	12,  // 6: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
+	23,  // 7: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
+	25,  // 8: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
+	19,  // 9: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
+	14,  // 10: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
+	26,  // 11: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
+	24,  // 12: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
+	21,  // 13: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
+	22,  // 14: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
+	22,  // 15: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
+	22,  // 16: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
+	22,  // 17: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
+	22,  // 18: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
+	22,  // 19: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
+	22,  // 20: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
+	15,  // 21: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
+	0,   // 22: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
+	32,  // 23: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
+	146, // 24: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
+	37,  // 25: strake.v1.Volume.losses:type_name -> strake.v1.Loss
+	146, // 26: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	36,  // 27: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
+	36,  // 28: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
+	36,  // 29: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
+	36,  // 30: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
+	36,  // 31: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
+	145, // 32: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	50,  // 33: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	50,  // 34: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	50,  // 35: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	79,  // 36: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	50,  // 37: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	36,  // 38: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	36,  // 39: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	50,  // 40: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	50,  // 41: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	146, // 42: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	73,  // 43: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	147, // 44: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	36,  // 45: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	76,  // 46: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	77,  // 47: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	74,  // 48: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	75,  // 49: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	80,  // 50: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	74,  // 51: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	79,  // 52: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	74,  // 53: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	75,  // 54: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	147, // 55: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	147, // 56: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	76,  // 57: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	147, // 58: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	74,  // 59: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	75,  // 60: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	74,  // 61: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	75,  // 62: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	148, // 63: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	99,  // 64: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	100, // 65: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	148, // 66: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	148, // 67: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	148, // 68: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	148, // 69: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	105, // 70: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	148, // 71: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	149, // 72: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	105, // 73: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	36,  // 74: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	110, // 75: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	111, // 76: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 77: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	120, // 78: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 79: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	127, // 80: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	26,  // 81: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	26,  // 82: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	26,  // 83: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	22,  // 84: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	22,  // 85: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	134, // 86: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	134, // 87: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	22,  // 88: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	22,  // 89: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	22,  // 90: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	25,  // 91: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	134, // 92: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	134, // 93: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	22,  // 94: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	25,  // 95: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	36,  // 96: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 97: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 98: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	8,   // 99: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	10,  // 100: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	16,  // 101: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	18,  // 102: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	27,  // 103: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	29,  // 104: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	31,  // 105: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	34,  // 106: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	38,  // 107: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	40,  // 108: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	42,  // 109: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	44,  // 110: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	46,  // 111: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	48,  // 112: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	51,  // 113: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	53,  // 114: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	55,  // 115: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	57,  // 116: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	59,  // 117: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	61,  // 118: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	63,  // 119: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	65,  // 120: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	67,  // 121: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	143, // 122: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	69,  // 123: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	71,  // 124: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	78,  // 125: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	81,  // 126: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	83,  // 127: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	85,  // 128: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	87,  // 129: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	89,  // 130: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	91,  // 131: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	93,  // 132: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	95,  // 133: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	97,  // 134: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	101, // 135: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	103, // 136: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	106, // 137: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	116, // 138: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	118, // 139: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	121, // 140: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	123, // 141: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	121, // 142: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	123, // 143: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	125, // 144: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	128, // 145: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	130, // 146: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	132, // 147: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	135, // 148: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	137, // 149: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	139, // 150: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	141, // 151: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	108, // 152: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	112, // 153: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	114, // 154: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 155: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	6,   // 156: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	9,   // 157: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	11,  // 158: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	17,  // 159: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	20,  // 160: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	28,  // 161: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	30,  // 162: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	33,  // 163: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	35,  // 164: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	39,  // 165: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	41,  // 166: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	43,  // 167: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	45,  // 168: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	47,  // 169: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	49,  // 170: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	52,  // 171: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	54,  // 172: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	56,  // 173: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	58,  // 174: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	60,  // 175: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	62,  // 176: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	64,  // 177: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	66,  // 178: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	68,  // 179: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	144, // 180: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	70,  // 181: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	72,  // 182: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	79,  // 183: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	82,  // 184: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	84,  // 185: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	86,  // 186: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	88,  // 187: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	90,  // 188: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	92,  // 189: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	94,  // 190: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	96,  // 191: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	98,  // 192: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	102, // 193: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	104, // 194: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	107, // 195: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	117, // 196: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	119, // 197: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	122, // 198: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	124, // 199: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	122, // 200: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	124, // 201: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	126, // 202: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	129, // 203: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	131, // 204: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	133, // 205: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	136, // 206: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	138, // 207: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	140, // 208: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	142, // 209: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	109, // 210: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	113, // 211: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	115, // 212: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	155, // [155:213] is the sub-list for method output_type
+	97,  // [97:155] is the sub-list for method input_type
+	97,  // [97:97] is the sub-list for extension type_name
+	97,  // [97:97] is the sub-list for extension extendee
+	0,   // [0:97] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -10722,7 +10932,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   141,
+			NumMessages:   143,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
