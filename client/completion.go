@@ -13,6 +13,7 @@ import (
 type Completion struct {
 	done     chan struct{}
 	single   bool        // done has one slot and is not closed: there is one who waits
+	durable  bool        // the write completes when it is durable, not when it is acknowledged
 	finished atomic.Bool // finish was called
 	left     bool        // nobody waits for it any more; guarded by the volume's mutex
 	err      error       // set before done is closed
@@ -62,7 +63,7 @@ func (c *Completion) await(ctx context.Context) (over bool, err error) {
 		return false, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "wait for a write")
 	}
 	err = c.err
-	c.err, c.left = nil, false
+	c.err, c.left, c.durable = nil, false, false
 	c.finished.Store(false)
 	completions.Put(c)
 	return true, err

@@ -22,7 +22,17 @@ const (
 // and of the rest any part may be; when ctx ended first it may also be written
 // later. Errors: ErrOutOfRange, ErrNoSpace, ErrReadOnly, ErrStaleEpoch,
 // ErrLeaseLost, ErrDeadline, ErrClosed.
-func (v *Volume) WriteAtContext(ctx context.Context, p []byte, off int64) (n int, err error) {
+func (v *Volume) WriteAtContext(ctx context.Context, p []byte, off int64) (int, error) {
+	return v.writeAll(ctx, p, off, false)
+}
+
+// WriteDurable is WriteAtContext that returns only when the write is durable, like a
+// disk write with FUA. It takes one round trip less than a write and a Flush.
+func (v *Volume) WriteDurable(ctx context.Context, p []byte, off int64) (int, error) {
+	return v.writeAll(ctx, p, off, true)
+}
+
+func (v *Volume) writeAll(ctx context.Context, p []byte, off int64, durable bool) (n int, err error) {
 	began := v.begin()
 	defer func() { v.note(v.class, TraceWrite, off, n, began, err) }()
 	if err := v.writable("write "+v.name, off, int64(len(p))); err != nil {
@@ -32,7 +42,9 @@ func (v *Volume) WriteAtContext(ctx context.Context, p []byte, off int64) (n int
 	pieces := one[:0]
 	for at := 0; at < len(p); {
 		size := min(len(p)-at, maxPiece-int((off+int64(at))%layout.BlockSize))
-		pieces = append(pieces, pendingPiece{v.writeAsync(ctx, p[at:at+size], off+int64(at), oneWait()), size})
+		done := oneWait()
+		done.durable = durable
+		pieces = append(pieces, pendingPiece{v.writeAsync(ctx, p[at:at+size], off+int64(at), done), size})
 		at += size
 	}
 	for i, piece := range pieces {

@@ -230,7 +230,7 @@ func (w *writer) admit(r stripe.Range, buf *buffer, done *Completion) error {
 	w.lastID++
 	id := write.WriteID(w.lastID)
 	w.ranges[0] = r
-	if err := w.core.Submit(w.now(), write.Write{ID: id, Ranges: w.ranges[:]}); err != nil {
+	if err := w.core.Submit(w.now(), write.Write{ID: id, Ranges: w.ranges[:], Durable: done.durable}); err != nil {
 		return err
 	}
 	p := w.newPayload()

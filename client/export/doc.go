@@ -1,0 +1,15 @@
+// Package export presents a volume as a disk. It is what the front ends below it
+// share: nbd (the protocol and the kernel's client), ublk, loop and nvmet. Package
+// attach runs a kernel driver as a daemon. All of them use only the public client API.
+//
+// A Volume differs from a client.Volume in the ways that a file system needs:
+//
+//	E1  While servers are unreachable, I/O waits. It fails only after
+//	    Options.IOTimeout, if that is set.
+//	E2  Once another writer has taken the volume, every request fails, reads too.
+//	    The export never takes the volume back.
+//	E3  An export continues after an interruption only if no other writer has opened
+//	    the volume and every acknowledged write is still there.
+//
+// Requests may have any alignment and may run concurrently.
+package export
