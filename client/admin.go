@@ -12,7 +12,8 @@ import (
 
 // VolumeOptions describe a new volume.
 type VolumeOptions struct {
-	// Size in bytes: a positive multiple of 4096, at most what the cell holds.
+	// Size in bytes: a positive multiple of 4096, at most what the cell holds unless
+	// Overcommit is set.
 	Size int64
 	// K and M are the data and parity shards of its segments: 1 <= K <= 16,
 	// 1 <= M <= 4, K+M at most the cell's servers. Both 0: the widest of 4+2,
@@ -20,6 +21,9 @@ type VolumeOptions struct {
 	K, M int
 	// Class is the default QoS class by name; "" is training.
 	Class string
+	// Overcommit allows a size beyond the cell's capacity. Volumes are thin: writes
+	// fail with ErrNoSpace once the cell is full.
+	Overcommit bool
 }
 
 // VolumeInfo is what the metadata service knows of a volume.
@@ -82,7 +86,7 @@ func (c *Cell) CreateVolume(ctx context.Context, name string, o VolumeOptions) (
 		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "size %d is negative", o.Size)
 	}
 	request := &pb.CreateVolumeRequest{Command: newCommand(), Tenant: n.Tenant, Name: n.Volume,
-		SizeBytes: uint64(o.Size), Geometry: &pb.Geometry{K: uint32(o.K), M: uint32(o.M)}, Class: class}
+		SizeBytes: uint64(o.Size), Geometry: &pb.Geometry{K: uint32(o.K), M: uint32(o.M)}, Class: class, Overcommit: o.Overcommit}
 	r, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.CreateVolumeReply, error) {
 		return m.CreateVolume(ctx, request)
 	})
@@ -128,7 +132,19 @@ func (c *Cell) Volumes(ctx context.Context, tenant string, removed bool) ([]Volu
 // volume grow again. Errors: ErrNotFound, ErrLeaseHeld when somebody writes a
 // volume that is to shrink.
 func (c *Cell) ResizeVolume(ctx context.Context, name string, size int64, shrink bool) (VolumeInfo, error) {
-	op := "resize volume " + name
+	return c.ResizeVolumeWith(ctx, name, ResizeOptions{Size: size, Shrink: shrink})
+}
+
+// ResizeOptions describe a change of a volume's size.
+type ResizeOptions struct {
+	Size       int64 // in bytes, a positive multiple of 4096
+	Shrink     bool  // allow a smaller size
+	Overcommit bool  // allow a size beyond the cell's capacity
+}
+
+// ResizeVolumeWith is ResizeVolume with options.
+func (c *Cell) ResizeVolumeWith(ctx context.Context, name string, o ResizeOptions) (VolumeInfo, error) {
+	op, size, shrink := "resize volume "+name, o.Size, o.Shrink
 	n, err := parseName(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
@@ -136,7 +152,7 @@ func (c *Cell) ResizeVolume(ctx context.Context, name string, size int64, shrink
 	if size <= 0 || size%layout.BlockSize != 0 {
 		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "a size of %d bytes", size).WithHint("a size is a multiple of %d", layout.BlockSize)
 	}
-	request := &pb.ResizeVolumeRequest{Tenant: n.Tenant, Name: n.Volume, SizeBytes: uint64(size), Shrink: shrink}
+	request := &pb.ResizeVolumeRequest{Tenant: n.Tenant, Name: n.Volume, SizeBytes: uint64(size), Shrink: shrink, Overcommit: o.Overcommit}
 	if was, err := c.Volume(ctx, name); err != nil {
 		return was, err
 	} else if shrink && size < was.Size {

@@ -47,7 +47,7 @@ func TestRemovedNamesakesByHand(t *testing.T) {
 	do("volume ls --removed", 0, "REMOVED")
 	do("volume undelete v", 1, "--id")
 	do(fmt.Sprintf("volume undelete v --id %d", two[1]+1), 1, "no removed volume")
-	do(fmt.Sprintf("volume undelete v --id %d", two[0]), 0, "v is back")
+	do(fmt.Sprintf("volume undelete v --id %d", two[0]), 0, "restored v")
 	do("volume show v", 0, fmt.Sprint(two[0]))
 	do(fmt.Sprintf("volume rm v --now --yes --id %d", two[1]), 0, "removed v")
 	if left := ids(); len(left) != 0 {
@@ -55,7 +55,7 @@ func TestRemovedNamesakesByHand(t *testing.T) {
 	}
 	do("volume rm v --yes", 0, "removed v")
 	do("volume rm v --yes", 1, "no volume v")
-	do("volume rm v --now", 1, "can't be taken back")
+	do("volume rm v --now", 1, "cannot be undone")
 	do("volume rm v --now --yes", 0, "removed v")
 	do("volume undelete v", 1, "no removed volume")
 	do("volume rm v --now --yes", 1, "no volume v")

@@ -39,7 +39,7 @@ func TestSnapshotsByHand(t *testing.T) {
 	do("snapshot diff v@one v@two", "0\t65536")
 	do("snapshot ls v", "v@one", "v@two")
 	do("snapshot ls v --most 1 -o json", `"next": 1`)
-	do("volume show v", "2, which alone need")
+	do("volume show v", "2, holding")
 	do("volume show v@one", "removal frees")
 	do("volume export v@one "+filepath.Join(dir, "out"), "exported")
 	same(t, filepath.Join(dir, "out"), one)

@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) volumeCommand() *cobra.Command {
-	return group("volume", "create, list, change and fill volumes",
+	return group("volume", "create, list, resize, import and export volumes",
 		a.volumeCreate(), a.volumeList(), a.volumeShow(), a.volumeResize(), a.volumeRemove(), a.volumeUndelete(),
 		a.volumeImport(), a.volumeExport(), a.volumeClone(), a.volumeFlatten(), a.volumeRecover())
 }
@@ -24,6 +24,7 @@ func (a *app) volumeCreate() *cobra.Command {
 	var bytes size
 	var class string
 	var k, m int
+	var overcommit bool
 	c := &cobra.Command{
 		Use: "create NAME --size SIZE", Short: "create a volume", Args: exactArgs(1),
 		Example: "  strake volume create train --size 10TiB\n  strake volume create ckpt --size 2TiB --k 8 --m 3 --class checkpoint",
@@ -31,39 +32,54 @@ func (a *app) volumeCreate() *cobra.Command {
 			op := "create volume " + args[0]
 			geometryGiven := cmd.Flags().Changed("k") || cmd.Flags().Changed("m")
 			if geometryGiven && !(cmd.Flags().Changed("k") && cmd.Flags().Changed("m")) && (m != 0 || !cmd.Flags().Changed("m")) {
-				return usagef("a geometry is --k and --m together, e.g. --k 4 --m 2")
+				return usagef("--k and --m must be given together, e.g. --k 4 --m 2")
 			}
 			if err := checkVolume(op, int64(bytes), k, m, geometryGiven); err != nil {
 				return err
 			}
-			options := client.VolumeOptions{Size: int64(bytes), K: k, M: m, Class: or(class, a.config.Class)}
+			options := client.VolumeOptions{Size: int64(bytes), K: k, M: m, Class: or(class, a.config.Class), Overcommit: overcommit}
 			return a.withVolume(cmd.Context(), op, args[0], func(ctx context.Context, cell *client.Cell) error {
 				v, err := cell.CreateVolume(ctx, args[0], options)
 				if err != nil {
-					return err
+					return overcommitHint(err, overcommit)
 				}
 				return a.print(v, func(w io.Writer) { created(w, v, geometryGiven) })
 			})
 		},
 	}
 	c.Flags().Var(&bytes, "size", "size, e.g. 10GiB; a multiple of 4 KiB")
-	c.Flags().IntVar(&k, "k", 0, "data shards, 1 to 16 (default: the widest of 4+2, 2+2, 2+1, 1+1 that the cell holds)")
+	c.Flags().IntVar(&k, "k", 0, "data shards, 1 to 16 (default: the widest of 4+2, 2+2, 2+1, 1+1 that fits the cell)")
 	c.Flags().IntVar(&m, "m", 0, "parity shards, 1 to 4: how many servers may be lost")
 	c.Flags().StringVar(&class, "class", "", "default class: inference, training, checkpoint or background")
+	c.Flags().BoolVar(&overcommit, "overcommit", false, overcommitHelp)
 	_ = c.MarkFlagRequired("size")
 	return c
+}
+
+const overcommitHelp = "allow a size beyond the cell's capacity; writes fail once the cell is full"
+
+// overcommitHint adds advice to the refusal of a size beyond the cell's capacity.
+func overcommitHint(err error, overcommit bool) error {
+	if errs.KindOf(err) != errs.NoSpace {
+		return err
+	}
+	hint := "choose a smaller size, add devices, or add --overcommit (only written data takes space)"
+	if overcommit { // a server of an older release ignores the request's field
+		hint = "--overcommit needs newer metadata servers: upgrade all of them"
+	}
+	return errs.As(err, errs.NoSpace, "").(*errs.Error).WithHint("%s", hint)
 }
 
 // created tells of a new volume and what to do next.
 func created(w io.Writer, v client.VolumeInfo, geometryGiven bool) {
 	fmt.Fprintf(w, "created %s: %s, %d+%d, class %s\n\n", v.Name, sizeText(uint64(v.Size)), v.K, v.M, v.Class)
 	if !geometryGiven && v.K+v.M < 4+2 {
-		fmt.Fprintf(w, "! %d+%d, since the usual 4+2 needs 6 chunk servers and the cell has fewer, dead ones aside: strake server ls\n"+
-			"  a volume keeps its geometry; for 4+2 add servers and create it anew\n\n", v.K, v.M)
+		fmt.Fprintf(w, "! using %d+%d: the default 4+2 needs 6 chunk servers and the cell has fewer (dead ones do not count): strake server ls\n"+
+			"  a volume's geometry cannot be changed; for 4+2, add servers and create the volume again\n\n", v.K, v.M)
 	}
 	pairs(w, [][2]string{
-		{"put data in:", "tar c DIR | strake volume import " + v.Name + " -"},
-		{"look at it:", "strake volume show " + v.Name},
+		{"import data:", "tar c DIR | strake volume import " + v.Name + " -"},
+		{"show details:", "strake volume show " + v.Name},
 	})
 }
 
@@ -71,15 +87,15 @@ func created(w io.Writer, v client.VolumeInfo, geometryGiven bool) {
 func checkVolume(op string, bytes int64, k, m int, geometryGiven bool) error {
 	switch {
 	case bytes < layout.MinVolumeBytes || bytes > layout.MaxVolumeBytes || bytes%layout.BlockSize != 0:
-		return errs.New(errs.InvalidArgument, op, "a size of %d bytes", bytes).
-			WithHint("a size is a multiple of 4 KiB, at least 4 KiB and at most 1 EiB: --size %s", nextSize(bytes))
+		return errs.New(errs.InvalidArgument, op, "invalid size of %d bytes", bytes).
+			WithHint("the size must be a multiple of 4 KiB, at least 4 KiB and at most 1 EiB: --size %s", nextSize(bytes))
 	case !geometryGiven:
 		return nil
 	case m == 0:
-		return errs.New(errs.InvalidArgument, op, "m = 0 is no parity: one lost server would lose data").
+		return errs.New(errs.InvalidArgument, op, "m = 0 means no parity: losing one server would lose data").
 			WithHint("the smallest geometry is 1+1: --k 1 --m 1")
 	case k < 1 || k > layout.MaxData || m < 1 || m > layout.MaxParity:
-		return errs.New(errs.InvalidArgument, op, "geometry %d+%d", k, m).
+		return errs.New(errs.InvalidArgument, op, "invalid geometry %d+%d", k, m).
 			WithHint("k is 1 to %d and m is 1 to %d; the smallest geometry is 1+1", layout.MaxData, layout.MaxParity)
 	}
 	return nil
@@ -114,8 +130,8 @@ func (a *app) volumeList() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().StringVar(&tenant, "tenant", "", "only this tenant's")
-	c.Flags().BoolVar(&removed, "removed", false, "list removed volumes that undelete can bring back")
+	c.Flags().StringVar(&tenant, "tenant", "", "list only this tenant's volumes")
+	c.Flags().BoolVar(&removed, "removed", false, "list removed volumes that can still be undeleted")
 	return c
 }
 
@@ -169,7 +185,7 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 		{"geometry", fmt.Sprintf("%d+%d: up to %d of a segment's %d servers may be lost", v.K, v.M, v.M, v.K+v.M)},
 		{"class", v.Class}, {"state", v.State}, {"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
 		{"epoch", strconv.FormatUint(v.Epoch, 10)},
-		{"segments", fmt.Sprintf("%d, of these %d unsealed", v.Segments, v.Unsealed)},
+		{"segments", fmt.Sprintf("%d (%d unsealed)", v.Segments, v.Unsealed)},
 		{"live", liveText(v)},
 		{"stored", sizeText(v.StoredBytes) + " in sealed segments, parity included"},
 		{"garbage", garbageText(v)},
@@ -193,7 +209,7 @@ func liveText(v client.VolumeInfo) string {
 	if v.MapRoot == 0 {
 		return "" // never counted
 	}
-	return sizeText(v.LiveBytes) + " of data as of the newest map root"
+	return sizeText(v.LiveBytes) + " of data as of the latest map checkpoint"
 }
 
 // liveColumn is what is live as a column of a table tells it.
@@ -208,7 +224,7 @@ func garbageText(v client.VolumeInfo) string {
 	if v.MapRoot == 0 {
 		return ""
 	}
-	return sizeText(v.GarbageBytes) + " of what is stored, snapshots' needs aside"
+	return sizeText(v.GarbageBytes) + " of the stored bytes, not counting data that snapshots hold"
 }
 
 func originText(v client.VolumeInfo) string {
@@ -220,7 +236,7 @@ func originText(v client.VolumeInfo) string {
 	case v.Flattening:
 		return fmt.Sprintf("%s, being flattened: %s to copy", v.Origin, sizeText(v.Inherited))
 	}
-	return fmt.Sprintf("%s, of which it shares %s", v.Origin, sizeText(v.Inherited))
+	return fmt.Sprintf("%s, sharing %s with it", v.Origin, sizeText(v.Inherited))
 }
 
 // snapshotsText tells how many snapshots a volume has, and what only they need.
@@ -229,7 +245,7 @@ func snapshotsText(v client.VolumeInfo) string {
 	case v.Snapshots == 0 && v.SnapshotBytes == 0:
 		return ""
 	case v.Snapshots == 0:
-		return fmt.Sprintf("none but removed ones on which others stand, which alone need %s of what is stored", sizeText(v.SnapshotBytes))
+		return fmt.Sprintf("none; removed snapshots that clones depend on hold %s of the stored bytes", sizeText(v.SnapshotBytes))
 	}
-	return fmt.Sprintf("%d, which alone need %s of what is stored", v.Snapshots, sizeText(v.SnapshotBytes))
+	return fmt.Sprintf("%d, holding %s of the stored bytes exclusively", v.Snapshots, sizeText(v.SnapshotBytes))
 }

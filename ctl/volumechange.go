@@ -15,7 +15,7 @@ import (
 
 func (a *app) volumeResize() *cobra.Command {
 	var bytes size
-	var yes bool
+	var yes, overcommit bool
 	c := &cobra.Command{
 		Use: "resize NAME --size SIZE", Short: "grow or shrink a volume", Args: exactArgs(1),
 		Example: "  strake volume resize train --size 20TiB\n  strake volume resize train --size 1TiB --yes",
@@ -25,26 +25,30 @@ func (a *app) volumeResize() *cobra.Command {
 				return err
 			}
 			return a.withVolume(cmd.Context(), op, args[0], func(ctx context.Context, cell *client.Cell) error {
-				return a.resize(ctx, cell, op, args[0], int64(bytes), yes)
+				return a.resize(ctx, cell, op, args[0], client.ResizeOptions{Size: int64(bytes), Shrink: yes, Overcommit: overcommit})
 			})
 		},
 	}
 	c.Flags().Var(&bytes, "size", "new size; a multiple of 4 KiB")
-	c.Flags().BoolVar(&yes, "yes", false, "shrink, and lose what lies beyond the new size")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm shrinking, which discards the data beyond the new size")
+	c.Flags().BoolVar(&overcommit, "overcommit", false, overcommitHelp)
 	_ = c.MarkFlagRequired("size")
 	return c
 }
 
-func (a *app) resize(ctx context.Context, cell *client.Cell, op, name string, bytes int64, yes bool) error {
+func (a *app) resize(ctx context.Context, cell *client.Cell, op, name string, o client.ResizeOptions) error {
 	old, err := cell.Volume(ctx, name)
 	if err != nil {
 		return err
 	}
-	if bytes < old.Size && !yes {
+	if o.Size < old.Size && !o.Shrink {
 		return errs.New(errs.InvalidArgument, op, "the last %s of %s would be lost",
-			sizeText(uint64(old.Size-bytes)), sizeText(uint64(old.Size))).WithHint("add --yes to lose them")
+			sizeText(uint64(old.Size-o.Size)), sizeText(uint64(old.Size))).WithHint("add --yes to shrink the volume and discard that data")
 	}
-	v, err := cell.ResizeVolume(ctx, name, bytes, yes)
+	v, err := cell.ResizeVolumeWith(ctx, name, o)
+	if err != nil && o.Size > old.Size {
+		return overcommitHint(err, o.Overcommit)
+	}
 	if err != nil {
 		return err
 	}
@@ -58,23 +62,24 @@ func (a *app) volumeRemove() *cobra.Command {
 	var id uint64
 	c := &cobra.Command{
 		Use: "rm NAME", Short: "remove a volume (kept 24 h for undelete)", Args: exactArgs(1),
-		Long: `Remove a volume, with its snapshots and tags. It is kept for 24 hours, counted by the
-metadata server that leads from when it began to lead at the latest, and can be brought back
-until then. With --now its space is freed at once; that also goes for a volume that was removed
-before, which --id names where several removed volumes have had the name.`,
+		Long: `Remove a volume, with its snapshots and tags. It is kept for 24 hours and can be restored
+with "strake volume undelete" until then.
+
+--now frees its space immediately. It also purges a volume that was removed earlier; if
+several removed volumes have the same name, select one with --id.`,
 		Example: "  strake volume rm train --yes\n  strake volume rm train --now --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if id != 0 && !now {
-				return usagef("--id goes with --now: it names a volume that was removed before")
+				return usagef("--id requires --now: it selects a volume that is already removed")
 			}
 			return a.withVolume(cmd.Context(), "remove volume", args[0], func(ctx context.Context, cell *client.Cell) error {
 				return a.remove(ctx, cell, args[0], id, now, yes)
 			})
 		},
 	}
-	c.Flags().BoolVar(&now, "now", false, "free its space at once; it can't be brought back")
+	c.Flags().BoolVar(&now, "now", false, "free its space immediately; this cannot be undone")
 	c.Flags().Uint64Var(&id, "id", 0, "with --now: the removed volume with this id, as 'volume ls --removed' shows it")
-	c.Flags().BoolVar(&yes, "yes", false, "do it")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm the removal")
 	return c
 }
 
@@ -103,7 +108,7 @@ func (a *app) remove(ctx context.Context, cell *client.Cell, name string, id uin
 	return a.print(map[string]any{"removed": v.Name, "undelete_possible": !now}, func(w io.Writer) {
 		fmt.Fprintf(w, "removed %s\n", v.Name)
 		if !now {
-			fmt.Fprintf(w, "\nbring it back within 24 h:  strake volume undelete %s\n", v.Name)
+			fmt.Fprintf(w, "\nto undo within 24 h:  strake volume undelete %s\n", v.Name)
 		}
 	})
 }
@@ -125,19 +130,19 @@ func (a *app) removedBefore(ctx context.Context, cell *client.Cell, name string,
 			return v, nil
 		}
 	}
-	return client.VolumeInfo{}, errs.New(errs.InvalidArgument, "remove volume "+name, "%s called so, none has id %d", layout.CountText(len(list), "removed volume is", "removed volumes are"), id).
-		WithHint("`strake volume ls --removed` lists them; --id says which one")
+	return client.VolumeInfo{}, errs.New(errs.InvalidArgument, "remove volume "+name, "%s this name, none with id %d", layout.CountText(len(list), "removed volume has", "removed volumes have"), id).
+		WithHint("`strake volume ls --removed` lists them; select one with --id")
 }
 
 // lostWith tells what goes with a volume.
 func lostWith(v *client.VolumeInfo, now bool) string {
-	with, back := "", "it could be brought back within 24 h"
+	with, back := "", "it could be undeleted within 24 h"
 	if v.Snapshots > 0 {
 		with = fmt.Sprintf(", and with it its %s", layout.CountText(v.Snapshots, "snapshot or tag", "snapshots and tags"))
-		back = "they could be brought back within 24 h"
+		back = "they could be undeleted within 24 h"
 	}
 	if now {
-		back = "that can't be taken back"
+		back = "this cannot be undone"
 	}
 	return fmt.Sprintf("%s with %s stored would be removed%s; %s", sizeText(uint64(v.Size)), sizeText(v.StoredBytes), with, back)
 }
@@ -145,7 +150,7 @@ func lostWith(v *client.VolumeInfo, now bool) string {
 func (a *app) volumeUndelete() *cobra.Command {
 	var id uint64
 	c := &cobra.Command{
-		Use: "undelete NAME", Short: "bring a removed volume back", Args: exactArgs(1),
+		Use: "undelete NAME", Short: "restore a removed volume", Args: exactArgs(1),
 		Example: "  strake volume undelete train\n  strake volume undelete train --id 17",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withVolume(cmd.Context(), "undelete volume", args[0], func(ctx context.Context, cell *client.Cell) error {
@@ -153,10 +158,10 @@ func (a *app) volumeUndelete() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.print(v, func(w io.Writer) { fmt.Fprintf(w, "%s is back\n", v.Name) })
+				return a.print(v, func(w io.Writer) { fmt.Fprintf(w, "restored %s\n", v.Name) })
 			})
 		},
 	}
-	c.Flags().Uint64Var(&id, "id", 0, "which one, where several removed volumes have had the name")
+	c.Flags().Uint64Var(&id, "id", 0, "id of the volume, if several removed volumes have the same name")
 	return c
 }

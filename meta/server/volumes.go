@@ -34,7 +34,7 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 	}
 	result, err := s.propose(ctx, state.CreateVolume{
 		ID: state.CommandID(r.GetCommand()), Tenant: r.GetTenant(), Name: r.GetName(), SizeBytes: r.GetSizeBytes(),
-		Geometry: geometry, Class: class,
+		Geometry: geometry, Class: class, Overcommit: r.GetOvercommit(),
 	})
 	if err != nil {
 		return nil, err
@@ -98,6 +98,7 @@ func (s *Server) ResizeVolume(ctx context.Context, r *pb.ResizeVolumeRequest) (*
 	result, err := s.propose(ctx, state.ResizeVolume{
 		ID: state.CommandID(r.GetCommand()), Volume: refIn(r.GetTenant(), r.GetName(), 0),
 		SizeBytes: r.GetSizeBytes(), Shrink: r.GetShrink(), Session: sessionID(r.GetSession()), Epoch: layout.Epoch(r.GetEpoch()),
+		Overcommit: r.GetOvercommit(),
 	})
 	if err != nil {
 		return nil, err

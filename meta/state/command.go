@@ -166,6 +166,8 @@ type CreateVolume struct {
 	SizeBytes uint64          `cbor:"4,keyasint"`
 	Geometry  layout.Geometry `cbor:"5,keyasint"`
 	Class     layout.Class    `cbor:"6,keyasint,omitempty"`
+	// Overcommit allows a size beyond the cell's capacity.
+	Overcommit bool `cbor:"7,keyasint,omitempty" since:"8"`
 }
 
 // ResizeVolume changes a volume's size. Growing is allowed at any time;
@@ -178,6 +180,8 @@ type ResizeVolume struct {
 	Shrink    bool             `cbor:"4,keyasint,omitempty"`
 	Session   layout.SessionID `cbor:"5,keyasint,omitempty"`
 	Epoch     layout.Epoch     `cbor:"6,keyasint,omitempty"`
+	// Overcommit allows a size beyond the cell's capacity.
+	Overcommit bool `cbor:"7,keyasint,omitempty" since:"8"`
 }
 
 // RemoveVolume hides a volume until UndeleteVolume or PurgeVolume; with Now it

@@ -55,7 +55,7 @@ func (c CreateVolume) apply(t *tables, r *Result) error {
 	if err != nil {
 		return err
 	}
-	if err := t.checkCapacity(op, c.SizeBytes, g); err != nil {
+	if err := t.checkCapacity(op, c.SizeBytes, g); err != nil && !c.Overcommit {
 		return err
 	}
 	t.last.Volume++
@@ -156,7 +156,7 @@ func (c ResizeVolume) apply(t *tables, r *Result) error {
 		case c.Session != v.Holder:
 			return t.leaseHeld(op, v)
 		}
-	} else if err := t.checkCapacity(op, c.SizeBytes, v.Geometry); err != nil {
+	} else if err := t.checkCapacity(op, c.SizeBytes, v.Geometry); err != nil && !c.Overcommit {
 		return err
 	}
 	old := v.SizeBytes

@@ -2977,6 +2977,7 @@ type CreateVolumeRequest struct {
 	SizeBytes     uint64                 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	Geometry      *Geometry              `protobuf:"bytes,5,opt,name=geometry,proto3" json:"geometry,omitempty"` // zero: the widest of 4+2, 2+2, 2+1, 1+1 that the cell holds
 	Class         uint32                 `protobuf:"varint,6,opt,name=class,proto3" json:"class,omitempty"`
+	Overcommit    bool                   `protobuf:"varint,7,opt,name=overcommit,proto3" json:"overcommit,omitempty"` // allow a size beyond the cell's capacity
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3051,6 +3052,13 @@ func (x *CreateVolumeRequest) GetClass() uint32 {
 		return x.Class
 	}
 	return 0
+}
+
+func (x *CreateVolumeRequest) GetOvercommit() bool {
+	if x != nil {
+		return x.Overcommit
+	}
+	return false
 }
 
 type CreateVolumeReply struct {
@@ -3338,6 +3346,7 @@ type ResizeVolumeRequest struct {
 	Shrink        bool                   `protobuf:"varint,5,opt,name=shrink,proto3" json:"shrink,omitempty"` // wants a session that holds the lease
 	Session       uint64                 `protobuf:"varint,6,opt,name=session,proto3" json:"session,omitempty"`
 	Epoch         uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	Overcommit    bool                   `protobuf:"varint,8,opt,name=overcommit,proto3" json:"overcommit,omitempty"` // allow a size beyond the cell's capacity
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3419,6 +3428,13 @@ func (x *ResizeVolumeRequest) GetEpoch() uint64 {
 		return x.Epoch
 	}
 	return 0
+}
+
+func (x *ResizeVolumeRequest) GetOvercommit() bool {
+	if x != nil {
+		return x.Overcommit
+	}
+	return false
 }
 
 type ResizeVolumeReply struct {
@@ -9959,7 +9975,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x0e\n" +
 	"\x02by\x18\x04 \x01(\tR\x02by\x12\x17\n" +
-	"\aat_unix\x18\x05 \x01(\x04R\x06atUnix\"\xc1\x01\n" +
+	"\aat_unix\x18\x05 \x01(\x04R\x06atUnix\"\xe1\x01\n" +
 	"\x13CreateVolumeRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -9967,7 +9983,10 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"size_bytes\x18\x04 \x01(\x04R\tsizeBytes\x12/\n" +
 	"\bgeometry\x18\x05 \x01(\v2\x13.strake.v1.GeometryR\bgeometry\x12\x14\n" +
-	"\x05class\x18\x06 \x01(\rR\x05class\"Z\n" +
+	"\x05class\x18\x06 \x01(\rR\x05class\x12\x1e\n" +
+	"\n" +
+	"overcommit\x18\a \x01(\bR\n" +
+	"overcommit\"Z\n" +
 	"\x11CreateVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"N\n" +
@@ -9984,7 +10003,7 @@ const file_meta_proto_rawDesc = "" +
 	"\aremoved\x18\x04 \x01(\bR\aremoved\"S\n" +
 	"\x10ListVolumesReply\x12+\n" +
 	"\avolumes\x18\x01 \x03(\v2\x11.strake.v1.VolumeR\avolumes\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\xc2\x01\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\xe2\x01\n" +
 	"\x13ResizeVolumeRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -9993,7 +10012,10 @@ const file_meta_proto_rawDesc = "" +
 	"size_bytes\x18\x04 \x01(\x04R\tsizeBytes\x12\x16\n" +
 	"\x06shrink\x18\x05 \x01(\bR\x06shrink\x12\x18\n" +
 	"\asession\x18\x06 \x01(\x04R\asession\x12\x14\n" +
-	"\x05epoch\x18\a \x01(\x04R\x05epoch\">\n" +
+	"\x05epoch\x18\a \x01(\x04R\x05epoch\x12\x1e\n" +
+	"\n" +
+	"overcommit\x18\b \x01(\bR\n" +
+	"overcommit\">\n" +
 	"\x11ResizeVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"}\n" +
 	"\x13RemoveVolumeRequest\x12\x18\n" +
