@@ -78,7 +78,8 @@ func (a *app) bench(cmd *cobra.Command, o bench.Options) (*bench.Result, error) 
 	if err := a.benchOptions(cmd, &o); err != nil {
 		return nil, err
 	}
-	return bench.Run(cmd.Context(), o)
+	r, err := bench.Run(cmd.Context(), o)
+	return r, invalidAsUsage(err)
 }
 
 // benchOptions completes what the flags say by what every bench needs.

@@ -24,7 +24,7 @@ the survivors' bandwidth / (k+1).`,
 			o.ShardLength = int64(shardLength)
 			r, err := bench.Rebuild(cmd.Context(), o, alone)
 			if err != nil {
-				return err
+				return invalidAsUsage(err)
 			}
 			return a.print(r, r.Text)
 		},

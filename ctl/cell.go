@@ -15,19 +15,19 @@ import (
 )
 
 func (a *app) cellCommand() *cobra.Command {
-	return group("cell", "the cells of a fleet", a.cellList())
+	return group("cell", "list the cells of a fleet", a.cellList())
 }
 
 func (a *app) cellList() *cobra.Command {
 	return &cobra.Command{
-		Use: "ls", Short: "list the cells that etcd knows", Args: exactArgs(0),
-		Long: `List the cells that etcd knows, each with its own status. Which etcd: --cell etcd://HOST,HOST.
-A verb on a volume finds its cell by itself when --cell names etcd and no cell.`,
+		Use: "ls", Short: "list the cells registered in etcd", Args: exactArgs(0),
+		Long: `List the cells registered in etcd, each with its status. Name etcd with --cell etcd://HOST,HOST.
+When --cell names etcd but no cell, a command on a volume finds the volume's cell by itself.`,
 		Example: "  strake cell ls --cell etcd://e1,e2,e3\n  strake cell ls --cell 'etcd://e1?ca=/etc/etcd/ca.pem&user=strake&password-file=/etc/strake/etcd.password' -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !discovery.IsURL(a.config.Cell) {
 				return errs.New(errs.InvalidArgument, "list cells", "%s is one cell; a fleet is listed in etcd", a.config.Cell).
-					WithHint("give --cell etcd://HOST:PORT")
+					WithHint("use --cell etcd://HOST:PORT")
 			}
 			list, err := client.Fleet(cmd.Context(), client.Config{Addresses: a.config.Cell})
 			if err != nil {

@@ -34,14 +34,14 @@ func (a *app) chunkdServe() *cobra.Command {
 			cfg.Policy = tls.Policy{Insecure: insecure}
 			cfg.Logger, cfg.Version = a.logger(), Version
 			if capacity > 0 && capacity < minCapacity {
-				return errs.New(errs.InvalidArgument, "serve chunks", "a capacity of %s: logs and reserves alone take that", capacity.String()).
-					WithHint("give at least %dMiB", minCapacity>>20)
+				return usageError{errs.New(errs.InvalidArgument, "serve chunks", "a capacity of %s: logs and reserves alone take that", capacity.String()).
+					WithHint("give at least %dMiB", minCapacity>>20)}
 			}
 			if capacity > 0 {
 				cfg.FS = limited(uint64(capacity))
 			}
 			if err := upkeep.into(&cfg.Upkeep); err != nil {
-				return err
+				return usageError{err}
 			}
 			recoverer := client.NewJanitor(client.Config{Addresses: cfg.Cell, Logger: cfg.Logger})
 			defer recoverer.Close()

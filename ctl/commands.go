@@ -11,7 +11,7 @@ import (
 	"strake/internal/layout"
 )
 
-// commands are the top-level commands; their order is the help's.
+// commands are the top-level commands. Each needs a heading in helpGroups.
 func (a *app) commands() []*cobra.Command {
 	return []*cobra.Command{
 		a.devCommand(), a.metaCommand(), a.chunkdCommand(),
@@ -28,24 +28,17 @@ const noun = "noun"
 
 // group makes a noun.
 func group(use, short string, verbs ...*cobra.Command) *cobra.Command {
-	c := &cobra.Command{Use: use, Short: short, Annotations: map[string]string{noun: use}, RunE: func(cmd *cobra.Command, args []string) error {
-		if len(args) > 0 {
-			return usagef("no verb %q; %s --help lists them", args[0], cmd.CommandPath())
-		}
-		return cmd.Help()
-	}}
+	c := &cobra.Command{Use: use, Short: short, Annotations: map[string]string{noun: use}, RunE: runNoun}
 	c.AddCommand(verbs...)
 	return c
 }
 
-// exactArgs wants n arguments, named in the usage line.
-func exactArgs(n int) cobra.PositionalArgs {
-	return func(cmd *cobra.Command, args []string) error {
-		if len(args) != n {
-			return usagef("%s wants %s, got %d: %s", cmd.CommandPath(), layout.CountText(n, "argument", "arguments"), len(args), cmd.UseLine())
-		}
-		return nil
+// runNoun runs when a noun is given without one of its verbs.
+func runNoun(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		return unknownCommand(cmd, args)
 	}
+	return missingVerb(cmd)
 }
 
 // withCell dials the cell, runs f and closes.

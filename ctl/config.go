@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/BurntSushi/toml"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
@@ -34,29 +33,17 @@ type config struct {
 	all  map[string]string // setting -> value
 }
 
-// fileValues are a configuration file: the global keys, and one table per daemon.
-type fileValues struct {
-	Cell   string         `toml:"cell"`
-	Class  string         `toml:"class"`
-	Meta   map[string]any `toml:"meta"`
-	Chunkd map[string]any `toml:"chunkd"`
-	Dev    map[string]any `toml:"dev"`
-}
-
-func (f fileValues) section(name string) map[string]any {
-	return map[string]map[string]any{"meta": f.Meta, "chunkd": f.Chunkd, "dev": f.Dev}[name]
-}
-
 // loadConfig reads the configuration for a command, and gives a daemon's flags
 // the values that they have not been given on the command line.
-func loadConfig(cmd *cobra.Command, getenv func(string) string) (config, error) {
+func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) {
+	getenv := func(name string) string { return variableText(lookup(name)) }
 	c := config{from: map[string]string{}, all: map[string]string{}}
 	values, err := c.read(cmd.Flags(), getenv)
 	if err != nil {
 		return c, err
 	}
-	c.Cell = c.choose(cmd.Flags(), getenv, "cell", values.Cell, defaultCell)
-	c.Class = c.choose(cmd.Flags(), getenv, "class", values.Class, "")
+	c.Cell = c.choose(cmd.Flags(), getenv, "cell", strings.Join(texts(values.Cell), ","), defaultCell)
+	c.Class = c.choose(cmd.Flags(), getenv, "class", strings.TrimSpace(values.Class), "")
 	for _, section := range daemonSections {
 		daemon := daemonOf(cmd.Root(), section)
 		if daemon == nil {
@@ -79,34 +66,31 @@ func (c *config) read(flags *pflag.FlagSet, getenv func(string) string) (fileVal
 	if f := flags.Lookup("config"); f != nil && f.Changed {
 		path, asked = f.Value.String(), true
 	}
-	var values fileValues
-	meta, err := toml.DecodeFile(path, &values)
+	values, unknown, err := readConfigFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && !asked:
 		return values, nil
 	case errors.Is(err, fs.ErrNotExist):
 		return values, errs.As(err, errs.NotFound, "read configuration %s", path).(*errs.Error).
-			WithHint("name a file that is there, in --config or STRAKE_CONFIG, or none")
+			WithHint("check the path in --config or STRAKE_CONFIG")
 	case err != nil:
 		return values, errs.As(err, errs.InvalidArgument, "read configuration %s", path)
 	}
 	c.file = path
-	var unknown []string
-	for _, k := range meta.Undecoded() {
-		unknown = append(unknown, k.String())
-	}
-	return values, c.refuse(unknown)
+	return values, c.refuse(unknown, append([]string{"cell", "class"}, daemonSections...))
 }
 
-// refuse refuses a file with keys that mean nothing: a misspelt one is worse than
-// none.
-func (c *config) refuse(unknown []string) error {
+// refuse rejects a file with unknown keys, so that a misspelled setting is not ignored.
+func (c *config) refuse(unknown, known []string) error {
 	if len(unknown) == 0 {
 		return nil
 	}
 	slices.Sort(unknown)
-	return errs.New(errs.InvalidArgument, "read configuration "+c.file, "unknown keys: %s", strings.Join(unknown, ", ")).
-		WithHint("the keys are cell, class, and the flags of a daemon in [%s]", strings.Join(daemonSections, "], ["))
+	hint := fmt.Sprintf("the keys are cell and class, at the top of the file, and each daemon's flags under [%s]", strings.Join(daemonSections, "], ["))
+	if similar := closest(unknown[0], known); len(similar) > 0 {
+		hint = didYouMean(similar) + "\n" + hint
+	}
+	return errs.New(errs.InvalidArgument, "read configuration "+c.file, "unknown keys: %s", strings.Join(unknown, ", ")).WithHint("%s", hint)
 }
 
 // choose gives a global setting.
@@ -133,12 +117,12 @@ func variableOf(key string) string {
 // fill gives a daemon's flags their values from variables and the file.
 func (c *config) fill(daemon *cobra.Command, section string, inFile map[string]any, getenv func(string) string) error {
 	var failed error
-	known := map[string]bool{}
+	var known []string
 	daemon.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Name == "help" {
 			return
 		}
-		known[f.Name] = true
+		known = append(known, section+"."+f.Name)
 		key, from := section+"."+f.Name, "default"
 		variable := variableOf(key)
 		switch value, ok := inFile[f.Name]; {
@@ -146,7 +130,7 @@ func (c *config) fill(daemon *cobra.Command, section string, inFile map[string]a
 			from = "--" + f.Name
 		case getenv(variable) != "":
 			from = variable
-			failed = errors.Join(failed, set(daemon, f, variable, strings.Split(getenv(variable), ";")))
+			failed = errors.Join(failed, set(daemon, f, variable, strings.FieldsFunc(getenv(variable), func(r rune) bool { return r == ';' })))
 		case ok:
 			from = c.file
 			failed = errors.Join(failed, set(daemon, f, c.file+", "+key, texts(value)))
@@ -158,34 +142,25 @@ func (c *config) fill(daemon *cobra.Command, section string, inFile map[string]a
 	}
 	var unknown []string
 	for name := range inFile {
-		if !known[name] {
+		if !slices.Contains(known, section+"."+name) {
 			unknown = append(unknown, section+"."+name)
 		}
 	}
-	return c.refuse(unknown)
+	return c.refuse(unknown, known)
 }
 
-// set gives a flag one or several values.
+// set gives a flag one or several values. A flag that cannot be repeated gets them
+// as one comma-separated list, so that none is dropped.
 func set(daemon *cobra.Command, f *pflag.Flag, from string, values []string) error {
+	if _, repeatable := f.Value.(pflag.SliceValue); !repeatable && len(values) > 1 {
+		values = []string{strings.Join(values, ",")}
+	}
 	for _, v := range values {
-		if err := daemon.Flags().Set(f.Name, v); err != nil {
+		if err := daemon.Flags().Set(f.Name, strings.TrimSpace(v)); err != nil {
 			return errs.As(err, errs.InvalidArgument, "read configuration from %s", from)
 		}
 	}
 	return nil
-}
-
-// texts gives a value of a TOML file as flags take it.
-func texts(value any) []string {
-	list, ok := value.([]any)
-	if !ok {
-		return []string{fmt.Sprint(value)}
-	}
-	var out []string
-	for _, v := range list {
-		out = append(out, fmt.Sprint(v))
-	}
-	return out
 }
 
 // daemonOf finds the command that runs a noun's daemon.

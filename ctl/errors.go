@@ -20,6 +20,15 @@ func usagef(format string, args ...any) error {
 	return usageError{errs.New(errs.InvalidArgument, "", format, args...)}
 }
 
+// invalidAsUsage marks an invalid argument as wrong usage. It is for checks that look at
+// nothing but the command line.
+func invalidAsUsage(err error) error {
+	if errs.KindOf(err) != errs.InvalidArgument {
+		return err
+	}
+	return usageError{err}
+}
+
 // isUsage tells wrong usage from a refusal: it was said so, or it is cobra's own
 // error, from before a verb began.
 func (a *app) isUsage(err error) bool {

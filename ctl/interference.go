@@ -38,7 +38,7 @@ Victims: ` + strings.Join(victims, ", ") + `. Aggressors: ` + strings.Join(aggre
 			o.Progress = a.pairProgress()
 			r, err := bench.Interfere(cmd.Context(), o, pairs)
 			if err != nil {
-				return err
+				return invalidAsUsage(err)
 			}
 			return a.print(r, func(w io.Writer) { r.Text(w) })
 		},

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -37,9 +38,15 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	out := &sink{to: stdout}
 	a := &app{out: out, err: stderr}
 	root := a.root()
+	if len(args) > 0 && args[0] == "--version" {
+		args = append([]string{"version"}, args[1:]...)
+	}
 	root.SetArgs(args)
 	root.SetErr(stderr)
-	cmd, err := root.ExecuteContextC(ctx)
+	cmd, err := root, checkCommand(root, args)
+	if err == nil {
+		cmd, err = root.ExecuteContextC(ctx)
+	}
 	if err == nil {
 		err = out.failed()
 	}
@@ -72,36 +79,41 @@ func (a *app) root() *cobra.Command {
 		Short: "a distributed, erasure-coded block service for GPUs",
 		Long: `strake stripes volumes with Reed-Solomon over chunk servers and serves them to GPU nodes.
 
-Start a whole cell on this machine:   strake dev
+Start a test cell on this machine:    strake dev
 Create a volume in it:                strake volume create demo --size 10GiB
-Put data in:                          tar c DIR | strake volume import demo -`,
+Import a directory:                   tar c DIR | strake volume import demo -`,
 		SilenceErrors: true, SilenceUsage: true,
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return a.prepare(cmd) },
 	}
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
+	root.SetFlagErrorFunc(flagError)
 	flags := root.PersistentFlags()
 	flags.StringVarP(&a.output, "output", "o", "text", "output format: text or json")
 	flags.String("cell", "", "metadata servers, HOST:PORT[,HOST:PORT...], or etcd://HOST:PORT[,HOST:PORT...]/CELL (default "+defaultCell+"; STRAKE_CELL)")
 	flags.String("config", "", "configuration file (default "+defaultConfig+"; STRAKE_CONFIG)")
-	flags.StringVar(&a.trace, "trace", "", "record every read and write of volumes that this command does into a file")
+	flags.StringVar(&a.trace, "trace", "", "record this command's volume reads and writes in a file")
 	root.AddCommand(a.commands()...)
 	root.SetOut(a.out) // before completion, which keeps it
 	root.InitDefaultCompletionCmd()
 	giveCompletionExamples(root)
-	a.markBegin(root)
+	groupCommands(root)
+	eachCommand(root, func(c *cobra.Command) {
+		addAliases(c)
+		c.Flags().VisitAll(acceptSpellings)
+		a.markBegin(c)
+	})
 	return root
 }
 
 // prepare checks the global flags and reads the configuration.
 func (a *app) prepare(cmd *cobra.Command) (err error) {
-	if a.output != "text" && a.output != "json" {
-		return usageError{errs.New(errs.InvalidArgument, "", "output format %q", a.output).WithHint("use -o text or -o json")}
+	if a.output = strings.ToLower(a.output); a.output != "text" && a.output != "json" {
+		return usageError{errs.New(errs.InvalidArgument, "", "unknown output format %q", a.output).WithHint("use -o text or -o json")}
 	}
 	a.config, err = loadConfig(cmd, os.Getenv)
 	return err
 }
 
-// markBegin has every verb of the tree say that it runs, after the command line
+// markBegin has a verb record that it runs, after the command line
 // was found to be in order.
 func (a *app) markBegin(c *cobra.Command) {
 	if run := c.RunE; run != nil {
@@ -109,9 +121,6 @@ func (a *app) markBegin(c *cobra.Command) {
 			a.began = true
 			return run(cmd, args)
 		}
-	}
-	for _, sub := range c.Commands() {
-		a.markBegin(sub)
 	}
 }
 
@@ -121,6 +130,7 @@ func giveCompletionExamples(root *cobra.Command) {
 		if c.Name() != "completion" {
 			continue
 		}
+		c.Short, c.RunE, c.Args = "print a shell completion script", runNoun, nil
 		c.Example = "  strake completion bash > /etc/bash_completion.d/strake"
 		for _, shell := range c.Commands() {
 			shell.Example = "  strake completion " + shell.Name()

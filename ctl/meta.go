@@ -12,6 +12,7 @@ import (
 	"strake/client"
 	"strake/internal/discovery"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/tls"
 	"strake/meta"
 )
@@ -48,8 +49,11 @@ listed form the cell.`,
 			"  strake meta serve --dir /var/lib/strake/meta --listen a:7400 --cell etcd://e1,e2,e3/prod --bootstrap 3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cfg.RebuildAfter < minRebuildAfter {
-				return errs.New(errs.InvalidArgument, "serve metadata", "rebuilds after %v: a server that restarts would be given up", cfg.RebuildAfter).
-					WithHint("give --rebuild-after at least %v", minRebuildAfter)
+				return usageError{errs.New(errs.InvalidArgument, "serve metadata", "rebuilds after %v: a server that restarts would be given up", cfg.RebuildAfter).
+					WithHint("give --rebuild-after at least %v", minRebuildAfter)}
+			}
+			if n := shardLength; n != 0 && (n < layout.FirstShardLength || n > layout.MaxShardLength || n&(n-1) != 0) {
+				return usagef("--shard-length %s: expected a power of two from 4MiB to 1GiB", n.String())
 			}
 			cfg.ShardLength = int64(shardLength)
 			cfg.Peers = splitList(peers)

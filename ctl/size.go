@@ -2,22 +2,14 @@ package ctl
 
 import (
 	"fmt"
-	"math"
+	"io"
 	"strconv"
-	"strings"
-	"unicode"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
-var sizeUnits = map[string]float64{
-	"": 1, "B": 1,
-	"KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40, "PiB": 1 << 50, "EiB": 1 << 60,
-	"kB": 1e3, "KB": 1e3, "MB": 1e6, "GB": 1e9, "TB": 1e12, "PB": 1e15, "EB": 1e18,
-}
-
-// size is a flag's value in bytes, written as 10GiB, 10GB or plain bytes. It is
+// size is a flag's value in bytes, in any form that layout.ParseSize accepts. It is
 // not negative.
 type size int64
 
@@ -30,9 +22,9 @@ func (s *size) Set(text string) error {
 
 // String implements pflag.Value.
 func (s *size) String() string {
-	for _, unit := range []string{"EiB", "PiB", "TiB", "GiB", "MiB", "KiB"} {
-		if n := int64(sizeUnits[unit]); *s != 0 && int64(*s)%n == 0 {
-			return fmt.Sprintf("%d%s", int64(*s)/n, unit)
+	for i, unit := range []string{"EiB", "PiB", "TiB", "GiB", "MiB", "KiB"} {
+		if n := size(1) << (60 - 10*i); *s != 0 && *s%n == 0 {
+			return fmt.Sprintf("%d%s", int64(*s/n), unit)
 		}
 	}
 	return strconv.FormatInt(int64(*s), 10)
@@ -41,20 +33,35 @@ func (s *size) String() string {
 // Type implements pflag.Value.
 func (s *size) Type() string { return "size" }
 
-// parseSize reads a size.
-func parseSize(s string) (int64, error) {
-	digits := strings.TrimRightFunc(s, unicode.IsLetter)
-	unit, ok := sizeUnits[s[len(digits):]]
-	refused := errs.New(errs.InvalidArgument, "", "size %q", s).WithHint("write 10GiB, 10GB or plain bytes, less than 8EiB")
-	if n, err := strconv.ParseUint(digits, 10, 63); ok && err == nil && n <= math.MaxInt64/uint64(unit) {
-		return int64(n * uint64(unit)), nil
-	}
-	n, err := strconv.ParseFloat(digits, 64)
-	if !ok || err != nil || strings.ContainsAny(digits, "eExXpP_+") || n < 0 || math.IsNaN(n) || n*unit >= math.MaxInt64 {
-		return 0, refused
-	}
-	return int64(n * unit), nil
+// parseSize parses a size; its error has a hint.
+func parseSize(text string) (int64, error) {
+	n, err := layout.ParseSize(text)
+	return n, badValue(err, "use 10G or 10GiB (binary), 10GB (decimal) or plain bytes, less than 8EiB")
 }
 
-// sizeText writes bytes as people read them.
+// badValue gives a parser's error its kind and a hint. It returns nil for nil.
+func badValue(err error, hint string) error {
+	if err == nil {
+		return nil
+	}
+	return errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint("%s", hint)
+}
+
+// wholeBlocks returns a volume's size rounded up to 4 KiB. No other size is rounded.
+// A size beyond the largest volume is returned unchanged, for the caller to reject.
+func (s size) wholeBlocks() int64 {
+	if s > layout.MaxVolumeBytes {
+		return int64(s)
+	}
+	return layout.Blocks(int64(s)).Bytes()
+}
+
+// noteRounding prints a line if wholeBlocks changes the size.
+func (s size) noteRounding(w io.Writer) {
+	if n := s.wholeBlocks(); n != int64(s) {
+		fmt.Fprintf(w, "size rounded up from %d to %d bytes, a multiple of 4 KiB\n", int64(s), n)
+	}
+}
+
+// sizeText formats bytes for people.
 func sizeText(n uint64) string { return layout.SizeText(n) }

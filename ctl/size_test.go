@@ -14,7 +14,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%s: got %d, %v, want %d", text, got, err, want)
 		}
 	}
-	for _, text := range []string{"", "GiB", "-1", "1GIB", "1 GiB", "ten", "NaN", "Inf", "8EiB", "1e3", "0x10", "1_000", "+1", "9223372036854775808"} {
+	for _, text := range []string{"", "GiB", "-1", "1Gb", "ten", "NaN", "Inf", "8EiB", "1e3", "0x10", "1_000", "+1", "9223372036854775808"} {
 		if got, err := parseSize(text); err == nil {
 			t.Errorf("%q: got %d, want an error", text, got)
 		}

@@ -3,7 +3,10 @@ package ctl
 import (
 	"fmt"
 	"io"
+	"regexp"
+	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -25,18 +28,36 @@ func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "print the version", Args: exactArgs(0), Example: "  strake version",
 		RunE: func(*cobra.Command, []string) error {
-			v := build{Version: Version, Formats: formats()}
-			if info, ok := debug.ReadBuildInfo(); ok {
-				v.Go = info.GoVersion
-				for _, s := range info.Settings {
-					if s.Key == "vcs.revision" {
-						v.Commit = s.Value
-					}
-				}
-			}
-			return a.print(v, func(w io.Writer) { fmt.Fprintf(w, "strake %s %s %s\n", v.Version, v.Commit, v.Go) })
+			info, _ := debug.ReadBuildInfo()
+			v := build{Version: Version, Go: runtime.Version(), Commit: or(Commit, recordedCommit(info)), Formats: formats()}
+			return a.print(v, func(w io.Writer) { fmt.Fprintln(w, strings.TrimSpace("strake "+v.Version+" "+v.Commit), v.Go) })
 		},
 	}
+}
+
+// pseudoVersion matches the end of a module version that names a commit.
+var pseudoVersion = regexp.MustCompile(`[.-][0-9]{14}-([0-9a-f]{12})(\+|$)`)
+
+// recordedCommit returns the commit that the go command recorded in a binary: from the
+// checkout, or from the version of a downloaded module. It is empty after a build with
+// -buildvcs=false or outside a repository.
+func recordedCommit(info *debug.BuildInfo) string {
+	if info == nil {
+		return ""
+	}
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			return s.Value
+		}
+	}
+	module := &info.Main
+	if module.Replace != nil {
+		module = module.Replace
+	}
+	if m := pseudoVersion.FindStringSubmatch(module.Version); m != nil {
+		return m[1]
+	}
+	return ""
 }
 
 // build says what this program is.
@@ -88,10 +109,10 @@ func (a *app) configCheck() *cobra.Command {
 			// prepare has read it: an error would have ended the command before.
 			return a.print(map[string]any{"file": a.config.file, "ok": true}, func(w io.Writer) {
 				if a.config.file == "" {
-					fmt.Fprintln(w, "no configuration file; defaults hold")
+					fmt.Fprintln(w, "no configuration file; using the defaults")
 					return
 				}
-				fmt.Fprintf(w, "%s is fine\n", a.config.file)
+				fmt.Fprintf(w, "%s is valid\n", a.config.file)
 			})
 		},
 	}

@@ -34,20 +34,23 @@ func (a *app) volumeCreate() *cobra.Command {
 			if geometryGiven && !(cmd.Flags().Changed("k") && cmd.Flags().Changed("m")) && (m != 0 || !cmd.Flags().Changed("m")) {
 				return usagef("--k and --m must be given together, e.g. --k 4 --m 2")
 			}
-			if err := checkVolume(op, int64(bytes), k, m, geometryGiven); err != nil {
+			if err := checkVolume(op, bytes.wholeBlocks(), k, m, geometryGiven); err != nil {
 				return err
 			}
-			options := client.VolumeOptions{Size: int64(bytes), K: k, M: m, Class: or(class, a.config.Class), Overcommit: overcommit}
+			options := client.VolumeOptions{Size: bytes.wholeBlocks(), K: k, M: m, Class: or(class, a.config.Class), Overcommit: overcommit}
 			return a.withVolume(cmd.Context(), op, args[0], func(ctx context.Context, cell *client.Cell) error {
 				v, err := cell.CreateVolume(ctx, args[0], options)
 				if err != nil {
 					return overcommitHint(err, overcommit)
 				}
-				return a.print(v, func(w io.Writer) { created(w, v, geometryGiven) })
+				return a.print(v, func(w io.Writer) {
+					bytes.noteRounding(w)
+					created(w, v, geometryGiven)
+				})
 			})
 		},
 	}
-	c.Flags().Var(&bytes, "size", "size, e.g. 10GiB; a multiple of 4 KiB")
+	c.Flags().Var(&bytes, "size", "size, such as 10G or 10GB; rounded up to a multiple of 4 KiB")
 	c.Flags().IntVar(&k, "k", 0, "data shards, 1 to 16 (default: the widest of 4+2, 2+2, 2+1, 1+1 that fits the cell)")
 	c.Flags().IntVar(&m, "m", 0, "parity shards, 1 to 4: how many servers may be lost")
 	c.Flags().StringVar(&class, "class", "", "default class: inference, training, checkpoint or background")
@@ -86,9 +89,9 @@ func created(w io.Writer, v client.VolumeInfo, geometryGiven bool) {
 // checkVolume refuses sizes and geometries that no cell can hold.
 func checkVolume(op string, bytes int64, k, m int, geometryGiven bool) error {
 	switch {
-	case bytes < layout.MinVolumeBytes || bytes > layout.MaxVolumeBytes || bytes%layout.BlockSize != 0:
+	case bytes < layout.MinVolumeBytes || bytes > layout.MaxVolumeBytes:
 		return errs.New(errs.InvalidArgument, op, "invalid size of %d bytes", bytes).
-			WithHint("the size must be a multiple of 4 KiB, at least 4 KiB and at most 1 EiB: --size %s", nextSize(bytes))
+			WithHint("the size must be at least 4 KiB and at most 1 EiB: --size %s", nextSize(bytes))
 	case !geometryGiven:
 		return nil
 	case m == 0:

@@ -21,15 +21,19 @@ func (a *app) volumeResize() *cobra.Command {
 		Example: "  strake volume resize train --size 20TiB\n  strake volume resize train --size 1TiB --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := "resize volume " + args[0]
-			if err := checkVolume(op, int64(bytes), 0, 0, false); err != nil {
+			if err := checkVolume(op, bytes.wholeBlocks(), 0, 0, false); err != nil {
 				return err
 			}
 			return a.withVolume(cmd.Context(), op, args[0], func(ctx context.Context, cell *client.Cell) error {
-				return a.resize(ctx, cell, op, args[0], client.ResizeOptions{Size: int64(bytes), Shrink: yes, Overcommit: overcommit})
+				err := a.resize(ctx, cell, op, args[0], client.ResizeOptions{Size: bytes.wholeBlocks(), Shrink: yes, Overcommit: overcommit})
+				if err == nil && !a.json() {
+					bytes.noteRounding(a.out)
+				}
+				return err
 			})
 		},
 	}
-	c.Flags().Var(&bytes, "size", "new size; a multiple of 4 KiB")
+	c.Flags().Var(&bytes, "size", "new size; rounded up to a multiple of 4 KiB")
 	c.Flags().BoolVar(&yes, "yes", false, "confirm shrinking, which discards the data beyond the new size")
 	c.Flags().BoolVar(&overcommit, "overcommit", false, overcommitHelp)
 	_ = c.MarkFlagRequired("size")

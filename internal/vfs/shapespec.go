@@ -2,12 +2,12 @@ package vfs
 
 import (
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 // DefaultCache is a ShapeSpec's write-back cache when none is given, in bytes.
@@ -24,9 +24,9 @@ type ShapeSpec struct {
 }
 
 // ParseShape reads `read=60MiB,write=60MiB,iops=4000,latency=100us,cache=16MiB`.
-// Every key may be left out; an empty text is a device without limits. Bytes
-// take the suffixes B, kB, MB, GB, TB (powers of 1000) and KiB, MiB, GiB, TiB (of
-// 1024). It fails with errs.InvalidArgument, naming the key.
+// Every key may be left out; an empty text is a device without limits. Values
+// are spelled as in flags (layout.ParseRate and the like).
+// It fails with errs.InvalidArgument, naming the key.
 func ParseShape(text string) (ShapeSpec, error) {
 	var s ShapeSpec
 	seen := map[string]bool{}
@@ -35,9 +35,9 @@ func ParseShape(text string) (ShapeSpec, error) {
 			break
 		}
 		key, value, found := strings.Cut(part, "=")
-		key, value = strings.TrimSpace(key), strings.TrimSpace(value)
+		key, value = strings.ToLower(strings.TrimSpace(key)), strings.TrimSpace(value)
 		if !found || seen[key] {
-			return ShapeSpec{}, badShape(part, "wants key=value, each key once")
+			return ShapeSpec{}, badShape(part, "expected key=value, each key once")
 		}
 		seen[key] = true
 		if err := s.set(key, value); err != nil {
@@ -50,18 +50,18 @@ func ParseShape(text string) (ShapeSpec, error) {
 func (s *ShapeSpec) set(key, value string) (err error) {
 	switch key {
 	case "read":
-		s.Read, err = parseBytes(key, value)
+		s.Read, err = parseBytes(key, value, layout.ParseRate)
 	case "write":
-		s.Write, err = parseBytes(key, value)
+		s.Write, err = parseBytes(key, value, layout.ParseRate)
 	case "cache":
-		s.Cache, err = parseBytes(key, value)
+		s.Cache, err = parseBytes(key, value, layout.ParseSize)
 	case "iops":
-		if s.IOPS, err = strconv.ParseInt(value, 10, 64); err != nil || s.IOPS <= 0 {
-			return badShape(key+"="+value, "wants a whole number above zero")
+		if s.IOPS, err = layout.ParseOpsRate(value); err != nil || s.IOPS <= 0 {
+			return badShape(key+"="+value, "expected a whole number above zero")
 		}
 	case "latency":
-		if s.Latency, err = time.ParseDuration(value); err != nil || s.Latency < 0 {
-			return badShape(key+"="+value, "wants a duration such as 100us")
+		if s.Latency, err = layout.ParseDuration(value); err != nil || s.Latency < 0 {
+			return badShape(key+"="+value, "expected a duration such as 100us")
 		}
 	default:
 		return badShape(key, "unknown key")
@@ -69,28 +69,15 @@ func (s *ShapeSpec) set(key, value string) (err error) {
 	return err
 }
 
-var byteUnits = []struct {
-	suffix string
-	bytes  float64
-}{
-	{"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10},
-	{"TB", 1e12}, {"GB", 1e9}, {"MB", 1e6}, {"kB", 1e3}, {"B", 1},
-}
-
-func parseBytes(key, value string) (int64, error) {
-	number, unit := value, 1.0
-	for _, u := range byteUnits {
-		if rest, found := strings.CutSuffix(value, u.suffix); found {
-			number, unit = rest, u.bytes
-			break
-		}
+func parseBytes(key, value string, parse func(string) (int64, error)) (int64, error) {
+	n, err := parse(value)
+	switch {
+	case err != nil:
+		return 0, badShape(key+"="+value, err.Error())
+	case n < 1 || n > 1<<60:
+		return 0, badShape(key+"="+value, "expected 1 byte to 1EiB")
 	}
-	n, err := strconv.ParseFloat(number, 64)
-	n *= unit
-	if err != nil || math.IsNaN(n) || n < 1 || n > 1<<60 {
-		return 0, badShape(key+"="+value, "wants bytes such as 60MiB, at least 1")
-	}
-	return int64(n), nil
+	return n, nil
 }
 
 func badShape(what, why string) error {

@@ -14,6 +14,7 @@ func TestParseShapeReadsWhatStringWrites(t *testing.T) {
 		"": {},
 		"read=60MiB,write=60MiB,iops=4000,latency=100us": {Read: 60 * mib, Write: 60 * mib, IOPS: 4000, Latency: 100 * time.Microsecond},
 		" write=1.5GB , cache=4KiB ":                     {Write: 1_500_000_000, Cache: 4096},
+		"read=60m,write=60MB/s,iops=4k":                  {Read: 60 * mib, Write: 60e6, IOPS: 4000},
 		"read=77":                                        {Read: 77},
 		"latency=0":                                      {},
 	} {
@@ -29,7 +30,7 @@ func TestParseShapeReadsWhatStringWrites(t *testing.T) {
 
 func TestParseShapeRefusesBadInput(t *testing.T) {
 	for _, text := range []string{
-		"read", "read=", "read=x", "read=-1", "read=0", "read=NaN", "read=1e300TiB", "read=60Mi", "iops=0", "iops=1.5",
+		"read", "read=", "read=x", "read=-1", "read=0", "read=NaN", "read=1e300TiB", "read=60Mb", "iops=0", "iops=1.5",
 		"latency=5", "latency=-1us", "speed=1", "read=1,read=2", "read=1,", ",",
 	} {
 		if s, err := vfs.ParseShape(text); !errors.Is(err, errs.InvalidArgument) || errs.HintOf(err) == "" {
