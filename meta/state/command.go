@@ -108,6 +108,9 @@ type RegisterServer struct {
 	Domain         string         `cbor:"6,keyasint,omitempty"`
 	Version        string         `cbor:"7,keyasint,omitempty"`
 	Devices        []DeviceReport `cbor:"8,keyasint,omitempty"`
+	// Moves lets it take devices from servers that are up: the leader found that
+	// those no longer serve them.
+	Moves bool `cbor:"9,keyasint,omitempty" since:"8"`
 }
 
 // DeviceUpdate is one device's coarse figures and state.

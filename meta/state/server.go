@@ -36,7 +36,7 @@ func (c RegisterServer) check() error {
 func (c RegisterServer) apply(t *tables, r *Result) error {
 	if c.Cell != 0 && c.Cell != t.cell.ID {
 		return errs.New(errs.WrongCell, "register server", "server %v belongs to cell %x, this is cell %x", c.UUID, uint64(c.Cell), uint64(t.cell.ID)).
-			WithHint("point it at its own cell's metadata servers, or give it empty devices")
+			WithHint("point it at its own cell's metadata servers with --cell")
 	}
 	for _, d := range c.Devices {
 		if err := t.checkReport(&c, d); err != nil {
@@ -85,14 +85,14 @@ func (t *tables) checkReport(c *RegisterServer, d DeviceReport) error {
 	was, _ := t.devices.Get(id)
 	if d.Incarnation < was.Incarnation {
 		return errs.New(errs.Conflict, "register server", "device %d (%v) reports incarnation %d after %d: its store went back in time", id, d.UUID, d.Incarnation, was.Incarnation).
-			WithHint("it was restored from a copy; empty it and add it as a new device")
+			WithHint("this directory is an older copy of the device: keep it unchanged, and start the server on the drive that was used last")
 	}
 	owner, _ := t.servers.Get(was.Server)
 	if d.Incarnation == was.Incarnation && (owner.UUID != c.UUID || owner.DataAddress != c.DataAddress) {
 		return errs.New(errs.Conflict, "register server", "device %d (%v) is in incarnation %d at %s already, not at %s", id, d.UUID, d.Incarnation, owner.DataAddress, c.DataAddress).
-			WithHint("one of the two is a copied disk; stop both, keep the one that wrote last, and empty the other")
+			WithHint("one of the two is a copy of the other: keep both unchanged, and run only the one that was written last")
 	}
-	if owner.UUID != c.UUID && owner.Up && slices.Contains(owner.Devices, id) {
+	if !c.Moves && owner.UUID != c.UUID && owner.Up && slices.Contains(owner.Devices, id) {
 		return errs.New(errs.Busy, "register server", "device %d (%v) is in use by server %d at %s", id, d.UUID, owner.ID, owner.DataAddress).
 			WithHint("stop that server first, or look for a copied disk")
 	}

@@ -29,5 +29,5 @@ func CheckCell(ctx context.Context, own uint64) error {
 		return nil
 	}
 	return errs.New(errs.WrongCell, "", "the caller belongs to cell %.16s, this is cell %x", named[0], own).
-		WithHint("point it at its own cell's metadata servers; a chunk server joins this cell with empty devices")
+		WithHint("point it at its own cell's metadata servers with --cell; if this should be that cell, check that its metadata directory is mounted")
 }

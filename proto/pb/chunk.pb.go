@@ -1245,6 +1245,7 @@ type ChunkStatusReply struct {
 	CopiedBytes   uint64 `protobuf:"varint,13,opt,name=copied_bytes,json=copiedBytes,proto3" json:"copied_bytes,omitempty"`
 	Meta          string `protobuf:"bytes,14,opt,name=meta,proto3" json:"meta,omitempty"`                    // the metadata server that answered last
 	MetaMs        uint64 `protobuf:"varint,15,opt,name=meta_ms,json=metaMs,proto3" json:"meta_ms,omitempty"` // how long ago
+	Restored      uint64 `protobuf:"varint,16,opt,name=restored,proto3" json:"restored,omitempty"`           // the latest restore of the cell that the server knows of; 0: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1380,6 +1381,13 @@ func (x *ChunkStatusReply) GetMeta() string {
 func (x *ChunkStatusReply) GetMetaMs() uint64 {
 	if x != nil {
 		return x.MetaMs
+	}
+	return 0
+}
+
+func (x *ChunkStatusReply) GetRestored() uint64 {
+	if x != nil {
+		return x.Restored
 	}
 	return 0
 }
@@ -2894,7 +2902,7 @@ const file_chunk_proto_rawDesc = "" +
 	"\x03cut\x18\x01 \x01(\x04R\x03cut\x12\x16\n" +
 	"\x06sealed\x18\x02 \x01(\rR\x06sealed\x12\x1c\n" +
 	"\tundecided\x18\x03 \x01(\tR\tundecided\"\x14\n" +
-	"\x12ChunkStatusRequest\"\x93\x04\n" +
+	"\x12ChunkStatusRequest\"\xaf\x04\n" +
 	"\x10ChunkStatusReply\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x121\n" +
 	"\adevices\x18\x02 \x03(\v2\x17.strake.v1.DeviceStatusR\adevices\x120\n" +
@@ -2912,7 +2920,8 @@ const file_chunk_proto_rawDesc = "" +
 	"data_calls\x18\f \x01(\x04R\tdataCalls\x12!\n" +
 	"\fcopied_bytes\x18\r \x01(\x04R\vcopiedBytes\x12\x12\n" +
 	"\x04meta\x18\x0e \x01(\tR\x04meta\x12\x17\n" +
-	"\ameta_ms\x18\x0f \x01(\x04R\x06metaMs\"\xc8\x05\n" +
+	"\ameta_ms\x18\x0f \x01(\x04R\x06metaMs\x12\x1a\n" +
+	"\brestored\x18\x10 \x01(\x04R\brestored\"\xc8\x05\n" +
 	"\vClassStatus\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x14\n" +
 	"\x05class\x18\x02 \x01(\rR\x05class\x12\x16\n" +

@@ -18,6 +18,9 @@ func ToStatus(err error) error {
 		return nil
 	}
 	kind := errs.KindOf(err)
+	if status.Code(err) == codes.Unimplemented { // the generated answer of a service that lacks the method
+		kind = errs.Version
+	}
 	detail := &ErrorDetail{Kind: uint32(kind), Message: err.Error(), Hint: errs.HintOf(err)}
 	var typed *errs.Error
 	if errors.As(err, &typed) {

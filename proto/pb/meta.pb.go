@@ -74,7 +74,7 @@ func (x SessionEvent_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SessionEvent_Kind.Descriptor instead.
 func (SessionEvent_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29, 0}
+	return file_meta_proto_rawDescGZIP(), []int{33, 0}
 }
 
 type RebalanceRequest_Change int32
@@ -123,7 +123,7 @@ func (x RebalanceRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RebalanceRequest_Change.Descriptor instead.
 func (RebalanceRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{115, 0}
+	return file_meta_proto_rawDescGZIP(), []int{119, 0}
 }
 
 type ChangeDevicesRequest_Change int32
@@ -175,7 +175,7 @@ func (x ChangeDevicesRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeDevicesRequest_Change.Descriptor instead.
 func (ChangeDevicesRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{118, 0}
+	return file_meta_proto_rawDescGZIP(), []int{122, 0}
 }
 
 type PeekRequest struct {
@@ -238,6 +238,7 @@ type PeekReply struct {
 	KnownLife      uint64                 `protobuf:"varint,12,opt,name=known_life,json=knownLife,proto3" json:"known_life,omitempty"`
 	Reads          uint32                 `protobuf:"varint,13,opt,name=reads,proto3" json:"reads,omitempty"`                                   // the version of commands and state that it reads, see meta/state; 0: from before they were counted
 	AppliedIndex   uint64                 `protobuf:"varint,14,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"` // log index of the last command that its state holds
+	Restored       uint64                 `protobuf:"varint,15,opt,name=restored,proto3" json:"restored,omitempty"`                             // the latest restore in its state, see HeartbeatReply
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -366,6 +367,13 @@ func (x *PeekReply) GetReads() uint32 {
 func (x *PeekReply) GetAppliedIndex() uint64 {
 	if x != nil {
 		return x.AppliedIndex
+	}
+	return 0
+}
+
+func (x *PeekReply) GetRestored() uint64 {
+	if x != nil {
+		return x.Restored
 	}
 	return 0
 }
@@ -1208,6 +1216,287 @@ func (x *Server) GetDrained() bool {
 	return false
 }
 
+type CheckDevicesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	DataAddress   string                 `protobuf:"bytes,1,opt,name=data_address,json=dataAddress,proto3" json:"data_address,omitempty"`
+	Domain        string                 `protobuf:"bytes,2,opt,name=domain,proto3" json:"domain,omitempty"`
+	Devices       []*FoundDevice         `protobuf:"bytes,3,rep,name=devices,proto3" json:"devices,omitempty"`
+	AllowFormat   bool                   `protobuf:"varint,4,opt,name=allow_format,json=allowFormat,proto3" json:"allow_format,omitempty"`        // format empty directories even where a device is missing
+	AcceptStale   []uint64               `protobuf:"varint,5,rep,packed,name=accept_stale,json=acceptStale,proto3" json:"accept_stale,omitempty"` // devices to accept although a later incarnation is registered
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckDevicesRequest) Reset() {
+	*x = CheckDevicesRequest{}
+	mi := &file_meta_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckDevicesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckDevicesRequest) ProtoMessage() {}
+
+func (x *CheckDevicesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckDevicesRequest.ProtoReflect.Descriptor instead.
+func (*CheckDevicesRequest) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *CheckDevicesRequest) GetDataAddress() string {
+	if x != nil {
+		return x.DataAddress
+	}
+	return ""
+}
+
+func (x *CheckDevicesRequest) GetDomain() string {
+	if x != nil {
+		return x.Domain
+	}
+	return ""
+}
+
+func (x *CheckDevicesRequest) GetDevices() []*FoundDevice {
+	if x != nil {
+		return x.Devices
+	}
+	return nil
+}
+
+func (x *CheckDevicesRequest) GetAllowFormat() bool {
+	if x != nil {
+		return x.AllowFormat
+	}
+	return false
+}
+
+func (x *CheckDevicesRequest) GetAcceptStale() []uint64 {
+	if x != nil {
+		return x.AcceptStale
+	}
+	return nil
+}
+
+// FoundDevice is what a chunk server found in a directory. An empty one has paths only.
+type FoundDevice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Path          string                 `protobuf:"bytes,1,opt,name=path,proto3" json:"path,omitempty"`       // as given
+	Aliases       []string               `protobuf:"bytes,2,rep,name=aliases,proto3" json:"aliases,omitempty"` // the absolute path, with and without symbolic links
+	Uuid          []byte                 `protobuf:"bytes,3,opt,name=uuid,proto3" json:"uuid,omitempty"`
+	ServerUuid    []byte                 `protobuf:"bytes,4,opt,name=server_uuid,json=serverUuid,proto3" json:"server_uuid,omitempty"`
+	Id            uint64                 `protobuf:"varint,5,opt,name=id,proto3" json:"id,omitempty"`
+	Incarnation   uint64                 `protobuf:"varint,6,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // on disk, not yet raised
+	Restored      uint64                 `protobuf:"varint,7,opt,name=restored,proto3" json:"restored,omitempty"`       // the latest restore that it took part in, see HeartbeatReply
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FoundDevice) Reset() {
+	*x = FoundDevice{}
+	mi := &file_meta_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FoundDevice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FoundDevice) ProtoMessage() {}
+
+func (x *FoundDevice) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FoundDevice.ProtoReflect.Descriptor instead.
+func (*FoundDevice) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *FoundDevice) GetPath() string {
+	if x != nil {
+		return x.Path
+	}
+	return ""
+}
+
+func (x *FoundDevice) GetAliases() []string {
+	if x != nil {
+		return x.Aliases
+	}
+	return nil
+}
+
+func (x *FoundDevice) GetUuid() []byte {
+	if x != nil {
+		return x.Uuid
+	}
+	return nil
+}
+
+func (x *FoundDevice) GetServerUuid() []byte {
+	if x != nil {
+		return x.ServerUuid
+	}
+	return nil
+}
+
+func (x *FoundDevice) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *FoundDevice) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
+func (x *FoundDevice) GetRestored() uint64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
+}
+
+type CheckDevicesReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ServerUuid    []byte                 `protobuf:"bytes,1,opt,name=server_uuid,json=serverUuid,proto3" json:"server_uuid,omitempty"` // to register under; empty: as a new server
+	Devices       []*DeviceVerdict       `protobuf:"bytes,2,rep,name=devices,proto3" json:"devices,omitempty"`                         // in the request's order
+	Restored      uint64                 `protobuf:"varint,3,opt,name=restored,proto3" json:"restored,omitempty"`                      // see HeartbeatReply
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckDevicesReply) Reset() {
+	*x = CheckDevicesReply{}
+	mi := &file_meta_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckDevicesReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckDevicesReply) ProtoMessage() {}
+
+func (x *CheckDevicesReply) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckDevicesReply.ProtoReflect.Descriptor instead.
+func (*CheckDevicesReply) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *CheckDevicesReply) GetServerUuid() []byte {
+	if x != nil {
+		return x.ServerUuid
+	}
+	return nil
+}
+
+func (x *CheckDevicesReply) GetDevices() []*DeviceVerdict {
+	if x != nil {
+		return x.Devices
+	}
+	return nil
+}
+
+func (x *CheckDevicesReply) GetRestored() uint64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
+}
+
+type DeviceVerdict struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Refusal       *ErrorDetail           `protobuf:"bytes,1,opt,name=refusal,proto3" json:"refusal,omitempty"`          // absent: the directory may be used
+	Incarnation   uint64                 `protobuf:"varint,2,opt,name=incarnation,proto3" json:"incarnation,omitempty"` // registered; the next one must be higher
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeviceVerdict) Reset() {
+	*x = DeviceVerdict{}
+	mi := &file_meta_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeviceVerdict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeviceVerdict) ProtoMessage() {}
+
+func (x *DeviceVerdict) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeviceVerdict.ProtoReflect.Descriptor instead.
+func (*DeviceVerdict) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *DeviceVerdict) GetRefusal() *ErrorDetail {
+	if x != nil {
+		return x.Refusal
+	}
+	return nil
+}
+
+func (x *DeviceVerdict) GetIncarnation() uint64 {
+	if x != nil {
+		return x.Incarnation
+	}
+	return 0
+}
+
 type RegisterServerRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	Cell           uint64                 `protobuf:"varint,1,opt,name=cell,proto3" json:"cell,omitempty"` // from the superblocks; 0 when all devices are new
@@ -1217,13 +1506,14 @@ type RegisterServerRequest struct {
 	Domain         string                 `protobuf:"bytes,5,opt,name=domain,proto3" json:"domain,omitempty"`
 	Devices        []*Device              `protobuf:"bytes,6,rep,name=devices,proto3" json:"devices,omitempty"` // id 0 when new
 	Version        string                 `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
+	Restored       uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"` // the latest restore that the server knows of, see HeartbeatReply
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RegisterServerRequest) Reset() {
 	*x = RegisterServerRequest{}
-	mi := &file_meta_proto_msgTypes[13]
+	mi := &file_meta_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1525,7 @@ func (x *RegisterServerRequest) String() string {
 func (*RegisterServerRequest) ProtoMessage() {}
 
 func (x *RegisterServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[13]
+	mi := &file_meta_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1538,7 @@ func (x *RegisterServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterServerRequest.ProtoReflect.Descriptor instead.
 func (*RegisterServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{13}
+	return file_meta_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RegisterServerRequest) GetCell() uint64 {
@@ -1300,6 +1590,13 @@ func (x *RegisterServerRequest) GetVersion() string {
 	return ""
 }
 
+func (x *RegisterServerRequest) GetRestored() uint64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
+}
+
 type RegisterServerReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cell          uint64                 `protobuf:"varint,1,opt,name=cell,proto3" json:"cell,omitempty"`
@@ -1311,7 +1608,7 @@ type RegisterServerReply struct {
 
 func (x *RegisterServerReply) Reset() {
 	*x = RegisterServerReply{}
-	mi := &file_meta_proto_msgTypes[14]
+	mi := &file_meta_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1323,7 +1620,7 @@ func (x *RegisterServerReply) String() string {
 func (*RegisterServerReply) ProtoMessage() {}
 
 func (x *RegisterServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[14]
+	mi := &file_meta_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1336,7 +1633,7 @@ func (x *RegisterServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterServerReply.ProtoReflect.Descriptor instead.
 func (*RegisterServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{14}
+	return file_meta_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RegisterServerReply) GetCell() uint64 {
@@ -1370,13 +1667,14 @@ type HeartbeatRequest struct {
 	DataAddress   string                 `protobuf:"bytes,6,opt,name=data_address,json=dataAddress,proto3" json:"data_address,omitempty"` // the sender's, for messages
 	Latencies     []*DeviceLatency       `protobuf:"bytes,7,rep,name=latencies,proto3" json:"latencies,omitempty"`                        // of devices that were measured since the last one
 	Unused        []*UnusedDevice        `protobuf:"bytes,8,rep,name=unused,proto3" json:"unused,omitempty"`
+	Restored      uint64                 `protobuf:"varint,9,opt,name=restored,proto3" json:"restored,omitempty"` // the latest restore that the server knows of, see HeartbeatReply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_meta_proto_msgTypes[15]
+	mi := &file_meta_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1388,7 +1686,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[15]
+	mi := &file_meta_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1401,7 +1699,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{15}
+	return file_meta_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *HeartbeatRequest) GetServer() uint64 {
@@ -1460,6 +1758,13 @@ func (x *HeartbeatRequest) GetUnused() []*UnusedDevice {
 	return nil
 }
 
+func (x *HeartbeatRequest) GetRestored() uint64 {
+	if x != nil {
+		return x.Restored
+	}
+	return 0
+}
+
 // DeviceLatency is how long a small read and a small durable write took, by its
 // server's own measurement (0: none was made), and what the device moved meanwhile.
 type DeviceLatency struct {
@@ -1474,7 +1779,7 @@ type DeviceLatency struct {
 
 func (x *DeviceLatency) Reset() {
 	*x = DeviceLatency{}
-	mi := &file_meta_proto_msgTypes[16]
+	mi := &file_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1486,7 +1791,7 @@ func (x *DeviceLatency) String() string {
 func (*DeviceLatency) ProtoMessage() {}
 
 func (x *DeviceLatency) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[16]
+	mi := &file_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1499,7 +1804,7 @@ func (x *DeviceLatency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceLatency.ProtoReflect.Descriptor instead.
 func (*DeviceLatency) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{16}
+	return file_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *DeviceLatency) GetDevice() uint64 {
@@ -1539,14 +1844,14 @@ type HeartbeatReply struct {
 	Refused       []*RefusedDevice       `protobuf:"bytes,5,rep,name=refused,proto3" json:"refused,omitempty"`     // a later incarnation registered: these must stop answering
 	Probe         []uint64               `protobuf:"varint,6,rep,packed,name=probe,proto3" json:"probe,omitempty"` // devices that limp: measure them before the next heartbeat
 	Members       []string               `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`     // addresses of the metadata servers, where there are several
-	Restored      uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"`  // another number after each restore, 0 before the first
+	Restored      uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"`  // a higher number after each restore, 0 before the first
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_meta_proto_msgTypes[17]
+	mi := &file_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1863,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[17]
+	mi := &file_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1876,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{17}
+	return file_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *HeartbeatReply) GetIntervalMs() uint32 {
@@ -1642,7 +1947,7 @@ type RefusedDevice struct {
 
 func (x *RefusedDevice) Reset() {
 	*x = RefusedDevice{}
-	mi := &file_meta_proto_msgTypes[18]
+	mi := &file_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1654,7 +1959,7 @@ func (x *RefusedDevice) String() string {
 func (*RefusedDevice) ProtoMessage() {}
 
 func (x *RefusedDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[18]
+	mi := &file_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1667,7 +1972,7 @@ func (x *RefusedDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedDevice.ProtoReflect.Descriptor instead.
 func (*RefusedDevice) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{18}
+	return file_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RefusedDevice) GetDevice() uint64 {
@@ -1709,7 +2014,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_meta_proto_msgTypes[19]
+	mi := &file_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1721,7 +2026,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[19]
+	mi := &file_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1734,7 +2039,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{19}
+	return file_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Rate) GetBytes() int64 {
@@ -1767,7 +2072,7 @@ type ClassDemand struct {
 
 func (x *ClassDemand) Reset() {
 	*x = ClassDemand{}
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1779,7 +2084,7 @@ func (x *ClassDemand) String() string {
 func (*ClassDemand) ProtoMessage() {}
 
 func (x *ClassDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1792,7 +2097,7 @@ func (x *ClassDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassDemand.ProtoReflect.Descriptor instead.
 func (*ClassDemand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{20}
+	return file_meta_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ClassDemand) GetDevice() uint64 {
@@ -1845,7 +2150,7 @@ type ClassShare struct {
 
 func (x *ClassShare) Reset() {
 	*x = ClassShare{}
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1857,7 +2162,7 @@ func (x *ClassShare) String() string {
 func (*ClassShare) ProtoMessage() {}
 
 func (x *ClassShare) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1870,7 +2175,7 @@ func (x *ClassShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassShare.ProtoReflect.Descriptor instead.
 func (*ClassShare) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{21}
+	return file_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ClassShare) GetDevice() uint64 {
@@ -1921,7 +2226,7 @@ type DeviceCapacity struct {
 
 func (x *DeviceCapacity) Reset() {
 	*x = DeviceCapacity{}
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1933,7 +2238,7 @@ func (x *DeviceCapacity) String() string {
 func (*DeviceCapacity) ProtoMessage() {}
 
 func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1946,7 +2251,7 @@ func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCapacity.ProtoReflect.Descriptor instead.
 func (*DeviceCapacity) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{22}
+	return file_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DeviceCapacity) GetDevice() uint64 {
@@ -1995,7 +2300,7 @@ type QosClass struct {
 
 func (x *QosClass) Reset() {
 	*x = QosClass{}
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +2312,7 @@ func (x *QosClass) String() string {
 func (*QosClass) ProtoMessage() {}
 
 func (x *QosClass) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +2325,7 @@ func (x *QosClass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QosClass.ProtoReflect.Descriptor instead.
 func (*QosClass) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{23}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *QosClass) GetNumber() uint32 {
@@ -2101,7 +2406,7 @@ type ListServersRequest struct {
 
 func (x *ListServersRequest) Reset() {
 	*x = ListServersRequest{}
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2113,7 +2418,7 @@ func (x *ListServersRequest) String() string {
 func (*ListServersRequest) ProtoMessage() {}
 
 func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2126,7 +2431,7 @@ func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersRequest.ProtoReflect.Descriptor instead.
 func (*ListServersRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{24}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 type ListServersReply struct {
@@ -2138,7 +2443,7 @@ type ListServersReply struct {
 
 func (x *ListServersReply) Reset() {
 	*x = ListServersReply{}
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2150,7 +2455,7 @@ func (x *ListServersReply) String() string {
 func (*ListServersReply) ProtoMessage() {}
 
 func (x *ListServersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2163,7 +2468,7 @@ func (x *ListServersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersReply.ProtoReflect.Descriptor instead.
 func (*ListServersReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListServersReply) GetServers() []*Server {
@@ -2184,7 +2489,7 @@ type OpenSessionRequest struct {
 
 func (x *OpenSessionRequest) Reset() {
 	*x = OpenSessionRequest{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2501,7 @@ func (x *OpenSessionRequest) String() string {
 func (*OpenSessionRequest) ProtoMessage() {}
 
 func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2514,7 @@ func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionRequest.ProtoReflect.Descriptor instead.
 func (*OpenSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OpenSessionRequest) GetCommand() uint64 {
@@ -2244,7 +2549,7 @@ type OpenSessionReply struct {
 
 func (x *OpenSessionReply) Reset() {
 	*x = OpenSessionReply{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2256,7 +2561,7 @@ func (x *OpenSessionReply) String() string {
 func (*OpenSessionReply) ProtoMessage() {}
 
 func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2269,7 +2574,7 @@ func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionReply.ProtoReflect.Descriptor instead.
 func (*OpenSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *OpenSessionReply) GetSession() uint64 {
@@ -2304,7 +2609,7 @@ type KeepSessionRequest struct {
 
 func (x *KeepSessionRequest) Reset() {
 	*x = KeepSessionRequest{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2316,7 +2621,7 @@ func (x *KeepSessionRequest) String() string {
 func (*KeepSessionRequest) ProtoMessage() {}
 
 func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2329,7 +2634,7 @@ func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionRequest.ProtoReflect.Descriptor instead.
 func (*KeepSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *KeepSessionRequest) GetSession() uint64 {
@@ -2367,7 +2672,7 @@ type SessionEvent struct {
 
 func (x *SessionEvent) Reset() {
 	*x = SessionEvent{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2379,7 +2684,7 @@ func (x *SessionEvent) String() string {
 func (*SessionEvent) ProtoMessage() {}
 
 func (x *SessionEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2392,7 +2697,7 @@ func (x *SessionEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvent.ProtoReflect.Descriptor instead.
 func (*SessionEvent) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SessionEvent) GetId() uint64 {
@@ -2448,7 +2753,7 @@ type KeepSessionReply struct {
 
 func (x *KeepSessionReply) Reset() {
 	*x = KeepSessionReply{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2460,7 +2765,7 @@ func (x *KeepSessionReply) String() string {
 func (*KeepSessionReply) ProtoMessage() {}
 
 func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2473,7 +2778,7 @@ func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionReply.ProtoReflect.Descriptor instead.
 func (*KeepSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *KeepSessionReply) GetEvents() []*SessionEvent {
@@ -2506,7 +2811,7 @@ type CloseSessionRequest struct {
 
 func (x *CloseSessionRequest) Reset() {
 	*x = CloseSessionRequest{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2518,7 +2823,7 @@ func (x *CloseSessionRequest) String() string {
 func (*CloseSessionRequest) ProtoMessage() {}
 
 func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2531,7 +2836,7 @@ func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionRequest.ProtoReflect.Descriptor instead.
 func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *CloseSessionRequest) GetSession() uint64 {
@@ -2549,7 +2854,7 @@ type CloseSessionReply struct {
 
 func (x *CloseSessionReply) Reset() {
 	*x = CloseSessionReply{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2561,7 +2866,7 @@ func (x *CloseSessionReply) String() string {
 func (*CloseSessionReply) ProtoMessage() {}
 
 func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2574,7 +2879,7 @@ func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionReply.ProtoReflect.Descriptor instead.
 func (*CloseSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 type Volume struct {
@@ -2620,7 +2925,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2632,7 +2937,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2645,7 +2950,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Volume) GetId() uint64 {
@@ -2906,7 +3211,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +3223,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +3236,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Loss) GetEpoch() uint64 {
@@ -2984,7 +3289,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2996,7 +3301,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3009,7 +3314,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CreateVolumeRequest) GetCommand() uint64 {
@@ -3071,7 +3376,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3083,7 +3388,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3096,7 +3401,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateVolumeReply) GetVolume() *Volume {
@@ -3124,7 +3429,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3441,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3454,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetVolumeRequest) GetTenant() string {
@@ -3182,7 +3487,7 @@ type GetVolumeReply struct {
 
 func (x *GetVolumeReply) Reset() {
 	*x = GetVolumeReply{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3194,7 +3499,7 @@ func (x *GetVolumeReply) String() string {
 func (*GetVolumeReply) ProtoMessage() {}
 
 func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3207,7 +3512,7 @@ func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeReply.ProtoReflect.Descriptor instead.
 func (*GetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetVolumeReply) GetVolume() *Volume {
@@ -3229,7 +3534,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3241,7 +3546,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3254,7 +3559,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListVolumesRequest) GetTenant() string {
@@ -3295,7 +3600,7 @@ type ListVolumesReply struct {
 
 func (x *ListVolumesReply) Reset() {
 	*x = ListVolumesReply{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3307,7 +3612,7 @@ func (x *ListVolumesReply) String() string {
 func (*ListVolumesReply) ProtoMessage() {}
 
 func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3320,7 +3625,7 @@ func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesReply.ProtoReflect.Descriptor instead.
 func (*ListVolumesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListVolumesReply) GetVolumes() []*Volume {
@@ -3353,7 +3658,7 @@ type ResizeVolumeRequest struct {
 
 func (x *ResizeVolumeRequest) Reset() {
 	*x = ResizeVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3365,7 +3670,7 @@ func (x *ResizeVolumeRequest) String() string {
 func (*ResizeVolumeRequest) ProtoMessage() {}
 
 func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3378,7 +3683,7 @@ func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ResizeVolumeRequest) GetCommand() uint64 {
@@ -3446,7 +3751,7 @@ type ResizeVolumeReply struct {
 
 func (x *ResizeVolumeReply) Reset() {
 	*x = ResizeVolumeReply{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3458,7 +3763,7 @@ func (x *ResizeVolumeReply) String() string {
 func (*ResizeVolumeReply) ProtoMessage() {}
 
 func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3471,7 +3776,7 @@ func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeReply.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ResizeVolumeReply) GetVolume() *Volume {
@@ -3494,7 +3799,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3506,7 +3811,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3519,7 +3824,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RemoveVolumeRequest) GetCommand() uint64 {
@@ -3565,7 +3870,7 @@ type RemoveVolumeReply struct {
 
 func (x *RemoveVolumeReply) Reset() {
 	*x = RemoveVolumeReply{}
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3882,7 @@ func (x *RemoveVolumeReply) String() string {
 func (*RemoveVolumeReply) ProtoMessage() {}
 
 func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3895,7 @@ func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeReply.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44}
+	return file_meta_proto_rawDescGZIP(), []int{48}
 }
 
 type UndeleteVolumeRequest struct {
@@ -3605,7 +3910,7 @@ type UndeleteVolumeRequest struct {
 
 func (x *UndeleteVolumeRequest) Reset() {
 	*x = UndeleteVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3617,7 +3922,7 @@ func (x *UndeleteVolumeRequest) String() string {
 func (*UndeleteVolumeRequest) ProtoMessage() {}
 
 func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3630,7 +3935,7 @@ func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45}
+	return file_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *UndeleteVolumeRequest) GetCommand() uint64 {
@@ -3670,7 +3975,7 @@ type UndeleteVolumeReply struct {
 
 func (x *UndeleteVolumeReply) Reset() {
 	*x = UndeleteVolumeReply{}
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3682,7 +3987,7 @@ func (x *UndeleteVolumeReply) String() string {
 func (*UndeleteVolumeReply) ProtoMessage() {}
 
 func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3695,7 +4000,7 @@ func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeReply.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46}
+	return file_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *UndeleteVolumeReply) GetVolume() *Volume {
@@ -3732,7 +4037,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3744,7 +4049,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3757,7 +4062,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47}
+	return file_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Snapshot) GetId() uint64 {
@@ -3904,7 +4209,7 @@ type CreateSnapshotsRequest struct {
 
 func (x *CreateSnapshotsRequest) Reset() {
 	*x = CreateSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3916,7 +4221,7 @@ func (x *CreateSnapshotsRequest) String() string {
 func (*CreateSnapshotsRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3929,7 +4234,7 @@ func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48}
+	return file_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *CreateSnapshotsRequest) GetCommand() uint64 {
@@ -3962,7 +4267,7 @@ type CreateSnapshotsReply struct {
 
 func (x *CreateSnapshotsReply) Reset() {
 	*x = CreateSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3974,7 +4279,7 @@ func (x *CreateSnapshotsReply) String() string {
 func (*CreateSnapshotsReply) ProtoMessage() {}
 
 func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3987,7 +4292,7 @@ func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{49}
+	return file_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CreateSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -4010,7 +4315,7 @@ type AnswerBarrierRequest struct {
 
 func (x *AnswerBarrierRequest) Reset() {
 	*x = AnswerBarrierRequest{}
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4022,7 +4327,7 @@ func (x *AnswerBarrierRequest) String() string {
 func (*AnswerBarrierRequest) ProtoMessage() {}
 
 func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4035,7 +4340,7 @@ func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierRequest.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{50}
+	return file_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *AnswerBarrierRequest) GetSession() uint64 {
@@ -4081,7 +4386,7 @@ type AnswerBarrierReply struct {
 
 func (x *AnswerBarrierReply) Reset() {
 	*x = AnswerBarrierReply{}
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4093,7 +4398,7 @@ func (x *AnswerBarrierReply) String() string {
 func (*AnswerBarrierReply) ProtoMessage() {}
 
 func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4106,7 +4411,7 @@ func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierReply.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{51}
+	return file_meta_proto_rawDescGZIP(), []int{55}
 }
 
 type ListSnapshotsRequest struct {
@@ -4122,7 +4427,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4134,7 +4439,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4147,7 +4452,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52}
+	return file_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListSnapshotsRequest) GetTenant() string {
@@ -4196,7 +4501,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4208,7 +4513,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4221,7 +4526,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -4257,7 +4562,7 @@ type GetSnapshotRequest struct {
 
 func (x *GetSnapshotRequest) Reset() {
 	*x = GetSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4269,7 +4574,7 @@ func (x *GetSnapshotRequest) String() string {
 func (*GetSnapshotRequest) ProtoMessage() {}
 
 func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4282,7 +4587,7 @@ func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*GetSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{54}
+	return file_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *GetSnapshotRequest) GetTenant() string {
@@ -4322,7 +4627,7 @@ type GetSnapshotReply struct {
 
 func (x *GetSnapshotReply) Reset() {
 	*x = GetSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4334,7 +4639,7 @@ func (x *GetSnapshotReply) String() string {
 func (*GetSnapshotReply) ProtoMessage() {}
 
 func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4347,7 +4652,7 @@ func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotReply.ProtoReflect.Descriptor instead.
 func (*GetSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{55}
+	return file_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GetSnapshotReply) GetSnapshot() *Snapshot {
@@ -4369,7 +4674,7 @@ type RemoveSnapshotRequest struct {
 
 func (x *RemoveSnapshotRequest) Reset() {
 	*x = RemoveSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4381,7 +4686,7 @@ func (x *RemoveSnapshotRequest) String() string {
 func (*RemoveSnapshotRequest) ProtoMessage() {}
 
 func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4394,7 +4699,7 @@ func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RemoveSnapshotRequest) GetCommand() uint64 {
@@ -4433,7 +4738,7 @@ type RemoveSnapshotReply struct {
 
 func (x *RemoveSnapshotReply) Reset() {
 	*x = RemoveSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4445,7 +4750,7 @@ func (x *RemoveSnapshotReply) String() string {
 func (*RemoveSnapshotReply) ProtoMessage() {}
 
 func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4458,7 +4763,7 @@ func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotReply.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 type OpenSnapshotRequest struct {
@@ -4474,7 +4779,7 @@ type OpenSnapshotRequest struct {
 
 func (x *OpenSnapshotRequest) Reset() {
 	*x = OpenSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4486,7 +4791,7 @@ func (x *OpenSnapshotRequest) String() string {
 func (*OpenSnapshotRequest) ProtoMessage() {}
 
 func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4499,7 +4804,7 @@ func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *OpenSnapshotRequest) GetSession() uint64 {
@@ -4547,7 +4852,7 @@ type OpenSnapshotReply struct {
 
 func (x *OpenSnapshotReply) Reset() {
 	*x = OpenSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4559,7 +4864,7 @@ func (x *OpenSnapshotReply) String() string {
 func (*OpenSnapshotReply) ProtoMessage() {}
 
 func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4572,7 +4877,7 @@ func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotReply.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *OpenSnapshotReply) GetOpen() *OpenVolumeReply {
@@ -4599,7 +4904,7 @@ type CloseSnapshotRequest struct {
 
 func (x *CloseSnapshotRequest) Reset() {
 	*x = CloseSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4611,7 +4916,7 @@ func (x *CloseSnapshotRequest) String() string {
 func (*CloseSnapshotRequest) ProtoMessage() {}
 
 func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4624,7 +4929,7 @@ func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CloseSnapshotRequest) GetSession() uint64 {
@@ -4649,7 +4954,7 @@ type CloseSnapshotReply struct {
 
 func (x *CloseSnapshotReply) Reset() {
 	*x = CloseSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4661,7 +4966,7 @@ func (x *CloseSnapshotReply) String() string {
 func (*CloseSnapshotReply) ProtoMessage() {}
 
 func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4674,7 +4979,7 @@ func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotReply.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{65}
 }
 
 type CloneVolumeRequest struct {
@@ -4691,7 +4996,7 @@ type CloneVolumeRequest struct {
 
 func (x *CloneVolumeRequest) Reset() {
 	*x = CloneVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4703,7 +5008,7 @@ func (x *CloneVolumeRequest) String() string {
 func (*CloneVolumeRequest) ProtoMessage() {}
 
 func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4716,7 +5021,7 @@ func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CloneVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CloneVolumeRequest) GetCommand() uint64 {
@@ -4770,7 +5075,7 @@ type CloneVolumeReply struct {
 
 func (x *CloneVolumeReply) Reset() {
 	*x = CloneVolumeReply{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4782,7 +5087,7 @@ func (x *CloneVolumeReply) String() string {
 func (*CloneVolumeReply) ProtoMessage() {}
 
 func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4795,7 +5100,7 @@ func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeReply.ProtoReflect.Descriptor instead.
 func (*CloneVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *CloneVolumeReply) GetVolume() *Volume {
@@ -4817,7 +5122,7 @@ type RollbackVolumeRequest struct {
 
 func (x *RollbackVolumeRequest) Reset() {
 	*x = RollbackVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4829,7 +5134,7 @@ func (x *RollbackVolumeRequest) String() string {
 func (*RollbackVolumeRequest) ProtoMessage() {}
 
 func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4842,7 +5147,7 @@ func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RollbackVolumeRequest) GetCommand() uint64 {
@@ -4883,7 +5188,7 @@ type RollbackVolumeReply struct {
 
 func (x *RollbackVolumeReply) Reset() {
 	*x = RollbackVolumeReply{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4895,7 +5200,7 @@ func (x *RollbackVolumeReply) String() string {
 func (*RollbackVolumeReply) ProtoMessage() {}
 
 func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4908,7 +5213,7 @@ func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeReply.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RollbackVolumeReply) GetVolume() *Volume {
@@ -4938,7 +5243,7 @@ type HoldTagRequest struct {
 
 func (x *HoldTagRequest) Reset() {
 	*x = HoldTagRequest{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4950,7 +5255,7 @@ func (x *HoldTagRequest) String() string {
 func (*HoldTagRequest) ProtoMessage() {}
 
 func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4963,7 +5268,7 @@ func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagRequest.ProtoReflect.Descriptor instead.
 func (*HoldTagRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *HoldTagRequest) GetTenant() string {
@@ -5010,7 +5315,7 @@ type HoldTagReply struct {
 
 func (x *HoldTagReply) Reset() {
 	*x = HoldTagReply{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5022,7 +5327,7 @@ func (x *HoldTagReply) String() string {
 func (*HoldTagReply) ProtoMessage() {}
 
 func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5035,7 +5340,7 @@ func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagReply.ProtoReflect.Descriptor instead.
 func (*HoldTagReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *HoldTagReply) GetSnapshot() *Snapshot {
@@ -5056,7 +5361,7 @@ type MarkTagReadyRequest struct {
 
 func (x *MarkTagReadyRequest) Reset() {
 	*x = MarkTagReadyRequest{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5068,7 +5373,7 @@ func (x *MarkTagReadyRequest) String() string {
 func (*MarkTagReadyRequest) ProtoMessage() {}
 
 func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5081,7 +5386,7 @@ func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyRequest.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *MarkTagReadyRequest) GetSnapshot() uint64 {
@@ -5113,7 +5418,7 @@ type MarkTagReadyReply struct {
 
 func (x *MarkTagReadyReply) Reset() {
 	*x = MarkTagReadyReply{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5125,7 +5430,7 @@ func (x *MarkTagReadyReply) String() string {
 func (*MarkTagReadyReply) ProtoMessage() {}
 
 func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5138,7 +5443,7 @@ func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyReply.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 type Placement struct {
@@ -5152,7 +5457,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5164,7 +5469,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5177,7 +5482,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Placement) GetDevice() uint64 {
@@ -5219,7 +5524,7 @@ type Segment struct {
 
 func (x *Segment) Reset() {
 	*x = Segment{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5231,7 +5536,7 @@ func (x *Segment) String() string {
 func (*Segment) ProtoMessage() {}
 
 func (x *Segment) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5244,7 +5549,7 @@ func (x *Segment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Segment.ProtoReflect.Descriptor instead.
 func (*Segment) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Segment) GetId() uint64 {
@@ -5330,7 +5635,7 @@ type ServerAddress struct {
 
 func (x *ServerAddress) Reset() {
 	*x = ServerAddress{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5342,7 +5647,7 @@ func (x *ServerAddress) String() string {
 func (*ServerAddress) ProtoMessage() {}
 
 func (x *ServerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5355,7 +5660,7 @@ func (x *ServerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerAddress.ProtoReflect.Descriptor instead.
 func (*ServerAddress) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ServerAddress) GetServer() uint64 {
@@ -5400,7 +5705,7 @@ type Root struct {
 
 func (x *Root) Reset() {
 	*x = Root{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5412,7 +5717,7 @@ func (x *Root) String() string {
 func (*Root) ProtoMessage() {}
 
 func (x *Root) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5425,7 +5730,7 @@ func (x *Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Root.ProtoReflect.Descriptor instead.
 func (*Root) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Root) GetNumber() uint64 {
@@ -5481,7 +5786,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5493,7 +5798,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5506,7 +5811,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Cut) GetBeforeEpoch() uint64 {
@@ -5534,7 +5839,7 @@ type OpenVolumeRequest struct {
 
 func (x *OpenVolumeRequest) Reset() {
 	*x = OpenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5546,7 +5851,7 @@ func (x *OpenVolumeRequest) String() string {
 func (*OpenVolumeRequest) ProtoMessage() {}
 
 func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5559,7 +5864,7 @@ func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*OpenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *OpenVolumeRequest) GetSession() uint64 {
@@ -5597,7 +5902,7 @@ type OpenVolumeReply struct {
 
 func (x *OpenVolumeReply) Reset() {
 	*x = OpenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5609,7 +5914,7 @@ func (x *OpenVolumeReply) String() string {
 func (*OpenVolumeReply) ProtoMessage() {}
 
 func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5622,7 +5927,7 @@ func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeReply.ProtoReflect.Descriptor instead.
 func (*OpenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *OpenVolumeReply) GetVolume() *Volume {
@@ -5680,7 +5985,7 @@ type Ancestor struct {
 
 func (x *Ancestor) Reset() {
 	*x = Ancestor{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5692,7 +5997,7 @@ func (x *Ancestor) String() string {
 func (*Ancestor) ProtoMessage() {}
 
 func (x *Ancestor) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5705,7 +6010,7 @@ func (x *Ancestor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
 func (*Ancestor) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Ancestor) GetVolume() uint64 {
@@ -5743,7 +6048,7 @@ type AcquireLeaseRequest struct {
 
 func (x *AcquireLeaseRequest) Reset() {
 	*x = AcquireLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5755,7 +6060,7 @@ func (x *AcquireLeaseRequest) String() string {
 func (*AcquireLeaseRequest) ProtoMessage() {}
 
 func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5768,7 +6073,7 @@ func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseRequest.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *AcquireLeaseRequest) GetCommand() uint64 {
@@ -5826,7 +6131,7 @@ type AcquireLeaseReply struct {
 
 func (x *AcquireLeaseReply) Reset() {
 	*x = AcquireLeaseReply{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5838,7 +6143,7 @@ func (x *AcquireLeaseReply) String() string {
 func (*AcquireLeaseReply) ProtoMessage() {}
 
 func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5851,7 +6156,7 @@ func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseReply.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *AcquireLeaseReply) GetEpoch() uint64 {
@@ -5903,7 +6208,7 @@ type ReleaseLeaseRequest struct {
 
 func (x *ReleaseLeaseRequest) Reset() {
 	*x = ReleaseLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5915,7 +6220,7 @@ func (x *ReleaseLeaseRequest) String() string {
 func (*ReleaseLeaseRequest) ProtoMessage() {}
 
 func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5928,7 +6233,7 @@ func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ReleaseLeaseRequest) GetCommand() uint64 {
@@ -5981,7 +6286,7 @@ type ReleaseLeaseReply struct {
 
 func (x *ReleaseLeaseReply) Reset() {
 	*x = ReleaseLeaseReply{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5993,7 +6298,7 @@ func (x *ReleaseLeaseReply) String() string {
 func (*ReleaseLeaseReply) ProtoMessage() {}
 
 func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6006,7 +6311,7 @@ func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseReply.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 type AllocateSegmentsRequest struct {
@@ -6028,7 +6333,7 @@ type AllocateSegmentsRequest struct {
 
 func (x *AllocateSegmentsRequest) Reset() {
 	*x = AllocateSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6040,7 +6345,7 @@ func (x *AllocateSegmentsRequest) String() string {
 func (*AllocateSegmentsRequest) ProtoMessage() {}
 
 func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6053,7 +6358,7 @@ func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *AllocateSegmentsRequest) GetCommand() uint64 {
@@ -6143,7 +6448,7 @@ type AllocateSegmentsReply struct {
 
 func (x *AllocateSegmentsReply) Reset() {
 	*x = AllocateSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6155,7 +6460,7 @@ func (x *AllocateSegmentsReply) String() string {
 func (*AllocateSegmentsReply) ProtoMessage() {}
 
 func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6168,7 +6473,7 @@ func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsReply.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *AllocateSegmentsReply) GetSegments() []*Segment {
@@ -6197,7 +6502,7 @@ type SealSegmentsRequest struct {
 
 func (x *SealSegmentsRequest) Reset() {
 	*x = SealSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6209,7 +6514,7 @@ func (x *SealSegmentsRequest) String() string {
 func (*SealSegmentsRequest) ProtoMessage() {}
 
 func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6222,7 +6527,7 @@ func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*SealSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *SealSegmentsRequest) GetCommand() uint64 {
@@ -6261,7 +6566,7 @@ type SealSegmentsReply struct {
 
 func (x *SealSegmentsReply) Reset() {
 	*x = SealSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6273,7 +6578,7 @@ func (x *SealSegmentsReply) String() string {
 func (*SealSegmentsReply) ProtoMessage() {}
 
 func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6286,7 +6591,7 @@ func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsReply.ProtoReflect.Descriptor instead.
 func (*SealSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{89}
 }
 
 type CloseEpochRequest struct {
@@ -6305,7 +6610,7 @@ type CloseEpochRequest struct {
 
 func (x *CloseEpochRequest) Reset() {
 	*x = CloseEpochRequest{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6317,7 +6622,7 @@ func (x *CloseEpochRequest) String() string {
 func (*CloseEpochRequest) ProtoMessage() {}
 
 func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6330,7 +6635,7 @@ func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochRequest.ProtoReflect.Descriptor instead.
 func (*CloseEpochRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *CloseEpochRequest) GetCommand() uint64 {
@@ -6397,7 +6702,7 @@ type CloseEpochReply struct {
 
 func (x *CloseEpochReply) Reset() {
 	*x = CloseEpochReply{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6409,7 +6714,7 @@ func (x *CloseEpochReply) String() string {
 func (*CloseEpochReply) ProtoMessage() {}
 
 func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6422,7 +6727,7 @@ func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochReply.ProtoReflect.Descriptor instead.
 func (*CloseEpochReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{91}
 }
 
 type RecordRootRequest struct {
@@ -6442,7 +6747,7 @@ type RecordRootRequest struct {
 
 func (x *RecordRootRequest) Reset() {
 	*x = RecordRootRequest{}
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6454,7 +6759,7 @@ func (x *RecordRootRequest) String() string {
 func (*RecordRootRequest) ProtoMessage() {}
 
 func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6467,7 +6772,7 @@ func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootRequest.ProtoReflect.Descriptor instead.
 func (*RecordRootRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{88}
+	return file_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RecordRootRequest) GetCommand() uint64 {
@@ -6535,7 +6840,7 @@ type RecordRootReply struct {
 
 func (x *RecordRootReply) Reset() {
 	*x = RecordRootReply{}
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6547,7 +6852,7 @@ func (x *RecordRootReply) String() string {
 func (*RecordRootReply) ProtoMessage() {}
 
 func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6560,7 +6865,7 @@ func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootReply.ProtoReflect.Descriptor instead.
 func (*RecordRootReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{89}
+	return file_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RecordRootReply) GetRetired() []uint64 {
@@ -6582,7 +6887,7 @@ type RequestMoveRequest struct {
 
 func (x *RequestMoveRequest) Reset() {
 	*x = RequestMoveRequest{}
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6594,7 +6899,7 @@ func (x *RequestMoveRequest) String() string {
 func (*RequestMoveRequest) ProtoMessage() {}
 
 func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6607,7 +6912,7 @@ func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveRequest.ProtoReflect.Descriptor instead.
 func (*RequestMoveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{90}
+	return file_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RequestMoveRequest) GetSession() uint64 {
@@ -6648,7 +6953,7 @@ type RequestMoveReply struct {
 
 func (x *RequestMoveReply) Reset() {
 	*x = RequestMoveReply{}
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6660,7 +6965,7 @@ func (x *RequestMoveReply) String() string {
 func (*RequestMoveReply) ProtoMessage() {}
 
 func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6673,7 +6978,7 @@ func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveReply.ProtoReflect.Descriptor instead.
 func (*RequestMoveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{91}
+	return file_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RequestMoveReply) GetGranted() bool {
@@ -6699,7 +7004,7 @@ type GetSegmentsRequest struct {
 
 func (x *GetSegmentsRequest) Reset() {
 	*x = GetSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6711,7 +7016,7 @@ func (x *GetSegmentsRequest) String() string {
 func (*GetSegmentsRequest) ProtoMessage() {}
 
 func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6724,7 +7029,7 @@ func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*GetSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{92}
+	return file_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *GetSegmentsRequest) GetIds() []uint64 {
@@ -6744,7 +7049,7 @@ type GetSegmentsReply struct {
 
 func (x *GetSegmentsReply) Reset() {
 	*x = GetSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6756,7 +7061,7 @@ func (x *GetSegmentsReply) String() string {
 func (*GetSegmentsReply) ProtoMessage() {}
 
 func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6769,7 +7074,7 @@ func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsReply.ProtoReflect.Descriptor instead.
 func (*GetSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{93}
+	return file_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *GetSegmentsReply) GetSegments() []*Segment {
@@ -6797,7 +7102,7 @@ type ListSegmentsRequest struct {
 
 func (x *ListSegmentsRequest) Reset() {
 	*x = ListSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6809,7 +7114,7 @@ func (x *ListSegmentsRequest) String() string {
 func (*ListSegmentsRequest) ProtoMessage() {}
 
 func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6822,7 +7127,7 @@ func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{94}
+	return file_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListSegmentsRequest) GetVolume() uint64 {
@@ -6857,7 +7162,7 @@ type ListSegmentsReply struct {
 
 func (x *ListSegmentsReply) Reset() {
 	*x = ListSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6869,7 +7174,7 @@ func (x *ListSegmentsReply) String() string {
 func (*ListSegmentsReply) ProtoMessage() {}
 
 func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6882,7 +7187,7 @@ func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsReply.ProtoReflect.Descriptor instead.
 func (*ListSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{95}
+	return file_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListSegmentsReply) GetSegments() []*Segment {
@@ -6918,7 +7223,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6930,7 +7235,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6943,7 +7248,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{96}
+	return file_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ShardReport) GetShard() *ShardRef {
@@ -6988,7 +7293,7 @@ type DeviceReport struct {
 
 func (x *DeviceReport) Reset() {
 	*x = DeviceReport{}
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7000,7 +7305,7 @@ func (x *DeviceReport) String() string {
 func (*DeviceReport) ProtoMessage() {}
 
 func (x *DeviceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7013,7 +7318,7 @@ func (x *DeviceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceReport.ProtoReflect.Descriptor instead.
 func (*DeviceReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{97}
+	return file_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *DeviceReport) GetDevice() uint64 {
@@ -7055,7 +7360,7 @@ type ReportShardsRequest struct {
 
 func (x *ReportShardsRequest) Reset() {
 	*x = ReportShardsRequest{}
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7067,7 +7372,7 @@ func (x *ReportShardsRequest) String() string {
 func (*ReportShardsRequest) ProtoMessage() {}
 
 func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7080,7 +7385,7 @@ func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsRequest.ProtoReflect.Descriptor instead.
 func (*ReportShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{98}
+	return file_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *ReportShardsRequest) GetSession() uint64 {
@@ -7112,7 +7417,7 @@ type ReportShardsReply struct {
 
 func (x *ReportShardsReply) Reset() {
 	*x = ReportShardsReply{}
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7124,7 +7429,7 @@ func (x *ReportShardsReply) String() string {
 func (*ReportShardsReply) ProtoMessage() {}
 
 func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7137,7 +7442,7 @@ func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsReply.ProtoReflect.Descriptor instead.
 func (*ReportShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{99}
+	return file_meta_proto_rawDescGZIP(), []int{103}
 }
 
 type CheckShardsRequest struct {
@@ -7153,7 +7458,7 @@ type CheckShardsRequest struct {
 
 func (x *CheckShardsRequest) Reset() {
 	*x = CheckShardsRequest{}
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7165,7 +7470,7 @@ func (x *CheckShardsRequest) String() string {
 func (*CheckShardsRequest) ProtoMessage() {}
 
 func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7178,7 +7483,7 @@ func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsRequest.ProtoReflect.Descriptor instead.
 func (*CheckShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{100}
+	return file_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *CheckShardsRequest) GetServer() uint64 {
@@ -7228,7 +7533,7 @@ type CheckShardsReply struct {
 
 func (x *CheckShardsReply) Reset() {
 	*x = CheckShardsReply{}
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7240,7 +7545,7 @@ func (x *CheckShardsReply) String() string {
 func (*CheckShardsReply) ProtoMessage() {}
 
 func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7253,7 +7558,7 @@ func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsReply.ProtoReflect.Descriptor instead.
 func (*CheckShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{101}
+	return file_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *CheckShardsReply) GetLeftovers() []*ShardRef {
@@ -7295,7 +7600,7 @@ type StrayShard struct {
 
 func (x *StrayShard) Reset() {
 	*x = StrayShard{}
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7307,7 +7612,7 @@ func (x *StrayShard) String() string {
 func (*StrayShard) ProtoMessage() {}
 
 func (x *StrayShard) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7320,7 +7625,7 @@ func (x *StrayShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrayShard.ProtoReflect.Descriptor instead.
 func (*StrayShard) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{102}
+	return file_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *StrayShard) GetShard() *ShardRef {
@@ -7347,7 +7652,7 @@ type OfferShardRequest struct {
 
 func (x *OfferShardRequest) Reset() {
 	*x = OfferShardRequest{}
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7359,7 +7664,7 @@ func (x *OfferShardRequest) String() string {
 func (*OfferShardRequest) ProtoMessage() {}
 
 func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7372,7 +7677,7 @@ func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardRequest.ProtoReflect.Descriptor instead.
 func (*OfferShardRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{103}
+	return file_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *OfferShardRequest) GetServer() uint64 {
@@ -7397,7 +7702,7 @@ type OfferShardReply struct {
 
 func (x *OfferShardReply) Reset() {
 	*x = OfferShardReply{}
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7409,7 +7714,7 @@ func (x *OfferShardReply) String() string {
 func (*OfferShardReply) ProtoMessage() {}
 
 func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7422,7 +7727,7 @@ func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardReply.ProtoReflect.Descriptor instead.
 func (*OfferShardReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{104}
+	return file_meta_proto_rawDescGZIP(), []int{108}
 }
 
 type ExplainVolumeRequest struct {
@@ -7435,7 +7740,7 @@ type ExplainVolumeRequest struct {
 
 func (x *ExplainVolumeRequest) Reset() {
 	*x = ExplainVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7447,7 +7752,7 @@ func (x *ExplainVolumeRequest) String() string {
 func (*ExplainVolumeRequest) ProtoMessage() {}
 
 func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7460,7 +7765,7 @@ func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{105}
+	return file_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ExplainVolumeRequest) GetTenant() string {
@@ -7489,7 +7794,7 @@ type ExplainVolumeReply struct {
 
 func (x *ExplainVolumeReply) Reset() {
 	*x = ExplainVolumeReply{}
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7501,7 +7806,7 @@ func (x *ExplainVolumeReply) String() string {
 func (*ExplainVolumeReply) ProtoMessage() {}
 
 func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7514,7 +7819,7 @@ func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeReply.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{106}
+	return file_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ExplainVolumeReply) GetVolume() *Volume {
@@ -7557,7 +7862,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7569,7 +7874,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7582,7 +7887,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{107}
+	return file_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *Finding) GetBad() bool {
@@ -7625,7 +7930,7 @@ type Blocked struct {
 
 func (x *Blocked) Reset() {
 	*x = Blocked{}
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7637,7 +7942,7 @@ func (x *Blocked) String() string {
 func (*Blocked) ProtoMessage() {}
 
 func (x *Blocked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7650,7 +7955,7 @@ func (x *Blocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
 func (*Blocked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{108}
+	return file_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Blocked) GetServer() uint64 {
@@ -7695,7 +8000,7 @@ type ReportBlockedRequest struct {
 
 func (x *ReportBlockedRequest) Reset() {
 	*x = ReportBlockedRequest{}
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7707,7 +8012,7 @@ func (x *ReportBlockedRequest) String() string {
 func (*ReportBlockedRequest) ProtoMessage() {}
 
 func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7720,7 +8025,7 @@ func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedRequest.ProtoReflect.Descriptor instead.
 func (*ReportBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{109}
+	return file_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *ReportBlockedRequest) GetSession() uint64 {
@@ -7773,7 +8078,7 @@ type ReportBlockedReply struct {
 
 func (x *ReportBlockedReply) Reset() {
 	*x = ReportBlockedReply{}
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7785,7 +8090,7 @@ func (x *ReportBlockedReply) String() string {
 func (*ReportBlockedReply) ProtoMessage() {}
 
 func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7798,7 +8103,7 @@ func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedReply.ProtoReflect.Descriptor instead.
 func (*ReportBlockedReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{110}
+	return file_meta_proto_rawDescGZIP(), []int{114}
 }
 
 type BackupRequest struct {
@@ -7809,7 +8114,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7821,7 +8126,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7834,7 +8139,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{111}
+	return file_meta_proto_rawDescGZIP(), []int{115}
 }
 
 type BackupPart struct {
@@ -7846,7 +8151,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7858,7 +8163,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7871,7 +8176,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{112}
+	return file_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -7889,7 +8194,7 @@ type RebuildStatusRequest struct {
 
 func (x *RebuildStatusRequest) Reset() {
 	*x = RebuildStatusRequest{}
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7901,7 +8206,7 @@ func (x *RebuildStatusRequest) String() string {
 func (*RebuildStatusRequest) ProtoMessage() {}
 
 func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7914,7 +8219,7 @@ func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebuildStatusRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{113}
+	return file_meta_proto_rawDescGZIP(), []int{117}
 }
 
 type RebuildStatusReply struct {
@@ -7943,7 +8248,7 @@ type RebuildStatusReply struct {
 
 func (x *RebuildStatusReply) Reset() {
 	*x = RebuildStatusReply{}
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7955,7 +8260,7 @@ func (x *RebuildStatusReply) String() string {
 func (*RebuildStatusReply) ProtoMessage() {}
 
 func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7968,7 +8273,7 @@ func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusReply.ProtoReflect.Descriptor instead.
 func (*RebuildStatusReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{114}
+	return file_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *RebuildStatusReply) GetLostShards() uint64 {
@@ -8107,7 +8412,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8119,7 +8424,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8132,7 +8437,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{115}
+	return file_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RebalanceRequest) GetCommand() uint64 {
@@ -8167,7 +8472,7 @@ type RebalanceReply struct {
 
 func (x *RebalanceReply) Reset() {
 	*x = RebalanceReply{}
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8179,7 +8484,7 @@ func (x *RebalanceReply) String() string {
 func (*RebalanceReply) ProtoMessage() {}
 
 func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8192,7 +8497,7 @@ func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceReply.ProtoReflect.Descriptor instead.
 func (*RebalanceReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{116}
+	return file_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *RebalanceReply) GetRunning() bool {
@@ -8277,7 +8582,7 @@ type DeviceFill struct {
 
 func (x *DeviceFill) Reset() {
 	*x = DeviceFill{}
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8289,7 +8594,7 @@ func (x *DeviceFill) String() string {
 func (*DeviceFill) ProtoMessage() {}
 
 func (x *DeviceFill) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8302,7 +8607,7 @@ func (x *DeviceFill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceFill.ProtoReflect.Descriptor instead.
 func (*DeviceFill) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{117}
+	return file_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *DeviceFill) GetDevice() uint64 {
@@ -8346,7 +8651,7 @@ type ChangeDevicesRequest struct {
 
 func (x *ChangeDevicesRequest) Reset() {
 	*x = ChangeDevicesRequest{}
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8358,7 +8663,7 @@ func (x *ChangeDevicesRequest) String() string {
 func (*ChangeDevicesRequest) ProtoMessage() {}
 
 func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8371,7 +8676,7 @@ func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{118}
+	return file_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *ChangeDevicesRequest) GetCommand() uint64 {
@@ -8418,7 +8723,7 @@ type ChangeDevicesReply struct {
 
 func (x *ChangeDevicesReply) Reset() {
 	*x = ChangeDevicesReply{}
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8430,7 +8735,7 @@ func (x *ChangeDevicesReply) String() string {
 func (*ChangeDevicesReply) ProtoMessage() {}
 
 func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8443,7 +8748,7 @@ func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesReply.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{119}
+	return file_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ChangeDevicesReply) GetDevices() []uint64 {
@@ -8462,7 +8767,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8474,7 +8779,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8487,7 +8792,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{120}
+	return file_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *RemoveServerRequest) GetServer() uint64 {
@@ -8505,7 +8810,7 @@ type RemoveServerReply struct {
 
 func (x *RemoveServerReply) Reset() {
 	*x = RemoveServerReply{}
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8517,7 +8822,7 @@ func (x *RemoveServerReply) String() string {
 func (*RemoveServerReply) ProtoMessage() {}
 
 func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8530,7 +8835,7 @@ func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerReply.ProtoReflect.Descriptor instead.
 func (*RemoveServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{121}
+	return file_meta_proto_rawDescGZIP(), []int{125}
 }
 
 type ListEventsRequest struct {
@@ -8543,7 +8848,7 @@ type ListEventsRequest struct {
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8555,7 +8860,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8568,7 +8873,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{122}
+	return file_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *ListEventsRequest) GetAfter() uint64 {
@@ -8594,7 +8899,7 @@ type ListEventsReply struct {
 
 func (x *ListEventsReply) Reset() {
 	*x = ListEventsReply{}
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8606,7 +8911,7 @@ func (x *ListEventsReply) String() string {
 func (*ListEventsReply) ProtoMessage() {}
 
 func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8619,7 +8924,7 @@ func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsReply.ProtoReflect.Descriptor instead.
 func (*ListEventsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{123}
+	return file_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ListEventsReply) GetEvents() []*Event {
@@ -8641,7 +8946,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8653,7 +8958,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8666,7 +8971,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{124}
+	return file_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *Event) GetId() uint64 {
@@ -8705,7 +9010,7 @@ type ListClassesRequest struct {
 
 func (x *ListClassesRequest) Reset() {
 	*x = ListClassesRequest{}
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8717,7 +9022,7 @@ func (x *ListClassesRequest) String() string {
 func (*ListClassesRequest) ProtoMessage() {}
 
 func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8730,7 +9035,7 @@ func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesRequest.ProtoReflect.Descriptor instead.
 func (*ListClassesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{125}
+	return file_meta_proto_rawDescGZIP(), []int{129}
 }
 
 type ListClassesReply struct {
@@ -8743,7 +9048,7 @@ type ListClassesReply struct {
 
 func (x *ListClassesReply) Reset() {
 	*x = ListClassesReply{}
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8755,7 +9060,7 @@ func (x *ListClassesReply) String() string {
 func (*ListClassesReply) ProtoMessage() {}
 
 func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8768,7 +9073,7 @@ func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesReply.ProtoReflect.Descriptor instead.
 func (*ListClassesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{126}
+	return file_meta_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ListClassesReply) GetClasses() []*QosClass {
@@ -8796,7 +9101,7 @@ type SetClassRequest struct {
 
 func (x *SetClassRequest) Reset() {
 	*x = SetClassRequest{}
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8808,7 +9113,7 @@ func (x *SetClassRequest) String() string {
 func (*SetClassRequest) ProtoMessage() {}
 
 func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8821,7 +9126,7 @@ func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
 func (*SetClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{127}
+	return file_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *SetClassRequest) GetCommand() uint64 {
@@ -8854,7 +9159,7 @@ type SetClassReply struct {
 
 func (x *SetClassReply) Reset() {
 	*x = SetClassReply{}
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8866,7 +9171,7 @@ func (x *SetClassReply) String() string {
 func (*SetClassReply) ProtoMessage() {}
 
 func (x *SetClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8879,7 +9184,7 @@ func (x *SetClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassReply.ProtoReflect.Descriptor instead.
 func (*SetClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{128}
+	return file_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SetClassReply) GetClass() *QosClass {
@@ -8899,7 +9204,7 @@ type RemoveClassRequest struct {
 
 func (x *RemoveClassRequest) Reset() {
 	*x = RemoveClassRequest{}
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8911,7 +9216,7 @@ func (x *RemoveClassRequest) String() string {
 func (*RemoveClassRequest) ProtoMessage() {}
 
 func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8924,7 +9229,7 @@ func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassRequest.ProtoReflect.Descriptor instead.
 func (*RemoveClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{129}
+	return file_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *RemoveClassRequest) GetCommand() uint64 {
@@ -8949,7 +9254,7 @@ type RemoveClassReply struct {
 
 func (x *RemoveClassReply) Reset() {
 	*x = RemoveClassReply{}
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8961,7 +9266,7 @@ func (x *RemoveClassReply) String() string {
 func (*RemoveClassReply) ProtoMessage() {}
 
 func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8974,7 +9279,7 @@ func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassReply.ProtoReflect.Descriptor instead.
 func (*RemoveClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{130}
+	return file_meta_proto_rawDescGZIP(), []int{134}
 }
 
 type Reservation struct {
@@ -8993,7 +9298,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9005,7 +9310,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9018,7 +9323,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{131}
+	return file_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Reservation) GetId() uint64 {
@@ -9088,7 +9393,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9100,7 +9405,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9113,7 +9418,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{132}
+	return file_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *ReserveRequest) GetCommand() uint64 {
@@ -9153,7 +9458,7 @@ type ReserveReply struct {
 
 func (x *ReserveReply) Reset() {
 	*x = ReserveReply{}
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9165,7 +9470,7 @@ func (x *ReserveReply) String() string {
 func (*ReserveReply) ProtoMessage() {}
 
 func (x *ReserveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9178,7 +9483,7 @@ func (x *ReserveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveReply.ProtoReflect.Descriptor instead.
 func (*ReserveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{133}
+	return file_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ReserveReply) GetReservation() *Reservation {
@@ -9248,7 +9553,7 @@ type RenewReservationRequest struct {
 
 func (x *RenewReservationRequest) Reset() {
 	*x = RenewReservationRequest{}
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9260,7 +9565,7 @@ func (x *RenewReservationRequest) String() string {
 func (*RenewReservationRequest) ProtoMessage() {}
 
 func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9273,7 +9578,7 @@ func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationRequest.ProtoReflect.Descriptor instead.
 func (*RenewReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{134}
+	return file_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RenewReservationRequest) GetCommand() uint64 {
@@ -9306,7 +9611,7 @@ type RenewReservationReply struct {
 
 func (x *RenewReservationReply) Reset() {
 	*x = RenewReservationReply{}
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9318,7 +9623,7 @@ func (x *RenewReservationReply) String() string {
 func (*RenewReservationReply) ProtoMessage() {}
 
 func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9331,7 +9636,7 @@ func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationReply.ProtoReflect.Descriptor instead.
 func (*RenewReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{135}
+	return file_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RenewReservationReply) GetReservation() *Reservation {
@@ -9351,7 +9656,7 @@ type EndReservationRequest struct {
 
 func (x *EndReservationRequest) Reset() {
 	*x = EndReservationRequest{}
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9363,7 +9668,7 @@ func (x *EndReservationRequest) String() string {
 func (*EndReservationRequest) ProtoMessage() {}
 
 func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9376,7 +9681,7 @@ func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationRequest.ProtoReflect.Descriptor instead.
 func (*EndReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{136}
+	return file_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *EndReservationRequest) GetCommand() uint64 {
@@ -9401,7 +9706,7 @@ type EndReservationReply struct {
 
 func (x *EndReservationReply) Reset() {
 	*x = EndReservationReply{}
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9413,7 +9718,7 @@ func (x *EndReservationReply) String() string {
 func (*EndReservationReply) ProtoMessage() {}
 
 func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9426,7 +9731,7 @@ func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationReply.ProtoReflect.Descriptor instead.
 func (*EndReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{137}
+	return file_meta_proto_rawDescGZIP(), []int{141}
 }
 
 type ListReservationsRequest struct {
@@ -9438,7 +9743,7 @@ type ListReservationsRequest struct {
 
 func (x *ListReservationsRequest) Reset() {
 	*x = ListReservationsRequest{}
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9450,7 +9755,7 @@ func (x *ListReservationsRequest) String() string {
 func (*ListReservationsRequest) ProtoMessage() {}
 
 func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9463,7 +9768,7 @@ func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
 func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{138}
+	return file_meta_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ListReservationsRequest) GetJob() string {
@@ -9485,7 +9790,7 @@ type ListReservationsReply struct {
 
 func (x *ListReservationsReply) Reset() {
 	*x = ListReservationsReply{}
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9497,7 +9802,7 @@ func (x *ListReservationsReply) String() string {
 func (*ListReservationsReply) ProtoMessage() {}
 
 func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9510,7 +9815,7 @@ func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsReply.ProtoReflect.Descriptor instead.
 func (*ListReservationsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{139}
+	return file_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListReservationsReply) GetReservations() []*Reservation {
@@ -9552,7 +9857,7 @@ type FlattenVolumeRequest struct {
 
 func (x *FlattenVolumeRequest) Reset() {
 	*x = FlattenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9564,7 +9869,7 @@ func (x *FlattenVolumeRequest) String() string {
 func (*FlattenVolumeRequest) ProtoMessage() {}
 
 func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9577,7 +9882,7 @@ func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{140}
+	return file_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *FlattenVolumeRequest) GetTenant() string {
@@ -9610,7 +9915,7 @@ type FlattenVolumeReply struct {
 
 func (x *FlattenVolumeReply) Reset() {
 	*x = FlattenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9622,7 +9927,7 @@ func (x *FlattenVolumeReply) String() string {
 func (*FlattenVolumeReply) ProtoMessage() {}
 
 func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9635,7 +9940,7 @@ func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeReply.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{141}
+	return file_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *FlattenVolumeReply) GetVolume() *Volume {
@@ -9656,7 +9961,7 @@ type CreateSnapshotsRequest_Item struct {
 
 func (x *CreateSnapshotsRequest_Item) Reset() {
 	*x = CreateSnapshotsRequest_Item{}
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9668,7 +9973,7 @@ func (x *CreateSnapshotsRequest_Item) String() string {
 func (*CreateSnapshotsRequest_Item) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9681,7 +9986,7 @@ func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest_Item.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest_Item) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48, 0}
+	return file_meta_proto_rawDescGZIP(), []int{52, 0}
 }
 
 func (x *CreateSnapshotsRequest_Item) GetTenant() string {
@@ -9712,7 +10017,7 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"meta.proto\x12\tstrake.v1\x1a\fcommon.proto\"%\n" +
 	"\vPeekRequest\x12\x16\n" +
-	"\x06member\x18\x01 \x01(\tR\x06member\"\xf0\x02\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\"\x8c\x03\n" +
 	"\tPeekReply\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05empty\x18\x02 \x01(\bR\x05empty\x12\x14\n" +
@@ -9729,7 +10034,8 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"known_life\x18\f \x01(\x04R\tknownLife\x12\x14\n" +
 	"\x05reads\x18\r \x01(\rR\x05reads\x12#\n" +
-	"\rapplied_index\x18\x0e \x01(\x04R\fappliedIndex\"\x0f\n" +
+	"\rapplied_index\x18\x0e \x01(\x04R\fappliedIndex\x12\x1a\n" +
+	"\brestored\x18\x0f \x01(\x04R\brestored\"\x0f\n" +
 	"\rStatusRequest\"\x82\x05\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12+\n" +
@@ -9809,7 +10115,30 @@ const file_meta_proto_rawDesc = "" +
 	"\tsilent_ms\x18\b \x01(\x04R\bsilentMs\x12\x18\n" +
 	"\aversion\x18\t \x01(\tR\aversion\x12\x18\n" +
 	"\adrained\x18\n" +
-	" \x01(\bR\adrained\"\xea\x01\n" +
+	" \x01(\bR\adrained\"\xc8\x01\n" +
+	"\x13CheckDevicesRequest\x12!\n" +
+	"\fdata_address\x18\x01 \x01(\tR\vdataAddress\x12\x16\n" +
+	"\x06domain\x18\x02 \x01(\tR\x06domain\x120\n" +
+	"\adevices\x18\x03 \x03(\v2\x16.strake.v1.FoundDeviceR\adevices\x12!\n" +
+	"\fallow_format\x18\x04 \x01(\bR\vallowFormat\x12!\n" +
+	"\faccept_stale\x18\x05 \x03(\x04R\vacceptStale\"\xbe\x01\n" +
+	"\vFoundDevice\x12\x12\n" +
+	"\x04path\x18\x01 \x01(\tR\x04path\x12\x18\n" +
+	"\aaliases\x18\x02 \x03(\tR\aaliases\x12\x12\n" +
+	"\x04uuid\x18\x03 \x01(\fR\x04uuid\x12\x1f\n" +
+	"\vserver_uuid\x18\x04 \x01(\fR\n" +
+	"serverUuid\x12\x0e\n" +
+	"\x02id\x18\x05 \x01(\x04R\x02id\x12 \n" +
+	"\vincarnation\x18\x06 \x01(\x04R\vincarnation\x12\x1a\n" +
+	"\brestored\x18\a \x01(\x04R\brestored\"\x84\x01\n" +
+	"\x11CheckDevicesReply\x12\x1f\n" +
+	"\vserver_uuid\x18\x01 \x01(\fR\n" +
+	"serverUuid\x122\n" +
+	"\adevices\x18\x02 \x03(\v2\x18.strake.v1.DeviceVerdictR\adevices\x12\x1a\n" +
+	"\brestored\x18\x03 \x01(\x04R\brestored\"c\n" +
+	"\rDeviceVerdict\x120\n" +
+	"\arefusal\x18\x01 \x01(\v2\x16.strake.v1.ErrorDetailR\arefusal\x12 \n" +
+	"\vincarnation\x18\x02 \x01(\x04R\vincarnation\"\x86\x02\n" +
 	"\x15RegisterServerRequest\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12!\n" +
@@ -9817,11 +10146,12 @@ const file_meta_proto_rawDesc = "" +
 	"\x0fcontrol_address\x18\x04 \x01(\tR\x0econtrolAddress\x12\x16\n" +
 	"\x06domain\x18\x05 \x01(\tR\x06domain\x12+\n" +
 	"\adevices\x18\x06 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12\x18\n" +
-	"\aversion\x18\a \x01(\tR\aversion\"n\n" +
+	"\aversion\x18\a \x01(\tR\aversion\x12\x1a\n" +
+	"\brestored\x18\b \x01(\x04R\brestored\"n\n" +
 	"\x13RegisterServerReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12+\n" +
-	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\"\xf1\x02\n" +
+	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\"\x8d\x03\n" +
 	"\x10HeartbeatRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12+\n" +
 	"\adevices\x18\x02 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12\x1f\n" +
@@ -9833,7 +10163,8 @@ const file_meta_proto_rawDesc = "" +
 	"capacities\x12!\n" +
 	"\fdata_address\x18\x06 \x01(\tR\vdataAddress\x126\n" +
 	"\tlatencies\x18\a \x03(\v2\x18.strake.v1.DeviceLatencyR\tlatencies\x12/\n" +
-	"\x06unused\x18\b \x03(\v2\x17.strake.v1.UnusedDeviceR\x06unused\"{\n" +
+	"\x06unused\x18\b \x03(\v2\x17.strake.v1.UnusedDeviceR\x06unused\x12\x1a\n" +
+	"\brestored\x18\t \x01(\x04R\brestored\"{\n" +
 	"\rDeviceLatency\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\aread_ns\x18\x02 \x01(\x04R\x06readNs\x12\x19\n" +
@@ -10489,12 +10820,13 @@ const file_meta_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04stop\x18\x03 \x01(\bR\x04stop\"?\n" +
 	"\x12FlattenVolumeReply\x12)\n" +
-	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume2\xd6\"\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume2\xa4#\n" +
 	"\x04Meta\x124\n" +
 	"\x04Peek\x12\x16.strake.v1.PeekRequest\x1a\x14.strake.v1.PeekReply\x12:\n" +
 	"\x06Status\x12\x18.strake.v1.StatusRequest\x1a\x16.strake.v1.StatusReply\x12C\n" +
 	"\tAddMember\x12\x1b.strake.v1.AddMemberRequest\x1a\x19.strake.v1.AddMemberReply\x12L\n" +
-	"\fRemoveMember\x12\x1e.strake.v1.RemoveMemberRequest\x1a\x1c.strake.v1.RemoveMemberReply\x12R\n" +
+	"\fRemoveMember\x12\x1e.strake.v1.RemoveMemberRequest\x1a\x1c.strake.v1.RemoveMemberReply\x12L\n" +
+	"\fCheckDevices\x12\x1e.strake.v1.CheckDevicesRequest\x1a\x1c.strake.v1.CheckDevicesReply\x12R\n" +
 	"\x0eRegisterServer\x12 .strake.v1.RegisterServerRequest\x1a\x1e.strake.v1.RegisterServerReply\x12C\n" +
 	"\tHeartbeat\x12\x1b.strake.v1.HeartbeatRequest\x1a\x19.strake.v1.HeartbeatReply\x12I\n" +
 	"\vListServers\x12\x1d.strake.v1.ListServersRequest\x1a\x1b.strake.v1.ListServersReply\x12I\n" +
@@ -10568,7 +10900,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 143)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 147)
 var file_meta_proto_goTypes = []any{
 	(SessionEvent_Kind)(0),              // 0: strake.v1.SessionEvent.Kind
 	(RebalanceRequest_Change)(0),        // 1: strake.v1.RebalanceRequest.Change
@@ -10586,360 +10918,370 @@ var file_meta_proto_goTypes = []any{
 	(*FileSystem)(nil),                  // 13: strake.v1.FileSystem
 	(*UnusedDevice)(nil),                // 14: strake.v1.UnusedDevice
 	(*Server)(nil),                      // 15: strake.v1.Server
-	(*RegisterServerRequest)(nil),       // 16: strake.v1.RegisterServerRequest
-	(*RegisterServerReply)(nil),         // 17: strake.v1.RegisterServerReply
-	(*HeartbeatRequest)(nil),            // 18: strake.v1.HeartbeatRequest
-	(*DeviceLatency)(nil),               // 19: strake.v1.DeviceLatency
-	(*HeartbeatReply)(nil),              // 20: strake.v1.HeartbeatReply
-	(*RefusedDevice)(nil),               // 21: strake.v1.RefusedDevice
-	(*Rate)(nil),                        // 22: strake.v1.Rate
-	(*ClassDemand)(nil),                 // 23: strake.v1.ClassDemand
-	(*ClassShare)(nil),                  // 24: strake.v1.ClassShare
-	(*DeviceCapacity)(nil),              // 25: strake.v1.DeviceCapacity
-	(*QosClass)(nil),                    // 26: strake.v1.QosClass
-	(*ListServersRequest)(nil),          // 27: strake.v1.ListServersRequest
-	(*ListServersReply)(nil),            // 28: strake.v1.ListServersReply
-	(*OpenSessionRequest)(nil),          // 29: strake.v1.OpenSessionRequest
-	(*OpenSessionReply)(nil),            // 30: strake.v1.OpenSessionReply
-	(*KeepSessionRequest)(nil),          // 31: strake.v1.KeepSessionRequest
-	(*SessionEvent)(nil),                // 32: strake.v1.SessionEvent
-	(*KeepSessionReply)(nil),            // 33: strake.v1.KeepSessionReply
-	(*CloseSessionRequest)(nil),         // 34: strake.v1.CloseSessionRequest
-	(*CloseSessionReply)(nil),           // 35: strake.v1.CloseSessionReply
-	(*Volume)(nil),                      // 36: strake.v1.Volume
-	(*Loss)(nil),                        // 37: strake.v1.Loss
-	(*CreateVolumeRequest)(nil),         // 38: strake.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),           // 39: strake.v1.CreateVolumeReply
-	(*GetVolumeRequest)(nil),            // 40: strake.v1.GetVolumeRequest
-	(*GetVolumeReply)(nil),              // 41: strake.v1.GetVolumeReply
-	(*ListVolumesRequest)(nil),          // 42: strake.v1.ListVolumesRequest
-	(*ListVolumesReply)(nil),            // 43: strake.v1.ListVolumesReply
-	(*ResizeVolumeRequest)(nil),         // 44: strake.v1.ResizeVolumeRequest
-	(*ResizeVolumeReply)(nil),           // 45: strake.v1.ResizeVolumeReply
-	(*RemoveVolumeRequest)(nil),         // 46: strake.v1.RemoveVolumeRequest
-	(*RemoveVolumeReply)(nil),           // 47: strake.v1.RemoveVolumeReply
-	(*UndeleteVolumeRequest)(nil),       // 48: strake.v1.UndeleteVolumeRequest
-	(*UndeleteVolumeReply)(nil),         // 49: strake.v1.UndeleteVolumeReply
-	(*Snapshot)(nil),                    // 50: strake.v1.Snapshot
-	(*CreateSnapshotsRequest)(nil),      // 51: strake.v1.CreateSnapshotsRequest
-	(*CreateSnapshotsReply)(nil),        // 52: strake.v1.CreateSnapshotsReply
-	(*AnswerBarrierRequest)(nil),        // 53: strake.v1.AnswerBarrierRequest
-	(*AnswerBarrierReply)(nil),          // 54: strake.v1.AnswerBarrierReply
-	(*ListSnapshotsRequest)(nil),        // 55: strake.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),          // 56: strake.v1.ListSnapshotsReply
-	(*GetSnapshotRequest)(nil),          // 57: strake.v1.GetSnapshotRequest
-	(*GetSnapshotReply)(nil),            // 58: strake.v1.GetSnapshotReply
-	(*RemoveSnapshotRequest)(nil),       // 59: strake.v1.RemoveSnapshotRequest
-	(*RemoveSnapshotReply)(nil),         // 60: strake.v1.RemoveSnapshotReply
-	(*OpenSnapshotRequest)(nil),         // 61: strake.v1.OpenSnapshotRequest
-	(*OpenSnapshotReply)(nil),           // 62: strake.v1.OpenSnapshotReply
-	(*CloseSnapshotRequest)(nil),        // 63: strake.v1.CloseSnapshotRequest
-	(*CloseSnapshotReply)(nil),          // 64: strake.v1.CloseSnapshotReply
-	(*CloneVolumeRequest)(nil),          // 65: strake.v1.CloneVolumeRequest
-	(*CloneVolumeReply)(nil),            // 66: strake.v1.CloneVolumeReply
-	(*RollbackVolumeRequest)(nil),       // 67: strake.v1.RollbackVolumeRequest
-	(*RollbackVolumeReply)(nil),         // 68: strake.v1.RollbackVolumeReply
-	(*HoldTagRequest)(nil),              // 69: strake.v1.HoldTagRequest
-	(*HoldTagReply)(nil),                // 70: strake.v1.HoldTagReply
-	(*MarkTagReadyRequest)(nil),         // 71: strake.v1.MarkTagReadyRequest
-	(*MarkTagReadyReply)(nil),           // 72: strake.v1.MarkTagReadyReply
-	(*Placement)(nil),                   // 73: strake.v1.Placement
-	(*Segment)(nil),                     // 74: strake.v1.Segment
-	(*ServerAddress)(nil),               // 75: strake.v1.ServerAddress
-	(*Root)(nil),                        // 76: strake.v1.Root
-	(*Cut)(nil),                         // 77: strake.v1.Cut
-	(*OpenVolumeRequest)(nil),           // 78: strake.v1.OpenVolumeRequest
-	(*OpenVolumeReply)(nil),             // 79: strake.v1.OpenVolumeReply
-	(*Ancestor)(nil),                    // 80: strake.v1.Ancestor
-	(*AcquireLeaseRequest)(nil),         // 81: strake.v1.AcquireLeaseRequest
-	(*AcquireLeaseReply)(nil),           // 82: strake.v1.AcquireLeaseReply
-	(*ReleaseLeaseRequest)(nil),         // 83: strake.v1.ReleaseLeaseRequest
-	(*ReleaseLeaseReply)(nil),           // 84: strake.v1.ReleaseLeaseReply
-	(*AllocateSegmentsRequest)(nil),     // 85: strake.v1.AllocateSegmentsRequest
-	(*AllocateSegmentsReply)(nil),       // 86: strake.v1.AllocateSegmentsReply
-	(*SealSegmentsRequest)(nil),         // 87: strake.v1.SealSegmentsRequest
-	(*SealSegmentsReply)(nil),           // 88: strake.v1.SealSegmentsReply
-	(*CloseEpochRequest)(nil),           // 89: strake.v1.CloseEpochRequest
-	(*CloseEpochReply)(nil),             // 90: strake.v1.CloseEpochReply
-	(*RecordRootRequest)(nil),           // 91: strake.v1.RecordRootRequest
-	(*RecordRootReply)(nil),             // 92: strake.v1.RecordRootReply
-	(*RequestMoveRequest)(nil),          // 93: strake.v1.RequestMoveRequest
-	(*RequestMoveReply)(nil),            // 94: strake.v1.RequestMoveReply
-	(*GetSegmentsRequest)(nil),          // 95: strake.v1.GetSegmentsRequest
-	(*GetSegmentsReply)(nil),            // 96: strake.v1.GetSegmentsReply
-	(*ListSegmentsRequest)(nil),         // 97: strake.v1.ListSegmentsRequest
-	(*ListSegmentsReply)(nil),           // 98: strake.v1.ListSegmentsReply
-	(*ShardReport)(nil),                 // 99: strake.v1.ShardReport
-	(*DeviceReport)(nil),                // 100: strake.v1.DeviceReport
-	(*ReportShardsRequest)(nil),         // 101: strake.v1.ReportShardsRequest
-	(*ReportShardsReply)(nil),           // 102: strake.v1.ReportShardsReply
-	(*CheckShardsRequest)(nil),          // 103: strake.v1.CheckShardsRequest
-	(*CheckShardsReply)(nil),            // 104: strake.v1.CheckShardsReply
-	(*StrayShard)(nil),                  // 105: strake.v1.StrayShard
-	(*OfferShardRequest)(nil),           // 106: strake.v1.OfferShardRequest
-	(*OfferShardReply)(nil),             // 107: strake.v1.OfferShardReply
-	(*ExplainVolumeRequest)(nil),        // 108: strake.v1.ExplainVolumeRequest
-	(*ExplainVolumeReply)(nil),          // 109: strake.v1.ExplainVolumeReply
-	(*Finding)(nil),                     // 110: strake.v1.Finding
-	(*Blocked)(nil),                     // 111: strake.v1.Blocked
-	(*ReportBlockedRequest)(nil),        // 112: strake.v1.ReportBlockedRequest
-	(*ReportBlockedReply)(nil),          // 113: strake.v1.ReportBlockedReply
-	(*BackupRequest)(nil),               // 114: strake.v1.BackupRequest
-	(*BackupPart)(nil),                  // 115: strake.v1.BackupPart
-	(*RebuildStatusRequest)(nil),        // 116: strake.v1.RebuildStatusRequest
-	(*RebuildStatusReply)(nil),          // 117: strake.v1.RebuildStatusReply
-	(*RebalanceRequest)(nil),            // 118: strake.v1.RebalanceRequest
-	(*RebalanceReply)(nil),              // 119: strake.v1.RebalanceReply
-	(*DeviceFill)(nil),                  // 120: strake.v1.DeviceFill
-	(*ChangeDevicesRequest)(nil),        // 121: strake.v1.ChangeDevicesRequest
-	(*ChangeDevicesReply)(nil),          // 122: strake.v1.ChangeDevicesReply
-	(*RemoveServerRequest)(nil),         // 123: strake.v1.RemoveServerRequest
-	(*RemoveServerReply)(nil),           // 124: strake.v1.RemoveServerReply
-	(*ListEventsRequest)(nil),           // 125: strake.v1.ListEventsRequest
-	(*ListEventsReply)(nil),             // 126: strake.v1.ListEventsReply
-	(*Event)(nil),                       // 127: strake.v1.Event
-	(*ListClassesRequest)(nil),          // 128: strake.v1.ListClassesRequest
-	(*ListClassesReply)(nil),            // 129: strake.v1.ListClassesReply
-	(*SetClassRequest)(nil),             // 130: strake.v1.SetClassRequest
-	(*SetClassReply)(nil),               // 131: strake.v1.SetClassReply
-	(*RemoveClassRequest)(nil),          // 132: strake.v1.RemoveClassRequest
-	(*RemoveClassReply)(nil),            // 133: strake.v1.RemoveClassReply
-	(*Reservation)(nil),                 // 134: strake.v1.Reservation
-	(*ReserveRequest)(nil),              // 135: strake.v1.ReserveRequest
-	(*ReserveReply)(nil),                // 136: strake.v1.ReserveReply
-	(*RenewReservationRequest)(nil),     // 137: strake.v1.RenewReservationRequest
-	(*RenewReservationReply)(nil),       // 138: strake.v1.RenewReservationReply
-	(*EndReservationRequest)(nil),       // 139: strake.v1.EndReservationRequest
-	(*EndReservationReply)(nil),         // 140: strake.v1.EndReservationReply
-	(*ListReservationsRequest)(nil),     // 141: strake.v1.ListReservationsRequest
-	(*ListReservationsReply)(nil),       // 142: strake.v1.ListReservationsReply
-	(*FlattenVolumeRequest)(nil),        // 143: strake.v1.FlattenVolumeRequest
-	(*FlattenVolumeReply)(nil),          // 144: strake.v1.FlattenVolumeReply
-	(*CreateSnapshotsRequest_Item)(nil), // 145: strake.v1.CreateSnapshotsRequest.Item
-	(*Geometry)(nil),                    // 146: strake.v1.Geometry
-	(*Seal)(nil),                        // 147: strake.v1.Seal
-	(*ShardRef)(nil),                    // 148: strake.v1.ShardRef
-	(*ShardSeal)(nil),                   // 149: strake.v1.ShardSeal
+	(*CheckDevicesRequest)(nil),         // 16: strake.v1.CheckDevicesRequest
+	(*FoundDevice)(nil),                 // 17: strake.v1.FoundDevice
+	(*CheckDevicesReply)(nil),           // 18: strake.v1.CheckDevicesReply
+	(*DeviceVerdict)(nil),               // 19: strake.v1.DeviceVerdict
+	(*RegisterServerRequest)(nil),       // 20: strake.v1.RegisterServerRequest
+	(*RegisterServerReply)(nil),         // 21: strake.v1.RegisterServerReply
+	(*HeartbeatRequest)(nil),            // 22: strake.v1.HeartbeatRequest
+	(*DeviceLatency)(nil),               // 23: strake.v1.DeviceLatency
+	(*HeartbeatReply)(nil),              // 24: strake.v1.HeartbeatReply
+	(*RefusedDevice)(nil),               // 25: strake.v1.RefusedDevice
+	(*Rate)(nil),                        // 26: strake.v1.Rate
+	(*ClassDemand)(nil),                 // 27: strake.v1.ClassDemand
+	(*ClassShare)(nil),                  // 28: strake.v1.ClassShare
+	(*DeviceCapacity)(nil),              // 29: strake.v1.DeviceCapacity
+	(*QosClass)(nil),                    // 30: strake.v1.QosClass
+	(*ListServersRequest)(nil),          // 31: strake.v1.ListServersRequest
+	(*ListServersReply)(nil),            // 32: strake.v1.ListServersReply
+	(*OpenSessionRequest)(nil),          // 33: strake.v1.OpenSessionRequest
+	(*OpenSessionReply)(nil),            // 34: strake.v1.OpenSessionReply
+	(*KeepSessionRequest)(nil),          // 35: strake.v1.KeepSessionRequest
+	(*SessionEvent)(nil),                // 36: strake.v1.SessionEvent
+	(*KeepSessionReply)(nil),            // 37: strake.v1.KeepSessionReply
+	(*CloseSessionRequest)(nil),         // 38: strake.v1.CloseSessionRequest
+	(*CloseSessionReply)(nil),           // 39: strake.v1.CloseSessionReply
+	(*Volume)(nil),                      // 40: strake.v1.Volume
+	(*Loss)(nil),                        // 41: strake.v1.Loss
+	(*CreateVolumeRequest)(nil),         // 42: strake.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),           // 43: strake.v1.CreateVolumeReply
+	(*GetVolumeRequest)(nil),            // 44: strake.v1.GetVolumeRequest
+	(*GetVolumeReply)(nil),              // 45: strake.v1.GetVolumeReply
+	(*ListVolumesRequest)(nil),          // 46: strake.v1.ListVolumesRequest
+	(*ListVolumesReply)(nil),            // 47: strake.v1.ListVolumesReply
+	(*ResizeVolumeRequest)(nil),         // 48: strake.v1.ResizeVolumeRequest
+	(*ResizeVolumeReply)(nil),           // 49: strake.v1.ResizeVolumeReply
+	(*RemoveVolumeRequest)(nil),         // 50: strake.v1.RemoveVolumeRequest
+	(*RemoveVolumeReply)(nil),           // 51: strake.v1.RemoveVolumeReply
+	(*UndeleteVolumeRequest)(nil),       // 52: strake.v1.UndeleteVolumeRequest
+	(*UndeleteVolumeReply)(nil),         // 53: strake.v1.UndeleteVolumeReply
+	(*Snapshot)(nil),                    // 54: strake.v1.Snapshot
+	(*CreateSnapshotsRequest)(nil),      // 55: strake.v1.CreateSnapshotsRequest
+	(*CreateSnapshotsReply)(nil),        // 56: strake.v1.CreateSnapshotsReply
+	(*AnswerBarrierRequest)(nil),        // 57: strake.v1.AnswerBarrierRequest
+	(*AnswerBarrierReply)(nil),          // 58: strake.v1.AnswerBarrierReply
+	(*ListSnapshotsRequest)(nil),        // 59: strake.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),          // 60: strake.v1.ListSnapshotsReply
+	(*GetSnapshotRequest)(nil),          // 61: strake.v1.GetSnapshotRequest
+	(*GetSnapshotReply)(nil),            // 62: strake.v1.GetSnapshotReply
+	(*RemoveSnapshotRequest)(nil),       // 63: strake.v1.RemoveSnapshotRequest
+	(*RemoveSnapshotReply)(nil),         // 64: strake.v1.RemoveSnapshotReply
+	(*OpenSnapshotRequest)(nil),         // 65: strake.v1.OpenSnapshotRequest
+	(*OpenSnapshotReply)(nil),           // 66: strake.v1.OpenSnapshotReply
+	(*CloseSnapshotRequest)(nil),        // 67: strake.v1.CloseSnapshotRequest
+	(*CloseSnapshotReply)(nil),          // 68: strake.v1.CloseSnapshotReply
+	(*CloneVolumeRequest)(nil),          // 69: strake.v1.CloneVolumeRequest
+	(*CloneVolumeReply)(nil),            // 70: strake.v1.CloneVolumeReply
+	(*RollbackVolumeRequest)(nil),       // 71: strake.v1.RollbackVolumeRequest
+	(*RollbackVolumeReply)(nil),         // 72: strake.v1.RollbackVolumeReply
+	(*HoldTagRequest)(nil),              // 73: strake.v1.HoldTagRequest
+	(*HoldTagReply)(nil),                // 74: strake.v1.HoldTagReply
+	(*MarkTagReadyRequest)(nil),         // 75: strake.v1.MarkTagReadyRequest
+	(*MarkTagReadyReply)(nil),           // 76: strake.v1.MarkTagReadyReply
+	(*Placement)(nil),                   // 77: strake.v1.Placement
+	(*Segment)(nil),                     // 78: strake.v1.Segment
+	(*ServerAddress)(nil),               // 79: strake.v1.ServerAddress
+	(*Root)(nil),                        // 80: strake.v1.Root
+	(*Cut)(nil),                         // 81: strake.v1.Cut
+	(*OpenVolumeRequest)(nil),           // 82: strake.v1.OpenVolumeRequest
+	(*OpenVolumeReply)(nil),             // 83: strake.v1.OpenVolumeReply
+	(*Ancestor)(nil),                    // 84: strake.v1.Ancestor
+	(*AcquireLeaseRequest)(nil),         // 85: strake.v1.AcquireLeaseRequest
+	(*AcquireLeaseReply)(nil),           // 86: strake.v1.AcquireLeaseReply
+	(*ReleaseLeaseRequest)(nil),         // 87: strake.v1.ReleaseLeaseRequest
+	(*ReleaseLeaseReply)(nil),           // 88: strake.v1.ReleaseLeaseReply
+	(*AllocateSegmentsRequest)(nil),     // 89: strake.v1.AllocateSegmentsRequest
+	(*AllocateSegmentsReply)(nil),       // 90: strake.v1.AllocateSegmentsReply
+	(*SealSegmentsRequest)(nil),         // 91: strake.v1.SealSegmentsRequest
+	(*SealSegmentsReply)(nil),           // 92: strake.v1.SealSegmentsReply
+	(*CloseEpochRequest)(nil),           // 93: strake.v1.CloseEpochRequest
+	(*CloseEpochReply)(nil),             // 94: strake.v1.CloseEpochReply
+	(*RecordRootRequest)(nil),           // 95: strake.v1.RecordRootRequest
+	(*RecordRootReply)(nil),             // 96: strake.v1.RecordRootReply
+	(*RequestMoveRequest)(nil),          // 97: strake.v1.RequestMoveRequest
+	(*RequestMoveReply)(nil),            // 98: strake.v1.RequestMoveReply
+	(*GetSegmentsRequest)(nil),          // 99: strake.v1.GetSegmentsRequest
+	(*GetSegmentsReply)(nil),            // 100: strake.v1.GetSegmentsReply
+	(*ListSegmentsRequest)(nil),         // 101: strake.v1.ListSegmentsRequest
+	(*ListSegmentsReply)(nil),           // 102: strake.v1.ListSegmentsReply
+	(*ShardReport)(nil),                 // 103: strake.v1.ShardReport
+	(*DeviceReport)(nil),                // 104: strake.v1.DeviceReport
+	(*ReportShardsRequest)(nil),         // 105: strake.v1.ReportShardsRequest
+	(*ReportShardsReply)(nil),           // 106: strake.v1.ReportShardsReply
+	(*CheckShardsRequest)(nil),          // 107: strake.v1.CheckShardsRequest
+	(*CheckShardsReply)(nil),            // 108: strake.v1.CheckShardsReply
+	(*StrayShard)(nil),                  // 109: strake.v1.StrayShard
+	(*OfferShardRequest)(nil),           // 110: strake.v1.OfferShardRequest
+	(*OfferShardReply)(nil),             // 111: strake.v1.OfferShardReply
+	(*ExplainVolumeRequest)(nil),        // 112: strake.v1.ExplainVolumeRequest
+	(*ExplainVolumeReply)(nil),          // 113: strake.v1.ExplainVolumeReply
+	(*Finding)(nil),                     // 114: strake.v1.Finding
+	(*Blocked)(nil),                     // 115: strake.v1.Blocked
+	(*ReportBlockedRequest)(nil),        // 116: strake.v1.ReportBlockedRequest
+	(*ReportBlockedReply)(nil),          // 117: strake.v1.ReportBlockedReply
+	(*BackupRequest)(nil),               // 118: strake.v1.BackupRequest
+	(*BackupPart)(nil),                  // 119: strake.v1.BackupPart
+	(*RebuildStatusRequest)(nil),        // 120: strake.v1.RebuildStatusRequest
+	(*RebuildStatusReply)(nil),          // 121: strake.v1.RebuildStatusReply
+	(*RebalanceRequest)(nil),            // 122: strake.v1.RebalanceRequest
+	(*RebalanceReply)(nil),              // 123: strake.v1.RebalanceReply
+	(*DeviceFill)(nil),                  // 124: strake.v1.DeviceFill
+	(*ChangeDevicesRequest)(nil),        // 125: strake.v1.ChangeDevicesRequest
+	(*ChangeDevicesReply)(nil),          // 126: strake.v1.ChangeDevicesReply
+	(*RemoveServerRequest)(nil),         // 127: strake.v1.RemoveServerRequest
+	(*RemoveServerReply)(nil),           // 128: strake.v1.RemoveServerReply
+	(*ListEventsRequest)(nil),           // 129: strake.v1.ListEventsRequest
+	(*ListEventsReply)(nil),             // 130: strake.v1.ListEventsReply
+	(*Event)(nil),                       // 131: strake.v1.Event
+	(*ListClassesRequest)(nil),          // 132: strake.v1.ListClassesRequest
+	(*ListClassesReply)(nil),            // 133: strake.v1.ListClassesReply
+	(*SetClassRequest)(nil),             // 134: strake.v1.SetClassRequest
+	(*SetClassReply)(nil),               // 135: strake.v1.SetClassReply
+	(*RemoveClassRequest)(nil),          // 136: strake.v1.RemoveClassRequest
+	(*RemoveClassReply)(nil),            // 137: strake.v1.RemoveClassReply
+	(*Reservation)(nil),                 // 138: strake.v1.Reservation
+	(*ReserveRequest)(nil),              // 139: strake.v1.ReserveRequest
+	(*ReserveReply)(nil),                // 140: strake.v1.ReserveReply
+	(*RenewReservationRequest)(nil),     // 141: strake.v1.RenewReservationRequest
+	(*RenewReservationReply)(nil),       // 142: strake.v1.RenewReservationReply
+	(*EndReservationRequest)(nil),       // 143: strake.v1.EndReservationRequest
+	(*EndReservationReply)(nil),         // 144: strake.v1.EndReservationReply
+	(*ListReservationsRequest)(nil),     // 145: strake.v1.ListReservationsRequest
+	(*ListReservationsReply)(nil),       // 146: strake.v1.ListReservationsReply
+	(*FlattenVolumeRequest)(nil),        // 147: strake.v1.FlattenVolumeRequest
+	(*FlattenVolumeReply)(nil),          // 148: strake.v1.FlattenVolumeReply
+	(*CreateSnapshotsRequest_Item)(nil), // 149: strake.v1.CreateSnapshotsRequest.Item
+	(*ErrorDetail)(nil),                 // 150: strake.v1.ErrorDetail
+	(*Geometry)(nil),                    // 151: strake.v1.Geometry
+	(*Seal)(nil),                        // 152: strake.v1.Seal
+	(*ShardRef)(nil),                    // 153: strake.v1.ShardRef
+	(*ShardSeal)(nil),                   // 154: strake.v1.ShardSeal
 }
 var file_meta_proto_depIdxs = []int32{
 	7,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
-	25,  // 1: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
+	29,  // 1: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
 	13,  // 2: strake.v1.Device.file_system:type_name -> strake.v1.FileSystem
 	12,  // 3: strake.v1.Server.devices:type_name -> strake.v1.Device
-	12,  // 4: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
-	12,  // 5: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
-	12,  // 6: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
-	23,  // 7: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
-	25,  // 8: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
-	19,  // 9: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
-	14,  // 10: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
-	26,  // 11: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
-	24,  // 12: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
-	21,  // 13: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
-	22,  // 14: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
-	22,  // 15: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
-	22,  // 16: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
-	22,  // 17: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
-	22,  // 18: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
-	22,  // 19: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
-	22,  // 20: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
-	15,  // 21: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
-	0,   // 22: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
-	32,  // 23: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
-	146, // 24: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
-	37,  // 25: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	146, // 26: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
-	36,  // 27: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
-	36,  // 28: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
-	36,  // 29: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
-	36,  // 30: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
-	36,  // 31: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	145, // 32: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
-	50,  // 33: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	50,  // 34: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	50,  // 35: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	79,  // 36: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	50,  // 37: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	36,  // 38: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	36,  // 39: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	50,  // 40: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	50,  // 41: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	146, // 42: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	73,  // 43: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	147, // 44: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	36,  // 45: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	76,  // 46: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	77,  // 47: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	74,  // 48: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	75,  // 49: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	80,  // 50: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	74,  // 51: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	79,  // 52: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	74,  // 53: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	75,  // 54: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	147, // 55: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	147, // 56: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	76,  // 57: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	147, // 58: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	74,  // 59: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	75,  // 60: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	74,  // 61: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	75,  // 62: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	148, // 63: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	99,  // 64: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	100, // 65: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	148, // 66: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	148, // 67: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	148, // 68: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	148, // 69: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	105, // 70: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	148, // 71: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	149, // 72: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	105, // 73: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	36,  // 74: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	110, // 75: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	111, // 76: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 77: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	120, // 78: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 79: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	127, // 80: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	26,  // 81: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	26,  // 82: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	26,  // 83: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	22,  // 84: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	22,  // 85: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	134, // 86: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	134, // 87: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	22,  // 88: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	22,  // 89: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	22,  // 90: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	25,  // 91: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	134, // 92: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	134, // 93: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	22,  // 94: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	25,  // 95: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	36,  // 96: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 97: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 98: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	8,   // 99: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	10,  // 100: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	16,  // 101: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	18,  // 102: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	27,  // 103: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	29,  // 104: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	31,  // 105: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	34,  // 106: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	38,  // 107: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	40,  // 108: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	42,  // 109: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	44,  // 110: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	46,  // 111: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	48,  // 112: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	51,  // 113: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	53,  // 114: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	55,  // 115: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	57,  // 116: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	59,  // 117: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	61,  // 118: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	63,  // 119: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	65,  // 120: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	67,  // 121: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	143, // 122: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	69,  // 123: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	71,  // 124: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	78,  // 125: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	81,  // 126: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	83,  // 127: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	85,  // 128: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	87,  // 129: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	89,  // 130: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	91,  // 131: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	93,  // 132: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	95,  // 133: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	97,  // 134: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	101, // 135: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	103, // 136: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	106, // 137: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	116, // 138: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	118, // 139: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	121, // 140: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	123, // 141: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	121, // 142: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	123, // 143: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	125, // 144: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	128, // 145: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	130, // 146: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	132, // 147: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	135, // 148: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	137, // 149: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	139, // 150: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	141, // 151: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	108, // 152: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	112, // 153: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	114, // 154: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 155: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	6,   // 156: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	9,   // 157: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	11,  // 158: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	17,  // 159: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	20,  // 160: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	28,  // 161: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	30,  // 162: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	33,  // 163: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	35,  // 164: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	39,  // 165: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	41,  // 166: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	43,  // 167: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	45,  // 168: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	47,  // 169: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	49,  // 170: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	52,  // 171: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	54,  // 172: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	56,  // 173: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	58,  // 174: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	60,  // 175: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	62,  // 176: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	64,  // 177: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	66,  // 178: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	68,  // 179: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	144, // 180: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	70,  // 181: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	72,  // 182: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	79,  // 183: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	82,  // 184: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	84,  // 185: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	86,  // 186: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	88,  // 187: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	90,  // 188: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	92,  // 189: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	94,  // 190: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	96,  // 191: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	98,  // 192: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	102, // 193: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	104, // 194: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	107, // 195: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	117, // 196: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	119, // 197: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	122, // 198: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	124, // 199: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	122, // 200: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	124, // 201: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	126, // 202: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	129, // 203: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	131, // 204: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	133, // 205: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	136, // 206: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	138, // 207: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	140, // 208: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	142, // 209: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	109, // 210: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	113, // 211: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	115, // 212: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	155, // [155:213] is the sub-list for method output_type
-	97,  // [97:155] is the sub-list for method input_type
-	97,  // [97:97] is the sub-list for extension type_name
-	97,  // [97:97] is the sub-list for extension extendee
-	0,   // [0:97] is the sub-list for field type_name
+	17,  // 4: strake.v1.CheckDevicesRequest.devices:type_name -> strake.v1.FoundDevice
+	19,  // 5: strake.v1.CheckDevicesReply.devices:type_name -> strake.v1.DeviceVerdict
+	150, // 6: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
+	12,  // 7: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
+	12,  // 8: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
+	12,  // 9: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
+	27,  // 10: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
+	29,  // 11: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
+	23,  // 12: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
+	14,  // 13: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
+	30,  // 14: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
+	28,  // 15: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
+	25,  // 16: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
+	26,  // 17: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
+	26,  // 18: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
+	26,  // 19: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
+	26,  // 20: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
+	26,  // 21: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
+	26,  // 22: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
+	26,  // 23: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
+	15,  // 24: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
+	0,   // 25: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
+	36,  // 26: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
+	151, // 27: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
+	41,  // 28: strake.v1.Volume.losses:type_name -> strake.v1.Loss
+	151, // 29: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	40,  // 30: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
+	40,  // 31: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
+	40,  // 32: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
+	40,  // 33: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
+	40,  // 34: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
+	149, // 35: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	54,  // 36: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	54,  // 37: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	54,  // 38: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	83,  // 39: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	54,  // 40: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	40,  // 41: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	40,  // 42: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	54,  // 43: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	54,  // 44: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	151, // 45: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	77,  // 46: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	152, // 47: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	40,  // 48: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	80,  // 49: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	81,  // 50: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	78,  // 51: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	79,  // 52: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	84,  // 53: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	78,  // 54: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	83,  // 55: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	78,  // 56: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	79,  // 57: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	152, // 58: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	152, // 59: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	80,  // 60: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	152, // 61: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	78,  // 62: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	79,  // 63: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	78,  // 64: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	79,  // 65: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	153, // 66: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	103, // 67: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	104, // 68: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	153, // 69: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	153, // 70: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	153, // 71: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	153, // 72: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	109, // 73: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	153, // 74: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	154, // 75: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	109, // 76: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	40,  // 77: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	114, // 78: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	115, // 79: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 80: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	124, // 81: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 82: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	131, // 83: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	30,  // 84: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	30,  // 85: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	30,  // 86: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	26,  // 87: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	26,  // 88: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	138, // 89: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	138, // 90: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	26,  // 91: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	26,  // 92: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	26,  // 93: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	29,  // 94: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	138, // 95: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	138, // 96: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	26,  // 97: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	29,  // 98: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	40,  // 99: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 100: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 101: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	8,   // 102: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	10,  // 103: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	16,  // 104: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	20,  // 105: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	22,  // 106: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	31,  // 107: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	33,  // 108: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	35,  // 109: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	38,  // 110: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	42,  // 111: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	44,  // 112: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	46,  // 113: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	48,  // 114: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	50,  // 115: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	52,  // 116: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	55,  // 117: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	57,  // 118: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	59,  // 119: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	61,  // 120: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	63,  // 121: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	65,  // 122: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	67,  // 123: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	69,  // 124: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	71,  // 125: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	147, // 126: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	73,  // 127: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	75,  // 128: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	82,  // 129: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	85,  // 130: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	87,  // 131: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	89,  // 132: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	91,  // 133: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	93,  // 134: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	95,  // 135: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	97,  // 136: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	99,  // 137: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	101, // 138: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	105, // 139: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	107, // 140: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	110, // 141: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	120, // 142: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	122, // 143: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	125, // 144: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	127, // 145: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	125, // 146: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	127, // 147: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	129, // 148: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	132, // 149: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	134, // 150: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	136, // 151: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	139, // 152: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	141, // 153: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	143, // 154: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	145, // 155: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	112, // 156: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	116, // 157: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	118, // 158: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 159: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	6,   // 160: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	9,   // 161: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	11,  // 162: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	18,  // 163: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	21,  // 164: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	24,  // 165: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	32,  // 166: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	34,  // 167: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	37,  // 168: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	39,  // 169: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	43,  // 170: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	45,  // 171: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	47,  // 172: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	49,  // 173: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	51,  // 174: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	53,  // 175: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	56,  // 176: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	58,  // 177: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	60,  // 178: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	62,  // 179: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	64,  // 180: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	66,  // 181: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	68,  // 182: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	70,  // 183: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	72,  // 184: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	148, // 185: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	74,  // 186: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	76,  // 187: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	83,  // 188: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	86,  // 189: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	88,  // 190: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	90,  // 191: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	92,  // 192: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	94,  // 193: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	96,  // 194: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	98,  // 195: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	100, // 196: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	102, // 197: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	106, // 198: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	108, // 199: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	111, // 200: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	121, // 201: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	123, // 202: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	126, // 203: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	128, // 204: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	126, // 205: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	128, // 206: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	130, // 207: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	133, // 208: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	135, // 209: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	137, // 210: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	140, // 211: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	142, // 212: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	144, // 213: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	146, // 214: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	113, // 215: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	117, // 216: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	119, // 217: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	159, // [159:218] is the sub-list for method output_type
+	100, // [100:159] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -10954,7 +11296,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   143,
+			NumMessages:   147,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -27,6 +27,7 @@ const (
 	Meta_Status_FullMethodName           = "/strake.v1.Meta/Status"
 	Meta_AddMember_FullMethodName        = "/strake.v1.Meta/AddMember"
 	Meta_RemoveMember_FullMethodName     = "/strake.v1.Meta/RemoveMember"
+	Meta_CheckDevices_FullMethodName     = "/strake.v1.Meta/CheckDevices"
 	Meta_RegisterServer_FullMethodName   = "/strake.v1.Meta/RegisterServer"
 	Meta_Heartbeat_FullMethodName        = "/strake.v1.Meta/Heartbeat"
 	Meta_ListServers_FullMethodName      = "/strake.v1.Meta/ListServers"
@@ -93,7 +94,10 @@ type MetaClient interface {
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusReply, error)
 	AddMember(ctx context.Context, in *AddMemberRequest, opts ...grpc.CallOption) (*AddMemberReply, error)
 	RemoveMember(ctx context.Context, in *RemoveMemberRequest, opts ...grpc.CallOption) (*RemoveMemberReply, error)
-	// RegisterServer is a chunk server's first call of each start: it registers
+	// CheckDevices is a chunk server's first call of each start, before it writes to any
+	// directory: it says which of them may be used, and as which server. It changes nothing.
+	CheckDevices(ctx context.Context, in *CheckDevicesRequest, opts ...grpc.CallOption) (*CheckDevicesReply, error)
+	// RegisterServer follows once the devices are open: it registers
 	// address, devices and their incarnations, durably, before it serves.
 	RegisterServer(ctx context.Context, in *RegisterServerRequest, opts ...grpc.CallOption) (*RegisterServerReply, error)
 	Heartbeat(ctx context.Context, in *HeartbeatRequest, opts ...grpc.CallOption) (*HeartbeatReply, error)
@@ -235,6 +239,16 @@ func (c *metaClient) RemoveMember(ctx context.Context, in *RemoveMemberRequest, 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RemoveMemberReply)
 	err := c.cc.Invoke(ctx, Meta_RemoveMember_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *metaClient) CheckDevices(ctx context.Context, in *CheckDevicesRequest, opts ...grpc.CallOption) (*CheckDevicesReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckDevicesReply)
+	err := c.cc.Invoke(ctx, Meta_CheckDevices_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -800,7 +814,10 @@ type MetaServer interface {
 	Status(context.Context, *StatusRequest) (*StatusReply, error)
 	AddMember(context.Context, *AddMemberRequest) (*AddMemberReply, error)
 	RemoveMember(context.Context, *RemoveMemberRequest) (*RemoveMemberReply, error)
-	// RegisterServer is a chunk server's first call of each start: it registers
+	// CheckDevices is a chunk server's first call of each start, before it writes to any
+	// directory: it says which of them may be used, and as which server. It changes nothing.
+	CheckDevices(context.Context, *CheckDevicesRequest) (*CheckDevicesReply, error)
+	// RegisterServer follows once the devices are open: it registers
 	// address, devices and their incarnations, durably, before it serves.
 	RegisterServer(context.Context, *RegisterServerRequest) (*RegisterServerReply, error)
 	Heartbeat(context.Context, *HeartbeatRequest) (*HeartbeatReply, error)
@@ -919,6 +936,9 @@ func (UnimplementedMetaServer) AddMember(context.Context, *AddMemberRequest) (*A
 }
 func (UnimplementedMetaServer) RemoveMember(context.Context, *RemoveMemberRequest) (*RemoveMemberReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveMember not implemented")
+}
+func (UnimplementedMetaServer) CheckDevices(context.Context, *CheckDevicesRequest) (*CheckDevicesReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckDevices not implemented")
 }
 func (UnimplementedMetaServer) RegisterServer(context.Context, *RegisterServerRequest) (*RegisterServerReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RegisterServer not implemented")
@@ -1171,6 +1191,24 @@ func _Meta_RemoveMember_Handler(srv interface{}, ctx context.Context, dec func(i
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(MetaServer).RemoveMember(ctx, req.(*RemoveMemberRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Meta_CheckDevices_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckDevicesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(MetaServer).CheckDevices(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Meta_CheckDevices_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(MetaServer).CheckDevices(ctx, req.(*CheckDevicesRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2162,6 +2200,10 @@ var Meta_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveMember",
 			Handler:    _Meta_RemoveMember_Handler,
+		},
+		{
+			MethodName: "CheckDevices",
+			Handler:    _Meta_CheckDevices_Handler,
 		},
 		{
 			MethodName: "RegisterServer",

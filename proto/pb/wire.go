@@ -26,7 +26,7 @@ const wireKey = "strake-wire"
 // missed by who doesn't know it; refusing them would take a newer server for a dead one.
 var reports = map[string]bool{
 	Meta_Peek_FullMethodName: true, Meta_RegisterServer_FullMethodName: true, Meta_Heartbeat_FullMethodName: true,
-	Meta_OpenSession_FullMethodName: true, Meta_KeepSession_FullMethodName: true,
+	Meta_CheckDevices_FullMethodName: true, Meta_OpenSession_FullMethodName: true, Meta_KeepSession_FullMethodName: true,
 	Meta_ReportShards_FullMethodName: true, Meta_ReportBlocked_FullMethodName: true,
 }
 
