@@ -178,3 +178,39 @@ func TestWhatWasAcknowledgedOutlivesAPowerCutAtAnyCall(t *testing.T) {
 		}
 	})
 }
+
+// The leader's snapshot is durable, and the crash came before raft emptied the log.
+func TestACrashWhileASnapshotIsInstalledLeavesALogThatCanGrow(t *testing.T) {
+	for name, c := range map[string]struct{ index, term, last uint64 }{
+		"the log ends before the snapshot": {index: 44, term: 3},
+		"the log diverges from it":         {index: 3, term: 3},
+		"the server's own snapshot":        {index: 3, term: 2, last: 4},
+	} {
+		t.Run(name, func(t *testing.T) {
+			must := func(err error) {
+				t.Helper()
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			opts := crashOptions
+			opts.FS = vfs.NewMem(vfs.MemOptions{})
+			d, err := openDisk(opts)
+			must(err)
+			for i := range uint64(4) {
+				must(d.guard.StoreLog(&raft.Log{Index: i + 1, Term: 2, Type: raft.LogCommand}))
+			}
+			sink, err := d.snaps.Create(1, c.index, c.term, configurationOf([]string{"a:1"}), 1, nil)
+			must(err)
+			must(sink.Close())
+			must(d.close())
+			d, err = openDisk(opts)
+			must(err)
+			defer d.close()
+			if last, _ := d.guard.LastIndex(); last != c.last {
+				t.Errorf("the log ends at %d, want %d", last, c.last)
+			}
+			must(d.guard.StoreLog(&raft.Log{Index: max(c.index, c.last) + 1, Term: 3, Type: raft.LogCommand}))
+		})
+	}
+}

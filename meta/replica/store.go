@@ -126,6 +126,9 @@ func (d *disk) check() error {
 		return err
 	}
 	d.known = known
+	if err := d.dropSuperseded(); err != nil {
+		return err
+	}
 	first, err := d.guard.FirstIndex()
 	if err != nil {
 		return errs.Wrap(err, "read the log")
@@ -159,6 +162,32 @@ func (d *disk) check() error {
 		}
 	}
 	return nil
+}
+
+// dropSuperseded completes the installation of a leader's snapshot that a crash
+// interrupted. Raft makes the snapshot durable and then empties the log. A log that was
+// not emptied ends before the snapshot, or has another term at the snapshot's last entry.
+func (d *disk) dropSuperseded() error {
+	list, err := d.snaps.List()
+	if err != nil || len(list) == 0 {
+		return err
+	}
+	snap := list[0]
+	first, errFirst := d.guard.FirstIndex()
+	last, errLast := d.guard.LastIndex()
+	if err := errors.Join(errFirst, errLast); err != nil || last == 0 || first > snap.Index {
+		return errs.Wrap(err, "read the log")
+	}
+	if last >= snap.Index {
+		var entry raft.Log
+		if err := d.guard.GetLog(snap.Index, &entry); err != nil {
+			return unreadable(err, errs.KindOf(err), "read the log")
+		}
+		if entry.Term == snap.Term {
+			return nil
+		}
+	}
+	return d.guard.DeleteRange(first, last)
 }
 
 // formTerm is the term in which raft makes a group; the first leader has the next.
