@@ -130,10 +130,10 @@ func (s *Server) start(ctx context.Context) (err error) {
 
 // listen opens both listeners; nobody is answered yet.
 func (s *Server) listen(ctx context.Context) (err error) {
-	if s.data, err = s.cfg.Policy.Listen(ctx, s.cfg.Listen); err != nil {
+	if s.data, err = s.cfg.Policy.ListenForRequests(ctx, s.cfg.Listen); err != nil {
 		return err
 	}
-	if s.control, err = s.cfg.Policy.Listen(ctx, s.cfg.Control); err != nil {
+	if s.control, err = s.cfg.Policy.ListenForRequests(ctx, s.cfg.Control); err != nil {
 		return err
 	}
 	if s.dataAddress, err = advertised(s.cfg.Advertise, s.data); err != nil {

@@ -72,7 +72,7 @@ func Run(ctx context.Context, cfg Config) error {
 // directory in use, Corrupt for a damaged directory, InvalidArgument,
 // PermissionDenied for an address beyond loopback.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
-	below, err := cfg.Policy.Listen(ctx, cfg.Listen)
+	below, err := cfg.Policy.ListenForRequests(ctx, cfg.Listen)
 	if err != nil {
 		return nil, err
 	}

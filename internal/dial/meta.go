@@ -40,10 +40,11 @@ type Meta struct {
 	follower *discovery.Follower // who knows them
 
 	mu      sync.Mutex
-	members []string // guarded by mu, never changed in place: as the leader named them last
-	leader  string   // guarded by mu: where the last call succeeded; empty at first
-	heard   heard    // guarded by mu
-	trouble Trouble  // guarded by mu: of the attempts since the last success
+	members []string  // guarded by mu, never changed in place: as the leader named them last
+	leader  string    // guarded by mu: where the last call succeeded; empty at first
+	refused time.Time // guarded by mu: when a server last answered that it is not the leader
+	heard   heard     // guarded by mu
+	trouble Trouble   // guarded by mu: of the attempts since the last success
 }
 
 // NewMeta makes a Meta for a cell: its addresses, comma-separated, or an etcd URL
@@ -132,7 +133,9 @@ func (m *Meta) DoWithin(ctx context.Context, attempt time.Duration, call func(co
 			if foreign = union(foreign, []string{addr}); len(union(foreign, addresses)) == len(foreign) {
 				return err
 			}
-		case kind != errs.NotLeader && kind != errs.Unavailable:
+		case kind == errs.NotLeader:
+			m.notLeader()
+		case kind != errs.Unavailable:
 			return err
 		}
 		if !over(ctx) || !tried.has(addr) { // else this try was cut short, and an earlier one says more
@@ -152,7 +155,7 @@ func (m *Meta) DoWithin(ctx context.Context, attempt time.Duration, call func(co
 }
 
 func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call func(context.Context, pb.MetaClient) error) error {
-	conn, err := m.pool.Get(addr)
+	conn, err := m.pool.get(target{addr: addr, retried: true})
 	if err != nil {
 		return err
 	}
@@ -211,6 +214,20 @@ func (m *Meta) Heard() (addr string, ago time.Duration) {
 		return "", 0
 	}
 	return m.heard.addr, time.Since(m.heard.at)
+}
+
+func (m *Meta) notLeader() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.refused = time.Now()
+}
+
+// FollowerAnswered reports whether a server has answered since t that it is not the
+// leader. If calls fail all the same, the cell is there and may be electing a leader.
+func (m *Meta) FollowerAnswered(t time.Time) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.refused.After(t)
 }
 
 // hung makes the next call begin elsewhere: at a server that took the whole time

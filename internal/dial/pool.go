@@ -20,38 +20,52 @@ type Pool struct {
 	cell   atomic.Uint64
 
 	mu     sync.Mutex
-	conns  map[string]*grpc.ClientConn // guarded by mu
+	conns  map[target]*grpc.ClientConn // guarded by mu
 	closed bool                        // guarded by mu
+}
+
+// target is a peer, and how soon its connection times out.
+type target struct {
+	addr    string
+	retried bool // its calls are short and are retried elsewhere
 }
 
 // NewPool makes an empty pool.
 func NewPool(policy tls.Policy) *Pool {
-	return &Pool{policy: policy, conns: map[string]*grpc.ClientConn{}}
+	return &Pool{policy: policy, conns: map[target]*grpc.ClientConn{}}
 }
 
 // Bind has all later calls served by one cell alone; 0: by any.
 func (p *Pool) Bind(cell uint64) { p.cell.Store(cell) }
 
 // Get gives the connection to an address; it connects on first use, in the
-// background. Errors: InvalidArgument, Closed.
-func (p *Pool) Get(addr string) (*grpc.ClientConn, error) {
+// background. The connection survives several lost packets in a row: calls to chunk
+// servers wait in silence for minutes, and their work ends with them.
+// Errors: InvalidArgument, Closed.
+func (p *Pool) Get(addr string) (*grpc.ClientConn, error) { return p.get(target{addr: addr}) }
+
+func (p *Pool) get(to target) (*grpc.ClientConn, error) {
+	addr, dial := to.addr, p.policy.Dial
+	if to.retried {
+		dial = p.policy.DialControl
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
 		return nil, errs.New(errs.Closed, "connect to "+addr, "the pool is closed")
 	}
-	if c, ok := p.conns[addr]; ok {
+	if c, ok := p.conns[to]; ok {
 		return c, nil
 	}
 	options := append(append(p.policy.DialOptions(), pb.CallOptions(p.cell.Load)...),
 		grpc.WithConnectParams(connectParams),
-		grpc.WithContextDialer(p.policy.DialControl), // resolves the name anew, and gives up on a silent peer
+		grpc.WithContextDialer(dial), // resolves the name anew, and gives up on a silent peer
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)))
 	c, err := grpc.NewClient("passthrough:///"+addr, options...)
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "connect to %s", addr)
 	}
-	p.conns[addr] = c
+	p.conns[to] = c
 	return c, nil
 }
 

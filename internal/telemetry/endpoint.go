@@ -18,7 +18,8 @@ import (
 const (
 	headerTimeout = 5 * time.Second
 	scrapeTimeout = 10 * time.Second
-	maxScrapes    = 4 // at once
+	idleTimeout   = 2 * time.Minute // between two scrapes on one connection
+	maxScrapes    = 4               // at once
 )
 
 // Endpoint serves /metrics. Close it.
@@ -32,7 +33,7 @@ type Endpoint struct {
 // It follows the policy of every listener: beyond loopback only when that is
 // allowed. Errors: InvalidArgument, Unavailable, and those of the policy.
 func Listen(ctx context.Context, policy tls.Policy, addr string, log *slog.Logger, roles ...prometheus.Collector) (*Endpoint, error) {
-	l, err := policy.Listen(ctx, addr)
+	l, err := policy.ListenForRequests(ctx, addr)
 	if err != nil {
 		return nil, errs.Wrap(err, "serve metrics")
 	}
@@ -47,7 +48,7 @@ func Listen(ctx context.Context, policy tls.Policy, addr string, log *slog.Logge
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, Timeout: scrapeTimeout}))
-	e := &Endpoint{listener: l, done: make(chan struct{}), server: &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout}}
+	e := &Endpoint{listener: l, done: make(chan struct{}), server: &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout}}
 	go func() {
 		defer close(e.done)
 		if err := e.server.Serve(l); err != nil && err != http.ErrServerClosed {

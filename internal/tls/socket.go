@@ -14,18 +14,18 @@ import (
 // waits on it as long.
 const (
 	silence = 5 * time.Second
-	// controlSilence is as long as one attempt of a call may take, and well below the
-	// 6 s after which a session ends: a client that can call again must do so in time,
-	// not find all its connections dead.
-	controlSilence = 2 * time.Second
+	// controlSilence is for calls to the metadata service. It is well below the 6 s after
+	// which a session ends, so that a client can retry in time, and above two probe
+	// intervals, so that one lost probe does not end a connection.
+	controlSilence = 2500 * time.Millisecond
 )
 
 // probes make the kernel ask after a peer from which nothing is awaited but an answer:
 // silence counts what was sent and not acknowledged, and a request may have been
-// acknowledged by a machine that is gone now. The first probe leaves early enough that
-// the bound on silence ends the connection with the second.
+// acknowledged by a machine that is gone now. The kernel checks the timeout whenever
+// a probe is due, so at least two probes must fit into it.
 func probes(silence time.Duration) net.KeepAliveConfig {
-	return net.KeepAliveConfig{Enable: true, Idle: (silence / 2).Truncate(time.Second), Interval: (silence / 2).Truncate(time.Second)}
+	return net.KeepAliveConfig{Enable: true, Idle: (silence / 2).Truncate(time.Second), Interval: time.Second}
 }
 
 // prepare bounds the silence of a socket and chooses its congestion control; what is

@@ -50,6 +50,12 @@ func TestBothEndsGiveUpOnASilentPeer(t *testing.T) {
 		if got := time.Duration(option(t, near, unix.TCP_KEEPIDLE)+option(t, near, unix.TCP_KEEPINTVL)) * time.Second; got > plane {
 			t.Errorf("who waits for an answer is told after %v that the peer is gone, want %v", got, plane)
 		}
+		for _, c := range []net.Conn{near, far} {
+			second := 1000 * (option(t, c, unix.TCP_KEEPIDLE) + option(t, c, unix.TCP_KEEPINTVL))
+			if timeout := option(t, c, unix.TCP_USER_TIMEOUT); second >= timeout {
+				t.Errorf("the second probe is due after %d ms and the timeout is %d ms: one lost packet ends the connection", second, timeout)
+			}
+		}
 		if got := option(t, far, unix.TCP_USER_TIMEOUT); got != int(silence.Milliseconds()) {
 			t.Errorf("who accepted waits %d ms, want %v", got, silence)
 		}

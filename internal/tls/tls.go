@@ -28,7 +28,7 @@ func (p Policy) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	if err := p.allow(ctx, addr); err != nil {
 		return nil, err
 	}
-	l, err := (&net.ListenConfig{Control: prepare(silence)}).Listen(ctx, "tcp", addr)
+	l, err := (&net.ListenConfig{Control: prepare(silence), KeepAliveConfig: probes(silence)}).Listen(ctx, "tcp", addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, errs.New(errs.Busy, "listen on "+addr, "the port is in use").
@@ -73,8 +73,8 @@ func (p Policy) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return p.dial(ctx, addr, silence)
 }
 
-// DialControl is Dial for the control plane, whose calls are short and repeated: it
-// gives up sooner on a peer that acknowledges nothing.
+// DialControl is Dial for calls to the metadata service, which are short and can be
+// retried: it times out sooner on a peer that acknowledges nothing.
 func (p Policy) DialControl(ctx context.Context, addr string) (net.Conn, error) {
 	return p.dial(ctx, addr, controlSilence)
 }
@@ -90,8 +90,10 @@ func (Policy) dial(ctx context.Context, addr string, silence time.Duration) (net
 	return nil, errs.As(err, errs.Unavailable, "connect to %s", addr)
 }
 
-// ServerOptions are the gRPC server's credentials.
-func (p Policy) ServerOptions() []grpc.ServerOption { return nil }
+// ServerOptions are the gRPC server's credentials and handshake timeout.
+func (p Policy) ServerOptions() []grpc.ServerOption {
+	return []grpc.ServerOption{grpc.ConnectionTimeout(firstByteTimeout)}
+}
 
 // DialOptions are the gRPC client's credentials. It connects directly, as Dial
 // does: a proxy that the environment names is for the web.

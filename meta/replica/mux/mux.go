@@ -7,7 +7,7 @@
 // configures.
 //
 // One goroutine accepts, and one for each connection that has not sent its
-// first byte yet; those are bounded in number and in time. Close ends them all
+// first byte yet; tls.Policy.ListenForRequests limits those. Close ends them all
 // and closes every raft connection that was handed out: raft's transport does
 // not end its readers by itself.
 package mux
@@ -19,10 +19,6 @@ import (
 )
 
 const (
-	// maxUnsorted bounds the connections that have not sent a byte yet.
-	maxUnsorted = 1024
-	// firstByteTimeout bounds how long such a connection may be silent.
-	firstByteTimeout = 10 * time.Second
 	// lastRaftByte is the highest RPC number of raft's network transport.
 	lastRaftByte = 4
 	// prefaceByte begins the HTTP/2 preface.
@@ -35,7 +31,6 @@ const (
 type Mux struct {
 	below      net.Listener
 	raft, grpc *half
-	unsorted   chan struct{} // a place for each connection without a first byte
 	closed     chan struct{}
 	wg         sync.WaitGroup
 
@@ -46,10 +41,7 @@ type Mux struct {
 
 // New starts sorting the connections of a listener, which it owns from now on.
 func New(below net.Listener) *Mux {
-	m := &Mux{
-		below: below, unsorted: make(chan struct{}, maxUnsorted),
-		closed: make(chan struct{}), conns: map[net.Conn]struct{}{},
-	}
+	m := &Mux{below: below, closed: make(chan struct{}), conns: map[net.Conn]struct{}{}}
 	m.raft, m.grpc = newHalf(m), newHalf(m)
 	m.wg.Add(1)
 	go m.accept()
@@ -93,12 +85,6 @@ func (m *Mux) accept() {
 				continue
 			}
 		}
-		select {
-		case m.unsorted <- struct{}{}:
-		default:
-			conn.Close()
-			continue
-		}
 		if !m.adopt(conn) {
 			conn.Close()
 			return
@@ -129,10 +115,7 @@ func (m *Mux) forget(conn net.Conn) {
 func (m *Mux) sort(conn net.Conn) {
 	defer m.wg.Done()
 	var first [1]byte
-	conn.SetReadDeadline(time.Now().Add(firstByteTimeout))
 	_, err := conn.Read(first[:])
-	conn.SetReadDeadline(time.Time{})
-	<-m.unsorted
 	sorted := &sortedConn{Conn: conn, mux: m, first: first[0], unread: true}
 	switch {
 	case err == nil && first[0] <= lastRaftByte:
