@@ -26,6 +26,7 @@ type lease struct {
 	session layout.SessionID // that it hangs on
 	volume  layout.VolumeID
 	epoch   layout.Epoch
+	token   uint64 // see Position
 }
 
 // allocate asks for segments and gives them as the write core knows them.

@@ -18,6 +18,13 @@ type OpenOptions struct {
 	Force bool
 	// Class is the QoS class of this handle's I/O; "" is the volume's default.
 	Class string
+	// Resumable has the cell remember this writer, for a later Resume.
+	Resumable bool
+	// Resume continues the handle that had reached this position. A writer takes the
+	// lease from its own earlier session without Force. Open fails with ErrConflict if
+	// another writer has opened the volume since, if a write that had been acknowledged
+	// is lost, or if the name refers to other data.
+	Resume *Position
 
 	salvage *Salvage // not nil: a log that can't be listed to its end is read as far as it can
 }
@@ -49,6 +56,9 @@ func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 		open = c.openWriter
 	}
 	v, err := open(ctx, n, o)
+	if err == nil && !o.Write && o.Resume != nil {
+		err = resumeReader(ctx, v, *o.Resume)
+	}
 	if err != nil {
 		return nil, errs.Wrap(err, "%s", op)
 	}
@@ -100,7 +110,14 @@ func (c *Cell) openWriter(ctx context.Context, n layout.VolumeName, o OpenOption
 		return nil, err
 	}
 	defer c.leave(n.String())
-	return c.openLeased(ctx, &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume, Force: o.Force}, 0)
+	if o.Resume != nil {
+		return c.resumeWriter(ctx, n, *o.Resume)
+	}
+	request := &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume, Force: o.Force}
+	if o.Resumable {
+		request.Token = newCommand()
+	}
+	return c.openLeased(ctx, request, 0)
 }
 
 // openLeased opens a volume for writing; class 0 is the volume's own.
@@ -184,6 +201,7 @@ func (c *Cell) acquire(ctx context.Context, request *pb.AcquireLeaseRequest) (le
 	}
 	c.places.learn(granted.Open.Segments, granted.Open.Servers)
 	l.volume, l.epoch = layout.VolumeID(granted.Open.Volume.Id), layout.Epoch(granted.Epoch)
+	l.token = granted.Token
 	return l, granted, nil
 }
 

@@ -22,6 +22,8 @@ type writer struct {
 	v     *Volume
 	lease lease
 	began time.Time
+	// firstSeq is where the log ended when the writer began.
+	firstSeq layout.Seq
 
 	// Guarded by v.mu.
 	core     *write.Core
@@ -76,11 +78,12 @@ func newWriter(v *Volume, l lease, lastSeq layout.Seq) *writer {
 	cfg := write.Config{Cell: v.cell.session.name, Volume: v.id, Epoch: l.epoch, LastSeq: lastSeq,
 		Geometry: v.geometry, MemoryCap: v.cell.cfg.MemoryCap}
 	w := &writer{
-		v: v, lease: l, began: time.Now(), core: write.New(cfg),
+		v: v, lease: l, began: time.Now(), firstSeq: lastSeq, core: write.New(cfg),
 		payloads: map[write.WriteID]*payload{}, flushes: map[write.FlushID]*Completion{}, released: make(chan struct{}),
 	}
 	cfg.LastSeq, cfg.MemoryCap = 0, mapMemory
 	w.maps = write.NewMap(cfg)
+	w.acked.Store(uint64(lastSeq))
 	w.life, w.die = context.WithCancel(context.Background())
 	w.stripes.places = map[placeKey]*write.Stripe{}
 	w.jobs.start(w.perform)

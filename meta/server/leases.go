@@ -71,16 +71,21 @@ func (s *Server) OpenVolume(ctx context.Context, r *pb.OpenVolumeRequest) (*pb.O
 // AcquireLease implements pb.MetaServer. What it gives is the volume as of the
 // command itself, so a repeat after a lost reply gives the same.
 func (s *Server) AcquireLease(ctx context.Context, r *pb.AcquireLeaseRequest) (*pb.AcquireLeaseReply, error) {
-	result, err := s.propose(ctx, state.AcquireLease{
+	cmd := state.AcquireLease{
 		ID: state.CommandID(r.GetCommand()), Session: sessionID(r.GetSession()),
 		Volume: refIn(r.GetTenant(), r.GetName(), r.GetVolume()), Force: r.GetForce(),
-	})
+		Token: r.GetToken(), Resume: r.GetResume(), ResumeSeq: layout.Seq(r.GetResumeSeq()),
+	}
+	if !cmd.Resume && s.knownToAll(ctx, cmd) != nil { // an older member can't record the token
+		cmd.Token, cmd.ResumeSeq = 0, 0
+	}
+	result, err := s.propose(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
 	view := s.readable(ctx, func(*state.View) []state.Segment { return result.Open.Segments })
 	return &pb.AcquireLeaseReply{
-		Epoch: uint64(result.Epoch), Open: s.openOut(view, result.Open), Clean: result.Open.Clean,
+		Epoch: uint64(result.Epoch), Open: s.openOut(view, result.Open), Clean: result.Open.Clean, Token: result.Open.Volume.Writer.Token,
 		LastSeq: uint64(result.Open.LastSeq), NextShardLength: uint64(placement.ShardLength(result.Open.Volume.Segments, view.Cell().ShardLength, 0)),
 	}, nil
 }

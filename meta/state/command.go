@@ -214,6 +214,12 @@ type AcquireLease struct {
 	Session layout.SessionID `cbor:"2,keyasint"`
 	Volume  VolumeRef        `cbor:"3,keyasint"`
 	Force   bool             `cbor:"4,keyasint,omitempty"` // take over from a live session
+
+	// Token makes the writer resumable. With Resume, the lease is granted only to the
+	// volume's last writer, and only if its log has not been cut below ResumeSeq.
+	Token     uint64     `cbor:"5,keyasint,omitempty" since:"8"`
+	Resume    bool       `cbor:"6,keyasint,omitempty" since:"8"`
+	ResumeSeq layout.Seq `cbor:"7,keyasint,omitempty" since:"8"`
 }
 
 // ReleaseLease ends an epoch in good order. All stripes up to LastSeq are in

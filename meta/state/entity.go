@@ -144,6 +144,8 @@ type Volume struct {
 	// Flattening: somebody wants it to name nothing of its origin any more.
 	Flattening bool `cbor:"24,keyasint,omitempty"`
 
+	Writer Resumable `cbor:"30,keyasint,omitempty" since:"8"`
+
 	Segments      uint64 `cbor:"-"` // that hold or may hold data: not given back, not deleted
 	Unsealed      uint64 `cbor:"-"` // of these, allocated or open
 	StoredBytes   uint64 `cbor:"-"` // in sealed segments, parity included

@@ -27,7 +27,10 @@ func (c AcquireLease) apply(t *tables, r *Result) error {
 	if !ok {
 		return errs.New(errs.LeaseLost, op, "session %d is gone", c.Session).WithHint("open a new session")
 	}
-	if v.Holder != 0 && v.Holder != c.Session && !c.Force && !t.yields(v.Holder, session) {
+	if err := v.Writer.admit(op, c); err != nil {
+		return err
+	}
+	if v.Holder != 0 && v.Holder != c.Session && !c.Force && !c.Resume && !t.yields(v.Holder, session) {
 		return t.leaseHeld(op, v)
 	}
 	old := v.Holder
@@ -36,6 +39,7 @@ func (c AcquireLease) apply(t *tables, r *Result) error {
 	}
 	v.Epoch++
 	v.Holder = c.Session
+	v.Writer.granted(c, v.Epoch, session.Janitor)
 	r.emit(LeaseTaken{Volume: v.ID, Epoch: v.Epoch, Session: c.Session, Old: old})
 	data := t.endUnsealed(v, r, false)
 	v.Closed = data == 0
@@ -92,6 +96,7 @@ func (v *Volume) addCut(c Cut) {
 	cuts = append(cuts, c)
 	v.Cuts = cuts[max(0, len(cuts)-MaxCuts):]
 	v.LastSeq = max(v.LastSeq, c.Seq)
+	v.Writer.cut(c)
 }
 
 // open gives what somebody who opens the volume needs.

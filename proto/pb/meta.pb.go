@@ -6040,8 +6040,11 @@ type AcquireLeaseRequest struct {
 	Session       uint64                 `protobuf:"varint,2,opt,name=session,proto3" json:"session,omitempty"`
 	Tenant        string                 `protobuf:"bytes,3,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Name          string                 `protobuf:"bytes,4,opt,name=name,proto3" json:"name,omitempty"`
-	Force         bool                   `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`   // take over from a live session
-	Volume        uint64                 `protobuf:"varint,6,opt,name=volume,proto3" json:"volume,omitempty"` // instead of the name (janitors)
+	Force         bool                   `protobuf:"varint,5,opt,name=force,proto3" json:"force,omitempty"`                           // take over from a live session
+	Volume        uint64                 `protobuf:"varint,6,opt,name=volume,proto3" json:"volume,omitempty"`                         // instead of the name (janitors)
+	Token         uint64                 `protobuf:"varint,10,opt,name=token,proto3" json:"token,omitempty"`                          // makes the writer resumable
+	Resume        bool                   `protobuf:"varint,11,opt,name=resume,proto3" json:"resume,omitempty"`                        // only if the volume's last writer had this token; takes over from its old session
+	ResumeSeq     uint64                 `protobuf:"varint,12,opt,name=resume_seq,json=resumeSeq,proto3" json:"resume_seq,omitempty"` // with resume: refused if that writer's log was cut below this
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6118,6 +6121,27 @@ func (x *AcquireLeaseRequest) GetVolume() uint64 {
 	return 0
 }
 
+func (x *AcquireLeaseRequest) GetToken() uint64 {
+	if x != nil {
+		return x.Token
+	}
+	return 0
+}
+
+func (x *AcquireLeaseRequest) GetResume() bool {
+	if x != nil {
+		return x.Resume
+	}
+	return false
+}
+
+func (x *AcquireLeaseRequest) GetResumeSeq() uint64 {
+	if x != nil {
+		return x.ResumeSeq
+	}
+	return 0
+}
+
 type AcquireLeaseReply struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Epoch           uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -6125,6 +6149,7 @@ type AcquireLeaseReply struct {
 	NextShardLength uint64                 `protobuf:"varint,3,opt,name=next_shard_length,json=nextShardLength,proto3" json:"next_shard_length,omitempty"`
 	Clean           bool                   `protobuf:"varint,4,opt,name=clean,proto3" json:"clean,omitempty"`                    // nothing to recover
 	LastSeq         uint64                 `protobuf:"varint,5,opt,name=last_seq,json=lastSeq,proto3" json:"last_seq,omitempty"` // the cut of the last closed epoch; not clean: what seals, cuts, root and snapshots vouch for
+	Token           uint64                 `protobuf:"varint,10,opt,name=token,proto3" json:"token,omitempty"`                   // the request's, if the cell has recorded it
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6190,6 +6215,13 @@ func (x *AcquireLeaseReply) GetClean() bool {
 func (x *AcquireLeaseReply) GetLastSeq() uint64 {
 	if x != nil {
 		return x.LastSeq
+	}
+	return 0
+}
+
+func (x *AcquireLeaseReply) GetToken() uint64 {
+	if x != nil {
+		return x.Token
 	}
 	return 0
 }
@@ -10523,20 +10555,27 @@ const file_meta_proto_rawDesc = "" +
 	"\bAncestor\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12.\n" +
-	"\bsegments\x18\x03 \x03(\v2\x12.strake.v1.SegmentR\bsegments\"\xa3\x01\n" +
+	"\bsegments\x18\x03 \x03(\v2\x12.strake.v1.SegmentR\bsegments\"\xf0\x01\n" +
 	"\x13AcquireLeaseRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x16\n" +
 	"\x06tenant\x18\x03 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x04 \x01(\tR\x04name\x12\x14\n" +
 	"\x05force\x18\x05 \x01(\bR\x05force\x12\x16\n" +
-	"\x06volume\x18\x06 \x01(\x04R\x06volume\"\xb6\x01\n" +
+	"\x06volume\x18\x06 \x01(\x04R\x06volume\x12\x14\n" +
+	"\x05token\x18\n" +
+	" \x01(\x04R\x05token\x12\x16\n" +
+	"\x06resume\x18\v \x01(\bR\x06resume\x12\x1d\n" +
+	"\n" +
+	"resume_seq\x18\f \x01(\x04R\tresumeSeq\"\xcc\x01\n" +
 	"\x11AcquireLeaseReply\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12.\n" +
 	"\x04open\x18\x02 \x01(\v2\x1a.strake.v1.OpenVolumeReplyR\x04open\x12*\n" +
 	"\x11next_shard_length\x18\x03 \x01(\x04R\x0fnextShardLength\x12\x14\n" +
 	"\x05clean\x18\x04 \x01(\bR\x05clean\x12\x19\n" +
-	"\blast_seq\x18\x05 \x01(\x04R\alastSeq\"\xac\x01\n" +
+	"\blast_seq\x18\x05 \x01(\x04R\alastSeq\x12\x14\n" +
+	"\x05token\x18\n" +
+	" \x01(\x04R\x05token\"\xac\x01\n" +
 	"\x13ReleaseLeaseRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x16\n" +

@@ -1,0 +1,114 @@
+package export
+
+import (
+	"context"
+	"time"
+
+	"strake/client"
+)
+
+// closeOldTimeout bounds the closing of a handle that has lost its lease.
+const closeOldTimeout = time.Second
+
+// do runs one request. It repeats the request while servers are unreachable (E1), which
+// is safe because a request that was not acknowledged may be applied any number of times.
+func (v *Volume) do(ctx context.Context, request func(context.Context, *client.Volume) error) error {
+	if v.opts.IOTimeout > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, v.opts.IOTimeout)
+		defer cancel()
+	}
+	for {
+		if err := v.Err(); err != nil {
+			return err
+		}
+		h := v.handle.Load()
+		err := request(ctx, h)
+		switch {
+		case err == nil:
+			return nil
+		case lostLease(err) || h != v.handle.Load():
+			err = v.reopen(ctx, h, err)
+		case temporary(err):
+			err = pause(ctx, err)
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func lostLease(err error) bool {
+	kind := client.KindOf(err)
+	return kind == client.ErrLeaseLost || kind == client.ErrStaleEpoch
+}
+
+// temporary reports whether err can end when servers come back.
+func temporary(err error) bool {
+	switch client.KindOf(err) {
+	case client.ErrUnavailable, client.ErrDeadline, client.ErrFrozen, client.ErrOverloaded, client.ErrNotLeader, client.ErrUndecided:
+		return true
+	}
+	return false
+}
+
+// pause waits before a retry. If ctx ends first, it returns the error that was to be retried.
+func pause(ctx context.Context, err error) error {
+	select {
+	case <-ctx.Done():
+		return err
+	case <-time.After(retryPause):
+		return nil
+	}
+}
+
+// reopen replaces a handle that has lost its lease, or fences the export (E2, E3).
+// It returns nil when the request can be repeated.
+func (v *Volume) reopen(ctx context.Context, old *client.Volume, cause error) error {
+	select {
+	case v.reopening <- struct{}{}:
+		defer func() { <-v.reopening }()
+	case <-ctx.Done():
+		return client.WrapError(ctx.Err(), "wait for %s to be reopened", v.name)
+	}
+	if v.Err() != nil || v.handle.Load() != old {
+		return v.Err() // another request came first
+	}
+	if !v.opts.Reconnect {
+		return v.fence(cause)
+	}
+	at := old.Position()
+	h, err := v.cell.Open(ctx, v.name, client.OpenOptions{Write: true, Class: v.opts.Class, Resume: &at})
+	switch {
+	case err == nil:
+		v.use(h)
+		ctx, cancel := context.WithTimeout(ctx, closeOldTimeout)
+		defer cancel()
+		_ = old.CloseContext(ctx) // it can only repeat that the lease is lost
+		return nil
+	case ctx.Err() != nil || temporary(err) || lostLease(err): // the new session may not exist yet
+		return pause(ctx, err)
+	}
+	return v.fence(err)
+}
+
+// fence fails the export permanently. The caller holds the reopening token.
+func (v *Volume) fence(cause error) error {
+	v.fenceErr = &client.Error{Op: "export " + v.name, Kind: client.ErrLeaseLost, Cause: cause,
+		Hint: "stop using this disk, export the volume again, and check its file system"}
+	close(v.fenced)
+	return v.fenceErr
+}
+
+// Fenced is closed when a request has found that the export lost the volume permanently.
+func (v *Volume) Fenced() <-chan struct{} { return v.fenced }
+
+// Err returns why the export is fenced, or nil.
+func (v *Volume) Err() error {
+	select {
+	case <-v.fenced:
+		return v.fenceErr
+	default:
+		return nil
+	}
+}

@@ -1,0 +1,184 @@
+package export
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"strake/client"
+)
+
+// retryPause is the wait before a request is repeated. The client has already retried
+// for up to 10 s by then, so this only keeps a quick failure from spinning.
+const retryPause = 200 * time.Millisecond
+
+// Options say how a volume is exported.
+type Options struct {
+	// ReadOnly opens the volume without its lease. Snapshots and tags always are read-only.
+	ReadOnly bool
+	// Force takes the volume from a live writer.
+	Force bool
+	// WriteThrough acknowledges a change only when it is durable.
+	WriteThrough bool
+	// Class is the QoS class; "" is the volume's own.
+	Class string
+	// IOTimeout bounds each request. With 0, requests wait until the servers are back.
+	IOTimeout time.Duration
+	// Reconnect continues after the session has expired, as it does in a long network
+	// outage, under the conditions of E3. Without it an expired session fences the export.
+	Reconnect bool
+	// Resume continues the export that had reached this position, under the conditions of E3.
+	Resume *client.Position
+	// Acknowledged receives the position before each change is acknowledged. Calls may
+	// be concurrent and out of order. It must not block.
+	Acknowledged func(client.Position)
+}
+
+// Volume is an open volume or snapshot that behaves as a disk. Safe for concurrent use.
+type Volume struct {
+	cell   *client.Cell
+	name   string
+	opts   Options
+	handle atomic.Pointer[client.Volume]
+
+	reopening chan struct{} // holds a token while a request reopens the volume
+	fenced    chan struct{} // closed when the export has failed permanently
+	fenceErr  error         // set before fenced is closed
+}
+
+var _ Disk = (*Volume)(nil)
+
+// Open opens a volume, snapshot or tag for export. Its errors are those of client.Cell.Open.
+func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*Volume, error) {
+	o.ReadOnly = o.ReadOnly || strings.Contains(name, "@")
+	h, err := cell.Open(ctx, name, client.OpenOptions{
+		Write: !o.ReadOnly, Force: o.Force && !o.ReadOnly, Class: o.Class,
+		Resumable: o.Reconnect || o.Acknowledged != nil, Resume: o.Resume,
+	})
+	if err != nil {
+		return nil, err
+	}
+	v := &Volume{cell: cell, name: name, opts: o, reopening: make(chan struct{}, 1), fenced: make(chan struct{})}
+	v.use(h)
+	return v, nil
+}
+
+func (v *Volume) use(h *client.Volume) {
+	v.report(h)
+	v.handle.Store(h)
+}
+
+func (v *Volume) report(h *client.Volume) {
+	if v.opts.Acknowledged != nil {
+		v.opts.Acknowledged(h.Position())
+	}
+}
+
+// Name implements Disk.
+func (v *Volume) Name() string { return v.name }
+
+// Size implements Disk. It changes only with Refresh.
+func (v *Volume) Size() int64 { return v.handle.Load().Size() }
+
+// ReadOnly implements Disk.
+func (v *Volume) ReadOnly() bool { return v.opts.ReadOnly }
+
+// Refresh picks up the volume's size after a resize.
+func (v *Volume) Refresh(ctx context.Context) error {
+	if strings.Contains(v.name, "@") {
+		return nil
+	}
+	info, err := v.cell.Volume(ctx, v.name)
+	if err != nil || info.Size == v.Size() {
+		return err
+	}
+	return v.handle.Load().Refresh(ctx)
+}
+
+// Read implements Disk.
+func (v *Volume) Read(ctx context.Context, p []byte, off int64) error {
+	if size := v.Size(); off < 0 || off > size || int64(len(p)) > size-off {
+		return client.NewError(client.ErrOutOfRange, "read "+v.name, "%d bytes at %d are outside the volume's %d bytes", len(p), off, size)
+	}
+	if len(p) == 0 {
+		return v.Err()
+	}
+	return v.do(ctx, func(ctx context.Context, h *client.Volume) error {
+		_, err := h.ReadAtContext(ctx, p, off)
+		return err
+	})
+}
+
+// Write implements Disk.
+func (v *Volume) Write(ctx context.Context, p []byte, off int64, fua bool) error {
+	return v.do(ctx, func(ctx context.Context, h *client.Volume) (err error) {
+		if fua || v.opts.WriteThrough {
+			_, err = h.WriteDurable(ctx, p, off)
+		} else {
+			_, err = h.WriteAtContext(ctx, p, off)
+		}
+		v.report(h)
+		return err
+	})
+}
+
+// Flush implements Disk.
+func (v *Volume) Flush(ctx context.Context) error {
+	if v.opts.ReadOnly {
+		return nil
+	}
+	return v.do(ctx, func(ctx context.Context, h *client.Volume) error { return h.Flush(ctx) })
+}
+
+// Discard implements Disk.
+func (v *Volume) Discard(ctx context.Context, off, n int64) error {
+	return v.clear(ctx, (*client.Volume).Discard, off, n)
+}
+
+// Zero implements Disk.
+func (v *Volume) Zero(ctx context.Context, off, n int64) error {
+	return v.clear(ctx, (*client.Volume).WriteZeroes, off, n)
+}
+
+func (v *Volume) clear(ctx context.Context, how func(*client.Volume, context.Context, int64, int64) error, off, n int64) error {
+	return v.do(ctx, func(ctx context.Context, h *client.Volume) error {
+		err := how(h, ctx, off, n)
+		if err == nil && v.opts.WriteThrough {
+			err = h.Flush(ctx)
+		}
+		v.report(h)
+		return err
+	})
+}
+
+// Extents implements Disk.
+func (v *Volume) Extents(ctx context.Context, off, n int64) iter.Seq2[client.Extent, error] {
+	return func(yield func(client.Extent, error) bool) {
+		at, end := off, off+n // a retry continues after the last extent
+		err := v.do(ctx, func(ctx context.Context, h *client.Volume) error {
+			for e, err := range h.Extents(ctx, at, end-at) {
+				if err != nil || !yield(e, nil) {
+					return err
+				}
+				at = e.End()
+			}
+			return nil
+		})
+		if err != nil {
+			yield(client.Extent{}, err)
+		}
+	}
+}
+
+// Close flushes the volume and releases its lease. If the export was fenced, it
+// returns the reason.
+func (v *Volume) Close(ctx context.Context) error {
+	var err error
+	if v.opts.Reconnect {
+		err = v.Flush(ctx) // reopens the volume if the session expired while it was idle
+	}
+	return cmp.Or(v.Err(), err, v.handle.Load().CloseContext(ctx))
+}
