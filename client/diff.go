@@ -1,20 +1,43 @@
 package client
 
 import (
+	"bytes"
 	"context"
+	"io"
 
-	"strake/client/internal/content"
+	"golang.org/x/sync/errgroup"
+
 	"strake/client/internal/extent"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
-// Diff calls changed with the ranges in which two snapshots, or volumes as they
-// are now, differ: whole blocks, ascending, each range as long as can be. Past the
-// end of the shorter one zeros are compared. What lies at the same place is the
-// same; else the blocks' checksums are compared, and no data is read. changed's
-// error ends it.
+const (
+	// compareBlocks is the longest read of a comparison (1 MiB), and compareParallel the
+	// number of comparisons in flight.
+	compareBlocks   = 256
+	compareParallel = 16
+)
+
+// DiffOptions configures DiffWith.
+type DiffOptions struct {
+	// Progress, if not nil, is called with the number of additional bytes whose data is
+	// being read and compared. Calls come from the goroutine that called DiffWith.
+	Progress func(n int64)
+}
+
+// Diff calls changed for each range in which two snapshots or volumes differ. Ranges are
+// whole 4 KiB blocks, in ascending order, with neighbours merged. The shorter side counts as
+// zeros past its end. An error from changed ends the comparison.
+//
+// Blocks stored at the same location are equal, and blocks with different checksums
+// differ. Only the remaining blocks are read and compared byte by byte.
 func (c *Cell) Diff(ctx context.Context, from, to string, changed func(off, n int64) error) error {
+	return c.DiffWith(ctx, from, to, DiffOptions{}, changed)
+}
+
+// DiffWith is Diff with options.
+func (c *Cell) DiffWith(ctx context.Context, from, to string, o DiffOptions, changed func(off, n int64) error) error {
 	op := "compare " + from + " with " + to
 	a, err := c.Open(ctx, from, OpenOptions{})
 	if err != nil {
@@ -26,13 +49,26 @@ func (c *Cell) Diff(ctx context.Context, from, to string, changed func(off, n in
 		return errs.Wrap(err, "%s", op)
 	}
 	defer b.Close()
-	d := differ{changed: changed, end: layout.BlockNumber(layout.Blocks(max(a.Size(), b.Size())))}
+	var stopped error // the caller's own, returned as it is
+	err = diff(ctx, a, b, o, func(off, n int64) error {
+		stopped = changed(off, n)
+		return stopped
+	})
+	if stopped != nil {
+		return stopped
+	}
+	return errs.Wrap(err, "%s", op)
+}
+
+// diff compares two handles of one cell.
+func diff(ctx context.Context, a, b *Volume, o DiffOptions, changed func(off, n int64) error) (err error) {
+	d := differ{changed: changed, progress: o.Progress, end: layout.BlockNumber(layout.Blocks(max(a.Size(), b.Size())))}
 	for i, v := range []*Volume{a, b} {
-		d.sides[i] = side{v, newSummer(c), make([]uint32, min(d.end, sumWindow))}
+		d.sides[i] = side{v, newSummer(v.cell), make([]uint32, min(d.end, sumWindow))}
 	}
 	for at := layout.BlockNumber(0); at < d.end; {
 		if at, err = d.window(ctx, at); err != nil {
-			return errs.Wrap(err, "%s", op)
+			return err
 		}
 	}
 	return d.flush()
@@ -40,57 +76,117 @@ func (c *Cell) Diff(ctx context.Context, from, to string, changed func(off, n in
 
 // differ compares two handles, window by window.
 type differ struct {
-	sides   [2]side
-	end     layout.BlockNumber
-	changed func(off, n int64) error
-	run     layout.Range // not told yet
+	sides    [2]side
+	end      layout.BlockNumber
+	changed  func(off, n int64) error
+	progress func(n int64)
+	run      layout.Range // not reported yet
 }
 
 // side is one of two handles that are compared.
 type side struct {
 	v    *Volume
 	s    *summer
-	sums []uint32 // of the window
+	sums []uint32 // of the window; valid only where the sides' locations differ
 }
 
-// window compares the window that begins at first, and gives where the next begins.
-// What lies at the same place in both has the same checksum there: none.
+// window compares the window that begins at first, and returns where the next begins.
 func (d *differ) window(ctx context.Context, first layout.BlockNumber) (next layout.BlockNumber, err error) {
-	a, b := &d.sides[0], &d.sides[1]
-	clear(a.sums)
-	clear(b.sums)
-	next = first
-	for {
-		r := a.s.step(first, next, d.end)
-		if r.Count = min(r.Count, b.s.step(first, next, d.end).Count); r.Count == 0 {
-			break
-		}
-		x, err := a.v.extents(ctx, r)
-		if err != nil {
-			return next, err
-		}
-		y, err := b.v.extents(ctx, r)
-		if err != nil {
-			return next, err
-		}
-		x, y = apart(x, y)
-		a.s.add(x, first, a.sums)
-		b.s.add(y, first, b.sums)
-		next = r.End()
+	moved, next, err := d.locate(ctx, first)
+	if err != nil {
+		return next, err
 	}
 	for _, side := range d.sides {
 		if err := side.s.fill(ctx, side.sums); err != nil {
 			return next, err
 		}
 	}
-	for i := range next - first {
-		if a.sums[i] != b.sums[i] {
-			if err := d.add(first + i); err != nil {
+	if err := d.compareData(ctx, first, moved); err != nil {
+		return next, err
+	}
+	for _, r := range moved {
+		for at := r.Start; at < r.End(); at++ {
+			if d.sameSum(at - first) {
+				continue
+			}
+			if err := d.add(at); err != nil {
 				return next, err
 			}
 		}
 	}
 	return next, nil
+}
+
+func (d *differ) sameSum(i layout.BlockNumber) bool { return d.sides[0].sums[i] == d.sides[1].sums[i] }
+
+// locate returns the ranges of a window that the sides store at different locations, and
+// queues those for their checksums.
+func (d *differ) locate(ctx context.Context, first layout.BlockNumber) (moved []layout.Range, next layout.BlockNumber, err error) {
+	a, b := &d.sides[0], &d.sides[1]
+	for next = first; ctx.Err() == nil; {
+		r := a.s.step(first, next, d.end)
+		if r.Count = min(r.Count, b.s.step(first, next, d.end).Count); r.Count == 0 {
+			break
+		}
+		x, err := a.v.extents(ctx, r)
+		if err != nil {
+			return nil, next, err
+		}
+		y, err := b.v.extents(ctx, r)
+		if err != nil {
+			return nil, next, err
+		}
+		x, y = apart(x, y)
+		a.s.add(x, first, a.sums)
+		b.s.add(y, first, b.sums)
+		for _, e := range x {
+			moved = addRange(moved, e.Range)
+		}
+		next = r.End()
+	}
+	return moved, next, ctx.Err()
+}
+
+// compareData reads the moved blocks whose checksums are equal, which proves nothing, and
+// makes the sums unequal where the bytes differ.
+func (d *differ) compareData(ctx context.Context, first layout.BlockNumber, moved []layout.Range) error {
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(compareParallel)
+	for _, r := range moved {
+		for at := r.Start; at < r.End() && groupCtx.Err() == nil; {
+			run := layout.Range{Start: at}
+			for run.Count < compareBlocks && run.End() < r.End() && d.sameSum(run.End()-first) {
+				run.Count++
+			}
+			if at = max(run.End(), at+1); run.Count == 0 {
+				continue
+			}
+			group.Go(func() error { return d.compareRun(groupCtx, first, run) })
+			if d.progress != nil {
+				d.progress(run.Count.Bytes())
+			}
+		}
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	return ctx.Err()
+}
+
+func (d *differ) compareRun(ctx context.Context, first layout.BlockNumber, run layout.Range) error {
+	var data [2][]byte
+	for i, side := range d.sides {
+		data[i] = make([]byte, run.Count.Bytes()) // stays zero past the side's end
+		if _, err := side.v.ReadAtContext(ctx, data[i], layout.BlockCount(run.Start).Bytes()); err != nil && err != io.EOF {
+			return err
+		}
+	}
+	for i := range layout.BlockNumber(run.Count) {
+		if from, to := i*layout.BlockSize, (i+1)*layout.BlockSize; !bytes.Equal(data[0][from:to], data[1][from:to]) {
+			d.sides[0].sums[run.Start-first+i]++
+		}
+	}
+	return nil
 }
 
 // add takes a block that differs.
@@ -136,32 +232,4 @@ func rest(list []extent.Extent, n layout.BlockCount) []extent.Extent {
 	}
 	list[0] = list[0].Part(n, list[0].Count-n)
 	return list
-}
-
-// digestOf computes the content digest of a handle from stripe headers.
-func (v *Volume) digestOf(ctx context.Context) (digest [digestBytes]byte, blocks uint64, err error) {
-	var d content.Digest
-	s := newSummer(v.cell)
-	end := layout.BlockNumber(layout.Blocks(v.Size()))
-	sums := make([]uint32, min(end, sumWindow))
-	for first := layout.BlockNumber(0); first < end; {
-		at := first
-		for r := s.step(first, at, end); r.Count > 0; r = s.step(first, at, end) {
-			list, err := v.extents(ctx, r)
-			if err != nil {
-				return digest, 0, err
-			}
-			s.add(list, first, sums)
-			at = r.End()
-		}
-		if err := s.fill(ctx, sums); err != nil {
-			return digest, 0, err
-		}
-		for i, sum := range sums[:at-first] {
-			d.Add(first+layout.BlockNumber(i), sum)
-		}
-		first = at
-	}
-	digest, blocks = d.Sum()
-	return digest, blocks, nil
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"encoding/hex"
 	"slices"
 	"time"
 
@@ -27,47 +26,14 @@ type frozen struct {
 	seq layout.Seq
 }
 
-// OpenSnapshot opens a snapshot or a tag (`volume@name`, of a tag also
-// `volume@digest`) for reading. It stays
-// readable until it is closed, also when it is removed meanwhile. Errors:
-// ErrNotFound, ErrUnavailable.
+// OpenSnapshot opens a snapshot or a tag for reading, as `volume@name` or, for a tag,
+// `volume@digest`. The handle stays readable until it is closed, even if the snapshot is
+// removed. Errors: ErrNotFound, ErrUnavailable, ErrConflict (see OpenDigest).
 func (c *Cell) OpenSnapshot(ctx context.Context, name string) (*Volume, error) {
 	if n, err := layout.ParseVolumeName(name); err == nil && n.Snapshot == "" {
-		return nil, errs.New(errs.InvalidArgument, "open snapshot "+name, "it names a volume").WithHint("a snapshot is volume@name")
+		return nil, errs.New(errs.InvalidArgument, "open snapshot "+name, "this is a volume's name").WithHint("name a snapshot as volume@name")
 	}
 	return c.Open(ctx, name, OpenOptions{})
-}
-
-// OpenDigest opens any of a tenant's tags with a content digest, 64 hexadecimal
-// digits, for reading: all of them have the same content, but for zeros at the end, which
-// count for nothing: their sizes may differ (see Volume.Size). tenant "" is "default". Error:
-// ErrNotFound.
-func (c *Cell) OpenDigest(ctx context.Context, tenant, digest string) (*Volume, error) {
-	op := "open tag " + digest
-	if !layout.IsDigest(digest) {
-		return nil, errs.New(errs.InvalidArgument, op, "it is no digest").WithHint("a digest has %d hexadecimal digits, in lower case", layout.DigestDigits)
-	}
-	return c.openDigest(ctx, op, layout.VolumeName{Tenant: tenant, Snapshot: digest})
-}
-
-func (c *Cell) openDigest(ctx context.Context, op string, n layout.VolumeName) (*Volume, error) {
-	f, err := c.tagByDigest(ctx, op, n)
-	if err != nil {
-		return nil, err
-	}
-	return c.openPinned(ctx, &pb.OpenSnapshotRequest{Id: f.Id})
-}
-
-// tagByDigest finds a tag by the digest that stands in place of its name.
-func (c *Cell) tagByDigest(ctx context.Context, op string, n layout.VolumeName) (*pb.Snapshot, error) {
-	b, err := hex.DecodeString(n.Snapshot)
-	if err != nil {
-		return nil, errs.New(errs.InvalidArgument, op, "%s is no digest", n.Snapshot)
-	}
-	r, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.GetSnapshotReply, error) {
-		return m.GetSnapshot(ctx, &pb.GetSnapshotRequest{Tenant: n.Tenant, Volume: n.Volume, Digest: b})
-	})
-	return r.GetSnapshot(), err
 }
 
 // findSnapshot parses volume@snapshot, or volume@digest, of which it looks up the tag's
@@ -222,7 +188,7 @@ func (c *Cell) pinOnce(ctx context.Context, session layout.SessionID, id uint64)
 	case errs.OK:
 		return true
 	case errs.NotFound:
-		c.cfg.Logger.Warn("open snapshot lost with its session", "snapshot", id, "err", err)
+		c.cfg.Logger.Warn("open snapshot was removed while the session was expired", "snapshot", id, "err", err)
 		return true
 	}
 	return ctx.Err() != nil

@@ -11,15 +11,13 @@ import (
 )
 
 const (
-	// digestBytes is the length of a tag's content digest.
-	digestBytes = 32
 	// recoverTries bounds how often a command that wants a recovered volume is
 	// repeated, and recoverPause is the wait before each.
 	recoverTries = 20
 	recoverPause = 250 * time.Millisecond
 )
 
-// SnapshotInfo is what the metadata service knows of a snapshot or a tag.
+// SnapshotInfo describes a snapshot or a tag.
 type SnapshotInfo struct {
 	ID        uint64    `json:"id"`
 	Name      string    `json:"name"` // [tenant/]volume@snapshot
@@ -29,15 +27,24 @@ type SnapshotInfo struct {
 	Epoch     uint64    `json:"epoch"`
 	MapRoot   uint64    `json:"map_root"`
 	CreatedAt time.Time `json:"created_at,omitzero"`
-	// Of tags: Ready tells that Digest, the content digest in hexadecimal, stands.
-	Ready   bool     `json:"ready,omitempty"`
-	Digest  string   `json:"digest,omitempty"`
-	Content int64    `json:"content_bytes,omitempty"` // in blocks that are not zero
-	Holds   []string `json:"holds,omitempty"`         // who keeps it from being removed
-	// Told by Snapshot alone:
-	Clones []string `json:"clones,omitempty"` // volumes that began as it
-	Open   bool     `json:"open,omitempty"`   // somebody reads it
-	// What its removal gives back at once, and about what cleaning gives back then, parity included.
+	// Ready reports that a tag's content digest has been computed.
+	Ready bool `json:"ready,omitempty"`
+	// Digest is a tag's content digest in hexadecimal. It never changes once it is set.
+	Digest string `json:"digest,omitempty"`
+	// DigestVersion is 2 for a digest over the data, and 1 for one over the blocks' CRC32C
+	// checksums. Tags made by an older release, or during an upgrade from it, have version 1.
+	DigestVersion int `json:"digest_version,omitempty"`
+	// DigestV1 is the version 1 digest, which every tag has and older clients show. Tags
+	// with different data can share it.
+	DigestV1 string   `json:"digest_v1,omitempty"`
+	Content  int64    `json:"content_bytes,omitempty"` // bytes in a tag's blocks that are not zero
+	Holds    []string `json:"holds,omitempty"`         // holders that keep a tag from being removed
+
+	// The remaining fields are set only by Cell.Snapshot.
+	Clones []string `json:"clones,omitempty"` // volumes cloned from it
+	Open   bool     `json:"open,omitempty"`   // a reader has it open
+	// FreesBytes is the space that removing it frees at once, and CleanableBytes an estimate
+	// of what cleaning frees afterwards. Both include parity.
 	FreesBytes     uint64 `json:"frees_bytes"`
 	CleanableBytes uint64 `json:"cleanable_bytes"`
 }
@@ -50,6 +57,12 @@ func snapshotInfo(s *pb.Snapshot) SnapshotInfo {
 		Kind: s.Kind, Size: int64(s.SizeBytes), Seq: s.Seq, Epoch: s.Epoch, MapRoot: s.RootNumber,
 		Ready: len(s.Digest) > 0, Digest: hex.EncodeToString(s.Digest), Content: layout.BlockCount(s.Blocks).Bytes(),
 		Holds: s.Holds, Clones: s.Clones, Open: s.Open, FreesBytes: s.FreesBytes, CleanableBytes: s.CleanableBytes}
+	if info.Ready {
+		info.DigestV1, info.DigestVersion = info.Digest, 1
+	}
+	if len(s.DigestV2) > 0 {
+		info.Digest, info.DigestVersion, info.Content = hex.EncodeToString(s.DigestV2), 2, layout.BlockCount(s.BlocksV2).Bytes()
+	}
 	if s.AtUnix != 0 {
 		info.CreatedAt = time.Unix(int64(s.AtUnix), 0).UTC()
 	}
@@ -63,22 +76,23 @@ func parseSnapshot(op, name string) (layout.VolumeName, error) {
 		return n, errs.As(err, errs.InvalidArgument, "%s", op)
 	}
 	if n.Snapshot == "" {
-		return n, errs.New(errs.InvalidArgument, op, "%q names a volume, a snapshot is wanted", name).WithHint("a snapshot is volume@name")
+		return n, errs.New(errs.InvalidArgument, op, "%q names a volume, not a snapshot", name).WithHint("name a snapshot as volume@name")
 	}
 	return n, nil
 }
 
-// CreateSnapshots freezes one or several volumes (`volume@name` each), all in one
-// step or none. Each holds every write that was flushed or acknowledged before
-// the call, and equals a prefix of its volume's write order. A volume that is
-// written elsewhere is flushed there first, which is bounded by 5 s: ErrLeaseHeld
-// names the writer then. Errors: ErrNotFound, ErrExists, ErrLeaseHeld.
+// CreateSnapshots takes snapshots of one or more volumes, each named `volume@name`,
+// atomically: all or none. A snapshot holds every write that was acknowledged before the
+// call, and equals a prefix of its volume's write order. A writer on another node is asked
+// to flush first; if it does not within 5 s, the call fails with ErrLeaseHeld and names it.
+// Errors: ErrNotFound, ErrExists, ErrLeaseHeld.
 func (c *Cell) CreateSnapshots(ctx context.Context, names ...string) ([]SnapshotInfo, error) {
 	return c.freeze(ctx, false, names)
 }
 
-// CreateTags makes tags: snapshots that get a content digest in the background,
-// can be held, and are opened by name or digest. Otherwise as CreateSnapshots.
+// CreateTags is like CreateSnapshots, but creates tags: snapshots that can be held, and
+// opened by a content digest. Chunk servers compute the digest in the background by reading
+// the tag's data once; see SnapshotInfo.Ready.
 func (c *Cell) CreateTags(ctx context.Context, names ...string) ([]SnapshotInfo, error) {
 	return c.freeze(ctx, true, names)
 }
@@ -137,24 +151,29 @@ func (c *Cell) recovered(ctx context.Context, volumes []layout.VolumeName, run f
 	}
 }
 
-// Snapshot describes a snapshot or a tag: also what stands on it, and what its
-// removal gives back. Error: ErrNotFound.
+// Snapshot describes a snapshot or a tag, including its clones and the space that removing
+// it would free. Errors: ErrNotFound, ErrConflict (see OpenDigest).
 func (c *Cell) Snapshot(ctx context.Context, name string) (SnapshotInfo, error) {
+	s, err := c.lookUpSnapshot(ctx, name)
+	return snapshotInfo(s), err
+}
+
+func (c *Cell) lookUpSnapshot(ctx context.Context, name string) (*pb.Snapshot, error) {
 	op := "look up snapshot " + name
 	n, err := c.findSnapshot(ctx, op, name)
 	if err != nil {
-		return SnapshotInfo{}, err
+		return nil, err
 	}
 	r, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.GetSnapshotReply, error) {
 		return m.GetSnapshot(ctx, &pb.GetSnapshotRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot})
 	})
-	return snapshotInfo(r.GetSnapshot()), err
+	return r.GetSnapshot(), err
 }
 
-// Snapshots lists a volume's snapshots in the order in which they were made, a
-// page at a time: those after an id (0: from the first), at most `most` (0: 1000,
-// which is also the cap). next is 0 at the end, else what to go on after. tags
-// lists tags alone; a page may hold fewer than most then.
+// Snapshots returns one page of a volume's snapshots, oldest first. The page starts after
+// the ID after (0 for the first page) and has up to most entries (0 means 1000, which is also
+// the limit). Pass next as after to get the following page; it is 0 on the last one. If tags
+// is set, only tags are returned, and any page may be short.
 func (c *Cell) Snapshots(ctx context.Context, volume string, after uint64, most int, tags bool) (list []SnapshotInfo, next uint64, err error) {
 	op := "list snapshots of " + volume
 	n, err := parseName(op, volume)
@@ -173,9 +192,9 @@ func (c *Cell) Snapshots(ctx context.Context, volume string, after uint64, most 
 	return list, next, err
 }
 
-// RemoveSnapshot removes a snapshot or a tag. What others don't need of it comes
-// back in the background; while clones or readers stand on it, it is only hidden.
-// Errors: ErrNotFound, ErrBusy (a tag that is held; by whom).
+// RemoveSnapshot removes a snapshot or a tag. Space that only it uses is freed in the
+// background. While clones or readers depend on it, it is hidden but keeps its space.
+// Errors: ErrNotFound, ErrBusy (the tag is held; the message names a holder).
 func (c *Cell) RemoveSnapshot(ctx context.Context, name string) error {
 	op := "remove snapshot " + name
 	n, err := c.findSnapshot(ctx, op, name)
@@ -189,8 +208,8 @@ func (c *Cell) RemoveSnapshot(ctx context.Context, name string) error {
 	return err
 }
 
-// CloneVolume makes a volume that begins as a snapshot and is writable at once,
-// whatever its size. Errors: ErrNotFound, ErrExists.
+// CloneVolume creates a writable volume from a snapshot without copying data.
+// Errors: ErrNotFound, ErrExists.
 func (c *Cell) CloneVolume(ctx context.Context, snapshot, name string) (VolumeInfo, error) {
 	op := "clone " + snapshot + " to " + name
 	n, err := c.findSnapshot(ctx, op, snapshot)
@@ -208,9 +227,10 @@ func (c *Cell) CloneVolume(ctx context.Context, snapshot, name string) (VolumeIn
 	return volumeInfo(r.GetVolume()), err
 }
 
-// RollbackVolume makes a volume what a snapshot of it is, at once. What it was is
-// kept as an automatic snapshot. A volume that somebody writes is refused, unless
-// force shuts the writer out. Errors: ErrNotFound, ErrLeaseHeld (names the writer).
+// RollbackVolume resets a volume to one of its snapshots without copying data. The previous
+// content is kept as an automatic snapshot, which is returned. If the volume has a writer,
+// the call fails unless force is set, which fences the writer. Errors: ErrNotFound,
+// ErrLeaseHeld (the message names the writer).
 func (c *Cell) RollbackVolume(ctx context.Context, snapshot string, force bool) (VolumeInfo, SnapshotInfo, error) {
 	op := "roll back to " + snapshot
 	n, err := c.findSnapshot(ctx, op, snapshot)
@@ -252,13 +272,14 @@ func (c *Cell) shutOut(ctx context.Context, n layout.VolumeName, force bool) err
 	return err
 }
 
-// HoldTag keeps a tag from being removed, in the name of by (as a volume's name
-// is made); ReleaseTag takes that back. Errors: ErrNotFound, ErrInvalidArgument.
+// HoldTag keeps a tag from being removed until ReleaseTag is called with the same holder.
+// The holder's name, by, follows the rules for volume names. Errors: ErrNotFound,
+// ErrInvalidArgument.
 func (c *Cell) HoldTag(ctx context.Context, name, by string) (SnapshotInfo, error) {
 	return c.holdTag(ctx, "hold tag "+name, name, by, false)
 }
 
-// ReleaseTag: see HoldTag.
+// ReleaseTag removes a hold that HoldTag placed. Errors are those of HoldTag.
 func (c *Cell) ReleaseTag(ctx context.Context, name, by string) (SnapshotInfo, error) {
 	return c.holdTag(ctx, "release tag "+name, name, by, true)
 }

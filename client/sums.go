@@ -16,8 +16,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// What gathering checksums may take of memory, whatever the volume: it runs in chunk
-// servers. A window ends when it spans sumWindow blocks (64 GiB of a volume; 64 MiB of
+// What gathering checksums may take of memory, whatever the volume.
+// A window ends when it spans sumWindow blocks (64 GiB of a volume; 64 MiB of
 // checksums) or has maxPieces runs of blocks (40 bytes each); the headers that are held
 // at once take about headerMemory.
 const (
@@ -119,8 +119,8 @@ func (s *summer) fill(ctx context.Context, sums []uint32) error {
 			return err
 		}
 		if len(segments) != len(part) {
-			return errs.New(errs.NotFound, "", "%d of %d segments that the map names do not exist any more", len(part)-len(segments), len(part)).
-				WithHint("the volume is being cleaned: repeat it, or take a snapshot and compare that")
+			return errs.New(errs.NotFound, "", "%d of %d segments in the volume's map no longer exist", len(part)-len(segments), len(part)).
+				WithHint("the volume is being cleaned: retry, or take a snapshot and compare that")
 		}
 		if err := s.read(ctx, segments, of, sums); err != nil {
 			return err
@@ -173,8 +173,8 @@ func put(pieces []piece, headers map[layout.ShardOffset]*stripe.Header, sums []u
 	for _, p := range pieces {
 		h := headers[p.place.Offset]
 		if h == nil || h.Shape != p.place.Shape || p.place.Index+p.count > h.Blocks {
-			return errs.New(errs.Corrupt, "", "no header tells of the stripe at %d that the map names", p.place.Offset).
-				WithHint("`strake scrub start` finds what is damaged and makes it again")
+			return errs.New(errs.Corrupt, "", "the map points to a stripe at %d that has no matching header", p.place.Offset).
+				WithHint("run `strake scrub start` to find and repair the damage")
 		}
 		to := sums[p.start:][:p.count]
 		for i := range to {
@@ -204,8 +204,8 @@ func (c *Cell) stripesOf(ctx context.Context, id layout.SegmentID) (map[layout.S
 		return nil, err
 	}
 	if len(list) != 1 {
-		return nil, errs.New(errs.NotFound, "", "it does not exist any more").
-			WithHint("the volume is being cleaned: repeat it, or take a snapshot and compare that")
+		return nil, errs.New(errs.NotFound, "", "the segment no longer exists").
+			WithHint("the volume is being cleaned: retry, or take a snapshot and compare that")
 	}
 	return c.stripesIn(ctx, list[0])
 }

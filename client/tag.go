@@ -1,53 +1,69 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"io"
+	"hash"
 
-	"strake/client/internal/content"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
-	"strake/proto/stripe"
 )
 
-const (
-	// verifyPiece is how much is read at once, and verifyAhead how many reads are
-	// under way.
-	verifyPiece = 4 << 20
-	verifyAhead = 4
-)
-
-// TagReport says that a tag was read whole.
+// TagReport is the result of verifying a tag.
 type TagReport struct {
 	Name    string `json:"name"`
-	Digest  string `json:"digest"`  // of the content, as computed from the bytes
-	Ready   bool   `json:"ready"`   // the tag had a digest, and it is the same
-	SHA256  string `json:"sha256"`  // over all bytes, zeros too
-	Bytes   int64  `json:"bytes"`   // its size
-	Content int64  `json:"content"` // bytes in blocks that are not zero
+	Digest  string `json:"digest"`           // the content digest, computed from the data that was read
+	Ready   bool   `json:"ready"`            // the tag has a recorded digest to compare with
+	SHA256  string `json:"sha256,omitempty"` // of all bytes, holes included; see VerifyOptions
+	Bytes   int64  `json:"bytes"`            // the tag's size
+	Content int64  `json:"content"`          // bytes in blocks that are not zero
+	// DigestVersion is the version of Digest: that of the recorded digest, or 2 if there is none.
+	DigestVersion int `json:"digest_version"`
 }
 
-// DigestTag computes the content digest of a tag and records it.
+// VerifyOptions configures VerifyTagWith.
+type VerifyOptions struct {
+	// Progress, if not nil, is called with the number of additional bytes covered, holes
+	// included. The calls add up to the tag's size.
+	Progress func(n int64)
+	// MaxHoleBytes leaves TagReport.SHA256 empty for a tag with more bytes than this in
+	// holes, because hashing their zeros takes time. Zero means no limit; a negative value
+	// always leaves it empty. The digest is verified in any case.
+	MaxHoleBytes int64
+}
+
+// DigestTag reads a tag's data in the background class, computes its content digest and
+// records it. Chunk servers do this for every new tag; applications need not call it.
 func (c *Cell) DigestTag(ctx context.Context, id uint64) error {
 	v, err := c.openPinned(ctx, &pb.OpenSnapshotRequest{Id: id})
 	if err != nil {
 		return errs.Wrap(err, "open tag %d", id)
 	}
 	defer v.Close()
-	digest, blocks, err := v.digestOf(ctx)
-	if err != nil {
+	v.class = layout.ClassBackground
+	var d digests
+	if err := v.scan(ctx, func(p []byte, off int64) error { d.add(p, off); return nil }); err != nil {
 		return errs.Wrap(err, "compute the digest of %s", v.name)
 	}
-	_, err = call(ctx, c, "record the digest of "+v.name, func(ctx context.Context, m pb.MetaClient) (*pb.MarkTagReadyReply, error) {
-		return m.MarkTagReady(ctx, &pb.MarkTagReadyRequest{Snapshot: id, Digest: digest[:], Blocks: blocks})
-	})
+	v1, blocks := d.v1.Sum()
+	v2, blocksV2 := d.v2.Sum()
+	record := func(r *pb.MarkTagReadyRequest) error {
+		_, err := call(ctx, c, "record the digest of "+v.name, func(ctx context.Context, m pb.MetaClient) (*pb.MarkTagReadyReply, error) {
+			return m.MarkTagReady(ctx, r)
+		})
+		return err
+	}
+	err = record(&pb.MarkTagReadyRequest{Snapshot: id, Digest: v1[:], Blocks: blocks, DigestV2: v2[:], BlocksV2: blocksV2})
+	if errs.KindOf(err) == errs.Version { // an older leader rejects fields that it does not know
+		err = record(&pb.MarkTagReadyRequest{Snapshot: id, Digest: v1[:], Blocks: blocks})
+	}
 	return err
 }
 
-// DigestTag has the digest of a tag computed, under a session of its own.
+// DigestTag calls Cell.DigestTag in a session of its own.
 func (j *Janitor) DigestTag(ctx context.Context, id layout.SnapshotID) error {
 	cell, err := Dial(ctx, j.config())
 	if err != nil {
@@ -57,82 +73,108 @@ func (j *Janitor) DigestTag(ctx context.Context, id layout.SnapshotID) error {
 	return cell.DigestTag(ctx, uint64(id))
 }
 
-// VerifyTag reads every byte of a tag, or of a snapshot, and compares it with its
-// digest if it has one; read, if not nil, is told how many bytes more were read. Error:
-// ErrCorrupt when they differ.
+// VerifyTag is VerifyTagWith with read as the Progress function and no other option.
 func (c *Cell) VerifyTag(ctx context.Context, name string, read func(n int64)) (TagReport, error) {
+	return c.VerifyTagWith(ctx, name, VerifyOptions{Progress: read})
+}
+
+// VerifyTagWith reads all data of a tag or a snapshot and compares it with the recorded
+// digest, if there is one. Errors: ErrCorrupt if they differ, and those of OpenSnapshot.
+func (c *Cell) VerifyTagWith(ctx context.Context, name string, o VerifyOptions) (TagReport, error) {
 	op := "verify " + name
-	info, err := c.Snapshot(ctx, name)
+	tag, err := c.lookUpSnapshot(ctx, name)
 	if err != nil {
 		return TagReport{}, errs.Wrap(err, "%s", op)
 	}
-	v, err := c.OpenSnapshot(ctx, name)
+	v, err := c.openPinned(ctx, &pb.OpenSnapshotRequest{Id: tag.Id})
 	if err != nil {
 		return TagReport{}, errs.Wrap(err, "%s", op)
 	}
 	defer v.Close()
-	var digest content.Digest
-	sum := sha256.New()
-	err = v.inOrder(ctx, func(p []byte, off int64) {
-		for i := 0; i < len(p); i += layout.BlockSize {
-			digest.Add(layout.BlockNumber((off+int64(i))/layout.BlockSize), stripe.BlockCRC(p[i:][:layout.BlockSize]))
-		}
-		sum.Write(p)
-		if read != nil {
-			read(int64(len(p)))
-		}
-	})
+	d, sum, err := v.hashData(ctx, o)
 	if err != nil {
 		return TagReport{}, errs.Wrap(err, "%s", op)
 	}
-	got, blocks := digest.Sum()
-	r := TagReport{Name: info.Name, Digest: hex.EncodeToString(got[:]), Ready: info.Ready, SHA256: hex.EncodeToString(sum.Sum(nil)),
-		Bytes: v.Size(), Content: layout.BlockCount(blocks).Bytes()}
-	if info.Ready && info.Digest != r.Digest {
-		return r, errs.New(errs.Corrupt, op, "its bytes have the digest %s, and its own is %s", r.Digest, info.Digest).
-			WithHint("it does not hold what was tagged: keep the cell as it is, and report this")
+	v1, _ := d.v1.Sum()
+	v2, blocks := d.v2.Sum()
+	r := TagReport{Name: v.name, Ready: len(tag.Digest) > 0, SHA256: hex.EncodeToString(sum),
+		Bytes: v.Size(), Content: layout.BlockCount(blocks).Bytes(), DigestVersion: 2}
+	got, want := v2[:], tag.DigestV2
+	if r.Ready && len(want) == 0 {
+		got, want, r.DigestVersion = v1[:], tag.Digest, 1
+	}
+	r.Digest = hex.EncodeToString(got)
+	if r.Ready && !bytes.Equal(got, want) {
+		return r, errs.New(errs.Corrupt, op, "the data has the digest %x, but the tag records %x", got, want).
+			WithHint("the tag does not hold the data that was tagged: leave the cell unchanged and report this as a bug")
 	}
 	return r, nil
 }
 
-// inOrder reads all of a handle and gives it piece by piece, reading ahead.
-func (v *Volume) inOrder(ctx context.Context, take func(p []byte, off int64)) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	type piece struct {
-		p   []byte
-		off int64
-		err chan error
-	}
-	var under []piece
-	free := make([][]byte, 0, verifyAhead)
-	for range verifyAhead {
-		free = append(free, make([]byte, verifyPiece))
-	}
-	var reads crew
-	defer reads.close()
-	size := v.Size()
-	for off := int64(0); off < size || len(under) > 0; {
-		if off < size && len(free) > 0 {
-			one := piece{free[len(free)-1][:min(verifyPiece, size-off)], off, make(chan error, 1)}
-			free = free[:len(free)-1]
-			reads.start(func() {
-				_, err := v.ReadAtContext(ctx, one.p, one.off)
-				if err == io.EOF {
-					err = nil
-				}
-				one.err <- err
-			})
-			under, off = append(under, one), off+int64(len(one.p))
-			continue
+// hashData reads a snapshot and returns its digests and, if o allows, the SHA-256 of all bytes.
+func (v *Volume) hashData(ctx context.Context, o VerifyOptions) (d *digests, sum []byte, err error) {
+	holes := v.Size()
+	if o.MaxHoleBytes > 0 {
+		for e, err := range v.Extents(ctx, 0, v.Size()) {
+			if err != nil {
+				return nil, nil, err
+			}
+			holes -= e.Length
 		}
-		first := under[0]
-		if err := <-first.err; err != nil {
-			cancel()
+	}
+	d, image := &digests{}, imageHash{progress: o.Progress}
+	if o.MaxHoleBytes == 0 || holes <= o.MaxHoleBytes {
+		image.sha = sha256.New()
+	}
+	err = v.scan(ctx, func(p []byte, off int64) error {
+		d.add(p, off)
+		if err := image.zerosUntil(ctx, off); err != nil {
 			return err
 		}
-		take(first.p, first.off)
-		under, free = under[1:], append(free, first.p[:verifyPiece])
+		image.write(p)
+		return nil
+	})
+	if err == nil {
+		err = image.zerosUntil(ctx, v.Size())
 	}
-	return nil
+	if image.sha != nil {
+		sum = image.sha.Sum(nil)
+	}
+	return d, sum, err
+}
+
+// imageHash follows a scan through a volume, holes included.
+type imageHash struct {
+	sha      hash.Hash     // nil: only progress is reported
+	progress func(n int64) // may be nil
+	at       int64
+	zeros    []byte
+}
+
+func (h *imageHash) write(p []byte) {
+	if h.sha != nil {
+		h.sha.Write(p)
+	}
+	h.advance(int64(len(p)))
+}
+
+func (h *imageHash) advance(n int64) {
+	h.at += n
+	if h.progress != nil && n > 0 {
+		h.progress(n)
+	}
+}
+
+// zerosUntil passes over the hole that ends at end.
+func (h *imageHash) zerosUntil(ctx context.Context, end int64) error {
+	if h.sha == nil {
+		h.advance(end - h.at)
+	}
+	for h.at < end && ctx.Err() == nil {
+		if h.zeros == nil {
+			h.zeros = make([]byte, scanPiece)
+		}
+		h.write(h.zeros[:min(scanPiece, end-h.at)])
+	}
+	return ctx.Err()
 }

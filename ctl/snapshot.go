@@ -140,6 +140,8 @@ func readiness(s client.SnapshotInfo) string {
 		return ""
 	case !s.Ready:
 		return "not ready"
+	case s.DigestVersion == 1:
+		return s.Digest[:12] + " (v1)"
 	}
 	return s.Digest[:12]
 }
@@ -166,7 +168,7 @@ func (a *app) showSnapshot(ctx context.Context, cell *client.Cell, name string) 
 			{"name", s.Name}, {"id", strconv.FormatUint(s.ID, 10)}, {"kind", s.Kind},
 			{"size", fmt.Sprintf("%s (%d bytes)", sizeText(uint64(s.Size)), s.Size)},
 			{"created", s.CreatedAt.Format("2006-01-02 15:04:05 UTC")},
-			{"digest", s.Digest}, {"held by", strings.Join(s.Holds, ", ")}, {"clones", strings.Join(s.Clones, ", ")},
+			{"digest", digestText(s.Digest, s.DigestVersion)}, {"held by", strings.Join(s.Holds, ", ")}, {"clones", strings.Join(s.Clones, ", ")},
 			{"removal frees", freesText(&s)},
 		})
 	})

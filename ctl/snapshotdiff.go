@@ -21,7 +21,8 @@ func (a *app) snapshotDiff() *cobra.Command {
 	return &cobra.Command{
 		Use: "diff OLD NEW", Short: "list the ranges in which two snapshots differ", Args: exactArgs(2),
 		Long: `List the ranges of whole 4 KiB blocks in which two snapshots, or a snapshot and a volume,
-differ. Nothing is read but the maps and the blocks' checksums.`,
+differ, as offset and length in bytes. Blocks that both share are skipped. Data is read only
+for blocks that are stored separately and have equal checksums.`,
 		Example: "  strake snapshot diff train@monday train@tuesday\n  strake snapshot diff train@monday train -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withCellOf(cmd.Context(), args[0], func(ctx context.Context, cell *client.Cell) error {
@@ -35,7 +36,14 @@ func (a *app) diff(ctx context.Context, cell *client.Cell, from, to string) erro
 	var list []changedRange
 	var total int64
 	out := bufio.NewWriter(a.out)
-	err := cell.Diff(ctx, from, to, func(off, n int64) error {
+	var bar *progress // shown only if data has to be read
+	o := client.DiffOptions{Progress: func(n int64) {
+		if bar == nil {
+			bar = a.newProgress("comparing", 0)
+		}
+		bar.add(n)
+	}}
+	err := cell.DiffWith(ctx, from, to, o, func(off, n int64) error {
 		total += n
 		if a.json() {
 			list = append(list, changedRange{off, n})
@@ -44,6 +52,9 @@ func (a *app) diff(ctx context.Context, cell *client.Cell, from, to string) erro
 		_, err := fmt.Fprintf(out, "%d\t%d\n", off, n)
 		return err
 	})
+	if bar != nil {
+		bar.end()
+	}
 	if err != nil {
 		return err
 	}
@@ -51,6 +62,6 @@ func (a *app) diff(ctx context.Context, cell *client.Cell, from, to string) erro
 		return err
 	}
 	return a.print(map[string]any{"changed": orEmpty(list), "changed_bytes": total}, func(w io.Writer) {
-		fmt.Fprintf(a.err, "%s in whole blocks differ (offset, bytes)\n", sizeText(uint64(total)))
+		fmt.Fprintf(a.err, "%s differ, in whole blocks (offset, bytes)\n", sizeText(uint64(total)))
 	})
 }

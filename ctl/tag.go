@@ -8,19 +8,20 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/internal/layout"
 )
 
 func (a *app) tagCommand() *cobra.Command {
-	return group("tag", "publish what a volume is under a name that never changes",
+	return group("tag", "publish immutable versions of volumes, with content digests",
 		a.tagCreate(), a.tagList(), a.tagHold("hold", false), a.tagHold("release", true), a.metered(a.tagVerify()))
 }
 
 func (a *app) tagCreate() *cobra.Command {
 	return &cobra.Command{
-		Use: "create VOLUME@NAME...", Short: "tag one or several volumes as they are", Args: someArgs,
-		Long: `Make tags: snapshots with a digest of their content, which is computed in the background
-from checksums, without reading data. Readers open a tag by its name or by its digest. A tag that
-is held can't be removed.`,
+		Use: "create VOLUME@NAME...", Short: "tag the current content of one or more volumes", Args: someArgs,
+		Long: `Create tags: snapshots with a SHA-256 digest of their content. A chunk server computes the
+digest in the background by reading the tag's data once; holes are skipped. A tag can be opened
+by its name at once, and by its digest when that is ready. A held tag cannot be removed.`,
 		Example: "  strake tag create imagenet@v3\n  strake tag hold imagenet@v3 --by training",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withSnapshots(cmd.Context(), "create tag", args, func(ctx context.Context, cell *client.Cell) error {
@@ -40,7 +41,7 @@ is held can't be removed.`,
 
 func (a *app) tagList() *cobra.Command {
 	return &cobra.Command{
-		Use: "ls VOLUME", Short: "list a volume's tags, the oldest first", Args: exactArgs(1),
+		Use: "ls VOLUME", Short: "list a volume's tags, oldest first", Args: exactArgs(1),
 		Example: "  strake tag ls imagenet",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withVolume(cmd.Context(), "list tags", args[0], func(ctx context.Context, cell *client.Cell) error {
@@ -54,7 +55,7 @@ func (a *app) tagHold(verb string, release bool) *cobra.Command {
 	by := "admin"
 	short := "keep a tag from being removed"
 	if release {
-		short = "give a hold of a tag up"
+		short = "release a hold on a tag"
 	}
 	c := &cobra.Command{
 		Use: verb + " VOLUME@NAME", Short: short, Args: exactArgs(1),
@@ -69,19 +70,27 @@ func (a *app) tagHold(verb string, release bool) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.print(s, func(w io.Writer) { fmt.Fprintf(w, "%s is held by %d\n", s.Name, len(s.Holds)) })
+				return a.print(s, func(w io.Writer) {
+					fmt.Fprintf(w, "%s has %s\n", s.Name, layout.CountText(len(s.Holds), "hold", "holds"))
+				})
 			})
 		},
 	}
-	c.Flags().StringVar(&by, "by", by, "in whose name, e.g. a job's")
+	c.Flags().StringVar(&by, "by", by, "name of the holder, such as a job")
 	return c
 }
 
+// maxHashedHoles is the most bytes in holes for which text output includes the SHA-256.
+const maxHashedHoles = 16 << 30
+
 func (a *app) tagVerify() *cobra.Command {
-	return &cobra.Command{
-		Use: "verify VOLUME@NAME", Short: "read all of a tag and compare it with its digest", Args: exactArgs(1),
-		Long: `Read every byte of a tag, or of a snapshot, compare the content with the tag's digest,
-and tell the SHA-256 of all its bytes.`,
+	var noSHA256 bool
+	c := &cobra.Command{
+		Use: "verify VOLUME@NAME", Short: "read a tag's data and compare it with its digest", Args: exactArgs(1),
+		Long: `Read all data of a tag or a snapshot, compare it with the tag's digest, and print the
+SHA-256 of all bytes, as sha256sum would for an exported image. That sum includes the zeros
+of holes, so text output omits it when holes exceed 16 GiB; -o json keeps it unless
+--no-sha256 is given.`,
 		Example: "  strake tag verify imagenet@v3",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withSnapshots(cmd.Context(), "verify tag", args, func(ctx context.Context, cell *client.Cell) error {
@@ -90,20 +99,38 @@ and tell the SHA-256 of all its bytes.`,
 					return err
 				}
 				bar := a.newProgress("verifying", s.Size)
-				r, err := cell.VerifyTag(ctx, args[0], bar.add)
+				o := client.VerifyOptions{Progress: bar.add}
+				if noSHA256 {
+					o.MaxHoleBytes = -1
+				} else if !a.json() {
+					o.MaxHoleBytes = maxHashedHoles
+				}
+				r, err := cell.VerifyTagWith(ctx, s.Name, o)
 				bar.end()
 				if err != nil {
 					return err
 				}
-				return a.print(r, func(w io.Writer) {
-					if r.Ready {
-						fmt.Fprintf(w, "%s is sound\n\n", r.Name)
-					} else {
-						fmt.Fprintf(w, "%s was read whole; it has no digest yet that its content could be compared with\n\n", r.Name)
-					}
-					pairs(w, [][2]string{{"digest:", r.Digest}, {"SHA-256 of its bytes:", r.SHA256}})
-				})
+				return a.print(r, func(w io.Writer) { verifiedText(w, r) })
 			})
 		},
 	}
+	c.Flags().BoolVar(&noSHA256, "no-sha256", false, "skip the SHA-256 of all bytes, which is slow for large holes; the digest is still verified")
+	return c
+}
+
+func verifiedText(w io.Writer, r client.TagReport) {
+	if r.Ready {
+		fmt.Fprintf(w, "%s matches its digest\n\n", r.Name)
+	} else {
+		fmt.Fprintf(w, "%s is readable; it has no digest to compare with\n\n", r.Name)
+	}
+	pairs(w, [][2]string{{"digest:", digestText(r.Digest, r.DigestVersion)}, {"SHA-256 of its bytes:", r.SHA256}})
+}
+
+// digestText returns a digest, with a note if it is of the weaker version.
+func digestText(digest string, version int) string {
+	if version == 1 {
+		return digest + " (version 1: covers checksums only)"
+	}
+	return digest
 }

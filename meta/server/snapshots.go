@@ -37,7 +37,7 @@ func (s *Server) CreateSnapshots(ctx context.Context, r *pb.CreateSnapshotsReque
 	for _, i := range cmd.Items {
 		f, err := view.FindSnapshot(i.Volume, i.Name)
 		if err != nil {
-			return nil, errs.Wrap(err, "look the new snapshot up")
+			return nil, errs.Wrap(err, "look up the new snapshot")
 		}
 		reply.Snapshots = append(reply.Snapshots, snapshotOut(view, &f))
 	}
@@ -49,7 +49,8 @@ func snapshotOut(view *state.View, f *state.Frozen) *pb.Snapshot {
 	v, _ := view.Volume(f.Volume)
 	return &pb.Snapshot{Id: uint64(f.ID), Volume: uint64(f.Volume), Tenant: v.Tenant, VolumeName: v.Name, Name: f.Name,
 		Kind: f.Kind.String(), Seq: uint64(f.Seq), Epoch: uint64(f.Epoch), SizeBytes: f.SizeBytes, AtUnix: f.AtUnix,
-		Holds: f.Holds, Digest: f.Digest, Blocks: f.Blocks, RootNumber: uint64(f.Root.Number), Covers: uint64(f.Root.Covers)}
+		Holds: f.Holds, Digest: f.Digest, Blocks: f.Blocks, DigestV2: f.DigestV2, BlocksV2: f.BlocksV2,
+		RootNumber: uint64(f.Root.Number), Covers: uint64(f.Root.Covers)}
 }
 
 // snapshotWhole adds what takes a look at the volume's segments.
@@ -94,11 +95,7 @@ func (s *Server) GetSnapshot(ctx context.Context, r *pb.GetSnapshotRequest) (*pb
 		return nil, err
 	}
 	if len(r.GetDigest()) > 0 {
-		f, ok := view.TagByDigest(r.GetTenant(), r.GetVolume(), r.GetDigest())
-		if !ok || len(r.GetDigest()) != state.DigestBytes {
-			return nil, errs.New(errs.NotFound, "look up tag", "no tag has the digest %x", r.GetDigest()).WithHint("`strake tag ls` lists them")
-		}
-		return &pb.GetSnapshotReply{Snapshot: snapshotOut(view, &f)}, nil
+		return tagByDigest(view, r)
 	}
 	f, err := view.FindSnapshot(refIn(r.GetTenant(), r.GetVolume(), 0), r.GetName())
 	if err != nil {
@@ -188,9 +185,4 @@ func (s *Server) HoldTag(ctx context.Context, r *pb.HoldTagRequest) (*pb.HoldTag
 		return nil, err
 	}
 	return &pb.HoldTagReply{Snapshot: snapshotOut(view, &f)}, nil
-}
-
-// MarkTagReady implements pb.MetaServer.
-func (s *Server) MarkTagReady(ctx context.Context, r *pb.MarkTagReadyRequest) (*pb.MarkTagReadyReply, error) {
-	return &pb.MarkTagReadyReply{}, s.do(ctx, state.MarkTagReady{Snapshot: layout.SnapshotID(r.GetSnapshot()), Digest: r.GetDigest(), Blocks: r.GetBlocks()})
 }

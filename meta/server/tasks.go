@@ -13,10 +13,6 @@ import (
 	"strake/proto/pb"
 )
 
-// digestTimeout bounds the computation of one tag's digest: it reads the headers
-// of all of its stripes.
-const digestTimeout = time.Hour
-
 // cleanTimeout bounds the cleaning of one volume by a janitor; the next goes on.
 const cleanTimeout = time.Hour
 
@@ -147,7 +143,8 @@ func (s *Server) digest(ctx context.Context, t reconcile.Digest) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, digestTimeout)
+	tag, _ := s.machine.View().SnapshotByID(t.Snapshot)
+	ctx, cancel := context.WithTimeout(ctx, digestTimeout(tag.SizeBytes))
 	defer cancel()
 	_, err = c.DigestTag(ctx, &pb.DigestTagRequest{Snapshot: uint64(t.Snapshot)})
 	return errs.Wrap(pb.FromStatus(err), "compute the digest of tag %d through chunk server %d", t.Snapshot, t.Server)

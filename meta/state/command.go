@@ -469,6 +469,9 @@ type MarkTagReady struct {
 	Snapshot layout.SnapshotID `cbor:"2,keyasint"`
 	Digest   []byte            `cbor:"3,keyasint"`
 	Blocks   uint64            `cbor:"4,keyasint,omitempty"`
+	// The same by version 2 of the digest; see Frozen.
+	DigestV2 []byte `cbor:"5,keyasint,omitempty" since:"8"`
+	BlocksV2 uint64 `cbor:"6,keyasint,omitempty" since:"8"`
 }
 
 // FreeSegments goes on with a volume's retired segments, some at a time, after

@@ -54,6 +54,10 @@ type Frozen struct {
 	// blocks that are not zero.
 	Digest []byte `cbor:"16,keyasint,omitempty"`
 	Blocks uint64 `cbor:"17,keyasint,omitempty"`
+	// DigestV2 and BlocksV2 are the same over the data instead of its checksums. They are
+	// recorded together with Digest or never, so a tag's digest does not change once shown.
+	DigestV2 []byte `cbor:"18,keyasint,omitempty" since:"8"`
+	BlocksV2 uint64 `cbor:"19,keyasint,omitempty" since:"8"`
 }
 
 // shelf files the snapshots of branches in two orders: by seq, for what data
@@ -188,6 +192,9 @@ func (t *tables) putFrozen(f *Frozen) {
 	if c.Digest != nil {
 		t.byDigest.Set(digestKey(c.Digest, c.ID), c.ID)
 	}
+	if c.DigestV2 != nil {
+		t.byDigest.Set(digestKey(c.DigestV2, c.ID), c.ID)
+	}
 }
 
 func (t *tables) unfileFrozen(f *Frozen) {
@@ -200,6 +207,9 @@ func (t *tables) unfileFrozen(f *Frozen) {
 	t.undigested.remove(all, uint64(f.ID))
 	if f.Digest != nil {
 		t.byDigest.Delete(digestKey(f.Digest, f.ID))
+	}
+	if f.DigestV2 != nil {
+		t.byDigest.Delete(digestKey(f.DigestV2, f.ID))
 	}
 }
 

@@ -309,36 +309,3 @@ func (c HoldTag) apply(t *tables, r *Result) error {
 	r.emit(TagHeld{Snapshot: f.ID, By: c.By, Released: c.Release})
 	return nil
 }
-
-func (c MarkTagReady) check() error {
-	if len(c.Digest) != DigestBytes {
-		return errs.New(errs.InvalidArgument, "mark tag ready", "a digest of %d bytes, not %d", len(c.Digest), DigestBytes)
-	}
-	return nil
-}
-
-// apply records a tag's digest. Two computations of one tag agree, or one of
-// them is wrong.
-func (c MarkTagReady) apply(t *tables, r *Result) error {
-	f := t.snapshotOf(c.Snapshot)
-	if f == nil || f.Removed {
-		r.Repeat = true // removed meanwhile
-		return nil
-	}
-	r.Volume = f.Volume
-	if f.Digest != nil {
-		if !slices.Equal(f.Digest, c.Digest) || f.Blocks != c.Blocks {
-			return errs.New(errs.Conflict, "mark tag ready", "tag %s has digest %x of %d blocks, not %x of %d", f.Name, f.Digest, f.Blocks, c.Digest, c.Blocks).
-				WithHint("verify the tag: its bytes may have changed, which must never be")
-		}
-		r.Repeat = true
-		return nil
-	}
-	if f.Kind != TagSnapshot {
-		return errs.New(errs.InvalidArgument, "mark tag ready", "%s is a %v and no tag", f.Name, f.Kind)
-	}
-	f.Digest, f.Blocks = slices.Clone(c.Digest), c.Blocks
-	t.putFrozen(f)
-	r.emit(TagReady{Snapshot: f.ID})
-	return nil
-}

@@ -198,32 +198,6 @@ func (v *View) FindSnapshot(ref VolumeRef, name string) (Frozen, error) {
 // gone yet.
 func (v *View) SnapshotByID(id layout.SnapshotID) (Frozen, bool) { return value(v.t.frozen, id) }
 
-// TagByDigest finds a tag by its content digest: of a tenant, or, if volume is not
-// empty, of that volume. All tags with a digest have the same content, but for
-// zeros at the end: their sizes may differ. It is the oldest.
-func (v *View) TagByDigest(tenant, volume string, digest []byte) (found Frozen, ok bool) {
-	tenant = or(tenant, layout.DefaultTenant)
-	family := layout.VolumeID(0)
-	if volume != "" {
-		of, _ := v.VolumeByName(tenant, volume)
-		if family = of.FamilyID(); family == 0 {
-			return found, false
-		}
-	}
-	v.t.byDigest.Ascend(digestKey(digest, 0), func(key string, id layout.SnapshotID) bool {
-		if !strings.HasPrefix(key, string(digest)) {
-			return false
-		}
-		f, _ := v.t.frozen.Get(id)
-		of, _ := v.t.volumes.Get(f.Volume)
-		if ok = of.Tenant == tenant && (family == 0 || f.Family == family); ok {
-			found = *f
-		}
-		return !ok
-	})
-	return found, ok
-}
-
 // Undigested gives tags whose digest is not computed yet, those above after.
 func (v *View) Undigested(after layout.SnapshotID, most int) (list []Frozen) {
 	v.t.undigested.ascend(all, uint64(after), func(id uint64) bool {

@@ -4023,7 +4023,7 @@ type Snapshot struct {
 	SizeBytes      uint64                 `protobuf:"varint,9,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
 	AtUnix         uint64                 `protobuf:"varint,10,opt,name=at_unix,json=atUnix,proto3" json:"at_unix,omitempty"` // for display only
 	Holds          []string               `protobuf:"bytes,11,rep,name=holds,proto3" json:"holds,omitempty"`                  // who keeps a tag from being removed
-	Digest         []byte                 `protobuf:"bytes,12,opt,name=digest,proto3" json:"digest,omitempty"`                // of a tag that is ready
+	Digest         []byte                 `protobuf:"bytes,12,opt,name=digest,proto3" json:"digest,omitempty"`                // of a tag that is ready: its version 1 digest, which older clients verify
 	Blocks         uint64                 `protobuf:"varint,13,opt,name=blocks,proto3" json:"blocks,omitempty"`               // of a tag that is ready: those not zero
 	RootNumber     uint64                 `protobuf:"varint,14,opt,name=root_number,json=rootNumber,proto3" json:"root_number,omitempty"`
 	Covers         uint64                 `protobuf:"varint,15,opt,name=covers,proto3" json:"covers,omitempty"`
@@ -4031,6 +4031,8 @@ type Snapshot struct {
 	Open           bool                   `protobuf:"varint,17,opt,name=open,proto3" json:"open,omitempty"`                                           // sessions read it; GetSnapshot alone tells
 	FreesBytes     uint64                 `protobuf:"varint,18,opt,name=frees_bytes,json=freesBytes,proto3" json:"frees_bytes,omitempty"`             // what its removal would give back at once; GetSnapshot alone tells
 	CleanableBytes uint64                 `protobuf:"varint,19,opt,name=cleanable_bytes,json=cleanableBytes,proto3" json:"cleanable_bytes,omitempty"` // about what cleaning could give back then; the same
+	DigestV2       []byte                 `protobuf:"bytes,20,opt,name=digest_v2,json=digestV2,proto3" json:"digest_v2,omitempty"`                    // of a tag that is ready, unless an older server computed or recorded its digest
+	BlocksV2       uint64                 `protobuf:"varint,21,opt,name=blocks_v2,json=blocksV2,proto3" json:"blocks_v2,omitempty"`                   // with digest_v2: blocks whose bytes are not all zero
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4194,6 +4196,20 @@ func (x *Snapshot) GetFreesBytes() uint64 {
 func (x *Snapshot) GetCleanableBytes() uint64 {
 	if x != nil {
 		return x.CleanableBytes
+	}
+	return 0
+}
+
+func (x *Snapshot) GetDigestV2() []byte {
+	if x != nil {
+		return x.DigestV2
+	}
+	return nil
+}
+
+func (x *Snapshot) GetBlocksV2() uint64 {
+	if x != nil {
+		return x.BlocksV2
 	}
 	return 0
 }
@@ -4619,8 +4635,10 @@ func (x *GetSnapshotRequest) GetDigest() []byte {
 }
 
 type GetSnapshotReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Snapshot      *Snapshot              `protobuf:"bytes,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot *Snapshot              `protobuf:"bytes,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	// By a version 1 digest: other tags that have it and may hold other data. The client compares them.
+	Unproven      []*Snapshot `protobuf:"bytes,2,rep,name=unproven,proto3" json:"unproven,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4658,6 +4676,13 @@ func (*GetSnapshotReply) Descriptor() ([]byte, []int) {
 func (x *GetSnapshotReply) GetSnapshot() *Snapshot {
 	if x != nil {
 		return x.Snapshot
+	}
+	return nil
+}
+
+func (x *GetSnapshotReply) GetUnproven() []*Snapshot {
+	if x != nil {
+		return x.Unproven
 	}
 	return nil
 }
@@ -5355,6 +5380,8 @@ type MarkTagReadyRequest struct {
 	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	Digest        []byte                 `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`
 	Blocks        uint64                 `protobuf:"varint,3,opt,name=blocks,proto3" json:"blocks,omitempty"`
+	DigestV2      []byte                 `protobuf:"bytes,4,opt,name=digest_v2,json=digestV2,proto3" json:"digest_v2,omitempty"`
+	BlocksV2      uint64                 `protobuf:"varint,5,opt,name=blocks_v2,json=blocksV2,proto3" json:"blocks_v2,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5406,6 +5433,20 @@ func (x *MarkTagReadyRequest) GetDigest() []byte {
 func (x *MarkTagReadyRequest) GetBlocks() uint64 {
 	if x != nil {
 		return x.Blocks
+	}
+	return 0
+}
+
+func (x *MarkTagReadyRequest) GetDigestV2() []byte {
+	if x != nil {
+		return x.DigestV2
+	}
+	return nil
+}
+
+func (x *MarkTagReadyRequest) GetBlocksV2() uint64 {
+	if x != nil {
+		return x.BlocksV2
 	}
 	return 0
 }
@@ -10394,7 +10435,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x04 \x01(\x04R\x02id\"@\n" +
 	"\x13UndeleteVolumeReply\x12)\n" +
-	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"\xe8\x03\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"\xa2\x04\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x16\n" +
@@ -10419,7 +10460,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x04open\x18\x11 \x01(\bR\x04open\x12\x1f\n" +
 	"\vfrees_bytes\x18\x12 \x01(\x04R\n" +
 	"freesBytes\x12'\n" +
-	"\x0fcleanable_bytes\x18\x13 \x01(\x04R\x0ecleanableBytes\"\xce\x01\n" +
+	"\x0fcleanable_bytes\x18\x13 \x01(\x04R\x0ecleanableBytes\x12\x1b\n" +
+	"\tdigest_v2\x18\x14 \x01(\fR\bdigestV2\x12\x1b\n" +
+	"\tblocks_v2\x18\x15 \x01(\x04R\bblocksV2\"\xce\x01\n" +
 	"\x16CreateSnapshotsRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12<\n" +
 	"\x05items\x18\x02 \x03(\v2&.strake.v1.CreateSnapshotsRequest.ItemR\x05items\x12\x10\n" +
@@ -10451,9 +10494,10 @@ const file_meta_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x16\n" +
-	"\x06digest\x18\x04 \x01(\fR\x06digest\"C\n" +
+	"\x06digest\x18\x04 \x01(\fR\x06digest\"t\n" +
 	"\x10GetSnapshotReply\x12/\n" +
-	"\bsnapshot\x18\x01 \x01(\v2\x13.strake.v1.SnapshotR\bsnapshot\"u\n" +
+	"\bsnapshot\x18\x01 \x01(\v2\x13.strake.v1.SnapshotR\bsnapshot\x12/\n" +
+	"\bunproven\x18\x02 \x03(\v2\x13.strake.v1.SnapshotR\bunproven\"u\n" +
 	"\x15RemoveSnapshotRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
@@ -10497,11 +10541,13 @@ const file_meta_proto_rawDesc = "" +
 	"\x02by\x18\x04 \x01(\tR\x02by\x12\x18\n" +
 	"\arelease\x18\x05 \x01(\bR\arelease\"?\n" +
 	"\fHoldTagReply\x12/\n" +
-	"\bsnapshot\x18\x01 \x01(\v2\x13.strake.v1.SnapshotR\bsnapshot\"a\n" +
+	"\bsnapshot\x18\x01 \x01(\v2\x13.strake.v1.SnapshotR\bsnapshot\"\x9b\x01\n" +
 	"\x13MarkTagReadyRequest\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\fR\x06digest\x12\x16\n" +
-	"\x06blocks\x18\x03 \x01(\x04R\x06blocks\"\x13\n" +
+	"\x06blocks\x18\x03 \x01(\x04R\x06blocks\x12\x1b\n" +
+	"\tdigest_v2\x18\x04 \x01(\fR\bdigestV2\x12\x1b\n" +
+	"\tblocks_v2\x18\x05 \x01(\x04R\bblocksV2\"\x13\n" +
 	"\x11MarkTagReadyReply\"[\n" +
 	"\tPlacement\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x16\n" +
@@ -11137,190 +11183,191 @@ var file_meta_proto_depIdxs = []int32{
 	54,  // 36: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
 	54,  // 37: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
 	54,  // 38: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	83,  // 39: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	54,  // 40: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	40,  // 41: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	40,  // 42: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	54,  // 43: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	54,  // 44: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	151, // 45: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	77,  // 46: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	152, // 47: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	40,  // 48: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	80,  // 49: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	81,  // 50: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	78,  // 51: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	79,  // 52: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	84,  // 53: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	78,  // 54: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	83,  // 55: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	78,  // 56: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	79,  // 57: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	152, // 58: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	152, // 59: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	80,  // 60: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	152, // 61: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	78,  // 62: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	79,  // 63: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	78,  // 64: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	79,  // 65: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	153, // 66: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	103, // 67: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	104, // 68: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	153, // 69: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	153, // 70: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	153, // 71: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	153, // 72: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	109, // 73: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	153, // 74: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	154, // 75: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	109, // 76: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	40,  // 77: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	114, // 78: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	115, // 79: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 80: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	124, // 81: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 82: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	131, // 83: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	30,  // 84: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	30,  // 85: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	30,  // 86: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	26,  // 87: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	26,  // 88: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	138, // 89: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	138, // 90: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	26,  // 91: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	26,  // 92: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	26,  // 93: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	29,  // 94: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	138, // 95: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	138, // 96: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	26,  // 97: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	29,  // 98: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	40,  // 99: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 100: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 101: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	8,   // 102: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	10,  // 103: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	16,  // 104: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	20,  // 105: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	22,  // 106: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	31,  // 107: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	33,  // 108: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	35,  // 109: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	38,  // 110: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	42,  // 111: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	44,  // 112: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	46,  // 113: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	48,  // 114: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	50,  // 115: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	52,  // 116: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	55,  // 117: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	57,  // 118: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	59,  // 119: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	61,  // 120: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	63,  // 121: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	65,  // 122: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	67,  // 123: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	69,  // 124: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	71,  // 125: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	147, // 126: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	73,  // 127: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	75,  // 128: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	82,  // 129: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	85,  // 130: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	87,  // 131: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	89,  // 132: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	91,  // 133: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	93,  // 134: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	95,  // 135: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	97,  // 136: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	99,  // 137: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	101, // 138: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	105, // 139: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	107, // 140: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	110, // 141: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	120, // 142: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	122, // 143: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	125, // 144: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	127, // 145: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	125, // 146: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	127, // 147: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	129, // 148: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	132, // 149: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	134, // 150: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	136, // 151: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	139, // 152: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	141, // 153: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	143, // 154: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	145, // 155: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	112, // 156: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	116, // 157: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	118, // 158: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 159: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	6,   // 160: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	9,   // 161: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	11,  // 162: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	18,  // 163: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	21,  // 164: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	24,  // 165: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	32,  // 166: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	34,  // 167: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	37,  // 168: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	39,  // 169: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	43,  // 170: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	45,  // 171: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	47,  // 172: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	49,  // 173: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	51,  // 174: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	53,  // 175: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	56,  // 176: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	58,  // 177: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	60,  // 178: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	62,  // 179: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	64,  // 180: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	66,  // 181: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	68,  // 182: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	70,  // 183: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	72,  // 184: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	148, // 185: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	74,  // 186: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	76,  // 187: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	83,  // 188: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	86,  // 189: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	88,  // 190: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	90,  // 191: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	92,  // 192: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	94,  // 193: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	96,  // 194: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	98,  // 195: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	100, // 196: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	102, // 197: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	106, // 198: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	108, // 199: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	111, // 200: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	121, // 201: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	123, // 202: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	126, // 203: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	128, // 204: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	126, // 205: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	128, // 206: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	130, // 207: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	133, // 208: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	135, // 209: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	137, // 210: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	140, // 211: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	142, // 212: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	144, // 213: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	146, // 214: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	113, // 215: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	117, // 216: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	119, // 217: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	159, // [159:218] is the sub-list for method output_type
-	100, // [100:159] is the sub-list for method input_type
-	100, // [100:100] is the sub-list for extension type_name
-	100, // [100:100] is the sub-list for extension extendee
-	0,   // [0:100] is the sub-list for field type_name
+	54,  // 39: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
+	83,  // 40: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	54,  // 41: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	40,  // 42: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	40,  // 43: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	54,  // 44: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	54,  // 45: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	151, // 46: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	77,  // 47: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	152, // 48: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	40,  // 49: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	80,  // 50: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	81,  // 51: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	78,  // 52: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	79,  // 53: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	84,  // 54: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	78,  // 55: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	83,  // 56: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	78,  // 57: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	79,  // 58: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	152, // 59: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	152, // 60: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	80,  // 61: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	152, // 62: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	78,  // 63: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	79,  // 64: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	78,  // 65: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	79,  // 66: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	153, // 67: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	103, // 68: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	104, // 69: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	153, // 70: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	153, // 71: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	153, // 72: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	153, // 73: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	109, // 74: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	153, // 75: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	154, // 76: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	109, // 77: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	40,  // 78: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	114, // 79: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	115, // 80: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 81: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	124, // 82: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 83: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	131, // 84: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	30,  // 85: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	30,  // 86: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	30,  // 87: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	26,  // 88: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	26,  // 89: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	138, // 90: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	138, // 91: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	26,  // 92: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	26,  // 93: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	26,  // 94: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	29,  // 95: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	138, // 96: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	138, // 97: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	26,  // 98: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	29,  // 99: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	40,  // 100: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 101: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 102: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	8,   // 103: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	10,  // 104: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	16,  // 105: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	20,  // 106: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	22,  // 107: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	31,  // 108: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	33,  // 109: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	35,  // 110: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	38,  // 111: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	42,  // 112: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	44,  // 113: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	46,  // 114: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	48,  // 115: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	50,  // 116: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	52,  // 117: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	55,  // 118: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	57,  // 119: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	59,  // 120: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	61,  // 121: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	63,  // 122: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	65,  // 123: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	67,  // 124: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	69,  // 125: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	71,  // 126: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	147, // 127: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	73,  // 128: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	75,  // 129: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	82,  // 130: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	85,  // 131: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	87,  // 132: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	89,  // 133: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	91,  // 134: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	93,  // 135: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	95,  // 136: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	97,  // 137: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	99,  // 138: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	101, // 139: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	105, // 140: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	107, // 141: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	110, // 142: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	120, // 143: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	122, // 144: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	125, // 145: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	127, // 146: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	125, // 147: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	127, // 148: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	129, // 149: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	132, // 150: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	134, // 151: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	136, // 152: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	139, // 153: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	141, // 154: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	143, // 155: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	145, // 156: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	112, // 157: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	116, // 158: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	118, // 159: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 160: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	6,   // 161: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	9,   // 162: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	11,  // 163: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	18,  // 164: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	21,  // 165: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	24,  // 166: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	32,  // 167: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	34,  // 168: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	37,  // 169: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	39,  // 170: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	43,  // 171: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	45,  // 172: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	47,  // 173: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	49,  // 174: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	51,  // 175: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	53,  // 176: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	56,  // 177: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	58,  // 178: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	60,  // 179: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	62,  // 180: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	64,  // 181: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	66,  // 182: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	68,  // 183: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	70,  // 184: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	72,  // 185: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	148, // 186: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	74,  // 187: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	76,  // 188: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	83,  // 189: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	86,  // 190: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	88,  // 191: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	90,  // 192: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	92,  // 193: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	94,  // 194: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	96,  // 195: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	98,  // 196: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	100, // 197: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	102, // 198: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	106, // 199: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	108, // 200: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	111, // 201: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	121, // 202: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	123, // 203: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	126, // 204: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	128, // 205: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	126, // 206: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	128, // 207: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	130, // 208: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	133, // 209: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	135, // 210: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	137, // 211: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	140, // 212: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	142, // 213: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	144, // 214: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	146, // 215: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	113, // 216: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	117, // 217: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	119, // 218: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	160, // [160:219] is the sub-list for method output_type
+	101, // [101:160] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }

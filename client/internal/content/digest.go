@@ -1,6 +1,7 @@
 package content
 
 import (
+	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
 	"hash"
@@ -12,56 +13,72 @@ import (
 // LeafBlocks is the span of a leaf.
 const LeafBlocks = 1 << 16
 
-// Zero is the checksum of a block of zeros.
-var Zero = stripe.BlockCRC(make([]byte, layout.BlockSize))
+// The first byte of a leaf's input, by version. That of the root's is one more.
+const (
+	leafV1 = 0
+	leafV2 = 2
+)
 
-// Digest takes the blocks of a volume in ascending order. The zero value is ready.
-// Not safe for concurrent use.
-type Digest struct {
-	leaves []byte // hashes so far
-	leaf   hash.Hash
-	first  layout.BlockNumber // of the leaf under way
-	open   bool               // the leaf has a block
-	blocks uint64
-}
+var zeroBlock [layout.BlockSize]byte
+
+// Zero is the checksum of a block of zeros.
+var Zero = stripe.BlockCRC(zeroBlock[:])
+
+// Digest computes a version 1 digest from the checksums of a volume's blocks, in
+// ascending order. The zero value is ready. Not safe for concurrent use.
+type Digest struct{ tree tree }
 
 // Add takes one block's checksum. Blocks that are left out are zero.
 func (d *Digest) Add(block layout.BlockNumber, crc uint32) {
-	if crc == Zero {
-		return
-	}
-	if first := block / LeafBlocks * LeafBlocks; !d.open || first != d.first {
-		d.closeLeaf()
-		d.first, d.open = first, true
-		if d.leaf == nil {
-			d.leaf = sha256.New()
-		}
-		d.leaf.Reset()
-		var head [9]byte
-		binary.LittleEndian.PutUint64(head[1:], uint64(first))
-		d.leaf.Write(head[:])
-	}
-	var b [12]byte
-	binary.LittleEndian.PutUint64(b[:], uint64(block))
-	binary.LittleEndian.PutUint32(b[8:], crc)
-	d.leaf.Write(b[:])
-	d.blocks++
-}
-
-func (d *Digest) closeLeaf() {
-	if d.open {
-		d.leaves = d.leaf.Sum(d.leaves)
-		d.open = false
+	if crc != Zero {
+		d.tree.add(leafV1, block, binary.LittleEndian.AppendUint32(nil, crc))
 	}
 }
 
-// Sum gives the digest of what was added, and how many blocks are not zero. It
-// ends the taking.
-func (d *Digest) Sum() (digest [sha256.Size]byte, blocks uint64) {
-	d.closeLeaf()
-	root := sha256.New()
-	root.Write([]byte{1})
-	root.Write(d.leaves)
-	root.Sum(digest[:0])
-	return digest, d.blocks
+// Sum returns the digest and how many blocks are not zero. Nothing may be added afterwards.
+func (d *Digest) Sum() (digest [sha256.Size]byte, blocks uint64) { return d.tree.sum(leafV1) }
+
+// DigestV2 computes a version 2 digest from a volume's blocks, in ascending order. The
+// zero value is ready. Not safe for concurrent use.
+type DigestV2 struct{ tree tree }
+
+// Add takes one block's bytes. Blocks that are left out are zero.
+func (d *DigestV2) Add(block layout.BlockNumber, data []byte) {
+	if !bytes.Equal(data, zeroBlock[:]) {
+		d.tree.add(leafV2, block, data)
+	}
+}
+
+// Sum returns the digest and how many blocks are not zero. Nothing may be added afterwards.
+func (d *DigestV2) Sum() (digest [sha256.Size]byte, blocks uint64) { return d.tree.sum(leafV2) }
+
+// tree is the hash tree that both versions share.
+type tree struct {
+	leaves []byte             // hashes of the finished leaves
+	leaf   hash.Hash          // the current leaf; nil before the first block
+	first  layout.BlockNumber // of the current leaf
+	blocks uint64
+	number [8]byte // scratch space
+}
+
+func (t *tree) add(prefix byte, block layout.BlockNumber, value []byte) {
+	if first := block / LeafBlocks * LeafBlocks; t.leaf == nil || first != t.first {
+		t.closeLeaf()
+		t.first, t.leaf = first, sha256.New()
+		t.leaf.Write(binary.LittleEndian.AppendUint64([]byte{prefix}, uint64(first)))
+	}
+	t.leaf.Write(binary.LittleEndian.AppendUint64(t.number[:0], uint64(block)))
+	t.leaf.Write(value)
+	t.blocks++
+}
+
+func (t *tree) closeLeaf() {
+	if t.leaf != nil {
+		t.leaves, t.leaf = t.leaf.Sum(t.leaves), nil
+	}
+}
+
+func (t *tree) sum(prefix byte) (digest [sha256.Size]byte, blocks uint64) {
+	t.closeLeaf()
+	return sha256.Sum256(append([]byte{prefix + 1}, t.leaves...)), t.blocks
 }

@@ -1,6 +1,7 @@
 package content
 
 import (
+	"bytes"
 	"encoding/hex"
 	"testing"
 
@@ -54,6 +55,26 @@ func TestEachBlocksNumberAndChecksumCount(t *testing.T) {
 				t.Errorf("block %d with checksum %d has the digest of another", block, crc)
 			}
 			seen[sum] = true
+		}
+	}
+}
+
+// TestTheDigestOfVersion2 compares with digests that were computed from the definition in
+// the package comment by a separate program. Block n is filled with the byte n%255+1.
+func TestTheDigestOfVersion2(t *testing.T) {
+	for want, blocks := range map[string][]layout.BlockNumber{
+		"084fed08b978af4d7d196a7446a86b58009e636b611db16211b65a9aadff29c5": nil,
+		"c63aca3d3f0073e6b793448b9716bf02986e06ecbb10dc89d3121f79a9989482": {7},
+		"c038ba3748a065644ca91499a63ae4569254afaae122a99eac52837976c5695d": {1, LeafBlocks - 1, LeafBlocks, 9 * LeafBlocks},
+	} {
+		var d DigestV2
+		d.Add(0, make([]byte, layout.BlockSize))
+		for _, b := range blocks {
+			d.Add(b, bytes.Repeat([]byte{byte(b%255 + 1)}, layout.BlockSize))
+		}
+		d.Add(20*LeafBlocks, make([]byte, layout.BlockSize))
+		if got, n := d.Sum(); hex.EncodeToString(got[:]) != want || n != uint64(len(blocks)) {
+			t.Errorf("blocks %v: %x of %d blocks, want %s", blocks, got, n, want)
 		}
 	}
 }

@@ -2,16 +2,23 @@
 // hold, not of where they lie. Two volumes with the same bytes have the same
 // digest, whatever was written, cleaned, rebuilt or cloned in between. It is pure.
 //
-// The digest is a tree of SHA-256 over the blocks that are not zero, version 1,
-// frozen; numbers are little-endian. A block is told by its CRC32C, which stands
-// in stripe headers, so that no data need be read. A block with the checksum of
-// zeros counts as zero.
+// A digest is a two-level tree of SHA-256 over the 4 KiB blocks that are not zero, so
+// holes, written zeros and the volume's size do not affect it. A leaf covers 65,536 blocks
+// (256 MiB) from a multiple of that number, and is left out if all of them are zero.
+// Block numbers are 8 bytes, little-endian. Both versions are frozen.
 //
-//	leaf  of 65,536 blocks from a multiple of that on, unless all are zero:
-//	      SHA-256(0, number of its first block (8 bytes),
-//	              then of each block that is not zero: number (8), CRC32C (4))
-//	root  SHA-256(1, the leaves' hashes in order)
+// Version 2 covers the data:
 //
-// So leaves can be computed apart, and what differs can be found. CRC32C finds
-// damage; it is no protection against somebody who makes a collision on purpose.
+//	leaf  SHA-256(byte 2, number of the leaf's first block,
+//	              then for each block that is not zero: its number, its 4,096 bytes)
+//	root  SHA-256(byte 3, the leaves' hashes in order)
+//
+// Version 1 covers checksums, and counts a block with the checksum of zeros as zero:
+//
+//	leaf  SHA-256(byte 0, number of the leaf's first block,
+//	              then for each block that is not zero: its number, its CRC32C (4 bytes))
+//	root  SHA-256(byte 1, the leaves' hashes in order)
+//
+// Version 1 does not identify data: all blocks that end in their own CRC32C, for example,
+// have one checksum. It is computed for the tags and clients that have no other.
 package content

@@ -1,0 +1,78 @@
+package server
+
+import (
+	"bytes"
+	"context"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// slowestDigest is the least rate, in bytes per second, at which a janitor is expected to
+// read a tag in the background class.
+const slowestDigest = 8 << 20
+
+// digestTimeout bounds the computation of the digest of a tag of the given size. It grows
+// with the size, because a retry starts from the beginning.
+func digestTimeout(size uint64) time.Duration {
+	const longest = 365 * 24 * 3600 // seconds; keeps the duration from overflowing
+	return time.Hour + time.Duration(min(size/slowestDigest, longest))*time.Second
+}
+
+// MarkTagReady implements pb.MetaServer. Until every metadata server is known to read
+// version 2 digests, a tag gets its version 1 digest alone, so that tags become ready
+// during a rolling upgrade.
+func (s *Server) MarkTagReady(ctx context.Context, r *pb.MarkTagReadyRequest) (*pb.MarkTagReadyReply, error) {
+	cmd := state.MarkTagReady{Snapshot: layout.SnapshotID(r.GetSnapshot()), Digest: r.GetDigest(), Blocks: r.GetBlocks(),
+		DigestV2: r.GetDigestV2(), BlocksV2: r.GetBlocksV2()}
+	if _, err := s.fresh(ctx); err != nil {
+		return nil, err
+	}
+	if err := s.knownToAll(ctx, cmd); err != nil && ctx.Err() == nil {
+		s.log.Warn("tag gets a version 1 digest only", "tag", r.GetSnapshot(), "err", err)
+		cmd.DigestV2, cmd.BlocksV2 = nil, 0
+	}
+	return &pb.MarkTagReadyReply{}, s.do(ctx, cmd)
+}
+
+// tagByDigest finds the oldest tag with a digest. A version 1 digest covers checksums only,
+// so other tags may have it and hold other data. If their version 2 digests prove that, the
+// lookup fails; tags that the metadata cannot decide are left to the client to compare.
+func tagByDigest(view *state.View, r *pb.GetSnapshotRequest) (*pb.GetSnapshotReply, error) {
+	tags := view.TagsByDigest(r.GetTenant(), r.GetVolume(), r.GetDigest())
+	if len(tags) == 0 {
+		return nil, errs.New(errs.NotFound, "look up tag", "no tag has the digest %x", r.GetDigest()).WithHint("list the tags with `strake tag ls`")
+	}
+	reply := &pb.GetSnapshotReply{Snapshot: snapshotOut(view, &tags[0])}
+	var proven *pb.Snapshot // the first with a version 2 digest
+	seen := map[logPosition]bool{}
+	for i := range tags {
+		f, out := &tags[i], snapshotOut(view, &tags[i])
+		at := logPosition{f.Volume, f.Epoch, f.Seq}
+		known := i == 0 || seen[at]
+		seen[at] = true
+		switch {
+		case f.DigestV2 == nil:
+		case proven == nil:
+			proven = out
+		case bytes.Equal(f.DigestV2, proven.DigestV2):
+			known = true
+		default:
+			return nil, pb.AmbiguousDigest(proven, out)
+		}
+		if !known {
+			reply.Unproven = append(reply.Unproven, out)
+		}
+	}
+	return reply, nil
+}
+
+// logPosition is a point in a volume's write order. Tags at one point hold the same data.
+type logPosition struct {
+	volume layout.VolumeID
+	epoch  layout.Epoch
+	seq    layout.Seq
+}
