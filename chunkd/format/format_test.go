@@ -46,12 +46,24 @@ func sampleUnit() (header, unit []byte) {
 
 func sampleLogRecord() []byte {
 	header, unit := sampleUnit()
+	return logRecord(header, unit, false)
+}
+
+func sampleLogRecordV1() []byte {
+	header, unit := sampleUnit()
+	return logRecord(header, unit, true)
+}
+
+func logRecord(header, unit []byte, version1 bool) []byte {
 	v, err := ParseView(header)
 	if err != nil {
 		panic(err)
 	}
 	h := LogHead{LSN: 141, First: 140, Key: v.Key(), Generation: 3, Seq: v.Seq, Offset: v.Offset, Header: uint32(len(header)),
-		Payload: v.Unit, HeaderCRC: v.CRC, Incarnation: 12}
+		Payload: v.Unit, Sum: LogSum(header, unit), Incarnation: 12, Version1: version1}
+	if version1 {
+		h.Sum = v.CRC
+	}
 	b := make([]byte, h.Len())
 	h.Put(b, &testKey)
 	copy(b[LogHeadLen:], header)
@@ -89,7 +101,8 @@ var codecs = []struct {
 		k, err := DecodeCursor(b)
 		return AppendCursor(nil, k), err
 	}},
-	{"logrecord-v1", sampleLogRecord, againLogRecord},
+	{"logrecord-v1", sampleLogRecordV1, againLogRecord},
+	{"logrecord-v2", sampleLogRecord, againLogRecord},
 }
 
 func againLogRecord(b []byte) ([]byte, error) {
@@ -148,7 +161,7 @@ func TestAnyFlippedBitIsRefused(t *testing.T) {
 	for _, c := range codecs {
 		b := c.sample()
 		end := len(b)
-		if c.name == "logrecord-v1" { // padding is not looked at
+		if strings.HasPrefix(c.name, "logrecord") { // padding is not looked at
 			header, unit := sampleUnit()
 			end = LogHeadLen + len(header) + len(unit)
 		}
@@ -162,13 +175,34 @@ func TestAnyFlippedBitIsRefused(t *testing.T) {
 	}
 }
 
+// TestATornLogRecordIsNotCompletedByAnOlderOne writes the first sector of a record over an
+// older one. Both blocks begin alike and end in their own CRC32C, so they have one checksum.
+func TestATornLogRecordIsNotCompletedByAnOlderOne(t *testing.T) {
+	record := func(fill byte) []byte {
+		unit := append(make([]byte, LogStep), bytes.Repeat([]byte{fill}, layout.BlockSize-LogStep-4)...)
+		unit = binary.LittleEndian.AppendUint32(unit, stripe.BlockCRC(unit))
+		h := stripe.Header{Cell: 0xce11, Volume: 8, Segment: 77, Geometry: layout.Geometry{K: 1, M: 1}, Epoch: 2, Seq: layout.Seq(fill),
+			Shape: layout.Shape{Unit: layout.BlockSize, Data: 1}, Blocks: 1,
+			Ranges: []stripe.Range{{Start: 5, Count: 1, Kind: stripe.Write}}, CRCs: stripe.AppendBlockCRCs([]uint32{stripe.BlockCRC(unit)}, unit)}
+		return logRecord(h.AppendTo(nil), unit, false)
+	}
+	log := record(1)
+	if _, err := againLogRecord(log); err != nil {
+		t.Fatal(err)
+	}
+	copy(log, record(2)[:LogStep])
+	if _, err := againLogRecord(log); errs.KindOf(err) != errs.Corrupt {
+		t.Errorf("a torn record with the older payload: %v", err)
+	}
+}
+
 func TestDecodersRefuseShorterAndLongerInput(t *testing.T) {
 	for _, c := range codecs {
 		b := c.sample()
 		if _, err := c.again(b[:len(b)-1]); err == nil {
 			t.Errorf("%s: one byte short was not noticed", c.name)
 		}
-		if _, err := c.again(append(b, 0)); err == nil && c.name != "logrecord-v1" {
+		if _, err := c.again(append(b, 0)); err == nil && !strings.HasPrefix(c.name, "logrecord") {
 			t.Errorf("%s: one byte more was not noticed", c.name)
 		}
 	}

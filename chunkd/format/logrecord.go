@@ -3,6 +3,7 @@ package format
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"hash/crc32"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -13,10 +14,10 @@ import (
 // next LogStep. Records that were written and synced together are a batch; they
 // lie one after another, and a batch begins at a multiple of the device's sector,
 // LogStep to LogAlign, so that a write never covers a sector that holds synced
-// bytes. Head, version 1, frozen:
+// bytes. Head, version 2, frozen:
 //
 //	 0  4  magic "SKL1"
-//	 4  1  version (1)    5  1  shard    6  2  zero
+//	 4  1  version (2)    5  1  shard    6  2  zero
 //	 8  8  LSN
 //	16  8  LSN of the batch's first record
 //	24  8  segment
@@ -25,10 +26,15 @@ import (
 //	48  4  generation
 //	52  4  length of the stripe header
 //	56  4  length of the payload; a multiple of 4096, may be 0
-//	60  4  the stripe header's own checksum
+//	60  4  CRC-32 (IEEE) of stripe header and payload; version 1: the header's own checksum
 //	64  8  incarnation that wrote it
 //	72  8  tag: SHA-256 of the device's log key and the 72 bytes before, cut
 //	80  .. stripe header (has its CRC), payload (its block CRCs are in the header)
+//
+// Log files are reused, so a torn write leaves parts of an older record behind the new
+// head. The blocks' CRC32Cs miss that if the old and the new block each end in their own
+// CRC32C, as file system metadata often does. So version 2 adds a checksum with another
+// polynomial. Version 1 is still read.
 //
 // The tag is keyed because a reader looks for heads at every LogStep of a file
 // that also holds payloads, which tenants choose: none can forge a record.
@@ -46,7 +52,7 @@ const (
 	LogAlign = 4096
 
 	logMagic   = 0x314c4b53 // "SKL1"
-	logVersion = 1
+	logVersion = 2
 	logTagAt   = 72
 )
 
@@ -59,9 +65,18 @@ type LogHead struct {
 	Offset      layout.ShardOffset
 	Header      uint32 // length of the stripe header, bytes
 	Payload     uint32 // length of the payload, bytes
-	HeaderCRC   uint32
+	Sum         uint32 // LogSum of header and payload; in version 1 the header's own checksum
 	Incarnation layout.Incarnation
+	Version1    bool // the record has the older format
 }
+
+// LogSum is the checksum of a record's stripe header and payload.
+func LogSum(header, payload []byte) uint32 {
+	return crc32.Update(crc32.ChecksumIEEE(header), crc32.IEEETable, payload)
+}
+
+// knownLogVersion reports whether this program reads records of a version.
+func knownLogVersion(version byte) bool { return version == 1 || version == logVersion }
 
 // Len is the length of the whole record in bytes.
 func (h *LogHead) Len() int64 { return LogRecordLen(int(h.Header), int(h.Payload)) }
@@ -76,6 +91,9 @@ func (h *LogHead) Put(b []byte, key *[16]byte) {
 	le := binary.LittleEndian
 	le.PutUint32(b, logMagic)
 	b[4], b[5], b[6], b[7] = logVersion, byte(h.Key.Shard), 0, 0
+	if h.Version1 {
+		b[4] = 1
+	}
 	le.PutUint64(b[8:], uint64(h.LSN))
 	le.PutUint64(b[16:], uint64(h.First))
 	le.PutUint64(b[24:], uint64(h.Key.Segment))
@@ -84,7 +102,7 @@ func (h *LogHead) Put(b []byte, key *[16]byte) {
 	le.PutUint32(b[48:], uint32(h.Generation))
 	le.PutUint32(b[52:], h.Header)
 	le.PutUint32(b[56:], h.Payload)
-	le.PutUint32(b[60:], h.HeaderCRC)
+	le.PutUint32(b[60:], h.Sum)
 	le.PutUint64(b[64:], uint64(h.Incarnation))
 	le.PutUint64(b[logTagAt:], tag(key, b))
 }
@@ -92,7 +110,7 @@ func (h *LogHead) Put(b []byte, key *[16]byte) {
 // DecodeLogHead reads a head. ok is false when there is none, or a damaged one.
 func DecodeLogHead(b []byte, key *[16]byte) (h LogHead, ok bool) {
 	le := binary.LittleEndian
-	if len(b) < LogHeadLen || le.Uint32(b) != logMagic || b[4] != logVersion || tag(key, b) != le.Uint64(b[logTagAt:]) {
+	if len(b) < LogHeadLen || le.Uint32(b) != logMagic || !knownLogVersion(b[4]) || tag(key, b) != le.Uint64(b[logTagAt:]) {
 		return LogHead{}, false
 	}
 	h = LogHead{
@@ -100,7 +118,7 @@ func DecodeLogHead(b []byte, key *[16]byte) (h LogHead, ok bool) {
 		Key: layout.ShardKey{Segment: layout.SegmentID(le.Uint64(b[24:])), Shard: layout.ShardIndex(b[5])},
 		Seq: layout.Seq(le.Uint64(b[32:])), Offset: layout.ShardOffset(le.Uint64(b[40:])),
 		Generation: layout.Generation(le.Uint32(b[48:])), Header: le.Uint32(b[52:]), Payload: le.Uint32(b[56:]),
-		HeaderCRC: le.Uint32(b[60:]), Incarnation: layout.Incarnation(le.Uint64(b[64:])),
+		Sum: le.Uint32(b[60:]), Incarnation: layout.Incarnation(le.Uint64(b[64:])), Version1: b[4] == 1,
 	}
 	return h, b[6]|b[7] == 0 && h.First > 0 && h.First <= h.LSN && h.Key.Shard < layout.MaxShards &&
 		h.Header <= stripe.MaxLen && h.Payload <= layout.MaxStripePayload && h.Payload%layout.BlockSize == 0 &&
@@ -112,7 +130,7 @@ func DecodeLogHead(b []byte, key *[16]byte) (h LogHead, ok bool) {
 // LSN and tag lie where they are in every version.
 func AlienLogHead(b []byte, key *[16]byte) (version byte, lsn LSN, alien bool) {
 	le := binary.LittleEndian
-	if len(b) < LogHeadLen || le.Uint32(b) != logMagic || b[4] == logVersion || tag(key, b) != le.Uint64(b[logTagAt:]) {
+	if len(b) < LogHeadLen || le.Uint32(b) != logMagic || knownLogVersion(b[4]) || tag(key, b) != le.Uint64(b[logTagAt:]) {
 		return 0, 0, false
 	}
 	return b[4], LSN(le.Uint64(b[8:])), true
@@ -129,10 +147,13 @@ func (h *LogHead) Body(b []byte) (header, payload []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if v.CRC != h.HeaderCRC || v.Key() != h.Key || v.Seq != h.Seq || v.Offset != h.Offset || v.Unit != h.Payload {
+	if h.Version1 && v.CRC != h.Sum || v.Key() != h.Key || v.Seq != h.Seq || v.Offset != h.Offset || v.Unit != h.Payload {
 		return nil, nil, errs.New(errs.Corrupt, "read log record", "the header is another stripe's")
 	}
-	return header, payload, v.Verify(payload)
+	if err = v.Verify(payload); err == nil && !h.Version1 && LogSum(header, payload) != h.Sum {
+		err = errs.New(errs.Corrupt, "read log record", "checksum mismatch")
+	}
+	return header, payload, err
 }
 
 // tag seals a head: 8 bytes of SHA-256 under the device's key.
