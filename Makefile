@@ -1,16 +1,42 @@
-# Every target works with Go alone, but `race`, whose detector wants gcc.
+# Most targets need only Go. `race` also needs gcc, `dist` GNU tar and dpkg-deb,
+# `test-install` and `test-compat` git, and the container targets Docker.
 GO      ?= go
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION ?= $(shell git describe --tags --abbrev=7 --always --dirty 2>/dev/null || echo dev)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
+PREFIX  ?= /usr/local
+ARCHES  ?= amd64 arm64
+SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
+BUILD   = CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w -X strake/ctl.Version=$(VERSION) -X strake/ctl.Commit=$(COMMIT)"
+GENERATE = CGO_ENABLED=0 $(GO) run -trimpath ./ctl/generate
+# Generates man pages and completions into $share for the command that follows. The
+# directory is temporary so that `sudo make install` leaves none that root owns.
+WITH_SHARE = share=$$(mktemp -d) && trap 'rm -rf "$$share"' EXIT && export SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) && \
+  TZ=UTC GOOS= GOARCH= $(GENERATE) -share "$$share" &&
 SECONDS ?= 20
 SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
 COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose) -p strake -f deploy/compose/compose.yaml
 
+.PHONY: install dist test-install test-compat
 .PHONY: linearizable torture overload test-the-tester build test race lint generate generate-check fuzz sim demo run bench image up down e2e clean help
 
 build: ## the static binary bin/strake
-	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w -X strake/ctl.Version=$(VERSION) -X strake/ctl.Commit=$(COMMIT)" -o bin/strake ./cmd/strake
+	$(BUILD) -o bin/strake ./cmd/strake
+
+install: build ## binary, systemd units, man pages and completions: [PREFIX=/usr/local] [DESTDIR=dir]
+	$(WITH_SHARE) deploy/package/install.sh bin/strake "$$share" "$(PREFIX)" "$(DESTDIR)"
+
+dist: ## reproducible tar.gz and .deb packages in dist/: [ARCHES="amd64 arm64"]
+	@command -v dpkg-deb >/dev/null || { echo "make dist: dpkg-deb not found: install the dpkg package" >&2; exit 1; }
+	for arch in $(ARCHES); do \
+	  GOOS=linux GOARCH=$$arch GOAMD64=v1 GOARM64=v8.0 $(BUILD) -buildvcs=false -o bin/linux-$$arch/strake ./cmd/strake || exit; done
+	$(WITH_SHARE) deploy/package/dist.sh "$(VERSION)" "$$share" $(ARCHES)
+
+test-install: ## install from the packages and from a git URL, and use the result: [TEST_ARCHES="amd64 arm64"]
+	$(GO) test ./e2e/install -count=1 -timeout 20m -v -args -install -arches="$(TEST_ARCHES)"
+
+test-compat: ## compare the Go API, commands, RPCs and stored data with the last release
+	$(GO) test ./e2e/compat -count=1 -timeout 20m -v -args -compat
 
 test: build ## vet and every test, whole cells of processes included
 	$(GO) vet ./...
@@ -26,11 +52,13 @@ lint: ## format, vet, staticcheck, go.mod as the code needs it
 	$(GO) vet ./...
 	$(GO) tool staticcheck ./...
 
-generate: ## the protobuf code
+generate: ## the protobuf code and docs/commands.md
 	$(GO) run ./proto/generate
+	$(GENERATE)
 
-generate-check: ## fails when the committed protobuf code is stale
+generate-check: ## fails when the committed protobuf code or docs/commands.md is stale
 	$(GO) run ./proto/generate -check
+	$(GENERATE) -check
 
 fuzz: ## each fuzz target for SECONDS; a failure does not stop the others
 	$(GO) run ./internal/tidy/fuzz -seconds $(SECONDS)
@@ -84,7 +112,7 @@ bench: ## the packages' benchmarks
 	$(GO) test -run '^$$' -bench . -benchtime 1s ./...
 
 clean: ## what the targets made
-	rm -rf bin
+	rm -rf bin dist
 
 help: ## this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 16

@@ -2,13 +2,13 @@ package container
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 
+	"strake/e2e/release"
 	"strake/internal/discovery/etcdtest"
 )
 
@@ -43,33 +43,19 @@ func (e *Engine) Build(ctx context.Context, dir string) (Images, error) {
 	return images, e.imageFrom(ctx, etcd, images.Etcd, filepath.Join(root, "deploy", "etcd", "Dockerfile"))
 }
 
-// ErrNoPrevious says that the repository here has no commit to build from.
-var ErrNoPrevious = errors.New("there is no such commit here")
+// ErrNoPrevious means that the last release is not in this checkout's history.
+var ErrNoPrevious = release.ErrNoHistory
 
-// BuildPrevious builds strake's image and the workload's from the commit before the
-// newest one, or from STRAKE_E2E_PREVIOUS, and gives the commit. Error: ErrNoPrevious, and
-// those of a build.
+// BuildPrevious builds the strake and workload images from the last release (see
+// package release) and returns its commit. It fails with ErrNoPrevious or a build error.
 func (e *Engine) BuildPrevious(ctx context.Context, dir string) (images Images, commit string, err error) {
 	root, err := moduleRoot()
 	if err != nil {
 		return images, "", err
 	}
-	revision := os.Getenv("STRAKE_E2E_PREVIOUS")
-	if revision == "" {
-		revision = "HEAD~1"
-	}
-	out, err := exec.CommandContext(ctx, "git", "-C", root, "rev-parse", "--verify", revision+"^{commit}").Output()
-	if err != nil {
-		return images, "", fmt.Errorf("find commit %s: %w: %v", revision, ErrNoPrevious, err)
-	}
-	commit = strings.TrimSpace(string(out))
 	tree := filepath.Join(dir, "previous-tree")
-	if err := os.MkdirAll(tree, 0o755); err != nil {
+	if commit, err = release.Unpack(ctx, root, tree); err != nil {
 		return images, "", err
-	}
-	unpack := exec.CommandContext(ctx, "sh", "-c", `git -C "$0" archive "$1" | tar -x -C "$2"`, root, commit, tree)
-	if out, err := unpack.CombinedOutput(); err != nil {
-		return images, "", fmt.Errorf("unpack commit %s: %w: %s", commit, err, out)
 	}
 	images = Images{Strake: e.prefix + "-strake:previous", Loader: e.prefix + "-loader:previous"}
 	recipe := filepath.Join(root, "deploy", "image", "Dockerfile")

@@ -9,7 +9,7 @@ import (
 	"strake/e2e/container"
 )
 
-// TestRollingUpgradeAndBack takes a cell of the previous commit's build to this one's
+// TestRollingUpgradeAndBack takes a cell of the last release's build to this one's
 // server by server, and back again, in the order that deploy/kubernetes documents:
 // metadata servers, then chunk servers, each from the highest number down, then
 // clients; back the other way round. Each step runs both builds side by side, under
@@ -20,7 +20,7 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 	now := opts.Images
 	previous, commit, err := stage.engine.BuildPrevious(t.Context(), stage.dir)
 	if errors.Is(err, container.ErrNoPrevious) {
-		t.Skipf("*** SKIPPED: no build of the previous commit: %v ***", err)
+		t.Skipf("*** SKIPPED: no build of the last release: %v ***", err)
 	}
 	must(t, err)
 	opts.Images.Strake = previous.Strake

@@ -50,9 +50,10 @@ var mayImport = map[string][]string{
 	"client/internal/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
 	"client":                   {"internal/", "client/", "proto/"},
 	// The top.
-	"ctl": {"internal/", "proto/", "meta/", "chunkd/", "client/", "e2e/bench", "e2e/cluster"}, // `strake bench` runs what e2e/bench measures
-	"cmd": {"ctl"},
-	"e2e": {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "e2e/"},
+	"ctl":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "e2e/bench", "e2e/cluster"}, // `strake bench` runs what e2e/bench measures
+	"cmd":          {"ctl"},
+	"ctl/generate": {"ctl"},
+	"e2e":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "e2e/"},
 }
 
 const module = "strake/"
@@ -65,6 +66,9 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			// A test may put its package together with others of the same role.
 			role, _ := allowedFor(strings.Split(f.dir, "/")[0])
 			allowed = append(slices.Clone(allowed), role...)
+		}
+		if f.test && strings.HasPrefix(f.path, f.dir+"/example") {
+			allowed = append(allowed, "e2e/inprocess") // examples run against a real cell
 		}
 		f.imports(func(p string, s *ast.ImportSpec) {
 			to, mine := strings.CutPrefix(p, module)

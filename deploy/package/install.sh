@@ -1,0 +1,34 @@
+#!/bin/sh
+# Usage: install.sh BINARY SHARE PREFIX [DESTDIR]
+#
+# Installs strake under DESTDIR/PREFIX, for `make install` and `make dist`. SHARE
+# holds the generated man pages and completions. Run it in the source root.
+set -eu
+umask 022
+binary=$1 share=$2 prefix=${3%/}
+case $3 in
+  /*) to=${4:-}$prefix ;;
+  *) echo "install: PREFIX must be an absolute path, not '$3'" >&2; exit 1 ;;
+esac
+
+# Existing directories keep their modes, which `install -d` would reset.
+put() { mkdir -p "$(dirname "$to/$3")" && install -m "$1" "$2" "$to/$3"; }
+
+put 755 "$binary" bin/strake
+put 644 deploy/package/sysusers.conf lib/sysusers.d/strake.conf
+put 644 deploy/package/strake.toml share/strake/strake.toml
+put 644 deploy/alerts/strake.rules.yml share/strake/strake.rules.yml
+(cd "$share" && find . -type f) | while read -r file; do
+  put 644 "$share/$file" "share/$file"
+done
+find README.md docs -name '*.md' | while read -r file; do
+  put 644 "$file" "share/doc/strake/$file"
+done
+
+command=$prefix/bin/strake
+case $command in *' '*) command=\"$command\" ;; esac
+command=$(printf %s "$command" | sed 's/[\\&|]/\\&/g; s/%/%%/g')
+mkdir -p "$to/lib/systemd/system"
+for unit in deploy/systemd/*; do
+  sed "s|/usr/local/bin/strake|$command|g" "$unit" >"$to/lib/systemd/system/${unit##*/}"
+done

@@ -1,0 +1,150 @@
+package compat
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"strake/client"
+	"strake/e2e/cluster"
+)
+
+const (
+	mib        = 1 << 20
+	volumeSize = 8 * mib
+)
+
+// cell is a cell of processes that starts on the release, with a record of what
+// each volume and snapshot must contain.
+type cell struct {
+	*cluster.Cluster
+	t            *testing.T
+	old, current string // binaries
+	server       string // a link to the binary that servers start from
+	random       *rand.ChaCha8
+	want         map[string][]byte
+}
+
+func startOldCell(t *testing.T) *cell {
+	old, current := builds(t)
+	c := &cell{t: t, old: old.binary, current: current.binary, server: filepath.Join(t.TempDir(), "strake"),
+		random: rand.NewChaCha8([32]byte{}), want: map[string][]byte{}}
+	must(t, os.Symlink(c.old, c.server))
+	c.Cluster = cluster.New(t, cluster.Options{Binary: c.server, Meta: 3, MetaArgs: []string{"--shard-length", "4MiB"}})
+	return c
+}
+
+// installCurrent makes servers run the working tree's build from their next start.
+func (c *cell) installCurrent() {
+	must(c.t, os.Remove(c.server))
+	must(c.t, os.Symlink(c.current, c.server))
+}
+
+func (c *cell) try(binary, line string) cluster.Result {
+	c.t.Helper()
+	result, err := cluster.Command(c.t.Context(), binary, append(strings.Fields(line), "--cell", c.Cell)...)
+	must(c.t, err)
+	return result
+}
+
+func (c *cell) run(binary, format string, args ...any) string {
+	c.t.Helper()
+	line := fmt.Sprintf(format, args...)
+	result := c.try(binary, line)
+	if result.Code != 0 {
+		c.t.Fatalf("%s %s: exit code %d\n%s", filepath.Base(binary), line, result.Code, result.Stderr)
+	}
+	return result.Stdout
+}
+
+func (c *cell) create(binary, name, flags string) {
+	c.t.Helper()
+	c.run(binary, "volume create %s --size %d %s", name, volumeSize, flags)
+	c.want[name] = make([]byte, volumeSize)
+}
+
+// write writes n random bytes at an offset.
+func (c *cell) write(binary, name string, offset, n int) {
+	c.t.Helper()
+	data := c.want[name][offset : offset+n]
+	c.random.Read(data)
+	file := filepath.Join(c.t.TempDir(), "data")
+	must(c.t, os.WriteFile(file, data, 0o600))
+	c.run(binary, "volume import %s %s --offset %d", name, file, offset)
+}
+
+// snapshot creates a snapshot or a tag.
+func (c *cell) snapshot(binary, kind, name string) {
+	c.t.Helper()
+	c.run(binary, "%s create %s", kind, name)
+	volume, _, _ := strings.Cut(name, "@")
+	c.want[name] = slices.Clone(c.want[volume])
+}
+
+func (c *cell) clone(binary, snapshot, name string) {
+	c.t.Helper()
+	c.run(binary, "volume clone %s %s", snapshot, name)
+	c.want[name] = slices.Clone(c.want[snapshot])
+}
+
+// digest waits for a tag's digest and returns it.
+func (c *cell) digest(binary, tag string) string {
+	c.t.Helper()
+	var info client.SnapshotInfo
+	c.eventually(func() bool {
+		must(c.t, json.Unmarshal([]byte(c.run(binary, "snapshot show %s -o json", tag)), &info))
+		return info.Ready
+	})
+	return info.Digest
+}
+
+// eventually polls until done returns true. The test's timeout bounds it.
+func (c *cell) eventually(done func() bool) {
+	for tick := time.Tick(100 * time.Millisecond); !done(); {
+		<-tick
+	}
+}
+
+// killWriter kills a release client after a flush, while it still holds the
+// volume, so that its segments are unsealed and its map has no checkpoint.
+func (c *cell) killWriter(name string) {
+	const flushed = 4 * mib
+	c.create(c.old, name, "")
+	c.random.Read(c.want[name][:flushed])
+	stdin, feed, err := os.Pipe()
+	must(c.t, err)
+	defer stdin.Close()
+	defer feed.Close()
+	writer, err := c.Spawn("writer-"+name, cluster.Program{Binary: c.old, Stdin: stdin,
+		Args: []string{"volume", "import", name, "-", "--flush-every", strconv.Itoa(flushed), "-o", "json", "--cell", c.Cell}})
+	must(c.t, err)
+	_, err = feed.Write(c.want[name][:flushed])
+	must(c.t, err)
+	c.eventually(func() bool {
+		return !writer.Running() || strings.Contains(writer.Tail(5), `"flushed_bytes":`+strconv.Itoa(flushed))
+	})
+	must(c.t, writer.Kill())
+}
+
+// verify reads the named volumes and snapshots, or all of them, with each binary.
+func (c *cell) verify(binaries []string, names ...string) {
+	c.t.Helper()
+	for name, want := range c.want {
+		if len(names) > 0 && !slices.Contains(names, name) {
+			continue
+		}
+		for _, binary := range binaries {
+			if got := c.run(binary, "volume export %s -", name); !bytes.Equal([]byte(got), want) {
+				c.t.Errorf("%s read %d bytes from %s that differ from the %d written", filepath.Base(binary), len(got), name, len(want))
+			}
+		}
+	}
+}

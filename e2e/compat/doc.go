@@ -1,0 +1,7 @@
+// Package compat checks the working tree against the last release: the Go API,
+// commands and flags, JSON output, RPC messages and stored data.
+//
+// `make test-compat` runs it. The tests build the release from the git history,
+// and skip if it is not there. The apidiff directory is a module of its own, so
+// that the tool's dependencies stay out of strake's go.mod.
+package compat

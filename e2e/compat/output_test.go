@@ -1,0 +1,74 @@
+package compat
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// queries are commands whose exit codes and JSON output scripts depend on. The
+// last ones fail.
+var queries = []string{
+	"status", "server ls", "volume ls", "volume ls --removed", "volume show clone", "snapshot ls base",
+	"snapshot show base@v1", "snapshot diff base@first base@v1", "tag ls base", "tag verify base@v1",
+	"class ls", "class show nightly", "explain volume base", "events", "rebuild status", "rebalance status",
+	"config show", "config check", "version",
+	"volume show missing", "volume create base --size 1MiB", "volume create", "snapshot show base@missing",
+}
+
+// outputs runs the queries and returns, for each, its exit code, its error kind
+// and the path and type of every JSON value.
+func (c *cell) outputs(binary string) map[string][]string {
+	all := map[string][]string{}
+	for _, query := range queries {
+		result := c.try(binary, query+" -o json")
+		text := result.Stdout
+		if text == "" {
+			text = result.Stderr
+		}
+		var value any
+		if err := json.NewDecoder(strings.NewReader(text)).Decode(&value); err != nil {
+			c.t.Fatalf("%s -o json: %v\n%s", query, err, text)
+		}
+		facts := append(shape("", value), fmt.Sprint("exit code ", result.Code))
+		slices.Sort(facts)
+		all[query] = slices.Compact(facts)
+	}
+	return all
+}
+
+func shape(path string, value any) (facts []string) {
+	switch value := value.(type) {
+	case nil:
+		return nil
+	case map[string]any:
+		for key, v := range value {
+			facts = append(facts, shape(path+"."+key, v)...)
+		}
+	case []any:
+		for _, v := range value {
+			facts = append(facts, shape(path+"[]", v)...)
+		}
+	case string:
+		if strings.HasSuffix(path, ".kind") {
+			facts = append(facts, path+" = "+value)
+		}
+	}
+	return append(facts, fmt.Sprintf("%s of type %T", path, value))
+}
+
+// transient are JSON values that appear only while a server has a measurement or a remark.
+var transient = []string{".capacity", ".note", ".problems[]"}
+
+func (c *cell) compareOutputs(setup string, old, current map[string][]string) {
+	c.t.Helper()
+	for _, query := range queries {
+		for _, fact := range old[query] {
+			optional := slices.ContainsFunc(transient, func(key string) bool { return strings.Contains(fact, key) })
+			if !optional && !slices.Contains(current[query], fact) {
+				c.t.Errorf("with %s, `%s -o json` lacks the release's %s", setup, query, fact)
+			}
+		}
+	}
+}

@@ -1,0 +1,62 @@
+package compat
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/walk"
+	"google.golang.org/protobuf/reflect/protoreflect"
+)
+
+func TestRPCsKeepTheirWireFormat(t *testing.T) {
+	old, current := builds(t)
+	before, after := wireFormat(t, old.source), wireFormat(t, current.source)
+	if len(before) < 100 {
+		t.Fatalf("found only %d fields and methods in the release", len(before))
+	}
+	for _, element := range before {
+		if !slices.Contains(after, element) {
+			t.Errorf("removed or changed: %s", element)
+		}
+	}
+}
+
+// wireFormat describes each method, field and enum value of a tree's .proto files.
+func wireFormat(t *testing.T, source string) (elements []string) {
+	t.Helper()
+	dir := filepath.Join(source, "proto", "pb")
+	entries, err := os.ReadDir(dir)
+	must(t, err)
+	compiler := protocompile.Compiler{Resolver: &protocompile.SourceResolver{ImportPaths: []string{dir}}}
+	for _, entry := range entries {
+		if filepath.Ext(entry.Name()) != ".proto" {
+			continue
+		}
+		files, err := compiler.Compile(t.Context(), entry.Name())
+		must(t, err)
+		must(t, walk.Descriptors(files[0], func(d protoreflect.Descriptor) error {
+			elements = append(elements, fmt.Sprint(d.FullName(), " ", encoding(d)))
+			return nil
+		}))
+	}
+	return elements
+}
+
+func encoding(d protoreflect.Descriptor) []any {
+	switch d := d.(type) {
+	case protoreflect.FieldDescriptor:
+		if m := d.Message(); m != nil {
+			return []any{d.Number(), d.Cardinality(), m.FullName()}
+		}
+		return []any{d.Number(), d.Cardinality(), d.Kind()}
+	case protoreflect.EnumValueDescriptor:
+		return []any{d.Number()}
+	case protoreflect.MethodDescriptor:
+		return []any{d.Input().FullName(), d.IsStreamingClient(), d.Output().FullName(), d.IsStreamingServer()}
+	}
+	return nil
+}

@@ -1,0 +1,115 @@
+package compat
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// fill uses the release to store one of everything, and returns the digest of base@v1.
+func (c *cell) fill() (digest string) {
+	c.run(c.old, "class add nightly --weight 20")
+	c.create(c.old, "base", "")
+	c.write(c.old, "base", 0, 5*mib+123)
+	c.snapshot(c.old, "snapshot", "base@first")
+	c.write(c.old, "base", mib+1, 70_000)
+	c.snapshot(c.old, "tag", "base@v1")
+	c.run(c.old, "tag hold base@v1 --by job")
+	digest = c.digest(c.old, "base@v1")
+	c.want["base@"+digest] = c.want["base@v1"]
+	c.write(c.old, "base", 7*mib, 4096)
+
+	c.clone(c.old, "base@first", "clone")
+	c.write(c.old, "clone", 2*mib, mib)
+	c.snapshot(c.old, "snapshot", "clone@second")
+	c.clone(c.old, "clone@second", "nested")
+	c.write(c.old, "nested", 100, 100)
+
+	c.create(c.old, "team/narrow", "--k 2 --m 1 --class nightly")
+	c.write(c.old, "team/narrow", 0, mib)
+	c.create(c.old, "removed", "")
+	c.write(c.old, "removed", 0, 8192)
+	c.run(c.old, "volume rm removed --yes")
+	return digest
+}
+
+// checkUpgraded checks what fill stored with both clients, then changes it with both.
+func (c *cell) checkUpgraded(digest string) {
+	both := []string{c.current, c.old}
+	c.run(c.current, "volume undelete removed")
+	c.verify(both)
+	for i, binary := range both {
+		if got := c.digest(binary, "base@v1"); got != digest {
+			c.t.Errorf("%s shows digest %s for base@v1, want %s", filepath.Base(binary), got, digest)
+		}
+		c.run(binary, "tag verify base@v1")
+		if result := c.try(binary, "snapshot rm base@v1 --yes"); result.Code != 1 {
+			c.t.Errorf("removing a held tag: exit code %d, want 1", result.Code)
+		}
+		tag := fmt.Sprintf("clone@after-%d", i)
+		c.write(binary, "clone", i*mib+5, mib)
+		c.snapshot(binary, "tag", tag)
+		c.want["clone@"+c.digest(binary, tag)] = c.want[tag]
+		for _, verifier := range both {
+			c.run(verifier, "tag verify %s", tag)
+		}
+	}
+	c.run(c.current, "snapshot rollback base@first --yes")
+	c.want["base"] = c.want["base@first"]
+	c.verify(both)
+}
+
+// TestACrashedCellOfTheReleaseOpens kills a writer and every server, so the
+// current build must replay the release's logs and recover its volume.
+func TestACrashedCellOfTheReleaseOpens(t *testing.T) {
+	c := startOldCell(t)
+	digest := c.fill()
+	c.killWriter("killed")
+	for _, p := range c.Servers() {
+		must(t, p.Kill())
+	}
+	c.installCurrent()
+	for _, p := range c.Servers() {
+		must(t, p.Restart())
+	}
+	must(t, c.WaitComplete(t.Context()))
+	c.eventually(func() bool { return strings.Contains(c.run(c.current, "volume show killed -o json"), `"idle"`) })
+	c.checkUpgraded(digest)
+
+	// The current build decodes the release's parity.
+	must(t, c.Chunkds[0].Kill())
+	must(t, c.Chunkds[3].Kill())
+	c.verify([]string{c.current}, "base@v1", "nested", "killed")
+}
+
+// TestARollingUpgradeServesOldAndNewClients replaces one server at a time,
+// metadata servers first. Both clients read and write at every step.
+func TestARollingUpgradeServesOldAndNewClients(t *testing.T) {
+	c := startOldCell(t)
+	digest := c.fill()
+	both := []string{c.current, c.old}
+	c.verify([]string{c.current}, "base", "base@"+digest, "nested")
+	c.run(c.current, "tag verify base@v1")
+	before := c.outputs(c.old)
+	c.compareOutputs("the current client and release servers", before, c.outputs(c.current))
+
+	c.installCurrent()
+	for i, p := range slices.Concat(c.Metas, c.Chunkds) {
+		must(t, p.Stop())
+		must(t, p.Restart())
+		must(t, c.WaitHealthy(t.Context()))
+		for j, binary := range both {
+			c.write(binary, "nested", (2*i+j)*300_000, 200_000)
+		}
+		c.verify(both, "nested")
+		if i == 1 { // with metadata servers of both builds
+			c.snapshot(c.current, "tag", "nested@mixed")
+			c.digest(c.old, "nested@mixed")
+		}
+	}
+	c.compareOutputs("the release client and current servers", before, c.outputs(c.old))
+	c.compareOutputs("the current client and current servers", before, c.outputs(c.current))
+	c.checkUpgraded(digest)
+}

@@ -1,0 +1,74 @@
+package install
+
+import (
+	"cmp"
+	"debug/elf"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"testing"
+)
+
+func TestPackagesAreReproducibleAndInstall(t *testing.T) {
+	u := newUser(t, "dpkg-deb", "dpkg")
+	wanted := cmp.Or(*arches, runtime.GOARCH)
+	u.env = append(u.env, "ARCHES="+wanted, "ARCH="+runtime.GOARCH)
+	u.sh(`
+		git clone -q ` + exampleURL + ` first
+		make -C first dist
+		(umask 077; export TZ=Pacific/Auckland; git clone -q ` + exampleURL + ` "second copy"; make -C "second copy" dist)
+		diff first/dist/SHA256SUMS "second copy/dist/SHA256SUMS"
+		mv first/dist .
+		rm -rf first "second copy"
+		cd dist && sha256sum --check SHA256SUMS`)
+
+	for arch := range strings.FieldsSeq(wanted) {
+		u.sh(`A=` + arch + `
+			mkdir tar-$A
+			tar -xzf dist/strake_*_linux_$A.tar.gz -C tar-$A --strip-components=1 --no-overwrite-dir
+			test "$(dpkg-deb --field dist/strake_*_$A.deb Architecture)" = $A
+			dpkg-deb --fsys-tarfile dist/strake_*_$A.deb | tar -xO ./usr/bin/strake | cmp - tar-$A/bin/strake`)
+		checkStatic(t, filepath.Join(u.home, "tar-"+arch, "bin/strake"), arch)
+	}
+	u.checkFiles(filepath.Join(u.home, "tar-"+runtime.GOARCH), "/usr/local")
+
+	if os.Geteuid() != 0 {
+		u.sh(`dpkg-deb --extract dist/strake_*_$ARCH.deb root`)
+		u.useDeb()
+		t.Skip("*** SKIPPED: the .deb's scripts are NOT CHECKED: dpkg --install needs root ***")
+	}
+	// The empty root has no packages, so dependencies are not checked.
+	const dpkg = `dpkg --root="$HOME/root" --log=/dev/null --force-script-chrootless --force-depends `
+	u.sh(`
+		mkdir -p root/etc root/var/lib/dpkg root/var/lib/strake
+		touch root/etc/passwd root/etc/group root/var/lib/strake/data
+		` + dpkg + `--install dist/strake_*_$ARCH.deb
+		grep '^strake:.*:/var/lib/strake:/usr/sbin/nologin$' root/etc/passwd
+		cmp root/etc/strake/strake.toml root/usr/share/strake/strake.toml`)
+	u.useDeb()
+	u.sh(`
+		echo '# edited' >>root/etc/strake/strake.toml
+		` + dpkg + `--install dist/strake_*_$ARCH.deb
+		grep '^# edited' root/etc/strake/strake.toml
+		` + dpkg + `--purge strake
+		test ! -e root/usr/bin/strake
+		test ! -e root/etc/strake
+		test -e root/var/lib/strake/data`)
+}
+
+func (u *user) useDeb() {
+	u.checkFiles(filepath.Join(u.home, "root/usr"), "/usr")
+	u.useCell(filepath.Join(u.home, "root/usr/bin/strake"), "")
+}
+
+func checkStatic(t *testing.T, binary, arch string) {
+	t.Helper()
+	f, err := elf.Open(binary)
+	must(t, err)
+	defer f.Close()
+	want := map[string]elf.Machine{"amd64": elf.EM_X86_64, "arm64": elf.EM_AARCH64}[arch]
+	if dynamic := f.Section(".interp") != nil; f.Machine != want || dynamic {
+		t.Errorf("%s is for %v (dynamic: %t), want a static binary for %v", binary, f.Machine, dynamic, want)
+	}
+}

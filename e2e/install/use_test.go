@@ -1,0 +1,49 @@
+package install
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+
+	"strake/e2e/cluster"
+)
+
+// useCell starts a cell from an installed binary, stores a file in it and reads
+// it back with two servers down. The script more runs while all are up.
+func (u *user) useCell(binary, more string) {
+	u.t.Helper()
+	c := cluster.New(u.t, cluster.Options{Binary: binary})
+	shell := `export STRAKE_CELL=` + c.Cell + ` PATH="` + filepath.Dir(binary) + `:$PATH"` + "\n"
+	u.sh(shell + `
+		head -c 9000000 /dev/urandom >data
+		strake volume create demo --size 64MiB
+		strake volume import demo data
+		strake snapshot create demo@v1
+		` + more)
+	must(u.t, c.Chunkds[1].Kill())
+	must(u.t, c.Chunkds[4].Kill())
+	u.sh(shell + `strake volume export demo@v1 - --bytes 9000000 | cmp - data`)
+}
+
+// checkFiles checks an installation in dir whose units must start prefix/bin/strake.
+func (u *user) checkFiles(dir, prefix string) {
+	u.t.Helper()
+	units, err := os.ReadDir(filepath.Join("..", "..", "deploy", "systemd"))
+	must(u.t, err)
+	for _, unit := range units {
+		text, err := os.ReadFile(filepath.Join(dir, "lib/systemd/system", unit.Name()))
+		must(u.t, err)
+		if strings.HasSuffix(unit.Name(), ".service") && !strings.Contains(string(text), "ExecStart="+prefix+"/bin/strake ") {
+			u.t.Errorf("%s does not start %s/bin/strake:\n%s", unit.Name(), prefix, text)
+		}
+	}
+	u.sh(`cd "` + dir + `"
+		zgrep -q -e --size share/man/man1/strake-volume-create.1*
+		ls share/man/man1/strake.1* share/zsh/*/_strake share/fish/vendor_completions.d/strake.fish
+		ls lib/sysusers.d/strake.conf share/doc/strake/docs/install.md
+		(source share/bash-completion/completions/strake && complete -p strake)
+		bin/strake config check --config share/strake/strake.toml
+		sed -E 's/^#([a-z-]+ = )/\1/' share/strake/strake.toml >"$HOME/uncommented.toml"
+		bin/strake config check --config "$HOME/uncommented.toml"
+		bin/strake version | grep "$(git -C "$HOME/origin.git" rev-parse HEAD)"`)
+}
