@@ -25,4 +25,12 @@
 // heartbeats and registers again when it is told that it is unknown, and one for
 // each device that waits for the device's failure to log it. A heartbeat reads
 // the stores' accounts and writes nothing.
+//
+// # Design notes
+//
+//   - Device latency is measured with probes, not from served requests: probes are the same
+//     on every device, run while it is idle, and detect a hang.
+//   - Calibration runs through the scheduler and counts concurrent work, so it needs no
+//     idle device. Its result is not stored, because it would outlive a change of the
+//     hardware.
 package chunkd

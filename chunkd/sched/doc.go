@@ -21,4 +21,16 @@
 // out under the same mutex, and gives a turn back that it was handed in the
 // meantime. No goroutine is started; QoS's timer, which lives only while work
 // waits for a limit, hands out turns on the runtime's.
+//
+// # Design notes
+//
+//   - A flow saves up to 250 ms of its limit, because a shallow load moves from device to
+//     device. A full second would let other loads exceed their limit by a tenth.
+//   - A device's share of a cell-wide rate changes only when it moves by an eighth or more,
+//     because each change restarts the accounting.
+//   - The store's own writes (log, index, moves) are one flow with the default weight,
+//     since a group commit serves many classes. Unscheduled, they would block small reads;
+//     at the background weight, the log would fill up.
+//   - Rebuilds and scrubs are paced by the delay of their own requests. That includes waits
+//     for a CPU or a bus, and gives thousands of samples where the affected reads give few.
 package sched

@@ -40,4 +40,23 @@
 // goroutine and only notes: it takes short locks and never waits. The planner
 // is shared with the calls that hear of servers and sessions, under one mutex
 // (control); nothing is called while it is held.
+//
+// # Design notes
+//
+//   - An unanswered barrier fails with LeaseHeld, and an unrecovered volume with Busy.
+//     Clients retry Deadline and Unavailable by themselves, which would hide the cause.
+//   - The state drained, and the segments that a writer must vacate, are derived from the
+//     state each time. A recorded value would miss a move or an allocation that was in
+//     flight.
+//   - Rebalancing keeps no list of moves, which the next write would make stale.
+//   - A rebuild or move is canceled and reissued when its segment becomes urgent or its
+//     target goes down. The running task would keep its old sources and its long timeout.
+//   - Segments are deleted without servers that have been down for 30 s. Otherwise one such
+//     server would keep a full cell of k+m servers full; it removes its orphans when it
+//     returns.
+//   - The leader, not the state machine, checks a reservation against its class's limit, so
+//     two simultaneous requests can exceed it. The state machine does guard the capacity.
+//   - After a restore, strays that wait for each other's servers are adopted in one
+//     command. A lost shard gives up its server to a stray only if the segment then has k
+//     healthy shards, because a shard marked lost may still have good blocks.
 package server

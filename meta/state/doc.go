@@ -94,4 +94,19 @@
 //
 // The formats are told where they are written: commands at Encode, segment
 // records at pack, snapshots at Snapshot.
+//
+// # Design notes
+//
+//   - A cut applies to all epochs below its own, because one recovery may end several.
+//   - A seal has a count and a digest for each shard, because a data shard holds only the
+//     stripes that it takes part in and must check its own list.
+//   - A snapshot requested at a lower seq than the newest one takes that one's seq. Seq,
+//     root and covers then never decrease along a branch, so one tree lookup finds whether
+//     any snapshot needs a segment. The extra writes were flushed, which P2 allows.
+//   - A clone takes an ancestor's stripes up to the snapshot's seq, whatever their epoch:
+//     the parent's later writers may have higher epochs than the clone's first.
+//   - Removing a snapshot only marks it. FreeSegments then releases 1,024 segments per
+//     entry, so that Apply never takes long.
+//   - Snapshot names belong to a family (a volume and the records that rollbacks made of
+//     it), so that volume@name means the same after a rollback.
 package state

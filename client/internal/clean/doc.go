@@ -36,4 +36,18 @@
 //     what it stores, and none but what List has.
 //   - I2 Cleaning ends: what a round writes is less than what it gives back, so
 //     the garbage falls with each round that is carried out.
+//
+// # Design notes
+//
+//   - The cleaner is part of the writer, not a user of the public API, because it must know
+//     that a block is still live at the moment when its copy gets a seq.
+//   - Its reads use the background class, but its appends use the volume's class. Stripes
+//     are acknowledged in order, so an append that waited behind other classes would delay
+//     the client's writes.
+//   - Under rolling snapshots the newest one always holds the old segments. Without the
+//     exception above, a volume with two rolling snapshots stored ten times its data. Moved
+//     blocks are stored twice for a while, hence the threshold of one half. The leader
+//     remembers such removals only for its term.
+//   - In a full cell, segments are emptied one at a time, each followed by a root. One
+//     large round would run out of space before it freed any.
 package clean

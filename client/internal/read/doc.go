@@ -33,4 +33,17 @@
 //	    still under way; no action follows.
 //	I3  A group never waits for more units than it needs, but for late ones.
 //	I4  Equal pieces and events give equal actions.
+//
+// # Design notes
+//
+//   - The hedge threshold derives from p99. With p95, one request in twenty would be late
+//     by definition. A hedge is charged for every request that it sends, and these earn no
+//     budget.
+//   - A refusal for a deadline ends the read unless the hedge budget allows more. Always
+//     trying other shards would multiply an overload by k.
+//   - A read waits up to 10 s for unreachable servers, because several may restart at once,
+//     and a file system goes read-only after an I/O error. It does not wait forever,
+//     because permanent loss must become an error.
+//   - At most 16 MiB are in flight per connection. Nothing measures the bandwidth-delay
+//     product, which is smaller than that within a cell.
 package read

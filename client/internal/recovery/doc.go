@@ -37,4 +37,21 @@
 //
 // R1 to R5 are design §6.3 to 6.6, each found necessary by the model there; the
 // tests run the same rules, and show what each one prevents.
+//
+// # What R6 to R9 prevent
+//
+//   - R6: R5 alone is too weak, because an answer may be "cannot tell". At 2+1, with one
+//     data shard unreachable and the parity shard unable to tell, a flushed narrow stripe
+//     would be invisible.
+//   - R7: a stripe whose header is unreadable has unknown participants. It falls if a
+//     parity shard, or all data shards, never had it; otherwise one damaged record could
+//     block a volume. The flushed seq in other headers keeps this from dropping flushed
+//     data.
+//   - R8: if a seal named a stripe that some shards lack, the segment's list would depend
+//     on the few shards that have it, and losing those would make the volume unreadable. A
+//     shard that gave no list may also hold an unseen stripe before a known one; its list
+//     would never match the seal.
+//   - R9: a recoverer may die before it seals its tail copy, which is then the only place
+//     of acknowledged writes. Looking only above the last cut would drop them silently. A
+//     cut cannot describe a gap, so a gap cannot be accepted as a loss either.
 package recovery

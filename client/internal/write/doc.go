@@ -64,4 +64,19 @@
 //	I8  Every write and flush taken in gets exactly one answer.
 //
 // MapWriter uses the same machine for map checkpoints.
+//
+// # Design notes
+//
+//   - Flush covers what was acknowledged when it was called (everything submitted, while
+//     asynchronous writes are in flight) and does not cut pending writes. Writers that each
+//     flush can then share stripes and syncs.
+//   - Failed servers are avoided most recent first. If too few others remain, the list is
+//     halved repeatedly; dropping all of it would pick the server that just stopped.
+//   - A refused failover is requested again within 250 ms, so that a server that stops
+//     while the budget is exhausted is still pinged soon.
+//   - In a full cell, a discard or a displaced stripe gets a segment from the reserve. That
+//     segment has one row, so client data cannot follow it there.
+//   - Map segments have their own seqs and are never recovered by fencing: only a recorded
+//     root refers to their pages, which were synced before it. In the volume's seq order, a
+//     lost map stripe would cut off user data.
 package write
