@@ -34,6 +34,8 @@ type Options struct {
 	// ChunkdArgs are added to every chunk server's command line, MetaArgs to every
 	// metadata server's.
 	ChunkdArgs, MetaArgs []string
+	// AdvertiseHost is the name by which chunk servers advertise themselves; "" is 127.0.0.1.
+	AdvertiseHost string
 	// Program gives what runs as a server, with what environment on top of this
 	// process's, where it is not the strake command; nil, or an empty binary: it is.
 	Program func(server string) (binary string, env []string)
@@ -103,6 +105,9 @@ func (c *Cluster) define() error {
 		}
 		args := []string{"chunkd", "serve", "--cell", c.Cell, "--listen", data, "--control", control,
 			"--device", dir, "--domain", "zone/rack/" + name, "--calibrate=false"}
+		if host := c.opts.AdvertiseHost; host != "" {
+			args = append(args, "--advertise", strings.Replace(data, "127.0.0.1", host, 1), "--advertise-control", strings.Replace(control, "127.0.0.1", host, 1))
+		}
 		p := c.server(name, data, append(args, c.opts.ChunkdArgs...)...)
 		p.Control = control
 		c.Chunkds = append(c.Chunkds, p)
