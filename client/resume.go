@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -31,6 +32,20 @@ func (v *Volume) Position() Position {
 	}
 	return p
 }
+
+// Err returns why a writer has stopped, such as ErrLeaseLost, or nil while the handle
+// works. It does no I/O.
+func (v *Volume) Err() error {
+	if v.w == nil {
+		return nil
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.w.ending()
+}
+
+// ID returns the cell's id, as `strake status` prints it. Positions are valid within one cell.
+func (c *Cell) ID() string { return fmt.Sprintf("%016x", uint64(c.session.name)) }
 
 // resumeWriter opens a volume for the writer that had reached a position.
 func (c *Cell) resumeWriter(ctx context.Context, n layout.VolumeName, at Position) (*Volume, error) {

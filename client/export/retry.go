@@ -7,12 +7,31 @@ import (
 	"strake/client"
 )
 
-// closeOldTimeout bounds the closing of a handle that has lost its lease.
-const closeOldTimeout = time.Second
+const (
+	// retryPause is the wait before a request is repeated. The client has already retried
+	// for up to 10 s by then, so this only keeps a quick failure from spinning.
+	retryPause = 200 * time.Millisecond
+	// closeOldTimeout bounds the closing of a handle that has lost its lease.
+	closeOldTimeout = time.Second
+	// logEvery is the least time between log lines about failed requests.
+	logEvery = 10 * time.Second
+)
 
-// do runs one request. It repeats the request while servers are unreachable (E1), which
-// is safe because a request that was not acknowledged may be applied any number of times.
+// do runs one request and logs its failure.
 func (v *Volume) do(ctx context.Context, request func(context.Context, *client.Volume) error) error {
+	err := v.retry(ctx, request)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	if now, last := time.Now().UnixNano(), v.logged.Load(); now-last > int64(logEvery) && v.logged.CompareAndSwap(last, now) {
+		v.opts.Logger.Error("request failed", "volume", v.name, "err", err)
+	}
+	return err
+}
+
+// retry repeats a request while servers are unreachable (E1). That is safe
+// because a request that was not acknowledged may be applied any number of times.
+func (v *Volume) retry(ctx context.Context, request func(context.Context, *client.Volume) error) error {
 	if v.opts.IOTimeout > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, v.opts.IOTimeout)
@@ -82,6 +101,7 @@ func (v *Volume) reopen(ctx context.Context, old *client.Volume, cause error) er
 	switch {
 	case err == nil:
 		v.use(h)
+		v.opts.Logger.Info("volume reopened after its session expired", "volume", v.name)
 		ctx, cancel := context.WithTimeout(ctx, closeOldTimeout)
 		defer cancel()
 		_ = old.CloseContext(ctx) // it can only repeat that the lease is lost
@@ -100,7 +120,7 @@ func (v *Volume) fence(cause error) error {
 	return v.fenceErr
 }
 
-// Fenced is closed when a request has found that the export lost the volume permanently.
+// Fenced is closed when a request or Refresh has found that the export lost the volume permanently.
 func (v *Volume) Fenced() <-chan struct{} { return v.fenced }
 
 // Err returns why the export is fenced, or nil.

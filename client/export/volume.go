@@ -4,16 +4,13 @@ import (
 	"cmp"
 	"context"
 	"iter"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"time"
 
 	"strake/client"
 )
-
-// retryPause is the wait before a request is repeated. The client has already retried
-// for up to 10 s by then, so this only keeps a quick failure from spinning.
-const retryPause = 200 * time.Millisecond
 
 // Options say how a volume is exported.
 type Options struct {
@@ -35,6 +32,8 @@ type Options struct {
 	// Acknowledged receives the position before each change is acknowledged. Calls may
 	// be concurrent and out of order. It must not block.
 	Acknowledged func(client.Position)
+	// Logger receives failed requests, at most one every 10 s, and reconnections. It may be nil.
+	Logger *slog.Logger
 }
 
 // Volume is an open volume or snapshot that behaves as a disk. Safe for concurrent use.
@@ -43,6 +42,7 @@ type Volume struct {
 	name   string
 	opts   Options
 	handle atomic.Pointer[client.Volume]
+	logged atomic.Int64 // when a failed request was last logged, in Unix nanoseconds
 
 	reopening chan struct{} // holds a token while a request reopens the volume
 	fenced    chan struct{} // closed when the export has failed permanently
@@ -54,6 +54,7 @@ var _ Disk = (*Volume)(nil)
 // Open opens a volume, snapshot or tag for export. Its errors are those of client.Cell.Open.
 func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*Volume, error) {
 	o.ReadOnly = o.ReadOnly || strings.Contains(name, "@")
+	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	h, err := cell.Open(ctx, name, client.OpenOptions{
 		Write: !o.ReadOnly, Force: o.Force && !o.ReadOnly, Class: o.Class,
 		Resumable: o.Reconnect || o.Acknowledged != nil, Resume: o.Resume,
@@ -86,10 +87,14 @@ func (v *Volume) Size() int64 { return v.handle.Load().Size() }
 // ReadOnly implements Disk.
 func (v *Volume) ReadOnly() bool { return v.opts.ReadOnly }
 
-// Refresh picks up the volume's size after a resize.
+// Refresh picks up the volume's size after a resize, and notices a lost lease while
+// there are no requests.
 func (v *Volume) Refresh(ctx context.Context) error {
 	if strings.Contains(v.name, "@") {
 		return nil
+	}
+	if err := v.retry(ctx, func(_ context.Context, h *client.Volume) error { return h.Err() }); err != nil {
+		return err
 	}
 	info, err := v.cell.Volume(ctx, v.name)
 	if err != nil || info.Size == v.Size() {

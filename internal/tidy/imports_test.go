@@ -48,6 +48,7 @@ var mayImport = map[string][]string{
 	"client/internal/read":     {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/clean":    {"internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/recovery": {"internal/errs", "internal/layout", "proto/stripe"},
+	"client/export":            {"client", "client/export/"}, // the public API only
 	"client":                   {"internal/", "client/", "proto/"},
 	// The top.
 	"ctl":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "e2e/bench", "e2e/cluster"}, // `strake bench` runs what e2e/bench measures

@@ -1,0 +1,217 @@
+package nbd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+
+	"strake/client/export"
+)
+
+// agreement is the result of negotiation.
+type agreement struct {
+	disk       export.Disk
+	structured bool // the client takes structured replies
+	allocation bool // the client has selected base:allocation for this disk
+}
+
+// handshake negotiates with one client.
+type handshake struct {
+	agreement
+	server   *Server
+	conn     net.Conn
+	flags    uint32      // the client's
+	selected export.Disk // that base:allocation was selected for
+	option   uint32      // that is being answered
+	out      []byte      // replies that are not sent yet
+	done     bool
+}
+
+// run negotiates until the client has chosen a disk or has aborted.
+func (h *handshake) run(ctx context.Context) error {
+	h.out = wire.AppendUint64(wire.AppendUint64(nil, magicGreeting), magicOption)
+	h.out = wire.AppendUint16(h.out, fixedNewstyle|noZeroes)
+	if err := h.send(); err != nil {
+		return err
+	}
+	var flags [4]byte
+	if _, err := io.ReadFull(h.conn, flags[:]); err != nil {
+		return err
+	}
+	if h.flags = wire.Uint32(flags[:]); h.flags&^(fixedNewstyle|noZeroes) != 0 {
+		return fmt.Errorf("unknown client flags %#x", h.flags)
+	}
+	for !h.done {
+		if err := h.next(ctx); err != nil {
+			return err
+		}
+	}
+	h.allocation = h.disk == h.selected
+	return nil
+}
+
+// next reads and answers one option.
+func (h *handshake) next(ctx context.Context) error {
+	var header [16]byte
+	if _, err := io.ReadFull(h.conn, header[:]); err != nil {
+		return err
+	}
+	if wire.Uint64(header[:]) != magicOption {
+		return errors.New("an option has the wrong magic number")
+	}
+	h.option = wire.Uint32(header[8:])
+	length := wire.Uint32(header[12:])
+	if length > MaxOption {
+		return h.skip(length)
+	}
+	data := make([]byte, length)
+	if _, err := io.ReadFull(h.conn, data); err != nil {
+		return err
+	}
+	if err := h.answer(ctx, data); err != nil {
+		return err
+	}
+	return h.send()
+}
+
+// skip refuses an option that is too long, and discards it.
+func (h *handshake) skip(length uint32) error {
+	if h.option == optExportName { // it has no error reply
+		return fmt.Errorf("an export name of %d bytes is too long", length)
+	}
+	h.refuse(repTooBig, "the option has %d bytes; the limit is %d", length, MaxOption)
+	if err := h.send(); err != nil {
+		return err
+	}
+	_, err := io.CopyN(io.Discard, h.conn, int64(length))
+	return err
+}
+
+func (h *handshake) answer(ctx context.Context, data []byte) error {
+	switch {
+	case h.option == optExportName:
+		return h.exportName(ctx, string(data))
+	case h.option == optAbort:
+		h.reply(repAck, nil)
+		h.done = true
+	case h.option == optInfo || h.option == optGo:
+		h.info(ctx, fields{rest: data})
+	case h.option == optListContext || h.option == optSetContext:
+		h.contexts(fields{rest: data})
+	case h.option != optList && h.option != optStructured:
+		h.refuse(repUnsupported, "option %d is not supported", h.option)
+	case len(data) > 0:
+		h.refuse(repInvalid, "option %d takes no data", h.option)
+	case h.option == optStructured:
+		h.structured = true
+		h.reply(repAck, nil)
+	default:
+		for _, d := range h.server.disks {
+			h.reply(repServer, append(wire.AppendUint32(nil, uint32(len(d.Name()))), d.Name()...))
+		}
+		h.reply(repAck, nil)
+	}
+	return nil
+}
+
+// exportName answers the oldest way to choose an export.
+func (h *handshake) exportName(ctx context.Context, name string) error {
+	if h.disk = h.server.find(ctx, name); h.disk == nil {
+		return fmt.Errorf("no export is named %.64q", name)
+	}
+	h.out = h.appendExport(h.out, h.disk)
+	if h.flags&noZeroes == 0 {
+		h.out = append(h.out, make([]byte, 124)...)
+	}
+	h.done = true
+	return nil
+}
+
+func (h *handshake) appendExport(b []byte, d export.Disk) []byte {
+	return wire.AppendUint16(wire.AppendUint64(b, uint64(d.Size())), transmissionFlags(d, h.structured))
+}
+
+// info answers NBD_OPT_INFO and NBD_OPT_GO. It sends all that it knows, whatever was asked for.
+func (h *handshake) info(ctx context.Context, f fields) {
+	name := f.text()
+	f.take(2 * f.number(2))
+	if !h.valid(&f, name) {
+		return
+	}
+	d := h.server.find(ctx, name)
+	h.reply(repInfo, h.appendExport(wire.AppendUint16(nil, infoExport), d))
+	h.reply(repInfo, append(wire.AppendUint16(nil, infoName), d.Name()...))
+	sizes := wire.AppendUint16(nil, infoBlockSize)
+	for _, size := range []uint32{1, preferredBlock, MaxPayload} {
+		sizes = wire.AppendUint32(sizes, size)
+	}
+	h.reply(repInfo, sizes)
+	h.reply(repAck, nil)
+	if h.option == optGo {
+		h.disk, h.done = d, true
+	}
+}
+
+// contexts answers NBD_OPT_LIST_META_CONTEXT and NBD_OPT_SET_META_CONTEXT.
+func (h *handshake) contexts(f fields) {
+	set := h.option == optSetContext
+	if set {
+		h.selected = nil // also when the option fails
+	}
+	name := f.text()
+	var queries []string
+	for n := f.number(4); n > 0 && !f.short; n-- {
+		queries = append(queries, f.text())
+	}
+	if set && !h.structured {
+		h.refuse(repInvalid, "metadata contexts need structured replies")
+		return
+	}
+	if !h.valid(&f, name) {
+		return
+	}
+	switch exact := slices.Contains(queries, allocationName); {
+	case set && exact:
+		h.selected = h.server.byName[shortName(name)]
+		h.reply(repContext, append(wire.AppendUint32(nil, allocationID), allocationName...))
+	case !set && (exact || len(queries) == 0 || slices.Contains(queries, "base:")):
+		h.reply(repContext, append(wire.AppendUint32(nil, 0), allocationName...))
+	}
+	h.reply(repAck, nil)
+}
+
+// valid reports whether an option is well formed and names an export, and refuses it if not.
+func (h *handshake) valid(f *fields, name string) bool {
+	switch {
+	case !f.complete():
+		h.refuse(repInvalid, "the fields of option %d do not match its length", h.option)
+	case len(name) > maxString:
+		h.refuse(repTooBig, "the export name has %d bytes; the limit is %d", len(name), maxString)
+	case h.server.byName[shortName(name)] == nil:
+		h.refuse(repUnknown, "no export is named %.64q", name)
+	default:
+		return true
+	}
+	return false
+}
+
+func (h *handshake) refuse(kind uint32, format string, args ...any) {
+	h.reply(kind, fmt.Appendf(nil, format, args...))
+}
+
+func (h *handshake) reply(kind uint32, data []byte) {
+	h.out = wire.AppendUint64(h.out, magicOptionReply)
+	for _, n := range []uint32{h.option, kind, uint32(len(data))} {
+		h.out = wire.AppendUint32(h.out, n)
+	}
+	h.out = append(h.out, data...)
+}
+
+func (h *handshake) send() error {
+	_, err := h.conn.Write(h.out)
+	h.out = h.out[:0]
+	return err
+}

@@ -1,0 +1,106 @@
+package nbd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"net"
+	"strings"
+	"sync"
+	"time"
+
+	"strake/client/export"
+)
+
+const (
+	// handshakeTimeout bounds negotiation, so that silent connections do not pile up.
+	handshakeTimeout = 30 * time.Second
+	// acceptPause is the wait after a failed accept, for example at the open-file limit.
+	acceptPause = 100 * time.Millisecond
+	// refreshTimeout bounds the lookup of a disk's size for a new connection.
+	refreshTimeout = time.Second
+)
+
+// Server serves a fixed set of disks. Safe for concurrent use.
+type Server struct {
+	disks   []export.Disk
+	byName  map[string]export.Disk
+	log     *slog.Logger
+	buffers buffers
+}
+
+// NewServer returns a server that exports each disk under its name. A single disk is
+// also the default export, whose name is empty. log may be nil.
+func NewServer(disks []export.Disk, log *slog.Logger) *Server {
+	if log == nil {
+		log = slog.New(slog.DiscardHandler)
+	}
+	s := &Server{disks: disks, byName: map[string]export.Disk{}, log: log}
+	for _, d := range disks {
+		s.byName[shortName(d.Name())] = d
+	}
+	if len(disks) == 1 {
+		s.byName[""] = disks[0]
+	}
+	return s
+}
+
+// shortName drops the default tenant, so that both spellings name the same export.
+func shortName(name string) string { return strings.TrimPrefix(name, "default/") }
+
+// Serve accepts connections until ctx ends or l is closed. It then closes l and the
+// connections, and returns when their requests have ended.
+func (s *Server) Serve(ctx context.Context, l net.Listener) {
+	var conns sync.WaitGroup
+	defer conns.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { l.Close() })
+	for {
+		c, err := l.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil {
+			s.log.Warn("accept failed", "err", err)
+			time.Sleep(acceptPause)
+			continue
+		}
+		conns.Go(func() {
+			if err := s.ServeConn(ctx, c); err != nil && ctx.Err() == nil {
+				s.log.Warn("connection ended", "peer", c.RemoteAddr(), "err", err)
+			}
+		})
+	}
+}
+
+// ServeConn negotiates with one client and serves it until it disconnects or ctx ends.
+// It closes c.
+func (s *Server) ServeConn(ctx context.Context, c net.Conn) error {
+	defer c.Close()
+	c.SetDeadline(time.Now().Add(handshakeTimeout))
+	stop := context.AfterFunc(ctx, func() { c.Close() })
+	h := handshake{server: s, conn: c}
+	err := h.run(ctx)
+	stop()
+	if err == nil && h.disk != nil {
+		c.SetDeadline(time.Time{})
+		err = s.transmit(ctx, c, h.agreement)
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
+}
+
+// find returns the disk with an export name, with its current size if the cell answers.
+func (s *Server) find(ctx context.Context, name string) export.Disk {
+	d := s.byName[shortName(name)]
+	if r, ok := d.(interface{ Refresh(context.Context) error }); ok {
+		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+		defer cancel()
+		_ = r.Refresh(ctx) // the known size still works, since volumes only grow
+	}
+	return d
+}
