@@ -56,6 +56,7 @@ type VolumeInfo struct {
 	Flattening    bool      `json:"flattening,omitempty"`
 	Origin        string    `json:"origin,omitempty"`     // volume@snapshot that it began as and still needs
 	FormerIDs     []uint64  `json:"former_ids,omitempty"` // before rollbacks; chunk servers know what was written then by these
+	Warnings      []string  `json:"warnings,omitempty"`   // risks to the new volume; set by CreateVolume only
 }
 
 // Loss is on record when people gave up what could not be recovered.
@@ -90,7 +91,9 @@ func (c *Cell) CreateVolume(ctx context.Context, name string, o VolumeOptions) (
 	r, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.CreateVolumeReply, error) {
 		return m.CreateVolume(ctx, request)
 	})
-	return volumeInfo(r.GetVolume()), err
+	info := volumeInfo(r.GetVolume())
+	info.Warnings = r.GetWarnings()
+	return info, err
 }
 
 // Volume describes a volume. Error: ErrNotFound.

@@ -42,6 +42,8 @@ type Finding struct {
 	Bad  bool   `json:"bad"`
 	Text string `json:"text"`
 	Hint string `json:"hint,omitempty"` // what to do
+	// Warning marks a finding that deserves attention but leaves the volume healthy.
+	Warning bool `json:"warning,omitempty"`
 }
 
 // BlockedOn is what a volume's writer waits for.
@@ -75,7 +77,7 @@ func (c *Cell) ExplainVolume(ctx context.Context, name string) (Explanation, err
 	}
 	e := Explanation{Volume: volumeInfo(r.Volume), Healthy: r.Healthy}
 	for _, f := range r.Findings {
-		e.Findings = append(e.Findings, Finding{f.Bad, f.Text, f.Hint})
+		e.Findings = append(e.Findings, Finding{f.Bad, f.Text, f.Hint, f.Warning})
 	}
 	if b := r.Blocked; b != nil {
 		e.Blocked = &BlockedOn{b.Server, b.Address, b.Ms, b.Reason}

@@ -23,7 +23,8 @@ type CellStatus struct {
 	UsedBytes        uint64         `json:"used_bytes"`
 	ReservedBytes    uint64         `json:"reserved_bytes"`
 	OtherBytes       uint64         `json:"other_bytes"` // logs, indexes, others' files
-	Problems         []string       `json:"problems"`
+	Problems         []string       `json:"problems"`    // each makes the cell unhealthy; advice follows after a newline
+	Warnings         []string       `json:"warnings"`    // the same form; they do not affect Health
 }
 
 // MemberStatus is one metadata server.
@@ -76,7 +77,7 @@ func (c *Cell) Status(ctx context.Context) (CellStatus, error) {
 		Cell: fmt.Sprintf("%016x", r.Cell), Health: "healthy", ServersUp: r.ServersUp, ServersDown: r.ServersDown,
 		Volumes: r.Volumes, Segments: r.Segments, SegmentsDegraded: r.SegmentsDegraded, SegmentsAtRisk: r.SegmentsAtRisk,
 		SegmentsLost: r.SegmentsLost, TotalBytes: r.TotalBytes, UsedBytes: r.UsedBytes, ReservedBytes: r.ReservedBytes, OtherBytes: r.OtherBytes,
-		Problems: append([]string{}, r.Problems...),
+		Problems: append([]string{}, r.Problems...), Warnings: append([]string{}, r.Warnings...),
 	}
 	for _, m := range r.Members {
 		s.Members = append(s.Members, MemberStatus{m.Address, m.Leader, m.Voter, m.Reachable, m.Lag})

@@ -40,6 +40,8 @@ func explained(w io.Writer, e client.Explanation) {
 		mark := " "
 		if f.Bad {
 			mark = "!"
+		} else if f.Warning {
+			mark = "  warning:"
 		}
 		fmt.Fprintf(w, "%s %s\n", mark, f.Text)
 		if f.Hint != "" {

@@ -5,21 +5,34 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/internal/errs"
 )
+
+// statusTimeout bounds the wait for a leader that is lost after the connection was made.
+const statusTimeout = 30 * time.Second
 
 // healthExit is the exit code of `strake status` by health.
 var healthExit = map[string]int{"healthy": 0, "degraded": 1, "at-risk": 2}
 
 func (a *app) statusCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "the cell in one look; exit 0 healthy, 1 degraded, 2 data at risk", Args: exactArgs(0),
+		Use: "status", Short: "show the health of the cell; exit 0 healthy, 1 degraded, 2 data at risk", Args: exactArgs(0),
+		Long: `Show the health of the cell, its problems and its warnings.
+
+Exit codes:
+  0  healthy; there may be warnings, such as a shared file system or a cell on one host
+  1  degraded: a problem is listed, or no metadata server could be reached
+  2  data is at risk or lost, or the metadata servers have no quorum`,
 		Example: "  strake status\n  strake status --cell 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+			err := a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+				defer cancel()
 				s, err := cell.Status(ctx)
 				if err != nil {
 					return err
@@ -27,7 +40,33 @@ func (a *app) statusCommand() *cobra.Command {
 				a.exit = healthExit[s.Health]
 				return a.print(s, func(w io.Writer) { statusText(w, s) })
 			})
+			if lost := a.noQuorum(cmd.Context(), err); lost != nil {
+				a.printError(lost, a.json())
+				a.exit = healthExit["at-risk"]
+				return nil
+			}
+			return err
 		},
+	}
+}
+
+// noQuorum returns an error that says so if err is due to a cell without a leader, else nil.
+func (a *app) noQuorum(ctx context.Context, err error) error {
+	if errs.KindOf(err) != errs.Unavailable {
+		return nil
+	}
+	lost := client.CheckQuorum(ctx, client.Config{Addresses: a.config.Cell})
+	if lost == nil {
+		return nil
+	}
+	return &errs.Error{Op: lost.Error(), Kind: errs.Unavailable, Cause: err, Hint: errs.HintOf(lost)}
+}
+
+// printWarnings prints each warning as a paragraph.
+func printWarnings(w io.Writer, warnings []string) {
+	for _, text := range warnings {
+		fmt.Fprintln(w)
+		hanging(w, "warning: ", text)
 	}
 }
 
@@ -60,6 +99,7 @@ func statusText(w io.Writer, s client.CellStatus) {
 		fmt.Fprintln(w)
 		hanging(w, "! ", p)
 	}
+	printWarnings(w, s.Warnings)
 }
 
 func (a *app) serverCommand() *cobra.Command {

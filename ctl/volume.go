@@ -84,6 +84,7 @@ func created(w io.Writer, v client.VolumeInfo, geometryGiven bool) {
 		{"import data:", "tar c DIR | strake volume import " + v.Name + " -"},
 		{"show details:", "strake volume show " + v.Name},
 	})
+	printWarnings(w, v.Warnings)
 }
 
 // checkVolume refuses sizes and geometries that no cell can hold.

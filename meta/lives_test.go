@@ -85,7 +85,7 @@ func TestANewLeaderBelievesOnlyWhatItHears(t *testing.T) {
 	n.Close()
 	n.start()
 	st := must(c, pb.MetaClient.Status, &pb.StatusRequest{})
-	if st.ServersUp != 0 || !slices.ContainsFunc(st.Problems, func(p string) bool { return strings.Contains(p, "not heard") }) {
+	if st.ServersUp != 0 || !slices.ContainsFunc(st.Problems, func(p string) bool { return strings.Contains(p, "has not sent a heartbeat") }) {
 		t.Fatalf("before anybody was heard: %v", st)
 	}
 	told := make(chan *pb.GetSegmentsReply, 1)

@@ -178,7 +178,7 @@ func (s *Server) peek(r *pb.PeekRequest) *pb.PeekReply {
 		Directory: directory, Life: life, KnownDirectory: known.Directory, KnownLife: known.Life,
 		Id: s.cfg.Advertise, Empty: s.replica.Empty(), Wiped: s.replica.Wiped() && !s.replica.Formed(),
 		Cell: cell, Formed: cell != 0 || s.replica.Formed(), Leader: s.replica.Leader(), Peers: s.founders(), Version: s.cfg.Version,
-		Reads: s.cfg.reads(),
+		Reads: s.cfg.reads(), AppliedIndex: s.machine.View().Applied(),
 	}
 }
 
@@ -202,15 +202,6 @@ func (s *Server) setAsking(asking bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.asking = asking
-}
-
-// ready tells whether this server is a member of a cell that has formed, and goes with
-// the others.
-func (s *Server) ready() error {
-	if s.machine.View().Cell().ID == 0 {
-		return errs.New(errs.Unavailable, "", "%s", s.waiting())
-	}
-	return s.replica.Follows()
 }
 
 func (s *Server) waiting() string {

@@ -36,7 +36,7 @@ func TestAFullCellRefusesWritesAndKeepsWhatItHas(t *testing.T) {
 	flush(t, v)
 	c.Eventually("the status tells that no segment finds room", func() error {
 		s, err := cell.Status(t.Context())
-		if err == nil && (s.Health == "healthy" || !strings.Contains(strings.Join(s.Problems, "\n"), "no new segment of 1+1 finds room")) {
+		if err == nil && (s.Health == "healthy" || !strings.Contains(strings.Join(s.Problems, "\n"), "no room for a new 1+1 segment")) {
 			refused() // room that ended segments gave up goes as well
 			err = fmt.Errorf("health %s, problems %q", s.Health, s.Problems)
 		}

@@ -43,7 +43,7 @@ func TestALimpingDeviceGetsNoSegmentUntilItIsQuickAgain(t *testing.T) {
 	slow.on.Store(true)
 	device := waitForState(t, c, cell, bad, "limping")
 	s, err := cell.Status(t.Context())
-	if err != nil || s.Health != "degraded" || !slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "limps") }) {
+	if err != nil || s.Health != "degraded" || !slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "is slow") }) {
 		t.Errorf("health %s, problems %q: %v", s.Health, s.Problems, err)
 	}
 	hasEvent(t, cell, "device-limps")

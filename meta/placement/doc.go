@@ -12,6 +12,8 @@
 // widest level that has enough of them: zones where there are k+m zones, else
 // racks, and so on down to servers. Only a cell of one server, which is a
 // development cell, goes down to devices. A server without a domain is its own.
+// Where shards have to share hosts, no host gets more than m of them if the other hosts
+// can take the rest, so that the segment survives the loss of any one host.
 //
 // # Narrowing
 //

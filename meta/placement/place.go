@@ -212,7 +212,7 @@ func (p *Placer) choose(req *Request, usable []bool, rnd Source) ([]int, layout.
 				continue
 			}
 			if members := p.pick(l, g.Shards(), req, usable, rnd); members != nil {
-				return members, g, true
+				return p.spread(members, int(g.M), usable), g, true
 			}
 		}
 	}

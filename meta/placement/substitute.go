@@ -39,7 +39,7 @@ func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, erro
 		}
 	}
 	for _, l := range p.c.levels() {
-		if fit := p.preferred(p.apart(l, usable, req.Others)); len(fit) > 0 {
+		if fit := p.preferred(p.leastCrowded(p.apart(l, usable, req.Others), req.Others)); len(fit) > 0 {
 			i := p.lightest(fit, &req, rnd)
 			p.c.Devices[i].Reserved += uint64(req.Length)
 			return p.c.Devices[i].ID, nil

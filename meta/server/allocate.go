@@ -169,7 +169,9 @@ func (a *allocation) create(ctx context.Context, view *state.View, ids []layout.
 			todo = append(todo, seg)
 		}
 	}
-	for _, f := range a.server.createShards(ctx, view, todo, a.purpose) {
+	failed := a.server.createShards(ctx, view, todo, a.purpose)
+	a.server.refusals.created(todo, failed)
+	for _, f := range failed {
 		if ctx.Err() != nil {
 			return nil, errs.Wrap(ctx.Err(), "create shards")
 		}

@@ -19,6 +19,8 @@ const (
 	maxBlocked = 1 << 14
 	// maxBlockedText bounds a writer's reason, in bytes.
 	maxBlockedText = 1024
+	// longBlocked is the wait from which a blocked writer is a problem of the cell.
+	longBlocked = 10 * time.Second
 )
 
 // blockedWriters is what writers said lately of acknowledgements that wait. It is
@@ -87,6 +89,19 @@ func (b *blockedWriters) byServer(now time.Time) map[serverID]time.Duration {
 		}
 	}
 	return longest
+}
+
+// checkBlocked reports volumes whose writes have been waiting for a long time.
+func (s *Server) checkBlocked(view *state.View, c *conditions) {
+	now := time.Now()
+	view.EachVolume(func(v *state.Volume) {
+		if v.Holder == 0 {
+			return
+		}
+		if w, ok := s.blocked.of(v.ID, now); ok && w.wait >= longBlocked {
+			c.problem(kindWritesBlocked, "writes to volume %s have been blocked %s", nameOf(v), w.text(view))
+		}
+	})
 }
 
 // ReportBlocked implements pb.MetaServer.

@@ -3,6 +3,7 @@ package server
 import (
 	"time"
 
+	"strake/internal/layout"
 	"strake/meta/state"
 )
 
@@ -11,20 +12,42 @@ import (
 func (s *Server) checks() []func(*state.View, *conditions) {
 	return []func(*state.View, *conditions){
 		s.checkVisitors,
+		s.checkRefusals,
+		s.checkBlocked,
+		s.checkHosts,
+		s.checkFileSystems,
 	}
+}
+
+// checkPlacement collects the conditions that affect where new data of any volume goes.
+func (s *Server) checkPlacement(view *state.View, c *conditions) {
+	s.checkVisitors(view, c)
+	s.checkRefusals(view, c)
+	s.checkFileSystems(view, c)
+}
+
+// warningsFor lists what the creator of a volume should know.
+func (s *Server) warningsFor(id layout.VolumeID) []string {
+	view, c := s.machine.View(), &conditions{}
+	if v, ok := view.Volume(id); ok {
+		s.checkHostsOf(view, &v, c)
+		s.checkRoom(view, []layout.Geometry{v.Geometry}, c)
+	}
+	s.checkPlacement(view, c)
+	return sentences(append(c.problems, c.warnings...))
 }
 
 // checkVisitors reports rejected servers, and directories that a server runs without.
 func (s *Server) checkVisitors(view *state.View, c *conditions) {
 	for _, r := range s.visitors.rejections(time.Now()) {
-		c.problem("server_rejected", "the chunk server at %s is being rejected: %s%s", r.address, r.why, nextLine(r.hint))
+		c.problem(kindServerRejected, "the chunk server at %s is being rejected: %s%s", r.address, r.why, nextLine(r.hint))
 	}
 	for _, srv := range view.Servers() {
 		if !s.alive.up(srv.ID) {
 			continue
 		}
 		for _, d := range s.visitors.unusedOf(srv.ID) {
-			c.problem("device_unused", "chunk server %d at %s runs without %s: %s%s", srv.ID, srv.DataAddress, bounded(d.GetPath()), bounded(d.GetReason()), nextLine(bounded(d.GetHint())))
+			c.problem(kindDeviceUnused, "chunk server %d at %s runs without %s: %s%s", srv.ID, srv.DataAddress, bounded(d.GetPath()), bounded(d.GetReason()), nextLine(bounded(d.GetHint())))
 		}
 	}
 }

@@ -2,6 +2,44 @@ package server
 
 import "fmt"
 
+// Kinds of conditions. Alert rules name them, so they do not change.
+const (
+	kindLost                  = "segments_lost"
+	kindAtRisk                = "segments_at_risk"
+	kindDegraded              = "segments_degraded"
+	kindBadShards             = "bad_shards"
+	kindRebuildStuck          = "rebuild_stuck"
+	kindRecoveryBlocked       = "recovery_blocked"
+	kindWritesBlocked         = "writes_blocked"
+	kindNoSpace               = "no_space"
+	kindDeviceFull            = "device_full"
+	kindMemberDown            = "metadata_server_down"
+	kindMemberBehind          = "metadata_server_behind"
+	kindServerDown            = "server_down"
+	kindServerRejected        = "server_rejected"
+	kindServerUnreachable     = "server_unreachable"
+	kindDeviceFailed          = "device_failed"
+	kindDeviceSlow            = "device_slow"
+	kindDeviceCopied          = "device_copied"
+	kindDeviceRefusing        = "device_refusing"
+	kindDeviceUnused          = "device_unused"
+	kindHostLoss              = "host_loss"
+	kindUnsupportedFileSystem = "unsupported_file_system"
+
+	kindNoServers          = "no_servers"
+	kindSingleHost         = "single_host"
+	kindSharedFileSystem   = "shared_file_system"
+	kindUntestedFileSystem = "untested_file_system"
+)
+
+// problemKinds and warningKinds are exported as metrics even while their count is 0.
+var (
+	problemKinds = []string{kindLost, kindAtRisk, kindDegraded, kindBadShards, kindRebuildStuck, kindRecoveryBlocked, kindWritesBlocked,
+		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
+		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem}
+	warningKinds = []string{kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem}
+)
+
 // conditions collects what is wrong with a cell, for status and for the metrics.
 // A sentence may be followed by a newline and what to do about it.
 type conditions struct {

@@ -3,9 +3,12 @@ package server
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/placement"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -31,20 +34,27 @@ func (s *Server) ExplainVolume(ctx context.Context, r *pb.ExplainVolumeRequest) 
 	}
 	e.recovery()
 	e.segments(reply.Volume)
-	e.servers()
+	own, cell := &conditions{}, &conditions{}
+	s.checkHostsOf(view, &v, own)
+	accepting := placement.New(placement.Of(view, s.alive.up, nil)).Accepting(s.refusingDevices(view))
+	if e.servers(accepting) {
+		s.checkRoom(view, []layout.Geometry{v.Geometry}, own)
+	}
+	s.checkPlacement(view, cell)
+	e.conditions(own, cell)
 	e.writer()
 	e.losses()
-	reply.Findings, reply.Healthy = append(e.bad, e.good...), len(e.bad) == 0
+	reply.Findings, reply.Healthy = slices.Concat(e.bad, e.warnings, e.good), len(e.bad) == 0
 	return reply, nil
 }
 
 // explanation gathers what is to be said of one volume.
 type explanation struct {
-	view      *state.View
-	up        func(serverID) bool
-	v         *state.Volume
-	name      string
-	bad, good []*pb.Finding
+	view                *state.View
+	up                  func(serverID) bool
+	v                   *state.Volume
+	name                string
+	bad, warnings, good []*pb.Finding
 }
 
 func (e *explanation) wrong(hint, format string, args ...any) {
@@ -148,22 +158,35 @@ func (e *explanation) stateOf(srv *state.Server) string {
 	return "down"
 }
 
-// servers says whether there are enough to write to.
-func (e *explanation) servers() {
-	up := 0
-	for _, srv := range e.view.Servers() {
-		if e.serves(srv.ID) {
-			up++
-		}
+// servers says whether enough of them accept shards, and reports whether writes can go on.
+func (e *explanation) servers(accepting int) bool {
+	count := layout.CountText(accepting, "server accepts", "servers accept")
+	if len(e.view.Servers()) == 1 {
+		count = layout.CountText(accepting, "device accepts", "devices accept")
 	}
 	switch g := e.v.Geometry; {
-	case up < int(g.M)+1:
-		e.wrong("bring servers back or add some; writing goes on by itself then",
-			"writes stand still: %s up, and with m=%d at least %d are needed", layout.CountText(up, "server is", "servers are"), g.M, g.M+1)
-	case up < g.Shards():
-		e.wrong("bring servers back or add some", "new segments are narrower than %v: %s up", g, layout.CountText(up, "server is", "servers are"))
+	case accepting < int(g.M)+1:
+		e.wrong("bring servers back or add some; writes then resume automatically",
+			"writes are stalled: %s shards, and m=%d needs at least %d", count, g.M, g.M+1)
+		return false
+	case accepting < g.Shards():
+		e.wrong("bring servers back or add some", "new segments are narrower than %v: %s shards", g, count)
 	default:
-		e.well("%s up, enough for new segments of %v", layout.CountText(up, "server is", "servers are"), g)
+		e.well("%s shards, enough for new segments of %v", count, g)
+	}
+	return true
+}
+
+// conditions adds those of the volume and of its cell. The cell's problems are warnings
+// here: where they affect the volume, another finding says so.
+func (e *explanation) conditions(own, cell *conditions) {
+	for _, c := range own.problems {
+		text, hint, _ := strings.Cut(c.text, "\n")
+		e.wrong(hint, "%s", text)
+	}
+	for _, sentence := range sentences(slices.Concat(cell.problems, own.warnings, cell.warnings)) {
+		text, hint, _ := strings.Cut(sentence, "\n")
+		e.warnings = append(e.warnings, &pb.Finding{Warning: true, Text: text, Hint: hint})
 	}
 }
 

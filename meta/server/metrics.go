@@ -16,6 +16,7 @@ import (
 // cell: reservations beside what their classes get.
 type figures struct {
 	s                                                    *Server
+	cell                                                 *cellMetrics
 	applied, leading, volumes, segments, servers         *prometheus.Desc
 	reserved, served, capacity, reservations, reservable *prometheus.Desc
 	space, cleaned, blocked                              *prometheus.Desc
@@ -26,7 +27,7 @@ func (s *Server) Figures() prometheus.Collector {
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc("strake_"+name, help, labels, nil)
 	}
-	return &figures{s: s,
+	return &figures{s: s, cell: newCellMetrics(s),
 		applied:      desc("meta_applied_index", "Log index of the last command that was applied."),
 		leading:      desc("meta_leading", "1 while this server leads."),
 		volumes:      desc("volumes", "Volumes that are not removed."),
@@ -49,6 +50,9 @@ func (f *figures) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{f.applied, f.leading, f.volumes, f.segments, f.servers, f.reserved, f.served, f.capacity, f.reservations, f.reservable, f.space, f.cleaned, f.blocked} {
 		ch <- d
 	}
+	for _, d := range f.cell.all {
+		ch <- d
+	}
 }
 
 // Collect implements prometheus.Collector.
@@ -63,7 +67,9 @@ func (f *figures) Collect(ch chan<- prometheus.Metric) {
 	gauge(f.segments, float64(counts.Segments))
 	gauge(f.servers, float64(counts.ServersUp), "up")
 	gauge(f.servers, float64(counts.Servers-counts.ServersUp), "down")
-	if !f.s.begun.Load() {
+	leading := f.s.begun.Load()
+	f.cell.collect(ch, view, leading)
+	if !leading {
 		gauge(f.leading, 0)
 		return
 	}

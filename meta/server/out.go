@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"slices"
 
 	"strake/internal/layout"
@@ -172,6 +173,9 @@ func (s *Server) serverOut(view *state.View, srv *state.Server) *pb.Server {
 		dev := deviceOut(&d)
 		if dev.Note = s.alive.rival(id); dev.Note == "" && d.State == state.DeviceLimping {
 			_, dev.Note = s.control.limps(&d)
+		}
+		if why, _ := s.refusing(&d); dev.Note == "" && why != "" {
+			dev.Note = fmt.Sprintf("device %d gets no new shards: %s", id, why)
 		}
 		if d.State == state.DeviceDraining {
 			drainOut(view, id, dev)

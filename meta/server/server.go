@@ -64,6 +64,8 @@ type Server struct {
 	made     *made
 	creating creating
 	visitors visitors
+	refusals refusals
+	surveyor surveyor
 	kick     chan struct{} // a place for one: something happened that a controller may act on
 	changing chan struct{} // a place for one: a change of devices is judged and carried out
 	begun    atomic.Bool   // the soft state of a term in which this server leads is there
@@ -227,6 +229,7 @@ func (s *Server) Happened(at time.Time, events []state.Event) {
 		case state.ServerRegistered:
 			srv, _ := s.machine.View().Server(e.Server)
 			s.alive.forget(srv.Devices)
+			s.refusals.forget(&srv)
 			s.heard(e.Server, nil)
 		case state.ServerWentDown:
 			s.mustTell(e.Server)

@@ -11,8 +11,12 @@ import (
 	"strake/proto/pb"
 )
 
-// maxProblems bounds the sentences of a status.
-const maxProblems = 64
+const (
+	// maxProblems bounds the sentences of a status.
+	maxProblems = 64
+	// maxLag is how many log entries a metadata server may be behind in a healthy cell.
+	maxLag = 1024
+)
 
 // Status implements pb.MetaServer.
 func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusReply, error) {
@@ -20,30 +24,24 @@ func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRep
 	if err != nil {
 		return nil, err
 	}
+	r, _ := s.status(view)
+	return r, nil
+}
+
+// status describes the cell, for Status and for the metrics.
+func (s *Server) status(view *state.View) (*pb.StatusReply, *conditions) {
 	counts, health := view.Counts(), view.Health(s.alive.present)
+	space, _ := s.space(view)
 	r := &pb.StatusReply{
 		Cell: uint64(view.Cell().ID), ShardLength: uint64(view.Cell().ShardLength), AppliedIndex: view.Applied(),
 		Volumes: uint64(counts.Volumes), Segments: uint64(counts.Segments),
 		SegmentsDegraded: uint64(health.Degraded), SegmentsAtRisk: uint64(health.AtRisk), SegmentsLost: uint64(health.Lost),
 		UnsealedWithoutWriter: uint64(counts.UnsealedWithoutWriter),
+		TotalBytes:            space.total, UsedBytes: space.used, ReservedBytes: space.reserved, OtherBytes: space.other,
 	}
 	for _, m := range s.replica.Members() {
 		r.Members = append(r.Members, &pb.Member{Address: m.Address, Leader: m.Leader, Voter: m.Voter, Reachable: m.Reachable, Lag: m.Lag})
 	}
-	s.countServers(view, r)
-	c := &conditions{}
-	for _, text := range s.problems(view, r) {
-		c.problem("other", "%s", text)
-	}
-	for _, check := range s.checks() {
-		check(view, c)
-	}
-	r.Problems, r.Warnings = sentences(c.problems), sentences(c.warnings)
-	return r, nil
-}
-
-// countServers fills in servers and bytes, with the newest figures.
-func (s *Server) countServers(view *state.View, r *pb.StatusReply) {
 	for _, srv := range view.Servers() {
 		if srv.Up && s.alive.up(srv.ID) {
 			r.ServersUp++
@@ -51,75 +49,86 @@ func (s *Server) countServers(view *state.View, r *pb.StatusReply) {
 			r.ServersDown++
 		}
 	}
-	for _, d := range view.Devices() {
-		said, ok := s.alive.figures(d.ID)
-		if ok {
-			d.Total, d.Used, d.Reserved = said.Total, said.Used, said.Reserved
+	c := s.conditions(view, r)
+	r.Problems, r.Warnings = sentences(c.problems), sentences(c.warnings)
+	return r, c
+}
+
+// conditions finds everything that an operator should look at, the worst first.
+func (s *Server) conditions(view *state.View, r *pb.StatusReply) *conditions {
+	c := &conditions{}
+	if r.SegmentsLost > 0 {
+		c.problem(kindLost, "%s", s.cellLoss(view))
+	}
+	if r.SegmentsAtRisk > 0 {
+		c.problem(kindAtRisk, "%s no redundancy left", layout.CountText(r.SegmentsAtRisk, "segment has", "segments have"))
+	}
+	if n := s.homeless(); n > 0 && r.SegmentsDegraded > 0 { // the planner's count is of its last look
+		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; add servers or devices", layout.CountText(n, "segment", "segments"))
+	}
+	s.checkRoom(view, geometries(view), c)
+	s.checkFill(view, c)
+	checkRecoveries(view, c)
+	checkMembers(r.Members, c)
+	s.checkServers(view, r.SegmentsLost > 0, c)
+	s.checkDevices(view, r.SegmentsLost > 0, c)
+	for _, check := range s.checks() {
+		check(view, c)
+	}
+	if n := s.reports.count(); n > 0 {
+		c.problem(kindBadShards, "clients and scrubs found %s missing or corrupt since this server became leader", layout.CountText(n, "shard", "shards"))
+	}
+	if r.SegmentsDegraded > r.SegmentsAtRisk+r.SegmentsLost {
+		c.problem(kindDegraded, "%s missing a shard", layout.CountText(r.SegmentsDegraded, "segment is", "segments are"))
+	}
+	return c
+}
+
+func checkMembers(members []*pb.Member, c *conditions) {
+	for _, m := range members {
+		switch lag := layout.CountText(m.Lag, "entry", "entries"); {
+		case !m.Reachable:
+			c.problem(kindMemberDown, "metadata server %s is unreachable", m.Address)
+		case !m.Voter:
+			c.problem(kindMemberBehind, "metadata server %s has no vote yet: it is %s behind", m.Address, lag)
+		case m.Lag > maxLag:
+			c.problem(kindMemberBehind, "metadata server %s is %s behind the leader", m.Address, lag)
 		}
-		if d.State == state.DeviceDead {
-			continue
-		}
-		r.TotalBytes += d.Total
-		r.UsedBytes += d.Used
-		r.ReservedBytes += d.Reserved
-		r.OtherBytes += said.other
 	}
 }
 
-// problems gives a sentence for each thing that an operator should look at, the
-// worst first.
-func (s *Server) problems(view *state.View, r *pb.StatusReply) []string {
-	var list []string
-	add := func(format string, args ...any) {
-		if len(list) < maxProblems {
-			list = append(list, fmt.Sprintf(format, args...))
-		}
+func (s *Server) checkServers(view *state.View, loss bool, c *conditions) {
+	servers := view.Servers()
+	if len(servers) == 0 {
+		c.warning(kindNoServers, "the cell has no chunk servers\nstart one: strake chunkd serve --help")
 	}
-	if r.SegmentsLost > 0 {
-		add("%s", s.cellLoss(view))
-	}
-	if r.SegmentsAtRisk > 0 {
-		add("%s can lose no more shard", layout.CountText(r.SegmentsAtRisk, "segment", "segments"))
-	}
-	if n := s.homeless(); n > 0 && r.SegmentsDegraded > 0 { // the planner's count is of its last look
-		add("the rebuild is stuck: for shards of %s no device is left; add servers or devices", layout.CountText(n, "segment", "segments"))
-	}
-	s.lackOfRoom(view, add)
-	s.stuckVolumes(view, add)
-	for _, m := range r.Members {
-		if !m.Reachable {
-			add("metadata server %s does not answer", m.Address)
-		} else if !m.Voter {
-			add("metadata server %s has no vote yet: it is %s behind", m.Address, layout.CountText(m.Lag, "entry", "entries"))
-		}
-	}
-	for _, srv := range view.Servers() {
+	for _, srv := range servers {
 		switch {
 		case !srv.Up || !s.alive.present(srv.ID):
-			add("chunk server %d at %s is down%s", srv.ID, srv.DataAddress, afterServer(view, &srv, r.SegmentsLost > 0))
+			c.problem(kindServerDown, "chunk server %d at %s is down%s", srv.ID, srv.DataAddress, afterServer(view, &srv, loss))
 		case !s.alive.up(srv.ID):
-			add("chunk server %d at %s was not heard by the new leader yet", srv.ID, srv.DataAddress)
+			c.problem(kindServerDown, "chunk server %d at %s has not sent a heartbeat to the new leader yet", srv.ID, srv.DataAddress)
 		}
 	}
+}
+
+func (s *Server) checkDevices(view *state.View, loss bool, c *conditions) {
 	for _, d := range view.Devices() {
 		if text := s.alive.rival(d.ID); text != "" {
-			add("%s", text)
+			c.problem(kindDeviceCopied, "%s", text)
 		}
 		if d.State == state.DeviceLimping {
 			_, why := s.control.limps(&d)
-			add("device %d of server %d limps and gets no new segments: %s", d.ID, d.Server, why)
+			c.problem(kindDeviceSlow, "device %d of server %d is slow (limping) and gets no new segments: %s", d.ID, d.Server, why)
 		}
 		if d.State == state.DeviceDown || d.State == state.DeviceDead && !replaced(view, &d) {
-			add("device %d of server %d is %s%s", d.ID, d.Server, d.State, afterDevice(view, &d, r.SegmentsLost > 0))
+			text := fmt.Sprintf("device %d of server %d is %s%s", d.ID, d.Server, d.State, afterDevice(view, &d, loss))
+			if said, _ := s.alive.figures(d.ID); said.fault != "" {
+				text += "\nits server reports: " + said.fault
+			}
+			c.problem(kindDeviceFailed, "%s", text)
 		}
 	}
-	if n := s.reports.count(); n > 0 {
-		add("clients and scrubs found %s missing or corrupt since this server leads", layout.CountText(n, "shard", "shards"))
-	}
-	if r.SegmentsDegraded > r.SegmentsAtRisk+r.SegmentsLost {
-		add("%s a shard", layout.CountText(r.SegmentsDegraded, "segment misses", "segments miss"))
-	}
-	return list
 }
 
 // homeless counts the segments with a shard for which the planner finds no device.
@@ -154,12 +163,12 @@ func afterDevice(view *state.View, d *state.Device, loss bool) string {
 	return "\nsee what becomes of its shards: strake rebuild status"
 }
 
-// stuckVolumes names volumes whose recovery can't decide.
-func (s *Server) stuckVolumes(view *state.View, add func(string, ...any)) {
+// checkRecoveries names volumes whose recovery can't decide.
+func checkRecoveries(view *state.View, c *conditions) {
 	page, _ := view.Unrecovered(0, maxProblems)
 	for _, v := range page {
 		if v.Undecided != "" {
-			add("volume %s/%s can't be recovered: %s", v.Tenant, v.Name, v.Undecided)
+			c.problem(kindRecoveryBlocked, "volume %s/%s can't be recovered: %s", v.Tenant, v.Name, v.Undecided)
 		}
 	}
 }

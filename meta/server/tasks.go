@@ -29,6 +29,7 @@ func (s *Server) runControllers(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { s.recordMembers(ctx) })
+	running.Go(func() { s.probeServers(ctx) })
 	ticker := time.NewTicker(s.opts.Timing.Control)
 	defer ticker.Stop()
 	for {

@@ -20,6 +20,9 @@ const (
 	// maxVisitors bounds the records of each kind, and maxText each text in them, in bytes.
 	maxVisitors = 256
 	maxText     = 1024
+	// keptRejection is for how long a rejection is reported. A server that keeps running, or
+	// that systemd restarts, is rejected again well within it.
+	keptRejection = 15 * time.Second
 )
 
 // visitors records, from the calls of chunk servers, what the state does not hold: servers
@@ -57,11 +60,21 @@ func (v *visitors) answered(ctx context.Context, req any, err error) {
 		v.unused[serverID(beat.GetServer())] = beat.GetUnused()[:min(len(beat.GetUnused()), maxVisitors)]
 	case rejects(err):
 		now := time.Now()
-		maps.DeleteFunc(v.rejected, func(_ string, r rejection) bool { return now.Sub(r.at) > keptRefusal })
+		maps.DeleteFunc(v.rejected, func(_ string, r rejection) bool { return now.Sub(r.at) > keptRejection })
 		if _, known := v.rejected[address]; known || len(v.rejected) < maxVisitors {
-			v.rejected[address] = rejection{address, bounded(err.Error()), bounded(errs.HintOf(err)), now}
+			v.rejected[address] = rejection{address, bounded(err.Error()), rejectionHint(err), now}
 		}
 	}
+}
+
+// rejectionHint is the advice for the operator of this cell, who may have started the
+// metadata servers on the wrong directories.
+func rejectionHint(err error) string {
+	if errs.KindOf(err) == errs.WrongCell {
+		return "if it belongs here, this metadata server started with an empty or wrong directory: stop it and mount the right one; " +
+			"otherwise correct the chunk server's --cell. Keep its devices as they are"
+	}
+	return bounded(errs.HintOf(err))
 }
 
 // rejects reports whether an error refuses the server itself, so that a retry cannot help.
@@ -78,7 +91,7 @@ func (v *visitors) rejections(now time.Time) (list []rejection) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	for _, r := range v.rejected {
-		if now.Sub(r.at) <= keptRefusal {
+		if now.Sub(r.at) <= keptRejection {
 			list = append(list, r)
 		}
 	}

@@ -32,6 +32,9 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkNewVolume(r, geometry); err != nil {
+		return nil, err
+	}
 	result, err := s.propose(ctx, state.CreateVolume{
 		ID: state.CommandID(r.GetCommand()), Tenant: r.GetTenant(), Name: r.GetName(), SizeBytes: r.GetSizeBytes(),
 		Geometry: geometry, Class: class, Overcommit: r.GetOvercommit(),
@@ -40,7 +43,7 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 		return nil, err
 	}
 	v, err := s.volume(result.Volume)
-	return &pb.CreateVolumeReply{Volume: v}, err
+	return &pb.CreateVolumeReply{Volume: v, Warnings: s.warningsFor(result.Volume)}, err
 }
 
 // GetVolume implements pb.MetaServer.
@@ -95,6 +98,9 @@ func pageOf(most uint32) int {
 
 // ResizeVolume implements pb.MetaServer.
 func (s *Server) ResizeVolume(ctx context.Context, r *pb.ResizeVolumeRequest) (*pb.ResizeVolumeReply, error) {
+	if err := s.checkNewSize(r); err != nil {
+		return nil, err
+	}
 	result, err := s.propose(ctx, state.ResizeVolume{
 		ID: state.CommandID(r.GetCommand()), Volume: refIn(r.GetTenant(), r.GetName(), 0),
 		SizeBytes: r.GetSizeBytes(), Shrink: r.GetShrink(), Session: sessionID(r.GetSession()), Epoch: layout.Epoch(r.GetEpoch()),

@@ -119,6 +119,10 @@ func (t *tables) checkCapacity(op string, size uint64, g layout.Geometry) error 
 		}
 		return true
 	})
+	return checkFits(op, size, g, total)
+}
+
+func checkFits(op string, size uint64, g layout.Geometry, total uint64) error {
 	// size * (k+m) > total * k, in 128 bits.
 	needHi, needLo := bits.Mul64(size, uint64(g.Shards()))
 	haveHi, haveLo := bits.Mul64(total, uint64(g.K))

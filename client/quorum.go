@@ -1,0 +1,56 @@
+package client
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"strake/internal/dial"
+	"strake/internal/errs"
+	"strake/internal/tls"
+	"strake/proto/pb"
+)
+
+// quorumTimeout bounds CheckQuorum.
+const quorumTimeout = 500 * time.Millisecond
+
+// CheckQuorum helps to explain why a cell is unavailable. It asks each metadata server of
+// cfg.Addresses once, and returns an error of kind ErrUnavailable if some of them answer
+// and none knows a leader. In every other case it returns nil, including when no server
+// answers, because the addresses may be wrong.
+func CheckQuorum(ctx context.Context, cfg Config) error {
+	meta, err := dial.NewMeta(cfg.withDefaults().Addresses, tls.Policy{})
+	if err != nil {
+		return nil
+	}
+	defer meta.Close()
+	ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
+	defer cancel()
+	addresses, _ := meta.Addresses(ctx) // without any, nothing answers
+	replies := make([]*pb.PeekReply, len(addresses))
+	var group errgroup.Group
+	for i, address := range addresses {
+		group.Go(func() error {
+			conn, err := meta.Pool().Get(address)
+			if err == nil {
+				replies[i], err = pb.NewMetaClient(conn).Peek(ctx, &pb.PeekRequest{})
+			}
+			return err
+		})
+	}
+	_ = group.Wait() // a server that does not answer has no reply
+	var running []string
+	for i, reply := range replies {
+		if reply != nil {
+			running = append(running, addresses[i])
+		}
+	}
+	if len(running) == 0 || slices.ContainsFunc(replies, func(r *pb.PeekReply) bool { return r.GetLeader() != "" }) {
+		return nil
+	}
+	return errs.New(errs.Unavailable, "", "no quorum: the metadata servers that answer (%s) have no leader", strings.Join(running, ", ")).
+		WithHint("a majority of the cell's metadata servers must run and reach each other: start them; if they are permanently lost: strake meta recover --help")
+}

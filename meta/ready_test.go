@@ -1,0 +1,68 @@
+package meta
+
+import (
+	"strings"
+	"sync"
+	"testing"
+
+	"strake/internal/health"
+	"strake/internal/tls"
+	"strake/internal/vfs"
+	"strake/proto/pb"
+)
+
+// stallingFS is a file system whose syncs wait while its lock is held.
+type stallingFS struct {
+	vfs.FS
+	stall sync.RWMutex
+}
+
+type stallingFile struct {
+	vfs.File
+	fs *stallingFS
+}
+
+func (s *stallingFS) Create(path string) (vfs.File, error) { return s.wrap(s.FS.Create(path)) }
+func (s *stallingFS) Open(path string) (vfs.File, error)   { return s.wrap(s.FS.Open(path)) }
+
+func (s *stallingFS) wrap(f vfs.File, err error) (vfs.File, error) {
+	if err != nil {
+		return nil, err
+	}
+	return stallingFile{f, s}, nil
+}
+
+func (f stallingFile) Sync() error {
+	f.fs.stall.RLock()
+	defer f.fs.stall.RUnlock()
+	return f.File.Sync()
+}
+
+func TestAFollowerIsNotReadyWhileItIsBehindTheLeader(t *testing.T) {
+	addrs := addresses(t, 3)
+	var nodes []*node
+	for _, a := range addrs {
+		n := newNode(t, a, addrs...)
+		n.cfg.FS = &stallingFS{FS: n.cfg.FS}
+		nodes = append(nodes, n.start())
+	}
+	c := api(t, nodes...)
+	var follower *node
+	ask := func(n *node) error { return health.Ask(t.Context(), tls.Policy{}, n.cfg.Advertise, health.Ready) }
+	for _, n := range nodes {
+		eventually(t, "every server is ready", func() bool { return ask(n) == nil })
+		if n.replica.Leading() != nil {
+			follower = n
+		}
+	}
+	stall := &follower.cfg.FS.(*stallingFS).stall
+	stall.Lock()
+	resume := sync.OnceFunc(stall.Unlock)
+	defer resume()
+	must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+	if err := ask(follower); err == nil || !strings.Contains(err.Error(), "not ready: ") {
+		t.Errorf("a follower that lacks an acknowledged command: %v", err)
+	}
+	resume()
+	eventually(t, "the follower is ready again", func() bool { return ask(follower) == nil })
+}
