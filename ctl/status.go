@@ -13,8 +13,8 @@ import (
 	"strake/internal/errs"
 )
 
-// statusTimeout bounds the wait for a leader that is lost after the connection was made.
-const statusTimeout = 30 * time.Second
+// statusTimeout is long enough for a leader election, and short enough for a monitoring check.
+const statusTimeout = 7 * time.Second
 
 // healthExit is the exit code of `strake status` by health.
 var healthExit = map[string]int{"healthy": 0, "degraded": 1, "at-risk": 2}
@@ -30,9 +30,9 @@ Exit codes:
   2  data is at risk or lost, or the metadata servers have no quorum`,
 		Example: "  strake status\n  strake status --cell 10.0.0.1:7400,10.0.0.2:7400,10.0.0.3:7400 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			err := a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-				defer cancel()
+			ctx, cancel := context.WithTimeout(cmd.Context(), statusTimeout)
+			defer cancel()
+			err := a.withCell(ctx, func(ctx context.Context, cell *client.Cell) error {
 				s, err := cell.Status(ctx)
 				if err != nil {
 					return err

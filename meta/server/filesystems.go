@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 
@@ -95,10 +96,11 @@ func (s *Server) checkSize(view *state.View, op string, size uint64, g layout.Ge
 	if !shared || size > layout.MaxVolumeBytes || size%layout.BlockSize != 0 {
 		return nil
 	}
-	if err := view.CheckSize(op, size, g, sum.total); err != nil {
-		return errs.As(err, errs.NoSpace, "").(*errs.Error).WithHint("devices that share a file system count once; %s", errs.HintOf(err))
+	err := view.CheckSize(op, size, g, sum.total)
+	if refusal, ok := errors.AsType[*errs.Error](err); ok {
+		refusal.Message += " (devices that share a file system count once)"
 	}
-	return nil
+	return err
 }
 
 // unfit says why a file system cannot hold a device; it is empty if nothing is known against it.
