@@ -74,7 +74,7 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 	v, err := c.Volume(ctx, name)
 	r.Lost, r.LostHint = v.Lost, v.LostHint
 	if r.Lost != "" && r.Blocked == "" {
-		return r, errs.New(errs.Unavailable, op, "its log stands up to seq %d, but %s, which no recovery mends", r.Cut, r.Lost).WithHint("%s", r.LostHint)
+		return r, errs.New(errs.Unavailable, op, "its log is intact up to seq %d, but %s, which recovery cannot repair", r.Cut, r.Lost).WithHint("%s", r.LostHint)
 	}
 	return r, errs.Wrap(err, "%s", op)
 }
@@ -86,7 +86,7 @@ func heldBySnapshots(err error, granted *pb.AcquireLeaseReply) error {
 	if err == nil || frozen == 0 || frozen < granted.LastSeq {
 		return err
 	}
-	return errs.As(err, errs.KindOf(err), "its newest snapshot holds all up to seq %d", frozen).(*errs.Error).WithHint("bring the servers back; or remove the volume's snapshots first, which gives up what they hold")
+	return errs.As(err, errs.KindOf(err), "its newest snapshot includes every write up to seq %d", frozen).(*errs.Error).WithHint("bring the servers back, or remove the volume's snapshots first and lose their data")
 }
 
 func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o RecoverOptions) (Recovered, error) {
@@ -107,8 +107,8 @@ func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o Recover
 		accepted, in.Accept = &after, &after
 		plan, err = c.decideWithLoss(ctx, in, granted.Open)
 		if errs.KindOf(err) == errs.Undecided {
-			err = errs.As(err, errs.Undecided, "that can't be given up").(*errs.Error).
-				WithHint("bring the named servers back; failing that, `strake volume export %s FILE --salvage` keeps what can be read", n)
+			err = errs.As(err, errs.Undecided, "this loss cannot be accepted").(*errs.Error).
+				WithHint("bring the named servers back, or copy the readable data with `strake volume export %s FILE --salvage`", n)
 		}
 		err = heldBySnapshots(err, granted)
 	}
@@ -124,7 +124,7 @@ func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o Recover
 		return r, err
 	}
 	r.Done = true
-	return r, errs.Wrap(l.release(ctx, plan.Cut), "give the lease back")
+	return r, errs.Wrap(l.release(ctx, plan.Cut), "release the lease")
 }
 
 // decideWithLoss decides an input that accepts loss. Where a stripe may lie unseen, it
@@ -132,7 +132,7 @@ func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o Recover
 func (c *Cell) decideWithLoss(ctx context.Context, in recovery.Input, r *pb.OpenVolumeReply) (_ recovery.Plan, err error) {
 	if in.Blind() {
 		if in.Below, err = c.below(ctx, in.Covers, r); beyondParity(err) {
-			err = errs.As(err, errs.Undecided, "what the log holds before its tail is out of reach too")
+			err = errs.As(err, errs.Undecided, "an earlier part of the log is also unreachable")
 		}
 		if err != nil {
 			return recovery.Plan{}, err
@@ -176,7 +176,7 @@ func (c *Cell) acquireAfterJob(ctx context.Context, n layout.VolumeName) (lease,
 
 // awaitJob tells whether a volume came to have no holder, having had none but jobs.
 func (c *Cell) awaitJob(ctx context.Context, n layout.VolumeName, until time.Time) bool {
-	defer c.waits.begin("recover volume "+n.String(), "a chunk server is trying the same")()
+	defer c.waits.begin("recover volume "+n.String(), "a chunk server is already recovering the volume")()
 	for ; time.Now().Before(until); pause(ctx, jobLook) {
 		if v, err := c.Volume(ctx, n.String()); err != nil || !layout.IsJob(v.Holder) {
 			return err == nil && v.Holder == ""

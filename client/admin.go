@@ -81,7 +81,7 @@ func (c *Cell) CreateVolume(ctx context.Context, name string, o VolumeOptions) (
 	}
 	if o.K < 0 || o.K > layout.MaxData || o.M < 0 || o.M > layout.MaxParity || (o.K == 0) != (o.M == 0) {
 		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "geometry %d+%d", o.K, o.M).
-			WithHint("k is 1 to %d, m is 1 to %d; the smallest is 1+1", layout.MaxData, layout.MaxParity)
+			WithHint("k is 1 to %d, m is 1 to %d; the smallest geometry is 1+1", layout.MaxData, layout.MaxParity)
 	}
 	if o.Size < 0 {
 		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "size %d is negative", o.Size)
@@ -153,7 +153,7 @@ func (c *Cell) ResizeVolumeWith(ctx context.Context, name string, o ResizeOption
 		return VolumeInfo{}, err
 	}
 	if size <= 0 || size%layout.BlockSize != 0 {
-		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "a size of %d bytes", size).WithHint("a size is a multiple of %d", layout.BlockSize)
+		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "invalid size of %d bytes", size).WithHint("use a positive multiple of %d", layout.BlockSize)
 	}
 	request := &pb.ResizeVolumeRequest{Tenant: n.Tenant, Name: n.Volume, SizeBytes: uint64(size), Shrink: shrink, Overcommit: o.Overcommit}
 	if was, err := c.Volume(ctx, name); err != nil {
@@ -236,7 +236,7 @@ func (c *Cell) UndeleteVolume(ctx context.Context, name string, id uint64) (Volu
 // PurgeVolume frees the space of a volume that was removed before, at once: it can't be
 // brought back any more. id as in UndeleteVolume; errors too.
 func (c *Cell) PurgeVolume(ctx context.Context, name string, id uint64) (VolumeInfo, error) {
-	op := "free removed volume " + name
+	op := "purge removed volume " + name
 	n, err := parseName(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
@@ -280,7 +280,7 @@ func (c *Cell) removedVolume(ctx context.Context, op string, n layout.VolumeName
 	}
 	if id == 0 && len(list) > 1 {
 		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "%d removed volumes are called %s, among them %d and %d", len(list), n, list[0].ID, list[1].ID).
-			WithHint("say which one with --id; `strake volume ls --removed` tells when each was removed")
+			WithHint("choose one with --id; `strake volume ls --removed` shows when each was removed")
 	}
 	what := n.String()
 	if id != 0 {
@@ -318,7 +318,7 @@ func parseName(op, name string) (layout.VolumeName, error) {
 		return n, errs.As(err, errs.InvalidArgument, "%s", op)
 	}
 	if n.Snapshot != "" {
-		return n, errs.New(errs.InvalidArgument, op, "%q names a snapshot, a volume is wanted", name).WithHint("leave out @%s", n.Snapshot)
+		return n, errs.New(errs.InvalidArgument, op, "%q is a snapshot, not a volume", name).WithHint("omit @%s", n.Snapshot)
 	}
 	return n, nil
 }

@@ -182,7 +182,7 @@ func (v *Volume) serveAhead(ctx context.Context, r *readPlan, bufs vec) ([]readP
 		select {
 		case <-k.chunk.done:
 		case <-ctx.Done():
-			return nil, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "wait for what is read ahead")
+			return nil, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "wait for read-ahead")
 		}
 		n := r.take(bufs, k)
 		v.stats.aheadUsed.Add(n)

@@ -63,7 +63,7 @@ func (w *writer) rootSoon(ctx context.Context) {
 func (w *writer) root(ctx context.Context, headers int64) error {
 	made := make(chan error, 1)
 	if !w.calls.start(func() { made <- w.mapper.checkpointAbove(w.life, headers) }) {
-		return errs.New(errs.Closed, "write the extent map", "the writer has ended")
+		return errs.New(errs.Closed, "write the extent map", "the writer has stopped")
 	}
 	select {
 	case err := <-made:

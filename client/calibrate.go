@@ -43,7 +43,7 @@ func (c *Cell) Calibrate(ctx context.Context, server uint64, most time.Duration)
 		}
 	}
 	if server != 0 && len(asked) == 0 {
-		return nil, errs.New(errs.NotFound, "calibrate", "server %d is not known", server).WithHint("`strake server ls` lists them")
+		return nil, errs.New(errs.NotFound, "calibrate", "server %d does not exist", server).WithHint("`strake server ls` lists them")
 	}
 	answers := make([][]Calibration, len(asked))
 	var group errgroup.Group

@@ -252,7 +252,7 @@ func (c *Cell) adopt(v *Volume) error {
 	case c.closed:
 		err = errs.New(errs.Closed, "open "+v.name, "the cell is closed")
 	case session != v.w.lease.session:
-		err = errs.New(errs.LeaseLost, "open "+v.name, "the session ended meanwhile").WithHint("open it again")
+		err = errs.New(errs.LeaseLost, "open "+v.name, "the session ended while the volume was being opened").WithHint("open it again")
 	default:
 		c.volumes[v.id] = v
 		if old != nil {
@@ -277,7 +277,7 @@ func (c *Cell) enter(op, name string, force bool) error {
 		held = held || v.name == name && !force && v.w.alive()
 	}
 	if held {
-		return errs.New(errs.LeaseHeld, op, "%s writes it, in this very process", c.cfg.Owner).
+		return errs.New(errs.LeaseHeld, op, "%s has it open for writing in this process", c.cfg.Owner).
 			WithHint("close it first, or open it with Force")
 	}
 	c.opening[name] = true

@@ -48,7 +48,7 @@ type catalog map[layout.SegmentID]segmentInfo
 func (k catalog) learn(ctx context.Context, v *Volume, wanted []layout.SegmentID) (gone []layout.SegmentID, err error) {
 	for len(wanted) > 0 {
 		n := min(len(wanted), segmentsAtOnce)
-		r, err := call(ctx, v.cell, "look segments up", func(ctx context.Context, m pb.MetaClient) (*pb.GetSegmentsReply, error) {
+		r, err := call(ctx, v.cell, "look up segments", func(ctx context.Context, m pb.MetaClient) (*pb.GetSegmentsReply, error) {
 			return m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: ids(wanted[:n])})
 		})
 		if err != nil {

@@ -141,7 +141,7 @@ func (c *Cell) knownClass(ctx context.Context, volume, name string) (layout.Clas
 	}
 	op := "read " + volume
 	if name == "" {
-		return 0, errs.New(errs.InvalidArgument, op, "no class is named").WithHint("name one: see `strake class ls`")
+		return 0, errs.New(errs.InvalidArgument, op, "the class name is empty").WithHint("give a class name; `strake class ls` lists them")
 	}
 	n, err := c.classNumber(ctx, op, name)
 	if err != nil {

@@ -146,7 +146,7 @@ func (c *cleaner) clean(ctx context.Context, busy bool) (r CleanReport, err erro
 	select {
 	case c.one <- struct{}{}:
 	case <-ctx.Done():
-		return r, errs.Wrap(ctx.Err(), "wait for a cleaning under way")
+		return r, errs.Wrap(ctx.Err(), "wait for the cleaning in progress")
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -347,7 +347,7 @@ func (c *cleaner) relocate(ctx context.Context, list []clean.Live, r *round) (mo
 
 // volume asks what the metadata service knows of the volume now.
 func (c *cleaner) volume(ctx context.Context) (*pb.Volume, error) {
-	r, err := call(ctx, c.v.cell, "look the volume up", func(ctx context.Context, m pb.MetaClient) (*pb.GetVolumeReply, error) {
+	r, err := call(ctx, c.v.cell, "look up the volume", func(ctx context.Context, m pb.MetaClient) (*pb.GetVolumeReply, error) {
 		return m.GetVolume(ctx, &pb.GetVolumeRequest{Id: uint64(c.v.id)})
 	})
 	return r.GetVolume(), err

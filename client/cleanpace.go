@@ -65,5 +65,5 @@ func (p *pacer) take(ctx context.Context, n, rate int64) error {
 		pause(ctx, p.next.Sub(now))
 	}
 	p.next = p.next.Add(time.Duration(n) * time.Second / time.Duration(rate))
-	return errs.Wrap(ctx.Err(), "wait for the cleaner's turn")
+	return errs.Wrap(ctx.Err(), "wait for the cleaning rate limit")
 }

@@ -74,7 +74,7 @@ func (e *FleetCell) ask(ctx context.Context, cfg Config, f func(context.Context,
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	if len(e.Servers) == 0 {
-		return errs.New(errs.Unavailable, "", "none of its metadata servers is listed")
+		return errs.New(errs.Unavailable, "", "etcd lists none of its metadata servers")
 	}
 	cfg.Addresses = e.Address
 	cell, err := Dial(ctx, cfg)
@@ -117,10 +117,10 @@ func FindVolume(ctx context.Context, cfg Config, name string) (address string, e
 	case len(has) == 1:
 		return address, nil
 	case len(has) > 1:
-		return "", errs.New(errs.InvalidArgument, op, "cells %s each have one", strings.Join(has, ", ")).WithHint("name the cell: --cell etcd://HOST/CELL")
+		return "", errs.New(errs.InvalidArgument, op, "the name exists in several cells: %s", strings.Join(has, ", ")).WithHint("name the cell: --cell etcd://HOST/CELL")
 	case len(silent) > 0:
-		return "", errs.As(errors.New(strings.Join(silent, "; ")), errs.Unavailable, "%s, not in the cells that answer", op).(*errs.Error).
-			WithHint("try again when all cells answer; strake cell ls tells which do")
+		return "", errs.As(errors.New(strings.Join(silent, "; ")), errs.Unavailable, "%s: not found in the reachable cells", op).(*errs.Error).
+			WithHint("retry when all cells are reachable; `strake cell ls` shows which are")
 	}
-	return "", errs.New(errs.NotFound, op, "it is not in the fleet's %s", layout.CountText(len(list), "cell", "cells")).WithHint("strake cell ls lists them")
+	return "", errs.New(errs.NotFound, op, "it is not in the fleet's %s", layout.CountText(len(list), "cell", "cells")).WithHint("`strake cell ls` lists them")
 }

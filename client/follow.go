@@ -41,7 +41,7 @@ func (v *Volume) Refresh(ctx context.Context) error {
 func (v *Volume) look(ctx context.Context, n layout.VolumeName) (*pb.OpenVolumeReply, error) {
 	r, err := v.cell.view(ctx, n)
 	if err == nil && layout.VolumeID(r.Volume.Id) != v.id {
-		err = errs.New(errs.NotFound, "", "the volume was removed or rolled back; another has its name").WithHint("open it again")
+		err = errs.New(errs.NotFound, "", "the volume was removed or rolled back, and the name refers to other data").WithHint("open it again")
 	}
 	return r, err
 }
@@ -76,7 +76,7 @@ func (v *Volume) follow(ctx context.Context, n layout.VolumeName, r *pb.OpenVolu
 			return nil
 		}
 		if try == followTries {
-			return errs.New(errs.Busy, "replay the log", "what follows seq %d was moved or cut off each time that it was read", l.flushed)
+			return errs.New(errs.Busy, "replay the log", "the log after seq %d changed during every attempt to read it", l.flushed)
 		}
 	}
 }

@@ -75,7 +75,7 @@ func (f *fetcher) tellLate(ctx context.Context) {
 // its shard has left. It would wait for ever.
 func (f *fetcher) stillLate(ctx context.Context, c *shardCall, now time.Time) {
 	if f.moved = f.moved || f.v.cell.places.outdated(f.segment(c.req.Segment)); f.moved {
-		f.act(ctx, f.op.Abort(errs.New(errs.Unavailable, "", "server %d does not answer, and shards have moved", c.to.server)))
+		f.act(ctx, f.op.Abort(errs.New(errs.Unavailable, "", "server %d is unresponsive and its shards have moved", c.to.server)))
 		return
 	}
 	f.recheck(c.req.Segment)

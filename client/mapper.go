@@ -147,7 +147,7 @@ func (m *mapper) enter(ctx context.Context) error {
 	case m.one <- struct{}{}:
 		return nil
 	case <-ctx.Done():
-		return errs.Wrap(ctx.Err(), "wait for a map checkpoint under way")
+		return errs.Wrap(ctx.Err(), "wait for the map checkpoint in progress")
 	}
 }
 

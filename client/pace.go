@@ -191,7 +191,7 @@ func (p *pace) inTime(ctx context.Context, largest int) error {
 	least := p.slowness(kindOf(largest)).fast
 	p.mu.Unlock()
 	if left := time.Until(end); left < least {
-		return errs.New(errs.Deadline, "read from the shards", "%v are left, a request of %s takes %v at least", max(left, 0), layout.SizeText(uint64(largest)), least)
+		return errs.New(errs.Deadline, "read from the shards", "the deadline is in %v, but a request of %s takes at least %v", max(left, 0), layout.SizeText(uint64(largest)), least)
 	}
 	return nil
 }

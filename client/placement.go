@@ -137,7 +137,7 @@ func (p *placements) outdated(s *segment) bool {
 func (p *placements) ask(ctx context.Context, timeout time.Duration, id layout.SegmentID) (*segment, error) {
 	found, err := p.askAll(ctx, timeout, []layout.SegmentID{id})
 	if err == nil && found[id] == nil {
-		return nil, errs.New(errs.NotFound, "", "segment %d does not exist any more", id)
+		return nil, errs.New(errs.NotFound, "", "segment %d no longer exists", id)
 	}
 	return found[id], errs.Wrap(err, "locate segment %d", id)
 }

@@ -215,5 +215,5 @@ func (c *Cell) recoverVolume(ctx context.Context, id layout.VolumeID) (recovered
 			r.sealed++
 		}
 	}
-	return r, errs.Wrap(l.release(ctx, last), "give the lease back")
+	return r, errs.Wrap(l.release(ctx, last), "release the lease")
 }

@@ -57,7 +57,7 @@ func (v *Volume) appendLive(ctx context.Context, list, written []clean.Live) ([]
 			return found, nil
 		}
 		if try == pageTries {
-			return nil, errs.New(errs.Overloaded, "", "the map's pages do not fit into its memory").
+			return nil, errs.New(errs.Overloaded, "", "the extent map exceeds its memory limit").
 				WithHint("raise Config.MapCap, or open fewer volumes at once")
 		}
 		if err := v.loadPages(ctx, need); err != nil {
@@ -159,7 +159,7 @@ func (w *writer) hold(ctx context.Context, until func() (bool, error)) error {
 		case ok || err != nil:
 			return err
 		case ctx.Err() != nil:
-			return errs.Wrap(ctx.Err(), "wait for room for relocated blocks")
+			return errs.Wrap(ctx.Err(), "wait for memory for relocated blocks")
 		}
 		w.mapper.changed.Wait()
 	}

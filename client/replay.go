@@ -115,7 +115,7 @@ func (c *Cell) sealedHeaders(ctx context.Context, s *segment, seal stripe.Seal) 
 	}
 	ways = append(ways, func(ctx context.Context) ([]*stripe.Header, error) { return c.dataHeaders(ctx, s, seal) })
 	list, err := firstOf(ctx, listLate, ways)
-	return list, errs.Wrap(err, "neither a parity shard lists it, nor do all data shards")
+	return list, errs.Wrap(err, "list its stripes: need one parity shard or all data shards")
 }
 
 // dataHeaders gives a sealed segment's list as all data shards together hold it.
@@ -131,7 +131,7 @@ func (c *Cell) dataHeaders(ctx context.Context, s *segment, seal stripe.Seal) ([
 		}
 	}
 	if len(bySeq) != int(seal.Count) {
-		return nil, errs.New(errs.Corrupt, "", "the data shards list %d stripes, the seal %d", len(bySeq), seal.Count)
+		return nil, errs.New(errs.Corrupt, "", "the data shards list %d stripes, but the seal records %d", len(bySeq), seal.Count)
 	}
 	return slices.Collect(maps.Values(bySeq)), nil
 }
@@ -147,7 +147,7 @@ func (c *Cell) shardHeaders(ctx context.Context, s *segment, i layout.ShardIndex
 		sum.Add(h)
 	}
 	if want := seal.Shards[i]; sum.Count != want.Count || sum.Digest != want.Digest {
-		return nil, errs.New(errs.Corrupt, "", "shard %d/%d lists %d stripes that are not those of the seal (%d)", s.id, i, sum.Count, want.Count)
+		return nil, errs.New(errs.Corrupt, "", "shard %d/%d lists %d stripes that do not match the seal (%d)", s.id, i, sum.Count, want.Count)
 	}
 	return list, nil
 }

@@ -125,7 +125,7 @@ func (s *sieve) fill(ctx context.Context) error {
 }
 
 // errHopeless stands for a read that is not tried.
-var errHopeless = errs.New(errs.Unavailable, "", "too few shards are left")
+var errHopeless = errs.New(errs.Unavailable, "", "too few shards remain")
 
 // extents looks a range up, and asks for no page again that can't be read.
 func (s *sieve) extents(ctx context.Context, r layout.Range) ([]extent.Extent, error) {

@@ -143,7 +143,7 @@ func (s *session) deliver(ctx context.Context, e *pb.SessionEvent) {
 			v.serverDown(layout.ServerID(e.Server))
 		case e.Kind == pb.SessionEvent_LEASE_LOST && layout.VolumeID(e.Volume) == v.id && s.deposed(ctx, v):
 			v.lose(errs.New(errs.LeaseLost, "write "+v.name, "another writer took the volume over").
-				WithHint("open it again to take it back"))
+				WithHint("reopen the volume to write to it again"))
 		}
 	}
 }
@@ -163,7 +163,7 @@ func (s *session) vacate(segments []layout.SegmentID) {
 func (s *session) deposed(ctx context.Context, v *Volume) bool {
 	ctx, cancel := context.WithTimeout(ctx, s.span(3))
 	defer cancel()
-	r, err := call(ctx, s.cell, "look the epoch up", func(ctx context.Context, m pb.MetaClient) (*pb.GetVolumeReply, error) {
+	r, err := call(ctx, s.cell, "look up the epoch", func(ctx context.Context, m pb.MetaClient) (*pb.GetVolumeReply, error) {
 		return m.GetVolume(ctx, &pb.GetVolumeRequest{Id: uint64(v.id)})
 	})
 	return err == nil && layout.Epoch(r.GetVolume().GetEpoch()) > v.w.lease.epoch

@@ -161,7 +161,7 @@ func (c *shardCall) try(conn transport.Conn) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.canceled {
-		return errs.New(errs.Canceled, "", "not needed any more")
+		return errs.New(errs.Canceled, "", "no longer needed")
 	}
 	if err := submit(conn, &c.Call); err != nil {
 		return err

@@ -114,7 +114,7 @@ func (s *shardServers) deliver(ctx context.Context, t target, lane transport.Lan
 		}
 		pause(ctx, windowPause)
 		if ctx.Err() != nil {
-			return errs.Wrap(ctx.Err(), "wait for room on the connection to server %d", t.server)
+			return errs.Wrap(ctx.Err(), "wait for capacity on the connection to server %d", t.server)
 		}
 	}
 }
@@ -224,7 +224,7 @@ func (s *shardServers) list(ctx context.Context, seg *segment, shard layout.Shar
 			return nil, err
 		}
 		if reply.Next != 0 && reply.Next <= from {
-			return nil, errs.New(errs.Corrupt, "", "shard %d/%d goes on with seq %d after %d", seg.id, shard, reply.Next, from)
+			return nil, errs.New(errs.Corrupt, "", "shard %d/%d continues with seq %d after %d", seg.id, shard, reply.Next, from)
 		}
 		if out, err = appendHeaders(out, buf[:call.Reply.Payload], seg, shard, last); err != nil {
 			return nil, err

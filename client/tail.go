@@ -37,7 +37,7 @@ func (l lease) tailSegment(ctx context.Context, tail []recovery.Tail, avoid []la
 		return nil, errs.Wrap(err, "allocate a segment for the log's tail")
 	}
 	if len(r.Segments) != 1 {
-		return nil, errs.New(errs.Internal, "allocate a segment for the log's tail", "%d segments came", len(r.Segments))
+		return nil, errs.New(errs.Internal, "allocate a segment for the log's tail", "expected 1 segment, got %d", len(r.Segments))
 	}
 	return l.cell.places.learn(r.Segments, r.Servers)[0], nil
 }

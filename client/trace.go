@@ -153,7 +153,7 @@ func decodeTrace(b *[traceRecord]byte) (TraceRecord, error) {
 		Took: time.Duration(le.Uint32(b[28:])) * traceTick, Op: TraceOp(b[32]), Class: b[33], Error: errs.Kind(le.Uint16(b[34:]))}
 	if le.Uint32(b[36:]) != crc32.Checksum(b[:36], stripe.Castagnoli) || r.Began < 0 || r.Op < TraceRead || r.Op > TraceClear || r.Offset < 0 ||
 		r.Offset > layout.MaxVolumeBytes {
-		return r, errs.New(errs.Corrupt, "read a trace", "a record is damaged")
+		return r, errs.New(errs.Corrupt, "read a trace", "a record is corrupt")
 	}
 	return r, nil
 }
@@ -169,10 +169,10 @@ func ReadTrace(r io.Reader, visit func(TraceRecord) error) (began time.Time, err
 	}
 	le := binary.LittleEndian
 	if string(head[:8]) != traceMagic || le.Uint32(head[20:]) != crc32.Checksum(head[:20], stripe.Castagnoli) {
-		return began, errs.New(errs.Corrupt, "read a trace", "this is no trace, or its header is damaged")
+		return began, errs.New(errs.Corrupt, "read a trace", "not a trace file, or its header is corrupt")
 	}
 	if v := le.Uint32(head[8:]); v != traceVersion {
-		return began, errs.New(errs.Version, "read a trace", "version %d, this program reads %d", v, traceVersion)
+		return began, errs.New(errs.Version, "read a trace", "unsupported version %d (this program reads version %d)", v, traceVersion)
 	}
 	began = time.Unix(0, int64(le.Uint64(head[12:])))
 	for {

@@ -59,7 +59,7 @@ func (c *cleaner) leave(ctx context.Context, id layout.SegmentID, err error) err
 		return err
 	}
 	c.unreadable.note(id, time.Now())
-	c.v.cell.cfg.Logger.Warn("segment not cleaned: what is live in it can't be read", "volume", c.v.id, "segment", id, "err", err)
+	c.v.cell.cfg.Logger.Warn("segment not cleaned: its live data is unreadable", "volume", c.v.id, "segment", id, "err", err)
 	return nil
 }
 

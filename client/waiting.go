@@ -155,7 +155,7 @@ func (w *writer) waiting(outage string) (one Waiting, server layout.ServerID, ok
 	case !ok:
 		return one, 0, false
 	case server != 0:
-		one.Reason = w.v.cell.places.named(server) + " does not answer, and the writer could not move on yet"
+		one.Reason = w.v.cell.places.named(server) + " does not answer, and the writer has not failed over yet"
 		if refused != nil {
 			one.Reason += ": " + refused.Error()
 		}
@@ -164,7 +164,7 @@ func (w *writer) waiting(outage string) (one Waiting, server layout.ServerID, ok
 	case refused != nil:
 		one.Reason = refused.Error()
 	default:
-		one.Reason = "the metadata service has given no segment yet"
+		one.Reason = "the metadata service has not allocated a segment yet"
 	}
 	return one, server, true
 }

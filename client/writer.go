@@ -137,7 +137,7 @@ func (w *writer) release(ctx context.Context) error {
 	if errs.KindOf(err) != errs.Closed {
 		return err
 	}
-	return errs.Wrap(w.lease.release(ctx, last), "give the lease back")
+	return errs.Wrap(w.lease.release(ctx, last), "release the lease")
 }
 
 // stop ends the goroutines; the core has ended and answers everything at once.

@@ -39,7 +39,7 @@ func TestARecoveryByHandWaitsForThatOfAChunkServer(t *testing.T) {
 	c.says("volume ls", 0, "a chunk server's recovery on d")
 	c.says("volume rm v --yes", 1, "leave the chunk server running", "!close it")
 	cell, err := client.Dial(t.Context(), client.Config{Addresses: c.address, Waiting: func(w client.Waiting) {
-		if strings.Contains(w.Reason, "a chunk server is trying") {
+		if strings.Contains(w.Reason, "a chunk server is already recovering") {
 			job.Close()
 		}
 	}})

@@ -134,7 +134,7 @@ func TestWhatCannotBeDecidedIsExplainedAndCanBeGivenUp(t *testing.T) {
 			}
 			blames(t, r.Stdout, segments, down)
 			says(t, c, 1, []string{"would be lost", "--yes"}, "volume", "recover", "v", "--accept-loss-after", "0")
-			says(t, c, 1, []string{"more would be lost"}, "volume", "recover", "v", "--accept-loss-after", "100", "--yes")
+			says(t, c, 1, []string{"loss was accepted only after"}, "volume", "recover", "v", "--accept-loss-after", "100", "--yes")
 			cut := accepted(t, c)
 			if left == "parity" && cut != blocks || left == "data" && cut >= blocks {
 				t.Errorf("with a %s shard left the log ends at %d of %d", left, cut, blocks)

@@ -25,14 +25,14 @@ func NewCollector(meter *client.Meter) prometheus.Collector {
 	}
 	c.done = desc("operations_total", "Calls that succeeded.", "op")
 	c.failed = desc("failures_total", "Calls that failed.", "op")
-	c.bytes = desc("bytes_total", "Bytes of calls that succeeded, parity not counted.", "op")
-	c.times = desc("operation_seconds", "Time of calls that succeeded, as their callers saw it.", "op")
-	c.hedged = desc("hedged_reads_total", "Reads in which other shards were asked beside a late one.")
-	c.degraded = desc("degraded_reads_total", "Reads in which a unit was decoded from others.")
-	c.replies = desc("replies_total", "Replies of chunk servers to reads and appends.")
-	c.queued = desc("queue_seconds_total", "Time that reads and appends waited for devices, by their replies.")
-	c.throttled = desc("throttled_seconds_total", "Time that they waited for devices at which their class's limit held work back.")
-	c.paced = desc("paced_seconds_total", "Time that writes waited at the memory cap.")
+	c.bytes = desc("bytes_total", "Bytes transferred by successful calls, excluding parity.", "op")
+	c.times = desc("operation_seconds", "Latency of successful calls, as seen by the caller.", "op")
+	c.hedged = desc("hedged_reads_total", "Reads that sent hedged requests because a shard was slow.")
+	c.degraded = desc("degraded_reads_total", "Reads that reconstructed data from parity.")
+	c.replies = desc("replies_total", "Chunk server replies to reads and appends.")
+	c.queued = desc("queue_seconds_total", "Time that reads and appends spent in device queues, as reported by chunk servers.")
+	c.throttled = desc("throttled_seconds_total", "Device queue time during which the class was throttled by its limit.")
+	c.paced = desc("paced_seconds_total", "Time that writes were blocked by the memory limit.")
 	return c
 }
 

@@ -58,7 +58,7 @@ func (v *Volume) follow(f *Fiber, o *Opened) error {
 			v.c.watch.Rare("what a reader saw was moved or cut off meanwhile")
 		}
 		if try == followTries {
-			return errs.New(errs.Busy, "replay the log", "what follows seq %d was moved or cut off each time that it was read", l.flushed)
+			return errs.New(errs.Busy, "replay the log", "the log after seq %d changed during every attempt to read it", l.flushed)
 		}
 	}
 }

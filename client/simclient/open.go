@@ -85,7 +85,7 @@ func (c *Client) recoverWith(f *Fiber, request *AcquireLease) (layout.Seq, error
 		return 0, err
 	}
 	_, err = metaCall[*Kept](c, f, forever, attemptTimeout, &ReleaseLease{Command: c.command(), Session: c.session.ID, Volume: g.Open.Volume.ID, Epoch: g.Epoch, LastSeq: last})
-	return last, errs.Wrap(err, "give the lease back")
+	return last, errs.Wrap(err, "release the lease")
 }
 
 func (c *Client) view(f *Fiber, request OpenVolume) (*Opened, error) {

@@ -47,7 +47,7 @@ func (v *Volume) appendLive(f *Fiber, list, written []clean.Live) ([]clean.Live,
 			return found, nil
 		}
 		if try == pageTries {
-			return nil, errs.New(errs.Overloaded, "", "the map's pages do not fit into its memory")
+			return nil, errs.New(errs.Overloaded, "", "the extent map exceeds its memory limit")
 		}
 		if err := v.loadPages(f, need); err != nil {
 			return nil, err

@@ -105,7 +105,7 @@ func (c *Client) sealedHeaders(f *Fiber, s *Segment) ([]*stripe.Header, error) {
 	}
 	slices.SortFunc(list, func(a, b *stripe.Header) int { return cmp.Compare(a.Seq, b.Seq) })
 	if len(list) != int(s.Seal.Count) {
-		return nil, errs.New(errs.Corrupt, "", "the data shards list %d stripes, the seal %d", len(list), s.Seal.Count)
+		return nil, errs.New(errs.Corrupt, "", "the data shards list %d stripes, but the seal records %d", len(list), s.Seal.Count)
 	}
 	return list, nil
 }
@@ -121,7 +121,7 @@ func (c *Client) shardHeaders(f *Fiber, s *Segment, i layout.ShardIndex) ([]*str
 		sum.Add(h)
 	}
 	if want := s.Seal.Shards[i]; sum.Count != want.Count || sum.Digest != want.Digest {
-		return nil, errs.New(errs.Corrupt, "", "shard %d/%d lists %d stripes that are not those of the seal (%d)", s.ID, i, sum.Count, want.Count)
+		return nil, errs.New(errs.Corrupt, "", "shard %d/%d lists %d stripes that do not match the seal (%d)", s.ID, i, sum.Count, want.Count)
 	}
 	return list, nil
 }

@@ -23,7 +23,7 @@ func (l lease) tailSegment(f *Fiber, tail []recovery.Tail, avoid []layout.Server
 		return nil, errs.Wrap(err, "allocate a segment for the log's tail")
 	}
 	if len(r.List) != 1 {
-		return nil, errs.New(errs.Internal, "allocate a segment for the log's tail", "%d segments came", len(r.List))
+		return nil, errs.New(errs.Internal, "allocate a segment for the log's tail", "expected 1 segment, got %d", len(r.List))
 	}
 	l.c.learn(r.List)
 	return r.List[0], nil

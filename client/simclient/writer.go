@@ -132,7 +132,7 @@ func (w *writer) release(f *Fiber) error {
 	}
 	_, err := metaCall[*Kept](w.c, f, forever, attemptTimeout, &ReleaseLease{Command: w.c.command(), Session: w.c.session.ID,
 		Volume: w.v.ID, Epoch: w.epoch, LastSeq: w.lastSeq})
-	return errs.Wrap(err, "give the lease back")
+	return errs.Wrap(err, "release the lease")
 }
 
 // submit takes a write in, or refuses it.

@@ -8,9 +8,12 @@ import (
 	"testing"
 )
 
-// allowedChange matches what apidiff may report: a new value of a constant that
-// holds a format's current version, and any change to the test harnesses.
-var allowedChange = regexp.MustCompile(`^- \S*Version: value changed from \d+ to \d+$|^- (\./|package strake/)(e2e|client/simclient)\b`)
+// allowedChange matches what apidiff may report.
+var allowedChange = regexp.MustCompile(strings.Join([]string{
+	`^- \S*Version: value changed from \d+ to \d+$`,    // a new format version
+	`^- \./proto/pb\.\w+(Client|Server)\.\w+: added$`,  // a new RPC, in gRPC's generated interfaces
+	`^- (\./|package strake/)(e2e|client/simclient)\b`, // the test harnesses
+}, "|"))
 
 func TestTheGoAPIOfTheReleaseStillCompiles(t *testing.T) {
 	old, current := builds(t)

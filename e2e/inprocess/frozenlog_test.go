@@ -63,7 +63,7 @@ func TestALossThatReachesBelowASnapshotIsAcceptedOnceTheSnapshotIsGone(t *testin
 	accept := client.RecoverOptions{AcceptLoss: true, Commit: true}
 	_, err := admin.RecoverVolume(t.Context(), "v", accept)
 	fails(t, "a loss below a snapshot", err, client.ErrUndecided, client.ErrUnavailable)
-	if err == nil || !strings.Contains(err.Error(), "snapshot holds all up to seq") {
+	if err == nil || !strings.Contains(err.Error(), "snapshot includes every write up to seq") {
 		t.Errorf("the snapshot is not named: %v", err)
 	}
 	unfreeze(t, admin, "v@a")

@@ -53,7 +53,7 @@ func Parse(s string) (Address, error) {
 		}
 		at, ok := hostPort(h)
 		if !ok {
-			return a, refuse(s, "%q is no HOST or HOST:PORT", h)
+			return a, refuse(s, "%q is not HOST or HOST:PORT", h)
 		}
 		a.Hosts = append(a.Hosts, at)
 	}
@@ -97,22 +97,22 @@ func (a *Address) options(s, query string) error {
 	for name, given := range values {
 		field := fields[name]
 		if field == nil || len(given) != 1 || given[0] == "" {
-			return refuse(s, "option %q: each of ca, cert, key, user and password-file can be given once", name)
+			return refuse(s, "invalid option %q: the options are ca, cert, key, user and password-file, each at most once", name)
 		}
 		*field = given[0]
 	}
 	if (a.Cert == "") != (a.Key == "") {
-		return refuse(s, "cert and key go together")
+		return refuse(s, "cert and key must be given together")
 	}
 	if (a.User == "") != (a.PasswordFile == "") {
-		return refuse(s, "user and password-file go together")
+		return refuse(s, "user and password-file must be given together")
 	}
 	return nil
 }
 
 func refuse(s, format string, args ...any) error {
-	return errs.New(errs.InvalidArgument, "find etcd by "+s, format, args...).
-		WithHint("write etcd://HOST:PORT[,HOST:PORT...]/CELL, and behind it ?ca=FILE, cert=FILE&key=FILE, user=NAME&password-file=FILE where etcd wants them")
+	return errs.New(errs.InvalidArgument, "parse etcd address "+s, format, args...).
+		WithHint("use etcd://HOST:PORT[,HOST:PORT...]/CELL; if etcd requires credentials, append ?ca=FILE&cert=FILE&key=FILE or ?user=NAME&password-file=FILE")
 }
 
 // String gives the URL; Parse reads it back.
@@ -139,7 +139,7 @@ func (a Address) Of(cell string) Address {
 // named refuses an address without a cell.
 func (a Address) named() error {
 	if a.Cell == "" {
-		return refuse(a.String(), "it names no cell")
+		return refuse(a.String(), "the cell name is missing")
 	}
 	return nil
 }

@@ -96,7 +96,7 @@ func (h *handle) get() (*clientv3.Client, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.closed {
-		return nil, errs.New(errs.Canceled, "connect to etcd", "it was closed meanwhile")
+		return nil, errs.New(errs.Canceled, "connect to etcd", "the client is closed")
 	}
 	if h.client != nil {
 		return h.client, nil
@@ -130,11 +130,11 @@ func failed(err error, op string) error {
 	case errors.Is(err, rpctypes.ErrAuthFailed), errors.Is(err, rpctypes.ErrPermissionDenied),
 		errors.Is(err, rpctypes.ErrUserEmpty), errors.Is(err, rpctypes.ErrInvalidAuthToken):
 		return errs.As(err, errs.PermissionDenied, "%s", op).(*errs.Error).
-			WithHint("give user=NAME&password-file=FILE of an etcd user who may read and write %s", prefix)
+			WithHint("add user=NAME&password-file=FILE for an etcd user with read and write access to %s", prefix)
 	case errors.Is(err, context.Canceled):
 		return errs.As(err, errs.Canceled, "%s", op)
 	}
-	return errs.As(err, errs.Unavailable, "%s", op).(*errs.Error).WithHint("check that etcd answers at the hosts of --cell")
+	return errs.As(err, errs.Unavailable, "%s", op).(*errs.Error).WithHint("check that etcd is reachable at the hosts in --cell")
 }
 
 // pause waits; false when ctx ended.

@@ -82,11 +82,11 @@ func (f *Follower) resolver(ctx context.Context) (grpcresolver.Resolver, error) 
 	}
 	b, err := resolver.NewBuilder(client)
 	if err != nil {
-		return nil, failed(err, "follow the cell in etcd")
+		return nil, failed(err, "watch the cell in etcd")
 	}
 	target := grpcresolver.Target{URL: url.URL{Scheme: b.Scheme(), Path: "/" + endpointsOf(f.addr.Cell)}}
 	r, err := b.Build(target, sink{f: f}, grpcresolver.BuildOptions{})
-	return r, failed(err, "follow the cell in etcd")
+	return r, failed(err, "watch the cell in etcd")
 }
 
 // look finds out whether etcd answers and knows the cell.
@@ -99,7 +99,7 @@ func (f *Follower) look(ctx context.Context, client *clientv3.Client) error {
 	}
 	if len(reply.Kvs) == 0 {
 		return errs.New(errs.Unavailable, "find the cell", "etcd lists no metadata server of cell %s", f.addr.Cell).
-			WithHint("strake cell ls --cell %s lists the cells there are", f.addr.Of(""))
+			WithHint("`strake cell ls --cell %s` lists the cells", f.addr.Of(""))
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func (s sink) UpdateState(state grpcresolver.State) error {
 }
 
 // ReportError implements resolver.ClientConn.
-func (s sink) ReportError(err error) { s.f.fail(failed(err, "follow the cell in etcd")) }
+func (s sink) ReportError(err error) { s.f.fail(failed(err, "watch the cell in etcd")) }
 
 // ParseServiceConfig implements resolver.ClientConn.
 func (s sink) ParseServiceConfig(string) *serviceconfig.ParseResult { return nil }
@@ -172,7 +172,7 @@ func (f *Follower) Addresses(ctx context.Context) ([]string, error) {
 		case <-ctx.Done():
 			if why == nil {
 				why = errs.New(errs.Unavailable, "find the cell", "etcd at %v does not answer", f.addr.Hosts).
-					WithHint("check that etcd answers at the hosts of --cell")
+					WithHint("check that etcd is reachable at the hosts in --cell")
 			}
 			return nil, why
 		}

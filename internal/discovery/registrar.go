@@ -63,13 +63,13 @@ func (r *Registrar) run(ctx context.Context) {
 	for wait := firstPause; ctx.Err() == nil; wait = min(2*wait, lastPause) {
 		err := r.list(ctx, func() {
 			wait, silent = firstPause, false
-			r.log.Info("listed in etcd", "cell", r.cell, "peer", r.self)
+			r.log.Info("registered in etcd", "cell", r.cell, "peer", r.self)
 		})
 		if ctx.Err() != nil {
 			return
 		}
 		if !silent {
-			r.log.Warn("not listed in etcd, trying again; the cell goes on without", "cell", r.cell, "err", err)
+			r.log.Warn("etcd registration failed, retrying; the cell keeps serving", "cell", r.cell, "err", err)
 			silent = true
 		}
 		pause(ctx, wait)
@@ -95,11 +95,11 @@ func (r *Registrar) list(ctx context.Context, listed func()) error {
 	}
 	manager, err := endpoints.NewManager(client, endpointsOf(r.cell))
 	if err != nil {
-		return failed(err, "list in etcd")
+		return failed(err, "register in etcd")
 	}
 	key := endpointsOf(r.cell) + "/" + r.self
 	if err := manager.AddEndpoint(call, key, endpoints.Endpoint{Addr: r.self}, clientv3.WithLease(grant.ID)); err != nil {
-		return failed(err, "list in etcd")
+		return failed(err, "register in etcd")
 	}
 	r.setLease(grant.ID)
 	listed()
@@ -123,7 +123,7 @@ func (r *Registrar) keep(ctx context.Context, client *clientv3.Client, lease cli
 		select {
 		case _, ok := <-alive:
 			if !ok {
-				return errs.New(errs.Unavailable, "renew the lease in etcd", "etcd does not answer, or the lease is gone")
+				return errs.New(errs.Unavailable, "renew the lease in etcd", "etcd is unreachable or the lease expired")
 			}
 		case <-known:
 			if _, err := r.claim(ctx, client); err != nil {
@@ -148,8 +148,8 @@ func (r *Registrar) claim(ctx context.Context, client *clientv3.Client) (claimed
 	}
 	if taken != mine {
 		r.unlist(ctx, client)
-		return false, errs.New(errs.WrongCell, "list in etcd", "the name %s belongs to cell %s, this server is of cell %s", r.cell, taken, mine).
-			WithHint("name this cell otherwise, or take the key %s out of etcd if that cell is gone", key)
+		return false, errs.New(errs.WrongCell, "register in etcd", "the name %s belongs to cell %s, but this server belongs to cell %s", r.cell, taken, mine).
+			WithHint("choose another cell name, or delete the key %s from etcd if that cell no longer exists", key)
 	}
 	return true, nil
 }
@@ -181,7 +181,7 @@ func (r *Registrar) Founders(ctx context.Context, n int, waiting func(why string
 			waiting(fmt.Sprintf("etcd does not list %d metadata servers of cell %s yet", n, r.cell))
 		}
 		if !pause(ctx, foundersPause) {
-			return nil, errs.As(ctx.Err(), errs.Canceled, "wait for the cell's founders")
+			return nil, errs.As(ctx.Err(), errs.Canceled, "wait for the cell's initial members")
 		}
 	}
 }
@@ -198,7 +198,7 @@ func (r *Registrar) founders(ctx context.Context, n int) ([]string, error) {
 	reply, err := client.Txn(call).Then(clientv3.OpGet(foundersOf(r.cell)),
 		clientv3.OpGet(dir, clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByCreateRevision, clientv3.SortAscend), clientv3.WithLimit(maxServers))).Commit()
 	if err != nil {
-		return nil, failed(err, "read the cell's founders")
+		return nil, failed(err, "read the cell's initial members")
 	}
 	if kvs := reply.Responses[0].GetResponseRange().Kvs; len(kvs) > 0 {
 		return strings.Split(string(kvs[0].Value), ","), nil
@@ -214,7 +214,7 @@ func (r *Registrar) founders(ctx context.Context, n int) ([]string, error) {
 	slices.Sort(there)
 	taken, err := once(ctx, client, foundersOf(r.cell), strings.Join(there, ","))
 	if err != nil {
-		return nil, failed(err, "write the cell's founders")
+		return nil, failed(err, "write the cell's initial members")
 	}
 	return strings.Split(taken, ","), nil
 }

@@ -23,11 +23,11 @@ type Coder struct {
 // For makes a coder. Error: InvalidArgument for a geometry out of range.
 func For(g layout.Geometry) (*Coder, error) {
 	if !g.Valid() {
-		return nil, errs.New(errs.InvalidArgument, "make coder", "geometry %v, at most %d+%d is possible", g, layout.MaxData, layout.MaxParity)
+		return nil, errs.New(errs.InvalidArgument, "create erasure coder", "geometry %v exceeds the maximum of %d+%d", g, layout.MaxData, layout.MaxParity)
 	}
 	rows, err := matrixOf(g)
 	if err != nil {
-		return nil, errs.As(err, errs.Internal, "make coder %v", g)
+		return nil, errs.As(err, errs.Internal, "create erasure coder %v", g)
 	}
 	return &Coder{geometry: g, rows: rows, programs: map[pattern]*program{}}, nil
 }
@@ -70,13 +70,13 @@ func (c *Coder) Reconstruct(units [][]byte, have, zero, want layout.Mask) error 
 	case (have|want)&^all != 0 || zero&^c.geometry.DataMask() != 0:
 		return errs.New(errs.InvalidArgument, "reconstruct", "have %b, zero %b, want %b in geometry %v", have, zero, want, c.geometry)
 	case have&want != 0:
-		return errs.New(errs.InvalidArgument, "reconstruct", "shards %b are both at hand and wanted", have&want)
+		return errs.New(errs.InvalidArgument, "reconstruct", "shards %b are both inputs and outputs", have&want)
 	case want == 0:
 		return nil
 	}
 	inputs, ok := choose(have&^zero, data)
 	if !ok {
-		return errs.New(errs.Unavailable, "reconstruct", "%d units at hand (%b), %d needed", (have &^ zero).Count(), have&^zero, data.Count())
+		return errs.New(errs.Unavailable, "reconstruct", "%d units available (%b), %d needed", (have &^ zero).Count(), have&^zero, data.Count())
 	}
 	for z := want & zero; z != 0; z &= z - 1 {
 		s, _ := z.Nth(0)

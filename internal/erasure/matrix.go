@@ -26,7 +26,7 @@ func matrixOf(g layout.Geometry) ([][]byte, error) {
 }
 
 // errSingular can't happen: every square part of the parity rows is invertible.
-var errSingular = errors.New("the matrix of the units at hand has no inverse")
+var errSingular = errors.New("the decoding matrix is singular")
 
 // invert gives the inverse of a square matrix by Gauss-Jordan elimination. It
 // works on a; rows are at most four coefficients long.

@@ -30,9 +30,9 @@ func (s SLO) Check() error {
 	case s == SLO{}:
 		return nil
 	case s.P99 < MinSLO || s.P99 > MaxSLO:
-		return refuse("an objective of %v, want %v to %v", s.P99, MinSLO, MaxSLO)
+		return refuse("latency objective %v, want %v to %v", s.P99, MinSLO, MaxSLO)
 	case s.Bytes < 0 || s.Bytes > MaxSLOBytes:
-		return refuse("an objective for requests of %s, want 0 (all) to %s", sizeText(s.Bytes), sizeText(MaxSLOBytes))
+		return refuse("objective for requests of %s, want 0 (all) to %s", sizeText(s.Bytes), sizeText(MaxSLOBytes))
 	}
 	return nil
 }
@@ -46,7 +46,7 @@ const MinLimitBytes = 256 << 10
 // on record, may be less. Errors: InvalidArgument.
 func (p Params) CheckLimit() error {
 	if p.Limit.Bytes > 0 && p.Limit.Bytes < MinLimitBytes {
-		return refuse("a limit of %s, want at least %s", BytesText(p.Limit.Bytes), BytesText(MinLimitBytes)).WithHint("0 is no limit")
+		return refuse("limit of %s, want at least %s", BytesText(p.Limit.Bytes), BytesText(MinLimitBytes)).WithHint("use 0 for no limit")
 	}
 	return p.Reservation.CheckUnits(p.Limit)
 }
@@ -55,12 +55,12 @@ func (p Params) CheckLimit() error {
 // reserved is served before a limit is looked at, and operations alone may be of any
 // size, bytes alone in any number of operations. Error: InvalidArgument.
 func (r Rate) CheckUnits(limit Rate) error {
-	const hint = "reserve both bytes and operations: the one that is used up first counts"
+	const hint = "reserve both bytes and operations; whichever runs out first applies"
 	switch {
 	case r.Ops > 0 && r.Bytes == 0 && limit.Bytes > 0:
-		return refuse("operations alone are reserved under a limit of %s", BytesText(limit.Bytes)).WithHint(hint)
+		return refuse("cannot reserve only operations with a limit of %s", BytesText(limit.Bytes)).WithHint(hint)
 	case r.Bytes > 0 && r.Ops == 0 && limit.Ops > 0:
-		return refuse("bytes alone are reserved under a limit of %s", OpsText(limit.Ops)).WithHint(hint)
+		return refuse("cannot reserve only bytes with a limit of %s", OpsText(limit.Ops)).WithHint(hint)
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ type Class struct {
 // Check refuses a class that can't be meant. Errors: InvalidArgument.
 func (c Class) Check() error {
 	if c.Number == layout.ClassDefault {
-		return refuse("number 0 stands for a volume's default class")
+		return refuse("class number 0 is reserved for a volume's default class")
 	}
 	if err := layout.CheckName("class", c.Name); err != nil {
 		return errs.As(err, errs.InvalidArgument, "")

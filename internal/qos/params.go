@@ -51,7 +51,7 @@ func (p Params) Check() error {
 	below := func(limit, reservation int64) bool { return limit > 0 && limit < reservation }
 	switch {
 	case below(p.Limit.Bytes, p.Reservation.Bytes) || below(p.Limit.Ops, p.Reservation.Ops):
-		return refuse("limit of %v is below the reservation of %v", p.Limit, p.Reservation).WithHint("raise the limit, or give 0 for none")
+		return refuse("limit of %v is below the reservation of %v", p.Limit, p.Reservation).WithHint("raise the limit, or use 0 for no limit")
 	case p.Weight < 0 || p.Weight > MaxWeight:
 		return refuse("weight %d, want 1 to %d", p.Weight, MaxWeight)
 	case p.Target != 0 && (p.Target < MinTarget || p.Target > MaxTarget):
@@ -64,7 +64,7 @@ func (p Params) Check() error {
 func (r Rate) check(name string) error {
 	switch {
 	case r.Bytes < 0 || r.Ops < 0:
-		return refuse("%s of %v: less than nothing", name, r).WithHint("give 0 for no %s", name)
+		return refuse("%s of %v is negative", name, r).WithHint("use 0 for no %s", name)
 	case r.Bytes > MaxBytes || r.Ops > MaxOps:
 		return refuse("%s of %v: want at most %v", name, r, Rate{MaxBytes, MaxOps})
 	}

@@ -52,7 +52,7 @@ func Listen(ctx context.Context, policy tls.Policy, addr string, log *slog.Logge
 	go func() {
 		defer close(e.done)
 		if err := e.server.Serve(l); err != nil && err != http.ErrServerClosed {
-			log.Error("metrics are served no longer", "err", err)
+			log.Error("metrics server stopped", "err", err)
 		}
 	}()
 	return e, nil

@@ -85,8 +85,8 @@ func Allocations() uint64 {
 type network struct{}
 
 var (
-	netBytes = prometheus.NewDesc("strake_network_bytes_total", "Bytes of the machine's network hardware; where none shows, of all interfaces but loopback.", []string{"direction"}, nil)
-	netLink  = prometheus.NewDesc("strake_network_link_bytes_per_second", "Speed of the fastest interface; 0 when none tells.", nil, nil)
+	netBytes = prometheus.NewDesc("strake_network_bytes_total", "Bytes transferred by physical network interfaces, or by all but loopback if there are none.", []string{"direction"}, nil)
+	netLink  = prometheus.NewDesc("strake_network_link_bytes_per_second", "Speed of the fastest network interface; 0 if unknown.", nil, nil)
 )
 
 // Describe implements prometheus.Collector.

@@ -55,7 +55,7 @@ type Placer func(blocks []uint32, refs []PageRef)
 // another is under way.
 func (m *Map) Freeze() (*Checkpoint, error) {
 	if m.checkpoint != nil {
-		return nil, errs.New(errs.Busy, "freeze extent map", "the checkpoint up to %d is under way", m.checkpoint.covers)
+		return nil, errs.New(errs.Busy, "freeze extent map", "the checkpoint up to %d is in progress", m.checkpoint.covers)
 	}
 	c := &Checkpoint{m: m, covers: m.applied, vacate: m.vacate}
 	m.checkpoint, m.vacate = c, sorted[change]{}

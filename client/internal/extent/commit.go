@@ -19,7 +19,7 @@ func (c *Checkpoint) makeRoot(pages *[]PageWrite, place Placer) error {
 		page.segments = append(page.segments, row{colID: s.segment, colLive: uint64(s.n)})
 	}
 	if len(page.segments) > MaxMapSegments {
-		return errs.New(errs.TooLarge, "make map root", "%d map segments, at most %d", len(page.segments), MaxMapSegments).
+		return errs.New(errs.TooLarge, "build map root", "%d map segments, at most %d", len(page.segments), MaxMapSegments).
 			WithHint("vacate the emptiest map segments")
 	}
 	c.add(page.encode(c.covers), KindRoot, 0, uint64(c.covers))

@@ -82,9 +82,9 @@ func openPage(ref PageRef, b []byte) ([]byte, error) {
 	case ref.Blocks == 0 || ref.Blocks > MaxPageBlocks || len(b) != ref.Bytes():
 		return nil, bad("%d bytes, want %d blocks", len(b), ref.Blocks)
 	case crc32.Checksum(b, stripe.Castagnoli) != ref.CRC:
-		return nil, bad("checksum differs")
+		return nil, bad("checksum mismatch")
 	case binary.LittleEndian.Uint32(b) != pageMagic || b[7] != 0:
-		return nil, bad("no page")
+		return nil, bad("not a map page")
 	case b[4] != PageVersion:
 		return nil, unknownVersion("read map page", b[4])
 	case Kind(b[5]) != ref.Kind || b[6] != ref.Level || binary.LittleEndian.Uint64(b[8:]) != ref.First:

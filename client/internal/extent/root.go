@@ -48,9 +48,9 @@ func decodeRoot(b Root) (p PageRef, err error) {
 	le := binary.LittleEndian
 	switch {
 	case len(b) != rootLen || le.Uint32(b) != rootMagic:
-		return p, badRoot("%d bytes that are no root", len(b))
+		return p, badRoot("not a map root (%d bytes)", len(b))
 	case crc32.Checksum(b[:rootLen-4], stripe.Castagnoli) != le.Uint32(b[rootLen-4:]):
-		return p, badRoot("checksum differs")
+		return p, badRoot("checksum mismatch")
 	case b[4] != RootVersion:
 		return p, unknownVersion("read map root", b[4])
 	case !allZero(b[5:8]) || !allZero(b[52:60]):
@@ -69,7 +69,7 @@ func (r PageRef) check() error {
 	spot := r
 	spot.First = 0 // any
 	if _, ok := inner.rowEnd(spot.row()); !ok || r.Shape.Unit%layout.BlockSize != 0 || r.Offset < 0 || r.Offset%layout.BlockSize != 0 {
-		return badRoot("impossible page ref %+v", r)
+		return badRoot("invalid page reference %+v", r)
 	}
 	return nil
 }
@@ -85,5 +85,5 @@ func badRoot(format string, args ...any) error {
 }
 
 func unknownVersion(op string, v byte) error {
-	return errs.New(errs.Version, op, "version %d, this program reads %d", v, PageVersion)
+	return errs.New(errs.Version, op, "unsupported version %d (this program reads version %d)", v, PageVersion)
 }

@@ -59,7 +59,7 @@ func decodeRootPage(ref PageRef, b []byte) (*rootPage, error) {
 
 func (n *node) decodeSection(b []byte) (rest []byte, err error) {
 	if len(b) == 0 || b[0] > maxLevel {
-		return nil, bad("root page ends early or is too high")
+		return nil, bad("root page is truncated or its level is too high")
 	}
 	n.level = b[0]
 	if n.table, rest, err = parseTable(b[1:], n.columns()); err != nil {

@@ -63,7 +63,7 @@ func (r *Request) checkPeer(meta []byte, bufs [][]byte) Verdict {
 	}
 	bytes := joined(bufs)
 	if len(bytes) != r.bytes {
-		return Verdict{Err: errs.New(errs.Corrupt, "check reply", "%d bytes, asked were %d", len(bytes), r.bytes)}
+		return Verdict{Err: errs.New(errs.Corrupt, "check reply", "got %d bytes, requested %d", len(bytes), r.bytes)}
 	}
 	v := Verdict{headers: headers}
 	at := 0
@@ -101,7 +101,7 @@ func (r *Request) decodeHeaders(meta []byte) ([]*stripe.Header, error) {
 			return nil, err
 		}
 		if h.Offset <= last {
-			return nil, errs.New(errs.Corrupt, "check reply", "stripe headers don't ascend at %d", h.Offset)
+			return nil, errs.New(errs.Corrupt, "check reply", "stripe headers are out of order at %d", h.Offset)
 		}
 		rest, last = rest[n:], h.Offset
 		for i := range r.runs {

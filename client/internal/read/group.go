@@ -252,16 +252,16 @@ func (g *group) failure(known *segment) error {
 	kind, why := g.kind, g.why
 	for p := known.bad & r.geometry.Participants(r.shape) &^ g.gone &^ g.asked; p != 0; p &= p - 1 {
 		if s, _ := p.Nth(0); s != r.shard {
-			why = append(why, fmt.Sprintf("shard %d failed before", s))
+			why = append(why, fmt.Sprintf("shard %d failed earlier", s))
 			kind = worse(kind, known.kind)
 		}
 	}
 	for p := g.minority(); p != 0; p &= p - 1 {
 		s, _ := p.Nth(0)
-		why = append(why, fmt.Sprintf("shard %d has another stripe there", s))
+		why = append(why, fmt.Sprintf("shard %d has a different stripe at this offset", s))
 	}
 	left := r.geometry.Participants(r.shape).Count() - len(why)
-	return errs.New(kind, fmt.Sprintf("read segment %d at %d", r.segment, r.offset), "%d of %d units are needed, %d can be had: %s",
+	return errs.New(kind, fmt.Sprintf("read segment %d at %d", r.segment, r.offset), "%d of %d units are needed, %d are available: %s",
 		g.need, r.geometry.Participants(r.shape).Count(), left, strings.Join(why, "; "))
 }
 

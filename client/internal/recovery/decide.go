@@ -78,7 +78,7 @@ func Decide(in Input) (Plan, error) {
 			return refuse(errs.Unavailable, blocked, "too few shards answered")
 		}
 		if len(away) > 0 {
-			return refuse(errs.Undecided, away, "a stripe may lie unseen")
+			return refuse(errs.Undecided, away, "unreachable shards may hold another stripe")
 		}
 	}
 	l := newLog(in)
@@ -92,20 +92,20 @@ func Decide(in Input) (Plan, error) {
 		must = l.decided
 	}
 	if seq, blocked := l.unsure(must); seq != 0 {
-		p, err := refuse(errs.Undecided, blocked, "seq %d is known to stand, and only shards that can't tell may have it", seq)
+		p, err := refuse(errs.Undecided, blocked, "seq %d is committed, but only unavailable shards may have it", seq)
 		p.Standing = seq
 		return p, err
 	}
 	cut, blocked := l.end()
 	switch {
 	case cut < l.decided && len(away) > 0:
-		return refuse(errs.Undecided, away, "the log stands up to seq %d, and seq %d is out of reach", l.decided, cut+1)
+		return refuse(errs.Undecided, away, "the log is committed up to seq %d, but seq %d is unreachable", l.decided, cut+1)
 	case cut < l.decided:
-		return Plan{}, errs.New(errs.Corrupt, "recover volume", "the log stands up to seq %d, and seq %d is nowhere: more is lost than the parity covers", l.decided, cut+1)
+		return Plan{}, errs.New(errs.Corrupt, "recover volume", "the log is committed up to seq %d, but seq %d is missing: more is lost than the parity covers", l.decided, cut+1)
 	case in.Accept != nil:
 		return l.planWithLoss(cut)
 	case len(blocked) > 0:
-		return refuse(errs.Undecided, blocked, "seq %d may stand or fall", cut+1)
+		return refuse(errs.Undecided, blocked, "cannot determine whether seq %d was committed", cut+1)
 	case l.flushed > cut:
 		return Plan{}, errs.New(errs.Corrupt, "recover volume", "the log ends at seq %d, and seq %d was flushed: more is lost than the parity covers", cut, l.flushed)
 	}
@@ -115,7 +115,7 @@ func Decide(in Input) (Plan, error) {
 // planWithLoss takes what stands, in order, and gives up the rest.
 func (l *log) planWithLoss(cut layout.Seq) (Plan, error) {
 	if cut < *l.in.Accept {
-		return Plan{}, errs.New(errs.InvalidArgument, "recover volume", "the log stands up to seq %d, more would be lost than what follows seq %d", cut, *l.in.Accept).
+		return Plan{}, errs.New(errs.InvalidArgument, "recover volume", "the log is recoverable only up to seq %d, but loss was accepted only after seq %d", cut, *l.in.Accept).
 			WithHint("bring servers back, or accept the loss after seq %d", cut)
 	}
 	if l.in.Blind() {
@@ -133,12 +133,12 @@ func (l *log) planWithLoss(cut layout.Seq) (Plan, error) {
 func (l *log) unseen(cut layout.Seq) (Plan, error) {
 	named := slices.DeleteFunc(slices.Clone(l.in.Segments), func(s Segment) bool { return !slices.Contains(l.in.Below.Named, s.ID) })
 	if blocked := blind(named); len(blocked) > 0 {
-		return refuse(errs.Undecided, blocked, "the log stands up to seq %d, and a part of that may lie unseen", l.in.Covers)
+		return refuse(errs.Undecided, blocked, "the log is committed up to seq %d, but part of it may be on unreachable shards", l.in.Covers)
 	}
 	sealed := slices.Sorted(slices.Values(l.in.Below.Sealed))
 	for seq := l.in.Covers + 1; seq <= cut; seq++ {
 		if _, held := slices.BinarySearch(sealed, seq); !held && l.latest(seq) == nil {
-			return refuse(errs.Undecided, blind(l.in.Segments), "the log stands up to seq %d, and seq %d is out of reach", cut, seq)
+			return refuse(errs.Undecided, blind(l.in.Segments), "the log is committed up to seq %d, but seq %d is unreachable", cut, seq)
 		}
 	}
 	return Plan{}, nil
@@ -203,7 +203,7 @@ func (s *Segment) block(out []Blocker, m layout.Mask, seq layout.Seq) []Blocker 
 			b.Seq = 0
 		}
 		if b.Reason == "" {
-			b.Reason = [...]string{"no answer", "cannot tell", "cannot tell"}[sh.State]
+			b.Reason = [...]string{"no answer", "contents unknown", "contents unknown"}[sh.State]
 		}
 		out = append(out, b)
 	}

@@ -40,7 +40,7 @@
 //
 // # What R6 to R9 prevent
 //
-//   - R6: R5 alone is too weak, because an answer may be "cannot tell". At 2+1, with one
+//   - R6: R5 alone is too weak, because an answer may be "contents unknown". At 2+1, with one
 //     data shard unreachable and the parity shard unable to tell, a flushed narrow stripe
 //     would be invisible.
 //   - R7: a stripe whose header is unreadable has unknown participants. It falls if a

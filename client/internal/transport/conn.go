@@ -117,7 +117,7 @@ func (c *conn) admit(f *flight, call *Call, out, in int) error {
 	}
 	received := int(c.inBytes.Load())
 	if c.outBytes+out > c.window && c.outBytes > 0 || received+in > c.window && received > 0 || !c.table.add(f) {
-		return errs.New(errs.Overloaded, "submit to "+c.addr, "%s to send and %s to receive are under way", layout.SizeText(uint64(c.outBytes)), layout.SizeText(uint64(received)))
+		return errs.New(errs.Overloaded, "submit to "+c.addr, "%s to send and %s to receive are in flight", layout.SizeText(uint64(c.outBytes)), layout.SizeText(uint64(received)))
 	}
 	c.touched = true
 	c.count(call)
@@ -192,7 +192,7 @@ func (c *conn) Err() error {
 // Close ends the connection and waits for its goroutines; it must not be called
 // from a Done.
 func (c *conn) Close() error {
-	c.fail(errs.New(errs.Unavailable, "connection to "+c.addr, "closed by this side"))
+	c.fail(errs.New(errs.Unavailable, "connection to "+c.addr, "closed locally"))
 	<-c.reader
 	c.writers.Wait()
 	return nil

@@ -90,7 +90,7 @@ func (m *Mem) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 	}
 	peer, err := m.hello(ctx, s, addr, hello)
 	if err != nil {
-		return nil, errs.Wrap(err, "say hello to %s", addr)
+		return nil, errs.Wrap(err, "handshake with %s", addr)
 	}
 	c := newMemConn(m, s, addr, peer)
 	m.mu.Lock()

@@ -58,7 +58,7 @@ func (c *memConn) Submit(call *Call) error {
 		return c.err
 	case c.out+f.out > window && c.out > 0, c.in+f.in > window && c.in > 0, len(c.calls) == maxCalls:
 		defer c.mu.Unlock()
-		return errs.New(errs.Overloaded, "submit to "+c.addr, "%s to send and %s to receive are under way", layout.SizeText(uint64(c.out)), layout.SizeText(uint64(c.in)))
+		return errs.New(errs.Overloaded, "submit to "+c.addr, "%s to send and %s to receive are in flight", layout.SizeText(uint64(c.out)), layout.SizeText(uint64(c.in)))
 	}
 	c.out, c.in, c.nextID = c.out+f.out, c.in+f.in, c.nextID+1
 	c.calls = append(c.calls, f)
@@ -147,7 +147,7 @@ func checkReply(r *frame.Reply, in int) error {
 	case r.Meta > frame.MaxMeta || r.Payload > frame.MaxPayload:
 		return errs.New(errs.TooLarge, "match reply", "%d bytes of fields, %d of payload", r.Meta, r.Payload)
 	case r.Status == errs.OK && r.Payload != in && (r.Kind != frame.List || r.Payload > in):
-		return errs.New(errs.Corrupt, "match reply", "%v gave %d bytes, asked were %d", r.Kind, r.Payload, in)
+		return errs.New(errs.Corrupt, "match reply", "%v returned %d bytes, requested %d", r.Kind, r.Payload, in)
 	}
 	return nil
 }
@@ -215,7 +215,7 @@ func (c *memConn) Err() error {
 
 // Close ends the connection; it must not be called from a Done.
 func (c *memConn) Close() error {
-	c.fail(errs.New(errs.Unavailable, "connection to "+c.addr, "closed by this side"))
+	c.fail(errs.New(errs.Unavailable, "connection to "+c.addr, "closed locally"))
 	if c.ended != nil {
 		<-c.ended
 	} else {

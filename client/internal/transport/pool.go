@@ -103,7 +103,7 @@ func (p *Pool) GetLane(ctx context.Context, addr string, lane Lane) (Conn, error
 		}
 		if l.dialing == nil && l.err != nil && l.used.Before(l.retry) {
 			defer p.mu.Unlock()
-			return nil, errs.Wrap(l.err, "still pausing after a failure")
+			return nil, errs.Wrap(l.err, "backing off after a failure")
 		}
 		p.dial(l, addr)
 		dialing := l.dialing

@@ -147,7 +147,7 @@ func (c *conn) begin(f *flight, reply *frame.Reply, meta []byte) error {
 	}
 	// A list's length is not known beforehand: it may be less than there is room for.
 	if !r.throw && reply.Payload != f.in && (reply.Kind != frame.List || reply.Payload > f.in) {
-		return errs.New(errs.Corrupt, "match reply", "%v gave %d bytes, asked were %d", reply.Kind, reply.Payload, f.in)
+		return errs.New(errs.Corrupt, "match reply", "%v returned %d bytes, requested %d", reply.Kind, reply.Payload, f.in)
 	}
 	call.Reply = *reply
 	call.ReplyMeta = append(call.ReplyMeta[:0], meta...)

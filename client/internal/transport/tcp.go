@@ -80,14 +80,14 @@ func (c *conn) hello(ctx context.Context, body frame.HelloBody) error {
 	case <-done:
 	case <-ctx.Done():
 		c.Cancel(call)
-		return errs.Wrap(ctx.Err(), "say hello to %s", c.addr)
+		return errs.Wrap(ctx.Err(), "handshake with %s", c.addr)
 	}
 	if call.Err != nil {
-		return errs.Wrap(call.Err, "say hello to %s", c.addr)
+		return errs.Wrap(call.Err, "handshake with %s", c.addr)
 	}
 	peer, err := frame.DecodeHelloReply(call.ReplyMeta)
 	if err != nil {
-		return errs.As(err, errs.Unavailable, "say hello to %s", c.addr)
+		return errs.As(err, errs.Unavailable, "handshake with %s", c.addr)
 	}
 	c.peer = peer
 	return nil

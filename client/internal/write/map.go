@@ -49,7 +49,7 @@ func (w *MapWriter) Begin(time.Duration) error {
 	case w.c.releasing:
 		return errs.New(errs.Closed, "map checkpoint", "the volume is being released")
 	case w.state != mapIdle:
-		return errs.New(errs.Busy, "map checkpoint", "one is under way")
+		return errs.New(errs.Busy, "map checkpoint", "another is in progress")
 	}
 	w.state, w.pages, w.c.unrecorded = mapPlacing, 0, true
 	return nil

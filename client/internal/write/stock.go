@@ -198,7 +198,7 @@ func (c *Core) checkGrant(segments []Segment) error {
 		return errs.New(errs.InvalidArgument, "", "segment %d: "+format, args...)
 	}
 	if len(segments) == 0 {
-		return errs.New(errs.Unavailable, "", "none came")
+		return errs.New(errs.Unavailable, "", "the reply has no segments")
 	}
 	for _, g := range segments {
 		switch {

@@ -75,7 +75,7 @@ func (c *Core) admit(w Write) (blocks layout.BlockCount, err error) {
 	case c.releasing:
 		return 0, errs.New(errs.Closed, "write", "the volume is being released")
 	case c.Full():
-		return 0, errs.New(errs.Overloaded, "write", "%s wait to be flushed, the cap is %s", layout.SizeText(uint64(c.held)), layout.SizeText(uint64(c.cfg.MemoryCap)))
+		return 0, errs.New(errs.Overloaded, "write", "%s are unflushed, and the limit is %s", layout.SizeText(uint64(c.held)), layout.SizeText(uint64(c.cfg.MemoryCap)))
 	case len(w.Ranges) == 0 || len(w.Ranges) > stripe.MaxRanges:
 		return 0, errs.New(errs.InvalidArgument, "write", "%d ranges", len(w.Ranges))
 	}
@@ -88,7 +88,7 @@ func (c *Core) admit(w Write) (blocks layout.BlockCount, err error) {
 		}
 	}
 	if blocks.Bytes() > c.cfg.MaxWrite() {
-		return 0, errs.New(errs.TooLarge, "write", "%d bytes, at most %d go at once", blocks.Bytes(), c.cfg.MaxWrite())
+		return 0, errs.New(errs.TooLarge, "write", "%d bytes exceed the limit of %d per write", blocks.Bytes(), c.cfg.MaxWrite())
 	}
 	return blocks, nil
 }

@@ -71,7 +71,7 @@ func checkPayload(h *stripe.Header, payload [][]byte) error {
 	bytes := 0
 	for i, p := range payload {
 		if len(p)%layout.BlockSize != 0 {
-			return bad("piece %d has %d bytes, no whole blocks", i, len(p))
+			return bad("piece %d has %d bytes, not a whole number of blocks", i, len(p))
 		}
 		bytes += len(p)
 	}
