@@ -61,7 +61,7 @@ func (a *app) withCell(ctx context.Context, f func(context.Context, *client.Cell
 		return err
 	}
 	err = f(ctx, cell)
-	if closeErr := cell.Close(); err == nil {
+	if closeErr := a.release(ctx, cell.Close); err == nil {
 		err = closeErr
 	}
 	return err

@@ -61,6 +61,9 @@ func (a *app) followEvents(ctx context.Context, cell *client.Cell, list []client
 				return err
 			}
 		}
+		if s, ok := a.out.(*sink); ok && s.failed() != nil {
+			return s.failed()
+		}
 		t := time.NewTimer(eventsPause)
 		select {
 		case <-ctx.Done():

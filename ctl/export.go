@@ -3,108 +3,100 @@ package ctl
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"encoding/json"
 	"io"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/hostio"
+	"strake/ctl/transfer"
 	"strake/internal/errs"
 )
 
 // exportOptions say what is copied out.
 type exportOptions struct {
-	offset, bytes  size
-	all            bool // to the volume's end
-	force, salvage bool
-	class          string
+	offset, bytes            size
+	all                      bool // to the volume's end
+	force, salvage, noSHA256 bool
+	class                    string
 }
 
 func (a *app) volumeExport() *cobra.Command {
 	var o exportOptions
 	c := &cobra.Command{
-		Use: "export NAME FILE", Short: "copy a volume out, to a file or standard output (-)", Args: exactArgs(2),
-		Long: `Copy a volume, or a range of it, to a file, a device or standard output (-).
-A file appears under its name when it is complete. What was never written becomes holes in it.
+		Use: "export NAME FILE", Short: "copy a volume to a file, a device or standard output (-)", Args: exactArgs(2),
+		Long: `Copy a volume, or a range of it, to a file, a block device, a pipe or standard output (-).
 
---salvage keeps what is left of a volume that has lost more shards than parity covers. What
-can't be read becomes zeros and is listed, by its offset in the volume. Where a part of the log
-can't be read, the copy is the volume as it was before that part. A copy that lacks anything is
-kept, and the exit code is 1.`,
+A file is sparse, takes time in proportion to the volume's data, and appears under its name only
+when it is complete. A block device must be large enough and not mounted. If the data goes to
+standard output, the result is printed on standard error. Text output omits the SHA-256 when
+holes exceed 16 GiB; -o json includes it unless --no-sha256 is given.
+
+--salvage copies what is left of a volume that has lost more shards than parity covers. Unreadable
+ranges become zeros and are listed by their offset in the volume. If part of the log is unreadable,
+the copy is the volume as it was before that part. An incomplete copy is kept, and the exit code is 1.`,
 		Example: "  strake volume export train train.img\n  strake volume export train - --bytes 1GiB | tar x\n  strake volume export train rest.img --salvage",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o.all = !cmd.Flags().Changed("bytes")
-			return a.withVolume(cmd.Context(), "export", args[0], func(ctx context.Context, cell *client.Cell) error {
-				vol, cut, err := openExport(ctx, cell, args[0], o)
-				if err != nil {
-					return err
-				}
-				defer vol.Close()
-				r, err := a.export(ctx, vol, args[1], o)
-				if err != nil {
-					return errs.Wrap(err, "export %s", args[0])
-				}
-				r.Cut = cut
-				r.Complete = r.none()
-				return cmp.Or(a.exported(r, args[1]), r.failure(args[0]))
+			n := &notes{app: a}
+			return a.withTarget(cmd.Context(), args[1], o.force, n, func(to *hostio.Target) error {
+				return a.withVolume(cmd.Context(), "export", args[0], func(ctx context.Context, cell *client.Cell) error {
+					return a.export(ctx, cell, args[0], to, o, n)
+				})
 			})
 		},
 	}
-	c.Flags().Var(&o.offset, "offset", "where in the volume to begin")
-	c.Flags().Var(&o.bytes, "bytes", "how much (default: to the volume's end)")
+	c.Flags().Var(&o.offset, "offset", "offset in the volume to start at")
+	c.Flags().Var(&o.bytes, "bytes", "how much to copy (default: up to the volume's end)")
 	c.Flags().BoolVar(&o.force, "force", false, "overwrite an existing file")
-	c.Flags().BoolVar(&o.salvage, "salvage", false, "go on past what can't be read, and list it")
+	c.Flags().BoolVar(&o.salvage, "salvage", false, "continue past unreadable ranges, and list them")
+	c.Flags().BoolVar(&o.noSHA256, "no-sha256", false, noSHA256Help)
 	c.Flags().StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
 	return a.metered(c)
 }
 
-// exported prints the result; on stderr when stdout took the data.
-func (a *app) exported(r copied, path string) error {
-	if path != "-" {
-		return a.print(r, func(w io.Writer) { r.text(w, "exported") })
+// export copies a volume to a target and prints the result.
+func (a *app) export(ctx context.Context, cell *client.Cell, name string, to *hostio.Target, o exportOptions, n *notes) error {
+	vol, cut, err := openExport(ctx, cell, name, o)
+	if err != nil {
+		return err
 	}
-	if !a.json() {
-		r.text(a.err, "exported")
-	} else if !r.Complete {
-		return json.NewEncoder(a.err).Encode(r)
+	defer a.release(ctx, vol.Close)
+	r, err := a.exportRange(ctx, vol, to, o)
+	if err != nil {
+		return errs.Wrap(cmp.Or(context.Cause(ctx), err), "export %s", name)
 	}
-	return nil
+	r.Cut, r.Notes = cut, n.all()
+	r.Complete = r.none()
+	return cmp.Or(a.printBeside(to, r, func(w io.Writer) { r.text(w, "exported") }), r.failure(name))
 }
 
-// export copies a range of a volume to a file.
-func (a *app) export(ctx context.Context, vol exportable, path string, o exportOptions) (copied, error) {
+func (a *app) exportRange(ctx context.Context, vol exportable, to *hostio.Target, o exportOptions) (r copied, err error) {
 	at, n := int64(o.offset), int64(o.bytes)
 	if o.all {
 		n = max(0, vol.Size()-at)
 	}
 	if at > vol.Size() || n > vol.Size()-at {
-		return copied{}, errs.New(errs.OutOfRange, "", "%d bytes at %d are past the volume's end at %d", n, at, vol.Size()).
+		return r, errs.New(errs.OutOfRange, "", "%d bytes at %d are past the volume's end at %d", n, at, vol.Size()).
 			WithHint("strake volume show %s", vol.Name())
 	}
-	out, err := openTarget(path, a.out, o.force)
+	begun := time.Now()
+	data, err := transfer.Allocated(ctx, vol, at, n)
 	if err != nil {
-		return copied{}, err
+		return r, err
+	}
+	if err := to.Begin(ctx, n, data); err != nil {
+		return r, err
 	}
 	bar := a.newProgress("exporting", n)
-	begun, sum := time.Now(), sha256.New()
-	var lacks gaps
-	err = readAhead(ctx, vol, at, n, func(p []byte, unreadable []client.Span) error {
-		lacks.add(unreadable)
-		sum.Write(p)
-		bar.add(int64(len(p)))
-		_, err := out.Write(p)
-		return errs.As(err, errs.Unavailable, "write %s", path)
-	})
-	bar.end()
-	if err == nil {
-		err = errs.As(out.Commit(), errs.Unavailable, "write %s", path)
+	defer bar.end()
+	job := transfer.Export{Volume: vol, Target: to, Offset: at, Bytes: n, Progress: bar.add, Unreadable: r.gaps.add}
+	job.SHA256, r.unhashed = a.wantsSHA256(o.noSHA256, n-data)
+	if r.SHA256, err = job.Run(ctx); err != nil {
+		return r, err
 	}
-	if err != nil {
-		out.Abort()
-	}
-	return copied{Volume: vol.Name(), Bytes: n, SHA256: hex.EncodeToString(sum.Sum(nil)),
-		Seconds: time.Since(begun).Seconds(), Degraded: vol.Stats().DegradedReads, gaps: lacks}, err
+	err = to.Commit(ctx)
+	r.Volume, r.Bytes, r.Seconds, r.Degraded = vol.Name(), n, time.Since(begun).Seconds(), vol.Stats().DegradedReads
+	return r, err
 }

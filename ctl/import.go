@@ -2,8 +2,6 @@ package ctl
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -13,160 +11,221 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/hostio"
+	"strake/ctl/transfer"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
-
-// copied is the result of an import or export.
-type copied struct {
-	Volume   string  `json:"volume"`
-	Bytes    int64   `json:"bytes"`
-	SHA256   string  `json:"sha256"`
-	Seconds  float64 `json:"seconds"`
-	Flushed  int64   `json:"flushed_bytes,omitempty"`
-	Degraded uint64  `json:"degraded_reads"`
-	Complete bool    `json:"complete"` // false: it was told to stop before the source ended, or has gaps
-	gaps
-}
-
-func (c copied) text(w io.Writer, verb string) {
-	fmt.Fprintf(w, "%s %d bytes (%s) in %.1f s, %s/s\nsha256 %s\n", verb, c.Bytes, sizeText(uint64(c.Bytes)), c.Seconds,
-		sizeText(uint64(float64(c.Bytes)/max(c.Seconds, 1e-3))), c.SHA256)
-	if c.Degraded > 0 {
-		fmt.Fprintf(w, "reads decoded from other shards, as one was slow or away: %d\n", c.Degraded)
-	}
-	c.list(w)
-}
 
 // importOptions say where the bytes go.
 type importOptions struct {
 	offset, flushEvery, skip size
-	force                    bool
+	force, noSHA256          bool
 	class                    string
+	stopTimeout              time.Duration
+	creation
 }
+
+const importHelp = `Copy a file, a block device, a pipe, standard input (-) or a directory into a volume. A
+directory is stored as the stream that "tar c" would write. A qcow2, VMDK or compressed file is
+copied as it is, not converted.
+
+Holes and zero blocks take no space, and still replace the volume's old content. --create creates
+the volume at the size needed. Text output omits the SHA-256 when holes exceed 16 GiB; -o json
+includes it unless --no-sha256 is given, and prints {"flushed_bytes":N} after each flush.
+
+SIGTERM and Ctrl-C stop the import within a second: it flushes what it has read if the cell
+responds in time, releases the volume, and prints the command that resumes (--skip). The exit code
+is 0 after SIGTERM, with "complete": false in the JSON result, and 1 after Ctrl-C.`
 
 func (a *app) volumeImport() *cobra.Command {
 	o := importOptions{flushEvery: 64 << 20}
 	c := &cobra.Command{
-		Use: "import NAME SOURCE", Short: "copy a file, a directory (as a tar stream) or standard input into a volume", Args: exactArgs(2),
-		Long: `Copy a file, a directory (as a tar stream) or standard input (-) into a volume.
-With -o json, a line {"flushed_bytes":N} tells after each flush how much is durable.
-
-SIGTERM and Ctrl-C stop it in good order: what was read until then is made durable,
-the volume is let go, and it says how to go on (--skip). The exit code is 0 after
-SIGTERM, with "complete": false in the JSON result, and 1 after Ctrl-C. A second
-signal ends it at once.`,
-		Example: "  strake volume import train dataset.tar\n  strake volume import train /data/imagenet\n  zcat x.gz | strake volume import train -\n" +
+		Use: "import NAME SOURCE", Short: "copy a file, a device, a directory (as a tar stream) or standard input into a volume", Args: exactArgs(2),
+		Long: importHelp,
+		Example: "  strake volume import train dataset.tar\n  strake volume import train /data/imagenet --create\n  zcat x.gz | strake volume import train -\n" +
 			"  strake volume import train dataset.tar --skip 64MiB",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			src, err := openSource(args[1], cmd.InOrStdin())
-			if err != nil {
-				return errs.Wrap(err, "import into %s", args[0])
+			if err := o.creation.check(cmd, args[0]); err != nil {
+				return err
 			}
-			defer src.Close()
-			return a.withVolume(cmd.Context(), "import", args[0], func(ctx context.Context, cell *client.Cell) error {
-				vol, err := cell.Open(ctx, args[0], client.OpenOptions{Write: true, Force: o.force, Class: o.class})
-				if err != nil {
-					return takeOverHint(err, "volume import "+args[0]+" "+args[1])
-				}
-				return a.importInto(ctx, vol, src, o, args)
-			})
+			if o.stopTimeout <= 0 {
+				return usagef("--stop-timeout must be positive")
+			}
+			a.stopTimeout.Store(int64(o.stopTimeout))
+			defer surviveBrokenPipe()() // so that the volume is released
+			job := &importJob{app: a, importOptions: o, name: args[0], path: args[1], notes: notes{app: a}}
+			return job.run(cmd.Context(), cmd.InOrStdin())
 		},
 	}
-	c.Flags().Var(&o.offset, "offset", "where in the volume the source begins")
-	c.Flags().Var(&o.skip, "skip", "go on with an import that stopped: leave out so many bytes of the source, which are in the volume already")
-	c.Flags().Var(&o.flushEvery, "flush-every", "make what was written durable after each such amount, at least 4MiB")
-	c.Flags().BoolVar(&o.force, "force", false, "take the volume over from a live writer, which is shut out")
+	c.Flags().Var(&o.offset, "offset", "offset in the volume at which the source begins")
+	c.Flags().Var(&o.skip, "skip", "resume an import: skip this many bytes of the source, which the volume already has")
+	c.Flags().Var(&o.flushEvery, "flush-every", "flush after each such amount of data, at least 4MiB")
+	c.Flags().BoolVar(&o.force, "force", false, "take the volume over from a live writer, which is fenced")
+	c.Flags().BoolVar(&o.noSHA256, "no-sha256", false, noSHA256Help)
 	c.Flags().StringVar(&o.class, "class", "", "class of its writes (default: the volume's)")
+	c.Flags().DurationVar(&o.stopTimeout, "stop-timeout", defaultStopTimeout, "how long to wait for the last flush after a signal")
+	o.creation.addFlags(c)
 	return a.metered(c)
 }
 
-// importInto copies the source into the volume, closes it, and tells the outcome:
+// importJob is one run of volume import.
+type importJob struct {
+	app *app
+	importOptions
+	name, path string
+	notes      notes
+
+	source    *hostio.Source
+	cell      *client.Cell
+	created   *client.VolumeInfo // set if this run created the volume
+	firstSize int64              // of the volume, before it grew
+}
+
+func (j *importJob) run(ctx context.Context, stdin io.Reader) (err error) {
+	j.source, err = hostio.OpenSource(ctx, j.path, hostio.SourceOptions{Stdin: stdin, Note: j.notes.add, Archive: true})
+	if err != nil {
+		return errs.Wrap(err, "import into %s", j.name)
+	}
+	defer j.source.Close()
+	if n := j.source.Size; n != hostio.UnknownSize && int64(j.skip) > n {
+		return errs.New(errs.OutOfRange, "import into "+j.name, "--skip is %d bytes beyond the end of the source", int64(j.skip)-n).
+			WithHint("check that this is the source of the import that stopped")
+	}
+	op := "import"
+	if j.creates() {
+		op = "create volume " + j.name
+	}
+	return j.app.withVolume(ctx, op, j.name, func(ctx context.Context, cell *client.Cell) error {
+		j.cell = cell
+		if err := j.prepareVolume(ctx); err != nil {
+			return err
+		}
+		vol, err := cell.Open(ctx, j.name, client.OpenOptions{Write: true, Force: j.force, Class: j.class})
+		if err != nil {
+			j.removeIfUnused(ctx, err)
+			return takeOverHint(err, "volume import "+j.name+" "+hostio.Quote(j.path))
+		}
+		return j.importInto(ctx, vol)
+	})
+}
+
+// needed is the size that the volume is known to need. It saturates just above the limit.
+func (j *importJob) needed() int64 {
+	const tooLarge = layout.MaxVolumeBytes + 1
+	return min(int64(j.offset), tooLarge) + min(max(j.source.Size, int64(j.skip)), tooLarge)
+}
+
+// prepareVolume creates the volume, or checks its size before another writer is fenced.
+func (j *importJob) prepareVolume(ctx context.Context) error {
+	if j.creates() {
+		return j.createVolume(ctx)
+	}
+	v, err := j.cell.Volume(ctx, j.name)
+	switch {
+	case errors.Is(err, errs.InvalidArgument): // a snapshot, which Open explains better
+		return nil
+	case errors.Is(err, errs.NotFound) && j.skip == 0:
+		return errs.As(err, errs.NotFound, "").(*errs.Error).WithHint("add --create to create it, or list the volumes: strake volume ls")
+	case err == nil && v.Size < j.needed() && !j.grows():
+		return errs.Wrap(doesNotFit(j.name, v.Size, j.needed()), "import into %s", j.name)
+	}
+	return err
+}
+
+// importInto copies the source into the volume, closes it, and reports the outcome:
 // complete, stopped by a signal, or failed; in each case how much is durable.
-func (a *app) importInto(ctx context.Context, vol *client.Volume, src source, o importOptions, args []string) error {
-	work, cancel := outlasting(ctx)
+func (j *importJob) importInto(ctx context.Context, vol *client.Volume) error {
+	work, cancel := j.app.afterSignal(ctx, 0)
 	defer cancel()
-	r, err := a.importFrom(ctx, work, vol, src, o)
-	if closeErr := vol.CloseContext(work); err == nil || errors.As(err, new(stopped)) && closeErr != nil {
+	j.firstSize = vol.Size()
+	r, err := j.copy(ctx, work, vol)
+	closeErr := j.app.release(ctx, func() error { return vol.CloseContext(work) })
+	if err == nil && ctx.Err() != nil && j.source.Size == hostio.UnknownSize {
+		err = context.Cause(ctx) // the same signal may have ended the program that feeds the pipe
+	}
+	if closeErr != nil && !interrupted(ctx, closeErr) && (err == nil || interrupted(ctx, err)) {
 		err = closeErr
 	}
+	if err == nil {
+		r.Created, err = j.trim(work, vol.Size(), int64(j.offset+j.skip)+r.Bytes)
+	}
+	if err != nil && r.Flushed == 0 {
+		j.removeIfUnused(ctx, err)
+	}
+	r.Complete, r.Notes = err == nil, j.notes.all()
 	switch {
 	case err == nil:
-		return a.imported(r)
-	case terminated(ctx) && errors.As(err, new(stopped)):
-		return a.importStopped(r, src, o, args)
+		return j.print(r, func(w io.Writer) {
+			j.printCreated(w, r.Created)
+			r.text(w, "imported")
+		})
+	case !interrupted(ctx, err):
+		return j.failed(err, r, "then resume: ")
+	case terminated(ctx):
+		return j.print(r, func(w io.Writer) {
+			fmt.Fprintf(w, "stopped: %d bytes (%s) were imported and are durable\n\nresume:  %s\n", r.Flushed, sizeText(uint64(r.Flushed)), j.resumeCommand(r))
+		})
 	}
-	return importFailed(err, r, src, o, args)
+	return j.failed(context.Cause(ctx), r, "")
 }
 
-// importStopped prints what an orderly stop leaves.
-func (a *app) importStopped(r copied, src source, o importOptions, args []string) error {
-	if a.json() {
-		return json.NewEncoder(a.out).Encode(r)
-	}
-	fmt.Fprintf(a.out, "stopped: %d bytes (%s) were imported and are durable\n\ngo on:  %s\n", r.Flushed, sizeText(uint64(r.Flushed)), goOn(r, src, o, args))
-	return nil
+// copy runs the transfer. The result says how much is durable, whatever the error.
+func (j *importJob) copy(ctx, work context.Context, vol *client.Volume) (copied, error) {
+	bar := j.app.newProgress("importing", max(0, j.source.Size))
+	defer bar.end()
+	begun := time.Now()
+	hashed, unhashed := j.app.wantsSHA256(j.noSHA256, j.source.Holes)
+	durable, err := transfer.Import{
+		Volume: vol, Source: j.source, Offset: int64(j.offset), Skip: int64(j.skip), FlushEvery: int64(j.flushEvery), SHA256: hashed,
+		Grow:     func(ctx context.Context, end int64) error { return j.grow(ctx, vol, end) },
+		Progress: bar.add, Flushed: j.app.flushed,
+		Head: func(p []byte) {
+			if note := hostio.ConversionNote(p, j.path, j.name); note != "" && !j.source.Archive {
+				j.notes.add(note)
+			}
+		},
+	}.Run(ctx, work)
+	return copied{Volume: vol.Name(), Bytes: durable.Bytes, Flushed: durable.Bytes, SHA256: durable.SHA256,
+		Seconds: time.Since(begun).Seconds(), unhashed: unhashed}, err
 }
 
-// importFailed adds to an error how much is durable and how to go on.
-func importFailed(err error, r copied, src source, o importOptions, args []string) error {
-	kind, hint := errs.KindOf(err), "then go on: "+goOn(r, src, o, args)
-	if errors.As(err, new(stopped)) {
-		kind, hint = errs.Canceled, goOn(r, src, o, args)
+// print prints the result. As JSON it is one line, after the lines of the flushes.
+func (j *importJob) print(r copied, text func(io.Writer)) error {
+	if j.app.json() {
+		return json.NewEncoder(j.app.out).Encode(r)
 	}
+	return j.app.print(r, text)
+}
+
+// failed adds to an error how much is durable and how to resume.
+func (j *importJob) failed(err error, r copied, lead string) error {
+	hint := lead + j.resumeCommand(r)
 	if cause := errs.HintOf(err); cause != "" {
 		hint = cause + "; " + hint
 	}
-	e := errs.As(err, kind, "import into %s", args[0]).(*errs.Error).WithHint("%s", hint)
-	e.Message = fmt.Sprintf("%d bytes are durable, no more", r.Flushed)
-	return e
+	return &errs.Error{Op: "import into " + j.name, Kind: errs.KindOf(err), Cause: err, Hint: hint,
+		Message: fmt.Sprintf("only %d bytes are durable", r.Flushed)}
 }
 
-// goOn is the command that goes on where an import ended. A directory may have
-// changed meanwhile, and then its stream has other bytes.
-func goOn(r copied, src source, o importOptions, args []string) string {
-	command := fmt.Sprintf("strake volume import %s %s", args[0], args[1])
-	if o.offset > 0 {
-		command += " --offset " + o.offset.String()
+// resumeCommand is the command that continues where an import ended. A directory starts
+// over: it may have changed meanwhile, and then its stream has other bytes.
+func (j *importJob) resumeCommand(r copied) string {
+	command := fmt.Sprintf("strake volume import %s %s", j.name, hostio.Quote(j.path))
+	if j.offset > 0 {
+		command += " --offset " + j.offset.String()
 	}
-	if skip := size(r.Flushed) + o.skip; skip > 0 && !src.packed {
+	skip := size(r.Flushed) + j.skip
+	if j.creates() && j.created == nil || j.grows() && j.source.Size == hostio.UnknownSize && skip > 0 {
+		command += j.creation.flags()
+	}
+	if skip > 0 && !j.source.Archive {
 		command += fmt.Sprintf(" --skip %d", skip)
 	}
 	return command
 }
 
-// imported prints the result. As JSON it is one line, after the lines of the flushes.
-func (a *app) imported(r copied) error {
-	if a.json() {
-		return json.NewEncoder(a.out).Encode(r)
-	}
-	r.text(a.out, "imported")
-	return nil
-}
-
-// importFrom copies a stream into a volume until it ends, or ctx, which gives its
-// cause: then what was read is still made durable, as long as work lasts. The
-// result tells how much is durable, whatever the error.
-func (a *app) importFrom(ctx, work context.Context, vol *client.Volume, src source, o importOptions) (copied, error) {
-	room := vol.Size() - int64(o.offset)
-	if need := max(src.atLeast, int64(o.skip)); room < need {
-		return copied{}, doesNotFit(vol, int64(o.offset)+need)
-	}
-	bar := a.newProgress("importing", src.atLeast)
-	defer bar.end()
-	begun, sum := time.Now(), sha256.New()
-	c := newCopier(vol, int64(o.offset+o.skip), max(int64(o.flushEvery), copyChunk), a.flushed)
-	in := newPull(src)
-	defer in.close()
-	err := c.from(ctx, work, in, int64(o.skip), func(p []byte) {
-		sum.Write(p)
-		bar.add(int64(len(p)))
-	})
-	n := c.durable.Load()
-	return copied{Volume: vol.Name(), Bytes: n, Flushed: n, SHA256: hex.EncodeToString(sum.Sum(nil)),
-		Seconds: time.Since(begun).Seconds(), Complete: err == nil}, err
-}
-
-// flushed tells a program how many bytes are durable.
+// flushed reports to a program how many bytes are durable.
 func (a *app) flushed(n int64) error {
 	if !a.json() {
 		return nil
@@ -174,8 +233,8 @@ func (a *app) flushed(n int64) error {
 	return json.NewEncoder(a.out).Encode(map[string]int64{"flushed_bytes": n})
 }
 
-// doesNotFit tells how large the volume must be at least.
-func doesNotFit(vol *client.Volume, end int64) error {
-	return errs.New(errs.OutOfRange, "", "the volume's %s are too small: at least %d bytes are needed", sizeText(uint64(vol.Size())), end).
-		WithHint("strake volume resize %s --size %s", vol.Name(), nextSize(end))
+// doesNotFit says how large the volume must be at least.
+func doesNotFit(name string, size, end int64) error {
+	return errs.New(errs.OutOfRange, "", "the volume is too small: it has %s, and at least %d bytes are needed", sizeText(uint64(size)), end).
+		WithHint("strake volume resize %s --size %s", name, nextSize(end))
 }

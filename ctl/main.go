@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -29,12 +30,12 @@ type app struct {
 	began    bool // a verb runs: from here on, an error is no wrong usage
 	exit     int  // set by a verb that ends with something else than 0 (status)
 	bars     bars // on the terminal
+
+	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0: no limit
 }
 
 // Main runs the command and gives its exit code.
 func Main(args []string, stdout, stderr io.Writer) int {
-	ctx, stop := untilSignal(context.Background())
-	defer stop()
 	out := &sink{to: stdout}
 	a := &app{out: out, err: stderr}
 	root := a.root()
@@ -43,6 +44,13 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	}
 	root.SetArgs(args)
 	root.SetErr(stderr)
+	cmd, _, _ := root.Find(args) // execute reports a wrong command line
+	return a.interruptible(cmd, func(ctx context.Context) int { return a.execute(ctx, root, args, out) },
+		func(err error) { (&app{err: stderr}).printError(err, asksJSON(args)) })
+}
+
+// execute runs the command line, prints its error and returns the exit code.
+func (a *app) execute(ctx context.Context, root *cobra.Command, args []string, out *sink) int {
 	cmd, err := root, checkCommand(root, args)
 	if err == nil {
 		cmd, err = root.ExecuteContextC(ctx)
@@ -57,7 +65,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 		a.printError(asUsage(err, cmd.CommandPath()), a.json() || asksJSON(args))
 		return exitUsage
 	}
-	a.printError(err, a.json() || asksJSON(args))
+	a.printError(nameSignal(ctx, err), a.json() || asksJSON(args))
 	return exitFailed
 }
 

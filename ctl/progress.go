@@ -92,7 +92,7 @@ func (p *progress) line() string {
 	if p.total == 0 {
 		return fmt.Sprintf("%s: %s", p.what, sizeText(uint64(p.done)))
 	}
-	return fmt.Sprintf("%s: %s of %s (%d %%)", p.what, sizeText(uint64(p.done)), sizeText(uint64(p.total)), 100*p.done/p.total)
+	return fmt.Sprintf("%s: %s of %s (%d %%)", p.what, sizeText(uint64(p.done)), sizeText(uint64(p.total)), int(100*float64(p.done)/float64(p.total)))
 }
 
 // end leaves the bar as it stands.

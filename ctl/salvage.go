@@ -4,20 +4,22 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"iter"
 	"slices"
 	"strings"
 
 	"strake/client"
+	"strake/ctl/transfer"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
 // exportable is what an export reads: all of a volume, or what is left of it.
 type exportable interface {
+	transfer.Readable
 	Name() string
 	Size() int64
 	Stats() client.VolumeStats
-	Read(ctx context.Context, p []byte, off int64) (unreadable []client.Span, err error)
 	Close() error
 }
 
@@ -44,6 +46,13 @@ type entire struct {
 func (v entire) Read(ctx context.Context, p []byte, off int64) ([]client.Span, error) {
 	_, err := v.ReadAtContext(ctx, p, off)
 	return nil, salvageHint(err, v.asked)
+}
+
+// Extents lists the allocated ranges.
+func (v entire) Extents(ctx context.Context, off, n int64) iter.Seq2[client.Extent, error] {
+	return func(yield func(client.Extent, error) bool) {
+		v.Volume.Extents(ctx, off, n)(func(e client.Extent, err error) bool { return yield(e, salvageHint(err, v.asked)) })
+	}
 }
 
 // salvageHint tells what to do about shards that can't be read. What is unavailable and

@@ -41,5 +41,5 @@ func (s *sink) terminal() bool {
 func (s *sink) failed() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return errs.As(s.err, errs.Unavailable, "write the output")
+	return errs.As(s.err, errs.Unavailable, "write to standard output")
 }

@@ -1,10 +1,11 @@
 package ctl
 
 import (
-	"errors"
+	"cmp"
 	"os"
 
 	"strake/client"
+	"strake/ctl/hostio"
 	"strake/internal/errs"
 )
 
@@ -13,7 +14,7 @@ func (a *app) untraced() error {
 	if a.trace == "" {
 		return nil
 	}
-	return usagef("--trace %s: the reads and writes of a bench are its workers', and are not recorded", a.trace)
+	return usagef("--trace %s: a bench reads and writes in worker processes, which are not traced", a.trace)
 }
 
 // openTrace begins the trace that --trace asks for, nil when it does not; done ends
@@ -22,12 +23,15 @@ func (a *app) openTrace() (t *client.Trace, done func() error, err error) {
 	if a.trace == "" {
 		return nil, func() error { return nil }, nil
 	}
+	if hostio.SameStream(a.trace, a.stdout()) || hostio.SameStream(a.trace, a.err) {
+		return nil, nil, usagef("--trace %s: the trace would be mixed with the command's output; name another file", a.trace)
+	}
 	f, err := os.Create(a.trace)
 	if err != nil {
-		return nil, nil, errs.As(err, errs.Unavailable, "begin a trace")
+		return nil, nil, errs.As(err, errs.Unavailable, "create the trace file")
 	}
 	t = client.NewTrace(f)
 	return t, func() error {
-		return errors.Join(t.Close(), errs.As(f.Close(), errs.Unavailable, "end the trace %s", a.trace))
+		return cmp.Or(t.Close(), errs.As(cmp.Or(hostio.Sync(f), f.Close()), errs.Unavailable, "write the trace %s", a.trace))
 	}, nil
 }

@@ -24,7 +24,7 @@ func idleImport(t *testing.T, c *cluster.Cluster, name string, content []byte, a
 	check(t, err)
 	t.Cleanup(func() { w.Close() })
 	out := &lines{}
-	p, err := c.Spawn(name, cluster.Program{Stdin: r, Stdout: out, Args: append([]string{"volume", "import", name, "-"}, args...)})
+	p, err := c.Spawn(name, cluster.Program{Stdin: r, Stdout: out, Args: append([]string{"volume", "import", name, "-", "--stop-timeout", "1m"}, args...)})
 	check(t, err)
 	r.Close()
 	_, err = w.Write(content)

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"io"
 	"os"
@@ -11,11 +13,15 @@ import (
 	"strake/meta/backup"
 	"strake/meta/replica"
 	"strake/meta/server"
+	"strake/meta/state"
 )
 
 // Restoration says what is restored.
 type Restoration struct {
 	File string // the backup; for Recover, a server's directory
+	// From, if set, supplies the backup in place of File. Only the backup is read from
+	// it, so it may be a pipe or a block device.
+	From io.Reader
 	// Cell is where the cell's metadata servers may be, beside those that the backup
 	// names: addresses, or an etcd URL; empty: nowhere else.
 	Cell string
@@ -33,7 +39,7 @@ type Restoration struct {
 // InvalidArgument.
 func Restore(ctx context.Context, cfg Config, r Restoration) (backup.About, error) {
 	const op = "restore the metadata"
-	about, snapshot, done, err := openBackup(r.File)
+	about, snapshot, done, err := r.openBackup()
 	if err != nil {
 		return about, errs.Wrap(err, op)
 	}
@@ -70,8 +76,15 @@ func (r Restoration) plant(ctx context.Context, cfg Config, about backup.About, 
 		about.Applied+1, view.Snapshot())
 }
 
-func openBackup(file string) (about backup.About, snapshot io.Reader, done func(), err error) {
-	f, err := os.Open(file)
+func (r Restoration) openBackup() (about backup.About, snapshot io.Reader, done func(), err error) {
+	if r.From != nil {
+		b, err := backup.Load(bufio.NewReaderSize(r.From, 1<<20), state.SkipSnapshot)
+		if err == nil {
+			about, snapshot, err = backup.Open(bytes.NewReader(b), int64(len(b)))
+		}
+		return about, snapshot, func() {}, err
+	}
+	f, err := os.Open(r.File)
 	if err != nil {
 		return about, nil, nil, errs.As(err, errs.NotFound, "read the backup")
 	}

@@ -51,7 +51,7 @@ var mayImport = map[string][]string{
 	"client/export":            {"client", "client/export/"}, // the public API only
 	"client":                   {"internal/", "client/", "proto/"},
 	// The top.
-	"ctl":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "e2e/bench", "e2e/cluster"}, // `strake bench` runs what e2e/bench measures
+	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/", "e2e/bench", "e2e/cluster"}, // `strake bench` runs what e2e/bench measures
 	"cmd":          {"ctl"},
 	"ctl/generate": {"ctl"},
 	"e2e":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "e2e/"},

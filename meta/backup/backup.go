@@ -20,6 +20,8 @@ const (
 	// maxAbout bounds the description, in bytes.
 	maxAbout = 64 << 10
 	buffer   = 256 << 10
+
+	notABackup = "give a file written by strake meta backup; decompress it first if it is compressed"
 )
 
 // About says what a backup is of.
@@ -40,7 +42,7 @@ type Writer struct {
 func NewWriter(to io.Writer, about About) (*Writer, error) {
 	text, err := json.Marshal(about)
 	if err != nil || len(text) > maxAbout {
-		return nil, errs.New(errs.TooLarge, "write backup", "a description of %d bytes", len(text))
+		return nil, errs.New(errs.TooLarge, "write backup", "its description is too long (%d bytes)", len(text))
 	}
 	w := &Writer{to: bufio.NewWriterSize(to, buffer), sum: sha256.New()}
 	head := append(make([]byte, 0, fixed+len(text)), magic...)
@@ -80,7 +82,7 @@ func Open(from io.ReaderAt, size int64) (About, io.Reader, error) {
 		return about, nil, errs.Wrap(err, "read backup")
 	}
 	if [sha256.Size]byte(sum.Sum(nil)) != want {
-		return about, nil, errs.New(errs.Corrupt, "read backup", "its sum is wrong: it was cut short or has rotted").WithHint("use another backup")
+		return about, nil, errs.New(errs.Corrupt, "read backup", "checksum mismatch: the backup is truncated or corrupt").WithHint("use another backup")
 	}
 	return about, bufio.NewReaderSize(io.NewSectionReader(from, start, end-start), buffer), nil
 }
@@ -89,7 +91,7 @@ func Open(from io.ReaderAt, size int64) (About, io.Reader, error) {
 func head(from io.ReaderAt, size int64) (about About, start int64, err error) {
 	var h [fixed]byte
 	if size < fixed+sha256.Size {
-		return about, 0, errs.New(errs.Corrupt, "", "%d bytes are no backup", size)
+		return about, 0, errs.New(errs.Corrupt, "", "too short to be a backup (%d bytes)", size).WithHint(notABackup)
 	}
 	if _, err := from.ReadAt(h[:], 0); err != nil {
 		return about, 0, err
@@ -97,18 +99,18 @@ func head(from io.ReaderAt, size int64) (about About, start int64, err error) {
 	n := int64(binary.LittleEndian.Uint32(h[12:]))
 	switch v := binary.LittleEndian.Uint32(h[8:]); {
 	case string(h[:8]) != magic:
-		return about, 0, errs.New(errs.Corrupt, "", "it is no backup of a cell's metadata")
+		return about, 0, errs.New(errs.Corrupt, "", "not a backup of a cell's metadata").WithHint(notABackup)
 	case v != Version:
-		return about, 0, errs.New(errs.Version, "", "version %d, this program reads %d", v, Version).WithHint("use a newer program")
+		return about, 0, errs.New(errs.Version, "", "unsupported version %d: this program reads version %d", v, Version).WithHint("use a newer release of strake")
 	case n > maxAbout || n > size-fixed-sha256.Size:
-		return about, 0, errs.New(errs.Corrupt, "", "a description of %d bytes", n)
+		return about, 0, errs.New(errs.Corrupt, "", "invalid description length of %d bytes", n).WithHint("use another backup")
 	}
 	text := make([]byte, n)
 	if _, err := from.ReadAt(text, fixed); err != nil {
 		return about, 0, err
 	}
 	if err := json.Unmarshal(text, &about); err != nil {
-		return about, 0, errs.As(err, errs.Corrupt, "its description")
+		return about, 0, errs.As(err, errs.Corrupt, "decode its description")
 	}
 	return about, fixed + n, nil
 }

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"io"
+	"slices"
 
 	"strake/internal/errs"
 )
@@ -15,7 +16,8 @@ func Plant(opts Options, index uint64, state io.WriterTo) (err error) {
 	opts.Timing = opts.Timing.withDefaults()
 	opts.Logger = loggerOr(opts.Logger)
 	opts.Fatal = func(error) {}
-	if names, err := opts.FS.List("."); err != nil || len(names) > 0 {
+	used := func(name string) bool { return name != "lost+found" } // which a fresh file system has
+	if names, err := opts.FS.List("."); err != nil || slices.ContainsFunc(names, used) {
 		return errors.Join(err, errs.New(errs.Conflict, "fill the directory", "it is not empty").WithHint("give an empty directory"))
 	}
 	d, err := openDisk(opts)

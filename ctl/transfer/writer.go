@@ -1,0 +1,78 @@
+package transfer
+
+import (
+	"context"
+
+	"strake/client"
+	"strake/ctl/hostio"
+)
+
+// writer writes to a volume with several requests in flight, and stores no zero blocks.
+type writer struct {
+	vol     *client.Volume
+	flights []flight // oldest first
+	bytes   int      // of the flights
+}
+
+// flight is a request that was started.
+type flight struct {
+	bytes int
+	wait  func(context.Context) error
+}
+
+// write starts to write p at off. The caller may reuse p when it returns.
+func (w *writer) write(ctx context.Context, p []byte, off int64) error {
+	for run, zero := range hostio.Runs(p, off) {
+		var err error
+		if zero {
+			err = w.zero(ctx, off, int64(len(run)))
+		} else if err = w.makeRoom(ctx); err == nil {
+			w.flights = append(w.flights, flight{len(run), w.vol.WriteAsync(run, off).Wait})
+			w.bytes += len(run)
+		}
+		if err != nil {
+			return err
+		}
+		off += int64(len(run))
+	}
+	return nil
+}
+
+// zero starts to make a range read as zeros. Only old content needs a request.
+func (w *writer) zero(ctx context.Context, off, n int64) error {
+	start, end := off+n, off
+	for e, err := range w.vol.Extents(ctx, off, n) {
+		if err != nil {
+			return err
+		}
+		start, end = min(start, e.Offset), e.End()
+	}
+	if start >= end {
+		return nil
+	}
+	if err := w.makeRoom(ctx); err != nil {
+		return err
+	}
+	done := make(chan error, 1)
+	go func() { done <- w.vol.WriteZeroes(ctx, start, end-start) }()
+	w.flights = append(w.flights, flight{wait: func(context.Context) error { return <-done }})
+	return nil
+}
+
+func (w *writer) makeRoom(ctx context.Context) error {
+	for len(w.flights) >= maxFlights || w.bytes >= maxFlightBytes {
+		oldest := w.flights[0]
+		w.flights, w.bytes = w.flights[1:], w.bytes-oldest.bytes
+		if err := oldest.wait(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// take hands over the requests in flight. The caller waits for each of them once.
+func (w *writer) take() []flight {
+	flights := w.flights
+	w.flights, w.bytes = nil, 0
+	return flights
+}
