@@ -18,21 +18,21 @@ const (
 	jobLook     = 250 * time.Millisecond
 )
 
-// RecoverOptions say how far a recovery by hand may go.
+// RecoverOptions sets how much data loss a manual recovery may accept.
 type RecoverOptions struct {
-	// AcceptLoss gives up what can't be decided, should that be above seq LossAfter.
+	// AcceptLoss allows discarding unrecoverable writes after seq LossAfter.
 	AcceptLoss bool
 	LossAfter  uint64
-	// Commit carries it out; without it a loss is only told.
+	// Commit applies the loss. Without it, the loss is only reported.
 	Commit bool
 }
 
-// Recovered is the outcome of a recovery by hand.
+// Recovered is the result of a manual recovery.
 type Recovered struct {
 	Volume string `json:"volume"`
-	// Cut is the log's last seq: all up to there stands, and is readable unless Lost says otherwise.
+	// Cut is the last seq that is kept. Data up to it is readable unless Lost says otherwise.
 	Cut uint64 `json:"cut"`
-	// Blocked says why it can't be decided without loss; empty when it can.
+	// Blocked says why recovery without loss is impossible, or is empty.
 	Blocked string `json:"blocked,omitempty"`
 	// LostStripes and LostBytes are what some server still showed above the cut;
 	// what no server that answered has seen is lost as well.
@@ -42,19 +42,19 @@ type Recovered struct {
 	// Lost and LostHint are those of VolumeInfo: no recovery brings sealed segments back.
 	Lost     string `json:"lost,omitempty"`
 	LostHint string `json:"lost_hint,omitempty"`
-	// Done says that the decision is recorded, for ever.
+	// Done reports that the result has been recorded permanently.
 	Done bool `json:"done"`
 }
 
-// RecoverVolume recovers a volume whose writer is gone, as opening it does. When
-// that can't be decided because too much is out of reach, and AcceptLoss is set, the
-// log ends where it stands: what stands stays readable, the rest is given up, and
-// the cell keeps on record who did that. A chunk server that is recovering it is waited
-// for. Errors: ErrLeaseHeld when somebody writes
-// it; ErrUndecided and ErrUnavailable, which name the servers that must come back
-// (with AcceptLoss too, where what an earlier recovery decided is out of reach);
-// ErrInvalidArgument when more would be lost than was accepted, which names the seq.
-// ErrUnavailable also when the log is whole and sealed segments are lost.
+// RecoverVolume recovers a volume whose writer is gone, as Open does. If too many shards
+// are unreachable and AcceptLoss is set, it truncates the log after the last recoverable
+// write, and the cell records who accepted the loss. It waits for a chunk server that is
+// already recovering the volume.
+//
+// Errors: ErrLeaseHeld if the volume has a writer; ErrUndecided or ErrUnavailable,
+// naming the servers that must come back (even with AcceptLoss, if data committed by an
+// earlier recovery is unreachable); ErrInvalidArgument if the loss would exceed what was
+// accepted; ErrUnavailable if the log is intact but sealed segments are lost.
 func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions) (Recovered, error) {
 	op := "recover volume " + name
 	n, err := parseName(op, name)

@@ -26,7 +26,7 @@ type VolumeOptions struct {
 	Overcommit bool
 }
 
-// VolumeInfo is what the metadata service knows of a volume.
+// VolumeInfo describes a volume.
 type VolumeInfo struct {
 	ID            uint64    `json:"id"`
 	Name          string    `json:"name"` // [tenant/]volume
@@ -40,35 +40,35 @@ type VolumeInfo struct {
 	Segments      uint64    `json:"segments"`
 	Unsealed      uint64    `json:"segments_unsealed"`
 	StoredBytes   uint64    `json:"stored_bytes"`   // in sealed segments, parity included
-	ReservedBytes uint64    `json:"reserved_bytes"` // promised to unsealed segments
+	ReservedBytes uint64    `json:"reserved_bytes"` // reserved for unsealed segments
 	MapRoot       uint64    `json:"map_root"`
 	Undecided     string    `json:"undecided,omitempty"` // the servers and shards that block its recovery, and why
-	Blocked       string    `json:"blocked,omitempty"`   // for how long acknowledgements have been blocked, by which server, and why; Volume alone tells
+	Blocked       string    `json:"blocked,omitempty"`   // how long acknowledgements have been blocked, by which server and why; set only by Cell.Volume
 	Lost          string    `json:"lost,omitempty"`      // how many segments that it needs have lost more shards than parity covers
 	LostHint      string    `json:"lost_hint,omitempty"` // what to do about them
 	Losses        []Loss    `json:"accepted_losses,omitempty"`
 	RemovedAt     time.Time `json:"removed_at,omitzero"`
 	Snapshots     uint64    `json:"snapshots"`       // tags and automatic ones among them
-	SnapshotBytes uint64    `json:"snapshot_bytes"`  // what only snapshots need; Volume alone tells
-	LiveBytes     uint64    `json:"live_bytes"`      // that the newest map root names, parity not counted
-	Inherited     uint64    `json:"inherited_bytes"` // of these, in segments of what the volume began as
-	GarbageBytes  uint64    `json:"garbage_bytes"`   // of the stored ones, about what cleaning would give back, snapshots' needs aside
+	SnapshotBytes uint64    `json:"snapshot_bytes"`  // space that only snapshots use; set only by Cell.Volume
+	LiveBytes     uint64    `json:"live_bytes"`      // live data as of the newest map checkpoint, excluding parity
+	Inherited     uint64    `json:"inherited_bytes"` // the part of LiveBytes shared with the origin
+	GarbageBytes  uint64    `json:"garbage_bytes"`   // estimated space that cleaning would reclaim, ignoring snapshots
 	Flattening    bool      `json:"flattening,omitempty"`
-	Origin        string    `json:"origin,omitempty"`     // volume@snapshot that it began as and still needs
-	FormerIDs     []uint64  `json:"former_ids,omitempty"` // before rollbacks; chunk servers know what was written then by these
+	Origin        string    `json:"origin,omitempty"`     // the volume@snapshot that it was cloned from and still depends on
+	FormerIDs     []uint64  `json:"former_ids,omitempty"` // its IDs before rollbacks, under which chunk servers store older data
 	Warnings      []string  `json:"warnings,omitempty"`   // risks to the new volume; set by CreateVolume only
 }
 
-// Loss is on record when people gave up what could not be recovered.
+// Loss records a data loss that an operator accepted during recovery.
 type Loss struct {
 	Epoch uint64    `json:"epoch"`
-	Cut   uint64    `json:"cut"` // the log's last seq since
+	Cut   uint64    `json:"cut"` // the last seq that was kept
 	By    string    `json:"by"`
 	At    time.Time `json:"at"`
 }
 
-// CreateVolume makes a volume. Errors: ErrInvalidArgument (name, size or
-// geometry; the text says which), ErrExists.
+// CreateVolume creates a volume. Errors: ErrInvalidArgument (name, size or geometry),
+// ErrExists, ErrNoSpace.
 func (c *Cell) CreateVolume(ctx context.Context, name string, o VolumeOptions) (VolumeInfo, error) {
 	op := "create volume " + name
 	n, err := parseName(op, name)
@@ -130,10 +130,9 @@ func (c *Cell) Volumes(ctx context.Context, tenant string, removed bool) ([]Volu
 	}
 }
 
-// ResizeVolume changes a volume's size in bytes. A smaller size is refused unless
-// shrink is set: what lies beyond it is lost, and reads as zeros should the
-// volume grow again. Errors: ErrNotFound, ErrLeaseHeld when somebody writes a
-// volume that is to shrink.
+// ResizeVolume sets a volume's size in bytes. A smaller size requires shrink; data
+// beyond it is lost, and reads as zeros if the volume grows again. Errors: ErrNotFound,
+// ErrLeaseHeld when shrinking a volume that has a writer.
 func (c *Cell) ResizeVolume(ctx context.Context, name string, size int64, shrink bool) (VolumeInfo, error) {
 	return c.ResizeVolumeWith(ctx, name, ResizeOptions{Size: size, Shrink: shrink})
 }
@@ -213,10 +212,9 @@ func (c *Cell) RemoveVolume(ctx context.Context, name string, now bool) error {
 	})
 }
 
-// UndeleteVolume brings a removed volume back. id says which one, where several
-// removed volumes have had the name (Volumes lists them); 0 where one has. Errors:
-// ErrNotFound, ErrInvalidArgument (several have), ErrExists when the name was taken
-// since.
+// UndeleteVolume restores a removed volume. If several removed volumes had the name, id
+// selects one (see RemovedVolumes); otherwise it may be 0. Errors: ErrNotFound,
+// ErrInvalidArgument if the name is ambiguous, ErrExists if it is in use again.
 func (c *Cell) UndeleteVolume(ctx context.Context, name string, id uint64) (VolumeInfo, error) {
 	op := "undelete volume " + name
 	n, err := parseName(op, name)
@@ -233,8 +231,8 @@ func (c *Cell) UndeleteVolume(ctx context.Context, name string, id uint64) (Volu
 	return volumeInfo(r.GetVolume()), err
 }
 
-// PurgeVolume frees the space of a volume that was removed before, at once: it can't be
-// brought back any more. id as in UndeleteVolume; errors too.
+// PurgeVolume permanently frees a removed volume. The id and the errors are those of
+// UndeleteVolume.
 func (c *Cell) PurgeVolume(ctx context.Context, name string, id uint64) (VolumeInfo, error) {
 	op := "purge removed volume " + name
 	n, err := parseName(op, name)
@@ -252,7 +250,7 @@ func (c *Cell) PurgeVolume(ctx context.Context, name string, id uint64) (VolumeI
 	return v, err
 }
 
-// RemovedVolumes lists the removed volumes of one name that can be brought back.
+// RemovedVolumes lists the removed volumes with this name that can be restored.
 func (c *Cell) RemovedVolumes(ctx context.Context, name string) (list []VolumeInfo, err error) {
 	n, err := parseName("list removed volumes", name)
 	if err != nil {

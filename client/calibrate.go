@@ -15,22 +15,23 @@ import (
 // most.
 const calibrateTimeout = 15 * time.Second
 
-// Calibration is what a device was measured to do a second.
+// Calibration is a device's measured throughput.
 type Calibration struct {
 	Server     uint64 `json:"server"`
 	Device     uint64 `json:"device"`
-	ReadBytes  uint64 `json:"read_bytes_per_s"`  // in pieces of 256 KiB
+	ReadBytes  uint64 `json:"read_bytes_per_s"`  // in 256 KiB requests
 	WriteBytes uint64 `json:"write_bytes_per_s"` // the same, durable at the end
 	ReadOps    uint64 `json:"read_ops_per_s"`    // of 4 KiB
 	WriteOps   uint64 `json:"write_ops_per_s"`   // of 4 KiB, durable at the end
 	TookMs     uint64 `json:"took_ms"`
-	Error      string `json:"error,omitempty"` // why it was not measured; the figures are 0 then
+	Error      string `json:"error,omitempty"` // why it was not measured; the rates are then 0
 }
 
-// Calibrate has a chunk server, 0: each one, measure its devices for at most so long,
-// 0: eight seconds, which is also the most, and beside what they serve. Admission counts with what was found from the
-// next heartbeat on. A device that could not be measured is in the list with an
-// error. Errors: ErrNotFound; ErrUnavailable when none was measured.
+// Calibrate measures the devices of a chunk server, or of all if server is 0, while they
+// keep serving. It runs for at most most; 0 selects the maximum of 8 s. Admission
+// control uses the results from the next heartbeat on. A device that could not be
+// measured is listed with an error. Errors: ErrNotFound, ErrUnavailable if no device was
+// measured.
 func (c *Cell) Calibrate(ctx context.Context, server uint64, most time.Duration) ([]Calibration, error) {
 	servers, err := c.Servers(ctx)
 	if err != nil {

@@ -30,31 +30,30 @@ const (
 	DefaultMemoryCap = 256 << 20
 )
 
-// Config says which cell to use and how. The zero value of each field but
-// Addresses is a sensible default.
+// Config configures a connection to a cell. Only Addresses is required.
 type Config struct {
 	// Addresses are the metadata servers, `HOST:PORT[,HOST:PORT...]`.
 	Addresses string
-	// Owner names this client to people; default: program, host and pid.
+	// Owner identifies this client in messages. Default: program, host and PID.
 	Owner string
 	// MemoryCap bounds the payload that one volume keeps until it is flushed, in
 	// bytes; WriteAt blocks at the cap. Default 256 MiB, at least 64 MiB.
 	MemoryCap int64
 	// MapCap bounds what the extent maps of all volumes hold in memory together, in
 	// bytes: loaded pages, and changes since the newest map checkpoint, which are
-	// not given up. Default 256 MiB.
+	// never evicted. Default 256 MiB.
 	MapCap int64
-	// Logger gets what an operator would look back for. Default: discards.
+	// Logger receives operational events. Default: none.
 	Logger *slog.Logger
-	// Waiting is told what calls have waited for, for 5 s, and again now and then
-	// as long as they wait; so is the Logger. It must not block. nil: nobody.
+	// Waiting, if not nil, is called when a call has been blocked for 5 s, and
+	// periodically after that. The Logger gets the same reports. It must not block.
 	Waiting func(Waiting)
 	// Trace records every read, write, flush and discard of the cell's volumes. nil:
 	// none.
 	Trace *Trace
 	// Meter counts and times them, by volume and class. nil: none.
 	Meter *Meter
-	// Tuning is for tests.
+	// Deprecated: Tuning exists for strake's own tests. Leave it zero.
 	Tuning Tuning
 
 	transport transport.Transport // tests put another in
@@ -63,14 +62,16 @@ type Config struct {
 	janitor   bool                // others take its leases without force
 }
 
-// Tuning makes rare things happen often; zero fields mean the defaults.
+// Tuning changes how often background work runs. Zero fields select the defaults.
+//
+// Deprecated: Tuning exists for strake's own tests. Applications should leave it zero.
 type Tuning struct {
 	// MapHeaders is how many stripes make a map checkpoint due; default 1 Mi.
 	MapHeaders int64
-	// CloseHeaders is how many make one worth while when a volume is closed;
+	// CloseHeaders is how many stripes trigger a checkpoint when a volume is closed;
 	// default 512.
 	CloseHeaders int64
-	// CleanEvery is how often a writer looks whether its volume wants cleaning;
+	// CleanEvery is how often a writer checks whether its volume needs cleaning;
 	// default 5 s, negative: never.
 	CleanEvery time.Duration
 }
@@ -102,7 +103,7 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// Cell is a connection to a cell. Safe for concurrent use; Close it.
+// Cell is a connection to a cell. It is safe for concurrent use. Call Close when done.
 type Cell struct {
 	cfg     Config
 	meta    *dial.Meta
@@ -171,9 +172,9 @@ func (c *Cell) config() Config {
 	return cfg
 }
 
-// Close ends the session. Volumes still open for writing are closed first:
-// flushed, and their leases released, for which each has 30 s. It returns the
-// first error of these; a second Close waits for the first and gives the same.
+// Close closes the volumes that are still open for writing, allowing each 30 s to flush
+// and release its lease, and then ends the session. It returns the first error. A second
+// call waits for the first and returns the same result.
 func (c *Cell) Close() error {
 	open, first := c.shut()
 	if !first {
@@ -201,11 +202,9 @@ func (c *Cell) Close() error {
 	return c.endErr
 }
 
-// Abandon lets go of everything at once, as a crash of the process would:
-// nothing is flushed, no lease is released, and the session is left to expire.
-// Writes that were not flushed may be lost. For who must not wait, and for
-// tests of what recovery makes of it. Only reports of bad shards are still sent, for up
-// to a second.
+// Abandon drops the connection as a process crash would: it flushes nothing, releases no
+// lease, and leaves the session to expire. Unflushed writes may be lost. It waits only
+// for pending reports of corrupt shards, for up to a second.
 func (c *Cell) Abandon() {
 	open, first := c.shut()
 	if !first {

@@ -11,28 +11,28 @@ import (
 	"strake/proto/pb"
 )
 
-// Rate is an amount a second; zero leaves a unit out.
+// Rate is bytes and operations per second. A zero field is unset.
 type Rate struct {
 	Bytes int64 `json:"bytes_per_s"`
 	Ops   int64 `json:"ops_per_s"`
 }
 
-// Class is a quality-of-service class. Reservation and limit are for the whole
-// cell, of each tenant's work in the class.
+// Class is a quality-of-service class. Its reservation and limit apply cell-wide, to
+// each tenant separately.
 type Class struct {
 	Number      uint32        `json:"number"`
 	Name        string        `json:"name"`
 	Builtin     bool          `json:"builtin"`
-	Weight      int64         `json:"weight"` // share of what is not reserved, against all others'
+	Weight      int64         `json:"weight"` // relative share of the unreserved capacity
 	Reservation Rate          `json:"reservation"`
 	Limit       Rate          `json:"limit"`
 	Target      time.Duration `json:"target_ns"` // of one request at a device while the class is in use; 0: none
 	SLO         time.Duration `json:"slo_p99_ns"`
 	SLOBytes    int64         `json:"slo_bytes"` // the objective is for requests of at most that; 0: any
-	Changed     uint64        `json:"changed"`   // names this version of the class; 0: as built in
+	Changed     uint64        `json:"changed"`   // the version of these settings; 0 for the built-in ones
 }
 
-// Classes gives the cell's classes by number.
+// Classes lists the cell's classes, ordered by number.
 func (c *Cell) Classes(ctx context.Context) ([]Class, error) {
 	r, err := call(ctx, c, "list classes", func(ctx context.Context, m pb.MetaClient) (*pb.ListClassesReply, error) {
 		return m.ListClasses(ctx, &pb.ListClassesRequest{})
@@ -60,15 +60,15 @@ func (c *Cell) Class(ctx context.Context, name string) (Class, error) {
 	return Class{}, errs.New(errs.NotFound, "look up class "+name, "there is no class of that name").WithHint("the classes are %s", strings.Join(names, ", "))
 }
 
-// SetClass changes a class as a whole, from the version that Changed names. Every
-// chunk server has it within a second. Errors: ErrInvalidArgument naming the
-// figure, ErrNotFound, ErrConflict when it was changed meanwhile.
+// SetClass replaces a class's settings if class.Changed matches its current version.
+// Chunk servers apply them within a second. Errors: ErrInvalidArgument, ErrNotFound,
+// ErrConflict if the class has changed since it was read.
 func (c *Cell) SetClass(ctx context.Context, class Class) (Class, error) {
 	return c.setClass(ctx, "set class "+class.Name, class, false)
 }
 
-// AddClass makes a class; the cell chooses its number. Errors: ErrInvalidArgument,
-// ErrExists, ErrOverloaded when there are too many.
+// AddClass creates a class and assigns its number. Errors: ErrInvalidArgument,
+// ErrExists, ErrOverloaded if there are too many classes.
 func (c *Cell) AddClass(ctx context.Context, class Class) (Class, error) {
 	class.Number, class.Changed = 0, 0
 	return c.setClass(ctx, "add class "+class.Name, class, true)
@@ -84,8 +84,8 @@ func (c *Cell) setClass(ctx context.Context, op string, class Class, add bool) (
 	return classOf(r.GetClass()), err
 }
 
-// RemoveClass ends a class that was added. Errors: ErrNotFound, ErrInvalidArgument
-// for one that is built in, ErrBusy while a volume or a reservation is in it.
+// RemoveClass removes a class. Errors: ErrNotFound, ErrInvalidArgument for a built-in
+// class, ErrBusy while a volume or reservation uses it.
 func (c *Cell) RemoveClass(ctx context.Context, name string) error {
 	request := &pb.RemoveClassRequest{Command: newCommand(), Name: name}
 	_, err := call(ctx, c, "remove class "+name, func(ctx context.Context, m pb.MetaClient) (*pb.RemoveClassReply, error) {

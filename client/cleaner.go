@@ -115,11 +115,11 @@ func (c *cleaner) applied() layout.Seq {
 	return c.v.tree.Applied()
 }
 
-// CleanReport says what a cleaning did and what it left.
+// CleanReport is the result of [Volume.Clean].
 type CleanReport struct {
 	Moved    int64 `json:"moved_bytes"`     // live data, parity not counted
 	Segments int   `json:"segments"`        // that were emptied
-	Garbage  int64 `json:"garbage_bytes"`   // that is left, parity included
+	Garbage  int64 `json:"garbage_bytes"`   // remaining, parity included
 	Needed   int64 `json:"needed_bytes"`    // what the live data needs
 	Blocked  int64 `json:"blocked_bytes"`   // in segments that snapshots need
 	Inherits int64 `json:"inherited_bytes"` // live data in segments of ancestors
@@ -128,10 +128,10 @@ type CleanReport struct {
 	Unreadable int `json:"unreadable_segments"`
 }
 
-// Clean gives back what space can be given back, as the volume's writer does now
-// and then by itself: until garbage is less than a twentieth of what is needed, or
-// next to nothing. What snapshots need stays, and so does what can't be read. Errors:
-// ErrReadOnly, ErrNoSpace, and those of a writer that ended.
+// Clean reclaims the space of overwritten and discarded data, until garbage is
+// negligible or below 5% of the space needed. A writer also does this periodically. Data
+// that snapshots need, or that is unreadable, stays. Errors: ErrReadOnly, ErrNoSpace,
+// and those of WriteAtContext.
 func (v *Volume) Clean(ctx context.Context) (CleanReport, error) {
 	if err := v.writable("clean "+v.name, 0, 0); err != nil {
 		return CleanReport{}, err

@@ -9,7 +9,7 @@ import (
 	"strake/internal/errs"
 )
 
-// Completion is the outcome of a write that goes on in the background.
+// Completion is the result of an asynchronous write.
 type Completion struct {
 	done     chan struct{}
 	single   bool        // done has one slot and is not closed: there is one who waits
@@ -46,7 +46,8 @@ func (c *Completion) Err() error {
 	}
 }
 
-// Wait waits for the write, or until ctx ends; the write goes on then.
+// Wait waits until the write completes or ctx is done. Canceling ctx does not cancel the
+// write.
 func (c *Completion) Wait(ctx context.Context) error {
 	select {
 	case <-c.done:

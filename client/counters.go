@@ -6,11 +6,15 @@ import (
 	"strake/internal/yield"
 )
 
-// TransportCounters tell what the data connections of a cell did.
+// TransportCounters counts the traffic on a cell's data connections.
+//
+// Deprecated: It exists for strake's own benchmarks. Use [Meter] or [Volume.Stats].
 type TransportCounters = transport.Counters
 
-// Counted gives a configuration whose cells' data connections are counted
-// together, and the function that reads the counters.
+// Counted returns a copy of cfg that counts the traffic of every cell dialed with it,
+// and a function that reads the counters.
+//
+// Deprecated: It exists for strake's own benchmarks. Use [Meter] or [Volume.Stats].
 func Counted(cfg Config) (Config, func() TransportCounters) {
 	cfg.yield = yield.New()
 	tcp := transport.NewTCP(tls.Policy{}, transport.Settings{Yield: cfg.yield})

@@ -1,29 +1,34 @@
-// Package client is strake's client library.
+// Package client reads and writes strake volumes and administers a cell.
 //
-// Dial connects to a cell; Open gives a Volume, which is an io.ReaderAt and
-// io.WriterAt over the volume's bytes:
+// [Dial] connects to a cell. [Cell.Open] returns a [Volume], which is an
+// io.ReaderAt and an io.WriterAt:
 //
 //	cell, err := client.Dial(ctx, client.Config{Addresses: "127.0.0.1:7400"})
 //	vol, err := cell.Open(ctx, "train", client.OpenOptions{Write: true})
-//	_, err = vol.WriteAt(p, off)  // acknowledged by every server that takes part
-//	err = vol.Flush(ctx)          // durable, and with it every write before it
+//	_, err = vol.WriteAt(p, off) // acknowledged by the chunk servers
+//	err = vol.Flush(ctx)         // durable, along with every earlier write
 //
-// What it promises (design §4): what a Flush covered reads back while at most m
-// shards of a segment are lost; after any crash the volume equals a prefix of its
-// write order that holds every flushed write; a read gives the right bytes or an
-// error; there is one writer, and an older one is shut out.
+// # Guarantees
 //
-// Everything here is a shell: sockets, goroutines, locks and the clock. What to
-// do is decided by pure cores in client/internal: extent (blocks to places),
-// write (the write path), read (request plans, degraded reads) and recovery
-// (what stands after a crash).
+// Flushed data survives the loss of up to m shards of each segment. After a crash,
+// a volume contains a prefix of its writes that includes every flushed one. A read
+// returns verified data or an error. A volume has one writer at a time, and a new
+// writer fences the previous one.
 //
-// Concurrency. A Cell and a Volume are safe for concurrent use. A Volume's
-// state is guarded by one mutex, under which no I/O is done; frames are sent
-// after it is released, and replies take it again. Offsets and lengths are
-// bytes; unaligned ones are read, modified and written by the library, under a
-// lock on the blocks concerned, so that they are never torn.
+// # Concurrency
 //
-// Errors are *errs.Error values; test their kind with errors.Is against the
-// kinds that this package names (ErrNotFound and so on).
+// A Cell and a Volume are safe for concurrent use. Offsets and lengths are in bytes
+// and need no alignment. An unaligned write locks, reads and rewrites the blocks at
+// its edges, so concurrent writes to one block do not overwrite each other's bytes.
+//
+// # Errors
+//
+// Test for a kind of error with errors.Is and a constant such as [ErrNotFound]. Use
+// errors.As with [Error] to get the kind and a hint for the operator.
+//
+// # Implementation
+//
+// This package owns the sockets, goroutines, locks and clock. The decisions are made
+// by deterministic packages under client/internal: extent, write, read and recovery.
+// One mutex guards a Volume's state, and no I/O is done while it is held.
 package client

@@ -15,63 +15,63 @@ const (
 	figuresAtOnce  = 64
 )
 
-// ServerFigures are what one chunk server has counted since its start.
+// ServerFigures holds a chunk server's metrics since it started.
 type ServerFigures struct {
 	Server    ServerInfo
-	Err       error         // why it did not answer; the rest is empty then
-	RoundTrip time.Duration // of the question
-	At        time.Time     // of the answer
+	Err       error         // why the request failed; the other fields are then empty
+	RoundTrip time.Duration // of the request
+	At        time.Time     // of the reply
 	Devices   []DeviceFigures
 	Classes   []ClassFigures
 	Volumes   []VolumeFigures
 	SLOs      []SLOFigures
 
-	NetworkIn, NetworkOut, Link uint64        // bytes; Link a second, 0: unknown
+	NetworkIn, NetworkOut, Link uint64        // bytes; Link is bytes per second, or 0 if unknown
 	GCPauses                    time.Duration // together
 	BucketEnds                  []time.Duration
 }
 
-// DeviceFigures are a device's scheduler's at this moment.
+// DeviceFigures is the current state of a device's scheduler.
 type DeviceFigures struct {
 	Device                  uint64
 	Width, Running, Waiting int
 }
 
-// ClassFigures are what a tenant's work in a class got of a device.
+// ClassFigures holds the metrics of one tenant and class on one device.
 type ClassFigures struct {
 	Device, Tenant         uint64
 	Class                  uint32
 	Reads, Writes          uint64
 	ReadBytes, WroteBytes  uint64
-	Reserved               uint64 // pieces of work served by reservation
+	Reserved               uint64 // requests served from the reservation
 	Late, Refused          uint64
 	Gated                  uint64        // writes that waited before their payload was read
-	GateTime               time.Duration // they did, in all
+	GateTime               time.Duration // their total wait
 	Throttled, DeviceTime  time.Duration
 	Waiting, Running       int
 	Queue, Service         []uint64 // histograms, see BucketEnds
 	QueueTime, ServiceTime time.Duration
-	Reservation, Limit     Rate // the device's part
+	Reservation, Limit     Rate // this device's share
 }
 
-// VolumeFigures are a volume's requests that succeeded; 0 stands for volumes beyond
-// the server's bound.
+// VolumeFigures counts a volume's successful requests. Volume 0 aggregates the volumes
+// beyond the server's tracking limit.
 type VolumeFigures struct {
 	Volume                               uint64
 	Reads, Writes, ReadBytes, WroteBytes uint64
 	Times                                []uint64 // histogram from receipt to reply, flushes too; see BucketEnds
 }
 
-// SLOFigures count requests that a class's objective is for, and those that took
-// longer.
+// SLOFigures counts the requests that a class's latency objective covers, and those that
+// missed it.
 type SLOFigures struct {
 	Class            uint32
 	Judged5m, Late5m uint64
 	Judged1h, Late1h uint64
 }
 
-// Figures asks every chunk server at once. One that does not answer is in the
-// result, with the reason.
+// Figures fetches the metrics of all chunk servers concurrently. An unreachable server
+// is listed with Err set.
 func (c *Cell) Figures(ctx context.Context) ([]ServerFigures, error) {
 	servers, err := c.Servers(ctx)
 	if err != nil {

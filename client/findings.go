@@ -13,14 +13,14 @@ import (
 // outcomePage bounds the segments of one question about findings.
 const outcomePage = 256
 
-// ScrubFinding is a shard that was missed, or in which wrong bytes were found.
+// ScrubFinding is a missing or corrupt shard.
 type ScrubFinding struct {
 	Segment uint64 `json:"segment"`
 	Shard   uint32 `json:"shard"`
-	Device  uint64 `json:"device"` // where it lay: a deep scrub reads other devices too
+	Device  uint64 `json:"device"` // the shard's device; a deep scrub also reads other devices
 	Offset  uint64 `json:"offset"`
 	Message string `json:"message"`
-	Outcome string `json:"outcome,omitempty"` // repaired, or freed with its segment; empty: it stands, as far as is known
+	Outcome string `json:"outcome,omitempty"` // repaired, or freed with its segment; empty if unresolved
 
 	kind  errs.Kind
 	taken bool // by the metadata service

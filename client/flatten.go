@@ -33,12 +33,11 @@ func (c *cleaner) flatten(all *census, s situation) *round {
 	return r
 }
 
-// FlattenVolume wants a clone made independent of what it began as: its writer, or
-// a janitor while there is none, copies what it still shares in the background. The
-// volume's Inherited tells how much that is, and its Origin is gone when it is done;
-// snapshots that were taken of it before keep the origin until they are removed.
-// stop takes the wish back: what was copied stays. A volume that shares nothing is
-// left alone. Errors: ErrNotFound.
+// FlattenVolume starts making a clone independent of its origin. The volume's writer, or
+// a chunk server if it has none, copies the shared data in the background.
+// VolumeInfo.Inherited shows what remains, and Origin is empty when it is done. The
+// clone's earlier snapshots keep the origin until they are removed. If stop is set,
+// flattening stops and copied data stays. Errors: ErrNotFound.
 func (c *Cell) FlattenVolume(ctx context.Context, name string, stop bool) (VolumeInfo, error) {
 	op := "flatten volume " + name
 	n, err := parseName(op, name)

@@ -16,11 +16,11 @@ import (
 // fleetAtOnce bounds the cells that are asked at once.
 const fleetAtOnce = 16
 
-// FleetCell is one cell of a fleet: what etcd's directory says of it, and its own
-// status, or why there is none.
+// FleetCell describes a cell listed in etcd, with its status or the error from
+// requesting it.
 type FleetCell struct {
 	Name        string   `json:"name"`
-	ID          string   `json:"id"`      // empty as long as it has not formed
+	ID          string   `json:"id"`      // empty until the cell has formed
 	Address     string   `json:"address"` // as Config.Addresses takes it
 	Servers     []string `json:"metadata_servers"`
 	Health      string   `json:"health"` // healthy, degraded, at-risk, unreachable
@@ -30,9 +30,9 @@ type FleetCell struct {
 	Error       string   `json:"error,omitempty"`
 }
 
-// Fleet lists the cells that etcd knows, by name, each asked for its status.
-// cfg.Addresses is `etcd://HOST:PORT[,HOST:PORT...]`; a cell in it does not count.
-// A cell that does not answer within 5 s is listed as unreachable.
+// Fleet lists the cells in etcd by name, with their status. cfg.Addresses is
+// `etcd://HOST:PORT[,HOST:PORT...]`; a cell name in it is ignored. A cell that does not
+// respond within 5 s is listed as unreachable.
 func Fleet(ctx context.Context, cfg Config) ([]FleetCell, error) {
 	return visit(ctx, cfg, func(ctx context.Context, c *Cell, entry *FleetCell) error {
 		s, err := c.Status(ctx)
@@ -85,9 +85,9 @@ func (e *FleetCell) ask(ctx context.Context, cfg Config, f func(context.Context,
 	return f(ctx, cell, e)
 }
 
-// FindVolume gives the address of the cell that has a volume, as Config.Addresses
-// takes it. Errors: NotFound when every cell says no; InvalidArgument when several
-// have one of that name; Unavailable when a cell that may have it does not answer.
+// FindVolume returns the address of the cell that has a volume, in the form of
+// Config.Addresses. Errors: ErrNotFound, ErrInvalidArgument if several cells have the
+// name, ErrUnavailable if a cell that may have it is unreachable.
 func FindVolume(ctx context.Context, cfg Config, name string) (address string, err error) {
 	var op = "find volume " + name
 	list, err := visit(ctx, cfg, func(ctx context.Context, c *Cell, entry *FleetCell) error {

@@ -12,11 +12,9 @@ import (
 // have begun on it meanwhile.
 const yieldTries = 5
 
-// CleanVolume cleans, or flattens, a volume that nobody writes, until nothing is
-// worth it. It has a session of its own, from which anybody who opens the volume
-// takes it at once; all its work is of class background. Errors: ErrLeaseHeld
-// (somebody writes it, and cleans it himself), ErrLeaseLost and ErrStaleEpoch
-// (somebody opened it meanwhile), ErrNotFound, ErrNoSpace.
+// CleanVolume cleans or flattens a volume that has no writer, in the background class. A
+// client that opens the volume preempts it. Errors: ErrLeaseHeld (the volume has a
+// writer), ErrLeaseLost or ErrStaleEpoch (preempted), ErrNotFound, ErrNoSpace.
 func (j *Janitor) CleanVolume(ctx context.Context, id layout.VolumeID, reason string) (moved, garbage uint64, err error) {
 	cfg := j.configAs("cleaning")
 	cfg.janitor = true

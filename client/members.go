@@ -6,8 +6,8 @@ import (
 	"strake/proto/pb"
 )
 
-// AddMember adds a metadata server, which must run and be empty. It
-// takes part in votes once it has caught up.
+// AddMember adds a running, empty metadata server to the cell. It becomes a voter once
+// it has caught up.
 func (c *Cell) AddMember(ctx context.Context, address string) error {
 	_, err := call(ctx, c, "add metadata server "+address, func(ctx context.Context, m pb.MetaClient) (*pb.AddMemberReply, error) {
 		return m.AddMember(ctx, &pb.AddMemberRequest{Address: address})

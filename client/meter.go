@@ -15,11 +15,10 @@ import (
 // maxMetered bounds the pairs of volume and class that a meter counts apart.
 const maxMetered = 1024
 
-// Meter counts what the volumes of the cells do that it is given to (Config.Meter),
-// by the names of volume and class; package metrics gives that to Prometheus. Counts
-// outlive their handles, so that none goes back. After a handle's first operation in a
-// class, counting takes no lock and allocates nothing. The zero value is ready; safe
-// for concurrent use.
+// Meter counts operations by volume and class (see Config.Meter). Package metrics
+// exports the counts to Prometheus. Counts outlive their handles and never decrease.
+// After a handle's first operation in a class, counting takes no lock and does not
+// allocate. The zero value is ready to use and safe for concurrent use.
 type Meter struct {
 	mu      sync.Mutex
 	tallies map[metered]*tally // guarded by mu
@@ -28,33 +27,35 @@ type Meter struct {
 // metered is whose work a tally counts.
 type metered struct{ volume, class string }
 
-// Usage is what was done with a volume, and with its snapshots, in a class.
+// Usage holds the counts for a volume and its snapshots in one class.
 type Usage struct {
-	Volume string // empty: all that came after the first 1024 pairs
+	Volume string // empty for the total of all pairs beyond the first 1024
 	Class  string
 
-	Reads, Writes, Flushes, Clears Operations // as the program asked for them
+	Reads, Writes, Flushes, Clears Operations // calls made by the application
 
 	// The rest counts the library's own work too: reading ahead, the map, cleaning.
-	Hedged    uint64        // reads in which other shards were asked beside a late one
-	Degraded  uint64        // reads in which a unit was decoded from others
+	Hedged    uint64        // reads that sent hedged requests because a shard was slow
+	Degraded  uint64        // reads that reconstructed data from parity
 	Replies   uint64        // of chunk servers, to reads and appends
-	Queued    time.Duration // these waited for their devices, together
-	Throttled time.Duration // of that, where the class's limit held work back
-	Paced     time.Duration // writes waited at Config.MemoryCap, together
+	Queued    time.Duration // their total time in device queues
+	Throttled time.Duration // the part of Queued spent throttled by the class's limit
+	Paced     time.Duration // total time that writes were blocked by Config.MemoryCap
 }
 
-// Operations count calls of one kind. All but Failed is of those that succeeded.
+// Operations counts calls of one kind. All fields except Failed cover successful calls
+// only.
 type Operations struct {
 	Done, Failed, Bytes uint64
 	Took                time.Duration // together
 	Times               []uint64      // histogram from call to outcome, see BucketEnd
 }
 
-// BucketEnd is where a bucket of Operations.Times ends; there are two for each doubling.
+// BucketEnd returns the upper bound of bucket i of Operations.Times. Bounds double every
+// two buckets.
 func BucketEnd(i int) time.Duration { return edge(i + 1) }
 
-// Usage gives what was counted so far, in no order.
+// Usage returns the counts so far, in no particular order.
 func (m *Meter) Usage() (list []Usage) {
 	m.mu.Lock()
 	all := maps.Clone(m.tallies)

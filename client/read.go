@@ -11,13 +11,13 @@ import (
 	"strake/internal/layout"
 )
 
-// ReadAtContext reads len(p) bytes at off, of any alignment, as io.ReaderAt
-// does: a read past the volume's end is short and gives io.EOF. Bytes never
-// written read as zeros. The bytes are right or there is an error; when ctx ends
-// first p may hold anything, but is not touched any more. Errors: ErrCorrupt or
-// ErrUnavailable (more than m units of a stripe are damaged, or their servers were out
-// of reach for 10 s: those that start again are waited for),
-// ErrDeadline, ErrOutOfRange, ErrClosed.
+// ReadAtContext reads len(p) bytes at off, with any alignment. As with io.ReaderAt, a
+// read past the end is short and returns io.EOF. Unwritten bytes read as zeros. It
+// returns verified data or an error. If ctx ends first, the contents of p are undefined,
+// but p is not modified after the call returns.
+//
+// Errors: ErrCorrupt if more than m units of a stripe are corrupt, ErrUnavailable if
+// their servers stay unreachable for 10 s, ErrDeadline, ErrOutOfRange, ErrClosed.
 func (v *Volume) ReadAtContext(ctx context.Context, p []byte, off int64) (int, error) {
 	r := reads.Get().(*readPlan)
 	defer r.free()
@@ -28,10 +28,9 @@ func (v *Volume) ReadAtContext(ctx context.Context, p []byte, off int64) (int, e
 	return n, err
 }
 
-// ReadIn is ReadAtContext in a QoS class of its own, by name: a reader of training
-// data may have one read that somebody waits for. Pages of the map that it has to
-// load come in the handle's class. Errors: ErrInvalidArgument (the cell has no such
-// class), ReadAtContext's.
+// ReadIn is like ReadAtContext, but uses the named QoS class for this read. Extent map
+// pages still load in the handle's class. Errors: ErrInvalidArgument for an unknown
+// class, and those of ReadAtContext.
 func (v *Volume) ReadIn(ctx context.Context, class string, p []byte, off int64) (int, error) {
 	number, err := v.cell.knownClass(ctx, v.name, class)
 	if err != nil {

@@ -6,31 +6,31 @@ import (
 	"strake/proto/pb"
 )
 
-// RebalanceChange is what is wanted of the rebalance.
+// RebalanceChange starts or stops a rebalance.
 type RebalanceChange int
 
-// Changes of the rebalance; the zero value only asks.
+// Rebalance actions. The zero value only requests the status.
 const (
 	StartRebalance RebalanceChange = iota + 1
-	StopRebalance                  // moves under way end in good order
+	StopRebalance                  // moves in progress end cleanly
 )
 
-// RebalanceInfo is how even the cell's devices are, and how a rebalance goes. The
-// counts are the leader's since it leads.
+// RebalanceInfo describes how evenly the devices are filled, and the progress of a
+// rebalance. Counts restart when the metadata leader changes.
 type RebalanceInfo struct {
 	Running        bool         `json:"running"`
 	SpreadPermille uint64       `json:"spread_permille"` // between the fullest device and the emptiest
 	GoalPermille   uint64       `json:"goal_permille"`   // at which a rebalance is done
-	LeftBytes      uint64       `json:"left_bytes"`      // that must move at least
-	Tasks          uint64       `json:"tasks"`           // moves under way
+	LeftBytes      uint64       `json:"left_bytes"`      // the minimum that must still move
+	Tasks          uint64       `json:"tasks"`           // moves in progress
 	MovedShards    uint64       `json:"moved_shards"`
 	MovedBytes     uint64       `json:"moved_bytes"`
-	BytesPerSecond uint64       `json:"bytes_per_s"` // lately, rebuilds included
+	BytesPerSecond uint64       `json:"bytes_per_s"` // recent rate, rebuilds included
 	ETASeconds     uint64       `json:"eta_s"`       // 0: nothing to do, or unknown
 	Devices        []DeviceFill `json:"devices"`     // the fullest first
 }
 
-// DeviceFill is how full a device is once the moves under way are done.
+// DeviceFill is a device's usage once the moves in progress complete.
 type DeviceFill struct {
 	Device     uint64 `json:"device"`
 	Server     uint64 `json:"server"`
@@ -38,8 +38,9 @@ type DeviceFill struct {
 	HeldBytes  uint64 `json:"held_bytes"`
 }
 
-// Rebalance begins or ends a rebalance, or with no change only tells how it stands.
-// It ends by itself when devices are even; beginning one that runs changes nothing.
+// Rebalance starts or stops a rebalance and returns its status. A zero change only
+// returns the status. A rebalance ends when the devices are evenly filled; starting one
+// that is running has no effect.
 func (c *Cell) Rebalance(ctx context.Context, change RebalanceChange) (RebalanceInfo, error) {
 	request := &pb.RebalanceRequest{Command: newCommand(), Change: pb.RebalanceRequest_Change(change)}
 	r, err := call(ctx, c, "rebalance", func(ctx context.Context, m pb.MetaClient) (*pb.RebalanceReply, error) {

@@ -146,19 +146,24 @@ func (l lease) closeEpoch(ctx context.Context, request *pb.CloseEpochRequest) er
 	})
 }
 
-// Janitor recovers volumes whose writer is gone, and cleans those that nobody
-// writes, for a chunk server that the metadata leader asks to. Each recovery has a session of its own, so that it
-// never holds a lease longer than its work. Safe for concurrent use.
+// Janitor recovers and cleans volumes that have no writer, on behalf of a chunk server.
+// Each job uses its own session, so no lease outlives the job. It is safe for concurrent
+// use.
+//
+// Deprecated: It exists for strake's chunk servers. Applications should use
+// [Cell.RecoverVolume] and [Volume.Clean].
 type Janitor struct{ cfg atomic.Pointer[Config] }
 
-// NewJanitor makes a janitor; it connects when it is first asked.
+// NewJanitor returns a Janitor that connects on first use.
+//
+// Deprecated: See [Janitor].
 func NewJanitor(cfg Config) *Janitor {
 	j := &Janitor{}
 	j.cfg.Store(&cfg)
 	return j
 }
 
-// Follow tells it its cell, and where that is now. Between its jobs it has no session that would.
+// Follow sets the cell's ID and its current metadata server addresses.
 func (j *Janitor) Follow(cell layout.CellID, addresses string) {
 	cfg := j.config()
 	cfg.cell, cfg.Addresses = cell, addresses
@@ -178,12 +183,12 @@ func (j *Janitor) configAs(job string) Config {
 	return cfg
 }
 
-// Close ends the janitor. It holds nothing between recoveries.
+// Close closes the Janitor.
 func (j *Janitor) Close() error { return nil }
 
-// RecoverVolume recovers a volume and seals what its writer left. undecided says
-// what blocks it, with an error of kind Undecided or Unavailable. A volume that
-// a live writer holds is left alone: ErrLeaseHeld.
+// RecoverVolume recovers a volume and seals the segments that its writer left open. If
+// recovery is blocked, undecided says why and the error is ErrUndecided or
+// ErrUnavailable. It returns ErrLeaseHeld if the volume has a live writer.
 func (j *Janitor) RecoverVolume(ctx context.Context, id layout.VolumeID, reason string) (cut layout.Seq, sealed int, undecided string, err error) {
 	cell, err := Dial(ctx, j.configAs("recovery"))
 	if err != nil {

@@ -8,8 +8,8 @@ import (
 	"strake/proto/pb"
 )
 
-// Reservation is bandwidth and operations that are kept for a job: for its tenant's
-// work in a class.
+// Reservation is bandwidth and IOPS reserved for a job. It applies to the job's tenant
+// in one class.
 type Reservation struct {
 	ID     uint64        `json:"id"`
 	Job    string        `json:"job"`
@@ -17,32 +17,32 @@ type Reservation struct {
 	Tenant string        `json:"tenant"` // "" is the tenant default
 	Rate   Rate          `json:"rate"`
 	TTL    time.Duration `json:"ttl_ns"`
-	Left   time.Duration `json:"left_ns"` // until it ends unless it is renewed
-	Served Rate          `json:"served"`  // what its tenant's work in the class gets now, cell-wide
+	Left   time.Duration `json:"left_ns"` // until it expires
+	Served Rate          `json:"served"`  // the tenant's current cell-wide rate in the class
 }
 
-// Admission says whether and why a reservation fits.
+// Admission reports whether a reservation fits, and why.
 type Admission struct {
 	Reservation Reservation   `json:"reservation"`
 	Fits        bool          `json:"fits"`
-	Capacity    Rate          `json:"capacity"` // measured, less the largest server
+	Capacity    Rate          `json:"capacity"` // measured, excluding the largest server
 	Reserved    Rate          `json:"reserved"`
 	Short       Rate          `json:"short"`
-	Expected    time.Duration `json:"expected_ns"` // until enough ends, if nobody renews; 0: not by waiting
-	// Devices tells, of a dry run alone, how the capacity was measured; Unmeasured
-	// ones count for nothing.
+	Expected    time.Duration `json:"expected_ns"` // until enough reservations expire; 0 if waiting will not help
+	// Devices, set only by a dry run, shows how capacity was measured. Unmeasured
+	// devices add no capacity.
 	Devices    []DeviceCapacity `json:"devices,omitempty"`
 	Unmeasured int              `json:"unmeasured,omitempty"`
 }
 
-// Capacity is what the cell can promise, and how each device was measured.
+// Capacity is the rate available for reservations, and the measurements behind it.
 type Capacity struct {
-	Total      Rate             `json:"total"` // less the largest server
+	Total      Rate             `json:"total"` // excluding the largest server
 	Devices    []DeviceCapacity `json:"devices"`
 	Unmeasured int              `json:"unmeasured"`
 }
 
-// DeviceCapacity is what a device was measured to do.
+// DeviceCapacity is a device's measured rate.
 type DeviceCapacity struct {
 	Device uint64        `json:"device"`
 	Rate   Rate          `json:"rate"`
@@ -64,11 +64,10 @@ func capacitiesFromPB(list []*pb.DeviceCapacity) (out []DeviceCapacity) {
 	return out
 }
 
-// Reserve keeps bandwidth for a job until its TTL is over; an equal repeat for the
-// same job succeeds. With dry, nothing is kept and the answer says whether it would
-// fit. Errors: ErrInvalidArgument (also for more than the class's limit), ErrNotFound
-// for the class, ErrConflict when the job has other figures, ErrNoSpace telling
-// what is free, short and expected.
+// Reserve reserves bandwidth for a job until its TTL expires. Repeating an identical
+// request succeeds. If dry is set, it only reports whether the reservation would fit.
+// Errors: ErrInvalidArgument (also above the class's limit), ErrNotFound for the class,
+// ErrConflict if the job has a different reservation, ErrNoSpace if it does not fit.
 func (c *Cell) Reserve(ctx context.Context, r Reservation, dry bool) (Admission, error) {
 	op := "reserve for job " + r.Job
 	if r.TTL < 0 {
@@ -82,8 +81,8 @@ func (c *Cell) Reserve(ctx context.Context, r Reservation, dry bool) (Admission,
 		Devices: capacitiesFromPB(a.GetDevices()), Unmeasured: int(a.GetUnmeasured())}, err
 }
 
-// RenewReservation begins a reservation's time anew; a ttl of 0 keeps the one it
-// has. Errors: ErrNotFound, ErrInvalidArgument.
+// RenewReservation restarts a reservation's TTL. A ttl of 0 keeps the current value.
+// Errors: ErrNotFound, ErrInvalidArgument.
 func (c *Cell) RenewReservation(ctx context.Context, job string, ttl time.Duration) (Reservation, error) {
 	if ttl != 0 && ttl < time.Millisecond { // the wire has milliseconds, and 0 means another thing
 		return Reservation{}, errs.New(errs.InvalidArgument, "renew reservation of job "+job, "invalid TTL %v, want at least 1s", ttl)
@@ -95,7 +94,7 @@ func (c *Cell) RenewReservation(ctx context.Context, job string, ttl time.Durati
 	return reservationOf(r.GetReservation()), err
 }
 
-// EndReservation gives a job's reservation back. Error: ErrNotFound.
+// EndReservation releases a job's reservation. Errors: ErrNotFound.
 func (c *Cell) EndReservation(ctx context.Context, job string) error {
 	request := &pb.EndReservationRequest{Command: newCommand(), Job: job}
 	_, err := call(ctx, c, "end reservation of job "+job, func(ctx context.Context, m pb.MetaClient) (*pb.EndReservationReply, error) {
@@ -104,8 +103,8 @@ func (c *Cell) EndReservation(ctx context.Context, job string) error {
 	return err
 }
 
-// Reservations gives all reservations, or a job's, and what the cell can promise.
-// Error: ErrNotFound for a job without one.
+// Reservations returns a job's reservation, or all if job is "", and the cell's
+// capacity. Errors: ErrNotFound if the job has none.
 func (c *Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capacity, error) {
 	r, err := call(ctx, c, "list reservations", func(ctx context.Context, m pb.MetaClient) (*pb.ListReservationsReply, error) {
 		return m.ListReservations(ctx, &pb.ListReservationsRequest{Job: job})

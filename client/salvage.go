@@ -17,8 +17,8 @@ import (
 // concurrent use.
 type Salvage struct {
 	v *Volume
-	// Cut is nil unless a part of the log can't be listed, or its end can't be decided. Nobody
-	// knows then which blocks that part wrote, and the volume is read as it was at this seq.
+	// Cut is nil unless part of the log is unreadable or its end is unknown. The blocks that
+	// this part wrote are then unknown, so the volume is read as it was at this seq.
 	Cut *uint64
 }
 
@@ -28,8 +28,8 @@ type Span struct {
 	Bytes  int64 `json:"bytes"`
 }
 
-// Salvage opens what is left of a volume or a snapshot, to be read in a class; "" is
-// the volume's. Errors: Open's.
+// Salvage opens a damaged volume or snapshot for reading what remains of it. An empty
+// class selects the volume's default. Errors are those of Open.
 func (c *Cell) Salvage(ctx context.Context, name, class string) (*Salvage, error) {
 	s := &Salvage{}
 	v, err := c.Open(ctx, name, OpenOptions{Class: class, salvage: s})
@@ -66,15 +66,15 @@ func (s *Salvage) Name() string { return s.v.Name() }
 // Size is the volume's size in bytes.
 func (s *Salvage) Size() int64 { return s.v.Size() }
 
-// Stats are the figures of its reads.
+// Stats returns the handle's counters.
 func (s *Salvage) Stats() VolumeStats { return s.v.Stats() }
 
 // Close ends the handle.
 func (s *Salvage) Close() error { return s.v.Close() }
 
-// Read fills p from off, of any alignment. What can't be read is zeros in p, and is
-// listed, ascending; all other bytes are right. Errors: ErrOutOfRange, ErrDeadline, and
-// those of the metadata service.
+// Read fills p from off, with any alignment. It zeroes unreadable ranges and returns
+// them in ascending order; all other bytes are verified. Errors: ErrOutOfRange,
+// ErrDeadline, and those of the metadata service.
 func (s *Salvage) Read(ctx context.Context, p []byte, off int64) (unreadable []Span, err error) {
 	op, end := "salvage "+s.v.name, off+int64(len(p))
 	if off < 0 || off > s.Size()-int64(len(p)) {

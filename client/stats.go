@@ -6,14 +6,14 @@ import "sync/atomic"
 type VolumeStats struct {
 	Reads         uint64 `json:"reads"`
 	ReadBytes     uint64 `json:"read_bytes"`
-	DegradedReads uint64 `json:"degraded_reads"` // reads in which at least one unit was decoded from others
-	HedgedReads   uint64 `json:"hedged_reads"`   // reads in which other shards were asked beside a late one
+	DegradedReads uint64 `json:"degraded_reads"` // reads that reconstructed data from parity
+	HedgedReads   uint64 `json:"hedged_reads"`   // reads that sent hedged requests because a shard was slow
 	ShardRequests uint64 `json:"shard_requests"` // sent to chunk servers by reads, those of the map's pages too
-	ExtraRequests uint64 `json:"extra_requests"` // of these, for what other shards should have given: to be quicker, or in their place
-	ExtraBytes    uint64 `json:"extra_bytes"`    // asked for by these
+	ExtraRequests uint64 `json:"extra_requests"` // the hedged and degraded requests among them
+	ExtraBytes    uint64 `json:"extra_bytes"`    // requested by ExtraRequests
 	CopiedBytes   uint64 `json:"copied_bytes"`   // payload copied between the caller's memory and the volume's own, beside what connections copy
-	AheadBytes    uint64 `json:"ahead_bytes"`    // fetched ahead of their readers
-	AheadUsed     uint64 `json:"ahead_used"`     // of these, by readers
+	AheadBytes    uint64 `json:"ahead_bytes"`    // fetched by read-ahead
+	AheadUsed     uint64 `json:"ahead_used"`     // the part of AheadBytes that was used
 	Writes        uint64 `json:"writes"`
 	WrittenBytes  uint64 `json:"written_bytes"`
 	Flushes       uint64 `json:"flushes"`
@@ -31,7 +31,7 @@ type volumeStats struct {
 	appendedBytes, relocatedBytes, cleaned, aheadBytes, aheadUsed, requests, extraRequests, extraBytes, copiedBytes atomic.Uint64
 }
 
-// Stats gives the handle's counters.
+// Stats returns the handle's counters.
 func (v *Volume) Stats() VolumeStats {
 	v.mu.Lock()
 	held := v.tree.MemoryBytes()

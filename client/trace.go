@@ -41,7 +41,7 @@ const (
 	traceTick    = 100 * time.Nanosecond
 )
 
-// TraceOp is what an operation was. Numbers are frozen.
+// TraceOp is the type of a traced operation. Its values never change.
 type TraceOp uint8
 
 // Operations.
@@ -61,11 +61,11 @@ type TraceRecord struct {
 	Length int64
 	Op     TraceOp
 	Class  uint8
-	Error  errs.Kind // errs.OK: it succeeded
+	Error  Kind // KindOK on success
 }
 
-// Trace records every operation of the cells that it is given to (Config.Trace).
-// Safe for concurrent use. Close it, else its end is missing.
+// Trace records every operation on a cell's volumes (see Config.Trace). It is safe for
+// concurrent use. Call Close to write the last records.
 type Trace struct {
 	begin time.Time
 
@@ -75,7 +75,7 @@ type Trace struct {
 	one [traceRecord]byte
 }
 
-// NewTrace begins a trace on w.
+// NewTrace starts a trace that writes to w.
 func NewTrace(w io.Writer) *Trace {
 	t := &Trace{begin: time.Now(), out: bufio.NewWriterSize(w, traceBuffer)}
 	b := append(make([]byte, 0, traceHeader), traceMagic...)
@@ -85,7 +85,7 @@ func NewTrace(w io.Writer) *Trace {
 	return t
 }
 
-// Close writes what is buffered, and gives the first error of the writer.
+// Close flushes the trace and returns the first write error.
 func (t *Trace) Close() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -158,9 +158,9 @@ func decodeTrace(b *[traceRecord]byte) (TraceRecord, error) {
 	return r, nil
 }
 
-// ReadTrace gives visit every record of a trace, in the order in which operations
-// ended, until it returns an error. Errors: Corrupt for damage and for a record
-// that was cut off, Version, visit's own.
+// ReadTrace calls visit for each record of a trace, in order of completion, until visit
+// returns an error. Errors: ErrCorrupt for a corrupt or truncated record, ErrVersion,
+// and those of visit.
 func ReadTrace(r io.Reader, visit func(TraceRecord) error) (began time.Time, err error) {
 	in := bufio.NewReaderSize(r, traceBuffer)
 	var head [traceHeader]byte

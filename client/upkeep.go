@@ -17,15 +17,15 @@ const (
 	scrubTimeout  = 5 * time.Second
 )
 
-// RebuildInfo is what is lost and how its rebuild goes; the leader's figures since
-// it leads. Bytes are of shards.
+// RebuildInfo describes lost shards and the progress of their rebuild. Counts restart
+// when the metadata leader changes. Byte counts are shard bytes.
 type RebuildInfo struct {
 	LostShards     uint64   `json:"lost_shards"`
 	LostBytes      uint64   `json:"lost_bytes"`
 	MovingShards   uint64   `json:"moving_shards"` // on devices that are being drained
 	MovingBytes    uint64   `json:"moving_bytes"`
-	AtRisk         uint64   `json:"segments_at_risk"`  // can lose no more shard
-	Lacking        uint64   `json:"segments_lacking"`  // fewer than k shards are at hand
+	AtRisk         uint64   `json:"segments_at_risk"`  // have no redundancy left
+	Lacking        uint64   `json:"segments_lacking"`  // have fewer than k shards available
 	Homeless       uint64   `json:"segments_homeless"` // no device is left for a shard
 	Running        uint64   `json:"running"`
 	RebuiltShards  uint64   `json:"rebuilt_shards"`
@@ -34,13 +34,13 @@ type RebuildInfo struct {
 	Failed         uint64   `json:"failed"`
 	BytesPerSecond uint64   `json:"bytes_per_s"`
 	ETASeconds     uint64   `json:"eta_s"`                // 0: nothing to do, or unknown
-	RebuildAfterMs uint64   `json:"rebuild_after_ms"`     // how long a server may be gone before
-	Waiting        []string `json:"waiting"`              // gone and not given up yet
+	RebuildAfterMs uint64   `json:"rebuild_after_ms"`     // how long a server may be down before its shards are rebuilt
+	Waiting        []string `json:"waiting"`              // servers that are down but not yet marked lost
 	HeldUpBy       string   `json:"held_up_by,omitempty"` // what is left to do while no shard is lost or moving
 	LastError      string   `json:"last_error,omitempty"`
 }
 
-// Rebuild tells how the rebuild of lost shards goes.
+// Rebuild returns the progress of the rebuild of lost shards.
 func (c *Cell) Rebuild(ctx context.Context) (RebuildInfo, error) {
 	r, err := call(ctx, c, "ask for the rebuild's status", func(ctx context.Context, m pb.MetaClient) (*pb.RebuildStatusReply, error) {
 		return m.RebuildStatus(ctx, &pb.RebuildStatusRequest{})
@@ -54,20 +54,20 @@ func (c *Cell) Rebuild(ctx context.Context) (RebuildInfo, error) {
 		ETASeconds: r.EtaS, RebuildAfterMs: r.RebuildAfterMs, Waiting: append([]string{}, r.Waiting...), HeldUpBy: r.HeldUpBy, LastError: r.LastError}, nil
 }
 
-// DeviceChange is what an administrator wants of devices.
+// DeviceChange is an administrative action on devices.
 type DeviceChange int
 
 // Changes of devices.
 const (
 	DrainDevices   DeviceChange = iota + 1 // move their shards elsewhere; they take no new ones
-	UndrainDevices                         // take that back
-	RemoveDevices                          // give them up for ever: their shards are made again elsewhere
-	RemoveAtRisk                           // the same, though segments can lose no more shard until then, or have no other place
+	UndrainDevices                         // cancel a drain
+	RemoveDevices                          // remove them permanently and rebuild their shards elsewhere
+	RemoveAtRisk                           // the same, even if segments are left without redundancy or a rebuild target
 )
 
-// ChangeServer changes all devices of a server and gives their ids. Errors:
-// ErrNotFound; ErrNoSpace, Frozen or Conflict when data would be endangered, with
-// the volumes.
+// ChangeServer applies a change to all devices of a server and returns their IDs.
+// Errors: ErrNotFound; ErrNoSpace, ErrFrozen or ErrConflict, naming the volumes, if the
+// change would put data at risk.
 func (c *Cell) ChangeServer(ctx context.Context, server uint64, change DeviceChange) ([]uint64, error) {
 	return c.changeDevices(ctx, pb.MetaClient.ChangeDevices, &pb.ChangeDevicesRequest{Server: server}, change)
 }
@@ -78,7 +78,7 @@ func (c *Cell) ChangeDevice(ctx context.Context, device uint64, change DeviceCha
 	return err
 }
 
-// MayChangeServer refuses what ChangeServer would refuse for the data's sake, and changes nothing.
+// MayChangeServer is a dry run of ChangeServer's data safety checks.
 func (c *Cell) MayChangeServer(ctx context.Context, server uint64, change DeviceChange) error {
 	_, err := c.changeDevices(ctx, pb.MetaClient.MayChangeDevices, &pb.ChangeDevicesRequest{Server: server}, change)
 	return err
@@ -121,7 +121,7 @@ func (c *Cell) MayRemoveServer(ctx context.Context, server uint64) error {
 	return err
 }
 
-// ScrubInfo is how one device's scrub stands.
+// ScrubInfo is the scrub status of one device.
 type ScrubInfo struct {
 	Server         uint64         `json:"server"`
 	Device         uint64         `json:"device"`
@@ -145,9 +145,9 @@ type ScrubInfo struct {
 	Error          string         `json:"error,omitempty"`      // the server did not answer; only Server is set beside
 }
 
-// Scrub tells how the scrubs of all devices stand, and with start begins a cycle
-// on each; deep ones compare parity. A server that does not answer is in the list
-// with an error. Error: when no server answers.
+// Scrub returns the scrub status of all devices. If start is set it starts a cycle on
+// each, which also checks parity if deep is set. An unreachable server is listed with an
+// error. The call fails only if no server responds.
 func (c *Cell) Scrub(ctx context.Context, start, deep bool) ([]ScrubInfo, error) {
 	servers, err := c.Servers(ctx)
 	if err != nil {

@@ -62,9 +62,8 @@ func (v *Volume) WriteAt(p []byte, off int64) (int, error) {
 	return v.WriteAtContext(context.Background(), p, off)
 }
 
-// Flush makes every write that was acknowledged before it durable: it then reads
-// back while at most m shards of a segment are lost. When ctx ends first the
-// flush goes on in the background.
+// Flush makes every acknowledged write durable: it survives the loss of up to m shards
+// of each segment. If ctx ends first, the flush continues in the background.
 func (v *Volume) Flush(ctx context.Context) error {
 	op := "flush " + v.name
 	if err := v.writable(op, 0, 0); err != nil {
@@ -118,15 +117,14 @@ func (v *Volume) stop(err error) {
 	v.w.mapper.stop()
 }
 
-// Close flushes, writes a map checkpoint when one is worth while, seals the
-// open segments and gives the lease back. The volume can't be used any more,
-// whatever it returns. It waits for the metadata service as long as that takes;
-// CloseContext bounds it.
+// Close flushes, writes a map checkpoint if needed, seals the open segments and releases
+// the lease. The handle is unusable afterwards, even on error. It waits indefinitely for
+// the metadata service; use CloseContext to set a deadline.
 func (v *Volume) Close() error { return v.CloseContext(context.Background()) }
 
-// CloseContext is Close; when ctx ends first the lease is let go as it is, and
-// the metadata service has the volume recovered. A second Close waits for the
-// first and gives the same.
+// CloseContext is like Close. If ctx ends first, it releases the lease without sealing,
+// and the cell recovers the volume. A second call waits for the first and returns the
+// same result.
 func (v *Volume) CloseContext(ctx context.Context) error {
 	if v.closed.Swap(true) {
 		select {

@@ -20,11 +20,11 @@ const (
 	waitLook = time.Second
 )
 
-// Waiting is something that has been waited for, for 5 s or longer.
+// Waiting describes a call that has been blocked for at least 5 s.
 type Waiting struct {
-	Op     string        // what waits: `create volume v`, `write v`
-	For    time.Duration // since when
-	Reason string        // what it waits for, and why that does not come
+	Op     string        // the blocked operation: `create volume v`, `write v`
+	For    time.Duration // how long it has waited
+	Reason string        // what it is waiting for, and why
 }
 
 // waits knows what a cell's callers wait for. One goroutine looks at it and tells

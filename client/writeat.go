@@ -15,13 +15,13 @@ const (
 	maxClear = 1 << 31
 )
 
-// WriteAtContext writes p at off, any offset and length within the volume. It
-// returns when the write is acknowledged: stored by every server that takes
-// part, and seen by every read from then on; Flush makes it durable. It blocks
-// while the memory cap is reached. With an error, the first n bytes are written,
-// and of the rest any part may be; when ctx ended first it may also be written
-// later. Errors: ErrOutOfRange, ErrNoSpace, ErrReadOnly, ErrStaleEpoch,
-// ErrLeaseLost, ErrDeadline, ErrClosed.
+// WriteAtContext writes p at off, with any alignment. It returns once every
+// participating chunk server has acknowledged the write, which later reads then see;
+// Flush makes it durable. It blocks at Config.MemoryCap. On error, the first n bytes are
+// written and any part of the rest may be, possibly after the call returns if ctx ended.
+//
+// Errors: ErrOutOfRange, ErrNoSpace, ErrReadOnly, ErrStaleEpoch, ErrLeaseLost,
+// ErrDeadline, ErrClosed.
 func (v *Volume) WriteAtContext(ctx context.Context, p []byte, off int64) (int, error) {
 	return v.writeAll(ctx, p, off, false)
 }
@@ -146,8 +146,8 @@ func (v *Volume) readEdges(ctx context.Context, data []byte, r layout.Range, hea
 	return nil
 }
 
-// Discard tells that a range is no longer needed: it reads as zeros and its
-// space comes back. Only whole blocks within the range are discarded.
+// Discard deallocates the whole blocks within a range. They read as zeros, and their
+// space is reclaimed.
 func (v *Volume) Discard(ctx context.Context, off, n int64) error {
 	return v.clear(ctx, "discard in "+v.name, off, n, stripe.Discard)
 }

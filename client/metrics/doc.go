@@ -1,10 +1,10 @@
-// Package metrics gives Prometheus what a client.Meter counted:
+// Package metrics exports the counts of a client.Meter to Prometheus:
 //
 //	meter := &client.Meter{}
 //	prometheus.MustRegister(metrics.NewCollector(meter))
 //	cell, err := client.Dial(ctx, client.Config{Addresses: addresses, Meter: meter})
 //
-// It owns the metrics' names (docs/metrics.md), and counts nothing itself: the meter is
-// read at each scrape. It stands apart from package client so that a program which wants
-// no metrics does not link Prometheus. Safe for concurrent use.
+// The collector reads the meter at each scrape and is safe for concurrent use.
+// docs/metrics.md lists the metrics. The package is separate from client so that
+// programs without metrics do not link Prometheus.
 package metrics

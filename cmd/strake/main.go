@@ -1,5 +1,4 @@
-// Command strake is the one binary of strake: every daemon and every
-// administration verb. See package ctl.
+// Command strake runs strake's servers and administers a cell. See package ctl.
 package main
 
 import (
