@@ -1,7 +1,6 @@
-// Package ctl is the strake command: one file per noun or verb, each a thin layer
-// over the client library and over the daemons' Run functions. It owns the words
-// on the command line, what is printed, and exit codes; it decides nothing about
-// data.
+// Package ctl implements the strake command. Each command is a thin layer over the
+// client library or a server's Run function. The package owns the command line, its
+// output and its exit codes.
 //
 // What every verb promises (docs and tests rely on it):
 //

@@ -1,5 +1,5 @@
-// Package calibrate measures what a device can do in a second, on purpose: bytes
-// read and written in long pieces, and reads and writes of 4 KiB.
+// Package calibrate measures a device's throughput for large reads and writes, and its
+// IOPS for 4 KiB ones.
 //
 // It owns the procedure and its bounds; not the device, whose scheduler gives each
 // piece its turn as background work, so that whatever the device serves meanwhile

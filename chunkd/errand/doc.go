@@ -1,4 +1,3 @@
-// Package errand lets a loop that serves all devices of a chunk server do work on a
-// disk that may hang. The loop waits for a while and goes on to the others; a disk that
-// hangs keeps one goroutine for each errand, and no more.
+// Package errand bounds calls to a disk that may hang, so that a loop over all devices
+// can time out and continue. A hung disk holds at most one goroutine per errand.
 package errand

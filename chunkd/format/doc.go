@@ -1,6 +1,6 @@
-// Package format is what stands on a device of a chunk server, byte for byte:
-// the superblock (superblock.go), the keys and values of the index (key.go,
-// shard.go, mark.go) and the records of the append log (logrecord.go).
+// Package format defines a chunk server's on-disk format: the superblock
+// (superblock.go), the index keys and values (key.go, shard.go, mark.go) and the append
+// log's records (logrecord.go).
 //
 // It is pure: bytes in, values out. Each format starts with a drawing, then
 // encode, decode and validate side by side. Numbers are little-endian in values

@@ -60,9 +60,9 @@ func logRecord(header, unit []byte, version1 bool) []byte {
 		panic(err)
 	}
 	h := LogHead{LSN: 141, First: 140, Key: v.Key(), Generation: 3, Seq: v.Seq, Offset: v.Offset, Header: uint32(len(header)),
-		Payload: v.Unit, Sum: LogSum(header, unit), Incarnation: 12, Version1: version1}
+		Payload: v.Unit, HeaderCRC: LogSum(header, unit), Incarnation: 12, Version1: version1}
 	if version1 {
-		h.Sum = v.CRC
+		h.HeaderCRC = v.CRC
 	}
 	b := make([]byte, h.Len())
 	h.Put(b, &testKey)

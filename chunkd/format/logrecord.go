@@ -65,7 +65,7 @@ type LogHead struct {
 	Offset      layout.ShardOffset
 	Header      uint32 // length of the stripe header, bytes
 	Payload     uint32 // length of the payload, bytes
-	Sum         uint32 // LogSum of header and payload; in version 1 the header's own checksum
+	HeaderCRC   uint32 // LogSum of header and payload; in version 1 the checksum of the header alone
 	Incarnation layout.Incarnation
 	Version1    bool // the record has the older format
 }
@@ -102,7 +102,7 @@ func (h *LogHead) Put(b []byte, key *[16]byte) {
 	le.PutUint32(b[48:], uint32(h.Generation))
 	le.PutUint32(b[52:], h.Header)
 	le.PutUint32(b[56:], h.Payload)
-	le.PutUint32(b[60:], h.Sum)
+	le.PutUint32(b[60:], h.HeaderCRC)
 	le.PutUint64(b[64:], uint64(h.Incarnation))
 	le.PutUint64(b[logTagAt:], tag(key, b))
 }
@@ -118,7 +118,7 @@ func DecodeLogHead(b []byte, key *[16]byte) (h LogHead, ok bool) {
 		Key: layout.ShardKey{Segment: layout.SegmentID(le.Uint64(b[24:])), Shard: layout.ShardIndex(b[5])},
 		Seq: layout.Seq(le.Uint64(b[32:])), Offset: layout.ShardOffset(le.Uint64(b[40:])),
 		Generation: layout.Generation(le.Uint32(b[48:])), Header: le.Uint32(b[52:]), Payload: le.Uint32(b[56:]),
-		Sum: le.Uint32(b[60:]), Incarnation: layout.Incarnation(le.Uint64(b[64:])), Version1: b[4] == 1,
+		HeaderCRC: le.Uint32(b[60:]), Incarnation: layout.Incarnation(le.Uint64(b[64:])), Version1: b[4] == 1,
 	}
 	return h, b[6]|b[7] == 0 && h.First > 0 && h.First <= h.LSN && h.Key.Shard < layout.MaxShards &&
 		h.Header <= stripe.MaxLen && h.Payload <= layout.MaxStripePayload && h.Payload%layout.BlockSize == 0 &&
@@ -147,10 +147,10 @@ func (h *LogHead) Body(b []byte) (header, payload []byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	if h.Version1 && v.CRC != h.Sum || v.Key() != h.Key || v.Seq != h.Seq || v.Offset != h.Offset || v.Unit != h.Payload {
+	if h.Version1 && v.CRC != h.HeaderCRC || v.Key() != h.Key || v.Seq != h.Seq || v.Offset != h.Offset || v.Unit != h.Payload {
 		return nil, nil, errs.New(errs.Corrupt, "read log record", "the header is another stripe's")
 	}
-	if err = v.Verify(payload); err == nil && !h.Version1 && LogSum(header, payload) != h.Sum {
+	if err = v.Verify(payload); err == nil && !h.Version1 && LogSum(header, payload) != h.HeaderCRC {
 		err = errs.New(errs.Corrupt, "read log record", "checksum mismatch")
 	}
 	return header, payload, err

@@ -102,7 +102,7 @@ func (s *Store) appendSmall(sh *shard, a *Append, h *stripe.Header, n int64) err
 	s.dev.copied.Add(uint64(len(a.Payload)))
 	r.ref = a.Ref
 	r.head = format.LogHead{Key: a.Ref.ShardKey, Generation: a.Ref.Generation, Seq: h.Seq, Offset: h.Offset,
-		Header: uint32(len(a.Header)), Payload: h.Shape.Unit, Sum: format.LogSum(a.Header, a.Payload), Incarnation: s.Incarnation()}
+		Header: uint32(len(a.Header)), Payload: h.Shape.Unit, HeaderCRC: format.LogSum(a.Header, a.Payload), Incarnation: s.Incarnation()}
 	e := entry{offset: h.Offset, seq: h.Seq, unit: h.Shape.Unit, header: uint32(len(a.Header)), state: written, record: r}
 	repeat, err := s.admit(sh, a, h, e)
 	if repeat || err != nil {

@@ -119,7 +119,7 @@ func TestAStripeOfAnotherVersionInLogIsRefused(t *testing.T) {
 		}
 		header, payload, _ := head.Body(record)
 		newerHeader(header)
-		head.Sum = format.LogSum(header, payload)
+		head.HeaderCRC = format.LogSum(header, payload)
 		head.Put(record, &testID.LogKey)
 		_, err = f.WriteAt(record[:head.Len()], offs[at])
 		ok(t, errors.Join(err, f.Sync(), f.Close()))
@@ -181,7 +181,7 @@ func TestForgedRecordInPayloadIsNotReplayed(t *testing.T) {
 	ok(t, s.Create(testSpec(2)))
 	victim := unitOf(2, 5, 1, 0, 4096)
 	head := format.LogHead{LSN: 1 << 40, First: 1 << 40, Key: victim.Ref.ShardKey, Generation: 1, Seq: 1, Header: uint32(len(victim.Header)),
-		Payload: 4096, Sum: format.LogSum(victim.Header, victim.Payload), Incarnation: 1}
+		Payload: 4096, HeaderCRC: format.LogSum(victim.Header, victim.Payload), Incarnation: 1}
 	forged := make([]byte, head.Len())
 	head.Put(forged, &[16]byte{}) // the forger does not know the key
 	copy(forged[format.LogHeadLen:], victim.Header)

@@ -1,6 +1,6 @@
-// Package backup is the format of a backup of a cell's metadata: which cell's and
-// from when, the state's snapshot, and a sum over all of it. It is pure encoding: it
-// knows neither what the snapshot means nor where a backup lies.
+// Package backup defines the format of a metadata backup: the cell's ID, the time, a
+// snapshot of the state and a checksum. It does not interpret the snapshot or open
+// files.
 //
 // A backup, little-endian, version 1, frozen:
 //

@@ -1,5 +1,5 @@
-// Package limping judges which devices limp: answer, but so slowly that whoever
-// waits for them would be better off without.
+// Package limping detects fail-slow devices: those that respond, but so slowly that
+// clients do better without them.
 //
 // It owns the rule and the evidence of one leader's term; it owns no clock, no state
 // of the cell and no consequence. Words of clients and measurements of chunk servers

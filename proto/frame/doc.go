@@ -1,5 +1,4 @@
-// Package frame is the codec of the data plane: what clients and chunk servers
-// say to each other over a byte stream.
+// Package frame encodes the data plane protocol between clients and chunk servers.
 //
 // A connection carries frames both ways. Requests are numbered by the client
 // and answered in any order; each is answered exactly once. A frame is a fixed
