@@ -89,7 +89,7 @@ func (c *Cell) ExplainVolume(ctx context.Context, name string) (Explanation, err
 // its length in bytes. What was written is checked against the sum that ends it; with
 // an error it is no backup. Volumes' data is not in it.
 func (c *Cell) Backup(ctx context.Context, to io.Writer) (n int64, err error) {
-	defer c.waits.begin("back up the metadata", "the metadata leader sends its state")()
+	defer c.waits.begin("back up the metadata", "the metadata leader is sending its state")()
 	w := &summed{to: to, sum: sha256.New()}
 	err = c.meta.DoWithin(ctx, backupTimeout, func(ctx context.Context, m pb.MetaClient) error {
 		if w.n > 0 {
@@ -144,7 +144,7 @@ func (w *summed) write(p []byte) error {
 
 func (w *summed) end() error {
 	if !bytes.Equal(w.held, w.sum.Sum(nil)) {
-		return errs.New(errs.Corrupt, "", "what arrived differs from what was sent").WithHint("try again")
+		return errs.New(errs.Corrupt, "", "the received backup does not match its checksum").WithHint("try again")
 	}
 	return nil
 }

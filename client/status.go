@@ -67,7 +67,7 @@ type DeviceInfo struct {
 
 // Status describes the cell.
 func (c *Cell) Status(ctx context.Context) (CellStatus, error) {
-	r, err := call(ctx, c, "ask for the cell's status", func(ctx context.Context, m pb.MetaClient) (*pb.StatusReply, error) {
+	r, err := call(ctx, c, "get cell status", func(ctx context.Context, m pb.MetaClient) (*pb.StatusReply, error) {
 		return m.Status(ctx, &pb.StatusRequest{})
 	})
 	if err != nil {

@@ -58,7 +58,7 @@ func TestRefusals(t *testing.T) {
 		{"volume create --size 1GiB v@snap", "invalid-argument", "is a snapshot"},
 		{"volume create v --size 0", "invalid-argument", "at least 4 KiB"},
 		{"volume create v --size 2EiB", "invalid-argument", "at most 1 EiB"},
-		{"volume create v --size 1023PiB", "no-space", "1023.0 PiB are beyond the cell"},
+		{"volume create v --size 1023PiB", "no-space", "1023.0 PiB is beyond the cell"},
 		{"volume create v --size 1GiB --k 17 --m 2", "invalid-argument", "k is 1 to 16"},
 		{"volume create v --size 1GiB --k 4 --m 5", "invalid-argument", "m is 1 to 4"},
 		{"volume create v --size 1GiB --k 0 --m 1", "invalid-argument", "1+1"},

@@ -11,12 +11,12 @@ import (
 )
 
 func (a *app) explainCommand() *cobra.Command {
-	return group("explain", "why something is as it is", a.explainVolume(), a.explainClass())
+	return group("explain", "explain the state of a volume or a class", a.explainVolume(), a.explainClass())
 }
 
 func (a *app) explainVolume() *cobra.Command {
 	return &cobra.Command{
-		Use: "volume NAME", Short: "tell what a volume waits for and why, and what is well", Args: exactArgs(1),
+		Use: "volume NAME", Short: "explain a volume's health and what it is waiting for", Args: exactArgs(1),
 		Example: "  strake explain volume train",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withVolume(cmd.Context(), "explain volume", args[0], func(ctx context.Context, cell *client.Cell) error {

@@ -23,11 +23,10 @@ var defaultDaemons = []string{defaultCell, "127.0.0.1:8410"}
 func (a *app) healthCommand() *cobra.Command {
 	var ready bool
 	c := &cobra.Command{
-		Use: "health [ADDRESS]", Short: "ask one daemon whether it is well; exit 0 yes, 1 no", Args: cobra.MaximumNArgs(1),
-		Long: `Ask one daemon whether it is well: for the health checks of containers and the like, which
-have no shell to do it with. ADDRESS is a metadata server's, or the control plane's of a
-chunk server; without one, the default ports of this host are asked, and one must answer.
-The health of the whole cell: strake status.`,
+		Use: "health [ADDRESS]", Short: "check one daemon's liveness or readiness; exit 0 if it passes, else 1", Args: cobra.MaximumNArgs(1),
+		Long: `Check one daemon, for container probes and load balancers. ADDRESS is a metadata server's
+address or a chunk server's control address. Without it, the default ports of this host are
+tried and one must pass. For the health of the whole cell, use strake status.`,
 		Example: "  strake health\n  strake health --ready 127.0.0.1:7400",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			question := health.Alive
@@ -41,10 +40,10 @@ The health of the whole cell: strake status.`,
 			if err != nil {
 				return err
 			}
-			return a.print(map[string]any{"address": addr, "ok": true}, func(w io.Writer) { fmt.Fprintf(w, "%s is well\n", addr) })
+			return a.print(map[string]any{"address": addr, "ok": true}, func(w io.Writer) { fmt.Fprintf(w, "%s is OK\n", addr) })
 		},
 	}
-	c.Flags().BoolVar(&ready, "ready", false, "ask whether it is a member of its cell and serves, not only whether it is alive")
+	c.Flags().BoolVar(&ready, "ready", false, "check readiness: the daemon has joined its cell, has caught up and is serving")
 	return c
 }
 

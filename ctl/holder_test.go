@@ -25,10 +25,10 @@ func TestForceIsAdvisedOnlyByVerbsThatHaveIt(t *testing.T) {
 	c.says("snapshot create v@s", 0)
 	c.heldBy("alice")
 	for _, line := range []string{"volume recover v", "volume rm v --yes"} {
-		c.says(line, 1, "alice writes it", "close it there", "!--force")
+		c.says(line, 1, "open for writing by alice", "close it there", "!--force")
 	}
 	for _, line := range []string{"volume import v /dev/null", "snapshot rollback v@s --yes"} {
-		c.says(line, 1, "alice writes it", "close it there", "strake "+line+" --force")
+		c.says(line, 1, "open for writing by alice", "close it there", "strake "+line+" --force")
 	}
 }
 

@@ -16,7 +16,7 @@ import (
 )
 
 // loopbackMetrics is the help of --metrics where nothing allows more than loopback.
-const loopbackMetrics = "serve Prometheus metrics at HOST:PORT/metrics while this runs; loopback only (default: not at all)"
+const loopbackMetrics = "serve Prometheus metrics at HOST:PORT/metrics while the command runs; loopback only (default: off)"
 
 // metered gives a verb that reads or writes a volume for long the flag --metrics, and
 // serves the client's figures there while the verb runs.
@@ -59,7 +59,7 @@ func (d *devCell) serveMetrics(ctx context.Context, address string, log *slog.Lo
 func listenOnLoopback(ctx context.Context, address string, log *slog.Logger, roles ...prometheus.Collector) (*telemetry.Endpoint, error) {
 	e, err := telemetry.Listen(ctx, tls.Policy{}, address, log, roles...)
 	if errs.KindOf(err) == errs.PermissionDenied {
-		err = errs.New(errs.PermissionDenied, "serve metrics at "+address, "this command listens on loopback only").WithHint("give --metrics 127.0.0.1:PORT")
+		err = errs.New(errs.PermissionDenied, "serve metrics at "+address, "this command listens on loopback only").WithHint("use --metrics 127.0.0.1:PORT")
 	}
 	return e, err
 }

@@ -96,7 +96,7 @@ func refusalsAreForPeople(t *testing.T, cell string) {
 	t.Helper()
 	for refused, says := range map[string]string{
 		"reserve create job-1 --class nightly --bandwidth 5KiB": "it has 4 KiB/s in class nightly",
-		"reserve create job-2 --bandwidth 900TiB":               "900 TiB/s are wanted",
+		"reserve create job-2 --bandwidth 900TiB":               "900 TiB/s are requested",
 		"reserve create job-2 --bandwidth 900TiB --dry-run":     "900 TiB/s",
 		"class set nightly --limit 1KiB":                        "1 KiB/s, want at least 256 KiB/s",
 		"class rm nightly --yes":                                "class nightly",

@@ -14,7 +14,7 @@ func TestStatusLeadsFromALostServerToAHealthyCell(t *testing.T) {
 	c.down(c.at(3))
 	c.comesToSay("status", 1, "the rebuild is stuck", "add servers", "strake rebuild status", "!server rm")
 	c.join()
-	c.comesToSay("status", 1, "is down and holds nothing any more\n  start it again, or forget it: strake server rm 3 --yes", "!stuck")
+	c.comesToSay("status", 1, "is down and holds no shards\n  start it again, or remove it: strake server rm 3 --yes", "!stuck")
 	c.says("server rm 3 --yes", 0)
 	c.comesToSay("status", 0)
 }

@@ -38,7 +38,7 @@ func TestOnlyAnEmptyServerIsAddedAndByItsOwnName(t *testing.T) {
 		what, address, says string
 		want                errs.Kind
 	}{
-		{"nobody", "127.0.0.1:1", "does not answer", errs.Unavailable},
+		{"nobody", "127.0.0.1:1", "is unreachable", errs.Unavailable},
 		{"a member under another name", strings.Replace(first.cfg.Advertise, "127.0.0.1", "localhost", 1), first.cfg.Advertise, errs.InvalidArgument},
 		{"another cell's server", foreign.cfg.Advertise, "not empty", errs.Conflict},
 	} {

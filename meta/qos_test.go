@@ -44,11 +44,11 @@ func measuredCell(t *testing.T) *apiClient {
 func TestARefusalSaysWhatIsFreeShortAndExpected(t *testing.T) {
 	c := measuredCell(t)
 	_, err := call(c, pb.MetaClient.Reserve, &pb.ReserveRequest{Command: 2, Reservation: job("b", 1000, 0, 60_000)})
-	if !errors.Is(err, errs.NoSpace) || !strings.Contains(err.Error(), "800 B/s or 80 ops/s are free") || !strings.Contains(errs.HintOf(err), "200 B/s are short; enough ends in") {
+	if !errors.Is(err, errs.NoSpace) || !strings.Contains(err.Error(), "800 B/s or 80 ops/s are free") || !strings.Contains(errs.HintOf(err), "200 B/s are short; enough reservations expire in") {
 		t.Errorf("more than is free: %v; %s", err, errs.HintOf(err))
 	}
 	_, err = call(c, pb.MetaClient.Reserve, &pb.ReserveRequest{Command: 3, Reservation: job("b", 2001, 0, 60_000)})
-	if !errors.Is(err, errs.NoSpace) || !strings.Contains(errs.HintOf(err), "1.2 KiB/s are short; no reservation that ends") {
+	if !errors.Is(err, errs.NoSpace) || !strings.Contains(errs.HintOf(err), "1.2 KiB/s are short; waiting for reservations to expire") {
 		t.Errorf("more than there is: %v; %s", err, errs.HintOf(err))
 	}
 	_, err = call(c, pb.MetaClient.Reserve, &pb.ReserveRequest{Command: 4, Reservation: job("b", 700, 70, 60_000)})
@@ -112,7 +112,7 @@ func TestAReservationEndsByItself(t *testing.T) {
 		"renew": ask(call(c, pb.MetaClient.RenewReservation, &pb.RenewReservationRequest{Command: 22, Job: "short"})),
 		"end":   ask(call(c, pb.MetaClient.EndReservation, &pb.EndReservationRequest{Command: 23, Job: "short"})),
 	} {
-		if !errors.Is(err, errs.NotFound) || !strings.Contains(errs.HintOf(err), "its time was over") {
+		if !errors.Is(err, errs.NotFound) || !strings.Contains(errs.HintOf(err), "has expired") {
 			t.Errorf("%s what has expired: %v; %s", name, err, errs.HintOf(err))
 		}
 	}

@@ -358,7 +358,7 @@ func (p *Placer) refuse(req *Request) error {
 	healthy := p.usable(req, nil, false)
 	if n := p.count(last, healthy); n < need {
 		return errs.New(errs.Frozen, op, "%s can take shards, %d are needed for m=%d (%s)", last.counted(n), need, req.Geometry.M, p.unfit()).
-			WithHint("bring servers back or add some; writing goes on by itself then")
+			WithHint("bring servers back or add some; writes then resume automatically")
 	}
 	var full []string
 	for i, ok := range healthy {

@@ -51,7 +51,7 @@ func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, erro
 	if full > 0 {
 		return 0, errs.New(errs.NoSpace, "place shard", "no room for %s on %s", layout.SizeText(uint64(req.Length)), layout.CountText(full, "device", "devices")).WithHint("delete data, or add devices")
 	}
-	return 0, errs.New(errs.Frozen, "place shard", "no device is left in a failure domain of its own (%s)", p.unfit()).
+	return 0, errs.New(errs.Frozen, "place shard", "no device is available in a separate failure domain (%s)", p.unfit()).
 		WithHint("bring servers back or add some")
 }
 

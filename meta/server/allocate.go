@@ -175,7 +175,7 @@ func (a *allocation) create(ctx context.Context, view *state.View, ids []layout.
 		if ctx.Err() != nil {
 			return nil, errs.Wrap(ctx.Err(), "create shards")
 		}
-		a.server.log.Warn("shard not created", "segment", f.segment.ID, "shard", f.shard, "device", f.place.Device, "err", f.err)
+		a.server.log.Warn("shard creation failed", "segment", f.segment.ID, "shard", f.shard, "device", f.place.Device, "err", f.err)
 		a.note(f)
 		if !slices.Contains(dead, f.segment.ID) {
 			dead = append(dead, f.segment.ID)
@@ -206,9 +206,9 @@ func (a *allocation) refusal() error {
 			kind = errs.Unavailable
 		}
 	}
-	err := &errs.Error{Kind: kind, Op: fmt.Sprintf("allocate segments: no shard on %s", layout.CountText(len(a.failed), "device", "devices")), Cause: last}
+	err := &errs.Error{Kind: kind, Op: fmt.Sprintf("allocate segments: creating a shard failed on %s", layout.CountText(len(a.failed), "device", "devices")), Cause: last}
 	if kind == errs.NoSpace {
-		err.Hint = "delete something, or add devices"
+		err.Hint = "delete data, or add devices"
 	}
 	return err
 }

@@ -117,7 +117,7 @@ func (s *Server) tickQoS(ctx context.Context) {
 		}
 		err := s.do(ctx, state.EndReservation{Job: r.Job, Renewed: r.Renewed})
 		if kind := errs.KindOf(err); err != nil && kind != errs.NotFound && kind != errs.Conflict && ctx.Err() == nil {
-			s.log.Warn("reservation not ended", "job", r.Job, "err", err)
+			s.log.Warn("ending a reservation failed", "job", r.Job, "err", err)
 		}
 	}
 }

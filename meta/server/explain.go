@@ -79,13 +79,13 @@ func (e *explanation) blocked(w blockedWriter) *pb.Blocked {
 func (e *explanation) recovery() {
 	switch {
 	case e.v.Undecided != "":
-		e.wrong("bring back any server that is named, with its devices; to see what giving up the rest would lose: strake volume recover "+e.name+" --accept-loss-after 0",
+		e.wrong("bring back the servers named, with their devices; to see what recovering without them would lose: strake volume recover "+e.name+" --accept-loss-after 0",
 			"it can't be recovered: %s", e.v.Undecided)
 	case e.v.Holder == 0 && e.v.Unsealed > 0:
-		e.wrong("the next `strake volume import` or reader recovers it at once, the cell does within a minute",
-			"its last writer left %s that nobody has sealed yet", layout.CountText(e.v.Unsealed, "segment", "segments"))
+		e.wrong("the next writer or reader recovers it immediately; otherwise the cell does within a minute",
+			"its last writer left %s unsealed", layout.CountText(e.v.Unsealed, "segment", "segments"))
 	default:
-		e.well("nothing of it waits to be recovered")
+		e.well("it needs no recovery")
 	}
 }
 
@@ -118,10 +118,10 @@ func (e *explanation) segments(told *pb.Volume) {
 		e.wrong(told.LostHint, "%s", told.Lost)
 	}
 	if risk > 0 {
-		e.wrong("strake rebuild status", "%s can lose no more shard", layout.CountText(risk, "segment", "segments"))
+		e.wrong("strake rebuild status", "%s no redundancy left", layout.CountText(risk, "segment has", "segments have"))
 	}
 	if degraded > 0 {
-		e.wrong("strake rebuild status", "%s a shard", layout.CountText(degraded, "segment misses", "segments miss"))
+		e.wrong("strake rebuild status", "%s missing a shard", layout.CountText(degraded, "segment is", "segments are"))
 	}
 	if lost+risk+degraded == 0 && told.Lost == "" {
 		e.well("all its segments have all their shards")
@@ -193,10 +193,10 @@ func (e *explanation) conditions(own, cell *conditions) {
 // writer says who writes.
 func (e *explanation) writer() {
 	if holder, ok := e.view.Session(e.v.Holder); ok {
-		e.well("it is written by %s, under epoch %d", holder.Owner, e.v.Epoch)
+		e.well("it is open for writing by %s, in epoch %d", holder.Owner, e.v.Epoch)
 		return
 	}
-	e.well("nobody writes it")
+	e.well("it has no writer")
 }
 
 // losses puts what people gave up in mind.

@@ -84,7 +84,7 @@ func stateIn(name string) (state.DeviceState, error) {
 			return s, nil
 		}
 	}
-	return 0, errs.New(errs.InvalidArgument, "", "device state %q is not known", name)
+	return 0, errs.New(errs.InvalidArgument, "", "unknown device state %q", name)
 }
 
 func registerIn(r *pb.RegisterServerRequest) (state.RegisterServer, error) {

@@ -20,15 +20,15 @@ func (s *Server) knownToAll(ctx context.Context, cmd state.Command) error {
 	if need <= state.FirstCounted || need <= s.machine.View().Version() {
 		return nil
 	}
-	op := "carry out a command of version " + fmt.Sprint(need)
+	op := "apply a command of version " + fmt.Sprint(need)
 	older, silent := s.membersBelow(ctx, need)
 	switch {
 	case len(older) > 0:
 		return errs.New(errs.Version, op, "these metadata servers are older: %s", strings.Join(older, ", ")).
-			WithHint("update all metadata servers first, then ask again")
+			WithHint("upgrade all metadata servers first, then retry")
 	case len(silent) > 0:
-		return errs.New(errs.Unavailable, op, "these metadata servers do not say which version they are of: %s", strings.Join(silent, ", ")).
-			WithHint("bring them back, or take them out of the cell: strake meta rm")
+		return errs.New(errs.Unavailable, op, "the version of these metadata servers is unknown, because they are unreachable: %s", strings.Join(silent, ", ")).
+			WithHint("bring them back, or remove them from the cell: strake meta rm")
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func (s *Server) judgeDevices() {
 			name = "device-limps"
 		}
 		d, _ := view.Device(v.Device)
-		s.log.Warn("device judged", "device", v.Device, "server", d.Server, "limps", v.Limps, "err", v.Why)
+		s.log.Warn("device speed verdict changed", "device", v.Device, "server", d.Server, "limps", v.Limps, "err", v.Why)
 		s.journal.add(name, fmt.Sprintf("device %d of server %d: %s", v.Device, d.Server, v.Why))
 	}
 }

@@ -32,15 +32,15 @@ func (s *Server) joinable(ctx context.Context, addr string) error {
 	op, need := "add member "+addr, s.machine.View().Version()
 	switch p, err := s.ping(ctx, addr); {
 	case err != nil:
-		return errs.New(errs.Unavailable, op, "it does not answer, and has to run before it is added: %v", err)
+		return errs.New(errs.Unavailable, op, "it is unreachable, and must be running before it is added: %v", err)
 	case p.GetId() != addr:
-		return errs.New(errs.InvalidArgument, op, "the server there is %s", p.GetId()).WithHint("name it by the address that it advertises")
+		return errs.New(errs.InvalidArgument, op, "the server there is %s", p.GetId()).WithHint("use the address that it advertises")
 	case !p.GetEmpty() && !p.GetWiped():
-		return errs.New(errs.Conflict, op, "its directory is not empty: it is another cell's, or a former member's").
+		return errs.New(errs.Conflict, op, "its directory is not empty: it belongs to another cell or to a former member").
 			WithHint("if nothing there is needed, empty it and start it with this cell's --peers, or --cell; without either it forms a cell of its own")
 	case need > state.FirstCounted && p.GetReads() < need:
-		return errs.New(errs.Version, op, "it reads version %d of the state, which is of version %d", p.GetReads(), need).
-			WithHint("start a newer program there")
+		return errs.New(errs.Version, op, "it supports state version %d, and the cell's state has version %d", p.GetReads(), need).
+			WithHint("upgrade strake there")
 	}
 	return nil
 }
@@ -67,7 +67,7 @@ func (s *Server) memberAddresses() (list []string) {
 
 func checkAddress(addr string) error {
 	if _, _, err := net.SplitHostPort(addr); err != nil {
-		return errs.New(errs.InvalidArgument, "", "%q is no HOST:PORT", addr)
+		return errs.New(errs.InvalidArgument, "", "%q is not HOST:PORT", addr)
 	}
 	return nil
 }

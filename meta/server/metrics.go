@@ -28,20 +28,20 @@ func (s *Server) Figures() prometheus.Collector {
 		return prometheus.NewDesc("strake_"+name, help, labels, nil)
 	}
 	return &figures{s: s, cell: newCellMetrics(s),
-		applied:      desc("meta_applied_index", "Log index of the last command that was applied."),
-		leading:      desc("meta_leading", "1 while this server leads."),
-		volumes:      desc("volumes", "Volumes that are not removed."),
-		segments:     desc("segments", "Segments."),
-		servers:      desc("servers", "Chunk servers, by whether the state has them up.", "state"),
-		reserved:     desc("reservation_per_second", "What a job's reservation is for.", "reservation", "class", "tenant", "unit"),
-		served:       desc("reservation_class_served_per_second", "What the tenant's work in the class of a reservation gets in the whole cell.", "class", "tenant", "unit"),
-		capacity:     desc("capacity_per_second", "What the cell was measured to do, less one server.", "unit"),
-		reservations: desc("reserved_per_second", "What all reservations hold, those of classes among them.", "unit"),
-		space: desc("volume_bytes", "Of all volumes: live data as of their newest map roots (parity not counted), what their sealed segments store, and garbage in these; "+
-			"stored over live is the space amplification. Apart from these, what sealed segments store from before a volume's first map root or its rollback (uncounted), and of removed volumes.", "what"),
-		cleaned:    desc("janitor_relocated_bytes", "Live data that janitors relocated while they cleaned, since this server started."),
-		blocked:    desc("acknowledgement_blocked_seconds", "For how long a writer's acknowledgements have been blocked by a chunk server: the longest now; server 0: by the want of a segment.", "server"),
-		reservable: desc("devices_unmeasured", "Devices that were never measured and count for nothing in admissions."),
+		applied:      desc("meta_applied_index", "Log index of the last applied command."),
+		leading:      desc("meta_leading", "1 if this server is the leader, else 0."),
+		volumes:      desc("volumes", "Number of volumes, excluding removed ones."),
+		segments:     desc("segments", "Number of segments."),
+		servers:      desc("servers", "Chunk servers, by their state in the replicated metadata.", "state"),
+		reserved:     desc("reservation_per_second", "Rate reserved for a job.", "reservation", "class", "tenant", "unit"),
+		served:       desc("reservation_class_served_per_second", "Cell-wide rate served to a tenant in a class in which it has a reservation.", "class", "tenant", "unit"),
+		capacity:     desc("capacity_per_second", "Measured capacity of the cell without its largest server.", "unit"),
+		reservations: desc("reserved_per_second", "Sum of all reservations, including those of classes.", "unit"),
+		space: desc("volume_bytes", "Space of all volumes. live: data in their newest map roots, excluding parity; stored: size of their sealed segments; garbage: the reclaimable part of stored; "+
+			"uncounted: sealed segments from before a volume's first map root or its rollback; removed: those of removed volumes. stored / live is the space amplification.", "what"),
+		cleaned:    desc("janitor_relocated_bytes", "Deprecated: use strake_janitor_relocated_bytes_total, which is typed as a counter."),
+		blocked:    desc("acknowledgement_blocked_seconds", "Longest current wait of a writer for acknowledgements from a chunk server; server 0 means waiting for a new segment.", "server"),
+		reservable: desc("devices_unmeasured", "Devices that were never measured and add no capacity for reservations."),
 	}
 }
 

@@ -47,8 +47,8 @@ func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSe
 	for i := range uint64(a.cmd.Count) {
 		if i+a.ahead >= uint64(a.cmd.Count) && !placer.Spares(held) {
 			if len(list) == 0 {
-				return nil, errs.New(errs.NoSpace, "place segment", "the volume's segments hold %s, an eighth of what is free, and another is not needed yet", layout.SizeText(held)).
-					WithHint("ask when it is; delete data, or add devices")
+				return nil, errs.New(errs.NoSpace, "place segment", "the volume's segments hold %s, an eighth of the free space, and another is not needed yet", layout.SizeText(held)).
+					WithHint("retry when it is needed; delete data, or add devices")
 			}
 			break
 		}

@@ -84,7 +84,7 @@ func withinLimit(view *state.View, class state.ClassRecord, want state.Reservati
 		if limit == 0 || wanted+reserved <= limit {
 			return nil
 		}
-		return errs.New(errs.InvalidArgument, "reserve for job "+want.Job, "%s are wanted; class %s is limited to %s, of which it and the tenant's jobs have reserved %s",
+		return errs.New(errs.InvalidArgument, "reserve for job "+want.Job, "%s are requested; class %s is limited to %s, of which it and the tenant's jobs have reserved %s",
 			text(wanted), class.Name, text(limit), text(reserved)).WithHint("ask for less, or raise the limit with `strake class set %s`", class.Name)
 	}
 	return cmp.Or(check(qos.BytesText, want.Bytes, has.Bytes, class.LimitBytes), check(qos.OpsText, want.Ops, has.Ops, class.LimitOps))
@@ -114,7 +114,7 @@ func (s *Server) keepForClass(ctx context.Context, c *state.SetClass) error {
 
 func ttlIn(ms uint64) (time.Duration, error) {
 	if ms > uint64(state.MaxTTL.Milliseconds()) {
-		return 0, errs.New(errs.InvalidArgument, "reserve", "a time of %d ms, want at most %v", ms, state.MaxTTL)
+		return 0, errs.New(errs.InvalidArgument, "reserve", "TTL of %d ms, want at most %v", ms, state.MaxTTL)
 	}
 	return time.Duration(ms) * time.Millisecond, nil
 }
@@ -157,16 +157,16 @@ func less(a, b qos.Rate) qos.Rate { return qos.Rate{Bytes: a.Bytes - b.Bytes, Op
 // shortOf says what is free, what is short, and when more is expected.
 func shortOf(op string, want qos.Rate, r *pb.ReserveReply, unmeasured int) error {
 	free := qos.Free(rateIn(r.Capacity), rateIn(r.Reserved))
-	err := errs.New(errs.NoSpace, op, "%v are wanted, %s are free: the cell was measured to do %s less one server, of which %v are reserved",
+	err := errs.New(errs.NoSpace, op, "%v are requested, %s are free: the cell's measured capacity without its largest server is %s, of which %v are reserved",
 		want, free.Either(), rateIn(r.Capacity).Either(), rateIn(r.Reserved))
 	short := fmt.Sprintf("%v are short", rateIn(r.Short))
 	switch {
 	case r.ExpectedMs > 0:
-		return err.WithHint("%s; enough ends in %v unless it is renewed", short, time.Duration(r.ExpectedMs)*time.Millisecond)
+		return err.WithHint("%s; enough reservations expire in %v unless they are renewed", short, time.Duration(r.ExpectedMs)*time.Millisecond)
 	case unmeasured > 0:
-		return err.WithHint("%s; %s for nothing before serving some load (`strake reserve ls` tells): `strake server calibrate`, and ask again", short, layout.CountText(unmeasured, "unmeasured device counts", "unmeasured devices count"))
+		return err.WithHint("%s; %s no capacity until measured (see `strake reserve ls`): run `strake server calibrate`, and retry", short, layout.CountText(unmeasured, "unmeasured device adds", "unmeasured devices add"))
 	}
-	return err.WithHint("%s; no reservation that ends makes room for that: `strake server calibrate` if the devices can do more than they have shown, else ask for less, or add servers", short)
+	return err.WithHint("%s; waiting for reservations to expire will not free enough: run `strake server calibrate` if the devices are faster than measured, request less, or add servers", short)
 }
 
 // RenewReservation implements pb.MetaServer.

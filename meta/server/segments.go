@@ -54,7 +54,7 @@ func (s *Server) ListSegments(ctx context.Context, r *pb.ListSegmentsRequest) (*
 func holds(v *state.Volume, session sessionID, epoch layout.Epoch) error {
 	switch {
 	case epoch != v.Epoch:
-		return errs.New(errs.StaleEpoch, "", "volume %d is written under epoch %d, not %d", v.ID, v.Epoch, epoch)
+		return errs.New(errs.StaleEpoch, "", "volume %d is at epoch %d, not %d", v.ID, v.Epoch, epoch)
 	case session != v.Holder:
 		return errs.New(errs.LeaseLost, "", "session %d does not hold volume %d", session, v.ID)
 	}

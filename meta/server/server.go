@@ -155,7 +155,7 @@ func (s *Server) propose(ctx context.Context, cmd state.Command) (state.Result, 
 	}
 	result, ok := answer.(state.Result)
 	if !ok {
-		return state.Result{}, errs.New(errs.Internal, "propose", "the machine answered %T", answer)
+		return state.Result{}, errs.New(errs.Internal, "propose", "the state machine returned %T", answer)
 	}
 	return result, result.Err
 }
@@ -174,7 +174,7 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 	view := s.machine.View()
 	if view.Cell().ID == 0 {
 		if err := s.form(ctx); err != nil {
-			s.log.Error("cell not formed", "err", err)
+			s.log.Error("forming the cell failed", "err", err)
 			return
 		}
 		view = s.machine.View()

@@ -128,7 +128,7 @@ func (t *sessions) look(id sessionID, seen uint64) ([]*pb.SessionEvent, <-chan s
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.leading {
-		return nil, nil, errs.New(errs.NotLeader, "keep the session", "this server no longer leads")
+		return nil, nil, errs.New(errs.NotLeader, "keep the session", "this server is no longer the leader")
 	}
 	s, ok := t.byID[id]
 	if !ok || s.overflow {

@@ -147,9 +147,9 @@ func afterServer(view *state.View, srv *state.Server, loss bool) string {
 	case loss:
 		return ""
 	case view.MayForget(srv) == nil:
-		return fmt.Sprintf(" and holds nothing any more\nstart it again, or forget it: strake server rm %d --yes", srv.ID)
+		return fmt.Sprintf(" and holds no shards\nstart it again, or remove it: strake server rm %d --yes", srv.ID)
 	}
-	return "\nstart it again, or see what becomes of its shards: strake rebuild status"
+	return "\nstart it again, or follow the rebuild of its shards: strake rebuild status"
 }
 
 // afterDevice is the same for a device that is down or dead, unless its server's step covers it.
@@ -158,9 +158,9 @@ func afterDevice(view *state.View, d *state.Device, loss bool) string {
 	case loss || !srv.Up:
 		return ""
 	case empty(view, d.ID):
-		return fmt.Sprintf(" and holds nothing any more\ngive it up for ever: strake device replace %d --yes", d.ID)
+		return fmt.Sprintf(" and holds no shards\nretire it permanently: strake device replace %d --yes", d.ID)
 	}
-	return "\nsee what becomes of its shards: strake rebuild status"
+	return "\nfollow the rebuild of its shards: strake rebuild status"
 }
 
 // checkRecoveries names volumes whose recovery can't decide.

@@ -62,7 +62,7 @@ func (s *Server) OfferShard(ctx context.Context, r *pb.OfferShardRequest) (*pb.O
 	}
 	ready := s.offers.add(view, &seg, stray)
 	if len(ready) == 0 {
-		s.log.Info("stray shard waits, another of its segment is placed on its server", "segment", seg.ID, "shard", stray.Shard, "device", stray.At.Device)
+		s.log.Info("stray shard not adopted: its server holds another shard of the segment", "segment", seg.ID, "shard", stray.Shard, "device", stray.At.Device)
 		return reply, nil
 	}
 	return reply, s.do(ctx, state.AdoptShards{Segment: seg.ID, Shards: ready})

@@ -38,16 +38,16 @@ func (c AdoptShards) apply(t *tables, r *Result) error {
 	const op = "adopt shards"
 	s := t.segment(c.Segment)
 	if s == nil || s.State != Finalized {
-		return errs.New(errs.Conflict, op, "segment %d is gone, or not finalized", c.Segment)
+		return errs.New(errs.Conflict, op, "segment %d does not exist or is not finalized", c.Segment)
 	}
 	var replaced []ShardReplaced
 	for _, stray := range c.Shards {
 		key := layout.ShardKey{Segment: s.ID, Shard: stray.Shard}
 		if int(stray.Shard) >= len(s.Placements) || stray.At.Generation <= s.Placements[stray.Shard].Generation {
-			return errs.New(errs.StaleGeneration, op, "generation %d of shard %v is no newer one", stray.At.Generation, key)
+			return errs.New(errs.StaleGeneration, op, "generation %d of shard %v is not newer", stray.At.Generation, key)
 		}
 		if d, ok := t.devices.Get(stray.At.Device); !ok || d.State == DeviceDead {
-			return errs.New(errs.Conflict, op, "device %d is dead, or not known", stray.At.Device)
+			return errs.New(errs.Conflict, op, "device %d is dead or unknown", stray.At.Device)
 		}
 		replaced = append(replaced, ShardReplaced{Shard: key, Old: s.Placements[stray.Shard], New: stray.At})
 	}

@@ -89,13 +89,13 @@ func (c RollbackVolume) apply(t *tables, r *Result) error {
 	}
 	op := "roll back volume " + old.path()
 	if old.Removed {
-		return errs.New(errs.NotFound, op, "the volume is removed").WithHint("bring it back with `strake volume undelete`")
+		return errs.New(errs.NotFound, op, "the volume is removed").WithHint("restore it with `strake volume undelete`")
 	}
 	name := fmt.Sprintf("before-rollback-%d", t.last.Snapshot+1)
 	switch err := t.nameFree(op, old, name); {
 	case errs.KindOf(err) == errs.AlreadyExists:
-		return errs.New(errs.AlreadyExists, op, "what the volume is now would be kept as %s, and there is a snapshot of that name", name).
-			WithHint("remove that snapshot, or take another one first: then the number is the next")
+		return errs.New(errs.AlreadyExists, op, "the current contents would be saved as %s, and a snapshot of that name exists", name).
+			WithHint("remove that snapshot, or take another snapshot first so that the next number is used")
 	case err != nil:
 		return err
 	}
@@ -104,7 +104,7 @@ func (c RollbackVolume) apply(t *tables, r *Result) error {
 	case old.Holder != 0:
 		return t.leaseHeld(op, old)
 	case old.Unsealed > 0:
-		return errs.New(errs.Busy, op, "its writer is gone and it is not recovered yet").WithHint("repeat in a while")
+		return errs.New(errs.Busy, op, "its writer has exited and it is not recovered yet").WithHint("retry later")
 	}
 	kept := t.freeze(old, name, AutomaticSnapshot, old.LastSeq, c.AtUnix, r)
 	v := t.branch(f, max(old.Epoch, f.Epoch))
@@ -136,11 +136,11 @@ func (c PinSnapshot) apply(t *tables, r *Result) error {
 		}
 	}
 	if f == nil || f.Removed {
-		return errs.New(errs.NotFound, op, "there is no snapshot %d", c.Snapshot).WithHint("it was removed meanwhile; `strake snapshot ls` lists those that stand")
+		return errs.New(errs.NotFound, op, "there is no snapshot %d", c.Snapshot).WithHint("it has been removed; `strake snapshot ls` lists the remaining snapshots")
 	}
 	s, ok := t.sessions.Get(c.Session)
 	if !ok {
-		return errs.New(errs.LeaseLost, op, "session %d is gone", c.Session).WithHint("open a new session")
+		return errs.New(errs.LeaseLost, op, "session %d has ended", c.Session).WithHint("open a new session")
 	}
 	r.Snapshot, r.Volume = f.ID, f.Volume
 	at, has := slices.BinarySearch(s.Pins, f.ID)

@@ -59,7 +59,7 @@ func (c *Cell) Member(address string) Member {
 
 func (c FormCell) check() error {
 	if c.Cell == 0 {
-		return errs.New(errs.InvalidArgument, "form cell", "the cell id is zero").WithHint("draw a random cell id")
+		return errs.New(errs.InvalidArgument, "form cell", "the cell id is zero").WithHint("generate a random cell id")
 	}
 	if c.ShardLength == 0 {
 		return nil
@@ -86,9 +86,9 @@ func (c FormCell) apply(t *tables, r *Result) error {
 		return nil
 	}
 	if t.cell.ID != 0 {
-		return errs.New(errs.Conflict, "form cell", "this is cell %x with shards of %d bytes already, not %x with %d",
+		return errs.New(errs.Conflict, "form cell", "this is already cell %x with shards of %d bytes, not %x with %d",
 			uint64(t.cell.ID), t.cell.ShardLength, uint64(want.ID), want.ShardLength).
-			WithHint("a cell forms once; start a new one in empty directories")
+			WithHint("a cell is formed only once; use empty directories for a new one")
 	}
 	t.cell = want
 	r.emit(CellFormed{Cell: want.ID, ShardLength: want.ShardLength})

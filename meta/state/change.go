@@ -9,7 +9,7 @@ import (
 
 func (c ChangeDevices) check() error {
 	if len(c.Devices) == 0 || len(c.Devices) > MaxSegmentList || c.Change < DrainDevice || c.Change > GiveUpDevice {
-		return errs.New(errs.InvalidArgument, "change devices", "change %d of %d devices; 1 to %d devices are possible", c.Change, len(c.Devices), MaxSegmentList)
+		return errs.New(errs.InvalidArgument, "change devices", "change %d of %d devices; 1 to %d devices are allowed", c.Change, len(c.Devices), MaxSegmentList)
 	}
 	return nil
 }
@@ -36,17 +36,17 @@ func (c ChangeDevices) allowed(t *tables, id layout.DeviceID) error {
 	op := "change devices"
 	d, ok := t.devices.Get(id)
 	if !ok {
-		return errs.New(errs.NotFound, op, "device %d is not known", id).WithHint("`strake server ls` lists them")
+		return errs.New(errs.NotFound, op, "device %d is unknown", id).WithHint("`strake server ls` lists them")
 	}
 	owner, _ := t.servers.Get(d.Server)
 	switch {
 	case c.Change == GiveUpDevice && owner.Registered != c.Registered:
 		return errs.New(errs.Conflict, op, "server %d registered again at log index %d, after %d", owner.ID, owner.Registered, c.Registered).
-			WithHint("judge its new life")
+			WithHint("check its state again")
 	case c.Change == GiveUpDevice && owner.Up && d.State != DeviceDown:
 		return errs.New(errs.Conflict, op, "device %d is %v and its server is up", id, d.State)
 	case c.Change != RemoveDevice && d.Wish == WishRemoved:
-		return errs.New(errs.Conflict, op, "device %d was removed for ever", id).WithHint("add an empty device in its place")
+		return errs.New(errs.Conflict, op, "device %d was permanently removed", id).WithHint("add an empty device in its place")
 	}
 	return nil
 }
@@ -90,7 +90,7 @@ func (c RemoveServer) apply(t *tables, r *Result) error {
 			r.Repeat = true
 			return nil
 		}
-		return errs.New(errs.NotFound, op, "server %d is not known", c.Server).WithHint("`strake server ls` lists them")
+		return errs.New(errs.NotFound, op, "server %d is unknown", c.Server).WithHint("`strake server ls` lists them")
 	}
 	if err := t.mayForget(s); err != nil {
 		return err
@@ -111,7 +111,7 @@ func (v *View) MayForget(s *Server) error { return v.t.mayForget(s) }
 func (t *tables) mayForget(s *Server) error {
 	const op = "remove server"
 	if s.Up {
-		return errs.New(errs.Busy, op, "server %d at %s is up", s.ID, s.DataAddress).WithHint("%s, and remove it once `strake server ls` says down", t.beforeRemoval(s.Devices))
+		return errs.New(errs.Busy, op, "server %d at %s is up", s.ID, s.DataAddress).WithHint("%s, and remove it once `strake server ls` shows it as down", t.beforeRemoval(s.Devices))
 	}
 	for _, id := range s.Devices {
 		if t.byDevice.owns(uint64(id)) {
@@ -129,7 +129,7 @@ func (t *tables) beforeRemoval(devices []layout.DeviceID) string {
 		case d.Wish == WishNone:
 			return "drain it, stop it"
 		case t.byDevice.owns(uint64(id)):
-			steps = "wait until its shards have left (`strake rebuild status`), stop it"
+			steps = "wait until its shards have moved (`strake rebuild status`), stop it"
 		}
 	}
 	return steps
@@ -141,9 +141,9 @@ func (t *tables) holdsShards(op string, id layout.DeviceID) error {
 	err := errs.New(errs.Busy, op, "device %d of server %d holds shards", id, d.Server)
 	switch {
 	case d.State == DeviceDead:
-		return err.WithHint("it is given up: `strake rebuild status` tells when they are made again")
+		return err.WithHint("it is marked dead: `strake rebuild status` shows when they are rebuilt")
 	case d.Wish == WishDrained:
-		return err.WithHint("its drain is not done: start the server again, or `strake device replace %d` gives the device up", id)
+		return err.WithHint("its drain is not finished: start the server again, or retire the device with `strake device replace %d`", id)
 	}
-	return err.WithHint("`strake server drain %d` moves them; `strake device replace %d` gives a device up", d.Server, id)
+	return err.WithHint("`strake server drain %d` moves them; `strake device replace %d` retires a device", d.Server, id)
 }

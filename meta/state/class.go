@@ -88,12 +88,12 @@ func (c SetClass) check() error {
 	class := c.Class.Class()
 	if c.Add {
 		if c.Class.Number != 0 {
-			return errs.New(errs.InvalidArgument, "add class "+c.Class.Name, "number %d is not for the caller to choose", c.Class.Number)
+			return errs.New(errs.InvalidArgument, "add class "+c.Class.Name, "number %d cannot be set by the caller", c.Class.Number)
 		}
 		class.Number = firstAdded
 	}
 	if c.Class.Changed != 0 {
-		return errs.New(errs.InvalidArgument, "set class "+c.Class.Name, "the time of a change is not for the caller to choose")
+		return errs.New(errs.InvalidArgument, "set class "+c.Class.Name, "the time of a change cannot be set by the caller")
 	}
 	return errs.As(class.Check(), errs.InvalidArgument, "set class %s", c.Class.Name)
 }
@@ -104,7 +104,7 @@ func (c SetClass) apply(t *tables, r *Result) error {
 	added := false
 	switch {
 	case c.Add && known:
-		return errs.New(errs.AlreadyExists, "add class "+c.Class.Name, "there is a class of that name").WithHint("`strake class set %s` changes it", was.Name)
+		return errs.New(errs.AlreadyExists, "add class "+c.Class.Name, "a class of that name exists").WithHint("`strake class set %s` changes it", was.Name)
 	case c.Add:
 		number, err := t.classes.freeNumber(t.last.Class)
 		if err != nil {
@@ -116,7 +116,7 @@ func (c SetClass) apply(t *tables, r *Result) error {
 	case c.Class.Number != was.Number:
 		return errs.New(errs.InvalidArgument, op, "it has number %d, not %d", was.Number, c.Class.Number)
 	case c.Seen != was.Changed:
-		return errs.New(errs.Conflict, op, "it was changed at log index %d, after %d", was.Changed, c.Seen).WithHint("look at it again")
+		return errs.New(errs.Conflict, op, "it was changed at log index %d, after %d", was.Changed, c.Seen).WithHint("read the class again and retry")
 	}
 	if err := c.admit(t, op, was.Reserved()); err != nil {
 		return err
@@ -163,7 +163,7 @@ func (c RemoveClass) apply(t *tables, r *Result) error {
 		return user == nil
 	})
 	if user != nil {
-		return errs.New(errs.Busy, op, "it is the default of volume %s", user.path()).WithHint("remove the volumes of the class first, also for ever")
+		return errs.New(errs.Busy, op, "it is the default of volume %s", user.path()).WithHint("first remove the volumes of the class permanently (--now)")
 	}
 	for _, res := range t.reservations {
 		if res.Class == was.Number {
@@ -229,7 +229,7 @@ func (list classTable) reserved() (sum qos.Rate) {
 func (list classTable) freeNumber(last layout.Class) (layout.Class, error) {
 	all := list.all()
 	if len(all) >= qos.MaxClasses {
-		return 0, errs.New(errs.Overloaded, "add class", "there are %d classes", len(all)).WithHint("remove one that nothing uses")
+		return 0, errs.New(errs.Overloaded, "add class", "there are %d classes", len(all)).WithHint("remove an unused one")
 	}
 	next := func(n layout.Class) layout.Class { return max(n+1, firstAdded) } // after 255 comes 0
 	n := next(last)

@@ -12,7 +12,7 @@ import (
 )
 
 // newerProgram is what to do about bytes of a later version.
-const newerProgram = "a newer program wrote this: start that one, or a later one, on this server"
+const newerProgram = "a newer version of strake wrote this: run that version or a later one on this server"
 
 // Encode gives a command's bytes: version (1 byte, see Since), type (1 byte), and the
 // command's fields as deterministic CBOR with the numbers of their tags for
@@ -48,7 +48,7 @@ func Decode(b []byte) (Command, error) {
 		return nil, err
 	}
 	if !bytes.Equal(Encode(cmd)[1:], b[1:]) {
-		return nil, errs.New(errs.Corrupt, op, "type %d: the bytes are not in the form that is written", b[1])
+		return nil, errs.New(errs.Corrupt, op, "type %d: the encoding is not canonical", b[1])
 	}
 	return cmd, nil
 }

@@ -10,8 +10,8 @@ func (t *tables) dispatch(c Command) Result {
 		return refused(err)
 	}
 	if memorable(c) && c.CommandID() == 0 {
-		return refused(errs.New(errs.InvalidArgument, "apply command", "a command that makes something needs a command id").
-			WithHint("draw a random command id, and use it again for each repeat"))
+		return refused(errs.New(errs.InvalidArgument, "apply command", "a command that creates something needs a command id").
+			WithHint("generate a random command id, and reuse it for each retry"))
 	}
 	if t.cell.ID == 0 && c.Type() != TypeFormCell {
 		return refused(errs.New(errs.Unavailable, "apply command", "the cell has not formed").

@@ -16,7 +16,7 @@ func checkSeals(op string, seals []Seal) error {
 	seen := make(map[layout.SegmentID]bool, len(seals))
 	for i := range seals {
 		if seen[seals[i].Segment] {
-			return errs.New(errs.InvalidArgument, op, "segment %d stands twice", seals[i].Segment)
+			return errs.New(errs.InvalidArgument, op, "segment %d is listed twice", seals[i].Segment)
 		}
 		if n := len(seals[i].Shards); n > layout.MaxShards {
 			return errs.New(errs.InvalidArgument, op, "segment %d: a seal of %d shards", seals[i].Segment, n)
@@ -42,7 +42,7 @@ func (c SealSegments) apply(t *tables, r *Result) error {
 	r.Volume = v.ID
 	todo, err := t.judgeSeals(op, v, c.Seals, func(s *Segment, _ *Seal) error {
 		if s.Epoch != c.Epoch {
-			return errs.New(errs.Conflict, op, "segment %d is of epoch %d: its end is decided with all others of that epoch", s.ID, s.Epoch).
+			return errs.New(errs.Conflict, op, "segment %d belongs to epoch %d: it is sealed together with the other segments of that epoch", s.ID, s.Epoch).
 				WithHint("finish the recovery with CloseEpoch")
 		}
 		if s.State == Allocated {
@@ -75,7 +75,7 @@ func (t *tables) judgeSeals(op string, v *Volume, seals []Seal, allow func(*Segm
 			continue
 		}
 		if s.Volume != v.ID {
-			return nil, errs.New(errs.NotFound, op, "segment %d is no segment of volume %s", seal.Segment, v.path())
+			return nil, errs.New(errs.NotFound, op, "segment %d does not belong to volume %s", seal.Segment, v.path())
 		}
 		if err := seal.fits(s); err != nil {
 			return nil, err
@@ -84,7 +84,7 @@ func (t *tables) judgeSeals(op string, v *Volume, seals []Seal, allow func(*Segm
 			if !s.sealedAs(seal) {
 				return nil, errs.New(errs.Conflict, op, "segment %d is %v at seq %d with %d stripes, not at seq %d with %d",
 					s.ID, s.State, s.Seal.Last, s.Seal.Count, seal.Last, seal.Count).
-					WithHint("a segment is sealed once; read its seal and go on from there")
+					WithHint("a segment is sealed only once; read its seal and continue from there")
 			}
 			continue
 		}
@@ -154,8 +154,8 @@ func (c CloseEpoch) apply(t *tables, r *Result) error {
 		return c.block(t, v, r)
 	}
 	if stands := t.vouched(v); !v.Closed && c.Cut < stands {
-		return errs.New(errs.Conflict, op, "volume %s: cut %d, but seals, cuts, root and snapshots vouch for seq %d", v.path(), c.Cut, stands).
-			WithHint("what is sealed or frozen stands: the log ends no earlier")
+		return errs.New(errs.Conflict, op, "volume %s: cut %d, but seals, cuts, root and snapshots require seq %d", v.path(), c.Cut, stands).
+			WithHint("the log cannot end before data that is sealed or in a snapshot")
 	}
 	todo, err := t.judgeSeals(op, v, c.Seals, c.allow)
 	if err != nil {
@@ -212,7 +212,7 @@ func (c CloseEpoch) block(t *tables, v *Volume, r *Result) error {
 // allow refuses a seal that can't be part of this recovery.
 func (c CloseEpoch) allow(s *Segment, seal *Seal) error {
 	if s.Epoch >= c.Epoch {
-		return errs.New(errs.Conflict, "close epoch", "segment %d is the recoverer's own, of epoch %d", s.ID, s.Epoch).
+		return errs.New(errs.Conflict, "close epoch", "segment %d belongs to the recovering writer's own epoch %d", s.ID, s.Epoch).
 			WithHint("seal it with SealSegments")
 	}
 	if seal.Last > c.Cut {
@@ -233,7 +233,7 @@ func (c CloseEpoch) repeat(v *Volume, todo []Seal, r *Result) error {
 	}
 	if was != c.Cut || len(todo) > 0 {
 		return errs.New(errs.Conflict, "close epoch", "volume %s: epoch %d was closed at seq %d, not at %d", v.path(), c.Epoch, was, c.Cut).
-			WithHint("the first recovery decided; open the volume again and start from its cut")
+			WithHint("an earlier recovery closed it; reopen the volume and start from its cut")
 	}
 	r.Repeat = true
 	return nil

@@ -25,7 +25,7 @@ func (c AcquireLease) apply(t *tables, r *Result) error {
 	op := "acquire lease of volume " + v.path()
 	session, ok := t.sessions.Get(c.Session)
 	if !ok {
-		return errs.New(errs.LeaseLost, op, "session %d is gone", c.Session).WithHint("open a new session")
+		return errs.New(errs.LeaseLost, op, "session %d has ended", c.Session).WithHint("open a new session")
 	}
 	if err := v.Writer.admit(op, c); err != nil {
 		return err
@@ -131,7 +131,7 @@ func (t *tables) open(v *Volume) *OpenVolume {
 func (t *tables) repeatedLease(r Result) Result {
 	v := t.volume(r.Volume)
 	if v == nil || v.Epoch != r.Epoch {
-		return refused(errs.New(errs.StaleEpoch, "acquire lease", "epoch %d of volume %d, which this command began, is over", r.Epoch, r.Volume).
+		return refused(errs.New(errs.StaleEpoch, "acquire lease", "epoch %d of volume %d, which this command started, has ended", r.Epoch, r.Volume).
 			WithHint("acquire the lease again with a new command id"))
 	}
 	r.Open = t.open(v)
@@ -153,14 +153,14 @@ func (c ReleaseLease) apply(t *tables, r *Result) error {
 		return nil
 	}
 	if v.Holder == 0 || v.Holder != c.Session {
-		return errs.New(errs.LeaseLost, op, "session %d does not hold epoch %d", c.Session, c.Epoch).WithHint("there is nothing left to release; reopen the volume to go on writing")
+		return errs.New(errs.LeaseLost, op, "session %d does not hold epoch %d", c.Session, c.Epoch).WithHint("there is nothing left to release; reopen the volume to continue writing")
 	}
 	if !v.Closed {
-		return errs.New(errs.Conflict, op, "epoch %d took over unsealed segments and has not closed what was before it", c.Epoch).
+		return errs.New(errs.Conflict, op, "epoch %d took over unsealed segments and has not closed the earlier epochs", c.Epoch).
 			WithHint("finish the recovery, or let the session expire")
 	}
 	if c.LastSeq != v.LastSeq {
-		return errs.New(errs.Conflict, op, "last seq %d, but seals, cut and root vouch for %d", c.LastSeq, v.LastSeq).
+		return errs.New(errs.Conflict, op, "last seq %d, but seals, cut and root require %d", c.LastSeq, v.LastSeq).
 			WithHint("seal every segment that holds stripes first")
 	}
 	t.endUnsealed(v, r, true)
@@ -198,7 +198,7 @@ func (t *tables) current(op string, id layout.VolumeID, e layout.Epoch) (*Volume
 	case v == nil || v.Purged:
 		return nil, errs.New(errs.NotFound, op, "there is no volume %d", id)
 	case e < v.Epoch:
-		return nil, errs.New(errs.StaleEpoch, op, "epoch %d of volume %s is over: epoch %d belongs to %s", e, v.path(), v.Epoch, t.writer(v)).
+		return nil, errs.New(errs.StaleEpoch, op, "epoch %d of volume %s has ended: epoch %d belongs to %s", e, v.path(), v.Epoch, t.writer(v)).
 			WithHint("stop writing; reopen the volume to take it back")
 	case e > v.Epoch || e == 0:
 		return nil, errs.New(errs.InvalidArgument, op, "volume %s is at epoch %d, not %d", v.path(), v.Epoch, e)
@@ -208,7 +208,7 @@ func (t *tables) current(op string, id layout.VolumeID, e layout.Epoch) (*Volume
 
 func (t *tables) writer(v *Volume) string {
 	if v.Holder == 0 {
-		return "nobody any more"
+		return "no current writer"
 	}
 	return t.owner(v.Holder)
 }
@@ -216,9 +216,9 @@ func (t *tables) writer(v *Volume) string {
 // leaseHeld advises no force: only the caller knows whether it has any.
 func (t *tables) leaseHeld(op string, v *Volume) error {
 	owner := t.owner(v.Holder)
-	err := errs.New(errs.LeaseHeld, op, "%s writes it (session %d, epoch %d)", owner, v.Holder, v.Epoch)
+	err := errs.New(errs.LeaseHeld, op, "it is open for writing by %s (session %d, epoch %d)", owner, v.Holder, v.Epoch)
 	if layout.IsJob(owner) {
-		return err.WithHint("leave the chunk server running, and repeat in a while")
+		return err.WithHint("leave the chunk server running, and retry later")
 	}
-	return err.WithHint("close it there; the lease of one that was killed ends by itself")
+	return err.WithHint("close it there; the lease of a killed writer expires automatically")
 }

@@ -10,7 +10,7 @@ func (c MarkSound) check() error { return checkShards("mark sound", c.Shards) }
 
 func checkShards(op string, list []ShardAt) error {
 	if len(list) == 0 || len(list) > MaxSegmentList {
-		return errs.New(errs.InvalidArgument, op, "%d shards named, 1 to %d are possible", len(list), MaxSegmentList)
+		return errs.New(errs.InvalidArgument, op, "%d shards given, 1 to %d are allowed", len(list), MaxSegmentList)
 	}
 	for _, at := range list {
 		if at.Segment == 0 || at.Generation == 0 || at.Shard >= layout.MaxShards {

@@ -223,7 +223,7 @@ func commandOf(record string) CommandID {
 }
 
 func badRecord(id layout.SegmentID) error {
-	return errs.New(errs.Corrupt, "read segment record", "the record of segment %d is not one that was written", id)
+	return errs.New(errs.Corrupt, "read segment record", "the record of segment %d is malformed", id)
 }
 
 func (u *unpacker) seal(id layout.SegmentID, g layout.Geometry) Seal {

@@ -48,7 +48,7 @@ func (t *tables) repeated(c Command) (r Result, ok bool) {
 	}
 	if was.Print != print(c) {
 		return refused(errs.New(errs.Conflict, "repeat command", "command id %d was used at log index %d by another command", was.ID, was.Index).
-			WithHint("draw a new command id for each new command")), true
+			WithHint("generate a new command id for each new command")), true
 	}
 	r = Result{Repeat: true, Cell: t.cell.ID, Session: was.Session, Volume: was.Volume, Epoch: was.Epoch}
 	if c.Type() == TypeAcquireLease {

@@ -79,7 +79,7 @@ func (s *restorer) putSegment(b []byte) (rest []byte, err error) {
 		return nil, corrupt("segment %d of %d bytes after %d", id, size, s.lastSegment)
 	}
 	if n != len(binary.AppendUvarint(nil, id)) || m != len(binary.AppendUvarint(nil, size)) {
-		return nil, corrupt("segment %d: a number is longer than it need be", id)
+		return nil, corrupt("segment %d: a number is not in its shortest encoding", id)
 	}
 	end := n + m + int(size)
 	seg, err := unpack(layout.SegmentID(id), string(b[n+m:end]))
@@ -92,7 +92,7 @@ func (s *restorer) putSegment(b []byte) (rest []byte, err error) {
 	}
 	for _, p := range seg.Placements {
 		if _, ok := s.t.devices.Get(p.Device); !ok {
-			return nil, corrupt("segment %d on device %d, which is not there", id, p.Device)
+			return nil, corrupt("segment %d on device %d, which does not exist", id, p.Device)
 		}
 	}
 	s.lastSegment = seg.ID

@@ -41,7 +41,7 @@ func (c UndeleteVolume) apply(t *tables, r *Result) error {
 	}
 	op := "undelete volume " + v.path()
 	if id, taken := t.names.Get(nameKey(v.Tenant, v.Name)); taken {
-		return errs.New(errs.AlreadyExists, op, "the name belongs to volume %d now", id).WithHint("remove that volume first")
+		return errs.New(errs.AlreadyExists, op, "the name is now used by volume %d", id).WithHint("remove that volume first")
 	}
 	v.Removed, v.RemovedAtUnix = false, 0
 	t.putVolume(v)
@@ -58,7 +58,7 @@ func (c PurgeVolume) apply(t *tables, r *Result) error {
 		return nil
 	}
 	if v == nil {
-		return errs.New(errs.NotFound, "purge volume", "volume %d never was", c.Volume)
+		return errs.New(errs.NotFound, "purge volume", "volume %d never existed", c.Volume)
 	}
 	if !v.Removed {
 		return errs.New(errs.Conflict, "purge volume "+v.path(), "it is not removed").WithHint("remove it first")
@@ -79,11 +79,11 @@ func (t *tables) mayGo(op string, v *Volume, ever bool) error {
 	for _, id := range t.snapshotsOf(v.family()) {
 		f, _ := t.frozen.Get(id)
 		if len(f.Holds) > 0 {
-			return errs.New(errs.Busy, op, "its tag %s is held by %s", f.Name, f.Holds[0]).WithHint("`strake tag release` gives it up")
+			return errs.New(errs.Busy, op, "its tag %s is held by %s", f.Name, f.Holds[0]).WithHint("release it with `strake tag release`")
 		}
 	}
 	if ever && v.Unsealed > 0 && t.newest(v.ID) != nil {
-		return errs.New(errs.Busy, op, "its writer is gone, it is not recovered yet, and it has snapshots").WithHint("repeat in a while")
+		return errs.New(errs.Busy, op, "its writer has exited, it is not recovered yet, and it has snapshots").WithHint("retry later")
 	}
 	return nil
 }
@@ -174,5 +174,5 @@ func (t *tables) resolveRemoved(ref VolumeRef) (*Volume, error) {
 		return t.volume(found[0]), nil
 	}
 	return nil, errs.New(errs.InvalidArgument, op, "several removed volumes are called %s, among them %d and %d", pathOf(ref.Tenant, ref.Name), found[0], found[1]).
-		WithHint("say which one with --id; `strake volume ls --removed` tells when each was removed")
+		WithHint("choose one with --id; `strake volume ls --removed` shows when each was removed")
 }

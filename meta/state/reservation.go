@@ -92,7 +92,7 @@ func (c Reserve) check() error {
 	}
 	switch {
 	case r.ID != 0 || r.Renewed != 0:
-		return errs.New(errs.InvalidArgument, op, "number and time of the renewal are not for the caller to choose")
+		return errs.New(errs.InvalidArgument, op, "the number and the renewal time cannot be set by the caller")
 	case r.Class == layout.ClassDefault:
 		return errs.New(errs.InvalidArgument, op, "no class").WithHint("--class inference")
 	case params.Reservation.IsZero():
@@ -106,7 +106,7 @@ func (c Reserve) check() error {
 
 func checkJob(job string) error {
 	if job == "" || len(job) > MaxJob {
-		return errs.New(errs.InvalidArgument, "reserve", "a job's name of %d bytes, want 1 to %d", len(job), MaxJob)
+		return errs.New(errs.InvalidArgument, "reserve", "job name of %d bytes, want 1 to %d", len(job), MaxJob)
 	}
 	for _, c := range []byte(job) {
 		if c <= ' ' || c > '~' {
@@ -118,7 +118,7 @@ func checkJob(job string) error {
 
 func checkTTL(op string, ns int64) error {
 	if ttl := time.Duration(ns); ttl < MinTTL || ttl > MaxTTL {
-		return errs.New(errs.InvalidArgument, op, "a time of %v, want %v to %v", ttl, MinTTL, MaxTTL)
+		return errs.New(errs.InvalidArgument, op, "TTL of %v, want %v to %v", ttl, MinTTL, MaxTTL)
 	}
 	return nil
 }
@@ -133,7 +133,7 @@ func (c Reserve) apply(t *tables, r *Result) error {
 		return err
 	}
 	if len(t.reservations) >= MaxReservations {
-		return errs.New(errs.Overloaded, op, "there are %d reservations", len(t.reservations)).WithHint("end those that are not used")
+		return errs.New(errs.Overloaded, op, "there are %d reservations", len(t.reservations)).WithHint("remove unused ones")
 	}
 	if err := c.admit(t, op); err != nil {
 		return err
@@ -157,7 +157,7 @@ func (c Reserve) repeats(t *tables) (bool, error) {
 	if was != want {
 		class, _ := t.class(was.Class)
 		return false, errs.New(errs.Conflict, "reserve for job "+want.Job, "it has %v in class %s of tenant %s for %v", was.Rate(), class.Name, cmp.Or(was.Tenant, layout.DefaultTenant), time.Duration(was.TTLNs)).
-			WithHint("`strake reserve rm %s` ends that one; `strake reserve renew` begins its time anew", want.Job)
+			WithHint("`strake reserve rm %s` ends that one; `strake reserve renew` extends its TTL", want.Job)
 	}
 	return true, nil
 }
@@ -184,8 +184,8 @@ func admitted(op string, want, capacity, reserved qos.Rate) error {
 }
 
 func short(op string, want, capacity, free qos.Rate) error {
-	return errs.New(errs.NoSpace, op, "%v are wanted, %s are free of the cell's %s less one server", want, free.Either(), capacity.Either()).
-		WithHint("`strake reserve create --dry-run` tells when more is expected")
+	return errs.New(errs.NoSpace, op, "%v are requested, %s are free of the cell's %s without its largest server", want, free.Either(), capacity.Either()).
+		WithHint("`strake reserve create --dry-run` shows when more is expected")
 }
 
 func (c RenewReservation) check() error {
@@ -225,7 +225,7 @@ func (c EndReservation) apply(t *tables, r *Result) error {
 
 func noReservation(op, job string) error {
 	return errs.New(errs.NotFound, op, "job %s has no reservation", job).
-		WithHint("it was ended or its time was over; `strake reserve ls` lists those that stand")
+		WithHint("it was removed or has expired; `strake reserve ls` lists the active ones")
 }
 
 // reservationTable are the reservations by id. It is replaced, never changed in

@@ -69,7 +69,7 @@ func (s *restorer) start() error {
 	}
 	le := binary.LittleEndian
 	if string(b[:8]) != snapshotMagic || crc32.Checksum(b[:12], stripe.Castagnoli) != le.Uint32(b[12:]) {
-		return corrupt("this is no snapshot, or its header is damaged")
+		return corrupt("not a snapshot, or its header is corrupt")
 	}
 	if s.version = le.Uint32(b[8:]); s.version < firstVersion || s.version > Version {
 		return errs.New(errs.Version, "restore snapshot", "version %d, this program reads %d to %d", s.version, firstVersion, Version).WithHint(newerProgram)
@@ -89,7 +89,7 @@ func (s *restorer) frame() ([]byte, error) {
 		return nil, corrupt("frame of section %d with %d bytes after section %d", head[0], n, s.section)
 	}
 	if head[0] == sectionCell && s.section == sectionCell || s.section == 0 && head[0] != sectionCell {
-		return nil, corrupt("the cell's record does not stand first and alone")
+		return nil, corrupt("the cell record is not the first and only record of its frame")
 	}
 	s.buf = slices.Grow(s.buf[:0], n+4)[:n+4]
 	if _, err := io.ReadFull(s.r, s.buf); err != nil {
@@ -122,7 +122,7 @@ func (s *restorer) take(payload []byte) error {
 		if s.section != sectionEnd {
 			s.counts[s.section]++
 		} else if len(payload) > 0 {
-			return corrupt("more than one end")
+			return corrupt("more than one end marker")
 		}
 	}
 	return nil
@@ -162,7 +162,7 @@ func restoreAs[R any](b []byte, put func(*R) error) (rest []byte, err error) {
 	}
 	again, err := encoding().Marshal(r)
 	if err != nil || !bytes.Equal(again, b[:len(b)-len(rest)]) {
-		return nil, corrupt("a record is not in the form that is written")
+		return nil, corrupt("a record's encoding is not canonical")
 	}
 	return rest, put(r)
 }

@@ -100,12 +100,12 @@ func (c RecordMember) apply(t *tables, r *Result) error {
 		return nil
 	}
 	if known.Directory == c.Member.Directory && c.Member.Life != 0 && c.Member.Life < known.Life {
-		return errs.New(errs.Conflict, "record a metadata server", "%s was opened %d times already, this is the %dth", known.Address, known.Life, c.Member.Life)
+		return errs.New(errs.Conflict, "record a metadata server", "%s has already been opened %d times, this directory claims %d", known.Address, known.Life, c.Member.Life)
 	}
 	list := slices.DeleteFunc(slices.Clone(t.cell.Members), func(m Member) bool { return m.Address == c.Member.Address })
 	if c.Member.Life != 0 {
 		if len(list) == maxMembers {
-			return errs.New(errs.TooLarge, "record a metadata server", "%d are on record", maxMembers)
+			return errs.New(errs.TooLarge, "record a metadata server", "%d are recorded", maxMembers)
 		}
 		list = append(list, c.Member)
 		slices.SortFunc(list, func(a, b Member) int { return strings.Compare(a.Address, b.Address) })

@@ -10,7 +10,7 @@ import (
 func (c RecordRoot) check() error {
 	op := "record root"
 	if c.Root.Number == 0 || len(c.Root.Page) == 0 || len(c.Root.Page) > MaxRootPage {
-		return errs.New(errs.InvalidArgument, op, "root %d with a page of %d bytes, 1 to %d are possible", c.Root.Number, len(c.Root.Page), MaxRootPage)
+		return errs.New(errs.InvalidArgument, op, "root %d with a page of %d bytes, 1 to %d are allowed", c.Root.Number, len(c.Root.Page), MaxRootPage)
 	}
 	if len(c.Retired) > MaxSegmentList || len(c.RetiredMap) > MaxSegmentList {
 		return errs.New(errs.TooLarge, op, "%d data and %d map segments retired, at most %d each", len(c.Retired), len(c.RetiredMap), MaxSegmentList).
@@ -71,7 +71,7 @@ func (c RecordRoot) checkRoot(v *Volume) error {
 	op := "record root of volume " + v.path()
 	switch {
 	case v.Holder == 0:
-		return errs.New(errs.LeaseLost, op, "nobody holds epoch %d any more", c.Epoch).WithHint("reopen the volume")
+		return errs.New(errs.LeaseLost, op, "no writer holds epoch %d any more", c.Epoch).WithHint("reopen the volume")
 	case !v.Closed:
 		return errs.New(errs.Conflict, op, "the epochs before %d are not closed", c.Epoch).WithHint("finish the recovery first")
 	case c.Root.Number != v.Root.Number+1:
@@ -88,7 +88,7 @@ func (c RecordRoot) checkRoot(v *Volume) error {
 func (c RecordRoot) judgeLists(t *tables, v *Volume) ([]Seal, error) {
 	lists, err := t.judgeSeals("record root", v, c.MapLists, func(s *Segment, _ *Seal) error {
 		if !s.Map || s.State != Open {
-			return errs.New(errs.InvalidArgument, "record root", "segment %d is %v and no open map segment", s.ID, s.State)
+			return errs.New(errs.InvalidArgument, "record root", "segment %d is %v, not an open map segment", s.ID, s.State)
 		}
 		return nil
 	})
@@ -118,7 +118,7 @@ func (c RecordRoot) judgeRetired(t *tables, v *Volume) ([]*Segment, error) {
 		}
 		if s.Map != (i >= len(c.Retired)) {
 			return nil, errs.New(errs.InvalidArgument, "record root", "segment %d (map %v) can't be retired here", id, s.Map).
-				WithHint("retire data and map segments apart")
+				WithHint("retire data and map segments separately")
 		}
 		if s.Unsealed() || !s.Map && s.Seal.Last > c.Root.Covers {
 			continue

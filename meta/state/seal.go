@@ -38,7 +38,7 @@ func (s *Seal) fits(seg *Segment) error {
 			return bad("segment %d shard %d: length %d of at most %d", seg.ID, i, sh.Length, seg.ShardLength)
 		}
 		if !sh.sublist(whole) {
-			return bad("segment %d shard %d: its list of %d stripes is none of the %d", seg.ID, i, sh.Count, s.Count)
+			return bad("segment %d shard %d: its list of %d stripes is not a subset of the %d", seg.ID, i, sh.Count, s.Count)
 		}
 		if i >= int(g.K) {
 			if sh != whole {

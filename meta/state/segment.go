@@ -8,7 +8,7 @@ import (
 func (c AllocateSegments) check() error {
 	op := "allocate segments"
 	if c.Count < 1 || c.Count > MaxAllocate || len(c.Placed) == 0 || len(c.Placed) > int(c.Count) {
-		return errs.New(errs.InvalidArgument, op, "%d segments asked for, %d placed; 1 to %d are possible", c.Count, len(c.Placed), MaxAllocate)
+		return errs.New(errs.InvalidArgument, op, "%d segments requested, %d placed; 1 to %d are allowed", c.Count, len(c.Placed), MaxAllocate)
 	}
 	for _, p := range c.Placed {
 		if !p.Geometry.Valid() || len(p.Devices) != p.Geometry.Shards() {
@@ -18,7 +18,7 @@ func (c AllocateSegments) check() error {
 			return err
 		}
 		if p.ShardLength < c.ShardLength {
-			return errs.New(errs.InvalidArgument, op, "shards of %d bytes, at least %d were asked for", p.ShardLength, c.ShardLength)
+			return errs.New(errs.InvalidArgument, op, "shards of %d bytes, at least %d were requested", p.ShardLength, c.ShardLength)
 		}
 	}
 	return nil
@@ -39,7 +39,7 @@ func (c AllocateSegments) apply(t *tables, r *Result) error {
 	}
 	if v.Unsealed+uint64(len(c.Placed)) > MaxUnsealed {
 		return errs.New(errs.Overloaded, op, "it has %d unsealed segments, at most %d are allowed", v.Unsealed, MaxUnsealed).
-			WithHint("seal segments that are full or left behind")
+			WithHint("seal segments that are full or abandoned")
 	}
 	for _, p := range c.Placed {
 		if err := t.checkPlaced(op, v, p); err != nil {
@@ -68,7 +68,7 @@ func (c AllocateSegments) apply(t *tables, r *Result) error {
 // could not be created, the repeat allocates again.
 func (t *tables) allocatedBy(op string, c AllocateSegments, r *Result) (done bool, err error) {
 	if c.ID == 0 {
-		return false, errs.New(errs.InvalidArgument, op, "a command that makes something needs a command id")
+		return false, errs.New(errs.InvalidArgument, op, "a command that creates something needs a command id")
 	}
 	for _, id := range t.members(t.unsealed, uint64(c.Volume)) {
 		if record, _ := t.segments.Get(id); commandOf(record) != c.ID {
@@ -77,7 +77,7 @@ func (t *tables) allocatedBy(op string, c AllocateSegments, r *Result) (done boo
 		s := t.segment(id)
 		if s.Map != c.Map || s.Epoch != c.Epoch || s.ShardLength < c.ShardLength || len(r.Segments) == int(c.Count) {
 			return false, errs.New(errs.Conflict, op, "command id %d allocated segment %d for another request", c.ID, id).
-				WithHint("draw a new command id for each new command")
+				WithHint("generate a new command id for each new command")
 		}
 		r.Segments = append(r.Segments, id)
 	}
@@ -95,7 +95,7 @@ func (t *tables) checkPlaced(op string, v *Volume, p PlacedSegment) error {
 	for i, id := range p.Devices {
 		d, ok := t.devices.Get(id)
 		if !ok {
-			return errs.New(errs.NotFound, op, "device %d is not known", id)
+			return errs.New(errs.NotFound, op, "device %d is unknown", id)
 		}
 		for _, other := range p.Devices[:i] {
 			if o, _ := t.devices.Get(other); other == id || o.Server == d.Server && t.servers.Len() > 1 {
@@ -108,7 +108,7 @@ func (t *tables) checkPlaced(op string, v *Volume, p PlacedSegment) error {
 
 func checkSegmentList(op string, ids []layout.SegmentID) error {
 	if len(ids) == 0 || len(ids) > MaxSegmentList {
-		return errs.New(errs.InvalidArgument, op, "%d segments named, 1 to %d are possible", len(ids), MaxSegmentList)
+		return errs.New(errs.InvalidArgument, op, "%d segments given, 1 to %d are allowed", len(ids), MaxSegmentList)
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func checkSegmentList(op string, ids []layout.SegmentID) error {
 // gives nil; an id that was never handed out is refused.
 func (t *tables) named(op string, id layout.SegmentID) (*Segment, error) {
 	if id == 0 || id > t.last.Segment {
-		return nil, errs.New(errs.NotFound, op, "segment %d never was", id)
+		return nil, errs.New(errs.NotFound, op, "segment %d never existed", id)
 	}
 	return t.segment(id), nil
 }
@@ -162,7 +162,7 @@ func (c OpenSegments) apply(t *tables, r *Result) error {
 	op := "open segments"
 	todo, err := t.judge(op, c.Segments, func(s *Segment) (bool, error) {
 		if s == nil || s.State == Dropped {
-			return false, errs.New(errs.StaleEpoch, op, "a segment was given back before its shards were created").WithHint("do not hand it out; allocate again")
+			return false, errs.New(errs.StaleEpoch, op, "a segment was released before its shards were created").WithHint("do not use it; allocate again")
 		}
 		if v := t.volume(s.Volume); s.State == Allocated && v.Epoch != s.Epoch {
 			return false, errs.New(errs.StaleEpoch, op, "segment %d belongs to epoch %d, the volume is at %d", s.ID, s.Epoch, v.Epoch)

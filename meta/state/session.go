@@ -32,7 +32,7 @@ func (c ExpireSession) apply(t *tables, r *Result) error { return t.endSession(c
 // still seal. Ending a session that has ended is a success.
 func (t *tables) endSession(id layout.SessionID, expired bool, r *Result) error {
 	if id == 0 || id > t.last.Session {
-		return errs.New(errs.NotFound, "end session", "session %d never was", id)
+		return errs.New(errs.NotFound, "end session", "session %d never existed", id)
 	}
 	session, ok := t.sessions.Get(id)
 	if !ok {

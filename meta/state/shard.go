@@ -44,7 +44,7 @@ func (c ReplaceShard) apply(t *tables, r *Result) error {
 	}
 	d, ok := t.devices.Get(c.Device)
 	if !ok {
-		return errs.New(errs.NotFound, op, "device %d is not known", c.Device)
+		return errs.New(errs.NotFound, op, "device %d is unknown", c.Device)
 	}
 	r.Volume = s.Volume
 	was, now := s.Placements[c.Shard], Placement{Device: c.Device, Generation: c.Generation + 1}
@@ -54,7 +54,7 @@ func (c ReplaceShard) apply(t *tables, r *Result) error {
 	}
 	if was.Generation != c.Generation {
 		return errs.New(errs.StaleGeneration, op, "it is at generation %d on device %d, not at %d", was.Generation, was.Device, c.Generation).
-			WithHint("another rebuild was first: delete the new copy")
+			WithHint("another rebuild finished first: delete the new copy")
 	}
 	if d.State == DeviceDead {
 		return errs.New(errs.Conflict, op, "device %d is dead", c.Device).WithHint("choose another device")
@@ -98,7 +98,7 @@ func (c MarkDeleted) apply(t *tables, r *Result) error {
 		}
 		if v := t.volume(s.Volume); t.needed(s, v) {
 			return false, errs.New(errs.Conflict, op, "segment %d of volume %s is needed", s.ID, v.path()).
-				WithHint("its shards must not be deleted; this is a bug of the sender")
+				WithHint("its shards must not be deleted; this is a bug in the caller")
 		}
 		return true, nil
 	})

@@ -129,8 +129,8 @@ func checkFits(op string, size uint64, g layout.Geometry, total uint64) error {
 	if needHi > haveHi || needHi == haveHi && needLo > haveLo {
 		hi, lo := haveHi, haveLo
 		most, _ := bits.Div64(hi, lo, uint64(g.Shards()))
-		return errs.New(errs.NoSpace, op, "%s are beyond the cell: its devices have %s, which at %v hold %s",
-			layout.SizeText(size), layout.SizeText(total), g, layout.SizeText(most)).
+		return errs.New(errs.NoSpace, op, "%s is beyond the cell's capacity: its devices have %s, which hold %s at %v",
+			layout.SizeText(size), layout.SizeText(total), layout.SizeText(most), g).
 			WithHint("choose a smaller size or add devices")
 	}
 	return nil
@@ -151,12 +151,12 @@ func (c ResizeVolume) apply(t *tables, r *Result) error {
 	op := "resize volume " + v.path()
 	if c.SizeBytes < v.SizeBytes {
 		if !c.Shrink {
-			return errs.New(errs.InvalidArgument, op, "%d bytes are less than its %d; what lies beyond would be lost", c.SizeBytes, v.SizeBytes).
-				WithHint("say that shrinking is meant")
+			return errs.New(errs.InvalidArgument, op, "%d bytes is less than its current %d; data beyond the new size would be lost", c.SizeBytes, v.SizeBytes).
+				WithHint("request shrinking explicitly")
 		}
 		switch {
 		case v.Holder == 0 || c.Session == v.Holder && c.Epoch != v.Epoch:
-			return errs.New(errs.LeaseLost, op, "shrinking wants the volume's lease").WithHint("open the volume for writing, and discard what lies beyond first")
+			return errs.New(errs.LeaseLost, op, "shrinking requires the volume's lease").WithHint("open the volume for writing, and first discard the data beyond the new size")
 		case c.Session != v.Holder:
 			return t.leaseHeld(op, v)
 		}
