@@ -1,6 +1,68 @@
 # Alert rules for Prometheus. Daemons serve metrics with --metrics HOST:PORT.
-# Objectives: 1 % of the requests of a class with an objective may take longer.
+# A latency objective allows 1 % of a class's requests to exceed it.
+# Test with: promtool test rules strake.rules.test.yml
 groups:
+  - name: strake-cell
+    rules:
+      - alert: StrakeNoLeader
+        # The first half names a cell seen in the last day; the second covers any longer outage.
+        expr: >
+          (max by (cell) (max_over_time(strake_cell_leader[1d])) unless on (cell) (strake_cell_leader == 1))
+          or on () absent(strake_meta_leading == 1)
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "cell {{ $labels.cell }}: no metadata leader"
+          action: "start a majority of the metadata servers"
+      - alert: StrakeDataLost
+        expr: max by (cell) (strake_cell_segments{state="lost"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "cell {{ $labels.cell }}: {{ $value }} segments are unreadable"
+          action: "strake status"
+      - alert: StrakeDataAtRisk
+        expr: max by (cell) (strake_cell_segments{state="at_risk"}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "cell {{ $labels.cell }}: {{ $value }} segments have no redundancy left"
+          action: "strake rebuild status"
+      - alert: StrakeDataDegraded
+        expr: max by (cell) (strake_cell_segments{state="degraded"}) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "cell {{ $labels.cell }}: {{ $value }} segments are missing shards"
+          action: "strake rebuild status"
+      - alert: StrakeDeviceFailed
+        expr: max by (cell) (strake_cell_conditions{kind=~"device_failed|device_refusing|device_unused"}) > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "cell {{ $labels.cell }}: {{ $value }} devices have failed or take no shards"
+          action: "strake status"
+      - alert: StrakeSpaceLow
+        expr: max by (cell) (strake_cell_bytes{what="free"} / ignoring (what) strake_cell_bytes{what="total"}) < 0.2
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "cell {{ $labels.cell }}: less than 20 % of the space is free"
+          action: "delete data or add devices"
+      - alert: StrakeWritesStalled
+        expr: max by (cell) (strake_cell_conditions{kind=~"no_space|writes_blocked|recovery_blocked"}) > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "cell {{ $labels.cell }}: writes are refused or blocked"
+          action: "strake status"
+      - alert: StrakeCellUnhealthy
+        expr: max by (cell) (strake_cell_health) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "cell {{ $labels.cell }}: status has reported a problem for an hour"
+          action: "strake status"
   - name: strake-slo
     rules:
       - record: strake:slo_late:ratio5m
@@ -8,7 +70,7 @@ groups:
       - record: strake:slo_late:ratio1h
         expr: sum by (class) (rate(strake_slo_requests_total{met="no"}[1h])) / sum by (class) (rate(strake_slo_requests_total[1h]))
       - alert: StrakeObjectiveBurnsFast
-        # 14 times what is allowed uses a month's share up in two days.
+        # A burn rate of 14 uses up a month's error budget in two days.
         expr: strake:slo_late:ratio5m > 0.14 and strake:slo_late:ratio1h > 0.14
         for: 2m
         labels: {severity: page}
@@ -25,30 +87,30 @@ groups:
   - name: strake-reservations
     rules:
       - alert: StrakeReservationNotMet
-        # Work waits although its class gets less than what is reserved in it.
+        # I/O is queued while its class is served less than its reservation.
         expr: >
-          (sum by (class, tenant, unit) (strake_reservation_per_second) > 0) * 0.95
-          > on (class, tenant, unit) strake_reservation_class_served_per_second
+          (sum by (instance, class, tenant, unit) (strake_reservation_per_second) > 0) * 0.95
+          > on (instance, class, tenant, unit) strake_reservation_class_served_per_second
           and on (class) sum by (class) (strake_waiting) > 0
         for: 1m
         labels: {severity: ticket}
         annotations:
-          summary: "reservations of tenant {{ $labels.tenant }} in class {{ $labels.class }} are not met while work waits"
+          summary: "reservations of tenant {{ $labels.tenant }} in class {{ $labels.class }} are not met while I/O is queued"
           action: "strake reserve ls; strake explain class {{ $labels.class }}"
       - alert: StrakeReservedBeyondCapacity
-        # Bytes and operations take the devices' time from each other.
-        expr: sum((strake_reserved_per_second > 0) / on (unit) strake_capacity_per_second) > 1
+        # Bytes and operations compete for the same device time.
+        expr: sum by (instance) ((strake_reserved_per_second > 0) / on (instance, unit) strake_capacity_per_second) > 1
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $value }} times what the cell can do without one server is reserved"
+          summary: "reservations are {{ $value }} times the cell's capacity without its largest server"
           action: "strake reserve ls"
       - alert: StrakeDevicesUnmeasured
         expr: strake_devices_unmeasured > 0
         for: 1h
         labels: {severity: info}
         annotations:
-          summary: "{{ $value }} devices were never measured and count for nothing in admissions"
+          summary: "{{ $value }} devices were never measured and add no capacity for reservations"
           action: "strake server calibrate"
   - name: strake-devices
     rules:
@@ -71,4 +133,4 @@ groups:
         for: 10m
         labels: {severity: info}
         annotations:
-          summary: "the garbage collector of {{ $labels.instance }} stops it for more than 1 % of the time"
+          summary: "garbage collection pauses {{ $labels.instance }} for more than 1 % of the time"

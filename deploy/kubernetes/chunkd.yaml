@@ -1,5 +1,5 @@
-# Chunk servers, one to a node. A device is the claim of a server; drives of the nodes
-# come as local volumes.
+# Chunk servers, one per node. Each has one volume claim as its device; use local volumes
+# with ext4 or XFS.
 apiVersion: v1
 kind: Service
 metadata:
@@ -18,7 +18,7 @@ kind: PodDisruptionBudget
 metadata:
   name: strake-chunkd
 spec:
-  # A 4+2 volume bears two servers less; one stays in hand for what was not planned.
+  # A 4+2 volume tolerates the loss of two servers; one is kept for unplanned failures.
   maxUnavailable: 1
   selector:
     matchLabels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: chunkd}
@@ -32,7 +32,8 @@ spec:
   serviceName: strake-chunkd
   replicas: 8
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  # A rolling update of parallel pods can stop one while another is down: use rollout.sh.
+  updateStrategy: {type: OnDelete}
   minReadySeconds: 10
   selector:
     matchLabels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: chunkd}
@@ -40,7 +41,7 @@ spec:
     metadata:
       labels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: chunkd}
     spec:
-      # A clean stop answers what it received and syncs.
+      # A clean stop completes the requests in flight and syncs.
       terminationGracePeriodSeconds: 60
       affinity:
         podAntiAffinity:
@@ -56,9 +57,10 @@ spec:
           args: [chunkd, serve, --device, /var/lib/strake/device, --listen, "0.0.0.0:7410", --metrics, "0.0.0.0:9410", --insecure-anyone-can-read-and-destroy-data]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
             - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
-            - {name: STRAKE_CHUNKD_ADVERTISE, value: "$(POD_NAME).strake-chunkd:7410"}
-            - {name: STRAKE_CHUNKD_ADVERTISE_CONTROL, value: "$(POD_NAME).strake-chunkd:8410"}
+            - {name: STRAKE_CHUNKD_ADVERTISE, value: "$(POD_NAME).strake-chunkd.$(POD_NAMESPACE).svc:7410"}
+            - {name: STRAKE_CHUNKD_ADVERTISE_CONTROL, value: "$(POD_NAME).strake-chunkd.$(POD_NAMESPACE).svc:8410"}
             - {name: STRAKE_CHUNKD_DOMAIN, value: "zone/rack/$(NODE_NAME)"}
           envFrom:
             - configMapRef: {name: strake}
@@ -66,16 +68,15 @@ spec:
             - {name: data, containerPort: 7410}
             - {name: control, containerPort: 8410}
             - {name: metrics, containerPort: 9410}
-          # No liveness probe: a chunk server answers once it is registered, and one that
-          # waits for the metadata service must not be ended for it. It ends by itself
-          # when it can't go on.
+          # No liveness probe: a chunk server that is waiting for the metadata service must
+          # not be killed.
           readinessProbe:
             exec: {command: [/strake, health, --ready, "127.0.0.1:8410"]}
             periodSeconds: 5
             timeoutSeconds: 5
           resources:
+            # No memory limit: it would also cap the page cache, which is the only read cache.
             requests: {cpu: "1", memory: 2Gi}
-            limits: {memory: 8Gi}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: device, mountPath: /var/lib/strake/device}

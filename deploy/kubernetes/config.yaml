@@ -1,5 +1,5 @@
-# What all servers and clients of the cell share. etcd://HOST:PORT[,HOST:PORT...]/CELL;
-# where etcd wants certificates or a password, see `strake cell ls --help`.
+# Settings for all servers and clients of the cell: etcd://HOST:PORT[,HOST:PORT...]/CELL;
+# if etcd requires certificates or a password, see `strake cell ls --help`.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -1,13 +1,12 @@
-# Three metadata servers. They are started alike: the first three that etcd lists form
-# the cell. Where etcd is, the ConfigMap strake says.
+# Three metadata servers. The first three to register in etcd form the cell.
+# The ConfigMap strake has etcd's address.
 apiVersion: v1
 kind: Service
 metadata:
   name: strake-meta
   labels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: meta}
 spec:
-  # Names for each server, and from the first moment on: they find each other before
-  # they are ready.
+  # Each server needs its DNS name before it is ready, so that they can find each other.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: {app.kubernetes.io/name: strake, app.kubernetes.io/component: meta}
@@ -31,9 +30,10 @@ metadata:
 spec:
   serviceName: strake-meta
   replicas: 3
-  # All at once: the cell forms when all three answer. Updates still go one by one.
+  # All at once: the cell forms when all three answer.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  # A rolling update of parallel pods can stop one while another is down: use rollout.sh.
+  updateStrategy: {type: OnDelete}
   minReadySeconds: 10
   selector:
     matchLabels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: meta}
@@ -56,14 +56,15 @@ spec:
           args: [meta, serve, --dir, /var/lib/strake/meta, --listen, "0.0.0.0:7400", --bootstrap, "3", --metrics, "0.0.0.0:9400", --insecure-anyone-can-read-and-destroy-data]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
-            - {name: STRAKE_META_ADVERTISE, value: "$(POD_NAME).strake-meta:7400"}
+            - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: STRAKE_META_ADVERTISE, value: "$(POD_NAME).strake-meta.$(POD_NAMESPACE).svc:7400"}
           envFrom:
             - configMapRef: {name: strake}
           ports:
             - {name: meta, containerPort: 7400}
             - {name: metrics, containerPort: 9400}
-          # Alive: it answers at all. A server that waits for the others is alive; ending
-          # it would only keep the cell from forming.
+          # A server that is waiting for its peers passes this probe: killing
+          # it would keep the cell from forming.
           livenessProbe:
             exec: {command: [/strake, health, "127.0.0.1:7400"]}
             periodSeconds: 10

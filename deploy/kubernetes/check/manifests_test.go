@@ -151,6 +151,9 @@ func TestPartsFitEachOther(t *testing.T) {
 		if len(apart) != 1 || apart[0].TopologyKey != "kubernetes.io/hostname" || !selects(t, apart[0].LabelSelector, set) {
 			t.Errorf("%s: two servers may be on one node: %+v", name, apart)
 		}
+		if spec.UpdateStrategy.Type != apps.OnDeleteStatefulSetStrategyType {
+			t.Errorf("%s: an update could stop a server while another is down", name)
+		}
 		if spec.PodManagementPolicy != apps.ParallelPodManagement {
 			t.Errorf("%s: the cell can't form while its servers start one by one", name)
 		}

@@ -1,0 +1,147 @@
+# Cell a has the fault from the third minute on; cell b never has it.
+rule_files: [strake.rules.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'strake_cell_segments{cell="a",state="lost"}', values: '0 0 2x70'}
+      - {series: 'strake_cell_segments{cell="b",state="lost"}', values: '0x72'}
+    alert_rule_test:
+      - alertname: StrakeDataLost
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: StrakeDataLost
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: page, cell: a}
+            exp_annotations: {summary: "cell a: 2 segments are unreadable", action: "strake status"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_cell_segments{cell="a",state="at_risk"}', values: '0 0 2x70'}
+      - {series: 'strake_cell_segments{cell="b",state="at_risk"}', values: '0x72'}
+    alert_rule_test:
+      - alertname: StrakeDataAtRisk
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: StrakeDataAtRisk
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: page, cell: a}
+            exp_annotations: {summary: "cell a: 2 segments have no redundancy left", action: "strake rebuild status"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_cell_segments{cell="a",state="degraded"}', values: '0 0 2x70'}
+      - {series: 'strake_cell_segments{cell="b",state="degraded"}', values: '0x72'}
+    alert_rule_test:
+      - alertname: StrakeDataDegraded
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: StrakeDataDegraded
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: a}
+            exp_annotations: {summary: "cell a: 2 segments are missing shards", action: "strake rebuild status"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_cell_conditions{cell="a",kind="device_failed"}', values: '0 0 2x70'}
+      - {series: 'strake_cell_conditions{cell="b",kind="device_failed"}', values: '0x72'}
+    alert_rule_test:
+      - alertname: StrakeDeviceFailed
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: StrakeDeviceFailed
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: a}
+            exp_annotations: {summary: "cell a: 2 devices have failed or take no shards", action: "strake status"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_cell_bytes{cell="a",what="free"}', values: '50 50 10x70'}
+      - {series: 'strake_cell_bytes{cell="a",what="total"}', values: '100x72'}
+      - {series: 'strake_cell_bytes{cell="b",what="free"}', values: '50x72'}
+      - {series: 'strake_cell_bytes{cell="b",what="total"}', values: '100x72'}
+    alert_rule_test:
+      - alertname: StrakeSpaceLow
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: StrakeSpaceLow
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: a}
+            exp_annotations: {summary: "cell a: less than 20 % of the space is free", action: "delete data or add devices"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_cell_conditions{cell="a",kind="no_space"}', values: '0 0 2x70'}
+      - {series: 'strake_cell_conditions{cell="b",kind="no_space"}', values: '0x72'}
+    alert_rule_test:
+      - alertname: StrakeWritesStalled
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: StrakeWritesStalled
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: page, cell: a}
+            exp_annotations: {summary: "cell a: writes are refused or blocked", action: "strake status"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_cell_health{cell="a"}', values: '0 0 2x70'}
+      - {series: 'strake_cell_health{cell="b"}', values: '0x72'}
+    alert_rule_test:
+      - alertname: StrakeCellUnhealthy
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: StrakeCellUnhealthy
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: a}
+            exp_annotations: {summary: "cell a: status has reported a problem for an hour", action: "strake status"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_cell_leader{cell="a",instance="a1"}', values: '1 1 0x10'}
+      - {series: 'strake_cell_leader{cell="b",instance="b1"}', values: '1x12'}
+      - {series: 'strake_cell_leader{cell="b",instance="b2"}', values: '0x12'}
+      - {series: 'strake_meta_leading{instance="b1"}', values: '1x12'}
+    alert_rule_test:
+      - alertname: StrakeNoLeader
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: StrakeNoLeader
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: page, cell: a}
+            exp_annotations: {summary: "cell a: no metadata leader", action: "start a majority of the metadata servers"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_cell_leader{cell="a",instance="a1"}', values: '1 1 stale'}
+      - {series: 'strake_cell_leader{cell="b",instance="b1"}', values: '1x12'}
+      - {series: 'strake_cell_leader{cell="b",instance="b2"}', values: '0x12'}
+      - {series: 'strake_meta_leading{instance="b1"}', values: '1x12'}
+    alert_rule_test:
+      - alertname: StrakeNoLeader
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: StrakeNoLeader
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: page, cell: a}
+            exp_annotations: {summary: "cell a: no metadata leader", action: "start a majority of the metadata servers"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_meta_leading{instance="a1"}', values: '0x10'}
+    alert_rule_test:
+      - alertname: StrakeNoLeader
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: page}
+            exp_annotations: {summary: "cell : no metadata leader", action: "start a majority of the metadata servers"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_reserved_per_second{instance="a1",unit="bytes"}', values: '200x10'}
+      - {series: 'strake_capacity_per_second{instance="a1",unit="bytes"}', values: '100x10'}
+      - {series: 'strake_reserved_per_second{instance="b1",unit="bytes"}', values: '50x10'}
+      - {series: 'strake_capacity_per_second{instance="b1",unit="bytes"}', values: '100x10'}
+    alert_rule_test:
+      - alertname: StrakeReservedBeyondCapacity
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: a1}
+            exp_annotations: {summary: "reservations are 2 times the cell's capacity without its largest server", action: "strake reserve ls"}
