@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -93,7 +94,7 @@ func (j *importJob) createVolume(ctx context.Context) error {
 	}
 	j.created = &v
 	for _, warning := range v.Warnings {
-		j.notes.add(warning)
+		j.notes.add(strings.ReplaceAll(warning, "\n", "; "))
 	}
 	return nil
 }

@@ -179,6 +179,7 @@ func TestAnExportServesItsReadsWhileItRuns(t *testing.T) {
 	cell := devTest(t, 2)
 	asked(t, cell, &client.Class{}, "class", "add", "nightly")
 	asked(t, cell, &client.VolumeInfo{}, "volume", "create", "v", "--size", "64KiB", "--class", "nightly")
+	copyCell{t, cell}.do("volume import v " + pipeOf(t, noise(64<<10))) // an export reads no holes
 	for class, want := range map[string]string{"": "nightly", "background": "background"} {
 		var served map[string]*dto.MetricFamily
 		at := freeAddress(t)

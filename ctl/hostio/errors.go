@@ -57,8 +57,11 @@ func badPath(err error) bool {
 // typed wraps an error of the operating system. It drops the path in that error, which
 // repeats the one in op or names a temporary file. Typed errors pass unchanged.
 func typed(err error, op string, kind errs.Kind, hint string) error {
+	if err == nil {
+		return nil
+	}
 	switch e := err.(type) {
-	case nil, *errs.Error:
+	case *errs.Error:
 		return err
 	case *fs.PathError:
 		err = e.Err
