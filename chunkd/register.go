@@ -165,6 +165,7 @@ func (s *Server) heartbeats(ctx context.Context) {
 				s.log.Info("metadata service does not know this server, registering again")
 			}
 			err = s.register(ctx)
+			s.janitor.SweepSoon()
 		}
 		if errors.Is(err, errRenumbered) {
 			s.log.Warn("chunk server has to start anew", "err", err)

@@ -3,19 +3,11 @@ package client
 import (
 	"context"
 	"slices"
-	"time"
 
 	"strake/client/internal/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
-)
-
-const (
-	// jobPatience bounds the wait for a chunk server that recovers a volume, jobLook is how
-	// often it is looked at.
-	jobPatience = 2 * time.Minute
-	jobLook     = 250 * time.Millisecond
 )
 
 // RecoverOptions sets how much data loss a manual recovery may accept.
@@ -90,7 +82,7 @@ func heldBySnapshots(err error, granted *pb.AcquireLeaseReply) error {
 }
 
 func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o RecoverOptions) (Recovered, error) {
-	l, granted, err := c.acquireAfterJob(ctx, n)
+	l, granted, err := c.acquireAfterRecovery(ctx, &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume})
 	if err != nil {
 		return Recovered{}, err
 	}
@@ -161,26 +153,4 @@ func (c *Cell) below(ctx context.Context, covers layout.Seq, r *pb.OpenVolumeRep
 		b.Sealed = append(b.Sealed, h.Seq)
 	}
 	return b, err
-}
-
-// acquireAfterJob takes a lease once no chunk server's job has it.
-func (c *Cell) acquireAfterJob(ctx context.Context, n layout.VolumeName) (lease, *pb.AcquireLeaseReply, error) {
-	request, until := &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume}, time.Now().Add(jobPatience)
-	for {
-		l, granted, err := c.acquire(ctx, request)
-		if errs.KindOf(err) != errs.LeaseHeld || time.Now().After(until) || !c.awaitJob(ctx, n, until) {
-			return l, granted, err
-		}
-	}
-}
-
-// awaitJob tells whether a volume came to have no holder, having had none but jobs.
-func (c *Cell) awaitJob(ctx context.Context, n layout.VolumeName, until time.Time) bool {
-	defer c.waits.begin("recover volume "+n.String(), "a chunk server is already recovering the volume")()
-	for ; time.Now().Before(until); pause(ctx, jobLook) {
-		if v, err := c.Volume(ctx, n.String()); err != nil || !layout.IsJob(v.Holder) {
-			return err == nil && v.Holder == ""
-		}
-	}
-	return false
 }

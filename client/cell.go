@@ -151,9 +151,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	c.recheck.ask = func(list []layout.SegmentID) bool { return c.places.recheck(c.life, list) }
 	c.waits, c.bulk = newWaits(c), newBulk(cfg.yield)
 	c.life, c.die = context.WithCancel(context.Background())
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-	if c.session, err = openSession(ctx, c); err != nil {
+	if c.session, err = c.firstSession(ctx); err != nil {
 		c.die()
 		meta.Close()
 		return nil, err

@@ -32,6 +32,7 @@ type segmentInfo struct {
 // census is what a volume's segments hold.
 type census struct {
 	list      []clean.Segment    // own, sealed, and needed by no snapshot that lasts
+	held      []clean.Segment    // own, sealed, and needed by a snapshot that lasts
 	pages     []clean.Pages      // own map segments that are sealed
 	inherited []clean.Segment    // of ancestors, with live blocks
 	foreign   []layout.SegmentID // map segments of ancestors
@@ -136,6 +137,8 @@ func (c *census) add(s extent.SegmentLive, info segmentInfo, held layout.Held) {
 		c.blocked += info.stored
 		if one.Held = true; held.Rolls(info.first) {
 			c.list = append(c.list, one)
+		} else {
+			c.held = append(c.held, one)
 		}
 	default:
 		c.list = append(c.list, one)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"time"
@@ -185,7 +186,8 @@ func (c *cleaner) clean(ctx context.Context, busy bool) (r CleanReport, err erro
 }
 
 // look counts what the volume holds, and chooses the next round. flattens is the one
-// to make when there is nothing to clean, nil when no flattening is wished or possible.
+// to make when there is nothing to clean, nil when no flattening is wished or possible;
+// the evacuation of lost segments takes its place and goes first.
 func (c *cleaner) look(ctx context.Context, s *situation, r *CleanReport) (next round, flattens *round, err error) {
 	info, err := c.volume(ctx)
 	if err != nil {
@@ -200,6 +202,9 @@ func (c *cleaner) look(ctx context.Context, s *situation, r *CleanReport) (next 
 		flattens = c.flatten(&all, *s)
 	}
 	next, err = c.next(ctx, &all, *s, r)
+	if next.vain() {
+		flattens = cmp.Or(c.evacuate(&all, s, info), flattens)
+	}
 	return next, flattens, err
 }
 
@@ -232,6 +237,8 @@ type situation struct {
 	busy    bool // a client writes: more garbage is left
 	pressed bool // the cell's space is short
 	begun   bool // it is not the first round: it goes on to where its goal says that it stops
+
+	tried map[layout.SegmentID]bool // lost segments, see evacuate
 }
 
 // most is how much may be moved in one round, in bytes.

@@ -8,10 +8,6 @@ import (
 	"strake/proto/pb"
 )
 
-// yieldTries bounds how often a command asks a janitor for its volume: another may
-// have begun on it meanwhile.
-const yieldTries = 5
-
 // CleanVolume cleans or flattens a volume that has no writer, in the background class. A
 // client that opens the volume preempts it. Errors: ErrLeaseHeld (the volume has a
 // writer), ErrLeaseLost or ErrStaleEpoch (preempted), ErrNotFound, ErrNoSpace.
@@ -46,17 +42,6 @@ func (c *Cell) cleanVolume(ctx context.Context, id layout.VolumeID) (r CleanRepo
 	}()
 	r, err = v.w.clean.clean(ctx, false)
 	return r, errs.Wrap(err, "clean %s", v.name)
-}
-
-// yielded runs a command that wants a volume without a writer. A janitor that has it
-// gives way.
-func (c *Cell) yielded(ctx context.Context, n layout.VolumeName, run func() error) error {
-	for try := 1; ; try++ {
-		err := run()
-		if errs.KindOf(err) != errs.LeaseHeld || try == yieldTries || ctx.Err() != nil || c.takeFromJanitor(ctx, n) != nil {
-			return err
-		}
-	}
 }
 
 // takeFromJanitor ends a janitor's work on a volume. Error: ErrLeaseHeld when it is

@@ -98,7 +98,9 @@ func (c *Cell) openReader(ctx context.Context, n layout.VolumeName, o OpenOption
 // recoverElsewhere recovers a volume under a session of its own, which takes
 // the lease with it if that fails.
 func (c *Cell) recoverElsewhere(ctx context.Context, id layout.VolumeID) error {
-	_, _, _, err := NewJanitor(c.config()).RecoverVolume(ctx, id, "it is opened for reading")
+	cfg := c.config()
+	cfg.Owner = layout.RecoveryOwner(cfg.Owner)
+	_, _, _, err := NewJanitor(cfg).RecoverVolume(ctx, id, "it is opened for reading")
 	if errs.KindOf(err) == errs.LeaseHeld {
 		return nil // somebody writes it now
 	}
@@ -160,7 +162,7 @@ func (l lease) giveUp(ctx context.Context, last layout.Seq) {
 // gives the lease with the view after recovery, and the log's last seq. With an
 // error the lease is let go.
 func (c *Cell) takeOver(ctx context.Context, request *pb.AcquireLeaseRequest) (lease, *pb.AcquireLeaseReply, layout.Seq, error) {
-	l, granted, err := c.acquire(ctx, request)
+	l, granted, err := c.acquireAfterRecovery(ctx, request)
 	if err != nil || granted.Clean {
 		return l, granted, layout.Seq(granted.GetLastSeq()), err
 	}

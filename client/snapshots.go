@@ -129,28 +129,6 @@ func (c *Cell) freeze(ctx context.Context, tag bool, names []string) ([]Snapshot
 	return list, nil
 }
 
-// recovered runs a command that wants volumes recovered whose writers are gone.
-func (c *Cell) recovered(ctx context.Context, volumes []layout.VolumeName, run func() error) error {
-	for try := 1; ; try++ {
-		err := run()
-		if errs.KindOf(err) != errs.Busy || try == recoverTries || ctx.Err() != nil {
-			return err
-		}
-		for _, n := range volumes {
-			v, err := c.view(ctx, n)
-			if err != nil {
-				return err
-			}
-			if v.Volume.HolderSession == 0 && hasUnsealed(v) {
-				if err := c.recoverElsewhere(ctx, layout.VolumeID(v.Volume.Id)); err != nil {
-					return err
-				}
-			}
-		}
-		pause(ctx, recoverPause)
-	}
-}
-
 // Snapshot describes a snapshot or a tag, including its clones and the space that removing
 // it would free. Errors: ErrNotFound, ErrConflict (see OpenDigest).
 func (c *Cell) Snapshot(ctx context.Context, name string) (SnapshotInfo, error) {

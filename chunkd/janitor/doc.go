@@ -23,12 +23,17 @@
 // alone. It needs no new generation, as a sealed stripe has one content. A stripe
 // with too few whole units is decoded row by row, from the blocks that are right.
 //
+// A row with fewer than k good blocks becomes a hole: its block is not written and fails
+// its checksum like any corrupt one, while the rest of the shard is rebuilt. The answer is
+// then an error with a count of the holes, and the leader keeps the shard marked lost.
+//
 // # Invariants
 //
 //	I1  No byte is written that was not held against the checksum in a header of
 //	    a list whose digest is the seal's.
 //	I2  A shard is answered for only after it is durable, every byte of it read back
-//	    right, and finalized: another copy may be deleted for it.
+//	    right, and finalized: another copy may be deleted for it. None is deleted for a
+//	    shard with holes that has a block which this one lacks.
 //	I3  A rebuild that fails removes its new shard, unless that was ever finalized: then it
 //	    may be placed, and only CheckShards' answer removes it. A repeat takes over what a crash left.
 //	I4  One task at a time works on a shard of this server, removal included.
@@ -53,7 +58,7 @@
 // # Concurrency
 //
 // A call of RebuildShards runs on its caller's goroutines, as many at once as the
-// leader asks for. Each device has a goroutine that scrubs, and the janitor one
+// leader asks for. Each device has a goroutine that scrubs and one that repeats its reports, and the janitor one
 // that sweeps, as does a scrub that is asked for.
 // Close ends them and waits, as it waits for calls under way. A
 // connection to a source belongs to one request at a time; idle ones wait in the

@@ -30,22 +30,28 @@ type wanted struct {
 	tried layout.Mask
 	done  bool // nothing more is needed
 
-	flawed map[layout.ShardIndex][]byte // units with wrong blocks; guarded by task.mu while sources are read
+	// Guarded by task.mu while sources are read:
+	flawed     map[layout.ShardIndex][]byte // units with wrong blocks
+	unreadable []*source                    // that could not read their unit as a whole
+	unheard    layout.Mask                  // shards whose read failed in a way that a retry may not
+
+	ownUnreadable bool  // the target could not read its own unit as a whole
+	holes         []int // blocks of the target's unit that could not be decoded
 }
 
 // needs is how many units decode the stripe.
 func (w *wanted) needs() int { return w.header.Shape.Data.Count() }
 
+// damaged counts the units of which some blocks may be good.
+func (w *wanted) damaged() int {
+	if w.ownUnreadable {
+		return len(w.flawed) + len(w.unreadable) + 1
+	}
+	return len(w.flawed) + len(w.unreadable)
+}
+
 // zero are the data shards that take no part in it.
 func (w *wanted) zero() layout.Mask { return w.header.Geometry.DataMask() &^ w.header.Shape.Data }
-
-// cameOut holds a unit that was decoded against the header.
-func (w *wanted) cameOut(s layout.ShardIndex, unit []byte) error {
-	if !unitFits(w.header, s, unit) {
-		return errs.New(errs.Corrupt, "", "stripe %d of segment %d: shard %d does not come out as its checksums say", w.header.Seq, w.header.Segment, s)
-	}
-	return nil
-}
 
 // gather reads units until each stripe of a batch can be decoded, or has the
 // unit that is wanted itself (by index; MaxShards: none is). Sources that don't
@@ -99,7 +105,7 @@ func (t *task) choose(batch []*wanted, itself layout.ShardIndex) (map[*source][]
 			w.tried = w.tried.With(s.ref.Shard)
 			missing--
 		}
-		if missing > len(w.flawed) || missing > 0 && itself == layout.MaxShards {
+		if missing > w.damaged() && (w.unheard != 0 || !t.partial) || missing > 0 && itself == layout.MaxShards {
 			return nil, errs.New(errs.Unavailable, "", "stripe %d of segment %d: %d good units of %d", w.header.Seq, w.header.Segment, w.needs()-missing, w.needs()).
 				WithHint("bring servers with its shards back")
 		}
@@ -154,6 +160,8 @@ func (t *task) read(ctx context.Context, src *source, list []*wanted) {
 				for _, w := range list[:n] {
 					t.read(ctx, src, []*wanted{w})
 				}
+			} else {
+				t.missed(src, list[:n], err)
 			}
 		} else {
 			t.keep(src, list[:n], buf)
@@ -189,6 +197,27 @@ func (t *task) note(src *source, err error) {
 	}
 }
 
+// missed records why a source did not deliver the units of some stripes.
+func (t *task) missed(src *source, list []*wanted, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, w := range list {
+		switch {
+		case errs.KindOf(err) == errs.Corrupt && len(list) == 1:
+			w.unreadable = append(w.unreadable, src)
+		case errs.KindOf(err) == errs.Corrupt || absent(err):
+		default:
+			w.unheard = w.unheard.With(src.ref.Shard)
+		}
+	}
+}
+
+// absent reports whether a server has answered that it does not have what was asked for.
+func absent(err error) bool {
+	kind := errs.KindOf(err)
+	return kind == errs.NotHere || kind == errs.StaleGeneration || kind == errs.OutOfRange
+}
+
 func (t *task) gaveUp(src *source) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -211,7 +240,7 @@ func (t *task) keep(src *source, list []*wanted, buf []byte) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	src.found = src.found || bad
+	src.found, src.refused = src.found || bad, 0
 	for _, w := range list {
 		t.readBytes += uint64(w.header.Shape.Unit)
 	}

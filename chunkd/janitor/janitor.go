@@ -52,7 +52,7 @@ type Device struct {
 	ID    layout.DeviceID
 	Store Store
 	Sched sched.Scheduler
-	Dir   vfs.FS // its directory, for the scrub's cursor; nil: none is kept
+	Dir   vfs.FS // its directory, for the scrub's cursor and findings; nil: none are kept
 
 	tenant layout.TenantID // whose turns it takes; 0: the default tenant's
 }
@@ -119,6 +119,7 @@ type Janitor struct {
 	scrubs  []*scrub
 
 	restored atomic.Uint64 // the last restore that it was told of
+	askAgain atomic.Bool   // the last sweep found leftovers that a rebuild may need
 	hurry    chan struct{} // to the sweeps: that has changed
 
 	ctx    context.Context // ends with Close

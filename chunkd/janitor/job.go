@@ -16,6 +16,7 @@ type source struct {
 	addr     string
 	doubtful bool // a part of it may be wrong
 	failed   bool // it did not answer: asked only when there is no other
+	refused  int  // single blocks that it could not read since it last read anything
 	found    bool // wrong bytes were found in it, or its server says that it is corrupt
 }
 
@@ -25,8 +26,10 @@ type job struct {
 	device  layout.DeviceID
 	inPlace bool
 	urgent  bool
+	partial bool // blocks that cannot be decoded are skipped
 	seal    stripe.Seal
 	sources []*source
+	copies  []*source // older generations, see salvage
 }
 
 func (b *job) ref() frame.ShardRef {
@@ -39,7 +42,7 @@ func (b *job) goal() stripe.ShardSeal { return b.seal.Shards[b.spec.Key.Shard] }
 // jobOf reads a request. Error: InvalidArgument.
 func jobOf(r *pb.RebuildShard) (*job, error) {
 	t := r.GetTarget()
-	b := &job{device: layout.DeviceID(t.GetShard().GetDevice()), inPlace: r.InPlace, urgent: r.Urgent}
+	b := &job{device: layout.DeviceID(t.GetShard().GetDevice()), inPlace: r.InPlace, urgent: r.Urgent, partial: r.Partial}
 	bad := func(format string, args ...any) (*job, error) {
 		return nil, errs.New(errs.InvalidArgument, "read request", format, args...)
 	}
@@ -58,14 +61,22 @@ func jobOf(r *pb.RebuildShard) (*job, error) {
 	if b.seal, err = sealOf(r.Seal, key.Segment, g); err != nil {
 		return nil, err
 	}
-	for _, s := range r.Sources {
-		if int(s.Shard) >= g.Shards() || s.DataAddress == "" {
-			return bad("source %d at %q", s.Shard, s.DataAddress)
-		}
-		ref := frame.ShardRef{ShardKey: layout.ShardKey{Segment: key.Segment, Shard: layout.ShardIndex(s.Shard)}, Generation: layout.Generation(s.Generation)}
-		b.sources = append(b.sources, &source{ref: ref, device: layout.DeviceID(s.Device), addr: s.DataAddress, doubtful: s.Doubtful})
+	if b.sources, err = sourcesOf(r.Sources, key.Segment, g); err != nil {
+		return nil, err
 	}
-	return b, nil
+	b.copies, err = sourcesOf(r.Copies, key.Segment, g)
+	return b, err
+}
+
+func sourcesOf(list []*pb.RebuildSource, id layout.SegmentID, g layout.Geometry) (sources []*source, _ error) {
+	for _, s := range list {
+		if int(s.Shard) >= g.Shards() || s.DataAddress == "" {
+			return nil, errs.New(errs.InvalidArgument, "read request", "source %d at %q", s.Shard, s.DataAddress)
+		}
+		ref := frame.ShardRef{ShardKey: layout.ShardKey{Segment: id, Shard: layout.ShardIndex(s.Shard)}, Generation: layout.Generation(s.Generation)}
+		sources = append(sources, &source{ref: ref, device: layout.DeviceID(s.Device), addr: s.DataAddress, doubtful: s.Doubtful})
+	}
+	return sources, nil
 }
 
 func sealOf(p *pb.Seal, id layout.SegmentID, g layout.Geometry) (stripe.Seal, error) {

@@ -60,6 +60,9 @@ func (t *task) listSources() (sets [][]*source) {
 	if len(data) > 0 && t.spec.Geometry.IsParity(t.spec.Key.Shard) {
 		sets = append(sets, data)
 	}
+	if t.inPlace { // when all parity is gone, a data shard's list is nowhere else
+		sets = append(sets, []*source{{ref: t.ref()}})
+	}
 	return sets
 }
 
@@ -155,7 +158,7 @@ func (c *cursor) advance(ctx context.Context) error {
 
 // fetch asks for the next page.
 func (c *cursor) fetch(ctx context.Context) error {
-	page, next, err := c.task.Remote.List(ctx, c.src.addr, c.src.ref, c.next)
+	page, next, err := c.list(ctx)
 	if err != nil {
 		return err
 	}
@@ -164,4 +167,13 @@ func (c *cursor) fetch(ctx context.Context) error {
 	}
 	c.page, c.next = page, next
 	return nil
+}
+
+// list reads one page; a source without an address is the target itself.
+func (c *cursor) list(ctx context.Context) (page []byte, next layout.Seq, err error) {
+	if c.src.addr != "" {
+		return c.task.Remote.List(ctx, c.src.addr, c.src.ref, c.next)
+	}
+	page, _, next, err = c.task.Device.Store.List(c.src.ref, c.next, listPage)
+	return page, next, err
 }

@@ -60,7 +60,7 @@ func (j *Janitor) rebuild(ctx context.Context, r *pb.RebuildShard) *pb.RebuiltSh
 		return refused(err)
 	}
 	out := j.work(dev, b.urgent).Rebuild(ctx, r)
-	if out.Result.Kind == uint32(errs.OK) && !b.inPlace {
+	if (out.Result.Kind == uint32(errs.OK) || out.MissingBlocks > 0) && !b.inPlace {
 		j.cfg.Made(frame.ShardRef{ShardKey: b.spec.Key, Generation: b.spec.Generation}, b.device)
 	}
 	return out
@@ -75,6 +75,9 @@ type task struct {
 	written uint64
 	stripes uint32
 
+	holes     map[layout.Seq][]int // blocks that could not be decoded, by stripe
+	firstHole error                // why not
+
 	mu        sync.Mutex
 	line      []*source // guarded by mu while sources are read: the first is asked first, see answered
 	readBytes uint64    // guarded by mu while sources are read
@@ -83,7 +86,7 @@ type task struct {
 
 func newTask(b *job, w Work) *task {
 	first := uint64(b.spec.Key.Segment) % uint64(max(1, len(b.sources)))
-	return &task{job: b, Work: w, memory: memory{slabs: w.Slabs}, line: slices.Concat(b.sources[first:], b.sources[:first])}
+	return &task{job: b, Work: w, memory: memory{slabs: w.Slabs}, holes: map[layout.Seq][]int{}, line: slices.Concat(b.sources[first:], b.sources[:first])}
 }
 
 func (t *task) run(ctx context.Context) error {
@@ -107,10 +110,30 @@ func (t *task) run(ctx context.Context) error {
 		}
 	}
 	t.memory.release()
+	if t.onlyHoles(list) {
+		return t.firstHole
+	}
 	if err := t.proved(ctx, list); err != nil {
 		return err
 	}
 	return t.Device.Store.Mend(t.ref(), t.seal.Last, t.goal())
+}
+
+// missingBlocks counts the holes.
+func (t *task) missingBlocks() (n uint64) {
+	for _, rows := range t.holes {
+		n += uint64(len(rows))
+	}
+	return n
+}
+
+// onlyHoles reports whether no block of the shard could be decoded.
+func (t *task) onlyHoles(list []sealed) bool {
+	var blocks uint64
+	for _, s := range list {
+		blocks += uint64(s.header.Shape.Unit / layout.BlockSize)
+	}
+	return blocks > 0 && t.missingBlocks() == blocks
 }
 
 // create makes the shard, or finds the one that an earlier try left. Like all that
@@ -170,10 +193,13 @@ func (t *task) batch(ctx context.Context, list []sealed) error {
 		return err
 	}
 	stripes, bytes := uint32(0), 0
-	for _, u := range units {
+	for i, u := range units {
 		if u.Payload != nil {
 			stripes++
-			bytes += len(u.Payload)
+			bytes += len(u.Payload) - len(u.Holes)*layout.BlockSize
+		}
+		if len(u.Holes) > 0 {
+			t.holes[list[i].header.Seq] = u.Holes
 		}
 	}
 	if err := t.paced(ctx, bytes); err != nil {
@@ -206,11 +232,11 @@ func (t *task) make(ctx context.Context, list []sealed, own bool) ([]store.Unit,
 	}
 	units := make([]store.Unit, len(batch))
 	for i, w := range batch {
-		unit, err := t.unit(w)
+		unit, err := t.unit(ctx, w)
 		if err != nil {
 			return nil, err
 		}
-		units[i] = store.Unit{Header: w.raw, Payload: unit}
+		units[i] = store.Unit{Header: w.raw, Payload: unit, Holes: w.holes}
 		t.Yield.After(len(unit))
 	}
 	return units, nil
@@ -226,7 +252,7 @@ func (t *task) paced(ctx context.Context, n int) error {
 
 // unit gives the target's unit of a stripe; nil when it is right where it is, or
 // there is none.
-func (t *task) unit(w *wanted) ([]byte, error) {
+func (t *task) unit(ctx context.Context, w *wanted) ([]byte, error) {
 	target := t.spec.Key.Shard
 	switch {
 	case w.done || w.header.Shape.Unit == 0:
@@ -234,12 +260,16 @@ func (t *task) unit(w *wanted) ([]byte, error) {
 	case w.have.Has(target):
 		return w.units[target], nil
 	case w.have.Count() < w.needs():
-		return t.salvage(w, target)
+		return t.salvage(ctx, w)
 	}
 	if err := t.encode(w, layout.Mask(0).With(target)); err != nil {
 		return nil, err
 	}
-	return w.units[target], w.cameOut(target, w.units[target])
+	if !unitFits(w.header, target, w.units[target]) { // wrong parity: other shards may do
+		w.units[target] = nil
+		return t.salvage(ctx, w)
+	}
+	return w.units[target], nil
 }
 
 // encode computes units from those at hand.
@@ -270,6 +300,7 @@ func (t *task) readOwn(ctx context.Context, batch []*wanted) error {
 			return ctx.Err()
 		}
 		w.done = err == nil && unitFits(w.header, t.spec.Key.Shard, buf)
+		w.ownUnreadable = errs.KindOf(err) == errs.Corrupt
 		if err == nil && !w.done {
 			t.keepFlawed(w, t.spec.Key.Shard, slices.Clone(buf))
 		}

@@ -23,6 +23,8 @@ const (
 	lateAfter = 20
 	// keptFindings bounds the findings that are remembered for people.
 	keptFindings = 64
+	// loadTimeout limits the wait for findings from before a restart: a disk may hang.
+	loadTimeout = time.Second
 	// putOff is how long a cycle waits, when it is through, before it looks again
 	// at the shards that could not be read then; it doubles, putOffRounds times.
 	putOff       = time.Second
@@ -36,6 +38,8 @@ type scrub struct {
 	pace    pace
 	kick    chan struct{}     // a place for one: begin now
 	untold  []*pb.ShardReport // of the last check, see retell; only the cycle touches it
+	loaded  chan struct{}     // closed once the history has been read
+	saving  sync.Mutex        // held while the history is written; taken before mu
 
 	mu       sync.Mutex // guards all below
 	forced   bool       // the next cycle, or the one under way, goes as fast as it may
@@ -49,12 +53,15 @@ type scrub struct {
 }
 
 func newScrub(j *Janitor, d Device) *scrub {
-	return &scrub{janitor: j, dev: d, kick: make(chan struct{}, 1), due: time.Now().Add(firstScrub)}
+	return &scrub{janitor: j, dev: d, kick: make(chan struct{}, 1), loaded: make(chan struct{}), due: time.Now().Add(firstScrub)}
 }
 
 // run begins a cycle when the last one's time is over, or when it is asked to.
 func (s *scrub) run() {
 	ctx := s.janitor.ctx
+	s.load()
+	close(s.loaded)
+	s.janitor.done.Go(s.follow)
 	for {
 		timer := (<-chan time.Time)(nil)
 		if s.janitor.cfg.ScrubCycle > 0 {
@@ -114,17 +121,25 @@ func (s *scrub) cycle(ctx context.Context) {
 		s.janitor.log.Warn("shards not scrubbed in this cycle: they could not be read", "device", s.dev.ID, "count", len(list))
 		s.skip(len(list))
 	}
+	if s.finish(ctx) {
+		s.save()
+	}
+}
+
+// finish ends a cycle, and reports whether it was complete.
+func (s *scrub) finish(ctx context.Context) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.running, s.due = false, s.began.Add(s.janitor.cfg.ScrubCycle)
 	if ctx.Err() != nil || s.dev.Store.Err() != nil {
-		return
+		return false
 	}
 	s.met.Cycles++
 	s.met.FinishedUnix = time.Now().Unix()
 	if took := time.Since(s.began); s.janitor.cfg.ScrubCycle > 0 && took > s.janitor.cfg.ScrubCycle {
 		s.janitor.log.Warn("a scrub took longer than its cycle: the device was busy, or is slow", "device", s.dev.ID, "dur", took)
 	}
+	return true
 }
 
 // firstRound is a round that the cursor follows. It passes the first shard beforehand:
@@ -237,7 +252,7 @@ func (s *scrub) check(ctx context.Context, ref frame.ShardRef) (through bool) {
 		s.janitor.log.Warn("shard not verified", "segment", ref.Segment, "shard", ref.Shard, "err", err)
 		s.skip(1)
 	default:
-		s.report(ctx, finding{shard: refOut(ref, s.dev.ID), at: at, kind: errs.Corrupt, text: err.Error()})
+		s.report(ctx, finding{shard: refOut(ref, s.dev.ID), at: at, kind: errs.Corrupt, text: err.Error(), unsealed: s.state(ref) != store.StateFinalized})
 	}
 	return true
 }
@@ -282,9 +297,15 @@ func (s *scrub) state(ref frame.ShardRef) store.State {
 }
 
 // Scrub implements pb.ChunkServer.
-func (j *Janitor) Scrub(_ context.Context, req *pb.ScrubRequest) (*pb.ScrubReply, error) {
+func (j *Janitor) Scrub(ctx context.Context, req *pb.ScrubRequest) (*pb.ScrubReply, error) {
+	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
+	defer cancel()
 	reply := &pb.ScrubReply{}
 	for _, s := range j.scrubs {
+		select {
+		case <-s.loaded:
+		case <-ctx.Done():
+		}
 		if req.Start {
 			s.start(req.Deep)
 		}

@@ -2,6 +2,7 @@ package janitor
 
 import (
 	"context"
+	"slices"
 
 	"strake/chunkd/store"
 	"strake/internal/errs"
@@ -24,7 +25,7 @@ func (t *task) supersede(ctx context.Context, refused error) error {
 	if !ok {
 		return refused
 	}
-	if err := t.rehearse(ctx); err != nil {
+	if err := t.rehearse(ctx, old); err != nil {
 		return err
 	}
 	if err := t.Device.Store.Delete(old); err != nil {
@@ -39,21 +40,32 @@ func (t *task) reopen(ctx context.Context) error {
 	if err := t.Device.Store.CheckFile(t.ref()); errs.KindOf(err) != errs.Corrupt {
 		return nil
 	}
-	if err := t.rehearse(ctx); err != nil {
+	if err := t.rehearse(ctx, t.ref()); err != nil {
 		return err
 	}
 	return t.Device.Store.Reopen(t.ref())
 }
 
-// rehearse makes the whole shard from the sources alone, and writes nothing.
-func (t *task) rehearse(ctx context.Context) error {
+// rehearse makes the whole shard from the sources alone, and writes nothing. It fails if
+// the copy that is to be replaced has a block that the sources cannot supply.
+func (t *task) rehearse(ctx context.Context, replaced frame.ShardRef) error {
 	list, err := t.list(ctx)
 	if err != nil {
 		return err
 	}
 	for batch := range parts(list, batchBytes) {
-		if _, err := t.make(ctx, batch, false); err != nil {
+		units, err := t.make(ctx, batch, false)
+		if err != nil {
 			return err
+		}
+		for i, u := range units {
+			if len(u.Holes) == 0 {
+				continue
+			}
+			own := newRows(batch[i].header)
+			if !t.ownBlocks(ctx, replaced, own) || slices.ContainsFunc(u.Holes, func(row int) bool { return own.good(row) != 0 }) {
+				return t.firstHole
+			}
 		}
 	}
 	return nil

@@ -26,6 +26,7 @@ type row struct {
 	units  [3][][]byte // by shard and stripe
 	coders erasure.Set
 	odd    layout.Seq // the stripe whose parity is not what its data encodes to; 0: none is
+	data   []byte     // of every stripe; nil: one block for each data shard
 }
 
 const (
@@ -54,7 +55,10 @@ func newRow(t *testing.T) *row { return newOddRow(t, 0) }
 
 // newOddRow makes one whose writer encoded a stripe wrongly.
 func newOddRow(t *testing.T, odd layout.Seq) *row {
-	r := newOpenRow(t, odd)
+	return newOpenRow(t, odd).finalize()
+}
+
+func (r *row) finalize() *row {
 	for i, s := range r.stores {
 		r.must(s.Finalize(r.ref(layout.ShardIndex(i), 1), r.seal.Last, r.seal.Shards[i]))
 	}
@@ -62,8 +66,10 @@ func newOddRow(t *testing.T, odd layout.Seq) *row {
 }
 
 // newOpenRow makes one that is durable and not finalized.
-func newOpenRow(t *testing.T, odd layout.Seq) *row {
-	r := &row{t: t, seal: stripe.NewSeal(rowSegment, rowGeometry), odd: odd}
+func newOpenRow(t *testing.T, odd layout.Seq) *row { return newOpenRowOf(t, odd, nil) }
+
+func newOpenRowOf(t *testing.T, odd layout.Seq, data []byte) *row {
+	r := &row{t: t, seal: stripe.NewSeal(rowSegment, rowGeometry), odd: odd, data: data}
 	for i := range r.stores {
 		r.disks[i] = vfs.NewMem(vfs.MemOptions{Capacity: 64 << 20})
 		r.must(store.Format(r.disks[i], format.Superblock{Cell: rowCell, UUID: layout.UUID{byte(i + 1)}, Server: layout.UUID{9}, LogKey: [16]byte{1}}))
@@ -87,14 +93,18 @@ func newOpenRow(t *testing.T, odd layout.Seq) *row {
 
 func (r *row) append(builder *build.Builder, seq layout.Seq) {
 	data := bytes.Repeat([]byte{byte(seq)}, 2*layout.BlockSize)
-	h := &stripe.Header{Cell: rowCell, Volume: 1, Segment: rowSegment, Epoch: 1, Seq: seq, Geometry: rowGeometry, Shape: rowGeometry.ShapeFor(2, seq), Blocks: 2,
-		Offset: layout.ShardOffset(seq-1) * layout.BlockSize, Ranges: []stripe.Range{{Start: layout.BlockNumber(seq) * 2, Count: 2, Kind: stripe.Write}}}
+	if r.data != nil {
+		data = r.data
+	}
+	n := layout.Blocks(int64(len(data)))
+	h := &stripe.Header{Cell: rowCell, Volume: 1, Segment: rowSegment, Epoch: 1, Seq: seq, Geometry: rowGeometry, Shape: rowGeometry.ShapeFor(n, seq), Blocks: uint32(n),
+		Offset: layout.ShardOffset(int(seq-1) * len(data) / 2), Ranges: []stripe.Range{{Start: layout.BlockNumber(seq) * layout.BlockNumber(n), Count: uint32(n), Kind: stripe.Write}}}
 	units, err := builder.Build(h, [][]byte{data})
 	r.must(err)
 	if seq == r.odd {
 		parity := units.Of(rowParity)[0]
 		parity[17] ^= 1
-		h.UnitCRCs(rowParity)[0] = stripe.BlockCRC(parity)
+		h.UnitCRCs(rowParity)[0] = stripe.BlockCRC(blockOf(parity, 0))
 	}
 	r.seal.Add(h)
 	for i, s := range r.stores {

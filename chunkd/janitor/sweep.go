@@ -22,6 +22,8 @@ const (
 	firstSweep = 5 * time.Second
 	// restoredSweep is how long after the news of a restore.
 	restoredSweep = 250 * time.Millisecond
+	// copySweep is the time between sweeps while a rebuild may need a leftover's blocks.
+	copySweep = time.Minute
 	// sweepPage bounds the shards of one question.
 	sweepPage    = 1024
 	sweepTimeout = 20 * time.Second
@@ -31,10 +33,15 @@ const (
 // a new one the state may be wrong about any shard, and the devices are swept at once.
 func (j *Janitor) Restored(number uint64) {
 	if j.restored.Swap(number) != number {
-		select {
-		case j.hurry <- struct{}{}:
-		default:
-		}
+		j.SweepSoon()
+	}
+}
+
+// SweepSoon has the devices swept at once: the cell may have moved on without this server.
+func (j *Janitor) SweepSoon() {
+	select {
+	case j.hurry <- struct{}{}:
+	default:
 	}
 }
 
@@ -53,6 +60,9 @@ func (j *Janitor) sweeps() {
 			next = min(2*next, j.cfg.SweepEvery)
 			if j.sweepAll(errands) {
 				next = j.cfg.SweepEvery
+			}
+			if j.askAgain.Swap(false) {
+				next = min(next, copySweep)
 			}
 		}
 	}
@@ -113,6 +123,9 @@ func (j *Janitor) sweep(ctx context.Context, d *Device, missed func([]*pb.ShardR
 		reply, err := j.sweepPage(ctx, d, all[:n], after, through, missed)
 		if err != nil {
 			return astray, err
+		}
+		if reply.AskAgain {
+			j.askAgain.Store(true)
 		}
 		astray += len(reply.Missing) + len(reply.Strays)
 		for _, stray := range reply.Strays {

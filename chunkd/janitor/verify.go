@@ -40,6 +40,7 @@ func Verify(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf [
 type verifier struct {
 	shard layout.ShardIndex
 	read  func(at layout.ShardOffset, buf []byte) error
+	holes map[layout.Seq][]int // blocks that are not read, by stripe
 	buf   []byte
 	done  int64 // bytes read
 
@@ -55,18 +56,32 @@ func (v *verifier) page(page []byte) (at layout.ShardOffset, err error) {
 			return 0, err
 		}
 		page = page[size:]
-		behind := v.from + layout.ShardOffset(len(v.crcs)*layout.BlockSize)
 		if h.Shape.Unit == 0 {
 			continue
 		}
-		if h.Offset != behind || len(v.crcs)*layout.BlockSize >= verifyRead {
-			if at, err := v.check(); err != nil {
+		crcs, from := h.UnitCRCs(v.shard), 0
+		for _, hole := range v.holes[h.Seq] {
+			if at, err := v.add(h.Offset+layout.ShardOffset(from*layout.BlockSize), crcs[from:hole]); err != nil {
 				return at, err
 			}
-			v.from = h.Offset
+			from = hole + 1
 		}
-		v.crcs = append(v.crcs, h.UnitCRCs(v.shard)...)
+		if at, err := v.add(h.Offset+layout.ShardOffset(from*layout.BlockSize), crcs[from:]); err != nil {
+			return at, err
+		}
 	}
+	return 0, nil
+}
+
+// add collects adjacent blocks.
+func (v *verifier) add(offset layout.ShardOffset, crcs []uint32) (at layout.ShardOffset, err error) {
+	if n := len(v.crcs) * layout.BlockSize; offset != v.from+layout.ShardOffset(n) || n >= verifyRead {
+		if at, err := v.check(); err != nil {
+			return at, err
+		}
+		v.from = offset
+	}
+	v.crcs = append(v.crcs, crcs...)
 	return 0, nil
 }
 
@@ -105,7 +120,7 @@ func (v *verifier) check() (at layout.ShardOffset, err error) {
 // deletes another for it, needs its bytes. They are held against the sealed list: a shard
 // with doubts gives none of its own until Mend has compared that with the seal.
 func (t *task) proved(ctx context.Context, list []sealed) (err error) {
-	v := verifier{shard: t.spec.Key.Shard, read: func(at layout.ShardOffset, buf []byte) error {
+	v := verifier{shard: t.spec.Key.Shard, holes: t.holes, read: func(at layout.ShardOffset, buf []byte) error {
 		return t.Device.read(ctx, t.ref(), at, buf)
 	}}
 	var at layout.ShardOffset

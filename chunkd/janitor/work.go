@@ -54,6 +54,8 @@ func (w Work) rebuild(ctx context.Context, r *pb.RebuildShard, out *pb.RebuiltSh
 	defer t.memory.release()
 	if err = t.run(ctx); err != nil {
 		t.discard()
+	} else if out.MissingBlocks = t.missingBlocks(); out.MissingBlocks > 0 {
+		err, t.last = errs.Wrap(t.firstHole, "rebuilt except for %s", layout.CountText(out.MissingBlocks, "block", "blocks")), nil
 	}
 	if err != nil && t.last != nil && errs.KindOf(err) == errs.Unavailable {
 		err = errs.New(errs.Unavailable, "", "%v (last: %v)", err, t.last)

@@ -19,6 +19,9 @@ import (
 type Unit struct {
 	Header  []byte // the shard's own copy of the stripe header
 	Payload []byte // nil: the bytes that are there are right
+	// Holes are blocks of Payload, ascending, that could not be decoded. They are neither
+	// checked nor written: what the file has there stays, and fails its checksum when read.
+	Holes []int
 }
 
 // Fill writes units of a sealed list to a shard's data file; Record makes them count. It
@@ -130,7 +133,7 @@ func admits(r *format.Shard, u *Unit) (format.View, error) {
 	case u.Payload == nil:
 		return v, nil
 	}
-	return v, errs.Wrap(v.Verify(u.Payload), "stripe %d", v.Seq)
+	return v, errs.Wrap(u.verify(&v), "stripe %d", v.Seq)
 }
 
 func (s *Store) writeUnits(sh *shard, file *handle, units []Unit, views []format.View, turns Turns) error {
@@ -144,7 +147,7 @@ func (s *Store) writeUnits(sh *shard, file *handle, units []Unit, views []format
 		if len(units[i].Payload) == 0 {
 			continue
 		}
-		if err := writePieces(file, units[i].Payload, int64(views[i].Offset), turns); err != nil {
+		if err := units[i].write(file, &views[i], r.state != format.ShardFinalized, turns); err != nil {
 			return err
 		}
 	}

@@ -48,6 +48,11 @@ func (m *metaService) rebuild(f *simclient.Fiber, t reconcile.Rebuild) error {
 	m.s.note("rebuild", uint64(t.Segment)<<8|uint64(t.Shard), uint64(t.Server), uint64(t.Old.Generation), map[bool]uint64{true: 1}[t.InPlace])
 	result, err := server.Remake{
 		View: m.view, Up: m.alive,
+		Incomplete: func() {
+			if f.Alive() {
+				m.planner.Incomplete(t)
+			}
+		},
 		Propose: func(cmd state.Command) error { _, err := m.propose(f, cmd); return err },
 		Ask: func(id layout.ServerID, r *pb.RebuildShard) (*pb.RebuiltShard, error) {
 			reply, err := m.askUntilRecalled(f, id, t, &rebuildShard{request: r})

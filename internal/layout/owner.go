@@ -11,3 +11,14 @@ func JobOwner(job, host string) string { return jobOwner + job + " on " + host }
 
 // IsJob tells whether a session's owner is such a job, which ends by itself.
 func IsJob(owner string) bool { return strings.HasPrefix(owner, jobOwner) }
+
+// recoveryOwner begins the owner of a session in which a client recovers a volume.
+const recoveryOwner = "a recovery for "
+
+// RecoveryOwner names the session in which a client recovers a volume that it does not write.
+func RecoveryOwner(client string) string { return recoveryOwner + client }
+
+// IsRecovery reports whether a session's owner only recovers a volume and then releases it.
+func IsRecovery(owner string) bool {
+	return strings.HasPrefix(owner, recoveryOwner) || strings.HasPrefix(owner, JobOwner("recovery", ""))
+}

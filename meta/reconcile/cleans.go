@@ -32,10 +32,12 @@ type cleanState struct {
 	last       layout.Seq
 	held       layout.Held // a snapshot more holds back more, one less may not
 	flattening bool
+	evacuate   int // lost segments
 }
 
 func (c cleanState) stands(now cleanState) bool {
-	return c.root == now.root && c.last == now.last && c.held.Newest <= now.held.Newest && c.held.Outlived == now.held.Outlived && c.flattening == now.flattening
+	return c.root == now.root && c.last == now.last && c.held.Newest <= now.held.Newest && c.held.Outlived == now.held.Outlived && c.flattening == now.flattening &&
+		c.evacuate >= now.evacuate
 }
 
 func newCleaning() cleaning {
@@ -102,7 +104,7 @@ func (pl *plan) cleans() {
 }
 
 func (pl *plan) cleanState(v *state.Volume) cleanState {
-	return cleanState{v.Root.Number, v.LastSeq, pl.p.Held(pl.view, v.ID), v.Flattening}
+	return cleanState{v.Root.Number, v.LastSeq, pl.p.Held(pl.view, v.ID), v.Flattening, len(pl.p.losses[v.ID].Evacuate)}
 }
 
 // wantsCleaning says why a janitor should look after a volume; empty: it should not.
@@ -114,13 +116,15 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	uncounted := !v.Counted() && v.StoredBytes >= v.RetiredBytes+least
 	dirty := uncounted || garbage >= least && garbage >= v.StoredBytes/garbageShare
 	switch left, cleaned := pl.p.cleaning.left[v.ID]; {
-	case !dirty && !v.Flattening:
+	case !dirty && !v.Flattening && !pl.mayBeReadable(v):
 		delete(pl.p.cleaning.left, v.ID)
 		return ""
 	case cleaned && left.stands(pl.cleanState(v)):
 		return ""
 	case v.Flattening:
 		return "it is to be flattened"
+	case !dirty:
+		return "it may no longer need its lost segments"
 	case uncounted:
 		return fmt.Sprintf("nobody has counted how much of the %s that it stores is garbage", layout.SizeText(v.StoredBytes))
 	}

@@ -11,7 +11,8 @@
 //
 // All times are the leader's own, monotonic, counted from any point. Whoever
 // was not heard yet counts as heard when the Planner was made: a new leader
-// gives everybody the full time.
+// gives everybody the full time. Only the retention of removed volumes also goes by the
+// wall clock, see WallClock.
 //
 // # Invariants
 //

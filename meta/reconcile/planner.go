@@ -11,6 +11,7 @@ import (
 // Planner is one leader's judgement over its term.
 type Planner struct {
 	limits Limits
+	began  time.Duration // the wall clock at time 0, since the Unix epoch; 0: unknown
 
 	heard     map[layout.ServerID]pulse
 	firstSeen map[layout.ServerID]time.Duration // servers not heard in this term
@@ -31,6 +32,7 @@ type Planner struct {
 	urgent   map[layout.ServerID]int // the urgent ones of these
 	balance  balancing
 	cleaning cleaning
+	losses   map[layout.VolumeID]Loss
 
 	// Where the next plan goes on in each listing.
 	allocatedAfter   layout.SegmentID
@@ -55,6 +57,11 @@ type try struct {
 	recalled bool // the one that runs, or else the last: see Recall
 	failures int
 	ended    time.Duration // when the last one failed or was recalled
+
+	// Of rebuilds: shards that are complete but for rows beyond parity, and whether the
+	// task that runs has left its shard so. See Incomplete.
+	incomplete layout.Mask
+	holes      bool
 }
 
 // New makes the Planner of a term that begins.
@@ -127,7 +134,11 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 	}
 	if !was.recalled {
 		was.failures++
+		if r, is := t.(Rebuild); is {
+			was.rebuildFailed(r.Shard)
+		}
 	}
+	was.holes = false
 	was.running, was.ended = false, now
 	p.tries[k] = was
 }

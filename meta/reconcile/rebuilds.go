@@ -47,6 +47,26 @@ func (pl *plan) turnedUrgent(t *Rebuild) bool {
 	return j.urgent(&s) && j.possible(&s)
 }
 
+// Incomplete notes, before Done reports the task as failed, that it has rebuilt all of its
+// shard that can be decoded. Another device would get no further, so the shard is retried
+// where it is, after the segment's other shards.
+func (p *Planner) Incomplete(t Rebuild) {
+	was := p.tries[t.key()]
+	was.holes = true
+	p.tries[t.key()] = was
+}
+
+// rebuildFailed sorts a failure: a shard that has just become as complete as it can be is
+// progress, and the next one need not wait.
+func (t *try) rebuildFailed(shard layout.ShardIndex) {
+	switch {
+	case !t.holes:
+		t.incomplete = t.incomplete.Without(shard)
+	case !t.incomplete.Has(shard):
+		t.incomplete, t.failures = t.incomplete.With(shard), 0
+	}
+}
+
 // giveUps declares devices dead that were gone for too long: with their server,
 // or alone. A server that is heard again but not up yet is not gone.
 func (pl *plan) giveUps() {
@@ -120,11 +140,12 @@ func (b *builder) waits(id layout.SegmentID) (s state.Segment, j judgement, ok b
 // task hands out the task for a segment. False: it must wait for a server that
 // has a hand free.
 func (b *builder) task(s *state.Segment, j *judgement) bool {
-	t := Rebuild{Segment: s.ID, Spare: j.spare, Move: j.lost == 0, Urgent: j.urgent(s)}
+	t := Rebuild{Segment: s.ID, Spare: j.spare, Urgent: j.urgent(s)}
 	if !b.choose(&t, s, j) {
 		b.pl.p.rebuilds.pass.Homeless++
 		return true
 	}
+	t.Move = !j.lost.Has(t.Shard)
 	if !b.pl.p.occupy(&t) {
 		return false
 	}
@@ -134,13 +155,21 @@ func (b *builder) task(s *state.Segment, j *judgement) bool {
 }
 
 // choose decides which shard is made, and where: the first that has a place. After two
-// failures it begins with the next, whose repair may be what this one lacks.
+// failures it begins with the next, whose repair may be what this one lacks. Shards that
+// cannot be completed hold up neither the other lost ones nor a drain.
 func (b *builder) choose(t *Rebuild, s *state.Segment, j *judgement) bool {
-	shards, first := cmp.Or(j.lost, j.moving), b.pl.failures(*t)/2
-	for i := range shards.Count() {
-		t.Shard, _ = shards.Nth((first + i) % shards.Count())
-		if t.Old = s.Placements[t.Shard]; b.place(t, s, j) {
-			return true
+	was := b.pl.p.tries[t.key()]
+	all := cmp.Or(j.lost&^was.incomplete, j.moving) | j.lost
+	var preferred layout.Mask
+	if was.failures == 0 {
+		preferred = all &^ was.incomplete
+	}
+	for _, shards := range []layout.Mask{preferred, all &^ preferred} {
+		for i := range shards.Count() {
+			t.Shard, _ = shards.Nth((was.failures/2 + i) % shards.Count())
+			if t.Old = s.Placements[t.Shard]; b.place(t, s, j) {
+				return true
+			}
 		}
 	}
 	return false
@@ -171,14 +200,16 @@ func (b *builder) place(t *Rebuild, s *state.Segment, j *judgement) bool {
 	failures := b.pl.failures(*t)
 	home := j.doubtful.Has(t.Shard)
 	device, other := layout.DeviceID(0), false
-	if !home || failures%2 != 0 {
+	old, _ := b.pl.view.Device(t.Old.Device)
+	incomplete := b.pl.p.tries[t.key()].incomplete.Has(t.Shard)
+	if !home || !incomplete && failures%2 != 0 || incomplete && old.State == state.DeviceDraining {
 		device, other = b.elsewhere(t, s, failures)
 	}
 	switch {
 	case other:
 		t.Device = device
 	case home:
-		t.InPlace, t.Device = failures%2 == 0, t.Old.Device
+		t.InPlace, t.Device = incomplete || failures%2 == 0, t.Old.Device
 	default:
 		return false
 	}

@@ -2,6 +2,7 @@ package reconcile
 
 import (
 	"fmt"
+	"time"
 
 	"strake/internal/layout"
 	"strake/meta/state"
@@ -56,13 +57,32 @@ func (pl *plan) heard(id layout.ServerID) bool {
 	return heard && pl.now-h.last <= pl.p.limits.DownAfter
 }
 
-// purges ends removed volumes whose time is over. A new leader counts anew, so
-// a volume is kept at least as long as was said.
+// clockSettles is the share of PurgeAfter (5 min of 24 h) for which a leader must have seen
+// a removed volume before it trusts the wall clock, which may be wrong just after a boot.
+const clockSettles = 288
+
+// WallClock notes the time since the Unix epoch. Only purges use it, and they take the
+// earliest reading of the term: a clock that jumps ahead purges nothing early.
+func (p *Planner) WallClock(unix, now time.Duration) {
+	if began := unix - now; p.began == 0 || began < p.began {
+		p.began = began
+	}
+}
+
+// expired reports whether a removed volume has been kept long enough: by this leader's
+// own count, or since the time of its removal, which outlasts leaders.
+func (pl *plan) expired(v *state.Volume) bool {
+	seen, keep := pl.p.removed.see(v.ID, pl.now), pl.p.limits.PurgeAfter
+	removed := time.Duration(v.RemovedAtUnix+1) * time.Second // it was rounded down
+	return seen >= keep || v.RemovedAtUnix != 0 && pl.p.began != 0 && seen >= keep/clockSettles && pl.p.began+pl.now-removed >= keep
+}
+
+// purges ends removed volumes whose time is over.
 func (pl *plan) purges() {
 	page, more := pl.view.RemovedVolumes("", pl.p.removedAfter, pl.p.limits.Scan)
 	for _, v := range page {
 		pl.p.removedAfter = v.RemovedKey()
-		if pl.p.removed.see(v.ID, pl.now) >= pl.p.limits.PurgeAfter && v.Holder == 0 {
+		if pl.expired(&v) && v.Holder == 0 {
 			pl.add(Purge{Volume: v.ID})
 		}
 	}

@@ -6,20 +6,36 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"strake/internal/layout"
+	"strake/meta/reconcile"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
 
-// tellLoss adds to a volume's description that it needs segments that are lost.
+// lookForLoss passes the lost segments to the planner if that is due, and returns when it is
+// due next. It reads every segment of every missing device, so it gets 2 % of the time.
+func (s *Server) lookForLoss(due time.Time) time.Time {
+	began := time.Now()
+	if began.Before(due) {
+		return due
+	}
+	view := s.machine.View()
+	lost := view.Lost(s.alive.present).All()
+	s.control.with(func(p *reconcile.Planner, _ time.Duration) { p.NoteLost(view, lost) })
+	return began.Add(50 * time.Since(began))
+}
+
+// tellLoss adds to a volume's description that its current content needs lost segments.
+// Those that only its snapshots need do not count.
 func (s *Server) tellLoss(view *state.View, lost state.LostSegments, v *state.Volume, out *pb.Volume) {
-	own := lost.Of(v)
+	own := lost.InHead(v)
 	if len(own) == 0 {
 		return
 	}
 	out.Lost, out.LostHint = lossText(len(own)), s.lossHint(view, own, wayOut(layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String(), *v))
-	if out.State == "idle" {
+	if holder, _ := view.Session(v.Holder); out.State == "idle" || out.State == "open" && holder.Janitor {
 		out.State = "lost"
 	}
 }
@@ -27,22 +43,40 @@ func (s *Server) tellLoss(view *state.View, lost state.LostSegments, v *state.Vo
 // cellLoss says what the cell has lost, whose it is, and what to do.
 func (s *Server) cellLoss(view *state.View) string {
 	lost := view.Lost(s.alive.present)
-	volumes := lost.Volumes()
-	var list []string
-	for _, v := range volumes {
-		name := layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String()
-		if v.Removed {
-			name += fmt.Sprintf(" (removed, --id %d)", v.ID)
-		}
-		list = append(list, name)
-	}
+	volumes, list := affected(lost)
 	all := lost.All()
-	text := lossText(len(all))
+	text, out := lossText(len(all)), wayOut("NAME", volumes...)
 	if len(list) > 0 { // else only the reader of a removed snapshot needs them
 		text += ", in " + names(list)
 	}
-	return text + "\n" + s.lossHint(view, all, wayOut("NAME", volumes...))
+	if len(volumes) == 0 && len(list) > 0 {
+		out = snapshotWayOut
+	}
+	return text + "\n" + s.lossHint(view, all, out)
 }
+
+// affected gives the volumes whose current content needs some segments, and the names of
+// these and, of other volumes, of the snapshots that do.
+func affected(segments state.LostSegments) (volumes []state.Volume, list []string) {
+	for _, v := range segments.Volumes() {
+		name, suffix := layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}, ""
+		if v.Removed {
+			suffix = fmt.Sprintf(" (removed, --id %d)", v.ID)
+		}
+		if len(segments.InHead(&v)) > 0 || v.Removed {
+			volumes, list = append(volumes, v), append(list, name.String()+suffix)
+			continue
+		}
+		for _, name.Snapshot = range segments.Snapshots(&v) {
+			list = append(list, name.String())
+		}
+	}
+	return volumes, list
+}
+
+// snapshotWayOut is wayOut when only snapshots are affected.
+const snapshotWayOut = "\n  1. save what can be read: strake volume export NAME@SNAPSHOT FILE --salvage" +
+	"\n  2. remove the snapshot (the volume itself is intact): strake snapshot rm NAME@SNAPSHOT"
 
 func lossText(segments int) string {
 	return layout.CountText(segments, "segment has", "segments have") + " lost more shards than parity covers"

@@ -11,6 +11,7 @@ import (
 // status and every scrape of the leader's metrics, so they must not call other servers.
 func (s *Server) checks() []func(*state.View, *conditions) {
 	return []func(*state.View, *conditions){
+		s.checkParity,
 		s.checkVisitors,
 		s.checkRefusals,
 		s.checkBlocked,

@@ -102,7 +102,10 @@ func (c *control) held(view *state.View, id layout.VolumeID) (held layout.Held) 
 }
 
 func (c *control) plan(view *state.View) (tasks []reconcile.Task) {
-	c.with(func(p *reconcile.Planner, now time.Duration) { tasks = p.Plan(view, now) })
+	c.with(func(p *reconcile.Planner, now time.Duration) {
+		p.WallClock(time.Duration(time.Now().UnixNano()), now)
+		tasks = p.Plan(view, now)
+	})
 	return tasks
 }
 

@@ -42,6 +42,7 @@ func (s *Server) ExplainVolume(ctx context.Context, r *pb.ExplainVolumeRequest) 
 	}
 	s.checkPlacement(view, cell)
 	e.conditions(own, cell)
+	e.damage(view.Lost(s.alive.present))
 	e.writer()
 	e.losses()
 	reply.Findings, reply.Healthy = slices.Concat(e.bad, e.warnings, e.good), len(e.bad) == 0

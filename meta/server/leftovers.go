@@ -26,7 +26,7 @@ func (s *Server) CheckShards(ctx context.Context, r *pb.CheckShardsRequest) (*pb
 	if len(r.GetShards()) > maxChecked {
 		return nil, errs.New(errs.TooLarge, "check shards", "%d shards, at most %d", len(r.GetShards()), maxChecked)
 	}
-	reply := &pb.CheckShardsReply{Strays: strays(s.machine.View(), r)}
+	reply := &pb.CheckShardsReply{Strays: strays(s.machine.View(), r), AskAgain: s.copies.note(s.machine.View(), r.GetShards())}
 	if r.GetDevice() != 0 {
 		reply.Missing = Missing(s.machine.View(), r)
 	}

@@ -46,6 +46,10 @@ func (s *Server) remake(ctx context.Context, t reconcile.Rebuild) Remake {
 		View:    s.machine.View,
 		Up:      s.alive.up,
 		Propose: func(cmd state.Command) error { return s.do(ctx, cmd) },
+		Copies:  s.copies.of(t.Segment),
+		Incomplete: func() {
+			s.control.with(func(p *reconcile.Planner, _ time.Duration) { p.Incomplete(t) })
+		},
 		Ask: func(id serverID, r *pb.RebuildShard) (*pb.RebuiltShard, error) {
 			ctx, stop := s.untilRecalled(ctx, t)
 			defer stop()

@@ -24,6 +24,11 @@ type Remake struct {
 	// Delete deletes an old shard. That may fail: its server asks for its leftovers
 	// by itself.
 	Delete func(id serverID, seg *state.Segment, shard layout.ShardIndex, at state.Placement)
+	// Incomplete is called when a task fails with all of its shard rebuilt that can be
+	// decoded. nil: a row beyond parity ends a rebuild.
+	Incomplete func()
+	// Copies are older generations of the segment's shards.
+	Copies []*pb.ShardRef
 }
 
 // Run carries a task out. The result is what the target said, also of a failure.
@@ -34,6 +39,7 @@ func (m Remake) Run(t reconcile.Rebuild) (*pb.RebuiltShard, error) {
 		return nil, errs.New(errs.StaleGeneration, "", "the shard has moved")
 	}
 	request := RebuildOut(view, &seg, t)
+	request.Partial, request.Copies = m.Incomplete != nil && !t.Move, m.copies(view, t)
 	if planted.Is(planted.MovedBeforeDurable) {
 		if err := m.settle(t); err != nil {
 			return nil, err
@@ -47,10 +53,36 @@ func (m Remake) Run(t reconcile.Rebuild) (*pb.RebuiltShard, error) {
 	if err := m.markBad(result.GetBad()); err != nil {
 		return result, err
 	}
+	if result.GetMissingBlocks() > 0 {
+		if err := m.placeIncomplete(t); err != nil {
+			return result, err
+		}
+		m.Incomplete()
+	}
 	if kind := errs.Kind(result.GetResult().GetKind()); kind != errs.OK {
 		return result, errs.New(kind, "", "chunk server %d: %s", t.Server, result.GetResult().GetMessage())
 	}
 	return result, m.settle(t)
+}
+
+// copies gives those that can be read, and that the task does not replace.
+func (m Remake) copies(view *state.View, t reconcile.Rebuild) (list []*pb.RebuildSource) {
+	for _, c := range m.Copies {
+		d, _ := view.Device(deviceID(c.Device))
+		if srv, ok := view.Server(d.Server); ok && m.Up(srv.ID) && (d.ID != t.Device || c.Shard != uint32(t.Shard)) {
+			list = append(list, &pb.RebuildSource{Shard: c.Shard, Generation: c.Generation, Device: c.Device, DataAddress: srv.DataAddress, Doubtful: true})
+		}
+	}
+	return list
+}
+
+// placeIncomplete puts a new shard with holes in the old one's place, still marked lost. The
+// old one is not deleted: it stays until the segment is whole.
+func (m Remake) placeIncomplete(t reconcile.Rebuild) error {
+	if t.InPlace {
+		return nil
+	}
+	return m.Propose(state.ReplaceShard{Segment: t.Segment, Shard: t.Shard, Generation: t.Old.Generation, Device: t.Device, Incomplete: true})
 }
 
 // markBad marks sources lost in which wrong bytes were found.

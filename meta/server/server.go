@@ -56,6 +56,7 @@ type Server struct {
 	control  *control
 	moves    termMoves
 	reports  *Reports
+	copies   oldCopies
 	offers   offers
 	journal  *journal
 	qos      *shares

@@ -194,5 +194,8 @@ func (s *Server) ReportShards(ctx context.Context, r *pb.ReportShardsRequest) (*
 		}
 	}
 	s.blamed(s.machine.View(), sessionID(r.GetSession()), r.GetDevices())
+	if err := s.recordBadParity(ctx, r); err != nil {
+		return nil, err
+	}
 	return &pb.ReportShardsReply{}, s.markLost(ctx, Reported(s.machine.View(), r.GetReports()))
 }

@@ -32,7 +32,9 @@ func (s *Server) runControllers(ctx context.Context) {
 	running.Go(func() { s.probeServers(ctx) })
 	ticker := time.NewTicker(s.opts.Timing.Control)
 	defer ticker.Stop()
+	var nextLook time.Time
 	for {
+		nextLook = s.lookForLoss(nextLook)
 		s.tellOfDowns()
 		s.judgeDevices()
 		s.recordFigures(ctx)

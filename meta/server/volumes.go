@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/reconcile"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -61,11 +62,22 @@ func (s *Server) GetVolume(ctx context.Context, r *pb.GetVolumeRequest) (*pb.Get
 	if w, waits := s.blocked.of(v.ID, time.Now()); waits {
 		out.Blocked = w.text(view)
 	}
+	s.control.with(func(p *reconcile.Planner, _ time.Duration) {
+		loss := p.LossOf(v.ID)
+		out.LostSegments, out.Evacuate = segmentIDsOut(loss.Segments), segmentIDsOut(loss.Evacuate)
+	})
 	if r.GetId() == 0 { // it reads all of its segments; programs ask by id
 		out.SnapshotBytes = view.HeldBySnapshots(&v)
 		s.tellLoss(view, view.Lost(s.alive.present), &v, out)
 	}
 	return &pb.GetVolumeReply{Volume: out}, nil
+}
+
+func segmentIDsOut(list []layout.SegmentID) (out []uint64) {
+	for _, id := range list {
+		out = append(out, uint64(id))
+	}
+	return out
 }
 
 // ListVolumes implements pb.MetaServer.

@@ -113,6 +113,7 @@ var kinds = [1 << 8]kind{
 	TypeRebalance:        of[Rebalance](),
 	TypeFlattenVolume:    of[FlattenVolume](),
 	TypeAdoptShards:      of[AdoptShards](),
+	TypeMarkBadParity:    of[MarkBadParity](),
 }
 
 func decodeAs[T Command](b []byte) (Command, error) {

@@ -41,7 +41,7 @@ func samples() []Command {
 		CloseEpoch{ID: 1, Volume: 2, Epoch: 3, Cut: 9, Seals: []Seal{seal}, Undecided: "why", AcceptLoss: true, AcceptAfter: 4, AtUnix: 77, From: "10.0.0.7"},
 		RecordRoot{ID: 1, Volume: 2, Epoch: 3, Root: Root{Number: 4, Covers: 5, Page: []byte{6}}, MapLists: []Seal{seal}, Retired: []layout.SegmentID{7}, RetiredMap: []layout.SegmentID{8}, Flat: true},
 		MarkFinalized{ID: 1, Segments: []layout.SegmentID{2}},
-		ReplaceShard{ID: 1, Segment: 2, Shard: 3, Generation: 4, Device: 5},
+		ReplaceShard{ID: 1, Segment: 2, Shard: 3, Generation: 4, Device: 5, Incomplete: true},
 		MarkDeleted{ID: 1, Segments: []layout.SegmentID{2}},
 		MarkLost{ID: 1, Shards: []ShardAt{{Segment: 2, Shard: 3, Generation: 4}}},
 		MarkSound{ID: 1, Shards: []ShardAt{{Segment: 2, Shard: 3, Generation: 4}}},
@@ -66,6 +66,7 @@ func samples() []Command {
 		Rebalance{ID: 1, On: true, Began: 5, Why: "even"},
 		FlattenVolume{ID: 1, Volume: ref, Stop: true},
 		AdoptShards{ID: 1, Segment: 2, Shards: []Stray{{3, Placement{4, 5}}}},
+		MarkBadParity{ID: 1, Segment: 2},
 	}
 }
 
@@ -84,8 +85,8 @@ func TestEveryCommandRoundTrips(t *testing.T) {
 		}
 		seen[want.Type()] = true
 	}
-	if len(seen) != int(TypeAdoptShards) {
-		t.Errorf("%d types have samples, there are %d", len(seen), TypeAdoptShards)
+	if len(seen) != int(TypeMarkBadParity) {
+		t.Errorf("%d types have samples, there are %d", len(seen), TypeMarkBadParity)
 	}
 }
 

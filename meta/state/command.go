@@ -53,6 +53,7 @@ const (
 	TypeRebalance        Type = 44
 	TypeFlattenVolume    Type = 45
 	TypeAdoptShards      Type = 46
+	TypeMarkBadParity    Type = 47
 )
 
 // Command is one of the command structs below, by value.
@@ -321,6 +322,8 @@ type ReplaceShard struct {
 	Shard      layout.ShardIndex `cbor:"3,keyasint,omitempty"`
 	Generation layout.Generation `cbor:"4,keyasint"` // expected now
 	Device     layout.DeviceID   `cbor:"5,keyasint"` // the new place
+	// Incomplete: the new shard lacks blocks that could not be decoded, and is marked lost.
+	Incomplete bool `cbor:"6,keyasint,omitempty" since:"8"`
 }
 
 // MarkDeleted records that all shards of the segments are gone; the segments

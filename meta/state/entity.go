@@ -143,6 +143,8 @@ type Volume struct {
 	FreeAfter layout.SegmentID `cbor:"23,keyasint,omitempty"`
 	// Flattening: somebody wants it to name nothing of its origin any more.
 	Flattening bool `cbor:"24,keyasint,omitempty"`
+	// BadParity are its segments in which a deep scrub found wrong parity; some may be gone.
+	BadParity []layout.SegmentID `cbor:"31,keyasint,omitempty" since:"8"`
 
 	Writer Resumable `cbor:"30,keyasint,omitempty" since:"8"`
 

@@ -67,7 +67,9 @@ func (c ReplaceShard) apply(t *tables, r *Result) error {
 	}
 	v := t.volume(s.Volume)
 	s.Placements[c.Shard] = now
-	s.Lost = s.Lost.Without(c.Shard)
+	if s.Lost = s.Lost.Without(c.Shard); c.Incomplete {
+		s.Lost = s.Lost.With(c.Shard)
+	}
 	t.putSegment(s, v)
 	t.putVolume(v)
 	r.emit(ShardReplaced{Shard: layout.ShardKey{Segment: c.Segment, Shard: c.Shard}, Old: was, New: now})

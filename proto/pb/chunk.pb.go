@@ -2004,8 +2004,10 @@ type RebuildShard struct {
 	Target        *ShardSpec             `protobuf:"bytes,1,opt,name=target,proto3" json:"target,omitempty"`                   // with the new generation; in place: the present one
 	InPlace       bool                   `protobuf:"varint,2,opt,name=in_place,json=inPlace,proto3" json:"in_place,omitempty"` // put the shard's bytes right where they are
 	Seal          *Seal                  `protobuf:"bytes,3,opt,name=seal,proto3" json:"seal,omitempty"`
-	Sources       []*RebuildSource       `protobuf:"bytes,4,rep,name=sources,proto3" json:"sources,omitempty"` // whole ones first
-	Urgent        bool                   `protobuf:"varint,5,opt,name=urgent,proto3" json:"urgent,omitempty"`  // no shard more may be lost: no ceiling
+	Sources       []*RebuildSource       `protobuf:"bytes,4,rep,name=sources,proto3" json:"sources,omitempty"`  // whole ones first
+	Urgent        bool                   `protobuf:"varint,5,opt,name=urgent,proto3" json:"urgent,omitempty"`   // no shard more may be lost: no ceiling
+	Partial       bool                   `protobuf:"varint,6,opt,name=partial,proto3" json:"partial,omitempty"` // skip blocks that cannot be decoded instead of failing; see missing_blocks
+	Copies        []*RebuildSource       `protobuf:"bytes,7,rep,name=copies,proto3" json:"copies,omitempty"`    // older generations of shards, read only for blocks that the sources lack
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2073,6 +2075,20 @@ func (x *RebuildShard) GetUrgent() bool {
 		return x.Urgent
 	}
 	return false
+}
+
+func (x *RebuildShard) GetPartial() bool {
+	if x != nil {
+		return x.Partial
+	}
+	return false
+}
+
+func (x *RebuildShard) GetCopies() []*RebuildSource {
+	if x != nil {
+		return x.Copies
+	}
+	return nil
 }
 
 // RebuildSource is a shard that can be read; one of the target's own index is
@@ -2198,12 +2214,15 @@ func (x *RebuildShardsReply) GetResults() []*RebuiltShard {
 }
 
 type RebuiltShard struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Result        *ShardResult           `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
-	ReadBytes     uint64                 `protobuf:"varint,2,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"`
-	WrittenBytes  uint64                 `protobuf:"varint,3,opt,name=written_bytes,json=writtenBytes,proto3" json:"written_bytes,omitempty"`
-	Stripes       uint32                 `protobuf:"varint,4,opt,name=stripes,proto3" json:"stripes,omitempty"` // of which bytes or headers were written
-	Bad           []*ShardRef            `protobuf:"bytes,5,rep,name=bad,proto3" json:"bad,omitempty"`          // sources in which wrong bytes were found
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	Result       *ShardResult           `protobuf:"bytes,1,opt,name=result,proto3" json:"result,omitempty"`
+	ReadBytes    uint64                 `protobuf:"varint,2,opt,name=read_bytes,json=readBytes,proto3" json:"read_bytes,omitempty"`
+	WrittenBytes uint64                 `protobuf:"varint,3,opt,name=written_bytes,json=writtenBytes,proto3" json:"written_bytes,omitempty"`
+	Stripes      uint32                 `protobuf:"varint,4,opt,name=stripes,proto3" json:"stripes,omitempty"` // of which bytes or headers were written
+	Bad          []*ShardRef            `protobuf:"bytes,5,rep,name=bad,proto3" json:"bad,omitempty"`          // sources in which wrong bytes were found
+	// Not 0: the result is an error, but the shard is finalized and all its other blocks are
+	// durable and verified. The missing ones fail their checksums.
+	MissingBlocks uint64 `protobuf:"varint,6,opt,name=missing_blocks,json=missingBlocks,proto3" json:"missing_blocks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2271,6 +2290,13 @@ func (x *RebuiltShard) GetBad() []*ShardRef {
 		return x.Bad
 	}
 	return nil
+}
+
+func (x *RebuiltShard) GetMissingBlocks() uint64 {
+	if x != nil {
+		return x.MissingBlocks
+	}
+	return 0
 }
 
 type ScrubRequest struct {
@@ -2379,12 +2405,12 @@ type ScrubDevice struct {
 	TotalShards    uint64                 `protobuf:"varint,6,opt,name=total_shards,json=totalShards,proto3" json:"total_shards,omitempty"` // to check in this cycle
 	TotalBytes     uint64                 `protobuf:"varint,7,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
 	Cycles         uint64                 `protobuf:"varint,8,opt,name=cycles,proto3" json:"cycles,omitempty"`                                        // completed since the start
-	Found          uint64                 `protobuf:"varint,9,opt,name=found,proto3" json:"found,omitempty"`                                          // shards with wrong bytes, since the start
+	Found          uint64                 `protobuf:"varint,9,opt,name=found,proto3" json:"found,omitempty"`                                          // shards with wrong bytes, over the device's lifetime
 	ParityCompared uint64                 `protobuf:"varint,10,opt,name=parity_compared,json=parityCompared,proto3" json:"parity_compared,omitempty"` // bytes of parity compared by deep cycles
 	Findings       []*ScrubFinding        `protobuf:"bytes,11,rep,name=findings,proto3" json:"findings,omitempty"`                                    // the latest
 	EtaS           uint64                 `protobuf:"varint,12,opt,name=eta_s,json=etaS,proto3" json:"eta_s,omitempty"`                               // until the cycle's end
 	LateS          uint64                 `protobuf:"varint,13,opt,name=late_s,json=lateS,proto3" json:"late_s,omitempty"`                            // how long after its time that will be, by its pace so far; 0: in time
-	FinishedUnix   int64                  `protobuf:"varint,14,opt,name=finished_unix,json=finishedUnix,proto3" json:"finished_unix,omitempty"`       // when the last cycle ended; 0: none has since the start
+	FinishedUnix   int64                  `protobuf:"varint,14,opt,name=finished_unix,json=finishedUnix,proto3" json:"finished_unix,omitempty"`       // when the last cycle ended; 0: none has yet
 	NextUnix       int64                  `protobuf:"varint,15,opt,name=next_unix,json=nextUnix,proto3" json:"next_unix,omitempty"`                   // when the next is due; 0: one runs, or none begins by itself
 	Queued         bool                   `protobuf:"varint,16,opt,name=queued,proto3" json:"queued,omitempty"`                                       // one was asked for, and follows the one that runs
 	Skipped        uint64                 `protobuf:"varint,17,opt,name=skipped,proto3" json:"skipped,omitempty"`                                     // shards that a cycle could not verify, or whose parity it could not compare, since the start
@@ -2554,8 +2580,9 @@ type ScrubFinding struct {
 	Shard         *ShardRef              `protobuf:"bytes,1,opt,name=shard,proto3" json:"shard,omitempty"`
 	Offset        uint64                 `protobuf:"varint,2,opt,name=offset,proto3" json:"offset,omitempty"`
 	Message       string                 `protobuf:"bytes,3,opt,name=message,proto3" json:"message,omitempty"`
-	Kind          uint32                 `protobuf:"varint,4,opt,name=kind,proto3" json:"kind,omitempty"`   // of its report
-	Taken         bool                   `protobuf:"varint,5,opt,name=taken,proto3" json:"taken,omitempty"` // the metadata service has taken that
+	Kind          uint32                 `protobuf:"varint,4,opt,name=kind,proto3" json:"kind,omitempty"`         // of its report
+	Taken         bool                   `protobuf:"varint,5,opt,name=taken,proto3" json:"taken,omitempty"`       // the metadata service has taken that
+	Unsealed      bool                   `protobuf:"varint,6,opt,name=unsealed,proto3" json:"unsealed,omitempty"` // the shard was not finalized, so the leader holds the report in memory only
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2621,6 +2648,13 @@ func (x *ScrubFinding) GetKind() uint32 {
 func (x *ScrubFinding) GetTaken() bool {
 	if x != nil {
 		return x.Taken
+	}
+	return false
+}
+
+func (x *ScrubFinding) GetUnsealed() bool {
+	if x != nil {
+		return x.Unsealed
 	}
 	return false
 }
@@ -2989,13 +3023,15 @@ const file_chunk_proto_rawDesc = "" +
 	"\arunning\x18\r \x01(\rR\arunning\x12\x18\n" +
 	"\awaiting\x18\x0e \x01(\rR\awaiting\"G\n" +
 	"\x14RebuildShardsRequest\x12/\n" +
-	"\x06shards\x18\x01 \x03(\v2\x17.strake.v1.RebuildShardR\x06shards\"\xc8\x01\n" +
+	"\x06shards\x18\x01 \x03(\v2\x17.strake.v1.RebuildShardR\x06shards\"\x94\x02\n" +
 	"\fRebuildShard\x12,\n" +
 	"\x06target\x18\x01 \x01(\v2\x14.strake.v1.ShardSpecR\x06target\x12\x19\n" +
 	"\bin_place\x18\x02 \x01(\bR\ainPlace\x12#\n" +
 	"\x04seal\x18\x03 \x01(\v2\x0f.strake.v1.SealR\x04seal\x122\n" +
 	"\asources\x18\x04 \x03(\v2\x18.strake.v1.RebuildSourceR\asources\x12\x16\n" +
-	"\x06urgent\x18\x05 \x01(\bR\x06urgent\"\x9c\x01\n" +
+	"\x06urgent\x18\x05 \x01(\bR\x06urgent\x12\x18\n" +
+	"\apartial\x18\x06 \x01(\bR\apartial\x120\n" +
+	"\x06copies\x18\a \x03(\v2\x18.strake.v1.RebuildSourceR\x06copies\"\x9c\x01\n" +
 	"\rRebuildSource\x12\x14\n" +
 	"\x05shard\x18\x01 \x01(\rR\x05shard\x12\x1e\n" +
 	"\n" +
@@ -3005,14 +3041,15 @@ const file_chunk_proto_rawDesc = "" +
 	"\fdata_address\x18\x04 \x01(\tR\vdataAddress\x12\x1a\n" +
 	"\bdoubtful\x18\x05 \x01(\bR\bdoubtful\"G\n" +
 	"\x12RebuildShardsReply\x121\n" +
-	"\aresults\x18\x01 \x03(\v2\x17.strake.v1.RebuiltShardR\aresults\"\xc3\x01\n" +
+	"\aresults\x18\x01 \x03(\v2\x17.strake.v1.RebuiltShardR\aresults\"\xea\x01\n" +
 	"\fRebuiltShard\x12.\n" +
 	"\x06result\x18\x01 \x01(\v2\x16.strake.v1.ShardResultR\x06result\x12\x1d\n" +
 	"\n" +
 	"read_bytes\x18\x02 \x01(\x04R\treadBytes\x12#\n" +
 	"\rwritten_bytes\x18\x03 \x01(\x04R\fwrittenBytes\x12\x18\n" +
 	"\astripes\x18\x04 \x01(\rR\astripes\x12%\n" +
-	"\x03bad\x18\x05 \x03(\v2\x13.strake.v1.ShardRefR\x03bad\"8\n" +
+	"\x03bad\x18\x05 \x03(\v2\x13.strake.v1.ShardRefR\x03bad\x12%\n" +
+	"\x0emissing_blocks\x18\x06 \x01(\x04R\rmissingBlocks\"8\n" +
 	"\fScrubRequest\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\bR\x05start\x12\x12\n" +
 	"\x04deep\x18\x02 \x01(\bR\x04deep\">\n" +
@@ -3039,13 +3076,14 @@ const file_chunk_proto_rawDesc = "" +
 	"\tnext_unix\x18\x0f \x01(\x03R\bnextUnix\x12\x16\n" +
 	"\x06queued\x18\x10 \x01(\bR\x06queued\x12\x18\n" +
 	"\askipped\x18\x11 \x01(\x04R\askipped\x12\x16\n" +
-	"\x06failed\x18\x12 \x01(\bR\x06failed\"\x95\x01\n" +
+	"\x06failed\x18\x12 \x01(\bR\x06failed\"\xb1\x01\n" +
 	"\fScrubFinding\x12)\n" +
 	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x04R\x06offset\x12\x18\n" +
 	"\amessage\x18\x03 \x01(\tR\amessage\x12\x12\n" +
 	"\x04kind\x18\x04 \x01(\rR\x04kind\x12\x14\n" +
-	"\x05taken\x18\x05 \x01(\bR\x05taken\"E\n" +
+	"\x05taken\x18\x05 \x01(\bR\x05taken\x12\x1a\n" +
+	"\bunsealed\x18\x06 \x01(\bR\bunsealed\"E\n" +
 	"\x10CalibrateRequest\x12\x18\n" +
 	"\adevices\x18\x01 \x03(\x04R\adevices\x12\x17\n" +
 	"\amost_ms\x18\x02 \x01(\rR\x06mostMs\"B\n" +
@@ -3159,42 +3197,43 @@ var file_chunk_proto_depIdxs = []int32{
 	0,  // 22: strake.v1.RebuildShard.target:type_name -> strake.v1.ShardSpec
 	42, // 23: strake.v1.RebuildShard.seal:type_name -> strake.v1.Seal
 	29, // 24: strake.v1.RebuildShard.sources:type_name -> strake.v1.RebuildSource
-	31, // 25: strake.v1.RebuildShardsReply.results:type_name -> strake.v1.RebuiltShard
-	1,  // 26: strake.v1.RebuiltShard.result:type_name -> strake.v1.ShardResult
-	39, // 27: strake.v1.RebuiltShard.bad:type_name -> strake.v1.ShardRef
-	34, // 28: strake.v1.ScrubReply.devices:type_name -> strake.v1.ScrubDevice
-	35, // 29: strake.v1.ScrubDevice.findings:type_name -> strake.v1.ScrubFinding
-	39, // 30: strake.v1.ScrubFinding.shard:type_name -> strake.v1.ShardRef
-	38, // 31: strake.v1.CalibrateReply.devices:type_name -> strake.v1.Calibration
-	2,  // 32: strake.v1.Chunk.CreateShards:input_type -> strake.v1.CreateShardsRequest
-	4,  // 33: strake.v1.Chunk.Fence:input_type -> strake.v1.FenceRequest
-	7,  // 34: strake.v1.Chunk.Finalize:input_type -> strake.v1.FinalizeRequest
-	10, // 35: strake.v1.Chunk.DeleteShards:input_type -> strake.v1.DeleteShardsRequest
-	12, // 36: strake.v1.Chunk.StatShards:input_type -> strake.v1.StatShardsRequest
-	15, // 37: strake.v1.Chunk.RecoverVolume:input_type -> strake.v1.RecoverVolumeRequest
-	16, // 38: strake.v1.Chunk.DigestTag:input_type -> strake.v1.DigestTagRequest
-	18, // 39: strake.v1.Chunk.CleanVolume:input_type -> strake.v1.CleanVolumeRequest
-	27, // 40: strake.v1.Chunk.RebuildShards:input_type -> strake.v1.RebuildShardsRequest
-	32, // 41: strake.v1.Chunk.Scrub:input_type -> strake.v1.ScrubRequest
-	36, // 42: strake.v1.Chunk.Calibrate:input_type -> strake.v1.CalibrateRequest
-	21, // 43: strake.v1.Chunk.ChunkStatus:input_type -> strake.v1.ChunkStatusRequest
-	3,  // 44: strake.v1.Chunk.CreateShards:output_type -> strake.v1.CreateShardsReply
-	5,  // 45: strake.v1.Chunk.Fence:output_type -> strake.v1.FenceReply
-	9,  // 46: strake.v1.Chunk.Finalize:output_type -> strake.v1.FinalizeReply
-	11, // 47: strake.v1.Chunk.DeleteShards:output_type -> strake.v1.DeleteShardsReply
-	14, // 48: strake.v1.Chunk.StatShards:output_type -> strake.v1.StatShardsReply
-	20, // 49: strake.v1.Chunk.RecoverVolume:output_type -> strake.v1.RecoverVolumeReply
-	17, // 50: strake.v1.Chunk.DigestTag:output_type -> strake.v1.DigestTagReply
-	19, // 51: strake.v1.Chunk.CleanVolume:output_type -> strake.v1.CleanVolumeReply
-	30, // 52: strake.v1.Chunk.RebuildShards:output_type -> strake.v1.RebuildShardsReply
-	33, // 53: strake.v1.Chunk.Scrub:output_type -> strake.v1.ScrubReply
-	37, // 54: strake.v1.Chunk.Calibrate:output_type -> strake.v1.CalibrateReply
-	22, // 55: strake.v1.Chunk.ChunkStatus:output_type -> strake.v1.ChunkStatusReply
-	44, // [44:56] is the sub-list for method output_type
-	32, // [32:44] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	29, // 25: strake.v1.RebuildShard.copies:type_name -> strake.v1.RebuildSource
+	31, // 26: strake.v1.RebuildShardsReply.results:type_name -> strake.v1.RebuiltShard
+	1,  // 27: strake.v1.RebuiltShard.result:type_name -> strake.v1.ShardResult
+	39, // 28: strake.v1.RebuiltShard.bad:type_name -> strake.v1.ShardRef
+	34, // 29: strake.v1.ScrubReply.devices:type_name -> strake.v1.ScrubDevice
+	35, // 30: strake.v1.ScrubDevice.findings:type_name -> strake.v1.ScrubFinding
+	39, // 31: strake.v1.ScrubFinding.shard:type_name -> strake.v1.ShardRef
+	38, // 32: strake.v1.CalibrateReply.devices:type_name -> strake.v1.Calibration
+	2,  // 33: strake.v1.Chunk.CreateShards:input_type -> strake.v1.CreateShardsRequest
+	4,  // 34: strake.v1.Chunk.Fence:input_type -> strake.v1.FenceRequest
+	7,  // 35: strake.v1.Chunk.Finalize:input_type -> strake.v1.FinalizeRequest
+	10, // 36: strake.v1.Chunk.DeleteShards:input_type -> strake.v1.DeleteShardsRequest
+	12, // 37: strake.v1.Chunk.StatShards:input_type -> strake.v1.StatShardsRequest
+	15, // 38: strake.v1.Chunk.RecoverVolume:input_type -> strake.v1.RecoverVolumeRequest
+	16, // 39: strake.v1.Chunk.DigestTag:input_type -> strake.v1.DigestTagRequest
+	18, // 40: strake.v1.Chunk.CleanVolume:input_type -> strake.v1.CleanVolumeRequest
+	27, // 41: strake.v1.Chunk.RebuildShards:input_type -> strake.v1.RebuildShardsRequest
+	32, // 42: strake.v1.Chunk.Scrub:input_type -> strake.v1.ScrubRequest
+	36, // 43: strake.v1.Chunk.Calibrate:input_type -> strake.v1.CalibrateRequest
+	21, // 44: strake.v1.Chunk.ChunkStatus:input_type -> strake.v1.ChunkStatusRequest
+	3,  // 45: strake.v1.Chunk.CreateShards:output_type -> strake.v1.CreateShardsReply
+	5,  // 46: strake.v1.Chunk.Fence:output_type -> strake.v1.FenceReply
+	9,  // 47: strake.v1.Chunk.Finalize:output_type -> strake.v1.FinalizeReply
+	11, // 48: strake.v1.Chunk.DeleteShards:output_type -> strake.v1.DeleteShardsReply
+	14, // 49: strake.v1.Chunk.StatShards:output_type -> strake.v1.StatShardsReply
+	20, // 50: strake.v1.Chunk.RecoverVolume:output_type -> strake.v1.RecoverVolumeReply
+	17, // 51: strake.v1.Chunk.DigestTag:output_type -> strake.v1.DigestTagReply
+	19, // 52: strake.v1.Chunk.CleanVolume:output_type -> strake.v1.CleanVolumeReply
+	30, // 53: strake.v1.Chunk.RebuildShards:output_type -> strake.v1.RebuildShardsReply
+	33, // 54: strake.v1.Chunk.Scrub:output_type -> strake.v1.ScrubReply
+	37, // 55: strake.v1.Chunk.Calibrate:output_type -> strake.v1.CalibrateReply
+	22, // 56: strake.v1.Chunk.ChunkStatus:output_type -> strake.v1.ChunkStatusReply
+	45, // [45:57] is the sub-list for method output_type
+	33, // [33:45] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_chunk_proto_init() }

@@ -2901,24 +2901,26 @@ type Volume struct {
 	Unsealed       uint64                 `protobuf:"varint,15,opt,name=unsealed,proto3" json:"unsealed,omitempty"`                                  // segments
 	State          string                 `protobuf:"bytes,16,opt,name=state,proto3" json:"state,omitempty"`                                         // idle, lost (idle, with lost segments), open, recovering, undecided, removed
 	Undecided      string                 `protobuf:"bytes,17,opt,name=undecided,proto3" json:"undecided,omitempty"`                                 // the blocking server, shard and reason
-	RemovedAtUnix  uint64                 `protobuf:"varint,18,opt,name=removed_at_unix,json=removedAtUnix,proto3" json:"removed_at_unix,omitempty"` // for display only; no decision uses it
+	RemovedAtUnix  uint64                 `protobuf:"varint,18,opt,name=removed_at_unix,json=removedAtUnix,proto3" json:"removed_at_unix,omitempty"` // when it was removed; it is purged 24 h later
 	Losses         []*Loss                `protobuf:"bytes,19,rep,name=losses,proto3" json:"losses,omitempty"`                                       // that people accepted, oldest first
 	Snapshots      uint64                 `protobuf:"varint,20,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                                // tags and automatic ones among them
 	SnapshotBytes  uint64                 `protobuf:"varint,21,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"`   // of stored_bytes, what only snapshots need; GetVolume alone tells
 	Origin         uint64                 `protobuf:"varint,22,opt,name=origin,proto3" json:"origin,omitempty"`                                      // the snapshot that it began as and still needs, 0: none
 	OriginName     string                 `protobuf:"bytes,23,opt,name=origin_name,json=originName,proto3" json:"origin_name,omitempty"`             // volume@snapshot
 	ClassName      string                 `protobuf:"bytes,25,opt,name=class_name,json=className,proto3" json:"class_name,omitempty"`
-	LiveBytes      uint64                 `protobuf:"varint,26,opt,name=live_bytes,json=liveBytes,proto3" json:"live_bytes,omitempty"`                // that the newest map root names, parity excluded
-	InheritedBytes uint64                 `protobuf:"varint,27,opt,name=inherited_bytes,json=inheritedBytes,proto3" json:"inherited_bytes,omitempty"` // of these, in segments of the volume's ancestors
-	GarbageBytes   uint64                 `protobuf:"varint,28,opt,name=garbage_bytes,json=garbageBytes,proto3" json:"garbage_bytes,omitempty"`       // of stored_bytes, about what cleaning would give back, snapshots' needs aside
-	FrozenSeq      uint64                 `protobuf:"varint,29,opt,name=frozen_seq,json=frozenSeq,proto3" json:"frozen_seq,omitempty"`                // the highest seq of a snapshot of this branch: what began before is needed
-	Flattening     bool                   `protobuf:"varint,30,opt,name=flattening,proto3" json:"flattening,omitempty"`                               // it is to be made independent of its origin
-	Pressed        bool                   `protobuf:"varint,31,opt,name=pressed,proto3" json:"pressed,omitempty"`                                     // the cell's space is short: cleaning is urgent
-	OutlivedSeq    uint64                 `protobuf:"varint,33,opt,name=outlived_seq,json=outlivedSeq,proto3" json:"outlived_seq,omitempty"`          // of the newest snapshot that was removed as the oldest of this branch, as far as known; GetVolume alone tells
-	Blocked        string                 `protobuf:"bytes,32,opt,name=blocked,proto3" json:"blocked,omitempty"`                                      // for how long its acknowledgements have been blocked, by which server, and why; GetVolume alone tells
-	FormerIds      []uint64               `protobuf:"varint,34,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"`         // before rollbacks; chunk servers know what was written then by these
-	Lost           string                 `protobuf:"bytes,35,opt,name=lost,proto3" json:"lost,omitempty"`                                            // how many of the segments that it needs miss more than m shards; told by name and in lists
-	LostHint       string                 `protobuf:"bytes,36,opt,name=lost_hint,json=lostHint,proto3" json:"lost_hint,omitempty"`                    // what to do about them
+	LiveBytes      uint64                 `protobuf:"varint,26,opt,name=live_bytes,json=liveBytes,proto3" json:"live_bytes,omitempty"`                 // that the newest map root names, parity excluded
+	InheritedBytes uint64                 `protobuf:"varint,27,opt,name=inherited_bytes,json=inheritedBytes,proto3" json:"inherited_bytes,omitempty"`  // of these, in segments of the volume's ancestors
+	GarbageBytes   uint64                 `protobuf:"varint,28,opt,name=garbage_bytes,json=garbageBytes,proto3" json:"garbage_bytes,omitempty"`        // of stored_bytes, about what cleaning would give back, snapshots' needs aside
+	FrozenSeq      uint64                 `protobuf:"varint,29,opt,name=frozen_seq,json=frozenSeq,proto3" json:"frozen_seq,omitempty"`                 // the highest seq of a snapshot of this branch: what began before is needed
+	Flattening     bool                   `protobuf:"varint,30,opt,name=flattening,proto3" json:"flattening,omitempty"`                                // it is to be made independent of its origin
+	Pressed        bool                   `protobuf:"varint,31,opt,name=pressed,proto3" json:"pressed,omitempty"`                                      // the cell's space is short: cleaning is urgent
+	OutlivedSeq    uint64                 `protobuf:"varint,33,opt,name=outlived_seq,json=outlivedSeq,proto3" json:"outlived_seq,omitempty"`           // of the newest snapshot that was removed as the oldest of this branch, as far as known; GetVolume alone tells
+	Blocked        string                 `protobuf:"bytes,32,opt,name=blocked,proto3" json:"blocked,omitempty"`                                       // for how long its acknowledgements have been blocked, by which server, and why; GetVolume alone tells
+	FormerIds      []uint64               `protobuf:"varint,34,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"`          // before rollbacks; chunk servers know what was written then by these
+	Lost           string                 `protobuf:"bytes,35,opt,name=lost,proto3" json:"lost,omitempty"`                                             // how many of the segments that it needs miss more than m shards; told by name and in lists
+	LostHint       string                 `protobuf:"bytes,36,opt,name=lost_hint,json=lostHint,proto3" json:"lost_hint,omitempty"`                     // what to do about them
+	LostSegments   []uint64               `protobuf:"varint,40,rep,packed,name=lost_segments,json=lostSegments,proto3" json:"lost_segments,omitempty"` // some of its own lost segments, for its cleaner; GetVolume alone tells
+	Evacuate       []uint64               `protobuf:"varint,41,rep,packed,name=evacuate,proto3" json:"evacuate,omitempty"`                             // of these, those that wait for no server
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -3196,6 +3198,20 @@ func (x *Volume) GetLostHint() string {
 		return x.LostHint
 	}
 	return ""
+}
+
+func (x *Volume) GetLostSegments() []uint64 {
+	if x != nil {
+		return x.LostSegments
+	}
+	return nil
+}
+
+func (x *Volume) GetEvacuate() []uint64 {
+	if x != nil {
+		return x.Evacuate
+	}
+	return nil
 }
 
 type Loss struct {
@@ -7600,6 +7616,7 @@ type CheckShardsReply struct {
 	Abandoned     []*ShardRef            `protobuf:"bytes,2,rep,name=abandoned,proto3" json:"abandoned,omitempty"` // made by rebuilds that came to nothing
 	Missing       []*ShardRef            `protobuf:"bytes,3,rep,name=missing,proto3" json:"missing,omitempty"`     // placed on the device and not among those asked about: the server looks, and reports those that it doesn't have
 	Strays        []*StrayShard          `protobuf:"bytes,4,rep,name=strays,proto3" json:"strays,omitempty"`
+	AskAgain      bool                   `protobuf:"varint,5,opt,name=ask_again,json=askAgain,proto3" json:"ask_again,omitempty"` // some may supply blocks for a rebuild, and a new leader must hear of them soon
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7660,6 +7677,13 @@ func (x *CheckShardsReply) GetStrays() []*StrayShard {
 		return x.Strays
 	}
 	return nil
+}
+
+func (x *CheckShardsReply) GetAskAgain() bool {
+	if x != nil {
+		return x.AskAgain
+	}
+	return false
 }
 
 // StrayShard is a shard of a restored cell that is newer than the placed one.
@@ -10327,7 +10351,7 @@ const file_meta_proto_rawDesc = "" +
 	"\amembers\x18\x03 \x03(\tR\amembers\"/\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\"\x13\n" +
-	"\x11CloseSessionReply\"\xaf\b\n" +
+	"\x11CloseSessionReply\"\xf0\b\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -10373,7 +10397,9 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"former_ids\x18\" \x03(\x04R\tformerIds\x12\x12\n" +
 	"\x04lost\x18# \x01(\tR\x04lost\x12\x1b\n" +
-	"\tlost_hint\x18$ \x01(\tR\blostHint\"m\n" +
+	"\tlost_hint\x18$ \x01(\tR\blostHint\x12#\n" +
+	"\rlost_segments\x18( \x03(\x04R\flostSegments\x12\x1a\n" +
+	"\bevacuate\x18) \x03(\x04R\bevacuate\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
@@ -10716,12 +10742,13 @@ const file_meta_proto_rawDesc = "" +
 	"\x06shards\x18\x02 \x03(\v2\x13.strake.v1.ShardRefR\x06shards\x12\x16\n" +
 	"\x06device\x18\x03 \x01(\x04R\x06device\x12\x14\n" +
 	"\x05after\x18\x04 \x01(\x04R\x05after\x12\x18\n" +
-	"\athrough\x18\x05 \x01(\x04R\athrough\"\xd6\x01\n" +
+	"\athrough\x18\x05 \x01(\x04R\athrough\"\xf3\x01\n" +
 	"\x10CheckShardsReply\x121\n" +
 	"\tleftovers\x18\x01 \x03(\v2\x13.strake.v1.ShardRefR\tleftovers\x121\n" +
 	"\tabandoned\x18\x02 \x03(\v2\x13.strake.v1.ShardRefR\tabandoned\x12-\n" +
 	"\amissing\x18\x03 \x03(\v2\x13.strake.v1.ShardRefR\amissing\x12-\n" +
-	"\x06strays\x18\x04 \x03(\v2\x15.strake.v1.StrayShardR\x06strays\"a\n" +
+	"\x06strays\x18\x04 \x03(\v2\x15.strake.v1.StrayShardR\x06strays\x12\x1b\n" +
+	"\task_again\x18\x05 \x01(\bR\baskAgain\"a\n" +
 	"\n" +
 	"StrayShard\x12)\n" +
 	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12(\n" +

@@ -1,0 +1,58 @@
+package reconcile
+
+import (
+	"strake/internal/layout"
+	"strake/meta/state"
+)
+
+const (
+	// maxLoss limits the lost segments that are remembered of one volume.
+	maxLoss = 256
+	// lossTries is how often in a row a cleaning for the sake of lost segments may fail.
+	lossTries = 2
+)
+
+// Loss lists the segments beyond parity that a volume's map still names. What cannot be
+// read in them may have been overwritten or discarded. Only the volume's writer can find
+// that out; it then stops naming them, and the volume is no longer lost.
+type Loss struct {
+	Segments []layout.SegmentID
+	// Evacuate are those that wait for no server: their live blocks are worth moving.
+	Evacuate []layout.SegmentID
+
+	since layout.Seq // the volume's last seq when the loss was first seen
+}
+
+// NoteLost replaces the planner's list of lost segments.
+func (p *Planner) NoteLost(view *state.View, lost []*state.Segment) {
+	pl, before := plan{p: p, view: view}, p.losses
+	p.losses = map[layout.VolumeID]Loss{}
+	for _, s := range lost {
+		l, ok := p.losses[s.Volume]
+		if s.Retired != 0 || s.Unsealed() || len(l.Segments) == maxLoss {
+			continue
+		}
+		if old, known := before[s.Volume]; known {
+			l.since = old.since
+		} else if !ok {
+			v, _ := view.Volume(s.Volume)
+			l.since = v.LastSeq
+		}
+		l.Segments = append(l.Segments, s.ID)
+		if j, _ := pl.judge(s); j.lost.Count() > int(s.Geometry.M) {
+			l.Evacuate = append(l.Evacuate, s.ID)
+		}
+		p.losses[s.Volume] = l
+	}
+}
+
+// LossOf gives a volume's lost segments as they were noted last.
+func (p *Planner) LossOf(id layout.VolumeID) Loss { return p.losses[id] }
+
+// mayBeReadable reports whether a janitor should check that a volume still needs its lost
+// segments. An outage alone is no reason, unless the volume was written during it.
+func (pl *plan) mayBeReadable(v *state.Volume) bool {
+	l, lost := pl.p.losses[v.ID]
+	return lost && (len(l.Evacuate) > 0 || v.LastSeq > l.since) &&
+		pl.failures(Clean{Volume: v.ID}) < lossTries && len(pl.upServers()) > int(v.Geometry.M)
+}
