@@ -131,14 +131,14 @@ type ScrubInfo struct {
 	Bytes          uint64         `json:"bytes"`
 	TotalShards    uint64         `json:"total_shards"`
 	TotalBytes     uint64         `json:"total_bytes"`
-	Cycles         uint64         `json:"cycles"`  // since the server's start
-	Found          uint64         `json:"found"`   // the same: shards that are missing or have wrong bytes
-	Skipped        uint64         `json:"skipped"` // the same: shards not verified, or whose parity was not compared
+	Cycles         uint64         `json:"cycles"`  // completed since the server's start
+	Found          uint64         `json:"found"`   // missing or corrupt shards found; survives restarts
+	Skipped        uint64         `json:"skipped"` // since the server's start: shards not verified, or whose parity was not compared
 	Failed         bool           `json:"failed"`  // the device has failed, and is not scrubbed
 	ParityCompared uint64         `json:"parity_compared_bytes"`
 	ETASeconds     uint64         `json:"eta_s"`
 	LateSeconds    uint64         `json:"late_s"`               // how long after its time the cycle will end, by its pace so far
-	FinishedAt     time.Time      `json:"finished_at,omitzero"` // of the last cycle; zero: none ended since the server's start
+	FinishedAt     time.Time      `json:"finished_at,omitzero"` // of the last cycle; zero: none has finished yet
 	NextAt         time.Time      `json:"next_at,omitzero"`     // when the next is due; zero: one runs, or none begins by itself
 	Queued         bool           `json:"queued"`               // one was asked for, and follows the one that runs
 	Findings       []ScrubFinding `json:"findings"`             // the latest

@@ -14,10 +14,10 @@ import (
 )
 
 func (a *app) rebalanceCommand() *cobra.Command {
-	return group("rebalance", "moving sealed segments from full devices to empty ones",
-		a.rebalanceVerb("start", "move until devices are filled alike, in the background", client.StartRebalance),
-		a.rebalanceVerb("status", "how even devices are, what must move, how fast, and when it is done", 0),
-		a.rebalanceVerb("stop", "begin no more moves", client.StopRebalance))
+	return group("rebalance", "move sealed segments from full devices to empty ones",
+		a.rebalanceVerb("start", "move shards in the background until devices are evenly filled", client.StartRebalance),
+		a.rebalanceVerb("status", "show device fill, the data left to move and the time left", 0),
+		a.rebalanceVerb("stop", "start no more moves", client.StopRebalance))
 }
 
 func (a *app) rebalanceVerb(verb, short string, change client.RebalanceChange) *cobra.Command {

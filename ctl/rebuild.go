@@ -13,8 +13,8 @@ import (
 )
 
 func (a *app) rebuildCommand() *cobra.Command {
-	return group("rebuild", "making lost shards again", &cobra.Command{
-		Use: "status", Short: "what is lost, what moves, how fast, and when it is done", Args: exactArgs(0),
+	return group("rebuild", "rebuilds of lost shards", &cobra.Command{
+		Use: "status", Short: "show lost and moving shards, the rebuild rate and the time left", Args: exactArgs(0),
 		Example: "  strake rebuild status\n  strake rebuild status -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {

@@ -14,23 +14,23 @@ import (
 )
 
 func (a *app) scrubCommand() *cobra.Command {
-	return group("scrub", "reading and verifying everything that is stored", a.scrubStart(), a.scrubStatus())
+	return group("scrub", "verify all stored data", a.scrubStart(), a.scrubStatus())
 }
 
 func (a *app) scrubStart() *cobra.Command {
 	var deep bool
 	c := &cobra.Command{
-		Use: "start", Short: "begin a cycle on every device now", Args: exactArgs(0),
+		Use: "start", Short: "start a scrub on every device now", Args: exactArgs(0),
 		Example: "  strake scrub start\n  strake scrub start --deep",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.scrub(cmd.Context(), true, deep) },
 	}
-	c.Flags().BoolVar(&deep, "deep", false, "encode again and compare parity")
+	c.Flags().BoolVar(&deep, "deep", false, "also recompute and compare parity")
 	return c
 }
 
 func (a *app) scrubStatus() *cobra.Command {
 	return &cobra.Command{
-		Use: "status", Short: "how far each cycle is, when the last ended and the next is due, and what they found", Args: exactArgs(0),
+		Use: "status", Short: "show scrub progress, schedule and findings", Args: exactArgs(0),
 		Example: "  strake scrub status\n  strake scrub status -o json",
 		RunE:    func(cmd *cobra.Command, _ []string) error { return a.scrub(cmd.Context(), false, false) },
 	}
@@ -80,7 +80,7 @@ func scrubText(w io.Writer, list []client.ScrubInfo) {
 		rows = append(rows, scrubRow(&list[i]))
 	}
 	table(w, []string{"SERVER", "DEVICE", "STATE", "PROGRESS", "ETA", "LAST FINISHED", "NEXT DUE", "FOUND", "SKIPPED"}, rows)
-	fmt.Fprintln(w, "\nLAST FINISHED, FOUND and SKIPPED go back to each server's start; its log tells why shards were skipped.")
+	fmt.Fprintln(w, "\nSKIPPED counts since each server's start; its log says why shards were skipped.")
 	for i := range list {
 		for _, f := range list[i].Findings {
 			mark := "!"

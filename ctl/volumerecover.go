@@ -16,7 +16,7 @@ func (a *app) volumeRecover() *cobra.Command {
 	var after int64
 	var yes bool
 	c := &cobra.Command{
-		Use: "recover NAME", Short: "recover a volume whose writer is gone, if need be with loss", Args: exactArgs(1),
+		Use: "recover NAME", Short: "recover a volume whose writer is gone, accepting data loss if necessary", Args: exactArgs(1),
 		Long: `Recover a volume whose writer is gone, as the next one that opens it would. A chunk
 server that is trying the same is waited for.
 
@@ -39,8 +39,8 @@ shards than parity covers; it tells of them, and of what is left to do.`,
 			})
 		},
 	}
-	c.Flags().Int64Var(&after, "accept-loss-after", 0, "give up what can't be decided after this seq")
-	c.Flags().BoolVar(&yes, "yes", false, "do it")
+	c.Flags().Int64Var(&after, "accept-loss-after", 0, "discard the writes after this sequence number that cannot be recovered")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm the data loss")
 	return c
 }
 
