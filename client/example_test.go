@@ -18,25 +18,25 @@ func Example() {
 
 	cell, err := client.Dial(ctx, client.Config{Addresses: address})
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	defer cell.Close()
 	if _, err := cell.CreateVolume(ctx, "demo", client.VolumeOptions{Size: 1 << 30}); err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	vol, err := cell.Open(ctx, "demo", client.OpenOptions{Write: true})
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	if _, err := vol.WriteAt([]byte("hello"), 0); err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	p := make([]byte, 5)
 	if _, err := vol.ReadAt(p, 0); err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	if err := vol.Close(); err != nil { // Close flushes, so check its error
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	fmt.Printf("%s\n", p)
 	// Output: hello
@@ -50,12 +50,12 @@ func ExampleCell_Open() {
 
 	writer, err := cell.Open(ctx, "train", client.OpenOptions{Write: true})
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	defer writer.Close()
 	reader, err := cell.Open(ctx, "train", client.OpenOptions{})
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	defer reader.Close()
 	_, err = reader.WriteAt([]byte("x"), 0)
@@ -71,12 +71,12 @@ func ExampleVolume_ReadAt() {
 
 	vol, err := cell.Open(context.Background(), "train", client.OpenOptions{})
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	defer vol.Close()
 	data, err := io.ReadAll(io.NewSectionReader(vol, 0, 8))
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	fmt.Printf("%q\n", data)
 	// Output: "sample\x00\x00"
@@ -90,15 +90,15 @@ func ExampleVolume_WriteAt() {
 
 	vol, err := cell.Open(ctx, "train", client.OpenOptions{Write: true})
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	defer vol.Close()
 	n, err := vol.WriteAt([]byte("checkpoint"), 4090)
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	if err := vol.Flush(ctx); err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	fmt.Println(n, "bytes are durable")
 	// Output: 10 bytes are durable
@@ -111,7 +111,7 @@ func ExampleCell_CreateSnapshots() {
 
 	writeText(cell, "train", "old")
 	if _, err := cell.CreateSnapshots(context.Background(), "train@monday"); err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	writeText(cell, "train", "new")
 	fmt.Println(readText(cell, "train@monday", 3), readText(cell, "train", 3))
@@ -126,10 +126,10 @@ func ExampleCell_CloneVolume() {
 	writeText(cell, "train", "base model")
 
 	if _, err := cell.CreateSnapshots(ctx, "train@v1"); err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	if _, err := cell.CloneVolume(ctx, "train@v1", "trial"); err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	writeText(cell, "trial", "test")
 	fmt.Println(readText(cell, "train", 10))
@@ -148,16 +148,16 @@ func ExampleCell_AddClass() {
 
 	class, err := cell.AddClass(ctx, client.Class{Name: "batch", Weight: 1, Limit: client.Rate{Bytes: 100 << 20}})
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	vol, err := cell.Open(ctx, "train", client.OpenOptions{Class: class.Name})
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	defer vol.Close()
 	n, err := vol.ReadIn(ctx, "inference", make([]byte, 4096), 0)
 	if err != nil {
-		log.Fatal(err)
+		log.Panic(err)
 	}
 	fmt.Println(class.Name, class.Limit.Bytes>>20, "MiB/s; read", n, "bytes")
 	// Output: batch 100 MiB/s; read 4096 bytes
