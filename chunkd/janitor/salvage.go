@@ -67,7 +67,7 @@ func (t *task) salvage(ctx context.Context, w *wanted) ([]byte, error) {
 	}
 	unit := t.memory.bytes(int(w.header.Shape.Unit))
 	for row := range r.blocks {
-		done, err := t.decodeRow(w, r, row, blockOf(unit, row))
+		done, err := t.reconstructRow(w, r, row, blockOf(unit, row))
 		switch {
 		case err != nil:
 			return nil, err
@@ -160,10 +160,10 @@ func (t *task) ownBlocks(ctx context.Context, ref frame.ShardRef, r *rows) (answ
 	return true
 }
 
-// decodeRow puts the target's block of a row into dst. Parity may match its checksum and
+// reconstructRow puts the target's block of a row into dst. Parity may match its checksum and
 // still not be the encoding of the data, so each choice of parity blocks is tried until the
 // result matches its own checksum.
-func (t *task) decodeRow(w *wanted, r *rows, row int, dst []byte) (done bool, _ error) {
+func (t *task) reconstructRow(w *wanted, r *rows, row int, dst []byte) (done bool, _ error) {
 	target, good := t.spec.Key.Shard, r.good(row)
 	if good.Has(target) {
 		copy(dst, r.blocks[row][target])
