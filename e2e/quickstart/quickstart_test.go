@@ -52,12 +52,17 @@ type machine struct {
 	pid     int
 }
 
+// dropOtherTestsMounts removes a new namespace's copies of the mounts that concurrent tests
+// have under the temporary directory. The copies would keep those tests' devices in use.
+const dropOtherTestsMounts = `grep -oP "^\S+ \K${TMPDIR:-/tmp}/\S+" /proc/mounts | xargs -r umount -lc 2>/dev/null
+`
+
 // startMachine makes the namespaces; pid 1 in them is a shell that waits.
 func startMachine(t *testing.T, i int) *machine {
 	t.Helper()
 	dir := t.TempDir()
 	m := &machine{address: fmt.Sprintf("10.0.0.%d", i)}
-	script := "set -e\nmount -t tmpfs none " + dir + "\n"
+	script := dropOtherTestsMounts + "set -e\nmount -t tmpfs none " + dir + "\n"
 	for _, folder := range []string{"etc", "usr/local", "var", "root"} {
 		at := filepath.Join(dir, folder)
 		script += fmt.Sprintf("mkdir -p %s/up %s/work\nmount -t overlay overlay -o lowerdir=/%s,upperdir=%s/up,workdir=%s/work /%s\n", at, at, folder, at, at, folder)
