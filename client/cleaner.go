@@ -34,7 +34,7 @@ const (
 )
 
 // cleaner gives a volume's space back: it relocates what is live in segments that
-// hold much garbage, and has them retired (design §9). It runs in whoever holds the
+// hold much garbage, and has them retired (docs/architecture.md#garbage-collection). It runs in whoever holds the
 // volume's lease. One goroutine looks now and then; Clean cleans at once. Its writes
 // are ordinary ones, in the volume's order, so it can stop, crash or lose the lease
 // at any point: a source is retired only by a root that covers what replaced it.

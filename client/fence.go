@@ -24,7 +24,7 @@ type answered struct {
 }
 
 // fence shuts older writers out of segments and gives what each shard has
-// (design §6.2, 6.3). All servers are asked at once; one that does not answer is
+// (docs/architecture.md#recovery). All servers are asked at once; one that does not answer is
 // silent, and so is one that is late when the others' answers decide in. An error
 // means that a newer recoverer was here.
 func (l lease) fence(ctx context.Context, in recovery.Input, segments []*segment) ([]recovery.Segment, error) {

@@ -22,7 +22,7 @@ const (
 	blockedTimeout = 2 * time.Second
 )
 
-// recover ends the epochs of older writers (design §6): fence, decide, copy the
+// recover ends the epochs of older writers (docs/architecture.md#recovery): fence, decide, copy the
 // tail, and record the cut with a seal for every unsealed segment in one entry.
 // It gives the log's last seq.
 func (l lease) recover(ctx context.Context, granted *pb.AcquireLeaseReply) (layout.Seq, error) {

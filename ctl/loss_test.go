@@ -108,7 +108,7 @@ func lossCell(t *testing.T) *upkeepCell {
 	return c
 }
 
-// TestLossIsToldAndHasAWayOut takes the steps of docs/reliability.md.
+// TestLossIsToldAndHasAWayOut takes the steps of docs/disaster-recovery.md#salvage-a-volume.
 func TestLossIsToldAndHasAWayOut(t *testing.T) {
 	c := lossCell(t)
 	content, seg := c.imported("v", 1)

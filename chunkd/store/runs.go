@@ -11,7 +11,7 @@ const (
 	// maxRun is the most bytes that are written in one call.
 	maxRun = 1 << 20
 	// directFrom is the size of a write, in bytes, from which it is cheaper to pass
-	// the page cache by (docs/performance.md).
+	// the page cache by (docs/decisions.md).
 	directFrom = 64 << 10
 )
 

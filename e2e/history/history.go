@@ -2,7 +2,7 @@
 // by side, and tells whether it is linearizable: whether each operation can have
 // taken place at one instant between its begin and its end (porcupine decides).
 //
-// It owns the notes, not the clients. What design §4 promises of a block that many
+// It owns the notes, not the clients. What docs/guarantees.md#guarantees promises of a block that many
 // write in turn, each under a lease of its own, is told by durable writes and by
 // reads whose reader still held its lease afterwards (a durable write proves it): a
 // writer that was deposed may serve old bytes, and a write that was not flushed may

@@ -49,7 +49,7 @@ func TestTheREADMEsCommands(t *testing.T) {
 // because one of them runs this test; .ci/run does.
 func checkMakeTargets(t *testing.T, script string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "bash", "-e", "-c", strings.ReplaceAll(script, "sudo ", ""))
+	cmd := exec.CommandContext(t.Context(), "bash", "-e", "-c", script)
 	cmd.Dir, cmd.Env = "../..", append(os.Environ(), "MAKEFLAGS=n")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Errorf("%s%v\n%s", script, err, out)

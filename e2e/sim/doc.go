@@ -8,7 +8,7 @@
 // recovery and extent under the single-threaded shell client/simclient. What stands
 // in for something: an ordered log for Raft (its library can't be seeded), calls for
 // sockets, and a small copy of the metadata server's sessions, which are bound to wall
-// clocks. docs/reliability.md says what that leaves out.
+// clocks. docs/testing.md says what that leaves out.
 //
 // # A seed
 //

@@ -6,7 +6,7 @@
 // from a seed, so the checker needs to know two things alone of a writer that was
 // killed: how many operations it began, and which of them were flushed.
 //
-// What Check proves (design §4): P1, every flushed operation is there; P2, the
+// What Check proves (docs/guarantees.md#guarantees): P1, every flushed operation is there; P2, the
 // content is exactly a prefix of the write order, down to the block; P3, no block
 // is wrong, foreign or torn.
 //

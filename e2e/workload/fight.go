@@ -33,7 +33,7 @@ const (
 //	done VALUE AT          ends what was begun last, which else may have taken place or not
 //
 // A read counts when a durable write after it proves that its reader held the lease
-// still: a writer that was deposed may serve old bytes (design §4, P4).
+// still: a writer that was deposed may serve old bytes (docs/guarantees.md, P4).
 type Fighter struct {
 	Cell   *client.Cell
 	Volume string    // of at least FightBlocks + MaxFighters blocks

@@ -8,7 +8,7 @@ import (
 
 // mayImport is who may import whom, within this module. The longest entry that
 // holds a folder counts for it; "x/" on the right stands for x and all below it.
-// Arrows point down only (design §15).
+// Arrows point down only (CONTRIBUTING.md).
 var mayImport = map[string][]string{
 	// The ground: what more than one role needs.
 	"internal/layout":        {},

@@ -9,7 +9,7 @@ import (
 // unpace takes a socket off BBR where that is the machine's default. BBR is made for
 // long paths: it spaces packets by timers, which within a cell costs a third of a large
 // read's processor time, and now and then sends next to nothing for 200 ms to measure
-// the round trip (docs/performance.md). Any other choice, such as DCTCP, is left alone.
+// the round trip. Any other choice, such as DCTCP, is left alone.
 // CUBIC may need a privilege, Reno does not; where both are refused BBR works too.
 func unpace(fd int) {
 	name, err := unix.GetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION)

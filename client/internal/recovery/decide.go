@@ -61,7 +61,7 @@ func (b Blocker) String() string {
 	return s + ": " + b.Reason
 }
 
-// Decide tells what stands (design §6.3 to 6.6). Errors: Unavailable when fewer
+// Decide tells what stands (R1 to R9). Errors: Unavailable when fewer
 // than k shards of a segment answered, Undecided when the first seq that does
 // not stand may yet stand or one that is known to stand may be out of reach,
 // Corrupt when two headers of a copy contradict each other or a flushed stripe fell.

@@ -13,7 +13,7 @@ const (
 // Patience tells for how long a recoverer waits for answers that are late. A server
 // that stands still would hold up every recovery for the whole time-out of a call,
 // and with it those who wait for the volume, though up to m silent shards of a
-// segment change nothing (design §6). What its answer would have saved is copied with
+// segment change nothing (docs/architecture.md#recovery). What its answer would have saved is copied with
 // the tail, so one that is only slow gets as long again as the others took, and at
 // least 500 ms. The zero value is ready; one call of fences has one.
 type Patience struct{ until time.Duration }

@@ -1,6 +1,6 @@
 // Package write is the write path of a volume as a pure step machine: which
 // stripe is cut when, where each copy of it lies, what is acknowledged, what is
-// flushed, and when to move on (design §5).
+// flushed, and when to move on (docs/architecture.md#write-path).
 //
 // It sees sizes and ids, never payload bytes. It does no I/O, reads no clock
 // (time is an argument, monotonic), starts nothing and locks nothing. The shell
