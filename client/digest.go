@@ -43,7 +43,7 @@ func (c *Cell) tagByDigest(ctx context.Context, op string, n layout.VolumeName) 
 		return m.GetSnapshot(ctx, &pb.GetSnapshotRequest{Tenant: n.Tenant, Volume: n.Volume, Digest: b})
 	})
 	if err == nil && len(r.Unproven) > 0 {
-		err = errs.Wrap(c.proveEqual(ctx, r.Snapshot, r.Unproven), "%s", op)
+		err = c.proveEqual(ctx, r.Snapshot, r.Unproven)
 	}
 	return r.GetSnapshot(), err
 }

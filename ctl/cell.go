@@ -26,7 +26,7 @@ When --cell names etcd but no cell, a command on a volume finds the volume's cel
 		Example: "  strake cell ls --cell etcd://e1,e2,e3\n  strake cell ls --cell 'etcd://e1?ca=/etc/etcd/ca.pem&user=strake&password-file=/etc/strake/etcd.password' -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !discovery.IsURL(a.config.Cell) {
-				return errs.New(errs.InvalidArgument, "list cells", "%s is one cell; a fleet is listed in etcd", a.config.Cell).
+				return errs.New(errs.InvalidArgument, "list cells", "%s names a single cell, but a fleet is listed in etcd", a.config.Cell).
 					WithHint("use --cell etcd://HOST:PORT")
 			}
 			list, err := client.Fleet(cmd.Context(), client.Config{Addresses: a.config.Cell})

@@ -74,6 +74,9 @@ func canonicalRate(text string) (string, error) {
 }
 
 func canonicalOps(text string) (string, error) {
+	if _, err := strconv.ParseInt(text, 0, 64); err == nil {
+		return text, nil // the command checks its range
+	}
 	n, err := layout.ParseOpsRate(text)
 	return strconv.FormatInt(n, 10), badValue(err, "use operations per second, such as 20000 or 20k")
 }

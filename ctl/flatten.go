@@ -18,14 +18,13 @@ const flattenLook = 500 * time.Millisecond
 func (a *app) volumeFlatten() *cobra.Command {
 	var detach, stop bool
 	c := &cobra.Command{
-		Use: "flatten NAME", Short: "make a clone independent of what it began as", Args: exactArgs(1),
-		Long: `Copy, in the background, what a clone still shares with the snapshot that it began as,
-until it needs nothing of it any more. The clone stays writable. Whoever writes it does
-the work, or a chunk server's janitor while nobody does; it goes on after a crash where
-it was. Without --detach this waits and shows how far it is: Ctrl-C stops waiting, and
---stop the work; what was copied stays. Snapshots of the clone that were taken before
-keep what it began as until they are removed. A volume that was rolled back is a clone
-of what it was, too.`,
+		Use: "flatten NAME", Short: "make a clone independent of its origin snapshot", Args: exactArgs(1),
+		Long: `Copy the data that a clone shares with its origin snapshot, so that it no longer depends on it.
+The clone stays writable. Its writer does the copying, or a chunk server if it has none, and
+the work resumes after a crash. Without --detach the command waits and shows progress. Ctrl-C
+ends the wait; --stop ends the copying and keeps what was copied. Earlier snapshots of the
+clone depend on the origin until they are removed. A volume that was rolled back counts as a
+clone of the snapshot that it was rolled back to.`,
 		Example: "  strake volume flatten experiment\n  strake volume flatten experiment --detach\n  strake volume flatten experiment --stop",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withVolume(cmd.Context(), "flatten volume", args[0], func(ctx context.Context, cell *client.Cell) error {
@@ -40,8 +39,8 @@ of what it was, too.`,
 			})
 		},
 	}
-	c.Flags().BoolVar(&detach, "detach", false, "don't wait")
-	c.Flags().BoolVar(&stop, "stop", false, "stop a flatten that is under way")
+	c.Flags().BoolVar(&detach, "detach", false, "start the flatten and return at once")
+	c.Flags().BoolVar(&stop, "stop", false, "stop a flatten in progress")
 	return c
 }
 
@@ -74,7 +73,7 @@ func (a *app) awaitFlat(ctx context.Context, cell *client.Cell, v client.VolumeI
 func lookAgain(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (client.VolumeInfo, error) {
 	select {
 	case <-ctx.Done():
-		return v, errs.Wrap(ctx.Err(), "wait until %s is flat, which goes on in the background", v.Name)
+		return v, errs.Wrap(ctx.Err(), "wait for the flatten of %s, which continues in the background", v.Name)
 	case <-time.After(flattenLook):
 		return cell.Volume(ctx, v.Name)
 	}
@@ -83,7 +82,7 @@ func lookAgain(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (cli
 // toCopyText tells what a flatten has left to do.
 func toCopyText(v client.VolumeInfo) string {
 	if v.Inherited == 0 {
-		return "what there is to copy is not counted yet"
+		return "the amount to copy is not known yet"
 	}
 	return sizeText(v.Inherited) + " to copy"
 }
@@ -91,14 +90,14 @@ func toCopyText(v client.VolumeInfo) string {
 func flattenText(w io.Writer, v client.VolumeInfo, stopped bool) {
 	switch {
 	case stopped && v.Origin != "" && v.MapRoot == 0:
-		fmt.Fprintf(w, "%s is a clone of %s as before\n", v.Name, v.Origin)
+		fmt.Fprintf(w, "%s is still a clone of %s\n", v.Name, v.Origin)
 	case stopped && v.Origin != "":
-		fmt.Fprintf(w, "%s is a clone of %s as before, and shares %s with it\n", v.Name, v.Origin, sizeText(v.Inherited))
+		fmt.Fprintf(w, "%s is still a clone of %s, and shares %s with it\n", v.Name, v.Origin, sizeText(v.Inherited))
 	case v.Flattening:
-		fmt.Fprintf(w, "%s is being flattened: %s\n\nhow far it is:  strake volume show %s\n", v.Name, toCopyText(v), v.Name)
+		fmt.Fprintf(w, "%s is being flattened: %s\n\nprogress:  strake volume show %s\n", v.Name, toCopyText(v), v.Name)
 	case v.Origin != "":
-		fmt.Fprintf(w, "%s shares nothing with %s any more; snapshots of it that are older still do\n", v.Name, v.Origin)
+		fmt.Fprintf(w, "%s no longer shares data with %s; its older snapshots still do\n", v.Name, v.Origin)
 	default:
-		fmt.Fprintf(w, "%s needs no other volume\n", v.Name)
+		fmt.Fprintf(w, "%s does not depend on another volume\n", v.Name)
 	}
 }

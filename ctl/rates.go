@@ -335,7 +335,7 @@ func (r *rates) text(w io.Writer) {
 		rows = append(rows, []string{c.Class, mib(c.ReadBytes), mib(c.WroteBytes), us(c.Ops), us(c.QueueP50), us(c.QueueP99), us(c.QueueP999), us(c.ServiceP50), us(c.ServiceP99), us(c.ServiceP999),
 			fmt.Sprintf("%.0f%%", 100*c.DeviceTime), fmt.Sprintf("%.0f%%", 100*c.Throttled), fmt.Sprint(c.Waiting), rateText(client.Rate{Bytes: c.Reserved})})
 	}
-	table(w, []string{"CLASS", "READ MiB/s", "WRITE MiB/s", "OPS/s", "QUEUE p50 us", "p99", "p99.9", "DEVICE p50 us", "p99", "p99.9", "OF DEVICES", "THROTTLED", "WAITING", "RESERVED"}, rows)
+	table(w, []string{"CLASS", "READ MiB/s", "WRITE MiB/s", "OPS/s", "QUEUE p50 us", "p99", "p99.9", "DEVICE p50 us", "p99", "p99.9", "DEVICE TIME", "THROTTLED", "WAITING", "RESERVED"}, rows)
 	if r.Calibrating > 0 {
 		fmt.Fprintln(w, r.calibratingText())
 	}
@@ -349,7 +349,7 @@ func (r *rates) text(w io.Writer) {
 			fmt.Sprint(s.Waiting), fmt.Sprintf("%.2f%%", 100*s.GC), us(s.RoundTrip), s.Error})
 	}
 	fmt.Fprintln(w)
-	table(w, []string{"SERVER", "STATE", "READ MiB/s", "WRITE MiB/s", "OPS/s", "NETWORK MiB/s", "AT DEVICES", "WAITING", "GC PAUSES", "ROUND TRIP us", ""}, rows)
+	table(w, []string{"SERVER", "STATE", "READ MiB/s", "WRITE MiB/s", "OPS/s", "NETWORK MiB/s", "IN FLIGHT", "WAITING", "GC PAUSES", "ROUND TRIP us", ""}, rows)
 	rows = nil
 	for _, v := range r.Volumes[:min(len(r.Volumes), shownVolumes)] {
 		rows = append(rows, []string{or(v.Name, fmt.Sprintf("volume %d", v.Volume)), mib(v.ReadBytes), mib(v.WroteBytes), us(v.Ops), us(v.P50), us(v.P99), us(v.P999)})
@@ -359,7 +359,7 @@ func (r *rates) text(w io.Writer) {
 }
 
 func (r *rates) calibratingText() string {
-	return fmt.Sprintf("devices are being measured, which takes %.0f%% of their time", 100*r.Calibrating)
+	return fmt.Sprintf("devices are being calibrated, which takes %.0f%% of their time", 100*r.Calibrating)
 }
 
 // shownVolumes are the busiest.

@@ -88,7 +88,7 @@ func TestPartsOfTimeAreOfAllDevices(t *testing.T) {
 		t.Fatalf("%+v", r)
 	}
 	var text bytes.Buffer
-	if r.text(&text); !strings.Contains(text.String(), "measured, which takes 20%") {
+	if r.text(&text); !strings.Contains(text.String(), "calibrated, which takes 20%") {
 		t.Errorf("nothing of the measurement in\n%s", &text)
 	}
 	if c := r.Classes[0]; c.DeviceTime < 0.399 || c.DeviceTime > 0.401 || c.Throttled < 0.099 || c.Throttled > 0.101 {

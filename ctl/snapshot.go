@@ -15,7 +15,7 @@ import (
 )
 
 func (a *app) snapshotCommand() *cobra.Command {
-	return group("snapshot", "freeze volumes, and go back to what they were",
+	return group("snapshot", "create, compare and roll back to snapshots",
 		a.snapshotCreate(), a.snapshotList(), a.snapshotShow(), a.snapshotRemove(), a.snapshotRollback(), a.snapshotDiff())
 }
 
@@ -24,10 +24,10 @@ func checkSnapshots(op string, names ...string) error {
 	for _, name := range names {
 		n, err := layout.ParseVolumeName(name)
 		if err == nil && n.Snapshot == "" {
-			err = fmt.Errorf("%q names a volume", name)
+			err = fmt.Errorf("%q names a volume, not a snapshot", name)
 		}
 		if err != nil {
-			return errs.As(err, errs.InvalidArgument, "%s", op).(*errs.Error).WithHint("a snapshot is [tenant/]volume@name")
+			return errs.As(err, errs.InvalidArgument, "%s", op).(*errs.Error).WithHint("name a snapshot as [tenant/]volume@name")
 		}
 	}
 	return nil
@@ -54,10 +54,10 @@ func (a *app) withCellOf(ctx context.Context, name string, f func(context.Contex
 
 func (a *app) snapshotCreate() *cobra.Command {
 	return &cobra.Command{
-		Use: "create VOLUME@NAME...", Short: "freeze one or several volumes", Args: someArgs,
-		Long: `Freeze volumes as they are: each snapshot holds all that was written before.
-Several volumes are frozen in one step, or none. A volume that is written on another node is
-flushed there first; a writer that does not answer within 5 s is named.`,
+		Use: "create VOLUME@NAME...", Short: "snapshot one or more volumes", Args: someArgs,
+		Long: `Take snapshots. Each holds every write that was acknowledged before the command. Snapshots of
+several volumes are taken atomically: all or none. A writer on another node is asked to flush
+first; if it does not respond within 5 s, the command fails and names it.`,
 		Example: "  strake snapshot create train@monday\n  strake snapshot create model@step-1000 optimizer@step-1000",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withSnapshots(cmd.Context(), "create snapshot", args, func(ctx context.Context, cell *client.Cell) error {
@@ -75,10 +75,10 @@ flushed there first; a writer that does not answer within 5 s is named.`,
 	}
 }
 
-// someArgs wants at least one argument.
+// someArgs takes at least 1 argument.
 func someArgs(cmd *cobra.Command, args []string) error {
 	if len(args) == 0 {
-		return usagef("%s wants at least one argument: %s", cmd.CommandPath(), cmd.UseLine())
+		return usagef("%s takes at least 1 argument: %s", cmd.CommandPath(), cmd.UseLine())
 	}
 	return nil
 }
@@ -87,16 +87,19 @@ func (a *app) snapshotList() *cobra.Command {
 	var after uint64
 	var most int
 	c := &cobra.Command{
-		Use: "ls VOLUME", Short: "list a volume's snapshots and tags, the oldest first", Args: exactArgs(1),
+		Use: "ls VOLUME", Short: "list a volume's snapshots and tags, oldest first", Args: exactArgs(1),
 		Example: "  strake snapshot ls train\n  strake snapshot ls train --after 120 --most 100 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if most < 0 {
+				return usagef("--most %d: expected 0 (all) or more", most)
+			}
 			return a.withVolume(cmd.Context(), "list snapshots", args[0], func(ctx context.Context, cell *client.Cell) error {
 				return a.listSnapshots(ctx, cell, args[0], after, most, false)
 			})
 		},
 	}
-	c.Flags().Uint64Var(&after, "after", 0, "go on after the snapshot with this id")
-	c.Flags().IntVar(&most, "most", 0, "at most so many (default: all)")
+	c.Flags().Uint64Var(&after, "after", 0, "start after the snapshot with this ID")
+	c.Flags().IntVar(&most, "most", 0, "maximum number to list (default: all)")
 	return c
 }
 
@@ -178,9 +181,9 @@ func (a *app) showSnapshot(ctx context.Context, cell *client.Cell, name string) 
 func freesText(s *client.SnapshotInfo) string {
 	switch {
 	case len(s.Clones) > 0:
-		return "nothing while clones stand on it: " + strings.Join(s.Clones, ", ")
+		return "nothing while clones depend on it: " + strings.Join(s.Clones, ", ")
 	case s.Open:
-		return "nothing while somebody has it open"
+		return "nothing while a reader has it open"
 	case s.CleanableBytes == 0:
 		return sizeText(s.FreesBytes) + ", parity included"
 	}
@@ -191,8 +194,8 @@ func (a *app) snapshotRemove() *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use: "rm VOLUME@NAME", Short: "remove a snapshot or a tag", Args: exactArgs(1),
-		Long: `Remove a snapshot or a tag; its space comes back in the background. Clones of it and
-readers that have it open go on; the space they need stays until they are gone.`,
+		Long: `Remove a snapshot or a tag; its space is freed in the background. Clones and open readers
+keep working, and the space they need is freed when they are gone.`,
 		Example: "  strake snapshot rm train@monday --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withSnapshots(cmd.Context(), "remove snapshot", args, func(ctx context.Context, cell *client.Cell) error {
@@ -201,7 +204,7 @@ readers that have it open go on; the space they need stays until they are gone.`
 					return err
 				}
 				if !yes {
-					return errs.New(errs.InvalidArgument, "remove snapshot "+s.Name, "what the volume was on %s would be lost; that frees %s",
+					return errs.New(errs.InvalidArgument, "remove snapshot "+s.Name, "the volume's content as of %s would be lost; removal frees %s",
 						s.CreatedAt.Format("2006-01-02 15:04:05 UTC"), freesText(&s)).WithHint("add --yes to remove it")
 				}
 				if err := cell.RemoveSnapshot(ctx, args[0]); err != nil {
@@ -211,46 +214,46 @@ readers that have it open go on; the space they need stays until they are gone.`
 			})
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "do it")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm the removal")
 	return c
 }
 
 func (a *app) snapshotRollback() *cobra.Command {
 	var force, yes bool
 	c := &cobra.Command{
-		Use: "rollback VOLUME@NAME", Short: "make a volume what a snapshot of it is", Args: exactArgs(1),
-		Long: `Make a volume what a snapshot of it is, at once and whatever its size. What the volume
-was is kept as an automatic snapshot; rolling back to that one takes the rollback back.
-It is refused while somebody writes the volume, unless --force shuts the writer out.`,
+		Use: "rollback VOLUME@NAME", Short: "reset a volume to one of its snapshots", Args: exactArgs(1),
+		Long: `Reset a volume to one of its snapshots, without copying data. The previous content is kept
+as an automatic snapshot; roll back to that one to undo the rollback. The command fails while
+the volume has a writer, unless --force is given.`,
 		Example: "  strake snapshot rollback model@step-1000 --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := "roll back to " + args[0]
 			return a.withSnapshots(cmd.Context(), op, args, func(ctx context.Context, cell *client.Cell) error {
 				if !yes {
-					return errs.New(errs.InvalidArgument, op, "the volume would lose what was written since; it would be kept as a snapshot").WithHint("add --yes to roll back")
+					return errs.New(errs.InvalidArgument, op, "writes since the snapshot would leave the volume and be kept only in an automatic snapshot").WithHint("add --yes to roll back")
 				}
 				v, kept, err := cell.RollbackVolume(ctx, args[0], force)
 				if err != nil {
 					return takeOverHint(err, "snapshot rollback "+args[0]+" --yes")
 				}
 				return a.print(map[string]any{"volume": v, "kept": kept}, func(w io.Writer) {
-					fmt.Fprintf(w, "%s is what %s is\n\n", v.Name, args[0])
-					pairs(w, [][2]string{{"what it was:", kept.Name}})
+					fmt.Fprintf(w, "rolled %s back to %s\n\n", v.Name, args[0])
+					pairs(w, [][2]string{{"previous content:", kept.Name}})
 				})
 			})
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "shut out whoever writes the volume")
-	c.Flags().BoolVar(&yes, "yes", false, "do it")
+	c.Flags().BoolVar(&force, "force", false, "fence the volume's current writer")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm the rollback")
 	return c
 }
 
 func (a *app) volumeClone() *cobra.Command {
 	return &cobra.Command{
-		Use: "clone VOLUME@NAME NEW", Short: "make a volume that begins as a snapshot", Args: exactArgs(2),
-		Long: `Make a volume that begins as a snapshot. It takes no space until it is written, and is
-writable at once. What it shares with the snapshot stays until the clone is
-removed or flattened.`,
+		Use: "clone VOLUME@NAME NEW", Short: "create a writable volume from a snapshot", Args: exactArgs(2),
+		Long: `Create a writable volume from a snapshot, without copying data. The clone takes no space until
+it is written. The data that it shares with the snapshot is kept until the clone is removed
+or flattened.`,
 		Example: "  strake snapshot create base@v1\n  strake volume clone base@v1 experiment",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withSnapshots(cmd.Context(), "clone", args[:1], func(ctx context.Context, cell *client.Cell) error {

@@ -10,8 +10,7 @@ import (
 
 // TestSnapshotsByHand goes through the verbs of snapshots, tags and clones.
 func TestSnapshotsByHand(t *testing.T) {
-	cell := devTest(t, 2)
-	dir := t.TempDir()
+	cell, dir := devTest(t, 2), t.TempDir()
 	file := func(name, content string) string {
 		path := filepath.Join(dir, name)
 		must(t, os.WriteFile(path, []byte(strings.Repeat(content, 16<<10)), 0o644))
@@ -47,9 +46,9 @@ func TestSnapshotsByHand(t *testing.T) {
 	do("volume show w", "v@one")
 	do("snapshot show v@one", "w")
 	do("volume flatten w --detach", "w")
-	do("volume flatten w", "w needs no other volume")
+	do("volume flatten w", "w does not depend on another volume")
 	do("volume show w", "live")
-	do("snapshot rollback v@one --yes", "v is what v@one is", "v@before-rollback-3")
+	do("snapshot rollback v@one --yes", "rolled v back to v@one", "v@before-rollback-3")
 	if out := do("volume show v -o json", `"live_bytes": `); strings.Contains(out, `"stored_bytes": 0,`) {
 		t.Errorf("after the rollback: %s", out)
 	}
@@ -59,6 +58,7 @@ func TestSnapshotsByHand(t *testing.T) {
 	do("tag ls v", "v@t")
 	do("tag hold v@t --by job", "held by 1")
 	do("tag verify v@t", "v@t ", "SHA-256 of its bytes") // with its digest, if it stands already
+	do("tag verify v@t --no-sha256 -o json", `"digest_version": 2`)
 	refusedAll(t, cell, []refusal{
 		{"snapshot create v", "invalid-argument", "names a volume"},
 		{"snapshot create v@one", "already-exists", "another name"},

@@ -71,7 +71,7 @@ func (a *app) tagHold(verb string, release bool) *cobra.Command {
 					return err
 				}
 				return a.print(s, func(w io.Writer) {
-					fmt.Fprintf(w, "%s has %s\n", s.Name, layout.CountText(len(s.Holds), "hold", "holds"))
+					fmt.Fprintf(w, "%s is held by %s\n", s.Name, layout.CountText(len(s.Holds), "holder", "holders"))
 				})
 			})
 		},

@@ -154,7 +154,7 @@ func (q *question) wait(ctx context.Context, op string, view *state.View, s *ses
 		holder, _ := view.Session(q.volume.Holder)
 		return answered{}, errs.New(errs.LeaseHeld, op, "%s (session %d) writes volume %s and did not flush within %v",
 			holder.Owner, q.volume.Holder, layout.VolumeName{Tenant: q.volume.Tenant, Volume: q.volume.Name}, time.Since(asked).Round(100*time.Millisecond)).
-			WithHint("look at that client, and repeat once it goes on or is stopped")
+			WithHint("check that client, and retry once it responds or has been stopped")
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 func (c CreateSnapshots) check() error {
 	op := "create snapshots"
 	if len(c.Items) == 0 || len(c.Items) > MaxGroup {
-		return errs.New(errs.InvalidArgument, op, "%d volumes, 1 to %d are possible", len(c.Items), MaxGroup).WithHint("take them in groups")
+		return errs.New(errs.InvalidArgument, op, "%d volumes given, expected 1 to %d", len(c.Items), MaxGroup).WithHint("split them into groups")
 	}
 	for _, i := range c.Items {
 		if err := i.Volume.check(op); err != nil {
@@ -36,7 +36,7 @@ func (c CreateSnapshots) apply(t *tables, r *Result) error {
 		}
 		key := frozenKey(v.family(), item.Name)
 		if seen[key] {
-			return errs.New(errs.InvalidArgument, "create snapshots", "%s@%s stands twice", v.path(), item.Name).WithHint("name each snapshot once")
+			return errs.New(errs.InvalidArgument, "create snapshots", "%s@%s is named twice", v.path(), item.Name).WithHint("name each snapshot once")
 		}
 		seen[key], volumes[i] = true, v
 	}
@@ -62,11 +62,11 @@ func (i SnapshotItem) judge(t *tables) (*Volume, error) {
 	op := "create snapshot " + v.path() + "@" + i.Name
 	switch {
 	case v.Removed:
-		return nil, errs.New(errs.NotFound, op, "the volume is removed").WithHint("bring it back with `strake volume undelete`")
+		return nil, errs.New(errs.NotFound, op, "the volume is removed").WithHint("restore it with `strake volume undelete`")
 	case v.Holder == 0 && v.Unsealed > 0:
-		return nil, errs.New(errs.Busy, op, "its writer is gone and it is not recovered yet").WithHint("repeat in a while")
+		return nil, errs.New(errs.Busy, op, "its writer is gone and recovery has not finished").WithHint("retry shortly")
 	case v.Holder != 0 && !v.Closed:
-		return nil, errs.New(errs.Busy, op, "%s is recovering it", t.owner(v.Holder)).WithHint("repeat in a while")
+		return nil, errs.New(errs.Busy, op, "%s is recovering it", t.owner(v.Holder)).WithHint("retry shortly")
 	case v.Holder != 0 && i.Epoch != v.Epoch:
 		return nil, errs.New(errs.StaleEpoch, op, "%s writes it under epoch %d, not %d", t.owner(v.Holder), v.Epoch, i.Epoch).WithHint("ask its writer for a barrier")
 	case v.Holder != 0 && i.Seq < v.Root.Covers:
@@ -79,10 +79,10 @@ func (i SnapshotItem) judge(t *tables) (*Volume, error) {
 func (t *tables) nameFree(op string, v *Volume, name string) error {
 	if id, taken := t.frozenNames.Get(frozenKey(v.family(), name)); taken {
 		f, _ := t.frozen.Get(id)
-		return errs.New(errs.AlreadyExists, op, "there is a %v of that name", f.Kind).WithHint("choose another name")
+		return errs.New(errs.AlreadyExists, op, "a %v with that name already exists", f.Kind).WithHint("choose another name")
 	}
 	if n := t.countFrozen(v.family()); n >= MaxSnapshots {
-		return errs.New(errs.TooLarge, op, "the volume has %d snapshots, at most %d are allowed", n, MaxSnapshots).WithHint("remove some: `strake snapshot rm`")
+		return errs.New(errs.TooLarge, op, "the volume has %d snapshots, at most %d are allowed", n, MaxSnapshots).WithHint("remove some with `strake snapshot rm`")
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func (c RemoveSnapshot) apply(t *tables, r *Result) error {
 	}
 	r.Volume = f.Volume
 	if len(f.Holds) > 0 {
-		return errs.New(errs.Busy, "remove tag "+c.Name, "it is held by %s", f.Holds[0]).WithHint("`strake tag release` gives it up")
+		return errs.New(errs.Busy, "remove tag "+c.Name, "it is held by %s", f.Holds[0]).WithHint("release the hold with `strake tag release`")
 	}
 	t.removeFrozen(f, r)
 	return nil
@@ -175,7 +175,7 @@ func (t *tables) resolveFrozen(op string, ref VolumeRef, name string) (*Frozen, 
 	}
 	id, ok := t.frozenNames.Get(frozenKey(v.family(), name))
 	if !ok {
-		return nil, errs.New(errs.NotFound, op, "there is no snapshot %s@%s", v.path(), name).WithHint("`strake snapshot ls %s` lists them", v.path())
+		return nil, errs.New(errs.NotFound, op, "there is no snapshot %s@%s", v.path(), name).WithHint("list the snapshots with `strake snapshot ls %s`", v.path())
 	}
 	return t.snapshotOf(id), nil
 }
@@ -294,12 +294,12 @@ func (c HoldTag) apply(t *tables, r *Result) error {
 	at, held := slices.BinarySearch(f.Holds, c.By)
 	switch {
 	case f.Kind != TagSnapshot:
-		return errs.New(errs.InvalidArgument, op, "it is a %v; only tags are held", f.Kind).WithHint("make a tag: `strake tag create`")
+		return errs.New(errs.InvalidArgument, op, "it is a %v; only tags can be held", f.Kind).WithHint("create a tag with `strake tag create`")
 	case held != c.Release:
 		r.Repeat = true
 		return nil
 	case len(f.Holds) == MaxHolds && !c.Release:
-		return errs.New(errs.TooLarge, op, "it is held by %d already", MaxHolds).WithHint("`strake tag release` gives up what nobody needs any more")
+		return errs.New(errs.TooLarge, op, "it already has %d holds, the maximum", MaxHolds).WithHint("release unused holds with `strake tag release`")
 	case c.Release:
 		f.Holds = slices.Delete(slices.Clone(f.Holds), at, at+1)
 	default:
