@@ -26,18 +26,23 @@ var Commit string
 
 func (a *app) benchCommand() *cobra.Command {
 	var o bench.Options
+	var list bool
 	c := &cobra.Command{
-		Use: "bench", Short: "measure throughput, latency and processor time, beside what the machine can do", Args: exactArgs(0),
-		Long: `Measure a cell. Without --cell, a throwaway cell of one metadata server and six chunk
-servers, each a process on this machine, is started and removed at the end. Each case runs
-right after its ceiling, bare TCP between two processes, so that the ratio says more than
-the rate on a busy machine. Processor time is that of all processes together.
+		Use: "bench", Short: "measure throughput, latency and CPU time against a bare TCP baseline", Args: exactArgs(0),
+		Long: `Benchmark a cell. Without --cell, a temporary cell of one metadata server and six chunk
+servers, each a local process, is started and removed at the end. Each case runs right
+after its ceiling, a baseline of bare TCP between two processes: on a busy machine the
+ratio is more reliable than the rate. CPU time is the total of all processes.
 
-Cases: ` + strings.Join(bench.Names(), ", ") + `; patterns such as 'randread-*', and lists.
-With all, each of them runs but limping-* and gap-*, which take a server's speed or life.`,
+--list prints the case names. --case takes names and patterns such as 'randread-*'.
+The default, all, runs every case but limping-* and gap-*, which slow down or kill a server.`,
 		Example: "  strake bench --case seqread-4m --seconds 5\n  strake bench --case 'randread-*,degraded-randread-*' --repeat 5 -o json\n" +
 			"  strake bench --case seqread-4m --clients 16\n  strake bench --cell 10.0.0.1:7400 --volume bench --case all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if list {
+				names := bench.Names()
+				return a.print(names, func(w io.Writer) { fmt.Fprintln(w, strings.Join(names, "\n")) })
+			}
 			r, err := a.bench(cmd, o)
 			if err != nil {
 				return err
@@ -46,6 +51,7 @@ With all, each of them runs but limping-* and gap-*, which take a server's speed
 		},
 	}
 	benchFlags(c, &o)
+	c.Flags().BoolVar(&list, "list", false, "list the cases without running them")
 	c.AddCommand(a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchWorker())
 	return c
 }
@@ -53,22 +59,22 @@ With all, each of them runs but limping-* and gap-*, which take a server's speed
 // benchFlags are the flags that the bench and its report share.
 func benchFlags(c *cobra.Command, o *bench.Options) {
 	f := c.Flags()
-	f.StringVar(&o.Cases, "case", "all", "cases: names and patterns, comma-separated, or all: these but limping-* and gap-*")
-	f.Float64Var(&o.Seconds, "seconds", 5, "length of one run of a case")
-	f.IntVar(&o.Repeat, "repeat", 1, "runs of each case; figures are medians, with the least and greatest beside")
-	f.IntVar(&o.Clients, "clients", 1, "client processes that start together")
+	f.StringVar(&o.Cases, "case", "all", "names and patterns, comma-separated (see strake bench --list), or all: every case but limping-* and gap-*")
+	f.Float64Var(&o.Seconds, "seconds", 5, "duration of each run of a case")
+	f.IntVar(&o.Repeat, "repeat", 1, "runs per case; results show the median, minimum and maximum")
+	f.IntVar(&o.Clients, "clients", 1, "number of concurrent client processes")
 	bytes := benchSize
-	f.Var(&bytes, "size", "working set of the reads, written once before; writes use half of it")
-	f.Uint64Var(&o.Seed, "seed", benchSeed, "seed of the order of offsets")
-	f.IntVar(&o.K, "k", 0, "data shards (default: what the cell gives, 4 with six servers)")
-	f.IntVar(&o.M, "m", 0, "parity shards (default: what the cell gives, 2 with six servers)")
-	f.IntVar(&o.Chunkds, "chunkds", 6, "chunk servers of the throwaway cell")
-	f.IntVar(&o.Metas, "metas", 1, "metadata servers of the throwaway cell: 1, 3 or 5")
-	f.StringVar(&o.Dir, "dir", "", "where the throwaway cell's data goes (default: the temporary directory)")
-	f.StringVar(&o.Emulate, "emulate-device", "", "shape the throwaway cell's devices: read=60MiB,write=60MiB,iops=4000,latency=100us")
+	f.Var(&bytes, "size", "working set for reads, written once beforehand; writes use half of it")
+	f.Uint64Var(&o.Seed, "seed", benchSeed, "random seed for the order of offsets")
+	f.IntVar(&o.K, "k", 0, "data shards (default: the cell's default, 4 with six servers)")
+	f.IntVar(&o.M, "m", 0, "parity shards (default: the cell's default, 2 with six servers)")
+	f.IntVar(&o.Chunkds, "chunkds", 6, "chunk servers in the temporary cell")
+	f.IntVar(&o.Metas, "metas", 1, "metadata servers in the temporary cell: 1, 3 or 5")
+	f.StringVar(&o.Dir, "dir", "", "data directory of the temporary cell (default: the system's temporary directory)")
+	f.StringVar(&o.Emulate, "emulate-device", "", "throttle the temporary cell's devices: read=60MiB,write=60MiB,iops=4000,latency=100us")
 	f.StringVar(&o.Volume, "volume", "", "with --cell: the volume to create, measure and remove")
-	f.BoolVar(&o.Overwrite, "yes", false, "the volume may be there; what it holds is overwritten")
-	f.StringVar(&o.Profile, "profile", "", "write processor profiles of the clients into this directory")
+	f.BoolVar(&o.Overwrite, "yes", false, "overwrite the volume if it exists")
+	f.StringVar(&o.Profile, "profile", "", "write CPU profiles of the clients to this directory")
 	_ = f.MarkHidden("profile")
 	c.PreRun = func(*cobra.Command, []string) { o.Size = int64(bytes) }
 }
@@ -89,10 +95,10 @@ func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
 	}
 	binary, err := os.Executable()
 	if err != nil {
-		return errs.As(err, errs.Unavailable, "find this program")
+		return errs.As(err, errs.Unavailable, "locate the strake executable")
 	}
 	if o.Chunkds < 2 || o.Chunkds > maxDevServers {
-		return usagef("--chunkds %d: 2 to %d are possible", o.Chunkds, maxDevServers)
+		return usagef("--chunkds %d: must be from 2 to %d", o.Chunkds, maxDevServers)
 	}
 	if cmd.Flags().Changed("cell") {
 		o.Cell = a.config.Cell
@@ -135,7 +141,7 @@ func (a *app) benchProgress() func(bench.Event) {
 // benchWorker is the other end of the bench: the process that makes the load.
 func (a *app) benchWorker() *cobra.Command {
 	return &cobra.Command{
-		Use: "worker", Short: "make load as the bench orders on stdin", Args: exactArgs(0), Hidden: true,
+		Use: "worker", Short: "generate the load that the benchmark requests on stdin", Args: exactArgs(0), Hidden: true,
 		Example: "  strake bench worker",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return bench.Work(cmd.Context(), cmd.InOrStdin(), a.out)

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"encoding/json"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,11 +14,24 @@ import (
 // not hold it.
 func TestBenchHelpsItself(t *testing.T) {
 	out, bad, code := run("bench", "--help")
-	if code != 0 || bad != "" || !strings.Contains(out, "Examples:\n  strake bench") || !strings.Contains(out, "degraded-randread-4k-qd32") || !strings.Contains(out, "but limping-* and gap-*") {
+	if code != 0 || bad != "" || !strings.Contains(out, "Examples:\n  strake bench") || strings.Contains(out, "degraded-randread-4k-qd32") || !strings.Contains(out, "but limping-* and gap-*") {
 		t.Errorf("exit %d, stderr %q, stdout %q", code, bad, out)
 	}
 	if strings.Contains(out, "worker") {
 		t.Errorf("the hidden verb is shown: %s", out)
+	}
+}
+
+func TestBenchListsItsCases(t *testing.T) {
+	out, bad, code := run("bench", "--list")
+	if code != 0 || bad != "" || !slices.Contains(strings.Split(out, "\n"), "degraded-randread-4k-qd32") {
+		t.Errorf("exit %d, stderr %q, stdout %q", code, bad, out)
+	}
+	text := strings.Fields(out)
+	out, _, _ = run("bench", "--list", "-o", "json")
+	var names []string
+	if err := json.Unmarshal([]byte(out), &names); err != nil || !slices.Equal(names, text) {
+		t.Errorf("JSON lists %q (%v), text lists %q", names, err, text)
 	}
 }
 

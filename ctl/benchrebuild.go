@@ -11,11 +11,11 @@ func (a *app) benchRebuild() *cobra.Command {
 	bytes, shardLength := size(2<<30), size(64<<20)
 	var alone bool
 	c := &cobra.Command{
-		Use: "rebuild", Short: "measure how fast a lost server is made again, and what a reader feels of it", Args: exactArgs(0),
-		Long: `Fill a volume in a throwaway cell, kill one chunk server, give it up, and measure the rebuild:
-its rate, the servers' processor time, and the p99 of 4 KiB inference reads before the loss,
-after it and during the rebuild. On emulated devices the rate is held against its bound,
-the survivors' bandwidth / (k+1).`,
+		Use: "rebuild", Short: "measure rebuild throughput and its effect on read latency", Args: exactArgs(0),
+		Long: `Fill a volume in a temporary cell, kill one chunk server, mark it lost, and measure the rebuild:
+its rate, the servers' CPU time, and the p99 latency of 4 KiB inference reads before the failure,
+after it and during the rebuild. On emulated devices the rate is compared with its upper bound,
+the surviving devices' bandwidth / (k+1).`,
 		Example: "  strake bench rebuild --size 4GiB\n  strake bench rebuild --emulate-device " + matrixDevices + " --repeat 3 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := a.throwaway(cmd, &o, bytes); err != nil {
@@ -30,15 +30,15 @@ the survivors' bandwidth / (k+1).`,
 		},
 	}
 	f := c.Flags()
-	f.Float64Var(&o.Seconds, "seconds", 5, "how long reads are measured before the loss, and after it")
-	f.IntVar(&o.Repeat, "repeat", 1, "runs, each in a new cell; figures are medians, with the least and greatest beside")
-	f.Var(&bytes, "size", "of the volume")
-	f.Var(&shardLength, "shard-length", "longest shard, 4MiB to 1GiB, a power of two; with short ones a small volume has many, as a full server has")
-	f.BoolVar(&alone, "alone", false, "without the reader, to which a rebuild gives way")
+	f.Float64Var(&o.Seconds, "seconds", 5, "how long to measure reads before and after the failure")
+	f.IntVar(&o.Repeat, "repeat", 1, "number of runs, each in a new cell; results show the median, minimum and maximum")
+	f.Var(&bytes, "size", "volume size")
+	f.Var(&shardLength, "shard-length", "maximum shard size, a power of two from 4MiB to 1GiB; small shards give a small volume as many as a full server has")
+	f.BoolVar(&alone, "alone", false, "run without the reader, which has priority over the rebuild")
 	f.IntVar(&o.K, "k", 4, "data shards")
 	f.IntVar(&o.M, "m", 2, "parity shards")
-	f.IntVar(&o.Chunkds, "chunkds", 8, "chunk servers, the lost one among them")
-	f.StringVar(&o.Emulate, "emulate-device", "", "shape of each device; empty: as they are")
-	f.StringVar(&o.Dir, "dir", "", "where the cell's data goes (default: memory for emulated devices, else the temporary directory)")
+	f.IntVar(&o.Chunkds, "chunkds", 8, "number of chunk servers, including the one that fails")
+	f.StringVar(&o.Emulate, "emulate-device", "", "emulated bandwidth, IOPS and latency of each device; empty: no emulation")
+	f.StringVar(&o.Dir, "dir", "", "data directory of the cell (default: memory for emulated devices, otherwise the temporary directory)")
 	return c
 }

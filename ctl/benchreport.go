@@ -16,11 +16,11 @@ func (a *app) benchReport() *cobra.Command {
 	var o bench.Options
 	var from string
 	c := &cobra.Command{
-		Use: "report DIR", Short: "measure, and write a report with plots into a directory", Args: exactArgs(1),
-		Long: `Measure all cases, and throughput over time while a chunk server is killed and comes back
-(four times --seconds, for two cases), and write DIR/report.html, which needs nothing else
-to be read, beside DIR/bench.json. With --from, draw what was measured before, by strake
-bench or strake bench interference.`,
+		Use: "report DIR", Short: "run the benchmarks and write a report with plots to a directory", Args: exactArgs(1),
+		Long: `Run all cases, and measure throughput over time while a chunk server is killed and restarted
+(four times --seconds, for two cases). Write a self-contained DIR/report.html and the results
+as DIR/bench.json. With --from, plot earlier results of strake bench or strake bench
+interference instead.`,
 		Example: "  strake bench report out --seconds 5 --repeat 5\n  strake bench report out --from bench.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, err := a.report(cmd, o, args[0], from)
@@ -31,7 +31,7 @@ bench or strake bench interference.`,
 		},
 	}
 	benchFlags(c, &o)
-	c.Flags().StringVar(&from, "from", "", "draw this result of strake bench [interference] -o json, measure nothing")
+	c.Flags().StringVar(&from, "from", "", "plot this output of strake bench [interference] -o json instead of measuring")
 	return c
 }
 

@@ -15,10 +15,10 @@ import (
 func (a *app) serverCalibrate() *cobra.Command {
 	var most time.Duration
 	c := &cobra.Command{
-		Use: "calibrate [ID]", Short: "measure what the devices of a server, or of all, can do", Args: cobra.MaximumNArgs(1),
-		Long: `Measure what devices read and write a second, in long pieces and in blocks of 4 KiB. It takes
-ten seconds at most; whatever the devices serve meanwhile goes first, and counts as done.
-Reservations are admitted by what was found; server ls shows it, and how old it is.`,
+		Use: "calibrate [ID]", Short: "measure the device performance of one server, or of all", Args: cobra.MaximumNArgs(1),
+		Long: `Measure each device's read and write rates, with large requests and with 4 KiB blocks. It takes
+at most ten seconds. Client I/O has priority during the measurement and counts toward the result.
+Reservations are admitted against the results; server ls shows them and their age.`,
 		Example: "  strake server calibrate\n  strake server calibrate 3 --for 2s",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var id uint64
@@ -37,7 +37,7 @@ Reservations are admitted by what was found; server ls shows it, and how old it 
 			})
 		},
 	}
-	c.Flags().DurationVar(&most, "for", 8*time.Second, "measure for so long at most, up to 8s")
+	c.Flags().DurationVar(&most, "for", 8*time.Second, "maximum duration of the measurement, up to 8s")
 	return c
 }
 

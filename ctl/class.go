@@ -16,7 +16,7 @@ import (
 )
 
 func (a *app) classCommand() *cobra.Command {
-	return group("class", "quality-of-service classes", a.classList(), a.classShow(), a.classSet(), a.classAdd(), a.classRemove())
+	return group("class", "manage quality-of-service classes", a.classList(), a.classShow(), a.classSet(), a.classAdd(), a.classRemove())
 }
 
 func (a *app) classList() *cobra.Command {
@@ -137,14 +137,15 @@ type classFlags struct {
 }
 
 func (o *classFlags) add(f *pflag.FlagSet) {
-	f.Int64Var(&o.weight, "weight", o.weight, "share of what is not reserved, against all other weights, 1 to 10000")
-	f.Var(&o.reserve, "reserve", "bytes a second kept for the class in the whole cell, parity counted; 0: none")
-	f.Int64Var(&o.reserveOps, "reserve-iops", 0, "operations a second kept for the class; 0: none")
-	f.Var(&o.limit, "limit", "bytes a second that each tenant's work in the class gets at most, unless its jobs reserved more before; parity counted; at least 256KiB; 0: any")
-	f.Int64Var(&o.limitOps, "limit-iops", 0, "operations a second, on all devices together, that it gets at most; 0: any")
-	f.DurationVar(&o.target, "target", 0, "how long one request should take at a device while the class is in use; 0: any")
-	f.DurationVar(&o.slo, "slo", 0, "objective: 99 of 100 requests take at most that; 0: none")
-	f.Var(&o.sloSize, "slo-size", "the objective is for requests of at most that; 0: any")
+	f.Int64Var(&o.weight, "weight", o.weight, "share of unreserved capacity, relative to the other classes' weights, 1 to 10000")
+	f.Var(&o.reserve, "reserve", "bytes per second reserved for the class across the cell, including parity; 0: none")
+	f.Int64Var(&o.reserveOps, "reserve-iops", 0, "operations per second reserved for the class; 0: none")
+	f.Var(&o.limit, "limit", "maximum bytes per second for each tenant in the class, including parity, unless its jobs already reserved "+
+		"more; at least 256KiB; 0: unlimited")
+	f.Int64Var(&o.limitOps, "limit-iops", 0, "maximum operations per second, summed over all devices; 0: unlimited")
+	f.DurationVar(&o.target, "target", 0, "target device latency per request while the class is active; 0: none")
+	f.DurationVar(&o.slo, "slo", 0, "latency objective (SLO) for 99% of requests; 0: none")
+	f.Var(&o.sloSize, "slo-size", "largest request size that the objective applies to; 0: all sizes")
 }
 
 // into changes what was given, and tells whether anything was.
@@ -170,7 +171,7 @@ func (o *classFlags) into(f *pflag.FlagSet, c *client.Class) (given bool) {
 // for the default.
 func (o *classFlags) check(f *pflag.FlagSet, op string) error {
 	if f.Changed("weight") && o.weight == 0 {
-		return errs.New(errs.InvalidArgument, op, "weight 0, want 1 to %d", qos.MaxWeight).WithHint("the least share is --weight 1; --limit holds a class back")
+		return errs.New(errs.InvalidArgument, op, "weight 0, want 1 to %d", qos.MaxWeight).WithHint("use --weight 1 for the smallest share, or --limit to throttle the class")
 	}
 	return nil
 }
@@ -178,8 +179,8 @@ func (o *classFlags) check(f *pflag.FlagSet, op string) error {
 func (a *app) classSet() *cobra.Command {
 	var o classFlags
 	c := &cobra.Command{
-		Use: "set CLASS", Short: "change a class; chunk servers have it within a second", Args: exactArgs(1),
-		Long:    "Change the figures that are given; the others stay. Chunk servers have them within a second.",
+		Use: "set CLASS", Short: "change a class; chunk servers apply it within a second", Args: exactArgs(1),
+		Long:    "Change the given settings and keep the others. Chunk servers apply them within a second.",
 		Example: "  strake class set inference --slo 2ms --slo-size 64KiB\n  strake class set checkpoint --limit 2GiB --weight 40",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.check(cmd.Flags(), "set class "+args[0]); err != nil {
@@ -191,7 +192,7 @@ func (a *app) classSet() *cobra.Command {
 					return err
 				}
 				if !o.into(cmd.Flags(), &c) {
-					return usagef("nothing to change; %s --help lists the figures", cmd.CommandPath())
+					return usagef("nothing to change; %s --help lists the settings", cmd.CommandPath())
 				}
 				if c, err = cell.SetClass(ctx, c); err != nil {
 					return err
@@ -229,7 +230,7 @@ func (a *app) classAdd() *cobra.Command {
 func (a *app) classRemove() *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
-		Use: "rm NAME", Short: "remove a class that was added and that nothing uses", Args: exactArgs(1), Example: "  strake class rm nightly --yes",
+		Use: "rm NAME", Short: "remove an unused custom class", Args: exactArgs(1), Example: "  strake class rm nightly --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				class, err := cell.Class(ctx, args[0])
@@ -237,7 +238,7 @@ func (a *app) classRemove() *cobra.Command {
 					return err
 				}
 				if !yes && !class.Builtin { // the cell refuses those, and says why
-					return errs.New(errs.InvalidArgument, "remove class "+args[0], "its figures would be lost, and programs that ask for it refused").WithHint("add --yes")
+					return errs.New(errs.InvalidArgument, "remove class "+args[0], "its settings would be lost, and programs that request it would be rejected").WithHint("add --yes")
 				}
 				if err := cell.RemoveClass(ctx, args[0]); err != nil {
 					return err
@@ -246,6 +247,6 @@ func (a *app) classRemove() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&yes, "yes", false, "remove it")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm the removal")
 	return c
 }

@@ -23,14 +23,14 @@ func (a *app) eventsCommand() *cobra.Command {
 	var most int
 	var follow bool
 	c := &cobra.Command{
-		Use: "events", Short: "tell what happened in the cell lately", Args: exactArgs(0),
-		Long: `Tell what happened in the cell lately, as the metadata servers remember it: some
-thousands of events, those from before a restart only as far as their log reaches. With --follow it goes on until it is stopped; with -o json then, each
-event is one line.`,
+		Use: "events", Short: "show recent events in the cell", Args: exactArgs(0),
+		Long: `Show recent events in the cell. The metadata servers keep a few thousand; events from before
+a restart are available only as far back as the Raft log goes. With --follow, new events are
+printed until the command is stopped, one per line with -o json.`,
 		Example: "  strake events\n  strake events --follow -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if most < 1 || most > eventsPage {
-				return usagef("--most %d: 1 to %d are possible", most, eventsPage)
+				return usagef("--most %d: must be from 1 to %d", most, eventsPage)
 			}
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				list, err := cell.Events(ctx, 0, most)
@@ -44,8 +44,8 @@ event is one line.`,
 			})
 		},
 	}
-	c.Flags().IntVar(&most, "most", 50, "how many of the newest to tell")
-	c.Flags().BoolVar(&follow, "follow", false, "go on with what happens from now on")
+	c.Flags().IntVar(&most, "most", 50, "number of recent events to show")
+	c.Flags().BoolVar(&follow, "follow", false, "keep printing new events")
 	return c
 }
 
@@ -83,6 +83,6 @@ func eventLines(w io.Writer, list []client.Event) {
 		fmt.Fprintf(w, "%s  %-22s %s\n", e.At.Local().Format(time.DateTime), e.Name, e.Text)
 	}
 	if len(list) == 0 {
-		fmt.Fprintln(w, "nothing that the metadata server remembers")
+		fmt.Fprintln(w, "no events recorded")
 	}
 }

@@ -30,11 +30,11 @@ type explanation struct {
 func (a *app) explainClass() *cobra.Command {
 	var window time.Duration
 	c := &cobra.Command{
-		Use: "class NAME", Short: "say where a class's time goes: queue, device, server, network, lease", Args: exactArgs(1),
+		Use: "class NAME", Short: "break down a class's latency: queue, device, server, network, lease", Args: exactArgs(1),
 		Example: "  strake explain class inference\n  strake explain class training --window 10s -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if window < 100*time.Millisecond {
-				return usagef("--window %v: at least 100ms", window)
+				return usagef("--window %v: must be at least 100ms", window)
 			}
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				class, err := cell.Class(ctx, args[0])
@@ -64,7 +64,7 @@ func (a *app) explainClass() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().DurationVar(&window, "window", 2*time.Second, "how long to look")
+	c.Flags().DurationVar(&window, "window", 2*time.Second, "sampling duration")
 	return c
 }
 
@@ -90,22 +90,23 @@ func explain(class client.Class, r *rates) explanation {
 	}
 	c := e.Class
 	if c.Ops == 0 && c.Waiting == 0 {
-		add(0, "idle", "", "it did nothing in %.1f s", r.Seconds)
+		add(0, "idle", "", "it had no I/O in %.1f s", r.Seconds)
 	}
 	if c.QueueP99 > c.ServiceP99 {
-		add(c.QueueP99, "queue", "", "its work waits longer for its turn (p99 %.0f us) than it takes at the device (p99 %.0f us); others take %.0f%% of the devices' time",
+		add(c.QueueP99, "queue", "", "its requests spend longer in the queue (p99 %.0f us) than at the device (p99 %.0f us); other classes use %.0f%% of device time",
 			c.QueueP99, c.ServiceP99, 100*others(class.Number, r))
 	} else if c.ServiceP99 > 0 {
 		add(c.ServiceP99, "device", "", "most of its time is at the devices: p99 %.0f us, after %.0f us in the queue", c.ServiceP99, c.QueueP99)
 	}
 	if c.Throttled > busyPart {
-		add(1e6*c.Throttled, "throttled", "", "its limit (%s) held it back %.0f%% of the time", rateText(class.Limit), 100*c.Throttled)
+		add(1e6*c.Throttled, "throttled", "", "its limit (%s) throttled it %.0f%% of the time", rateText(class.Limit), 100*c.Throttled)
 	}
 	if c.GateMean > max(c.QueueP99, c.ServiceP99) {
-		add(c.GateMean, "gate", "", "%.1f of its writes a second waited %.0f us on average before their payload was read: as much as a tenant's class may have in memory waits for the devices", c.Gated, c.GateMean)
+		add(c.GateMean, "gate", "", "%.1f of its writes per second waited %.0f us on average before their payload was read: the tenant's write "+
+			"buffer for this class is full, waiting for the devices", c.Gated, c.GateMean)
 	}
 	if c.Refused > 0 {
-		add(1e5, "refused", "", "%.1f requests a second were refused: too late, or queues full", c.Refused)
+		add(1e5, "refused", "", "%.1f requests per second were rejected: deadline exceeded or queue full", c.Refused)
 	}
 	if r.Calibrating > busyPart {
 		add(c.QueueP99, "device", "", "%s", r.calibratingText())
@@ -151,9 +152,9 @@ func (e *explanation) leases(volumes []client.Explanation) {
 	for _, v := range volumes {
 		switch name, b := v.Volume.Name, v.Blocked; {
 		case v.Volume.State == "undecided":
-			add(1e8, "lease", name, "nobody can have it until its last writer's end is decided: %s", v.Volume.Undecided)
+			add(1e8, "lease", name, "it cannot be opened until its last writer's log is recovered: %s", v.Volume.Undecided)
 		case v.Volume.State == "recovering":
-			add(1e6, "lease", name, "it has a new holder, %s, who recovers what the last one left", or(v.Volume.Holder, "unknown"))
+			add(1e6, "lease", name, "its new lease holder, %s, is recovering the previous writer's log", or(v.Volume.Holder, "unknown"))
 		case b != nil && b.Server != 0:
 			add(1e3*float64(b.Ms), "server", name, "its writer %s has waited for server %d at %s for %d ms: %s", v.Volume.Holder, b.Server, b.Address, b.Ms, b.Reason)
 		case b != nil:
@@ -189,7 +190,7 @@ func (e *explanation) slowDevices(number uint32, r *rates) {
 	for _, d := range r.perDevice {
 		if d.Number == number && d.Ops > 0 && d.ServiceP50 > slowDevice*median {
 			e.Reasons = append(e.Reasons, reason{"device", fmt.Sprintf("server %d, device %d", d.Server, d.Device),
-				fmt.Sprintf("it takes %.0f us for what the median device does in %.0f us", d.ServiceP50, median), d.ServiceP50})
+				fmt.Sprintf("it takes %.0f us for requests that take the median device %.0f us", d.ServiceP50, median), d.ServiceP50})
 		}
 	}
 }
@@ -209,13 +210,13 @@ func (e *explanation) servers(r *rates) {
 			add(1e7, "server", "it is %s: reads of its shards are decoded from the others", s.State)
 		}
 		if s.GC > busyPart {
-			add(1e6*s.GC, "collector", "its garbage collector stopped it %.1f%% of the time", 100*s.GC)
+			add(1e6*s.GC, "collector", "its garbage collector paused it %.1f%% of the time", 100*s.GC)
 		}
 		if s.RoundTrip > micro(slowReply) {
-			add(s.RoundTrip, "network", "a question takes %.0f us to it and back", s.RoundTrip)
+			add(s.RoundTrip, "network", "its round-trip time is %.0f us", s.RoundTrip)
 		}
 		if s.Link > 0 && s.Network > busyLink*float64(s.Link) {
-			add(1e6, "network", "its link is %.0f%% full", 100*s.Network/float64(s.Link))
+			add(1e6, "network", "its link is %.0f%% utilized", 100*s.Network/float64(s.Link))
 		}
 	}
 }

@@ -24,10 +24,10 @@ func (a *app) benchInterference() *cobra.Command {
 	var pairs string
 	victims, aggressors := bench.PairNames()
 	c := &cobra.Command{
-		Use: "interference", Short: "measure how much loads hurt each other, with quality of service and without", Args: exactArgs(0),
-		Long: `Measure every victim beside every aggressor in a throwaway cell, then the same without
-quality of service, and a bare TCP echo beside the same aggressors as control. Victims run
-at a fixed rate and their latency counts from when each operation was due.
+		Use: "interference", Short: "measure interference between workloads, with and without quality of service", Args: exactArgs(0),
+		Long: `Measure every victim workload alongside every aggressor in a temporary cell, with and without
+quality of service. A bare TCP echo alongside the same aggressors is the control. Victims run
+at a fixed rate, and latency is measured from each operation's scheduled start.
 
 Victims: ` + strings.Join(victims, ", ") + `. Aggressors: ` + strings.Join(aggressors, ", ") + `.`,
 		Example: "  strake bench interference --seconds 5\n  strake bench interference --pairs 'inference-*:checkpoint-writes' --repeat 5 -o json",
@@ -44,13 +44,13 @@ Victims: ` + strings.Join(victims, ", ") + `. Aggressors: ` + strings.Join(aggre
 		},
 	}
 	f := c.Flags()
-	f.Float64Var(&o.Seconds, "seconds", 5, "length of one window")
-	f.IntVar(&o.Repeat, "repeat", 1, "runs of each pair; figures are medians, with the least and greatest beside")
+	f.Float64Var(&o.Seconds, "seconds", 5, "duration of each measurement window")
+	f.IntVar(&o.Repeat, "repeat", 1, "runs per pair; results show the median, minimum and maximum")
 	f.StringVar(&pairs, "pairs", "", "VICTIM:AGGRESSOR patterns, comma-separated (default: all)")
-	f.Var(&bytes, "size", "volume that the victims read, written once before")
-	f.Uint64Var(&o.Seed, "seed", benchSeed, "seed of the order of offsets")
-	f.StringVar(&o.Emulate, "emulate-device", matrixDevices, "shape of each device; empty: as they are")
-	f.StringVar(&o.Dir, "dir", "", "where the throwaway cells' data goes (default: memory, so that emulated devices alone are slow; else the temporary directory)")
+	f.Var(&bytes, "size", "size of the volume that the victims read, written once beforehand")
+	f.Uint64Var(&o.Seed, "seed", benchSeed, "random seed for the order of offsets")
+	f.StringVar(&o.Emulate, "emulate-device", matrixDevices, "emulated bandwidth, IOPS and latency of each device; empty: no emulation")
+	f.StringVar(&o.Dir, "dir", "", "data directory of the temporary cells (default: memory, so that only the emulation limits the devices; otherwise the temporary directory)")
 	return c
 }
 

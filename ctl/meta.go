@@ -25,7 +25,7 @@ const memberTimeout = time.Minute
 const minRebuildAfter = 10 * time.Second
 
 func (a *app) metaCommand() *cobra.Command {
-	return group("meta", "metadata servers", a.metaServe(), a.metaAdd(), a.metaRemove(), a.metaBackup(), a.metaRestore(), a.metaRecover())
+	return group("meta", "run and manage metadata servers", a.metaServe(), a.metaAdd(), a.metaRemove(), a.metaBackup(), a.metaRestore(), a.metaRecover())
 }
 
 func (a *app) metaServe() *cobra.Command {
@@ -35,22 +35,22 @@ func (a *app) metaServe() *cobra.Command {
 	shardLength := size(64 << 20)
 	c := &cobra.Command{
 		Use: "serve --dir DIR", Short: "run a metadata server", Args: exactArgs(0),
-		Long: `Run a metadata server. Give the same command on each of 1, 3 or 5 servers, with all of
-them in --peers: the cell forms once, when all of them answer and are empty. Without
---peers a server forms a cell by itself. One that comes later names members in --peers,
-not itself, and waits until it is added: strake meta add ADDRESS.
+		Long: `Run a metadata server. Run the same command on each of 1, 3 or 5 servers, listing all of
+them in --peers: the cell forms once, when all of them are reachable and empty. Without
+--peers a server forms a single-member cell. A server that joins later lists existing
+members in --peers, not itself, and waits to be added: strake meta add ADDRESS.
 
-Where etcd is there, --cell etcd://HOST:PORT/CELL lists the server under the cell's name for
-clients and chunk servers, and stands in for --peers: the first --bootstrap servers that are
-listed form the cell.`,
+With etcd, --cell etcd://HOST:PORT/CELL registers the server under the cell's name for
+clients and chunk servers, and replaces --peers: the first --bootstrap servers to register
+form the cell.`,
 		Example: "  strake meta serve --dir /var/lib/strake/meta\n" +
 			"  strake meta serve --dir /var/lib/strake/meta --listen a:7400 --peers a:7400,b:7400,c:7400\n" +
 			"  strake meta serve --dir /var/lib/strake/meta --listen d:7400 --peers a:7400\n" +
 			"  strake meta serve --dir /var/lib/strake/meta --listen a:7400 --cell etcd://e1,e2,e3/prod --bootstrap 3",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cfg.RebuildAfter < minRebuildAfter {
-				return usageError{errs.New(errs.InvalidArgument, "serve metadata", "rebuilds after %v: a server that restarts would be given up", cfg.RebuildAfter).
-					WithHint("give --rebuild-after at least %v", minRebuildAfter)}
+				return usageError{errs.New(errs.InvalidArgument, "serve metadata", "a rebuild delay of %v is too short: a restarting server would be marked lost", cfg.RebuildAfter).
+					WithHint("set --rebuild-after to at least %v", minRebuildAfter)}
 			}
 			if n := shardLength; n != 0 && (n < layout.FirstShardLength || n > layout.MaxShardLength || n&(n-1) != 0) {
 				return usagef("--shard-length %s: expected a power of two from 4MiB to 1GiB", n.String())
@@ -66,21 +66,21 @@ listed form the cell.`,
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&cfg.Dir, "dir", "", "directory of the Raft log and snapshots, best on a device of its own")
+	f.StringVar(&cfg.Dir, "dir", "", "directory for the Raft log and snapshots, ideally on a dedicated device")
 	f.StringVar(&cfg.Listen, "listen", defaultCell, "address to listen on")
-	f.StringVar(&cfg.Advertise, "advertise", "", "address that others reach it by, its name for ever (default: --listen)")
-	f.StringVar(&cfg.Metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: not at all)")
-	f.StringVar(&peers, "peers", "", "all servers that form the cell, or members of the one that will add it (default: this one alone)")
-	f.IntVar(&cfg.Bootstrap, "bootstrap", 3, "how many servers form the cell that etcd lists, where no --peers are given")
-	f.Var(&shardLength, "shard-length", "longest shard, 4MiB to 1GiB, a power of two; used when the cell forms")
-	f.DurationVar(&cfg.RebuildAfter, "rebuild-after", 10*time.Minute, "how long a chunk server may be gone before its shards are made again; the same on each server")
-	f.BoolVar(&insecure, tls.InsecureFlag, false, "listen beyond loopback without any security")
+	f.StringVar(&cfg.Advertise, "advertise", "", "address that others connect to, and the server's permanent identity (default: --listen)")
+	f.StringVar(&cfg.Metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: disabled)")
+	f.StringVar(&peers, "peers", "", "all initial members of a new cell, or members of the cell to join (default: this server only)")
+	f.IntVar(&cfg.Bootstrap, "bootstrap", 3, "number of initial members, when using etcd instead of --peers")
+	f.Var(&shardLength, "shard-length", "maximum shard size, a power of two from 4MiB to 1GiB; applied when the cell forms")
+	f.DurationVar(&cfg.RebuildAfter, "rebuild-after", 10*time.Minute, "how long a chunk server may be down before its shards are rebuilt; use the same value on every server")
+	f.BoolVar(&insecure, tls.InsecureFlag, false, "allow listening beyond loopback, without authentication or encryption")
 	_ = c.MarkFlagRequired("dir")
 	return a.profiled(c)
 }
 
 func (a *app) metaAdd() *cobra.Command {
-	return a.memberVerb("add ADDRESS", "add a metadata server that runs and is empty", "added",
+	return a.memberVerb("add ADDRESS", "add a running, empty metadata server to the cell", "added",
 		"  strake meta serve --dir /var/lib/strake/meta --listen d:7400 --peers a:7400\n  strake meta add d:7400",
 		(*client.Cell).AddMember)
 }

@@ -16,7 +16,7 @@ import (
 // profiled gives a daemon the flag --pprof, and serves Go's profiles there while
 // the daemon runs.
 func (a *app) profiled(c *cobra.Command) *cobra.Command {
-	address := c.Flags().String("pprof", "", "address to serve Go's profiles at, HOST:PORT; loopback only")
+	address := c.Flags().String("pprof", "", "serve Go pprof profiles at HOST:PORT; loopback only")
 	run := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if *address == "" {
@@ -47,7 +47,7 @@ func (a *app) serveProfiles(ctx context.Context, address string) (stop func() er
 	s := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
-	a.logger().Info("profiles are served", "address", l.Addr().String())
+	a.logger().Info("serving pprof profiles", "address", l.Addr().String())
 	return func() error {
 		err := s.Close()
 		if served := <-done; !errors.Is(served, http.ErrServerClosed) {

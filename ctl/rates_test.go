@@ -112,7 +112,7 @@ func TestAnExplanationNamesQueueDeviceAndServer(t *testing.T) {
 		said = append(said, r.What+" "+r.Where+" "+r.Text)
 	}
 	all := strings.Join(said, "\n")
-	for _, want := range []string{"server server 4 it does not answer", "queue  its work waits longer", "80% of the devices' time", "device server 3, device 3 it takes 10000 us"} {
+	for _, want := range []string{"server server 4 it does not answer", "queue  its requests spend longer", "80% of device time", "device server 3, device 3 it takes 10000 us"} {
 		if !strings.Contains(all, want) {
 			t.Errorf("lacks %q:\n%s", want, all)
 		}
@@ -121,7 +121,7 @@ func TestAnExplanationNamesQueueDeviceAndServer(t *testing.T) {
 		t.Errorf("the worst is not the first:\n%s", all)
 	}
 	training := explain(client.Class{Name: "training", Number: 2, Limit: client.Rate{Bytes: 1 << 30}}, now.since(before))
-	if !strings.Contains(training.Reasons[1].Text, "held it back 10%") && !strings.Contains(training.Reasons[2].Text, "held it back 10%") {
+	if !strings.Contains(training.Reasons[1].Text, "throttled it 10%") && !strings.Contains(training.Reasons[2].Text, "throttled it 10%") {
 		t.Errorf("%+v", training.Reasons)
 	}
 	idle := explain(client.Class{Name: "checkpoint", Number: 3}, now.since(before))

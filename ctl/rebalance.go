@@ -17,7 +17,7 @@ func (a *app) rebalanceCommand() *cobra.Command {
 	return group("rebalance", "move sealed segments from full devices to empty ones",
 		a.rebalanceVerb("start", "move shards in the background until devices are evenly filled", client.StartRebalance),
 		a.rebalanceVerb("status", "show device fill, the data left to move and the time left", 0),
-		a.rebalanceVerb("stop", "start no more moves", client.StopRebalance))
+		a.rebalanceVerb("stop", "stop scheduling new moves", client.StopRebalance))
 }
 
 func (a *app) rebalanceVerb(verb, short string, change client.RebalanceChange) *cobra.Command {
@@ -40,7 +40,7 @@ func rebalanceText(w io.Writer, r *client.RebalanceInfo) {
 	running, eta := "no", "nothing to do"
 	switch {
 	case r.Running && r.Tasks == 0:
-		running = "yes, with no move under way"
+		running = "yes, no moves in progress"
 	case r.Running:
 		running = fmt.Sprintf("%s, %s/s", layout.CountText(r.Tasks, "move", "moves"), sizeText(r.BytesPerSecond))
 	}
@@ -54,7 +54,7 @@ func rebalanceText(w io.Writer, r *client.RebalanceInfo) {
 	}
 	pairs(w, [][2]string{
 		{"running", running},
-		{"spread", fmt.Sprintf("%.1f %% between the fullest device and the emptiest; up to %.0f %% is even enough", float64(r.SpreadPermille)/10, float64(r.GoalPermille)/10)},
+		{"spread", fmt.Sprintf("%.1f %% between the fullest and the emptiest device; the target is at most %.0f %%", float64(r.SpreadPermille)/10, float64(r.GoalPermille)/10)},
 		{"left", sizeText(r.LeftBytes)},
 		{"moved", fmt.Sprintf("%s, %s", layout.CountText(r.MovedShards, "shard", "shards"), sizeText(r.MovedBytes))},
 		{"eta", eta},

@@ -73,7 +73,7 @@ func TestAServerThatJoinsIsFilledByARebalance(t *testing.T) {
 func TestARebalanceWithNothingToMoveTellsNoRate(t *testing.T) {
 	var text strings.Builder
 	rebalanceText(&text, &client.RebalanceInfo{Running: true, SpreadPermille: 3, GoalPermille: 50, BytesPerSecond: 1 << 20})
-	if out := text.String(); strings.Contains(out, "/s") || !strings.Contains(out, "up to 5 % is even enough") {
+	if out := text.String(); strings.Contains(out, "/s") || !strings.Contains(out, "the target is at most 5 %") {
 		t.Error(out)
 	}
 }

@@ -34,28 +34,28 @@ func rebuildText(w io.Writer, r *client.RebuildInfo) {
 		{"moving", fmt.Sprintf("%s, %s", layout.CountText(r.MovingShards, "shard", "shards"), sizeText(r.MovingBytes))},
 		{"at risk", layout.CountText(r.AtRisk, "segment", "segments")},
 		{"running", fmt.Sprintf("%s, %s/s", layout.CountText(r.Running, "task", "tasks"), sizeText(r.BytesPerSecond))},
-		{"done", fmt.Sprintf("%s made again, %s; %d repaired in place", layout.CountText(r.RebuiltShards, "shard", "shards"), sizeText(r.RebuiltBytes), r.RepairedShards)},
+		{"done", fmt.Sprintf("%s rebuilt, %s; %d repaired in place", layout.CountText(r.RebuiltShards, "shard", "shards"), sizeText(r.RebuiltBytes), r.RepairedShards)},
 		{"eta", etaText(r)},
 	}
 	if r.Failed > 0 {
-		lines = append(lines, [2]string{"failed tries", fmt.Sprintf("%d, the last: %s", r.Failed, r.LastError)})
+		lines = append(lines, [2]string{"failed attempts", fmt.Sprintf("%d, the last: %s", r.Failed, r.LastError)})
 	}
 	pairs(w, lines)
 	for _, device := range r.Waiting {
 		fmt.Fprintf(w, "\nwaiting: %s\n", device)
 	}
 	if r.Lacking > 0 {
-		fmt.Fprintf(w, "\n! %s can't be rebuilt, with fewer than k shards at hand: `strake status` tells what to do\n", layout.CountText(r.Lacking, "segment", "segments"))
+		fmt.Fprintf(w, "\n! %s can't be rebuilt: fewer than k shards are available; run `strake status` for next steps\n", layout.CountText(r.Lacking, "segment", "segments"))
 	}
 	if r.Homeless > 0 {
-		fmt.Fprintf(w, "\n! for shards of %s no device is left: add servers or devices\n", layout.CountText(r.Homeless, "segment", "segments"))
+		fmt.Fprintf(w, "\n! no device can take the shards of %s: add servers or devices\n", layout.CountText(r.Homeless, "segment", "segments"))
 	}
 }
 
 func etaText(r *client.RebuildInfo) string {
 	switch {
 	case r.Running == 0 && r.Lacking+r.Homeless > 0:
-		return "not without help, see below"
+		return "blocked, see below"
 	case r.HeldUpBy != "":
 		return "held up by " + r.HeldUpBy
 	case r.LostShards+r.MovingShards+r.Running == 0:

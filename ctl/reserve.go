@@ -17,7 +17,7 @@ import (
 )
 
 func (a *app) reserveCommand() *cobra.Command {
-	return group("reserve", "keep bandwidth of a class for jobs", a.reserveCreate(), a.reserveList(), a.reserveShow(), a.reserveRenew(), a.reserveRemove())
+	return group("reserve", "reserve bandwidth in a class for jobs", a.reserveCreate(), a.reserveList(), a.reserveShow(), a.reserveRenew(), a.reserveRemove())
 }
 
 func (a *app) reserveCreate() *cobra.Command {
@@ -25,11 +25,11 @@ func (a *app) reserveCreate() *cobra.Command {
 	var bandwidth size
 	var dry bool
 	c := &cobra.Command{
-		Use: "create JOB --bandwidth BYTES", Short: "keep bandwidth for a job, if the cell can", Args: exactArgs(1),
-		Long: `Keep bandwidth or operations a second for a job, that is for its tenant's work in a class, in the whole cell, until its
-time is over. It is accepted only if what the devices were measured to do, less one server,
-less what is reserved, holds it. Figures are of what devices do: a write counts with its parity.
-The same again for the same job succeeds.`,
+		Use: "create JOB --bandwidth BYTES", Short: "reserve bandwidth for a job, if the cell has the capacity", Args: exactArgs(1),
+		Long: `Reserve bandwidth or IOPS across the cell until the TTL expires. The reservation covers all
+I/O of the job's tenant in the class. It is admitted only if it fits in the devices' measured
+capacity, minus one server and existing reservations. Rates are measured at the devices, so
+writes include parity. Repeating the same request for the same job succeeds.`,
 		Example: "  strake reserve create job-4711 --class training --bandwidth 8GiB --ttl 2h\n  strake reserve create job-4711 --class inference --iops 20000 --ttl 24h --dry-run",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Job, r.Rate.Bytes = args[0], int64(bandwidth)
@@ -44,24 +44,24 @@ The same again for the same job succeeds.`,
 				if err := a.print(got, func(w io.Writer) { admissionText(w, got, dry) }); err != nil || got.Fits {
 					return err
 				}
-				return errs.New(errs.NoSpace, "reserve for job "+r.Job, "%s is short", rateText(got.Short)).WithHint("%s", expectedText(got))
+				return errs.New(errs.NoSpace, "reserve for job "+r.Job, "not enough capacity: %s is short", rateText(got.Short)).WithHint("%s", expectedText(got))
 			})
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&r.Tenant, "tenant", layout.DefaultTenant, "whose volumes it is for: reads and writes of others in the class don't use it up")
+	f.StringVar(&r.Tenant, "tenant", layout.DefaultTenant, "tenant whose volumes it covers; other tenants' I/O in the class does not count against it")
 	f.StringVar(&r.Class, "class", "training", "class of the job's reads and writes")
-	f.Var(&bandwidth, "bandwidth", "bytes a second")
-	f.Int64Var(&r.Rate.Ops, "iops", 0, "operations a second")
-	f.DurationVar(&r.TTL, "ttl", time.Hour, "how long it lasts unless it is renewed")
-	f.BoolVar(&dry, "dry-run", false, "say whether it would fit, keep nothing")
+	f.Var(&bandwidth, "bandwidth", "bytes per second")
+	f.Int64Var(&r.Rate.Ops, "iops", 0, "operations per second")
+	f.DurationVar(&r.TTL, "ttl", time.Hour, "time until the reservation expires unless it is renewed")
+	f.BoolVar(&dry, "dry-run", false, "report whether it would fit, without reserving")
 	return c
 }
 
 // checkRate calls a rate that no cell would reserve wrong usage.
 func checkRate(r qos.Rate) error {
 	if r.IsZero() || r.Ops < 0 || r.Bytes > qos.MaxBytes || r.Ops > qos.MaxOps {
-		return usagef("--bandwidth or --iops is wanted: more than 0, at most %v", qos.Rate{Bytes: qos.MaxBytes, Ops: qos.MaxOps})
+		return usagef("--bandwidth or --iops is required: more than 0, at most %v", qos.Rate{Bytes: qos.MaxBytes, Ops: qos.MaxOps})
 	}
 	return nil
 }
@@ -69,7 +69,7 @@ func checkRate(r qos.Rate) error {
 // checkTTL calls a time that no reservation may last wrong usage.
 func checkTTL(ttl time.Duration) error {
 	if ttl < state.MinTTL || ttl > state.MaxTTL {
-		return usagef("--ttl %v: %v to %v are possible", ttl, state.MinTTL, state.MaxTTL)
+		return usagef("--ttl %v: must be from %v to %v", ttl, state.MinTTL, state.MaxTTL)
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func admissionText(w io.Writer, a client.Admission, dry bool) {
 	}
 	free := qos.Free(qos.Rate(a.Capacity), qos.Rate(a.Reserved))
 	pairs(w, [][2]string{{"job", a.Reservation.Job}, {"reservation", rateText(a.Reservation.Rate) + " " + said},
-		{"capacity less one server", rateText(a.Capacity)}, {"reserved", rateText(a.Reserved)}, {"free, of either", rateText(client.Rate(free))}})
+		{"capacity minus one server", rateText(a.Capacity)}, {"reserved", rateText(a.Reserved)}, {"free capacity", rateText(client.Rate(free))}})
 	if dry {
 		fmt.Fprintln(w)
 		capacityLines(w, a.Devices, a.Unmeasured)
@@ -97,20 +97,21 @@ func capacityLines(w io.Writer, devices []client.DeviceCapacity, unmeasured int)
 		fmt.Fprintf(w, "  device %d: %s\n", devices[i].Device, capacityText(&devices[i]))
 	}
 	if unmeasured > 0 {
-		fmt.Fprintf(w, "  %s for nothing: `strake server calibrate`\n", layout.CountText(unmeasured, "unmeasured device counts", "unmeasured devices count"))
+		fmt.Fprintf(w, "  %s as zero capacity: run `strake server calibrate`\n", layout.CountText(unmeasured, "unmeasured device counts", "unmeasured devices count"))
 	}
 }
 
 func expectedText(a client.Admission) string {
 	if a.Expected == 0 {
-		return "no reservation that ends makes room for it: `strake server calibrate` if the devices can do more than they have shown, else ask for less, or add servers"
+		return "waiting for reservations to expire will not free enough: run `strake server calibrate` if the devices are " +
+			"faster than measured, request less, or add servers"
 	}
-	return fmt.Sprintf("enough ends in %v unless it is renewed", a.Expected.Round(time.Second))
+	return fmt.Sprintf("enough capacity is freed in %v unless reservations are renewed", a.Expected.Round(time.Second))
 }
 
 func (a *app) reserveList() *cobra.Command {
 	return &cobra.Command{
-		Use: "ls", Short: "list reservations, and what can still be reserved", Args: exactArgs(0), Example: "  strake reserve ls\n  strake reserve ls -o json",
+		Use: "ls", Short: "list reservations and the remaining capacity", Args: exactArgs(0), Example: "  strake reserve ls\n  strake reserve ls -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				list, capacity, err := cell.Reservations(ctx, "")
@@ -128,8 +129,8 @@ func reservationTable(w io.Writer, list []client.Reservation, c client.Capacity)
 	for _, r := range list {
 		rows = append(rows, []string{r.Job, r.Tenant, r.Class, rateText(r.Rate), r.Left.Round(time.Second).String(), rateText(r.Served)})
 	}
-	table(w, []string{"JOB", "TENANT", "CLASS", "RESERVED", "LEFT", "GETS NOW"}, rows)
-	fmt.Fprintf(w, "\ncapacity less one server: %s\n", rateText(c.Total))
+	table(w, []string{"JOB", "TENANT", "CLASS", "RESERVED", "LEFT", "CURRENT RATE"}, rows)
+	fmt.Fprintf(w, "\ncapacity minus one server: %s\n", rateText(c.Total))
 	capacityLines(w, c.Devices, c.Unmeasured)
 }
 
@@ -150,13 +151,13 @@ func (a *app) reserveShow() *cobra.Command {
 
 func reservationText(w io.Writer, r client.Reservation) {
 	pairs(w, [][2]string{{"job", r.Job}, {"tenant", r.Tenant}, {"class", r.Class}, {"reserved", rateText(r.Rate)}, {"left", fmt.Sprintf("%v of %v", r.Left.Round(time.Second), r.TTL)},
-		{"the tenant gets in the class now", rateText(r.Served)}})
+		{"tenant's current rate in the class", rateText(r.Served)}})
 }
 
 func (a *app) reserveRenew() *cobra.Command {
 	var ttl time.Duration
 	c := &cobra.Command{
-		Use: "renew JOB", Short: "begin a reservation's time anew", Args: exactArgs(1), Example: "  strake reserve renew job-4711\n  strake reserve renew job-4711 --ttl 8h",
+		Use: "renew JOB", Short: "extend a reservation's TTL", Args: exactArgs(1), Example: "  strake reserve renew job-4711\n  strake reserve renew job-4711 --ttl 8h",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := checkTTL(ttl); err != nil && ttl != 0 {
 				return err
@@ -170,13 +171,13 @@ func (a *app) reserveRenew() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().DurationVar(&ttl, "ttl", 0, "another time (default: the one it has)")
+	c.Flags().DurationVar(&ttl, "ttl", 0, "new TTL (default: the current one)")
 	return c
 }
 
 func (a *app) reserveRemove() *cobra.Command {
 	return &cobra.Command{
-		Use: "rm JOB", Short: "give a job's reservation back", Args: exactArgs(1), Example: "  strake reserve rm job-4711",
+		Use: "rm JOB", Short: "release a job's reservation", Args: exactArgs(1), Example: "  strake reserve rm job-4711",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				if err := cell.EndReservation(ctx, args[0]); err != nil {

@@ -64,7 +64,7 @@ func salvageHint(err error, name string) error {
 	}
 	volume, _, _ := strings.Cut(name, "@")
 	return errs.As(err, errs.KindOf(err), "").(*errs.Error).
-		WithHint("see what is missing, and what brings it back: strake explain volume %s\nor keep what can be read: strake volume export %s FILE --salvage", volume, name)
+		WithHint("see what is missing and how to restore it: strake explain volume %s\nor save the readable data: strake volume export %s FILE --salvage", volume, name)
 }
 
 // gaps is what a salvaged copy lacks.
@@ -101,12 +101,12 @@ func (g *gaps) failure(name string) error {
 	for _, s := range g.Unreadable {
 		bytes += s.Bytes
 	}
-	text := "the copy is written"
+	text := "the copy was written"
 	if g.Cut != nil {
-		text += fmt.Sprintf(", without any write after seq %d, from where on the log can't be read", *g.Cut)
+		text += fmt.Sprintf(", without the writes after seq %d, where the log becomes unreadable", *g.Cut)
 	}
 	if bytes > 0 {
 		text += fmt.Sprintf(", with zeros for %s in %s that can't be read", sizeText(uint64(bytes)), layout.CountText(len(g.Unreadable), "range", "ranges"))
 	}
-	return errs.New(errs.Unavailable, "export "+name, "%s", text).WithHint("`strake status` tells what could bring the rest back")
+	return errs.New(errs.Unavailable, "export "+name, "%s", text).WithHint("run `strake status` to see how the rest could be restored")
 }

@@ -66,12 +66,12 @@ func scrubStartText(w io.Writer, list []client.ScrubInfo) {
 		}
 	}
 	if begun > 0 || queued == 0 {
-		fmt.Fprintf(w, "a cycle begins on %s\n", layout.CountText(begun, "device", "devices"))
+		fmt.Fprintf(w, "scrub started on %s\n", layout.CountText(begun, "device", "devices"))
 	}
 	if queued > 0 {
-		fmt.Fprintf(w, "on %s a cycle runs already: it hurries up, and the new one follows\n", layout.CountText(queued, "device", "devices"))
+		fmt.Fprintf(w, "a scrub is already running on %s: it speeds up, and the new one starts after it\n", layout.CountText(queued, "device", "devices"))
 	}
-	fmt.Fprintln(w, "\nsee how far it is:  strake scrub status")
+	fmt.Fprintln(w, "\ncheck progress:  strake scrub status")
 }
 
 func scrubText(w io.Writer, list []client.ScrubInfo) {
@@ -90,7 +90,7 @@ func scrubText(w io.Writer, list []client.ScrubInfo) {
 			fmt.Fprintf(w, "\n%s shard %d/%d on device %d at %d: %s\n", mark, f.Segment, f.Shard, f.Device, f.Offset, f.Message)
 		}
 		if late := list[i].LateSeconds; late > 0 {
-			fmt.Fprintf(w, "\n! device %d is read too slowly: its cycle will end %v late\n", list[i].Device, time.Duration(late)*time.Second)
+			fmt.Fprintf(w, "\n! the scrub of device %d is behind schedule: its cycle will end %v late\n", list[i].Device, time.Duration(late)*time.Second)
 		}
 		if list[i].Error != "" {
 			fmt.Fprintf(w, "\n! server %d: %s\n", list[i].Server, list[i].Error)
@@ -108,7 +108,7 @@ func scrubRow(d *client.ScrubInfo) []string {
 	case d.Failed:
 		state = "failed"
 	case !d.Running:
-		state, next = "idle", timeOr(d.NextAt, "when asked")
+		state, next = "idle", timeOr(d.NextAt, "on demand")
 	case d.TotalShards == 0:
 		state = "starting"
 	default:

@@ -32,11 +32,11 @@ type attainment struct {
 
 func (a *app) sloCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: "slo", Short: "show how the classes' objectives are kept", Args: exactArgs(0),
-		Long: `Show, for each class with an objective (strake class set NAME --slo 2ms), which part of its
-requests met it over 5 minutes and an hour, and the burn: how many times faster than allowed
-the late ones (1 %) are used up. The time counts from receipt to reply at the chunk servers;
-what they refuse for want of time or room, or fail to do, counts as late.`,
+		Use: "slo", Short: "show whether classes meet their latency objectives", Args: exactArgs(0),
+		Long: `For each class with a latency objective (strake class set NAME --slo 2ms), show the share of
+requests that met it over 5 minutes and over an hour, and the burn rate: how many times faster
+than allowed the error budget (1 %) is spent. Latency is measured at the chunk servers, from
+receipt to reply. Requests that fail, or are rejected for a deadline or a full queue, count as late.`,
 		Example: "  strake slo\n  strake slo -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
@@ -91,7 +91,7 @@ func attainments(classes []client.Class, servers []client.ServerFigures) (list [
 
 func sloTable(w io.Writer, list []attainment) {
 	if len(list) == 0 {
-		fmt.Fprintln(w, "no class has an objective; strake class set inference --slo 2ms --slo-size 64KiB gives one")
+		fmt.Fprintln(w, "no class has an objective; set one with: strake class set inference --slo 2ms --slo-size 64KiB")
 		return
 	}
 	var rows [][]string

@@ -15,21 +15,21 @@ func (a *app) topCommand() *cobra.Command {
 	var interval time.Duration
 	var rounds int
 	c := &cobra.Command{
-		Use: "top", Short: "show what classes, servers and volumes do now", Args: exactArgs(0),
-		Long: `Show, again and again, what each class, server and volume does: rates, the time in the queue
-apart from the time at the device, and how much of the devices' time each class takes. At a
-terminal the view stays in place; else, and with -o json, one follows the other.
-Bytes are what devices move, so writes count with their parity; the network leaves loopback out.`,
+		Use: "top", Short: "show live activity of classes, servers and volumes", Args: exactArgs(0),
+		Long: `Show the activity of each class, server and volume at intervals: rates, queue time, device
+time, and each class's share of device time. On a terminal the view refreshes in place;
+otherwise, and with -o json, samples are printed one after another.
+Bytes are measured at the devices, so writes include parity. Network rates exclude loopback.`,
 		Example: "  strake top\n  strake top --interval 5s --rounds 1 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if interval < 100*time.Millisecond || rounds < 0 {
-				return usagef("--interval %v --rounds %d: at least 100ms, and 0 (for ever) or more", interval, rounds)
+				return usagef("--interval %v --rounds %d: the interval must be at least 100ms, and rounds 0 (unlimited) or more", interval, rounds)
 			}
 			return a.withCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error { return a.top(ctx, cell, interval, rounds) })
 		},
 	}
-	c.Flags().DurationVar(&interval, "interval", time.Second, "time between two looks")
-	c.Flags().IntVar(&rounds, "rounds", 0, "views to show; 0: until Ctrl-C")
+	c.Flags().DurationVar(&interval, "interval", time.Second, "time between samples")
+	c.Flags().IntVar(&rounds, "rounds", 0, "number of samples to show; 0: until Ctrl-C")
 	return c
 }
 

@@ -17,22 +17,22 @@ func (a *app) volumeRecover() *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use: "recover NAME", Short: "recover a volume whose writer is gone, accepting data loss if necessary", Args: exactArgs(1),
-		Long: `Recover a volume whose writer is gone, as the next one that opens it would. A chunk
-server that is trying the same is waited for.
+		Long: `Recover a volume whose writer is gone, as the next client to open it would. If a chunk
+server is already recovering it, the command waits for that recovery.
 
-When that can't be decided, because more servers are out of reach than the parity
-covers, it says which. They may come back: then nothing is lost. Only when they are
-lost for ever, --accept-loss-after SEQ gives up what can't be decided: the volume's log
-ends where it stands, at SEQ or later, and stays readable up to there. Without --yes it
-tells what would be lost. The cell keeps on record who accepted the loss.
+If more servers are unreachable than parity covers, recovery is blocked and the command
+lists them. If they come back, nothing is lost. Only if they are permanently lost, use
+--accept-loss-after SEQ to discard the unrecoverable writes: the volume's log then ends at
+SEQ or later, and stays readable up to there. Without --yes, the command only reports what
+would be lost. The cell records who accepted the loss.
 
-Recovery decides where the log ends. It can't mend sealed segments that have lost more
-shards than parity covers; it tells of them, and of what is left to do.`,
+Recovery determines where the log ends. It cannot repair sealed segments that have lost more
+shards than parity covers; it reports them, with the next steps.`,
 		Example: "  strake volume recover train\n  strake volume recover train --accept-loss-after 1234\n  strake volume recover train --accept-loss-after 1234 --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			o := client.RecoverOptions{AcceptLoss: cmd.Flags().Changed("accept-loss-after"), LossAfter: uint64(max(after, 0)), Commit: yes}
 			if after < 0 || yes && !o.AcceptLoss {
-				return usagef("--yes goes with --accept-loss-after SEQ, and SEQ is 0 or more")
+				return usagef("--yes requires --accept-loss-after SEQ, where SEQ is 0 or more")
 			}
 			return a.withVolume(cmd.Context(), "recover volume", args[0], func(ctx context.Context, cell *client.Cell) error {
 				return a.recoverVolume(ctx, cell, args[0], o)
@@ -54,7 +54,7 @@ func (a *app) recoverVolume(ctx context.Context, cell *client.Cell, name string,
 	}
 	if !r.Done {
 		return errs.New(errs.InvalidArgument, "recover volume "+name, "everything after seq %d would be lost: %s", r.Cut, lossText(r)).
-			WithHint("to lose it: strake volume recover %s --accept-loss-after %d --yes", name, r.Cut)
+			WithHint("to accept the loss: strake volume recover %s --accept-loss-after %d --yes", name, r.Cut)
 	}
 	return a.print(r, func(w io.Writer) {
 		if r.Blocked == "" {
@@ -73,13 +73,14 @@ func recoverHint(err error, name string, o client.RecoverOptions) error {
 		return err
 	}
 	return errs.As(err, kind, "").(*errs.Error).
-		WithHint("bring the named servers back, with their devices; if they are lost for ever: strake volume recover %s --accept-loss-after 0 tells what would be lost", name)
+		WithHint("bring the named servers back, with their devices; if they are permanently lost: strake volume recover %s "+
+			"--accept-loss-after 0 shows what would be lost", name)
 }
 
 func lossText(r client.Recovered) string {
 	if r.LostStripes == 0 {
-		return "what no server within reach has seen"
+		return "any writes that no reachable server has seen"
 	}
-	return fmt.Sprintf("%s with %s, up to seq %d, that some server still shows, and what none within reach has seen",
+	return fmt.Sprintf("%s with %s, up to seq %d, that a server still lists, and any writes that no reachable server has seen",
 		layout.CountText(r.LostStripes, "stripe", "stripes"), sizeText(r.LostBytes), r.LastLost)
 }
