@@ -49,7 +49,7 @@ func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 	open := c.openReader
 	switch {
 	case n.Snapshot != "" && o.Write:
-		return nil, errs.New(errs.ReadOnly, op, "a snapshot takes no writes").WithHint("make a clone of it: `strake volume clone %s NAME`", name)
+		return nil, errs.New(errs.ReadOnly, op, "a snapshot is read-only").WithHint("clone it to get a writable volume: `strake volume clone %s NAME`", name)
 	case n.Snapshot != "":
 		open = c.openFrozen
 	case o.Write:
@@ -167,7 +167,7 @@ func (c *Cell) takeOver(ctx context.Context, request *pb.AcquireLeaseRequest) (l
 		return l, granted, layout.Seq(granted.GetLastSeq()), err
 	}
 	volume := granted.Open.Volume
-	recovered := c.waits.begin("recover "+volume.Name, "the servers of its unsealed segments are asked what they have")
+	recovered := c.waits.begin("recover "+volume.Name, "querying the servers that hold its unsealed segments")
 	last, err := l.recover(ctx, granted)
 	recovered()
 	if err != nil {

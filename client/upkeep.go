@@ -42,7 +42,7 @@ type RebuildInfo struct {
 
 // Rebuild returns the progress of the rebuild of lost shards.
 func (c *Cell) Rebuild(ctx context.Context) (RebuildInfo, error) {
-	r, err := call(ctx, c, "ask for the rebuild's status", func(ctx context.Context, m pb.MetaClient) (*pb.RebuildStatusReply, error) {
+	r, err := call(ctx, c, "get rebuild status", func(ctx context.Context, m pb.MetaClient) (*pb.RebuildStatusReply, error) {
 		return m.RebuildStatus(ctx, &pb.RebuildStatusRequest{})
 	})
 	if err != nil {

@@ -84,7 +84,7 @@ func TestRefusals(t *testing.T) {
 		{"volume export taken /nowhere/file", "not-found", "/nowhere"},
 		{"status --config /nowhere/strake.toml", "not-found", "/nowhere/strake.toml"},
 		{"dev --listen " + cell, "busy", "another address"},
-		{"status --cell nowhere", "invalid-argument", "no HOST:PORT"},
+		{"status --cell nowhere", "invalid-argument", "not HOST:PORT"},
 		{"meta rm 127.0.0.1:1", "not-found", "127.0.0.1:1"},
 	})
 }

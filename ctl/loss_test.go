@@ -120,7 +120,7 @@ func TestLossIsToldAndHasAWayOut(t *testing.T) {
 		c.down(c.at(layout.ServerID(p.Server)))
 	}
 	c.comesToSay("status", 2, "3 down", "in volumes v, w\n  bring back chunk servers",
-		"\n  failing that:\n    1. keep what can be read: strake volume export NAME FILE --salvage\n    2. give")
+		"\n  failing that:\n    1. save what can be read: strake volume export NAME FILE --salvage\n    2. remove")
 	if n := c.devices("up"); n != 3 {
 		t.Errorf("%d devices are up on three servers", n)
 	}

@@ -76,7 +76,7 @@ func (c Config) check(bound net.Addr) (Config, error) {
 	}
 	if c.Directory != "" && len(c.Peers) == 0 && !formable(c.Bootstrap) {
 		return c, errs.New(errs.InvalidArgument, "start", "%d servers form the cell, want 1, 3 or 5", c.Bootstrap).
-			WithHint("give --bootstrap 3, or the servers themselves with --peers")
+			WithHint("use --bootstrap 3, or list the servers with --peers")
 	}
 	if c.Directory == "" && len(c.Peers) == 0 {
 		c.Peers = []string{c.Advertise}
@@ -84,11 +84,11 @@ func (c Config) check(bound net.Addr) (Config, error) {
 	c.Peers = slices.Clone(c.Peers)
 	slices.Sort(c.Peers)
 	if len(slices.Compact(slices.Clone(c.Peers))) != len(c.Peers) {
-		return c, errs.New(errs.InvalidArgument, "start", "a peer stands twice in the list").WithHint("name each server once in --peers")
+		return c, errs.New(errs.InvalidArgument, "start", "a peer is listed twice").WithHint("name each server once in --peers")
 	}
 	if n := len(c.Peers); slices.Contains(c.Peers, c.Advertise) && !formable(n) {
 		return c, errs.New(errs.InvalidArgument, "start", "%d peers, want 1, 3 or 5", n).
-			WithHint("a server that comes later names others in --peers, not itself, and waits for: strake meta add ADDRESS")
+			WithHint("a server that joins later lists existing members in --peers, not itself, and waits for: strake meta add ADDRESS")
 	}
 	for _, a := range append([]string{c.Advertise}, c.Peers...) {
 		if err := checkReachable(a); err != nil {
@@ -99,7 +99,7 @@ func (c Config) check(bound net.Addr) (Config, error) {
 		c.ShardLength = layout.DefaultShardLength
 	}
 	if c.ShardLength < layout.FirstShardLength || c.ShardLength > layout.MaxShardLength || c.ShardLength&(c.ShardLength-1) != 0 {
-		return c, errs.New(errs.InvalidArgument, "start", "shard length %d: a power of two from %d to %d is wanted",
+		return c, errs.New(errs.InvalidArgument, "start", "shard length %d: must be a power of two from %d to %d",
 			c.ShardLength, layout.FirstShardLength, layout.MaxShardLength)
 	}
 	if c.reads == nil {
@@ -119,7 +119,7 @@ func checkReachable(address string) error {
 	host, port, err := net.SplitHostPort(address)
 	if ip := net.ParseIP(host); err != nil || port == "" || port == "0" || host == "" || ip != nil && ip.IsUnspecified() {
 		return errs.New(errs.InvalidArgument, "", "%q is not an address that others can reach", address).
-			WithHint("give HOST:PORT with --advertise")
+			WithHint("set --advertise to HOST:PORT")
 	}
 	return nil
 }
@@ -130,10 +130,10 @@ func (c Config) open() (vfs.FS, error) {
 		return c.FS, nil
 	}
 	if c.Dir == "" {
-		return nil, errs.New(errs.InvalidArgument, "start", "no directory").WithHint("give --dir DIRECTORY")
+		return nil, errs.New(errs.InvalidArgument, "start", "no directory").WithHint("set --dir DIRECTORY")
 	}
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
-		return nil, errs.As(err, errs.InvalidArgument, "make the directory")
+		return nil, errs.As(err, errs.InvalidArgument, "create the directory")
 	}
 	fs, err := vfs.NewOS(c.Dir)
 	return fs, errs.As(err, errs.InvalidArgument, "open the directory")

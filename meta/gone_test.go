@@ -26,7 +26,7 @@ func TestARebuildThatHasNotBegunTellsWhatItWaitsFor(t *testing.T) {
 		says          string
 		lacking       uint64
 	}{
-		{3, 1, "or now: strake device replace", 0},
+		{3, 1, "to start now: strake device replace", 0},
 		{2, 1, "add servers", 0},
 		{3, 2, "too many others are missing", 1},
 	} {
@@ -37,7 +37,7 @@ func TestARebuildThatHasNotBegunTellsWhatItWaitsFor(t *testing.T) {
 			}
 			eventually(t, "it says "+one.says, func() bool {
 				r := must(c, pb.MetaClient.RebuildStatus, &pb.RebuildStatusRequest{})
-				return len(r.Waiting) == one.down && strings.Contains(r.Waiting[0], "is down for") && strings.Contains(r.Waiting[0], one.says) &&
+				return len(r.Waiting) == one.down && strings.Contains(r.Waiting[0], "has been down for") && strings.Contains(r.Waiting[0], one.says) &&
 					strings.Contains(r.HeldUpBy, "1 segment") && r.Lacking == one.lacking
 			})
 		})

@@ -65,8 +65,8 @@ func (r Restoration) plant(ctx context.Context, cfg Config, about backup.About, 
 		return err
 	}
 	if !r.Yes {
-		return errs.New(errs.InvalidArgument, "", "all that happened in cell %016x since %s would be forgotten", about.Cell, since).
-			WithHint("be sure that none of its metadata servers ever runs again on its old directory, then add --yes")
+		return errs.New(errs.InvalidArgument, "", "all changes to cell %016x since %s would be forgotten", about.Cell, since).
+			WithHint("make sure that none of its metadata servers ever runs again on its old directory, then add --yes")
 	}
 	fs, err := cfg.open()
 	if err != nil {
@@ -106,7 +106,7 @@ func restored(about backup.About, snapshot io.Reader) (*server.Machine, error) {
 		return nil, err
 	}
 	if view := machine.View(); view.Cell().ID != layout.CellID(about.Cell) || view.Applied() != about.Applied {
-		return nil, errs.New(errs.Corrupt, "", "it says that it is of cell %016x at entry %d, and holds cell %016x at %d",
+		return nil, errs.New(errs.Corrupt, "", "its header names cell %016x at entry %d, but it contains cell %016x at %d",
 			about.Cell, about.Applied, uint64(view.Cell().ID), view.Applied())
 	}
 	return machine, nil

@@ -70,7 +70,7 @@ func (j *Janitor) segmentTask(ctx context.Context, ref frame.ShardRef, dev *Devi
 		return nil, err
 	}
 	if len(reply.Segments) == 0 || !reply.Segments[0].Finalized {
-		return nil, errs.New(errs.NotFound, "", "segment %d is not there, or not finalized", ref.Segment)
+		return nil, errs.New(errs.NotFound, "", "segment %d does not exist or is not finalized", ref.Segment)
 	}
 	seg := reply.Segments[0]
 	r := &pb.RebuildShard{Seal: seg.Seal, InPlace: true, Target: &pb.ShardSpec{Shard: &pb.ShardRef{Segment: seg.Id, Shard: uint32(ref.Shard), Generation: uint32(ref.Generation)},
@@ -104,7 +104,7 @@ func (s *scrub) compareAll(ctx context.Context, t *task) (found []finding, err e
 	for _, src := range t.sources {
 		shard := refOut(src.ref, src.device)
 		if src.found {
-			found = append(found, finding{shard: shard, kind: errs.Corrupt, text: "deep scrub: wrong bytes were read"})
+			found = append(found, finding{shard: shard, kind: errs.Corrupt, text: "deep scrub: read corrupt data"})
 		}
 		if o := odd[src.ref.Shard]; o.stripes > 0 {
 			found = append(found, finding{shard: shard, at: o.at, kind: errs.Internal, text: o.text(t.spec.Volume)})
@@ -123,10 +123,10 @@ type oddParity struct {
 // text tells of it, and of the remedy. Right parity would not match the sealed headers, and
 // the cleaner leaves a segment without garbage alone, so the volume has to go.
 func (o oddParity) text(volume layout.VolumeID) string {
-	return fmt.Sprintf("deep scrub: the parity of %s, from seq %d on, is not what the data encodes to, and can't be repaired. "+
-		"Copy the volume with id %d (`strake volume ls -o json`) while nobody writes it, and likewise its clones and the snapshots that you need: "+
-		"`strake volume create NEW --size SIZE`, `strake volume export NAME FILE`, `strake volume import NEW FILE`; "+
-		"when all are copied, `strake volume rm NAME --yes`", layout.CountText(o.stripes, "stripe", "stripes"), o.first, volume)
+	return fmt.Sprintf("deep scrub: the parity of %s, from seq %d on, does not match the data and can't be repaired. Copy the volume "+
+		"with id %d (`strake volume ls -o json`) while it has no writer, and likewise its clones and the snapshots "+
+		"that you need: `strake volume create NEW --size SIZE`, `strake volume export NAME FILE`, `strake volume "+
+		"import NEW FILE`; when all are copied, `strake volume rm NAME --yes`", layout.CountText(o.stripes, "stripe", "stripes"), o.first, volume)
 }
 
 // compareBatch compares some stripes. Where wrong bytes keep one from being read,

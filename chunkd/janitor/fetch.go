@@ -107,7 +107,7 @@ func (t *task) choose(batch []*wanted, itself layout.ShardIndex) (map[*source][]
 		}
 		if missing > w.damaged() && (w.unheard != 0 || !t.partial) || missing > 0 && itself == layout.MaxShards {
 			return nil, errs.New(errs.Unavailable, "", "stripe %d of segment %d: %d good units of %d", w.header.Seq, w.header.Segment, w.needs()-missing, w.needs()).
-				WithHint("bring servers with its shards back")
+				WithHint("bring back the servers that hold its shards")
 		}
 	}
 	return plan, nil

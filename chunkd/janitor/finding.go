@@ -165,7 +165,7 @@ func (j *Janitor) tell(ctx context.Context, reports []*pb.ShardReport) (taken bo
 		return err
 	})
 	if err != nil && ctx.Err() == nil {
-		j.log.Warn("bad shards not reported", "err", err)
+		j.log.Warn("cannot report bad shards", "err", err)
 	}
 	return err == nil
 }

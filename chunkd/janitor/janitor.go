@@ -162,10 +162,10 @@ func (j *Janitor) begin(key layout.ShardKey) (end func(), err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.closed {
-		return nil, errs.New(errs.Closed, "", "the server shuts down")
+		return nil, errs.New(errs.Closed, "", "the server is shutting down")
 	}
 	if _, taken := j.busy[key]; taken {
-		return nil, errs.New(errs.Busy, "", "another task works on shard %v", key)
+		return nil, errs.New(errs.Busy, "", "another task is working on shard %v", key)
 	}
 	j.busy[key] = struct{}{}
 	j.done.Add(1)

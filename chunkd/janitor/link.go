@@ -51,7 +51,7 @@ func connect(ctx context.Context, dial dialFunc, addr string, cell layout.CellID
 		}
 	}
 	nc.Close()
-	return nil, errs.Wrap(err, "hello to %s", addr)
+	return nil, errs.Wrap(err, "handshake with %s", addr)
 }
 
 // call sends a request and reads the reply: its meta, valid until the next call,
@@ -126,7 +126,7 @@ func (l *link) send(req *frame.Request, meta []byte) (frame.Reply, error) {
 		return reply, err
 	}
 	if reply.ID != l.id || reply.Kind != req.Kind {
-		return reply, errs.New(errs.Corrupt, "", "the reply to request %d is one to %d", l.id, reply.ID)
+		return reply, errs.New(errs.Corrupt, "", "request %d received the reply to request %d", l.id, reply.ID)
 	}
 	return reply, frame.Verify(head[:], l.meta)
 }
@@ -136,7 +136,7 @@ func broken(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	return errs.As(err, errs.Unavailable, "talk to a source")
+	return errs.As(err, errs.Unavailable, "read from a source server")
 }
 
 // usable tells whether a link can be used again after an error: a refusal leaves

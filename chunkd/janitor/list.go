@@ -37,7 +37,7 @@ func (t *task) list(ctx context.Context) ([]sealed, error) {
 		last = err
 	}
 	if last == nil {
-		last = errs.New(errs.Unavailable, "", "no shard is at hand that holds the whole list")
+		last = errs.New(errs.Unavailable, "", "no available shard holds the complete stripe list")
 	}
 	return nil, errs.Wrap(last, "list the stripes of segment %d", t.spec.Key.Segment)
 }
@@ -163,7 +163,7 @@ func (c *cursor) fetch(ctx context.Context) error {
 		return err
 	}
 	if next != 0 && next <= c.next {
-		return errs.New(errs.Unavailable, "list", "the list goes back to seq %d", next)
+		return errs.New(errs.Unavailable, "list", "the list is out of order at seq %d", next)
 	}
 	c.page, c.next = page, next
 	return nil

@@ -118,7 +118,7 @@ func (s *scrub) cycle(ctx context.Context) {
 		wait *= 2
 	}
 	if len(list) > 0 && ctx.Err() == nil {
-		s.janitor.log.Warn("shards not scrubbed in this cycle: they could not be read", "device", s.dev.ID, "count", len(list))
+		s.janitor.log.Warn("unreadable shards skipped in this scrub cycle", "device", s.dev.ID, "count", len(list))
 		s.skip(len(list))
 	}
 	if s.finish(ctx) {
@@ -137,7 +137,7 @@ func (s *scrub) finish(ctx context.Context) bool {
 	s.met.Cycles++
 	s.met.FinishedUnix = time.Now().Unix()
 	if took := time.Since(s.began); s.janitor.cfg.ScrubCycle > 0 && took > s.janitor.cfg.ScrubCycle {
-		s.janitor.log.Warn("a scrub took longer than its cycle: the device was busy, or is slow", "device", s.dev.ID, "dur", took)
+		s.janitor.log.Warn("scrub overran its cycle: the device is busy or slow", "device", s.dev.ID, "dur", took)
 	}
 	return true
 }
@@ -157,7 +157,7 @@ func (s *scrub) firstRound(ctx context.Context, list []frame.ShardRef) (again []
 		unkept = cmp.Or(unkept, s.dev.setCursor(ref.ShardKey))
 	}
 	if unkept != nil {
-		s.janitor.log.Warn("the scrub's cursor was not kept", "device", s.dev.ID, "err", unkept)
+		s.janitor.log.Warn("cannot save the scrub cursor", "device", s.dev.ID, "err", unkept)
 	}
 	return again
 }

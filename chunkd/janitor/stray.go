@@ -39,7 +39,7 @@ func (d *Device) prove(ctx context.Context, ref frame.ShardRef, seal *pb.ShardSe
 	want := stripe.ShardSeal{Count: seal.Count, Length: layout.ShardOffset(seal.Length)}
 	copy(want.Digest[:], seal.Digest)
 	if own != want {
-		return errs.New(errs.Corrupt, "", "its list of %d stripes is not the sealed one of %d", own.Count, want.Count)
+		return errs.New(errs.Corrupt, "", "its list of %d stripes does not match the seal's list of %d", own.Count, want.Count)
 	}
 	_, _, err = Verify(d.Store, ref, func(at layout.ShardOffset, buf []byte) error { return d.read(ctx, ref, at, buf) })
 	return err

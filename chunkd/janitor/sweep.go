@@ -80,7 +80,7 @@ func (j *Janitor) sweepAll(errands []errand.Errand) bool {
 			case err == nil && astray == 0:
 				settled.Add(1)
 			case err != nil && j.ctx.Err() == nil:
-				j.log.Warn("leftovers not looked for", "device", d.ID, "err", err)
+				j.log.Warn("cannot scan for orphan shards", "device", d.ID, "err", err)
 			}
 			missed(d.fileless())
 		})
@@ -98,7 +98,7 @@ func (s *scrub) sweep(ctx context.Context) {
 		}
 	})
 	if err != nil && ctx.Err() == nil {
-		s.janitor.log.Warn("missing shards not looked for", "device", s.dev.ID, "err", err)
+		s.janitor.log.Warn("cannot scan for missing shards", "device", s.dev.ID, "err", err)
 	}
 	for page := range slices.Chunk(list, sweepPage) {
 		s.report(ctx, page...)
@@ -188,7 +188,7 @@ func (d *Device) fileless() (reports []*pb.ShardReport) {
 // missed reports shards that a device should have, and does not.
 func (j *Janitor) missed(ctx context.Context, d *Device, reports []*pb.ShardReport) {
 	for _, r := range reports {
-		j.log.Warn("shard missed", "segment", r.Shard.Segment, "shard", r.Shard.Shard, "device", d.ID, "err", r.Detail)
+		j.log.Warn("shard is missing", "segment", r.Shard.Segment, "shard", r.Shard.Shard, "device", d.ID, "err", r.Detail)
 	}
 	for len(reports) > 0 && d.Store.Err() == nil {
 		n := min(sweepPage, len(reports))
@@ -225,7 +225,7 @@ func (j *Janitor) remove(d *Device, asked map[layout.ShardKey]frame.ShardRef, li
 			return err
 		}
 		j.cfg.Gone(ref, d.ID)
-		j.log.Info("leftover removed", "segment", ref.Segment, "shard", ref.Shard, "device", d.ID)
+		j.log.Info("orphan shard removed", "segment", ref.Segment, "shard", ref.Shard, "device", d.ID)
 	}
 	return nil
 }

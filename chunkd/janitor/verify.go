@@ -106,7 +106,7 @@ func (v *verifier) check() (at layout.ShardOffset, err error) {
 		v.done += int64(len(v.buf))
 		for i, want := range crcs[:blocks] {
 			if stripe.BlockCRC(v.buf[i*layout.BlockSize:(i+1)*layout.BlockSize]) != want {
-				return at, errs.New(errs.Corrupt, "", "the block at %d has another checksum", at)
+				return at, errs.New(errs.Corrupt, "", "checksum mismatch in the block at %d", at)
 			}
 			at += layout.BlockSize
 		}
@@ -130,5 +130,5 @@ func (t *task) proved(ctx context.Context, list []sealed) (err error) {
 	if err == nil {
 		at, err = v.end(t.Device.Store, t.ref())
 	}
-	return errs.Wrap(err, "read back what was written, at %d", at)
+	return errs.Wrap(err, "verify the written data at %d", at)
 }

@@ -93,7 +93,7 @@ func TestOnlyAProvedStrayIsAdopted(t *testing.T) {
 	rotten.Restart()
 	sound.Restart()
 	s.Eventually("one stray is adopted and one refused", func() error {
-		if now := segments(t, s.Cell, "v")[0].Placements; now[0].Server != uint64(sound.ID()) || !strings.Contains(s.log.String(), "has another checksum") {
+		if now := segments(t, s.Cell, "v")[0].Placements; now[0].Server != uint64(sound.ID()) || !strings.Contains(s.log.String(), "checksum mismatch in the block") {
 			return fmt.Errorf("the shards are at %v", now)
 		}
 		return nil

@@ -59,14 +59,14 @@ func NewMeta(addresses string, policy tls.Policy) (*Meta, error) {
 			continue
 		}
 		if _, _, err := net.SplitHostPort(a); err != nil {
-			return nil, errs.New(errs.InvalidArgument, "find the cell", "%q is no HOST:PORT", a).
-				WithHint("give --cell HOST:PORT[,HOST:PORT...]")
+			return nil, errs.New(errs.InvalidArgument, "find the cell", "%q is not HOST:PORT", a).
+				WithHint("use --cell HOST:PORT[,HOST:PORT...]")
 		}
 		list = append(list, a)
 	}
 	if len(list) == 0 {
 		return nil, errs.New(errs.InvalidArgument, "find the cell", "no metadata address in %q", addresses).
-			WithHint("give --cell HOST:PORT[,HOST:PORT...]")
+			WithHint("use --cell HOST:PORT[,HOST:PORT...]")
 	}
 	return &Meta{pool: NewPool(policy), static: list}, nil
 }
@@ -296,7 +296,8 @@ func (r reasons) has(addr string) bool {
 // hint says what people can do about them.
 func (r reasons) hint() string {
 	if slices.ContainsFunc(r.list, func(one reason) bool { return one.leaderless }) {
-		return "none leads unless most of the cell's metadata servers run and reach each other: start them; if they are lost for ever: strake meta recover --help"
+		return "a majority of the cell's metadata servers must run and reach each other to elect a leader: start them; if " +
+			"they are permanently lost: strake meta recover --help"
 	}
 	return "check that a metadata server listens there, or name another: --cell HOST:PORT[,HOST:PORT...]"
 }

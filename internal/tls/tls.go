@@ -48,7 +48,7 @@ func (p Policy) allow(ctx context.Context, addr string) error {
 	if p.Insecure {
 		return nil
 	}
-	refused := errs.New(errs.PermissionDenied, "listen on "+addr, "the address is not on loopback and the link has no security").
+	refused := errs.New(errs.PermissionDenied, "listen on "+addr, "the address is not on loopback and connections are not authenticated or encrypted").
 		WithHint("listen on 127.0.0.1, or pass --%s", InsecureFlag)
 	if host == "" {
 		return refused

@@ -126,7 +126,7 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	case !dirty:
 		return "it may no longer need its lost segments"
 	case uncounted:
-		return fmt.Sprintf("nobody has counted how much of the %s that it stores is garbage", layout.SizeText(v.StoredBytes))
+		return fmt.Sprintf("the garbage in the %s that it stores has not been counted", layout.SizeText(v.StoredBytes))
 	}
 	return fmt.Sprintf("%s of the %s that it stores are garbage", layout.SizeText(garbage), layout.SizeText(v.StoredBytes))
 }

@@ -43,7 +43,7 @@ func (r *Replica) stop(rf *raft.Raft) error {
 	failed := r.disk.guard.failure() != nil
 	if !failed && rf.State() == raft.Leader && len(rf.GetConfiguration().Configuration().Servers) > 1 {
 		if err := rf.LeadershipTransfer().Error(); err != nil {
-			r.log.Info("leadership not handed on", "err", err)
+			r.log.Info("leadership transfer failed", "err", err)
 		}
 	}
 	err := rf.Shutdown().Error() // closes the transport's listener too

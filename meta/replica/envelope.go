@@ -41,9 +41,9 @@ func unseal(entry *raft.Log, index uint64) error {
 	case len(e) < envelopeLength:
 		return corruptEntry(index, "it has no envelope")
 	case binary.LittleEndian.Uint32(e) != envelopeCRC(e, entry.Data):
-		return corruptEntry(index, "its checksum is wrong")
+		return corruptEntry(index, "checksum mismatch")
 	case binary.LittleEndian.Uint64(e[12:]) != index || entry.Index != index:
-		return corruptEntry(index, "another entry stands in its place")
+		return corruptEntry(index, "a different entry is stored at its index")
 	case binary.LittleEndian.Uint64(e[4:]) != entry.Term || e[20] != byte(entry.Type):
 		return corruptEntry(index, "its term or type is wrong")
 	}
@@ -75,7 +75,7 @@ func unsealValue(key, b []byte) ([]byte, error) {
 		return nil, nil
 	}
 	if len(b) < 4 || binary.LittleEndian.Uint32(b) != crc32.Update(crc32.Checksum(key, castagnoli), castagnoli, b[4:]) {
-		return nil, errs.New(errs.Corrupt, "", "stable value %q: its checksum is wrong", key)
+		return nil, errs.New(errs.Corrupt, "", "stable value %q: checksum mismatch", key)
 	}
 	return b[4:], nil
 }

@@ -57,7 +57,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 	result, err := f.machine.Apply(entry.Index, entry.AppendedAt, entry.Data)
 	if err != nil {
 		f.halted.Store(true)
-		f.fail(unreadable(err, errs.KindOf(err), "go on from the log"))
+		f.fail(unreadable(err, errs.KindOf(err), "resume from the log"))
 	}
 	return result
 }
@@ -65,7 +65,7 @@ func (f *fsm) Apply(entry *raft.Log) any {
 // Snapshot implements raft.FSM.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.halted.Load() { // raft would take it for all entries that it handed over
-		return nil, errs.New(errs.Unavailable, "make a snapshot", "an entry of the log could not be applied; this server ends")
+		return nil, errs.New(errs.Unavailable, "create a snapshot", "cannot apply a log entry; shutting down")
 	}
 	s, err := f.machine.Snapshot()
 	if err != nil {
@@ -81,7 +81,7 @@ func (f *fsm) Restore(body io.ReadCloser) error {
 	err := f.machine.Restore(body)
 	f.refusal.Store(refusal{err})
 	if f.running.Load() && errs.KindOf(err) == errs.Version {
-		f.fail(unreadable(err, errs.Version, "take the leader's snapshot over"))
+		f.fail(unreadable(err, errs.Version, "install the leader's snapshot"))
 	}
 	return err
 }

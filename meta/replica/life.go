@@ -40,7 +40,7 @@ func (r *Replica) age() {
 // Copied is the error of a member whose directory is an old copy.
 func (r *Replica) Copied(recorded uint64) error {
 	_, life := r.Life()
-	return errs.New(errs.Corrupt, "join the cell", "the directory is an old copy: the cell saw it at age %d, this is age %d; it has forgotten votes and entries that it acknowledged", recorded, life).
+	return errs.New(errs.Corrupt, "join the cell", "the directory is an old copy: the cell saw it at age %d, this is age %d; it is missing votes and entries that it acknowledged", recorded, life).
 		WithHint("%s", rejoinHint)
 }
 

@@ -41,9 +41,9 @@ func decodeSmall(body []byte, to any) error {
 	d.DisallowUnknownFields()
 	err := d.Decode(to)
 	if err == nil && d.InputOffset() != int64(len(body)) {
-		err = errs.New(errs.Version, "", "%d bytes follow", int64(len(body))-d.InputOffset())
+		err = errs.New(errs.Version, "", "%d trailing bytes", int64(len(body))-d.InputOffset())
 	}
-	return errs.As(err, errs.Version, "a program of another version wrote it")
+	return errs.As(err, errs.Version, "it was written by a different version of strake")
 }
 
 func writeMarker(fs vfs.FS, m marker) error {

@@ -72,7 +72,7 @@ func (r *Replica) AddMember(ctx context.Context, addr string) error {
 		select {
 		case <-ctx.Done():
 			return errs.New(errs.Unavailable, "add member "+addr, "it is a member, but has not caught up yet").
-				WithHint("keep it running; it gets its vote when it caught up")
+				WithHint("keep it running; it becomes a voter once it has caught up")
 		case <-r.closed:
 			return errs.New(errs.Unavailable, "add member "+addr, "this server is stopping")
 		case <-time.After(memberPoll):
@@ -102,7 +102,7 @@ func (r *Replica) RemoveMember(_ context.Context, addr string) error {
 		}
 	}
 	if m.Voter && voters == 1 {
-		return errs.New(errs.Conflict, "remove member "+addr, "it is the only one that has a vote").
+		return errs.New(errs.Conflict, "remove member "+addr, "it is the only voting member").
 			WithHint("add another member first")
 	}
 	if err := r.spared(addr, term); err != nil {
@@ -126,8 +126,8 @@ func (r *Replica) spared(addr string, term uint64) error {
 			return err
 		}
 		if time.Since(begun) > answerWait {
-			return errs.New(errs.Conflict, "remove member "+addr, "too few of the others answer: without it the cell would have no majority").
-				WithHint("bring back those that `strake status` names, or remove them first")
+			return errs.New(errs.Conflict, "remove member "+addr, "too few other members are reachable: without it the cell would have no majority").
+				WithHint("bring back the members that `strake status` lists as unreachable, or remove them first")
 		}
 	}
 	return nil
@@ -158,10 +158,10 @@ func (r *Replica) promote(ctx context.Context) {
 			}
 			id, addr := raft.ServerID(m.Address), raft.ServerAddress(m.Address)
 			if err := r.await(func() raft.Future { return r.raft.AddVoter(id, addr, 0, 0) }); err != nil {
-				r.log.Warn("member got no vote", "peer", m.Address, "err", err)
+				r.log.Warn("cannot promote member to voter", "peer", m.Address, "err", err)
 				continue
 			}
-			r.log.Info("member got its vote", "peer", m.Address)
+			r.log.Info("member promoted to voter", "peer", m.Address)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func Plant(opts Options, index uint64, state io.WriterTo) (err error) {
 	opts.Fatal = func(error) {}
 	used := func(name string) bool { return name != "lost+found" } // which a fresh file system has
 	if names, err := opts.FS.List("."); err != nil || slices.ContainsFunc(names, used) {
-		return errors.Join(err, errs.New(errs.Conflict, "fill the directory", "it is not empty").WithHint("give an empty directory"))
+		return errors.Join(err, errs.New(errs.Conflict, "initialize the directory", "it is not empty").WithHint("use an empty directory"))
 	}
 	d, err := openDisk(opts)
 	if err != nil {

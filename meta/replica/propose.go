@@ -36,7 +36,7 @@ func (r *Replica) Propose(ctx context.Context, command []byte) (any, error) {
 	select {
 	case r.proposals <- struct{}{}:
 	default:
-		return nil, errs.New(errs.Overloaded, "propose", "%d commands are under way", maxProposals)
+		return nil, errs.New(errs.Overloaded, "propose", "%d commands are in flight", maxProposals)
 	}
 	type answer struct {
 		result any
@@ -58,13 +58,13 @@ func (r *Replica) Propose(ctx context.Context, command []byte) (any, error) {
 	select {
 	case a := <-answers:
 		if err := r.disk.guard.failure(); err != nil { // raft answers also for a command that could not be applied
-			return nil, errs.As(err, errs.Unavailable, "propose: the outcome is open")
+			return nil, errs.As(err, errs.Unavailable, "propose: the outcome is unknown")
 		}
 		return a.result, r.typed(a.err, "propose")
 	case <-r.closed:
 		return nil, r.typed(raft.ErrRaftShutdown, "propose")
 	case <-ctx.Done():
-		return nil, errs.Wrap(ctx.Err(), "propose: no answer in time, the outcome is open")
+		return nil, errs.Wrap(ctx.Err(), "propose: timed out, the outcome is unknown")
 	}
 }
 
@@ -95,7 +95,7 @@ func (r *Replica) typed(err error, op string) error {
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return errs.As(err, errs.Unavailable, "%s", op)
 	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrAbortedByRestore):
-		return errs.As(err, errs.Unavailable, "%s: the outcome is open", op)
+		return errs.As(err, errs.Unavailable, "%s: the outcome is unknown", op)
 	case errors.Is(err, raft.ErrRaftShutdown):
 		return errs.As(err, errs.Unavailable, "%s: this server is stopping", op)
 	}
@@ -104,7 +104,7 @@ func (r *Replica) typed(err error, op string) error {
 
 // notLeader is the refusal that points to the leader.
 func (r *Replica) notLeader(op string) error {
-	e := errs.New(errs.NotLeader, op, "%s does not lead", r.id)
+	e := errs.New(errs.NotLeader, op, "%s is not the leader", r.id)
 	e.Leader = r.Leader()
 	if e.Leader == string(r.id) {
 		e.Leader = "" // elected, but not caught up yet

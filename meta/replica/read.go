@@ -48,7 +48,7 @@ func (r *Replica) confirmRound() error {
 			return err
 		}
 	}
-	return errs.New(errs.Unavailable, "confirm the leader", "the other metadata servers answer late")
+	return errs.New(errs.Unavailable, "confirm the leader", "the other metadata servers are responding slowly")
 }
 
 // rounds gathers callers into rounds that run one after another.

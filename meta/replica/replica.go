@@ -70,7 +70,7 @@ func Open(opts Options) (*Replica, error) {
 	}
 	fatal := opts.Fatal
 	opts.Fatal = func(err error) {
-		r.log.Error("server ends", "err", err)
+		r.log.Error("server shutting down", "err", err)
 		fatal(err)
 	}
 	r.opts = opts
@@ -184,7 +184,7 @@ func (r *Replica) started() (*raft.Raft, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.raft == nil {
-		return nil, errs.New(errs.Unavailable, "", "%s is no member of a cell yet", r.id)
+		return nil, errs.New(errs.Unavailable, "", "%s is not a member of a cell yet", r.id)
 	}
 	return r.raft, nil
 }

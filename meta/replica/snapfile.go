@@ -67,17 +67,17 @@ func decodeSnapHeader(file vfs.File) (*snapFile, []byte, error) {
 	}
 	n := binary.LittleEndian.Uint32(h[8:])
 	if string(h[:8]) != snapMagic && string(h[:len(snapFamily)]) == snapFamily {
-		return nil, nil, errs.New(errs.Version, "", "it is of format %q, this program reads %q", h[:8], snapMagic)
+		return nil, nil, errs.New(errs.Version, "", "unsupported format %q (this program reads %q)", h[:8], snapMagic)
 	}
 	if string(h[:8]) != snapMagic || n > maxSnapMeta || size < int64(snapFixed+n+snapTrailer) {
-		return nil, nil, errs.New(errs.Corrupt, "", "its header is wrong")
+		return nil, nil, errs.New(errs.Corrupt, "", "invalid header")
 	}
 	meta := make([]byte, n)
 	if _, err := file.ReadAt(meta, snapFixed); err != nil && !errors.Is(err, io.EOF) {
 		return nil, nil, err
 	}
 	if binary.LittleEndian.Uint32(h[12:]) != crc32.Update(crc32.Checksum(h[8:12], castagnoli), castagnoli, meta) {
-		return nil, nil, errs.New(errs.Corrupt, "", "its header's checksum is wrong")
+		return nil, nil, errs.New(errs.Corrupt, "", "header checksum mismatch")
 	}
 	start := int64(snapFixed) + int64(n)
 	return &snapFile{file: file, body: start, bodyLength: size - start - snapTrailer}, meta, nil
@@ -91,7 +91,7 @@ func readSnapMeta(b []byte, meta *raft.SnapshotMeta) error {
 	case err != nil: // the checksum was right
 		return errs.As(err, errs.Version, "its description")
 	case meta.Version != snapMetaVersion:
-		return errs.New(errs.Version, "", "its description is of version %d, this program reads %d", meta.Version, snapMetaVersion)
+		return errs.New(errs.Version, "", "unsupported description version %d (this program reads %d)", meta.Version, snapMetaVersion)
 	}
 	return nil
 }
@@ -110,7 +110,7 @@ func (f *snapFile) check() error {
 		return err
 	}
 	if binary.LittleEndian.Uint32(want[:]) != sum.Sum32() {
-		return errs.New(errs.Corrupt, "", "its checksum is wrong")
+		return errs.New(errs.Corrupt, "", "checksum mismatch")
 	}
 	return nil
 }

@@ -80,7 +80,7 @@ func (s *snapshots) newestMembers() (index uint64, members []string, err error) 
 func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, members raft.Configuration,
 	membersIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	if version != snapMetaVersion {
-		return nil, errs.New(errs.Version, "make a snapshot", "raft snapshot version %d is not known", version)
+		return nil, errs.New(errs.Version, "create a snapshot", "unknown raft snapshot version %d", version)
 	}
 	id := fmt.Sprintf("%016x-%016x", index, term)
 	meta := raft.SnapshotMeta{
@@ -93,17 +93,17 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, mem
 	}
 	temp := snapDir + "/" + id + snapTemp
 	if err := s.fs.Remove(temp); err != nil && !missing(err) {
-		return nil, errs.Wrap(err, "make snapshot %s", id)
+		return nil, errs.Wrap(err, "create snapshot %s", id)
 	}
 	f, err := s.fs.Create(temp)
 	if err != nil {
-		return nil, errs.Wrap(err, "make snapshot %s", id)
+		return nil, errs.Wrap(err, "create snapshot %s", id)
 	}
 	k := &sink{store: s, id: id, file: f, out: &writerAt{f: f}}
 	k.buffer = bufio.NewWriterSize(k.out, snapBuffer)
 	if _, err := k.buffer.Write(header); err != nil {
 		k.Cancel()
-		return nil, errs.Wrap(err, "make snapshot %s", id)
+		return nil, errs.Wrap(err, "create snapshot %s", id)
 	}
 	return k, nil
 }
@@ -179,7 +179,7 @@ func (s *snapshots) finish(id string) error {
 	names = slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, snapSuffix) })
 	for _, old := range names[:max(0, len(names)-snapKeep)] {
 		if err := s.fs.Remove(snapDir + "/" + old); err != nil {
-			s.log.Warn("old snapshot not removed", "err", err)
+			s.log.Warn("cannot remove an old snapshot", "err", err)
 		}
 	}
 	return nil

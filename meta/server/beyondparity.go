@@ -87,11 +87,11 @@ func lossText(segments int) string {
 // it can't list.
 func wayOut(name string, volumes ...state.Volume) (out string) {
 	steps := []string{
-		"keep what can be read: strake volume export " + name + " FILE --salvage",
-		"give the volume up: strake volume rm " + name + " --now",
+		"save what can be read: strake volume export " + name + " FILE --salvage",
+		"remove the volume: strake volume rm " + name + " --now",
 	}
 	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return v.Unsealed > 0 || v.Undecided != "" }) {
-		steps = slices.Insert(steps, 0, "with its writer gone, see how to end its log: strake volume recover "+name+" --accept-loss-after 0")
+		steps = slices.Insert(steps, 0, "once its writer is gone, see how to end its log: strake volume recover "+name+" --accept-loss-after 0")
 	}
 	for i, step := range steps {
 		out += fmt.Sprintf("\n  %d. %s", i+1, step)
@@ -108,10 +108,10 @@ func (s *Server) lossHint(view *state.View, lost []*state.Segment, out string) s
 	if len(view.Cell().Restored) > 0 {
 		hopes = append(hopes, "the cell was restored, and the shards may have moved since its backup:",
 			"  start every chunk server, also those that the backup does not know,",
-			"  and wait until they have read and offered what they hold")
+			"  and wait until they have scanned and reported their shards")
 	}
 	if len(hopes) == 0 {
-		return "the shards are damaged or gone, and no server that is away has them:" + out
+		return "the shards are damaged or missing, and no offline server has them:" + out
 	}
 	return strings.Join(hopes, "\n") + "\nfailing that:" + out
 }

@@ -18,7 +18,7 @@ func (s *Server) awaited(view *state.View) (list []string) {
 		}
 		var gone, left time.Duration
 		s.control.with(func(p *reconcile.Planner, now time.Duration) { gone, left = p.Gone(d.ID, now) })
-		list = append(list, fmt.Sprintf("device %d of server %d at %s is down for %v; %s",
+		list = append(list, fmt.Sprintf("device %d of server %d at %s has been down for %v; %s",
 			d.ID, srv.ID, srv.DataAddress, gone.Round(time.Second), s.outlook(view, d.ID, left.Round(time.Second))))
 	}
 	return list
@@ -31,11 +31,11 @@ func (s *Server) outlook(view *state.View, id deviceID, left time.Duration) stri
 	case empty(view, id):
 		return "it holds no shard"
 	case s.mayRemove(view, ids, false) != nil:
-		return "not all of its shards can be made again: too many others are missing"
+		return "not all of its shards can be rebuilt: too many others are missing"
 	case s.mayDrain(view, ids) != nil:
-		return fmt.Sprintf("it is given up in %v, but not all of its shards have another place: bring it back, or add servers or devices", left)
+		return fmt.Sprintf("it will be marked lost in %v, but there is no rebuild target for some of its shards: bring it back, or add servers or devices", left)
 	}
-	return fmt.Sprintf("its shards are made again in %v, or now: strake device replace %d --yes", left, id)
+	return fmt.Sprintf("its shards will be rebuilt in %v; to start now: strake device replace %d --yes", left, id)
 }
 
 // empty tells whether no segment places a shard on a device.
@@ -49,5 +49,5 @@ func notBegun(health state.Health) string {
 	if health.Degraded == 0 {
 		return ""
 	}
-	return "the wait for missing shards of " + layout.CountText(health.Degraded, "segment", "segments")
+	return "the rebuild delay for missing shards of " + layout.CountText(health.Degraded, "segment", "segments")
 }

@@ -46,7 +46,7 @@ func lostOf(seg *state.Segment, asked []reconcile.Shard, failed map[layout.Shard
 		}
 	}
 	if sound.Count() < int(seg.Geometry.K) {
-		return nil, errs.As(err, errs.Undecided, "finalize segment %d: %s of %v", seg.ID, layout.CountText(sound.Count(), "sound shard", "sound shards"), seg.Geometry)
+		return nil, errs.As(err, errs.Undecided, "finalize segment %d: %s of %v", seg.ID, layout.CountText(sound.Count(), "healthy shard", "healthy shards"), seg.Geometry)
 	}
 	for i, p := range seg.Placements {
 		if !sound.Has(layout.ShardIndex(i)) {

@@ -19,7 +19,7 @@ func (s *Server) Rebalance(ctx context.Context, r *pb.RebalanceRequest) (*pb.Reb
 		err = s.do(ctx, state.Rebalance{ID: state.CommandID(r.GetCommand()), On: r.GetChange() == pb.RebalanceRequest_START})
 		s.wake()
 	default:
-		err = errs.New(errs.InvalidArgument, "rebalance", "change %d is not known", r.GetChange())
+		err = errs.New(errs.InvalidArgument, "rebalance", "unknown change %d", r.GetChange())
 	}
 	if err != nil {
 		return nil, err

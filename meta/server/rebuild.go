@@ -15,7 +15,7 @@ import (
 )
 
 // errRecalled ends a rebuild that is handed out again: as an urgent one, or to another target.
-var errRecalled = errs.New(errs.Busy, "", "the segment has turned urgent, or the target is down")
+var errRecalled = errs.New(errs.Busy, "", "the segment has become urgent, or the target is down")
 
 // rebuild has a server make one shard again, and counts it.
 func (s *Server) rebuild(ctx context.Context, t reconcile.Rebuild) error {
@@ -26,7 +26,7 @@ func (s *Server) rebuild(ctx context.Context, t reconcile.Rebuild) error {
 	if err != nil {
 		return errs.Wrap(err, "rebuild shard %d/%d on device %d", t.Segment, t.Shard, t.Device)
 	}
-	s.log.Info("shard made again", "segment", t.Segment, "shard", t.Shard, "device", t.Device, "old", t.Old.Device,
+	s.log.Info("shard rebuilt", "segment", t.Segment, "shard", t.Shard, "device", t.Device, "old", t.Old.Device,
 		"bytes", result.GetWrittenBytes(), "dur", time.Since(began))
 	return nil
 }
@@ -98,7 +98,7 @@ func (s *Server) callRebuild(ctx context.Context, id serverID, r *pb.RebuildShar
 		return nil, errs.Wrap(pb.FromStatus(err), "chunk server %d", id)
 	}
 	if len(reply.Results) != 1 {
-		return nil, errs.New(errs.Unavailable, "", "chunk server %d gave %d results", id, len(reply.Results))
+		return nil, errs.New(errs.Unavailable, "", "chunk server %d returned %d results", id, len(reply.Results))
 	}
 	return reply.Results[0], nil
 }
