@@ -15,14 +15,14 @@ import (
 
 // Event is something that happened in the cell.
 type Event struct {
-	ID   uint64    `json:"id"` // grows; the same at each metadata server, but for what a leader only saw
+	ID   uint64    `json:"id"` // increasing; the same on every metadata server, except for events that only a leader observed
 	At   time.Time `json:"at"`
 	Name string    `json:"name"` // server-went-down, shard-replaced and so on
 	Text string    `json:"text"`
 }
 
-// Events gives up to most events after an id, oldest first; after 0 the newest. The
-// metadata servers remember some thousands of them.
+// Events returns up to most events after the given ID, oldest first. If the ID is 0 it
+// returns the newest events. The metadata servers keep a few thousand.
 func (c *Cell) Events(ctx context.Context, after uint64, most int) ([]Event, error) {
 	r, err := call(ctx, c, "list events", func(ctx context.Context, m pb.MetaClient) (*pb.ListEventsReply, error) {
 		return m.ListEvents(ctx, &pb.ListEventsRequest{After: after, Most: uint32(max(most, 0))})
@@ -37,7 +37,7 @@ func (c *Cell) Events(ctx context.Context, after uint64, most int) ([]Event, err
 	return list, nil
 }
 
-// Finding is one thing that is to be said of a volume.
+// Finding is one observation about a volume's health.
 type Finding struct {
 	Bad  bool   `json:"bad"`
 	Text string `json:"text"`
@@ -48,21 +48,21 @@ type Finding struct {
 
 // BlockedOn is what a volume's writer waits for.
 type BlockedOn struct {
-	Server  uint64 `json:"server"` // 0: a segment to write to
+	Server  uint64 `json:"server"` // 0: waiting for a new segment
 	Address string `json:"address,omitempty"`
-	Ms      uint64 `json:"ms"` // for so long
+	Ms      uint64 `json:"ms"` // duration of the wait
 	Reason  string `json:"reason"`
 }
 
-// Explanation is what the metadata service knows of a volume's health.
+// Explanation is the metadata service's report on a volume's health.
 type Explanation struct {
 	Volume   VolumeInfo `json:"volume"`
 	Healthy  bool       `json:"healthy"`
-	Findings []Finding  `json:"findings"` // the worst first
+	Findings []Finding  `json:"findings"` // most severe first
 	Blocked  *BlockedOn `json:"acknowledgement_blocked,omitempty"`
 }
 
-// ExplainVolume tells what a volume waits for and why, and what is well.
+// ExplainVolume reports a volume's health, including what blocks it and why.
 func (c *Cell) ExplainVolume(ctx context.Context, name string) (Explanation, error) {
 	op := "explain volume " + name
 	n, err := parseName(op, name)
@@ -85,9 +85,9 @@ func (c *Cell) ExplainVolume(ctx context.Context, name string) (Explanation, err
 	return e, nil
 }
 
-// Backup writes a backup of the cell's metadata, whole and of one moment, and gives
-// its length in bytes. What was written is checked against the sum that ends it; with
-// an error it is no backup. Volumes' data is not in it.
+// Backup writes a complete, consistent backup of the cell's metadata and returns its
+// length in bytes. The output is verified against its trailing checksum; if Backup
+// returns an error, discard the output. Volume data is not included.
 func (c *Cell) Backup(ctx context.Context, to io.Writer) (n int64, err error) {
 	defer c.waits.begin("back up the metadata", "the metadata leader is sending its state")()
 	w := &summed{to: to, sum: sha256.New()}

@@ -9,16 +9,16 @@ import (
 	"strake/proto/pb"
 )
 
-// OpenOptions say how a volume is opened.
+// OpenOptions control how a volume is opened.
 type OpenOptions struct {
 	// Write takes the volume's lease; without it the handle reads what was
 	// durable when it was opened, or at the last Refresh.
 	Write bool
-	// Force takes the lease from a live writer, which is shut out at once.
+	// Force takes the lease from a live writer, which is fenced immediately.
 	Force bool
 	// Class is the QoS class of this handle's I/O; "" is the volume's default.
 	Class string
-	// Resumable has the cell remember this writer, for a later Resume.
+	// Resumable records this writer in the cell, so that it can Resume later.
 	Resumable bool
 	// Resume continues the handle that had reached this position. A writer takes the
 	// lease from its own earlier session without Force. Open fails with ErrConflict if
@@ -29,11 +29,14 @@ type OpenOptions struct {
 	salvage *Salvage // not nil: a log that can't be listed to its end is read as far as it can
 }
 
-// Open opens a volume, or a snapshot of one for reading (volume@snapshot). A writer whose predecessor did not close recovers the
-// volume first: every flushed write is there. Errors: ErrNotFound, ErrLeaseHeld
-// (names the holder), ErrUndecided (names the server and shard that must come
-// back), ErrUnavailable. One for writing whose ctx ends before the metadata service has
-// answered takes up to 2 s more, to let go of a lease that it may have got.
+// Open opens a volume, or a snapshot (volume@snapshot) for reading. If the previous
+// writer did not close the volume, opening it for writing recovers it first; every
+// flushed write is preserved.
+//
+// Errors: ErrNotFound, ErrLeaseHeld (names the holder), ErrUndecided (names the server
+// and shard that must come back), ErrUnavailable. If ctx ends before the metadata
+// service responds to an open for writing, Open takes up to 2 s longer to release any
+// lease that it acquired.
 func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, error) {
 	op := "open volume " + name
 	n, err := layout.ParseVolumeName(name)

@@ -7,7 +7,7 @@ import (
 	"strake/proto/pb"
 )
 
-// CellStatus is the cell's state in one look.
+// CellStatus summarizes the state of the cell.
 type CellStatus struct {
 	Cell             string         `json:"cell"`
 	Health           string         `json:"health"` // healthy, degraded, at-risk
@@ -22,7 +22,7 @@ type CellStatus struct {
 	TotalBytes       uint64         `json:"total_bytes"`
 	UsedBytes        uint64         `json:"used_bytes"`
 	ReservedBytes    uint64         `json:"reserved_bytes"`
-	OtherBytes       uint64         `json:"other_bytes"` // logs, indexes, others' files
+	OtherBytes       uint64         `json:"other_bytes"` // logs, indexes, other programs' files
 	Problems         []string       `json:"problems"`    // each makes the cell unhealthy; advice follows after a newline
 	Warnings         []string       `json:"warnings"`    // the same form; they do not affect Health
 }
@@ -43,13 +43,13 @@ type ServerInfo struct {
 	Control  string       `json:"control_address"`
 	Domain   string       `json:"domain"`
 	State    string       `json:"state"`
-	Drained  bool         `json:"drained"` // its drain is done: it is safe to remove
+	Drained  bool         `json:"drained"` // the drain has finished, so it is safe to remove
 	SilentMs uint64       `json:"silent_ms"`
 	Version  string       `json:"version,omitempty"`
 	Devices  []DeviceInfo `json:"devices"`
 }
 
-// DeviceInfo is one device of a chunk server; figures in bytes.
+// DeviceInfo is one device of a chunk server. Sizes are in bytes.
 type DeviceInfo struct {
 	ID            uint64 `json:"id"`
 	UUID          string `json:"uuid"`
@@ -58,14 +58,14 @@ type DeviceInfo struct {
 	TotalBytes    uint64 `json:"total_bytes"`
 	UsedBytes     uint64 `json:"used_bytes"`
 	ReservedBytes uint64 `json:"reserved_bytes"`
-	OtherBytes    uint64 `json:"other_bytes"` // logs, index, others' files
+	OtherBytes    uint64 `json:"other_bytes"` // logs, index, other programs' files
 	Incarnation   uint64 `json:"incarnation"`
-	Note          string `json:"note,omitempty"` // what is odd about it: a copy of it that still runs, why it limps, what its drain waits for
-	// Capacity is what it was measured to do; nil: it was not.
+	Note          string `json:"note,omitempty"` // anomalies: a running copy of it, why it is slow, what blocks its drain
+	// Capacity is its measured performance, or nil if it has not been measured.
 	Capacity *DeviceCapacity `json:"capacity,omitempty"`
 }
 
-// Status describes the cell.
+// Status returns the state of the cell.
 func (c *Cell) Status(ctx context.Context) (CellStatus, error) {
 	r, err := call(ctx, c, "get cell status", func(ctx context.Context, m pb.MetaClient) (*pb.StatusReply, error) {
 		return m.Status(ctx, &pb.StatusRequest{})

@@ -57,7 +57,7 @@ func (c *Cell) Rebuild(ctx context.Context) (RebuildInfo, error) {
 // DeviceChange is an administrative action on devices.
 type DeviceChange int
 
-// Changes of devices.
+// Administrative actions on devices.
 const (
 	DrainDevices   DeviceChange = iota + 1 // move their shards elsewhere; they take no new ones
 	UndrainDevices                         // cancel a drain
@@ -104,8 +104,8 @@ func (c *Cell) changeDevices(ctx context.Context, do devicesCall, r *pb.ChangeDe
 	return reply.GetDevices(), err
 }
 
-// RemoveServer forgets a chunk server that is down and holds no shard. Errors:
-// ErrNotFound, Busy with what to do first.
+// RemoveServer removes a chunk server that is down and holds no shards. Errors:
+// ErrNotFound; ErrBusy, with a hint on what to do first.
 func (c *Cell) RemoveServer(ctx context.Context, server uint64) error {
 	_, err := call(ctx, c, "remove server", func(ctx context.Context, m pb.MetaClient) (*pb.RemoveServerReply, error) {
 		return m.RemoveServer(ctx, &pb.RemoveServerRequest{Server: server})
@@ -113,7 +113,7 @@ func (c *Cell) RemoveServer(ctx context.Context, server uint64) error {
 	return err
 }
 
-// MayRemoveServer refuses a known server as RemoveServer would, and changes nothing.
+// MayRemoveServer is a dry run of RemoveServer's checks for a known server.
 func (c *Cell) MayRemoveServer(ctx context.Context, server uint64) error {
 	_, err := call(ctx, c, "remove server", func(ctx context.Context, m pb.MetaClient) (*pb.RemoveServerReply, error) {
 		return m.MayRemoveServer(ctx, &pb.RemoveServerRequest{Server: server})
@@ -127,7 +127,7 @@ type ScrubInfo struct {
 	Device         uint64         `json:"device"`
 	Running        bool           `json:"running"`
 	Deep           bool           `json:"deep"`
-	Shards         uint64         `json:"shards"` // checked in this cycle; while none runs, in the last
+	Shards         uint64         `json:"shards"` // checked in this cycle; if idle, in the last one
 	Bytes          uint64         `json:"bytes"`
 	TotalShards    uint64         `json:"total_shards"`
 	TotalBytes     uint64         `json:"total_bytes"`
@@ -137,12 +137,12 @@ type ScrubInfo struct {
 	Failed         bool           `json:"failed"`  // the device has failed, and is not scrubbed
 	ParityCompared uint64         `json:"parity_compared_bytes"`
 	ETASeconds     uint64         `json:"eta_s"`
-	LateSeconds    uint64         `json:"late_s"`               // how long after its time the cycle will end, by its pace so far
+	LateSeconds    uint64         `json:"late_s"`               // projected overrun of the cycle at its current rate
 	FinishedAt     time.Time      `json:"finished_at,omitzero"` // of the last cycle; zero: none has finished yet
-	NextAt         time.Time      `json:"next_at,omitzero"`     // when the next is due; zero: one runs, or none begins by itself
-	Queued         bool           `json:"queued"`               // one was asked for, and follows the one that runs
+	NextAt         time.Time      `json:"next_at,omitzero"`     // when the next is due; zero: one is running, or none is scheduled
+	Queued         bool           `json:"queued"`               // a requested cycle starts after the running one
 	Findings       []ScrubFinding `json:"findings"`             // the latest
-	Error          string         `json:"error,omitempty"`      // the server did not answer; only Server is set beside
+	Error          string         `json:"error,omitempty"`      // the server did not answer; Server is the only other field set
 }
 
 // Scrub returns the scrub status of all devices. If start is set it starts a cycle on

@@ -15,7 +15,7 @@ type collector struct {
 	hedged, degraded, replies, queued, throttled, paced *prometheus.Desc
 }
 
-// NewCollector makes metrics of a meter, by volume and class.
+// NewCollector returns a Prometheus collector for a meter's counts, by volume and class.
 func NewCollector(meter *client.Meter) prometheus.Collector {
 	c := &collector{meter: meter}
 	desc := func(name, help string, more ...string) *prometheus.Desc {
