@@ -7,7 +7,9 @@ import (
 	"log/slog"
 	"net"
 	"sync"
+	"sync/atomic"
 
+	"golang.org/x/net/netutil"
 	"google.golang.org/grpc"
 
 	"strake/chunkd/calibrate"
@@ -31,11 +33,17 @@ type Server struct {
 	meta     *dial.Meta
 	identity identity
 	devices  []*device
+	unused   []broken // directories that it runs without; fixed once it serves
 
 	dataAddress, controlAddress string // as advertised
 	data, control               net.Listener
 	id                          layout.ServerID // written at start, then by heartbeats alone
 	renumbered                  chan struct{}   // closed when the ids that it serves under count no more
+
+	failures atomic.Int32  // devices that have failed
+	failed   chan struct{} // closed when all have
+
+	restored atomic.Uint64 // the latest restore of the cell that it knows of
 
 	metas  []string // noted on the devices; of start, then of noting alone
 	noting errand.Errand
@@ -55,9 +63,11 @@ type Server struct {
 }
 
 // Run runs a chunk server until ctx ends, then drains, syncs and closes it. It
-// returns nil after a clean stop. A server that is given new ids, by a metadata service
-// restored from a backup that did not know it or one of its devices, is started anew.
+// returns nil after a clean stop, and an error once all devices have failed. The server
+// restarts in place when a restored metadata service gives it new ids, and when a disk
+// that hung during the start responds.
 func Run(ctx context.Context, cfg Config) error {
+	cfg.stalls = newStalls(cfg.DiskTimeout)
 	for {
 		s, err := Start(ctx, cfg)
 		if err != nil {
@@ -74,6 +84,13 @@ func Run(ctx context.Context, cfg Config) error {
 			return s.Close()
 		case <-s.renumbered:
 			_ = s.Close() // a device that failed is the next start's to tell of
+		case <-cfg.stalls.ended:
+			s.log.Info("restarting to add a device whose disk responds again")
+			_ = s.Close() // as above
+		case <-s.failed:
+			err := s.ready()
+			_ = s.Close() // its errors are the devices' failures
+			return err
 		}
 	}
 }
@@ -85,12 +102,15 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
 	}
+	if err := cfg.budgetFiles(); err != nil {
+		return nil, err
+	}
 	meta, err := dial.NewMeta(cfg.Cell, cfg.Policy)
 	if err != nil {
 		return nil, err
 	}
 	cfg.yield = yield.New()
-	s := &Server{cfg: cfg, log: cfg.Logger, meta: meta, renumbered: make(chan struct{}), stop: func() {}}
+	s := &Server{cfg: cfg, log: cfg.Logger, meta: meta, renumbered: make(chan struct{}), failed: make(chan struct{}), stop: func() {}}
 	if err := s.start(ctx); err != nil {
 		s.Close()
 		return nil, err
@@ -103,24 +123,26 @@ func (s *Server) start(ctx context.Context) (err error) {
 	if err = s.listen(ctx); err != nil {
 		return err
 	}
-	if s.devices, s.identity, err = inspect(&s.cfg); err != nil {
+	if err = s.inspect(ctx); err != nil {
 		return err
 	}
-	s.recallMetas()
-	if s.identity.cell == 0 {
-		if s.identity.cell, err = s.findCell(ctx); err != nil {
-			return err
-		}
-	}
-	s.meta.Bind(uint64(s.identity.cell))
-	if s.devices, err = open(ctx, s.devices, s.identity, &s.cfg); err != nil {
+	if err = s.chooseCell(ctx); err != nil {
 		return err
 	}
-	if err = s.register(ctx); err != nil {
+	if err = s.admit(ctx); err != nil {
 		return err
+	}
+	if err = s.open(ctx); err != nil {
+		return err
+	}
+	if err = s.enroll(ctx); err != nil {
+		return err
+	}
+	for _, b := range s.unused {
+		s.log.Error("cannot use a device, continuing without it", "path", b.dir, "err", b.err, "hint", errs.HintOf(b.err))
 	}
 	s.learnMetas(nil)
-	s.keepMetas()
+	s.noting.Run(&s.done, s.cfg.DiskTimeout, s.keepNotes)
 	s.serve()
 	if s.cfg.Metrics != "" {
 		s.metrics, err = telemetry.Listen(ctx, s.cfg.Policy, s.cfg.Metrics, s.log, s.Figures())
@@ -136,6 +158,7 @@ func (s *Server) listen(ctx context.Context) (err error) {
 	if s.control, err = s.cfg.Policy.ListenForRequests(ctx, s.cfg.Control); err != nil {
 		return err
 	}
+	s.control = netutil.LimitListener(s.control, s.cfg.files.control)
 	if s.dataAddress, err = advertised(s.cfg.Advertise, s.data); err != nil {
 		return err
 	}
@@ -160,7 +183,7 @@ func (s *Server) serve() {
 	keep.Made, keep.Gone = s.plane.Made, s.plane.Gone
 	s.janitor = janitor.New(keep)
 	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), server.Typed(s.identity.cell)...)...)
-	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices})
+	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices, &s.restored})
 	health.Register(s.grpc, s.ready)
 
 	ctx, cancel := context.WithCancel(context.Background())
@@ -197,7 +220,7 @@ func (s *Server) ready() (err error) {
 			return nil
 		}
 	}
-	return errs.Wrap(err, "every device failed")
+	return errs.Wrap(err, "all devices have failed")
 }
 
 // device gives the store of a device.
@@ -215,8 +238,9 @@ type control struct {
 	*server.Control
 	*janitor.Janitor
 	*calibrations
-	meta    *dial.Meta
-	devices []*device // in the data plane's order
+	meta     *dial.Meta
+	devices  []*device // in the data plane's order
+	restored *atomic.Uint64
 }
 
 // ChunkStatus implements pb.ChunkServer. It asks no disk, for one may hang: a device's
@@ -232,6 +256,7 @@ func (c *control) ChunkStatus(ctx context.Context, r *pb.ChunkStatusRequest) (*p
 	}
 	addr, ago := c.meta.Heard()
 	reply.Meta, reply.MetaMs = addr, uint64(ago.Milliseconds())
+	reply.Restored = c.restored.Load()
 	return reply, nil
 }
 
@@ -248,6 +273,9 @@ func (s *Server) watch(ctx context.Context, d *device) {
 	select {
 	case <-st.Failed():
 		s.log.Error("device failed, it no longer answers", "device", st.Superblock().Device, "path", d.dir, "err", st.Err())
+		if int(s.failures.Add(1)) == len(s.devices) {
+			close(s.failed)
+		}
 	case <-ctx.Done():
 	}
 }

@@ -68,24 +68,29 @@ func TestNewDevicesAreFormattedRegisteredAndFoundAgain(t *testing.T) {
 	}
 }
 
-func TestADeviceOfAnotherServerOrCellIsRefused(t *testing.T) {
+func TestADeviceOfAnotherServerOrCellIsLeftOut(t *testing.T) {
 	m, d := startMeta(t), disks{}
 	for _, dir := range []string{"a", "b"} {
 		if err := started(t, d.config(m, dir)).Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	_, err := Start(t.Context(), d.config(m, "a", "b"))
-	if !errors.Is(err, errs.WrongCell) || !strings.Contains(err.Error(), "device b") || !strings.Contains(err.Error(), "a to server") {
-		t.Errorf("another server's: got %v", err)
+	runsWithout := func(dir string, kind errs.Kind, dirs ...string) {
+		t.Helper()
+		s := started(t, d.config(m, dirs...))
+		if len(s.devices) != 1 || len(s.unused) != 1 || s.unused[0].dir != dir || !errors.Is(s.unused[0].err, kind) {
+			t.Errorf("given %v it runs without %v, want without %s: %v", dirs, s.unused, dir, kind)
+		}
+		if err := s.Close(); err != nil {
+			t.Fatal(err)
+		}
 	}
+	runsWithout("b", errs.Version, "a", "b") // this leader cannot move devices
 	m.set(func() { m.cell = 0xbad })
 	if err := started(t, d.config(m, "c")).Close(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Start(t.Context(), d.config(m, "a", "c")); !errors.Is(err, errs.WrongCell) {
-		t.Errorf("another cell's: got %v", err)
-	}
+	runsWithout("a", errs.WrongCell, "a", "c")
 	if _, err := Start(t.Context(), d.config(m, "a")); !errors.Is(err, errs.WrongCell) {
 		t.Errorf("the metadata service of another cell: got %v", err)
 	}
@@ -199,7 +204,7 @@ func startWaits(t *testing.T, formed bool) {
 	if err := <-result; err != nil {
 		t.Fatal(err)
 	}
-	if n := strings.Count(log.String(), "can't be reached"); n != 1 {
+	if n := strings.Count(log.String(), "metadata service is unreachable"); n != 1 {
 		t.Errorf("said %d times:\n%s", n, log)
 	}
 }

@@ -8,8 +8,6 @@ import (
 	"strconv"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"strake/chunkd/server"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -47,6 +45,15 @@ type Config struct {
 	FIFO             bool     // no quality of service: devices serve in the order of arrival
 	Calibrate        bool     // measure what each device can do, within a second, once it serves
 
+	// AllowFormat has empty directories formatted even where the cell misses a device.
+	AllowFormat bool
+	// AcceptStale lists devices to use although the cell has seen a later incarnation.
+	AcceptStale []uint64
+	// DiskTimeout is how long a start waits for a disk once another is ready; default 5 s.
+	DiskTimeout time.Duration
+	// OpenFiles is how many file descriptors the server may use; 0: the process's limit.
+	OpenFiles int
+
 	Metrics string // HOST:PORT of the Prometheus endpoint; empty: none
 
 	Policy    tls.Policy
@@ -58,10 +65,12 @@ type Config struct {
 	Logger    *slog.Logger  // nil: no log lines
 
 	// FS opens a device's directory; nil: the real file system. Tests put another
-	// in its place.
+	// in its place. Calls overlap only if one blocks for a second.
 	FS func(dir string) (vfs.FS, error)
 
-	yield *yield.Yielder // of all bulk work; made by Start
+	yield  *yield.Yielder // of all bulk work; made by Start
+	stalls *stalls        // outlives a restart by Run
+	files  fileBudget
 }
 
 // Upkeep says how fast shards are made again, checked and cleared away; zero
@@ -107,14 +116,21 @@ func (c *Config) check() error {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
+	if c.DiskTimeout <= 0 {
+		c.DiskTimeout = defaultDiskTimeout
+	}
+	if c.stalls == nil {
+		c.stalls = newStalls(c.DiskTimeout)
+	}
 	return c.shaped()
 }
 
 // shaped makes FS give file systems of the emulated device's speed.
 func (c *Config) shaped() error {
 	if c.FS == nil {
-		c.FS = shared(c.Devices)
+		c.FS = shared()
 	}
+	c.FS = oneAtATime(c.FS)
 	if c.Emulate == "" {
 		return nil
 	}
@@ -131,35 +147,6 @@ func (c *Config) shaped() error {
 		return vfs.NewShape(fsys, spec, vfs.NewPreciseClock()), nil
 	}
 	return nil
-}
-
-// shared opens directories of the real file system; those on one disk share it.
-func shared(devices []string) func(dir string) (vfs.FS, error) {
-	on := map[uint64]int{} // disk -> devices on it
-	for _, dir := range devices {
-		if disk, ok := diskOf(dir); ok {
-			on[disk]++
-		}
-	}
-	return func(dir string) (vfs.FS, error) {
-		below, err := vfs.NewOS(dir)
-		if err != nil {
-			return nil, err
-		}
-		if disk, ok := diskOf(dir); ok && on[disk] > 1 {
-			return vfs.NewShare(below, on[disk]), nil
-		}
-		return below, nil
-	}
-}
-
-// diskOf names the file system that a directory lies on, as the kernel does.
-func diskOf(dir string) (disk uint64, ok bool) {
-	var st unix.Stat_t
-	if err := unix.Stat(dir, &st); err != nil {
-		return 0, false
-	}
-	return uint64(st.Dev), true
 }
 
 // controlFor is the control plane's default address.

@@ -6,6 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
+	"slices"
+	"sync"
 	"sync/atomic"
 
 	"strake/chunkd/errand"
@@ -28,6 +31,17 @@ type device struct {
 	super format.Superblock // as found; zero: not formatted
 	store *store.Store
 	sched sched.Scheduler // of the store that is open
+	// closeStore closes the store once. The store stays set: a measurement may still be using it.
+	closeStore func() error
+
+	// Found with the superblock.
+	absolute, resolved string // its path, before and after following symbolic links
+	metas              []string
+	restored           uint64
+
+	// From the metadata leader.
+	registered layout.Incarnation // before this start
+	id         layout.DeviceID    // 0 until this start is registered
 
 	measuring errand.Errand
 	usage     atomic.Pointer[store.Usage] // the latest that the disk told
@@ -36,119 +50,109 @@ type device struct {
 
 func (d *device) formatted() bool { return d.super.UUID != layout.UUID{} }
 
-// identity is what all devices of a server agree on.
+// identity is the cell and the server that the process runs as.
 type identity struct {
-	cell   layout.CellID // 0: no device knows it yet
+	cell   layout.CellID
 	server layout.UUID
 }
 
-// inspect looks at all directories and finds the identity that they agree on. A
-// device that can't be read is left out, see broken; a directory that belongs to
-// somebody else never is.
-func inspect(cfg *Config) (devices []*device, id identity, err error) {
-	var first *device // that has a superblock
-	var bad []broken
-	for _, dir := range cfg.Devices {
-		d := &device{dir: dir}
-		if err := d.look(cfg); err != nil {
-			if !survivable(err) {
-				return nil, id, err
-			}
-			bad = append(bad, broken{dir, err})
-			continue
-		}
-		devices = append(devices, d)
-		if !d.formatted() {
-			continue
-		}
-		if first == nil {
-			first = d
-		}
-		if err := agree(first, d); err != nil {
-			return nil, id, err
-		}
-	}
-	if first == nil && len(bad) > 0 { // a new server: nothing says that it ever had them
-		return nil, id, bad[0].err
-	}
-	tell(cfg, bad)
-	if first != nil {
-		return devices, identity{first.super.Cell, first.super.Server}, nil
-	}
-	id.server, err = newUUID()
-	return devices, id, err
-}
-
-// look opens a device's directory and reads its superblock.
-func (d *device) look(cfg *Config) (err error) {
-	if d.fs, err = cfg.FS(d.dir); err != nil {
-		return errs.As(err, errs.NotFound, "open device %s", d.dir).(*errs.Error).WithHint("make the directory, or mount the device")
-	}
-	d.super, err = superblock(d.fs)
-	return errs.Wrap(err, "open device %s", d.dir)
-}
-
-// broken is a device that the server goes on without. Its registration leaves
-// the device out, which tells the metadata service that it is down.
+// broken is a directory that the server runs without. The registration leaves it out, so
+// the metadata service takes a device that was there for down.
 type broken struct {
 	dir string
 	err error
 }
 
-// survivable tells whether an error says something about a device, and not about
-// how the server was started: who gives another's directory has to be told.
+// survivable reports whether an error concerns one device only, rather than the way the
+// server was started.
 func survivable(err error) bool {
 	switch errs.KindOf(err) {
-	case errs.WrongCell, errs.Busy, errs.AlreadyExists, errs.InvalidArgument, errs.Canceled, errs.Deadline:
+	case errs.Busy, errs.InvalidArgument, errs.Canceled, errs.Deadline:
 		return false
 	}
 	return true
 }
 
-func tell(cfg *Config, bad []broken) {
-	for _, b := range bad {
-		cfg.Logger.Error("device can't be used, the server goes on without it", "path", b.dir, "err", b.err)
+// inspect reads the superblocks of all directories, and writes nothing.
+func (s *Server) inspect(ctx context.Context) error {
+	for _, dir := range s.cfg.Devices {
+		if s.cfg.stalls.has(dir) {
+			s.unused = append(s.unused, broken{dir, hung(dir)})
+		} else {
+			s.devices = append(s.devices, &device{dir: dir})
+		}
 	}
+	if len(s.devices) == 0 {
+		return s.unused[0].err
+	}
+	if err := s.step(ctx, func(d *device) error { return d.look(&s.cfg) }); err != nil {
+		return err
+	}
+	for i, d := range s.devices {
+		if j := slices.IndexFunc(s.devices[:i], func(o *device) bool { return o.resolved == d.resolved }); j >= 0 {
+			return errs.New(errs.Busy, "start chunk server", "%s and %s are the same directory", s.devices[j].dir, d.dir).
+				WithHint("each device needs a directory of its own")
+		}
+	}
+	if slices.ContainsFunc(s.devices, (*device).formatted) || s.cfg.AllowFormat {
+		return nil
+	}
+	for _, b := range s.unused { // a first start: a bad directory is probably a typing error
+		if !errors.Is(b.err, errHung) {
+			return b.err
+		}
+	}
+	return nil
 }
 
-// superblock reads a superblock; zero when there is none.
+// look opens a device's directory and reads what it says about itself.
+func (d *device) look(cfg *Config) (err error) {
+	if d.fs, err = cfg.FS(d.dir); err != nil {
+		return errs.As(err, errs.NotFound, "open device %s", d.dir).(*errs.Error).WithHint("make the directory, or mount the device")
+	}
+	if d.absolute, err = filepath.Abs(d.dir); err != nil {
+		return errs.As(err, errs.InvalidArgument, "open device %s", d.dir)
+	}
+	if d.resolved, err = filepath.EvalSymlinks(d.absolute); err != nil {
+		d.resolved = d.absolute // Config.FS need not be the real file system
+	}
+	if d.super, err = superblock(d.fs); err == nil && !d.formatted() {
+		return errs.Wrap(store.CheckEmpty(d.fs), "format device %s", d.dir)
+	}
+	d.metas, d.restored = readMetas(d.fs), decodeRestored(readNote(d.fs, restoredFile))
+	return errs.Wrap(err, "open device %s", d.dir)
+}
+
+// superblock reads a superblock; zero when there is none. Error: Busy, if the device is in use.
 func superblock(fsys vfs.FS) (format.Superblock, error) {
+	if _, err := store.Inspect(fsys); errors.Is(err, fs.ErrNotExist) {
+		return format.Superblock{}, nil // locking would leave a file behind
+	}
 	lock, err := fsys.Lock(lockFile)
 	if err != nil {
 		return format.Superblock{}, err
 	}
 	super, err := store.Inspect(fsys)
-	if errors.Is(err, fs.ErrNotExist) {
-		err = nil
-	}
 	return super, errors.Join(err, lock.Close())
 }
 
-// agree refuses two devices of different cells or servers, naming both.
-func agree(a, b *device) error {
-	if a.super.Cell != b.super.Cell {
-		return errs.New(errs.WrongCell, "open device "+b.dir, "it belongs to cell %x, %s to cell %x", uint64(b.super.Cell), a.dir, uint64(a.super.Cell)).
-			WithHint("start a server for each cell's devices")
+// checkSize refuses a new directory that is too small to be a device.
+func (d *device) checkSize() error {
+	if d.formatted() {
+		return nil
 	}
-	if a.super.Server != b.super.Server {
-		return errs.New(errs.WrongCell, "open device "+b.dir, "it belongs to server %v, %s to server %v", b.super.Server, a.dir, a.super.Server).
-			WithHint("start a server for each server's devices")
+	u, err := d.fs.Usage()
+	if err == nil && u.Total < store.LeastBytes {
+		err = errs.New(errs.InvalidArgument, "", "it has %d bytes, but the log and the reserve alone need %d", u.Total, store.LeastBytes).
+			WithHint("use a larger device")
 	}
-	return nil
+	return errs.Wrap(err, "format device %s", d.dir)
 }
 
 // prepare formats the device when its directory is new.
 func (d *device) prepare(id identity) (err error) {
 	if d.formatted() {
 		return nil
-	}
-	u, err := d.fs.Usage()
-	if err == nil && u.Total < store.LeastBytes {
-		err = errs.New(errs.InvalidArgument, "", "it has %d bytes: logs and reserves alone take %d", u.Total, store.LeastBytes).
-			WithHint("give a larger device")
-	}
-	if err != nil {
-		return errs.Wrap(err, "format device %s", d.dir)
 	}
 	lock, err := d.fs.Lock(lockFile)
 	if err != nil {
@@ -161,59 +165,71 @@ func (d *device) prepare(id identity) (err error) {
 	return errs.Wrap(errors.Join(err, lock.Close()), "format device %s", d.dir)
 }
 
-// open formats and opens all devices, and gives those that are open. One that is
-// broken is left out as long as another works. On error none is open.
-func open(ctx context.Context, devices []*device, id identity, cfg *Config) (opened []*device, err error) {
-	var bad []broken
-	for _, d := range devices {
-		known := d.formatted()
-		err := d.open(ctx, id, cfg)
-		switch {
-		case err == nil:
-			opened = append(opened, d)
-		case known && survivable(err):
-			bad = append(bad, broken{d.dir, err})
-		default:
-			return nil, errors.Join(err, closeAll(devices))
-		}
+// open formats the new devices and opens all stores, which raises their incarnations.
+func (s *Server) open(ctx context.Context) error {
+	if err := s.step(ctx, (*device).checkSize); err != nil {
+		return err
 	}
-	if len(opened) == 0 {
-		return nil, bad[0].err
+	id := s.identity
+	if err := s.step(ctx, func(d *device) error { return d.open(id, &s.cfg) }); err != nil {
+		return errors.Join(err, withdraw(s.devices))
 	}
-	tell(cfg, bad)
-	return opened, nil
+	return nil
 }
 
 // open formats the device when it is new, and opens its store.
-func (d *device) open(ctx context.Context, id identity, cfg *Config) error {
-	if err := context.Cause(ctx); err != nil {
-		return err
-	}
+func (d *device) open(id identity, cfg *Config) error {
 	if err := d.prepare(id); err != nil {
 		return err
 	}
-	want := format.Superblock{Cell: id.cell, Server: id.server, UUID: d.super.UUID}
-	opts := store.Options{Logger: cfg.Logger, Yield: cfg.yield}
+	opts := store.Options{Logger: cfg.Logger, Yield: cfg.yield, Registered: d.registered, OpenFiles: cfg.files.device}
 	if cfg.FIFO {
 		d.sched = sched.NewFIFO(0, 0)
 	} else {
 		q := sched.NewOwn()
 		d.sched, opts.Queue = q.QoS, q
 	}
-	st, err := store.Open(d.fs, want, opts)
+	st, err := store.Open(d.fs, format.Superblock{Cell: id.cell, UUID: d.super.UUID}, opts)
 	if err != nil {
 		return errs.Wrap(err, "open device %s", d.dir)
 	}
-	d.store = st
+	d.store, d.closeStore = st, sync.OnceValue(st.Close)
+	d.measure()
 	return nil
+}
+
+// measure refreshes what heartbeats report about the device. It blocks while the disk hangs.
+func (d *device) measure() {
+	u := d.store.Usage()
+	d.condition.measure(d.dir)
+	d.usage.Store(&u)
+}
+
+// close closes the store, if it is open.
+func (d *device) close() error {
+	if d.store == nil {
+		return nil
+	}
+	return errs.Wrap(d.closeStore(), "close device %s", d.dir)
 }
 
 // closeAll closes the stores that are open, and gives every error.
 func closeAll(devices []*device) (err error) {
 	for _, d := range devices {
-		if d.store != nil {
-			err = errors.Join(err, errs.Wrap(d.store.Close(), "close device %s", d.dir))
-			d.store = nil
+		err = errors.Join(err, d.close())
+	}
+	return err
+}
+
+// withdraw closes devices whose new incarnations were not registered, and takes those back.
+func withdraw(devices []*device) (err error) {
+	for _, d := range devices {
+		if d.store == nil {
+			continue
+		}
+		err = errors.Join(err, d.close())
+		if d.super.Incarnation != 0 {
+			err = errors.Join(err, errs.Wrap(store.Withdraw(d.fs, d.super.Incarnation), "close device %s", d.dir))
 		}
 	}
 	return err
@@ -221,7 +237,7 @@ func closeAll(devices []*device) (err error) {
 
 func newUUID() (u layout.UUID, err error) {
 	if _, err = rand.Read(u[:]); err != nil {
-		err = fmt.Errorf("draw a UUID: %w", err)
+		err = fmt.Errorf("generate a UUID: %w", err)
 	}
 	return u, err
 }

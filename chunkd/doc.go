@@ -8,16 +8,18 @@
 //
 //	I1  Nothing is served before every device's store was opened (its incarnation
 //	    raised and synced) and the metadata leader has recorded the registration.
-//	I2  All devices of a server name one cell and one server UUID; a device of
-//	    another cell or server is refused, never formatted.
-//	I3  Only an empty directory is formatted.
+//	I2  Nothing is written to a directory before the metadata leader has accepted it.
+//	    A device of another cell is left out; one of another server moves to this one.
+//	I3  Only an empty directory is formatted, and where the cell misses a device
+//	    only with Config.AllowFormat.
 //	I4  A device of which the metadata leader knows a later incarnation answers
 //	    nothing any more: this process runs on a copy, or its disk went elsewhere.
 //	I5  A stop answers what was received, then makes everything durable.
 //
 // Start. Listen (so that addresses are known) → read the superblocks → learn the
-// cell's id, from them or from the metadata service → format empty directories →
-// open the stores → register → serve. While the metadata service can't be
+// cell's id, from them or from the metadata service → have the leader check the
+// directories → format the empty ones → open the stores → register → serve. Each step runs
+// on all disks in parallel, and leaves out those that fail or hang. While the metadata service can't be
 // reached the start waits, as long as its context lasts.
 //
 // Concurrency. A Server has these goroutines, all ended by Close, which waits for

@@ -22,13 +22,16 @@ type fakeMeta struct {
 	beats      chan *pb.HeartbeatRequest      // each heartbeat, as far as the test takes them
 	registered chan *pb.RegisterServerRequest // each registration
 
-	mu      sync.Mutex
-	cell    uint64            // guarded by mu; 0: not known
-	formed  bool              // guarded by mu: there is a cell, if only its id were known
-	devices map[string]uint64 // guarded by mu: ids by uuid
-	forget  bool              // guarded by mu: the next heartbeat is not found
-	later   bool              // guarded by mu: a later life of every device is registered
-	hangs   bool              // guarded by mu: registrations are not answered
+	mu       sync.Mutex
+	cell     uint64            // guarded by mu; 0: not known
+	formed   bool              // guarded by mu: there is a cell, if only its id were known
+	devices  map[string]uint64 // guarded by mu: ids by uuid
+	forget   bool              // guarded by mu: the next heartbeat is not found
+	later    bool              // guarded by mu: a later life of every device is registered
+	hangs    bool              // guarded by mu: registrations are not answered
+	refuses  bool              // guarded by mu: registrations are refused
+	probes   bool              // guarded by mu: all devices are to be probed
+	restored uint64            // guarded by mu
 }
 
 // startMeta serves a metadata server until the test ends.
@@ -66,6 +69,9 @@ func (m *fakeMeta) RegisterServer(ctx context.Context, r *pb.RegisterServerReque
 	if r.Cell != m.cell {
 		return nil, errs.New(errs.WrongCell, "register server", "this is cell %x", m.cell)
 	}
+	if m.refuses {
+		return nil, errs.New(errs.Conflict, "register server", "another copy was faster")
+	}
 	reply := &pb.RegisterServerReply{Cell: m.cell, Server: 3}
 	for _, d := range r.Devices {
 		id, ok := m.devices[string(d.Uuid)]
@@ -83,6 +89,12 @@ func (m *fakeMeta) Heartbeat(ctx context.Context, r *pb.HeartbeatRequest) (*pb.H
 	m.mu.Lock()
 	forget, later := m.forget, m.later
 	m.forget = false
+	plain := &pb.HeartbeatReply{IntervalMs: 10, Restored: m.restored}
+	for _, d := range r.Devices {
+		if m.probes {
+			plain.Probe = append(plain.Probe, d.Id)
+		}
+	}
 	m.mu.Unlock()
 	if later {
 		reply := &pb.HeartbeatReply{IntervalMs: 10}
@@ -98,7 +110,7 @@ func (m *fakeMeta) Heartbeat(ctx context.Context, r *pb.HeartbeatRequest) (*pb.H
 	case m.beats <- r:
 	default:
 	}
-	return &pb.HeartbeatReply{IntervalMs: 10}, nil
+	return plain, nil
 }
 
 func (m *fakeMeta) set(f func()) {

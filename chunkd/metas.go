@@ -23,7 +23,6 @@ import (
 //	CRC32C of all bytes before, 8 hexadecimal digits
 const (
 	metasFile  = "METAS"
-	metasTemp  = "METAS.tmp"
 	metasFirst = "strake metadata servers 1\n"
 	maxMetas   = 64
 	maxMetasAt = 64 << 10 // bytes of the file
@@ -56,16 +55,17 @@ func decodeMetas(b []byte) []string {
 // where they are.
 func (s *Server) recallMetas() {
 	for _, d := range s.devices {
-		if list := readMetas(d.fs); list != nil {
-			s.meta.Remember(list)
-			s.metas = list
+		if d.metas != nil {
+			s.meta.Remember(d.metas)
+			s.metas = d.metas
 			return
 		}
 	}
 }
 
-func readMetas(fsys vfs.FS) []string {
-	f, err := fsys.OpenRead(metasFile)
+// readNote reads a small file of a device; nil if that fails.
+func readNote(fsys vfs.FS, name string) []byte {
+	f, err := fsys.OpenRead(name)
 	if err != nil {
 		return nil
 	}
@@ -78,8 +78,10 @@ func readMetas(fsys vfs.FS) []string {
 	if _, err := f.ReadAt(b, 0); err != nil && !errors.Is(err, io.EOF) {
 		return nil
 	}
-	return decodeMetas(b)
+	return b
 }
+
+func readMetas(fsys vfs.FS) []string { return decodeMetas(readNote(fsys, metasFile)) }
 
 // learnMetas takes in the members that the leader names, for the recoverer too.
 func (s *Server) learnMetas(members []string) {
@@ -97,16 +99,18 @@ func (s *Server) keepMetas() {
 		return
 	}
 	for _, d := range s.devices {
-		if err := writeMetas(d.fs, encodeMetas(list)); err != nil {
+		if err := writeNote(d.fs, metasFile, encodeMetas(list)); err != nil {
 			s.log.Warn("metadata servers not noted on the device", "device", d.dir, "err", err)
 		}
 	}
 	s.metas = slices.Clone(list)
 }
 
-func writeMetas(fsys vfs.FS, b []byte) error {
-	_ = fsys.Remove(metasTemp)
-	f, err := fsys.Create(metasTemp)
+// writeNote replaces a small file of a device, durably.
+func writeNote(fsys vfs.FS, name string, b []byte) error {
+	temp := name + ".tmp"
+	_ = fsys.Remove(temp)
+	f, err := fsys.Create(temp)
 	if err != nil {
 		return err
 	}
@@ -114,7 +118,7 @@ func writeMetas(fsys vfs.FS, b []byte) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	if err := fsys.Rename(metasTemp, metasFile); err != nil {
+	if err := fsys.Rename(temp, name); err != nil {
 		return err
 	}
 	return fsys.SyncDir(".")

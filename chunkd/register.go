@@ -46,7 +46,7 @@ func (s *Server) persist(ctx context.Context, what string, call func(context.Con
 			return errs.Wrap(err, "%s", what)
 		}
 		if waited := time.Since(begun); waited >= tell {
-			s.log.Warn("metadata service can't be reached, trying again", "task", what, "dur", waited.Round(time.Second), "err", err)
+			s.log.Warn("metadata service is unreachable, retrying", "task", what, "dur", waited.Round(time.Second), "err", err)
 			tell = max(waited+min(waited, longestTelling), firstTelling)
 		}
 		select {
@@ -79,36 +79,57 @@ func (s *Server) findCell(ctx context.Context) (cell layout.CellID, err error) {
 	return cell, err
 }
 
-// register records address, devices and incarnations at the metadata leader, and
-// takes over the ids that it gives. An older leader lists after them the devices that
-// the server once had. Error: errRenumbered.
-func (s *Server) register(ctx context.Context) error {
-	req := &pb.RegisterServerRequest{Cell: uint64(s.identity.cell), Uuid: s.identity.server[:], DataAddress: s.dataAddress,
-		ControlAddress: s.controlAddress, Domain: s.cfg.Domain, Version: s.cfg.Version, Devices: s.report()}
-	var reply *pb.RegisterServerReply
-	err := s.persist(ctx, "register", func(ctx context.Context, m pb.MetaClient) (err error) {
-		reply, err = m.RegisterServer(ctx, req)
-		return err
-	})
+// enroll registers the open devices for the first time, and records on them the ids and
+// the server that they now have. After a refusal their new incarnations are withdrawn.
+func (s *Server) enroll(ctx context.Context) error {
+	ids, refused, err := s.register(ctx)
+	if refused {
+		return errors.Join(err, withdraw(s.devices))
+	}
 	if err != nil {
 		return err
 	}
+	for i, d := range s.devices {
+		d.id = ids[i]
+	}
+	return s.step(ctx, func(d *device) error {
+		return errs.Wrap(d.store.SetOwner(s.identity.server, d.id), "register device %s", d.dir)
+	})
+}
+
+// register records address, devices and incarnations at the metadata leader, and returns
+// the devices' ids. An older leader lists after them the devices that the server once
+// had. refused means that the registration certainly was not recorded. Error: errRenumbered.
+func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused bool, err error) {
+	req := &pb.RegisterServerRequest{Cell: uint64(s.identity.cell), Uuid: s.identity.server[:], DataAddress: s.dataAddress,
+		ControlAddress: s.controlAddress, Domain: s.cfg.Domain, Version: s.cfg.Version, Devices: s.report(), Restored: s.restored.Load()}
+	var reply *pb.RegisterServerReply
+	uncertain := false
+	err = s.persist(ctx, "register", func(ctx context.Context, m pb.MetaClient) (err error) {
+		reply, err = m.RegisterServer(ctx, req)
+		uncertain = uncertain || !slices.Contains(refusals, errs.KindOf(pb.FromStatus(err)))
+		return err
+	})
+	if err != nil {
+		return nil, !uncertain, err
+	}
 	if layout.CellID(reply.Cell) != s.identity.cell || len(reply.Devices) < len(s.devices) {
-		return errs.New(errs.WrongCell, "register", "cell %x answered with %d devices, this server has %d of cell %x",
+		return nil, false, errs.New(errs.WrongCell, "register", "cell %x answered with %d devices, this server has %d of cell %x",
 			reply.Cell, len(reply.Devices), len(s.devices), uint64(s.identity.cell))
 	}
 	sameID := func(a, b *pb.Device) bool { return a.Id == b.Id }
 	if s.id != 0 && (s.id != layout.ServerID(reply.Server) || !slices.EqualFunc(req.Devices, reply.Devices[:len(req.Devices)], sameID)) {
-		return errRenumbered
+		return nil, false, errRenumbered
 	}
 	s.id = layout.ServerID(reply.Server)
-	for i, d := range s.devices {
-		if err := d.store.SetDevice(layout.DeviceID(reply.Devices[i].Id)); err != nil {
-			return errs.Wrap(err, "register device %s", d.dir)
-		}
+	for _, d := range reply.Devices[:len(req.Devices)] {
+		ids = append(ids, layout.DeviceID(d.Id))
 	}
-	return nil
+	return ids, false, nil
 }
+
+// refusals are the kinds of error with which a registration has certainly not taken effect.
+var refusals = []errs.Kind{errs.Conflict, errs.Busy, errs.WrongCell, errs.InvalidArgument, errs.Version}
 
 // report tells each device's identity and fill.
 func (s *Server) report() []*pb.Device {
@@ -126,19 +147,9 @@ func (s *Server) report() []*pb.Device {
 	return list
 }
 
-// usage is a device's fill; of one that hangs, what it was last. The first is waited
-// for: a device can't be registered without its size.
+// usage is a device's fill; of one that hangs, what it was last.
 func (s *Server) usage(d *device) *store.Usage {
-	measure := func() {
-		u := d.store.Usage()
-		d.condition.measure(d.dir)
-		d.usage.Store(&u)
-	}
-	if d.usage.Load() == nil {
-		measure()
-	} else {
-		d.measuring.Run(&s.done, diskWait, measure)
-	}
+	d.measuring.Run(&s.done, diskWait, d.measure)
 	return d.usage.Load()
 }
 
@@ -156,7 +167,7 @@ func (s *Server) heartbeats(ctx context.Context) {
 		switch {
 		case err == nil:
 			interval = told
-			s.noting.Run(&s.done, diskWait, s.keepMetas)
+			s.noting.Run(&s.done, diskWait, s.keepNotes)
 			if failure != errs.OK {
 				s.log.Info("metadata service answers again")
 			}
@@ -164,7 +175,7 @@ func (s *Server) heartbeats(ctx context.Context) {
 			if failure == errs.OK {
 				s.log.Info("metadata service does not know this server, registering again")
 			}
-			err = s.register(ctx)
+			_, _, err = s.register(ctx)
 			s.janitor.SweepSoon()
 		}
 		if errors.Is(err, errRenumbered) {
@@ -180,7 +191,10 @@ func (s *Server) heartbeats(ctx context.Context) {
 }
 
 func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err error) {
-	req := &pb.HeartbeatRequest{Server: uint64(s.id), Devices: s.report(), DataAddress: s.dataAddress}
+	req := &pb.HeartbeatRequest{Server: uint64(s.id), Devices: s.report(), DataAddress: s.dataAddress, Restored: s.restored.Load()}
+	for _, b := range s.unused {
+		req.Unused = append(req.Unused, &pb.UnusedDevice{Path: b.dir, Reason: b.err.Error(), Hint: errs.HintOf(b.err)})
+	}
 	now := time.Now()
 	s.classes.report(req, now)
 	for _, p := range s.probers {
@@ -199,6 +213,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 		s.obey(reply.Refused)
 		s.probe(reply.Probe)
 		s.janitor.Restored(reply.Restored)
+		s.learnRestored(reply.Restored)
 		err = s.classes.learn(reply)
 	}
 	if interval == 0 {

@@ -23,6 +23,7 @@ func (a *app) chunkdCommand() *cobra.Command {
 func (a *app) chunkdServe() *cobra.Command {
 	var cfg chunkd.Config
 	var insecure bool
+	var stale []uint
 	var capacity size
 	upkeep := newUpkeepFlags()
 	c := &cobra.Command{
@@ -40,6 +41,9 @@ func (a *app) chunkdServe() *cobra.Command {
 			if capacity > 0 {
 				cfg.FS = limited(uint64(capacity))
 			}
+			for _, id := range stale {
+				cfg.AcceptStale = append(cfg.AcceptStale, uint64(id))
+			}
 			if err := upkeep.into(&cfg.Upkeep); err != nil {
 				return usageError{err}
 			}
@@ -51,6 +55,8 @@ func (a *app) chunkdServe() *cobra.Command {
 	}
 	f := c.Flags()
 	f.StringArrayVar(&cfg.Devices, "device", nil, "directory of a device; may be given several times")
+	f.BoolVar(&cfg.AllowFormat, "allow-format", false, "format an empty directory even where the cell is missing a device; pass it for one start only")
+	f.UintSliceVar(&stale, "accept-stale", nil, "last resort: use the device with this `ID` although it is an old copy; writes since the copy may be lost")
 	f.StringVar(&cfg.Listen, "listen", "127.0.0.1:7410", "data plane's address")
 	f.StringVar(&cfg.Control, "control", "", "control plane's address (default: the data plane's port + 1000)")
 	f.StringVar(&cfg.Advertise, "advertise", "", "address that clients reach the data plane by (default: --listen)")

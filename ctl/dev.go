@@ -130,7 +130,7 @@ func (d *devCell) startChunkds(ctx context.Context, devices []string, log *slog.
 	tell("starting %d chunk servers", len(devices))
 	for i, dir := range devices {
 		s, err := chunkd.Start(ctx, chunkd.Config{Cell: d.address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
-			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, Recoverer: d.janitor, Logger: log, Version: Version, FS: sharedBy(len(devices))})
+			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, AllowFormat: true, Recoverer: d.janitor, Logger: log, Version: Version, FS: sharedBy(len(devices))})
 		if err != nil {
 			return errs.Wrap(err, "chunk server %d", i+1)
 		}

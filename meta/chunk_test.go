@@ -38,6 +38,7 @@ type fakeChunk struct {
 	recovered []uint64             // guarded by mu: volumes
 	rebuild   *pb.RebuildShard     // guarded by mu: the last that was asked for
 	heard     string               // guarded by mu: the metadata server that it says answered last
+	restored  uint64               // guarded by mu: the latest restore that it knows of
 	heardAgo  time.Duration        // guarded by mu
 	capacity  *pb.Rate             // guarded by mu: what heartbeats tell of the device; nil: nothing
 	stopBeat  context.CancelFunc

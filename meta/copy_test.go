@@ -49,6 +49,7 @@ func TestAnOldCopyOfADirectoryIsRefused(t *testing.T) {
 		t.Fatalf("got %v, hint %q", err, errs.HintOf(err))
 	}
 	victim.Close()
+	victim.isFenced() // or enough restarts would age it beyond the record
 
 	must(c, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: self})
 	victim.cfg.FS = vfs.NewMem(vfs.MemOptions{})

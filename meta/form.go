@@ -56,7 +56,7 @@ func decide(self peerView, others []peerView) (step, string) {
 		case o.id != o.address:
 			return stepWait, o.address + " says that it is " + o.id + ": each server must advertise the address that the others list"
 		case o.wiped:
-			return stepWait, o.address + " lost its state: empty its directory to form a new cell"
+			return stepWait, o.address + " lost its state: restore it from a backup, or start it on a new directory to form a new cell"
 		case !slices.Equal(o.peers, self.peers):
 			return stepWait, o.address + " was started with other peers (" + strings.Join(o.peers, ",") + ") than this server (" + strings.Join(self.peers, ",") + ")"
 		}

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -60,7 +61,8 @@ func (s *Server) rejoin(ctx context.Context) {
 	slices.Sort(others)
 	for _, p := range s.askAll(ctx, slices.Compact(others)) {
 		if p.GetKnownDirectory() == directory && p.GetKnownLife() >= life {
-			s.fail(s.replica.Copied(p.GetKnownLife()))
+			// Each start ages the directory, so without the fence enough attempts would get it in.
+			s.fail(errors.Join(s.replica.Copied(p.GetKnownLife()), writeFence(s.fs, "it is an old copy, and lacks votes and entries that this server acknowledged")))
 			return
 		}
 	}
@@ -154,7 +156,7 @@ func (s *Server) ask(ctx context.Context, why string) (step, string) {
 	add := "; to let it join: strake meta add " + self
 	addrs := slices.DeleteFunc(slices.Clone(s.founders()), func(a string) bool { return a == self })
 	if len(addrs) == 0 {
-		return stepWait, why + "; empty it to form a new cell"
+		return stepWait, why + "; restore it with `strake meta restore`, or start it on a new directory to form a new cell"
 	}
 	meta, err := dial.NewMeta(strings.Join(addrs, ","), s.cfg.Policy)
 	if err != nil {

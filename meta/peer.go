@@ -8,6 +8,7 @@ import (
 
 	"strake/internal/dial"
 	"strake/internal/errs"
+	"strake/proto/pb"
 )
 
 // dialPeer connects raft to a member, unless its address has passed to a server of another
@@ -38,5 +39,27 @@ func (s *Server) checkPeer(ctx context.Context, addr string) error {
 	if !p.GetFormed() && slices.Equal(p.GetPeers(), []string{addr}) { // it has forgotten its votes, and takes itself for a majority
 		return errs.New(errs.WrongCell, "", "the server at %s is empty and has no peers: it forms a cell of its own", addr)
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	return s.checkRestoration(addr, p)
+}
+
+// restorationSince is the first state version whose servers report their restoration.
+const restorationSince = 8
+
+// checkRestoration keeps the servers from before a restore apart from those after it:
+// they have the same cell id, and raft would let the higher term overwrite the other log.
+func (s *Server) checkRestoration(addr string, p *pb.PeekReply) error {
+	own := s.machine.View().Restoration()
+	switch {
+	case p.GetRestored() > own:
+		if p.GetCell() == s.cell() {
+			s.superseded("the metadata server at " + addr)
+		}
+		return errs.New(errs.WrongCell, "", "the server at %s belongs to a later restore of the cell", addr)
+	case p.GetRestored() < own && p.GetCell() != 0 && p.GetReads() >= restorationSince:
+		return errs.New(errs.WrongCell, "", "the server at %s runs on a directory from before the cell was restored", addr)
+	}
+	return nil
 }

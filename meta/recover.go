@@ -14,6 +14,7 @@ import (
 // Recover is Restore from the directory of a stopped metadata server, which r.File names:
 // for when most of them are lost for ever, or all addresses changed at once. The others may
 // have gone on without this one, so its state counts for no more than a backup's.
+// The old directory is fenced: it can be recovered again, but not served.
 func Recover(ctx context.Context, cfg Config, r Restoration) (backup.About, error) {
 	const op = "recover the metadata"
 	machine := server.NewMachine(nil)
@@ -23,7 +24,14 @@ func Recover(ctx context.Context, cfg Config, r Restoration) (backup.About, erro
 	}
 	about := backup.About{Cell: uint64(machine.View().Cell().ID), Applied: last.Index, Members: last.Members}
 	since := fmt.Sprintf("log entry %d of term %d", last.Index, last.Term)
-	return about, errs.Wrap(r.plant(ctx, cfg, about, machine, since), op)
+	if err := r.plant(ctx, cfg, about, machine, since); err != nil {
+		return about, errs.Wrap(err, op)
+	}
+	fs, err := vfs.NewOS(r.File)
+	if err == nil {
+		err = writeFence(fs, fmt.Sprintf("cell %x was recovered from it into %s", about.Cell, cfg.Dir))
+	}
+	return about, errs.Wrap(err, "the metadata was recovered into %s, but %s must never be served again", cfg.Dir, r.File)
 }
 
 // replay gives a machine the state of a server's directory.

@@ -30,6 +30,7 @@ const graceful = time.Second
 // Server is a running metadata server.
 type Server struct {
 	cfg     Config
+	fs      vfs.FS
 	pool    *dial.Pool
 	mux     *mux.Mux
 	grpc    *grpc.Server
@@ -44,6 +45,7 @@ type Server struct {
 	wg     sync.WaitGroup // join and the gRPC server
 	fatal  chan error     // holds the first reason to end
 	once   sync.Once      // Close
+	fenced sync.Once      // superseded
 
 	mu     sync.Mutex
 	asking bool     // guarded by mu: it does not know yet whether its directory is an old copy
@@ -81,10 +83,13 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err == nil {
 		fs, err = cfg.open()
 	}
+	if err == nil {
+		err = checkFence(fs)
+	}
 	if err != nil {
 		return nil, errors.Join(err, below.Close())
 	}
-	s := &Server{cfg: cfg, pool: dial.NewPool(cfg.Policy), mux: mux.New(below), fatal: make(chan error, 1),
+	s := &Server{cfg: cfg, fs: fs, pool: dial.NewPool(cfg.Policy), mux: mux.New(below), fatal: make(chan error, 1),
 		why: "this server is starting", peers: cfg.Peers}
 	if err := s.build(fs); err != nil {
 		s.mux.Close()
@@ -106,7 +111,7 @@ func (s *Server) build(fs vfs.FS) (err error) {
 		return err
 	}
 	s.api = server.New(server.Options{
-		Replica: s.replica, Machine: s.machine, Pool: s.pool, Peek: s.peek, Waiting: s.waiting, Since: s.cfg.since,
+		Replica: s.replica, Machine: s.machine, Pool: s.pool, Peek: s.peek, Waiting: s.waiting, Superseded: s.superseded, Since: s.cfg.since,
 		ShardLength: s.cfg.ShardLength, Logger: s.cfg.Logger, Timing: s.cfg.Timing,
 	})
 	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), s.api.Options()...)...)
@@ -178,7 +183,7 @@ func (s *Server) peek(r *pb.PeekRequest) *pb.PeekReply {
 		Directory: directory, Life: life, KnownDirectory: known.Directory, KnownLife: known.Life,
 		Id: s.cfg.Advertise, Empty: s.replica.Empty(), Wiped: s.replica.Wiped() && !s.replica.Formed(),
 		Cell: cell, Formed: cell != 0 || s.replica.Formed(), Leader: s.replica.Leader(), Peers: s.founders(), Version: s.cfg.Version,
-		Reads: s.cfg.reads(), AppliedIndex: s.machine.View().Applied(),
+		Reads: s.cfg.reads(), AppliedIndex: s.machine.View().Applied(), Restored: s.machine.View().Restoration(),
 	}
 }
 

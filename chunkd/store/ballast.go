@@ -3,14 +3,16 @@ package store
 import (
 	"errors"
 	"io/fs"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/vfs"
 )
 
-// ballast is a file of zeros that is given up when the index finds the disk
+// ballast is a file of random bytes, which no file system can compress, that is given up when the index finds the disk
 // really full, so that deletes, fences and seals still have room for their
 // records. While it is gone, appends are refused with NoSpace; it is made again
 // once there is room for it twice.
@@ -91,8 +93,24 @@ func (b *ballast) write(s *Store) error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(writeZeros(f, b.size), f.Close()); err != nil {
+	if err := errors.Join(writeRandom(f, b.size, s.Superblock().UUID), f.Close()); err != nil {
 		return err
 	}
 	return s.data.SyncDir(".")
+}
+
+// writeRandom fills a file durably. Seeding by the device's UUID keeps a deduplicating
+// file system from sharing the blocks between devices.
+func writeRandom(f vfs.File, size int64, device layout.UUID) error {
+	var seed [32]byte
+	copy(seed[:], device[:])
+	source := rand.NewChaCha8(seed)
+	b := make([]byte, min(size, 1<<20))
+	for at := int64(0); at < size; at += int64(len(b)) {
+		_, _ = source.Read(b) // never fails
+		if _, err := f.WriteAt(b[:min(int64(len(b)), size-at)], at); err != nil {
+			return err
+		}
+	}
+	return f.Sync()
 }

@@ -30,13 +30,14 @@ type device struct {
 	failed  chan struct{} // closed by the first failure that is not Close
 	once    sync.Once
 	relieve func() bool // gives up the reserve; true when the call may be tried again
+	shed    func()      // closes idle files
 
 	written                     [traffics]atomic.Uint64
 	read, syncs, copies, copied atomic.Uint64
 }
 
 func newDevice() *device {
-	return &device{failed: make(chan struct{}), relieve: func() bool { return false }}
+	return &device{failed: make(chan struct{}), relieve: func() bool { return false }, shed: func() {}}
 }
 
 // fail latches the first error and tells it by closing failed.
@@ -71,8 +72,8 @@ func (d *device) err() error {
 // synced latches the error of a sync.
 func (d *device) synced(err error) error {
 	d.syncs.Add(1)
-	if err != nil {
+	if err != nil && !outOfFiles(err) { // a directory that could not be opened has lost nothing
 		return d.fail(err)
 	}
-	return nil
+	return err
 }

@@ -33,5 +33,8 @@ func typedRead(err error, op string, args ...any) error {
 	if err == nil || errors.As(err, &e) {
 		return errs.Wrap(err, op, args...)
 	}
+	if outOfFiles(err) { // says nothing about the shard
+		return errs.As(err, errs.Unavailable, op, args...)
+	}
 	return errs.As(err, errs.Corrupt, op, args...)
 }

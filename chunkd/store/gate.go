@@ -67,7 +67,7 @@ func (g *gate) mutate(call func() error) error {
 	if sunk, err := g.sunk(); sunk {
 		return err
 	}
-	err := call()
+	err := g.withFiles(call)
 	if err != nil && g.again(err) {
 		err = call()
 	}
@@ -78,7 +78,7 @@ func (g *gate) look(call func() error) error {
 	if err := g.dev.err(); err != nil {
 		return err
 	}
-	return call()
+	return g.withFiles(call)
 }
 
 // syncDir syncs a directory and latches its error.

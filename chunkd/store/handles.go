@@ -9,7 +9,7 @@ import (
 	"strake/internal/vfs"
 )
 
-// maxHandles bounds the data files that stay open without being in use.
+// maxHandles bounds the data files that stay open.
 const maxHandles = 512
 
 // fileName names a data file.
@@ -58,14 +58,15 @@ func (f *handle) stretch(length int64) error {
 // handles keeps a bounded number of data files open.
 type handles struct {
 	fs    vfs.FS
+	most  int // files; those in use are never closed
 	mu    sync.Mutex
 	open  map[fileName]*handle
 	idle  handle // the ring's head; oldest first
 	idles int
 }
 
-func newHandles(fsys vfs.FS) *handles {
-	h := &handles{fs: fsys, open: map[fileName]*handle{}}
+func newHandles(fsys vfs.FS, most int) *handles {
+	h := &handles{fs: fsys, most: most, open: map[fileName]*handle{}}
 	h.idle.prev, h.idle.next = &h.idle, &h.idle
 	return h
 }
@@ -128,7 +129,19 @@ func (h *handles) release(f *handle) {
 	}
 	f.link(&h.idle)
 	h.idles++
-	for h.idles > maxHandles {
+	h.trimLocked(h.most)
+}
+
+// shed closes all idle files.
+func (h *handles) shed() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.trimLocked(0)
+}
+
+// trimLocked closes idle files, oldest first, until at most so many files are open.
+func (h *handles) trimLocked(most int) {
+	for h.idles > 0 && len(h.open) > most {
 		oldest := h.idle.next
 		oldest.unlink()
 		h.idles--

@@ -29,7 +29,11 @@ type index struct {
 
 // IndexVersion is the version of the index's own files. A newer one is written by a
 // newer Pebble, and can't be read by an older one.
-const IndexVersion = int(pebble.FormatNewest)
+const IndexVersion = int(indexFormat)
+
+// indexFormat is pinned: Pebble upgrades a store irreversibly when it opens it with a
+// newer format, which would prevent a downgrade. checkIndexLogs depends on it too.
+const indexFormat = pebble.FormatValueSeparation
 
 const (
 	indexMemTableBytes = 4 << 20
@@ -45,7 +49,7 @@ func openIndex(fsys vfs.FS, dev *device, o *Options, fresh bool) (*index, error)
 		db, err := o.Engine(fsys, indexDir)
 		return &index{db: db, dev: dev}, err
 	}
-	db, err := openPebbles(fsys, dev, o.Logger, fresh)
+	db, err := openPebbles(fsys, dev, o, fresh)
 	if err != nil {
 		return nil, err
 	}
@@ -53,8 +57,9 @@ func openIndex(fsys vfs.FS, dev *device, o *Options, fresh bool) (*index, error)
 }
 
 // openPebbles opens Pebble, a new one twice.
-func openPebbles(fsys vfs.FS, dev *device, logger *slog.Logger, fresh bool) (*pebble.DB, error) {
-	opts := indexOptions(fsys, dev, logger)
+func openPebbles(fsys vfs.FS, dev *device, o *Options, fresh bool) (*pebble.DB, error) {
+	opts := indexOptions(fsys, dev, o.Logger)
+	opts.MaxOpenFiles, _ = divideFiles(o.OpenFiles)
 	opts.ErrorIfNotExists = !fresh
 	defer func() {
 		if dev.err() == nil { // else Pebble may still be at it
@@ -113,11 +118,10 @@ func indexOptions(fsys vfs.FS, dev *device, logger *slog.Logger) *pebble.Options
 		FS:                    pebblefs.New(fsys, indexDir),
 		Cache:                 pebble.NewCache(indexCacheBytes),
 		MemTableSize:          indexMemTableBytes,
-		FormatMajorVersion:    pebble.FormatNewest,
+		FormatMajorVersion:    indexFormat,
 		Logger:                pebbleLogger{dev, logger},
 		L0CompactionThreshold: 4,
 		BytesPerSync:          indexSyncBytes,
-		MaxOpenFiles:          256,
 		// Pebble collects statistics in a goroutine that outlives an Open that fails,
 		// and then panics. Without them space of deleted shards comes back with the
 		// ordinary compactions.

@@ -44,7 +44,7 @@ func checkIndexLogs(fsys vfs.FS) error {
 		}
 		if at, damaged := rottenChunk(b, uint32(number)); damaged {
 			return errs.New(errs.Corrupt, "check index", "%s is damaged at %d, below what was synced", name, at).
-				WithHint("wipe the device and let its shards be rebuilt")
+				WithHint("keep the directory unchanged; `strake device replace` rebuilds its shards elsewhere, and refuses if data would be lost")
 		}
 	}
 	return nil

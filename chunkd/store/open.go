@@ -48,7 +48,7 @@ func (o Options) withDefaults() Options {
 // index, replays the log, and raises the incarnation, durably, before it
 // returns. NotFound: not formatted. Busy: open in another process. Corrupt: the
 // index is missing, another device's, or went back in time: the device must not
-// answer for what it once had, and is to be wiped and rebuilt.
+// answer for what it once had, and is to be replaced.
 func Open(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error) {
 	s, err := newStore(fsys, want, opts.withDefaults())
 	if err != nil {
@@ -81,7 +81,9 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 		table: newTable(), crcs: newCRCCache(opts.HeaderCacheBytes), runBufs: new(spare.List[[]byte]),
 		wake: make(chan struct{}, 1), removed: make(chan *handle, maxShrinking), stop: make(chan struct{}),
 	}
-	s.files = newHandles(s.data)
+	_, dataFiles := divideFiles(opts.OpenFiles)
+	s.files = newHandles(s.data, dataFiles)
+	dev.shed = s.files.shed
 	s.log = newAppendLog(&gate{fs: fsys, dev: dev, kind: logTraffic}, dev, opts.Queue, sb.LogKey, s.kick)
 	dev.relieve = func() bool { return s.ballast.relieve(s) }
 	if sb, err = Inspect(fsys); err != nil { // again, now that it can't change
@@ -132,7 +134,7 @@ func (s *Store) start() error {
 	if err := s.load(); err != nil {
 		return err
 	}
-	if err := s.recover(mark, max(mark.Incarnation, sb.Incarnation)+1); err != nil {
+	if err := s.recover(mark, max(mark.Incarnation, sb.Incarnation, s.opts.Registered)+1); err != nil {
 		return err
 	}
 	if err := s.sweep(); err != nil {

@@ -54,14 +54,18 @@ func (s *Store) Incarnation() layout.Incarnation { return s.super.Load().Incarna
 
 // SetDevice records the id that the metadata service gave the device, durably. It gives
 // another when it was restored from a backup that is older than the device.
-func (s *Store) SetDevice(id layout.DeviceID) error {
+func (s *Store) SetDevice(id layout.DeviceID) error { return s.SetOwner(s.Superblock().Server, id) }
+
+// SetOwner is SetDevice that also records the device's server, which changes when the
+// drive is moved.
+func (s *Store) SetOwner(server layout.UUID, id layout.DeviceID) error {
 	s.superMu.Lock()
 	defer s.superMu.Unlock()
 	sb := s.Superblock()
-	if sb.Device == id {
+	if sb.Device == id && sb.Server == server {
 		return nil
 	}
-	sb.Device = id
+	sb.Device, sb.Server = id, server
 	if err := writeSuperblock(s.data, sb); err != nil {
 		return typed(err, "set device")
 	}

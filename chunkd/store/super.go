@@ -31,15 +31,8 @@ func Format(fsys vfs.FS, id format.Superblock) error {
 	if id.Cell == 0 || id.UUID == (layout.UUID{}) {
 		return errs.New(errs.InvalidArgument, "format device", "cell and device UUID must be set")
 	}
-	names, err := fsys.List(".")
-	if err != nil {
-		return errs.As(err, errs.Unavailable, "format device")
-	}
-	for _, name := range names {
-		if !slices.Contains([]string{"lost+found", superblockTemp, lockFile}, name) {
-			return errs.New(errs.AlreadyExists, "format device", "the directory is not empty: it holds %s", name).
-				WithHint("name an empty directory, or empty this one if nothing in it is needed")
-		}
+	if err := CheckEmpty(fsys); err != nil {
+		return err
 	}
 	id.Incarnation, id.Write = 0, 0
 	if id.LogKey == ([16]byte{}) {
@@ -48,6 +41,38 @@ func Format(fsys vfs.FS, id format.Superblock) error {
 		}
 	}
 	return errs.As(createSuperblock(fsys, id), errs.Unavailable, "format device")
+}
+
+// CheckEmpty answers AlreadyExists for a directory that Format would refuse.
+func CheckEmpty(fsys vfs.FS) error {
+	names, err := fsys.List(".")
+	if err != nil {
+		return errs.As(err, errs.Unavailable, "format device")
+	}
+	for _, name := range names {
+		if !slices.Contains([]string{"lost+found", superblockTemp, lockFile}, name) {
+			return errs.New(errs.AlreadyExists, "format device", "the directory is not empty: it holds %s, but no %s", name, superblockFile).
+				WithHint("check the path and what is mounted there; a new device needs a directory of its own")
+		}
+	}
+	return nil
+}
+
+// Withdraw sets the superblock of a closed device back to the incarnation that it had
+// before an Open whose registration was refused, so that it cannot pass for the device
+// that was registered instead. The index stays ahead, as after a crash during Open: no
+// incarnation is used twice.
+func Withdraw(fsys vfs.FS, to layout.Incarnation) error {
+	lock, err := fsys.Lock(lockFile)
+	if err != nil {
+		return typed(err, "withdraw incarnation")
+	}
+	sb, err := Inspect(fsys)
+	if err == nil {
+		sb.Incarnation = to
+		err = writeSuperblock(fsys, sb)
+	}
+	return typed(errors.Join(err, lock.Close()), "withdraw incarnation")
 }
 
 func createSuperblock(fsys vfs.FS, sb format.Superblock) error {

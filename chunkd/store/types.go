@@ -18,6 +18,11 @@ type Options struct {
 	HeaderCacheBytes int64          // bound of the cache of checksums; default 8 MiB
 	Queue            Queue          // the device's scheduler, for the store's own work; nil: it is done at once
 	Yield            *yield.Yielder // while it is asked, files are freed in steps; may be nil
+	// Registered is the incarnation that the cell has on record; Open goes beyond it.
+	Registered layout.Incarnation
+	// OpenFiles is how many file descriptors the store should stay within, at least
+	// LeastFiles; 0: MostFiles.
+	OpenFiles int
 	// Engine opens the index in a folder; nil: Pebble.
 	Engine func(fsys vfs.FS, dir string) (Engine, error)
 	// Clock is a clock for a planted bug to trust; the store itself looks at none.

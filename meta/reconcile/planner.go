@@ -34,6 +34,8 @@ type Planner struct {
 	cleaning cleaning
 	losses   map[layout.VolumeID]Loss
 
+	spreading spreading
+
 	// Where the next plan goes on in each listing.
 	allocatedAfter   layout.SegmentID
 	unfinalizedAfter layout.SegmentID
@@ -154,6 +156,7 @@ func (p *Planner) Plan(view *state.View, now time.Duration) []Task {
 	pl.giveBacks()
 	pl.finalizes()
 	pl.rebuild()
+	pl.spread()
 	pl.rebalance()
 	pl.frees()
 	pl.digests()

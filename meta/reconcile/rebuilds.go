@@ -3,6 +3,7 @@ package reconcile
 import (
 	"cmp"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"strake/internal/layout"
@@ -234,8 +235,12 @@ func (b *builder) substitution(s *state.Segment, t *Rebuild) placement.Substitut
 		if layout.ShardIndex(i) == t.Shard {
 			continue
 		}
-		req.Others = append(req.Others, p.Device)
-		if d, _ := b.pl.view.Device(p.Device); !single {
+		d, _ := b.pl.view.Device(p.Device)
+		// Shards that a moved drive has put on one server must not leave this one without a place.
+		if single || !slices.ContainsFunc(req.Others, b.livesOn(d.Server)) {
+			req.Others = append(req.Others, p.Device)
+		}
+		if !single {
 			req.AvoidServers = append(req.AvoidServers, d.Server)
 		}
 	}

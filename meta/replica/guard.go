@@ -83,7 +83,7 @@ func (g *guard) write(what string, do func() error) error {
 	}
 	if err != nil {
 		g.fail(errs.Wrap(err, "%s", what).(*errs.Error).
-			WithHint("check the disk of this server's directory; if it is lost, remove this member from the cell, empty the directory and add it again"))
+			WithHint("check the disk of this server's directory; if it is lost, remove this member from the cell, move the directory aside and add it again"))
 	}
 	return g.failure()
 }

@@ -47,7 +47,7 @@ func (r *Replica) watch() {
 		}
 		if r.raft.State() == raft.Shutdown && r.running() {
 			r.disk.guard.fail(errs.New(errs.Closed, "", "%s was removed from the cell", r.id).
-				WithHint("to add it again: empty its directory, start it, strake meta add %s", r.id))
+				WithHint("to add it again: move its directory aside, start it, strake meta add %s", r.id))
 			return
 		}
 	}

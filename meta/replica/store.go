@@ -24,7 +24,7 @@ const (
 )
 
 // rejoinHint says what to do with a server whose directory can't be read.
-const rejoinHint = "this server's state is damaged; to rejoin as new: strake meta rm THIS-SERVER, empty its directory, start it again, strake meta add THIS-SERVER"
+const rejoinHint = "this server's state is damaged; keep the directory. If the other metadata servers have a quorum, rejoin as new: strake meta rm THIS-SERVER, move its directory aside, start it again, strake meta add THIS-SERVER. Otherwise see: strake meta restore --help"
 
 // newerHint says what to do where a newer program has written.
 const newerHint = "nothing is damaged, but this program is older than the one that wrote it: start that one, or a later one"

@@ -17,6 +17,7 @@ func (s *Server) checks() []func(*state.View, *conditions) {
 		s.checkBlocked,
 		s.checkHosts,
 		s.checkFileSystems,
+		s.checkCrowded,
 	}
 }
 

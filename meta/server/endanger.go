@@ -44,7 +44,7 @@ func (s *Server) mayRemove(view *state.View, ids []deviceID, atRisk bool) error 
 	if atRisk {
 		return nil
 	}
-	hint := s.beforeDrain(view, ids) + "empty the device (strake server drain), or take the risk: --at-risk"
+	hint := s.beforeDrain(view, ids) + "move its shards first (strake server drain), or accept the risk with --at-risk"
 	bare := volumesOn(view, ids, func(seg *state.Segment) bool {
 		before, after := s.missing(view, seg, ids)
 		return after > before && after == int(seg.Geometry.M)

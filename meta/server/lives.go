@@ -62,7 +62,7 @@ func (s *Server) recordMember(ctx context.Context, addr string, told map[string]
 	err = s.do(ctx, state.RecordMember{Member: now})
 	if errs.KindOf(err) == errs.Conflict && !told[addr] {
 		told[addr] = true
-		s.log.Error("a metadata server runs on an old copy of its directory: remove it, empty the directory, add it again", "peer", addr, "err", err)
+		s.log.Error("a metadata server runs on an old copy of its directory: remove it, move the directory aside, and add it again", "peer", addr, "err", err)
 	}
 }
 

@@ -37,7 +37,7 @@ func (s *Server) joinable(ctx context.Context, addr string) error {
 		return errs.New(errs.InvalidArgument, op, "the server there is %s", p.GetId()).WithHint("use the address that it advertises")
 	case !p.GetEmpty() && !p.GetWiped():
 		return errs.New(errs.Conflict, op, "its directory is not empty: it belongs to another cell or to a former member").
-			WithHint("if nothing there is needed, empty it and start it with this cell's --peers, or --cell; without either it forms a cell of its own")
+			WithHint("keep that directory, and start the server on a new one with this cell's --peers, or --cell; without either it forms a cell of its own")
 	case need > state.FirstCounted && p.GetReads() < need:
 		return errs.New(errs.Version, op, "it supports state version %d, and the cell's state has version %d", p.GetReads(), need).
 			WithHint("upgrade strake there")

@@ -36,6 +36,8 @@ type Options struct {
 	Pool    *dial.Pool // connections to chunk servers; the caller closes it
 	Peek    func(*pb.PeekRequest) *pb.PeekReply
 	Waiting func() string // why this server is in no cell yet
+	// Superseded is called when a witness knows a later restore of the cell: this server must stop.
+	Superseded func(witness string)
 	// Since tells the version of a command; nil: state.Since.
 	Since func(state.Command) uint32
 	// ShardLength is that of a cell that forms, in bytes.

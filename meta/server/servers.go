@@ -2,8 +2,8 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
-	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -17,76 +17,93 @@ func (s *Server) RegisterServer(ctx context.Context, r *pb.RegisterServerRequest
 	if err != nil {
 		return nil, err
 	}
-	if err := s.checkNotRemoved(ctx, r); err != nil {
+	view, err := s.fresh(ctx)
+	if err != nil {
 		return nil, err
 	}
-	if err := s.checkAlone(ctx, &cmd); err != nil {
+	if err := checkRegistration(view, r); err != nil {
 		return nil, err
 	}
+	named := slices.Clone(cmd.Devices)
+	cmd.Devices = slices.DeleteFunc(cmd.Devices, func(d state.DeviceReport) bool { return movedAway(view, cmd.UUID, &d) })
+	if err := s.checkAlone(ctx, view, &cmd); err != nil {
+		return nil, err
+	}
+	arrivals := arriving(view, &cmd)
+	cmd.Moves = len(arrivals) > 0 && s.knownToAll(ctx, state.RegisterServer{Moves: true}) == nil
 	result, err := s.propose(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
-	view := s.machine.View()
+	for _, d := range arrivals {
+		s.journal.add("device-moved", fmt.Sprintf("device %d moved from server %d to server %d", d.ID, d.Server, result.Server))
+	}
+	view = s.machine.View()
 	reply := &pb.RegisterServerReply{Cell: uint64(result.Cell), Server: uint64(result.Server)}
-	for _, id := range result.Devices[:len(cmd.Devices)] { // those that were left out follow
-		d, ok := view.Device(id)
+	for _, report := range named {
+		d, ok := view.DeviceByUUID(report.UUID)
 		if !ok {
-			return nil, errs.New(errs.Internal, "register server", "device %d is gone", id)
+			return nil, errs.New(errs.Internal, "register server", "device %v is missing after its registration", report.UUID)
 		}
 		reply.Devices = append(reply.Devices, deviceOut(&d))
 	}
 	return reply, nil
 }
 
-// checkNotRemoved refuses a device that has an id of this cell which the state has
-// forgotten. In a restored cell it may be younger than the backup, and joins as new.
-func (s *Server) checkNotRemoved(ctx context.Context, r *pb.RegisterServerRequest) error {
-	view, err := s.fresh(ctx)
-	if err != nil {
-		return err
+// checkRegistration refuses a server of a later restore, and devices that were removed.
+func checkRegistration(view *state.View, r *pb.RegisterServerRequest) error {
+	if uint64(view.Cell().ID) != r.GetCell() {
+		return nil // all devices are new, or the state refuses them
 	}
-	if cell := view.Cell(); uint64(cell.ID) != r.GetCell() || len(cell.Restored) > 0 {
-		return nil
+	if r.GetRestored() > view.Restoration() {
+		return errSuperseded("register server")
 	}
 	for _, d := range r.GetDevices() {
-		if _, ok := view.Device(deviceID(d.GetId())); !ok && d.GetId() != 0 {
-			return errs.New(errs.Conflict, "register server", "device %d at %s was removed from the cell with its server", d.GetId(), d.GetPath()).
-				WithHint("empty the server's devices, and it joins as a new one")
+		if err := checkUnknown(view, d.GetId(), d.GetPath()); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// probeCall bounds the question whether a server still runs at its old address.
-const probeCall = time.Second
-
-// checkAlone refuses a server that still runs at another address: whoever comes
-// runs on a copy of its devices. A process that is gone, or another server's that
-// has its port now, does not stand in the way.
-func (s *Server) checkAlone(ctx context.Context, c *state.RegisterServer) error {
-	view := s.machine.View()
-	srv, ok := view.ServerByUUID(c.UUID)
-	if !ok || !srv.Up || srv.DataAddress == c.DataAddress {
-		return nil
-	}
-	chunk, err := s.chunk(view, srv.ID)
-	if err != nil {
-		return nil // no address to ask: nobody is there
-	}
-	ctx, cancel := context.WithTimeout(ctx, probeCall)
-	defer cancel()
-	r, err := chunk.ChunkStatus(ctx, &pb.ChunkStatusRequest{})
-	if err != nil || serverID(r.GetServer()) != srv.ID || !servesAny(r.GetDevices()) {
-		return nil
-	}
-	return errs.New(errs.Busy, "register server", "server %d (%v) is up at %s and can't be at %s too", srv.ID, c.UUID, srv.DataAddress, c.DataAddress).
-		WithHint("one of the two runs on a copied disk: stop that one and empty its devices; a server that moves is stopped at its old address first")
+// movedAway reports whether a failed device of a running server has joined another
+// server since: its drive was pulled.
+func movedAway(view *state.View, server layout.UUID, report *state.DeviceReport) bool {
+	d, known := view.DeviceByUUID(report.UUID)
+	owner, _ := view.Server(d.Server)
+	return known && owner.UUID != server && report.State == state.DeviceDown && report.Incarnation < d.Incarnation
 }
 
-// servesAny tells whether a device still answers.
-func servesAny(devices []*pb.DeviceStatus) bool {
-	return slices.ContainsFunc(devices, func(d *pb.DeviceStatus) bool { return d.GetState() != state.DeviceDown.String() })
+// arriving lists the devices of a registration that belong to other servers so far.
+func arriving(view *state.View, c *state.RegisterServer) (list []state.Device) {
+	for _, report := range c.Devices {
+		d, known := view.DeviceByUUID(report.UUID)
+		if owner, _ := view.Server(d.Server); known && owner.UUID != c.UUID {
+			list = append(list, d)
+		}
+	}
+	return list
+}
+
+// checkAlone refuses a server, or a device, that still runs at another address: the
+// caller runs on a copy.
+func (s *Server) checkAlone(ctx context.Context, view *state.View, c *state.RegisterServer) error {
+	srv, _ := view.ServerByUUID(c.UUID)
+	ids, arrivals := []serverID{srv.ID}, arriving(view, c)
+	for _, d := range arrivals {
+		ids = append(ids, d.Server)
+	}
+	running := s.runningElsewhere(ctx, view, c.DataAddress, ids)
+	if len(running[srv.ID]) > 0 {
+		return errs.New(errs.Busy, "register server", "server %d (%v) is already running at %s, so it cannot also run at %s", srv.ID, c.UUID, srv.DataAddress, c.DataAddress).
+			WithHint("to move a server, stop it at its old address first. If one of the two runs on copied drives, keep both unchanged, and run only the one that was written last")
+	}
+	for _, d := range arrivals {
+		if running.serves(&d) {
+			return errInUse(view, &d, d.Path)
+		}
+	}
+	return nil
 }
 
 // Heartbeat implements pb.MetaServer. It writes nothing: heartbeats are the
@@ -101,6 +118,10 @@ func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.Heart
 		return nil, errs.New(errs.NotFound, "heartbeat", "server %d is not registered", r.GetServer()).
 			WithHint("register again")
 	}
+	if r.GetRestored() > view.Restoration() {
+		return nil, errSuperseded("heartbeat")
+	}
+	moved := dropMoved(view, &srv, r)
 	updates, err := updatesIn(r.GetDevices())
 	if err != nil {
 		return nil, err
@@ -125,7 +146,7 @@ func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.Heart
 			return nil, errs.New(errs.NotFound, "heartbeat", "device %d was given up while it was not heard", d.ID).WithHint("register again")
 		}
 	}
-	if len(reply.Refused) > 0 {
+	if reply.Refused = append(reply.Refused, moved...); len(reply.Refused) > len(moved) {
 		return reply, nil
 	}
 	s.heard(srv.ID, append(updates, leftOut(view, &srv, updates)...))
@@ -134,11 +155,24 @@ func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.Heart
 	}
 	s.measured(&srv, r)
 	reply.Probe, reply.Members = s.suspected(&srv), s.memberAddresses()
-	if gaps := view.Cell().Restored; len(gaps) > 0 {
-		reply.Restored = uint64(gaps[len(gaps)-1].Last)
-	}
+	reply.Restored = view.Restoration()
 	s.qosHeartbeat(view, &srv, r, reply)
 	return reply, nil
+}
+
+// dropMoved takes the devices that have joined another server out of a heartbeat, and
+// refuses them. The server's remaining devices are not affected.
+func dropMoved(view *state.View, srv *state.Server, r *pb.HeartbeatRequest) (refused []*pb.RefusedDevice) {
+	r.Devices = slices.DeleteFunc(r.Devices, func(said *pb.Device) bool {
+		d, known := view.Device(deviceID(said.GetId()))
+		if !known || d.Server == srv.ID || said.GetIncarnation() >= uint64(d.Incarnation) {
+			return false
+		}
+		refused = append(refused, &pb.RefusedDevice{Device: uint64(d.ID), Kind: uint32(errs.Conflict),
+			Message: fmt.Sprintf("device %d has moved to server %d", d.ID, d.Server), Hint: "remove its directory from this server's --device flags"})
+		return true
+	})
+	return refused
 }
 
 // leftOut says for a heartbeat that the devices which it does not name are down. So
@@ -155,7 +189,7 @@ func leftOut(view *state.View, srv *state.Server, named []saying) (list []saying
 // refuse turns a device's older life away.
 func (s *Server) refuse(srv *state.Server, d *state.Device, said uint64, address string) *pb.RefusedDevice {
 	err := errs.New(errs.Conflict, "heartbeat", "device %d in incarnation %d at %s was replaced by incarnation %d at %s", d.ID, said, address, d.Incarnation, srv.DataAddress).
-		WithHint("one of the two is a copied disk; stop both, keep the one that wrote last, and empty the other")
+		WithHint("one of the two is a copy of the other: keep both unchanged, and run only the one that was written last")
 	if s.alive.refuse(d.ID, err.Error()) {
 		s.log.Warn("older life of a device refused", "server", srv.ID, "device", d.ID, "err", err)
 		s.journal.add("device-refused", err.Error())

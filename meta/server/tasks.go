@@ -30,6 +30,7 @@ func (s *Server) runControllers(ctx context.Context) {
 	defer running.Wait()
 	running.Go(func() { s.recordMembers(ctx) })
 	running.Go(func() { s.probeServers(ctx) })
+	running.Go(func() { s.watchForRestore(ctx) })
 	ticker := time.NewTicker(s.opts.Timing.Control)
 	defer ticker.Stop()
 	var nextLook time.Time

@@ -1,0 +1,107 @@
+package chunkd
+
+import (
+	"bytes"
+	"context"
+	"slices"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// chooseCell decides which cell the server belongs to, and leaves out the devices of
+// others. If the devices name no cell or several, the metadata servers that it was given decide.
+func (s *Server) chooseCell(ctx context.Context) (err error) {
+	var cells []layout.CellID
+	for _, d := range s.devices {
+		if d.formatted() && !slices.Contains(cells, d.super.Cell) {
+			cells = append(cells, d.super.Cell)
+		}
+	}
+	formats := s.cfg.AllowFormat && slices.ContainsFunc(s.devices, func(d *device) bool { return !d.formatted() })
+	if len(cells) == 1 && !formats {
+		s.identity.cell = cells[0]
+	} else if s.identity.cell, err = s.findCell(ctx); err != nil {
+		return err
+	}
+	s.meta.Bind(uint64(s.identity.cell))
+	err = s.leaveOut(func(_ int, d *device) error {
+		if !d.formatted() || d.super.Cell == s.identity.cell {
+			return nil
+		}
+		return errs.New(errs.WrongCell, "open device "+d.dir, "it belongs to cell %x, and this is cell %x", uint64(d.super.Cell), uint64(s.identity.cell)).
+			WithHint("keep it unchanged, and serve it with a chunk server whose --cell names its own cell")
+	})
+	s.recallMetas()
+	return err
+}
+
+// leaveOut drops the devices that refuse returns an error for. It returns the first such
+// error if no formatted device is left, unless the operator asked for new ones.
+func (s *Server) leaveOut(refuse func(i int, d *device) error) (first error) {
+	var kept []*device
+	for i, d := range s.devices {
+		err := refuse(i, d)
+		if err == nil {
+			kept = append(kept, d)
+			continue
+		}
+		s.unused = append(s.unused, broken{d.dir, err})
+		if first == nil {
+			first = err
+		}
+	}
+	s.devices = kept
+	if slices.ContainsFunc(kept, (*device).formatted) || len(kept) > 0 && s.cfg.AllowFormat {
+		return nil
+	}
+	return first
+}
+
+// admit asks the metadata leader which directories may be used, and as which server,
+// before anything is written to them.
+func (s *Server) admit(ctx context.Context) error {
+	req := &pb.CheckDevicesRequest{DataAddress: s.dataAddress, Domain: s.cfg.Domain, AllowFormat: s.cfg.AllowFormat, AcceptStale: s.cfg.AcceptStale}
+	for _, d := range s.devices {
+		found := &pb.FoundDevice{Path: d.dir, Aliases: []string{d.absolute, d.resolved}}
+		if d.formatted() {
+			found.Uuid, found.ServerUuid = bytes.Clone(d.super.UUID[:]), bytes.Clone(d.super.Server[:])
+			found.Id, found.Incarnation, found.Restored = uint64(d.super.Device), uint64(d.super.Incarnation), d.restored
+		}
+		req.Devices = append(req.Devices, found)
+	}
+	var reply *pb.CheckDevicesReply
+	err := s.persist(ctx, "join the cell", func(ctx context.Context, m pb.MetaClient) (err error) {
+		reply, err = m.CheckDevices(ctx, req)
+		if errs.KindOf(pb.FromStatus(err)) == errs.Version {
+			reply, err = checkWithOldLeader(ctx, m, req)
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return s.obeyVerdicts(reply)
+}
+
+// obeyVerdicts takes over the leader's decision.
+func (s *Server) obeyVerdicts(reply *pb.CheckDevicesReply) (err error) {
+	if len(reply.Devices) != len(s.devices) {
+		return errs.New(errs.Internal, "join the cell", "the leader answered for %d devices, not for %d", len(reply.Devices), len(s.devices))
+	}
+	s.learnRestored(reply.Restored)
+	if copy(s.identity.server[:], reply.ServerUuid) == 0 {
+		if s.identity.server, err = newUUID(); err != nil {
+			return err
+		}
+	}
+	return s.leaveOut(func(i int, d *device) error {
+		if r := reply.Devices[i].Refusal; r != nil {
+			return &errs.Error{Kind: errs.Kind(r.Kind), Message: r.Message, Hint: r.Hint}
+		}
+		d.registered = layout.Incarnation(reply.Devices[i].Incarnation)
+		s.learnRestored(d.restored)
+		return nil
+	})
+}

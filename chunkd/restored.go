@@ -1,0 +1,48 @@
+package chunkd
+
+import (
+	"fmt"
+	"hash/crc32"
+	"strconv"
+	"strings"
+)
+
+// restoredFile holds the number of the latest restore of the cell that a device took part
+// in. Metadata servers from before that restore refuse the device. A file that is missing
+// or damaged counts as no restore.
+//
+//	NUMBER CRC32C, in decimal and in 8 hexadecimal digits
+const restoredFile = "RESTORED"
+
+func encodeRestored(n uint64) []byte {
+	b := strconv.AppendUint(nil, n, 10)
+	return fmt.Appendf(b, " %08x\n", crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
+}
+
+// decodeRestored returns 0 for bytes that encodeRestored does not write.
+func decodeRestored(b []byte) uint64 {
+	text, _, _ := strings.Cut(string(b), " ")
+	n, err := strconv.ParseUint(text, 10, 64)
+	if err != nil || string(encodeRestored(n)) != string(b) {
+		return 0
+	}
+	return n
+}
+
+// learnRestored notes a restore. It is called by the start, and then only by heartbeats.
+func (s *Server) learnRestored(n uint64) { s.restored.Store(max(s.restored.Load(), n)) }
+
+// keepNotes writes what has changed about the metadata service to the devices.
+func (s *Server) keepNotes() {
+	s.keepMetas()
+	n := s.restored.Load()
+	for _, d := range s.devices {
+		if d.restored >= n {
+			continue
+		}
+		d.restored = n // after a failure, the next start tries again
+		if err := writeNote(d.fs, restoredFile, encodeRestored(n)); err != nil {
+			s.log.Warn("cannot record the cell's restore on a device", "device", d.dir, "err", err)
+		}
+	}
+}

@@ -1,0 +1,91 @@
+package store
+
+import (
+	"bytes"
+	"compress/flate"
+	"io"
+	"sync/atomic"
+	"syscall"
+	"testing"
+
+	"strake/chunkd/format"
+	"strake/internal/errs"
+	"strake/internal/vfs"
+)
+
+func opens(op vfs.Op) bool {
+	return op.Kind == vfs.OpOpen || op.Kind == vfs.OpCreate || op.Kind == vfs.OpSyncDir || op.Kind == vfs.OpList
+}
+
+func TestALackOfDescriptorsIsWaitedOut(t *testing.T) {
+	disk := vfs.NewFault(formatted(t, newMem()))
+	var calls atomic.Int64
+	disk.Hook(func(op vfs.Op) error {
+		if opens(op) && op.Path != superblockFile && calls.Add(1)%2 == 1 {
+			return syscall.EMFILE
+		}
+		return nil
+	})
+	s := opened(t, disk)
+	ok(t, s.Create(testSpec(1)))
+	ok(t, s.Append(unitOf(1, 5, 1, 0, 16<<10)))
+	synced(t, s, 1)
+	ok(t, s.Close())
+}
+
+func TestALackOfDescriptorsFailsNeitherDeviceNorShard(t *testing.T) {
+	disk := vfs.NewFault(formatted(t, newMem()))
+	s := opened(t, disk)
+	disk.Hook(func(op vfs.Op) error {
+		if op.Kind == vfs.OpSyncDir && op.Path == shardDir {
+			return syscall.EMFILE
+		}
+		return nil
+	})
+	is(t, s.Create(testSpec(1)), errs.Unavailable)
+	disk.Heal()
+	ok(t, s.Create(testSpec(1)))
+	is(t, typedRead(syscall.EMFILE, "read"), errs.Unavailable)
+	ok(t, s.Close())
+}
+
+func TestOpenDataFilesStayWithinTheLimit(t *testing.T) {
+	opts := testOptions
+	opts.OpenFiles = LeastFiles
+	s, err := Open(formatted(t, newMem()), format.Superblock{}, opts)
+	ok(t, err)
+	for i := 1; i <= 20; i++ {
+		ok(t, s.Create(testSpec(segment(i))))
+		ok(t, s.Append(unitOf(segment(i), 5, 1, 0, 16<<10)))
+		synced(t, s, segment(i))
+	}
+	s.files.mu.Lock()
+	if n := len(s.files.open); n == 0 || fixedFiles+2*n > LeastFiles {
+		t.Errorf("%d data files are open", n)
+	}
+	s.files.mu.Unlock()
+	ok(t, s.Close())
+}
+
+func TestTheReserveCannotBeCompressed(t *testing.T) {
+	disk := formatted(t, newMem())
+	ok(t, opened(t, disk).Close())
+	reserve, err := readAll(disk, reserveFile)
+	ok(t, err)
+	var packed bytes.Buffer
+	w, err := flate.NewWriter(&packed, flate.BestSpeed)
+	ok(t, err)
+	_, err = io.Copy(w, bytes.NewReader(reserve))
+	ok(t, err)
+	ok(t, w.Close())
+	if len(reserve) == 0 || packed.Len() < len(reserve) {
+		t.Errorf("%d bytes compress to %d", len(reserve), packed.Len())
+	}
+}
+
+// Raising this number makes devices unreadable for earlier releases.
+func TestTheIndexFormatIsPinned(t *testing.T) {
+	if IndexVersion != 24 {
+		t.Errorf("the index has format %d, want 24", IndexVersion)
+	}
+}

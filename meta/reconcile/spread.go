@@ -1,0 +1,184 @@
+package reconcile
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"strake/internal/layout"
+	"strake/meta/state"
+)
+
+// spreadPause is the wait between two passes while shards still share a host.
+const spreadPause = 2 * time.Second
+
+// spreading is the search for shards that share a host with another shard of their
+// segment, as happens when a drive is moved. A pass over the devices runs when their
+// arrangement changes, and again for as long as it finds any.
+type spreading struct {
+	seen   []seat        // the arrangement at the last plan
+	due    bool          // another pass is needed
+	notYet time.Duration // the earliest time for it
+
+	device      layout.DeviceID // where the current pass continues; 0: none is running
+	after       layout.SegmentID
+	found, last int // shards, in the current and in the last complete pass
+}
+
+// seat is where a device is.
+type seat struct {
+	device  layout.DeviceID
+	server  layout.ServerID
+	host    string
+	answers bool
+}
+
+// Crowded counts the shards that share a host with another shard of their segment although
+// the cell has enough hosts, or a server although it has more than one.
+func (p *Planner) Crowded() int { return max(p.spreading.last, p.spreading.found) }
+
+// spreader is the part of a plan that separates such shards.
+type spreader struct {
+	builder
+	seats          []seat // of the devices that are not dead, by id
+	hosts, servers int    // that have such a device
+}
+
+// spread continues the pass by at most Scan records.
+func (pl *plan) spread() {
+	s, sp := &pl.p.spreading, pl.newSpreader()
+	if !slices.Equal(s.seen, sp.seats) {
+		s.seen, s.due, s.notYet = sp.seats, true, 0
+	}
+	if s.device == 0 {
+		if !s.due || pl.now < s.notYet {
+			return
+		}
+		s.due, s.device = false, sp.nextShared(0)
+	}
+	for left := pl.p.limits.Scan; s.device != 0; {
+		if left <= 0 {
+			return
+		}
+		page, more := pl.view.SegmentsOnDevice(s.device, s.after, left)
+		left -= len(page) + 1
+		for i := range page {
+			s.after = page[i].ID
+			if sp.crowds(&page[i], s.device) {
+				s.found++
+				sp.move(&page[i], s.device)
+			}
+		}
+		if !more {
+			s.device, s.after = sp.nextShared(s.device), 0
+		}
+	}
+	s.last, s.found = s.found, 0
+	if s.last > 0 {
+		s.due, s.notYet = true, pl.now+spreadPause
+	}
+}
+
+func (pl *plan) newSpreader() *spreader {
+	sp := &spreader{builder: builder{pl: pl}}
+	hosts, servers := map[string]bool{}, map[layout.ServerID]bool{}
+	for _, d := range pl.view.Devices() {
+		if d.State == state.DeviceDead {
+			continue
+		}
+		srv, _ := pl.view.Server(d.Server)
+		at := seat{device: d.ID, server: srv.ID, host: srv.Domain, answers: pl.answers(&d)}
+		if at.host == "" {
+			at.host = fmt.Sprint("/", srv.ID)
+		}
+		sp.seats = append(sp.seats, at)
+		hosts[at.host], servers[at.server] = true, true
+	}
+	sp.hosts, sp.servers = len(hosts), len(servers)
+	return sp
+}
+
+func (sp *spreader) seatOf(id layout.DeviceID) (seat, bool) {
+	i, ok := slices.BinarySearchFunc(sp.seats, id, func(s seat, id layout.DeviceID) int { return cmp.Compare(s.device, id) })
+	if !ok {
+		return seat{}, false
+	}
+	return sp.seats[i], true
+}
+
+// nextShared is the next device that has one with a lower id on its host; 0: there is none.
+func (sp *spreader) nextShared(after layout.DeviceID) layout.DeviceID {
+	if len(sp.pl.view.Servers()) == 1 {
+		return 0 // its devices are the failure domains
+	}
+	taken := map[string]bool{}
+	for _, at := range sp.seats {
+		if at.device > after && taken[at.host] {
+			return at.device
+		}
+		taken[at.host] = true
+	}
+	return 0
+}
+
+// together reports whether two devices are too close for shards of one segment.
+func (sp *spreader) together(s *state.Segment, a, b seat) bool {
+	return a.server == b.server || a.host == b.host && sp.hosts >= s.Geometry.Shards()
+}
+
+// crowds reports whether a segment's shard on a device is too close to one on a device with
+// a lower id. Of each such pair only one has to move.
+func (sp *spreader) crowds(s *state.Segment, id layout.DeviceID) bool {
+	own, ok := sp.seatOf(id)
+	return ok && slices.ContainsFunc(s.Placements, func(p state.Placement) bool {
+		other, ok := sp.seatOf(p.Device)
+		return ok && other.device < id && sp.together(s, own, other)
+	}) && sp.pl.view.Needed(s)
+}
+
+// move hands out the move of a shard, if its segment is whole and there is a place for it.
+func (sp *spreader) move(s *state.Segment, from layout.DeviceID) {
+	pl := sp.pl
+	if s.State != state.Finalized || sp.servers < s.Geometry.Shards() || pl.full(kindRebuild) || pl.waits(key{kindRebuild, uint64(s.ID)}) {
+		return
+	}
+	j, needs := pl.judge(s)
+	if needs || j.spare < int(s.Geometry.M) {
+		return
+	}
+	at := layout.ShardIndex(slices.IndexFunc(s.Placements, func(p state.Placement) bool { return p.Device == from }))
+	t := Rebuild{Segment: s.ID, Shard: at, Old: s.Placements[at], Spare: j.spare, Move: true}
+	req := sp.substitution(s, &t)
+	var held []seat // one for each place that has a shard
+	req.Others = nil
+	for _, p := range s.Placements {
+		own, _ := sp.seatOf(p.Device)
+		if !slices.ContainsFunc(held, func(o seat) bool { return sp.together(s, own, o) }) {
+			held, req.Others = append(held, own), append(req.Others, own.device)
+		}
+	}
+	for _, other := range sp.seats {
+		if slices.ContainsFunc(held, func(o seat) bool { return sp.together(s, other, o) }) {
+			req.AvoidDevices = append(req.AvoidDevices, other.device)
+		}
+	}
+	device, err := sp.placerNow().Substitute(req, rand.NewPCG(uint64(s.ID), uint64(at)<<32+uint64(pl.failures(t))))
+	if err != nil {
+		return
+	}
+	target, _ := sp.seatOf(device)
+	if t.Device, t.Server = device, target.server; pl.p.occupy(&t) {
+		t.Sources = pl.sources(s, &j, &t)
+		pl.add(t)
+	}
+}
+
+// livesOn matches the devices of a server that are not dead.
+func (b *builder) livesOn(server layout.ServerID) func(layout.DeviceID) bool {
+	return func(id layout.DeviceID) bool {
+		d, _ := b.pl.view.Device(id)
+		return d.Server == server && d.State != state.DeviceDead
+	}
+}
