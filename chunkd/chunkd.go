@@ -272,7 +272,7 @@ func (s *Server) watch(ctx context.Context, d *device) {
 	st := d.store
 	select {
 	case <-st.Failed():
-		s.log.Error("device failed, it no longer answers", "device", st.Superblock().Device, "path", d.dir, "err", st.Err())
+		s.log.Error("device failed and is out of service", "device", st.Superblock().Device, "path", d.dir, "err", st.Err())
 		if int(s.failures.Add(1)) == len(s.devices) {
 			close(s.failed)
 		}

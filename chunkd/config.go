@@ -35,9 +35,9 @@ type Recoverer interface {
 // Config is what a chunk server runs with.
 type Config struct {
 	Cell             string   // metadata addresses, comma-separated
-	Listen           string   // data plane's address
+	Listen           string   // address to listen on for data
 	Control          string   // control plane's; empty: the data plane's host, its port + 1000 (any port for port 0)
-	Advertise        string   // address that clients reach the data plane by; empty: the one listened on
+	Advertise        string   // data address to advertise to clients; empty: the one listened on
 	AdvertiseControl string   // the same for the control plane
 	Domain           string   // failure domain, zone/rack/host, outermost first; empty: the host's name
 	Devices          []string // directories
@@ -173,7 +173,7 @@ func advertised(configured string, l net.Listener) (string, error) {
 	}
 	addr := l.Addr().String()
 	if a, ok := l.Addr().(*net.TCPAddr); ok && a.IP.IsUnspecified() {
-		return "", errs.New(errs.InvalidArgument, "advertise "+addr, "nobody can dial an unspecified address").
+		return "", errs.New(errs.InvalidArgument, "advertise "+addr, "clients cannot connect to a wildcard address").
 			WithHint("give --advertise and --advertise-control HOST:PORT")
 	}
 	return addr, nil

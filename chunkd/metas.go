@@ -100,7 +100,7 @@ func (s *Server) keepMetas() {
 	}
 	for _, d := range s.devices {
 		if err := writeNote(d.fs, metasFile, encodeMetas(list)); err != nil {
-			s.log.Warn("metadata servers not noted on the device", "device", d.dir, "err", err)
+			s.log.Warn("cannot record the metadata servers on a device", "device", d.dir, "err", err)
 		}
 	}
 	s.metas = slices.Clone(list)

@@ -179,7 +179,7 @@ func (s *Server) heartbeats(ctx context.Context) {
 			s.janitor.SweepSoon()
 		}
 		if errors.Is(err, errRenumbered) {
-			s.log.Warn("chunk server has to start anew", "err", err)
+			s.log.Warn("chunk server must restart", "err", err)
 			close(s.renumbered)
 			return
 		}

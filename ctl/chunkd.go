@@ -17,7 +17,7 @@ import (
 const minCapacity = 128 << 20
 
 func (a *app) chunkdCommand() *cobra.Command {
-	return group("chunkd", "chunk servers' daemon", a.chunkdServe())
+	return group("chunkd", "run chunk servers", a.chunkdServe())
 }
 
 func (a *app) chunkdServe() *cobra.Command {
@@ -35,7 +35,7 @@ func (a *app) chunkdServe() *cobra.Command {
 			cfg.Policy = tls.Policy{Insecure: insecure}
 			cfg.Logger, cfg.Version = a.logger(), Version
 			if capacity > 0 && capacity < minCapacity {
-				return usageError{errs.New(errs.InvalidArgument, "serve chunks", "a capacity of %s: logs and reserves alone take that", capacity.String()).
+				return usageError{errs.New(errs.InvalidArgument, "serve chunks", "a capacity of %s: too small for the log and the reserve", capacity.String()).
 					WithHint("give at least %dMiB", minCapacity>>20)}
 			}
 			if capacity > 0 {
@@ -57,16 +57,16 @@ func (a *app) chunkdServe() *cobra.Command {
 	f.StringArrayVar(&cfg.Devices, "device", nil, "directory of a device; may be given several times")
 	f.BoolVar(&cfg.AllowFormat, "allow-format", false, "format an empty directory even where the cell is missing a device; pass it for one start only")
 	f.UintSliceVar(&stale, "accept-stale", nil, "last resort: use the device with this `ID` although it is an old copy; writes since the copy may be lost")
-	f.StringVar(&cfg.Listen, "listen", "127.0.0.1:7410", "data plane's address")
-	f.StringVar(&cfg.Control, "control", "", "control plane's address (default: the data plane's port + 1000)")
-	f.StringVar(&cfg.Advertise, "advertise", "", "address that clients reach the data plane by (default: --listen)")
-	f.StringVar(&cfg.AdvertiseControl, "advertise-control", "", "address that others reach the control plane by (default: --control)")
+	f.StringVar(&cfg.Listen, "listen", "127.0.0.1:7410", "address to listen on for data")
+	f.StringVar(&cfg.Control, "control", "", "address to listen on for control calls (default: the data port + 1000)")
+	f.StringVar(&cfg.Advertise, "advertise", "", "data address to advertise to clients (default: --listen)")
+	f.StringVar(&cfg.AdvertiseControl, "advertise-control", "", "control address to advertise (default: --control)")
 	f.StringVar(&cfg.Domain, "domain", "", "failure domain, zone/rack/host (default: the host's name)")
 	f.StringVar(&cfg.Emulate, "emulate-device", "", "shape each device: read=60MiB,write=60MiB,iops=4000,latency=100us")
-	f.Var(&capacity, "capacity", "most bytes that a device takes (default 0: its whole file system)")
-	f.StringVar(&cfg.Metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: not at all)")
-	f.Var((*qosSwitch)(&cfg.FIFO), "qos", "on: by class, reservation, weight and limit; off: in the order of arrival, to compare with")
-	f.BoolVar(&cfg.Calibrate, "calibrate", true, "measure each device for a second once the server serves, for 'strake reserve'")
+	f.Var(&capacity, "capacity", "maximum size of each device (default 0: its whole file system)")
+	f.StringVar(&cfg.Metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
+	f.Var((*qosSwitch)(&cfg.FIFO), "qos", "on: schedule by class, reservation, weight and limit; off: first come, first served")
+	f.BoolVar(&cfg.Calibrate, "calibrate", true, "measure each device for a second after the start, for 'strake reserve'")
 	upkeep.add(f)
 	f.BoolVar(&insecure, tls.InsecureFlag, false, "listen beyond loopback without any security")
 	_ = c.MarkFlagRequired("device")
@@ -84,9 +84,9 @@ func newUpkeepFlags() *upkeepFlags {
 }
 
 func (u *upkeepFlags) add(f *pflag.FlagSet) {
-	f.Var(&u.rebuildRate, "rebuild-rate", "most bytes a second that rebuilds write here; 0: what the devices have left. Data that can lose no more shard does not wait for it")
-	f.Var(&u.scrubRate, "scrub-rate", "bytes a second that 'strake scrub start' reads of each device; cycles read what they need")
-	f.DurationVar(&u.scrubCycle, "scrub-cycle", u.scrubCycle, "in which time each device is read once; 0: only by 'strake scrub start'")
+	f.Var(&u.rebuildRate, "rebuild-rate", "maximum rebuild writes per second on this server; 0: spare device capacity. Data without redundancy is exempt")
+	f.Var(&u.scrubRate, "scrub-rate", "bytes per second that 'strake scrub start' reads from each device; does not limit periodic scrubs")
+	f.DurationVar(&u.scrubCycle, "scrub-cycle", u.scrubCycle, "period in which each device is scrubbed once; 0: only on 'strake scrub start'")
 }
 
 // into hands the flags over. Error: InvalidArgument for what can't be.

@@ -17,7 +17,7 @@ import (
 func idArgument(what, text string) (uint64, error) {
 	id, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || id == 0 {
-		return 0, usagef("%q is no %s id; `strake server ls` lists them", text, what)
+		return 0, usagef("%q is not a %s id; `strake server ls` lists them", text, what)
 	}
 	return id, nil
 }
@@ -37,14 +37,14 @@ func (a *app) numbered(verb, what, short, example string, do func(context.Contex
 }
 
 func (a *app) serverDrain() *cobra.Command {
-	return a.numbered("drain", "server", "move all shards of a server elsewhere; it takes no new ones",
+	return a.numbered("drain", "server", "move all shards off a server and place no new ones on it",
 		"  strake server drain 3\n  strake rebuild status", func(ctx context.Context, cell *client.Cell, id uint64) error {
-			return a.changeServer(ctx, cell, id, client.DrainDevices, "draining", "see how far it is:  strake rebuild status\nit is done when this says drained:  strake server ls")
+			return a.changeServer(ctx, cell, id, client.DrainDevices, "draining", "follow the progress:  strake rebuild status\nthe drain is done when the server is listed as drained:  strake server ls")
 		})
 }
 
 func (a *app) serverUndrain() *cobra.Command {
-	return a.numbered("undrain", "server", "take a drain back", "  strake server undrain 3",
+	return a.numbered("undrain", "server", "cancel a drain", "  strake server undrain 3",
 		func(ctx context.Context, cell *client.Cell, id uint64) error {
 			return a.changeServer(ctx, cell, id, client.UndrainDevices, "undrained", "")
 		})
@@ -65,7 +65,7 @@ func (a *app) changeServer(ctx context.Context, cell *client.Cell, id uint64, ch
 
 func (a *app) serverRemove() *cobra.Command {
 	var yes bool
-	c := a.numbered("rm", "server", "forget a server that is down and holds no shard", "  strake server rm 3 --yes",
+	c := a.numbered("rm", "server", "remove a server that is down and holds no shards", "  strake server rm 3 --yes",
 		func(ctx context.Context, cell *client.Cell, id uint64) error {
 			s, err := findServer(ctx, cell, id)
 			if err != nil {
@@ -106,7 +106,7 @@ func (a *app) deviceCommand() *cobra.Command {
 
 func (a *app) deviceReplace() *cobra.Command {
 	var yes, atRisk bool
-	c := a.numbered("replace", "device", "give a device up for ever; its shards are made again on others",
+	c := a.numbered("replace", "device", "remove a device permanently and rebuild its shards on other devices",
 		"  strake device replace 7 --yes\n  strake rebuild status", func(ctx context.Context, cell *client.Cell, id uint64) error {
 			change := client.RemoveDevices
 			if atRisk {
@@ -115,7 +115,7 @@ func (a *app) deviceReplace() *cobra.Command {
 			return a.replaceDevice(ctx, cell, id, yes, change)
 		})
 	c.Flags().BoolVar(&yes, "yes", false, "do it")
-	c.Flags().BoolVar(&atRisk, "at-risk", false, "also when data could stand no further loss until its shards are made again")
+	c.Flags().BoolVar(&atRisk, "at-risk", false, "proceed even if some data has no redundancy until the rebuild is done")
 	return c
 }
 
@@ -134,14 +134,14 @@ func (a *app) replaceDevice(ctx context.Context, cell *client.Cell, id uint64, y
 				if err := cell.MayChangeDevice(ctx, id, change); objects(err) {
 					return err
 				}
-				return errs.New(errs.InvalidArgument, op, "%s in %s of server %d would be given up for ever and made again from the other shards", sizeText(d.UsedBytes), d.Path, s.ID).
+				return errs.New(errs.InvalidArgument, op, "%s in %s of server %d would be removed permanently and rebuilt from the other shards", sizeText(d.UsedBytes), d.Path, s.ID).
 					WithHint("add --yes%s", orDrain(ctx, cell, &s, &d))
 			}
 			if err := cell.ChangeDevice(ctx, id, change); err != nil {
 				return err
 			}
 			return a.print(map[string]any{"device": id, "server": s.ID, "used_bytes": d.UsedBytes}, func(w io.Writer) {
-				fmt.Fprintf(w, "device %d of server %d is given up; start the server with an empty directory in its place\n\nsee how far its rebuild is:  strake rebuild status\n", id, s.ID)
+				fmt.Fprintf(w, "device %d of server %d is removed; start the server with a new drive in its place, and keep the old one until the rebuild is done\n\nfollow the rebuild:  strake rebuild status\n", id, s.ID)
 			})
 		}
 	}
@@ -153,7 +153,7 @@ func orDrain(ctx context.Context, cell *client.Cell, s *client.ServerInfo, d *cl
 	if d.State != "up" && d.State != "limping" || cell.MayChangeServer(ctx, s.ID, client.DrainDevices) != nil {
 		return ""
 	}
-	return fmt.Sprintf("; `strake server drain %d` empties it first, with no loss of redundancy", s.ID)
+	return fmt.Sprintf("; `strake server drain %d` moves its shards first, with no loss of redundancy", s.ID)
 }
 
 // objects tells a refusal from the answer of a leader that is too old to be asked beforehand.

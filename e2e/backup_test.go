@@ -38,7 +38,7 @@ func TestABackupBringsTheMetadataBack(t *testing.T) {
 	replace(t, c, "1") // so all segments are finalized
 	typed(0, "wrote "+file, "meta", "backup", file)
 	typed(1, "--force", "meta", "backup", file)
-	typed(1, m.Addr, "meta", "restore", file, "--dir", t.TempDir(), "--advertise", m.Addr, "--yes") // the cell lives
+	typed(1, m.Addr, "meta", "restore", file, "--dir", t.TempDir(), "--advertise", m.Addr, "--yes") // the cell is still running
 	replace(t, c, "2", "3", "4")
 
 	dir := filepath.Join(c.Dir(), m.Name)
@@ -109,7 +109,7 @@ func TestOneMetadataServerOfThreeBringsTheCellBack(t *testing.T) {
 	check(t, left.Kill())
 	check(t, os.Rename(dir, old))
 	written("forgotten")
-	typed(1, "the cell lives", from(old, "--yes")...)
+	typed(1, "the cell is still running", from(old, "--yes")...)
 
 	for _, m := range lost {
 		check(t, m.Kill())

@@ -55,7 +55,7 @@ func (s *Server) join(ctx context.Context) {
 // is an old copy. It does not wait for those that say nothing: when a whole cell
 // starts, nobody knows more than what is on disk.
 func (s *Server) rejoin(ctx context.Context) {
-	s.waitFor("the other metadata servers are asked whether this directory is an old copy")
+	s.waitFor("asking the other metadata servers whether this directory is an old copy")
 	directory, life := s.replica.Life()
 	others := append(slices.Clone(s.cfg.Peers), s.replica.Known()...)
 	slices.Sort(others)
@@ -70,9 +70,9 @@ func (s *Server) rejoin(ctx context.Context) {
 		return
 	}
 	s.setAsking(false)
-	s.waitFor("no leader was heard of yet")
+	s.waitFor("no leader is known yet")
 	if err := s.replica.Start(nil); err != nil && ctx.Err() == nil {
-		s.fail(errs.Wrap(err, "go on from the log"))
+		s.fail(errs.Wrap(err, "resume from the log"))
 	}
 }
 

@@ -93,7 +93,7 @@ func (l *life) listed(ctx context.Context, at string) (list []string, err error)
 	}
 	cells, err := discovery.Cells(ctx, a)
 	if err != nil {
-		return nil, errs.New(errs.Conflict, "", "whether the cell lives is not known: %v", err).
+		return nil, errs.New(errs.Conflict, "", "cannot determine whether the cell is still running: %v", err).
 			WithHint("bring etcd back, or name the metadata servers themselves: --cell HOST:PORT[,HOST:PORT...]")
 	}
 	for _, c := range cells {
@@ -120,10 +120,10 @@ func (l *life) server(ctx context.Context, address string) error {
 	case err != nil:
 		l.doubt(address, err)
 	case layout.CellID(p.GetCell()) == l.cell:
-		return errs.New(errs.Conflict, "", "the cell lives: a metadata server of it answers at %s", address).
-			WithHint("add servers to it instead: strake meta add ADDRESS; if most are lost for ever, stop the others, then: strake meta recover")
+		return errs.New(errs.Conflict, "", "the cell is still running: a metadata server of it answers at %s", address).
+			WithHint("add servers to it instead: strake meta add ADDRESS; if a majority is permanently lost, stop the others, then: strake meta recover")
 	case p.GetCell() == 0 && p.GetFormed():
-		l.doubt(address, errs.New(errs.Unavailable, "", "a metadata server starts there, of which cell it does not say yet"))
+		l.doubt(address, errs.New(errs.Unavailable, "", "a metadata server is starting there and has not reported its cell yet"))
 	}
 	return nil
 }
@@ -156,8 +156,8 @@ func (l *life) known() error {
 	}
 	slices.Sort(l.unclear)
 	slices.Sort(l.why)
-	return errs.New(errs.Conflict, "", "the cell may live: %s", strings.Join(l.why, "; ")).
-		WithHint("if what was there is lost for ever, say so: --gone %s", strings.Join(append(l.unclear, l.gone...), ","))
+	return errs.New(errs.Conflict, "", "the cell may still be running: %s", strings.Join(l.why, "; ")).
+		WithHint("if these are permanently lost, add --gone %s", strings.Join(append(l.unclear, l.gone...), ","))
 }
 
 // heard asks the backup's chunk servers for the metadata server that each heard last:
@@ -189,7 +189,7 @@ func (l *life) heard(ctx context.Context, view *state.View) (list []string, err 
 		return nil, err
 	}
 	if told == 0 && len(servers) > 0 {
-		l.doubt(AnyChunkServer, errs.New(errs.Unavailable, "", "none of %d says whether it hears a metadata server", len(servers)))
+		l.doubt(AnyChunkServer, errs.New(errs.Unavailable, "", "none of %d reports whether it reaches a metadata server", len(servers)))
 	}
 	return list, nil
 }
@@ -202,7 +202,7 @@ func (l *life) listen(ctx context.Context, control string) (address string, ok b
 		case address == "" || ago >= quiet:
 			return address, ok, nil
 		case ago < time.Since(begun):
-			return "", false, errs.New(errs.Conflict, "", "the cell lives: the chunk server at %s hears its metadata server at %s", control, address).
+			return "", false, errs.New(errs.Conflict, "", "the cell is still running: the chunk server at %s hears its metadata server at %s", control, address).
 				WithHint("add servers to it instead: strake meta add ADDRESS")
 		}
 		select {

@@ -43,7 +43,7 @@ func replay(cfg Config, dir string, machine *server.Machine) (last replica.Repla
 	last, err = replica.Replay(replica.Options{FS: fs, Machine: machine, Logger: cfg.Logger, Timing: cfg.Raft})
 	switch {
 	case errs.KindOf(err) == errs.Busy:
-		return last, errs.New(errs.Conflict, "", "its server runs").WithHint("if most metadata servers are lost for ever, stop those that are left")
+		return last, errs.New(errs.Conflict, "", "its server runs").WithHint("if a majority of the metadata servers is permanently lost, stop the remaining ones")
 	case errs.KindOf(err) == errs.Corrupt: // whose own advice is to empty it
 		return last, errs.New(errs.Corrupt, "", "%v", err).WithHint("take another server's directory, or a backup")
 	case err == nil && machine.View().Cell().ID == 0:

@@ -60,7 +60,7 @@ func TestACellIsRestoredFromItsBackup(t *testing.T) {
 
 	a := addresses(t, 2)
 	again := newNode(t, a[0], a[0])
-	if _, err := Restore(t.Context(), again.cfg, Restoration{File: file, Yes: true}); errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), "lives") {
+	if _, err := Restore(t.Context(), again.cfg, Restoration{File: file, Yes: true}); errs.KindOf(err) != errs.Conflict || !strings.Contains(err.Error(), "still running") {
 		t.Fatalf("over a live cell: %v", err)
 	}
 	silence(servers) // else each waits for an answer as long as it has patience
@@ -158,7 +158,7 @@ func TestNoCellIsRestoredThatMayLive(t *testing.T) {
 	}
 	refused("no chunk server says anything", restore(Restoration{}), "--gone "+AnyChunkServer)
 	servers[0].hears("127.0.0.1:1", time.Second)
-	refused("a chunk server hears another metadata server", restore(Restoration{}), "lives", "127.0.0.1:1")
+	refused("a chunk server hears another metadata server", restore(Restoration{}), "still running", "127.0.0.1:1")
 	servers[0].hears(first.cfg.Advertise, time.Hour)
 	lost("everybody refuses connections", restore(Restoration{}))
 

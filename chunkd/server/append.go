@@ -118,7 +118,7 @@ func (c *conn) enter(r *request) error {
 	}
 	err := r.dev.Sched.Admit(c.srv.ctx, tag)
 	if errs.KindOf(err) == errs.Deadline && r.late() == nil {
-		err = errs.New(errs.Overloaded, "", "too much of this tenant and class waits for the device").WithHint("back off and try again")
+		err = errs.New(errs.Overloaded, "", "too many requests of this tenant and class are queued for the device").WithHint("back off and try again")
 	}
 	return errs.Wrap(err, "%v", r.Kind)
 }

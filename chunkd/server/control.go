@@ -150,7 +150,7 @@ func (c *Control) remove(d *device, ref frame.ShardRef) error {
 // RecoverVolume implements pb.ChunkServer.
 func (c *Control) RecoverVolume(ctx context.Context, req *pb.RecoverVolumeRequest) (*pb.RecoverVolumeReply, error) {
 	if c.recoverer == nil {
-		return nil, errs.New(errs.Unavailable, "recover volume", "this server has no janitor").WithHint("ask another chunk server")
+		return nil, errs.New(errs.Unavailable, "recover volume", "this server does not run background jobs").WithHint("ask another chunk server")
 	}
 	cut, sealed, undecided, err := c.recoverer.RecoverVolume(ctx, layout.VolumeID(req.Volume), req.Reason)
 	if err != nil {
@@ -162,7 +162,7 @@ func (c *Control) RecoverVolume(ctx context.Context, req *pb.RecoverVolumeReques
 // DigestTag implements pb.ChunkServer.
 func (c *Control) DigestTag(ctx context.Context, req *pb.DigestTagRequest) (*pb.DigestTagReply, error) {
 	if c.recoverer == nil {
-		return nil, errs.New(errs.Unavailable, "digest tag", "this server has no janitor").WithHint("ask another chunk server")
+		return nil, errs.New(errs.Unavailable, "digest tag", "this server does not run background jobs").WithHint("ask another chunk server")
 	}
 	return &pb.DigestTagReply{}, c.recoverer.DigestTag(ctx, layout.SnapshotID(req.Snapshot))
 }
@@ -170,7 +170,7 @@ func (c *Control) DigestTag(ctx context.Context, req *pb.DigestTagRequest) (*pb.
 // CleanVolume implements pb.ChunkServer.
 func (c *Control) CleanVolume(ctx context.Context, req *pb.CleanVolumeRequest) (*pb.CleanVolumeReply, error) {
 	if c.recoverer == nil {
-		return nil, errs.New(errs.Unavailable, "clean volume", "this server has no janitor").WithHint("ask another chunk server")
+		return nil, errs.New(errs.Unavailable, "clean volume", "this server does not run background jobs").WithHint("ask another chunk server")
 	}
 	moved, garbage, err := c.recoverer.CleanVolume(ctx, layout.VolumeID(req.Volume), req.Reason)
 	return &pb.CleanVolumeReply{MovedBytes: moved, GarbageBytes: garbage}, err

@@ -26,7 +26,7 @@ const (
 
 var (
 	errIdle     = errors.New("idle for too long")
-	errDraining = errors.New("the server shuts down")
+	errDraining = errors.New("the server is shutting down")
 )
 
 // input is the receiving half of a connection, a buffered reader that holds next

@@ -52,7 +52,7 @@ func (b *ballast) relieve(s *Store) bool {
 	if b.gone.Swap(true) {
 		return false
 	}
-	s.logger.Error("the disk is full: the reserve was given up for deletes, appends are refused")
+	s.logger.Error("the disk is full: released the reserve for deletes, refusing appends")
 	return s.data.fs.Remove(reserveFile) == nil
 }
 

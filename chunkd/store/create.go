@@ -86,7 +86,7 @@ func (s *Store) checkTombstone(spec *ShardSpec) error {
 	if err != nil || !ok || spec.Generation > g {
 		return err
 	}
-	return errs.New(errs.Conflict, "", "generation %d was deleted here and never comes back", spec.Generation)
+	return errs.New(errs.Conflict, "", "generation %d was deleted here and cannot be reused", spec.Generation)
 }
 
 func (s *Store) tombstone(key layout.ShardKey) (layout.Generation, bool, error) {

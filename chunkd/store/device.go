@@ -42,8 +42,8 @@ func newDevice() *device {
 
 // fail latches the first error and tells it by closing failed.
 func (d *device) fail(err error) error {
-	e := &errs.Error{Op: "device", Kind: errs.Unavailable, Message: "failed and answers no more", Cause: err,
-		Hint: "replace the device; what it acknowledged is rebuilt from the other shards"}
+	e := &errs.Error{Op: "device", Kind: errs.Unavailable, Message: "failed and is out of service", Cause: err,
+		Hint: "check the drive; `strake device replace` rebuilds its shards elsewhere, and refuses if data would be lost"}
 	if d.failure.CompareAndSwap(nil, e) {
 		d.once.Do(func() { close(d.failed) })
 	}
@@ -52,7 +52,7 @@ func (d *device) fail(err error) error {
 
 // refuse latches a reason that is not the disk's.
 func (d *device) refuse(why error) {
-	if d.failure.CompareAndSwap(nil, &errs.Error{Op: "device", Kind: errs.Unavailable, Message: "answers no more", Cause: why, Hint: errs.HintOf(why)}) {
+	if d.failure.CompareAndSwap(nil, &errs.Error{Op: "device", Kind: errs.Unavailable, Message: "is out of service", Cause: why, Hint: errs.HintOf(why)}) {
 		d.once.Do(func() { close(d.failed) })
 	}
 }

@@ -20,7 +20,7 @@ func (s *Store) doubtsOf(key layout.ShardKey, visit func(offset layout.ShardOffs
 		_, offset, seq, ok := format.DecodeStripeKey(k)
 		unit, err := format.DecodeDoubt(value)
 		if !ok || err != nil {
-			return errs.New(errs.Corrupt, "read index", "a doubt of shard %v is damaged", key)
+			return errs.New(errs.Corrupt, "read index", "a damage record of shard %v is corrupt", key)
 		}
 		return visit(offset, seq, unit)
 	})

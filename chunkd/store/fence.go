@@ -55,7 +55,7 @@ func (s *Store) fence(ref frame.ShardRef, epoch layout.Epoch) ([]Fenced, error) 
 		}
 	})
 	if r := s.table.row(sh.slot); r.flags&format.FlagDoubtful != 0 {
-		return nil, errs.New(errs.Corrupt, "", "stripes that were durable may be missing: the shard can't tell").
+		return nil, errs.New(errs.Corrupt, "", "stripes that were durable may be missing from this shard").
 			WithHint("the shard is rebuilt after recovery from the others")
 	}
 	return s.listFenced(sh)

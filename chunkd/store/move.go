@@ -22,7 +22,7 @@ func (s *Store) mover() {
 		case <-s.wake:
 		}
 		if err := s.moveFull(); err != nil && s.dev.err() == nil {
-			s.logger.Warn("the append log can't be emptied", "err", err)
+			s.logger.Warn("cannot move the append log into the data files", "err", err)
 		}
 	}
 }

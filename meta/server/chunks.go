@@ -133,7 +133,7 @@ func (s *Server) callOne(ctx context.Context, view *state.View, id serverID, lis
 		r, ok := done[layout.ShardKey{Segment: p.segment.ID, Shard: p.shard}]
 		switch {
 		case !ok:
-			failed = append(failed, failure{placed: p, err: errs.New(errs.Unavailable, "", "chunk server %d said nothing of shard %d/%d", id, p.segment.ID, p.shard)})
+			failed = append(failed, failure{placed: p, err: errs.New(errs.Unavailable, "", "chunk server %d returned no result for shard %d/%d", id, p.segment.ID, p.shard)})
 		case r.GetKind() != 0:
 			err := errs.New(errs.Kind(r.GetKind()), "", "chunk server %d, shard %d/%d: %s", id, p.segment.ID, p.shard, r.GetMessage())
 			failed = append(failed, failure{placed: p, err: err, answered: true})

@@ -18,7 +18,7 @@ func (s *Server) ChangeDevices(ctx context.Context, r *pb.ChangeDevicesRequest) 
 	case s.changing <- struct{}{}:
 		defer func() { <-s.changing }()
 	case <-ctx.Done():
-		return nil, errs.As(ctx.Err(), errs.Deadline, "change devices: another change is under way")
+		return nil, errs.As(ctx.Err(), errs.Deadline, "change devices: another change is in progress")
 	}
 	view, err := s.fresh(ctx)
 	if err != nil {
@@ -134,7 +134,7 @@ func drainOut(view *state.View, id deviceID, out *pb.Device) {
 	case len(left) == 0:
 		out.State = "drained"
 	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !s.Unsealed() }):
-		out.Note = fmt.Sprintf("the drain of device %d waits for open segments of %s: they move once their writers, who are told to, or a recovery have sealed them",
+		out.Note = fmt.Sprintf("the drain of device %d waits for open segments of %s: they move once their writers or a recovery have sealed them",
 			id, names(volumesOn(view, []deviceID{id}, (*state.Segment).Unsealed)))
 	}
 }

@@ -50,7 +50,7 @@ func (s *Server) mayRemove(view *state.View, ids []deviceID, atRisk bool) error 
 		return after > before && after == int(seg.Geometry.M)
 	})
 	if len(bare) > 0 {
-		return errs.New(errs.Conflict, op, "%s could lose no more shard until those on the device are made again", names(bare)).WithHint("%s", hint)
+		return errs.New(errs.Conflict, op, "%s would have no redundancy until the device is rebuilt", names(bare)).WithHint("%s", hint)
 	}
 	left := s.without(view, ids)
 	homeless := volumesOn(view, ids, func(seg *state.Segment) bool {
@@ -58,7 +58,7 @@ func (s *Server) mayRemove(view *state.View, ids []deviceID, atRisk bool) error 
 		return after > before && seg.Geometry.Shards() > left.places
 	})
 	if len(homeless) > 0 {
-		return errs.New(errs.Conflict, op, "%s would be left to take shards, too few to make those of %s again", left.what(), names(homeless)).WithHint("%s", hint)
+		return errs.New(errs.Conflict, op, "%s would be left to take shards, too few to rebuild %s", left.what(), names(homeless)).WithHint("%s", hint)
 	}
 	return nil
 }

@@ -143,7 +143,7 @@ func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.Heart
 			reply.Refused = append(reply.Refused, s.refuse(&srv, &d, said, r.GetDataAddress()))
 		}
 		if d.State == state.DeviceDead && d.Wish != state.WishRemoved && u.State == state.DeviceUp {
-			return nil, errs.New(errs.NotFound, "heartbeat", "device %d was given up while it was not heard", d.ID).WithHint("register again")
+			return nil, errs.New(errs.NotFound, "heartbeat", "device %d was marked dead while it was unreachable", d.ID).WithHint("register again")
 		}
 	}
 	if reply.Refused = append(reply.Refused, moved...); len(reply.Refused) > len(moved) {
@@ -191,7 +191,7 @@ func (s *Server) refuse(srv *state.Server, d *state.Device, said uint64, address
 	err := errs.New(errs.Conflict, "heartbeat", "device %d in incarnation %d at %s was replaced by incarnation %d at %s", d.ID, said, address, d.Incarnation, srv.DataAddress).
 		WithHint("one of the two is a copy of the other: keep both unchanged, and run only the one that was written last")
 	if s.alive.refuse(d.ID, err.Error()) {
-		s.log.Warn("older life of a device refused", "server", srv.ID, "device", d.ID, "err", err)
+		s.log.Warn("refused an older incarnation of a device", "server", srv.ID, "device", d.ID, "err", err)
 		s.journal.add("device-refused", err.Error())
 	}
 	return &pb.RefusedDevice{Device: uint64(d.ID), Kind: uint32(err.Kind), Message: err.Error(), Hint: err.Hint}

@@ -23,7 +23,7 @@ func (c RegisterServer) check() error {
 	seen := make(map[layout.UUID]bool, len(c.Devices))
 	for _, d := range c.Devices {
 		if d.UUID == (layout.UUID{}) || seen[d.UUID] {
-			return bad("device uuid %v is zero or stands twice", d.UUID)
+			return bad("device uuid %v is zero or listed twice", d.UUID)
 		}
 		if d.Incarnation == 0 || len(d.Path) > MaxText || d.State > DeviceDead {
 			return bad("device %v: incarnation %d, path of %d bytes, state %d", d.UUID, d.Incarnation, len(d.Path), d.State)
@@ -209,7 +209,7 @@ func (c SetServerState) apply(t *tables, r *Result) error {
 	}
 	if c.Registered != 0 && c.Registered != was.Registered {
 		return errs.New(errs.Conflict, "set server state", "server %d registered again at log index %d, after %d", c.Server, was.Registered, c.Registered).
-			WithHint("judge its new life")
+			WithHint("check the state of the restarted server")
 	}
 	r.Server = c.Server
 	if was.Up == c.Up {
