@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -225,7 +226,12 @@ func TestADrivePulledFromARunningServerJoinsOnAnotherHost(t *testing.T) {
 	old := s.up("h", bays{"a": newDrive(), "b": bay})
 	s.fill(pulled)
 	moved := pulled.CrashClone(nil, 0)
-	bay.Cut()
+	bay.Hook(func(op vfs.Op) error {
+		if op.Kind == vfs.OpSync || op.Kind == vfs.OpWrite {
+			return syscall.EIO
+		}
+		return nil
+	})
 	var server *chunkd.Server
 	s.Eventually("the old server has noticed", func() (err error) {
 		server, err = s.try("new", bays{"d": moved})
