@@ -41,7 +41,7 @@ func TestNoDeviceIsGivenUpThatDataNeeds(t *testing.T) {
 		servers int
 		m       uint32
 		says    string
-	}{{4, 1, "could lose no more"}, {3, 2, "2 servers would be left"}} {
+	}{{4, 1, "would have no redundancy"}, {3, 2, "2 servers would be left"}} {
 		_, c, servers := chunks(t, one.servers)
 		w := write(c, "a", 1, one.m)
 		w.keep()
