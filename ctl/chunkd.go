@@ -54,7 +54,7 @@ func (a *app) chunkdServe() *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringArrayVar(&cfg.Devices, "device", nil, "directory of a device; may be given several times")
+	f.StringArrayVar(&cfg.Devices, "device", nil, "device directory; may be repeated")
 	f.BoolVar(&cfg.AllowFormat, "allow-format", false, "format an empty directory even where the cell is missing a device; pass it for one start only")
 	f.UintSliceVar(&stale, "accept-stale", nil, "last resort: use the device with this `ID` although it is an old copy; writes since the copy may be lost")
 	f.StringVar(&cfg.Listen, "listen", "127.0.0.1:7410", "address to listen on for data")
@@ -62,7 +62,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	f.StringVar(&cfg.Advertise, "advertise", "", "data address to advertise to clients (default: --listen)")
 	f.StringVar(&cfg.AdvertiseControl, "advertise-control", "", "control address to advertise (default: --control)")
 	f.StringVar(&cfg.Domain, "domain", "", "failure domain, zone/rack/host (default: the host's name)")
-	f.StringVar(&cfg.Emulate, "emulate-device", "", "shape each device: read=60MiB,write=60MiB,iops=4000,latency=100us")
+	f.StringVar(&cfg.Emulate, "emulate-device", "", "throttle each device: read=60MiB,write=60MiB,iops=4000,latency=100us")
 	f.Var(&capacity, "capacity", "maximum size of each device (default 0: its whole file system)")
 	f.StringVar(&cfg.Metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
 	f.Var((*qosSwitch)(&cfg.FIFO), "qos", "on: schedule by class, reservation, weight and limit; off: first come, first served")

@@ -40,25 +40,25 @@ type devOptions struct {
 func (a *app) devCommand() *cobra.Command {
 	var o devOptions
 	c := &cobra.Command{
-		Use: "dev", Short: "run a whole cell in this process, to try things out", Args: exactArgs(0),
-		Long: `Run a whole cell in this process: one metadata server and six chunk servers, which give
-4+2 volumes by default. It listens on loopback and stops at Ctrl-C. Its data goes with it
-unless --keep or --dir is given; the same --dir brings it back.`,
+		Use: "dev", Short: "run a complete cell in this process, for development and evaluation", Args: exactArgs(0),
+		Long: `Run a complete cell in this process: one metadata server and six chunk servers, so volumes
+default to 4+2. It listens on loopback and stops on Ctrl-C. Its data is deleted on exit
+unless --keep or --dir is given; start it with the same --dir to reuse the data.`,
 		Example: "  strake dev\n  strake dev --dir /var/tmp/cell --chunkds 4\n  strake dev --listen 127.0.0.1:7500 --metrics 127.0.0.1:9400",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.chunkds < 2 || o.chunkds > maxDevServers {
-				return usagef("--chunkds %d: 2 to %d are possible", o.chunkds, maxDevServers)
+				return usagef("--chunkds %d: must be from 2 to %d", o.chunkds, maxDevServers)
 			}
 			return a.dev(cmd.Context(), o)
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.dir, "dir", "", "where the cell's data lives (default: a temporary directory, removed at the end)")
+	f.StringVar(&o.dir, "dir", "", "data directory of the cell (default: a temporary directory, removed on exit)")
 	f.BoolVar(&o.keep, "keep", false, "keep the temporary directory")
 	f.IntVar(&o.chunkds, "chunkds", 6, "number of chunk servers")
 	f.StringVar(&o.listen, "listen", defaultCell, "address of the metadata server; loopback only")
 	f.StringVar(&o.metrics, "metrics", "", loopbackMetrics)
-	f.BoolVar(&o.verbose, "verbose", false, "log what the servers do")
+	f.BoolVar(&o.verbose, "verbose", false, "print the servers' logs")
 	return a.profiled(c)
 }
 
@@ -66,7 +66,7 @@ unless --keep or --dir is given; the same --dir brings it back.`,
 func (a *app) dev(ctx context.Context, o devOptions) (err error) {
 	if o.dir == "" {
 		if o.dir, err = os.MkdirTemp("", "strake-dev-"); err != nil {
-			return errs.As(err, errs.Unavailable, "make a directory for the cell")
+			return errs.As(err, errs.Unavailable, "create the cell's directory")
 		}
 		if !o.keep {
 			defer func() { err = errors.Join(err, os.RemoveAll(o.dir)) }()
@@ -173,7 +173,7 @@ func devDevices(o devOptions) (list []string, err error) {
 	for i := range o.chunkds {
 		dir := filepath.Join(o.dir, fmt.Sprintf("chunkd-%d", i+1))
 		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return nil, errs.As(err, errs.Unavailable, "make a directory for a chunk server")
+			return nil, errs.As(err, errs.Unavailable, "create a chunk server's directory")
 		}
 		list = append(list, dir)
 	}

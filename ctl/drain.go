@@ -75,15 +75,15 @@ func (a *app) serverRemove() *cobra.Command {
 				if err := cell.MayRemoveServer(ctx, id); objects(err) {
 					return err
 				}
-				return errs.New(errs.InvalidArgument, "remove server "+strconv.FormatUint(id, 10), "%s with %s would be forgotten; it could come back as a new server only", s.Address, layout.CountText(len(s.Devices), "device", "devices")).
-					WithHint("add --yes to forget it")
+				return errs.New(errs.InvalidArgument, "remove server "+strconv.FormatUint(id, 10), "%s with %s would be removed; it could only rejoin as a new server", s.Address, layout.CountText(len(s.Devices), "device", "devices")).
+					WithHint("add --yes to remove it")
 			}
 			if err := cell.RemoveServer(ctx, id); err != nil {
 				return err
 			}
-			return a.print(map[string]any{"removed": id}, func(w io.Writer) { fmt.Fprintf(w, "server %d is forgotten\n", id) })
+			return a.print(map[string]any{"removed": id}, func(w io.Writer) { fmt.Fprintf(w, "server %d removed\n", id) })
 		})
-	c.Flags().BoolVar(&yes, "yes", false, "do it")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm the operation")
 	return c
 }
 
@@ -101,7 +101,7 @@ func findServer(ctx context.Context, cell *client.Cell, id uint64) (client.Serve
 }
 
 func (a *app) deviceCommand() *cobra.Command {
-	return group("device", "devices of chunk servers", a.deviceReplace())
+	return group("device", "manage the devices of chunk servers", a.deviceReplace())
 }
 
 func (a *app) deviceReplace() *cobra.Command {
@@ -114,7 +114,7 @@ func (a *app) deviceReplace() *cobra.Command {
 			}
 			return a.replaceDevice(ctx, cell, id, yes, change)
 		})
-	c.Flags().BoolVar(&yes, "yes", false, "do it")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm the operation")
 	c.Flags().BoolVar(&atRisk, "at-risk", false, "proceed even if some data has no redundancy until the rebuild is done")
 	return c
 }

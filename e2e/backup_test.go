@@ -48,7 +48,7 @@ func TestABackupBringsTheMetadataBack(t *testing.T) {
 	eventually(t, "a restore without --yes tells what it would forget", time.Minute, func() bool {
 		r, err := c.Run(t.Context(), restore...)
 		check(t, err)
-		return r.Code != 0 && strings.Contains(r.Stderr, "would be forgotten")
+		return r.Code != 0 && strings.Contains(r.Stderr, "would be lost")
 	})
 	typed(0, "restored cell", append(restore, "--yes")...)
 	check(t, m.Restart())
@@ -104,8 +104,8 @@ func TestOneMetadataServerOfThreeBringsTheCellBack(t *testing.T) {
 	from := func(old string, more ...string) []string {
 		return append([]string{"meta", "recover", old, "--dir", dir, "--advertise", left.Addr}, more...)
 	}
-	typed(1, "no metadata server's directory", from(t.TempDir(), "--yes")...)
-	typed(1, "its server runs", from(dir, "--yes")...)
+	typed(1, "not a metadata server's directory", from(t.TempDir(), "--yes")...)
+	typed(1, "its server is running", from(dir, "--yes")...)
 	check(t, left.Kill())
 	check(t, os.Rename(dir, old))
 	written("forgotten")
@@ -118,7 +118,7 @@ func TestOneMetadataServerOfThreeBringsTheCellBack(t *testing.T) {
 	eventually(t, "without --yes it tells what it would forget", time.Minute, func() bool {
 		r, err := c.Run(t.Context(), from(old)...)
 		check(t, err)
-		return r.Code == 1 && strings.Contains(r.Stderr, "would be forgotten")
+		return r.Code == 1 && strings.Contains(r.Stderr, "would be lost")
 	})
 	typed(0, "recovered cell", from(old, "--yes")...)
 	check(t, left.Restart())

@@ -38,7 +38,7 @@ const (
 // elected yet) does not count as a cell.
 func decide(self peerView, others []peerView) (step, string) {
 	if self.wiped {
-		return stepAsk, "this server's directory was a member's and lost its state"
+		return stepAsk, "this server's directory belonged to a member and has lost its state"
 	}
 	if !slices.Contains(self.peers, self.address) {
 		return stepAsk, "this server is not among the peers that form the cell"
@@ -54,7 +54,7 @@ func decide(self peerView, others []peerView) (step, string) {
 		case o.silent != "":
 			return stepWait, "waiting for " + o.address + ": " + o.silent
 		case o.id != o.address:
-			return stepWait, o.address + " says that it is " + o.id + ": each server must advertise the address that the others list"
+			return stepWait, o.address + " identifies itself as " + o.id + ": each server must advertise the address that the others list"
 		case o.wiped:
 			return stepWait, o.address + " lost its state: restore it from a backup, or start it on a new directory to form a new cell"
 		case !slices.Equal(o.peers, self.peers):
@@ -66,7 +66,7 @@ func decide(self peerView, others []peerView) (step, string) {
 	case forming:
 		return stepJoin, "the cell is being formed"
 	case self.address == self.peers[0]:
-		return stepForm, "all peers are there and empty"
+		return stepForm, "all peers are reachable and empty"
 	}
 	return stepJoin, "waiting for " + self.peers[0] + " to form the cell"
 }

@@ -94,7 +94,7 @@ func (l *life) listed(ctx context.Context, at string) (list []string, err error)
 	cells, err := discovery.Cells(ctx, a)
 	if err != nil {
 		return nil, errs.New(errs.Conflict, "", "cannot determine whether the cell is still running: %v", err).
-			WithHint("bring etcd back, or name the metadata servers themselves: --cell HOST:PORT[,HOST:PORT...]")
+			WithHint("bring etcd back, or list the metadata servers directly: --cell HOST:PORT[,HOST:PORT...]")
 	}
 	for _, c := range cells {
 		if layout.CellID(c.ID) == l.cell || c.Name == a.Cell {
@@ -207,7 +207,7 @@ func (l *life) listen(ctx context.Context, control string) (address string, ok b
 		}
 		select {
 		case <-ctx.Done():
-			return "", false, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "listen to the chunk servers")
+			return "", false, errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "query the chunk servers")
 		case <-time.After(listenEvery):
 		}
 	}

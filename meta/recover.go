@@ -43,9 +43,9 @@ func replay(cfg Config, dir string, machine *server.Machine) (last replica.Repla
 	last, err = replica.Replay(replica.Options{FS: fs, Machine: machine, Logger: cfg.Logger, Timing: cfg.Raft})
 	switch {
 	case errs.KindOf(err) == errs.Busy:
-		return last, errs.New(errs.Conflict, "", "its server runs").WithHint("if a majority of the metadata servers is permanently lost, stop the remaining ones")
+		return last, errs.New(errs.Conflict, "", "its server is running").WithHint("if a majority of the metadata servers is permanently lost, stop the remaining ones")
 	case errs.KindOf(err) == errs.Corrupt: // whose own advice is to empty it
-		return last, errs.New(errs.Corrupt, "", "%v", err).WithHint("take another server's directory, or a backup")
+		return last, errs.New(errs.Corrupt, "", "%v", err).WithHint("use another server's directory, or a backup")
 	case err == nil && machine.View().Cell().ID == 0:
 		return last, errs.New(errs.InvalidArgument, "", "it holds no cell")
 	}

@@ -65,7 +65,7 @@ func (r Restoration) plant(ctx context.Context, cfg Config, about backup.About, 
 		return err
 	}
 	if !r.Yes {
-		return errs.New(errs.InvalidArgument, "", "all changes to cell %016x since %s would be forgotten", about.Cell, since).
+		return errs.New(errs.InvalidArgument, "", "all changes to cell %016x since %s would be lost", about.Cell, since).
 			WithHint("make sure that none of its metadata servers ever runs again on its old directory, then add --yes")
 	}
 	fs, err := cfg.open()

@@ -73,7 +73,7 @@ func (r *Replica) lead() (stop func()) {
 		r.readyTerm.Store(term)
 		defer r.readyTerm.Store(0)
 		r.log.Info("leading", "term", term)
-		defer r.log.Info("no longer leading", "term", term)
+		defer r.log.Info("no longer the leader", "term", term)
 		promoted := make(chan struct{})
 		go func() {
 			defer close(promoted)
@@ -121,7 +121,7 @@ func (r *Replica) leading() (uint64, error) {
 		return 0, err
 	}
 	if err := r.disk.guard.failure(); err != nil {
-		return 0, errs.As(err, errs.Unavailable, "this server ends")
+		return 0, errs.As(err, errs.Unavailable, "shutting down")
 	}
 	term := r.readyTerm.Load()
 	if term == 0 || rf.State() != raft.Leader || rf.CurrentTerm() != term {
@@ -147,7 +147,7 @@ func (r *Replica) Follows() error {
 		return err
 	}
 	if r.Leader() == "" {
-		return errs.New(errs.Unavailable, "", "no leader was heard of yet")
+		return errs.New(errs.Unavailable, "", "no leader has been seen yet")
 	}
 	if applied, committed := rf.AppliedIndex(), rf.CommitIndex(); applied+promoteLag < committed {
 		return errs.New(errs.Unavailable, "", "entry %d of %d was applied", applied, committed)
@@ -176,7 +176,7 @@ func (l *loopWatch) look(r *Replica) {
 		l.since, l.count = time.Now(), r.fsm.restored.Load()
 	}
 	if n := r.fsm.restored.Load() - l.count; n >= loopAlarm {
-		r.log.Error("this follower takes one snapshot after another; "+rejoinHint, "snapshots", n)
+		r.log.Error("this follower keeps installing snapshots; "+rejoinHint, "snapshots", n)
 		l.since, l.count = time.Now(), r.fsm.restored.Load()
 	}
 }

@@ -24,7 +24,7 @@ func Replay(opts Options) (r Replayed, err error) {
 		return r, err
 	}
 	if m.Member == "" {
-		return r, errs.New(errs.InvalidArgument, "", "it is no metadata server's directory")
+		return r, errs.New(errs.InvalidArgument, "", "it is not a metadata server's directory")
 	}
 	opts.ID, opts.Timing, opts.Logger, opts.Fatal = m.Member, opts.Timing.withDefaults(), loggerOr(opts.Logger), func(error) {}
 	d, err := openDisk(opts)

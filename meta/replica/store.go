@@ -113,7 +113,7 @@ func (d *disk) openLog(opts Options) error {
 func (d *disk) check() error {
 	has, err := raft.HasExistingState(d.guard, d.guard, d.snaps)
 	if err != nil {
-		return errs.Wrap(err, "look for state")
+		return errs.Wrap(err, "check for existing state")
 	}
 	half, err := d.halfFormed()
 	if err != nil {

@@ -66,7 +66,7 @@ func (s *Server) judgedChange(view *state.View, r *pb.ChangeDevicesRequest, ids 
 	case pb.ChangeDevicesRequest_REMOVE:
 		cmd.Change, err = state.RemoveDevice, s.mayRemove(view, ids, r.GetAtRisk())
 	default:
-		err = errs.New(errs.InvalidArgument, "change devices", "change %d is not known", r.GetChange())
+		err = errs.New(errs.InvalidArgument, "change devices", "unknown change %d", r.GetChange())
 	}
 	return cmd, err
 }

@@ -38,7 +38,7 @@ func (s *Server) mayRemove(view *state.View, ids []deviceID, atRisk bool) error 
 		return after > int(seg.Geometry.M)
 	})
 	if len(lost) > 0 {
-		hint := cmp.Or(s.lossOn(view, ids), "bring back what is down, or wait for the rebuild (strake rebuild status)")
+		hint := cmp.Or(s.lossOn(view, ids), "bring back the servers and devices that are down, or wait for the rebuild (strake rebuild status)")
 		return errs.New(errs.Conflict, op, "data of %s would be lost", names(lost)).WithHint("%s", hint)
 	}
 	if atRisk {

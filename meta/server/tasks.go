@@ -64,7 +64,7 @@ func (s *Server) runTask(ctx context.Context, task reconcile.Task) {
 	switch {
 	case err == nil || ctx.Err() != nil:
 	case errs.KindOf(err) == errs.Busy:
-		s.log.Info("task put off", "task", taskName(task), "reason", err)
+		s.log.Info("task deferred", "task", taskName(task), "reason", err)
 	default:
 		s.log.Warn("task failed", "task", taskName(task), "err", err)
 	}
@@ -105,7 +105,7 @@ func (s *Server) carryOut(ctx context.Context, task reconcile.Task) error {
 	case reconcile.Purge:
 		return s.do(ctx, state.PurgeVolume{Volume: t.Volume})
 	}
-	return errs.New(errs.Internal, "", "task %T is not known", task)
+	return errs.New(errs.Internal, "", "unknown task %T", task)
 }
 
 // do proposes a command whose result does not matter.
@@ -224,7 +224,7 @@ func (s *Server) recordFigures(ctx context.Context) {
 		return
 	}
 	if err := s.do(ctx, state.UpdateDevices{Devices: updates}); err != nil && ctx.Err() == nil {
-		s.log.Warn("figures of devices not recorded", "err", err)
+		s.log.Warn("cannot record device statistics", "err", err)
 	}
 }
 
