@@ -55,8 +55,27 @@ func (Driver) Available() error {
 }
 
 // Attach implements export.Driver.
-func (Driver) Attach(_ context.Context, d export.Disk) (export.Device, error) {
-	return start(d, func(socket int) (uint32, error) { return connectDevice(d, socket) })
+func (Driver) Attach(ctx context.Context, d export.Disk) (export.Device, error) {
+	dev, err := start(d, func(socket int) (uint32, error) { return connectDevice(d, socket) })
+	if err != nil {
+		return nil, err
+	}
+	keep := context.AfterFunc(ctx, func() { _ = dev.Close() }) // ends a scan that waits for servers
+	scanPartitions(dev.Path())
+	if !keep() {
+		<-dev.Done()
+		return nil, client.WrapError(ctx.Err(), "create an nbd device")
+	}
+	return dev, nil
+}
+
+// scanPartitions has the kernel read the partition table, which it otherwise does at the
+// next open. If the daemon were dead by then, that open would hang and block all others,
+// including those of a detach or resume.
+func scanPartitions(path string) {
+	if f, err := os.Open(path); err == nil {
+		f.Close()
+	}
 }
 
 // Resume implements export.Driver.
@@ -149,7 +168,13 @@ type device struct {
 func (d *device) Path() string          { return fmt.Sprintf("/dev/nbd%d", d.index) }
 func (d *device) Done() <-chan struct{} { return d.done }
 
-func (d *device) Resize(size int64) error { return resizeDevice(d.index, d.disk, size) }
+func (d *device) Resize(size int64) error {
+	err := resizeDevice(d.index, d.disk, size)
+	if err == nil {
+		scanPartitions(d.Path())
+	}
+	return err
+}
 
 func (d *device) Close() (err error) {
 	select {
