@@ -17,7 +17,7 @@ func (a *app) commands() []*cobra.Command {
 		a.devCommand(), a.metaCommand(), a.chunkdCommand(),
 		a.statusCommand(), a.healthCommand(), a.cellCommand(), a.serverCommand(), a.deviceCommand(),
 		a.volumeCommand(), a.snapshotCommand(), a.tagCommand(), a.rebuildCommand(), a.rebalanceCommand(), a.scrubCommand(),
-		a.attachCommand(), a.detachCommand(), a.nbdCommand(),
+		a.attachCommand(), a.detachCommand(), a.nbdCommand(), a.nvmeCommand(),
 		a.classCommand(), a.reserveCommand(), a.topCommand(), a.sloCommand(),
 		a.eventsCommand(), a.explainCommand(),
 		a.benchCommand(), a.configCommand(), a.versionCommand(),

@@ -16,5 +16,6 @@ var verbs = []string{
 	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",
 	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",
 	"tag create", "tag ls", "tag hold", "tag release", "tag verify",
+	"nvme serve", "nvme cleanup",
 	"config show", "config check", "version", "completion",
 }

@@ -1,0 +1,151 @@
+package nvmet
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"strake/client"
+	"strake/client/export"
+)
+
+const (
+	pollEvery = time.Second
+	// handover is leaseWindow with a margin for clocks that run at different rates.
+	handover = leaseWindow + leaseWindow/8
+	// heldRetries is how many polls a volume's only gateway waits for the lease. That
+	// outlasts the session of a predecessor that has crashed.
+	heldRetries = 10
+	// closeTimeout bounds the release of a lease. No write depends on it (N1).
+	closeTimeout = 10 * time.Second
+)
+
+// start opens the volume, or leaves a multipath gateway as a standby.
+func (p *path) start(ctx context.Context) error {
+	for try := 0; ; try++ {
+		err := p.acquire(ctx, p.cfg.Force)
+		switch {
+		case !errors.Is(err, client.ErrLeaseHeld):
+			return err
+		case p.shared():
+			return nil
+		case try == 0:
+			p.log.Info("waiting for the volume's lease", "err", err)
+		}
+		if try == heldRetries || !sleep(ctx, pollEvery) {
+			return &client.Error{Kind: client.ErrLeaseHeld, Cause: err,
+				Hint: "stop that writer, or take the volume over with --force; for a standby, give each gateway its own --multipath-id"}
+		}
+	}
+}
+
+// acquire opens the volume and activates the path.
+func (p *path) acquire(ctx context.Context, force bool) error {
+	v, err := export.Open(ctx, p.cell, p.name, export.Options{
+		Force: force, WriteThrough: true, Reconnect: !p.shared(), Class: p.cfg.Class, IOTimeout: p.cfg.IOTimeout, Logger: p.cfg.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	at := v.Position()
+	p.volume, p.epoch = v, at.Epoch
+	if !isSnapshot(p.name) && (at.Volume != p.id || v.Size() < p.gate.Size()) {
+		return errors.Join(errReplaced(), p.release())
+	}
+	if p.shared() && p.epoch > 1 && !sleep(ctx, handover) { // N4
+		return ctx.Err()
+	}
+	p.activate()
+	return nil
+}
+
+func errReplaced() error {
+	return client.NewError(client.ErrConflict, "", "the volume was removed, rolled back or shrunk")
+}
+
+// run follows the volume's lease and size until ctx ends.
+func (p *path) run(ctx context.Context) {
+	for polls := 0; sleep(ctx, pollEvery); polls++ {
+		if isSnapshot(p.name) || p.current() == Deposed {
+			p.releaseDeposed()
+		} else {
+			p.poll(ctx, polls)
+		}
+		p.sync()
+	}
+}
+
+func (p *path) releaseDeposed() {
+	if p.current() == Deposed {
+		_ = p.release() // depose has logged the reason
+	}
+}
+
+func (p *path) poll(ctx context.Context, polls int) {
+	info, err := p.confirm(ctx)
+	switch {
+	case err != nil: // the next poll tries again, and sync handles a long silence
+	// A chunk server's background job yields the lease to any writer, so a standby
+	// sometimes tries although there is a holder.
+	case p.current() == Standby && (info.Holder == "" || polls%5 == 0):
+		p.takeOver(ctx)
+	case info.Size > p.gate.Size() && p.volume != nil:
+		err = p.refresh(ctx)
+	}
+	if err == nil && (p.volume == nil || p.volume.Size() >= info.Size) {
+		select {
+		case p.sizes <- info.Size:
+		default:
+		}
+	}
+}
+
+// confirm looks the volume up, and either proves the lease or deposes the path.
+func (p *path) confirm(ctx context.Context) (client.VolumeInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, leaseWindow)
+	defer cancel()
+	start, active := time.Now(), p.current() == Active
+	info, err := p.cell.VolumeByID(ctx, p.id)
+	switch {
+	case errors.Is(err, client.ErrNotFound) || err == nil && (info.State == "removed" || info.Size < p.gate.Size()):
+		err = errReplaced()
+	case err != nil || !active || !p.shared():
+		return info, err
+	case info.Epoch != p.epoch || info.Holder == "":
+		err = client.NewError(client.ErrLeaseLost, "", "the lease has expired or another writer has taken it")
+	default:
+		p.gate.prove(start)
+		return info, nil
+	}
+	p.depose(err)
+	return info, err
+}
+
+func (p *path) takeOver(ctx context.Context) {
+	switch err := p.acquire(ctx, false); {
+	case err == nil:
+		_, _ = p.confirm(ctx) // or at the next poll
+		p.log.Info("path is active", "epoch", p.epoch)
+	case errors.Is(err, client.ErrConflict):
+		p.depose(err)
+	case !errors.Is(err, client.ErrLeaseHeld) && ctx.Err() == nil:
+		p.log.Warn("failed to take the volume over; retrying", "err", err)
+	}
+}
+
+func (p *path) refresh(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, leaseWindow)
+	defer cancel()
+	return p.volume.Refresh(ctx)
+}
+
+// release closes the volume, if it is open.
+func (p *path) release() error {
+	v := p.volume
+	if p.volume = nil; v == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	return v.Close(ctx)
+}

@@ -1,0 +1,40 @@
+package ctl
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"strake/internal/tls"
+)
+
+// The refusals come before the kernel or the cell is touched.
+func TestNVMeServeRefusesBadOptions(t *testing.T) {
+	empty := filepath.Join(t.TempDir(), "hosts")
+	if err := os.WriteFile(empty, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		args string
+		code int
+		want string
+	}{
+		{"", exitUsage, "at least one volume"},
+		{"v --transport fc", exitUsage, "use tcp or rdma"},
+		{"v --transport rdma", exitUsage, "loopback"},
+		{"v --driver loop", exitUsage, "use ublk or nbd"},
+		{"v --multipath-id 16", exitUsage, "from 1 to 15"},
+		{"v --listen 127.0.0.1:0", exitUsage, "port"},
+		{"v --allow-host node1", exitUsage, "show-hostnqn"},
+		{"v --listen 0.0.0.0", exitFailed, tls.InsecureFlag},
+		{"v --listen 0.0.0.0 --allow-host nqn.2026-01.org.example:a", exitFailed, tls.InsecureFlag},
+		{"v --hosts-file " + empty, exitFailed, "lists no host"},
+		{"v --hosts-file " + empty + ".missing", exitFailed, "no such file"},
+	} {
+		_, stderr, code := run(append([]string{"nvme", "serve", "--cell", filepath.Join(t.TempDir(), "unused")}, strings.Fields(c.args)...)...)
+		if code != c.code || !strings.Contains(stderr, c.want) {
+			t.Errorf("%s: exit %d with %q, want %d with %q", c.args, code, stderr, c.code, c.want)
+		}
+	}
+}
