@@ -17,7 +17,7 @@ SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
 COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose) -p strake -f deploy/compose/compose.yaml
 
-.PHONY: install dist test-install test-compat
+.PHONY: install dist test-install test-compat test-kernel
 .PHONY: linearizable torture overload test-the-tester build test race lint generate generate-check fuzz sim demo run bench image up down e2e clean help
 
 build: ## the static binary bin/strake
@@ -37,6 +37,10 @@ test-install: ## install from the packages and from a git URL, and use the resul
 
 test-compat: ## compare the Go API, commands, RPCs and stored data with the last release
 	$(GO) test ./e2e/compat -count=1 -timeout 20m -v -args -compat
+
+test-kernel: ## ublk, nbd and NVMe over Fabrics on a real kernel in QEMU: [SHORT=1] [GUEST=directory]
+	e2e/guest/build.sh $(or $(GUEST),bin/guest)
+	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) -args -guest=$(abspath $(or $(GUEST),bin/guest))
 
 test: build ## vet and every test, whole cells of processes included
 	$(GO) vet ./...

@@ -1,0 +1,152 @@
+#!/bin/bash
+# Builds the guest from Debian 12 packages, which it unpacks without installing them.
+#
+#   build.sh DIR
+#
+# It leaves in DIR:
+#   kernel      the uncompressed kernel
+#   base.cpio   a shell, kernel modules, nvme-cli and file system tools
+#   fio.cpio    fio and the libraries that only fio needs
+#
+# It needs current package lists (apt-get update), cpio, xz and zstd, and returns at
+# once if DIR is up to date. GUEST_KERNEL names another kernel package.
+set -euo pipefail
+export LC_ALL=C
+
+here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+mkdir -p "${1:?usage: build.sh DIR}"
+out=$(cd "$1" && pwd)
+work=$out/work
+tree=$work/packages
+kernel_package=${GUEST_KERNEL:-linux-image-6.12-amd64}
+
+packages=(busybox-static bash coreutils diffutils kmod util-linux mount e2fsprogs xfsprogs
+  nvme-cli iproute2 fio)
+# BusyBox provides every other common command.
+programs=(bash kmod cat cp dd sha256sum sync cmp blkdiscard blockdev fstrim mount umount
+  e2fsck mke2fs resize2fs mkfs.xfs xfs_repair nvme ip rdma setpriv)
+modules=(virtio_pci virtio_net virtio_console virtio_rng configfs
+  ublk_drv nbd loop fuse nvme_tcp nvme_rdma nvmet nvmet_tcp nvmet_rdma rdma_rxe
+  ext4 xfs crc32_generic crc32c_generic crc32c_intel hmac sha256_generic sha512_generic dh_generic)
+
+log() { echo "guest: $*" >&2; }
+fail() { log "$*"; exit 1; }
+apt_get() { apt-get -qq -o APT::Sandbox::User=root -o Debug::NoLocking=1 "$@"; }
+
+# unpack_packages unpacks the packages and all their dependencies into $tree.
+unpack_packages() {
+  local dir deb
+  mkdir -p "$work/debs/partial" "$tree"/usr/{bin,sbin,lib,lib64}
+  : >"$work/status" # an empty status file makes apt fetch what is already installed too
+  apt_get -o Dir::State::status="$work/status" -o Dir::Cache="$work" -o Dir::Cache::archives="$work/debs" \
+    --no-install-recommends --download-only -y install "${packages[@]}" >/dev/null ||
+    fail "cannot download the packages; run apt-get update"
+  for dir in bin sbin lib lib64; do ln -s "usr/$dir" "$tree/$dir"; done
+  for deb in "$work"/debs/*.deb; do
+    dpkg --fsys-tarfile "$deb" | tar -C "$tree" -x --keep-directory-symlink --no-same-owner \
+      --exclude=./usr/share --exclude='./usr/lib/python3*'
+  done
+}
+
+# unpack_kernel unpacks the kernel into $work/kernel and sets $version.
+unpack_kernel() {
+  local image
+  image=$(apt-cache depends "$kernel_package" | sed -n 's/^ *Depends: \(linux-image-[0-9].*\)/\1/p')
+  mkdir "$work/kernel"
+  (cd "$work/kernel" && apt_get download "${image:-$kernel_package}" && dpkg -x ./*.deb .) ||
+    fail "cannot download $kernel_package; run apt-get update, or set GUEST_KERNEL"
+  [[ -d $work/kernel/lib/modules ]] || ln -s usr/lib "$work/kernel/lib"
+  version=$(basename "$work"/kernel/lib/modules/*)
+}
+
+# load runs a program of the unpacked packages with their own libraries.
+load() {
+  local libs=$tree/usr/lib/x86_64-linux-gnu
+  "$libs/ld-linux-x86-64.so.2" --library-path "$libs:$tree/usr/lib:$libs/ceph" "$@"
+}
+
+kmod() { load --argv0 "$1" "$tree/usr/bin/kmod" "${@:2}"; }
+
+# add_program ROOT NAME copies a program to ROOT, with the libraries that the base lacks.
+add_program() {
+  local root=$1 program=$tree/usr/bin/$2 library
+  [[ -f $program ]] || program=$tree/usr/sbin/$2
+  install -D "$program" "$root/usr/bin/$2"
+  for library in $(load --list "$program" | sed -n 's/.* => \(\/[^ ]*\) (0x.*/\1/p'); do
+    [[ $library == "$tree"/* ]] || fail "$2 needs $library, which is not in the packages"
+    [[ -e $work/base/usr/lib/${library##*/} ]] || install -D "$library" "$root/usr/lib/${library##*/}"
+  done
+}
+
+build_base() {
+  local root=$work/base name
+  mkdir -p "$root"/{dev,proc,sys,run,tmp,mnt,root,etc/nvme,usr/{bin,lib,lib64,libexec}}
+  for name in bin lib lib64; do ln -s "usr/$name" "$root/$name"; done
+  ln -s usr/bin "$root/sbin"
+  for name in "${programs[@]}"; do add_program "$root" "$name"; done
+  install "$tree/usr/lib/x86_64-linux-gnu/ld-linux-x86-64.so.2" "$root/usr/lib64/"
+  install "$tree/usr/bin/busybox" "$root/usr/libexec/"
+  ln -s mke2fs "$root/usr/bin/mkfs.ext4"
+  ln -s kmod "$root/usr/bin/modprobe"
+  for name in $("$root/usr/libexec/busybox" --list); do
+    [[ -e $root/usr/bin/$name ]] || ln -s ../libexec/busybox "$root/usr/bin/$name"
+  done
+  cp "$tree/etc/mke2fs.conf" "$root/etc/"
+  ln -s /proc/mounts "$root/etc/mtab"
+  echo 'root:x:0:0:root:/root:/bin/bash' >"$root/etc/passwd"
+}
+
+# add_modules copies the modules and their dependencies, uncompressed.
+add_modules() {
+  local from=$work/kernel/lib/modules/$version to=$work/base/usr/lib/modules/$version file target
+  kmod depmod -b "$work/kernel" "$version"
+  mkdir -p "$to"
+  cp "$from"/modules.{order,builtin,builtin.modinfo} "$to/"
+  kmod modprobe -C /dev/null -d "$work/kernel" -S "$version" --show-depends -a "${modules[@]}" >"$work/modules"
+  awk '$1 == "insmod" { print $2 }' "$work/modules" | sort -u | while read -r file; do
+    target=$to/${file##*/}
+    case $file in
+      *.xz) xz -dc "$file" >"${target%.xz}" ;;
+      *.zst) zstd -qdc "$file" >"${target%.zst}" ;;
+      *) cp "$file" "$target" ;;
+    esac
+  done
+  kmod depmod -b "$work/base" "$version"
+}
+
+# extract_kernel MAGIC COMMAND... decompresses the kernel, which saves seconds of each boot.
+extract_kernel() {
+  local image=$work/kernel/boot/vmlinuz-$version at
+  while IFS=: read -r at _; do
+    # The decompressor complains about the bytes after the stream.
+    tail -c +$((at + 1)) "$image" | "${@:2}" >"$out/kernel" 2>/dev/null || true
+    [[ $(head -c4 "$out/kernel") == $'\x7fELF' ]] && return 0
+  done < <(grep -abo "$1" "$image")
+  return 1
+}
+
+pack() { (cd "$work/$1" && find . -print0 | sort -z | cpio -0o -H newc -R 0:0 --quiet) >"$out/$1.cpio"; }
+
+exec 9>"$out/lock"
+flock 9
+stamp="$kernel_package $(sha256sum <"$here/build.sh")"
+[[ -f $out/stamp && $(<"$out/stamp") == "$stamp" ]] && exit 0
+rm -rf "$out/stamp" "$work"
+for tool in apt-get cpio xz zstd; do
+  command -v "$tool" >/dev/null || fail "$tool is missing; the guest is built on Debian 12 with cpio, xz-utils and zstd"
+done
+
+log "downloading and unpacking packages"
+unpack_packages
+log "downloading and unpacking $kernel_package"
+unpack_kernel
+log "building the initramfs for $version"
+build_base
+add_modules
+add_program "$work/fio" fio
+pack base
+pack fio
+extract_kernel $'\x28\xb5\x2f\xfd' zstd -qdc || extract_kernel $'\xfd7zXZ' xz -qdc ||
+  cp "$work/kernel/boot/vmlinuz-$version" "$out/kernel"
+rm -rf "$work"
+echo "$stamp" >"$out/stamp"

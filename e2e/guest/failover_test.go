@@ -1,0 +1,144 @@
+package guest_test
+
+import (
+	"testing"
+
+	"strake/e2e/cluster"
+	"strake/e2e/guest"
+	"strake/internal/tls"
+)
+
+// pair is two gateways of one volume. The near one shares its machine with the initiator.
+type pair struct {
+	cell      *cluster.Cluster
+	near, far *machine
+}
+
+func newPair(t *testing.T, transport string) pair {
+	p := pair{cell: newCell(t)}
+	strake(t, p.cell, "volume", "create", "shared", "--size", "128MiB")
+	a, b, err := guest.NewCable()
+	must(t, err)
+	p.near, p.far = boot(t, p.cell, guest.Options{Cable: a, Number: 1}), boot(t, p.cell, guest.Options{Cable: b, Number: 2})
+	for id, m := range map[string]*machine{"1": p.near, "2": p.far} {
+		m.set("GATEWAY", "shared --transport "+transport+" --listen 192.0.2."+id+" --multipath-id "+id+" --"+tls.InsecureFlag)
+		m.sh(t, "plug_in 192.0.2."+id)
+	}
+	p.near.set("NEAR", "192.0.2.1")
+	p.near.set("FAR", "192.0.2.2")
+	p.near.set("FIO_WRITES", fioWrites())
+	return p
+}
+
+// TestNVMeFailover moves a mounted, busy file system between two gateways. Each step
+// starts and ends with the far gateway active.
+func TestNVMeFailover(t *testing.T) {
+	for _, transport := range []string{"tcp", "rdma"} {
+		t.Run(transport, func(t *testing.T) {
+			p := newPair(t, transport)
+			runSteps(t,
+				step{"Connect", true, p.connect},
+				step{"Resize", false, p.resize},
+				step{"Kill", false, p.killAndStop},
+				step{"Stall", false, p.stall},
+				step{"Partition", false, p.partition},
+				step{"Force", false, p.force},
+				step{"PowerFailure", true, p.powerOff},
+				step{"Check", true, p.near.script(`check_fs ext4 "$DEV"; no_io_errors nvme; nvme disconnect-all; stop_gateway`)},
+			)
+		})
+	}
+}
+
+func (p pair) connect(t *testing.T) {
+	connect := p.far.sh(t, `serve $GATEWAY; expect state "$(exported state)" active; exported connect`)
+	p.near.sh(t, `
+		be_initiator
+		serve $GATEWAY
+		expect state "$(exported state)" standby
+		refused "Input/output error" get "$(exported device)" 0 4096
+		eval "$(exported connect)"
+		`+connect)
+	p.near.set("DEV", p.near.sh(t, `namespace "$(exported uuid)"`))
+	p.near.sh(t, `
+		await path_is $FAR optimized
+		await path_is $NEAR inaccessible
+		check_blocks "$DEV"
+		check_fio "$DEV" "$FIO_WRITES"
+		make_fs ext4 "$DEV"
+		start_load`)
+}
+
+func (p pair) resize(t *testing.T) {
+	strake(t, p.cell, "volume", "resize", "shared", "--size", "160MiB")
+	p.near.sh(t, `
+		await has_size "$DEV" $((160 << 20))
+		await has_size "$(exported device)" $((160 << 20))
+		resize2fs "$DEV"
+		await_progress`)
+}
+
+const nearTakesOver = `await path_is $NEAR optimized; await_progress`
+
+// failBack restarts the far gateway as a standby, and hands over to it by a clean stop.
+func (p pair) failBack(t *testing.T) {
+	p.far.sh(t, `serve $GATEWAY; expect state "$(exported state)" standby`)
+	p.near.sh(t, `
+		await path_is $FAR inaccessible
+		stop_gateway
+		await path_is $FAR optimized
+		await_progress
+		serve $GATEWAY
+		await path_is $NEAR inaccessible`)
+}
+
+func (p pair) killAndStop(t *testing.T) {
+	p.far.sh(t, `stop_gateway KILL`)
+	p.near.sh(t, nearTakesOver)
+	p.failBack(t)
+}
+
+// checkDeposed expects the far gateway to learn that it is deposed, and to stay so.
+func (p pair) checkDeposed(t *testing.T) {
+	p.far.sh(t, `
+		await grep deposed /tmp/gateway.log
+		refused "Input/output error" get "$(exported device)" 0 4096
+		refused "Input/output error" put "$(exported device)" 0 4096`)
+	p.near.sh(t, `await path_is $FAR inaccessible; await_progress`)
+}
+
+func (p pair) stall(t *testing.T) {
+	p.far.sh(t, `: >/tmp/gateway.log; signal_gateway STOP; await grep stalled /tmp/gateway.log`)
+	p.near.sh(t, nearTakesOver)
+	p.far.sh(t, `signal_gateway CONT`)
+	p.checkDeposed(t)
+	// The lease is free while the near gateway restarts. Had the deposed one taken it,
+	// the near one would come back as a standby.
+	p.near.sh(t, `stop_gateway; serve $GATEWAY; expect state "$(exported state)" active; `+nearTakesOver)
+	p.far.sh(t, `stop_gateway`)
+	p.failBack(t)
+}
+
+// partition cuts the far gateway off from the cell, and not from the initiator.
+func (p pair) partition(t *testing.T) {
+	p.far.sh(t, `: >/tmp/gateway.log; ip link set eth0 down`)
+	p.near.sh(t, nearTakesOver)
+	p.far.sh(t, `ip link set eth0 up`)
+	p.checkDeposed(t)
+	p.far.sh(t, `stop_gateway`)
+	p.failBack(t)
+}
+
+// force fences a healthy gateway that has writes in flight.
+func (p pair) force(t *testing.T) {
+	p.far.sh(t, `: >/tmp/gateway.log`)
+	p.near.sh(t, `stop_gateway; serve $GATEWAY --force; `+nearTakesOver)
+	p.checkDeposed(t)
+	p.far.sh(t, `stop_gateway`)
+	p.failBack(t)
+}
+
+func (p pair) powerOff(t *testing.T) {
+	p.far.PowerOff()
+	p.near.sh(t, nearTakesOver)
+}

@@ -1,0 +1,183 @@
+package guest_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"strake/client"
+	"strake/e2e/cluster"
+	"strake/e2e/guest"
+)
+
+var cache = flag.String("guest", "", "the directory that build.sh has filled; without it the tests are skipped")
+
+// scriptTimeout ends a script that hangs. Under emulation most take a few seconds.
+const scriptTimeout = 200 * time.Second
+
+// What TestMain has built.
+var (
+	binary string
+	image  guest.Image
+)
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	code, err := run(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		code = 1
+	}
+	os.Exit(code)
+}
+
+func run(m *testing.M) (int, error) {
+	if *cache == "" {
+		return m.Run(), nil
+	}
+	if _, err := exec.LookPath("qemu-system-x86_64"); err != nil {
+		return 0, fmt.Errorf("%w: install qemu-system-x86", err)
+	}
+	dir, err := os.MkdirTemp("", "strake-guest-")
+	if err != nil {
+		return 0, err
+	}
+	defer os.RemoveAll(dir)
+	if binary, err = cluster.Build(context.Background(), dir); err != nil {
+		return 0, err
+	}
+	if image, err = guest.NewImage(context.Background(), *cache, binary, dir); err != nil {
+		return 0, err
+	}
+	return m.Run(), nil
+}
+
+// newCell starts a cell that guests can reach.
+func newCell(t *testing.T) *cluster.Cluster {
+	t.Helper()
+	if *cache == "" {
+		t.Skip("NOT CHECKED: this test boots a kernel in QEMU; run make test-kernel")
+	}
+	return cluster.New(t, cluster.Options{Binary: binary, AdvertiseHost: "localhost"})
+}
+
+// strake runs a command on the host.
+func strake(t *testing.T, cell *cluster.Cluster, args ...string) {
+	t.Helper()
+	if r, err := cell.Run(t.Context(), args...); err != nil || r.Code != 0 {
+		t.Fatalf("strake %s: %v, exit status %d: %s", strings.Join(args, " "), err, r.Code, r.Stderr)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// step is one of several checks that share a machine and build on each other.
+type step struct {
+	name  string
+	short bool // also runs with -short
+	run   func(t *testing.T)
+}
+
+// runSteps stops at the first failure, which leaves the machine in an unknown state.
+func runSteps(t *testing.T, steps ...step) {
+	for _, s := range steps {
+		if (s.short || !testing.Short()) && !t.Run(s.name, s.run) {
+			t.FailNow()
+		}
+	}
+}
+
+// machine is a guest whose scripts use a test's cell.
+type machine struct {
+	*guest.Machine
+	variables string // set at the start of each script
+}
+
+// kernelBug matches the kernel's reports of its own faults, which a driver's misuse causes.
+var kernelBug = regexp.MustCompile(`(?m)^.*(WARNING: CPU|BUG:|Kernel panic).*$`)
+
+func boot(t *testing.T, cell *cluster.Cluster, o guest.Options) *machine {
+	t.Helper()
+	o.Image, o.Log = image, filepath.Join(t.TempDir(), "kernel.log")
+	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
+	defer cancel()
+	started, err := guest.Start(ctx, o)
+	m := &machine{Machine: started}
+	t.Cleanup(func() { m.finish(t, o) })
+	must(t, err)
+	m.set("STRAKE_CELL", strings.ReplaceAll(cell.Cell, "127.0.0.1", "localhost"))
+	return m
+}
+
+func (m *machine) finish(t *testing.T, o guest.Options) {
+	if m.Machine != nil {
+		if t.Failed() {
+			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+			defer cancel()
+			logs, err := m.Run(ctx, "diagnose")
+			t.Logf("--- logs of machine %d (%v)\n%s", o.Number, err, logs)
+		}
+		m.PowerOff()
+	}
+	log, _ := os.ReadFile(o.Log)
+	if at := kernelBug.FindIndex(log); at != nil {
+		t.Errorf("the kernel of machine %d reports a bug:\n%s", o.Number, log[at[0]:min(len(log), at[0]+6000)])
+	}
+	if t.Failed() {
+		t.Logf("--- kernel log of machine %d\n%s", o.Number, log[max(0, len(log)-6000):])
+	}
+}
+
+// set gives all later scripts a variable.
+func (m *machine) set(name, value string) {
+	m.variables += fmt.Sprintf("export %s='%s'\n", name, value)
+}
+
+// sh runs a script that must succeed, and returns its output.
+func (m *machine) sh(t *testing.T, script string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
+	defer cancel()
+	output, err := m.Run(ctx, m.variables+script)
+	if err != nil {
+		t.Fatalf("%v\n--- script\n%s\n--- output\n%s", err, strings.TrimSpace(script), output)
+	}
+	return output
+}
+
+// script makes a step of one script.
+func (m *machine) script(script string) func(*testing.T) {
+	return func(t *testing.T) { m.sh(t, script) }
+}
+
+// fioWrites is how many writes each job of check_fio makes.
+func fioWrites() string {
+	if testing.Short() {
+		return "100"
+	}
+	return "250"
+}
+
+// awaitLeaseExpiry waits until the cell has ended the session of a volume's writer.
+func awaitLeaseExpiry(t *testing.T, cell *cluster.Cluster, volume string) {
+	t.Helper()
+	c, err := cell.Dial(t.Context())
+	must(t, err)
+	defer c.Close()
+	must(t, cell.WaitStatus(t.Context(), "without a writer of "+volume, func(client.CellStatus) bool {
+		info, err := c.Volume(t.Context(), volume)
+		return err == nil && info.Holder == ""
+	}))
+}
