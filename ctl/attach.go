@@ -28,7 +28,7 @@ works. A daemon in the background serves it until "strake detach". Snapshots and
 read-only. It needs root.
 
 If the daemon of a ublk or nbd device dies, I/O pauses. Run the same command again to resume it.`,
-		Example: `  strake attach train && mkfs.ext4 /dev/strake/train
+		Example: `  strake attach train
   strake attach weights@v3 --class inference`,
 		Args: exactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -144,7 +144,7 @@ func (a *app) detachCommand() *cobra.Command {
 		Short: "remove the block device of an attached volume",
 		Long: `Makes all writes durable, removes the device and releases the volume. It refuses a device
 that is mounted or open. It needs root.`,
-		Example: "  umount /mnt/train && strake detach train",
+		Example: "  strake detach train",
 		Args:    exactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			was, err := attach.Local(a.logger()).Detach(cmd.Context(), args[0], force)

@@ -17,5 +17,6 @@ var verbs = []string{
 	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",
 	"tag create", "tag ls", "tag hold", "tag release", "tag verify",
 	"nvme serve", "nvme cleanup",
+	"attach", "attach ls", "detach", "nbd serve",
 	"config show", "config check", "version", "completion",
 }

@@ -96,7 +96,7 @@ func (v *Volume) Refresh(ctx context.Context) error {
 	if err := v.retry(ctx, func(_ context.Context, h *client.Volume) error { return h.Err() }); err != nil {
 		return err
 	}
-	info, err := v.cell.Volume(ctx, v.name)
+	info, err := v.cell.VolumeByID(ctx, v.Position().Volume)
 	if err != nil || info.Size == v.Size() {
 		return err
 	}
