@@ -50,7 +50,7 @@ func commandLines(text string) (lines [][]string) {
 		lines = append(lines, args)
 	}
 	for _, m := range inUnits.FindAllStringSubmatch(text, -1) {
-		lines = append(lines, strings.Fields(m[1]))
+		lines = append(lines, strings.Fields(strings.ReplaceAll(m[1], " $OPTIONS", ""))) // empty by default
 	}
 	return lines
 }

@@ -72,9 +72,9 @@ func TestAVolumeIsFoundAcrossTheCellsOfAFleet(t *testing.T) {
 		runOK(t, line+" --cell "+fleet)
 	}
 	refusedAll(t, fleet, []refusal{
-		{"snapshot create both@a", "invalid-argument", "cells east, west each have one"},
+		{"snapshot create both@a", "invalid-argument", "exists in several cells: east, west"},
 		{"snapshot show nowhere@a", "not-found", "it is not in the fleet's 2 cells"},
-		{"volume show both", "invalid-argument", "cells east, west each have one"},
+		{"volume show both", "invalid-argument", "exists in several cells: east, west"},
 		{"volume show nowhere", "not-found", "it is not in the fleet's 2 cells"},
 		{"volume create new --size 4KiB", "invalid-argument", "etcd has 2: east, west"},
 		{"status", "invalid-argument", "etcd has 2: east, west"},

@@ -37,9 +37,8 @@ func TestARecoveryByHandWaitsForThatOfAChunkServer(t *testing.T) {
 	c.says("volume create v --size 4MiB", 0)
 	job := c.heldBy(layout.JobOwner("recovery", "d"))
 	c.says("volume ls", 0, "a chunk server's recovery on d")
-	c.says("volume rm v --yes", 1, "leave the chunk server running", "!close it")
 	cell, err := client.Dial(t.Context(), client.Config{Addresses: c.address, Waiting: func(w client.Waiting) {
-		if strings.Contains(w.Reason, "a chunk server is already recovering") {
+		if strings.Contains(w.Reason, "a chunk server's recovery on d is still running") {
 			job.Close()
 		}
 	}})

@@ -39,7 +39,7 @@ func (c AcquireLease) apply(t *tables, r *Result) error {
 	}
 	v.Epoch++
 	v.Holder = c.Session
-	v.Writer.granted(c, v.Epoch, session.Janitor)
+	v.Writer.granted(c, v.Epoch, session.Janitor || layout.IsRecovery(session.Owner))
 	r.emit(LeaseTaken{Volume: v.ID, Epoch: v.Epoch, Session: c.Session, Old: old})
 	data := t.endUnsealed(v, r, false)
 	v.Closed = data == 0

@@ -28,12 +28,13 @@ func (w Resumable) admit(op string, c AcquireLease) error {
 	return nil
 }
 
-// granted updates the record for a lease that begins epoch e.
-func (w *Resumable) granted(c AcquireLease, e layout.Epoch, janitor bool) {
+// granted updates the record for a lease that begins epoch e. A maintenance session
+// only recovers or cleans.
+func (w *Resumable) granted(c AcquireLease, e layout.Epoch, maintenance bool) {
 	switch {
 	case c.Token != 0:
 		*w = Resumable{Token: c.Token, Epoch: e}
-	case !janitor || c.Force:
+	case !maintenance || c.Force:
 		*w = Resumable{}
 	}
 }
