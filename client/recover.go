@@ -190,7 +190,11 @@ func (j *Janitor) Close() error { return nil }
 // recovery is blocked, undecided says why and the error is ErrUndecided or
 // ErrUnavailable. It returns ErrLeaseHeld if the volume has a live writer.
 func (j *Janitor) RecoverVolume(ctx context.Context, id layout.VolumeID, reason string) (cut layout.Seq, sealed int, undecided string, err error) {
-	cell, err := Dial(ctx, j.configAs("recovery"))
+	cfg := j.configAs("recovery")
+	if !layout.IsRecovery(cfg.Owner) { // commands wait for a recovery, and writers can resume after it
+		cfg.Owner = layout.RecoveryOwner(cfg.Owner)
+	}
+	cell, err := Dial(ctx, cfg)
 	if err != nil {
 		return 0, 0, "", err
 	}

@@ -104,8 +104,9 @@ func TestOneMetadataServerOfThreeBringsTheCellBack(t *testing.T) {
 	from := func(old string, more ...string) []string {
 		return append([]string{"meta", "recover", old, "--dir", dir, "--advertise", left.Addr}, more...)
 	}
-	typed(1, "not a metadata server's directory", from(t.TempDir(), "--yes")...)
-	typed(1, "its server is running", from(dir, "--yes")...)
+	typed(1, "not a metadata server's directory", from(t.TempDir(), "--yes", "--dir", t.TempDir())...)
+	typed(1, "its server is running", from(dir, "--yes", "--dir", t.TempDir())...)
+	typed(1, "it is not empty", from(t.TempDir(), "--yes")...)
 	check(t, left.Kill())
 	check(t, os.Rename(dir, old))
 	written("forgotten")
