@@ -64,7 +64,7 @@ func (b *bench) gap(ctx context.Context, name string) (err error) {
 		b.notes = append(b.notes, name+" is left out: servers of a cell that is in use are not stopped")
 		return nil
 	case name == gapLeader && len(b.target.own.Metas) < 3:
-		b.notes = append(b.notes, name+" is left out: where the only metadata server is killed nobody takes over; --metas 3")
+		b.notes = append(b.notes, name+" is left out: a single metadata server has no failover; use --metas 3")
 		return nil
 	}
 	g := Gap{Name: name, Writes: []float64{}, Reads: []float64{}, WriteStalls: []float64{}, ReadStalls: []float64{}}

@@ -23,7 +23,7 @@ func (j *Judge) Look(devices []Device, now time.Duration) (list []Verdict) {
 			j.fell(r, parts, now)
 			list = append(list, Verdict{id, true, r.why})
 		case r.limps && j.rose(r, len(parts) > 0, now):
-			list = append(list, Verdict{id, false, fmt.Sprintf("it was quick, and nobody complained, for %v", now-r.calm)})
+			list = append(list, Verdict{id, false, fmt.Sprintf("it was fast, with no slow reads reported, for %v", now-r.calm)})
 		}
 	}
 	return list
@@ -38,7 +38,7 @@ func (j *Judge) meet(devices []Device, now time.Duration) {
 			r = &record{words: map[uint64]said{}, upAt: -j.limits.Forget}
 			j.devices[d.ID] = r
 			if d.Limps { // by the last leader's judgement
-				r.limps, r.calm, r.hold, r.why = true, now, j.limits.Hold, "it did when this leader took over"
+				r.limps, r.calm, r.hold, r.why = true, now, j.limits.Hold, "it was marked slow when this leader took over"
 			}
 		}
 		r.server = d.Server

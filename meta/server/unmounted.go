@@ -19,7 +19,7 @@ func (a *admission) checkBlank(d *directory, identity layout.UUID) error {
 		if missing, ok := a.missingFor(&known); ok && !a.succeeded(&missing, former) {
 			return errs.New(errs.Conflict, "use "+d.GetPath(), "no device was found in it, and device %d of server %d is missing from %s: is its drive mounted?",
 				missing.ID, missing.Server, missing.Path).
-				WithHint("mount the drive and start the server again; to format a replacement drive, start it once with --allow-format, or first run `strake device replace %d`", missing.ID)
+				WithHint("mount the drive and start the server again; to format a replacement drive, start it once with --allow-format, or restart it after `strake device replace %d`", missing.ID)
 		}
 	}
 	return nil
