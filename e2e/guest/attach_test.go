@@ -4,12 +4,11 @@ import (
 	"testing"
 
 	"strake/e2e/cluster"
-	"strake/e2e/guest"
 )
 
 func TestAttach(t *testing.T) {
 	cell := newCell(t)
-	m := boot(t, cell, guest.Options{})
+	m := boot(t, cell)
 	m.set("FIO_WRITES", fioWrites())
 	for _, driver := range []string{"ublk", "nbd"} {
 		strake(t, cell, "volume", "create", driver, "--size", "320MiB")

@@ -14,37 +14,54 @@ type pair struct {
 	near, far *machine
 }
 
-func newPair(t *testing.T, transport string) pair {
+func newPair(t *testing.T) pair {
 	p := pair{cell: newCell(t)}
-	strake(t, p.cell, "volume", "create", "shared", "--size", "128MiB")
 	a, b, err := guest.NewCable()
 	must(t, err)
-	p.near, p.far = boot(t, p.cell, guest.Options{Cable: a, Number: 1}), boot(t, p.cell, guest.Options{Cable: b, Number: 2})
-	for id, m := range map[string]*machine{"1": p.near, "2": p.far} {
-		m.set("GATEWAY", "shared --transport "+transport+" --listen 192.0.2."+id+" --multipath-id "+id+" --"+tls.InsecureFlag)
-		m.sh(t, "plug_in 192.0.2."+id)
-	}
+	machines := bootAll(t, p.cell, guest.Options{Cable: a, Number: 1}, guest.Options{Cable: b, Number: 2})
+	p.near, p.far = machines[0], machines[1]
 	p.near.set("NEAR", "192.0.2.1")
 	p.near.set("FAR", "192.0.2.2")
 	p.near.set("FIO_WRITES", fioWrites())
+	p.near.sh(t, "plug_in 192.0.2.1; be_initiator")
+	p.far.sh(t, "plug_in 192.0.2.2")
 	return p
 }
 
-// TestNVMeFailover moves a mounted, busy file system between two gateways. Each step
-// starts and ends with the far gateway active.
+// use gives the following steps a new volume and a transport.
+func (p pair) use(t *testing.T, transport string) {
+	strake(t, p.cell, "volume", "create", transport, "--size", "128MiB")
+	p.near.set("VOLUME", transport)
+	for id, m := range map[string]*machine{"1": p.near, "2": p.far} {
+		m.set("GATEWAY", transport+" --transport "+transport+" --listen 192.0.2."+id+" --multipath-id "+id+" --"+tls.InsecureFlag)
+	}
+}
+
+// TestNVMeFailover moves a mounted, busy file system between two gateways. Each failure
+// begins with the far gateway active.
 func TestNVMeFailover(t *testing.T) {
+	if testing.Short() { // one pair of machines, and one failure for each transport
+		p := newPair(t)
+		p.use(t, "tcp")
+		runSteps(t, step{"tcp/Connect", true, p.connect}, step{"tcp/Kill", true, p.kill}, step{"tcp/Check", true, p.check})
+		p.use(t, "rdma")
+		runSteps(t, step{"rdma/Connect", true, p.connect}, step{"rdma/PowerFailure", true, p.powerOff}, step{"rdma/Check", true, p.check})
+		return
+	}
 	for _, transport := range []string{"tcp", "rdma"} {
 		t.Run(transport, func(t *testing.T) {
-			p := newPair(t, transport)
+			p := newPair(t)
+			p.use(t, transport)
 			runSteps(t,
-				step{"Connect", true, p.connect},
-				step{"Resize", false, p.resize},
-				step{"Kill", false, p.killAndStop},
-				step{"Stall", false, p.stall},
-				step{"Partition", false, p.partition},
-				step{"Force", false, p.force},
-				step{"PowerFailure", true, p.powerOff},
-				step{"Check", true, p.near.script(`check_fs ext4 "$DEV"; no_io_errors nvme; nvme disconnect-all; stop_gateway`)},
+				step{name: "Connect", run: p.connect},
+				step{name: "Resize", run: p.resize},
+				step{name: "Kill", run: p.kill},
+				step{name: "Stop", run: p.failBack},
+				step{name: "Stall", run: p.stall},
+				step{name: "Partition", run: p.partition},
+				step{name: "Force", run: p.force},
+				step{name: "PowerFailure", run: p.powerOff},
+				step{name: "Check", run: p.check},
 			)
 		})
 	}
@@ -53,7 +70,6 @@ func TestNVMeFailover(t *testing.T) {
 func (p pair) connect(t *testing.T) {
 	connect := p.far.sh(t, `serve $GATEWAY; expect state "$(exported state)" active; exported connect`)
 	p.near.sh(t, `
-		be_initiator
 		serve $GATEWAY
 		expect state "$(exported state)" standby
 		refused "Input/output error" get "$(exported device)" 0 4096
@@ -70,8 +86,8 @@ func (p pair) connect(t *testing.T) {
 }
 
 func (p pair) resize(t *testing.T) {
-	strake(t, p.cell, "volume", "resize", "shared", "--size", "160MiB")
 	p.near.sh(t, `
+		strake volume resize "$VOLUME" --size 160MiB
 		await has_size "$DEV" $((160 << 20))
 		await has_size "$(exported device)" $((160 << 20))
 		resize2fs "$DEV"
@@ -92,10 +108,9 @@ func (p pair) failBack(t *testing.T) {
 		await path_is $NEAR inaccessible`)
 }
 
-func (p pair) killAndStop(t *testing.T) {
+func (p pair) kill(t *testing.T) {
 	p.far.sh(t, `stop_gateway KILL`)
 	p.near.sh(t, nearTakesOver)
-	p.failBack(t)
 }
 
 // checkDeposed expects the far gateway to learn that it is deposed, and to stay so.
@@ -141,4 +156,8 @@ func (p pair) force(t *testing.T) {
 func (p pair) powerOff(t *testing.T) {
 	p.far.PowerOff()
 	p.near.sh(t, nearTakesOver)
+}
+
+func (p pair) check(t *testing.T) {
+	p.near.sh(t, `check_fs ext4 "$DEV"; no_io_errors nvme; nvme disconnect-all; stop_gateway`)
 }

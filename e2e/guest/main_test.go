@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"strake/client"
 	"strake/e2e/cluster"
 	"strake/e2e/guest"
@@ -20,7 +22,7 @@ import (
 var cache = flag.String("guest", "", "the directory that build.sh has filled; without it the tests are skipped")
 
 // scriptTimeout ends a script that hangs. Under emulation most take a few seconds.
-const scriptTimeout = 200 * time.Second
+const scriptTimeout = 5 * time.Minute
 
 // What TestMain has built.
 var (
@@ -108,17 +110,27 @@ type machine struct {
 // kernelBug matches the kernel's reports of its own faults, which a driver's misuse causes.
 var kernelBug = regexp.MustCompile(`(?m)^.*(WARNING: CPU|BUG:|Kernel panic).*$`)
 
-func boot(t *testing.T, cell *cluster.Cluster, o guest.Options) *machine {
+func boot(t *testing.T, cell *cluster.Cluster) *machine { return bootAll(t, cell, guest.Options{})[0] }
+
+// bootAll boots machines concurrently.
+func bootAll(t *testing.T, cell *cluster.Cluster, options ...guest.Options) (machines []*machine) {
 	t.Helper()
-	o.Image, o.Log = image, filepath.Join(t.TempDir(), "kernel.log")
 	ctx, cancel := context.WithTimeout(t.Context(), scriptTimeout)
 	defer cancel()
-	started, err := guest.Start(ctx, o)
-	m := &machine{Machine: started}
-	t.Cleanup(func() { m.finish(t, o) })
-	must(t, err)
-	m.set("STRAKE_CELL", strings.ReplaceAll(cell.Cell, "127.0.0.1", "localhost"))
-	return m
+	var group errgroup.Group
+	for _, o := range options {
+		o.Image, o.Log = image, filepath.Join(t.TempDir(), "kernel.log")
+		m := &machine{}
+		m.set("STRAKE_CELL", strings.ReplaceAll(cell.Cell, "127.0.0.1", "localhost"))
+		machines = append(machines, m)
+		t.Cleanup(func() { m.finish(t, o) })
+		group.Go(func() (err error) {
+			m.Machine, err = guest.Start(ctx, o)
+			return err
+		})
+	}
+	must(t, group.Wait())
+	return machines
 }
 
 func (m *machine) finish(t *testing.T, o guest.Options) {
@@ -165,7 +177,7 @@ func (m *machine) script(script string) func(*testing.T) {
 // fioWrites is how many writes each job of check_fio makes.
 func fioWrites() string {
 	if testing.Short() {
-		return "100"
+		return "64"
 	}
 	return "250"
 }

@@ -2,8 +2,6 @@ package guest_test
 
 import (
 	"testing"
-
-	"strake/e2e/guest"
 )
 
 // TestNVMeGateway runs one gateway and its initiator on the same machine.
@@ -12,7 +10,7 @@ func TestNVMeGateway(t *testing.T) {
 		t.Skip("TestNVMeFailover covers the main path")
 	}
 	cell := newCell(t)
-	m := boot(t, cell, guest.Options{})
+	m := boot(t, cell)
 	m.set("FIO_WRITES", fioWrites())
 	m.sh(t, "be_initiator")
 	for _, driver := range []string{"nbd", "ublk"} {
@@ -97,7 +95,7 @@ start_load
 strake volume resize other --size 192MiB
 await has_size "$dev" $((192 << 20))
 resize2fs "$dev"
-dd if=/dev/zero of=/mnt/large bs=1M count=70 oflag=direct status=none
+fallocate -l $((100 << 20)) /mnt/large
 check_fs ext4 "$dev"
 put "$dev" $((191 << 20)) $((1 << 20))
 `
@@ -126,7 +124,7 @@ const admitHosts = `
 host=$(cat /etc/nvme/hostnqn)
 serve other --allow-host nqn.2026-01.org.example:someone-else
 refused "" eval "$(exported connect)"
-dmesg | grep "host $host not allowed"
+dmesg | grep "host $host for subsystem .* not allowed"
 stop_gateway
 
 secret=$(nvme gen-dhchap-key) controller=$(nvme gen-dhchap-key) wrong=$(nvme gen-dhchap-key)

@@ -24,7 +24,7 @@ refused() {
 await() { until "$@" >/dev/null 2>&1; do sleep 0.2; done; }
 
 # field KEY prints the values of a key in the indented JSON on standard input.
-field() { sed -n "s/^ *\"$1\": \"\{0,1\}\(.*[^\",]\)\"\{0,1\},\{0,1\}$/\1/p"; }
+field() { sed -n "s/^ *\"$1\": //p" | sed 's/,$//; s/^"\(.*\)"$/\1/'; }
 
 has_size() { [[ $(blockdev --getsize64 "$1") == "$2" ]]; }
 has_exited() { [[ ! -e /proc/$1 ]]; }
@@ -232,5 +232,5 @@ no_io_errors() {
 
 # diagnose prints what explains a failure.
 diagnose() {
-  tail -n 30 /tmp/*.log /run/strake/*/log /run/strake/*/*/log 2>/dev/null || true
+  tail -n 15 /tmp/*.log /run/strake/*/log /run/strake/*/*/log 2>/dev/null || true
 }

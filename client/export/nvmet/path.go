@@ -131,10 +131,10 @@ func (p *path) current() State {
 
 // activate starts to serve I/O.
 func (p *path) activate() {
-	p.gate.open(p.volume)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.state = Active
+	p.gate.open(p.volume)
 }
 
 // depose ends the path for good (N2). When it returns, requests may fail (N3).
