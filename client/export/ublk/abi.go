@@ -89,7 +89,7 @@ type deviceInfo struct {
 	_          uint16
 	maxRequest uint32 // bytes
 	id         uint32
-	pid        int32
+	_          int32 // the server's pid
 	_          uint32
 	features   uint64
 	label      uint64 // reserved for the server; see labelOf
