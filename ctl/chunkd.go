@@ -56,7 +56,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	f := c.Flags()
 	f.StringArrayVar(&cfg.Devices, "device", nil, "device directory; may be repeated")
 	f.BoolVar(&cfg.AllowFormat, "allow-format", false, "format an empty directory even where the cell is missing a device; pass it for one start only")
-	f.UintSliceVar(&stale, "accept-stale", nil, "last resort: use the device with this `ID` although it is an old copy; writes since the copy may be lost")
+	f.UintSliceVar(&stale, "accept-stale", nil, "last resort: use the device with this id although it is an old copy; writes since the copy may be lost")
 	f.StringVar(&cfg.Listen, "listen", "127.0.0.1:7410", "address to listen on for data")
 	f.StringVar(&cfg.Control, "control", "", "address to listen on for control calls (default: the data port + 1000)")
 	f.StringVar(&cfg.Advertise, "advertise", "", "data address to advertise to clients (default: --listen)")
