@@ -161,11 +161,12 @@ func (x *torture) fillDisk() {
 	x.later(func() error { d.Heal(); return nil }, x.upTo(6*time.Second))
 }
 
-// readOnlyDisk ends what the server makes of its disk; it has to be restarted.
+// readOnlyDisk fails a server's only device, so the server exits and has to be restarted.
 func (x *torture) readOnlyDisk() {
 	x.heal()
 	v := x.onDisk()
 	x.note("disk read-only", v)
+	v.MayExit()
 	x.disks[v.Name].ReadOnly()
 	x.later(func() error {
 		x.cut(v)

@@ -25,7 +25,7 @@ func (t *task) supersede(ctx context.Context, refused error) error {
 	if !ok {
 		return refused
 	}
-	if err := t.rehearse(ctx, old); err != nil {
+	if err := t.rehearse(ctx); err != nil {
 		return err
 	}
 	if err := t.Device.Store.Delete(old); err != nil {
@@ -40,15 +40,16 @@ func (t *task) reopen(ctx context.Context) error {
 	if err := t.Device.Store.CheckFile(t.ref()); errs.KindOf(err) != errs.Corrupt {
 		return nil
 	}
-	if err := t.rehearse(ctx, t.ref()); err != nil {
+	if err := t.rehearse(ctx); err != nil {
 		return err
 	}
 	return t.Device.Store.Reopen(t.ref())
 }
 
 // rehearse makes the whole shard from the sources alone, and writes nothing. It fails if
-// the copy that is to be replaced has a block that the sources cannot supply.
-func (t *task) rehearse(ctx context.Context, replaced frame.ShardRef) error {
+// the sources cannot supply a block: the copy that is to be replaced may be the only one
+// with that block, even if its disk cannot read it at the moment.
+func (t *task) rehearse(ctx context.Context) error {
 	list, err := t.list(ctx)
 	if err != nil {
 		return err
@@ -58,14 +59,8 @@ func (t *task) rehearse(ctx context.Context, replaced frame.ShardRef) error {
 		if err != nil {
 			return err
 		}
-		for i, u := range units {
-			if len(u.Holes) == 0 {
-				continue
-			}
-			own := newRows(batch[i].header)
-			if !t.ownBlocks(ctx, replaced, own) || slices.ContainsFunc(u.Holes, func(row int) bool { return own.good(row) != 0 }) {
-				return t.firstHole
-			}
+		if slices.ContainsFunc(units, func(u store.Unit) bool { return len(u.Holes) > 0 }) {
+			return t.firstHole
 		}
 	}
 	return nil

@@ -87,9 +87,20 @@ func (p *Process) Restart(more ...string) error {
 	return p.start()
 }
 
-// Kill ends the process at once (SIGKILL) and waits for its end.
+// MayExit allows the process to end by itself, until it is restarted.
+func (p *Process) MayExit() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.expected = true
+}
+
+// Kill ends the process at once (SIGKILL) and waits for its end. One that has ended
+// as expected is left as it is.
 func (p *Process) Kill() error {
-	if err := p.signal(syscall.SIGKILL); err != nil {
+	p.mu.Lock()
+	expected := p.expected
+	p.mu.Unlock()
+	if err := p.signal(syscall.SIGKILL); err != nil && !expected {
 		return err
 	}
 	<-p.Ended()

@@ -236,7 +236,7 @@ func TestUnitsAreInOrder(t *testing.T) {
 		t.Skip("no systemd-analyze")
 	}
 	units, err := filepath.Glob("../../deploy/systemd/*.service")
-	if err != nil || len(units) != 2 {
+	if err != nil || len(units) != 3 {
 		t.Fatalf("units %v, %v", units, err)
 	}
 	dir := t.TempDir()
@@ -247,7 +247,8 @@ func TestUnitsAreInOrder(t *testing.T) {
 		text := strings.ReplaceAll(string(b), "/usr/local/bin/strake", "/bin/true")
 		check(t, os.WriteFile(filepath.Join(dir, filepath.Base(u)), []byte(text), 0o644))
 	}
-	out, err := exec.Command("systemd-analyze", "verify", "--man=no", filepath.Join(dir, "strake-meta.service"), filepath.Join(dir, "strake-chunkd.service")).CombinedOutput()
+	out, err := exec.Command("systemd-analyze", "verify", "--man=no", filepath.Join(dir, "strake-meta.service"), filepath.Join(dir, "strake-chunkd.service"),
+		filepath.Join(dir, "strake-attach@.service")).CombinedOutput()
 	for line := range strings.Lines(string(out)) {
 		if strings.Contains(line, dir) || strings.Contains(line, "strake-") {
 			t.Errorf("systemd: %s", line)

@@ -35,6 +35,9 @@ var found = []struct {
 	{8010614, "the checker wanted a purged volume gone while a dead reader's session, which a slow clock kept alive, pinned its snapshot"},
 	{8045324, "the same of a retired map segment"},
 	{511, "a rebuild tried for ever to put a shard beside its own older generation"},
+	{224, "the checker took the reported holes of a shard, rebuilt while more than m disks failed, for damage without a cause"},
+	{600, "a rebuild with holes deleted the older generation, whose disk failed only for a while and had the missing blocks"},
+	{798, "the simulated leader offered a rebuild no older generation to fill its holes from"},
 }
 
 func TestFoundSeedsPass(t *testing.T) {

@@ -63,8 +63,13 @@ func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error
 		out := w.Rebuild(ctx, r)
 		if f.Alive() {
 			delete(c.busy, key)
+			ref := frame.ShardRef{ShardKey: key, Generation: layout.Generation(r.Target.Shard.Generation)}
+			if out.MissingBlocks > 0 {
+				c.s.incomplete[ref] = true
+			}
 			if out.Result.Kind == uint32(errs.OK) {
-				c.s.remade(c, frame.ShardRef{ShardKey: key, Generation: layout.Generation(r.Target.Shard.Generation)})
+				delete(c.s.incomplete, ref)
+				c.s.remade(c, ref)
 				c.letThrough(key)
 			}
 			c.s.note("rebuilt", uint64(c.number), uint64(key.Segment)<<8|uint64(key.Shard), uint64(r.Target.Shard.Generation), uint64(out.Result.Kind))
@@ -314,7 +319,7 @@ func (c *chunkServer) scrubOne(ref frame.ShardRef) int {
 	if g, ok := c.s.meta.view().Segment(ref.Segment); ok && g.Unsealed() {
 		c.s.rare("a scrub found a bad shard of an unsealed segment")
 	}
-	if !c.s.hurt[c.device] {
+	if !c.s.hurt[c.device] && !c.s.incomplete[ref] {
 		c.s.fail("P3: server %d, whose medium is sound, has a bad shard %v: %v", c.id, ref.ShardKey, err)
 	}
 	c.ask(&reportShards{[]*pb.ShardReport{badShard(ref, c.device, errs.Corrupt)}}, func(any, error) {})

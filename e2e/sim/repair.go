@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"strake/chunkd/store"
 	"strake/client/simclient"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -47,7 +48,7 @@ func sortRefs(list []frame.ShardRef) {
 func (m *metaService) rebuild(f *simclient.Fiber, t reconcile.Rebuild) error {
 	m.s.note("rebuild", uint64(t.Segment)<<8|uint64(t.Shard), uint64(t.Server), uint64(t.Old.Generation), map[bool]uint64{true: 1}[t.InPlace])
 	result, err := server.Remake{
-		View: m.view, Up: m.alive,
+		View: m.view, Up: m.alive, Copies: m.oldCopies(t.Segment),
 		Incomplete: func() {
 			if f.Alive() {
 				m.planner.Incomplete(t)
@@ -151,4 +152,30 @@ func (m *metaService) check(q *checkShards) (any, error) {
 		}
 	}
 	return out, nil
+}
+
+// oldCopies lists the older generations of a segment's lost shards that running servers
+// hold. The real leader learns of them from those servers' sweeps.
+func (m *metaService) oldCopies(id layout.SegmentID) (list []*pb.ShardRef) {
+	g, ok := m.view().Segment(id)
+	if !ok {
+		return nil
+	}
+	for _, c := range m.s.chunks {
+		if !c.up || !c.serving {
+			continue
+		}
+		var held []frame.ShardRef
+		c.store.Each(func(st store.Stat) bool {
+			if r := st.Ref; r.Segment == id && g.Lost.Has(r.Shard) && r.Generation < g.Placements[r.Shard].Generation {
+				held = append(held, r)
+			}
+			return true
+		})
+		sortRefs(held)
+		for _, r := range held {
+			list = append(list, &pb.ShardRef{Segment: uint64(id), Shard: uint32(r.Shard), Generation: uint32(r.Generation), Device: uint64(c.device)})
+		}
+	}
+	return list
 }

@@ -14,6 +14,7 @@ import (
 	"strake/internal/erasure/build"
 	"strake/internal/layout"
 	"strake/meta/state"
+	"strake/proto/frame"
 )
 
 // Options are a run's parameters.
@@ -93,6 +94,7 @@ type Sim struct {
 	blocks     int    // of each volume
 	sealed     map[layout.SegmentID]*sealing
 	hurt       map[layout.DeviceID]bool // devices whose stored bytes were damaged
+	incomplete map[frame.ShardRef]bool  // shards whose rebuild has reported blocks that it could not decode
 	unreadable bool                     // a disk that failed has refused a read, which is told as damage
 	healed     bool
 	fences     map[layout.ShardKey]layout.Epoch // highest answered
@@ -111,7 +113,7 @@ func (b *Bench) newSim(o Options) *Sim {
 		o.Ops = 300
 	}
 	s := &Sim{loop: newLoop(o.Seed), bench: b, opts: o, servers: map[layout.ServerID]*chunkServer{},
-		counts: map[string]int{}, frozen: map[layout.SnapshotID]*snapshot{}, sealed: map[layout.SegmentID]*sealing{}, hurt: map[layout.DeviceID]bool{}, fences: map[layout.ShardKey]layout.Epoch{}, doomed: map[epochOf]*process{},
+		counts: map[string]int{}, frozen: map[layout.SnapshotID]*snapshot{}, sealed: map[layout.SegmentID]*sealing{}, hurt: map[layout.DeviceID]bool{}, incomplete: map[frame.ShardRef]bool{}, fences: map[layout.ShardKey]layout.Epoch{}, doomed: map[epochOf]*process{},
 		crashedIn: map[layout.ShardKey]string{}}
 	s.log.trace = o.Trace
 	return s
