@@ -4,6 +4,7 @@ import (
 	"context"
 	"log"
 	"slices"
+	"sync"
 
 	"strake/client"
 	"strake/e2e/inprocess"
@@ -56,14 +57,22 @@ func readText(cell *client.Cell, name string, n int) string {
 }
 
 // exampleRun takes the place of the *testing.T that an example lacks.
-type exampleRun struct{ cleanups []func() }
+type exampleRun struct {
+	mu       sync.Mutex // servers start concurrently
+	cleanups []func()
+}
 
 func (r *exampleRun) Helper()                           {}
 func (r *exampleRun) Failed() bool                      { return false }
-func (r *exampleRun) Cleanup(f func())                  { r.cleanups = append(r.cleanups, f) }
 func (r *exampleRun) Logf(format string, args ...any)   { log.Printf(format, args...) }
 func (r *exampleRun) Errorf(format string, args ...any) { log.Panicf(format, args...) }
 func (r *exampleRun) Fatalf(format string, args ...any) { log.Panicf(format, args...) }
+
+func (r *exampleRun) Cleanup(f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.cleanups = append(r.cleanups, f)
+}
 
 func (r *exampleRun) stop() {
 	for _, f := range slices.Backward(r.cleanups) {
