@@ -129,14 +129,19 @@ func TestASourceThatMayAnswerLaterLeavesNoHole(t *testing.T) {
 	}
 }
 
-func TestAnOlderGenerationMakesWayOnlyIfItHasNoMissingBlock(t *testing.T) {
+// The older generation stays even if its own block is bad too: a disk that fails its
+// reads for a while looks the same.
+func TestAnOlderGenerationNeverMakesWayForAShardWithHoles(t *testing.T) {
 	r := newRow(t)
 	r.flipBlock(1, 1)
 	if got := r.partly(r.work(), false); got.MissingBlocks != 0 || !r.reads(1) {
 		t.Fatalf("%v; the older generation reads back: %v", got, r.reads(1))
 	}
 	r.flipBlock(0, 1)
-	r.lacks(r.partly(r.work(), false), 1)
+	got := r.partly(r.work(), false)
+	if r.flipBlock(0, 1); got.MissingBlocks != 0 || !r.reads(1) {
+		t.Fatalf("%v; the older generation reads back: %v", got, r.reads(1))
+	}
 }
 
 func TestADataShardThatIsIntactIsClearedWithoutAnyParity(t *testing.T) {
