@@ -38,9 +38,9 @@ test-install: ## install from the packages and from a git URL, and use the resul
 test-compat: ## compare the Go API, commands, RPCs and stored data with the last release
 	$(GO) test ./e2e/compat -count=1 -timeout 20m -v -args -compat
 
-test-kernel: ## ublk, nbd and NVMe over Fabrics on a real kernel in QEMU: [SHORT=1] [GUEST=directory]
+test-kernel: ## ublk, nbd and NVMe over Fabrics on a real kernel in QEMU: [SHORT=1] [RUN=test] [GUEST=directory]
 	e2e/guest/build.sh $(or $(GUEST),bin/guest)
-	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) -args -guest=$(abspath $(or $(GUEST),bin/guest))
+	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run $(RUN)) -args -guest=$(abspath $(or $(GUEST),bin/guest))
 
 test: build ## vet and every test, whole cells of processes included
 	$(GO) vet ./...
