@@ -4,6 +4,7 @@ import (
 	"runtime"
 	"sync"
 
+	"strake/client/internal/fifo"
 	"strake/client/internal/write"
 	"strake/internal/layout"
 	"strake/proto/stripe"
@@ -39,7 +40,7 @@ func (j *job) small() bool { return j.flight == nil || j.flight.bytes() <= small
 type jobQueue struct {
 	mu     sync.Mutex
 	ready  sync.Cond
-	jobs   fifo[job]
+	jobs   fifo.Queue[job]
 	closed bool
 	done   sync.WaitGroup
 }
@@ -57,7 +58,7 @@ func (q *jobQueue) start(do func(*job)) {
 
 func (q *jobQueue) push(j job) {
 	q.mu.Lock()
-	q.jobs.push(j)
+	q.jobs.Push(j)
 	q.mu.Unlock()
 	q.ready.Signal()
 }
@@ -65,13 +66,13 @@ func (q *jobQueue) push(j job) {
 func (q *jobQueue) next() (job, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for q.jobs.len() == 0 && !q.closed {
+	for q.jobs.Len() == 0 && !q.closed {
 		q.ready.Wait()
 	}
-	if q.jobs.len() == 0 {
+	if q.jobs.Len() == 0 {
 		return job{}, false
 	}
-	return q.jobs.pop(), true
+	return q.jobs.Pop(), true
 }
 
 // stop lets the workers finish what is queued and waits for them.

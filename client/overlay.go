@@ -1,6 +1,7 @@
 package client
 
 import (
+	"strake/client/internal/fifo"
 	"strake/client/internal/write"
 	"strake/internal/layout"
 	"strake/proto/stripe"
@@ -31,9 +32,9 @@ func (p *payload) fail() {
 // overlay holds the writes that the extent map does not show yet, oldest first.
 // Reads look here before the map. Stripes are cut, and applied to the map, in
 // the order of the writes, so entries leave at the front.
-type overlay struct{ writes fifo[*payload] }
+type overlay struct{ writes fifo.Queue[*payload] }
 
-func (o *overlay) push(p *payload) { o.writes.push(p) }
+func (o *overlay) push(p *payload) { o.writes.Push(p) }
 
 // applied tells that the map now shows a stripe: its ranges are those of the
 // oldest writes here, joined where one continues the other. A write that was
@@ -61,23 +62,23 @@ func (o *overlay) applied(s *write.Stripe) {
 // take counts up to n blocks of the oldest write as cut: the one that the first
 // piece names, or the first of that kind.
 func (o *overlay) take(kind stripe.RangeKind, pieces []write.Piece, n uint32) uint32 {
-	p := *o.writes.at(0)
+	p := *o.writes.At(0)
 	for p.r.Kind != kind || kind == stripe.Write && p.id != pieces[0].Write {
-		o.writes.pop()
-		p = *o.writes.at(0)
+		o.writes.Pop()
+		p = *o.writes.At(0)
 	}
 	n = min(n, p.uncut)
 	if p.uncut -= n; p.uncut == 0 {
-		o.writes.pop()
+		o.writes.Pop()
 	}
 	return n
 }
 
 // drop takes a write out that will not be cut any further: it failed.
 func (o *overlay) drop(p *payload) {
-	for i := range o.writes.len() {
-		if *o.writes.at(i) == p {
-			o.writes.remove(i)
+	for i := range o.writes.Len() {
+		if *o.writes.At(i) == p {
+			o.writes.Remove(i)
 			return
 		}
 	}
@@ -86,8 +87,8 @@ func (o *overlay) drop(p *payload) {
 // each visits the pending writes that overlap a range, newest first, with the
 // part that does.
 func (o *overlay) each(r layout.Range, visit func(p *payload, part layout.Range)) {
-	for i := o.writes.len() - 1; i >= 0; i-- {
-		p := *o.writes.at(i)
+	for i := o.writes.Len() - 1; i >= 0; i-- {
+		p := *o.writes.At(i)
 		lo, hi := max(r.Start, p.r.Start), min(r.End(), p.r.Start+layout.BlockNumber(p.r.Count))
 		if lo < hi {
 			visit(p, layout.Range{Start: lo, Count: layout.BlockCount(hi - lo)})

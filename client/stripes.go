@@ -1,6 +1,7 @@
 package client
 
 import (
+	"strake/client/internal/fifo"
 	"strake/client/internal/write"
 	"strake/internal/layout"
 )
@@ -16,12 +17,12 @@ func keyOf(s *write.Stripe) placeKey { return placeKey{s.Header.Segment, s.Heade
 // stripeQueue holds the stripes that are not flushed, in seq order, and finds
 // them by place: their blocks are read from memory.
 type stripeQueue struct {
-	list   fifo[*write.Stripe] // consecutive seqs
+	list   fifo.Queue[*write.Stripe] // consecutive seqs
 	places map[placeKey]*write.Stripe
 }
 
 func (q *stripeQueue) push(s *write.Stripe) {
-	q.list.push(s)
+	q.list.Push(s)
 	if s.Header.Shape.Unit > 0 {
 		q.places[keyOf(s)] = s
 	}
@@ -29,7 +30,7 @@ func (q *stripeQueue) push(s *write.Stripe) {
 
 // replace puts a stripe's new copy in place of the one it has, and gives that.
 func (q *stripeQueue) replace(s *write.Stripe) (old *write.Stripe) {
-	at := q.list.at(int(s.Seq() - (*q.list.at(0)).Seq()))
+	at := q.list.At(int(s.Seq() - (*q.list.At(0)).Seq()))
 	old, *at = *at, s
 	if s.Header.Shape.Unit > 0 {
 		delete(q.places, keyOf(old))
@@ -40,10 +41,10 @@ func (q *stripeQueue) replace(s *write.Stripe) (old *write.Stripe) {
 
 // popUpTo takes the oldest stripe out when its seq is at most seq, else gives nil.
 func (q *stripeQueue) popUpTo(seq layout.Seq) *write.Stripe {
-	if q.list.len() == 0 || (*q.list.at(0)).Seq() > seq {
+	if q.list.Len() == 0 || (*q.list.At(0)).Seq() > seq {
 		return nil
 	}
-	s := q.list.pop()
+	s := q.list.Pop()
 	if s.Header.Shape.Unit > 0 {
 		delete(q.places, keyOf(s))
 	}

@@ -23,18 +23,18 @@ func (c *Core) checkLog() error {
 	if c.err != nil {
 		return nil
 	}
-	if int(c.lastSeq-c.flushed) != c.log.len() || c.acked < c.flushed || c.acked > c.lastSeq {
-		return fmt.Errorf("I1: flushed %d, acked %d, last %d, %d in the log", c.flushed, c.acked, c.lastSeq, c.log.len())
+	if int(c.lastSeq-c.flushed) != c.log.Len() || c.acked < c.flushed || c.acked > c.lastSeq {
+		return fmt.Errorf("I1: flushed %d, acked %d, last %d, %d in the log", c.flushed, c.acked, c.lastSeq, c.log.Len())
 	}
 	flight, moving := 0, 0
-	for i := 0; i < c.log.len(); i++ {
-		e := *c.log.at(i)
+	for i := 0; i < c.log.Len(); i++ {
+		e := *c.log.At(i)
 		seq := c.flushed + 1 + layout.Seq(i)
 		switch {
 		case e.stripe.Seq() != seq:
 			return fmt.Errorf("I1: seq %d stands where %d belongs", e.stripe.Seq(), seq)
 		case e.seg == nil:
-			if moving >= c.moving.len() || *c.moving.at(moving) != e {
+			if moving >= c.moving.Len() || *c.moving.At(moving) != e {
 				return fmt.Errorf("I6: displaced seq %d doesn't wait in order", seq)
 			}
 			moving++
@@ -44,8 +44,8 @@ func (c *Core) checkLog() error {
 			flight++
 		}
 	}
-	if flight != len(c.flight) || moving != c.moving.len() {
-		return fmt.Errorf("I6: %d in flight and %d displaced, counted %d and %d", len(c.flight), c.moving.len(), flight, moving)
+	if flight != len(c.flight) || moving != c.moving.Len() {
+		return fmt.Errorf("I6: %d in flight and %d displaced, counted %d and %d", len(c.flight), c.moving.Len(), flight, moving)
 	}
 	return nil
 }
@@ -53,8 +53,8 @@ func (c *Core) checkLog() error {
 // checkSegments: I3, I4.
 func (c *Core) checkSegments() error {
 	last, live, flight := map[*segment]*stripe.Header{}, map[*segment]int{}, map[*segment]int{}
-	for i := 0; i < c.log.len(); i++ {
-		e := *c.log.at(i)
+	for i := 0; i < c.log.Len(); i++ {
+		e := *c.log.At(i)
 		if e.seg == nil {
 			continue
 		}
@@ -90,11 +90,11 @@ func (c *Core) checkHeld() error {
 		return nil
 	}
 	var blocks, pending layout.BlockCount
-	for i := 0; i < c.log.len(); i++ {
-		blocks += (*c.log.at(i)).blocks()
+	for i := 0; i < c.log.Len(); i++ {
+		blocks += (*c.log.At(i)).blocks()
 	}
-	for i := 0; i < c.pending.len(); i++ {
-		if p := c.pending.at(i); p.r.Kind == stripe.Write {
+	for i := 0; i < c.pending.Len(); i++ {
+		if p := c.pending.At(i); p.r.Kind == stripe.Write {
 			pending += layout.BlockCount(p.r.Count)
 		}
 	}

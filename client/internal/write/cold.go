@@ -34,7 +34,7 @@ func (c *Core) RelocationReady(now time.Duration, n layout.BlockCount) (g layout
 	}
 	if s := c.cold.segment; s != nil {
 		if s.stripes == 0 || s.room() >= min(n, fullStripe(s.pub.Geometry)) { // another new one would take no more
-			return s.pub.Geometry, now >= c.pauseUntil && c.moving.len() == 0 && s.flight < min(coldInFlight, c.cfg.InFlight), nil
+			return s.pub.Geometry, now >= c.pauseUntil && c.moving.Len() == 0 && s.flight < min(coldInFlight, c.cfg.InFlight), nil
 		}
 		c.CloseCold(now)
 	}

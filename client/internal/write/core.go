@@ -3,6 +3,7 @@ package write
 import (
 	"time"
 
+	"strake/client/internal/fifo"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -16,26 +17,26 @@ type Core struct {
 	err    error // why the writer ended; nil while it works
 
 	// What waits to be cut, and who waits for what.
-	pending    queue[part]
+	pending    fifo.Queue[part]
 	pendBlocks layout.BlockCount
 	begun      bool   // a part of the first pending write is cut
 	ordSubmit  uint64 // number of the last write submitted
 	ordCut     uint64 // number of the last write that is cut (or refused) as a whole
-	acks       queue[waiter]
-	durables   queue[waiter]
-	flushes    queue[flush]
-	ackFlushes queue[flush] // of what is acknowledged; ascending targets
-	unresolved int          // flushes at the end of the queue whose target is not known
+	acks       fifo.Queue[waiter]
+	durables   fifo.Queue[waiter]
+	flushes    fifo.Queue[flush]
+	ackFlushes fifo.Queue[flush] // of what is acknowledged; ascending targets
+	unresolved int               // flushes at the end of the queue whose target is not known
 	habit      habit
 	crowd      crowd
 
 	// The log: stripes that are cut and not flushed, flushed+1 to lastSeq.
-	log                     queue[*entry]
+	log                     fifo.Queue[*entry]
 	flushed, acked, lastSeq layout.Seq
-	flight                  []*entry      // not answered by all participants
-	moving                  queue[*entry] // displaced, ascending by seq
-	held                    int64         // bytes pending and not flushed
-	freed                   bool          // a place in flight came free since the last cut
+	flight                  []*entry           // not answered by all participants
+	moving                  fifo.Queue[*entry] // displaced, ascending by seq
+	held                    int64              // bytes pending and not flushed
+	freed                   bool               // a place in flight came free since the last cut
 
 	// Segments, by state; each in the order granted or opened.
 	spares, open, closed []*segment
@@ -138,13 +139,13 @@ func (c *Core) advance(now time.Duration) {
 	if c.acked > acked {
 		c.moves = 0
 		c.do(Action{Kind: Acked, Seq: c.acked})
-		waiting := c.acks.len()
+		waiting := c.acks.Len()
 		c.ackWrites()
 		if e := c.entry(c.acked); e.stripe.Durable {
-			c.crowd.left(now, waiting-c.acks.len(), now-e.sentAt)
+			c.crowd.left(now, waiting-c.acks.Len(), now-e.sentAt)
 		}
 	}
-	for c.flushed < c.acked && c.err == nil && (*c.log.at(0)).flushable() {
+	for c.flushed < c.acked && c.err == nil && (*c.log.At(0)).flushable() {
 		c.flushOne()
 	}
 	if c.flushed > flushed {
@@ -157,13 +158,13 @@ func (c *Core) advance(now time.Duration) {
 // flushOne makes the oldest stripe flushed: its place is final now and counts
 // in its segment's seal.
 func (c *Core) flushOne() {
-	e := *c.log.at(0)
+	e := *c.log.At(0)
 	h := e.stripe.Header
 	if want := h.Participants().Count() * int(h.Shape.UnitBlocks()); len(h.CRCs) != want {
 		c.end(errs.New(errs.Internal, "flush stripe", "seq %d has %d checksums, want %d", h.Seq, len(h.CRCs), want))
 		return
 	}
-	c.log.pop()
+	c.log.Pop()
 	c.flushed++
 	e.seg.seal.Add(h)
 	e.seg.live--

@@ -10,7 +10,7 @@ import (
 // build cuts stripes of what is pending, as long as one is due and a segment
 // takes it.
 func (c *Core) build(now time.Duration) {
-	for c.pending.len() > 0 {
+	for c.pending.Len() > 0 {
 		s := c.forNew(now)
 		if s == nil || !c.due(now, s.pub.Geometry) {
 			return
@@ -22,7 +22,7 @@ func (c *Core) build(now time.Duration) {
 // due tells whether what is pending is to be cut now.
 func (c *Core) due(now time.Duration, g layout.Geometry) bool {
 	switch {
-	case c.unresolved > 0, c.releasing, c.mapped, c.pending.at(0).relocation:
+	case c.unresolved > 0, c.releasing, c.mapped, c.pending.At(0).relocation:
 		return true
 	case c.pendBlocks >= fullStripe(g), c.freed && c.pendBlocks.Bytes() >= GatherLeast:
 		return true
@@ -31,7 +31,7 @@ func (c *Core) due(now time.Duration, g layout.Geometry) bool {
 	case len(c.flight) == 0:
 		return true
 	}
-	return now-c.pending.at(0).at >= CutAfter
+	return now-c.pending.At(0).at >= CutAfter
 }
 
 // dueAt is when time alone makes due look different.
@@ -39,7 +39,7 @@ func (c *Core) dueAt() time.Duration {
 	if c.crowd.missing > 0 {
 		return c.crowd.until
 	}
-	return c.pending.at(0).at + CutAfter
+	return c.pending.At(0).at + CutAfter
 }
 
 func fullStripe(g layout.Geometry) layout.BlockCount { return layout.BlockCount(g.K) * blocksPerUnit }
@@ -61,7 +61,7 @@ func (c *Core) cut(now time.Duration, s *segment) {
 	c.lastSeq = seq
 	e := c.newEntry()
 	e.cutAt = now
-	c.log.push(e)
+	c.log.Push(e)
 	c.resolve()
 	c.lay(now, e, st, s, shape)
 	c.do(Action{Kind: Cut, Stripe: st, Shards: e.parts})
@@ -71,13 +71,13 @@ func (c *Core) cut(now time.Duration, s *segment) {
 // relocation stripe holds nothing else.
 func (c *Core) gather(s *segment, st *Stripe) {
 	h, room := st.Header, s.room()
-	relocation := c.pending.at(0).relocation
+	relocation := c.pending.At(0).relocation
 	if relocation {
 		h.Flags |= stripe.Relocation
 	}
 	most := int(fullStripe(s.pub.Geometry)) + maxDiscardsInStripe
-	for c.pending.len() > 0 && len(h.Ranges) < most {
-		p := c.pending.at(0)
+	for c.pending.Len() > 0 && len(h.Ranges) < most {
+		p := c.pending.At(0)
 		if p.relocation != relocation || p.r.Kind == stripe.Write && layout.BlockCount(h.Blocks) == room {
 			return
 		}
@@ -106,7 +106,7 @@ func (c *Core) consume(p *part, n uint32) {
 	if p.last {
 		c.cutWhole(*p, c.lastSeq+1, nil)
 	}
-	c.pending.pop()
+	c.pending.Pop()
 }
 
 // addRange appends a range, or lengthens the last one that it continues.

@@ -68,7 +68,7 @@ func (c *Core) entry(seq layout.Seq) *entry {
 	if seq <= c.flushed || seq > c.lastSeq {
 		return nil
 	}
-	return *c.log.at(int(seq - c.flushed - 1))
+	return *c.log.At(int(seq - c.flushed - 1))
 }
 
 func (c *Core) newEntry() *entry {

@@ -3,6 +3,7 @@ package write
 import (
 	"time"
 
+	"strake/client/internal/fifo"
 	"strake/internal/errs"
 )
 
@@ -15,7 +16,7 @@ func (c *Core) Release(now time.Duration) {
 // finish ends a release: once all is flushed, segments with stripes are
 // sealed; unused ones go back with the lease.
 func (c *Core) finish(now time.Duration) {
-	if !c.releasing || c.pending.len() > 0 || c.log.len() > 0 || c.err != nil {
+	if !c.releasing || c.pending.Len() > 0 || c.log.Len() > 0 || c.err != nil {
 		return
 	}
 	for len(c.open) > 0 {
@@ -42,20 +43,20 @@ func (c *Core) end(err error) {
 		err = errs.LeaseLost
 	}
 	c.err = err
-	for _, q := range []*queue[waiter]{&c.durables, &c.acks} {
-		for q.len() > 0 {
-			w := q.pop()
+	for _, q := range []*fifo.Queue[waiter]{&c.durables, &c.acks} {
+		for q.Len() > 0 {
+			w := q.Pop()
 			c.do(Action{Kind: WriteDone, Write: w.write, Err: err})
 		}
 	}
-	for c.pending.len() > 0 {
-		if p := c.pending.pop(); p.last && !c.mapped {
+	for c.pending.Len() > 0 {
+		if p := c.pending.Pop(); p.last && !c.mapped {
 			c.do(Action{Kind: WriteDone, Write: p.write, Err: err})
 		}
 	}
-	for _, q := range []*queue[flush]{&c.flushes, &c.ackFlushes} {
-		for q.len() > 0 {
-			c.do(Action{Kind: FlushDone, Flush: q.pop().id, Err: err})
+	for _, q := range []*fifo.Queue[flush]{&c.flushes, &c.ackFlushes} {
+		for q.Len() > 0 {
+			c.do(Action{Kind: FlushDone, Flush: q.Pop().id, Err: err})
 		}
 	}
 	c.unresolved, c.pendBlocks = 0, 0

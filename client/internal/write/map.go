@@ -76,11 +76,11 @@ func (w *MapWriter) Place(now time.Duration, pages []layout.BlockCount) error {
 		return c.err
 	case w.state != mapPlacing:
 		return errs.New(errs.InvalidArgument, "place map pages", "no map checkpoint was begun")
-	case c.pending.len() > 0:
+	case c.pending.Len() > 0:
 		return errs.New(errs.Busy, "place map pages", "%d blocks wait for a segment", c.pendBlocks)
 	}
 	for _, n := range pages {
-		c.pending.push(part{r: stripe.Range{Count: uint32(n), Kind: stripe.Write}, write: w.pages, last: true, at: now})
+		c.pending.Push(part{r: stripe.Range{Count: uint32(n), Kind: stripe.Write}, write: w.pages, last: true, at: now})
 		w.pages++
 	}
 	c.pendBlocks += total
@@ -133,7 +133,7 @@ func (c *Core) record() {
 // step follows a core's step with the checkpoint's.
 func (w *MapWriter) step(now time.Duration) {
 	c := w.c
-	if w.state == mapFinishing && c.pending.len() == 0 {
+	if w.state == mapFinishing && c.pending.Len() == 0 {
 		c.selfGoal = c.lastSeq
 	}
 	c.step(now)
@@ -141,7 +141,7 @@ func (w *MapWriter) step(now time.Duration) {
 	case c.err != nil:
 	case !c.unrecorded:
 		w.state = mapIdle // recorded, or aborted by a participant
-	case w.state == mapFinishing && c.pending.len() == 0 && c.log.len() == 0:
+	case w.state == mapFinishing && c.pending.Len() == 0 && c.log.Len() == 0:
 		w.state = mapRecording
 		c.do(Action{Kind: Checkpointed, Lists: c.lists()})
 	}
@@ -163,11 +163,11 @@ func (c *Core) lists() (out []stripe.Seal) {
 // abort drops a map checkpoint: its stripes count no more, and the segments
 // that hold any end at what the last recorded root holds.
 func (c *Core) abort(err error) {
-	for c.log.len() > 0 {
-		c.freeEntry(c.log.pop())
+	for c.log.Len() > 0 {
+		c.freeEntry(c.log.Pop())
 	}
-	c.pending.reset()
-	c.moving.reset()
+	c.pending.Reset()
+	c.moving.Reset()
 	c.flight = c.flight[:0]
 	c.pendBlocks, c.held, c.need, c.unrecorded = 0, 0, false, false
 	c.flushed, c.acked, c.selfGoal = c.lastSeq, c.lastSeq, c.lastSeq
@@ -186,7 +186,7 @@ func (c *Core) abort(err error) {
 
 // abortMap aborts a map checkpoint that lost its place.
 func (c *Core) abortMap() {
-	if c.mapped && c.moving.len() > 0 {
+	if c.mapped && c.moving.Len() > 0 {
 		c.abort(errs.New(errs.Unavailable, "write map pages", "a participant of a map segment failed"))
 	}
 }

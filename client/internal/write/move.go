@@ -120,9 +120,9 @@ func (c *Core) displace() {
 	}
 	clear(c.flight[len(keep):])
 	c.flight = keep
-	c.moving.reset()
-	for i := 0; i < c.log.len(); i++ {
-		e := *c.log.at(i)
+	c.moving.Reset()
+	for i := 0; i < c.log.Len(); i++ {
+		e := *c.log.At(i)
 		if e.seg != nil && e.seg.state == left {
 			if server, since, ok := e.owes(); ok {
 				e.owing, e.owedAt = server, since
@@ -130,7 +130,7 @@ func (c *Core) displace() {
 			e.seg.live, e.seg.flight, e.seg = 0, 0, nil
 		}
 		if e.seg == nil {
-			c.moving.push(e)
+			c.moving.Push(e)
 		}
 	}
 	c.abortMap()

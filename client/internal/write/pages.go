@@ -16,8 +16,8 @@ func (c *Core) gatherPages(s *segment, st *Stripe) layout.Shape {
 	h := st.Header
 	h.Flags |= stripe.MapPage
 	units := layout.BlockCount(0)
-	for end := layout.BlockCount(0); c.pending.len() > 0; {
-		p := c.pending.at(0)
+	for end := layout.BlockCount(0); c.pending.Len() > 0; {
+		p := c.pending.At(0)
 		n := layout.BlockCount(p.r.Count)
 		at := pageAt(end, n, unit)
 		if n > unit || at+n > k*unit {
@@ -28,7 +28,7 @@ func (c *Core) gatherPages(s *segment, st *Stripe) layout.Shape {
 		h.Blocks, units = uint32(end), (end+unit-1)/unit
 		c.pendBlocks -= n
 		c.cutWhole(*p, h.Seq, nil)
-		c.pending.pop()
+		c.pending.Pop()
 	}
 	c.held += layout.BlockCount(h.Blocks).Bytes() - st.payload().Bytes()
 	return pageShape(h.Seq, k, units, unit)
@@ -55,8 +55,8 @@ func pageAt(end, n, unit layout.BlockCount) layout.BlockCount {
 // pending pages, at most rows.
 func (c *Core) pageUnit(k, rows layout.BlockCount) layout.BlockCount {
 	unit := (min(c.pendBlocks, k*rows) + k - 1) / k
-	for i := 0; i < c.pending.len() && i < int(k*rows); i++ {
-		unit = max(unit, min(rows, layout.BlockCount(c.pending.at(i).r.Count)))
+	for i := 0; i < c.pending.Len() && i < int(k*rows); i++ {
+		unit = max(unit, min(rows, layout.BlockCount(c.pending.At(i).r.Count)))
 	}
 	for ; unit < rows; unit += max(1, unit/8) {
 		if c.packs(k, unit) {
@@ -69,8 +69,8 @@ func (c *Core) pageUnit(k, rows layout.BlockCount) layout.BlockCount {
 // packs tells whether all pending pages fit in k units.
 func (c *Core) packs(k, unit layout.BlockCount) bool {
 	end := layout.BlockCount(0)
-	for i := 0; i < c.pending.len(); i++ {
-		n := layout.BlockCount(c.pending.at(i).r.Count)
+	for i := 0; i < c.pending.Len(); i++ {
+		n := layout.BlockCount(c.pending.At(i).r.Count)
 		if end = pageAt(end, n, unit) + n; n > unit || end > k*unit {
 			return false
 		}
@@ -95,7 +95,7 @@ func (s *segment) rows() layout.BlockCount {
 // forPage closes map segments that the next page doesn't fit in, and opens
 // one that it does.
 func (c *Core) forPage(now time.Duration) *segment {
-	page := layout.BlockCount(c.pending.at(0).r.Count)
+	page := layout.BlockCount(c.pending.At(0).r.Count)
 	for len(c.open) > 0 {
 		if c.open[0].rows() >= page {
 			return c.open[0]
@@ -109,4 +109,37 @@ func (c *Core) forPage(now time.Duration) *segment {
 	}
 	c.need, c.needLength = true, layout.ShardOffset(page.Bytes())
 	return nil
+}
+
+// Ready tells whether pages of so many blocks in all, padding included, would
+// be cut at once by Place. When not, it asks for a segment; call it again after
+// each event. It is also true when Place would refuse: that says why.
+func (w *MapWriter) Ready(now time.Duration, blocks layout.BlockCount) bool {
+	c := w.c
+	if c.err != nil || w.state != mapPlacing {
+		return true
+	}
+	if c.pending.Len() > 0 {
+		return false
+	}
+	var room layout.BlockCount
+	for _, s := range c.open {
+		room += s.left()
+	}
+	for _, s := range c.spares {
+		if s.healthy(now) {
+			room += s.left()
+		}
+	}
+	if room >= blocks {
+		return true
+	}
+	c.need, c.needLength = true, 0
+	c.stock(now)
+	return false
+}
+
+// left is how many blocks the rows that are not taken hold.
+func (s *segment) left() layout.BlockCount {
+	return layout.BlockCount(s.pub.Length-s.end) / layout.BlockSize * layout.BlockCount(s.pub.Geometry.K)
 }

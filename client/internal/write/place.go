@@ -16,13 +16,13 @@ func (c *Core) place(now time.Duration) {
 		return
 	}
 	c.pauseUntil = 0
-	for c.moving.len() > 0 {
-		e := *c.moving.at(0)
+	for c.moving.Len() > 0 {
+		e := *c.moving.At(0)
 		s := c.forMoved(now, e)
 		if s == nil {
 			return
 		}
-		c.moving.pop()
+		c.moving.Pop()
 		c.again(now, e, s)
 	}
 	c.build(now)
@@ -58,8 +58,8 @@ func (c *Core) forMoved(now time.Duration, e *entry) *segment {
 	if c.lastK != 0 {
 		g.K = min(g.K, c.lastK)
 	}
-	for i := 0; i < c.moving.len(); i++ { // one that any of those that wait fits in
-		d := *c.moving.at(i)
+	for i := 0; i < c.moving.Len(); i++ { // one that any of those that wait fits in
+		d := *c.moving.At(i)
 		c.needLength = max(c.needLength, layout.ShardOffset(g.ShapeFor(d.blocks(), d.stripe.Seq()).Unit))
 	}
 	return nil
@@ -71,7 +71,7 @@ func (c *Core) forNew(now time.Duration) *segment {
 	if c.mapped {
 		return c.forPage(now)
 	}
-	if c.pending.at(0).relocation {
+	if c.pending.At(0).relocation {
 		if s, wait := c.forRelocation(); s != nil || wait {
 			return s
 		}

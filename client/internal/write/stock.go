@@ -85,7 +85,7 @@ func (c *Core) spareRoom() int {
 // urgent tells whether what needs a segment may have it from the reserve: the cell
 // is full, and it has a seq already or brings no payload.
 func (c *Core) urgent() bool {
-	return c.need && c.noRoom && (c.moving.len() > 0 || c.bare())
+	return c.need && c.noRoom && (c.moving.Len() > 0 || c.bare())
 }
 
 // mostUrgent bounds the shards of an urgent segment, beyond the longest unit.
@@ -93,8 +93,8 @@ const mostUrgent = 16 << 20
 
 // displaced is the length of all units that wait for a new place.
 func (c *Core) displaced() (sum layout.ShardOffset) {
-	for i := 0; i < c.moving.len(); i++ {
-		e := *c.moving.at(i)
+	for i := 0; i < c.moving.Len(); i++ {
+		e := *c.moving.At(i)
 		sum += layout.ShardOffset(c.cfg.Geometry.ShapeFor(e.blocks(), e.stripe.Seq()).Unit)
 	}
 	return sum

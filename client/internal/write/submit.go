@@ -57,7 +57,7 @@ func (c *Core) Submit(now time.Duration, w Write) error {
 	c.pendBlocks += blocks
 	var first layout.BlockCount
 	for i, r := range w.Ranges {
-		c.pending.push(part{r: r, write: w.ID, ord: c.ordSubmit, at: now, first: first,
+		c.pending.Push(part{r: r, write: w.ID, ord: c.ordSubmit, at: now, first: first,
 			last: i == len(w.Ranges)-1, durable: w.Durable, eager: eager, relocation: w.Relocation})
 		if r.Kind == stripe.Write {
 			first += layout.BlockCount(r.Count)
@@ -100,7 +100,7 @@ func (c *Core) Flush(now time.Duration, id FlushID) {
 		return
 	}
 	c.habit.flushed()
-	c.flushes.push(flush{id: id, ord: c.ordSubmit})
+	c.flushes.Push(flush{id: id, ord: c.ordSubmit})
 	c.unresolved++
 	c.resolve()
 	c.step(now)
@@ -115,14 +115,14 @@ func (c *Core) FlushAcked(now time.Duration, id FlushID) {
 		c.do(Action{Kind: FlushDone, Flush: id, Err: c.err})
 		return
 	}
-	c.ackFlushes.push(flush{id: id, target: c.acked})
+	c.ackFlushes.Push(flush{id: id, target: c.acked})
 	c.step(now)
 }
 
 // resolve gives flushes their target as soon as all writes before them are cut.
 func (c *Core) resolve() {
 	for c.unresolved > 0 {
-		f := c.flushes.at(c.flushes.len() - c.unresolved)
+		f := c.flushes.At(c.flushes.Len() - c.unresolved)
 		if f.ord > c.ordCut {
 			return
 		}
@@ -136,17 +136,17 @@ func (c *Core) cutWhole(p part, seq layout.Seq, err error) {
 	c.begun = false
 	c.ordCut = p.ord
 	if !c.mapped {
-		c.acks.push(waiter{p.write, seq, p.durable, err})
+		c.acks.Push(waiter{p.write, seq, p.durable, err})
 	}
 }
 
 // ackWrites answers the writes whose stripes are acknowledged; durable ones
 // wait on for the flush.
 func (c *Core) ackWrites() {
-	for c.acks.len() > 0 && c.acks.at(0).seq <= c.acked {
-		w := c.acks.pop()
+	for c.acks.Len() > 0 && c.acks.At(0).seq <= c.acked {
+		w := c.acks.Pop()
 		if w.durable {
-			c.durables.push(w)
+			c.durables.Push(w)
 			continue
 		}
 		c.do(Action{Kind: WriteDone, Write: w.write, Err: w.err})
@@ -155,15 +155,15 @@ func (c *Core) ackWrites() {
 
 // flushWaiters answers durable writes and flushes up to the flushed seq.
 func (c *Core) flushWaiters() {
-	for c.durables.len() > 0 && c.durables.at(0).seq <= c.flushed {
-		w := c.durables.pop()
+	for c.durables.Len() > 0 && c.durables.At(0).seq <= c.flushed {
+		w := c.durables.Pop()
 		c.do(Action{Kind: WriteDone, Write: w.write, Err: w.err})
 	}
-	for c.flushes.len() > c.unresolved && c.flushes.at(0).target <= c.flushed {
-		c.do(Action{Kind: FlushDone, Flush: c.flushes.pop().id})
+	for c.flushes.Len() > c.unresolved && c.flushes.At(0).target <= c.flushed {
+		c.do(Action{Kind: FlushDone, Flush: c.flushes.Pop().id})
 	}
-	for c.ackFlushes.len() > 0 && c.ackFlushes.at(0).target <= c.flushed {
-		c.do(Action{Kind: FlushDone, Flush: c.ackFlushes.pop().id})
+	for c.ackFlushes.Len() > 0 && c.ackFlushes.At(0).target <= c.flushed {
+		c.do(Action{Kind: FlushDone, Flush: c.ackFlushes.Pop().id})
 	}
 }
 
@@ -171,11 +171,11 @@ func (c *Core) flushWaiters() {
 // the first that is bare. One that is cut in part waits for what is cut of it, so
 // that nothing refers to its buffers after its answer if it is durable.
 func (c *Core) refuse(err error, all bool) {
-	for whole := true; c.pending.len() > 0; {
+	for whole := true; c.pending.Len() > 0; {
 		if whole && !all && c.bare() {
 			break
 		}
-		p := c.pending.pop()
+		p := c.pending.Pop()
 		if whole = p.last; p.r.Kind == stripe.Write {
 			c.held -= layout.BlockCount(p.r.Count).Bytes()
 			c.pendBlocks -= layout.BlockCount(p.r.Count)
@@ -197,11 +197,11 @@ func (c *Core) refuse(err error, all bool) {
 // bare tells whether the first pending write, or what is left of it, has no
 // payload: a discard takes no room.
 func (c *Core) bare() bool {
-	if c.mapped || c.pending.len() == 0 {
+	if c.mapped || c.pending.Len() == 0 {
 		return false
 	}
-	for i := 0; i < c.pending.len(); i++ {
-		if p := c.pending.at(i); p.r.Kind == stripe.Write {
+	for i := 0; i < c.pending.Len(); i++ {
+		if p := c.pending.At(i); p.r.Kind == stripe.Write {
 			return false
 		} else if p.last {
 			return true

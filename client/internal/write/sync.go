@@ -35,10 +35,10 @@ func (c *Core) sync(now time.Duration) {
 // ownWish makes the writer flush by itself at SyncBytes or half of its cap, or when
 // the oldest stripe is a second old.
 func (c *Core) ownWish(now time.Duration) {
-	if c.selfGoal > c.flushed || c.log.len() == 0 {
+	if c.selfGoal > c.flushed || c.log.Len() == 0 {
 		return
 	}
-	if c.held >= min(c.cfg.MemoryCap/2, SyncBytes) || now-(*c.log.at(0)).cutAt >= SyncAfter || c.releasing {
+	if c.held >= min(c.cfg.MemoryCap/2, SyncBytes) || now-(*c.log.At(0)).cutAt >= SyncAfter || c.releasing {
 		c.selfGoal = c.lastSeq
 	}
 }
@@ -52,14 +52,14 @@ func (c *Core) goal() layout.Seq {
 		}
 	}
 	want(c.selfGoal)
-	if c.durables.len() > 0 {
-		want(c.durables.at(0).seq)
+	if c.durables.Len() > 0 {
+		want(c.durables.At(0).seq)
 	}
-	if c.flushes.len() > c.unresolved {
-		want(c.flushes.at(0).target)
+	if c.flushes.Len() > c.unresolved {
+		want(c.flushes.At(0).target)
 	}
-	if c.ackFlushes.len() > 0 {
-		want(c.ackFlushes.at(0).target)
+	if c.ackFlushes.Len() > 0 {
+		want(c.ackFlushes.At(0).target)
 	}
 	return goal
 }
@@ -67,7 +67,7 @@ func (c *Core) goal() layout.Seq {
 // storedThrough tells whether all participants have the current copies of all
 // stripes up to seq.
 func (c *Core) storedThrough(seq layout.Seq) bool {
-	if c.moving.len() > 0 && (*c.moving.at(0)).stripe.Seq() <= seq {
+	if c.moving.Len() > 0 && (*c.moving.At(0)).stripe.Seq() <= seq {
 		return false
 	}
 	for _, e := range c.flight {

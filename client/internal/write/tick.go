@@ -37,8 +37,8 @@ func (c *Core) NextTick() (at time.Duration, ok bool) {
 			want(d.again)
 		}
 	}
-	if c.log.len() > 0 && c.selfGoal <= c.flushed {
-		want((*c.log.at(0)).cutAt + SyncAfter)
+	if c.log.Len() > 0 && c.selfGoal <= c.flushed {
+		want((*c.log.At(0)).cutAt + SyncAfter)
 	}
 	c.placeTick(want)
 	for _, s := range c.closed {
@@ -56,14 +56,14 @@ func (c *Core) placeTick(want func(time.Duration)) {
 			want(b.at)
 		}
 	}
-	if c.pending.len() == 0 && c.moving.len() == 0 && c.pauseUntil == 0 {
+	if c.pending.Len() == 0 && c.moving.Len() == 0 && c.pauseUntil == 0 {
 		return
 	}
 	switch {
 	case c.pauseUntil != 0:
 		want(c.pauseUntil)
-	case c.pending.len() > 0 && c.pending.at(0).relocation && c.cold.segment != nil: // waits for a place in flight there
-	case c.pending.len() > 0 && c.moving.len() == 0 && !c.need:
+	case c.pending.Len() > 0 && c.pending.At(0).relocation && c.cold.segment != nil: // waits for a place in flight there
+	case c.pending.Len() > 0 && c.moving.Len() == 0 && !c.need:
 		for _, s := range c.open {
 			if c.takes(s) {
 				want(c.dueAt())

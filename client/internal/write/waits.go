@@ -16,8 +16,8 @@ func (c *Core) Waits(now time.Duration) (server layout.ServerID, wait time.Durat
 	if server, wait, ok = c.Blocked(now); ok {
 		return server, wait, true
 	}
-	if c.need && c.pending.len() > 0 {
-		return 0, now - c.pending.at(0).at, true
+	if c.need && c.pending.Len() > 0 {
+		return 0, now - c.pending.At(0).at, true
 	}
 	for _, d := range c.round {
 		if w := now - d.sentAt; !ok || w > wait {
