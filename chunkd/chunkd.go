@@ -17,20 +17,19 @@ import (
 	"strake/chunkd/janitor"
 	"strake/chunkd/server"
 	"strake/chunkd/store"
-	"strake/internal/dial"
 	"strake/internal/errs"
-	"strake/internal/health"
 	"strake/internal/layout"
 	"strake/internal/telemetry"
 	"strake/internal/yield"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // Server is a running chunk server.
 type Server struct {
 	cfg      Config
 	log      *slog.Logger
-	meta     *dial.Meta
+	meta     *rpc.Meta
 	identity identity
 	devices  []*device
 	unused   []broken // directories that it runs without; fixed once it serves
@@ -105,7 +104,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err := cfg.budgetFiles(); err != nil {
 		return nil, err
 	}
-	meta, err := dial.NewMeta(cfg.Cell, cfg.Policy)
+	meta, err := rpc.NewMeta(cfg.Cell, cfg.Policy)
 	if err != nil {
 		return nil, err
 	}
@@ -184,7 +183,7 @@ func (s *Server) serve() {
 	s.janitor = janitor.New(keep)
 	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), server.Typed(s.identity.cell)...)...)
 	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices, &s.restored})
-	health.Register(s.grpc, s.ready)
+	rpc.RegisterHealth(s.grpc, s.ready)
 
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stop = cancel
@@ -238,7 +237,7 @@ type control struct {
 	*server.Control
 	*janitor.Janitor
 	*calibrations
-	meta     *dial.Meta
+	meta     *rpc.Meta
 	devices  []*device // in the data plane's order
 	restored *atomic.Uint64
 }

@@ -11,7 +11,7 @@ import (
 	"strake/chunkd/server"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/internal/yield"
 )
@@ -56,7 +56,7 @@ type Config struct {
 
 	Metrics string // HOST:PORT of the Prometheus endpoint; empty: none
 
-	Policy    tls.Policy
+	Policy    network.Policy
 	Recoverer Recoverer // nil: RecoverVolume is refused
 	Limits    server.Limits
 	Upkeep    Upkeep

@@ -9,7 +9,7 @@ import (
 
 	"strake/chunkd/server"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
 )
 
@@ -37,7 +37,7 @@ type fakeMeta struct {
 // startMeta serves a metadata server until the test ends.
 func startMeta(t *testing.T) *fakeMeta {
 	t.Helper()
-	l, err := tls.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+	l, err := network.Policy{}.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,12 +13,12 @@ import (
 
 	"strake/client/internal/extent"
 	"strake/client/internal/transport"
-	"strake/internal/dial"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/yield"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 const (
@@ -53,6 +53,8 @@ type Config struct {
 	Trace *Trace
 	// Meter counts and times them, by volume and class. nil: none.
 	Meter *Meter
+	// Network carries the connections. Default: TCP.
+	Network Network
 	// Deprecated: Tuning exists for strake's own tests. Leave it zero.
 	Tuning Tuning
 
@@ -61,6 +63,11 @@ type Config struct {
 	cell      layout.CellID       // the only one that may answer; 0: any
 	janitor   bool                // others take its leases without force
 }
+
+// Network can replace TCP. The client calls only its Dial method.
+type Network = network.Network
+
+func (c Config) policy() network.Policy { return network.Policy{Network: c.Network} }
 
 // Tuning changes how often background work runs. Zero fields select the defaults.
 //
@@ -106,7 +113,7 @@ func (c Config) withDefaults() Config {
 // Cell is a connection to a cell. It is safe for concurrent use. Call Close when done.
 type Cell struct {
 	cfg     Config
-	meta    *dial.Meta
+	meta    *rpc.Meta
 	session *session
 	places  *placements
 	shards  *shardServers
@@ -141,7 +148,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	if cfg.yield == nil {
 		cfg.yield = yield.New()
 	}
-	meta, err := dial.NewMeta(cfg.Addresses, tls.Policy{})
+	meta, err := rpc.NewMeta(cfg.Addresses, cfg.policy())
 	if err != nil {
 		return nil, err
 	}

@@ -2,7 +2,6 @@ package client
 
 import (
 	"strake/client/internal/transport"
-	"strake/internal/tls"
 	"strake/internal/yield"
 )
 
@@ -17,7 +16,7 @@ type TransportCounters = transport.Counters
 // Deprecated: It exists for strake's own benchmarks. Use [Meter] or [Volume.Stats].
 func Counted(cfg Config) (Config, func() TransportCounters) {
 	cfg.yield = yield.New()
-	tcp := transport.NewTCP(tls.Policy{}, transport.Settings{Yield: cfg.yield})
+	tcp := transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})
 	cfg.transport = tcp
 	return cfg, tcp.Counters
 }

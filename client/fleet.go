@@ -47,6 +47,7 @@ func visit(ctx context.Context, cfg Config, f func(context.Context, *Cell, *Flee
 	if err != nil {
 		return nil, err
 	}
+	etcd.Policy = cfg.policy()
 	known, err := discovery.Cells(ctx, etcd)
 	if err != nil {
 		return nil, err

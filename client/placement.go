@@ -6,11 +6,11 @@ import (
 	"sync"
 	"time"
 
-	"strake/internal/dial"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 const (
@@ -60,7 +60,7 @@ type serverAddress struct {
 // holds may be outdated; the chunk server then answers not-here, and refresh
 // asks again, or it does not answer, and the rechecker does. Safe for concurrent use.
 type placements struct {
-	meta *dial.Meta
+	meta *rpc.Meta
 
 	mu       sync.Mutex
 	segments map[layout.SegmentID]*segment
@@ -74,7 +74,7 @@ type asking struct {
 	wait time.Duration // after the next time
 }
 
-func newPlacements(meta *dial.Meta) *placements {
+func newPlacements(meta *rpc.Meta) *placements {
 	return &placements{meta: meta, segments: map[layout.SegmentID]*segment{},
 		servers: map[layout.ServerID]serverAddress{}, asked: map[layout.ServerID]*asking{}}
 }

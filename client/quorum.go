@@ -8,10 +8,9 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"strake/internal/dial"
 	"strake/internal/errs"
-	"strake/internal/tls"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // quorumTimeout bounds CheckQuorum.
@@ -22,7 +21,7 @@ const quorumTimeout = 500 * time.Millisecond
 // and none knows a leader. In every other case it returns nil, including when no server
 // answers, because the addresses may be wrong.
 func CheckQuorum(ctx context.Context, cfg Config) error {
-	meta, err := dial.NewMeta(cfg.withDefaults().Addresses, tls.Policy{})
+	meta, err := rpc.NewMeta(cfg.withDefaults().Addresses, cfg.policy())
 	if err != nil {
 		return nil
 	}

@@ -5,14 +5,14 @@ import (
 	"testing"
 	"time"
 
-	"strake/internal/dial"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
+	"strake/proto/rpc"
 )
 
 // Who is told that a range is lost removes the volume next.
 func TestAMetadataServiceThatIsAwayIsNoLoss(t *testing.T) {
-	meta, err := dial.NewMeta("127.0.0.1:1", tls.Policy{})
+	meta, err := rpc.NewMeta("127.0.0.1:1", network.Policy{})
 	if err != nil {
 		t.Fatal(err)
 	}

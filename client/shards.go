@@ -11,7 +11,6 @@ import (
 	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )
@@ -56,7 +55,7 @@ type target struct {
 func newShardServers(c *Cell) *shardServers {
 	t := c.cfg.transport
 	if t == nil {
-		t = transport.NewTCP(tls.Policy{}, transport.Settings{Yield: c.cfg.yield})
+		t = transport.NewTCP(c.cfg.policy(), transport.Settings{Yield: c.cfg.yield})
 	}
 	coders := &erasure.Set{}
 	hello := func(string) frame.HelloBody { return frame.HelloBody{Cell: c.session.name} }

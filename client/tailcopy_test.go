@@ -11,12 +11,12 @@ import (
 
 	"strake/client/internal/recovery"
 	"strake/client/internal/transport"
-	"strake/internal/dial"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/frame"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 	"strake/proto/stripe"
 )
 
@@ -98,7 +98,7 @@ func leaseAt(t *testing.T, m pb.MetaServer, answer func() error) lease {
 	pb.RegisterMetaServer(s, m)
 	go s.Serve(at)
 	t.Cleanup(s.Stop)
-	meta, err := dial.NewMeta(at.Addr().String(), tls.Policy{})
+	meta, err := rpc.NewMeta(at.Addr().String(), network.Policy{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"strake/chunkd/janitor"
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 // minCapacity is the least that --capacity takes, in bytes.
@@ -32,7 +32,7 @@ func (a *app) chunkdServe() *cobra.Command {
 			"  strake chunkd serve --device /tmp/d0 --emulate-device read=60MiB,write=60MiB,iops=4000,latency=100us",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg.Cell = a.config.Cell
-			cfg.Policy = tls.Policy{Insecure: insecure}
+			cfg.Policy = network.Policy{Insecure: insecure}
 			cfg.Logger, cfg.Version = a.logger(), Version
 			if capacity > 0 && capacity < minCapacity {
 				return usageError{errs.New(errs.InvalidArgument, "serve chunks", "a capacity of %s: too small for the log and the reserve", capacity.String()).
@@ -68,7 +68,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	f.Var((*qosSwitch)(&cfg.FIFO), "qos", "on: schedule by class, reservation, weight and limit; off: first come, first served")
 	f.BoolVar(&cfg.Calibrate, "calibrate", true, "measure each device for a second after the start, for 'strake reserve'")
 	upkeep.add(f)
-	f.BoolVar(&insecure, tls.InsecureFlag, false, "listen beyond loopback without any security")
+	f.BoolVar(&insecure, network.InsecureFlag, false, "listen beyond loopback without any security")
 	_ = c.MarkFlagRequired("device")
 	return a.profiled(c)
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/internal/errs"
-	"strake/internal/health"
-	"strake/internal/tls"
+	"strake/internal/network"
+	"strake/proto/rpc"
 )
 
 // healthTimeout bounds one question.
@@ -29,9 +29,9 @@ address or a chunk server's control address. Without it, the default ports of th
 tried and one must pass. For the health of the whole cell, use strake status.`,
 		Example: "  strake health\n  strake health --ready 127.0.0.1:7400",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			question := health.Alive
+			question := rpc.Alive
 			if ready {
-				question = health.Ready
+				question = rpc.Ready
 			}
 			if len(args) == 0 {
 				args = defaultDaemons
@@ -53,7 +53,7 @@ func askAny(ctx context.Context, addresses []string, question string) (addr stri
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	for _, addr := range addresses {
-		if err = health.Ask(ctx, tls.Policy{}, addr, question); err == nil {
+		if err = rpc.CheckHealth(ctx, network.Policy{}, addr, question); err == nil {
 			return addr, nil
 		}
 	}

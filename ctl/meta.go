@@ -13,7 +13,7 @@ import (
 	"strake/internal/discovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/meta"
 )
 
@@ -60,7 +60,7 @@ form the cell.`,
 			if discovery.IsURL(a.config.Cell) {
 				cfg.Directory = a.config.Cell
 			}
-			cfg.Policy = tls.Policy{Insecure: insecure}
+			cfg.Policy = network.Policy{Insecure: insecure}
 			cfg.Logger, cfg.Version = a.logger(), Version
 			return meta.Run(cmd.Context(), cfg)
 		},
@@ -74,7 +74,7 @@ form the cell.`,
 	f.IntVar(&cfg.Bootstrap, "bootstrap", 3, "number of initial members, when using etcd instead of --peers")
 	f.Var(&shardLength, "shard-length", "maximum shard size, a power of two from 4MiB to 1GiB; applied when the cell forms")
 	f.DurationVar(&cfg.RebuildAfter, "rebuild-after", 10*time.Minute, "how long a chunk server may be down before its shards are rebuilt; use the same value on every server")
-	f.BoolVar(&insecure, tls.InsecureFlag, false, "allow listening beyond loopback, without authentication or encryption")
+	f.BoolVar(&insecure, network.InsecureFlag, false, "allow listening beyond loopback, without authentication or encryption")
 	_ = c.MarkFlagRequired("dir")
 	return a.profiled(c)
 }

@@ -11,8 +11,8 @@ import (
 	"strake/client"
 	"strake/client/metrics"
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/internal/telemetry"
-	"strake/internal/tls"
 )
 
 // loopbackMetrics is the help of --metrics where nothing allows more than loopback.
@@ -57,7 +57,7 @@ func (d *devCell) serveMetrics(ctx context.Context, address string, log *slog.Lo
 // listenOnLoopback is telemetry.Listen for verbs that lack the flag which its refusal of
 // other addresses recommends.
 func listenOnLoopback(ctx context.Context, address string, log *slog.Logger, roles ...prometheus.Collector) (*telemetry.Endpoint, error) {
-	e, err := telemetry.Listen(ctx, tls.Policy{}, address, log, roles...)
+	e, err := telemetry.Listen(ctx, network.Policy{}, address, log, roles...)
 	if errs.KindOf(err) == errs.PermissionDenied {
 		err = errs.New(errs.PermissionDenied, "serve metrics at "+address, "this command listens on loopback only").WithHint("use --metrics 127.0.0.1:PORT")
 	}

@@ -21,7 +21,7 @@ import (
 	"strake/client/export/nbd"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 // exportsAtOnce is how many volumes `nbd serve` opens or closes in parallel.
@@ -33,7 +33,7 @@ func (a *app) nbdCommand() *cobra.Command {
 
 func (a *app) nbdServeCommand() *cobra.Command {
 	var listen string
-	var policy tls.Policy
+	var policy network.Policy
 	options := export.Options{Reconnect: true}
 	c := &cobra.Command{
 		Use:   "serve VOLUME[@SNAPSHOT]...",
@@ -66,7 +66,7 @@ The server is the writer of every other volume for as long as it runs.`,
 	}
 	f := c.Flags()
 	f.StringVar(&listen, "listen", "127.0.0.1:10809", "HOST:PORT, or unix:PATH")
-	f.BoolVar(&policy.Insecure, tls.InsecureFlag, false, "listen beyond loopback without any security")
+	f.BoolVar(&policy.Insecure, network.InsecureFlag, false, "listen beyond loopback without any security")
 	f.BoolVar(&options.WriteThrough, "write-through", false, "acknowledge a write only when it is durable")
 	diskFlags(c, &options)
 	return c
@@ -95,7 +95,7 @@ func exportNames(args []string) (names []string, err error) {
 	return names, nil
 }
 
-func listenNBD(ctx context.Context, policy tls.Policy, address string) (net.Listener, error) {
+func listenNBD(ctx context.Context, policy network.Policy, address string) (net.Listener, error) {
 	path, isSocket := strings.CutPrefix(address, "unix:")
 	if !isSocket {
 		if _, _, err := net.SplitHostPort(address); err != nil {

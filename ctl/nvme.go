@@ -16,7 +16,7 @@ import (
 	"strake/client"
 	"strake/client/export/nvmet"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 // maxHostsFile bounds --hosts-file, in bytes.
@@ -79,7 +79,7 @@ connect to both. One is active. The other takes over when the active one dies.`,
 	f.StringVar(&o.Class, "class", "", "QoS class of the I/O (default: the volume's)")
 	f.DurationVar(&o.IOTimeout, "io-timeout", 0, "fail a request that has waited this long for servers (default: wait without limit)")
 	f.BoolVar(&o.Force, "force", false, "take the volumes over from their current writers")
-	f.BoolVar(&o.insecure, tls.InsecureFlag, false, "listen beyond loopback without authenticating hosts")
+	f.BoolVar(&o.insecure, network.InsecureFlag, false, "listen beyond loopback without authenticating hosts")
 	return a.profiled(c)
 }
 
@@ -104,7 +104,7 @@ func (o *nvmeOptions) complete(ctx context.Context) (err error) {
 	}
 	if !o.Listen.Addr().IsLoopback() && !o.insecure && !nvmet.Authenticated(o.Hosts) {
 		return errs.New(errs.PermissionDenied, "listen on "+o.Listen.String(), "the address is not on loopback and hosts could connect without authentication").
-			WithHint("give every host a secret in --hosts-file, listen on 127.0.0.1, or pass --%s", tls.InsecureFlag)
+			WithHint("give every host a secret in --hosts-file, listen on 127.0.0.1, or pass --%s", network.InsecureFlag)
 	}
 	return nvmet.Available(o.Transport)
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 // The refusals come before the kernel or the cell is touched.
@@ -27,8 +27,8 @@ func TestNVMeServeRefusesBadOptions(t *testing.T) {
 		{"v --multipath-id 16", exitUsage, "from 1 to 15"},
 		{"v --listen 127.0.0.1:0", exitUsage, "port"},
 		{"v --allow-host node1", exitUsage, "show-hostnqn"},
-		{"v --listen 0.0.0.0", exitFailed, tls.InsecureFlag},
-		{"v --listen 0.0.0.0 --allow-host nqn.2026-01.org.example:a", exitFailed, tls.InsecureFlag},
+		{"v --listen 0.0.0.0", exitFailed, network.InsecureFlag},
+		{"v --listen 0.0.0.0 --allow-host nqn.2026-01.org.example:a", exitFailed, network.InsecureFlag},
 		{"v --hosts-file " + empty, exitFailed, "lists no host"},
 		{"v --hosts-file " + empty + ".missing", exitFailed, "no such file"},
 	} {

@@ -10,7 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 // profiled gives a daemon the flag --pprof, and serves Go's profiles there while
@@ -33,9 +33,9 @@ func (a *app) profiled(c *cobra.Command) *cobra.Command {
 
 // serveProfiles serves profiles until stop is called. They say much and ask
 // nothing of the reader, so an address beyond loopback is refused
-// (PermissionDenied). Other errors are those of tls.Policy.Listen.
+// (PermissionDenied). Other errors are those of network.Policy.Listen.
 func (a *app) serveProfiles(ctx context.Context, address string) (stop func() error, err error) {
-	l, err := tls.Policy{}.Listen(ctx, address)
+	l, err := network.Policy{}.Listen(ctx, address)
 	if err != nil {
 		return nil, errs.Wrap(err, "serve profiles")
 	}

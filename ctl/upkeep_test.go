@@ -18,13 +18,13 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
-	"strake/internal/dial"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/meta"
 	"strake/meta/server"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // upkeepCell is a cell in this process whose chunk servers come and go.
@@ -36,7 +36,7 @@ type upkeepCell struct {
 	address string
 	dirs    []string
 	chunkds []*chunkd.Server // nil: down
-	caller  *dial.Meta
+	caller  *rpc.Meta
 	janitor *client.Janitor
 }
 
@@ -68,7 +68,7 @@ func startUpkeepCell(t testing.TB, n int, emulate string, fs func(string) (vfs.F
 		must(t, errors.Join(group.Wait(), c.janitor.Close(), m.Close()))
 	})
 	c.janitor = client.NewJanitor(client.Config{Addresses: c.address, Logger: log})
-	c.caller, err = dial.NewMeta(c.address, tls.Policy{})
+	c.caller, err = rpc.NewMeta(c.address, network.Policy{})
 	must(t, err)
 	t.Cleanup(c.caller.Close)
 	for i := range n {

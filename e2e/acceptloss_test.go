@@ -13,9 +13,9 @@ import (
 
 	"strake/client"
 	"strake/e2e/cluster"
-	metadial "strake/internal/dial"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
+	metadial "strake/proto/rpc"
 )
 
 // abandoned writes n blocks to a new volume, each flushed, and is gone then. Block i
@@ -40,7 +40,7 @@ func numbered(i int) []byte { return []byte(strings.Repeat(string(rune('a'+i)), 
 // segmentsOf gives a volume's segments.
 func segmentsOf(t *testing.T, c *cluster.Cluster, name string) (segments []*pb.Segment) {
 	t.Helper()
-	m, err := metadial.NewMeta(c.Cell, tls.Policy{})
+	m, err := metadial.NewMeta(c.Cell, network.Policy{})
 	check(t, err)
 	defer m.Close()
 	check(t, m.Do(t.Context(), func(ctx context.Context, m pb.MetaClient) error {

@@ -16,11 +16,11 @@ import (
 
 	"strake/client"
 	"strake/e2e/cluster"
-	connect "strake/internal/dial"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/frame"
 	"strake/proto/pb"
+	connect "strake/proto/rpc"
 )
 
 const (
@@ -75,7 +75,7 @@ func BenchmarkManyShards(b *testing.B) {
 		b.Fatal(err)
 	}
 	id := cellID(b, c)
-	pool := connect.NewPool(tls.Policy{})
+	pool := connect.NewPool(network.Policy{})
 	defer pool.Close()
 	for b.Loop() {
 		pid := c.Chunkds[numberOf(b, c, servers[0].Address)].Pid()
@@ -235,7 +235,7 @@ func cellID(b *testing.B, c *cluster.Cluster) (id layout.CellID) {
 
 func askMeta(b *testing.B, c *cluster.Cluster, call func(context.Context, pb.MetaClient) error) {
 	b.Helper()
-	meta, err := connect.NewMeta(c.Cell, tls.Policy{})
+	meta, err := connect.NewMeta(c.Cell, network.Policy{})
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -11,10 +11,10 @@ import (
 	"strake/client"
 	"strake/e2e/cluster"
 	"strake/e2e/workload"
-	metadial "strake/internal/dial"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
+	metadial "strake/proto/rpc"
 )
 
 // TestMetadataLeaderDies kills the leader of three: open volumes go on, and new
@@ -76,7 +76,7 @@ func TestMetadataLeaderHangs(t *testing.T) {
 	l.progress(t, 40, 30*time.Second)
 	leader, err := c.Leader(t.Context())
 	check(t, err)
-	pool := metadial.NewPool(tls.Policy{})
+	pool := metadial.NewPool(network.Policy{})
 	defer pool.Close()
 	conn, err := pool.Get(leader.Addr)
 	check(t, err)

@@ -11,9 +11,9 @@ import (
 	"strake/client"
 	"strake/e2e/cluster"
 	"strake/e2e/workload"
-	metadial "strake/internal/dial"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
+	metadial "strake/proto/rpc"
 )
 
 const (
@@ -78,7 +78,7 @@ func (x *torture) rests(on *cluster.Process) bool {
 }
 
 func (x *torture) restingSegments() *pb.ListSegmentsReply {
-	m, err := metadial.NewMeta(x.c.Cell, tls.Policy{})
+	m, err := metadial.NewMeta(x.c.Cell, network.Policy{})
 	check(x.t, err)
 	defer m.Close()
 	ctx, cancel := context.WithTimeout(x.t.Context(), repairWithin)

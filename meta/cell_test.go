@@ -10,11 +10,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"strake/internal/dial"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 func TestOneServerFormsACellAndKeepsItOverRestarts(t *testing.T) {
@@ -104,7 +104,7 @@ func TestAFollowerPointsToTheLeader(t *testing.T) {
 			continue
 		}
 		eventually(t, "the follower knows the leader", func() bool {
-			pool := dial.NewPool(tls.Policy{})
+			pool := rpc.NewPool(network.Policy{})
 			defer pool.Close()
 			conn, _ := pool.Get(n.cfg.Advertise)
 			_, err := pb.NewMetaClient(conn).Status(t.Context(), &pb.StatusRequest{})

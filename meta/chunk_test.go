@@ -9,7 +9,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
 )
 
@@ -58,7 +58,7 @@ func startChunk(t *testing.T, c *apiClient, n byte) *fakeChunk {
 // newChunk starts a fake chunk server that nobody knows.
 func newChunk(t *testing.T, c *apiClient, n byte) *fakeChunk {
 	t.Helper()
-	l, err := tls.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+	l, err := network.Policy{}.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/meta/replica"
 	"strake/meta/server"
@@ -43,7 +43,7 @@ type Config struct {
 	// Metrics is the HOST:PORT of the Prometheus endpoint; empty: none.
 	Metrics string
 
-	Policy      tls.Policy
+	Policy      network.Policy
 	Logger      *slog.Logger
 	Version     string        // of the program, for people
 	ShardLength int64         // of a cell that forms, in bytes; 0: layout.DefaultShardLength

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/proto/pb"
 )
@@ -73,7 +73,7 @@ func TestAServerThatStartsIsNotToldOfItself(t *testing.T) {
 		n.Close()
 	}
 	for _, n := range nodes[1:] { // there, and answering nothing
-		l, err := tls.Policy{}.Listen(t.Context(), n.cfg.Listen)
+		l, err := network.Policy{}.Listen(t.Context(), n.cfg.Listen)
 		if err != nil {
 			t.Fatal(err)
 		}

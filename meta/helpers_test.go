@@ -12,13 +12,13 @@ import (
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 
-	"strake/internal/dial"
+	"strake/internal/network"
 	"strake/internal/porttest"
-	"strake/internal/tls"
 	"strake/internal/vfs"
 	"strake/meta/replica"
 	"strake/meta/server"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -97,7 +97,7 @@ func api(t *testing.T, nodes ...*node) *apiClient {
 	for _, n := range nodes {
 		addrs = append(addrs, n.cfg.Advertise)
 	}
-	m, err := dial.NewMeta(strings.Join(addrs, ","), tls.Policy{})
+	m, err := rpc.NewMeta(strings.Join(addrs, ","), network.Policy{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func api(t *testing.T, nodes ...*node) *apiClient {
 
 type apiClient struct {
 	t    *testing.T
-	meta *dial.Meta
+	meta *rpc.Meta
 }
 
 // call makes one call at the leader, with patience.

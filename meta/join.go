@@ -7,9 +7,9 @@ import (
 	"strings"
 	"time"
 
-	"strake/internal/dial"
 	"strake/internal/errs"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 const (
@@ -158,7 +158,7 @@ func (s *Server) ask(ctx context.Context, why string) (step, string) {
 	if len(addrs) == 0 {
 		return stepWait, why + "; restore it with `strake meta restore`, or start it on a new directory to form a new cell"
 	}
-	meta, err := dial.NewMeta(strings.Join(addrs, ","), s.cfg.Policy)
+	meta, err := rpc.NewMeta(strings.Join(addrs, ","), s.cfg.Policy)
 	if err != nil {
 		return stepWait, err.Error()
 	}

@@ -21,6 +21,7 @@ func (s *Server) list(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	a.Policy = s.cfg.Policy
 	if s.listing, err = discovery.Register(a, s.cfg.Advertise, s.cfg.Logger); err != nil {
 		return err
 	}

@@ -4,13 +4,13 @@ import (
 	"strings"
 	"testing"
 
-	"strake/internal/dial"
 	"strake/internal/discovery"
 	"strake/internal/discovery/etcdtest"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // listed starts n servers that know nothing but etcd.
@@ -27,7 +27,7 @@ func listed(t *testing.T, etcd *etcdtest.Etcd, n int) []*node {
 
 func viaEtcd(t *testing.T, etcd *etcdtest.Etcd) *apiClient {
 	t.Helper()
-	m, err := dial.NewMeta(etcd.URL("prod"), tls.Policy{})
+	m, err := rpc.NewMeta(etcd.URL("prod"), network.Policy{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,13 +12,13 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"strake/internal/dial"
 	"strake/internal/discovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/backup"
 	"strake/meta/state"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 const (
@@ -39,7 +39,7 @@ const (
 type life struct {
 	cell layout.CellID
 	gone []string // what need not answer
-	pool *dial.Pool
+	pool *rpc.Pool
 	tcp  func(ctx context.Context, address string) error
 
 	mu      sync.Mutex
@@ -51,7 +51,7 @@ type life struct {
 // names, those of `at` (addresses, or an etcd URL), and those that chunk servers heard
 // last are asked.
 func dead(ctx context.Context, cfg Config, about backup.About, view *state.View, at string, gone []string) error {
-	l := &life{cell: layout.CellID(about.Cell), gone: gone, pool: dial.NewPool(cfg.Policy)}
+	l := &life{cell: layout.CellID(about.Cell), gone: gone, pool: rpc.NewPool(cfg.Policy)}
 	defer l.pool.Close()
 	l.pool.Bind(about.Cell) // another cell's chunk server hears its own leader
 	l.tcp = func(ctx context.Context, address string) error {
@@ -91,6 +91,7 @@ func (l *life) listed(ctx context.Context, at string) (list []string, err error)
 	if err != nil {
 		return nil, err
 	}
+	a.Policy = l.pool.Policy()
 	cells, err := discovery.Cells(ctx, a)
 	if err != nil {
 		return nil, errs.New(errs.Conflict, "", "cannot determine whether the cell is still running: %v", err).
@@ -128,7 +129,7 @@ func (l *life) server(ctx context.Context, address string) error {
 	return nil
 }
 
-func peekAt(ctx context.Context, pool *dial.Pool, address string) (*pb.PeekReply, error) {
+func peekAt(ctx context.Context, pool *rpc.Pool, address string) (*pb.PeekReply, error) {
 	conn, err := pool.Get(address)
 	if err != nil {
 		return nil, err

@@ -6,9 +6,9 @@ import (
 	"net"
 	"slices"
 
-	"strake/internal/dial"
 	"strake/internal/errs"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // dialPeer connects raft to a member, unless its address has passed to a server of another
@@ -30,7 +30,7 @@ func (s *Server) dialPeer(ctx context.Context, addr string) (net.Conn, error) {
 func (s *Server) checkPeer(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, peekTimeout)
 	defer cancel()
-	pool := dial.NewPool(s.cfg.Policy)
+	pool := rpc.NewPool(s.cfg.Policy)
 	defer pool.Close()
 	p, err := peekAt(ctx, pool, addr)
 	if own := s.cell(); own != 0 && p.GetCell() != 0 && p.GetCell() != own {

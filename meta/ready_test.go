@@ -5,10 +5,10 @@ import (
 	"sync"
 	"testing"
 
-	"strake/internal/health"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // stallingFS is a file system whose syncs wait while its lock is held.
@@ -48,7 +48,7 @@ func TestAFollowerIsNotReadyWhileItIsBehindTheLeader(t *testing.T) {
 	}
 	c := api(t, nodes...)
 	var follower *node
-	ask := func(n *node) error { return health.Ask(t.Context(), tls.Policy{}, n.cfg.Advertise, health.Ready) }
+	ask := func(n *node) error { return rpc.CheckHealth(t.Context(), network.Policy{}, n.cfg.Advertise, rpc.Ready) }
 	for _, n := range nodes {
 		eventually(t, "every server is ready", func() bool { return ask(n) == nil })
 		if n.replica.Leading() != nil {

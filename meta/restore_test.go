@@ -14,7 +14,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/proto/pb"
 )
@@ -175,7 +175,7 @@ func TestNoCellIsRestoredThatMayLive(t *testing.T) {
 // still is a server whose process stands still: connections come about, and that is all.
 func still(t *testing.T, address string) string {
 	t.Helper()
-	l, err := tls.Policy{}.Listen(t.Context(), address)
+	l, err := network.Policy{}.Listen(t.Context(), address)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,10 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
-	"strake/internal/dial"
 	"strake/internal/discovery"
 	"strake/internal/errs"
-	"strake/internal/health"
 	"strake/internal/telemetry"
 	"strake/internal/vfs"
 	"strake/meta/replica"
@@ -22,6 +20,7 @@ import (
 	"strake/meta/server"
 	"strake/meta/state"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // graceful bounds how long Close waits for calls under way.
@@ -31,7 +30,7 @@ const graceful = time.Second
 type Server struct {
 	cfg     Config
 	fs      vfs.FS
-	pool    *dial.Pool
+	pool    *rpc.Pool
 	mux     *mux.Mux
 	grpc    *grpc.Server
 	machine *server.Machine
@@ -89,7 +88,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, errors.Join(err, below.Close())
 	}
-	s := &Server{cfg: cfg, fs: fs, pool: dial.NewPool(cfg.Policy), mux: mux.New(below), fatal: make(chan error, 1),
+	s := &Server{cfg: cfg, fs: fs, pool: rpc.NewPool(cfg.Policy), mux: mux.New(below), fatal: make(chan error, 1),
 		why: "this server is starting", peers: cfg.Peers}
 	if err := s.build(fs); err != nil {
 		s.mux.Close()
@@ -116,7 +115,7 @@ func (s *Server) build(fs vfs.FS) (err error) {
 	})
 	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), s.api.Options()...)...)
 	pb.RegisterMetaServer(s.grpc, s.api)
-	health.Register(s.grpc, s.ready)
+	rpc.RegisterHealth(s.grpc, s.ready)
 	return nil
 }
 

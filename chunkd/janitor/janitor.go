@@ -57,7 +57,7 @@ type Device struct {
 	tenant layout.TenantID // whose turns it takes; 0: the default tenant's
 }
 
-// Meta calls the metadata leader; *dial.Meta is one.
+// Meta calls the metadata leader; *rpc.Meta is one.
 type Meta interface {
 	Do(ctx context.Context, call func(context.Context, pb.MetaClient) error) error
 }

@@ -8,7 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/proto/frame"
 )
@@ -46,7 +46,7 @@ func BenchmarkRead(b *testing.B) {
 func BenchmarkEcho(b *testing.B) {
 	for _, c := range []struct{ bytes, depth int }{{4096, 1}, {4096, 32}, {1 << 20, 1}, {1 << 20, 4}} {
 		b.Run(fmt.Sprintf("%dKiB/qd%d", c.bytes>>10, c.depth), func(b *testing.B) {
-			l, err := tls.Policy{}.Listen(b.Context(), "127.0.0.1:0")
+			l, err := network.Policy{}.Listen(b.Context(), "127.0.0.1:0")
 			if err != nil {
 				b.Fatal(err)
 			}
@@ -68,7 +68,7 @@ func BenchmarkEcho(b *testing.B) {
 					}
 				}
 			}()
-			nc, err := tls.Policy{}.Dial(b.Context(), l.Addr().String())
+			nc, err := network.Policy{}.Dial(b.Context(), l.Addr().String())
 			if err != nil {
 				b.Fatal(err)
 			}

@@ -12,7 +12,7 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )
@@ -42,7 +42,7 @@ func start(t testing.TB, limits Limits, stores ...Store) *cluster {
 		cfg.Devices = append(cfg.Devices, Device{ID: testDevice + layout.DeviceID(i), Path: "d", Store: s})
 	}
 	c.Server = New(cfg)
-	l, err := tls.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+	l, err := network.Policy{}.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,7 +72,7 @@ type peer struct {
 // dial connects without a hello.
 func (c *cluster) dial(t testing.TB) *peer {
 	t.Helper()
-	nc, err := tls.Policy{}.Dial(t.Context(), c.addr)
+	nc, err := network.Policy{}.Dial(t.Context(), c.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -213,7 +213,7 @@ func syncMeta(incarnation layout.Incarnation, refs ...frame.ShardRef) []byte {
 }
 
 func (c *cluster) tryDial(t testing.TB) (net.Conn, error) {
-	return tls.Policy{}.Dial(t.Context(), c.addr)
+	return network.Policy{}.Dial(t.Context(), c.addr)
 }
 
 // waitFor waits until a condition that another goroutine brings about holds.

@@ -14,7 +14,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -23,7 +23,7 @@ import (
 // control serves the control service of a cluster and gives a client.
 func control(t *testing.T, c *cluster, recoverer Recoverer) pb.ChunkClient {
 	t.Helper()
-	l, err := tls.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+	l, err := network.Policy{}.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func control(t *testing.T, c *cluster, recoverer Recoverer) pb.ChunkClient {
 	pb.RegisterChunkServer(g, NewControl(c.Server, recoverer))
 	ended := make(chan error, 1)
 	go func() { ended <- g.Serve(l) }()
-	conn, err := grpc.NewClient("passthrough:///"+l.Addr().String(), tls.Policy{}.DialOptions()...)
+	conn, err := grpc.NewClient("passthrough:///"+l.Addr().String(), network.Policy{}.DialOptions()...)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 // socketPair gives both ends of a connection over loopback, or of a pipe, which is
@@ -20,7 +20,7 @@ func socketPair(t *testing.T, pipe bool) (s *Socket, peer net.Conn) {
 	t.Helper()
 	near, far := net.Pipe()
 	if !pipe {
-		l, err := tls.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+		l, err := network.Policy{}.Listen(t.Context(), "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"time"
 
-	"strake/internal/dial"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // aggressor makes load beside a victim. begin, end and close are called once
@@ -127,7 +127,7 @@ func (a *loader) pids() []int { return []int{a.hand.pid()} }
 type upkeep struct {
 	i     *interference
 	name  string
-	meta  *dial.Meta
+	meta  *rpc.Meta
 	stop  context.CancelFunc
 	ended sync.WaitGroup
 
@@ -143,7 +143,7 @@ const (
 )
 
 func (i *interference) newUpkeep(name string) (*upkeep, error) {
-	m, err := dial.NewMeta(i.target.address, tls.Policy{})
+	m, err := rpc.NewMeta(i.target.address, network.Policy{})
 	return &upkeep{i: i, name: name, meta: m}, err
 }
 

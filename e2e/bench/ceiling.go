@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 const (
@@ -75,7 +75,7 @@ type peer struct {
 }
 
 func servePeer(ctx context.Context, c ceiling) (*peer, error) {
-	l, err := tls.Policy{}.Listen(ctx, "127.0.0.1:0")
+	l, err := network.Policy{}.Listen(ctx, "127.0.0.1:0")
 	if err != nil {
 		return nil, errs.As(err, errs.Unavailable, "listen for a ceiling")
 	}
@@ -130,7 +130,7 @@ func exchange(ctx context.Context, c ceiling, address string, seconds float64) (
 		}
 	}()
 	for range c.Windows {
-		conn, err := tls.Policy{}.Dial(ctx, address)
+		conn, err := network.Policy{}.Dial(ctx, address)
 		if err != nil {
 			return nil, errs.As(err, errs.Unavailable, "connect for a ceiling")
 		}

@@ -8,11 +8,11 @@ import (
 
 	"strake/client"
 	"strake/e2e/cluster"
-	"strake/internal/dial"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 const (
@@ -157,7 +157,7 @@ func (b *bench) holders(ctx context.Context, volume string) (map[string]bool, er
 	if err != nil {
 		return nil, err
 	}
-	meta, err := dial.NewMeta(b.target.address, tls.Policy{})
+	meta, err := rpc.NewMeta(b.target.address, network.Policy{})
 	if err != nil {
 		return nil, err
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"strake/e2e/cluster"
-	"strake/internal/dial"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // holding is how a volume's data lies on chunk servers: bytes by data address,
@@ -72,7 +72,7 @@ func (b *bench) holding(ctx context.Context, volume string) (holding, error) {
 	if err != nil {
 		return nil, err
 	}
-	meta, err := dial.NewMeta(b.target.address, tls.Policy{})
+	meta, err := rpc.NewMeta(b.target.address, network.Policy{})
 	if err != nil {
 		return nil, err
 	}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 // starts gives the slots of a load the times at which their operations begin: at
@@ -75,7 +75,7 @@ func orNow(due time.Time) time.Time {
 // echo is the near side of bare TCP at a rate: one message, one answer, as a
 // victim that uses no disk and none of strake's code.
 func echo(ctx context.Context, o order) (*tally, error) {
-	conn, err := tls.Policy{}.Dial(ctx, o.Address)
+	conn, err := network.Policy{}.Dial(ctx, o.Address)
 	if err != nil {
 		return nil, errs.As(err, errs.Unavailable, "connect for an echo")
 	}

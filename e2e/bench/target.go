@@ -10,10 +10,10 @@ import (
 
 	"strake/client"
 	"strake/e2e/cluster"
-	"strake/internal/dial"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // statusTimeout bounds one question to a chunk server.
@@ -26,7 +26,7 @@ type target struct {
 	dir     string           // of a throwaway cell
 	own     *cluster.Cluster // nil when the cell was there before
 	cell    *client.Cell
-	control *dial.Pool
+	control *rpc.Pool
 	servers []client.ServerInfo
 	meter   meter // servers alone
 	counted int   // servers in meter
@@ -35,7 +35,7 @@ type target struct {
 
 // newTarget starts a throwaway cell, or connects to the one that is given.
 func newTarget(ctx context.Context, o Options) (*target, error) {
-	t := &target{address: o.Cell, control: dial.NewPool(tls.Policy{})}
+	t := &target{address: o.Cell, control: rpc.NewPool(network.Policy{})}
 	if err := t.open(ctx, o); err != nil {
 		_ = t.close() // what began already; the first error tells more
 		return nil, err

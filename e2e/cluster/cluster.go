@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/health"
-	"strake/internal/tls"
+	"strake/internal/network"
+	"strake/proto/rpc"
 )
 
 const (
@@ -217,7 +217,7 @@ func (c *Cluster) serving(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	for _, p := range c.Chunkds {
-		if health.Ask(ctx, tls.Policy{}, p.Control, health.Ready) != nil {
+		if rpc.CheckHealth(ctx, network.Policy{}, p.Control, rpc.Ready) != nil {
 			return false
 		}
 	}

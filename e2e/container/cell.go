@@ -18,7 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 const (
@@ -113,7 +113,7 @@ func (c *Cell) define() {
 	}
 	for i := range c.opts.Meta {
 		name := fmt.Sprintf("meta-%d", i+1)
-		args := []string{"meta", "serve", "--dir", data, "--listen", "0.0.0.0:7400", "--" + tls.InsecureFlag, "--advertise", name + ":7400"}
+		args := []string{"meta", "serve", "--dir", data, "--listen", "0.0.0.0:7400", "--" + network.InsecureFlag, "--advertise", name + ":7400"}
 		if !c.opts.Etcd {
 			args = append(args, "--peers", c.metas)
 		}
@@ -121,7 +121,7 @@ func (c *Cell) define() {
 	}
 	for i := range c.opts.Chunkds {
 		name := fmt.Sprintf("chunkd-%d", i+1)
-		c.Chunkds = append(c.Chunkds, c.server(name, []string{"chunkd", "serve", "--device", data, "--listen", "0.0.0.0:7410", "--" + tls.InsecureFlag,
+		c.Chunkds = append(c.Chunkds, c.server(name, []string{"chunkd", "serve", "--device", data, "--listen", "0.0.0.0:7410", "--" + network.InsecureFlag,
 			"--advertise", name + ":7410", "--advertise-control", name + ":8410"}))
 	}
 }

@@ -5,7 +5,7 @@ import (
 
 	"strake/e2e/cluster"
 	"strake/e2e/guest"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 // pair is two gateways of one volume. The near one shares its machine with the initiator.
@@ -33,7 +33,7 @@ func (p pair) use(t *testing.T, transport string) {
 	strake(t, p.cell, "volume", "create", transport, "--size", "128MiB")
 	p.near.set("VOLUME", transport)
 	for id, m := range map[string]*machine{"1": p.near, "2": p.far} {
-		m.set("GATEWAY", transport+" --transport "+transport+" --listen 192.0.2."+id+" --multipath-id "+id+" --"+tls.InsecureFlag)
+		m.set("GATEWAY", transport+" --transport "+transport+" --listen 192.0.2."+id+" --multipath-id "+id+" --"+network.InsecureFlag)
 	}
 }
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/dial"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 func TestASecondWriterIsToldWhoWrites(t *testing.T) {
@@ -139,7 +139,7 @@ func endSession(t *testing.T, c *Cell, name string) {
 // ask calls the metadata service behind the client's back.
 func ask(t testing.TB, c *Cell, call func(context.Context, pb.MetaClient) error) {
 	t.Helper()
-	meta, err := dial.NewMeta(c.Address, tls.Policy{})
+	meta, err := rpc.NewMeta(c.Address, network.Policy{})
 	if err != nil {
 		t.Fatal(err)
 	}

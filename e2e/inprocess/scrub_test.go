@@ -7,10 +7,10 @@ import (
 
 	"strake/chunkd/format"
 	"strake/client"
-	"strake/internal/dial"
 	"strake/internal/layout"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // placed finds the chunk server and the file of a segment's shard.
@@ -180,7 +180,7 @@ func TestAShardThatVanishedIsMissedAndMadeAgain(t *testing.T) {
 func vanish(t *testing.T, c *Cell, seg *pb.Segment, shard int) {
 	s, _ := placed(c, seg, shard)
 	p := seg.Placements[shard]
-	pool := dial.NewPool(tls.Policy{})
+	pool := rpc.NewPool(network.Policy{})
 	defer pool.Close()
 	conn, err := pool.Get(s.control.address)
 	if err != nil {

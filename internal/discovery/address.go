@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/network"
 )
 
 const (
@@ -28,6 +29,9 @@ type Address struct {
 	CA, Cert, Key string // files; TLS is spoken when any is set
 	User          string
 	PasswordFile  string // holds the user's password; a trailing newline does not count
+
+	// Policy dials etcd. It is not part of the URL.
+	Policy network.Policy
 }
 
 // IsURL tells whether an address of a cell is one for Parse.

@@ -37,12 +37,11 @@ var reconnect = grpc.ConnectParams{
 	MinConnectTimeout: callTimeout,
 }
 
-// dial connects to etcd over TCP. A lookup that hangs (of a container's name that is
-// not there yet, for 10 s) is given up soon, and none is shared with it.
-func dial(ctx context.Context, addr string) (net.Conn, error) {
+// dial connects to etcd. Its short timeout ends a name lookup that hangs.
+func (a Address) dial(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
-	return (&net.Dialer{Resolver: &net.Resolver{}}).DialContext(ctx, "tcp", addr)
+	return a.Policy.Dial(ctx, addr)
 }
 
 // The keys of a cell.
@@ -60,7 +59,7 @@ func config(a Address) (cfg clientv3.Config, err error) {
 	cfg = clientv3.Config{
 		Username: a.User, Password: password, Logger: zap.NewNop(), DialTimeout: callTimeout,
 		DialKeepAliveTime: 2 * callTimeout, DialKeepAliveTimeout: callTimeout,
-		DialOptions: []grpc.DialOption{grpc.WithConnectParams(reconnect), grpc.WithContextDialer(dial), grpc.WithNoProxy()},
+		DialOptions: []grpc.DialOption{grpc.WithConnectParams(reconnect), grpc.WithContextDialer(a.dial), grpc.WithNoProxy()},
 	}
 	web := "http://"
 	if a.CA != "" || a.Cert != "" {

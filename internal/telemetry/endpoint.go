@@ -12,7 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 const (
@@ -32,14 +32,14 @@ type Endpoint struct {
 // Listen serves the figures of roles, Go's and the process's at HOST:PORT/metrics.
 // It follows the policy of every listener: beyond loopback only when that is
 // allowed. Errors: InvalidArgument, Unavailable, and those of the policy.
-func Listen(ctx context.Context, policy tls.Policy, addr string, log *slog.Logger, roles ...prometheus.Collector) (*Endpoint, error) {
+func Listen(ctx context.Context, policy network.Policy, addr string, log *slog.Logger, roles ...prometheus.Collector) (*Endpoint, error) {
 	l, err := policy.ListenForRequests(ctx, addr)
 	if err != nil {
 		return nil, errs.Wrap(err, "serve metrics")
 	}
 	registry := prometheus.NewRegistry()
 	roles = append(roles, collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(collectors.MetricsGC, collectors.MetricsScheduler)),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), network{})
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), networkCollector{})
 	for _, r := range roles {
 		if err := registry.Register(r); err != nil {
 			l.Close()

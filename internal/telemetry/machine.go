@@ -81,8 +81,8 @@ func Allocations() uint64 {
 	return sample[0].Value.Uint64()
 }
 
-// network is a collector of ReadNetwork.
-type network struct{}
+// networkCollector is a collector of ReadNetwork.
+type networkCollector struct{}
 
 var (
 	netBytes = prometheus.NewDesc("strake_network_bytes_total", "Bytes transferred by physical network interfaces, or by all but loopback if there are none.", []string{"direction"}, nil)
@@ -90,10 +90,10 @@ var (
 )
 
 // Describe implements prometheus.Collector.
-func (network) Describe(ch chan<- *prometheus.Desc) { ch <- netBytes; ch <- netLink }
+func (networkCollector) Describe(ch chan<- *prometheus.Desc) { ch <- netBytes; ch <- netLink }
 
 // Collect implements prometheus.Collector.
-func (network) Collect(ch chan<- prometheus.Metric) {
+func (networkCollector) Collect(ch chan<- prometheus.Metric) {
 	n := ReadNetwork()
 	ch <- prometheus.MustNewConstMetric(netBytes, prometheus.CounterValue, float64(n.In), "in")
 	ch <- prometheus.MustNewConstMetric(netBytes, prometheus.CounterValue, float64(n.Out), "out")

@@ -12,15 +12,15 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/internal/telemetry"
-	"strake/internal/tls"
 )
 
 // TestAnEndpointServesItsRolesAndGosFigures, and leaves nothing behind.
 func TestAnEndpointServesItsRolesAndGosFigures(t *testing.T) {
 	own := prometheus.NewCounter(prometheus.CounterOpts{Name: "strake_own_total", Help: "For this test."})
 	own.Add(41)
-	e, err := telemetry.Listen(t.Context(), tls.Policy{}, "127.0.0.1:0", slog.New(slog.DiscardHandler), own)
+	e, err := telemetry.Listen(t.Context(), network.Policy{}, "127.0.0.1:0", slog.New(slog.DiscardHandler), own)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestAnEndpointServesItsRolesAndGosFigures(t *testing.T) {
 // TestMetricsKeepToThePolicyOfListeners: nobody beyond loopback reads them unless
 // that was allowed.
 func TestMetricsKeepToThePolicyOfListeners(t *testing.T) {
-	_, err := telemetry.Listen(t.Context(), tls.Policy{}, "0.0.0.0:0", slog.New(slog.DiscardHandler))
+	_, err := telemetry.Listen(t.Context(), network.Policy{}, "0.0.0.0:0", slog.New(slog.DiscardHandler))
 	if errs.KindOf(err) != errs.PermissionDenied {
 		t.Errorf("%v, want it refused", err)
 	}

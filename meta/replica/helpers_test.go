@@ -15,8 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/internal/porttest"
-	"strake/internal/tls"
 	"strake/internal/vfs"
 )
 
@@ -105,7 +105,7 @@ func (m *member) options() Options {
 	m.fatal = make(chan error, 1)
 	m.leading = make(chan struct{}, 16)
 	return Options{
-		ID: m.addr, FS: m.fs, Machine: m.list, Dial: tls.Policy{}.Dial, Timing: m.timing,
+		ID: m.addr, FS: m.fs, Machine: m.list, Dial: network.Policy{}.Dial, Timing: m.timing,
 		Logger: slog.New(slog.NewTextHandler(testWriter{m.t}, &slog.HandlerOptions{Level: slog.LevelInfo})),
 		Lead: func(ctx context.Context, _ uint64) {
 			m.leading <- struct{}{}
@@ -122,7 +122,7 @@ func (m *member) open() error {
 	var l net.Listener
 	eventually(m.t, "listen", func() (ok bool) {
 		var err error
-		l, err = tls.Policy{}.Listen(context.Background(), m.addr)
+		l, err = network.Policy{}.Listen(context.Background(), m.addr)
 		return err == nil
 	})
 	opts.Listener = l
@@ -224,7 +224,7 @@ func benchmark(b *testing.B, do func(*member, context.Context) error) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	l, err := tls.Policy{}.Listen(b.Context(), "127.0.0.1:0")
+	l, err := network.Policy{}.Listen(b.Context(), "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)
 	}

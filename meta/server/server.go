@@ -11,11 +11,11 @@ import (
 
 	"google.golang.org/grpc"
 
-	"strake/internal/dial"
 	"strake/internal/errs"
 	"strake/meta/replica"
 	"strake/meta/state"
 	"strake/proto/pb"
+	"strake/proto/rpc"
 )
 
 // Replica is what the server needs of a replica.Replica.
@@ -33,7 +33,7 @@ type Replica interface {
 type Options struct {
 	Replica Replica
 	Machine *Machine
-	Pool    *dial.Pool // connections to chunk servers; the caller closes it
+	Pool    *rpc.Pool // connections to chunk servers; the caller closes it
 	Peek    func(*pb.PeekRequest) *pb.PeekReply
 	Waiting func() string // why this server is in no cell yet
 	// Superseded is called when a witness knows a later restore of the cell: this server must stop.

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"strake/client/internal/transport"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/frame"
 )
 
@@ -26,7 +26,7 @@ func benchRead(b *testing.B, n, depth int) {
 		r.Encode(reply, reply[frame.HeaderLen:frame.HeaderLen+n/1024])
 		return reply
 	})
-	tcp := transport.NewTCP(tls.Policy{}, transport.Settings{Window: 64 << 20})
+	tcp := transport.NewTCP(network.Policy{}, transport.Settings{Window: 64 << 20})
 	c, err := tcp.Dial(b.Context(), s.addr, frame.HelloBody{})
 	if err != nil {
 		b.Fatal(err)

@@ -7,7 +7,7 @@ import (
 
 	"strake/client/internal/transport"
 	"strake/client/internal/transport/transporttest"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/frame"
 )
 
@@ -42,7 +42,7 @@ func TestALoneCallerReadsItsReplies(t *testing.T) {
 	s := serveRaw(t, func(req frame.Request) []byte {
 		return transporttest.Encode(req, frame.Reply{}, nil, make([]byte, 4096))
 	})
-	c, err := transport.NewTCP(tls.Policy{}, transport.Settings{}).Dial(t.Context(), s.addr, frame.HelloBody{})
+	c, err := transport.NewTCP(network.Policy{}, transport.Settings{}).Dial(t.Context(), s.addr, frame.HelloBody{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestAPeerThatLeavesAfterAttendedCallsIsSeen(t *testing.T) {
 		}
 		reply(frame.Reply{}, nil, make([]byte, 4096))
 	})
-	c, err := transport.NewTCP(tls.Policy{}, transport.Settings{}).Dial(t.Context(), s.Addr(), frame.HelloBody{})
+	c, err := transport.NewTCP(network.Policy{}, transport.Settings{}).Dial(t.Context(), s.Addr(), frame.HelloBody{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"strake/client/internal/transport"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/frame"
 )
 
@@ -133,7 +133,7 @@ func TestLanesLeaveRoomForSharedConnections(t *testing.T) {
 
 func TestIdleConnectionClosesAndIsReplaced(t *testing.T) {
 	s := serveRaw(t, func(frame.Request) []byte { return nil })
-	tcp := transport.NewTCP(tls.Policy{}, transport.Settings{Idle: 5 * time.Millisecond})
+	tcp := transport.NewTCP(network.Policy{}, transport.Settings{Idle: 5 * time.Millisecond})
 	p := transport.NewPool(tcp, transport.PoolOptions{})
 	defer p.Close()
 	first, err := p.Get(t.Context(), s.addr)

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/yield"
 	"strake/proto/frame"
 )
@@ -28,14 +28,14 @@ type Settings struct {
 
 // TCP is the transport over TCP. Safe for concurrent use.
 type TCP struct {
-	policy   tls.Policy
+	policy   network.Policy
 	settings Settings
 	link     func(net.Conn) link // newLink, but for tests
 	counters counters
 }
 
 // NewTCP makes a TCP transport.
-func NewTCP(policy tls.Policy, s Settings) *TCP {
+func NewTCP(policy network.Policy, s Settings) *TCP {
 	if s.Window <= 0 {
 		s.Window = DefaultWindow
 	}

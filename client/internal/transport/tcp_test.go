@@ -11,7 +11,7 @@ import (
 	"strake/client/internal/transport"
 	"strake/client/internal/transport/transporttest"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/internal/yield"
 	"strake/proto/frame"
 )
@@ -91,7 +91,7 @@ func TestMalformedRepliesBreakTheConnection(t *testing.T) {
 				c.change(b)
 				return b
 			})
-			err := oneRead(t, transport.NewTCP(tls.Policy{}, transport.Settings{}), s.addr)
+			err := oneRead(t, transport.NewTCP(network.Policy{}, transport.Settings{}), s.addr)
 			if errs.KindOf(err) != errs.Unavailable || !errors.Is(err, c.kind) {
 				t.Fatalf("got %v, want unavailable because of %v", err, c.kind)
 			}
@@ -105,7 +105,7 @@ func TestAReplyThatSaysQuickHasBulkWorkYield(t *testing.T) {
 			return transporttest.Encode(req, frame.Reply{Quick: quick}, nil, make([]byte, 4096))
 		})
 		y := yield.New()
-		if err := oneRead(t, transport.NewTCP(tls.Policy{}, transport.Settings{Yield: y}), s.addr); err != nil {
+		if err := oneRead(t, transport.NewTCP(network.Policy{}, transport.Settings{Yield: y}), s.addr); err != nil {
 			t.Fatal(err)
 		}
 		if n := y.Limit(1 << 20); (n == yield.Step) != quick {
@@ -162,7 +162,7 @@ func TestAnswerBeforeTheRequestIsSentLeavesThePayloadAlone(t *testing.T) {
 		}
 		over <- n
 	}()
-	c, err := transport.NewTCP(tls.Policy{}, transport.Settings{}).Dial(t.Context(), l.Addr().String(), frame.HelloBody{})
+	c, err := transport.NewTCP(network.Policy{}, transport.Settings{}).Dial(t.Context(), l.Addr().String(), frame.HelloBody{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -198,7 +198,7 @@ func TestDialEndsWithItsContext(t *testing.T) {
 	defer l.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	go cancel()
-	_, err := transport.NewTCP(tls.Policy{}, transport.Settings{}).Dial(ctx, l.Addr().String(), frame.HelloBody{})
+	_, err := transport.NewTCP(network.Policy{}, transport.Settings{}).Dial(ctx, l.Addr().String(), frame.HelloBody{})
 	if errs.KindOf(err) != errs.Canceled {
 		t.Fatalf("got %v, want canceled", err)
 	}
@@ -213,7 +213,7 @@ func TestCountersCountSystemCalls(t *testing.T) {
 		reply(frame.Reply{}, nil, make([]byte, 4096))
 	})
 	defer s.Close()
-	tcp := transport.NewTCP(tls.Policy{}, transport.Settings{})
+	tcp := transport.NewTCP(network.Policy{}, transport.Settings{})
 	if err := oneRead(t, tcp, s.Addr()); err != nil {
 		t.Fatal(err)
 	}

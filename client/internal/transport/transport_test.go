@@ -8,14 +8,14 @@ import (
 
 	"strake/client/internal/transport"
 	"strake/client/internal/transport/transporttest"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func listen(t testing.TB) net.Listener {
 	t.Helper()
-	l, err := tls.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+	l, err := network.Policy{}.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func listen(t testing.TB) net.Listener {
 func startTCP(t testing.TB, h transport.Handler, window int) (transport.Transport, string) {
 	s := transporttest.Serve(listen(t), h)
 	t.Cleanup(s.Close)
-	return transport.NewTCP(tls.Policy{}, transport.Settings{Window: window}), s.Addr()
+	return transport.NewTCP(network.Policy{}, transport.Settings{Window: window}), s.Addr()
 }
 
 func startMem(t testing.TB, h transport.Handler, window int) (transport.Transport, string) {
@@ -43,6 +43,6 @@ func TestStream(t *testing.T) {
 	transporttest.Run(t, func(t testing.TB, h transport.Handler, window int) (transport.Transport, string) {
 		s := transporttest.Serve(listen(t), h)
 		t.Cleanup(s.Close)
-		return transport.NewStreamTCP(tls.Policy{}, transport.Settings{Window: window}), s.Addr()
+		return transport.NewStreamTCP(network.Policy{}, transport.Settings{Window: window}), s.Addr()
 	})
 }

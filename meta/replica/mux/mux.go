@@ -7,7 +7,7 @@
 // configures.
 //
 // One goroutine accepts, and one for each connection that has not sent its
-// first byte yet; tls.Policy.ListenForRequests limits those. Close ends them all
+// first byte yet; network.Policy.ListenForRequests limits those. Close ends them all
 // and closes every raft connection that was handed out: raft's transport does
 // not end its readers by itself.
 package mux

@@ -1,4 +1,4 @@
-package dial
+package rpc
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
 )
 
@@ -49,7 +49,7 @@ func serve(t *testing.T) (l *leader, addr string) {
 func TestACallDoesNotBeginWhereTheLastOneHung(t *testing.T) {
 	first, a := serve(t)
 	_, b := serve(t)
-	m, err := NewMeta(a+","+b, tls.Policy{})
+	m, err := NewMeta(a+","+b, network.Policy{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -82,7 +82,7 @@ func TestACallDoesNotBeginWhereTheLastOneHung(t *testing.T) {
 
 func TestACellWithoutAMajorityIsToldFromAWrongAddress(t *testing.T) {
 	for kind, want := range map[errs.Kind]string{errs.NotLeader: "strake meta recover", errs.Unavailable: "--cell"} {
-		m, err := NewMeta("127.0.0.1:1", tls.Policy{})
+		m, err := NewMeta("127.0.0.1:1", network.Policy{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -104,7 +104,7 @@ func (overdue) Deadline() (time.Time, bool) { return time.Unix(1, 0), true }
 
 // gRPC looks at the clock, and may end a try before its context does.
 func TestATryThatTheDeadlineCutsShortHidesNoEarlierAnswer(t *testing.T) {
-	m, err := NewMeta("127.0.0.1:1", tls.Policy{})
+	m, err := NewMeta("127.0.0.1:1", network.Policy{})
 	if err != nil {
 		t.Fatal(err)
 	}

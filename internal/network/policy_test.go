@@ -1,4 +1,4 @@
-package tls
+package network
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package dial
+package rpc
 
 import (
 	"context"

@@ -1,4 +1,4 @@
-package tls
+package network
 
 import (
 	"container/list"
@@ -28,8 +28,8 @@ const (
 // sockets can neither lock clients out nor use up the process's descriptors.
 func (p Policy) ListenForRequests(ctx context.Context, addr string) (net.Listener, error) {
 	l, err := p.Listen(ctx, addr)
-	if err != nil {
-		return nil, err
+	if err != nil || p.Network != nil { // only a socket can be watched without reading from it
+		return l, err
 	}
 	return newRequestListener(l, silentLimit()), nil
 }

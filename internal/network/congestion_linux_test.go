@@ -1,4 +1,4 @@
-package tls
+package network
 
 import (
 	"testing"
@@ -17,7 +17,7 @@ func TestBBRIsReplacedAndNothingElse(t *testing.T) {
 			if err := unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, before); err != nil {
 				t.Skipf("this kernel does not offer it: %v", err)
 			}
-			unpace(fd)
+			avoidBBR(fd)
 			after, err := unix.GetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION)
 			if err != nil || (after == before) != stays {
 				t.Errorf("it became %q (%v)", after, err)

@@ -1,4 +1,4 @@
-package tls
+package network
 
 import (
 	"context"
@@ -20,6 +20,8 @@ const InsecureFlag = "insecure-anyone-can-read-and-destroy-data"
 type Policy struct {
 	// Insecure lets listeners leave loopback without any security.
 	Insecure bool
+	// Network carries the connections. Default: the machine's TCP stack.
+	Network Network
 }
 
 // Listen opens a TCP listener. Errors: PermissionDenied for an address beyond
@@ -28,7 +30,7 @@ func (p Policy) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	if err := p.allow(ctx, addr); err != nil {
 		return nil, err
 	}
-	l, err := (&net.ListenConfig{Control: prepare(silence), KeepAliveConfig: probes(silence)}).Listen(ctx, "tcp", addr)
+	l, err := p.network(silence).Listen(ctx, addr)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, errs.New(errs.Busy, "listen on "+addr, "the port is in use").
@@ -65,10 +67,8 @@ func (p Policy) allow(ctx context.Context, addr string) error {
 	return nil
 }
 
-// Dial connects over TCP. It looks the name up by itself: Go's shared lookups go on
-// when who asked first has given up, so that one which hangs on a name that is not
-// there yet (a container's, for 10 s) would hold up all who ask meanwhile. Errors: Unavailable when the peer refuses or can't be
-// reached, Deadline or Canceled when ctx ends first; the text names the address.
+// Dial connects to an address. Errors: Unavailable when the peer refuses or cannot be
+// reached, Deadline or Canceled when ctx ends first. The message names the address.
 func (p Policy) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return p.dial(ctx, addr, silence)
 }
@@ -79,8 +79,15 @@ func (p Policy) DialControl(ctx context.Context, addr string) (net.Conn, error) 
 	return p.dial(ctx, addr, controlSilence)
 }
 
-func (Policy) dial(ctx context.Context, addr string, silence time.Duration) (net.Conn, error) {
-	c, err := (&net.Dialer{Control: prepare(silence), KeepAliveConfig: probes(silence), Resolver: &net.Resolver{}}).DialContext(ctx, "tcp", addr)
+func (p Policy) network(timeout time.Duration) Network {
+	if p.Network != nil {
+		return p.Network
+	}
+	return tcp{timeout}
+}
+
+func (p Policy) dial(ctx context.Context, addr string, timeout time.Duration) (net.Conn, error) {
+	c, err := p.network(timeout).Dial(ctx, addr)
 	if err == nil {
 		return c, nil
 	}
@@ -95,8 +102,8 @@ func (p Policy) ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{grpc.ConnectionTimeout(firstByteTimeout)}
 }
 
-// DialOptions are the gRPC client's credentials. It connects directly, as Dial
-// does: a proxy that the environment names is for the web.
+// DialOptions are the gRPC client's credentials and dialer. They ignore any proxy that the
+// environment names.
 func (p Policy) DialOptions() []grpc.DialOption {
-	return []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy()}
+	return []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(), grpc.WithContextDialer(p.Dial)}
 }

@@ -1,4 +1,4 @@
-package health
+package rpc
 
 import (
 	"errors"
@@ -9,17 +9,17 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 )
 
 func TestADaemonIsAliveBeforeItIsReady(t *testing.T) {
-	l, err := tls.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+	l, err := network.Policy{}.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var serves atomic.Bool
 	g := grpc.NewServer()
-	Register(g, func() error {
+	RegisterHealth(g, func() error {
 		if serves.Load() {
 			return nil
 		}
@@ -29,7 +29,9 @@ func TestADaemonIsAliveBeforeItIsReady(t *testing.T) {
 	wg.Go(func() { g.Serve(l) })
 	defer wg.Wait()
 	defer g.Stop()
-	ask := func(service string) error { return Ask(t.Context(), tls.Policy{}, l.Addr().String(), service) }
+	ask := func(service string) error {
+		return CheckHealth(t.Context(), network.Policy{}, l.Addr().String(), service)
+	}
 	if err := ask(Alive); err != nil {
 		t.Errorf("alive: %v", err)
 	}
@@ -46,13 +48,13 @@ func TestADaemonIsAliveBeforeItIsReady(t *testing.T) {
 }
 
 func TestNobodyThereIsUnavailable(t *testing.T) {
-	l, err := tls.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+	l, err := network.Policy{}.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	addr := l.Addr().String()
 	l.Close()
-	if err := Ask(t.Context(), tls.Policy{}, addr, Alive); errs.KindOf(err) != errs.Unavailable {
+	if err := CheckHealth(t.Context(), network.Policy{}, addr, Alive); errs.KindOf(err) != errs.Unavailable {
 		t.Errorf("got %v", err)
 	}
 }

@@ -1,4 +1,4 @@
-package dial
+package rpc
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 
 	"strake/internal/discovery"
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
 )
 
@@ -49,7 +49,7 @@ type Meta struct {
 
 // NewMeta makes a Meta for a cell: its addresses, comma-separated, or an etcd URL
 // (see discovery.Address). It does not wait for a connection. Error: InvalidArgument.
-func NewMeta(addresses string, policy tls.Policy) (*Meta, error) {
+func NewMeta(addresses string, policy network.Policy) (*Meta, error) {
 	if discovery.IsURL(addresses) {
 		return followed(addresses, policy)
 	}
@@ -72,11 +72,12 @@ func NewMeta(addresses string, policy tls.Policy) (*Meta, error) {
 }
 
 // followed makes a Meta whose addresses etcd knows.
-func followed(url string, policy tls.Policy) (*Meta, error) {
+func followed(url string, policy network.Policy) (*Meta, error) {
 	a, err := discovery.Parse(url)
 	if err != nil {
 		return nil, err
 	}
+	a.Policy = policy
 	f, err := discovery.Follow(a)
 	if err != nil {
 		return nil, err

@@ -1,4 +1,4 @@
-package health
+package rpc
 
 import (
 	"context"
@@ -11,33 +11,35 @@ import (
 	"google.golang.org/grpc/status"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
 )
 
-// What can be asked.
+// The services of the standard health protocol (grpc.health.v1) that a daemon answers for.
 const (
+	// Alive means that the process responds. One that does not may be restarted.
 	Alive = ""
+	// Ready means that the daemon has joined its cell and serves. One that is not ready may
+	// be waiting for its peers, so a restart would not help.
 	Ready = "ready"
 )
 
 // reasonKey names the trailer that says why a daemon is not ready.
 const reasonKey = "strake-reason-bin"
 
-// Register adds the service to a gRPC server. ready gives nil when the daemon
-// serves, else why it does not; it is called for each question and must return
-// within a second or so.
-func Register(g grpc.ServiceRegistrar, ready func() error) {
-	api.RegisterHealthServer(g, &server{ready: ready})
+// RegisterHealth adds the health service to a gRPC server. Each check calls ready, which
+// must return within about a second: nil if the daemon serves, or the reason why not.
+func RegisterHealth(g grpc.ServiceRegistrar, ready func() error) {
+	api.RegisterHealthServer(g, &healthServer{ready: ready})
 }
 
-type server struct {
+type healthServer struct {
 	api.UnimplementedHealthServer
 	ready func() error
 }
 
 // Check implements the standard service.
-func (s *server) Check(ctx context.Context, r *api.HealthCheckRequest) (*api.HealthCheckResponse, error) {
+func (s *healthServer) Check(ctx context.Context, r *api.HealthCheckRequest) (*api.HealthCheckResponse, error) {
 	switch r.GetService() {
 	case Alive:
 	case Ready:
@@ -51,9 +53,9 @@ func (s *server) Check(ctx context.Context, r *api.HealthCheckRequest) (*api.Hea
 	return &api.HealthCheckResponse{Status: api.HealthCheckResponse_SERVING}, nil
 }
 
-// Ask asks the daemon at HOST:PORT; nil is a yes. Errors: Unavailable when it
-// does not serve or can't be reached, and those of ctx.
-func Ask(ctx context.Context, policy tls.Policy, addr, service string) error {
+// CheckHealth returns nil if the daemon at HOST:PORT is Alive or Ready. Errors: Unavailable
+// when it does not serve or cannot be reached, and those of ctx.
+func CheckHealth(ctx context.Context, policy network.Policy, addr, service string) error {
 	conn, err := grpc.NewClient("passthrough:///"+addr, policy.DialOptions()...)
 	if err != nil {
 		return errs.As(err, errs.InvalidArgument, "ask %s", addr)

@@ -1,4 +1,4 @@
-package dial
+package rpc
 
 import (
 	"sync"
@@ -7,7 +7,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/tls"
+	"strake/internal/network"
 	"strake/proto/pb"
 )
 
@@ -16,7 +16,7 @@ const maxMessage = 64 << 20
 
 // Pool is a set of gRPC connections by address. Safe for concurrent use.
 type Pool struct {
-	policy tls.Policy
+	policy network.Policy
 	cell   atomic.Uint64
 
 	mu     sync.Mutex
@@ -31,9 +31,12 @@ type target struct {
 }
 
 // NewPool makes an empty pool.
-func NewPool(policy tls.Policy) *Pool {
+func NewPool(policy network.Policy) *Pool {
 	return &Pool{policy: policy, conns: map[target]*grpc.ClientConn{}}
 }
+
+// Policy returns the policy that the pool dials with.
+func (p *Pool) Policy() network.Policy { return p.policy }
 
 // Bind has all later calls served by one cell alone; 0: by any.
 func (p *Pool) Bind(cell uint64) { p.cell.Store(cell) }

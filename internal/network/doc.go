@@ -1,0 +1,10 @@
+// Package network is the one place where strake listens and dials over TCP.
+//
+// Every listener and dialer, for frames, gRPC, Raft, etcd and metrics, comes from the
+// [Policy] in its owner's configuration. The Policy decides transport security. It has
+// one rule: it refuses to listen beyond loopback unless the operator has accepted that
+// anyone can read and destroy the data.
+//
+// A Policy uses the machine's TCP stack, or the [Network] that it is given. Package memnet
+// is an in-memory Network, on which a whole cell runs under testing/synctest.
+package network

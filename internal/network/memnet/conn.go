@@ -1,0 +1,173 @@
+package memnet
+
+import (
+	"bytes"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+// bufferSize bounds the unread bytes of one direction of a connection.
+const bufferSize = 1 << 20
+
+// conn is one end of a connection.
+type conn struct {
+	local, remote netip.AddrPort
+	in, out       *pipe
+	reset         atomic.Bool
+}
+
+func newPair(a, b netip.AddrPort) (*conn, *conn) {
+	ab, ba := newPipe(), newPipe()
+	return &conn{local: a, remote: b, in: ba, out: ab}, &conn{local: b, remote: a, in: ab, out: ba}
+}
+
+func (c *conn) Read(p []byte) (int, error) {
+	n, err := c.in.read(p)
+	if err != nil && err != io.EOF {
+		err = opError("read", c.remote, err)
+	}
+	return n, err
+}
+
+func (c *conn) Write(p []byte) (int, error) {
+	n, err := c.out.write(p)
+	if err != nil {
+		err = opError("write", c.remote, err)
+	}
+	return n, err
+}
+
+// SetLinger(0) makes Close reset the connection, as it does for a *net.TCPConn.
+func (c *conn) SetLinger(seconds int) error {
+	c.reset.Store(seconds == 0)
+	return nil
+}
+
+func (c *conn) Close() error {
+	if c.reset.Load() {
+		c.end(syscall.ECONNRESET)
+	} else {
+		c.end(io.EOF)
+	}
+	return nil
+}
+
+// end closes c. The peer reads what is buffered and then gets err.
+func (c *conn) end(err error) {
+	c.in.change(func(p *pipe) {
+		p.buffer = bytes.Buffer{}
+		p.reader.err = net.ErrClosed
+		p.writer.fail(syscall.EPIPE)
+	})
+	c.out.change(func(p *pipe) {
+		p.writer.err = net.ErrClosed
+		p.reader.fail(err)
+	})
+}
+
+func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
+func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+
+func (c *conn) SetDeadline(t time.Time) error {
+	c.SetReadDeadline(t)
+	return c.SetWriteDeadline(t)
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.in.change(func(p *pipe) { p.reader.deadline = t })
+	return nil
+}
+
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.out.change(func(p *pipe) { p.writer.deadline = t })
+	return nil
+}
+
+// pipe is one direction of a connection.
+type pipe struct {
+	mu             sync.Mutex // guards the fields below
+	changed        sync.Cond
+	buffer         bytes.Buffer
+	reader, writer side
+	writing        bool // a write is in progress; concurrent writes do not interleave
+}
+
+// side is the state of a pipe's reader or writer.
+type side struct {
+	err      error
+	deadline time.Time
+}
+
+func (s *side) fail(err error) {
+	if s.err == nil {
+		s.err = err
+	}
+}
+
+func newPipe() *pipe {
+	p := &pipe{}
+	p.changed.L = &p.mu
+	return p
+}
+
+func (p *pipe) change(f func(*pipe)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f(p)
+	p.changed.Broadcast()
+}
+
+// await blocks until ready returns true, s fails or its deadline passes. p.mu is held.
+func (p *pipe) await(s *side, ready func() bool) error {
+	for {
+		switch {
+		case s.err != net.ErrClosed && !s.deadline.IsZero() && !time.Now().Before(s.deadline):
+			return os.ErrDeadlineExceeded
+		case ready():
+			return nil
+		case s.err != nil:
+			return s.err
+		case s.deadline.IsZero():
+			p.changed.Wait()
+		default:
+			timer := time.AfterFunc(time.Until(s.deadline), func() { p.change(func(*pipe) {}) })
+			p.changed.Wait()
+			timer.Stop()
+		}
+	}
+}
+
+func (p *pipe) read(b []byte) (int, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.await(&p.reader, func() bool { return p.buffer.Len() > 0 }); err != nil {
+		return 0, err
+	}
+	p.changed.Broadcast()
+	return p.buffer.Read(b)
+}
+
+func (p *pipe) write(b []byte) (n int, err error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if err := p.await(&p.writer, func() bool { return !p.writing }); err != nil {
+		return 0, err
+	}
+	p.writing = true
+	for n < len(b) && err == nil {
+		if err = p.await(&p.writer, func() bool { return p.writer.err == nil && p.buffer.Len() < bufferSize }); err == nil {
+			m, _ := p.buffer.Write(b[n:min(len(b), n+bufferSize-p.buffer.Len())])
+			n += m
+			p.changed.Broadcast()
+		}
+	}
+	p.writing = false
+	p.changed.Broadcast()
+	return n, err
+}
