@@ -10,15 +10,15 @@ import (
 // backupPart is how much of a backup goes in one message, in bytes.
 const backupPart = 256 << 10
 
-// Backup implements pb.MetaServer. The state is that of one moment, with everything
-// in it that was acknowledged before the call.
+// Backup implements pb.MetaServer. It sends the state of one moment, which includes
+// everything that was acknowledged before the call.
 func (s *Server) Backup(_ *pb.BackupRequest, to grpc.ServerStreamingServer[pb.BackupPart]) error {
-	view, err := s.fresh(to.Context())
+	view, err := s.store.Read(to.Context())
 	if err != nil {
 		return err
 	}
-	about := backup.About{Cell: uint64(view.Cell().ID), Applied: view.Applied(), AtUnix: nowUnix()}
-	for _, m := range s.replica.Members() {
+	about := backup.About{Cell: uint64(view.Cell().ID), Applied: view.Applied(), AtUnix: s.nowUnix()}
+	for _, m := range s.opts.Replica.Members() {
 		about.Members = append(about.Members, m.Address)
 	}
 	w, err := backup.NewWriter(&parts{to: to}, about)
@@ -45,16 +45,4 @@ func (p *parts) Write(b []byte) (n int, err error) {
 		}
 	}
 	return n, err
-}
-
-// interceptStream is intercept for calls that stream.
-func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	err := s.admit(stream.Context())
-	if err == nil {
-		err = handle(srv, &pb.CheckedStream{ServerStream: stream, Method: info.FullMethod})
-	}
-	if err != nil {
-		return pb.ToStatus(err)
-	}
-	return nil
 }

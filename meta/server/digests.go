@@ -3,24 +3,13 @@ package server
 import (
 	"bytes"
 	"context"
-	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
-
-// slowestDigest is the least rate, in bytes per second, at which a janitor is expected to
-// read a tag in the background class.
-const slowestDigest = 8 << 20
-
-// digestTimeout bounds the computation of the digest of a tag of the given size. It grows
-// with the size, because a retry starts from the beginning.
-func digestTimeout(size uint64) time.Duration {
-	const longest = 365 * 24 * 3600 // seconds; keeps the duration from overflowing
-	return time.Hour + time.Duration(min(size/slowestDigest, longest))*time.Second
-}
 
 // MarkTagReady implements pb.MetaServer. Until every metadata server is known to read
 // version 2 digests, a tag gets its version 1 digest alone, so that tags become ready
@@ -28,14 +17,14 @@ func digestTimeout(size uint64) time.Duration {
 func (s *Server) MarkTagReady(ctx context.Context, r *pb.MarkTagReadyRequest) (*pb.MarkTagReadyReply, error) {
 	cmd := state.MarkTagReady{Snapshot: layout.SnapshotID(r.GetSnapshot()), Digest: r.GetDigest(), Blocks: r.GetBlocks(),
 		DigestV2: r.GetDigestV2(), BlocksV2: r.GetBlocksV2()}
-	if _, err := s.fresh(ctx); err != nil {
+	if _, err := s.store.Read(ctx); err != nil {
 		return nil, err
 	}
-	if err := s.knownToAll(ctx, cmd); err != nil && ctx.Err() == nil {
-		s.log.Warn("tag gets a version 1 digest only", "tag", r.GetSnapshot(), "err", err)
+	if err := s.store.CheckVersion(ctx, cmd); err != nil && ctx.Err() == nil {
+		s.opts.Logger.Warn("tag gets a version 1 digest only", "tag", r.GetSnapshot(), "err", err)
 		cmd.DigestV2, cmd.BlocksV2 = nil, 0
 	}
-	return &pb.MarkTagReadyReply{}, s.do(ctx, cmd)
+	return &pb.MarkTagReadyReply{}, s.store.Do(ctx, cmd)
 }
 
 // tagByDigest finds the oldest tag with a digest. A version 1 digest covers checksums only,
@@ -46,11 +35,11 @@ func tagByDigest(view *state.View, r *pb.GetSnapshotRequest) (*pb.GetSnapshotRep
 	if len(tags) == 0 {
 		return nil, errs.New(errs.NotFound, "look up tag", "no tag has the digest %x", r.GetDigest()).WithHint("list the tags with `strake tag ls`")
 	}
-	reply := &pb.GetSnapshotReply{Snapshot: snapshotOut(view, &tags[0])}
+	reply := &pb.GetSnapshotReply{Snapshot: wire.SnapshotOut(view, &tags[0])}
 	var proven *pb.Snapshot // the first with a version 2 digest
 	seen := map[logPosition]bool{}
 	for i := range tags {
-		f, out := &tags[i], snapshotOut(view, &tags[i])
+		f, out := &tags[i], wire.SnapshotOut(view, &tags[i])
 		at := logPosition{f.Volume, f.Epoch, f.Seq}
 		known := i == 0 || seen[at]
 		seen[at] = true

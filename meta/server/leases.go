@@ -2,64 +2,29 @@ package server
 
 import (
 	"context"
-	"net"
 	"time"
-
-	"google.golang.org/grpc/peer"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/internal/session"
+	"strake/meta/internal/wire"
 	"strake/meta/placement"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
 
-// OpenSession implements pb.MetaServer.
-func (s *Server) OpenSession(ctx context.Context, r *pb.OpenSessionRequest) (*pb.OpenSessionReply, error) {
-	result, err := s.propose(ctx, state.OpenSession{ID: state.CommandID(r.GetCommand()), Owner: r.GetOwner(), Janitor: r.GetJanitor()})
-	if err != nil {
-		return nil, err
-	}
-	return &pb.OpenSessionReply{
-		Session: uint64(result.Session), TtlMs: uint32(s.opts.Timing.SessionTTL.Milliseconds()),
-		Cell: uint64(s.machine.View().Cell().ID),
-	}, nil
-}
-
-// KeepSession implements pb.MetaServer.
-func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb.KeepSessionReply, error) {
-	wait := time.Duration(r.GetWaitMs()) * time.Millisecond
-	id := sessionID(r.GetSession())
-	events, err := s.sessions.keep(ctx, id, r.GetSeenEvent(), wait)
-	if err != nil {
-		return nil, err
-	}
-	view := s.machine.View()
-	if _, ok := view.Session(id); !ok { // its end was applied, and is about to be told here
-		return nil, sessionEnded(id)
-	}
-	reply := &pb.KeepSessionReply{Events: events, Members: s.memberAddresses()}
-	for _, segment := range ToVacate(view, id, s.reports) {
-		reply.Vacate = append(reply.Vacate, uint64(segment))
-	}
-	return reply, nil
-}
-
-// CloseSession implements pb.MetaServer.
-func (s *Server) CloseSession(ctx context.Context, r *pb.CloseSessionRequest) (*pb.CloseSessionReply, error) {
-	_, err := s.propose(ctx, state.CloseSession{Session: sessionID(r.GetSession())})
-	return &pb.CloseSessionReply{}, err
-}
+// maxBlockedText limits a blocked writer's reason, in bytes.
+const maxBlockedText = 1024
 
 // OpenVolume implements pb.MetaServer.
 func (s *Server) OpenVolume(ctx context.Context, r *pb.OpenVolumeRequest) (*pb.OpenVolumeReply, error) {
-	_, err := s.fresh(ctx)
+	_, err := s.store.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	var open state.OpenVolume
-	view := s.readable(ctx, func(v *state.View) []state.Segment {
-		open, err = v.Open(refIn(r.GetTenant(), r.GetName(), 0))
+	view := s.leader.Alive.AwaitReadable(ctx, s.store.View, func(v *state.View) []state.Segment {
+		open, err = v.Open(wire.RefIn(r.GetTenant(), r.GetName(), 0))
 		return open.Segments
 	})
 	if err != nil {
@@ -68,22 +33,22 @@ func (s *Server) OpenVolume(ctx context.Context, r *pb.OpenVolumeRequest) (*pb.O
 	return s.openOut(view, &open), nil
 }
 
-// AcquireLease implements pb.MetaServer. What it gives is the volume as of the
-// command itself, so a repeat after a lost reply gives the same.
+// AcquireLease implements pb.MetaServer. It returns the volume as of the command, so a retry
+// after a lost reply gets the same answer.
 func (s *Server) AcquireLease(ctx context.Context, r *pb.AcquireLeaseRequest) (*pb.AcquireLeaseReply, error) {
 	cmd := state.AcquireLease{
-		ID: state.CommandID(r.GetCommand()), Session: sessionID(r.GetSession()),
-		Volume: refIn(r.GetTenant(), r.GetName(), r.GetVolume()), Force: r.GetForce(),
+		ID: state.CommandID(r.GetCommand()), Session: layout.SessionID(r.GetSession()),
+		Volume: wire.RefIn(r.GetTenant(), r.GetName(), r.GetVolume()), Force: r.GetForce(),
 		Token: r.GetToken(), Resume: r.GetResume(), ResumeSeq: layout.Seq(r.GetResumeSeq()),
 	}
-	if !cmd.Resume && s.knownToAll(ctx, cmd) != nil { // an older member can't record the token
+	if !cmd.Resume && s.store.CheckVersion(ctx, cmd) != nil { // an older member can't record the token
 		cmd.Token, cmd.ResumeSeq = 0, 0
 	}
-	result, err := s.propose(ctx, cmd)
+	result, err := s.store.Propose(ctx, cmd)
 	if err != nil {
 		return nil, err
 	}
-	view := s.readable(ctx, func(*state.View) []state.Segment { return result.Open.Segments })
+	view := s.leader.Alive.AwaitReadable(ctx, s.store.View, func(*state.View) []state.Segment { return result.Open.Segments })
 	return &pb.AcquireLeaseReply{
 		Epoch: uint64(result.Epoch), Open: s.openOut(view, result.Open), Clean: result.Open.Clean, Token: result.Open.Volume.Writer.Token,
 		LastSeq: uint64(result.Open.LastSeq), NextShardLength: uint64(placement.ShardLength(result.Open.Volume.Segments, view.Cell().ShardLength, 0)),
@@ -92,8 +57,8 @@ func (s *Server) AcquireLease(ctx context.Context, r *pb.AcquireLeaseRequest) (*
 
 // ReleaseLease implements pb.MetaServer.
 func (s *Server) ReleaseLease(ctx context.Context, r *pb.ReleaseLeaseRequest) (*pb.ReleaseLeaseReply, error) {
-	_, err := s.propose(ctx, state.ReleaseLease{
-		ID: state.CommandID(r.GetCommand()), Session: sessionID(r.GetSession()), Volume: layout.VolumeID(r.GetVolume()),
+	_, err := s.store.Propose(ctx, state.ReleaseLease{
+		ID: state.CommandID(r.GetCommand()), Session: layout.SessionID(r.GetSession()), Volume: layout.VolumeID(r.GetVolume()),
 		Epoch: layout.Epoch(r.GetEpoch()), LastSeq: layout.Seq(r.GetLastSeq()), Abandon: r.GetAbandon(),
 	})
 	return &pb.ReleaseLeaseReply{}, err
@@ -101,11 +66,11 @@ func (s *Server) ReleaseLease(ctx context.Context, r *pb.ReleaseLeaseRequest) (*
 
 // SealSegments implements pb.MetaServer.
 func (s *Server) SealSegments(ctx context.Context, r *pb.SealSegmentsRequest) (*pb.SealSegmentsReply, error) {
-	seals, err := sealsIn(r.GetSeals())
+	seals, err := wire.SealsIn(r.GetSeals())
 	if err != nil {
 		return nil, err
 	}
-	_, err = s.propose(ctx, state.SealSegments{
+	_, err = s.store.Propose(ctx, state.SealSegments{
 		ID: state.CommandID(r.GetCommand()), Volume: layout.VolumeID(r.GetVolume()), Epoch: layout.Epoch(r.GetEpoch()), Seals: seals,
 	})
 	return &pb.SealSegmentsReply{}, err
@@ -113,85 +78,90 @@ func (s *Server) SealSegments(ctx context.Context, r *pb.SealSegmentsRequest) (*
 
 // CloseEpoch implements pb.MetaServer.
 func (s *Server) CloseEpoch(ctx context.Context, r *pb.CloseEpochRequest) (*pb.CloseEpochReply, error) {
-	seals, err := sealsIn(r.GetSeals())
+	seals, err := wire.SealsIn(r.GetSeals())
 	if err != nil {
 		return nil, err
 	}
 	cmd := state.CloseEpoch{
 		ID: state.CommandID(r.GetCommand()), Volume: layout.VolumeID(r.GetVolume()), Epoch: layout.Epoch(r.GetEpoch()),
-		Cut: layout.Seq(r.GetCut()), Seals: seals, Undecided: clip(r.GetUndecided(), state.MaxUndecided),
-		AcceptLoss: r.GetAcceptLoss(), AcceptAfter: layout.Seq(r.GetAcceptAfter()), AtUnix: acceptedAt(r.GetAcceptLoss()),
+		Cut: layout.Seq(r.GetCut()), Seals: seals, Undecided: wire.Clip(r.GetUndecided(), state.MaxUndecided),
+		AcceptLoss: r.GetAcceptLoss(), AcceptAfter: layout.Seq(r.GetAcceptAfter()),
 	}
 	if cmd.AcceptLoss {
-		cmd.From = hostOf(ctx)
+		cmd.From, cmd.AtUnix = wire.CallerHost(ctx), s.nowUnix()
 	}
-	_, err = s.propose(ctx, cmd)
-	if cmd.From != "" && errs.KindOf(err) == errs.Version { // a member of the version before does not read it
+	_, err = s.store.Propose(ctx, cmd)
+	if cmd.From != "" && errs.KindOf(err) == errs.Version { // an older member cannot read it
 		cmd.From = ""
-		_, err = s.propose(ctx, cmd)
+		_, err = s.store.Propose(ctx, cmd)
 	}
 	return &pb.CloseEpochReply{}, err
 }
 
-// hostOf is the address that a call comes from; empty: from this process.
-func hostOf(ctx context.Context) string {
-	p, ok := peer.FromContext(ctx)
-	if !ok || p.Addr == nil {
-		return ""
-	}
-	host, _, err := net.SplitHostPort(p.Addr.String())
-	if err != nil {
-		return ""
-	}
-	return host
-}
-
-// acceptedAt dates an accepted loss, and nothing else.
-func acceptedAt(loss bool) uint64 {
-	if !loss {
-		return 0
-	}
-	return nowUnix()
-}
-
 // RecordRoot implements pb.MetaServer.
 func (s *Server) RecordRoot(ctx context.Context, r *pb.RecordRootRequest) (*pb.RecordRootReply, error) {
-	lists, err := sealsIn(r.GetMapLists())
+	lists, err := wire.SealsIn(r.GetMapLists())
 	if err != nil {
 		return nil, err
 	}
-	result, err := s.propose(ctx, state.RecordRoot{
+	result, err := s.store.Propose(ctx, state.RecordRoot{
 		ID: state.CommandID(r.GetCommand()), Volume: layout.VolumeID(r.GetVolume()), Epoch: layout.Epoch(r.GetEpoch()),
-		Root: rootIn(r.GetRoot()), MapLists: lists,
-		Flat: r.GetFlat(), Retired: segmentIDsIn(r.GetRetired()), RetiredMap: segmentIDsIn(r.GetRetiredMap()),
+		Root: wire.RootIn(r.GetRoot()), MapLists: lists,
+		Flat: r.GetFlat(), Retired: wire.SegmentIDsIn(r.GetRetired()), RetiredMap: wire.SegmentIDsIn(r.GetRetiredMap()),
 	})
-	reply := &pb.RecordRootReply{}
-	for _, id := range result.Segments {
-		reply.Retired = append(reply.Retired, uint64(id))
-	}
-	return reply, err
+	return &pb.RecordRootReply{Retired: wire.SegmentIDsOut(result.Segments)}, err
 }
 
-// RequestMove implements pb.MetaServer. A move off a server that is down costs
-// nothing: it is no guess any more.
+// writerRequest is a request that only a volume's writer may make.
+type writerRequest interface {
+	GetVolume() uint64
+	GetSession() uint64
+	GetEpoch() uint64
+}
+
+// checkWriter returns the request's volume, if the caller is its writer.
+func (s *Server) checkWriter(r writerRequest) (layout.VolumeID, error) {
+	volume := layout.VolumeID(r.GetVolume())
+	return volume, session.CheckWriter(s.store.View(), volume, layout.SessionID(r.GetSession()), layout.Epoch(r.GetEpoch()))
+}
+
+// RequestMove implements pb.MetaServer. Leaving a server that is down is always granted.
 func (s *Server) RequestMove(_ context.Context, r *pb.RequestMoveRequest) (*pb.RequestMoveReply, error) {
-	view := s.machine.View()
-	v, err := view.Resolve(state.VolumeRef{ID: layout.VolumeID(r.GetVolume())})
+	volume, err := s.checkWriter(r)
 	if err != nil {
 		return nil, err
 	}
-	if err := holds(&v, sessionID(r.GetSession()), layout.Epoch(r.GetEpoch())); err != nil {
-		return nil, err
-	}
-	srv, ok := view.Server(serverID(r.GetServer()))
+	view := s.store.View()
+	srv, ok := view.Server(layout.ServerID(r.GetServer()))
 	if !ok {
 		return nil, errs.New(errs.NotFound, "request a move", "chunk server %d is not registered", r.GetServer())
 	}
-	if !srv.Up || !s.alive.present(srv.ID) {
+	if !srv.Up || !s.leader.Alive.Present(srv.ID) {
 		return &pb.RequestMoveReply{Granted: true}, nil
 	}
-	if retry := s.moves.take(v.ID, view); retry > 0 {
+	if retry := s.leader.Moves.Take(s.opts.Runtime.Now(), volume, view); retry > 0 {
 		return &pb.RequestMoveReply{RetryMs: uint32(retry.Milliseconds()) + 1}, nil
 	}
 	return &pb.RequestMoveReply{Granted: true}, nil
+}
+
+// AnswerBarrier implements pb.MetaServer.
+func (s *Server) AnswerBarrier(_ context.Context, r *pb.AnswerBarrierRequest) (*pb.AnswerBarrierReply, error) {
+	volume, err := s.checkWriter(r)
+	if err != nil {
+		return nil, err
+	}
+	s.leader.Barriers.Answer(r.GetBarrier(), volume, layout.Epoch(r.GetEpoch()), layout.Seq(r.GetSeq()))
+	return &pb.AnswerBarrierReply{}, nil
+}
+
+// ReportBlocked implements pb.MetaServer.
+func (s *Server) ReportBlocked(_ context.Context, r *pb.ReportBlockedRequest) (*pb.ReportBlockedReply, error) {
+	volume, err := s.checkWriter(r)
+	if err != nil {
+		return nil, err
+	}
+	s.leader.Blocked.Report(volume, session.Blocked{At: time.Now(), Server: layout.ServerID(r.GetServer()),
+		Wait: time.Duration(r.GetMs()) * time.Millisecond, Reason: wire.Clip(r.GetReason(), maxBlockedText)})
+	return &pb.ReportBlockedReply{}, nil
 }

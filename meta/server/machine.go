@@ -9,11 +9,11 @@ import (
 	"strake/meta/state"
 )
 
-// Machine is the replicated state with what a shell needs round it: it decodes
-// commands, hands out views, and passes on what happened.
+// Machine makes the state machine safe for concurrent use. It decodes commands, hands out views,
+// and passes events on.
 type Machine struct {
-	// happened is called in order, after each command, with when the leader wrote it; zero:
-	// nothing new, a snapshot was taken over. It must not block.
+	// happened is called in order, after each command, with the leader's timestamp. The time is
+	// zero after a snapshot was restored. It must not block.
 	happened func(at time.Time, events []state.Event)
 
 	mu sync.Mutex
@@ -65,14 +65,14 @@ func (m *Machine) Restore(r io.Reader) error {
 	return nil
 }
 
-// Resume makes a state of the past fit to go on from now, with an entry that stands in no log.
+// Resume prepares a restored state for use, with a command that is in no log.
 func (m *Machine) Resume(index uint64, now time.Time) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.st.Apply(index, state.RestoreCell{AtUnixMs: uint64(now.UnixMilli())}).Err
 }
 
-// View gives the state as it is now; it never changes.
+// View returns an immutable view of the current state.
 func (m *Machine) View() *state.View {
 	m.mu.Lock()
 	defer m.mu.Unlock()

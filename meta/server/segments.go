@@ -5,28 +5,35 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
 
 const maxSegmentIDs = 1024
 
+// AllocateSegments implements pb.MetaServer.
+func (s *Server) AllocateSegments(ctx context.Context, r *pb.AllocateSegmentsRequest) (*pb.AllocateSegmentsReply, error) {
+	ids, err := s.leader.Allocator.Allocate(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	view, reply := s.store.View(), &pb.AllocateSegmentsReply{}
+	reply.Segments, reply.Servers = s.located(view, existing(view, ids))
+	return reply, nil
+}
+
 // GetSegments implements pb.MetaServer. Segments that are gone are left out.
 func (s *Server) GetSegments(ctx context.Context, r *pb.GetSegmentsRequest) (*pb.GetSegmentsReply, error) {
 	if len(r.GetIds()) > maxSegmentIDs {
 		return nil, errs.New(errs.TooLarge, "get segments", "%d ids, at most %d", len(r.GetIds()), maxSegmentIDs)
 	}
-	if _, err := s.fresh(ctx); err != nil {
+	if _, err := s.store.Read(ctx); err != nil {
 		return nil, err
 	}
 	var list []state.Segment
-	view := s.readable(ctx, func(v *state.View) []state.Segment {
-		list = list[:0]
-		for _, id := range r.GetIds() {
-			if seg, ok := v.Segment(layout.SegmentID(id)); ok {
-				list = append(list, seg)
-			}
-		}
+	view := s.leader.Alive.AwaitReadable(ctx, s.store.View, func(v *state.View) []state.Segment {
+		list = existing(v, wire.SegmentIDsIn(r.GetIds()))
 		return list
 	})
 	reply := &pb.GetSegmentsReply{}
@@ -36,7 +43,7 @@ func (s *Server) GetSegments(ctx context.Context, r *pb.GetSegmentsRequest) (*pb
 
 // ListSegments implements pb.MetaServer.
 func (s *Server) ListSegments(ctx context.Context, r *pb.ListSegmentsRequest) (*pb.ListSegmentsReply, error) {
-	view, err := s.fresh(ctx)
+	view, err := s.store.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -50,13 +57,59 @@ func (s *Server) ListSegments(ctx context.Context, r *pb.ListSegmentsRequest) (*
 	return reply, nil
 }
 
-// holds refuses a session that is not the volume's writer under the epoch.
-func holds(v *state.Volume, session sessionID, epoch layout.Epoch) error {
-	switch {
-	case epoch != v.Epoch:
-		return errs.New(errs.StaleEpoch, "", "volume %d is at epoch %d, not %d", v.ID, v.Epoch, epoch)
-	case session != v.Holder:
-		return errs.New(errs.LeaseLost, "", "session %d does not hold volume %d", session, v.ID)
+// existing looks segments up, and skips those that are gone.
+func existing(view *state.View, ids []layout.SegmentID) (list []state.Segment) {
+	for _, id := range ids {
+		if seg, ok := view.Segment(id); ok {
+			list = append(list, seg)
+		}
 	}
-	return nil
+	return list
+}
+
+// located converts segments, and returns the addresses of the servers that hold them.
+func (s *Server) located(view *state.View, segments []state.Segment) ([]*pb.Segment, []*pb.ServerAddress) {
+	var list []*pb.Segment
+	seen := map[uint64]bool{}
+	var servers []*pb.ServerAddress
+	for i := range segments {
+		seg := wire.SegmentOut(view, &segments[i])
+		list = append(list, seg)
+		for _, p := range seg.Placements {
+			if seen[p.Server] {
+				continue
+			}
+			seen[p.Server] = true
+			if srv, ok := view.Server(layout.ServerID(p.Server)); ok {
+				servers = append(servers, s.addressOut(&srv))
+			}
+		}
+	}
+	return list, servers
+}
+
+func (s *Server) addressOut(srv *state.Server) *pb.ServerAddress {
+	return &pb.ServerAddress{
+		Server: uint64(srv.ID), DataAddress: srv.DataAddress, ControlAddress: srv.ControlAddress,
+		Up: srv.Up && s.leader.Alive.Up(srv.ID),
+	}
+}
+
+func (s *Server) openOut(view *state.View, o *state.OpenVolume) *pb.OpenVolumeReply {
+	out := &pb.OpenVolumeReply{Volume: wire.VolumeOut(view, &o.Volume), Root: wire.RootOut(&o.Volume.Root)}
+	for _, c := range o.Cuts {
+		out.Cuts = append(out.Cuts, &pb.Cut{BeforeEpoch: uint64(c.Before), Seq: uint64(c.Seq)})
+	}
+	all := o.Segments
+	for _, a := range o.Ancestors {
+		all = append(all[:len(all):len(all)], a.Segments...)
+	}
+	list, servers := s.located(view, all)
+	out.Servers, out.Segments = servers, list[:len(o.Segments)]
+	list = list[len(o.Segments):]
+	for _, a := range o.Ancestors {
+		out.Ancestors = append(out.Ancestors, &pb.Ancestor{Volume: uint64(a.Volume), Limit: uint64(a.Limit), Segments: list[:len(a.Segments)]})
+		list = list[len(a.Segments):]
+	}
+	return out
 }

@@ -5,17 +5,27 @@ import (
 	"context"
 	"log/slog"
 	"strings"
-	"sync"
-	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
+	"strake/internal/task"
+	"strake/meta/internal/admission"
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/leader"
+	"strake/meta/internal/status"
 	"strake/meta/replica"
 	"strake/meta/state"
 	"strake/proto/pb"
 	"strake/proto/rpc"
+)
+
+const (
+	maxRequest = 4 << 20  // bytes of one request
+	maxReply   = 64 << 20 // bytes of one reply
+	maxStreams = 4096     // calls in flight on one connection
 )
 
 // Replica is what the server needs of a replica.Replica.
@@ -29,6 +39,9 @@ type Replica interface {
 	RemoveMember(ctx context.Context, addr string) error
 }
 
+// Timing holds the timeouts and intervals of the leader. Zero fields take the defaults.
+type Timing leader.Timing
+
 // Options are what a Server needs.
 type Options struct {
 	Replica Replica
@@ -38,66 +51,67 @@ type Options struct {
 	Waiting func() string // why this server is in no cell yet
 	// Superseded is called when a witness knows a later restore of the cell: this server must stop.
 	Superseded func(witness string)
-	// Since tells the version of a command; nil: state.Since.
+	// Since returns the version of a command; nil: state.Since.
 	Since func(state.Command) uint32
 	// ShardLength is that of a cell that forms, in bytes.
 	ShardLength int64
 	Logger      *slog.Logger
 	Timing      Timing
+
+	// The simulator sets the rest.
+	Runtime    task.Runtime                                        // nil: task.Real
+	Dial       func(addr string) (grpc.ClientConnInterface, error) // replaces Pool
+	MinGarbage uint64                                              // bytes of garbage that make an idle volume worth collecting; 0: 8 MiB
 }
 
-// Server answers the metadata API. Safe for concurrent use.
+// Server answers the metadata API. It is safe for concurrent use.
 type Server struct {
 	pb.UnimplementedMetaServer
-	opts     Options
-	replica  Replica
-	machine  *Machine
-	log      *slog.Logger
-	sessions *sessions
-	alive    *liveness
-	control  *control
-	moves    termMoves
-	reports  *Reports
-	copies   oldCopies
-	offers   offers
-	journal  *journal
-	qos      *shares
-	blocked  *blockedWriters
-	cleaned  atomic.Uint64 // bytes that janitors relocated since this server leads or led
-	made     *made
-	creating creating
-	visitors visitors
-	refusals refusals
-	surveyor surveyor
-	kick     chan struct{} // a place for one: something happened that a controller may act on
-	changing chan struct{} // a place for one: a change of devices is judged and carried out
-	begun    atomic.Bool   // the soft state of a term in which this server leads is there
-
-	barriers barriers
-
-	mu    sync.Mutex
-	downs map[serverID]struct{} // guarded by mu: servers whose writers must be told, of all their devices or one
+	opts      Options
+	store     *consensus.Store
+	leader    *leader.Leader
+	status    *status.Reporter
+	admission *admission.Checker
+	changing  *task.Semaphore // held while a change of devices is checked and committed
 }
 
-// New makes a server. Its Happened must be the machine's listener.
+// New returns a Server. Its Happened must be the machine's listener.
 func New(opts Options) *Server {
-	opts.Timing = opts.Timing.withDefaults()
 	if opts.Since == nil {
 		opts.Since = state.Since
 	}
-	s := &Server{
-		opts: opts, replica: opts.Replica, machine: opts.Machine, log: opts.Logger,
-		alive: newLiveness(opts.Timing.ServerSilence), control: newControl(opts.Timing),
-		reports: NewReports(), journal: &journal{}, blocked: newBlockedWriters(), made: &made{}, qos: newShares(), kick: make(chan struct{}, 1), changing: make(chan struct{}, 1),
-		downs: map[serverID]struct{}{},
+	if opts.Dial == nil {
+		opts.Dial = func(addr string) (grpc.ClientConnInterface, error) { return opts.Pool.Get(addr) }
 	}
-	s.sessions = newSessions(opts.Timing.SessionTTL, s.control.kept)
-	return s
+	opts.Runtime = cmp.Or(opts.Runtime, task.Real)
+	store := &consensus.Store{Replica: opts.Replica, Runtime: opts.Runtime, Log: opts.Logger, View: opts.Machine.View, Since: opts.Since, Peek: opts.Peek, Dial: opts.Dial}
+	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded})
+	return &Server{opts: opts, store: store, leader: l, status: status.New(l),
+		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1)}
 }
 
-// Options are the gRPC server's: errors get their statuses, calls that this program
-// must not serve are refused, and every call but Peek and the questions of package
-// health goes to the leader.
+// Lead runs the controllers until ctx ends. The first leader of a cell forms it.
+func (s *Server) Lead(ctx context.Context, term uint64) {
+	if s.store.View().Cell().ID == 0 {
+		if err := s.store.Form(ctx, s.opts.ShardLength); err != nil {
+			s.opts.Logger.Error("forming the cell failed", "err", err)
+			return
+		}
+	}
+	if s.opts.Pool != nil {
+		s.opts.Pool.Bind(uint64(s.store.View().Cell().ID))
+	}
+	s.leader.Lead(ctx, term)
+}
+
+// Happened takes the events of an applied command. It does not block.
+func (s *Server) Happened(at time.Time, events []state.Event) { s.leader.Applied(at, events) }
+
+// Figures returns the server's metrics.
+func (s *Server) Figures() prometheus.Collector { return s.status.Metrics() }
+
+// Options returns the options for the gRPC server. They convert errors to statuses, refuse calls
+// that this program must not serve, and send all but Peek and health checks to the leader.
 func (s *Server) Options() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.MaxRecvMsgSize(maxRequest), grpc.MaxSendMsgSize(maxReply),
@@ -112,167 +126,47 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	}
 	if !strings.HasSuffix(info.FullMethod, "/Peek") && !strings.HasPrefix(info.FullMethod, "/grpc.health.") {
 		if err := s.admit(ctx); err != nil {
-			s.visitors.answered(ctx, req, err)
+			s.leader.Rejections.Record(ctx, req, err)
 			return nil, pb.ToStatus(err)
 		}
 	}
 	reply, err := handle(ctx, req)
-	s.visitors.answered(ctx, req, err)
+	s.leader.Rejections.Record(ctx, req, err)
 	if err != nil {
 		return nil, pb.ToStatus(err)
 	}
 	return reply, nil
 }
 
-// admit refuses a call that is not for this cell's leader.
-func (s *Server) admit(ctx context.Context) error {
-	err := s.leading() // first: who leads knows its cell
-	return cmp.Or(pb.CheckCell(ctx, uint64(s.machine.View().Cell().ID)), err)
+// interceptStream is intercept for calls that stream.
+func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	err := s.admit(stream.Context())
+	if err == nil {
+		err = handle(srv, &pb.CheckedStream{ServerStream: stream, Method: info.FullMethod})
+	}
+	if err != nil {
+		return pb.ToStatus(err)
+	}
+	return nil
 }
 
-// leading refuses what another server, or none yet, can answer.
+// admit refuses a call that is not for this cell's leader.
+func (s *Server) admit(ctx context.Context) error {
+	err := s.leading() // first: a leader knows its cell
+	return cmp.Or(pb.CheckCell(ctx, uint64(s.store.View().Cell().ID)), err)
+}
+
+// leading returns an error unless this server is the leader and ready.
 func (s *Server) leading() error {
-	err := s.replica.Leading()
+	err := s.opts.Replica.Leading()
 	switch {
 	case errs.KindOf(err) == errs.Unavailable:
 		return errs.New(errs.Unavailable, "", "the cell has not formed: %s", s.opts.Waiting())
-	case err == nil && !s.begun.Load():
+	case err == nil && !s.leader.Leading():
 		return errs.New(errs.Unavailable, "", "the leader is taking over")
 	}
 	return err
 }
 
-// Peek implements pb.MetaServer.
-func (s *Server) Peek(_ context.Context, r *pb.PeekRequest) (*pb.PeekReply, error) {
-	return s.opts.Peek(r), nil
-}
-
-// propose carries a command out and gives its result, or its refusal.
-func (s *Server) propose(ctx context.Context, cmd state.Command) (state.Result, error) {
-	if err := s.knownToAll(ctx, cmd); err != nil {
-		return state.Result{}, err
-	}
-	answer, err := s.replica.Propose(ctx, state.Encode(cmd))
-	if err != nil {
-		return state.Result{}, err
-	}
-	result, ok := answer.(state.Result)
-	if !ok {
-		return state.Result{}, errs.New(errs.Internal, "propose", "the state machine returned %T", answer)
-	}
-	return result, result.Err
-}
-
-// fresh gives the state with everything in it that was acknowledged before.
-func (s *Server) fresh(ctx context.Context) (*state.View, error) {
-	if err := s.replica.Read(ctx); err != nil {
-		return nil, err
-	}
-	return s.machine.View(), nil
-}
-
-// Lead runs while this server leads: it gives every session and every chunk
-// server a new term of grace, then runs the controllers.
-func (s *Server) Lead(ctx context.Context, term uint64) {
-	view := s.machine.View()
-	if view.Cell().ID == 0 {
-		if err := s.form(ctx); err != nil {
-			s.log.Error("forming the cell failed", "err", err)
-			return
-		}
-		view = s.machine.View()
-	}
-	s.opts.Pool.Bind(uint64(view.Cell().ID))
-	s.sessions.begin(term, view.Sessions())
-	s.alive.begin()
-	s.moves.begin()
-	s.made.begin()
-	s.qos.begin()
-	defer s.sessions.end()
-	for _, srv := range view.Servers() {
-		if !srv.Up {
-			s.mustTell(srv.ID)
-		}
-	}
-	s.control.begin()
-	defer s.control.end()
-	s.begun.Store(true)
-	defer s.begun.Store(false)
-	s.runControllers(ctx)
-}
-
-// heard notes a sign of life of a chunk server.
-func (s *Server) heard(id serverID, devices []saying) {
-	s.alive.report(id, devices)
-	s.control.heard(id)
-	s.control.holds(devices)
-}
-
-// Happened takes what commands changed. It is called by the state machine's
-// goroutine on every server and must not block. Each server keeps a journal of it, so
-// that the next leader has one; only a leader does more with it: whoever follows it
-// begins anew from the state.
-func (s *Server) Happened(at time.Time, events []state.Event) {
-	if !at.IsZero() {
-		s.note(at, events)
-	}
-	if !s.begun.Load() {
-		return
-	}
-	for _, e := range events {
-		switch e := e.(type) {
-		case state.SessionOpened:
-			s.sessions.opened(e.Session)
-		case state.SessionEnded:
-			s.sessions.ended(e.Session)
-		case state.LeaseTaken:
-			if e.Old != 0 {
-				s.sessions.tell(e.Old, &pb.SessionEvent{Kind: pb.SessionEvent_LEASE_LOST, Volume: uint64(e.Volume)})
-			}
-		case state.ServerRegistered:
-			srv, _ := s.machine.View().Server(e.Server)
-			s.alive.forget(srv.Devices)
-			s.refusals.forget(&srv)
-			s.heard(e.Server, nil)
-		case state.ServerWentDown:
-			s.mustTell(e.Server)
-		case state.DeviceStateChanged:
-			if d, _ := s.machine.View().Device(e.Device); e.New == state.DeviceDown {
-				s.mustTell(d.Server)
-			}
-		}
-		s.settled(e)
-		if makesWork(e) {
-			s.wake()
-		}
-		logEvent(s.log, e)
-	}
-}
-
-// makesWork tells whether the controllers may have something to do because of e.
-func makesWork(e state.Event) bool {
-	switch e.(type) {
-	case state.ServerRegistered, state.ServerWentUp, state.ServerWentDown, state.SessionEnded, state.LeaseExpired,
-		state.SegmentSealed, state.SegmentDropped, state.SegmentRetired, state.VolumePurged, state.SnapshotGone, state.VolumeRolledBack,
-		state.ShardLost, state.DeviceStateChanged:
-		return true
-	}
-	return false
-}
-
-// wake makes the controllers look at the state soon.
-func (s *Server) wake() {
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
-}
-
-func (s *Server) mustTell(id serverID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.downs[id] = struct{}{}
-}
-
-// nowUnix is the leader's clock, for what is only shown.
-func nowUnix() uint64 { return uint64(time.Now().Unix()) }
+// nowUnix returns the leader's wall clock, for values that are only displayed.
+func (s *Server) nowUnix() uint64 { return uint64(s.opts.Runtime.Now().Unix()) }

@@ -1,6 +1,10 @@
 package state
 
-import "strake/internal/layout"
+import (
+	"iter"
+
+	"strake/internal/layout"
+)
 
 // Segment gives a segment's record.
 func (v *View) Segment(id layout.SegmentID) (Segment, bool) {
@@ -10,6 +14,30 @@ func (v *View) Segment(id layout.SegmentID) (Segment, bool) {
 	}
 	return *s, true
 }
+
+// AllOfVolume iterates over a volume's segments in id order.
+func (v *View) AllOfVolume(id layout.VolumeID) iter.Seq[*Segment] {
+	return v.segments(v.t.byVolume, uint64(id), 0)
+}
+
+// AllUnsealed iterates over a volume's allocated and open segments in id order.
+func (v *View) AllUnsealed(id layout.VolumeID) iter.Seq[*Segment] {
+	return v.segments(v.t.unsealed, uint64(id), 0)
+}
+
+// AllOnDevice iterates in id order over the segments above after that have a shard on the device.
+func (v *View) AllOnDevice(id layout.DeviceID, after layout.SegmentID) iter.Seq[*Segment] {
+	return v.segments(v.t.byDevice, uint64(id), after)
+}
+
+func (v *View) segments(x index, owner uint64, after layout.SegmentID) iter.Seq[*Segment] {
+	return func(yield func(*Segment) bool) {
+		x.ascend(owner, uint64(after), func(id uint64) bool { return yield(v.t.segment(layout.SegmentID(id))) })
+	}
+}
+
+// Empty reports whether no segment has a shard on the device.
+func (v *View) Empty(id layout.DeviceID) bool { return !v.t.byDevice.owns(uint64(id)) }
 
 // The listings below give segments in id order, those above after, at most
 // `most` of them (default and cap MaxPage); more tells that others follow.

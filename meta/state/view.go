@@ -231,3 +231,18 @@ func (v *View) StandOn(id layout.SnapshotID) (branches []Volume, read bool) {
 
 // CountSnapshots counts a family's snapshots that are not removed.
 func (v *View) CountSnapshots(family layout.VolumeID) int { return v.t.countFrozen(family) }
+
+// DevicesInService lists a server's devices, without those that were removed for good.
+func (v *View) DevicesInService(srv *Server) (ids []layout.DeviceID) {
+	for _, id := range srv.Devices {
+		if d, _ := v.Device(id); d.Wish != WishRemoved {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// FullName returns the volume's name with its tenant, as users write it.
+func (v *Volume) FullName() string {
+	return layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String()
+}

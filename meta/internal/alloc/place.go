@@ -1,0 +1,109 @@
+package alloc
+
+import (
+	"context"
+	"math/rand/v2"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/placement"
+	"strake/meta/state"
+)
+
+// chooseWhenHeard is choose, but waits while servers that the leader has not heard yet could improve the
+// result.
+func (a *allocation) chooseWhenHeard(ctx context.Context, v *state.Volume) (list []state.PlacedSegment, err error) {
+	a.alive.Await(ctx, a.store.View, func(view *state.View) bool {
+		list, err = a.choose(view, v)
+		kind := errs.KindOf(err)
+		return kind == errs.Frozen || kind == errs.NoSpace || err == nil && list[0].Geometry.K < v.Geometry.K
+	})
+	return list, err
+}
+
+// choose places the segments on devices that are up and have space by their newest heartbeats.
+func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSegment, error) {
+	placer := placement.New(placement.Of(view, a.alive.Up, a.alive.Usage))
+	req := placement.Request{Geometry: v.Geometry, Purpose: a.purpose}
+	if a.purpose == layout.ForUpkeep {
+		req.Purpose = layout.ForData // not from the reserve where there is other room
+	}
+	for _, id := range a.avoid {
+		req.AvoidServers = append(req.AvoidServers, layout.ServerID(id))
+	}
+	for id, err := range a.failed {
+		if errs.KindOf(err) != errs.NoSpace {
+			req.AvoidDevices = append(req.AvoidDevices, id)
+		}
+	}
+	req.Refused = a.refused
+	source := rand.NewPCG(a.store.Runtime.Uint64(), a.store.Runtime.Uint64())
+	var held uint64
+	if a.ahead > 0 {
+		held = heldBy(view, v.ID)
+	}
+	var list []state.PlacedSegment
+	for i := range uint64(a.cmd.Count) {
+		if i+a.ahead >= uint64(a.cmd.Count) && !placer.Spares(held) {
+			if len(list) == 0 {
+				return nil, errs.New(errs.NoSpace, "place segment", "the volume's segments hold %s, an eighth of the free space, and another is not needed yet", layout.SizeText(held)).
+					WithHint("retry when it is needed; delete data, or add devices")
+			}
+			break
+		}
+		req.ShardLength = placement.ShardLength(v.Segments+i, view.Cell().ShardLength, a.cmd.ShardLength)
+		if a.urgent {
+			req.ShardLength = max(a.cmd.ShardLength, layout.BlockSize) // what is needed, and no more
+		}
+		devices, geometry, err := placer.PlaceShorter(&req, a.cmd.ShardLength, source)
+		if a.purpose == layout.ForUpkeep && (errs.KindOf(err) == errs.NoSpace || err == nil && geometry.K < v.Geometry.K) {
+			devices, geometry, err = a.fromReserve(placer, &req, source)
+		}
+		if a.purpose == layout.ForNeed && errs.KindOf(err) == errs.NoSpace {
+			devices, geometry, err = a.anyway(placer, &req, source)
+		}
+		if err != nil {
+			if len(list) > 0 {
+				break // fewer than asked for are better than none
+			}
+			return nil, err
+		}
+		held += uint64(req.ShardLength) * uint64(len(devices))
+		list = append(list, state.PlacedSegment{Geometry: geometry, ShardLength: req.ShardLength, Devices: devices})
+	}
+	return list, nil
+}
+
+// fromReserve places a segment for relocated blocks in the reserve. It is as short as possible,
+// because the space comes back only when the blocks' old segments are deleted.
+func (a *allocation) fromReserve(placer *placement.Placer, req *placement.Request, source placement.Source) ([]layout.DeviceID, layout.Geometry, error) {
+	req.Purpose, req.ShardLength = a.purpose, max(a.cmd.ShardLength, layout.FirstShardLength)
+	return placer.PlaceShorter(req, a.cmd.ShardLength, source)
+}
+
+// anyway places a segment that is needed even though the heartbeats show no space for it. The
+// chunk servers decide.
+func (a *allocation) anyway(placer *placement.Placer, req *placement.Request, source placement.Source) ([]layout.DeviceID, layout.Geometry, error) {
+	if req.Hopeful = true; !a.urgent {
+		req.ShardLength = max(a.cmd.ShardLength, layout.FirstShardLength)
+	}
+	return placer.Place(*req, source)
+}
+
+// existing returns the unsealed segments of an earlier call with the same command id.
+func existing(view *state.View, cmd *state.AllocateSegments) (list []layout.SegmentID) {
+	for seg := range view.AllUnsealed(cmd.Volume) {
+		if seg.Command == cmd.ID && seg.Epoch == cmd.Epoch {
+			list = append(list, seg.ID)
+		}
+	}
+	return list
+}
+
+// heldBy returns the space that a volume's unsealed segments may take.
+func heldBy(view *state.View, volume layout.VolumeID) (bytes uint64) {
+	for seg := range view.AllUnsealed(volume) {
+		bytes += uint64(seg.ShardLength) * uint64(seg.Geometry.Shards())
+	}
+	return bytes
+}

@@ -1,0 +1,113 @@
+package consensus
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/meta/replica"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// Replica is the part of replica.Replica that a Store uses.
+type Replica interface {
+	Propose(ctx context.Context, command []byte) (any, error)
+	Read(ctx context.Context) error
+	Members() []replica.Member
+}
+
+// Store proposes commands and reads the replicated state.
+type Store struct {
+	Replica Replica
+	Runtime task.Runtime
+	Log     *slog.Logger
+	// View returns the local state, which may lag behind the log.
+	View func() *state.View
+	// Since returns the state version that a command needs.
+	Since func(state.Command) uint32
+	// Peek describes this metadata server, and Dial connects to another.
+	Peek func(*pb.PeekRequest) *pb.PeekReply
+	Dial func(addr string) (grpc.ClientConnInterface, error)
+}
+
+// Propose commits a command and returns its result. A refusal by the state machine is an error.
+func (s *Store) Propose(ctx context.Context, cmd state.Command) (state.Result, error) {
+	if err := s.CheckVersion(ctx, cmd); err != nil {
+		return state.Result{}, err
+	}
+	answer, err := s.Replica.Propose(ctx, state.Encode(cmd))
+	if err != nil {
+		return state.Result{}, err
+	}
+	result, ok := answer.(state.Result)
+	if !ok {
+		return state.Result{}, errs.New(errs.Internal, "propose", "the state machine returned %T", answer)
+	}
+	return result, result.Err
+}
+
+// Do is Propose without the result.
+func (s *Store) Do(ctx context.Context, cmd state.Command) error {
+	_, err := s.Propose(ctx, cmd)
+	return err
+}
+
+// Read returns a state that includes everything that was acknowledged before the call.
+func (s *Store) Read(ctx context.Context) (*state.View, error) {
+	if err := s.Replica.Read(ctx); err != nil {
+		return nil, err
+	}
+	return s.View(), nil
+}
+
+// CheckVersion refuses a command that some metadata server does not know: that server could neither
+// apply nor skip it, and would stop for good once it is committed. All members know the
+// state's version; for a newer command each member is asked. Errors: Version if a member
+// is too old, Unavailable if one does not answer.
+func (s *Store) CheckVersion(ctx context.Context, cmd state.Command) error {
+	need := s.Since(cmd)
+	if need <= state.FirstCounted || need <= s.View().Version() {
+		return nil
+	}
+	op := "apply a command of version " + fmt.Sprint(need)
+	older, unreachable := s.membersBelow(ctx, need)
+	switch {
+	case len(older) > 0:
+		return errs.New(errs.Version, op, "these metadata servers are older: %s", strings.Join(older, ", ")).
+			WithHint("upgrade all metadata servers first, then retry")
+	case len(unreachable) > 0:
+		return errs.New(errs.Unavailable, op, "the version of these metadata servers is unknown, because they are unreachable: %s", strings.Join(unreachable, ", ")).
+			WithHint("bring them back, or remove them from the cell: strake meta rm")
+	}
+	return nil
+}
+
+// formRetry is the delay between two attempts to record the cell.
+const formRetry = 100 * time.Millisecond
+
+// Form gives a new cell its identity. If an earlier leader's command was committed
+// first, that one stands.
+func (s *Store) Form(ctx context.Context, shardLength int64) error {
+	for {
+		id := layout.CellID(s.Runtime.Uint64()>>1 | 1) // never 0, nor all ones
+		err := s.Do(ctx, state.FormCell{Cell: id, ShardLength: layout.ShardOffset(shardLength)})
+		if cell := s.View().Cell().ID; err == nil || cell != 0 {
+			s.Log.Info("cell formed", "cell", fmt.Sprintf("%016x", uint64(cell)))
+			return nil
+		}
+		if kind := errs.KindOf(err); kind != errs.Unavailable && kind != errs.Overloaded {
+			return err
+		}
+		if err := s.Runtime.Sleep(ctx, formRetry); err != nil {
+			return err
+		}
+	}
+}

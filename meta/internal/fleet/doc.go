@@ -1,0 +1,12 @@
+// Package fleet is what the metadata leader knows about chunk servers beyond the
+// replicated state, and how it calls them.
+//
+//   - [Liveness] tracks heartbeats and the device statistics that they carry.
+//   - [SlowDevices] decides which devices are slow.
+//   - [Prober] finds devices that get no shards although their heartbeats look fine.
+//   - [Rejections] remembers servers that were turned away.
+//   - [Client] makes the calls.
+//
+// All of it is soft state: a new leader learns it again. Each type has its own mutex, and
+// none is held during a call or a wait.
+package fleet

@@ -1,0 +1,234 @@
+package fleet
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/meta/internal/wire"
+	"strake/meta/placement"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// Forever is the silence of a server that was not heard in this term.
+const Forever = time.Duration(1<<63 - 1)
+
+// Liveness tracks the heartbeats of one term. A server is up once this leader has heard it,
+// because its registered address may be out of date. It is gone after a silence that counts
+// from the start of the term. Until either happens it is awaited.
+type Liveness struct {
+	rt      task.Runtime
+	silence time.Duration
+
+	mu        sync.Mutex
+	begun     time.Time                       // guarded by mu: the term
+	lastHeard map[layout.ServerID]time.Time   // guarded by mu: in this term
+	stats     map[layout.DeviceID]DeviceStats // guarded by mu: from the last heartbeat
+	refused   map[layout.DeviceID]refusal     // guarded by mu: older incarnations that still send heartbeats
+}
+
+// DeviceStats is what a heartbeat reported about a device.
+type DeviceStats struct {
+	state.DeviceUpdate
+	Other uint64 // bytes on the disk that are neither stored nor reserved
+
+	FileSystem *pb.FileSystem // nil: unknown
+	Fault      string         // why it is down, or cannot create shards
+}
+
+// StatsIn converts the devices of a heartbeat.
+func StatsIn(devices []*pb.Device) ([]DeviceStats, error) {
+	var list []DeviceStats
+	for _, d := range devices {
+		st, err := wire.StateIn(d.GetState())
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, DeviceStats{DeviceUpdate: state.DeviceUpdate{
+			Device: layout.DeviceID(d.GetId()), Total: d.GetTotalBytes(), Used: d.GetUsedBytes(), Reserved: d.GetReservedBytes(), State: st,
+		}, Other: d.GetOtherBytes(), FileSystem: d.GetFileSystem(), Fault: wire.Bounded(d.GetFault())})
+	}
+	return list, nil
+}
+
+// Usage returns the device's space as placement counts it.
+func (d *DeviceStats) Usage() placement.Figures {
+	return placement.Figures{Used: d.Used, Reserved: d.Reserved, Other: d.Other}
+}
+
+// refusal is the time and the reason of a failure.
+type refusal struct {
+	at   time.Time
+	text string
+}
+
+// NewLiveness returns a Liveness that takes a server for gone after the given silence.
+func NewLiveness(rt task.Runtime, silence time.Duration) *Liveness {
+	l := &Liveness{rt: rt, silence: silence}
+	l.Begin()
+	return l
+}
+
+// Begin starts a term.
+func (l *Liveness) Begin() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.begun = l.rt.Now()
+	l.lastHeard, l.stats, l.refused = map[layout.ServerID]time.Time{}, map[layout.DeviceID]DeviceStats{}, map[layout.DeviceID]refusal{}
+}
+
+// Report records a sign of life, with the statistics that came with it.
+func (l *Liveness) Report(id layout.ServerID, devices []DeviceStats) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.lastHeard[id] = l.rt.Now()
+	for _, d := range devices {
+		l.stats[d.Device] = d
+	}
+}
+
+// Forget drops statistics that are older than their server's registration.
+func (l *Liveness) Forget(devices []layout.DeviceID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, id := range devices {
+		delete(l.stats, id)
+	}
+}
+
+// Silence returns the time since a server was last heard, or Forever.
+func (l *Liveness) Silence(id layout.ServerID) time.Duration {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	at, ok := l.lastHeard[id]
+	if !ok {
+		return Forever
+	}
+	return l.rt.Now().Sub(at)
+}
+
+// Up reports whether a server was heard recently.
+func (l *Liveness) Up(id layout.ServerID) bool { return l.Silence(id) < l.silence }
+
+// awaited reports whether a server has not been heard in this term, and still has time.
+func (l *Liveness) awaited(id layout.ServerID) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	_, heard := l.lastHeard[id]
+	return !heard && l.rt.Now().Sub(l.begun) < l.silence
+}
+
+// Present reports whether a server is up or awaited.
+func (l *Liveness) Present(id layout.ServerID) bool { return l.Up(id) || l.awaited(id) }
+
+// Refuse records that an older incarnation of a device was refused, and reports whether that is new.
+func (l *Liveness) Refuse(id layout.DeviceID, text string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	old, known := l.refused[id]
+	l.refused[id] = refusal{l.rt.Now(), text}
+	return !known || old.text != text
+}
+
+// Refusal returns why an older incarnation of a device was refused recently, or "".
+func (l *Liveness) Refusal(id layout.DeviceID) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r, ok := l.refused[id]
+	if !ok || l.rt.Now().Sub(r.at) > keptRefusal {
+		return ""
+	}
+	return r.text
+}
+
+// keptRefusal is how long the refusal of an older incarnation is reported.
+const keptRefusal = time.Minute
+
+// Stats returns a device's newest statistics.
+func (l *Liveness) Stats(id layout.DeviceID) (DeviceStats, bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	d, ok := l.stats[id]
+	return d, ok
+}
+
+// Usage returns a device's newest usage, for placement.Of.
+func (l *Liveness) Usage(id layout.DeviceID) (placement.Figures, bool) {
+	stats, ok := l.Stats(id)
+	return stats.Usage(), ok
+}
+
+// ShortOfSpace reports whether less than a sixth of the cell's space is free, counting the
+// reserve as free. Garbage collection is urgent then.
+func (l *Liveness) ShortOfSpace(view *state.View) bool {
+	var total, free uint64
+	cluster := placement.Of(view, l.Up, l.Usage)
+	for i := range cluster.Devices {
+		total, free = total+cluster.Devices[i].Total, free+cluster.Devices[i].Free()
+	}
+	return free < total/6
+}
+
+// Changed lists the devices whose state differs from their record, or whose usage differs by a
+// twentieth of the device. A device is slow if the leader says so, whatever its server reports.
+func (l *Liveness) Changed(view *state.View, slow func(*state.Device) (bool, string), most int) []state.DeviceUpdate {
+	var list []state.DeviceUpdate
+	for _, d := range view.Devices() {
+		stats, ok := l.Stats(d.ID)
+		if !ok || d.State == state.DeviceDead {
+			continue
+		}
+		if bad, _ := slow(&d); bad && stats.State == state.DeviceUp {
+			stats.State = state.DeviceLimping
+		}
+		far := func(a, b uint64) bool { return max(a, b)-min(a, b) > d.Total/20 }
+		if d.Reports(stats.State) != d.State || stats.Total != d.Total || far(stats.Used, d.Used) || far(stats.Reserved, d.Reserved) {
+			list = append(list, stats.DeviceUpdate)
+		}
+		if len(list) == most {
+			break
+		}
+	}
+	return list
+}
+
+// awaitPoll is how often Await checks again.
+const awaitPoll = 25 * time.Millisecond
+
+// Await calls lacks with the newest state until it returns false, no server is awaited any
+// more, or ctx ends.
+func (l *Liveness) Await(ctx context.Context, newest func() *state.View, lacks func(*state.View) bool) {
+	awaited := func(srv state.Server) bool { return srv.Up && l.awaited(srv.ID) }
+	for {
+		view := newest()
+		if !lacks(view) || !slices.ContainsFunc(view.Servers(), awaited) || l.rt.Sleep(ctx, awaitPoll) != nil {
+			return
+		}
+	}
+}
+
+// AwaitReadable waits until each segment has k shards on servers that are not awaited, and returns the
+// state of that moment. Addresses from before a restart of the whole cell are useless.
+func (l *Liveness) AwaitReadable(ctx context.Context, newest func() *state.View, segments func(*state.View) []state.Segment) *state.View {
+	var view *state.View
+	l.Await(ctx, newest, func(v *state.View) bool {
+		view = v
+		for _, seg := range segments(v) {
+			awaited := 0
+			for _, p := range seg.Placements {
+				if d, _ := v.Device(p.Device); l.awaited(d.Server) {
+					awaited++
+				}
+			}
+			if awaited > int(seg.Geometry.M) {
+				return true
+			}
+		}
+		return false
+	})
+	return view
+}

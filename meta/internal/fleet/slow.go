@@ -1,0 +1,94 @@
+package fleet
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"strake/internal/layout"
+	"strake/meta/limping"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// maxDeviceReports limits the devices of one report by a client.
+const maxDeviceReports = 64
+
+// SlowDevices feeds the limping.Judge of a term with what servers measure and clients report.
+type SlowDevices struct {
+	limits limping.Limits
+	clock  func() time.Duration
+
+	mu    sync.Mutex
+	judge *limping.Judge // guarded by mu
+}
+
+// NewSlowDevices returns a SlowDevices. A slow device must be fast for hold to be up again.
+func NewSlowDevices(hold time.Duration, clock func() time.Duration) *SlowDevices {
+	s := &SlowDevices{limits: limping.DefaultLimits(), clock: clock}
+	s.limits.Hold = hold
+	s.Begin()
+	return s
+}
+
+// Begin starts a term.
+func (s *SlowDevices) Begin() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.judge = limping.New(s.limits)
+}
+
+// Slow reports whether a device is slow, and why. Until the device has been evaluated in
+// this term, its record counts.
+func (s *SlowDevices) Slow(d *state.Device) (slow bool, why string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.judge.Knows(d.ID) {
+		return s.judge.Limps(d.ID)
+	}
+	return d.State == state.DeviceLimping, ""
+}
+
+// Evaluate weighs the evidence on all serving devices, and returns the verdicts that changed.
+func (s *SlowDevices) Evaluate(view *state.View, alive *Liveness) []limping.Verdict {
+	var devices []limping.Device
+	for _, d := range view.Devices() {
+		if stats, _ := alive.Stats(d.ID); max(d.State, stats.State) <= state.DeviceLimping && alive.Present(d.Server) {
+			devices = append(devices, limping.Device{ID: d.ID, Server: d.Server, Limps: d.State == state.DeviceLimping})
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.judge.Look(devices, s.clock())
+}
+
+// Measured takes a server's measurements of its own devices, and returns the devices that
+// it should measure more often.
+func (s *SlowDevices) Measured(srv *state.Server, latencies []*pb.DeviceLatency) (suspected []uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, l := range latencies[:min(len(latencies), state.MaxServerDevices)] {
+		if id := layout.DeviceID(l.GetDevice()); slices.Contains(srv.Devices, id) {
+			s.judge.Measured(id, limping.Measure{Read: time.Duration(l.GetReadNs()), Write: time.Duration(l.GetWriteNs()), Bytes: l.GetBytesPerS()}, s.clock())
+		}
+	}
+	for _, id := range srv.Devices {
+		if s.judge.Suspected(id) {
+			suspected = append(suspected, uint64(id))
+		}
+	}
+	return suspected
+}
+
+// Reported takes a client's latency reports. It ignores a caller without a session.
+func (s *SlowDevices) Reported(view *state.View, session layout.SessionID, reports []*pb.DeviceReport) {
+	if _, ok := view.Session(session); !ok {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, r := range reports[:min(len(reports), maxDeviceReports)] {
+		s.judge.Say(uint64(session), layout.DeviceID(r.GetDevice()), limping.Word{
+			Took: time.Duration(r.GetTookNs()), Others: time.Duration(r.GetOthersNs()), Sound: r.GetSound()}, s.clock())
+	}
+}

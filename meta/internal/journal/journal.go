@@ -1,0 +1,126 @@
+package journal
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"sync"
+	"time"
+	"unicode"
+
+	"strake/internal/layout"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// keptEvents is how many events a Journal keeps at least.
+const keptEvents = 4096
+
+// Journal holds recent events. The zero value is ready, and safe for concurrent use.
+type Journal struct {
+	mu     sync.Mutex
+	last   uint64      // guarded by mu
+	events []*pb.Event // guarded by mu; oldest first
+}
+
+// eventsOfEntry limits the events of one log entry. An event's id is made of the entry's index and the
+// event's position, so it is the same on every server.
+const eventsOfEntry = 1 << 12
+
+// Add appends an event that has no command.
+func (j *Journal) Add(name, text string) { j.addAt(0, time.Now(), name, text) }
+
+// addAt appends an event with an id of at least from.
+func (j *Journal) addAt(from uint64, at time.Time, name, text string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.last = max(j.last+1, from)
+	j.events = append(j.events, &pb.Event{Id: j.last, AtUnixMs: uint64(at.UnixMilli()), Name: name, Text: text})
+	if len(j.events) > 2*keptEvents {
+		j.events = append([]*pb.Event(nil), j.events[len(j.events)-keptEvents:]...)
+	}
+}
+
+// After returns up to most events after id. With id 0 it returns the newest.
+func (j *Journal) After(id uint64, most int) []*pb.Event {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	list := j.events
+	for len(list) > 0 && list[0].Id <= id {
+		list = list[1:]
+	}
+	if id == 0 { // the newest
+		list = list[max(0, len(list)-most):]
+	}
+	return append([]*pb.Event(nil), list[:min(most, len(list))]...)
+}
+
+// Record appends the events of the last command that view has applied.
+func (j *Journal) Record(view *state.View, at time.Time, events []state.Event) {
+	for i, e := range events {
+		switch e.(type) {
+		case state.SegmentAllocated, state.SegmentOpened, state.SegmentDropped, state.SegmentSealed, state.SegmentFinalized,
+			state.SegmentRetired, state.SegmentDeleted, state.RootRecorded, state.SessionOpened, state.SessionEnded, state.ReservationRenewed:
+			continue // too frequent to be useful
+		}
+		name := strings.TrimPrefix(fmt.Sprintf("%T", e), "state.")
+		j.addAt(view.Applied()*eventsOfEntry+uint64(i), at, splitWords(name, '-'), describe(e, func(id layout.VolumeID) string {
+			v, ok := view.Volume(id)
+			if !ok {
+				return ""
+			}
+			return v.FullName()
+		}))
+	}
+}
+
+// describe formats the fields of an event. It omits zero values, and adds the names of volumes
+// that still exist.
+func describe(e state.Event, volume func(layout.VolumeID) string) string {
+	var parts []string
+	var add func(string, reflect.Value)
+	add = func(name string, v reflect.Value) {
+		switch value := v.Interface().(type) {
+		case bool:
+			if value {
+				parts = append(parts, name)
+			}
+			return
+		case layout.Class: // its String knows the built-in names alone; the event has the name
+			parts = append(parts, fmt.Sprintf("%s %d", name, value))
+			return
+		case layout.CellID: // as status has it
+			parts = append(parts, fmt.Sprintf("%s %016x", name, uint64(value)))
+			return
+		case layout.VolumeID:
+			if n := volume(value); n != "" {
+				parts = append(parts, fmt.Sprintf("%s %d (%s)", name, value, n))
+				return
+			}
+		}
+		_, stringer := v.Interface().(fmt.Stringer)
+		switch {
+		case v.IsZero() && !stringer:
+		case v.Kind() == reflect.Struct && !stringer:
+			for i := range v.NumField() {
+				add(strings.TrimSpace(name+" "+splitWords(v.Type().Field(i).Name, ' ')), v.Field(i))
+			}
+		default:
+			parts = append(parts, fmt.Sprintf("%s %v", name, v.Interface()))
+		}
+	}
+	add("", reflect.ValueOf(e))
+	return strings.Join(parts, ", ")
+}
+
+// splitWords turns ServerWentDown into server-went-down, with the given separator.
+func splitWords(name string, separator rune) string {
+	var b strings.Builder
+	for i, r := range name {
+		if unicode.IsUpper(r) && i > 0 {
+			b.WriteRune(separator)
+		}
+		b.WriteRune(unicode.ToLower(r))
+	}
+	return b.String()
+}

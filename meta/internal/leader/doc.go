@@ -1,0 +1,28 @@
+// Package leader connects the controllers of the metadata leader, and runs them for a term.
+//
+// Each controller is a type of its own, with its own lock, in a package below this one:
+//
+//	consensus  proposes commands and reads the state
+//	plan       shares the planner, which decides what to do next
+//	fleet      heartbeats, probes and calls to chunk servers
+//	session    client events, snapshot barriers, the budget for moves
+//	alloc      segment allocation
+//	repair     finalization, deletion, rebuilds and orphans
+//	share      reservations and the devices' shares of them
+//	journal    recent events
+//
+// They block only through a task.Runtime, so the simulator runs this same code.
+//
+// # Time
+//
+// A session lives while it is renewed within its TTL, and a chunk server is up while it is
+// heard in this term, both by the leader's monotonic clock. A new leader starts all timeouts
+// again. A server that it has not heard yet gets no new segment, and is not marked down.
+//
+// # Tasks
+//
+// [Leader.Lead] runs a loop that wakes every Timing.Control and when the state changes. It
+// asks the planner for tasks and spawns each; the planner limits their number. The end of
+// the term cancels them, and Lead waits for them. [Leader.Applied] is called by the state
+// machine's goroutine: it takes short locks and never waits.
+package leader

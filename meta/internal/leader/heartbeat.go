@@ -1,0 +1,118 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/internal/fleet"
+	"strake/meta/reconcile"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// heartbeatsPerSilence is how many heartbeats in a row may be lost before a server is down.
+const heartbeatsPerSilence = 6
+
+// Heartbeat takes a chunk server's heartbeat. It proposes nothing: the control loop records what has
+// changed much. A device whose incarnation is older than the registered one is refused with
+// Conflict, because a later process has registered it. Such a heartbeat does not show that
+// the registered server is alive.
+func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
+	view := l.Store.View()
+	srv, ok := view.Server(layout.ServerID(r.GetServer()))
+	if !ok {
+		return nil, errs.New(errs.NotFound, "heartbeat", "server %d is not registered", r.GetServer()).
+			WithHint("register again")
+	}
+	if r.GetRestored() > view.Restoration() {
+		return nil, fleet.ErrSuperseded("heartbeat")
+	}
+	moved := dropMoved(view, &srv, r)
+	updates, err := fleet.StatsIn(r.GetDevices())
+	if err != nil {
+		return nil, err
+	}
+	reply := &pb.HeartbeatReply{IntervalMs: uint32(l.Timing.ServerSilence.Milliseconds() / heartbeatsPerSilence)}
+	for i, u := range updates {
+		d, ok := view.Device(u.Device)
+		if !ok {
+			return nil, errs.New(errs.NotFound, "heartbeat", "device %d is not registered", u.Device).WithHint("register again")
+		}
+		reported := r.GetDevices()[i].GetIncarnation()
+		if reported > uint64(d.Incarnation) { // a restore forgot its registration, and its addresses with it
+			return nil, errs.New(errs.NotFound, "heartbeat", "incarnation %d of device %d is not registered", reported, d.ID).WithHint("register again")
+		}
+		if d.Server != srv.ID {
+			return nil, errs.New(errs.InvalidArgument, "heartbeat", "device %d is not one of server %d", u.Device, srv.ID)
+		}
+		if reported < uint64(d.Incarnation) {
+			reply.Refused = append(reply.Refused, l.refuse(&srv, &d, reported, r.GetDataAddress()))
+		}
+		if d.State == state.DeviceDead && d.Wish != state.WishRemoved && u.State == state.DeviceUp {
+			return nil, errs.New(errs.NotFound, "heartbeat", "device %d was marked dead while it was unreachable", d.ID).WithHint("register again")
+		}
+	}
+	if reply.Refused = append(reply.Refused, moved...); len(reply.Refused) > len(moved) {
+		return reply, nil
+	}
+	l.heard(srv.ID, append(updates, omitted(view, &srv, updates)...))
+	if !srv.Up {
+		l.Wake()
+	}
+	reply.Probe, reply.Members = l.Slow.Measured(&srv, r.GetLatencies()), l.Store.MemberAddresses()
+	reply.Restored = view.Restoration()
+	l.Shares.Heartbeat(view, &srv, r, reply)
+	return reply, nil
+}
+
+// heard records a sign of life of a chunk server.
+func (l *Leader) heard(id layout.ServerID, devices []fleet.DeviceStats) {
+	l.Alive.Report(id, devices)
+	l.Planner.With(func(p *reconcile.Planner, now time.Duration) {
+		p.Heard(id, now)
+		for _, d := range devices {
+			p.Holds(d.Device, d.Used)
+			p.Figures(d.Device, d.Usage())
+		}
+	})
+}
+
+// dropMoved takes the devices that have joined another server out of a heartbeat, and
+// refuses them. The server's remaining devices are not affected.
+func dropMoved(view *state.View, srv *state.Server, r *pb.HeartbeatRequest) (refused []*pb.RefusedDevice) {
+	r.Devices = slices.DeleteFunc(r.Devices, func(reported *pb.Device) bool {
+		d, known := view.Device(layout.DeviceID(reported.GetId()))
+		if !known || d.Server == srv.ID || reported.GetIncarnation() >= uint64(d.Incarnation) {
+			return false
+		}
+		refused = append(refused, &pb.RefusedDevice{Device: uint64(d.ID), Kind: uint32(errs.Conflict),
+			Message: fmt.Sprintf("device %d has moved to server %d", d.ID, d.Server), Hint: "remove its directory from this server's --device flags"})
+		return true
+	})
+	return refused
+}
+
+// omitted reports the devices that a heartbeat omits as down. That corrects anything that was
+// recorded late for the server's previous incarnation.
+func omitted(view *state.View, srv *state.Server, named []fleet.DeviceStats) (list []fleet.DeviceStats) {
+	for _, id := range srv.Devices {
+		if d, _ := view.Device(id); !slices.ContainsFunc(named, func(u fleet.DeviceStats) bool { return u.Device == id }) {
+			list = append(list, fleet.DeviceStats{DeviceUpdate: state.DeviceUpdate{Device: id, State: state.DeviceDown, Total: d.Total, Used: d.Used, Reserved: d.Reserved}})
+		}
+	}
+	return list
+}
+
+// refuse refuses an older incarnation of a device.
+func (l *Leader) refuse(srv *state.Server, d *state.Device, reported uint64, address string) *pb.RefusedDevice {
+	err := errs.New(errs.Conflict, "heartbeat", "device %d in incarnation %d at %s was replaced by incarnation %d at %s", d.ID, reported, address, d.Incarnation, srv.DataAddress).
+		WithHint("one of the two is a copy of the other: keep both unchanged, and run only the one that was written last")
+	if l.Alive.Refuse(d.ID, err.Error()) {
+		l.log.Warn("refused an older incarnation of a device", "server", srv.ID, "device", d.ID, "err", err)
+		l.Journal.Add("device-refused", err.Error())
+	}
+	return &pb.RefusedDevice{Device: uint64(d.ID), Kind: uint32(err.Kind), Message: err.Error(), Hint: err.Hint}
+}

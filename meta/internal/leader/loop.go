@@ -1,0 +1,85 @@
+package leader
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"strake/internal/task"
+	"strake/meta/reconcile"
+	"strake/meta/state"
+)
+
+const (
+	// minInterval is the least time between two rounds, however often the loop is woken.
+	minInterval = 50 * time.Millisecond
+	// maxDeviceUpdates limits the devices of one UpdateDevices command.
+	maxDeviceUpdates = 256
+)
+
+// run is the control loop. It returns when ctx and all tasks have ended.
+func (l *Leader) run(ctx context.Context) {
+	running := task.NewGroup(l.rt)
+	defer running.Wait()
+	spawn := func(f func()) { running.Go(func() error { f(); return nil }) }
+	spawn(func() { l.Store.RecordMembers(ctx) })
+	spawn(func() { l.Prober.Run(ctx, l.Store.View) })
+	spawn(func() {
+		if witness := l.Chunks.FindLaterRestore(ctx, l.Store.View, l.Alive); witness != "" {
+			l.superseded(witness)
+		}
+	})
+	var nextScan time.Time
+	for ctx.Err() == nil {
+		next := l.rt.Now().Add(l.Timing.Control)
+		nextScan = l.scanForLoss(nextScan)
+		l.notifyWriters()
+		l.findSlowDevices()
+		l.recordDevices(ctx)
+		l.Shares.Tick(ctx)
+		for _, t := range l.Planner.Plan(l.Store.View()) {
+			spawn(func() { l.runTask(ctx, t) })
+		}
+		if task.WaitFor(ctx, l.rt, l.wake, next.Sub(l.rt.Now())) {
+			_ = l.rt.Sleep(ctx, minInterval) // the loop checks ctx
+		}
+	}
+}
+
+// scanForLoss passes the lost segments to the planner if that is due, and returns when it is due next.
+// It reads every segment of every missing device, so it gets 2 % of the time.
+func (l *Leader) scanForLoss(due time.Time) time.Time {
+	began := l.rt.Now()
+	if began.Before(due) {
+		return due
+	}
+	view := l.Store.View()
+	lost := view.Lost(l.Alive.Present).All()
+	l.Planner.With(func(p *reconcile.Planner, _ time.Duration) { p.NoteLost(view, lost) })
+	return began.Add(50 * l.rt.Now().Sub(began))
+}
+
+// findSlowDevices logs the verdicts that changed. recordDevices then commits them.
+func (l *Leader) findSlowDevices() {
+	view := l.Store.View()
+	for _, v := range l.Slow.Evaluate(view, l.Alive) {
+		name := "device-sound"
+		if v.Limps {
+			name = "device-limps"
+		}
+		d, _ := view.Device(v.Device)
+		l.log.Warn("device speed verdict changed", "device", v.Device, "server", d.Server, "limps", v.Limps, "err", v.Why)
+		l.Journal.Add(name, fmt.Sprintf("device %d of server %d: %s", v.Device, d.Server, v.Why))
+	}
+}
+
+// recordDevices commits the statistics of devices that have changed much.
+func (l *Leader) recordDevices(ctx context.Context) {
+	updates := l.Alive.Changed(l.Store.View(), l.Slow.Slow, maxDeviceUpdates)
+	if len(updates) == 0 {
+		return
+	}
+	if err := l.Store.Do(ctx, state.UpdateDevices{Devices: updates}); err != nil && ctx.Err() == nil {
+		l.log.Warn("cannot record device statistics", "err", err)
+	}
+}

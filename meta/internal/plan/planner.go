@@ -1,0 +1,102 @@
+package plan
+
+import (
+	"sync"
+	"time"
+
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/meta/reconcile"
+	"strake/meta/state"
+)
+
+// Planner guards the planner of the current term. Outside a term it drops what it is
+// told, because the next leader starts all timeouts again.
+//
+// Its clock skips periods in which the process was paused (a suspended machine, SIGSTOP):
+// a server or session that was not heard then may well have called.
+type Planner struct {
+	rt     task.Runtime
+	limits reconcile.Limits
+	maxGap time.Duration // a longer gap between two clock readings is a pause
+
+	mu      sync.Mutex
+	read    time.Time          // guarded by mu: the last clock reading
+	now     time.Duration      // guarded by mu: time since the term began, without pauses
+	planner *reconcile.Planner // guarded by mu; nil outside a term
+}
+
+// New returns a Planner that is outside a term.
+func New(rt task.Runtime, limits reconcile.Limits, maxGap time.Duration) *Planner {
+	return &Planner{rt: rt, limits: limits, maxGap: maxGap}
+}
+
+// Begin starts a term.
+func (c *Planner) Begin() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.read, c.now, c.planner = c.rt.Now(), 0, reconcile.New(c.limits)
+}
+
+// End ends the term.
+func (c *Planner) End() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.planner = nil
+}
+
+// With calls f with the planner and its clock. Outside a term it does nothing.
+func (c *Planner) With(f func(p *reconcile.Planner, now time.Duration)) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.planner == nil {
+		return
+	}
+	last := c.read
+	if c.read = c.rt.Now(); c.read.Sub(last) <= c.maxGap {
+		c.now += c.read.Sub(last)
+	}
+	f(c.planner, c.now)
+}
+
+// Now returns the planner's clock.
+func (c *Planner) Now() (now time.Duration) {
+	c.With(func(_ *reconcile.Planner, t time.Duration) { now = t })
+	return now
+}
+
+// Renewed records that a session was renewed.
+func (c *Planner) Renewed(id layout.SessionID) {
+	c.With(func(p *reconcile.Planner, now time.Duration) { p.Kept(id, now) })
+}
+
+// SnapshotRemoved records that a snapshot was removed.
+func (c *Planner) SnapshotRemoved(view *state.View, f *state.Frozen) {
+	c.With(func(p *reconcile.Planner, _ time.Duration) { p.SnapshotRemoved(view, f) })
+}
+
+// Held returns what snapshots hold of a volume.
+func (c *Planner) Held(view *state.View, id layout.VolumeID) (held layout.Held) {
+	c.With(func(p *reconcile.Planner, _ time.Duration) { held = p.Held(view, id) })
+	return held
+}
+
+// Plan returns the tasks to start now.
+func (c *Planner) Plan(view *state.View) (tasks []reconcile.Task) {
+	c.With(func(p *reconcile.Planner, now time.Duration) {
+		p.WallClock(time.Duration(c.rt.Now().UnixNano()), now)
+		tasks = p.Plan(view, now)
+	})
+	return tasks
+}
+
+// Recall reports whether a running rebuild should be canceled and issued again.
+func (c *Planner) Recall(view *state.View, t reconcile.Rebuild) (recalled bool) {
+	c.With(func(p *reconcile.Planner, now time.Duration) { recalled = p.Recall(view, t, now) })
+	return recalled
+}
+
+// Done records the end of a task.
+func (c *Planner) Done(t reconcile.Task, ok bool) {
+	c.With(func(p *reconcile.Planner, now time.Duration) { p.Done(t, ok, now) })
+}

@@ -1,0 +1,126 @@
+package session
+
+import (
+	"sync"
+	"time"
+
+	"strake/internal/layout"
+	"strake/meta/state"
+)
+
+const (
+	volumeMovesPerSecond = 1.0
+	// cellMovesShare is the share of open segments that may move in a minute.
+	cellMovesShare = 0.05
+	// minCellMoves is what a cell grants in a minute however small it is: so few
+	// can't feed an overload, and a writer that is cut off from a second server
+	// must not wait for a minute.
+	minCellMoves = 10
+	// maxMoveVolumes bounds the volumes whose budgets are remembered.
+	maxMoveVolumes = 1 << 16
+	// recountAfter is how old the count of open segments may be.
+	recountAfter = 10 * time.Second
+)
+
+// MoveBudget limits the moves that writers make after a timeout: one a second for each volume, and a
+// twentieth of the open segments a minute for the cell, but at least ten. It reads no
+// clock; the caller's must not go back. The zero value is a full budget.
+type MoveBudget struct {
+	cell    *bucket // nil: full
+	open    int     // segments that took appends when counted
+	counted time.Duration
+	volumes map[layout.VolumeID]*bucket // a missing bucket is full
+}
+
+// bucket is a token bucket.
+type bucket struct {
+	tokens float64
+	at     time.Duration
+}
+
+// Take takes one move of a volume from the budget, or returns how long to wait for it.
+func (m *MoveBudget) Take(now time.Duration, volume layout.VolumeID, view *state.View) (retry time.Duration) {
+	m.count(now, view)
+	perMinute := max(minCellMoves, cellMovesShare*float64(m.open))
+	if m.cell == nil {
+		m.cell, m.volumes = &bucket{perMinute, now}, map[layout.VolumeID]*bucket{}
+	}
+	m.cell.fill(now, perMinute/60, perMinute)
+	v, ok := m.volumes[volume]
+	if !ok {
+		if len(m.volumes) >= maxMoveVolumes {
+			m.forget(now)
+		}
+		v = &bucket{1, now}
+		m.volumes[volume] = v
+	}
+	v.fill(now, volumeMovesPerSecond, 1)
+	if wait := max(v.wait(volumeMovesPerSecond), m.cell.wait(perMinute/60)); wait > 0 {
+		return wait
+	}
+	v.tokens--
+	m.cell.tokens--
+	return 0
+}
+
+// count refreshes the count of open segments if it is old.
+func (m *MoveBudget) count(now time.Duration, view *state.View) {
+	if m.cell != nil && now-m.counted < recountAfter {
+		return
+	}
+	m.counted, m.open = now, 0
+	for after, more := "", true; more; {
+		var page []state.Volume
+		page, more = view.Volumes("", after, state.MaxPage)
+		for i := range page {
+			m.open += int(page[i].Unsealed)
+			after = page[i].Tenant + "/" + page[i].Name
+		}
+	}
+}
+
+// forget drops budgets that are full again.
+func (m *MoveBudget) forget(now time.Duration) {
+	for id, b := range m.volumes {
+		if (now - b.at).Seconds() >= 1/volumeMovesPerSecond {
+			delete(m.volumes, id)
+		}
+	}
+}
+
+// fill adds what was gained since the last call.
+func (b *bucket) fill(now time.Duration, rate, most float64) {
+	b.tokens = min(most, b.tokens+(now-b.at).Seconds()*rate)
+	b.at = now
+}
+
+// wait is how long it takes until a token is there, at least a nanosecond.
+func (b *bucket) wait(rate float64) time.Duration {
+	if b.tokens >= 1 {
+		return 0
+	}
+	return max(1, time.Duration((1-b.tokens)/rate*float64(time.Second)))
+}
+
+// MoveLimiter is the MoveBudget of a term. It is safe for concurrent use.
+type MoveLimiter struct {
+	mu     sync.Mutex
+	budget MoveBudget    // guarded by mu
+	began  time.Time     // guarded by mu
+	latest time.Duration // guarded by mu: of the times that callers gave
+}
+
+// Begin starts a term with a full budget.
+func (t *MoveLimiter) Begin(now time.Time) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.budget, t.began, t.latest = MoveBudget{}, now, 0
+}
+
+// Take is MoveBudget.Take.
+func (t *MoveLimiter) Take(now time.Time, volume layout.VolumeID, view *state.View) (retry time.Duration) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.latest = max(t.latest, now.Sub(t.began))
+	return t.budget.Take(t.latest, volume, view)
+}

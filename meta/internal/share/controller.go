@@ -1,0 +1,74 @@
+package share
+
+import (
+	"context"
+	"log/slog"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/fleet"
+	"strake/meta/internal/wire"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// Controller keeps a Table up to date, and admits reservations.
+type Controller struct {
+	*Table
+	store *consensus.Store
+	alive *fleet.Liveness
+	log   *slog.Logger
+}
+
+// New returns a Controller with an empty Table.
+func New(store *consensus.Store, alive *fleet.Liveness) *Controller {
+	return &Controller{newTable(store.Runtime), store, alive, store.Log}
+}
+
+// Heartbeat takes the demand from a heartbeat. It adds the devices' shares to the reply, and the
+// classes if they have changed.
+func (ctl *Controller) Heartbeat(view *state.View, srv *state.Server, r *pb.HeartbeatRequest, reply *pb.HeartbeatReply) {
+	ctl.heard(srv.Devices, r)
+	if reply.QosVersion = classVersion(view.QoSChanged()); reply.QosVersion != r.GetQosVersion() {
+		reply.Classes = wire.ClassesOut(view)
+	}
+	if own := ctl.dividable(view, srv.ID); !ctl.knows(own) {
+		ctl.divideShares(view) // to a server, no shares mean no reservation and no limit
+	}
+	reply.Shares = ctl.of(srv.Devices)
+}
+
+// classVersion numbers the classes that chunk servers are sent; 0 stands for the built-in ones. Leaders
+// of earlier releases used odd numbers for a temporary change, which the next heartbeat ends.
+func classVersion(changed uint64) uint64 { return changed << 1 }
+
+// dividable lists the devices that get shares: all of them, or those of one server.
+func (ctl *Controller) dividable(view *state.View, only layout.ServerID) (list []layout.DeviceID) {
+	for _, d := range view.Devices() {
+		if d.State != state.DeviceDead && d.State != state.DeviceDown && (only == 0 || d.Server == only) && ctl.alive.Up(d.Server) {
+			list = append(list, d.ID)
+		}
+	}
+	return list
+}
+
+// divideShares divides all claims by demand.
+func (ctl *Controller) divideShares(view *state.View) {
+	ctl.divide(claims(view), ctl.dividable(view, 0))
+}
+
+// Tick divides the claims, and ends the reservations that have expired.
+func (ctl *Controller) Tick(ctx context.Context) {
+	view := ctl.store.View()
+	ctl.divideShares(view)
+	for _, r := range view.Reservations() {
+		if ctl.left(r) > 0 {
+			continue
+		}
+		err := ctl.store.Do(ctx, state.EndReservation{Job: r.Job, Renewed: r.Renewed})
+		if kind := errs.KindOf(err); err != nil && kind != errs.NotFound && kind != errs.Conflict && ctx.Err() == nil {
+			ctl.log.Warn("ending a reservation failed", "job", r.Job, "err", err)
+		}
+	}
+}

@@ -1,0 +1,11 @@
+// Package share is the leader's side of quality of service.
+//
+// [Table] divides the cell-wide reservations and limits of classes and jobs among devices,
+// by the demand that heartbeats report. [Controller] admits reservations against the measured
+// capacity, and ends them when their TTL runs out. A new leader starts every TTL again.
+//
+// The leader checks a reservation against its class's limit, so two simultaneous requests
+// can exceed that limit. The state machine guards the capacity.
+//
+// The Table has the only mutex.
+package share

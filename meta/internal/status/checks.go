@@ -1,0 +1,137 @@
+package status
+
+import (
+	"slices"
+	"time"
+
+	"strake/internal/layout"
+	"strake/meta/internal/wire"
+	"strake/meta/placement"
+	"strake/meta/reconcile"
+	"strake/meta/state"
+)
+
+// longBlocked is the wait from which a blocked writer is a problem of the cell.
+const longBlocked = 10 * time.Second
+
+// checkPlacement collects the conditions that affect where new data of any volume goes.
+func (rp *Reporter) checkPlacement(view *state.View, c *conditions) {
+	rp.checkRejections(view, c)
+	rp.checkRefusals(view, c)
+	rp.checkFileSystems(view, c)
+}
+
+// Warnings lists what the creator of a volume should know.
+func (rp *Reporter) Warnings(id layout.VolumeID) []string {
+	view, c := rp.Store.View(), &conditions{}
+	if v, ok := view.Volume(id); ok {
+		rp.checkHostsOf(view, &v, c)
+		rp.checkRoom(view, []layout.Geometry{v.Geometry}, c)
+	}
+	rp.checkPlacement(view, c)
+	return summarize(append(c.problems, c.warnings...))
+}
+
+// checkRejections reports rejected servers, and directories that a server runs without.
+func (rp *Reporter) checkRejections(view *state.View, c *conditions) {
+	for _, r := range rp.Rejections.Recent(time.Now()) {
+		c.problem(kindServerRejected, "the chunk server at %s is being rejected: %s%s", r.Address, r.Why, nextLine(r.Hint))
+	}
+	for _, srv := range view.Servers() {
+		if !rp.Alive.Up(srv.ID) {
+			continue
+		}
+		for _, d := range rp.Rejections.UnusedDevices(srv.ID) {
+			c.problem(kindDeviceUnused, "chunk server %d at %s runs without %s: %s%s", srv.ID, srv.DataAddress, wire.Bounded(d.GetPath()), wire.Bounded(d.GetReason()), nextLine(wire.Bounded(d.GetHint())))
+		}
+	}
+}
+
+// nextLine puts a hint, if there is one, on a line of its own.
+func nextLine(hint string) string {
+	if hint == "" {
+		return ""
+	}
+	return "\n" + hint
+}
+
+// checkRefusals reports the devices that are up and get no new shards.
+func (rp *Reporter) checkRefusals(view *state.View, c *conditions) {
+	reported := map[layout.ServerID]bool{}
+	for _, d := range view.Devices() {
+		switch why, wholeServer := rp.Prober.Refusing(&d); {
+		case why == "" || reported[d.Server]:
+		case wholeServer:
+			srv, _ := view.Server(d.Server)
+			reported[srv.ID] = true
+			c.problem(kindServerUnreachable, "chunk server %d gets no new shards: the metadata leader cannot reach its control address %s: %s\n"+
+				"check its --advertise-control and the firewall", srv.ID, srv.ControlAddress, why)
+		default:
+			c.problem(kindDeviceRefusing, "device %d of server %d refuses new shards: %s\n"+
+				"check %s on that server: permissions, mount options, free inodes, quota, open-file limit", d.ID, d.Server, why, d.Path)
+		}
+	}
+}
+
+// checkBlocked reports volumes whose writes have been waiting for a long time.
+func (rp *Reporter) checkBlocked(view *state.View, c *conditions) {
+	now := time.Now()
+	view.EachVolume(func(v *state.Volume) {
+		if v.Holder == 0 {
+			return
+		}
+		if w, ok := rp.Blocked.Of(v.ID, now); ok && w.Wait >= longBlocked {
+			c.problem(kindWritesBlocked, "writes to volume %s have been blocked %s", v.FullName(), w.Text(view))
+		}
+	})
+}
+
+// checkCrowded reports shards that share a host with another shard of their segment.
+func (rp *Reporter) checkCrowded(c *conditions) {
+	var n int
+	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) { n = p.Crowded() })
+	if n > 0 {
+		c.warning("shards_share_host", "%s on the same host as another shard of the same segment, so losing that host would lose both"+
+			"\nthey are moved apart automatically once a host without a shard of that segment is up and has room", layout.CountText(n, "shard is", "shards are"))
+	}
+}
+
+// checkRoom names the geometries for which no new segment can be placed.
+func (rp *Reporter) checkRoom(view *state.View, geometries []layout.Geometry, c *conditions) {
+	placer := placement.New(placement.Of(view, rp.Alive.Present, rp.Alive.Usage))
+	for _, g := range geometries {
+		if n, need := placer.Room(layout.ForData), int(g.M)+1; n < need {
+			c.problem(kindNoSpace, "no room for a new %v segment: %d of %s can take a shard, %d are needed; writes are refused\n"+
+				"start servers that are down, delete data or add devices", g, n, layout.CountText(placer.Servers(), "server", "servers"), need)
+		}
+	}
+}
+
+// checkFill names the devices that are full or nearly full.
+func (rp *Reporter) checkFill(view *state.View, c *conditions) {
+	cluster := placement.Of(view, rp.Alive.Present, rp.Alive.Usage)
+	for i := range cluster.Devices {
+		d := &cluster.Devices[i]
+		if d.State == state.DeviceDown || !d.Up {
+			continue
+		}
+		switch free := d.Free(); {
+		case free < layout.ForData.Kept(d.Total)+layout.FirstShardLength:
+			c.problem(kindDeviceFull, "device %d of server %d is %d %% full and takes no new data", d.ID, d.Server, percent(d.Total-free, d.Total))
+		case layout.Warn(d.Total-min(d.Total, d.Other), d.Used+d.Reserved):
+			c.problem(kindDeviceFull, "device %d of server %d is %d %% full", d.ID, d.Server, percent(d.Total-free, d.Total))
+		}
+	}
+}
+
+func percent(part, of uint64) uint64 { return part * 100 / max(1, of) }
+
+// geometries are those of the cell's volumes.
+func geometries(view *state.View) (list []layout.Geometry) {
+	view.EachVolume(func(v *state.Volume) {
+		if !slices.Contains(list, v.Geometry) {
+			list = append(list, v.Geometry)
+		}
+	})
+	return list
+}

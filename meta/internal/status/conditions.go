@@ -1,0 +1,71 @@
+package status
+
+import "fmt"
+
+// Kinds of conditions. Alert rules name them, so they do not change.
+const (
+	kindLost                  = "segments_lost"
+	kindAtRisk                = "segments_at_risk"
+	kindDegraded              = "segments_degraded"
+	kindBadShards             = "bad_shards"
+	kindRebuildStuck          = "rebuild_stuck"
+	kindRecoveryBlocked       = "recovery_blocked"
+	kindWritesBlocked         = "writes_blocked"
+	kindNoSpace               = "no_space"
+	kindDeviceFull            = "device_full"
+	kindMemberDown            = "metadata_server_down"
+	kindMemberBehind          = "metadata_server_behind"
+	kindServerDown            = "server_down"
+	kindServerRejected        = "server_rejected"
+	kindServerUnreachable     = "server_unreachable"
+	kindDeviceFailed          = "device_failed"
+	kindDeviceSlow            = "device_slow"
+	kindDeviceCopied          = "device_copied"
+	kindDeviceRefusing        = "device_refusing"
+	kindDeviceUnused          = "device_unused"
+	kindHostLoss              = "host_loss"
+	kindUnsupportedFileSystem = "unsupported_file_system"
+
+	kindNoServers          = "no_servers"
+	kindSingleHost         = "single_host"
+	kindSharedFileSystem   = "shared_file_system"
+	kindUntestedFileSystem = "untested_file_system"
+)
+
+// problemKinds and warningKinds are exported as metrics even while their count is 0.
+var (
+	problemKinds = []string{kindLost, kindAtRisk, kindDegraded, kindBadShards, kindRebuildStuck, kindRecoveryBlocked, kindWritesBlocked,
+		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
+		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem}
+	warningKinds = []string{kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem}
+)
+
+// conditions collects what is wrong with a cell, for status and for the metrics.
+// A sentence may be followed by a newline and what to do about it.
+type conditions struct {
+	problems []condition // make the cell degraded: status exits 1
+	warnings []condition // leave its health alone
+}
+
+// condition is one finding. Its kind is a fixed word in snake_case, and becomes a
+// metric's label.
+type condition struct{ kind, text string }
+
+func (c *conditions) problem(kind, format string, args ...any) {
+	c.problems = append(c.problems, condition{kind, fmt.Sprintf(format, args...)})
+}
+
+func (c *conditions) warning(kind, format string, args ...any) {
+	c.warnings = append(c.warnings, condition{kind, fmt.Sprintf(format, args...)})
+}
+
+// summarize returns the texts of the first conditions of a list, and counts the rest.
+func summarize(list []condition) (texts []string) {
+	for i, c := range list {
+		if i == maxProblems-1 && len(list) > maxProblems {
+			return append(texts, fmt.Sprintf("and %d more", len(list)-i))
+		}
+		texts = append(texts, c.text)
+	}
+	return texts
+}

@@ -1,0 +1,112 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"strake/internal/layout"
+	"strake/meta/internal/fleet"
+	"strake/meta/internal/wire"
+	"strake/meta/reconcile"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// Volume describes a volume with what only the leader knows. With full it adds what takes
+// a scan of all the volume's segments.
+func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Volume {
+	out := wire.VolumeOut(view, v)
+	out.Pressed, out.OutlivedSeq = rp.Alive.ShortOfSpace(view), uint64(rp.Planner.Held(view, v.ID).Outlived)
+	if w, waits := rp.Blocked.Of(v.ID, time.Now()); waits {
+		out.Blocked = w.Text(view)
+	}
+	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
+		loss := p.LossOf(v.ID)
+		out.LostSegments, out.Evacuate = wire.SegmentIDsOut(loss.Segments), wire.SegmentIDsOut(loss.Evacuate)
+	})
+	if full {
+		out.SnapshotBytes = view.HeldBySnapshots(v)
+		rp.addLoss(view, view.Lost(rp.Alive.Present), v, out)
+	}
+	return out
+}
+
+// Volumes describes a page of volumes.
+func (rp *Reporter) Volumes(view *state.View, page []state.Volume) (list []*pb.Volume) {
+	lost := view.Lost(rp.Alive.Present)
+	for i := range page {
+		list = append(list, wire.VolumeOut(view, &page[i]))
+		rp.addLoss(view, lost, &page[i], list[i])
+	}
+	return list
+}
+
+// Server describes a chunk server and its devices.
+func (rp *Reporter) Server(view *state.View, srv *state.Server) *pb.Server {
+	out := &pb.Server{
+		Id: uint64(srv.ID), Uuid: slices.Clone(srv.UUID[:]), DataAddress: srv.DataAddress, ControlAddress: srv.ControlAddress,
+		Domain: srv.Domain, Version: srv.Version, State: "down", Drained: drained(view, srv),
+	}
+	if srv.Up && rp.Alive.Up(srv.ID) {
+		out.State = "up"
+	}
+	if silent := rp.Alive.Silence(srv.ID); silent < fleet.Forever {
+		out.SilentMs = uint64(silent.Milliseconds())
+	}
+	for _, id := range srv.Devices {
+		d, ok := view.Device(id)
+		if !ok {
+			continue
+		}
+		stats, ok := rp.Alive.Stats(id)
+		if ok {
+			d.Total, d.Used, d.Reserved = stats.Total, stats.Used, stats.Reserved
+		}
+		dev := wire.DeviceOut(&d)
+		if dev.Note = rp.Alive.Refusal(id); dev.Note == "" && d.State == state.DeviceLimping {
+			_, dev.Note = rp.Slow.Slow(&d)
+		}
+		if why, _ := rp.Prober.Refusing(&d); dev.Note == "" && why != "" {
+			dev.Note = fmt.Sprintf("device %d gets no new shards: %s", id, why)
+		}
+		if d.State == state.DeviceDraining {
+			drainOut(view, id, dev)
+		}
+		if out.State == "down" && (d.State == state.DeviceUp || d.State == state.DeviceLimping) {
+			dev.State = "down" // the record has its server's last report
+		}
+		dev.OtherBytes, dev.Capacity = stats.Other, rp.Shares.CapacityOf(id)
+		out.Devices = append(out.Devices, dev)
+	}
+	return out
+}
+
+// drained reports whether a server's drain is done: none of its devices holds or takes a shard.
+func drained(view *state.View, srv *state.Server) (wished bool) {
+	for _, id := range srv.Devices {
+		d, _ := view.Device(id)
+		if !view.Empty(id) || d.Wish == state.WishNone {
+			return false
+		}
+		wished = wished || d.Wish == state.WishDrained
+	}
+	return wished
+}
+
+// replaced reports whether a device was removed for good and all its shards have left it.
+func replaced(view *state.View, d *state.Device) bool {
+	return d.Wish == state.WishRemoved && view.Empty(d.ID)
+}
+
+// drainOut notes that a draining device is empty, or holds only open segments, which no task moves.
+func drainOut(view *state.View, id layout.DeviceID, out *pb.Device) {
+	left, _ := view.SegmentsOnDevice(id, 0, state.MaxPage)
+	switch {
+	case len(left) == 0:
+		out.State = "drained"
+	case out.Note == "" && !slices.ContainsFunc(left, func(s state.Segment) bool { return !s.Unsealed() }):
+		out.Note = fmt.Sprintf("the drain of device %d waits for open segments of %s: they move once their writers or a recovery have sealed them",
+			id, names(volumesOn(view, []layout.DeviceID{id}, (*state.Segment).Unsealed)))
+	}
+}

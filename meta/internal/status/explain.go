@@ -1,0 +1,198 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/internal/layout"
+	"strake/meta/internal/session"
+	"strake/meta/internal/wire"
+	"strake/meta/placement"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// maxExplained limits the segments that one explanation reads.
+const maxExplained = 1 << 17
+
+// Explain lists what is wrong with a volume, and what is not.
+func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeReply {
+	e := &explanation{view: view, up: rp.Alive.Up, v: &v, name: v.FullName()}
+	reply := &pb.ExplainVolumeReply{Volume: wire.VolumeOut(view, &v)}
+	rp.addLoss(view, view.Lost(rp.Alive.Present), &v, reply.Volume)
+	if w, ok := rp.Blocked.Of(v.ID, time.Now()); ok {
+		reply.Blocked = e.blocked(w)
+	}
+	e.recovery()
+	e.segments(reply.Volume)
+	own, cell := &conditions{}, &conditions{}
+	rp.checkHostsOf(view, &v, own)
+	accepting := placement.New(placement.Of(view, rp.Alive.Up, nil)).Accepting(rp.Prober.RefusingDevices(view))
+	if e.servers(accepting) {
+		rp.checkRoom(view, []layout.Geometry{v.Geometry}, own)
+	}
+	rp.checkPlacement(view, cell)
+	e.conditions(own, cell)
+	e.damage(view.Lost(rp.Alive.Present))
+	e.writer()
+	e.losses()
+	reply.Findings, reply.Healthy = slices.Concat(e.bad, e.warnings, e.good), len(e.bad) == 0
+	return reply
+}
+
+// explanation collects the findings about one volume.
+type explanation struct {
+	view                *state.View
+	up                  func(layout.ServerID) bool
+	v                   *state.Volume
+	name                string
+	bad, warnings, good []*pb.Finding
+}
+
+func (e *explanation) wrong(hint, format string, args ...any) {
+	e.bad = append(e.bad, &pb.Finding{Bad: true, Text: fmt.Sprintf(format, args...), Hint: hint})
+}
+
+func (e *explanation) well(format string, args ...any) {
+	e.good = append(e.good, &pb.Finding{Text: fmt.Sprintf(format, args...)})
+}
+
+// blocked says what the writer waits for.
+func (e *explanation) blocked(w session.Blocked) *pb.Blocked {
+	out := &pb.Blocked{Server: uint64(w.Server), Ms: uint64(w.Wait.Milliseconds()), Reason: w.Reason}
+	if srv, ok := e.view.Server(w.Server); ok {
+		out.Address = srv.DataAddress
+	}
+	e.wrong("", "acknowledgement has been blocked %s", w.Text(e.view))
+	return out
+}
+
+// recovery says whether the volume needs a recovery, and what blocks it.
+func (e *explanation) recovery() {
+	switch {
+	case e.v.Undecided != "":
+		e.wrong("bring back the servers named, with their devices; to see what recovering without them would lose: strake volume recover "+e.name+" --accept-loss-after 0",
+			"it can't be recovered: %s", e.v.Undecided)
+	case e.v.Holder == 0 && e.v.Unsealed > 0:
+		e.wrong("the next writer or reader recovers it immediately; otherwise the cell does within a minute",
+			"its last writer left %s unsealed", layout.CountText(e.v.Unsealed, "segment", "segments"))
+	default:
+		e.well("it needs no recovery")
+	}
+}
+
+// segments counts the segments with missing shards, and the missing shards by server. The lost
+// segments come from the volume's description, which includes what a clone has inherited.
+func (e *explanation) segments(described *pb.Volume) {
+	var degraded, risk, lost, looked int
+	missing := map[layout.ServerID]int{}
+	for seg := range e.view.AllOfVolume(e.v.ID) {
+		if looked++; looked > maxExplained {
+			break
+		}
+		if !e.view.Needed(seg) {
+			continue
+		}
+		n := e.missing(seg, missing)
+		switch m := int(seg.Geometry.M); {
+		case n > m:
+			lost++
+		case n == m && n > 0:
+			risk++
+		case n > 0:
+			degraded++
+		}
+	}
+	if described.Lost != "" {
+		e.wrong(described.LostHint, "%s", described.Lost)
+	}
+	if risk > 0 {
+		e.wrong("strake rebuild status", "%s no redundancy left", layout.CountText(risk, "segment has", "segments have"))
+	}
+	if degraded > 0 {
+		e.wrong("strake rebuild status", "%s missing a shard", layout.CountText(degraded, "segment is", "segments are"))
+	}
+	if lost+risk+degraded == 0 && described.Lost == "" {
+		e.well("all its segments have all their shards")
+	}
+	for _, srv := range e.view.Servers() {
+		if n := missing[srv.ID]; n > 0 {
+			e.wrong("", "%s missing on chunk server %d at %s, which is %s", layout.CountText(n, "of its shards is", "of its shards are"), srv.ID, srv.DataAddress, e.stateOf(&srv))
+		}
+	}
+}
+
+// missing counts a segment's unreadable shards, and adds them to their servers' counts.
+func (e *explanation) missing(seg *state.Segment, by map[layout.ServerID]int) (n int) {
+	for i, p := range seg.Placements {
+		d, _ := e.view.Device(p.Device)
+		gone := d.State == state.DeviceDown || d.State == state.DeviceDead || !e.serves(d.Server)
+		if gone || seg.Lost.Has(layout.ShardIndex(i)) {
+			n++
+			by[d.Server]++
+		}
+	}
+	return n
+}
+
+func (e *explanation) serves(id layout.ServerID) bool {
+	srv, ok := e.view.Server(id)
+	return ok && srv.Up && e.up(id)
+}
+
+func (e *explanation) stateOf(srv *state.Server) string {
+	if srv.Up && e.up(srv.ID) {
+		return "up"
+	}
+	return "down"
+}
+
+// servers says whether enough of them accept shards, and reports whether writes can go on.
+func (e *explanation) servers(accepting int) bool {
+	count := layout.CountText(accepting, "server accepts", "servers accept")
+	if len(e.view.Servers()) == 1 {
+		count = layout.CountText(accepting, "device accepts", "devices accept")
+	}
+	switch g := e.v.Geometry; {
+	case accepting < int(g.M)+1:
+		e.wrong("bring servers back or add some; writes then resume automatically",
+			"writes are stalled: %s shards, and m=%d needs at least %d", count, g.M, g.M+1)
+		return false
+	case accepting < g.Shards():
+		e.wrong("bring servers back or add some", "new segments are narrower than %v: %s shards", g, count)
+	default:
+		e.well("%s shards, enough for new segments of %v", count, g)
+	}
+	return true
+}
+
+// conditions adds those of the volume and of its cell. The cell's problems are warnings
+// here: where they affect the volume, another finding says so.
+func (e *explanation) conditions(own, cell *conditions) {
+	for _, c := range own.problems {
+		text, hint, _ := strings.Cut(c.text, "\n")
+		e.wrong(hint, "%s", text)
+	}
+	for _, sentence := range summarize(slices.Concat(cell.problems, own.warnings, cell.warnings)) {
+		text, hint, _ := strings.Cut(sentence, "\n")
+		e.warnings = append(e.warnings, &pb.Finding{Warning: true, Text: text, Hint: hint})
+	}
+}
+
+// writer names the volume's writer.
+func (e *explanation) writer() {
+	if holder, ok := e.view.Session(e.v.Holder); ok {
+		e.well("it is open for writing by %s, in epoch %d", holder.Owner, e.v.Epoch)
+		return
+	}
+	e.well("it has no writer")
+}
+
+// losses lists the losses that operators have accepted.
+func (e *explanation) losses() {
+	for _, l := range e.v.Losses {
+		e.well("loss was accepted by %s on %s: the log ended at seq %d", l.By, time.Unix(int64(l.AtUnix), 0).UTC().Format(time.DateTime), l.Cut)
+	}
+}

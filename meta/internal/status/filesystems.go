@@ -1,0 +1,148 @@
+package status
+
+import (
+	"errors"
+	"slices"
+	"strconv"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/internal/wire"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// usage is a number of bytes by what they are used for.
+type usage struct{ total, used, reserved, other uint64 }
+
+func (u *usage) add(v usage) {
+	u.total, u.used, u.reserved, u.other = u.total+v.total, u.used+v.used, u.reserved+v.reserved, u.other+v.other
+}
+
+func (u usage) free() uint64 { return u.total - min(u.total, u.used+u.reserved+u.other) }
+
+// fileSystem is a file system and the devices on it.
+type fileSystem struct {
+	reported *pb.FileSystem // nil: its one device did not report it
+	devices  []string       // ids
+	claimed  usage          // the sum of what the devices report
+}
+
+// usage counts the file system once. Devices that are limited to a part of it count as
+// they are, unless the parts add up to more than the whole.
+func (f *fileSystem) usage() usage {
+	u, whole := f.claimed, f.reported.GetTotalBytes()
+	if len(f.devices) > 1 && u.total > whole {
+		u.total, u.other = whole, whole-min(whole, f.reported.GetFreeBytes()+u.used)
+	}
+	return u
+}
+
+// fileSystems groups the devices that are not dead by file system, with their newest usage.
+func (rp *Reporter) fileSystems(view *state.View) (list []*fileSystem) {
+	byID := map[string]*fileSystem{}
+	for _, d := range view.Devices() {
+		if d.State == state.DeviceDead {
+			continue
+		}
+		stats, ok := rp.Alive.Stats(d.ID)
+		if ok {
+			d.Total, d.Used, d.Reserved = stats.Total, stats.Used, stats.Reserved
+		}
+		id := stats.FileSystem.GetId()
+		f := byID[id]
+		if f == nil || id == "" {
+			f = &fileSystem{reported: stats.FileSystem}
+			byID[id], list = f, append(list, f)
+		}
+		f.devices = append(f.devices, strconv.FormatUint(uint64(d.ID), 10))
+		f.claimed.add(usage{d.Total, d.Used, d.Reserved, stats.Other})
+	}
+	return list
+}
+
+// space is the usage of the whole cell. shared reports that it is less than the sum of
+// its devices.
+func (rp *Reporter) space(view *state.View) (sum usage, shared bool) {
+	for _, f := range rp.fileSystems(view) {
+		u := f.usage()
+		sum.add(u)
+		shared = shared || u.total < f.claimed.total
+	}
+	return sum, shared
+}
+
+// CheckNewVolume refuses a volume that fits the cell only if a shared file system is
+// counted more than once. The state does not know of file systems, and checks the rest.
+func (rp *Reporter) CheckNewVolume(r *pb.CreateVolumeRequest, g layout.Geometry) error {
+	view := rp.Store.View()
+	if _, err := view.Resolve(wire.RefIn(r.GetTenant(), r.GetName(), 0)); err == nil || r.GetOvercommit() {
+		return nil // an existing name is a retry or another error
+	}
+	return rp.checkSize(view, "create volume "+r.GetName(), r.GetSizeBytes(), g)
+}
+
+// CheckNewSize is checkNewVolume for a volume that grows.
+func (rp *Reporter) CheckNewSize(r *pb.ResizeVolumeRequest) error {
+	view := rp.Store.View()
+	v, err := view.Resolve(wire.RefIn(r.GetTenant(), r.GetName(), 0))
+	if err != nil || r.GetOvercommit() || r.GetSizeBytes() <= v.SizeBytes {
+		return nil
+	}
+	return rp.checkSize(view, "resize volume "+r.GetName(), r.GetSizeBytes(), v.Geometry)
+}
+
+func (rp *Reporter) checkSize(view *state.View, op string, size uint64, g layout.Geometry) error {
+	sum, shared := rp.space(view)
+	if !shared || size > layout.MaxVolumeBytes || size%layout.BlockSize != 0 {
+		return nil
+	}
+	err := view.CheckSize(op, size, g, sum.total)
+	if refusal, ok := errors.AsType[*errs.Error](err); ok {
+		refusal.Message += " (devices that share a file system count once)"
+	}
+	return err
+}
+
+// unfit says why a file system cannot hold a device; it is empty if nothing is known against it.
+func unfit(kind string) string {
+	switch kind {
+	case "btrfs", "zfs", "bcachefs", "nilfs2", "f2fs":
+		return "it needs free space to overwrite a file, so the device fails when it fills up"
+	case "nfs", "cifs", "ceph":
+		return "its server is a point of failure that placement does not know about"
+	case "vfat", "exfat":
+		return "it has neither sparse files nor a journal"
+	}
+	return ""
+}
+
+// checkFileSystems reports file systems that are shared, or are not ext4 or XFS.
+func (rp *Reporter) checkFileSystems(view *state.View, c *conditions) {
+	var kinds []string
+	byKind := map[string][]string{}
+	for _, f := range rp.fileSystems(view) {
+		if len(f.devices) > 1 {
+			c.warning(kindSharedFileSystem, "%s share one file system of %s: its space counts once, and they fail together\n"+
+				"for production, give each device a drive of its own", listed("device", f.devices), layout.SizeText(f.reported.GetTotalBytes()))
+		}
+		if kind := f.reported.GetType(); !slices.Contains([]string{"", "ext4", "xfs"}, kind) {
+			if byKind[kind] == nil {
+				kinds = append(kinds, kind)
+			}
+			byKind[kind] = append(byKind[kind], f.devices...)
+		}
+	}
+	const remedy = "\nuse ext4 or XFS; to empty a server before you reformat its drives: strake server drain ID"
+	for _, kind := range kinds {
+		devices := listed("device", byKind[kind])
+		switch why := unfit(kind); {
+		case why != "":
+			c.problem(kindUnsupportedFileSystem, "unsupported file system %s on %s: %s"+remedy, kind, devices, why)
+		case kind == "tmpfs" || kind == "ramfs":
+			c.warning(kindUntestedFileSystem, "%s on %s keeps data in memory: a reboot loses it\nfor production, use ext4 or XFS", kind, devices)
+		default:
+			c.warning(kindUntestedFileSystem, "unsupported file system %s on %s: strake is not tested on it\nfor production, use ext4 or XFS", wire.Bounded(kind), devices)
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"strake/internal/layout"
+	"strake/meta/placement"
+	"strake/meta/state"
+)
+
+const (
+	// surveyWait is how long a caller waits for a new survey before it uses the previous one.
+	surveyWait = 500 * time.Millisecond
+	// cheapSurvey is the duration up to which surveys are repeated for every caller. After
+	// a longer one the next waits surveyRest times as long, which bounds their CPU use.
+	cheapSurvey = 50 * time.Millisecond
+	surveyRest  = 50
+)
+
+// exposure is the result of a survey of all segments: what the loss of one host would lose.
+type exposure struct {
+	volumes map[layout.VolumeID]int // segments with more than m shards on one host
+	hosts   []string                // that hold them
+}
+
+// surveyor runs surveys in the background, because they take seconds in a large cell.
+// The zero value is ready.
+type surveyor struct {
+	mu      sync.Mutex
+	last    exposure      // guarded by mu
+	applied uint64        // guarded by mu: the state that last describes
+	next    time.Time     // guarded by mu: no survey starts before
+	running chan struct{} // guarded by mu: closed when the survey in flight ends; nil: none
+}
+
+// exposure returns the newest survey, which in a small cell is one of this view.
+func (v *surveyor) exposure(view *state.View, hosts placement.Hosts) exposure {
+	if len(hosts.Names) < 2 || len(hosts.Names) == len(hosts.Of) {
+		return exposure{} // one host has a warning of its own; one device holds one shard
+	}
+	v.mu.Lock()
+	if v.running == nil && v.applied != view.Applied() && !time.Now().Before(v.next) {
+		v.running = make(chan struct{})
+		go v.survey(view, hosts)
+	}
+	running := v.running
+	v.mu.Unlock()
+	if running != nil {
+		select {
+		case <-running:
+		case <-time.After(surveyWait):
+		}
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.last
+}
+
+func (v *surveyor) survey(view *state.View, hosts placement.Hosts) {
+	begun := time.Now()
+	segments, crowded := view.LostWithAHost(hosts.Of)
+	found := exposure{volumes: map[layout.VolumeID]int{}}
+	view.EachVolume(func(vol *state.Volume) {
+		if n := len(segments.Of(vol)); n > 0 {
+			found.volumes[vol.ID] = n
+		}
+	})
+	for _, host := range slices.Sorted(maps.Keys(crowded)) {
+		found.hosts = append(found.hosts, hosts.Names[host])
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if took := time.Since(begun); took > cheapSurvey {
+		v.next = time.Now().Add(surveyRest * took)
+	}
+	close(v.running)
+	v.last, v.applied, v.running = found, view.Applied(), nil
+}
+
+// hostsOf groups the cell's devices by host.
+func (rp *Reporter) hostsOf(view *state.View) placement.Hosts {
+	cluster := placement.Of(view, rp.Alive.Present, nil)
+	return cluster.Hosts()
+}
+
+// checkHosts reports the volumes that the loss of one host would make unreadable.
+func (rp *Reporter) checkHosts(view *state.View, c *conditions) {
+	hosts := rp.hostsOf(view)
+	if len(hosts.Names) < 2 {
+		warnOfOneHost(hosts, c)
+		return
+	}
+	found := rp.surveyor.exposure(view, hosts)
+	var geometries []layout.Geometry
+	var misplaced []string
+	tooWide := map[layout.Geometry][]string{}
+	view.EachVolume(func(v *state.Volume) {
+		if _, ok := hosts.Protect(v.Geometry); !ok {
+			if tooWide[v.Geometry] == nil {
+				geometries = append(geometries, v.Geometry)
+			}
+			tooWide[v.Geometry] = append(tooWide[v.Geometry], v.FullName())
+		} else if found.volumes[v.ID] > 0 {
+			misplaced = append(misplaced, v.FullName())
+		}
+	})
+	for _, g := range geometries {
+		c.problem(kindHostLoss, "%s", tooWideText(names(tooWide[g]), g, hosts))
+	}
+	if len(misplaced) > 0 {
+		c.problem(kindHostLoss, "%s", misplacedText(names(misplaced), found))
+	}
+}
+
+// checkHostsOf is checkHosts for one volume.
+func (rp *Reporter) checkHostsOf(view *state.View, v *state.Volume, c *conditions) {
+	hosts := rp.hostsOf(view)
+	switch _, ok := hosts.Protect(v.Geometry); {
+	case len(hosts.Names) < 2:
+		warnOfOneHost(hosts, c)
+	case !ok:
+		c.problem(kindHostLoss, "%s", tooWideText("volume "+v.FullName(), v.Geometry, hosts))
+	case v.Segments > 0 || v.Origin != 0:
+		if found := rp.surveyor.exposure(view, hosts); found.volumes[v.ID] > 0 {
+			c.problem(kindHostLoss, "%s", misplacedText("volume "+v.FullName(), found))
+		}
+	}
+}
+
+func warnOfOneHost(hosts placement.Hosts, c *conditions) {
+	if len(hosts.Names) == 0 {
+		return
+	}
+	name := ""
+	if hosts.Names[0] != "" {
+		name = " (" + hosts.Names[0] + ")"
+	}
+	c.warning(kindSingleHost, "the whole cell is on one host%s: no volume survives the loss of that host\n"+
+		"for production, run chunk servers on several hosts, each with its own --domain", name)
+}
+
+func tooWideText(volumes string, g layout.Geometry, hosts placement.Hosts) string {
+	text := fmt.Sprintf("%s would not survive the loss of one host: with geometry %v on %d hosts, one host gets more than %s of a segment\n"+
+		"add hosts", volumes, g, len(hosts.Names), layout.CountText(int(g.M), "shard", "shards"))
+	if widest, _ := hosts.Protect(g); widest.K > 0 {
+		text += fmt.Sprintf(", or use a volume created with --k %d --m %d", widest.K, widest.M)
+	}
+	return text
+}
+
+func misplacedText(volumes string, found exposure) string {
+	return fmt.Sprintf("%s would not survive the loss of one host: segments have more shards than parity covers on %s\n"+
+		"move them by draining the servers there, one at a time: strake server drain ID, then strake server undrain ID", volumes, listed("host", found.hosts))
+}

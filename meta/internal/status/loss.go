@@ -1,0 +1,149 @@
+package status
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"strake/internal/layout"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// addLoss adds to a volume's description that its current content needs lost segments. Segments
+// that only its snapshots need do not count.
+func (rp *Reporter) addLoss(view *state.View, lost state.LostSegments, v *state.Volume, out *pb.Volume) {
+	own := lost.InHead(v)
+	if len(own) == 0 {
+		return
+	}
+	out.Lost, out.LostHint = lossText(len(own)), rp.lossHint(view, own, abandonSteps(v.FullName(), *v))
+	if holder, _ := view.Session(v.Holder); out.State == "idle" || out.State == "open" && holder.Janitor {
+		out.State = "lost"
+	}
+}
+
+// cellLoss says what the cell has lost, whose it is, and what to do.
+func (rp *Reporter) cellLoss(view *state.View) string {
+	lost := view.Lost(rp.Alive.Present)
+	volumes, list := affected(lost)
+	all := lost.All()
+	text, out := lossText(len(all)), abandonSteps("NAME", volumes...)
+	if len(list) > 0 { // else only the reader of a removed snapshot needs them
+		text += ", in " + names(list)
+	}
+	if len(volumes) == 0 && len(list) > 0 {
+		out = snapshotSteps
+	}
+	return text + "\n" + rp.lossHint(view, all, out)
+}
+
+// affected returns the volumes whose current content needs some segments. The list has their names,
+// and those of other volumes' snapshots that need the segments.
+func affected(segments state.LostSegments) (volumes []state.Volume, list []string) {
+	for _, v := range segments.Volumes() {
+		name, suffix := layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}, ""
+		if v.Removed {
+			suffix = fmt.Sprintf(" (removed, --id %d)", v.ID)
+		}
+		if len(segments.InHead(&v)) > 0 || v.Removed {
+			volumes, list = append(volumes, v), append(list, name.String()+suffix)
+			continue
+		}
+		for _, name.Snapshot = range segments.Snapshots(&v) {
+			list = append(list, name.String())
+		}
+	}
+	return volumes, list
+}
+
+// snapshotSteps is wayOut when only snapshots are affected.
+const snapshotSteps = "\n  1. save what can be read: strake volume export NAME@SNAPSHOT FILE --salvage" +
+	"\n  2. remove the snapshot (the volume itself is intact): strake snapshot rm NAME@SNAPSHOT"
+
+func lossText(segments int) string {
+	return layout.CountText(segments, "segment has", "segments have") + " lost more shards than parity covers"
+}
+
+// abandonSteps returns the steps to abandon volumes, one on each line. A volume whose log has no end yet
+// is recovered first if possible, because a salvage leaves out what it cannot list.
+func abandonSteps(name string, volumes ...state.Volume) (out string) {
+	steps := []string{
+		"save what can be read: strake volume export " + name + " FILE --salvage",
+		"remove the volume: strake volume rm " + name + " --now",
+	}
+	if slices.ContainsFunc(volumes, func(v state.Volume) bool { return v.Unsealed > 0 || v.Undecided != "" }) {
+		steps = slices.Insert(steps, 0, "once its writer is gone, see how to end its log: strake volume recover "+name+" --accept-loss-after 0")
+	}
+	for i, step := range steps {
+		out += fmt.Sprintf("\n  %d. %s", i+1, step)
+	}
+	return out
+}
+
+// lossHint says what could bring lost segments back, and then gives the steps to abandon them.
+func (rp *Reporter) lossHint(view *state.View, lost []*state.Segment, out string) string {
+	var hopes []string
+	if away := rp.awayWith(view, lost); away != "" {
+		hopes = append(hopes, "bring back "+away)
+	}
+	if len(view.Cell().Restored) > 0 {
+		hopes = append(hopes, "the cell was restored, and the shards may have moved since its backup:",
+			"  start every chunk server, also those that the backup does not know,",
+			"  and wait until they have scanned and reported their shards")
+	}
+	if len(hopes) == 0 {
+		return "the shards are damaged or missing, and no offline server has them:" + out
+	}
+	return strings.Join(hopes, "\n") + "\nfailing that:" + out
+}
+
+// awayWith names the offline servers and devices that hold shards of the segments.
+func (rp *Reporter) awayWith(view *state.View, lost []*state.Segment) string {
+	servers, devices := map[uint64]bool{}, map[uint64]bool{}
+	for _, seg := range lost {
+		for _, p := range seg.Placements {
+			switch d, _ := view.Device(p.Device); {
+			case d.Wish == state.WishRemoved: // it is never taken back
+			case !rp.Alive.Present(d.Server):
+				servers[uint64(d.Server)] = true
+			case d.State == state.DeviceDown || d.State == state.DeviceDead:
+				devices[uint64(d.ID)] = true
+			}
+		}
+	}
+	var away []string
+	if len(servers) > 0 {
+		away = append(away, numbered("chunk server", servers))
+	}
+	if len(devices) > 0 {
+		away = append(away, numbered("device", devices))
+	}
+	return strings.Join(away, " and ")
+}
+
+// numbered lists things of a kind by their ids.
+func numbered(noun string, ids map[uint64]bool) string {
+	var list []string
+	for _, id := range slices.Sorted(maps.Keys(ids)) {
+		list = append(list, strconv.FormatUint(id, 10))
+	}
+	return listed(noun, list)
+}
+
+// names formats a list of volumes.
+func names(list []string) string { return listed("volume", list) }
+
+// listed formats a list of things of one kind, and shortens a long one.
+func listed(noun string, list []string) string {
+	const most = 5
+	if len(list) == 1 {
+		return noun + " " + list[0]
+	}
+	if more := len(list) - most; more > 0 {
+		return fmt.Sprintf("%ss %s and %d more", noun, strings.Join(list[:most], ", "), more)
+	}
+	return noun + "s " + strings.Join(list, ", ")
+}

@@ -1,0 +1,171 @@
+package status
+
+import (
+	"cmp"
+	"slices"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/state"
+)
+
+// MayDrain refuses to drain devices whose shards would have nowhere to go.
+func (rp *Reporter) MayDrain(view *state.View, ids []layout.DeviceID) error {
+	const op = "drain"
+	left := rp.without(view, ids)
+	short := volumesOn(view, ids, func(seg *state.Segment) bool { return seg.Geometry.Shards() > left.places })
+	if len(short) > 0 {
+		return errs.New(errs.Frozen, op, "%s would be left to take shards, too few for %s", left.what(), names(short)).
+			WithHint("add servers first")
+	}
+	if left.used > left.free {
+		all := volumesOn(view, ids, func(*state.Segment) bool { return true })
+		return errs.New(errs.NoSpace, op, "%s must move, of %s among others, and the other devices have room for %s", layout.SizeText(left.used), names(all), layout.SizeText(left.free)).
+			WithHint("add devices first, or delete data")
+	}
+	return nil
+}
+
+// MayRemove refuses to remove devices without which a segment would be lost. Unless atRisk is set,
+// it also refuses if a segment would have no redundancy, or its shards nowhere to go. A device
+// that is already down takes nothing away.
+func (rp *Reporter) MayRemove(view *state.View, ids []layout.DeviceID, atRisk bool) error {
+	const op = "remove devices"
+	lost := volumesOn(view, ids, func(seg *state.Segment) bool {
+		_, after := rp.missing(view, seg, ids)
+		return after > int(seg.Geometry.M)
+	})
+	if len(lost) > 0 {
+		hint := cmp.Or(rp.lossOn(view, ids), "bring back the servers and devices that are down, or wait for the rebuild (strake rebuild status)")
+		return errs.New(errs.Conflict, op, "data of %s would be lost", names(lost)).WithHint("%s", hint)
+	}
+	if atRisk {
+		return nil
+	}
+	hint := rp.beforeDrain(view, ids) + "move its shards first (strake server drain), or accept the risk with --at-risk"
+	bare := volumesOn(view, ids, func(seg *state.Segment) bool {
+		before, after := rp.missing(view, seg, ids)
+		return after > before && after == int(seg.Geometry.M)
+	})
+	if len(bare) > 0 {
+		return errs.New(errs.Conflict, op, "%s would have no redundancy until the device is rebuilt", names(bare)).WithHint("%s", hint)
+	}
+	left := rp.without(view, ids)
+	unplaceable := volumesOn(view, ids, func(seg *state.Segment) bool {
+		before, after := rp.missing(view, seg, ids)
+		return after > before && seg.Geometry.Shards() > left.places
+	})
+	if len(unplaceable) > 0 {
+		return errs.New(errs.Conflict, op, "%s would be left to take shards, too few to rebuild %s", left.what(), names(unplaceable)).WithHint("%s", hint)
+	}
+	return nil
+}
+
+// MayForget refuses to remove a server that is still needed. It adds to the state's advice
+// what only the leader knows.
+func (rp *Reporter) MayForget(view *state.View, srv *state.Server) error {
+	err := view.MayForget(srv)
+	if err == nil {
+		return nil
+	}
+	hint := cmp.Or(rp.lossOn(view, srv.Devices), rp.beforeDrain(view, srv.Devices)+errs.HintOf(err))
+	return errs.As(err, errs.Busy, "").(*errs.Error).WithHint("%s", hint)
+}
+
+// beforeDrain returns what must be done before devices can be drained, as the start of a hint.
+func (rp *Reporter) beforeDrain(view *state.View, ids []layout.DeviceID) string {
+	if err := rp.MayDrain(view, ids); err != nil {
+		return errs.HintOf(err) + "; "
+	}
+	return ""
+}
+
+// lossOn describes the cell's lost segments if the devices hold shards of them. Neither a rebuild
+// nor a drain can empty those devices.
+func (rp *Reporter) lossOn(view *state.View, ids []layout.DeviceID) string {
+	for _, seg := range view.Lost(rp.Alive.Present).All() {
+		if slices.ContainsFunc(seg.Placements, func(p state.Placement) bool { return slices.Contains(ids, p.Device) }) {
+			return rp.cellLoss(view)
+		}
+	}
+	return ""
+}
+
+// missing counts a segment's unreadable shards, now and without the given devices.
+func (rp *Reporter) missing(view *state.View, seg *state.Segment, ids []layout.DeviceID) (before, after int) {
+	for i, p := range seg.Placements {
+		d, _ := view.Device(p.Device)
+		srv, _ := view.Server(d.Server)
+		if d.State == state.DeviceDead || d.State == state.DeviceDown || !srv.Up || !rp.Alive.Up(srv.ID) || seg.Lost.Has(layout.ShardIndex(i)) {
+			before++
+			after++
+		} else if slices.Contains(ids, d.ID) {
+			after++
+		}
+	}
+	return before, after
+}
+
+// remainder is what a cell has left without some devices and those that are draining.
+type remainder struct {
+	places     int  // for shards of one segment: servers, or devices where there is one server alone
+	devices    bool // places counts devices
+	free, used uint64
+}
+
+func (r *remainder) what() string {
+	if r.devices {
+		return layout.CountText(r.places, "device", "devices")
+	}
+	return layout.CountText(r.places, "server", "servers")
+}
+
+// without returns what is left without some devices: used must move, and free is the space for it.
+func (rp *Reporter) without(view *state.View, ids []layout.DeviceID) (left remainder) {
+	servers := map[layout.ServerID]bool{}
+	left.devices = len(view.Servers()) == 1
+	for _, d := range view.Devices() {
+		if stats, ok := rp.Alive.Stats(d.ID); ok {
+			d.Total, d.Used, d.Reserved = stats.Total, stats.Used, stats.Reserved+stats.Other
+		}
+		if slices.Contains(ids, d.ID) || d.State == state.DeviceDraining {
+			left.used += toMove(view, &d)
+			continue
+		}
+		srv, _ := view.Server(d.Server)
+		if d.State != state.DeviceUp && d.State != state.DeviceLimping || !srv.Up || !rp.Alive.Up(srv.ID) {
+			continue
+		}
+		if left.devices || !servers[d.Server] {
+			left.places++
+		}
+		servers[d.Server] = true
+		left.free += d.Total - min(d.Total, d.Used+d.Reserved+layout.ForUpkeep.Kept(d.Total))
+	}
+	return left
+}
+
+// toMove returns the bytes that must leave a device. One that is down keeps its last reported
+// usage, even after all its shards were rebuilt.
+func toMove(view *state.View, d *state.Device) uint64 {
+	gone := d.State == state.DeviceDown || d.State == state.DeviceDead
+	if gone && view.Empty(d.ID) {
+		return 0
+	}
+	return d.Used
+}
+
+// volumesOn names the volumes that have a needed, matching segment on the devices.
+func volumesOn(view *state.View, ids []layout.DeviceID, match func(*state.Segment) bool) (list []string) {
+	seen := map[layout.VolumeID]bool{}
+	for _, id := range ids {
+		for seg := range view.AllOnDevice(id, 0) {
+			if !seen[seg.Volume] && view.Needed(seg) && match(seg) {
+				seen[seg.Volume] = true
+				v, _ := view.Volume(seg.Volume)
+				list = append(list, v.FullName())
+			}
+		}
+	}
+	return list
+}

@@ -1,0 +1,183 @@
+package status
+
+import (
+	"fmt"
+	"time"
+
+	"strake/internal/layout"
+	"strake/meta/internal/leader"
+	"strake/meta/reconcile"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+const (
+	// maxProblems limits the conditions in a status.
+	maxProblems = 64
+	// maxLag is how many log entries a metadata server may be behind in a healthy cell.
+	maxLag = 1024
+)
+
+// Reporter builds reports. It is safe for concurrent use.
+type Reporter struct {
+	*leader.Leader
+	surveyor surveyor
+}
+
+// New returns a Reporter on a leader's controllers.
+func New(l *leader.Leader) *Reporter { return &Reporter{Leader: l} }
+
+// Cell returns the status of the cell.
+func (rp *Reporter) Cell(view *state.View) *pb.StatusReply {
+	r, _ := rp.status(view)
+	return r
+}
+
+// status describes the cell, for Cell and for the metrics.
+func (rp *Reporter) status(view *state.View) (*pb.StatusReply, *conditions) {
+	counts, health := view.Counts(), view.Health(rp.Alive.Present)
+	space, _ := rp.space(view)
+	r := &pb.StatusReply{
+		Cell: uint64(view.Cell().ID), ShardLength: uint64(view.Cell().ShardLength), AppliedIndex: view.Applied(),
+		Volumes: uint64(counts.Volumes), Segments: uint64(counts.Segments),
+		SegmentsDegraded: uint64(health.Degraded), SegmentsAtRisk: uint64(health.AtRisk), SegmentsLost: uint64(health.Lost),
+		UnsealedWithoutWriter: uint64(counts.UnsealedWithoutWriter),
+		TotalBytes:            space.total, UsedBytes: space.used, ReservedBytes: space.reserved, OtherBytes: space.other,
+	}
+	for _, m := range rp.Store.Replica.Members() {
+		r.Members = append(r.Members, &pb.Member{Address: m.Address, Leader: m.Leader, Voter: m.Voter, Reachable: m.Reachable, Lag: m.Lag})
+	}
+	for _, srv := range view.Servers() {
+		if srv.Up && rp.Alive.Up(srv.ID) {
+			r.ServersUp++
+		} else {
+			r.ServersDown++
+		}
+	}
+	c := rp.conditions(view, r)
+	r.Problems, r.Warnings = summarize(c.problems), summarize(c.warnings)
+	return r, c
+}
+
+// conditions finds everything that an operator should look at, the worst first.
+func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions {
+	c := &conditions{}
+	if r.SegmentsLost > 0 {
+		c.problem(kindLost, "%s", rp.cellLoss(view))
+	}
+	if r.SegmentsAtRisk > 0 {
+		c.problem(kindAtRisk, "%s no redundancy left", layout.CountText(r.SegmentsAtRisk, "segment has", "segments have"))
+	}
+	if n := rp.unplaceable(); n > 0 && r.SegmentsDegraded > 0 { // the planner's count is from its last round
+		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; add servers or devices", layout.CountText(n, "segment", "segments"))
+	}
+	rp.checkRoom(view, geometries(view), c)
+	rp.checkFill(view, c)
+	checkRecoveries(view, c)
+	checkMembers(r.Members, c)
+	rp.checkServers(view, r.SegmentsLost > 0, c)
+	rp.checkDevices(view, r.SegmentsLost > 0, c)
+	rp.checkParity(view, c)
+	rp.checkRejections(view, c)
+	rp.checkRefusals(view, c)
+	rp.checkBlocked(view, c)
+	rp.checkHosts(view, c)
+	rp.checkFileSystems(view, c)
+	rp.checkCrowded(c)
+	if n := rp.Reports.Count(); n > 0 {
+		c.problem(kindBadShards, "clients and scrubs found %s missing or corrupt since this server became leader", layout.CountText(n, "shard", "shards"))
+	}
+	if r.SegmentsDegraded > r.SegmentsAtRisk+r.SegmentsLost {
+		c.problem(kindDegraded, "%s missing a shard", layout.CountText(r.SegmentsDegraded, "segment is", "segments are"))
+	}
+	return c
+}
+
+func checkMembers(members []*pb.Member, c *conditions) {
+	for _, m := range members {
+		switch lag := layout.CountText(m.Lag, "entry", "entries"); {
+		case !m.Reachable:
+			c.problem(kindMemberDown, "metadata server %s is unreachable", m.Address)
+		case !m.Voter:
+			c.problem(kindMemberBehind, "metadata server %s has no vote yet: it is %s behind", m.Address, lag)
+		case m.Lag > maxLag:
+			c.problem(kindMemberBehind, "metadata server %s is %s behind the leader", m.Address, lag)
+		}
+	}
+}
+
+func (rp *Reporter) checkServers(view *state.View, loss bool, c *conditions) {
+	servers := view.Servers()
+	if len(servers) == 0 {
+		c.warning(kindNoServers, "the cell has no chunk servers\nstart one: strake chunkd serve --help")
+	}
+	for _, srv := range servers {
+		switch {
+		case !srv.Up || !rp.Alive.Present(srv.ID):
+			c.problem(kindServerDown, "chunk server %d at %s is down%s", srv.ID, srv.DataAddress, afterServer(view, &srv, loss))
+		case !rp.Alive.Up(srv.ID):
+			c.problem(kindServerDown, "chunk server %d at %s has not sent a heartbeat to the new leader yet", srv.ID, srv.DataAddress)
+		}
+	}
+}
+
+func (rp *Reporter) checkDevices(view *state.View, loss bool, c *conditions) {
+	for _, d := range view.Devices() {
+		if text := rp.Alive.Refusal(d.ID); text != "" {
+			c.problem(kindDeviceCopied, "%s", text)
+		}
+		if d.State == state.DeviceLimping {
+			_, why := rp.Slow.Slow(&d)
+			c.problem(kindDeviceSlow, "device %d of server %d is slow (limping) and gets no new segments: %s", d.ID, d.Server, why)
+		}
+		if d.State == state.DeviceDown || d.State == state.DeviceDead && !replaced(view, &d) {
+			text := fmt.Sprintf("device %d of server %d is %s%s", d.ID, d.Server, d.State, afterDevice(view, &d, loss))
+			if stats, _ := rp.Alive.Stats(d.ID); stats.Fault != "" {
+				text += "\nits server reports: " + stats.Fault
+			}
+			c.problem(kindDeviceFailed, "%s", text)
+		}
+	}
+}
+
+// unplaceable counts the segments with a shard for which the planner finds no device.
+func (rp *Reporter) unplaceable() (n int) {
+	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
+		met, _ := p.Progress()
+		n = met.Homeless
+	})
+	return n
+}
+
+// afterServer returns the next step for a server that is down. While segments are lost, only their
+// advice is given: a restored cell does not know everything that a server holds.
+func afterServer(view *state.View, srv *state.Server, loss bool) string {
+	switch {
+	case loss:
+		return ""
+	case view.MayForget(srv) == nil:
+		return fmt.Sprintf(" and holds no shards\nstart it again, or remove it: strake server rm %d --yes", srv.ID)
+	}
+	return "\nstart it again, or follow the rebuild of its shards: strake rebuild status"
+}
+
+// afterDevice is the same for a device that is down or dead, unless its server's step covers it.
+func afterDevice(view *state.View, d *state.Device, loss bool) string {
+	switch srv, _ := view.Server(d.Server); {
+	case loss || !srv.Up:
+		return ""
+	case view.Empty(d.ID):
+		return fmt.Sprintf(" and holds no shards\nretire it permanently: strake device replace %d --yes", d.ID)
+	}
+	return "\nfollow the rebuild of its shards: strake rebuild status"
+}
+
+// checkRecoveries reports the volumes whose recovery is blocked.
+func checkRecoveries(view *state.View, c *conditions) {
+	page, _ := view.Unrecovered(0, maxProblems)
+	for _, v := range page {
+		if v.Undecided != "" {
+			c.problem(kindRecoveryBlocked, "volume %s/%s can't be recovered: %s", v.Tenant, v.Name, v.Undecided)
+		}
+	}
+}
