@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
+	"strake/internal/network"
+	"strake/internal/network/memnet"
 	"strake/internal/porttest"
 	"strake/internal/vfs"
 	"strake/meta/replica"
@@ -36,6 +38,10 @@ type T interface {
 
 // Options describe a cell; zero fields mean the defaults.
 type Options struct {
+	// Network is the in-memory network that the cell runs on, which testing/synctest
+	// requires. Default: TCP on loopback.
+	Network *memnet.Network
+
 	Chunkds     int   // 6
 	Metas       int   // 1
 	ShardLength int64 // in bytes; 4 MiB
@@ -85,7 +91,8 @@ var quickRaft = replica.Timing{Heartbeat: slow * 500 * time.Millisecond, Commit:
 type Cell struct {
 	Metas   []*Meta
 	Chunkds []*Chunkd
-	Address string // the metadata servers', as client.Config takes them
+	Address string         // the metadata servers', as client.Config takes them
+	Policy  network.Policy // dials and listens on the cell's network
 
 	t       T
 	o       Options
@@ -98,6 +105,9 @@ type Cell struct {
 func Start(t T, o Options) *Cell {
 	t.Helper()
 	c := &Cell{t: t, o: o.withDefaults(), log: &journal{}}
+	if o.Network != nil {
+		c.Policy.Network = o.Network
+	}
 	err := c.start()
 	t.Cleanup(func() {
 		if err := c.close(); err != nil {
@@ -117,7 +127,7 @@ func (c *Cell) start() error {
 	if err := c.startMetas(); err != nil {
 		return err
 	}
-	c.janitor = client.NewJanitor(client.Config{Addresses: c.Address, Owner: "janitor", Logger: c.logger("janitor")})
+	c.janitor = client.NewJanitor(c.Config(client.Config{Owner: "janitor", Logger: c.logger("janitor")}))
 	var group errgroup.Group
 	for i := range c.o.Chunkds {
 		s, err := newChunkd(c, i)
@@ -134,7 +144,7 @@ func (c *Cell) start() error {
 func (c *Cell) startMetas() (err error) {
 	addresses := make([]string, c.o.Metas)
 	for i := range addresses {
-		if addresses[i], err = porttest.Reserve(c.t); err != nil {
+		if addresses[i], err = c.reserve(); err != nil {
 			return err
 		}
 	}
@@ -170,14 +180,27 @@ func (c *Cell) close() error {
 	return errors.Join(err, group.Wait())
 }
 
+// reserve returns an address that stays free while its server is down.
+func (c *Cell) reserve() (string, error) {
+	if c.o.Network != nil {
+		return c.o.Network.Reserve(), nil
+	}
+	return porttest.Reserve(c.t)
+}
+
+// Config adds the cell's addresses and network to a client's configuration.
+func (c *Cell) Config(cfg client.Config) client.Config {
+	cfg.Addresses, cfg.Network = c.Address, c.Policy.Network
+	return cfg
+}
+
 // Dial connects to the cell. The connection is closed when the test ends, if it
 // was not before.
 func (c *Cell) Dial() *client.Cell {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	cfg := c.o.Client
-	cfg.Addresses = c.Address
+	cfg := c.Config(c.o.Client)
 	if cfg.Logger == nil {
 		cfg.Logger = c.logger("client")
 	}

@@ -10,7 +10,6 @@ import (
 
 	"strake/chunkd"
 	"strake/internal/layout"
-	"strake/internal/porttest"
 	"strake/internal/vfs"
 )
 
@@ -37,8 +36,8 @@ func newChunkd(c *Cell, i int) (s *Chunkd, err error) {
 }
 
 func (s *Chunkd) newGates() (err error) {
-	if s.data, err = newGate(s.cell.t); err == nil {
-		s.control, err = newGate(s.cell.t)
+	if s.data, err = newGate(s.cell); err == nil {
+		s.control, err = newGate(s.cell)
 	}
 	return err
 }
@@ -63,7 +62,7 @@ func (s *Chunkd) ID() layout.ServerID { return s.server.ID() }
 func (s *Chunkd) start() (err error) {
 	cfg := chunkd.Config{Cell: s.cell.Address, Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
 		Recoverer: s.cell.janitor, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
-		Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
+		Policy: s.cell.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	if s.Disks != nil {
 		cfg.Devices, cfg.FS = mounted(s.Disks)
 	}
@@ -76,10 +75,10 @@ func (s *Chunkd) start() (err error) {
 		}
 		cfg.Advertise, cfg.AdvertiseControl = s.data.address, s.control.address
 	}
-	if cfg.Listen, err = porttest.Reserve(s.cell.t); err != nil {
+	if cfg.Listen, err = s.cell.reserve(); err != nil {
 		return err
 	}
-	if cfg.Control, err = porttest.Reserve(s.cell.t); err != nil {
+	if cfg.Control, err = s.cell.reserve(); err != nil {
 		return err
 	}
 	if s.server, err = chunkd.Start(ctx, cfg); err == nil && !s.cell.o.Direct {

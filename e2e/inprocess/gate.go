@@ -1,10 +1,11 @@
 package inprocess
 
 import (
+	"context"
 	"net"
 	"sync"
 
-	"strake/internal/porttest"
+	"strake/internal/network"
 )
 
 // gateBuffer is how much a gate moves at once, in bytes.
@@ -14,6 +15,7 @@ const gateBuffer = 64 << 10
 // takes connections before its server is known, and passes them on then.
 type gate struct {
 	address string
+	policy  network.Policy
 	done    sync.WaitGroup
 
 	mu       sync.Mutex
@@ -26,12 +28,12 @@ type gate struct {
 }
 
 // newGate makes an open gate.
-func newGate(t T) (*gate, error) {
-	address, err := porttest.Reserve(t)
+func newGate(c *Cell) (*gate, error) {
+	address, err := c.reserve()
 	if err != nil {
 		return nil, err
 	}
-	g := &gate{address: address, conns: map[net.Conn]struct{}{}}
+	g := &gate{address: address, policy: c.Policy, conns: map[net.Conn]struct{}{}}
 	return g, g.open()
 }
 
@@ -42,7 +44,7 @@ func (g *gate) open() error {
 	if g.listener != nil {
 		return nil
 	}
-	l, err := net.Listen("tcp", g.address)
+	l, err := g.policy.Listen(context.Background(), g.address)
 	if err != nil {
 		return err
 	}
@@ -75,8 +77,7 @@ func (g *gate) close() {
 	}
 	g.target = ""
 	for c := range g.conns {
-		c.(*net.TCPConn).SetLinger(0) // a reset, as from a killed process
-		c.Close()
+		reset(c)
 	}
 	g.mu.Unlock()
 	g.done.Wait()
@@ -112,11 +113,16 @@ func (g *gate) holds() bool {
 func (g *gate) sever() {
 	g.mu.Lock()
 	for c := range g.conns {
-		c.(*net.TCPConn).SetLinger(0)
-		c.Close()
+		reset(c)
 	}
 	g.mu.Unlock()
 	g.resume()
+}
+
+// reset ends a connection as the death of a process does.
+func reset(c net.Conn) {
+	c.(interface{ SetLinger(int) error }).SetLinger(0)
+	c.Close()
 }
 
 func (g *gate) accept(l net.Listener, known <-chan struct{}) {
@@ -135,7 +141,7 @@ func (g *gate) connect(l net.Listener, near net.Conn, known <-chan struct{}) {
 	g.mu.Lock()
 	target := g.target
 	g.mu.Unlock()
-	far, err := net.Dial("tcp", target)
+	far, err := g.policy.Dial(context.Background(), target)
 	if err != nil {
 		near.Close()
 		return

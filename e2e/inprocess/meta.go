@@ -5,7 +5,6 @@ import (
 	"sync"
 
 	"strake/client"
-	"strake/internal/porttest"
 	"strake/internal/vfs"
 	"strake/meta"
 )
@@ -27,7 +26,7 @@ func (c *Cell) AddMeta(by *client.Cell) *Meta {
 	c.t.Helper()
 	m := &Meta{cell: c, peers: c.Metas[0].peers, disk: vfs.NewMem(vfs.MemOptions{})}
 	var err error
-	if m.address, err = porttest.Reserve(c.t); err == nil {
+	if m.address, err = c.reserve(); err == nil {
 		err = m.start()
 	}
 	if err != nil {
@@ -62,7 +61,7 @@ func (m *Meta) Start() {
 
 func (m *Meta) start() error {
 	cfg := meta.Config{
-		Listen: m.address, FS: m.disk, ShardLength: m.cell.o.ShardLength,
+		Policy: m.cell.Policy, Listen: m.address, FS: m.disk, ShardLength: m.cell.o.ShardLength,
 		Timing: m.cell.o.Timing, Raft: quickRaft, Logger: m.cell.logger("meta " + m.address),
 	}
 	if len(m.peers) > 1 || m.peers[0] != m.address {
