@@ -1,11 +1,12 @@
 package sim
 
 import (
+	"context"
 	"math"
 	"syscall"
 	"time"
 
-	"strake/client/simclient"
+	"strake/internal/task/fiber"
 	"strake/internal/vfs"
 	"strake/meta/state"
 )
@@ -121,9 +122,11 @@ func (c *chunkServer) afterHang(f func()) {
 	}
 }
 
-// waitHang has a fiber wait until the disk answers; false: the server died.
-func (c *chunkServer) waitHang(f *simclient.Fiber) bool {
-	return c.hang.until <= c.l.now || f.Wait(c.afterHang)
+// waitHang blocks a fiber until the disk answers.
+func (c *chunkServer) waitHang(rt *fiber.Runtime) {
+	if c.hang.until > c.l.now {
+		_ = rt.Await(context.Background(), c.afterHang) // the context never ends
+	}
 }
 
 // looksAfter tells whether the server can look after its shards now.

@@ -9,6 +9,7 @@ import (
 	"strake/chunkd/store"
 	"strake/client/simclient"
 	"strake/internal/layout"
+	"strake/internal/task/fiber"
 	"strake/internal/vfs"
 	"strake/proto/pb"
 )
@@ -36,7 +37,7 @@ type chunkServer struct {
 	cut       *powerCut // waits for a call to hit
 	calls     []*flight // under way to this life
 	janitors  []*simclient.Client
-	fibers    simclient.Fibers                    // of rebuilds
+	rt        *fiber.Runtime                      // of rebuilds
 	busy      map[layout.ShardKey]bool            // shards that a task works on
 	heldUp    map[layout.ShardKey]*simclient.Read // in the network, through all lives
 }
@@ -61,7 +62,7 @@ func (c *chunkServer) start() {
 		return
 	}
 	c.store, c.up, c.serving = st, true, false
-	c.fibers, c.busy = simclient.Fibers{Pool: &c.s.bench.fibers}, map[layout.ShardKey]bool{}
+	c.rt, c.busy = fiber.New(world{c.s, &c.process}, &c.s.bench.pool), map[layout.ShardKey]bool{}
 	c.s.note("server starts", uint64(c.number), uint64(st.Incarnation()))
 	c.register()
 	c.sweep()
@@ -97,7 +98,7 @@ func (c *chunkServer) fall(left *disk) {
 		j.Kill()
 	}
 	c.janitors = nil
-	c.fibers.Kill()
+	c.rt.Kill()
 	calls := c.calls
 	c.calls = nil
 	for _, f := range calls {
@@ -141,7 +142,8 @@ func (s *Sim) call(from *process, to *chunkServer, request any, done func(*simcl
 			f.reset()
 			return
 		}
-		if _, ping := request.(*simclient.Ping); ping { // it waits for no device
+		switch request.(type) {
+		case *simclient.Ping, *pb.ChunkStatusRequest: // they wait for no device
 			to.do(func() { to.answer(f, k, &simclient.ChunkReply{}, nil) })
 			return
 		}
@@ -180,14 +182,16 @@ func (c *chunkServer) serve(request any, f *flight, k kind) {
 		}
 		c.do(func() {
 			switch q := request.(type) {
-			case *recoverVolume:
-				c.recover(q.volume, func(err error) { c.answer(f, k, &simclient.ChunkReply{}, err) })
+			case *pb.RecoverVolumeRequest:
+				c.recover(layout.VolumeID(q.Volume), func(err error) { c.answer(f, k, &simclient.ChunkReply{}, err) })
 				return
-			case *cleanVolume:
-				c.clean(q.volume, func(err error) { c.answer(f, k, &simclient.ChunkReply{}, err) })
+			case *pb.CleanVolumeRequest:
+				c.clean(layout.VolumeID(q.Volume), func(err error) { c.answer(f, k, &simclient.ChunkReply{}, err) })
 				return
 			case *rebuildShard:
-				c.rebuild(q, func(r *pb.RebuiltShard, err error) { c.answer(f, k, &simclient.ChunkReply{Other: r}, err) })
+				c.rebuild(q, func(r *pb.RebuiltShard, err error) {
+					c.answer(f, k, &simclient.ChunkReply{Other: &pb.RebuildShardsReply{Results: []*pb.RebuiltShard{r}}}, err)
+				})
 				return
 			}
 			c.onDisk(request, f, k)
@@ -221,7 +225,7 @@ func (c *chunkServer) answer(f *flight, k kind, r *simclient.ChunkReply, err err
 
 func (c *chunkServer) cost(request any) time.Duration {
 	switch request.(type) {
-	case *simclient.Sync, *simclient.Fence, *finalizeShards, *createShards:
+	case *simclient.Sync, *simclient.Fence, *pb.FinalizeRequest, *pb.CreateShardsRequest:
 		return 150 * time.Microsecond
 	}
 	return 15 * time.Microsecond

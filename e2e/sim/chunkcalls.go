@@ -11,19 +11,6 @@ import (
 	"strake/proto/stripe"
 )
 
-// What the metadata leader asks of chunk servers, beside what clients ask.
-type (
-	createShards   struct{ specs []store.ShardSpec }
-	finalizeShards struct {
-		ref  frame.ShardRef
-		last layout.Seq
-		seal stripe.ShardSeal
-	}
-	deleteShard   struct{ ref frame.ShardRef }
-	recoverVolume struct{ volume layout.VolumeID }
-	cleanVolume   struct{ volume layout.VolumeID }
-)
-
 func kindOf(request any) kind {
 	switch request.(type) {
 	case *simclient.Append:
@@ -58,23 +45,8 @@ func (c *chunkServer) handle(request any) (*simclient.ChunkReply, error) {
 		for _, shard := range q.Shards {
 			r.Fenced = append(r.Fenced, c.fence(shard, q.Epoch))
 		}
-	case *createShards:
-		for _, spec := range q.specs {
-			e := c.store.Create(spec)
-			c.s.note("create", uint64(c.number), uint64(spec.Key.Segment), uint64(spec.Key.Shard), uint64(errs.KindOf(e)))
-			if err == nil {
-				err = e
-			}
-		}
-	case *finalizeShards:
-		err = c.store.Finalize(q.ref, q.last, q.seal)
-		c.s.finalized(c, q.ref.ShardKey, err)
-		c.s.note("finalize", uint64(c.number), uint64(q.ref.Segment), uint64(q.ref.Shard), uint64(errs.KindOf(err)))
-	case *deleteShard:
-		err = c.store.Delete(q.ref)
-		c.s.note("delete", uint64(c.number), uint64(q.ref.Segment), uint64(q.ref.Shard), uint64(errs.KindOf(err)))
 	default:
-		err = errs.New(errs.Internal, "", "request %T", request)
+		r.Other, err = c.control(request)
 	}
 	if errs.KindOf(err) == errs.StaleGeneration {
 		c.s.rare("a stale generation refused")

@@ -157,25 +157,19 @@ const removeTries = 30
 // removeOne removes a volume for ever: all its shards must go. A janitor that cleans
 // it, or recovers it, just now is waited for.
 func (s *Sim) removeOne() {
-	id, over := s.heads()[s.rand.IntN(2)].id, false
-	s.meta.spawn(func(f *simclient.Fiber) {
-		for try := 1; ; try++ {
-			_, err := s.meta.propose(f, state.RemoveVolume{ID: 99, Volume: state.VolumeRef{ID: id}, Now: true})
-			if errs.KindOf(err) == errs.LeaseHeld && try < removeTries {
-				if !f.Wait(func(done func()) { s.after(time.Second, done) }) {
-					return // the term ended; the end tells
-				}
-				continue
-			}
-			if err != nil {
-				s.fail("remove volume %d: %v", id, err)
-			}
-			over = true
+	id := s.heads()[s.rand.IntN(2)].id
+	for try := 1; ; try++ {
+		var result *state.Result
+		s.meta.submit(state.RemoveVolume{ID: 99, Volume: state.VolumeRef{ID: id}, Now: true}, func(r state.Result) { result = &r })
+		s.run(s.now+time.Second, func() bool { return false })
+		if result == nil || result.Err == nil {
 			return
 		}
-	})
-	s.run(s.now+removeTries*time.Second, func() bool { return over })
-	s.run(s.now+time.Second, func() bool { return false })
+		if errs.KindOf(result.Err) != errs.LeaseHeld || try == removeTries {
+			s.fail("remove volume %d: %v", id, result.Err)
+			return
+		}
+	}
 }
 
 // places tells where a segment's shards are, and how these places are.

@@ -2,13 +2,11 @@
 // metadata service, the network, disks and clocks in one loop and in virtual
 // time. The same seed gives the same history, event for event.
 //
-// What is real: chunkd/store on vfs.Mem (with Pebble in some seeds, e2e/sim/ordered
-// in the others), the janitor's rebuild, meta/state, meta/placement, meta/reconcile,
-// the rule for leftovers and the budget for moves, and on the client's side the cores write, read,
-// recovery and extent under the single-threaded shell client/simclient. What stands
-// in for something: an ordered log for Raft (its library can't be seeded), calls for
-// sockets, and a small copy of the metadata server's sessions, which are bound to wall
-// clocks. docs/testing.md says what that leaves out.
+// The shipped code in it: chunkd/store on vfs.Mem (with Pebble in some seeds, and
+// e2e/sim/ordered in the others), the janitor's rebuild, the whole metadata server above
+// Raft (meta/server and its controllers, on fibers), and the client under client/simclient.
+// An ordered log stands in for Raft, whose library cannot be seeded, and function calls for
+// sockets. docs/testing.md says what that leaves out.
 //
 // # A seed
 //

@@ -67,9 +67,9 @@ func TestARemovedSnapshotMayGoWithItsReadersSession(t *testing.T) {
 		if err := s.err; err != nil || s.frozen[v.Snapshot()].gone {
 			t.Errorf("the snapshot has a reader: %v", err)
 		}
-		s.meta.spawn(func(f *simclient.Fiber) {
-			if _, err := s.meta.propose(f, state.ExpireSession{Session: v.Session()}); err != nil {
-				t.Errorf("end the session: %v", err)
+		s.meta.submit(state.ExpireSession{Session: v.Session()}, func(r state.Result) {
+			if r.Err != nil {
+				t.Errorf("end the session: %v", r.Err)
 			}
 		})
 		x.sleep(calm, calm)

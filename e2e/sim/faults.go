@@ -3,7 +3,6 @@ package sim
 import (
 	"time"
 
-	"strake/client/simclient"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/meta/state"
@@ -183,7 +182,7 @@ func (s *Sim) faultDeposedSleeper() {
 // faultClock makes the clock of a client, a chunk server or the metadata leader jump
 // ahead or fall behind. None runs backwards: all that decides reads monotonic ones.
 func (s *Sim) faultClock() {
-	roles := [...]*process{&s.clients[s.rand.IntN(len(s.clients))].process, &s.anyChunk().process, &s.meta.leading.process}
+	roles := [...]*process{&s.clients[s.rand.IntN(len(s.clients))].process, &s.anyChunk().process, &s.meta.term.on.process}
 	p := roles[s.rand.IntN(len(roles))]
 	if s.chance(500) {
 		d := s.between(time.Millisecond, 20*time.Second)
@@ -229,8 +228,8 @@ func (s *Sim) faultRebalance() {
 	}
 	s.note("rebalance")
 	id := state.CommandID(s.rand.Uint64() | 1)
-	s.meta.spawn(func(f *simclient.Fiber) {
-		if _, err := s.meta.propose(f, state.Rebalance{ID: id, On: true}); err == nil {
+	s.meta.submit(state.Rebalance{ID: id, On: true}, func(r state.Result) {
+		if r.Err == nil {
 			s.rare("a rebalance begun")
 		}
 	})
@@ -242,10 +241,7 @@ func (s *Sim) changeDevice(c *chunkServer, change state.DeviceChange) {
 	var try func()
 	try = func() {
 		over := false
-		s.meta.spawn(func(f *simclient.Fiber) {
-			_, err := s.meta.propose(f, state.ChangeDevices{ID: id, Devices: []layout.DeviceID{c.device}, Change: change})
-			over = err == nil
-		})
+		s.meta.submit(state.ChangeDevices{ID: id, Devices: []layout.DeviceID{c.device}, Change: change}, func(r state.Result) { over = r.Err == nil })
 		s.after(time.Second, func() {
 			if !over {
 				try()

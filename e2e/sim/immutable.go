@@ -137,10 +137,10 @@ func (s *Sim) standing(name string) (list []*snapshot) {
 
 // unfroze follows what the log did to snapshots and branches. Most events need no
 // view, which costs a copy of the state's roots.
-func (s *Sim) unfroze(st *state.State, e state.Event) {
+func (s *Sim) unfroze(view *state.View, e state.Event) {
 	switch e := e.(type) {
 	case state.SnapshotCreated:
-		s.froze(st.View(), e)
+		s.froze(view, e)
 	case state.SnapshotRemoved:
 		s.frozen[e.Snapshot].hidden = true
 		s.rare("a snapshot removed")
@@ -149,10 +149,10 @@ func (s *Sim) unfroze(st *state.State, e state.Event) {
 	case state.SnapshotGone:
 		s.frozen[e.Snapshot].gone = true
 	case state.VolumeCloned:
-		s.branched(st.View(), e.Volume, e.Snapshot)
+		s.branched(view, e.Volume, e.Snapshot)
 		s.rare("a clone made")
 	case state.VolumeRolledBack:
-		s.branched(st.View(), e.Volume, e.Snapshot)
+		s.branched(view, e.Volume, e.Snapshot)
 		s.rare("a volume rolled back")
 		older := slices.ContainsFunc(s.standing(s.volume(e.Volume).name), func(n *snapshot) bool { return n.id < e.Snapshot })
 		if older {

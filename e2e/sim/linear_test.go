@@ -3,9 +3,8 @@ package sim
 import (
 	"testing"
 
-	linear "strake/e2e/history"
-
 	"strake/client/simclient"
+	linear "strake/e2e/history"
 	"strake/meta/state"
 )
 
@@ -30,13 +29,13 @@ func TestATurnMayOpenWhatARollbackMade(t *testing.T) {
 		if err := p.c.Open(f); err != nil {
 			t.Errorf("open a session: %v", err)
 		}
-		s.meta.spawn(func(f *simclient.Fiber) { // these are proposed before the turn's lease
-			for i, name := range lines[:cloneLine] {
-				if _, err := s.meta.propose(f, state.RollbackVolume{ID: state.CommandID(10 + i), Volume: named(name), Snapshot: "s"}); err != nil {
-					t.Errorf("roll %s back: %v", name, err)
+		for i, name := range lines[:cloneLine] { // these are proposed before the turn's lease
+			s.meta.submit(state.RollbackVolume{ID: state.CommandID(10 + i), Volume: state.VolumeRef{Name: name}, Snapshot: "s"}, func(r state.Result) {
+				if r.Err != nil {
+					t.Errorf("roll %s back: %v", name, r.Err)
 				}
-			}
-		})
+			})
+		}
 		over = x.turn()
 	})
 	s.run(timeLimit, func() bool { return over })

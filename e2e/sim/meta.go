@@ -2,52 +2,61 @@ package sim
 
 import (
 	"bytes"
+	"context"
+	"log/slog"
 	"time"
 
-	"strake/client/simclient"
-	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/reconcile"
+	"strake/internal/task/fiber"
+	"strake/meta/replica"
 	"strake/meta/server"
 	"strake/meta/state"
+	"strake/proto/pb"
 )
 
 const metaServers = 3
 
-// metaService is the metadata service: an ordered log that stands in for Raft,
-// three states that apply it, and the leader's soft state.
+// The leader's times are shorter than the defaults, so that a seed sees them pass.
+const (
+	sessionTTL   = 6 * time.Second
+	rebuildAfter = 8 * time.Second
+)
+
+func metaTiming() server.Timing {
+	return server.Timing{SessionTTL: sessionTTL, Control: 200 * time.Millisecond, CleanAfter: 3 * time.Second,
+		RebuildAfter: rebuildAfter, DeleteAfter: 5 * time.Second, RebuildCall: time.Minute}
+}
+
+// metaService is the metadata service: an ordered log in place of Raft, three state machines
+// that apply it, and the shipped server on the leader.
 type metaService struct {
 	s        *Sim
 	log      [][]byte
-	replicas [metaServers]*replica
-	leader   int // -1: none
-	term     uint64
-	waiting  []*proposal // not committed yet, in order
-	fibers   simclient.Fibers
-
-	// Of the term.
-	planner  *reconcile.Planner
-	leading  *replica
-	began    time.Duration // by its clock
-	sessions map[layout.SessionID][]simclient.Event
-	nextID   uint64
-	heard    map[layout.ServerID]time.Duration
-	figures  map[layout.DeviceID]state.DeviceUpdate
-	downs    map[layout.ServerID]bool
-	creating map[layout.SegmentID]bool
-	moves    server.Moves
-	reports  *server.Reports
-	barriers map[uint64]barrier
+	replicas [metaServers]*metaReplica
+	leader   int         // -1: none
+	term     *term       // the current or last one
+	pending  []*proposal // not committed yet, in order
 }
 
-// replica is one metadata server: a state and how far it applied the log.
-type replica struct {
+// metaReplica is one metadata server.
+type metaReplica struct {
 	process
 	m       *metaService
 	number  int
-	st      *state.State
+	machine *server.Machine
 	applied int
-	behind  bool // an apply is on its way
+	behind  bool // an apply is scheduled
+}
+
+// term is one leader's time in office. It implements server.Replica.
+type term struct {
+	server.Replica // members never change
+	m              *metaService
+	on             *metaReplica
+	number         uint64
+	rt             *fiber.Runtime
+	server         *server.Server
+	corrupt        map[layout.SegmentID]layout.Mask // shards that were reported before their seal
 }
 
 // proposal is a command that waits to be committed.
@@ -56,18 +65,19 @@ type proposal struct {
 	done func(state.Result)
 }
 
-func newMetaService(s *Sim) *metaService {
-	m := &metaService{s: s, leader: -1, fibers: simclient.Fibers{Pool: &s.bench.fibers}}
+// newMetaService returns a service without a leader, whose log has formed the cell.
+func newMetaService(s *Sim, shardLength layout.ShardOffset) *metaService {
+	m := &metaService{s: s, leader: -1, term: &term{}, log: [][]byte{state.Encode(state.FormCell{Cell: cellID, ShardLength: shardLength})}}
 	for i := range m.replicas {
-		m.replicas[i] = &replica{process: process{l: s.loop, at: node(i), up: true}, m: m, number: i, st: state.New()}
+		m.replicas[i] = &metaReplica{process: process{l: s.loop, at: node(i), up: true}, m: m, number: i, machine: server.NewMachine(nil)}
 	}
 	return m
 }
 
-// view is the leader's state. What unwinds after a term sees some server's.
-func (m *metaService) view() *state.View { return m.replicas[max(m.leader, 0)].st.View() }
+// view returns the leader's state, or some server's if there is no leader.
+func (m *metaService) view() *state.View { return m.replicas[max(m.leader, 0)].machine.View() }
 
-// newest is the state that has applied the most.
+// newest returns the state that has applied the most.
 func (m *metaService) newest() *state.View {
 	best := m.replicas[0]
 	for _, r := range m.replicas {
@@ -75,16 +85,14 @@ func (m *metaService) newest() *state.View {
 			best = r
 		}
 	}
-	return best.st.View()
+	return best.machine.View()
 }
 
-// elect makes a server the leader. What the old one had proposed is committed or
-// lost, as the seed wills; nobody is told.
+// elect makes a server the leader. The seed decides how much of what the old leader had
+// proposed is committed. Its callers get no answer.
 func (m *metaService) elect(number int) {
 	m.stepDown()
-	waiting := m.waiting
-	m.waiting = nil
-	for _, p := range waiting {
+	for _, p := range m.pending {
 		if !m.s.chance(500) {
 			break // the log has no gaps: what follows is lost too
 		}
@@ -93,62 +101,66 @@ func (m *metaService) elect(number int) {
 	}
 	r := m.replicas[number]
 	r.catchUp(len(m.log))
-	m.leader = number
-	m.term++
-	m.s.note("leader", uint64(number), m.term)
-	m.begin()
+	t := &term{m: m, on: r, number: m.term.number + 1, rt: fiber.New(world{m.s, &r.process}, &m.s.bench.pool), corrupt: map[layout.SegmentID]layout.Mask{}}
+	t.server = server.New(server.Options{Replica: t, Machine: r.machine, Runtime: t.rt, Dial: t.dial, Logger: slog.New(slog.DiscardHandler),
+		Peek:   func(*pb.PeekRequest) *pb.PeekReply { return &pb.PeekReply{Reads: state.Version} },
+		Timing: metaTiming(), MinGarbage: 4 * leastGarbage})
+	m.leader, m.term, m.pending = number, t, nil
+	m.s.note("leader", uint64(number), t.number)
+	t.rt.Go(func() { t.server.Lead(context.Background(), t.number) })
 }
 
 // stepDown ends the leader's term.
 func (m *metaService) stepDown() {
-	if m.leader < 0 {
-		return
+	if m.leader >= 0 {
+		m.leader = -1
+		m.term.rt.Kill()
 	}
-	m.leader = -1
-	m.fibers.Kill()
 }
 
-// spawn runs work that ends with the term.
-func (m *metaService) spawn(work func(f *simclient.Fiber)) {
-	m.fibers.Go(work)
+// submit proposes a command. It is committed a little later and done is called, unless the
+// term ends first.
+func (m *metaService) submit(cmd state.Command, done func(state.Result)) {
+	m.propose(state.Encode(cmd), done)
 }
 
-// propose carries a command out: it is committed a little later, unless the term
-// ends before.
-func (m *metaService) propose(f *simclient.Fiber, cmd state.Command) (r state.Result, err error) {
-	term := m.term
-	ok := f.Wait(func(done func()) {
-		p := &proposal{cmd: state.Encode(cmd), done: func(got state.Result) {
-			r = got
-			done()
-		}}
-		m.waiting = append(m.waiting, p)
-		m.s.after(m.s.between(100*time.Microsecond, 1500*time.Microsecond), func() { m.commit(term) })
-	})
-	if !ok {
-		return r, errs.New(errs.Unavailable, "", "the term ended")
-	}
-	return r, r.Err
+func (m *metaService) propose(cmd []byte, done func(state.Result)) {
+	t := m.term
+	m.pending = append(m.pending, &proposal{cmd, done})
+	m.s.after(m.s.between(100*time.Microsecond, 1500*time.Microsecond), func() { t.rt.Do(m.commit) })
 }
 
-// commit commits the oldest proposal of the term.
-func (m *metaService) commit(term uint64) {
-	if m.term != term || m.leader < 0 || len(m.waiting) == 0 {
-		return
-	}
-	p := m.waiting[0]
-	m.waiting = m.waiting[1:]
-	m.log = append(m.log, p.cmd)
-	leader := m.replicas[m.leader]
-	result := leader.catchUp(len(m.log))
+// commit commits the oldest proposal.
+func (m *metaService) commit() {
+	p := m.pending[0]
+	m.pending, m.log = m.pending[1:], append(m.log, p.cmd)
+	result := m.term.on.catchUp(len(m.log))
+	m.term.server.Happened(time.Time{}, result.Events)
+	m.term.checkMarked(result.Events)
 	for _, r := range m.replicas {
 		r.follow()
 	}
 	p.done(result)
 }
 
+// Propose implements server.Replica.
+func (t *term) Propose(ctx context.Context, cmd []byte) (any, error) {
+	var result state.Result
+	err := t.rt.Await(ctx, func(done func()) {
+		t.m.propose(cmd, func(r state.Result) { result = r; done() })
+	})
+	return result, err
+}
+
+// Read implements server.Replica. There is one leader at a time, and it has applied
+// everything that is committed.
+func (t *term) Read(context.Context) error { return nil }
+
+// Members implements server.Replica. The leader sees itself alone.
+func (t *term) Members() []replica.Member { return []replica.Member{{Leader: true}} }
+
 // follow makes a follower apply the log, with lag.
-func (r *replica) follow() {
+func (r *metaReplica) follow() {
 	if r.behind || r.applied == len(r.m.log) {
 		return
 	}
@@ -159,62 +171,52 @@ func (r *replica) follow() {
 	})
 }
 
-// catchUp applies the log up to n and gives the last result.
-func (r *replica) catchUp(n int) (last state.Result) {
-	for r.applied < n {
-		cmd, err := state.Decode(r.m.log[r.applied])
+// catchUp applies the log up to entry n, and returns the last result.
+func (r *metaReplica) catchUp(n int) (last state.Result) {
+	for s := r.m.s; r.applied < n; {
+		entry := r.m.log[r.applied]
+		r.applied++
+		result, err := r.machine.Apply(uint64(r.applied), time.Time{}, entry)
 		if err != nil {
-			r.m.s.fail("log entry %d can't be decoded: %v", r.applied+1, err)
+			s.fail("%v", err)
 			return last
 		}
-		r.applied++
-		last = r.st.Apply(uint64(r.applied), cmd)
-		if r.applied > r.m.s.seen {
-			r.m.s.seen = r.applied
-			r.m.s.committed(cmd, &last, r.st)
-		}
-		if r.number == r.m.leader {
-			r.m.happened(last.Events)
+		if last = result.(state.Result); r.applied > s.seen {
+			cmd, _ := state.Decode(entry) // Apply has decoded it
+			s.seen = r.applied
+			s.committed(cmd, &last, r.machine.View())
 		}
 	}
 	return last
 }
 
-// restart makes a metadata server go on from its own snapshot, and checks that
-// it is the same state.
-func (r *replica) restart() {
-	var before, after bytes.Buffer
-	if _, err := r.st.Snapshot().WriteTo(&before); err != nil {
+// snapshot returns the server's state in its stored form.
+func (r *metaReplica) snapshot() []byte {
+	var b bytes.Buffer
+	if _, err := r.machine.View().Snapshot().WriteTo(&b); err != nil {
 		r.m.s.fail("snapshot: %v", err)
-		return
 	}
-	st, err := state.Restore(bytes.NewReader(before.Bytes()))
-	if err != nil {
-		r.m.s.fail("restore of metadata server %d: %v", r.number, err)
-		return
-	}
-	if _, err := st.Snapshot().WriteTo(&after); err != nil || !bytes.Equal(before.Bytes(), after.Bytes()) {
+	return b.Bytes()
+}
+
+// restart makes a metadata server continue from its own snapshot, and checks that this
+// changes nothing.
+func (r *metaReplica) restart() {
+	before := r.snapshot()
+	if err := r.machine.Restore(bytes.NewReader(before)); err != nil || !bytes.Equal(before, r.snapshot()) {
 		r.m.s.fail("metadata server %d restored another state than it had (%v)", r.number, err)
-		return
 	}
-	r.st = st
 	r.m.s.note("metadata server restarts", uint64(r.number))
 }
 
-// agree checks that all metadata servers that applied the log have one state.
+// agree checks that all metadata servers reach the same, valid state.
 func (m *metaService) agree() {
-	var first []byte
 	for _, r := range m.replicas {
 		r.catchUp(len(m.log))
-		var b bytes.Buffer
-		_, _ = r.st.Snapshot().WriteTo(&b)
-		if first == nil {
-			first = b.Bytes()
-		}
-		if !bytes.Equal(first, b.Bytes()) {
+		if !bytes.Equal(m.replicas[0].snapshot(), r.snapshot()) {
 			m.s.fail("metadata server %d has another state than server 0 at log index %d", r.number, r.applied)
 		}
-		if err := r.st.View().Check(); err != nil {
+		if err := r.machine.View().Check(); err != nil {
 			m.s.fail("metadata server %d: %v", r.number, err)
 		}
 	}

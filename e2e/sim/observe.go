@@ -85,7 +85,7 @@ func (s *Sim) Decided(v layout.VolumeID, e layout.Epoch, d simclient.Decision, e
 func (s *Sim) Rare(what string) { s.rare(what) }
 
 // committed looks at each command once, right after it was applied first.
-func (s *Sim) committed(cmd state.Command, r *state.Result, st *state.State) {
+func (s *Sim) committed(cmd state.Command, r *state.Result, view *state.View) {
 	s.note("commit", uint64(cmd.Type()), uint64(errs.KindOf(r.Err)), uint64(r.Volume), uint64(r.Epoch))
 	if r.Err != nil {
 		return
@@ -93,6 +93,10 @@ func (s *Sim) committed(cmd state.Command, r *state.Result, st *state.State) {
 	switch c := cmd.(type) {
 	case state.AcquireLease:
 		s.leaseTaken(r)
+	case state.ChangeDevices:
+		if c.Change == state.GiveUpDevice {
+			s.rare("a device given up")
+		}
 	case state.CloseEpoch:
 		if c.Undecided == "" && !r.Repeat {
 			s.volume(c.Volume).decide(c.Epoch, c.Cut)
@@ -101,14 +105,14 @@ func (s *Sim) committed(cmd state.Command, r *state.Result, st *state.State) {
 	}
 	_, live := cmd.(state.SealSegments)
 	for _, e := range r.Events {
-		s.unfroze(st, e)
+		s.unfroze(view, e)
 		switch e := e.(type) {
 		case state.SegmentAllocated:
-			s.checkPlaced(st.View(), e.Segment)
+			s.checkPlaced(view, e.Segment)
 		case state.ShardReplaced:
-			s.replaced(st.View(), e)
+			s.replaced(view, e)
 		case state.SegmentSealed:
-			s.freeze(st.View(), e.Segment, live)
+			s.freeze(view, e.Segment, live)
 		}
 	}
 }

@@ -1,8 +1,10 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 	"strake/client/simclient"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/task/fiber"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -54,14 +57,15 @@ func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error
 	}
 	c.busy[key] = true
 	c.s.upset(r)
-	c.fibers.Go(func(f *simclient.Fiber) {
+	rt := c.rt
+	rt.Go(func() {
 		ctx, cancel := context.WithCancel(context.Background())
 		defer cancel()
 		q.cancel = cancel
-		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: cutStore{c.store, c, f}, Sched: inTurn{}}, Coders: &c.s.bench.coders,
-			Remote: remote{c, f, key}, Pace: func(ctx context.Context, _ int64) error { return ctx.Err() }, Together: oneByOne}
+		w := janitor.Work{Device: &janitor.Device{ID: c.device, Store: cutStore{c.store, c, rt}, Sched: inTurn{}}, Coders: &c.s.bench.coders,
+			Remote: remote{c, rt, key}, Pace: func(ctx context.Context, _ int64) error { return ctx.Err() }, Together: oneByOne}
 		out := w.Rebuild(ctx, r)
-		if f.Alive() {
+		if rt.Alive() {
 			delete(c.busy, key)
 			ref := frame.ShardRef{ShardKey: key, Generation: layout.Generation(r.Target.Shard.Generation)}
 			if out.MissingBlocks > 0 {
@@ -87,7 +91,7 @@ func oneByOne(list []func()) {
 // remote reads other servers' shards for a fiber. An address is a server's number.
 type remote struct {
 	c      *chunkServer
-	f      *simclient.Fiber
+	rt     *fiber.Runtime
 	making layout.ShardKey
 }
 
@@ -97,24 +101,17 @@ func (r remote) call(addr string, request any) (reply *simclient.ChunkReply, err
 		return nil, err
 	}
 	source := r.c.s.chunks[number]
-	over, life := false, source.life
-	ok := r.f.Wait(func(done func()) {
-		r.c.s.call(&r.c.process, source, request, func(got *simclient.ChunkReply, e error) {
-			if !over {
-				over, reply, err = true, got, e
-				done()
-			}
-		})
-		r.c.after(sourceCall, func() {
-			if !over {
-				over, err = true, errs.New(errs.Unavailable, "", "server %s does not answer", addr)
-				done()
-			}
-		})
-	})
-	if !ok {
-		return nil, errs.New(errs.Canceled, "", "the server is no more")
+	life := source.life
+	ctx, cancel := r.rt.WithTimeout(context.Background(), sourceCall)
+	defer cancel()
+	var got *simclient.ChunkReply
+	var failure error
+	if r.rt.Await(ctx, func(done func()) {
+		r.c.s.call(&r.c.process, source, request, func(r *simclient.ChunkReply, err error) { got, failure = r, err; done() })
+	}) != nil {
+		failure = errs.New(errs.Unavailable, "", "server %s does not answer", addr)
 	}
+	reply, err = got, failure
 	if err != nil && source.life != life {
 		r.c.s.crashedIn[r.making] = "a source"
 	}
@@ -142,12 +139,12 @@ func (r remote) List(_ context.Context, addr string, ref frame.ShardRef, from la
 // cutStore is a store whose calls may find the power cut, for a fiber.
 type cutStore struct {
 	*store.Store
-	c *chunkServer
-	f *simclient.Fiber
+	c  *chunkServer
+	rt *fiber.Runtime
 }
 
 func (s cutStore) under(call func() error) error {
-	if !s.f.Alive() || !s.c.waitHang(s.f) {
+	if s.c.waitHang(s.rt); !s.rt.Alive() {
 		return errs.New(errs.Canceled, "", "the server is no more")
 	}
 	err := s.c.underCut(true, call)
@@ -221,15 +218,19 @@ func (c *chunkServer) sweepNow() {
 		c.busy[keyOf(r)] = true
 	}
 	q := &pb.CheckShardsRequest{Server: uint64(c.id), Shards: refs, Device: uint64(c.device), Through: math.MaxUint64}
-	c.askFor(&checkShards{q}, func(r any, err error) {
+	c.askFor(q, func(r any, err error) {
 		free()
 		if err != nil || !c.looksAfter() {
 			return
 		}
-		for _, g := range r.(*checked).gone {
-			c.removeLeftover(g.ref, g.abandoned)
+		reply := r.(*pb.CheckShardsReply)
+		for _, ref := range reply.Leftovers {
+			c.removeLeftover(ref, c.store.Delete)
 		}
-		c.missed(r.(*checked).missing)
+		for _, ref := range reply.Abandoned {
+			c.removeLeftover(ref, c.store.Discard)
+		}
+		c.missed(reply.Missing)
 	}, free)
 }
 
@@ -244,21 +245,13 @@ func (c *chunkServer) missed(list []*pb.ShardRef) {
 		}
 	}
 	if len(reports) > 0 {
-		c.ask(&reportShards{reports}, func(any, error) {})
+		c.ask(&pb.ReportShardsRequest{Reports: reports}, func(any, error) {})
 	}
 }
 
-func keyOf(r *pb.ShardRef) layout.ShardKey {
-	return layout.ShardKey{Segment: layout.SegmentID(r.Segment), Shard: layout.ShardIndex(r.Shard)}
-}
-
-func (c *chunkServer) removeLeftover(ref *pb.ShardRef, abandoned bool) {
-	at := frame.ShardRef{ShardKey: keyOf(ref), Generation: layout.Generation(ref.Generation)}
+func (c *chunkServer) removeLeftover(ref *pb.ShardRef, remove func(frame.ShardRef) error) {
+	at := refOf(ref)
 	c.s.mayGo(c, at)
-	remove := c.store.Delete
-	if abandoned {
-		remove = c.store.Discard
-	}
 	err := remove(at)
 	c.s.note("leftover", uint64(c.number), ref.Segment<<8|uint64(ref.Shard), uint64(ref.Generation), uint64(errs.KindOf(err)))
 	c.s.rare("a leftover removed")
@@ -301,7 +294,9 @@ func (c *chunkServer) scrubbed() (list []frame.ShardRef) {
 		}
 		return true
 	})
-	sortRefs(list)
+	slices.SortFunc(list, func(a, b frame.ShardRef) int {
+		return cmp.Or(cmp.Compare(a.Segment, b.Segment), cmp.Compare(a.Shard, b.Shard), cmp.Compare(a.Generation, b.Generation))
+	})
 	return list
 }
 
@@ -322,6 +317,6 @@ func (c *chunkServer) scrubOne(ref frame.ShardRef) int {
 	if !c.s.hurt[c.device] && !c.s.incomplete[ref] {
 		c.s.fail("P3: server %d, whose medium is sound, has a bad shard %v: %v", c.id, ref.ShardKey, err)
 	}
-	c.ask(&reportShards{[]*pb.ShardReport{badShard(ref, c.device, errs.Corrupt)}}, func(any, error) {})
+	c.ask(&pb.ReportShardsRequest{Reports: []*pb.ShardReport{badShard(ref, c.device, errs.Corrupt)}}, func(any, error) {})
 	return 1
 }

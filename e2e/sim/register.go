@@ -8,20 +8,7 @@ import (
 	"strake/client/simclient"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/state"
-)
-
-// What chunk servers ask of the metadata leader.
-type (
-	registerServer struct{ cmd state.RegisterServer }
-	registered     struct {
-		server layout.ServerID
-		device layout.DeviceID
-	}
-	heartbeat struct {
-		server  layout.ServerID
-		devices []state.DeviceUpdate
-	}
+	"strake/proto/pb"
 )
 
 const (
@@ -50,14 +37,15 @@ func (c *chunkServer) register() {
 	}
 	sb := c.store.Superblock()
 	c.heardBack = false
-	c.ask(&registerServer{state.RegisterServer{Cell: cellID, UUID: sb.Server, DataAddress: strconv.Itoa(c.number), Devices: []state.DeviceReport{{
-		UUID: sb.UUID, Total: diskBytes / c.s.scale, Reserved: c.store.Usage().Reserved / c.s.scale, Incarnation: sb.Incarnation}}}},
+	addr := strconv.Itoa(c.number)
+	c.ask(&pb.RegisterServerRequest{Cell: uint64(cellID), Uuid: sb.Server[:], DataAddress: addr, ControlAddress: addr,
+		Devices: []*pb.Device{{Uuid: sb.UUID[:], TotalBytes: diskBytes / c.s.scale, Incarnation: uint64(sb.Incarnation)}}},
 		func(r any, err error) {
 			if err != nil || c.serving {
 				return
 			}
-			got := r.(*registered)
-			c.id, c.device, c.serving = got.server, got.device, true
+			got := r.(*pb.RegisterServerReply)
+			c.id, c.device, c.serving = layout.ServerID(got.Server), layout.DeviceID(got.Devices[0].Id), true
 			if err := c.store.SetDevice(c.device); err != nil {
 				c.s.fail("server %d: %v", c.id, err)
 			}
@@ -91,7 +79,8 @@ func (c *chunkServer) stored() (bytes uint64) {
 func (c *chunkServer) beat() {
 	c.heardBack = false
 	c.probe()
-	c.ask(&heartbeat{c.id, []state.DeviceUpdate{{Device: c.device, Total: diskBytes / c.s.scale, Reserved: c.store.Usage().Reserved, Used: c.stored(), State: c.state()}}},
+	c.ask(&pb.HeartbeatRequest{Server: uint64(c.id), Devices: []*pb.Device{{Id: uint64(c.device), Incarnation: uint64(c.store.Incarnation()),
+		TotalBytes: diskBytes / c.s.scale, ReservedBytes: c.store.Usage().Reserved / c.s.scale, UsedBytes: c.stored(), State: c.state().String()}}},
 		func(_ any, err error) {
 			if errs.KindOf(err) == errs.NotFound {
 				c.serving = false

@@ -22,6 +22,9 @@ func (s *Sim) checkPlaced(v *state.View, id layout.SegmentID) {
 	if g.Geometry.M != vol.Geometry.M || g.Geometry.K > vol.Geometry.K {
 		s.fail("placement: segment %d has geometry %v in a volume of %v", id, g.Geometry, vol.Geometry)
 	}
+	if g.Geometry.K < vol.Geometry.K {
+		s.rare("k narrowed")
+	}
 	seen := map[layout.ServerID]bool{}
 	for _, p := range g.Placements {
 		d, _ := v.Device(p.Device)

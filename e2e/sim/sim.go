@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"strake/internal/erasure"
 	"strake/internal/erasure/build"
 	"strake/internal/layout"
+	"strake/internal/task/fiber"
 	"strake/meta/state"
 	"strake/proto/frame"
 )
@@ -43,10 +45,11 @@ type Bench struct {
 	coders  erasure.Set
 	builder *build.Builder
 	fibers  simclient.Pool
+	pool    fiber.Pool
 }
 
 // Close ends what the bench keeps.
-func (b *Bench) Close() { b.fibers.Close() }
+func (b *Bench) Close() { b.fibers.Close(); b.pool.Close() }
 
 // NewBench makes an empty bench.
 func NewBench() *Bench {
@@ -147,16 +150,19 @@ func (s *Sim) close() {
 		c.kill()
 	}
 	for _, c := range s.chunks {
-		c.fibers.Kill()
+		if c.rt != nil {
+			c.rt.Kill()
+		}
 		if c.store != nil {
 			_ = c.store.Close()
 		}
 		for _, j := range c.janitors {
 			j.Kill()
 		}
-		c.fibers.Kill()
 	}
-	s.meta.stepDown()
+	if s.meta != nil {
+		s.meta.stepDown()
+	}
 }
 
 // rare counts an event that seldom happens.
@@ -178,7 +184,6 @@ func (s *Sim) build() {
 			s.rare("a lost metadata reply")
 		}
 	}
-	s.meta = newMetaService(s)
 	for i := range 7 + s.rand.IntN(3) {
 		disk, err := s.bench.plant.disk(i+1, s.stores)
 		if err != nil {
@@ -207,29 +212,24 @@ func (s *Sim) setUp() {
 		s.scale = 16
 	}
 	s.habits.rows = layout.Blocks(min(int64(length), layout.MaxUnit))
+	s.meta = newMetaService(s, length)
 	s.meta.elect(s.rand.IntN(metaServers))
-	s.meta.spawn(func(f *simclient.Fiber) {
-		if _, err := s.meta.propose(f, state.FormCell{Cell: cellID, ShardLength: length}); err != nil {
-			s.fail("form: %v", err)
-		}
-		for _, c := range s.chunks {
-			c.start()
-		}
-	})
+	for _, c := range s.chunks {
+		c.start()
+	}
 	s.run(s.now+time.Minute, func() bool { return len(s.servers) == len(s.chunks) })
 	geometries := [...]layout.Geometry{{K: 2, M: 1}, {K: 2, M: 2}, {K: 4, M: 2}, {K: 3, M: 1}}
 	s.parity = layout.MaxParity
-	s.meta.spawn(func(f *simclient.Fiber) {
-		for i := range 2 {
-			g := geometries[s.rand.IntN(len(geometries))]
-			s.parity = min(s.parity, int(g.M))
-			r, err := s.meta.propose(f, state.CreateVolume{ID: state.CommandID(i + 1), Name: lines[i], SizeBytes: uint64(s.blocks) * layout.BlockSize, Geometry: g})
-			if err != nil {
-				s.fail("create volume: %v", err)
+	for i := range 2 {
+		g := geometries[s.rand.IntN(len(geometries))]
+		s.parity = min(s.parity, int(g.M))
+		s.meta.submit(state.CreateVolume{ID: state.CommandID(i + 1), Name: lines[i], SizeBytes: uint64(s.blocks) * layout.BlockSize, Geometry: g}, func(r state.Result) {
+			if r.Err != nil {
+				s.fail("create volume: %v", r.Err)
 			}
 			s.volumes = append(s.volumes, newHistory(s, r.Volume, lines[i]))
-		}
-	})
+		})
+	}
 	s.run(s.now+time.Minute, func() bool { return len(s.volumes) == 2 })
 	damaged := s.rand.Perm(len(s.chunks))[:s.parity]
 	for _, i := range damaged {
@@ -277,3 +277,5 @@ func CountersText(rare map[string]int) string {
 	}
 	return b.String()
 }
+
+func sortedIDs[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }
