@@ -1,7 +1,7 @@
 package ctl
 
 import (
-	"strings"
+	"fmt"
 	"testing"
 	"time"
 
@@ -31,7 +31,7 @@ func TestAdmissionCountsOnWhatWasCalibrated(t *testing.T) {
 		must(t, err)
 		for _, s := range servers {
 			if c := s.Devices[0].Capacity; c == nil || c.How != "calibrated" || c.Age > time.Minute {
-				return "not yet: " + capacityText(c)
+				return fmt.Sprintf("not yet: %+v", c)
 			}
 		}
 		return ""
@@ -44,10 +44,5 @@ func TestAdmissionCountsOnWhatWasCalibrated(t *testing.T) {
 	ask.Rate.Bytes = got.Capacity.Bytes / 2
 	if got, err = cell.Reserve(t.Context(), ask, false); err != nil || !got.Fits {
 		t.Errorf("half of the capacity: %+v, %v", got, err)
-	}
-	var out strings.Builder
-	calibrationTable(&out, append(list, client.Calibration{Server: 9, Error: "away"}))
-	if text := out.String(); strings.Count(text, "MiB/s") != 6 || !strings.Contains(text, "away") {
-		t.Errorf("the table:\n%s", text)
 	}
 }

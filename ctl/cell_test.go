@@ -15,21 +15,23 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/ctl/internal/cli"
+	"strake/ctl/internal/devcell"
 )
 
 // devTest starts a cell in this process and gives its address.
 func devTest(t *testing.T, chunkds int) string {
 	t.Helper()
 	t.Setenv("STRAKE_CONFIG", "")
-	o := devOptions{dir: t.TempDir(), chunkds: chunkds, listen: "127.0.0.1:0"}
-	cell, err := startDev(t.Context(), o, slog.New(slog.DiscardHandler), t.Logf)
+	o := devcell.Options{Dir: t.TempDir(), Chunkds: chunkds, Listen: "127.0.0.1:0"}
+	cell, err := devcell.Start(t.Context(), o, slog.New(slog.DiscardHandler), t.Logf)
 	must(t, err)
 	t.Cleanup(func() {
-		if err := cell.stop(); err != nil {
+		if err := cell.Stop(); err != nil {
 			t.Error(err)
 		}
 	})
-	return cell.address
+	return cell.Address
 }
 
 // TestRefusals runs command lines that are well formed and must be refused. Each
@@ -104,8 +106,8 @@ func refusedAll(t *testing.T, cell string, cases []refusal) {
 			args[i] = strings.Trim(arg, "'")
 		}
 		out, bad, code := run(append([]string{"--cell", cell, "-o", "json"}, args...)...)
-		var f failure
-		if err := json.Unmarshal([]byte(bad), &f); err != nil || code != exitFailed || out != "" {
+		var f cli.JSONError
+		if err := json.Unmarshal([]byte(bad), &f); err != nil || code != cli.ExitFailed || out != "" {
 			t.Errorf("%s: exit %d, stdout %q, stderr %q", c.args, code, out, bad)
 			continue
 		}
@@ -164,7 +166,7 @@ func TestCellThatIsNotThereIsNamedWithin5Seconds(t *testing.T) {
 	} {
 		begun := time.Now()
 		_, bad, code := run("status", "--cell", cell)
-		if took := time.Since(begun); code != exitFailed || took > 6*time.Second {
+		if took := time.Since(begun); code != cli.ExitFailed || took > 6*time.Second {
 			t.Errorf("%s: exit %d after %v", cell, code, took)
 		}
 		for _, want := range wants {
@@ -242,7 +244,7 @@ func TestSecondWriterLearnsWhoHoldsTheVolume(t *testing.T) {
 	vol, err := cell.Open(t.Context(), "v", client.OpenOptions{Write: true})
 	must(t, err)
 	_, bad, code := run("volume", "import", "v", "/etc/hostname", "--cell", addr)
-	if code != exitFailed || !strings.Contains(bad, "the first writer") || !strings.Contains(bad, "--force") {
+	if code != cli.ExitFailed || !strings.Contains(bad, "the first writer") || !strings.Contains(bad, "--force") {
 		t.Errorf("exit %d, %s", code, bad)
 	}
 	if _, bad, code := run("volume", "import", "v", "/etc/hostname", "--cell", addr, "--force"); code != 0 {

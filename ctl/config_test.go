@@ -6,11 +6,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"strake/ctl/internal/cli"
 )
 
 type shown struct {
 	File     string
-	Settings map[string]setting
+	Settings map[string]cli.Setting
 }
 
 func showConfig(t *testing.T, args ...string) shown {
@@ -38,18 +40,18 @@ func TestFlagBeatsVariableBeatsFileBeatsDefault(t *testing.T) {
 	file := writeConfig(t, "cell = \"file:1\"\nclass = \"inference\"\n[chunkd]\nlisten = \"127.0.0.1:9\"\ndevice = [\"/a\", \"/b\"]\n[dev]\nchunkds = 4\n")
 	want := func(s shown, key, value, from string) {
 		t.Helper()
-		if got := s.Settings[key]; got != (setting{value, from}) {
+		if got := s.Settings[key]; got != (cli.Setting{Value: value, From: from}) {
 			t.Errorf("%s: got %+v, want %q from %s", key, got, value, from)
 		}
 	}
-	want(showConfig(t), "cell", defaultCell, "default")
+	want(showConfig(t), "cell", cli.DefaultCell, "default")
 	s := showConfig(t, "--config", file)
 	want(s, "cell", "file:1", file)
 	want(s, "class", "inference", file)
 	want(s, "chunkd.listen", "127.0.0.1:9", file)
 	want(s, "chunkd.device", "[/a,/b]", file)
 	want(s, "dev.chunkds", "4", file)
-	want(s, "meta.listen", defaultCell, "default")
+	want(s, "meta.listen", cli.DefaultCell, "default")
 	t.Setenv("STRAKE_CONFIG", file)
 	t.Setenv("STRAKE_CELL", "variable:1")
 	t.Setenv("STRAKE_META_SHARD_LENGTH", "16MiB")
@@ -69,11 +71,24 @@ func TestBadConfigurationIsNamed(t *testing.T) {
 	} {
 		file := writeConfig(t, text)
 		_, bad, code := run("config", "check", "--config", file)
-		if code != exitFailed || !strings.Contains(bad, want) || !strings.Contains(bad, file) {
+		if code != cli.ExitFailed || !strings.Contains(bad, want) || !strings.Contains(bad, file) {
 			t.Errorf("%q: exit %d, %s", text, code, bad)
 		}
 	}
-	if _, bad, code := run("config", "check", "--config", "/nowhere/x.toml"); code != exitFailed || !strings.Contains(bad, "/nowhere/x.toml") {
+	if _, bad, code := run("config", "check", "--config", "/nowhere/x.toml"); code != cli.ExitFailed || !strings.Contains(bad, "/nowhere/x.toml") {
 		t.Errorf("a missing file: exit %d, %s", code, bad)
+	}
+}
+
+func TestMaintenanceSettingsComeFromTheConfigurationFile(t *testing.T) {
+	file := writeConfig(t, "[chunkd]\nscrub-cycle = \"48h\"\n[meta]\nrebuild-after = \"30m\"\n")
+	s := showConfig(t, "--config", file)
+	for key, want := range map[string]string{"chunkd.scrub-cycle": "48h0m0s", "meta.rebuild-after": "30m0s"} {
+		if got := s.Settings[key]; got != (cli.Setting{Value: want, From: file}) {
+			t.Errorf("%s: got %+v, want %s", key, got, want)
+		}
+	}
+	if _, bad, code := run("meta", "serve", "--dir", t.TempDir(), "--listen", "127.0.0.1:0", "--rebuild-after", "1s"); code == 0 || !strings.Contains(bad, "--rebuild-after") {
+		t.Errorf("rebuilds after a second: exit %d: %s", code, bad)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
+	"strake/ctl/internal/volumecmd"
 )
 
 // copyCell runs commands against a cell, in a directory of the test's own.
@@ -38,7 +39,7 @@ func (c copyCell) do(line string) (stdout, stderr string) {
 }
 
 // result runs a copy with -o json and decodes its result, which follows any flushes.
-func (c copyCell) result(line string) (r copied) {
+func (c copyCell) result(line string) (r volumecmd.CopyResult) {
 	c.t.Helper()
 	out, _ := c.do(line + " -o json")
 	for d := json.NewDecoder(strings.NewReader(out)); d.More(); {

@@ -1,8 +1,8 @@
 package ctl
 
 import (
+	"cmp"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"strake/ctl/internal/cli"
 )
 
 // deployed are the files that start strake on people's machines.
@@ -19,7 +21,7 @@ func deployed(t *testing.T) map[string]string {
 	t.Helper()
 	files := map[string]string{}
 	err := filepath.WalkDir(filepath.Join("..", "deploy"), func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || !slices.Contains([]string{".yaml", ".service", "Dockerfile"}, or(filepath.Ext(path), d.Name())) {
+		if err != nil || d.IsDir() || !slices.Contains([]string{".yaml", ".service", "Dockerfile"}, cmp.Or(filepath.Ext(path), d.Name())) {
 			return err
 		}
 		b, err := os.ReadFile(path)
@@ -92,7 +94,7 @@ func TestWhatIsDeployedStarts(t *testing.T) {
 
 // parses tells whether a command line is one of a verb that runs.
 func parses(args []string) error {
-	cmd, rest, err := (&app{out: io.Discard, err: io.Discard}).root().Find(args)
+	cmd, rest, err := Tree().Find(args)
 	if err != nil {
 		return err
 	}
@@ -103,7 +105,7 @@ func parses(args []string) error {
 		return err
 	}
 	if !cmd.Runnable() {
-		return usageError{pflag.ErrHelp}
+		return cli.Usage(pflag.ErrHelp)
 	}
 	return cmd.ValidateArgs(cmd.Flags().Args())
 }
@@ -111,12 +113,12 @@ func parses(args []string) error {
 // settings are the variables that settings come from.
 func settings() map[string]bool {
 	known := map[string]bool{"STRAKE_CELL": true, "STRAKE_CONFIG": true}
-	for _, noun := range (&app{out: io.Discard, err: io.Discard}).root().Commands() {
+	for _, noun := range Tree().Commands() {
 		for _, verb := range noun.Commands() {
 			if verb.Name() != "serve" {
 				continue
 			}
-			verb.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { known[variableOf(noun.Name()+"."+f.Name)] = true })
+			verb.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) { known[cli.VariableOf(noun.Name()+"."+f.Name)] = true })
 		}
 	}
 	return known

@@ -14,6 +14,5 @@
 //
 // I4. SIGTERM and SIGINT end every verb in good order; a daemon exits 0 then.
 //
-// A setting comes from a flag, else from a STRAKE_* variable, else from the
-// configuration file, else from its default (config.go).
+// The framework is in internal/cli, and the commands are in the packages beside it.
 package ctl

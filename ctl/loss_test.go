@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"strake/client"
+	"strake/ctl/internal/cli"
+	"strake/ctl/internal/volumecmd"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )
@@ -82,11 +84,11 @@ func (c *upkeepCell) shardFile(seg *pb.Segment, shard int) string {
 
 // salvaged wants a copy from an offset on that fails, has zeros where it says, so many,
 // and the content elsewhere.
-func (c *upkeepCell) salvaged(name string, content []byte, offset int, lost int64) (r copied) {
+func (c *upkeepCell) salvaged(name string, content []byte, offset int, lost int64) (r volumecmd.CopyResult) {
 	c.t.Helper()
 	file := filepath.Join(c.t.TempDir(), "out")
 	out, bad, code := run("volume", "export", name, file, "--salvage", "--offset", fmt.Sprint(offset), "-o", "json", "--cell", c.address)
-	if json.Unmarshal([]byte(out), &r) != nil || code != exitFailed || r.Complete {
+	if json.Unmarshal([]byte(out), &r) != nil || code != cli.ExitFailed || r.Complete {
 		c.t.Fatalf("salvage of %s: exit %d: %s%s", name, code, out, bad)
 	}
 	want, listed := bytes.Clone(content), int64(0)

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"strake/ctl/internal/cli"
 )
 
 // commandInManual matches a strake command at the start of a line, of a code span or of a
@@ -22,7 +24,7 @@ func TestTheManualNamesOnlyCommandsAndFlagsThatExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	root, checked := (&app{}).root(), 0
+	root, checked := Tree(), 0
 	for _, page := range append(pages, "../README.md", "../CONTRIBUTING.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
@@ -48,7 +50,7 @@ func TestWrongCommandsInTheManualAreFound(t *testing.T) {
 		"```sh\ntar c . | strake volume import x - \\\n  --froce # comment\nstrake status -o json --help\n```\n"
 	var wrong []string
 	for _, line := range commandsInManual(page) {
-		if checkCommandLine((&app{}).root(), line) != nil {
+		if checkCommandLine(Tree(), line) != nil {
 			wrong = append(wrong, strings.Join(strings.Fields(line), " "))
 		}
 	}
@@ -76,10 +78,10 @@ func commandsInManual(page string) (lines []string) {
 
 func checkCommandLine(root *cobra.Command, line string) error {
 	c, words := root, strings.Fields(line)
-	for len(words) > 0 && child(c, words[0]) != nil {
-		c, words = child(c, words[0]), words[1:]
+	for len(words) > 0 && cli.Child(c, words[0]) != nil {
+		c, words = cli.Child(c, words[0]), words[1:]
 	}
-	takesOnlyVerbs := c == root || c.Annotations[noun] != ""
+	takesOnlyVerbs := c == root || c.Annotations[cli.NounAnnotation] != ""
 	if takesOnlyVerbs && len(words) > 0 && !strings.HasPrefix(words[0], "-") {
 		return fmt.Errorf("%q has no command %q", c.CommandPath(), words[0])
 	}

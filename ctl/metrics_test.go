@@ -17,6 +17,7 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
+	"strake/ctl/internal/devcell"
 	"strake/internal/porttest"
 	"strake/meta"
 	"strake/meta/server"
@@ -154,17 +155,17 @@ func labelled(f *dto.MetricFamily, label string) (values []string) {
 }
 
 func TestDevServesAllItsServersAtOneEndpoint(t *testing.T) {
-	o := devOptions{dir: t.TempDir(), chunkds: 2, listen: "127.0.0.1:0", metrics: "127.0.0.1:0"}
-	cell, err := startDev(t.Context(), o, slog.New(slog.DiscardHandler), t.Logf)
+	o := devcell.Options{Dir: t.TempDir(), Chunkds: 2, Listen: "127.0.0.1:0", Metrics: "127.0.0.1:0"}
+	cell, err := devcell.Start(t.Context(), o, slog.New(slog.DiscardHandler), t.Logf)
 	must(t, err)
-	t.Cleanup(func() { must(t, cell.stop()) })
-	served := scrape(t, cell.metrics.Address())
+	t.Cleanup(func() { must(t, cell.Stop()) })
+	served := scrape(t, cell.Metrics.Address())
 	if servers := labelled(served["strake_device_width"], "server"); len(servers) != 2 || served["strake_meta_leading"] == nil {
 		t.Errorf("chunk servers %v; of the metadata server: %v", servers, served["strake_meta_leading"])
 	}
-	refusedAll(t, cell.address, []refusal{
-		{"dev --chunkds 2 --listen 127.0.0.1:0 --metrics " + cell.metrics.Address(), "busy", "serve metrics"},
-		{"tag verify v@t --metrics " + cell.metrics.Address(), "busy", "serve metrics"},
+	refusedAll(t, cell.Address, []refusal{
+		{"dev --chunkds 2 --listen 127.0.0.1:0 --metrics " + cell.Metrics.Address(), "busy", "serve metrics"},
+		{"tag verify v@t --metrics " + cell.Metrics.Address(), "busy", "serve metrics"},
 		{"volume import v - --metrics 0.0.0.0:0", "permission-denied", "loopback only"},
 	})
 }

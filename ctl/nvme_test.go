@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"strake/ctl/internal/cli"
 	"strake/internal/network"
 )
 
@@ -20,17 +21,17 @@ func TestNVMeServeRefusesBadOptions(t *testing.T) {
 		code int
 		want string
 	}{
-		{"", exitUsage, "at least one volume"},
-		{"v --transport fc", exitUsage, "use tcp or rdma"},
-		{"v --transport rdma", exitUsage, "loopback"},
-		{"v --driver loop", exitUsage, "use ublk or nbd"},
-		{"v --multipath-id 16", exitUsage, "from 1 to 15"},
-		{"v --listen 127.0.0.1:0", exitUsage, "port"},
-		{"v --allow-host node1", exitUsage, "show-hostnqn"},
-		{"v --listen 0.0.0.0", exitFailed, network.InsecureFlag},
-		{"v --listen 0.0.0.0 --allow-host nqn.2026-01.org.example:a", exitFailed, network.InsecureFlag},
-		{"v --hosts-file " + empty, exitFailed, "lists no host"},
-		{"v --hosts-file " + empty + ".missing", exitFailed, "no such file"},
+		{"", cli.ExitUsage, "at least one volume"},
+		{"v --transport fc", cli.ExitUsage, "use tcp or rdma"},
+		{"v --transport rdma", cli.ExitUsage, "loopback"},
+		{"v --driver loop", cli.ExitUsage, "use ublk or nbd"},
+		{"v --multipath-id 16", cli.ExitUsage, "from 1 to 15"},
+		{"v --listen 127.0.0.1:0", cli.ExitUsage, "port"},
+		{"v --allow-host node1", cli.ExitUsage, "show-hostnqn"},
+		{"v --listen 0.0.0.0", cli.ExitFailed, network.InsecureFlag},
+		{"v --listen 0.0.0.0 --allow-host nqn.2026-01.org.example:a", cli.ExitFailed, network.InsecureFlag},
+		{"v --hosts-file " + empty, cli.ExitFailed, "lists no host"},
+		{"v --hosts-file " + empty + ".missing", cli.ExitFailed, "no such file"},
 	} {
 		_, stderr, code := run(append([]string{"nvme", "serve", "--cell", filepath.Join(t.TempDir(), "unused")}, strings.Fields(c.args)...)...)
 		if code != c.code || !strings.Contains(stderr, c.want) {

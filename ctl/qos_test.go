@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/ctl/internal/cli"
+	"strake/ctl/internal/qoscmd"
 )
 
 // asked runs a verb that must succeed and reads its JSON.
@@ -45,7 +47,7 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 		t.Errorf("the new volume says that it is of class %s", v.Class)
 	}
 	// The chunk servers know the class once the objective is judged.
-	var kept []attainment
+	var kept []qoscmd.Attainment
 	deadline := time.Now().Add(30 * time.Second)
 	for len(kept) == 0 || kept[0].Judged5m == 0 {
 		if time.Now().After(deadline) {
@@ -78,12 +80,12 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 	}
 	refusalsAreForPeople(t, cell)
 	classesShowTheJob(t, cell)
-	var e explanation
+	var e qoscmd.Explanation
 	asked(t, cell, &e, "explain", "class", "nightly", "--window", "200ms")
 	if len(e.Reasons) == 0 || e.Class.Class != "nightly" {
 		t.Errorf("%+v", e)
 	}
-	var r rates
+	var r qoscmd.Rates
 	asked(t, cell, &r, "top", "--interval", "200ms", "--rounds", "1")
 	if len(r.Servers) != 2 || len(r.Classes) == 0 {
 		t.Errorf("%+v", r)
@@ -102,7 +104,7 @@ func refusalsAreForPeople(t *testing.T, cell string) {
 		"class rm nightly --yes":                                "class nightly",
 		"class rm nightly":                                      "--yes",
 	} {
-		if out, bad, code := run(append(strings.Fields(refused), "--cell", cell)...); code != exitFailed || !strings.Contains(out+bad, says) {
+		if out, bad, code := run(append(strings.Fields(refused), "--cell", cell)...); code != cli.ExitFailed || !strings.Contains(out+bad, says) {
 			t.Errorf("%s: exit %d, %s%s; want %q", refused, code, out, bad, says)
 		}
 	}
@@ -111,7 +113,7 @@ func refusalsAreForPeople(t *testing.T, cell string) {
 // classesShowTheJob wants 4 KiB a second in nightly, and nothing in another class.
 func classesShowTheJob(t *testing.T, cell string) {
 	t.Helper()
-	var list []bookedClass
+	var list []qoscmd.BookedClass
 	asked(t, cell, &list, "class", "ls")
 	for _, c := range list {
 		if want := map[string]int{"nightly": 1}[c.Name]; c.Jobs != want || c.ByJobs.Bytes != int64(want)*4096 {
@@ -119,14 +121,14 @@ func classesShowTheJob(t *testing.T, cell string) {
 		}
 	}
 	for _, verb := range []string{"class ls", "class show nightly"} {
-		if out, _, _ := run(append(strings.Fields(verb), "--cell", cell)...); !strings.Contains(out, rateText(client.Rate{Bytes: 4096})) {
+		if out, _, _ := run(append(strings.Fields(verb), "--cell", cell)...); !strings.Contains(out, qoscmd.RateText(client.Rate{Bytes: 4096})) {
 			t.Errorf("%s:\n%s", verb, out)
 		}
 	}
 }
 
 func TestAGlobalFlagIsNoChangeOfAClass(t *testing.T) {
-	if _, bad, code := run("class", "set", "training", "--cell", devTest(t, 2)); code != exitUsage {
+	if _, bad, code := run("class", "set", "training", "--cell", devTest(t, 2)); code != cli.ExitUsage {
 		t.Errorf("exit %d, %s", code, bad)
 	}
 }

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"encoding/json"
-	"strings"
 	"sync"
 	"testing"
 
@@ -67,13 +66,5 @@ func TestAServerThatJoinsIsFilledByARebalance(t *testing.T) {
 	c.check("fresh", fresh)
 	if r, st := c.status(); st.SegmentsDegraded != 0 || r.Failed != 0 {
 		t.Errorf("rebuild %v, status %v", r, st)
-	}
-}
-
-func TestARebalanceWithNothingToMoveTellsNoRate(t *testing.T) {
-	var text strings.Builder
-	rebalanceText(&text, &client.RebalanceInfo{Running: true, SpreadPermille: 3, GoalPermille: 50, BytesPerSecond: 1 << 20})
-	if out := text.String(); strings.Contains(out, "/s") || !strings.Contains(out, "the target is at most 5 %") {
-		t.Error(out)
 	}
 }

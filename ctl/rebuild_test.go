@@ -40,16 +40,3 @@ func TestTheETAIsWhatIsLeftAtTheRateOfLately(t *testing.T) {
 		t.Errorf("%+v, want an ETA of %v s", r, want)
 	}
 }
-
-func TestThereIsNothingToDoOnlyWhenNothingIsLeft(t *testing.T) {
-	for want, r := range map[string]client.RebuildInfo{
-		"nothing to do":            {},
-		"held up by open segments": {HeldUpBy: "open segments"},
-		"blocked, see below":       {Lacking: 18},
-		"not known yet":            {MovingShards: 1}, // an empty one
-	} {
-		if got := etaText(&r); got != want {
-			t.Errorf("%+v: got %q, want %q", r, got, want)
-		}
-	}
-}

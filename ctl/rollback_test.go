@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"strake/client"
+	"strake/ctl/internal/qoscmd"
 )
 
 // TestAVolumeThatWasRolledBackIsOneUnderItsName: what it held lies under its former id,
@@ -22,7 +23,7 @@ func TestAVolumeThatWasRolledBackIsOneUnderItsName(t *testing.T) {
 		must(t, err)
 		must(t, vol.Close())
 	}
-	before, err := takeLook(ctx, cell)
+	before, err := qoscmd.TakeSample(ctx, cell)
 	must(t, err)
 	asked(t, address, new(any), "volume", "create", "v", "--size", "1MiB")
 	write()
@@ -30,9 +31,9 @@ func TestAVolumeThatWasRolledBackIsOneUnderItsName(t *testing.T) {
 	v, _, err := cell.RollbackVolume(ctx, "v@a", false)
 	must(t, err)
 	write()
-	now, err := takeLook(ctx, cell)
+	now, err := qoscmd.TakeSample(ctx, cell)
 	must(t, err)
-	if got := now.since(before).Volumes; len(got) != 1 || got[0].Name != "v" || got[0].Volume != v.ID {
+	if got := now.Since(before).Volumes; len(got) != 1 || got[0].Name != "v" || got[0].Volume != v.ID {
 		t.Errorf("top shows %+v, want volume %d (v) alone", got, v.ID)
 	}
 	if out, _, _ := run("events", "--cell", address); !strings.Contains(out, "volume 2 (v), old 1 (v)") {

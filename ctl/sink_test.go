@@ -6,6 +6,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"strake/ctl/internal/cli"
 )
 
 // TestOutputThatCannotBeWrittenIsNoSuccess prints into a full disk.
@@ -19,7 +21,7 @@ func TestOutputThatCannotBeWrittenIsNoSuccess(t *testing.T) {
 	for _, line := range []string{"version", "version -o json", "config show", "config show -o json", "--help", "volume --help", "completion bash"} {
 		args := strings.Fields(line)
 		var bad bytes.Buffer
-		if code := Main(args, full, &bad); code != exitFailed || !strings.Contains(bad.String(), "no space left") {
+		if code := Main(args, full, &bad); code != cli.ExitFailed || !strings.Contains(bad.String(), "no space left") {
 			t.Errorf("%s: exit code %d, %q", line, code, bad.String())
 		}
 		if code := Main(args, io.Discard, &bad); code != 0 {

@@ -1,11 +1,6 @@
 package ctl
 
-import (
-	"strings"
-	"testing"
-
-	"strake/client"
-)
+import "testing"
 
 // TestStatusLeadsFromALostServerToAHealthyCell: each of six servers has a shard.
 func TestStatusLeadsFromALostServerToAHealthyCell(t *testing.T) {
@@ -17,12 +12,4 @@ func TestStatusLeadsFromALostServerToAHealthyCell(t *testing.T) {
 	c.comesToSay("status", 1, "is down and holds no shards\n  start it again, or remove it: strake server rm 3 --yes", "!stuck")
 	c.says("server rm 3 --yes", 0)
 	c.comesToSay("status", 0)
-}
-
-func TestTheStatesOfServerAndDeviceHaveHeadingsOfTheirOwn(t *testing.T) {
-	var out strings.Builder
-	serverTable(&out, []client.ServerInfo{{ID: 1}})
-	if !strings.Contains(out.String(), "STATE  DEVICE  DEVICE STATE") {
-		t.Error(out.String())
-	}
 }

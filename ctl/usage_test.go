@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"strake/ctl/internal/cli"
 )
 
 func TestMistakesExit2WithASuggestion(t *testing.T) {
@@ -43,7 +45,7 @@ func TestMistakesExit2WithASuggestion(t *testing.T) {
 		"chunkd serve --device d --scrub-cycle 1s": "at least 1m",
 		"bench --emulate-device speed=1M":          "unknown key",
 	} {
-		if out, bad, code := run(strings.Fields(line)...); code != exitUsage || out != "" || !strings.Contains(bad, want) {
+		if out, bad, code := run(strings.Fields(line)...); code != cli.ExitUsage || out != "" || !strings.Contains(bad, want) {
 			t.Errorf("%s: exit %d, stdout %q, stderr %q, want %q", line, code, out, bad, want)
 		}
 	}
@@ -75,10 +77,10 @@ func TestAskingForHelpExits0(t *testing.T) {
 }
 
 func TestEveryNounHasTheAliasesOfItsVerbs(t *testing.T) {
-	root := (&app{}).root()
+	root := Tree()
 	for path, verb := range verbsOf(root, "") {
 		for _, alias := range map[string][]string{"ls": {"list"}, "rm": {"delete", "remove"}, "show": {"info"}}[verb.Name()] {
-			if child(verb.Parent(), alias) != verb {
+			if cli.Child(verb.Parent(), alias) != verb {
 				t.Errorf("%s has no alias %s", path, alias)
 			}
 		}
@@ -92,7 +94,7 @@ func TestEveryCommandHasAHeadingInHelp(t *testing.T) {
 }
 
 func TestEveryFlagAcceptsValuesAsPeopleTypeThem(t *testing.T) {
-	eachCommand((&app{}).root(), func(c *cobra.Command) {
+	cli.EachCommand(Tree(), func(c *cobra.Command) {
 		c.Flags().VisitAll(func(f *pflag.Flag) {
 			values := map[string]map[string]string{
 				"size":     {"10g": "10GiB", "10 GiB": "10GiB", "1kB": "1000"},
@@ -137,7 +139,7 @@ func TestConfigurationAsPeopleSaveIt(t *testing.T) {
 		"[chunkd]\ncapacity = 10G":      "quotes",
 		"[chunkd]\ncapacity = [1, 2]":   "chunkd.capacity",
 	} {
-		if _, bad, code := run("config", "check", "--config", writeConfig(t, saved)); code != exitFailed || !strings.Contains(bad, want) {
+		if _, bad, code := run("config", "check", "--config", writeConfig(t, saved)); code != cli.ExitFailed || !strings.Contains(bad, want) {
 			t.Errorf("%q: exit %d, %s", saved, code, bad)
 		}
 	}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"strake/ctl/internal/cli"
 )
 
 // run runs the command and gives what it printed and its exit code.
@@ -36,7 +38,7 @@ func verbsOf(c *cobra.Command, path string) map[string]*cobra.Command {
 		case sub.Name() == "completion":
 			out[name] = sub
 			continue
-		case sub.Annotations[noun] == "":
+		case sub.Annotations[cli.NounAnnotation] == "":
 			out[name] = sub
 		}
 		maps.Copy(out, verbsOf(sub, name))
@@ -45,7 +47,7 @@ func verbsOf(c *cobra.Command, path string) map[string]*cobra.Command {
 }
 
 func TestTableOfVerbsIsTheCommandTree(t *testing.T) {
-	tree := verbsOf((&app{}).root(), "")
+	tree := verbsOf(Tree(), "")
 	for _, v := range verbs {
 		if tree[v] == nil {
 			t.Errorf("%q is in the table and not in the command", v)
@@ -61,7 +63,7 @@ func TestTableOfVerbsIsTheCommandTree(t *testing.T) {
 // TestFlagsNameTheirValuesByType: help takes what stands in backticks for the name of
 // the flag's value.
 func TestFlagsNameTheirValuesByType(t *testing.T) {
-	root := (&app{}).root()
+	root := Tree()
 	tree := verbsOf(root, "")
 	tree["strake"] = root
 	for verb, c := range tree {
@@ -83,8 +85,8 @@ func TestHintsNameVerbsThatAreThere(t *testing.T) {
 		}
 		src, err := os.ReadFile(path)
 		for _, m := range told.FindAllSubmatch(src, -1) {
-			verb, rest, bad := (&app{}).root().Find(strings.Fields(string(m[1])))
-			if bad != nil || !verb.HasParent() || verb.Annotations[noun] != "" && len(rest) > 0 {
+			verb, rest, bad := Tree().Find(strings.Fields(string(m[1])))
+			if bad != nil || !verb.HasParent() || verb.Annotations[cli.NounAnnotation] != "" && len(rest) > 0 {
 				t.Errorf("%s names %q, which is no verb", path, m[0])
 			}
 		}
@@ -96,7 +98,7 @@ func TestHintsNameVerbsThatAreThere(t *testing.T) {
 }
 
 func TestEveryVerbHasWordsAndAnExample(t *testing.T) {
-	for name, c := range verbsOf((&app{}).root(), "") {
+	for name, c := range verbsOf(Tree(), "") {
 		if c.Short == "" || c.Example == "" {
 			t.Errorf("%s: short text %q, example %q", name, c.Short, c.Example)
 		}
@@ -107,7 +109,7 @@ func TestEveryVerbHasWordsAndAnExample(t *testing.T) {
 }
 
 func TestEveryVerbHelpsItself(t *testing.T) {
-	for name := range verbsOf((&app{}).root(), "") {
+	for name := range verbsOf(Tree(), "") {
 		out, bad, code := run(append(strings.Fields(name), "--help")...)
 		if code != 0 || bad != "" || !strings.Contains(out, "Examples:") {
 			t.Errorf("%s --help: exit %d, stderr %q, stdout %q", name, code, bad, out)
@@ -118,13 +120,13 @@ func TestEveryVerbHelpsItself(t *testing.T) {
 // TestExamplesParse runs each example's command lines up to the point where they
 // would begin. An example may show another verb too, beside its own.
 func TestExamplesParse(t *testing.T) {
-	for name, c := range verbsOf((&app{}).root(), "") {
+	for name, c := range verbsOf(Tree(), "") {
 		own := name == "completion"
 		for line := range strings.Lines(c.Example) {
 			_, line, _ = strings.Cut(line, "strake ")
 			line, _, _ = strings.Cut(line, "|")
 			line, _, _ = strings.Cut(line, ">")
-			root := (&app{}).root()
+			root := Tree()
 			verb, rest, err := root.Find(strings.Fields(line))
 			if err != nil {
 				t.Errorf("%s: %q: %v", name, line, err)
@@ -161,7 +163,7 @@ func TestWrongUsageExits2(t *testing.T) {
 	}
 	for _, args := range cases {
 		out, bad, code := run(args...)
-		if code != exitUsage || out != "" || !strings.HasPrefix(bad, "strake: ") || !strings.Contains(bad, "  try: ") {
+		if code != cli.ExitUsage || out != "" || !strings.HasPrefix(bad, "strake: ") || !strings.Contains(bad, "  try: ") {
 			t.Errorf("%q: exit %d, stdout %q, stderr %q", args, code, out, bad)
 		}
 	}
@@ -187,4 +189,25 @@ func TestErrorsAsJSONHaveTheirShape(t *testing.T) {
 			t.Errorf("%q: got %v", args, f)
 		}
 	}
+}
+
+// verbs is the table of every verb of the command, in the words of its noun and
+// verb. An issue that adds a verb registers it under its line here; a test
+// compares the table with the command tree.
+var verbs = []string{
+	"dev", "meta serve", "meta add", "meta rm", "chunkd serve",
+	"status", "health", "cell ls", "server ls", "server drain", "server undrain", "server rm", "server calibrate",
+	"device replace", "rebuild status", "rebalance start", "rebalance status", "rebalance stop", "scrub start", "scrub status",
+	"volume create", "volume ls", "volume show", "volume resize", "volume rm", "volume undelete",
+	"volume import", "volume export", "volume clone", "volume flatten",
+	"class ls", "class show", "class set", "class add", "class rm",
+	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
+	"top", "slo", "explain class",
+	"bench", "bench report", "bench interference", "bench rebuild",
+	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",
+	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",
+	"tag create", "tag ls", "tag hold", "tag release", "tag verify",
+	"nvme serve", "nvme cleanup",
+	"attach", "attach ls", "detach", "nbd serve",
+	"config show", "config check", "version", "completion",
 }

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"regexp"
@@ -13,6 +14,7 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/store"
 	"strake/client"
+	"strake/ctl/internal/cli"
 	"strake/meta/backup"
 	"strake/meta/replica/logstore"
 	"strake/meta/state"
@@ -24,15 +26,15 @@ import (
 // Version is set by the build (-ldflags "-X strake/ctl.Version=...").
 var Version = "dev"
 
-func (a *app) versionCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "version", Short: "print the version", Args: exactArgs(0), Example: "  strake version",
+func versionCommands(a *cli.App) []*cobra.Command {
+	return []*cobra.Command{{
+		Use: "version", Short: "print the version", Args: cli.ExactArgs(0), Example: "  strake version",
 		RunE: func(*cobra.Command, []string) error {
 			info, _ := debug.ReadBuildInfo()
-			v := build{Version: Version, Go: runtime.Version(), Commit: or(Commit, recordedCommit(info)), Formats: formats()}
-			return a.print(v, func(w io.Writer) { fmt.Fprintln(w, strings.TrimSpace("strake "+v.Version+" "+v.Commit), v.Go) })
+			v := build{Version: Version, Go: runtime.Version(), Commit: cmp.Or(Commit, recordedCommit(info)), Formats: formats()}
+			return a.Print(v, func(w io.Writer) { fmt.Fprintln(w, strings.TrimSpace("strake "+v.Version+" "+v.Commit), v.Go) })
 		},
-	}
+	}}
 }
 
 // pseudoVersion matches the end of a module version that names a commit.
@@ -78,42 +80,6 @@ func formats() map[string]int {
 	}
 }
 
-func (a *app) configCommand() *cobra.Command {
-	return group("config", "show and check the configuration", a.configShow(), a.configCheck())
-}
-
-// setting is one line of `config show`.
-type setting struct {
-	Value string `json:"value"`
-	From  string `json:"from"` // a flag, a variable, a file, or "default"
-}
-
-func (a *app) configShow() *cobra.Command {
-	return &cobra.Command{
-		Use: "show", Short: "show each setting and where it comes from", Args: exactArgs(0), Example: "  strake config show",
-		RunE: func(*cobra.Command, []string) error {
-			all := map[string]setting{}
-			for _, key := range a.config.keys() {
-				all[key] = setting{a.config.all[key], a.config.from[key]}
-			}
-			return a.print(map[string]any{"file": a.config.file, "settings": all},
-				func(w io.Writer) { table(w, []string{"SETTING", "VALUE", "FROM"}, a.config.lines()) })
-		},
-	}
-}
-
-func (a *app) configCheck() *cobra.Command {
-	return &cobra.Command{
-		Use: "check", Short: "check the configuration file", Args: exactArgs(0), Example: "  strake config check --config strake.toml",
-		RunE: func(*cobra.Command, []string) error {
-			// prepare has read it: an error would have ended the command before.
-			return a.print(map[string]any{"file": a.config.file, "ok": true}, func(w io.Writer) {
-				if a.config.file == "" {
-					fmt.Fprintln(w, "no configuration file; using the defaults")
-					return
-				}
-				fmt.Fprintf(w, "%s is valid\n", a.config.file)
-			})
-		},
-	}
-}
+// Commit is set by the build (-ldflags "-X strake/ctl.Commit=..."); empty: what Go
+// recorded of the sources, if it did.
+var Commit string

@@ -1,0 +1,2 @@
+// Package benchcmd implements `strake bench`: its flags, progress and output.
+package benchcmd

@@ -1,0 +1,161 @@
+package cli
+
+import (
+	"context"
+	"io"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/internal/errs"
+)
+
+// Exit codes of the command.
+const (
+	ExitFailed = 1 // refused or failed; a typed error is on stderr
+	ExitUsage  = 2 // wrong usage
+)
+
+// Program is a set of commands.
+type Program struct {
+	Version, Commit string
+	Commands        []func(*App) []*cobra.Command // each returns top-level commands
+}
+
+// App is what every command shares during one run of the program.
+type App struct {
+	Program  Program
+	Out, Err io.Writer
+	Format   string        // -o: "text" or "json"
+	trace    string        // --trace: where reads and writes are recorded; empty: nowhere
+	meter    *client.Meter // --metrics: where they are counted; nil: nowhere
+	Config   config
+	began    bool // a verb runs: from here on, an error is no wrong usage
+	Exit     int  // set by a verb that ends with something else than 0 (status)
+	bars     bars // on the terminal
+
+	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0: no limit
+}
+
+// Tree returns the command tree without running it.
+func (p Program) Tree() *cobra.Command {
+	return (&App{Program: p, Out: io.Discard, Err: io.Discard}).root()
+}
+
+// Main runs a command line and returns its exit code.
+func (p Program) Main(args []string, stdout, stderr io.Writer) int {
+	a := &App{Program: p, Out: &sink{to: stdout}, Err: stderr}
+	root := a.root()
+	if len(args) > 0 && args[0] == "--version" {
+		args = append([]string{"version"}, args[1:]...)
+	}
+	root.SetArgs(args)
+	root.SetErr(stderr)
+	cmd, _, _ := root.Find(args) // execute reports a wrong command line
+	return a.interruptible(cmd, func(ctx context.Context) int { return a.execute(ctx, root, args) },
+		func(err error) { (&App{Err: stderr}).PrintError(err, asksJSON(args)) })
+}
+
+// execute runs the command line, prints its error and returns the exit code.
+func (a *App) execute(ctx context.Context, root *cobra.Command, args []string) int {
+	cmd, err := root, checkCommand(root, args)
+	if err == nil {
+		cmd, err = root.ExecuteContextC(ctx)
+	}
+	if err == nil {
+		err = a.OutputErr()
+	}
+	switch {
+	case err == nil:
+		return a.Exit
+	case a.isUsage(err):
+		a.PrintError(asUsage(err, cmd.CommandPath()), a.JSON() || asksJSON(args))
+		return ExitUsage
+	}
+	a.PrintError(nameSignal(ctx, err), a.JSON() || asksJSON(args))
+	return ExitFailed
+}
+
+// asksJSON finds -o json in a command line that could not be parsed.
+func asksJSON(args []string) bool {
+	for i, arg := range args {
+		if slices.Contains([]string{"-ojson", "-o=json", "--output=json"}, arg) ||
+			(arg == "-o" || arg == "--output") && i+1 < len(args) && args[i+1] == "json" {
+			return true
+		}
+	}
+	return false
+}
+
+// root builds the command tree.
+func (a *App) root() *cobra.Command {
+	root := &cobra.Command{
+		Use:   "strake",
+		Short: "a distributed, erasure-coded block service for GPUs",
+		Long: `strake stripes volumes with Reed-Solomon over chunk servers and serves them to GPU nodes.
+
+Start a test cell on this machine:    strake dev
+Create a volume in it:                strake volume create demo --size 10GiB
+Import a directory:                   tar c DIR | strake volume import demo -`,
+		SilenceErrors: true, SilenceUsage: true,
+		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return a.prepare(cmd) },
+	}
+	root.SetFlagErrorFunc(flagError)
+	flags := root.PersistentFlags()
+	flags.StringVarP(&a.Format, "output", "o", "text", "output format: text or json")
+	flags.String("cell", "", "metadata servers, HOST:PORT[,HOST:PORT...], or etcd://HOST:PORT[,HOST:PORT...]/CELL (default "+DefaultCell+"; STRAKE_CELL)")
+	flags.String("config", "", "configuration file (default "+defaultConfig+"; STRAKE_CONFIG)")
+	flags.StringVar(&a.trace, "trace", "", "record this command's volume reads and writes in a file")
+	root.AddCommand(a.configCommand())
+	for _, commands := range a.Program.Commands {
+		root.AddCommand(commands(a)...)
+	}
+	root.SetOut(a.Out) // before completion, which keeps it
+	root.InitDefaultCompletionCmd()
+	giveCompletionExamples(root)
+	groupCommands(root)
+	EachCommand(root, func(c *cobra.Command) {
+		addAliases(c)
+		c.Flags().VisitAll(acceptSpellings)
+		a.markBegin(c)
+	})
+	return root
+}
+
+// prepare checks the global flags and reads the configuration.
+func (a *App) prepare(cmd *cobra.Command) (err error) {
+	if a.Format = strings.ToLower(a.Format); a.Format != "text" && a.Format != "json" {
+		return usageError{errs.New(errs.InvalidArgument, "", "unknown output format %q", a.Format).WithHint("use -o text or -o json")}
+	}
+	a.Config, err = loadConfig(cmd, os.Getenv)
+	return err
+}
+
+// markBegin has a verb record that it runs, after the command line
+// was found to be in order.
+func (a *App) markBegin(c *cobra.Command) {
+	if run := c.RunE; run != nil {
+		c.RunE = func(cmd *cobra.Command, args []string) error {
+			a.began = true
+			return run(cmd, args)
+		}
+	}
+}
+
+// giveCompletionExamples completes what cobra says of its own command.
+func giveCompletionExamples(root *cobra.Command) {
+	for _, c := range root.Commands() {
+		if c.Name() != "completion" {
+			continue
+		}
+		c.Short, c.RunE, c.Args = "print a shell completion script", runNoun, nil
+		c.Example = "  strake completion bash > /etc/bash_completion.d/strake"
+		for _, shell := range c.Commands() {
+			shell.Example = "  strake completion " + shell.Name()
+		}
+	}
+}

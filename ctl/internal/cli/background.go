@@ -1,0 +1,78 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"sync"
+	"syscall"
+
+	"github.com/coreos/go-systemd/v22/daemon"
+	"golang.org/x/sys/unix"
+
+	"strake/internal/errs"
+)
+
+// A background daemon is this command again, with daemonVariable set. Its parent relays
+// its output, so progress and errors look as they do in the foreground. Once the device
+// works, the daemon writes a byte to readyDescriptor and sends further output to its log.
+const (
+	daemonVariable  = "_STRAKE_BACKGROUND_DAEMON"
+	readyDescriptor = 3
+)
+
+func InBackground() bool { return os.Getenv(daemonVariable) != "" }
+
+// StartBackground returns when the daemon is ready, or with its exit code if it ends first.
+func (a *App) StartBackground(ctx context.Context) error {
+	program, err := os.Executable()
+	if err != nil {
+		return errs.As(err, errs.Unavailable, "start the daemon")
+	}
+	cmd := exec.Command(program, os.Args[1:]...)
+	cmd.Env, cmd.SysProcAttr = append(os.Environ(), daemonVariable+"=1"), &syscall.SysProcAttr{Setsid: true}
+	ready, theirs, err := os.Pipe()
+	if err != nil {
+		return errs.As(err, errs.Unavailable, "start the daemon")
+	}
+	defer ready.Close()
+	cmd.ExtraFiles = []*os.File{theirs}
+	stdout, outErr := cmd.StdoutPipe()
+	stderr, errErr := cmd.StderrPipe()
+	if err := errors.Join(outErr, errErr, cmd.Start(), theirs.Close()); err != nil {
+		return errs.As(err, errs.Unavailable, "start the daemon")
+	}
+	defer context.AfterFunc(ctx, func() { cmd.Process.Signal(os.Interrupt) })()
+	var relay sync.WaitGroup
+	relay.Go(func() { io.Copy(a.Out, stdout) }) // Main reports a failed write
+	relay.Go(func() { io.Copy(a.Err, stderr) })
+	relay.Wait()
+	if n, _ := ready.Read(make([]byte, 1)); n == 1 {
+		return nil
+	}
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() <= 0 {
+		return errs.New(errs.Unavailable, "start the daemon", "it ended before the device worked: %v", err)
+	}
+	a.Exit = cmd.ProcessState.ExitCode()
+	return nil
+}
+
+// AnnounceReady reports a working device to the parent or to systemd.
+func AnnounceReady(logPath string) error {
+	if !InBackground() {
+		_, err := daemon.SdNotify(false, daemon.SdNotifyReady)
+		return err
+	}
+	ready := os.NewFile(readyDescriptor, "ready")
+	defer ready.Close()
+	_, readyErr := ready.Write([]byte{1})
+	log, err := os.OpenFile(logPath, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	if err != nil {
+		return errors.Join(err, os.Stdout.Close(), os.Stderr.Close()) // the parent waits for their end
+	}
+	defer log.Close()
+	// The working directory must not keep a file system busy.
+	return errors.Join(readyErr, os.Chdir("/"), unix.Dup2(int(log.Fd()), unix.Stdout), unix.Dup2(int(log.Fd()), unix.Stderr))
+}

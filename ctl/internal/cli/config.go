@@ -1,0 +1,201 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"strake/internal/errs"
+)
+
+const (
+	DefaultCell   = "127.0.0.1:7400"
+	defaultConfig = "/etc/strake/strake.toml"
+)
+
+// daemonSections are the tables of the configuration file: the flags of these
+// nouns' daemons can stand there, and in variables such as STRAKE_META_DIR.
+var daemonSections = []string{"meta", "chunkd", "dev"}
+
+// config is what a flag, a variable or the configuration file decides, in this
+// order.
+type config struct {
+	Cell  string
+	Class string
+
+	file string            // the file that was read, empty when there is none
+	from map[string]string // setting -> flag, variable, file or "default"
+	all  map[string]string // setting -> value
+}
+
+// loadConfig reads the configuration for a command, and gives a daemon's flags
+// the values that they have not been given on the command line.
+func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) {
+	getenv := func(name string) string { return variableText(lookup(name)) }
+	c := config{from: map[string]string{}, all: map[string]string{}}
+	values, err := c.read(cmd.Flags(), getenv)
+	if err != nil {
+		return c, err
+	}
+	c.Cell = c.choose(cmd.Flags(), getenv, "cell", strings.Join(texts(values.Cell), ","), DefaultCell)
+	c.Class = c.choose(cmd.Flags(), getenv, "class", strings.TrimSpace(values.Class), "")
+	for _, section := range daemonSections {
+		daemon := daemonOf(cmd.Root(), section)
+		if daemon == nil {
+			continue
+		}
+		if err := c.fill(daemon, section, values.section(section), getenv); err != nil {
+			return c, err
+		}
+	}
+	return c, nil
+}
+
+// read reads the configuration file. One that was asked for must exist; the
+// default one may be missing.
+func (c *config) read(flags *pflag.FlagSet, getenv func(string) string) (fileValues, error) {
+	path, asked := defaultConfig, false
+	if v := getenv("STRAKE_CONFIG"); v != "" {
+		path, asked = v, true
+	}
+	if f := flags.Lookup("config"); f != nil && f.Changed {
+		path, asked = f.Value.String(), true
+	}
+	values, unknown, err := readConfigFile(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist) && !asked:
+		return values, nil
+	case errors.Is(err, fs.ErrNotExist):
+		return values, errs.As(err, errs.NotFound, "read configuration %s", path).(*errs.Error).
+			WithHint("check the path in --config or STRAKE_CONFIG")
+	case err != nil:
+		return values, errs.As(err, errs.InvalidArgument, "read configuration %s", path)
+	}
+	c.file = path
+	return values, c.refuse(unknown, append([]string{"cell", "class"}, daemonSections...))
+}
+
+// refuse rejects a file with unknown keys, so that a misspelled setting is not ignored.
+func (c *config) refuse(unknown, known []string) error {
+	if len(unknown) == 0 {
+		return nil
+	}
+	slices.Sort(unknown)
+	hint := fmt.Sprintf("the keys are cell and class, at the top of the file, and each daemon's flags under [%s]", strings.Join(daemonSections, "], ["))
+	if similar := closest(unknown[0], known); len(similar) > 0 {
+		hint = didYouMean(similar) + "\n" + hint
+	}
+	return errs.New(errs.InvalidArgument, "read configuration "+c.file, "unknown keys: %s", strings.Join(unknown, ", ")).WithHint("%s", hint)
+}
+
+// choose gives a global setting.
+func (c *config) choose(flags *pflag.FlagSet, getenv func(string) string, key, inFile, otherwise string) string {
+	value, from := otherwise, "default"
+	if inFile != "" {
+		value, from = inFile, c.file
+	}
+	if variable := "STRAKE_" + strings.ToUpper(key); getenv(variable) != "" {
+		value, from = getenv(variable), variable
+	}
+	if f := flags.Lookup(key); f != nil && f.Changed {
+		value, from = f.Value.String(), "--"+key
+	}
+	c.all[key], c.from[key] = value, from
+	return value
+}
+
+// VariableOf is the variable of a daemon's flag.
+func VariableOf(key string) string {
+	return "STRAKE_" + strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(key))
+}
+
+// fill gives a daemon's flags their values from variables and the file.
+func (c *config) fill(daemon *cobra.Command, section string, inFile map[string]any, getenv func(string) string) error {
+	var failed error
+	var known []string
+	daemon.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Name == "help" {
+			return
+		}
+		known = append(known, section+"."+f.Name)
+		key, from := section+"."+f.Name, "default"
+		variable := VariableOf(key)
+		switch value, ok := inFile[f.Name]; {
+		case f.Changed:
+			from = "--" + f.Name
+		case getenv(variable) != "":
+			from = variable
+			failed = errors.Join(failed, set(daemon, f, variable, strings.FieldsFunc(getenv(variable), func(r rune) bool { return r == ';' })))
+		case ok:
+			from = c.file
+			failed = errors.Join(failed, set(daemon, f, c.file+", "+key, texts(value)))
+		}
+		c.all[key], c.from[key] = f.Value.String(), from
+	})
+	if failed != nil {
+		return failed
+	}
+	var unknown []string
+	for name := range inFile {
+		if !slices.Contains(known, section+"."+name) {
+			unknown = append(unknown, section+"."+name)
+		}
+	}
+	return c.refuse(unknown, known)
+}
+
+// set gives a flag one or several values. A flag that cannot be repeated gets them
+// as one comma-separated list, so that none is dropped.
+func set(daemon *cobra.Command, f *pflag.Flag, from string, values []string) error {
+	if _, repeatable := f.Value.(pflag.SliceValue); !repeatable && len(values) > 1 {
+		values = []string{strings.Join(values, ",")}
+	}
+	for _, v := range values {
+		if err := daemon.Flags().Set(f.Name, strings.TrimSpace(v)); err != nil {
+			return errs.As(err, errs.InvalidArgument, "read configuration from %s", from)
+		}
+	}
+	return nil
+}
+
+// daemonOf finds the command that runs a noun's daemon.
+func daemonOf(root *cobra.Command, noun string) *cobra.Command {
+	for _, c := range root.Commands() {
+		if c.Name() != noun {
+			continue
+		}
+		for _, verb := range c.Commands() {
+			if verb.Name() == "serve" {
+				return verb
+			}
+		}
+		return c
+	}
+	return nil
+}
+
+// lines lists setting, value and where the value came from.
+func (c config) lines() [][]string {
+	var rows [][]string
+	for _, key := range c.keys() {
+		rows = append(rows, []string{key, c.all[key], c.from[key]})
+	}
+	return rows
+}
+
+// keys are the settings, the global ones first.
+func (c config) keys() []string {
+	var keys []string
+	for k := range c.all {
+		keys = append(keys, k)
+	}
+	slices.SortFunc(keys, func(a, b string) int {
+		return strings.Compare(fmt.Sprint(strings.Contains(a, "."), a), fmt.Sprint(strings.Contains(b, "."), b))
+	})
+	return keys
+}

@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+
+	"github.com/BurntSushi/toml"
+)
+
+// fileValues are a configuration file: the global keys, and one table per daemon.
+type fileValues struct {
+	Cell   any            `toml:"cell"` // a string or a list of addresses
+	Class  string         `toml:"class"`
+	Meta   map[string]any `toml:"meta"`
+	Chunkd map[string]any `toml:"chunkd"`
+	Dev    map[string]any `toml:"dev"`
+}
+
+func (f fileValues) section(name string) map[string]any {
+	return map[string]map[string]any{"meta": f.Meta, "chunkd": f.Chunkd, "dev": f.Dev}[name]
+}
+
+// readConfigFile returns a file's values, and the keys outside the daemons' tables that
+// mean nothing.
+func readConfigFile(path string) (values fileValues, unknown []string, err error) {
+	raw, err := os.ReadFile(path)
+	if err != nil {
+		return values, nil, err
+	}
+	meta, err := toml.Decode(plainText(raw), &values)
+	if syntax := (toml.ParseError{}); errors.As(err, &syntax) {
+		return values, nil, badValue(err, `the file is TOML in UTF-8; text, sizes and durations need straight quotes: capacity = "10G"`)
+	}
+	for _, k := range meta.Undecoded() {
+		unknown = append(unknown, k.String())
+	}
+	return values, unknown, err
+}
+
+// plainText returns a file as UTF-8 with LF line ends and no byte order mark, however an
+// editor saved it. Windows tools write UTF-16 with a byte order mark.
+func plainText(raw []byte) string {
+	text := string(raw)
+	for mark, order := range map[string]binary.ByteOrder{"\xff\xfe": binary.LittleEndian, "\xfe\xff": binary.BigEndian} {
+		if bytes.HasPrefix(raw, []byte(mark)) && len(raw)%2 == 0 {
+			units := make([]uint16, len(raw)/2)
+			for i := range units {
+				units[i] = order.Uint16(raw[2*i:])
+			}
+			text = string(utf16.Decode(units))
+		}
+	}
+	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
+}
+
+// texts returns a TOML value, or each item of a list, as flags take it.
+func texts(value any) (out []string) {
+	switch v := value.(type) {
+	case nil:
+	case []any:
+		for _, item := range v {
+			out = append(out, texts(item)...)
+		}
+	case float64:
+		out = append(out, strconv.FormatFloat(v, 'f', -1, 64))
+	default:
+		out = append(out, strings.TrimSpace(fmt.Sprint(v)))
+	}
+	return out
+}
+
+// variableText returns a variable's value without surrounding space and quotes, which
+// environment files leave in place.
+func variableText(value string) string {
+	value = strings.TrimSpace(value)
+	if n := len(value); n >= 2 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'') {
+		return value[1 : n-1]
+	}
+	return value
+}

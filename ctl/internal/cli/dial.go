@@ -1,0 +1,98 @@
+package cli
+
+import (
+	"context"
+	"strings"
+
+	"strake/client"
+	"strake/internal/discovery"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// chooseCell settles which cell of a fleet is meant when --cell names etcd alone:
+// the only one there is.
+func (a *App) chooseCell(ctx context.Context) error {
+	etcd, fleet, err := a.fleet()
+	if err != nil || !fleet {
+		return err
+	}
+	list, err := discovery.Cells(ctx, etcd)
+	if err != nil {
+		return err
+	}
+	if len(list) != 1 {
+		var names []string
+		for _, c := range list {
+			names = append(names, c.Name)
+		}
+		return errs.New(errs.InvalidArgument, "find the cell", "%s names no cell, and etcd has %d: %s", etcd, len(list), strings.Join(names, ", ")).
+			WithHint("name one: --cell etcd://HOST:PORT/CELL")
+	}
+	a.Config.Cell = etcd.Of(list[0].Name).String()
+	return nil
+}
+
+// FindCell settles which cell of a fleet is meant when --cell names etcd alone:
+// the one that has the volume.
+func (a *App) FindCell(ctx context.Context, volume string) error {
+	_, fleet, err := a.fleet()
+	if err != nil || !fleet {
+		return err
+	}
+	found, err := client.FindVolume(ctx, client.Config{Addresses: a.Config.Cell}, volume)
+	if err == nil {
+		a.Config.Cell = found
+	}
+	return err
+}
+
+// fleet tells whether --cell names etcd and no cell in it.
+func (a *App) fleet() (etcd discovery.Address, fleet bool, err error) {
+	if !discovery.IsURL(a.Config.Cell) {
+		return etcd, false, nil
+	}
+	etcd, err = discovery.Parse(a.Config.Cell)
+	return etcd, etcd.Cell == "", err
+}
+
+// WithCell dials the cell, runs f and closes.
+func (a *App) WithCell(ctx context.Context, f func(context.Context, *client.Cell) error) (err error) {
+	if err := a.chooseCell(ctx); err != nil {
+		return err
+	}
+	trace, done, err := a.openTrace()
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if e := done(); err == nil {
+			err = e
+		}
+	}()
+	cell, err := client.Dial(ctx, client.Config{Addresses: a.Config.Cell, Waiting: a.Waiting, Trace: trace, Meter: a.meter})
+	if err != nil {
+		return err
+	}
+	err = f(ctx, cell)
+	if closeErr := a.Release(ctx, cell.Close); err == nil {
+		err = closeErr
+	}
+	return err
+}
+
+// WithVolume is WithCell for a verb on one volume: a name that no volume can have
+// is refused before anything is dialled. In a fleet the cell that has the volume is
+// looked for; a new volume, and one that was removed, must be given its cell.
+func (a *App) WithVolume(ctx context.Context, op, name string, f func(context.Context, *client.Cell) error) error {
+	if _, err := layout.ParseVolumeName(name); err != nil {
+		return errs.As(err, errs.InvalidArgument, "%s", op).(*errs.Error).
+			WithHint("a name is [tenant/]volume, each part 1 to %d characters of a-z 0-9 . _ -", layout.MaxName)
+	}
+	if !strings.HasPrefix(op, "create") && !strings.HasPrefix(op, "undelete") {
+		if err := a.FindCell(ctx, name); err != nil {
+			return err
+		}
+	}
+	return a.WithCell(ctx, f)
+}

@@ -1,0 +1,94 @@
+package cli
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"strake/client"
+	"strake/internal/errs"
+)
+
+// usageError is wrong usage: exit code 2.
+type usageError struct{ error }
+
+// Unwrap gives the cause.
+func (u usageError) Unwrap() error { return u.error }
+
+// Usage marks err as wrong usage.
+func Usage(err error) error { return usageError{err} }
+
+// Usagef makes a usage error.
+func Usagef(format string, args ...any) error {
+	return usageError{errs.New(errs.InvalidArgument, "", format, args...)}
+}
+
+// InvalidAsUsage marks an invalid argument as wrong usage. It is for checks that look at
+// nothing but the command line.
+func InvalidAsUsage(err error) error {
+	if errs.KindOf(err) != errs.InvalidArgument {
+		return err
+	}
+	return usageError{err}
+}
+
+// isUsage tells wrong usage from a refusal: it was said so, or it is cobra's own
+// error, from before a verb began.
+func (a *App) isUsage(err error) bool {
+	var u usageError
+	var typed *errs.Error
+	return errors.As(err, &u) || !a.began && !errors.As(err, &typed)
+}
+
+// JSONError is an error as -o json prints it.
+type JSONError struct {
+	Error struct {
+		Kind    string `json:"kind"`
+		Message string `json:"message"`
+		Hint    string `json:"hint"`
+	} `json:"error"`
+}
+
+// asUsage gives wrong usage its kind, and a hint when it has none.
+func asUsage(err error, command string) error {
+	hint := errs.HintOf(err)
+	if hint == "" {
+		hint = command + " --help"
+	}
+	return errs.As(err, errs.InvalidArgument, "").(*errs.Error).WithHint("%s", hint)
+}
+
+// TakeOverHint adds how a command that has --force takes a volume from another writer.
+func TakeOverHint(err error, command string) error {
+	if errs.KindOf(err) != errs.LeaseHeld {
+		return err
+	}
+	return errs.As(err, errs.LeaseHeld, "").(*errs.Error).
+		WithHint("%s\nor take it over: strake %s --force", cmp.Or(errs.HintOf(err), "wait"), command)
+}
+
+// Waiting tells on stderr what the verb waits for: a line for people, or one of JSON.
+// It is called on another goroutine than the verb's.
+func (a *App) Waiting(w client.Waiting) {
+	if a.JSON() {
+		_ = json.NewEncoder(a.Err).Encode(map[string]any{"waiting": map[string]any{"for": w.Op, "seconds": int64(w.For.Seconds()), "reason": w.Reason}})
+		return
+	}
+	a.bars.line(a.Err, fmt.Sprintf("strake: %s has waited for %d s: %s", w.Op, int64(w.For.Seconds()), w.Reason))
+}
+
+// PrintError writes an error to stderr: for people, or as one line of JSON.
+func (a *App) PrintError(err error, asJSON bool) {
+	kind, hint := errs.KindOf(err), errs.HintOf(err)
+	if asJSON {
+		var f JSONError
+		f.Error.Kind, f.Error.Message, f.Error.Hint = kind.String(), err.Error(), hint
+		_ = json.NewEncoder(a.Err).Encode(f)
+		return
+	}
+	fmt.Fprintf(a.Err, "strake: %v\n", err)
+	if hint != "" {
+		Hanging(a.Err, "  try: ", hint)
+	}
+}

@@ -1,0 +1,89 @@
+package cli
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"log/slog"
+	"strings"
+	"text/tabwriter"
+)
+
+// JSON tells whether the output is for machines.
+func (a *App) JSON() bool { return a.Format == "json" }
+
+// Print writes v as JSON, or runs text for people. Error: the output can't be written.
+func (a *App) Print(v any, text func(w io.Writer)) error {
+	if !a.JSON() {
+		text(a.Out)
+		return a.OutputErr()
+	}
+	e := json.NewEncoder(a.Out)
+	e.SetIndent("", "  ")
+	return e.Encode(v)
+}
+
+// Logger is the daemons' log on stderr: text, or JSON with -o json.
+func (a *App) Logger() *slog.Logger {
+	if a.JSON() {
+		return slog.New(slog.NewJSONHandler(a.Err, nil))
+	}
+	return slog.New(slog.NewTextHandler(a.Err, nil))
+}
+
+// Table writes rows in aligned columns under a header.
+func Table(w io.Writer, header []string, rows [][]string) {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(t, strings.Join(header, "\t"))
+	for _, r := range rows {
+		fmt.Fprintln(t, strings.Join(r, "\t"))
+	}
+	t.Flush()
+}
+
+// Pairs writes name and value lines, aligned; lines without a value are left out.
+func Pairs(w io.Writer, lines [][2]string) {
+	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	for _, l := range lines {
+		if l[1] != "" {
+			fmt.Fprintf(t, "%s\t%s\n", l[0], l[1])
+		}
+	}
+	t.Flush()
+}
+
+// Hanging writes a text after a lead, and its further lines under its first.
+func Hanging(w io.Writer, lead, text string) {
+	fmt.Fprintln(w, lead+strings.ReplaceAll(text, "\n", "\n"+strings.Repeat(" ", len(lead))))
+}
+
+// OrEmpty makes an empty list of none, so that JSON has [] and not null.
+func OrEmpty[T any](list []T) []T {
+	if list == nil {
+		return []T{}
+	}
+	return list
+}
+
+// stdout is the standard output that Main was given.
+func (a *App) stdout() io.Writer {
+	if s, ok := a.Out.(*sink); ok {
+		return s.to
+	}
+	return a.Out
+}
+
+// Infof writes a line of progress to stderr, unless the output is for machines.
+func (a *App) Infof(format string, args ...any) {
+	if !a.JSON() {
+		fmt.Fprintf(a.Err, format+"\n", args...)
+	}
+}
+
+// PrintWarnings prints each warning as a paragraph.
+func PrintWarnings(w io.Writer, warnings []string) {
+	for _, text := range warnings {
+		fmt.Fprintln(w)
+		Hanging(w, "warning: ", text)
+	}
+}

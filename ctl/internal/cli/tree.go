@@ -1,0 +1,95 @@
+package cli
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+)
+
+// helpGroups are the headings of `strake --help` and the commands under each.
+var helpGroups = []struct {
+	title    string
+	commands []string
+}{
+	{"Volumes", []string{"volume", "snapshot", "tag"}},
+	{"Block devices and exports", []string{"attach", "detach", "nbd", "nvme"}},
+	{"Monitoring", []string{"status", "health", "events", "explain", "top"}},
+	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub"}},
+	{"Quality of service", []string{"class", "reserve", "slo"}},
+	{"Daemons", []string{"dev", "meta", "chunkd"}},
+	{"Tools", []string{"bench", "config", "version", "completion", "help"}},
+}
+
+// aliases are the other names of a verb, under every noun that has the verb.
+var aliases = map[string][]string{
+	"ls":     {"list"},
+	"rm":     {"delete", "remove", "del"},
+	"show":   {"info", "describe", "inspect"},
+	"add":    {"create"},
+	"status": {"info", "show"},
+}
+
+// groupCommands puts the top-level commands under their headings.
+func groupCommands(root *cobra.Command) {
+	for _, g := range helpGroups {
+		for _, c := range root.Commands() {
+			if !slices.Contains(g.commands, c.Name()) {
+				continue
+			}
+			if c.GroupID = g.title; !root.ContainsGroup(g.title) {
+				root.AddGroup(&cobra.Group{ID: g.title, Title: g.title + ":"})
+			}
+		}
+		if slices.Contains(g.commands, "help") {
+			root.SetHelpCommandGroupID(g.title)
+		}
+	}
+}
+
+// EachCommand calls visit for c and every command below it.
+func EachCommand(c *cobra.Command, visit func(*cobra.Command)) {
+	visit(c)
+	for _, sub := range c.Commands() {
+		EachCommand(sub, visit)
+	}
+}
+
+// addAliases gives a verb its aliases, except those that a sibling answers to.
+func addAliases(c *cobra.Command) {
+	if !c.HasParent() || !c.Parent().HasParent() {
+		return
+	}
+	for _, alias := range aliases[c.Name()] {
+		if Child(c.Parent(), alias) == nil {
+			c.Aliases = append(c.Aliases, alias)
+		}
+	}
+}
+
+// Child returns the command below c with a name or alias, or nil.
+func Child(c *cobra.Command, name string) *cobra.Command {
+	for _, sub := range c.Commands() {
+		if sub.Name() == name || sub.HasAlias(name) {
+			return sub
+		}
+	}
+	return nil
+}
+
+// NounAnnotation annotates the commands that only have verbs below them.
+const NounAnnotation = "noun"
+
+// Group makes a noun.
+func Group(use, short string, verbs ...*cobra.Command) *cobra.Command {
+	c := &cobra.Command{Use: use, Short: short, Annotations: map[string]string{NounAnnotation: use}, RunE: runNoun}
+	c.AddCommand(verbs...)
+	return c
+}
+
+// runNoun runs when a noun is given without one of its verbs.
+func runNoun(cmd *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		return unknownCommand(cmd, args)
+	}
+	return missingVerb(cmd)
+}

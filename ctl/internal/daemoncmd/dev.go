@@ -1,0 +1,103 @@
+package daemoncmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"strake/ctl/internal/cli"
+	"strake/ctl/internal/devcell"
+	"strake/internal/errs"
+)
+
+func (a *app) devCommand() *cobra.Command {
+	o := devcell.Options{Version: a.Program.Version}
+	c := &cobra.Command{
+		Use: "dev", Short: "run a complete cell in this process, for development and evaluation", Args: cli.ExactArgs(0),
+		Long: `Run a complete cell in this process: one metadata server and six chunk servers, so volumes
+default to 4+2. It listens on loopback and stops on Ctrl-C. Its data is deleted on exit
+unless --keep or --dir is given; start it with the same --dir to reuse the data.`,
+		Example: "  strake dev\n  strake dev --dir /var/tmp/cell --chunkds 4\n  strake dev --listen 127.0.0.1:7500 --metrics 127.0.0.1:9400",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if o.Chunkds < 2 || o.Chunkds > devcell.MaxServers {
+				return cli.Usagef("--chunkds %d: must be from 2 to %d", o.Chunkds, devcell.MaxServers)
+			}
+			return a.dev(cmd.Context(), o)
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&o.Dir, "dir", "", "data directory of the cell (default: a temporary directory, removed on exit)")
+	f.BoolVar(&o.Keep, "keep", false, "keep the temporary directory")
+	f.IntVar(&o.Chunkds, "chunkds", 6, "number of chunk servers")
+	f.StringVar(&o.Listen, "listen", cli.DefaultCell, "address of the metadata server; loopback only")
+	f.StringVar(&o.Metrics, "metrics", "", cli.LoopbackMetrics)
+	f.BoolVar(&o.Verbose, "verbose", false, "print the servers' logs")
+	return a.WithPprof(c)
+}
+
+// dev runs a cell until ctx ends or its metadata server can't go on.
+func (a *app) dev(ctx context.Context, o devcell.Options) (err error) {
+	if o.Dir == "" {
+		if o.Dir, err = os.MkdirTemp("", "strake-dev-"); err != nil {
+			return errs.As(err, errs.Unavailable, "create the cell's directory")
+		}
+		if !o.Keep {
+			defer func() { err = errors.Join(err, os.RemoveAll(o.Dir)) }()
+		}
+	}
+	cell, err := devcell.Start(ctx, o, a.devLogger(o.Verbose), a.Infof)
+	if err != nil {
+		if ctx.Err() != nil {
+			return nil // stopped while it started
+		}
+		return err
+	}
+	err = a.Print(map[string]any{"cell": cell.Address, "dir": o.Dir, "chunk_servers": o.Chunkds, "metrics": cell.Metrics.URL()},
+		func(w io.Writer) { devHelp(w, o, cell.Address, cell.Metrics.URL()) })
+	if err == nil {
+		select {
+		case <-ctx.Done():
+		case err = <-cell.Meta.Fatal():
+		}
+	}
+	return errors.Join(err, cell.Stop())
+}
+
+// devLogger logs warnings alone unless everything is asked for.
+func (a *app) devLogger(verbose bool) *slog.Logger {
+	level := slog.LevelWarn
+	if verbose {
+		level = slog.LevelInfo
+	}
+	options := &slog.HandlerOptions{Level: level}
+	if a.JSON() {
+		return slog.New(slog.NewJSONHandler(a.Err, options))
+	}
+	return slog.New(slog.NewTextHandler(a.Err, options))
+}
+
+// devHelp says what to try.
+func devHelp(w io.Writer, o devcell.Options, address, metrics string) {
+	cell := ""
+	if address != cli.DefaultCell {
+		cell = " --cell " + address
+	}
+	fmt.Fprintf(w, "the cell is up at %s: a metadata server and %d chunk servers, data in %s\n\ntry, in another terminal:\n", address, o.Chunkds, o.Dir)
+	for _, line := range []string{
+		"strake%s volume create demo --size 1GiB",
+		"tar c /usr/include | strake%s volume import demo -",
+		"strake%s volume export demo - | tar t | head",
+		"strake%s status",
+	} {
+		fmt.Fprintf(w, "  "+line+"\n", cell)
+	}
+	if metrics != "" {
+		fmt.Fprintf(w, "  curl %s\n", metrics)
+	}
+	fmt.Fprintf(w, "\nCtrl-C stops it\n")
+}

@@ -1,0 +1,138 @@
+package devcell
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/sync/errgroup"
+
+	"strake/chunkd"
+	"strake/client"
+	"strake/ctl/internal/cli"
+	"strake/internal/errs"
+	"strake/internal/telemetry"
+	"strake/internal/vfs"
+	"strake/meta"
+)
+
+const (
+	MaxServers = 32
+	// startTimeout bounds the time until a cell has formed and all its servers are up.
+	startTimeout = 60 * time.Second
+)
+
+// Options describe a cell in one process.
+type Options struct {
+	Dir     string
+	Keep    bool
+	Chunkds int
+	Listen  string
+	Metrics string
+	Verbose bool
+	Version string
+}
+
+// Cell is a running cell.
+type Cell struct {
+	Address string
+	Meta    *meta.Server
+	chunkds []*chunkd.Server
+	janitor *client.Janitor
+	Metrics *telemetry.Endpoint // nil: none
+}
+
+// Start starts a cell and tells how far it is; it is up when all chunk servers
+// are registered. Their devices lie on one disk, of which each has its share.
+func Start(ctx context.Context, o Options, log *slog.Logger, tell func(format string, args ...any)) (*Cell, error) {
+	devices, err := devDevices(o)
+	if err != nil {
+		return nil, err
+	}
+	tell("starting a metadata server at %s, data in %s", o.Listen, o.Dir)
+	m, err := meta.Start(ctx, meta.Config{Listen: o.Listen, Dir: filepath.Join(o.Dir, "meta"), Logger: log, Version: o.Version})
+	if err != nil {
+		return nil, err
+	}
+	d := &Cell{Meta: m, Address: m.Addr().String()}
+	d.janitor = client.NewJanitor(client.Config{Addresses: d.Address, Logger: log})
+	ready, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	if err = d.startChunkds(ready, devices, o.Version, log, tell); err == nil {
+		err = d.serveMetrics(ctx, o.Metrics, log)
+	}
+	if err != nil {
+		return nil, errors.Join(err, d.Stop())
+	}
+	return d, nil
+}
+
+// startChunkds starts a chunk server on each device, one after another: ids are given in
+// the order of registration, and people take the number in a name for the id.
+func (d *Cell) startChunkds(ctx context.Context, devices []string, version string, log *slog.Logger, tell func(format string, args ...any)) error {
+	tell("starting %d chunk servers", len(devices))
+	for i, dir := range devices {
+		s, err := chunkd.Start(ctx, chunkd.Config{Cell: d.Address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
+			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, AllowFormat: true, Recoverer: d.janitor, Logger: log, Version: version, FS: sharedBy(len(devices))})
+		if err != nil {
+			return errs.Wrap(err, "chunk server %d", i+1)
+		}
+		d.chunkds = append(d.chunkds, s)
+		tell("%d of %d chunk servers are up", i+1, len(devices))
+	}
+	return nil
+}
+
+// sharedBy opens devices that lie on one disk.
+func sharedBy(devices int) func(dir string) (vfs.FS, error) {
+	return func(dir string) (vfs.FS, error) {
+		below, err := vfs.NewOS(dir)
+		if err != nil {
+			return nil, err
+		}
+		return vfs.NewShare(below, devices), nil
+	}
+}
+
+// Stop stops everything, the metadata server last.
+func (d *Cell) Stop() error {
+	d.Metrics.Close()
+	var group errgroup.Group
+	for _, s := range d.chunkds {
+		group.Go(s.Close)
+	}
+	return errors.Join(group.Wait(), d.janitor.Close(), d.Meta.Close())
+}
+
+// devDevices makes a directory for each chunk server.
+func devDevices(o Options) (list []string, err error) {
+	for i := range o.Chunkds {
+		dir := filepath.Join(o.Dir, fmt.Sprintf("chunkd-%d", i+1))
+		if err := os.MkdirAll(dir, 0o755); err != nil {
+			return nil, errs.As(err, errs.Unavailable, "create a chunk server's directory")
+		}
+		list = append(list, dir)
+	}
+	return list, nil
+}
+
+// serveMetrics serves the figures of all the cell's servers at one endpoint, those of
+// chunk servers with the label server. With one for each, Go's and the machine's
+// figures would count as often as there are servers.
+func (d *Cell) serveMetrics(ctx context.Context, address string, log *slog.Logger) (err error) {
+	if address == "" {
+		return nil
+	}
+	roles := []prometheus.Collector{d.Meta.Figures()}
+	for _, s := range d.chunkds {
+		roles = append(roles, prometheus.WrapCollectorWith(prometheus.Labels{"server": strconv.FormatUint(uint64(s.ID()), 10)}, s.Figures()))
+	}
+	d.Metrics, err = cli.ListenOnLoopback(ctx, address, log, roles...)
+	return err
+}

@@ -1,0 +1,34 @@
+package ctl
+
+import (
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"strake/ctl/internal/benchcmd"
+	"strake/ctl/internal/cellcmd"
+	"strake/ctl/internal/cli"
+	"strake/ctl/internal/daemoncmd"
+	"strake/ctl/internal/exportcmd"
+	"strake/ctl/internal/qoscmd"
+	"strake/ctl/internal/volumecmd"
+)
+
+// Main runs a command line and returns its exit code.
+func Main(args []string, stdout, stderr io.Writer) int { return program().Main(args, stdout, stderr) }
+
+// Tree returns the command tree, for generating documentation and checking
+// compatibility. To run a command, use Main.
+func Tree() *cobra.Command { return program().Tree() }
+
+func program() cli.Program {
+	return cli.Program{Version: Version, Commit: Commit, Commands: []func(*cli.App) []*cobra.Command{
+		benchcmd.Commands,
+		cellcmd.Commands,
+		daemoncmd.Commands,
+		exportcmd.Commands,
+		qoscmd.Commands,
+		volumecmd.Commands,
+		versionCommands,
+	}}
+}
