@@ -1,6 +1,6 @@
 package client
 
-import "strake/client/internal/transport"
+import "strake/proto/transport"
 
 // attend reads the replies of the connection that the only request under way went
 // over, so that its answer need not wake this goroutine. The watch rouses it.

@@ -12,13 +12,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client/internal/extent"
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/yield"
 	"strake/proto/pb"
 	"strake/proto/rpc"
+	"strake/proto/transport"
 )
 
 const (

@@ -1,8 +1,8 @@
 package client
 
 import (
-	"strake/client/internal/transport"
 	"strake/internal/yield"
+	"strake/proto/transport"
 )
 
 // TransportCounters counts the traffic on a cell's data connections.

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"strake/client/internal/read"
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/transport"
 )
 
 // fetchTries is how often a read is made again: over new connections, or with the

@@ -5,13 +5,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/client/internal/transport"
 	"strake/client/internal/write"
-	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/stripe"
+	"strake/proto/stripe/build"
+	"strake/proto/transport"
 )
 
 // flight is one copy of a stripe on its way to its participants. Its units and

@@ -6,11 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/client/internal/transport"
 	"strake/client/internal/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
+	"strake/proto/transport"
 )
 
 // A class's limit makes its requests slow, and no server bad. Chunk servers say in each

@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"strake/client/internal/transport"
 	"strake/internal/layout"
 	"strake/proto/frame"
+	"strake/proto/transport"
 )
 
 // A client that is new, or was idle, knows nothing of limits and asks; a server that

@@ -3,11 +3,11 @@ package client
 import (
 	"time"
 
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/pb"
+	"strake/proto/transport"
 )
 
 const (

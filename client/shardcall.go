@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"strake/client/internal/read"
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
+	"strake/proto/transport"
 )
 
 const (

@@ -6,13 +6,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/client/internal/transport"
 	"strake/internal/erasure"
-	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/stripe"
+	"strake/proto/stripe/build"
+	"strake/proto/transport"
 )
 
 const (

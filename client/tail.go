@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"strake/client/internal/recovery"
-	"strake/client/internal/transport"
-	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
+	"strake/proto/stripe/build"
+	"strake/proto/transport"
 )
 
 // tailSegment allocates a segment that the whole tail fits in.

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"strake/client/internal/recovery"
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/stripe"
+	"strake/proto/transport"
 )
 
 const (

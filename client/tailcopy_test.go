@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/client/internal/recovery"
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -18,6 +17,7 @@ import (
 	"strake/proto/pb"
 	"strake/proto/rpc"
 	"strake/proto/stripe"
+	"strake/proto/transport"
 )
 
 // fewSegments is a metadata service that has servers for some segments, from 5 on, and

@@ -17,13 +17,13 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
-	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
+	"strake/proto/stripe/build"
 )
 
 // listener is a metadata service that takes reports.

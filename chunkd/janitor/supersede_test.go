@@ -8,13 +8,13 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/store"
 	"strake/internal/erasure"
-	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
+	"strake/proto/stripe/build"
 )
 
 // row is a sealed segment of 2+1 whose shards lie in stores of their own.

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"strake/internal/erasure"
-	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/stripe/build"
 )
 
 // Options are a client's properties.

@@ -5,10 +5,10 @@ import (
 
 	"strake/client/internal/recovery"
 	"strake/internal/erasure"
-	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"
+	"strake/proto/stripe/build"
 )
 
 // refusing is a cell that allocates segments one after another, and whose server 1

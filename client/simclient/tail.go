@@ -4,11 +4,11 @@ import (
 	"bytes"
 
 	"strake/client/internal/recovery"
-	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/stripe"
+	"strake/proto/stripe/build"
 )
 
 // tailSegment allocates a segment that the whole tail fits in.

@@ -12,11 +12,11 @@ import (
 	"strake/client/simclient"
 	linear "strake/e2e/history"
 	"strake/internal/erasure"
-	"strake/internal/erasure/build"
 	"strake/internal/layout"
 	"strake/internal/task/fiber"
 	"strake/meta/state"
 	"strake/proto/frame"
+	"strake/proto/stripe/build"
 )
 
 // Options are a run's parameters.

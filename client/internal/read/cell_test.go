@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"strake/internal/erasure"
-	"strake/internal/erasure/build"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/stripe"
+	"strake/proto/stripe/build"
 )
 
 // memory is a volume in memory: one segment per geometry, its shards' bytes and

@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/network"
 	"strake/proto/frame"
+	"strake/proto/transport"
 )
 
 func hello(_ frame.Request, _, _ []byte, reply transport.ReplyFunc) {

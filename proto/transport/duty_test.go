@@ -5,10 +5,10 @@ import (
 	"strings"
 	"testing"
 
-	"strake/client/internal/transport"
-	"strake/client/internal/transport/transporttest"
 	"strake/internal/network"
 	"strake/proto/frame"
+	"strake/proto/transport"
+	"strake/proto/transport/transporttest"
 )
 
 // attendsItself does one attended read and tells whether its Done ran below Attend.

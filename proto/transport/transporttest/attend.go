@@ -5,10 +5,10 @@ import (
 	"sync"
 	"testing"
 
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
+	"strake/proto/transport"
 )
 
 // attended submits a read and attends it until it is done.

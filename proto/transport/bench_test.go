@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"testing"
 
-	"strake/client/internal/transport"
 	"strake/internal/network"
 	"strake/proto/frame"
+	"strake/proto/transport"
 )
 
 // BenchmarkRead measures reads of one connection over loopback, depth of them

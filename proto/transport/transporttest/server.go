@@ -6,8 +6,8 @@ import (
 	"net"
 	"sync"
 
-	"strake/client/internal/transport"
 	"strake/proto/frame"
+	"strake/proto/transport"
 )
 
 // Server answers frames on a listener by a handler: the least that can stand in

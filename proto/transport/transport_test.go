@@ -6,9 +6,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"strake/client/internal/transport"
-	"strake/client/internal/transport/transporttest"
 	"strake/internal/network"
+	"strake/proto/transport"
+	"strake/proto/transport/transporttest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

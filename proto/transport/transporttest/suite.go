@@ -5,10 +5,10 @@ import (
 	"errors"
 	"testing"
 
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
+	"strake/proto/transport"
 )
 
 // Start starts a server with a handler and gives a transport that reaches it

@@ -6,10 +6,10 @@ import (
 	"sync"
 	"testing"
 
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
+	"strake/proto/transport"
 )
 
 func payloadIsGatheredAndScattered(t *testing.T, start Start) {

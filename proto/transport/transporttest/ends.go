@@ -7,10 +7,10 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"strake/client/internal/transport"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
+	"strake/proto/transport"
 )
 
 // silent answers nothing but offset 0.

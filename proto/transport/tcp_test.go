@@ -8,12 +8,12 @@ import (
 	"net"
 	"testing"
 
-	"strake/client/internal/transport"
-	"strake/client/internal/transport/transporttest"
 	"strake/internal/errs"
 	"strake/internal/network"
 	"strake/internal/yield"
 	"strake/proto/frame"
+	"strake/proto/transport"
+	"strake/proto/transport/transporttest"
 )
 
 // rawServer answers requests with bytes of a test's choice, and says when a
