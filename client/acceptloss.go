@@ -87,7 +87,7 @@ func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o Recover
 		return Recovered{}, err
 	}
 	if granted.Clean {
-		return Recovered{Cut: granted.LastSeq, Done: true}, l.release(ctx, layout.Seq(granted.LastSeq))
+		return Recovered{Cut: granted.LastSeq, Done: true}, l.Release(ctx, layout.Seq(granted.LastSeq))
 	}
 	in, unsealed := recoveryInput(granted)
 	plan, err := l.decide(ctx, &in, unsealed)
@@ -116,7 +116,7 @@ func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o Recover
 		return r, err
 	}
 	r.Done = true
-	return r, errs.Wrap(l.release(ctx, plan.Cut), "release the lease")
+	return r, errs.Wrap(l.Release(ctx, plan.Cut), "release the lease")
 }
 
 // decideWithLoss decides an input that accepts loss. Where a stripe may lie unseen, it

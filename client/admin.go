@@ -75,7 +75,7 @@ func (c *Cell) CreateVolume(ctx context.Context, name string, o VolumeOptions) (
 	if err != nil {
 		return VolumeInfo{}, err
 	}
-	class, err := c.classNumber(ctx, op, o.Class)
+	class, err := c.session.ClassNumber(ctx, op, o.Class)
 	if err != nil {
 		return VolumeInfo{}, err
 	}
@@ -87,7 +87,7 @@ func (c *Cell) CreateVolume(ctx context.Context, name string, o VolumeOptions) (
 		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "size %d is negative", o.Size)
 	}
 	request := &pb.CreateVolumeRequest{Command: newCommand(), Tenant: n.Tenant, Name: n.Volume,
-		SizeBytes: uint64(o.Size), Geometry: &pb.Geometry{K: uint32(o.K), M: uint32(o.M)}, Class: class, Overcommit: o.Overcommit}
+		SizeBytes: uint64(o.Size), Geometry: &pb.Geometry{K: uint32(o.K), M: uint32(o.M)}, Class: uint32(class), Overcommit: o.Overcommit}
 	r, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.CreateVolumeReply, error) {
 		return m.CreateVolume(ctx, request)
 	})
@@ -183,7 +183,7 @@ func (c *Cell) shrinkVolume(ctx context.Context, op string, request *pb.ResizeVo
 			return info, err
 		}
 	}
-	request.Session, request.Epoch = uint64(v.w.lease.session), uint64(v.w.lease.epoch)
+	request.Session, request.Epoch = uint64(v.w.lease.SessionID), uint64(v.w.lease.Epoch)
 	return c.resizeVolume(ctx, op, request)
 }
 

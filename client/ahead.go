@@ -8,7 +8,9 @@ import (
 	"time"
 
 	"strake/client/internal/ahead"
+	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
+	"strake/client/internal/peers"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -45,7 +47,7 @@ type readAhead struct {
 // aheadChunk is a range that is being fetched, or was.
 type aheadChunk struct {
 	r    layout.Range
-	buf  *buffer
+	buf  *buffer.Buffer
 	left layout.BlockCount // not asked for yet; guarded by readAhead.mu
 	done chan struct{}     // closed when the two below are set
 	from []readPiece       // where the bytes come from, ascending; their At is in buf
@@ -83,11 +85,11 @@ func (a *readAhead) start(v *Volume, r layout.Range) {
 	if slices.ContainsFunc(a.chunks, overlaps) || !a.makeRoom(n) {
 		return
 	}
-	c := &aheadChunk{r: r, left: r.Count, buf: v.cell.buffers.get(int(n)), done: make(chan struct{})}
-	c.buf.retain() // the fetch's
-	if !v.cell.shards.work.start(func() { v.fetchAhead(c) }) {
-		c.buf.release()
-		c.buf.release()
+	c := &aheadChunk{r: r, left: r.Count, buf: v.cell.buffers.Get(int(n)), done: make(chan struct{})}
+	c.buf.Retain() // the fetch's
+	if !v.cell.peers.Go(func() { v.fetchAhead(c) }) {
+		c.buf.Release()
+		c.buf.Release()
 		return
 	}
 	a.chunks, a.bytes = append(a.chunks, c), a.bytes+n
@@ -114,7 +116,7 @@ func (a *readAhead) makeRoom(n int64) bool {
 func (a *readAhead) remove(i int) {
 	c := a.chunks[i]
 	a.chunks, a.bytes = slices.Delete(a.chunks, i, i+1), a.bytes-c.r.Count.Bytes()
-	c.buf.release()
+	c.buf.Release()
 	a.some.Store(len(a.chunks) > 0)
 }
 
@@ -140,20 +142,20 @@ func (a *readAhead) close() {
 
 // fetchAhead fetches a chunk: what the map says now, but for what is in memory.
 func (v *Volume) fetchAhead(c *aheadChunk) {
-	defer c.buf.release()
+	defer c.buf.Release()
 	defer close(c.done)
 	r := reads.Get().(*readPlan)
 	defer r.free()
-	if c.err = v.resolve(v.cell.life, r, c.r); c.err != nil {
+	if c.err = v.resolve(v.cell.session.Context(), r, c.r); c.err != nil {
 		return
 	}
 	for _, m := range r.copies {
-		m.buf.release()
+		m.buf.Release()
 	}
 	if len(r.pieces) == 0 {
 		return
 	}
-	if c.err = v.fetch(v.cell.life, vec{c.buf.whole[:c.r.Count.Bytes()]}, r.pieces); c.err != nil {
+	if c.err = v.fetch(v.cell.session.Context(), buffer.Vec{c.buf.Bytes[:c.r.Count.Bytes()]}, r.pieces); c.err != nil {
 		return
 	}
 	c.from = slices.Clone(r.pieces)
@@ -164,7 +166,7 @@ func (v *Volume) fetchAhead(c *aheadChunk) {
 
 // serveAhead copies what was fetched ahead of a read's pieces, waiting for what is on its
 // way unless the read is in a hurry, and gives the pieces that are left.
-func (v *Volume) serveAhead(ctx context.Context, r *readPlan, bufs vec) ([]readPiece, error) {
+func (v *Volume) serveAhead(ctx context.Context, r *readPlan, bufs buffer.Vec) ([]readPiece, error) {
 	a := &v.ahead
 	if len(r.pieces) == 0 || !a.some.Load() {
 		return r.pieces, nil
@@ -173,7 +175,7 @@ func (v *Volume) serveAhead(ctx context.Context, r *readPlan, bufs vec) ([]readP
 	a.claim(r, v.hurried(ctx, r))
 	defer func() {
 		for _, k := range r.kept {
-			k.chunk.buf.release()
+			k.chunk.buf.Release()
 		}
 		clear(r.kept)
 		r.kept = r.kept[:0]
@@ -195,7 +197,7 @@ func (v *Volume) serveAhead(ctx context.Context, r *readPlan, bufs vec) ([]readP
 // fetched in the handle's class: it is in another class, or has little time.
 func (v *Volume) hurried(ctx context.Context, r *readPlan) bool {
 	end, ok := ctx.Deadline()
-	return r.class != 0 && r.class != v.class || ok && time.Until(end) < newLate
+	return r.class != 0 && r.class != v.class || ok && time.Until(end) < peers.DefaultLate
 }
 
 // fetched tells whether the chunk waits for nothing any more.
@@ -222,7 +224,7 @@ func (a *readAhead) claim(r *readPlan, hurried bool) {
 				r.rest = append(r.rest, part)
 				continue
 			}
-			c.buf.retain()
+			c.buf.Retain()
 			r.kept = append(r.kept, keptPart{part, c})
 		}
 	}
@@ -257,7 +259,7 @@ func (p readPiece) part(i, n layout.BlockCount) readPiece {
 
 // take copies what a chunk has of a part, leaves to the read what it has not, or has
 // from another place, and gives the bytes copied.
-func (r *readPlan) take(bufs vec, k keptPart) (n uint64) {
+func (r *readPlan) take(bufs buffer.Vec, k keptPart) (n uint64) {
 	p := k.readPiece
 	for p.Count > 0 {
 		have, blocks := k.chunk.holds(p.Extent)
@@ -267,7 +269,7 @@ func (r *readPlan) take(bufs vec, k keptPart) (n uint64) {
 			r.rest = append(r.rest, part)
 			continue
 		}
-		bufs.copyAt(have, part.at)
+		bufs.CopyAt(have, part.at)
 		n += uint64(blocks.Bytes())
 	}
 	return n
@@ -289,7 +291,7 @@ func (c *aheadChunk) holds(e extent.Extent) ([]byte, layout.BlockCount) {
 			if p := f.Place; p.Segment != e.Place.Segment || p.Offset != e.Place.Offset || layout.BlockCount(p.Index)+skip != layout.BlockCount(e.Place.Index) {
 				return nil, n
 			}
-			return c.buf.whole[f.at+int(skip.Bytes()):][:n.Bytes()], n
+			return c.buf.Bytes[f.at+int(skip.Bytes()):][:n.Bytes()], n
 		case e.Start < f.Start && f.Start < e.End():
 			n = min(n, layout.BlockCount(f.Start-e.Start))
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
 	"strake/internal/layout"
 )
@@ -31,7 +32,7 @@ func TestAReadInAHurryDoesNotWaitForWhatIsFetchedInAnotherClass(t *testing.T) {
 		{"in another class, of what is there", t.Context(), layout.ClassInference, true, true},
 		{"with little time, of what is there", soon, 0, true, true},
 	} {
-		chunk := &aheadChunk{r: layout.Range{Count: 8}, left: 8, buf: (&buffers{}).get(8 * layout.BlockSize), done: make(chan struct{})}
+		chunk := &aheadChunk{r: layout.Range{Count: 8}, left: 8, buf: (&buffer.Pool{}).Get(8 * layout.BlockSize), done: make(chan struct{})}
 		if c.fetched {
 			close(chunk.done)
 		}

@@ -35,7 +35,7 @@ func (c *Cell) awaitRecovery(ctx context.Context, n layout.VolumeName, deadline 
 	if err != nil || !recovering(r.Volume) {
 		return err == nil && r.Volume.HolderSession == 0 && time.Now().Before(deadline)
 	}
-	defer c.waits.begin("recover volume "+n.String(), "the recovery by "+r.Volume.Holder+" is still running")()
+	defer c.session.BeginWait("recover volume "+n.String(), "the recovery by "+r.Volume.Holder+" is still running")()
 	for time.Now().Before(deadline) {
 		pause(ctx, recoveryPoll)
 		now, err := call(ctx, c, "look the volume up", func(ctx context.Context, m pb.MetaClient) (*pb.GetVolumeReply, error) {

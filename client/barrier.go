@@ -32,13 +32,13 @@ func (w *writer) barrier(id uint64, root bool) {
 	}
 	if err == nil {
 		w.v.mu.Lock()
-		request := &pb.AnswerBarrierRequest{Session: uint64(w.lease.session), Volume: uint64(w.lease.volume),
-			Barrier: id, Epoch: uint64(w.lease.epoch), Seq: uint64(w.core.FlushedSeq())}
+		request := &pb.AnswerBarrierRequest{Session: uint64(w.lease.SessionID), Volume: uint64(w.lease.Volume),
+			Barrier: id, Epoch: uint64(w.lease.Epoch), Seq: uint64(w.core.FlushedSeq())}
 		if planted.Is(planted.BarrierUnflushed) {
 			request.Seq = uint64(w.core.Acked())
 		}
 		w.v.mu.Unlock()
-		err = w.v.cell.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
+		err = w.v.cell.session.Meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
 			_, err := m.AnswerBarrier(ctx, request)
 			return err
 		})
@@ -62,7 +62,7 @@ func (w *writer) rootSoon(ctx context.Context) {
 // the wait for it does.
 func (w *writer) root(ctx context.Context, headers int64) error {
 	made := make(chan error, 1)
-	if !w.calls.start(func() { made <- w.mapper.checkpointAbove(w.life, headers) }) {
+	if !w.calls.Go(func() { made <- w.mapper.checkpointAbove(w.life, headers) }) {
 		return errs.New(errs.Closed, "write the extent map", "the writer has stopped")
 	}
 	select {

@@ -66,7 +66,7 @@ func (c *Cell) Calibrate(ctx context.Context, server uint64, most time.Duration)
 }
 
 func (c *Cell) calibrateOne(ctx context.Context, s ServerInfo, most time.Duration) (list []Calibration) {
-	conn, err := c.meta.Pool().Get(s.Control)
+	conn, err := c.session.Conn.Pool().Get(s.Control)
 	var r *pb.CalibrateReply
 	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, calibrateTimeout)

@@ -11,19 +11,19 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
+	"strake/client/internal/peers"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/yield"
 	"strake/proto/pb"
-	"strake/proto/rpc"
 	"strake/proto/transport"
 )
 
 const (
-	// dialTimeout bounds the first contact with a cell.
-	dialTimeout = 5 * time.Second
 	// closeTimeout bounds how long Cell.Close waits for one volume.
 	closeTimeout = 30 * time.Second
 	// DefaultMemoryCap is the default of Config.MemoryCap, in bytes.
@@ -63,6 +63,13 @@ type Config struct {
 	cell      layout.CellID       // the only one that may answer; 0: any
 	janitor   bool                // others take its leases without force
 }
+
+// Waiting describes a call that has been blocked for at least 5 s. Its fields are:
+//
+//	Op     string        // the blocked operation: `create volume v`, `write v`
+//	For    time.Duration // how long it has waited
+//	Reason string        // what it is waiting for, and why
+type Waiting = session.Waiting
 
 // Network can replace TCP. The client calls only its Dial method.
 type Network = network.Network
@@ -113,32 +120,20 @@ func (c Config) withDefaults() Config {
 // Cell is a connection to a cell. It is safe for concurrent use. Call Close when done.
 type Cell struct {
 	cfg     Config
-	meta    *rpc.Meta
-	session *session
-	places  *placements
-	shards  *shardServers
-	reports reporter
-	recheck rechecker
-	buffers buffers
+	session *session.Session
+	peers   *peers.Peers
+	watch   watch
+	buffers buffer.Pool
 	bulk    bulk
 	maps    mapAccount
-	waits   *waits
-	classes sync.Map        // numbers by names of classes that were asked for, see knownClass
-	names   sync.Map        // names by numbers of classes that were met, see nameOfClass
-	life    context.Context // ends with Close
-	die     context.CancelFunc
 
 	mu      sync.Mutex
 	volumes map[layout.VolumeID]*Volume // guarded by mu: those open for writing
 	deposed map[*Volume]bool            // guarded by mu: handles that lost their lease to a later one here, until they are closed
-	pins    map[uint64]int              // guarded by mu: handles of each snapshot that is open here
-	// Guarded by mu: calls that give up a snapshot's pin, by snapshot, and how many ever began.
-	unpinning map[uint64]chan struct{}
-	unpins    uint64
-	opening   map[string]bool // guarded by mu: names of volumes that are being opened for writing
-	closed    bool            // guarded by mu
-	ended     chan struct{}   // closed when Close is done
-	endErr    error           // set before ended is closed
+	opening map[string]bool             // guarded by mu: names of volumes that are being opened for writing
+	closed  bool                        // guarded by mu
+	ended   chan struct{}               // closed when Close is done
+	endErr  error                       // set before ended is closed
 }
 
 // Dial connects to a cell and opens a session there. It fails within 5 s when no
@@ -148,32 +143,28 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	if cfg.yield == nil {
 		cfg.yield = yield.New()
 	}
-	meta, err := rpc.NewMeta(cfg.Addresses, cfg.policy())
+	c := &Cell{cfg: cfg, bulk: newBulk(cfg.yield), volumes: map[layout.VolumeID]*Volume{}, deposed: map[*Volume]bool{},
+		opening: map[string]bool{}, ended: make(chan struct{})}
+	var err error
+	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
+		session.Config{Owner: cfg.Owner, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting, Writers: c.writers})
 	if err != nil {
 		return nil, err
 	}
-	meta.Bind(uint64(cfg.cell))
-	c := &Cell{cfg: cfg, meta: meta, places: newPlacements(meta), volumes: map[layout.VolumeID]*Volume{}, deposed: map[*Volume]bool{},
-		pins: map[uint64]int{}, unpinning: map[uint64]chan struct{}{}, opening: map[string]bool{}, ended: make(chan struct{})}
-	c.recheck.ask = func(list []layout.SegmentID) bool { return c.places.recheck(c.life, list) }
-	c.waits, c.bulk = newWaits(c), newBulk(cfg.yield)
-	c.life, c.die = context.WithCancel(context.Background())
-	if c.session, err = c.firstSession(ctx); err != nil {
-		c.die()
-		meta.Close()
-		return nil, err
+	t := cfg.transport
+	if t == nil {
+		t = transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})
 	}
-	meta.Bind(uint64(c.session.name))
-	c.shards = newShardServers(c)
-	c.session.start()
-	c.waits.start(c.life)
+	c.peers = peers.New(c.session, t, cfg.yield)
+	c.watch.start()
+	c.session.Start()
 	return c, nil
 }
 
 // config is what another session with the same cell dials with, wherever that is by now.
 func (c *Cell) config() Config {
 	cfg := c.cfg
-	cfg.cell, cfg.Addresses = c.session.name, c.meta.Whereabouts()
+	cfg.cell, cfg.Addresses = c.session.Cell(), c.session.Conn.Whereabouts()
 	return cfg
 }
 
@@ -196,13 +187,9 @@ func (c *Cell) Close() error {
 		group.Go(func() error { _ = v.CloseContext(ctx); return nil }) // its error was told when it lost its lease
 	}
 	c.endErr = group.Wait()
-	c.die()
-	c.waits.done.Wait()
-	c.reports.done.close()
-	c.recheck.done.close()
-	c.session.close()
-	c.shards.close()
-	c.meta.Close()
+	c.session.Close()
+	c.peers.Close()
+	c.watch.stop()
 	close(c.ended)
 	return c.endErr
 }
@@ -216,16 +203,13 @@ func (c *Cell) Abandon() {
 		<-c.ended
 		return
 	}
-	c.die()
-	c.waits.done.Wait()
+	c.session.Cancel()
 	for _, v := range append(open, c.leftovers()...) {
 		v.abandon()
 	}
-	c.shards.close()
-	c.reports.done.close()
-	c.recheck.done.close()
-	c.session.stop()
-	c.meta.Close()
+	c.peers.Close()
+	c.watch.stop()
+	c.session.Abandon()
 	c.endErr = errs.New(errs.Closed, "", "the cell was abandoned")
 	close(c.ended)
 }
@@ -250,12 +234,11 @@ func (c *Cell) shut() (open []*Volume, first bool) {
 func (c *Cell) adopt(v *Volume) error {
 	c.mu.Lock()
 	old := c.volumes[v.id]
-	session := c.session.current()
 	var err error
 	switch {
 	case c.closed:
 		err = errs.New(errs.Closed, "open "+v.name, "the cell is closed")
-	case session != v.w.lease.session:
+	case c.session.ID() != v.w.lease.SessionID:
 		err = errs.New(errs.LeaseLost, "open "+v.name, "the session ended while the volume was being opened").WithHint("open it again")
 	default:
 		c.volumes[v.id] = v
@@ -315,12 +298,12 @@ func (c *Cell) leftovers() (list []*Volume) {
 }
 
 // writers are the volumes that are open for writing.
-func (c *Cell) writers() []*Volume {
+func (c *Cell) writers() []session.Writer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	list := make([]*Volume, 0, len(c.volumes))
+	list := make([]session.Writer, 0, len(c.volumes))
 	for _, v := range c.volumes {
-		list = append(list, v)
+		list = append(list, v.w)
 	}
 	return list
 }
@@ -328,8 +311,8 @@ func (c *Cell) writers() []*Volume {
 // call runs one metadata call and names the operation in its error.
 func call[R any](ctx context.Context, c *Cell, op string, f func(context.Context, pb.MetaClient) (R, error)) (R, error) {
 	var out R
-	defer c.waits.begin(op, "the metadata leader has not answered yet")()
-	err := c.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) (err error) {
+	defer c.session.BeginWait(op, "the metadata leader has not answered yet")()
+	err := c.session.Meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) (err error) {
 		out, err = f(ctx, m)
 		return err
 	})

@@ -5,6 +5,7 @@ import (
 
 	"strake/client/internal/clean"
 	"strake/client/internal/extent"
+	"strake/client/internal/session"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )
@@ -50,12 +51,12 @@ func (k catalog) learn(ctx context.Context, v *Volume, wanted []layout.SegmentID
 	for len(wanted) > 0 {
 		n := min(len(wanted), segmentsAtOnce)
 		r, err := call(ctx, v.cell, "look up segments", func(ctx context.Context, m pb.MetaClient) (*pb.GetSegmentsReply, error) {
-			return m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: ids(wanted[:n])})
+			return m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: session.IDs(wanted[:n])})
 		})
 		if err != nil {
 			return nil, err
 		}
-		v.cell.places.learn(r.Segments, r.Servers)
+		v.cell.session.Places.Learn(r.Segments, r.Servers)
 		found := map[layout.SegmentID]bool{}
 		for _, s := range r.Segments {
 			id := layout.SegmentID(s.Id)

@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/layout"
-	"strake/internal/qos"
 	"strake/proto/pb"
 )
 
@@ -102,51 +100,3 @@ func classOf(p *pb.QosClass) Class {
 func rateToPB(r Rate) *pb.Rate { return &pb.Rate{Bytes: r.Bytes, Ops: r.Ops} }
 
 func rateFromPB(r *pb.Rate) Rate { return Rate{r.GetBytes(), r.GetOps()} }
-
-// classNumber gives a class's number by its name; "" is training. Only classes that
-// are not built in are asked for.
-func (c *Cell) classNumber(ctx context.Context, op, name string) (uint32, error) {
-	if name == "" {
-		name = layout.ClassTraining.String()
-	}
-	for _, b := range qos.Builtin() {
-		if b.Name == name {
-			return uint32(b.Number), nil
-		}
-	}
-	class, err := c.Class(ctx, name)
-	if errs.KindOf(err) == errs.NotFound {
-		return 0, errs.New(errs.InvalidArgument, op, "no class %q", name).WithHint("%s", errs.HintOf(err))
-	}
-	if err != nil {
-		return 0, errs.Wrap(err, "%s", op)
-	}
-	c.names.Store(layout.Class(class.Number), name)
-	return class.Number, nil
-}
-
-// nameOfClass names a class that is built in, was asked for, or is an open volume's.
-func (c *Cell) nameOfClass(class layout.Class) string {
-	if name, ok := c.names.Load(class); ok {
-		return name.(string)
-	}
-	return class.String()
-}
-
-// knownClass is classNumber for every read: a class that is not built in is asked for
-// once. A name must be given.
-func (c *Cell) knownClass(ctx context.Context, volume, name string) (layout.Class, error) {
-	if n, ok := c.classes.Load(name); ok {
-		return n.(layout.Class), nil
-	}
-	op := "read " + volume
-	if name == "" {
-		return 0, errs.New(errs.InvalidArgument, op, "the class name is empty").WithHint("give a class name; `strake class ls` lists them")
-	}
-	n, err := c.classNumber(ctx, op, name)
-	if err != nil {
-		return 0, err
-	}
-	c.classes.Store(name, layout.Class(n))
-	return layout.Class(n), nil
-}

@@ -6,22 +6,24 @@ import (
 
 	"strake/client/internal/clean"
 	"strake/client/internal/extent"
+	"strake/client/internal/peers"
 	"strake/internal/layout"
+	"strake/proto/frame"
 )
 
 // A cleaner that is told of readers slows down for a while, unless space is short.
 func TestACleanerGivesWayToReaders(t *testing.T) {
-	shards := &shardServers{}
-	c := &cleaner{v: &Volume{cell: &Cell{shards: shards}}}
+	shards := &peers.Peers{}
+	c := &cleaner{v: &Volume{cell: &Cell{peers: shards}}}
 	idle, short := &round{}, &round{inTurn: true}
 	if got := c.rate(idle); got != idleRate {
 		t.Errorf("alone: %d bytes a second", got)
 	}
-	shards.noteReading(time.Now().Add(time.Hour))
+	shards.NoteReply(layout.ClassBackground, &frame.Reply{Reading: true}, time.Now().Add(time.Hour))
 	if got, urgent := c.rate(idle), c.rate(short); got != readRate || urgent != idleRate {
 		t.Errorf("beside readers: %d bytes a second, %d where space is short", got, urgent)
 	}
-	shards.noteReading(time.Now().Add(-2 * readingFor))
+	shards.NoteReply(layout.ClassBackground, &frame.Reply{Reading: true}, time.Now().Add(-2*time.Second))
 	if got := c.rate(idle); got != idleRate {
 		t.Errorf("after readers: %d bytes a second", got)
 	}
@@ -30,7 +32,7 @@ func TestACleanerGivesWayToReaders(t *testing.T) {
 // A cleaner goes on slowly beside a client that writes, and faster within a second of
 // the last write.
 func TestACleanerKnowsWhenAClientStopsWriting(t *testing.T) {
-	c := &cleaner{v: &Volume{cell: &Cell{shards: &shardServers{}}}}
+	c := &cleaner{v: &Volume{cell: &Cell{peers: &peers.Peers{}}}}
 	c.v.stats.writes.Add(1)
 	if got, urgent := c.rate(&round{}), c.rate(&round{inTurn: true}); got != busyRate || urgent != idleRate {
 		t.Errorf("beside a writer: %d bytes a second, %d where space is short", got, urgent)

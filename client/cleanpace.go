@@ -25,7 +25,7 @@ func (c *cleaner) rate(r *round) int64 {
 	switch {
 	case r.inTurn:
 		return idleRate
-	case c.v.cell.shards.reading(time.Now()):
+	case c.v.cell.peers.OthersReading(time.Now()):
 		return readRate
 	case c.wroteWithin(writingFor):
 		return busyRate

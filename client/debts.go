@@ -50,7 +50,7 @@ func (w *writer) keepOff(server layout.ServerID) {
 	if !w.debts.watch(server, true) {
 		return
 	}
-	w.calls.start(func() {
+	w.calls.Go(func() {
 		for {
 			pause(w.life, watchEvery)
 			if w.life.Err() != nil || !w.debts.watch(server, false) {

@@ -89,9 +89,9 @@ func (c *Cell) ExplainVolume(ctx context.Context, name string) (Explanation, err
 // length in bytes. The output is verified against its trailing checksum; if Backup
 // returns an error, discard the output. Volume data is not included.
 func (c *Cell) Backup(ctx context.Context, to io.Writer) (n int64, err error) {
-	defer c.waits.begin("back up the metadata", "the metadata leader is sending its state")()
+	defer c.session.BeginWait("back up the metadata", "the metadata leader is sending its state")()
 	w := &summed{to: to, sum: sha256.New()}
-	err = c.meta.DoWithin(ctx, backupTimeout, func(ctx context.Context, m pb.MetaClient) error {
+	err = c.session.Meta.DoWithin(ctx, backupTimeout, func(ctx context.Context, m pb.MetaClient) error {
 		if w.n > 0 {
 			return errs.New(errs.Conflict, "", "the leader was lost after %d bytes", w.n).WithHint("try again")
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/client/internal/recovery"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -27,18 +28,18 @@ type answered struct {
 // (docs/architecture.md#recovery). All servers are asked at once; one that does not answer is
 // silent, and so is one that is late when the others' answers decide in. An error
 // means that a newer recoverer was here.
-func (l lease) fence(ctx context.Context, in recovery.Input, segments []*segment) ([]recovery.Segment, error) {
+func (l lease) fence(ctx context.Context, in recovery.Input, segments []*session.Segment) ([]recovery.Segment, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	in.Segments = make([]recovery.Segment, len(segments))
 	bySegment := map[layout.SegmentID]*recovery.Segment{}
 	asked := map[layout.ServerID][]*pb.ShardRef{}
 	for i, s := range segments {
-		in.Segments[i] = recovery.Segment{ID: s.id, Geometry: s.geometry, Shards: make([]recovery.Shard, len(s.shards))}
-		bySegment[s.id] = &in.Segments[i]
-		for j, p := range s.shards {
-			in.Segments[i].Shards[j] = recovery.Shard{Server: p.server, Device: p.device, Reason: "no answer"}
-			asked[p.server] = append(asked[p.server], shardRefPB(s, layout.ShardIndex(j)))
+		in.Segments[i] = recovery.Segment{ID: s.ID, Geometry: s.Geometry, Shards: make([]recovery.Shard, len(s.Shards))}
+		bySegment[s.ID] = &in.Segments[i]
+		for j, p := range s.Shards {
+			in.Segments[i].Shards[j] = recovery.Shard{Server: p.Server, Device: p.Device, Reason: "no answer"}
+			asked[p.Server] = append(asked[p.Server], s.RefPB(layout.ShardIndex(j)))
 		}
 	}
 	answers := make(chan answered, len(asked)) // those that are late block nobody
@@ -64,7 +65,7 @@ func (l lease) collect(ctx context.Context, answers <-chan answered, missing int
 		case a := <-answers:
 			missing--
 			if errs.KindOf(a.err) == errs.Unavailable {
-				l.cell.places.moved(ctx, target{a.server, layout.SegmentID(a.refs[0].Segment)}) // for the next try
+				l.cell.session.Places.Moved(ctx, a.server, layout.SegmentID(a.refs[0].Segment)) // for the next try
 			}
 			if errs.KindOf(a.err) == errs.StaleEpoch {
 				newer = a.err
@@ -101,7 +102,7 @@ func (l lease) fenceServer(ctx context.Context, server layout.ServerID, refs []*
 	if err != nil {
 		return nil, err
 	}
-	stream, err := client.Fence(ctx, &pb.FenceRequest{Epoch: uint64(l.epoch), Shards: refs})
+	stream, err := client.Fence(ctx, &pb.FenceRequest{Epoch: uint64(l.Epoch), Shards: refs})
 	if err != nil {
 		return nil, pb.FromStatus(err)
 	}
@@ -162,20 +163,15 @@ func fencedStripe(s *pb.FencedStripe) recovery.Stripe {
 
 // control gives the control connection of a chunk server.
 func (c *Cell) control(server layout.ServerID) (pb.ChunkClient, error) {
-	a, ok := c.places.address(server)
+	a, ok := c.session.Places.Address(server)
 	if !ok {
 		return nil, errs.New(errs.Unavailable, "", "no address known for server %d", server)
 	}
-	conn, err := c.meta.Pool().Get(a.control)
+	conn, err := c.session.Conn.Pool().Get(a.Control)
 	if err != nil {
 		return nil, err
 	}
 	return pb.NewChunkClient(conn), nil
-}
-
-func shardRefPB(s *segment, i layout.ShardIndex) *pb.ShardRef {
-	p := s.shards[i]
-	return &pb.ShardRef{Segment: uint64(s.id), Shard: uint32(i), Generation: uint32(p.generation), Device: uint64(p.device)}
 }
 
 func shardKeyPB(r *pb.ShardRef) layout.ShardKey {

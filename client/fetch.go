@@ -8,7 +8,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/read"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/transport"
@@ -25,17 +27,17 @@ const fetchTries = 4
 type fetcher struct {
 	v        *Volume
 	class    layout.Class
-	bufs     vec
+	bufs     buffer.Vec
 	op       read.Op
 	pieces   []read.Piece
-	segments []*segment      // of the pieces, as they were placed when last asked
-	calls    []*shardCall    // by request ID
-	under    int             // calls not handed over yet
-	watched  int             // its place in the watch's list
-	end      <-chan struct{} // of the caller's context; fixed while it is watched
-	lateAt   atomic.Int64    // the earliest time that a call is late, of the watch; 0: none
-	late     atomic.Bool     // that time has come
-	gone     error           // the metadata service knows a segment no more
+	segments []*session.Segment // of the pieces, as they were placed when last asked
+	calls    []*shardCall       // by request ID
+	under    int                // calls not handed over yet
+	watched  int                // its place in the watch's list
+	end      <-chan struct{}    // of the caller's context; fixed while it is watched
+	lateAt   atomic.Int64       // the earliest time that a call is late, of the watch; 0: none
+	late     atomic.Bool        // that time has come
+	gone     error              // the metadata service knows a segment no more
 	failed   error
 	over     bool
 	degraded bool
@@ -64,15 +66,15 @@ var fetchers = sync.Pool{New: func() any { return &fetcher{wake: make(chan struc
 // end one after another, as they are used, hence more than one attempt. Servers out of
 // reach that a read can't do without are waited for a while. A read that failed by a
 // placement that has changed since begins anew.
-func (v *Volume) fetch(ctx context.Context, bufs vec, pieces []readPiece) error {
+func (v *Volume) fetch(ctx context.Context, bufs buffer.Vec, pieces []readPiece) error {
 	return v.fetchAs(ctx, v.class, bufs, pieces)
 }
 
 // fetchAs is fetch in a class of its own.
-func (v *Volume) fetchAs(ctx context.Context, class layout.Class, bufs vec, pieces []readPiece) error {
+func (v *Volume) fetchAs(ctx context.Context, class layout.Class, bufs buffer.Vec, pieces []readPiece) error {
 	f := fetchers.Get().(*fetcher)
 	f.v, f.class, f.bufs = v, class, bufs
-	watch := &v.cell.shards.watch
+	watch := &v.cell.watch
 	f.end = ctx.Done()
 	watch.add(f)
 	around, err := f.run(ctx, pieces, true)
@@ -96,7 +98,7 @@ func (v *Volume) fetchAs(ctx context.Context, class layout.Class, bufs vec, piec
 	err = cutShort(ctx, err)
 	if errs.KindOf(err) == errs.Deadline { // maybe too soon for a server to count as silent
 		for _, s := range f.segments {
-			f.recheck(s.id)
+			f.v.cell.session.Recheck(s.ID)
 		}
 	}
 	if f.mayBeOutdated(err) {
@@ -158,22 +160,22 @@ func (f *fetcher) run(ctx context.Context, pieces []readPiece, avoid bool) (arou
 		if err != nil {
 			return false, err
 		}
-		piece := read.Piece{Segment: s.id, Volume: s.volume, Geometry: s.geometry, Offset: p.Place.Offset,
+		piece := read.Piece{Segment: s.ID, Volume: s.Volume, Geometry: s.Geometry, Offset: p.Place.Offset,
 			Shape: p.Place.Shape, Index: layout.BlockCount(p.Place.Index), Count: p.Count, Into: int64(p.at)}
 		if avoid {
-			piece.Down = f.v.cell.shards.pace.down(s)
+			piece.Down = f.v.cell.peers.Health.Avoid(s)
 		}
 		if f.v.salvaged {
-			piece.Down |= f.v.cell.places.down(s)
+			piece.Down |= f.v.cell.session.Places.Down(s)
 		}
 		if piece.Down != 0 {
 			around = true
-			f.recheck(s.id)
+			f.v.cell.session.Recheck(s.ID)
 		}
 		f.pieces = append(f.pieces, piece)
 	}
-	begun := f.op.Start(f.v.cell.session.name, f.pieces)
-	if err := f.v.cell.shards.pace.inTime(ctx, largest(begun)); err != nil {
+	begun := f.op.Start(f.v.cell.session.Cell(), f.pieces)
+	if err := f.v.cell.peers.Health.CheckDeadline(ctx, largest(begun)); err != nil {
 		f.op.Abort(err) // nothing was sent: there is nothing to do
 		return false, err
 	}
@@ -199,20 +201,20 @@ func largest(actions []read.Action) (bytes int) {
 }
 
 // locate gives a segment's placement and keeps it for the read.
-func (f *fetcher) locate(ctx context.Context, id layout.SegmentID) (*segment, error) {
+func (f *fetcher) locate(ctx context.Context, id layout.SegmentID) (*session.Segment, error) {
 	if s := f.segment(id); s != nil {
 		return s, nil
 	}
-	s, err := f.v.cell.places.segment(ctx, id)
+	s, err := f.v.cell.session.Places.Segment(ctx, id)
 	if err == nil {
 		f.segments = append(f.segments, s)
 	}
 	return s, err
 }
 
-func (f *fetcher) segment(id layout.SegmentID) *segment {
+func (f *fetcher) segment(id layout.SegmentID) *session.Segment {
 	for _, s := range f.segments {
-		if s.id == id {
+		if s.ID == id {
 			return s
 		}
 	}
@@ -262,34 +264,31 @@ func (f *fetcher) replied(ctx context.Context, c *shardCall) {
 	kind := errs.KindOf(c.Err)
 	now := time.Now()
 	if c.Reply.Kind != 0 {
-		f.v.cell.shards.limits.heard(f.class, &c.Reply, now)
+		f.v.cell.peers.NoteReply(f.class, &c.Reply, now)
 		f.v.tally(f.class).heard(&c.Reply)
 	}
-	if c.Reply.Reading && f.class == layout.ClassBackground {
-		f.v.cell.shards.noteReading(now)
-	}
-	switch pace := f.v.cell.shards.pace; {
+	switch pace := f.v.cell.peers.Health; {
 	case kind == errs.OK && c.Reply.Throttled:
-		pace.heard(c.to.server, now)
+		pace.Alive(c.to.Server, now)
 	case kind == errs.OK:
-		if pace.got(c.to.server, c.req.Bytes(), now.Sub(c.sentAt), c.Reply.Queue, now) {
+		if pace.Answered(c.to.Server, c.req.Bytes(), now.Sub(c.sentAt), c.Reply.Queue, now) {
 			f.probe(c)
 		}
 	case kind == errs.Overloaded && c.tries < overloadedTries:
 		c.tries++
-		pace.heard(c.to.server, now)
+		pace.Alive(c.to.Server, now)
 		f.again(ctx, c)
 		return
 	case c.Reply.Status == errs.Deadline:
-		pace.heard(c.to.server, now)
+		pace.Alive(c.to.Server, now)
 	case kind != errs.Deadline && kind != errs.Canceled:
-		pace.trust(c.to.server, now)
+		pace.Clear(c.to.Server, now)
 	}
 	f.broke = f.broke || kind == errs.Unavailable && c.broke()
 	f.away = f.away || kind == errs.Unavailable && c.Reply.Status == errs.OK // none came
 	f.unable = f.unable || kind == errs.Unavailable
 	if kind == errs.Unavailable || kind == errs.Corrupt {
-		f.recheck(c.req.Segment)
+		f.v.cell.session.Recheck(c.req.Segment)
 	}
 	f.nowhere = f.nowhere || kind == errs.NotHere
 	if kind == errs.StaleEpoch && f.v.w != nil {
@@ -358,19 +357,19 @@ func (f *fetcher) report(a *read.Action) {
 		return
 	}
 	if s := f.segment(a.Segment); s != nil {
-		f.v.cell.reports.add(f.v.cell, s, a.Shard, a.Reason, a.Offset)
+		f.v.cell.session.ReportShard(s, a.Shard, a.Reason, a.Offset)
 	}
 }
 
 // relocate asks where a segment lies now.
 func (f *fetcher) relocate(ctx context.Context, id layout.SegmentID) error {
-	now, err := f.v.cell.places.refresh(ctx, id)
+	now, err := f.v.cell.session.Places.Refresh(ctx, id)
 	if errs.KindOf(err) == errs.NotFound {
 		f.gone = err
 	}
 	for i, s := range f.segments {
-		if s.id == id && err == nil {
-			f.segments[i], f.moved = now, f.moved || !slices.Equal(now.shards, s.shards)
+		if s.ID == id && err == nil {
+			f.segments[i], f.moved = now, f.moved || !slices.Equal(now.Shards, s.Shards)
 		}
 	}
 	return err
@@ -383,7 +382,7 @@ func (f *fetcher) decode(g *read.Group) error {
 		f.v.stats.degraded.Add(1)
 		f.v.tally(f.class).degrade()
 	}
-	coder, err := f.v.cell.shards.coders.For(g.Geometry())
+	coder, err := f.v.cell.peers.Coders.For(g.Geometry())
 	if err != nil {
 		return err
 	}
@@ -397,14 +396,14 @@ func (f *fetcher) decode(g *read.Group) error {
 		return g.Decode(coder, f.bufs[0], &bytes)
 	}
 	if f.whole == nil {
-		f.whole = make([]byte, f.bufs.size())
+		f.whole = make([]byte, f.bufs.Size())
 	}
 	for _, s := range g.Loans() {
-		f.bufs.readAt(f.whole[s.Offset:][:s.Length], int(s.Offset))
+		f.bufs.ReadAt(f.whole[s.Offset:][:s.Length], int(s.Offset))
 	}
 	err = g.Decode(coder, f.whole, &bytes)
 	for _, s := range g.Spans() {
-		f.bufs.copyAt(f.whole[s.Offset:][:s.Length], int(s.Offset))
+		f.bufs.CopyAt(f.whole[s.Offset:][:s.Length], int(s.Offset))
 		f.v.stats.copiedBytes.Add(uint64(s.Length))
 	}
 	return err
@@ -434,4 +433,20 @@ func (f *fetcher) drain() {
 	}
 	clear(f.calls)
 	f.calls = f.calls[:0]
+}
+
+// relocateAll asks where the segments of a read that failed lie now, and tells whether one
+// has moved. The read ended at the first that failed it, so it says nothing of the others.
+func (f *fetcher) relocateAll(ctx context.Context) bool {
+	var list []layout.SegmentID
+	for _, s := range f.segments {
+		list = append(list, s.ID)
+	}
+	_ = f.v.cell.session.Places.RefreshAll(ctx, list) // the read's own error says more
+	return f.anyMoved()
+}
+
+// anyMoved tells whether the read went by a placement that is known to have changed.
+func (f *fetcher) anyMoved() bool {
+	return slices.ContainsFunc(f.segments, f.v.cell.session.Places.Outdated)
 }

@@ -92,7 +92,7 @@ func (c *Cell) Figures(ctx context.Context) ([]ServerFigures, error) {
 
 func (c *Cell) figuresOf(ctx context.Context, s ServerInfo) ServerFigures {
 	f := ServerFigures{Server: s}
-	conn, err := c.meta.Pool().Get(s.Control)
+	conn, err := c.session.Conn.Pool().Get(s.Control)
 	if err != nil {
 		f.Err = err
 		return f

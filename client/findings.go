@@ -61,7 +61,7 @@ func (c *Cell) addOutcomes(ctx context.Context, list []ScrubInfo) {
 		}
 	}
 	for ids := range slices.Chunk(slices.Sorted(maps.Keys(segments)), outcomePage) {
-		err := c.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
+		err := c.session.Meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
 			r, err := m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: ids})
 			for _, seg := range r.GetSegments() {
 				segments[seg.Id] = seg

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"strake/client/internal/session"
 	"strake/internal/discovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -72,7 +73,7 @@ func visit(ctx context.Context, cfg Config, f func(context.Context, *Cell, *Flee
 }
 
 func (e *FleetCell) ask(ctx context.Context, cfg Config, f func(context.Context, *Cell, *FleetCell) error) error {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, session.DialTimeout)
 	defer cancel()
 	if len(e.Servers) == 0 {
 		return errs.New(errs.Unavailable, "", "etcd lists none of its metadata servers")

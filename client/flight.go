@@ -5,6 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/client/internal/buffer"
+	"strake/client/internal/peers"
 	"strake/client/internal/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -24,9 +26,9 @@ type flight struct {
 	kind   write.Kind
 	s      *write.Stripe
 	shards layout.Mask
-	parts  [][]byte  // the stripe's payload
-	hold   []*buffer // what it lies in
-	sums   []uint32  // of a relocation: the checksums that its blocks must have
+	parts  [][]byte         // the stripe's payload
+	hold   []*buffer.Buffer // what it lies in
+	sums   []uint32         // of a relocation: the checksums that its blocks must have
 
 	units   *build.Units
 	encoded []byte      // the header, for the first participant
@@ -69,7 +71,7 @@ func (f *flight) send() {
 		again.CRCs = nil
 		h = &again
 	}
-	units, err := f.w.v.cell.shards.builder.Build(h, f.parts)
+	units, err := f.w.v.cell.peers.Builder.Build(h, f.parts)
 	must(err)
 	f.units = units
 	f.carried(h)
@@ -113,7 +115,7 @@ func (c *unitCall) send(shard layout.ShardIndex) {
 		c.Request.Flags |= frame.Durable
 	}
 	w.debts.add(at.Server, 1)
-	w.v.cell.shards.submit(w.life, target{at.Server, ref.Segment}, &c.Call)
+	w.v.cell.peers.Submit(w.life, peers.Target{Server: at.Server, Segment: ref.Segment}, &c.Call)
 }
 
 // answered reports one participant's answer.
@@ -133,7 +135,7 @@ func (c *unitCall) answered() {
 func (f *flight) free() {
 	f.units.Release()
 	for i, b := range f.hold {
-		b.release()
+		b.Release()
 		f.hold[i] = nil
 	}
 	clear(f.parts)
@@ -176,7 +178,7 @@ func (w *writer) sendSync(to core, s *write.Sync) {
 	c.w, c.core, c.server, c.id = w, to, s.Server, s.ID
 	c.Meta, c.Request = c.meta, w.request(frame.Sync)
 	w.debts.add(s.Server, 1)
-	w.v.cell.shards.submit(w.life, target{s.Server, s.Shards[0].Segment}, &c.Call)
+	w.v.cell.peers.Submit(w.life, peers.Target{Server: s.Server, Segment: s.Shards[0].Segment}, &c.Call)
 }
 
 func (c *syncCall) answered() {

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -32,7 +33,7 @@ func (c *Cell) cleanVolume(ctx context.Context, id layout.VolumeID) (r CleanRepo
 	defer func() { // its lease must not hang until the session is over
 		bound := closeTimeout
 		if ctx.Err() != nil { // the server stops, maybe since its cell is gone
-			bound = giveUpTimeout
+			bound = session.CleanupTimeout
 		}
 		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), bound)
 		defer cancel()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"strake/client/internal/peers"
 	"strake/internal/errs"
 )
 
@@ -13,14 +14,14 @@ import (
 // what an overload refuses. A connection that took too long is one of a server that
 // is out of reach.
 func (f *fetcher) tooLate(ctx context.Context, c *shardCall) (done bool) {
-	switch pace := f.v.cell.shards.pace; {
+	switch pace := f.v.cell.peers.Health; {
 	case c.Reply.Status != errs.Deadline || c.Request.Deadline == 0:
 		c.Err = errs.As(c.Err, errs.Unavailable, "")
 	case c.req.Degraded() || c.late: // others are asked already
-	case pace.retry(c.to.server):
+	case pace.MayRetry(c.to.Server):
 		before := f.extra
 		f.act(ctx, f.op.Replied(c.id, c.req.Check(nil, nil, c.Err)))
-		pace.spend(f.extra - before)
+		pace.Spend(f.extra - before)
 		return true
 	default:
 		f.act(ctx, f.op.Abort(c.Err))
@@ -33,7 +34,7 @@ func (f *fetcher) tooLate(ctx context.Context, c *shardCall) (done bool) {
 // looks again later where the budget is used up.
 func (f *fetcher) tellLate(ctx context.Context) {
 	now := time.Now()
-	shards := f.v.cell.shards
+	shards := f.v.cell.peers
 	n := len(f.calls)
 	for id := 0; id < n && !f.over; id++ {
 		c := f.calls[id]
@@ -44,11 +45,11 @@ func (f *fetcher) tellLate(ctx context.Context) {
 			f.stillLate(ctx, c, now)
 			continue
 		}
-		if again := shards.heldNow(heldBy{c.to.server, f.class, f.v.tenant}, now); again > 0 {
+		if again := shards.Throttled(peers.Flow{Server: c.to.Server, Class: f.class, Tenant: f.v.tenant}, now); again > 0 {
 			c.lateAt = now.Add(again)
 			continue
 		}
-		granted, fresh, again := shards.pace.hedge(c.to.server, c.req.Bytes(), c.sentAt, now)
+		granted, fresh, again := shards.Health.MayHedge(c.to.Server, c.req.Bytes(), c.sentAt, now)
 		if !granted {
 			c.lateAt = now.Add(again)
 			continue
@@ -56,7 +57,7 @@ func (f *fetcher) tellLate(ctx context.Context) {
 		if fresh {
 			f.probe(c)
 		}
-		c.late, c.lateAt = true, now.Add(minSilent)
+		c.late, c.lateAt = true, now.Add(peers.MinUnresponsive)
 		if !f.hedged {
 			f.hedged = true
 			f.v.stats.hedged.Add(1)
@@ -64,8 +65,8 @@ func (f *fetcher) tellLate(ctx context.Context) {
 		}
 		before := f.extra
 		f.act(ctx, f.op.Late(id))
-		if !shards.pace.suspect(c.to.server) { // else what is asked is that server's share
-			shards.pace.spend(f.extra - before)
+		if !shards.Health.Suspect(c.to.Server) { // else what is asked is that server's share
+			shards.Health.Spend(f.extra - before)
 		}
 	}
 	f.setLate()
@@ -74,12 +75,12 @@ func (f *fetcher) tellLate(ctx context.Context) {
 // stillLate looks whether a call that others could not make up for waits at a place that
 // its shard has left. It would wait for ever.
 func (f *fetcher) stillLate(ctx context.Context, c *shardCall, now time.Time) {
-	if f.moved = f.moved || f.v.cell.places.outdated(f.segment(c.req.Segment)); f.moved {
-		f.act(ctx, f.op.Abort(errs.New(errs.Unavailable, "", "server %d is unresponsive and its shards have moved", c.to.server)))
+	if f.moved = f.moved || f.v.cell.session.Places.Outdated(f.segment(c.req.Segment)); f.moved {
+		f.act(ctx, f.op.Abort(errs.New(errs.Unavailable, "", "server %d is unresponsive and its shards have moved", c.to.Server)))
 		return
 	}
-	f.recheck(c.req.Segment)
-	c.lateAt = now.Add(minSilent)
+	f.v.cell.session.Recheck(c.req.Segment)
+	c.lateAt = now.Add(peers.MinUnresponsive)
 }
 
 // setLate tells the watch of the next call that is to be looked at.
@@ -94,5 +95,5 @@ func (f *fetcher) setLate() {
 		f.lateAt.Store(0)
 		return
 	}
-	f.lateAt.Store(f.v.cell.shards.watch.at(next))
+	f.lateAt.Store(f.v.cell.watch.at(next))
 }

@@ -7,6 +7,7 @@ import (
 
 	"strake/client/internal/clean"
 	"strake/client/internal/extent"
+	"strake/client/internal/session"
 	"strake/client/internal/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -333,17 +334,17 @@ func (m *mapper) stripeJob(kind write.Kind, s *write.Stripe, shards layout.Mask)
 // repeated, under one command id, until it is.
 func (m *mapper) record(ctx context.Context, c *extent.Checkpoint) error {
 	m.v.mu.Lock()
-	request := &pb.RecordRootRequest{Command: newCommand(), Volume: uint64(m.v.id), Epoch: uint64(m.w.lease.epoch),
+	request := &pb.RecordRootRequest{Command: newCommand(), Volume: uint64(m.v.id), Epoch: uint64(m.w.lease.Epoch),
 		Root: &pb.Root{Number: m.number + 1, Covers: uint64(c.Covers()), Page: c.Root(),
 			LiveBlocks: m.counts.live, OwnBlocks: m.counts.own, MapBlocks: m.counts.pages}, Flat: m.flat}
 	for _, s := range m.lists {
-		request.MapLists = append(request.MapLists, sealToPB(s))
+		request.MapLists = append(request.MapLists, session.SealToPB(s))
 	}
-	request.Retired = ids(m.retiring.Wish(c.Retired()))
-	request.RetiredMap = ids(c.RetiredMap()[:min(len(c.RetiredMap()), clean.MaxRetired)])
+	request.Retired = session.IDs(m.retiring.Wish(c.Retired()))
+	request.RetiredMap = session.IDs(c.RetiredMap()[:min(len(c.RetiredMap()), clean.MaxRetired)])
 	m.v.mu.Unlock()
 	var reply *pb.RecordRootReply
-	err := m.v.cell.meta.Do(ctx, func(ctx context.Context, meta pb.MetaClient) (err error) {
+	err := m.v.cell.session.Meta.Do(ctx, func(ctx context.Context, meta pb.MetaClient) (err error) {
 		reply, err = meta.RecordRoot(ctx, request)
 		return err
 	})
@@ -351,7 +352,7 @@ func (m *mapper) record(ctx context.Context, c *extent.Checkpoint) error {
 	if err == nil {
 		m.number++
 		m.v.tree.Committed(c)
-		gone := segmentIDs(reply.Retired)
+		gone := session.SegmentIDs(reply.Retired)
 		m.v.tree.Forget(gone...)
 		m.retiring.Told(gone)
 	}

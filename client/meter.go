@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/client/internal/latency"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -53,7 +54,7 @@ type Operations struct {
 
 // BucketEnd returns the upper bound of bucket i of Operations.Times. Bounds double every
 // two buckets.
-func BucketEnd(i int) time.Duration { return edge(i + 1) }
+func BucketEnd(i int) time.Duration { return latency.Edge(i + 1) }
 
 // Usage returns the counts so far, in no particular order.
 func (m *Meter) Usage() (list []Usage) {
@@ -95,7 +96,7 @@ func (v *Volume) tally(class layout.Class) *tally {
 		return t.(*tally)
 	}
 	volume, _, _ := strings.Cut(v.name, "@")
-	t := meter.tally(metered{volume, v.cell.nameOfClass(class)})
+	t := meter.tally(metered{volume, v.cell.session.ClassName(class)})
 	v.tallies.Store(class, t)
 	return t
 }
@@ -162,7 +163,7 @@ func (t *tally) pacedSince(began time.Time) {
 type opTally struct {
 	failed, bytes atomic.Uint64
 	took          atomic.Int64 // ns
-	times         [quantileBuckets]atomic.Uint64
+	times         [latency.Buckets]atomic.Uint64
 }
 
 func (o *opTally) add(n int, took time.Duration, err error) {
@@ -172,7 +173,7 @@ func (o *opTally) add(n int, took time.Duration, err error) {
 	}
 	o.bytes.Add(uint64(n))
 	o.took.Add(int64(took))
-	o.times[bucketOf(took)].Add(1)
+	o.times[latency.Bucket(took)].Add(1)
 }
 
 func (o *opTally) load() Operations {

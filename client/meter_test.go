@@ -9,12 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"strake/client/internal/session"
 	"strake/internal/layout"
 	"strake/proto/frame"
 )
 
 func meteredVolume(m *Meter, name string) *Volume {
-	return &Volume{cell: &Cell{cfg: Config{Meter: m}}, name: name, class: layout.ClassTraining}
+	return &Volume{cell: &Cell{session: &session.Session{}, cfg: Config{Meter: m}}, name: name, class: layout.ClassTraining}
 }
 
 func TestAMeterSumsUpAVolumesHandlesAndKeepsFailuresApart(t *testing.T) {

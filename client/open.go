@@ -2,8 +2,8 @@ package client
 
 import (
 	"context"
-	"time"
 
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -43,9 +43,9 @@ func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "%s", op)
 	}
-	var class uint32
+	var class layout.Class
 	if o.Class != "" {
-		if class, err = c.classNumber(ctx, op, o.Class); err != nil {
+		if class, err = c.session.ClassNumber(ctx, op, o.Class); err != nil {
 			return nil, err
 		}
 	}
@@ -66,7 +66,7 @@ func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 		return nil, errs.Wrap(err, "%s", op)
 	}
 	if class != 0 {
-		v.class = layout.Class(class)
+		v.class = class
 	}
 	return v, nil
 }
@@ -149,15 +149,12 @@ func (c *Cell) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, 
 	return v, nil
 }
 
-// giveUpTimeout bounds the release of a lease that nobody uses.
-const giveUpTimeout = 2 * time.Second
-
 // giveUp gives back the lease of a volume that was not written, at its best.
 func (l lease) giveUp(ctx context.Context, last layout.Seq) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveUpTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), session.CleanupTimeout)
 	defer cancel()
-	if l.release(ctx, last) != nil {
-		l.abandon(ctx)
+	if l.Release(ctx, last) != nil {
+		l.Abandon(ctx)
 	}
 }
 
@@ -170,11 +167,11 @@ func (c *Cell) takeOver(ctx context.Context, request *pb.AcquireLeaseRequest) (l
 		return l, granted, layout.Seq(granted.GetLastSeq()), err
 	}
 	volume := granted.Open.Volume
-	recovered := c.waits.begin("recover "+volume.Name, "querying the servers that hold its unsealed segments")
+	recovered := c.session.BeginWait("recover "+volume.Name, "querying the servers that hold its unsealed segments")
 	last, err := l.recover(ctx, granted)
 	recovered()
 	if err != nil {
-		l.abandon(ctx)
+		l.Abandon(ctx)
 		return l, nil, 0, errs.Wrap(err, "recover")
 	}
 	granted.Open, err = c.view(ctx, layout.VolumeName{Tenant: volume.Tenant, Volume: volume.Name})
@@ -186,15 +183,15 @@ func (c *Cell) takeOver(ctx context.Context, request *pb.AcquireLeaseRequest) (l
 		err = errs.New(errs.StaleEpoch, "", "epoch %d took the volume over while it was being recovered", granted.Open.Volume.Epoch)
 	}
 	if err != nil {
-		l.abandon(ctx)
+		l.Abandon(ctx)
 	}
 	return l, granted, last, err
 }
 
 // acquire takes a volume's lease under this cell's session.
 func (c *Cell) acquire(ctx context.Context, request *pb.AcquireLeaseRequest) (lease, *pb.AcquireLeaseReply, error) {
-	l := lease{cell: c, session: c.session.current()}
-	request.Command, request.Session = newCommand(), uint64(l.session)
+	l := lease{cell: c, Lease: session.Lease{Session: c.session, SessionID: c.session.ID()}}
+	request.Command, request.Session = newCommand(), uint64(l.SessionID)
 	granted, err := call(ctx, c, "acquire lease", func(ctx context.Context, m pb.MetaClient) (*pb.AcquireLeaseReply, error) {
 		return m.AcquireLease(ctx, request)
 	})
@@ -204,9 +201,9 @@ func (c *Cell) acquire(ctx context.Context, request *pb.AcquireLeaseRequest) (le
 		}
 		return l, nil, err
 	}
-	c.places.learn(granted.Open.Segments, granted.Open.Servers)
-	l.volume, l.epoch = layout.VolumeID(granted.Open.Volume.Id), layout.Epoch(granted.Epoch)
-	l.token = granted.Token
+	c.session.Places.Learn(granted.Open.Segments, granted.Open.Servers)
+	l.Volume, l.Epoch = layout.VolumeID(granted.Open.Volume.Id), layout.Epoch(granted.Epoch)
+	l.Token = granted.Token
 	return l, granted, nil
 }
 
@@ -224,13 +221,13 @@ func settled(err error) bool {
 // it, who would keep it from others for as long as the process lives. The repeat of the
 // command tells its epoch. At its best.
 func (l lease) letGoUnseen(ctx context.Context, request *pb.AcquireLeaseRequest) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveUpTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), session.CleanupTimeout)
 	defer cancel()
-	_ = l.cell.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
+	_ = l.cell.session.Meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
 		granted, err := m.AcquireLease(ctx, request)
 		if err == nil {
-			l.volume, l.epoch = layout.VolumeID(granted.Open.Volume.Id), layout.Epoch(granted.Epoch)
-			l.abandon(ctx)
+			l.Volume, l.Epoch = layout.VolumeID(granted.Open.Volume.Id), layout.Epoch(granted.Epoch)
+			l.Abandon(ctx)
 		}
 		return err
 	})
@@ -239,10 +236,10 @@ func (l lease) letGoUnseen(ctx context.Context, request *pb.AcquireLeaseRequest)
 // view asks for what a reader needs: root, cuts and the segments to replay.
 func (c *Cell) view(ctx context.Context, n layout.VolumeName) (*pb.OpenVolumeReply, error) {
 	r, err := call(ctx, c, "open volume", func(ctx context.Context, m pb.MetaClient) (*pb.OpenVolumeReply, error) {
-		return m.OpenVolume(ctx, &pb.OpenVolumeRequest{Session: uint64(c.session.current()), Tenant: n.Tenant, Name: n.Volume})
+		return m.OpenVolume(ctx, &pb.OpenVolumeRequest{Session: uint64(c.session.ID()), Tenant: n.Tenant, Name: n.Volume})
 	})
 	if err == nil {
-		c.places.learn(r.Segments, r.Servers)
+		c.session.Places.Learn(r.Segments, r.Servers)
 	}
 	return r, err
 }
@@ -263,7 +260,7 @@ func (c *Cell) newVolume(p *pb.Volume) *Volume {
 		geometry: layout.Geometry{K: uint8(p.GetGeometry().GetK()), M: uint8(p.GetGeometry().GetM())},
 		ended:    make(chan struct{}),
 	}
-	c.names.Store(v.class, className(p))
+	c.session.NoteClass(v.class, className(p))
 	v.size.Store(int64(p.SizeBytes))
 	return v
 }

@@ -34,14 +34,14 @@ func (w *awaiting) more(ctx context.Context, v *Volume, why error) bool {
 	}
 	if w.end == nil {
 		w.until, w.next = time.Now().Add(outOfReach), reachPause
-		w.end = v.cell.waits.begin("read "+v.name, why.Error())
+		w.end = v.cell.session.BeginWait("read "+v.name, why.Error())
 	}
 	if time.Now().Add(w.next).After(w.until) {
 		return false
 	}
 	pause(ctx, w.next)
 	w.next = min(2*w.next, reachMost)
-	return ctx.Err() == nil && v.cell.life.Err() == nil && !v.closed.Load()
+	return ctx.Err() == nil && v.cell.session.Context().Err() == nil && !v.closed.Load()
 }
 
 // over ends the wait, if it began.

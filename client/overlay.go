@@ -1,6 +1,7 @@
 package client
 
 import (
+	"strake/client/internal/buffer"
 	"strake/client/internal/fifo"
 	"strake/client/internal/write"
 	"strake/internal/layout"
@@ -13,7 +14,7 @@ type payload struct {
 	id    write.WriteID
 	r     stripe.Range
 	data  []byte            // the blocks of a Write
-	buf   *buffer           // what data lies in; nil without data
+	buf   *buffer.Buffer    // what data lies in; nil without data
 	uncut uint32            // blocks of r that are in no stripe yet
 	left  layout.BlockCount // blocks of data whose stripes are not flushed yet
 	done  bool              // the write is done: nobody waits for it any more

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"testing"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/write"
 	"strake/internal/layout"
 	"strake/proto/stripe"
@@ -12,7 +13,7 @@ import (
 func pendingWrite(id write.WriteID, start, count int, fill byte) *payload {
 	data := bytes.Repeat([]byte{fill}, count*layout.BlockSize)
 	return &payload{id: id, r: stripe.Range{Start: layout.BlockNumber(start), Count: uint32(count), Kind: stripe.Write},
-		data: data, buf: &buffer{whole: data}, uncut: uint32(count), left: layout.BlockCount(count)}
+		data: data, buf: &buffer.Buffer{Bytes: data}, uncut: uint32(count), left: layout.BlockCount(count)}
 }
 
 func pendingClear(id write.WriteID, start, count int) *payload {

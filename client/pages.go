@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -33,7 +34,7 @@ func (v *Volume) loadPage(ctx context.Context, ref extent.PageRef) error {
 		Range: layout.Range{Count: layout.BlockCount(ref.Blocks)},
 		Place: extent.Place{Segment: ref.Segment, Offset: ref.Offset, Shape: ref.Shape, Index: ref.Index},
 	}
-	if err := v.fetch(ctx, vec{page}, []readPiece{{where, 0}}); err != nil {
+	if err := v.fetch(ctx, buffer.Vec{page}, []readPiece{{where, 0}}); err != nil {
 		return err
 	}
 	v.stats.pages.Add(1)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"sync"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -32,7 +33,7 @@ func (v *Volume) ReadAtContext(ctx context.Context, p []byte, off int64) (int, e
 // pages still load in the handle's class. Errors: ErrInvalidArgument for an unknown
 // class, and those of ReadAtContext.
 func (v *Volume) ReadIn(ctx context.Context, class string, p []byte, off int64) (int, error) {
-	number, err := v.cell.knownClass(ctx, v.name, class)
+	number, err := v.cell.session.ReadClass(ctx, v.name, class)
 	if err != nil {
 		return 0, err
 	}
@@ -55,7 +56,7 @@ func (v *Volume) Readv(ctx context.Context, bufs [][]byte, off int64) (int, erro
 	return n, err
 }
 
-func (v *Volume) readv(ctx context.Context, r *readPlan, bufs vec, off int64) (int, error) {
+func (v *Volume) readv(ctx context.Context, r *readPlan, bufs buffer.Vec, off int64) (int, error) {
 	size := v.size.Load()
 	switch {
 	case off < 0:
@@ -65,11 +66,11 @@ func (v *Volume) readv(ctx context.Context, r *readPlan, bufs vec, off int64) (i
 	case off >= size:
 		return 0, io.EOF
 	}
-	n := bufs.size()
+	n := bufs.Size()
 	var end error
 	if int64(n) > size-off {
 		n, end = int(size-off), io.EOF
-		bufs = bufs.slice(nil, 0, n)
+		bufs = bufs.Slice(nil, 0, n)
 	}
 	if n == 0 {
 		return 0, nil
@@ -87,7 +88,7 @@ func (v *Volume) readv(ctx context.Context, r *readPlan, bufs vec, off int64) (i
 
 // readBytes reads any range: whole blocks straight into the caller's buffers,
 // the edges of an unaligned read through a block of its own.
-func (v *Volume) readBytes(ctx context.Context, r *readPlan, bufs vec, off int64, n int) error {
+func (v *Volume) readBytes(ctx context.Context, r *readPlan, bufs buffer.Vec, off int64, n int) error {
 	head, tail := int(off%layout.BlockSize), int((off+int64(n))%layout.BlockSize)
 	first := layout.BlockNumber(off / layout.BlockSize)
 	if head == 0 && tail == 0 {
@@ -99,7 +100,7 @@ func (v *Volume) readBytes(ctx context.Context, r *readPlan, bufs vec, off int64
 		if err := v.readVec(ctx, r, r.whole, first); err != nil {
 			return err
 		}
-		bufs.copyAt(front[head:head+n], 0)
+		bufs.CopyAt(front[head:head+n], 0)
 		v.stats.copiedBytes.Add(uint64(n))
 		return nil
 	}
@@ -109,7 +110,7 @@ func (v *Volume) readBytes(ctx context.Context, r *readPlan, bufs vec, off int64
 		begin = layout.BlockSize - head
 		r.whole = append(r.whole, front)
 	}
-	r.whole = bufs.slice(r.whole, begin, end-begin)
+	r.whole = bufs.Slice(r.whole, begin, end-begin)
 	if tail != 0 {
 		r.whole = append(r.whole, back)
 	}
@@ -117,9 +118,9 @@ func (v *Volume) readBytes(ctx context.Context, r *readPlan, bufs vec, off int64
 		return err
 	}
 	if head != 0 {
-		bufs.copyAt(front[head:], 0)
+		bufs.CopyAt(front[head:], 0)
 	}
-	bufs.copyAt(back[:tail], end)
+	bufs.CopyAt(back[:tail], end)
 	v.stats.copiedBytes.Add(uint64(n - (end - begin)))
 	return nil
 }
@@ -134,8 +135,8 @@ func (v *Volume) readBlocks(ctx context.Context, buf []byte, first layout.BlockN
 
 // readVec reads whole blocks. A segment that was freed since the map was looked
 // up holds nothing that the map still names: then the map is looked up again.
-func (v *Volume) readVec(ctx context.Context, r *readPlan, bufs vec, first layout.BlockNumber) error {
-	whole := layout.Range{Start: first, Count: layout.BlockCount(bufs.size() / layout.BlockSize)}
+func (v *Volume) readVec(ctx context.Context, r *readPlan, bufs buffer.Vec, first layout.BlockNumber) error {
+	whole := layout.Range{Start: first, Count: layout.BlockCount(bufs.Size() / layout.BlockSize)}
 	for try := 0; ; try++ {
 		err := v.resolve(ctx, r, whole)
 		if freed(err) && try < relookups { // a page of a map that is no more
@@ -147,12 +148,12 @@ func (v *Volume) readVec(ctx context.Context, r *readPlan, bufs vec, first layou
 			return err
 		}
 		for _, z := range r.zeros {
-			bufs.zero(blockBytes(z.Start-first), int(z.Count.Bytes()))
+			bufs.Zero(blockBytes(z.Start-first), int(z.Count.Bytes()))
 		}
 		for _, c := range r.copies {
-			bufs.copyAt(c.data, c.at)
+			bufs.CopyAt(c.data, c.at)
 			v.stats.copiedBytes.Add(uint64(len(c.data)))
-			c.buf.release()
+			c.buf.Release()
 		}
 		pieces, err := v.serveAhead(ctx, r, bufs)
 		if err != nil || len(pieces) == 0 {
@@ -186,15 +187,15 @@ type readPlan struct {
 
 	class layout.Class // 0: the handle's
 	one   [1][]byte    // a caller's single buffer
-	whole vec          // an unaligned read's buffers
+	whole buffer.Vec   // an unaligned read's buffers
 	edges [2 * layout.BlockSize]byte
 }
 
 // memoryCopy is a run of bytes that an un-flushed write still holds.
 type memoryCopy struct {
 	data []byte
-	at   int     // in the read's buffer
-	buf  *buffer // to be released
+	at   int            // in the read's buffer
+	buf  *buffer.Buffer // to be released
 }
 
 // readPiece is an extent that is read from the shards into the read's buffer.
@@ -287,7 +288,7 @@ func (v *Volume) placePending(r *readPlan, whole layout.Range) {
 				r.covered[int(one.Start-whole.Start)+i] = true
 			}
 			if data := p.at(one); data != nil {
-				r.copies = append(r.copies, memoryCopy{data, blockBytes(one.Start - whole.Start), p.buf.retain()})
+				r.copies = append(r.copies, memoryCopy{data, blockBytes(one.Start - whole.Start), p.buf.Retain()})
 			} else {
 				r.zeros = append(r.zeros, one)
 			}
@@ -323,7 +324,7 @@ func (w *writer) unflushed(r *readPlan, e extent.Extent, at int) bool {
 		}
 		from := w.payloads[p.Write]
 		data := from.data[(p.First + lo - p.At).Bytes():][:(hi - lo).Bytes()]
-		r.copies = append(r.copies, memoryCopy{data, at + int((lo - begin).Bytes()), from.buf.retain()})
+		r.copies = append(r.copies, memoryCopy{data, at + int((lo - begin).Bytes()), from.buf.Retain()})
 	}
 	return true
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/client/internal/recovery"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -35,7 +36,7 @@ func (l lease) recover(ctx context.Context, granted *pb.AcquireLeaseReply) (layo
 }
 
 // recoveryInput sorts a volume's segments: what is sealed, and what must be asked.
-func recoveryInput(granted *pb.AcquireLeaseReply) (in recovery.Input, unsealed []*segment) {
+func recoveryInput(granted *pb.AcquireLeaseReply) (in recovery.Input, unsealed []*session.Segment) {
 	// Segments that the newest root covers are not listed, nor are an origin's here.
 	in.Covers = layout.Seq(granted.Open.GetRoot().GetCovers())
 	for _, a := range granted.Open.Ancestors {
@@ -43,13 +44,13 @@ func recoveryInput(granted *pb.AcquireLeaseReply) (in recovery.Input, unsealed [
 	}
 	in.LastCut = max(layout.Seq(granted.LastSeq), in.Covers)
 	for _, p := range granted.Open.Segments {
-		s := segmentFromPB(p)
+		s := session.SegmentFromPB(p)
 		switch {
-		case s.isMap:
-		case !s.sealed:
+		case s.IsMap:
+		case !s.Sealed:
 			unsealed = append(unsealed, s)
 		default:
-			in.Sealed = append(in.Sealed, recovery.Sealed{First: layout.Seq(p.Seal.FirstSeq), Last: s.last, Count: p.Seal.Count})
+			in.Sealed = append(in.Sealed, recovery.Sealed{First: layout.Seq(p.Seal.FirstSeq), Last: s.Last, Count: p.Seal.Count})
 		}
 	}
 	return in, unsealed
@@ -59,7 +60,7 @@ func recoveryInput(granted *pb.AcquireLeaseReply) (in recovery.Input, unsealed [
 // accepted loss, nil when nothing is given up. Then the tail need not be copied when
 // there are too few servers to copy it to: the seals hold it where it is, and the shards
 // that lack it are made again when their servers are back.
-func (l lease) carryOut(ctx context.Context, plan recovery.Plan, in recovery.Input, unsealed []*segment, accepted *layout.Seq) error {
+func (l lease) carryOut(ctx context.Context, plan recovery.Plan, in recovery.Input, unsealed []*session.Segment, accepted *layout.Seq) error {
 	copies, err := l.copyTail(ctx, plan, unsealed, in.SilentServers())
 	switch {
 	case err == nil:
@@ -83,12 +84,12 @@ func (l lease) carryOut(ctx context.Context, plan recovery.Plan, in recovery.Inp
 	if len(copies) == 0 {
 		return nil
 	}
-	return errs.Wrap(l.seal(ctx, copies...), "seal the tail's copy")
+	return errs.Wrap(l.Seal(ctx, copies...), "seal the tail's copy")
 }
 
 // decide fences and asks until the answers allow a decision; the last answers stand
 // in the input. What blocks it is recorded for people to see.
-func (l lease) decide(ctx context.Context, in *recovery.Input, unsealed []*segment) (recovery.Plan, error) {
+func (l lease) decide(ctx context.Context, in *recovery.Input, unsealed []*session.Segment) (recovery.Plan, error) {
 	wait := decidePause
 	for try := 1; ; try++ {
 		var err error
@@ -131,16 +132,16 @@ func blockedText(list []recovery.Blocker) string {
 
 // closing is the command that records a decision.
 func (l lease) closing(plan recovery.Plan) *pb.CloseEpochRequest {
-	request := &pb.CloseEpochRequest{Command: newCommand(), Volume: uint64(l.volume), Epoch: uint64(l.epoch), Cut: uint64(plan.Cut)}
+	request := &pb.CloseEpochRequest{Command: newCommand(), Volume: uint64(l.Volume), Epoch: uint64(l.Epoch), Cut: uint64(plan.Cut)}
 	for _, s := range plan.Seals {
-		request.Seals = append(request.Seals, sealToPB(s))
+		request.Seals = append(request.Seals, session.SealToPB(s))
 	}
 	return request
 }
 
 // closeEpoch records the decision, or why there is none.
 func (l lease) closeEpoch(ctx context.Context, request *pb.CloseEpochRequest) error {
-	return l.cell.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
+	return l.cell.session.Meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
 		_, err := m.CloseEpoch(ctx, request)
 		return err
 	})
@@ -224,5 +225,5 @@ func (c *Cell) recoverVolume(ctx context.Context, id layout.VolumeID) (recovered
 			r.sealed++
 		}
 	}
-	return r, errs.Wrap(l.release(ctx, last), "release the lease")
+	return r, errs.Wrap(l.Release(ctx, last), "release the lease")
 }

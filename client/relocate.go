@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/clean"
 	"strake/client/internal/extent"
 	"strake/client/internal/write"
@@ -79,25 +80,25 @@ func (v *Volume) current(list, written []clean.Live) (found []clean.Live, need [
 type relocation struct {
 	list   []clean.Live
 	blocks layout.BlockCount
-	buf    *buffer
+	buf    *buffer.Buffer
 }
 
 // fill reads the batch's bytes as background work, and compares them with their
 // checksums.
 func (b *relocation) fill(ctx context.Context, v *Volume) error {
-	b.buf = v.cell.buffers.get(int(b.blocks.Bytes()))
-	data, at := b.buf.whole[:b.blocks.Bytes()], 0
+	b.buf = v.cell.buffers.Get(int(b.blocks.Bytes()))
+	data, at := b.buf.Bytes[:b.blocks.Bytes()], 0
 	pieces := make([]readPiece, 0, len(b.list))
 	for _, e := range b.list {
 		pieces = append(pieces, readPiece{e.Extent, at})
 		at += int(e.Count.Bytes())
 	}
-	err := v.fetchAs(ctx, layout.ClassBackground, vec{data}, pieces)
+	err := v.fetchAs(ctx, layout.ClassBackground, buffer.Vec{data}, pieces)
 	if err == nil {
 		err = clean.Verify(b.list, data)
 	}
 	if err != nil {
-		b.buf.release()
+		b.buf.Release()
 	}
 	return err
 }
@@ -108,7 +109,7 @@ func (b *relocation) fill(ctx context.Context, v *Volume) error {
 // many blocks go; done is finished when they are acknowledged, and only if there
 // are any.
 func (w *writer) relocate(ctx context.Context, b *relocation, done *Completion) (moved layout.BlockCount, err error) {
-	defer b.buf.release()
+	defer b.buf.Release()
 	for try := 0; ; try++ {
 		var need []extent.PageRef
 		err := w.hold(ctx, func() (bool, error) {
@@ -169,7 +170,7 @@ func (w *writer) hold(ctx context.Context, until func() (bool, error)) error {
 // v.mu held.
 func (w *writer) admitRelocation(b *relocation, done *Completion) (moved layout.BlockCount, need []extent.PageRef, err error) {
 	p := &payload{over: done, r: stripe.Range{Kind: stripe.Write}}
-	data := b.buf.whole[:b.blocks.Bytes()]
+	data := b.buf.Bytes[:b.blocks.Bytes()]
 	var ranges []stripe.Range
 	from, to := 0, 0 // in data: of the extent, and where what is kept ends
 	for _, e := range b.list {
@@ -192,11 +193,11 @@ func (w *writer) admitRelocation(b *relocation, done *Completion) (moved layout.
 	}
 	w.lastID++
 	p.id = write.WriteID(w.lastID)
-	p.buf, p.data, p.left, p.uncut = b.buf.retain(), data[:to], moved, uint32(moved)
+	p.buf, p.data, p.left, p.uncut = b.buf.Retain(), data[:to], moved, uint32(moved)
 	w.payloads[p.id] = p
 	if err := w.core.Submit(w.now(), write.Write{ID: p.id, Ranges: ranges, Relocation: true}); err != nil {
 		delete(w.payloads, p.id)
-		p.buf.release()
+		p.buf.Release()
 		return 0, nil, err
 	}
 	return moved, nil, nil

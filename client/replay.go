@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -17,10 +18,6 @@ import (
 const (
 	// replayParallel bounds the segments whose headers are read at once.
 	replayParallel = 8
-	// listPiece is how many bytes of headers one List asks for.
-	listPiece = 1 << 20
-	// listTimeout bounds one List: another shard may tell the same.
-	listTimeout = 5 * time.Second
 	// listLate is when another shard is asked too.
 	listLate = 200 * time.Millisecond
 )
@@ -81,18 +78,18 @@ func (c *Cell) headerLists(ctx context.Context, covers layout.Seq, segments []*p
 	group, groupCtx := errgroup.WithContext(ctx)
 	group.SetLimit(replayParallel)
 	for i, p := range segments {
-		s := segmentFromPB(p)
-		if s.isMap || s.sealed && s.last <= covers {
+		s := session.SegmentFromPB(p)
+		if s.IsMap || s.Sealed && s.Last <= covers {
 			continue
 		}
 		group.Go(func() (err error) {
-			if s.sealed {
-				lists[i].durable, err = c.sealedHeaders(groupCtx, s, sealFromPB(p.Seal))
-				lists[i].flushed = s.last
+			if s.Sealed {
+				lists[i].durable, err = c.sealedHeaders(groupCtx, s, session.SealFromPB(p.Seal))
+				lists[i].flushed = s.Last
 			} else {
 				lists[i], err = c.openHeaders(groupCtx, s)
 			}
-			return errs.Wrap(err, "segment %d", s.id)
+			return errs.Wrap(err, "segment %d", s.ID)
 		})
 	}
 	return lists, group.Wait()
@@ -108,9 +105,9 @@ type headerList struct {
 // sealedHeaders gives a sealed segment's list. Any one parity shard holds it whole,
 // and all data shards together do. A server that stands still holds up nobody who
 // opens a volume for long: another is asked once it is late.
-func (c *Cell) sealedHeaders(ctx context.Context, s *segment, seal stripe.Seal) ([]*stripe.Header, error) {
+func (c *Cell) sealedHeaders(ctx context.Context, s *session.Segment, seal stripe.Seal) ([]*stripe.Header, error) {
 	var ways []func(context.Context) ([]*stripe.Header, error)
-	for _, i := range c.shards.pace.inOrder(s, s.geometry.ParityMask()) {
+	for _, i := range c.peers.Health.InOrder(s, s.Geometry.ParityMask()) {
 		ways = append(ways, func(ctx context.Context) ([]*stripe.Header, error) { return c.shardHeaders(ctx, s, i, seal) })
 	}
 	ways = append(ways, func(ctx context.Context) ([]*stripe.Header, error) { return c.dataHeaders(ctx, s, seal) })
@@ -119,9 +116,9 @@ func (c *Cell) sealedHeaders(ctx context.Context, s *segment, seal stripe.Seal) 
 }
 
 // dataHeaders gives a sealed segment's list as all data shards together hold it.
-func (c *Cell) dataHeaders(ctx context.Context, s *segment, seal stripe.Seal) ([]*stripe.Header, error) {
+func (c *Cell) dataHeaders(ctx context.Context, s *session.Segment, seal stripe.Seal) ([]*stripe.Header, error) {
 	bySeq := map[layout.Seq]*stripe.Header{}
-	for i := range s.geometry.K {
+	for i := range s.Geometry.K {
 		list, err := c.shardHeaders(ctx, s, layout.ShardIndex(i), seal)
 		if err != nil {
 			return nil, err
@@ -137,8 +134,8 @@ func (c *Cell) dataHeaders(ctx context.Context, s *segment, seal stripe.Seal) ([
 }
 
 // shardHeaders gives one shard's part of a sealed list, checked by its digest.
-func (c *Cell) shardHeaders(ctx context.Context, s *segment, i layout.ShardIndex, seal stripe.Seal) ([]*stripe.Header, error) {
-	list, err := c.shards.list(ctx, s, i, seal.Last)
+func (c *Cell) shardHeaders(ctx context.Context, s *session.Segment, i layout.ShardIndex, seal stripe.Seal) ([]*stripe.Header, error) {
+	list, err := c.peers.List(ctx, s, i, seal.Last)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +144,7 @@ func (c *Cell) shardHeaders(ctx context.Context, s *segment, i layout.ShardIndex
 		sum.Add(h)
 	}
 	if want := seal.Shards[i]; sum.Count != want.Count || sum.Digest != want.Digest {
-		return nil, errs.New(errs.Corrupt, "", "shard %d/%d lists %d stripes that do not match the seal (%d)", s.id, i, sum.Count, want.Count)
+		return nil, errs.New(errs.Corrupt, "", "shard %d/%d lists %d stripes that do not match the seal (%d)", s.ID, i, sum.Count, want.Count)
 	}
 	return list, nil
 }
@@ -156,13 +153,13 @@ func (c *Cell) shardHeaders(ctx context.Context, s *segment, i layout.ShardIndex
 // durable where it is listed. A stripe that every participant lists is as good
 // as flushed: recovery keeps it, if it keeps those before it. One that a silent
 // participant may lack counts when a later header calls it flushed.
-func (c *Cell) openHeaders(ctx context.Context, s *segment) (headerList, error) {
-	lists := make([][]*stripe.Header, len(s.shards))
-	failed := make([]error, len(s.shards))
+func (c *Cell) openHeaders(ctx context.Context, s *session.Segment) (headerList, error) {
+	lists := make([][]*stripe.Header, len(s.Shards))
+	failed := make([]error, len(s.Shards))
 	var group errgroup.Group
-	for i := range s.shards {
+	for i := range s.Shards {
 		group.Go(func() error {
-			lists[i], failed[i] = c.shards.list(ctx, s, layout.ShardIndex(i), 0)
+			lists[i], failed[i] = c.peers.List(ctx, s, layout.ShardIndex(i), 0)
 			return nil
 		})
 	}
@@ -176,7 +173,7 @@ func (c *Cell) openHeaders(ctx context.Context, s *segment) (headerList, error) 
 			lastErr = err
 		}
 	}
-	data, parity := s.geometry.DataMask(), s.geometry.ParityMask()
+	data, parity := s.Geometry.DataMask(), s.Geometry.ParityMask()
 	if answered&parity == 0 && answered&data != data {
 		return headerList{}, lastErr // a stripe may lie there that nobody shows
 	}

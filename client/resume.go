@@ -28,7 +28,7 @@ func (v *Volume) Position() Position {
 	if v.w != nil {
 		v.mu.Lock() // a write completes before the same critical section publishes its seq
 		defer v.mu.Unlock()
-		p.Token, p.Epoch, p.Seq = v.w.lease.token, uint64(v.w.lease.epoch), v.w.acked.Load()
+		p.Token, p.Epoch, p.Seq = v.w.lease.Token, uint64(v.w.lease.Epoch), v.w.acked.Load()
 	}
 	return p
 }
@@ -45,7 +45,7 @@ func (v *Volume) Err() error {
 }
 
 // ID returns the cell's id, as `strake status` prints it. Positions are valid within one cell.
-func (c *Cell) ID() string { return fmt.Sprintf("%016x", uint64(c.session.name)) }
+func (c *Cell) ID() string { return fmt.Sprintf("%016x", uint64(c.session.Cell())) }
 
 // resumeWriter opens a volume for the writer that had reached a position.
 func (c *Cell) resumeWriter(ctx context.Context, n layout.VolumeName, at Position) (*Volume, error) {

@@ -73,19 +73,3 @@ func (m *mapper) listEmpty(ctx context.Context) error {
 		}
 	}
 }
-
-func ids(list []layout.SegmentID) []uint64 {
-	out := make([]uint64, len(list))
-	for i, s := range list {
-		out[i] = uint64(s)
-	}
-	return out
-}
-
-func segmentIDs(list []uint64) []layout.SegmentID {
-	out := make([]layout.SegmentID, len(list))
-	for i, s := range list {
-		out[i] = layout.SegmentID(s)
-	}
-	return out
-}

@@ -3,10 +3,11 @@ package client
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -149,17 +150,17 @@ func (s *sieve) needs(r layout.Range) []extent.PageRef {
 
 // read reads an extent unit by unit: one whose shard is left needs no other.
 func (s *sieve) read(ctx context.Context, e extent.Extent) error {
-	seg, err := s.v.cell.places.segment(ctx, e.Place.Segment)
+	seg, err := s.v.cell.session.Places.Segment(ctx, e.Place.Segment)
 	if err != nil {
 		return err // not to know where it lies is no loss
 	}
-	down := s.v.cell.places.down(seg) & (e.Place.Shape.Data | seg.geometry.ParityMask())
+	down := s.v.cell.session.Places.Down(seg) & (e.Place.Shape.Data | seg.Geometry.ParityMask())
 	try := func(r layout.Range) error {
 		part := e.Part(layout.BlockCount(r.Start-e.Start), r.Count)
-		if shard, _ := e.Place.Shape.Locate(layout.BlockCount(part.Place.Index)); down.Has(shard) && down.Count() > int(seg.geometry.M) {
+		if shard, _ := e.Place.Shape.Locate(layout.BlockCount(part.Place.Index)); down.Has(shard) && down.Count() > int(seg.Geometry.M) {
 			return errHopeless
 		}
-		return s.v.fetch(ctx, vec{s.buf}, []readPiece{{part, blockBytes(r.Start - s.whole.Start)}})
+		return s.v.fetch(ctx, buffer.Vec{s.buf}, []readPiece{{part, blockBytes(r.Start - s.whole.Start)}})
 	}
 	unit := e.Place.Shape.UnitBlocks()
 	for i := layout.BlockCount(0); i < e.Count && err == nil; {
@@ -190,17 +191,7 @@ func (s *sieve) sift(r layout.Range, try func(layout.Range) error) error {
 func beyondParity(err error) bool {
 	switch errs.KindOf(err) {
 	case errs.Unavailable, errs.Corrupt, errs.NotHere, errs.StaleGeneration:
-		return !errors.As(err, &unlocated{})
+		return !session.Unlocated(err)
 	}
 	return false
-}
-
-// down gives the shards of a segment whose servers the metadata service calls down.
-func (p *placements) down(s *segment) (shards layout.Mask) {
-	for i, at := range s.shards {
-		if a, known := p.address(at.server); known && !a.up {
-			shards = shards.With(layout.ShardIndex(i))
-		}
-	}
-	return shards
 }

@@ -5,8 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/task"
 	"strake/proto/rpc"
 )
 
@@ -19,7 +21,7 @@ func TestAMetadataServiceThatIsAwayIsNoLoss(t *testing.T) {
 	defer meta.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
 	defer cancel()
-	_, err = newPlacements(meta).segment(ctx, 7)
+	_, err = session.New(task.Real, meta, session.Config{}).Places.Segment(ctx, 7)
 	err = errs.Wrap(err, "load a page of the extent map")
 	if errs.KindOf(err) != errs.Unavailable || beyondParity(err) {
 		t.Errorf("%v: of kind %v, taken for a loss: %v", err, errs.KindOf(err), beyondParity(err))

@@ -3,6 +3,7 @@ package client
 import (
 	"time"
 
+	"strake/client/internal/peers"
 	"strake/client/internal/write"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -28,8 +29,8 @@ func (w *writer) perform(j *job) {
 }
 
 func (w *writer) allocate(c core, a *write.Allocation) {
-	w.calls.start(func() {
-		segments, err := w.lease.allocate(w.life, a)
+	w.calls.Go(func() {
+		segments, err := w.lease.Allocate(w.life, a)
 		w.v.mu.Lock()
 		w.refused = err
 		w.v.mu.Unlock()
@@ -38,8 +39,8 @@ func (w *writer) allocate(c core, a *write.Allocation) {
 }
 
 func (w *writer) seal(c core, s *stripe.Seal) {
-	w.calls.start(func() {
-		err := w.lease.seal(w.life, *s)
+	w.calls.Go(func() {
+		err := w.lease.Seal(w.life, *s)
 		w.input(func(now time.Duration) { c.Sealed(now, s.Segment, err) })
 	})
 }
@@ -50,7 +51,7 @@ func (w *writer) seal(c core, s *stripe.Seal) {
 // gone, and is left without it. So it is asked each time, and the budget not before
 // it has something.
 func (w *writer) requestMove(c core, server layout.ServerID) {
-	w.calls.start(func() {
+	w.calls.Go(func() {
 		granted, retry := w.mayMove(server)
 		w.input(func(now time.Duration) { c.MoveGranted(now, server, granted, retry) })
 		if granted {
@@ -60,8 +61,8 @@ func (w *writer) requestMove(c core, server layout.ServerID) {
 }
 
 func (w *writer) ping(c core, server layout.ServerID) {
-	w.calls.start(func() {
-		_, silent := w.v.cell.shards.ask(w.life, heldBy{server, w.v.class, w.v.tenant})
+	w.calls.Go(func() {
+		_, silent := w.v.cell.peers.AskThrottled(w.life, peers.Flow{Server: server, Class: w.v.class, Tenant: w.v.tenant})
 		w.input(func(now time.Duration) { c.Pinged(now, server, silent) })
 		if silent {
 			w.keepOff(server)
@@ -71,16 +72,16 @@ func (w *writer) ping(c core, server layout.ServerID) {
 
 // mayMove asks the server once at most, since a silent one takes its time.
 func (w *writer) mayMove(server layout.ServerID) (granted bool, retry time.Duration) {
-	shards := w.v.cell.shards
-	unlimited := shards.limits.none(w.v.class, time.Now())
+	shards := w.v.cell.peers
+	unlimited := shards.Unlimited(w.v.class, time.Now())
 	if unlimited {
 		if granted, retry = w.budgetedMove(server); granted {
 			return true, 0
 		}
 	}
-	switch held, silent := shards.ask(w.life, heldBy{server, w.v.class, w.v.tenant}); {
+	switch held, silent := shards.AskThrottled(w.life, peers.Flow{Server: server, Class: w.v.class, Tenant: w.v.tenant}); {
 	case held:
-		return false, heldFor
+		return false, peers.ThrottledFor
 	case silent || unlimited:
 		return silent, retry
 	}
@@ -91,7 +92,7 @@ func (w *writer) budgetedMove(server layout.ServerID) (granted bool, retry time.
 	if wait := time.Duration(w.noMoves.Load()) - w.now(); wait > 0 {
 		return false, wait
 	}
-	if granted, retry = w.lease.requestMove(w.life, server); !granted {
+	if granted, retry = w.lease.RequestMove(w.life, server); !granted {
 		w.noMoves.Store(int64(w.now() + retry))
 	}
 	return granted, retry
@@ -100,13 +101,13 @@ func (w *writer) budgetedMove(server layout.ServerID) (granted bool, retry time.
 // heard takes in what an answer says of the volume's class.
 func (w *writer) heard(r *frame.Reply) {
 	if r.Kind != 0 {
-		w.v.cell.shards.limits.heard(w.v.class, r, time.Now())
+		w.v.cell.peers.NoteReply(w.v.class, r, time.Now())
 		w.v.tally(w.v.class).heard(r)
 	}
 }
 
 // request is the header that every frame of the writer carries.
 func (w *writer) request(kind frame.Kind) frame.Request {
-	return frame.Request{Kind: kind, Class: w.v.class, Tenant: w.v.tenant, Epoch: w.lease.epoch,
+	return frame.Request{Kind: kind, Class: w.v.class, Tenant: w.v.tenant, Epoch: w.lease.Epoch,
 		Acked: layout.Seq(w.acked.Load()), Flushed: layout.Seq(w.flushed.Load())}
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"strake/client/internal/peers"
 	"strake/client/internal/read"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -28,7 +29,7 @@ type shardCall struct {
 	f    *fetcher
 	id   int
 	req  *read.Request
-	to   target
+	to   peers.Target
 	own  []byte // a degraded request's bytes, in room
 	room []byte // kept with the call
 	body frame.ReadBody
@@ -59,20 +60,20 @@ var shardCalls = sync.Pool{New: func() any {
 func (f *fetcher) send(ctx context.Context, r *read.Request, alone bool) {
 	c := f.call(r)
 	s := f.segment(r.Segment)
-	if int(r.Shard) >= len(s.shards) {
+	if int(r.Shard) >= len(s.Shards) {
 		c.finish(errs.New(errs.Unavailable, "", "segment %d has no placement of shard %d", r.Segment, r.Shard))
 		return
 	}
-	c.to = target{s.shards[r.Shard].server, r.Segment}
-	c.body = frame.ReadBody{Shard: s.ref(r.Shard), Ranges: r.Ranges}
+	c.to = peers.Target{Server: s.Shards[r.Shard].Server, Segment: r.Segment}
+	c.body = frame.ReadBody{Shard: s.Ref(r.Shard), Ranges: r.Ranges}
 	c.meta = c.body.AppendTo(c.meta[:0])
 	c.Meta = c.meta
 	c.Request = frame.Request{Kind: frame.Read, Class: f.class, Tenant: f.v.tenant}
 	if deadline, ok := ctx.Deadline(); ok {
 		c.Request.Deadline = max(time.Until(deadline), time.Microsecond)
 	}
-	if f.v.w != nil && s.volume == f.v.id { // an ancestor's segments know its epochs, not this branch's
-		c.Request.Epoch = f.v.w.lease.epoch
+	if f.v.w != nil && s.Volume == f.v.id { // an ancestor's segments know its epochs, not this branch's
+		c.Request.Epoch = f.v.w.lease.Epoch
 	}
 	c.Into = c.Into[:0]
 	if r.Headers {
@@ -90,10 +91,10 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, alone bool) {
 	}
 	f.v.stats.requests.Add(1)
 	for _, g := range r.Scatter {
-		c.Into = f.bufs.slice(c.Into, int(g.Offset), g.Length)
+		c.Into = f.bufs.Slice(c.Into, int(g.Offset), g.Length)
 	}
 	c.sentAt = time.Now()
-	c.lateAt = c.sentAt.Add(f.v.cell.shards.pace.sent(c.to.server, r.Bytes(), r.Degraded()))
+	c.lateAt = c.sentAt.Add(f.v.cell.peers.Health.Sent(c.to.Server, r.Bytes(), r.Degraded()))
 	c.submit(ctx, alone)
 }
 
@@ -114,7 +115,7 @@ func (f *fetcher) call(r *read.Request) *shardCall {
 // submit sends the call over a connection that works now; else it waits in the
 // background, for a connection or for room in its window.
 func (c *shardCall) submit(ctx context.Context, alone bool) {
-	if conn := c.f.v.cell.shards.peek(c.to.server, laneOf(&c.Request)); conn != nil {
+	if conn := c.f.v.cell.peers.Peek(c.to.Server, peers.LaneOf(&c.Request)); conn != nil {
 		if c.Attended = alone; c.try(conn) == nil {
 			if alone {
 				c.f.attends = conn
@@ -128,15 +129,15 @@ func (c *shardCall) submit(ctx context.Context, alone bool) {
 
 // later sends the call in the background, after a pause.
 func (c *shardCall) later(ctx context.Context, after time.Duration) {
-	shards, to := c.f.v.cell.shards, c.to
+	shards, to := c.f.v.cell.peers, c.to
 	ctx, cancel := context.WithCancel(ctx)
 	c.giveUp = cancel
-	started := shards.work.start(func() {
+	started := shards.Go(func() {
 		defer cancel()
 		if after > 0 {
 			pause(ctx, after)
 		}
-		if err := shards.deliver(ctx, to, laneOf(&c.Request), c.try); err != nil {
+		if err := shards.Deliver(ctx, to, peers.LaneOf(&c.Request), c.try); err != nil {
 			c.finish(err)
 		}
 	})
@@ -163,7 +164,7 @@ func (c *shardCall) try(conn transport.Conn) error {
 	if c.canceled {
 		return errs.New(errs.Canceled, "", "no longer needed")
 	}
-	if err := submit(conn, &c.Call); err != nil {
+	if err := peers.Send(conn, &c.Call); err != nil {
 		return err
 	}
 	c.conn = conn
@@ -190,11 +191,11 @@ func (f *fetcher) cancel(ctx context.Context, id int) {
 		c.giveUp()
 	}
 	fresh := false
-	switch pace, now := f.v.cell.shards.pace, time.Now(); {
+	switch pace, now := f.v.cell.peers.Health, time.Now(); {
 	case c.late:
-		fresh = pace.outrun(c.to.server, c.req.Bytes(), now.Sub(c.sentAt), now)
-	case ctx.Err() == context.DeadlineExceeded && !f.v.cell.shards.limits.throttled(f.class, now):
-		fresh = pace.missed(c.to.server, c.req.Bytes(), c.sentAt, now)
+		fresh = pace.Overtaken(c.to.Server, c.req.Bytes(), now.Sub(c.sentAt), now)
+	case ctx.Err() == context.DeadlineExceeded && !f.v.cell.peers.RecentlyThrottled(f.class, now):
+		fresh = pace.TimedOut(c.to.Server, c.req.Bytes(), c.sentAt, now)
 	}
 	if fresh {
 		f.probe(c)
@@ -204,10 +205,10 @@ func (f *fetcher) cancel(ctx context.Context, id int) {
 // probe has a server that became suspect by this call probed.
 func (f *fetcher) probe(c *shardCall) {
 	var device layout.DeviceID
-	if s := f.segment(c.to.segment); s != nil && int(c.body.Shard.Shard) < len(s.shards) {
-		device = s.shards[c.body.Shard.Shard].device
+	if s := f.segment(c.to.Segment); s != nil && int(c.body.Shard.Shard) < len(s.Shards) {
+		device = s.Shards[c.body.Shard.Shard].Device
 	}
-	f.v.cell.shards.probe(c.to, device, c.body.Shard, c.body.Ranges[0])
+	f.v.cell.peers.Probe(c.to, device, c.body.Shard, c.body.Ranges[0])
 }
 
 // finish ends a call that was not submitted.

@@ -114,7 +114,7 @@ func (c *Cell) freeze(ctx context.Context, tag bool, names []string) ([]Snapshot
 	}
 	var r *pb.CreateSnapshotsReply
 	err := c.recovered(ctx, volumes, func() (err error) {
-		return c.meta.DoWithin(ctx, barrierTimeout+recoverPause, func(ctx context.Context, m pb.MetaClient) (err error) {
+		return c.session.Meta.DoWithin(ctx, barrierTimeout+recoverPause, func(ctx context.Context, m pb.MetaClient) (err error) {
 			r, err = m.CreateSnapshots(ctx, request)
 			return err
 		})
@@ -244,8 +244,8 @@ func (c *Cell) shutOut(ctx context.Context, n layout.VolumeName, force bool) err
 	if err != nil {
 		return err
 	}
-	if err = l.release(ctx, last); err != nil {
-		l.abandon(ctx)
+	if err = l.Release(ctx, last); err != nil {
+		l.Abandon(ctx)
 	}
 	return err
 }

@@ -10,6 +10,7 @@ import (
 
 	"strake/client/internal/content"
 	"strake/client/internal/extent"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -188,12 +189,12 @@ func put(pieces []piece, headers map[layout.ShardOffset]*stripe.Header, sums []u
 // locate asks where segments are.
 func (c *Cell) locate(ctx context.Context, segments []layout.SegmentID) ([]*pb.Segment, error) {
 	r, err := call(ctx, c, "locate", func(ctx context.Context, m pb.MetaClient) (*pb.GetSegmentsReply, error) {
-		return m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: ids(segments)})
+		return m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: session.IDs(segments)})
 	})
 	if err != nil {
 		return nil, err
 	}
-	c.places.learn(r.Segments, r.Servers)
+	c.session.Places.Learn(r.Segments, r.Servers)
 	return r.Segments, nil
 }
 

@@ -6,6 +6,7 @@ import (
 
 	"strake/client/internal/content"
 	"strake/internal/layout"
+	"strake/internal/task"
 	"strake/proto/stripe"
 )
 
@@ -32,8 +33,8 @@ func (d *digests) add(p []byte, off int64) {
 // scan reads a snapshot's allocated data and passes it to take, in order and in whole
 // blocks. What it skips is zero, so it takes time in proportion to the data.
 func (v *Volume) scan(ctx context.Context, take func(p []byte, off int64) error) error {
-	var reads crew
-	defer reads.close()
+	var reads task.Scope
+	defer reads.Close()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type read struct {
@@ -59,7 +60,7 @@ func (v *Volume) scan(ctx context.Context, take func(p []byte, off int64) error)
 		}
 		r := read{buf[:e.Length], e.Offset, make(chan error, 1)}
 		inFlight = append(inFlight, r)
-		reads.start(func() {
+		reads.Go(func() {
 			_, err := v.ReadAtContext(ctx, r.p, r.off)
 			r.err <- err
 		})

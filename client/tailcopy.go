@@ -9,7 +9,9 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"strake/client/internal/peers"
 	"strake/client/internal/recovery"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -38,7 +40,7 @@ const (
 // segments that it gave up. These hold nothing: what was copied to them in part is not
 // to be taken for the copy that counts by whoever recovers the volume next. They
 // come with an error too, and then are all there is.
-func (l lease) copyTail(ctx context.Context, plan recovery.Plan, unsealed []*segment, avoid []layout.ServerID) (seals []stripe.Seal, err error) {
+func (l lease) copyTail(ctx context.Context, plan recovery.Plan, unsealed []*session.Segment, avoid []layout.ServerID) (seals []stripe.Seal, err error) {
 	if len(plan.Tail) == 0 {
 		return nil, nil
 	}
@@ -52,7 +54,7 @@ func (l lease) copyTail(ctx context.Context, plan recovery.Plan, unsealed []*seg
 		if err == nil {
 			return append(seals, seal), nil
 		}
-		seals, avoid = append(seals, stripe.NewSeal(to.id, to.geometry)), append(avoid, c.failed...)
+		seals, avoid = append(seals, stripe.NewSeal(to.ID, to.Geometry)), append(avoid, c.failed...)
 		if try == tailTries || ctx.Err() != nil {
 			return seals, err
 		}
@@ -66,17 +68,17 @@ func (l lease) dropCopies(ctx context.Context, empty []stripe.Seal) {
 	if len(empty) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), giveUpTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), session.CleanupTimeout)
 	defer cancel()
-	_ = l.seal(ctx, empty...) // else the next recovery does
+	_ = l.Seal(ctx, empty...) // else the next recovery does
 }
 
 // tailCopy copies a tail into one segment, many stripes at once; one Sync for
 // each device makes all of it durable.
 type tailCopy struct {
 	l    lease
-	to   *segment
-	from map[layout.SegmentID]*segment
+	to   *session.Segment
+	from map[layout.SegmentID]*session.Segment
 	room *semaphore.Weighted
 
 	mu     sync.Mutex
@@ -84,11 +86,11 @@ type tailCopy struct {
 	failed []layout.ServerID    // guarded by mu: that did not take their part
 }
 
-func newTailCopy(l lease, to *segment, unsealed []*segment) *tailCopy {
-	c := &tailCopy{l: l, to: to, from: map[layout.SegmentID]*segment{}, room: semaphore.NewWeighted(tailMemory),
-		lives: make([]layout.Incarnation, len(to.shards))}
+func newTailCopy(l lease, to *session.Segment, unsealed []*session.Segment) *tailCopy {
+	c := &tailCopy{l: l, to: to, from: map[layout.SegmentID]*session.Segment{}, room: semaphore.NewWeighted(tailMemory),
+		lives: make([]layout.Incarnation, len(to.Shards))}
 	for _, s := range unsealed {
-		c.from[s.id] = s
+		c.from[s.ID] = s
 	}
 	return c
 }
@@ -115,7 +117,7 @@ func (c *tailCopy) run(ctx context.Context, plan recovery.Plan) (seal stripe.Sea
 	if err := c.sync(ctx); err != nil {
 		return seal, err
 	}
-	seal = stripe.NewSeal(c.to.id, c.to.geometry)
+	seal = stripe.NewSeal(c.to.ID, c.to.Geometry)
 	for _, h := range headers {
 		seal.Add(h)
 	}
@@ -127,7 +129,7 @@ func (c *tailCopy) lay(plan recovery.Plan) (headers []*stripe.Header) {
 	var at layout.ShardOffset
 	for _, t := range plan.Tail {
 		h := *t.Header
-		h.Epoch, h.Segment, h.Geometry, h.Offset, h.CRCs = c.l.epoch, c.to.id, c.to.geometry, at, nil
+		h.Epoch, h.Segment, h.Geometry, h.Offset, h.CRCs = c.l.Epoch, c.to.ID, c.to.Geometry, at, nil
 		h.Flushed = plan.Flushed
 		h.Shape = h.Geometry.ShapeFor(layout.BlockCount(h.Blocks), h.Seq)
 		at = h.End()
@@ -142,7 +144,7 @@ func (c *tailCopy) copy(ctx context.Context, t recovery.Tail, h *stripe.Header) 
 	if err != nil {
 		return errs.Wrap(err, "read stripe %d from segment %d", h.Seq, t.Segment)
 	}
-	units, err := c.l.cell.shards.builder.Build(h, payload)
+	units, err := c.l.cell.peers.Builder.Build(h, payload)
 	if err != nil {
 		return err
 	}
@@ -151,11 +153,11 @@ func (c *tailCopy) copy(ctx context.Context, t recovery.Tail, h *stripe.Header) 
 	for m := h.Participants(); m != 0; m &= m - 1 {
 		h.Shard, _ = m.Nth(0)
 		shard := h.Shard
-		body := frame.AppendBody{Shard: c.to.ref(shard), Header: h.AppendTo(nil)}
+		body := frame.AppendBody{Shard: c.to.Ref(shard), Header: h.AppendTo(nil)}
 		call := &transport.Call{Request: frame.Request{Kind: frame.Append},
 			Meta: body.AppendTo(nil), Payload: units.Of(shard)}
 		group.Go(func() error {
-			return errs.Wrap(c.send(ctx, shard, call), "append stripe %d to shard %d/%d", h.Seq, c.to.id, shard)
+			return errs.Wrap(c.send(ctx, shard, call), "append stripe %d to shard %d/%d", h.Seq, c.to.ID, shard)
 		})
 	}
 	return group.Wait()
@@ -163,8 +165,8 @@ func (c *tailCopy) copy(ctx context.Context, t recovery.Tail, h *stripe.Header) 
 
 // send sends an append and checks that the device lives on meanwhile.
 func (c *tailCopy) send(ctx context.Context, shard layout.ShardIndex, call *transport.Call) error {
-	server := c.to.shards[shard].server
-	err := c.l.ask(ctx, target{server, c.to.id}, call)
+	server := c.to.Shards[shard].Server
+	err := c.l.ask(ctx, peers.Target{Server: server, Segment: c.to.ID}, call)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	life := call.Reply.Incarnation
@@ -193,17 +195,17 @@ func (c *tailCopy) sync(ctx context.Context) error {
 		if life == 0 {
 			continue
 		}
-		at := c.to.shards[i]
-		body := frame.SyncBody{Incarnation: life, Device: at.device, Shards: []frame.ShardRef{c.to.ref(layout.ShardIndex(i))}}
+		at := c.to.Shards[i]
+		body := frame.SyncBody{Incarnation: life, Device: at.Device, Shards: []frame.ShardRef{c.to.Ref(layout.ShardIndex(i))}}
 		call := &transport.Call{Request: frame.Request{Kind: frame.Sync}, Meta: body.AppendTo(nil)}
 		group.Go(func() error {
-			err := c.l.ask(ctx, target{at.server, c.to.id}, call)
+			err := c.l.ask(ctx, peers.Target{Server: at.Server, Segment: c.to.ID}, call)
 			if err != nil {
 				c.mu.Lock()
 				defer c.mu.Unlock()
-				c.blame(ctx, at.server)
+				c.blame(ctx, at.Server)
 			}
-			return errs.Wrap(err, "sync shard %d/%d on server %d", c.to.id, i, at.server)
+			return errs.Wrap(err, "sync shard %d/%d on server %d", c.to.ID, i, at.Server)
 		})
 	}
 	return group.Wait()

@@ -9,10 +9,13 @@ import (
 
 	"google.golang.org/grpc"
 
+	"strake/client/internal/peers"
 	"strake/client/internal/recovery"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/task"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -103,10 +106,10 @@ func leaseAt(t *testing.T, m pb.MetaServer, answer func() error) lease {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { meta.Close() })
-	c := &Cell{cfg: Config{transport: answering{answer: answer}}, meta: meta, places: newPlacements(meta), session: &session{}}
-	c.shards = newShardServers(c)
-	t.Cleanup(func() { c.shards.close() })
-	return lease{cell: c, volume: 1, epoch: 2}
+	c := &Cell{session: session.New(task.Real, meta, session.Config{})}
+	c.peers = peers.New(c.session, answering{answer: answer}, nil)
+	t.Cleanup(c.peers.Close)
+	return lease{cell: c, Lease: session.Lease{Session: c.session, Volume: 1, Epoch: 2}}
 }
 
 // A recovery that accepts loss goes on without a copy, and must not leave half of one.

@@ -175,7 +175,7 @@ func (c *Cell) Scrub(ctx context.Context, start, deep bool) ([]ScrubInfo, error)
 }
 
 func (c *Cell) scrubOne(ctx context.Context, s ServerInfo, start, deep bool) (list []ScrubInfo) {
-	conn, err := c.meta.Pool().Get(s.Control)
+	conn, err := c.session.Conn.Pool().Get(s.Control)
 	var r *pb.ScrubReply
 	if err == nil {
 		ctx, cancel := context.WithTimeout(ctx, scrubTimeout)

@@ -95,7 +95,7 @@ func (c *cleaner) sift(ctx context.Context, batch, list []clean.Live, err error)
 		one := only(batch, id)
 		switch e := one.fill(ctx, c.v); {
 		case e == nil:
-			one.buf.release()
+			one.buf.Release()
 		default:
 			if e = c.leave(ctx, id, e); e != nil {
 				return nil, e

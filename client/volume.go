@@ -95,8 +95,6 @@ func (v *Volume) writable(op string, off, n int64) error {
 // lose ends the writer: the lease is gone.
 func (v *Volume) lose(err error) { v.w.leaseLost(err) }
 
-func (v *Volume) serverDown(server layout.ServerID) { v.w.serverDown(server) }
-
 // startWriter makes the handle a writer's.
 func (v *Volume) startWriter(l lease, last layout.Seq, r *pb.OpenVolumeReply) {
 	v.w = newWriter(v, l, last)
@@ -136,7 +134,7 @@ func (v *Volume) CloseContext(ctx context.Context) error {
 	}
 	v.ahead.close()
 	if v.frozen != nil {
-		v.cell.unpin(ctx, v.frozen.id)
+		v.cell.session.Unpin(ctx, v.frozen.id)
 	}
 	if v.w != nil {
 		v.endError = errs.Wrap(v.closeWriter(ctx), "close %s", v.name)
@@ -148,7 +146,7 @@ func (v *Volume) CloseContext(ctx context.Context) error {
 
 func (v *Volume) closeWriter(ctx context.Context) error {
 	defer v.cell.forget(v)
-	defer v.cell.waits.begin("close "+v.name, "flushing its writes and sealing its segments")()
+	defer v.cell.session.BeginWait("close "+v.name, "flushing its writes and sealing its segments")()
 	v.w.clean.rest(ctx)
 	err := v.w.mapper.close(ctx)
 	if releaseErr := v.w.release(ctx); err == nil {
@@ -156,7 +154,7 @@ func (v *Volume) closeWriter(ctx context.Context) error {
 	}
 	v.stop(errs.New(errs.Closed, "", "the volume was closed"))
 	if err != nil {
-		v.w.lease.abandon(ctx)
+		v.w.lease.Abandon(ctx)
 	}
 	return err
 }

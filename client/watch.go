@@ -3,12 +3,11 @@ package client
 import (
 	"sync"
 	"time"
+
+	"strake/client/internal/peers"
 )
 
 const (
-	// watchTick is how often reads under way are looked at, and so how exact the
-	// time is at which a call counts as late.
-	watchTick = 2 * time.Millisecond
 	// watchLinger is how many looks without a read it takes to stop looking.
 	watchLinger = 500
 )
@@ -16,7 +15,7 @@ const (
 // watch tells reads when a call of theirs is late, or their context has ended while
 // they read replies. A timer for each read would
 // cost more than a small read's other work: setting one makes the runtime wake a
-// thread. So one goroutine looks at all reads every watchTick, and sleeps while
+// thread. So one goroutine looks at all reads every peers.Tick, and sleeps while
 // there are none. The zero value is ready for start.
 type watch struct {
 	began time.Time
@@ -61,7 +60,7 @@ func (w *watch) remove(f *fetcher) {
 }
 
 func (w *watch) run() {
-	for idle := 0; w.await(idle == watchLinger); time.Sleep(watchTick) {
+	for idle := 0; w.await(idle == watchLinger); time.Sleep(peers.Tick) {
 		if idle = (idle + 1) % (watchLinger + 1); w.look() {
 			idle = 0
 		}

@@ -112,8 +112,8 @@ func (v *Volume) write(ctx context.Context, p []byte, off int64, done *Completio
 		return err
 	}
 	defer v.locks.unlock(lock)
-	buf := v.cell.buffers.get(int(blocks.Bytes()))
-	data := buf.whole[:blocks.Bytes()]
+	buf := v.cell.buffers.Get(int(blocks.Bytes()))
+	data := buf.Bytes[:blocks.Bytes()]
 	if !aligned {
 		err = v.readEdges(ctx, data, r, head, len(p))
 	}
@@ -125,7 +125,7 @@ func (v *Volume) write(ctx context.Context, p []byte, off int64, done *Completio
 		err = v.w.submit(ctx, stripe.Range{Start: first, Count: uint32(blocks), Kind: stripe.Write}, buf, done)
 	}
 	if err != nil {
-		buf.release()
+		buf.Release()
 	}
 	return err
 }

@@ -5,9 +5,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/task"
 	"strake/proto/stripe"
 )
 
@@ -46,7 +48,7 @@ type writer struct {
 	mapper *mapper
 	clean  *cleaner
 	jobs   jobQueue
-	calls  crew // to the metadata service
+	calls  task.Scope // to the metadata service
 	debts  debts
 	timer  *timer
 	life   context.Context // ends with the writer: calls to the metadata service stop
@@ -75,7 +77,7 @@ type core interface {
 func (w *writer) cores() [2]core { return [2]core{w.core, w.maps} }
 
 func newWriter(v *Volume, l lease, lastSeq layout.Seq) *writer {
-	cfg := write.Config{Cell: v.cell.session.name, Volume: v.id, Epoch: l.epoch, LastSeq: lastSeq,
+	cfg := write.Config{Cell: v.cell.session.Cell(), Volume: v.id, Epoch: l.Epoch, LastSeq: lastSeq,
 		Geometry: v.geometry, MemoryCap: v.cell.cfg.MemoryCap}
 	w := &writer{
 		v: v, lease: l, began: time.Now(), firstSeq: lastSeq, core: write.New(cfg),
@@ -137,7 +139,7 @@ func (w *writer) release(ctx context.Context) error {
 	if errs.KindOf(err) != errs.Closed {
 		return err
 	}
-	return errs.Wrap(w.lease.release(ctx, last), "release the lease")
+	return errs.Wrap(w.lease.Release(ctx, last), "release the lease")
 }
 
 // stop ends the goroutines; the core has ended and answers everything at once.
@@ -145,7 +147,7 @@ func (w *writer) stop() {
 	w.die()
 	w.timer.stop()
 	w.jobs.stop()
-	w.calls.close()
+	w.calls.Close()
 }
 
 // ending is why the writer ended, nil while it works. Called with v.mu held.
@@ -198,7 +200,7 @@ func (w *writer) performAll(jobs []job) {
 // submit takes a write in. It blocks while the memory cap is reached, or until
 // ctx ends. The buffer, nil for a range without data, belongs to the writer from
 // now on, unless there is an error.
-func (w *writer) submit(ctx context.Context, r stripe.Range, buf *buffer, done *Completion) error {
+func (w *writer) submit(ctx context.Context, r stripe.Range, buf *buffer.Buffer, done *Completion) error {
 	var room [usualJobs]job
 	w.v.mu.Lock()
 	for {
@@ -229,7 +231,7 @@ func (w *writer) submit(ctx context.Context, r stripe.Range, buf *buffer, done *
 }
 
 // admit gives one write to the core. Called with v.mu held.
-func (w *writer) admit(r stripe.Range, buf *buffer, done *Completion) error {
+func (w *writer) admit(r stripe.Range, buf *buffer.Buffer, done *Completion) error {
 	w.lastID++
 	id := write.WriteID(w.lastID)
 	w.ranges[0] = r
@@ -240,7 +242,7 @@ func (w *writer) admit(r stripe.Range, buf *buffer, done *Completion) error {
 	*p = payload{id: id, r: r, uncut: r.Count, over: done}
 	if buf != nil {
 		p.buf, p.left = buf, layout.BlockCount(r.Count)
-		p.data = buf.whole[:p.left.Bytes()]
+		p.data = buf.Bytes[:p.left.Bytes()]
 	}
 	w.payloads[id] = p
 	if !done.single {
@@ -422,7 +424,7 @@ func (w *writer) stripeJob(a *write.Action) job {
 	for _, piece := range a.Stripe.Pieces {
 		p := w.payloads[piece.Write]
 		f.parts = append(f.parts, p.data[piece.First*layout.BlockSize:][:piece.Blocks*layout.BlockSize])
-		f.hold = append(f.hold, p.buf.retain())
+		f.hold = append(f.hold, p.buf.Retain())
 		if p.sums != nil {
 			f.sums = append(f.sums, p.sums[piece.First:][:piece.Blocks]...)
 		}
@@ -461,7 +463,7 @@ func (w *writer) dropIfDone(p *payload) {
 	if p.done && p.left == 0 && w.payloads[p.id] != nil {
 		delete(w.payloads, p.id)
 		if p.buf != nil {
-			p.buf.release()
+			p.buf.Release()
 		}
 		*p = payload{}
 		w.free = append(w.free, p)

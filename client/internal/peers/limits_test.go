@@ -1,4 +1,4 @@
-package client
+package peers
 
 import (
 	"testing"
@@ -12,17 +12,17 @@ import (
 // A client that is new, or was idle, knows nothing of limits and asks; a server that
 // stands still must not hold its read for as long as a ping may take.
 func TestAPingWithoutAnAnswerHoldsNoReadUpForLong(t *testing.T) {
-	now, by := time.Now(), heldBy{server: 1, class: layout.ClassInference}
-	s := &shardServers{}
-	s.limits.asked = map[heldBy]*word{by: {under: true, at: now}}
-	if s.heldNow(by, now.Add(askFor-1)) == 0 {
+	now, by := time.Now(), Flow{Server: 1, Class: layout.ClassInference}
+	s := &Peers{}
+	s.limits.asked = map[Flow]*word{by: {under: true, at: now}}
+	if s.Throttled(by, now.Add(askFor-1)) == 0 {
 		t.Error("the server gets no time to answer")
 	}
-	if s.heldNow(by, now.Add(askFor)) != 0 {
+	if s.Throttled(by, now.Add(askFor)) != 0 {
 		t.Error("a silent server is waited for")
 	}
-	s.limits.heard(by.class, &frame.Reply{Limited: true, Throttled: true}, now)
-	if s.heldNow(by, now.Add(askFor)) == 0 {
+	s.limits.heard(by.Class, &frame.Reply{Limited: true, Throttled: true}, now)
+	if s.Throttled(by, now.Add(askFor)) == 0 {
 		t.Error("a class that is at its limit spends it on hedges before the server has answered")
 	}
 }
@@ -33,7 +33,7 @@ func TestNoTwoFlowsShareALane(t *testing.T) {
 	seen := map[transport.Lane]bool{pingLane: true}
 	for _, tenant := range []layout.TenantID{layout.DefaultTenantID, 77, layout.UrgentTenantID} {
 		for class := range 256 {
-			lane := laneOf(&frame.Request{Tenant: tenant, Class: layout.Class(class)})
+			lane := LaneOf(&frame.Request{Tenant: tenant, Class: layout.Class(class)})
 			if seen[lane] {
 				t.Fatalf("class %d of tenant %d has another's lane", class, tenant)
 			}

@@ -1,29 +1,31 @@
-package client
+package peers
 
 import (
 	"context"
 	"testing"
 	"time"
 
+	"strake/client/internal/latency"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
 func TestLatenessFollowsWhatAServerDoes(t *testing.T) {
-	p, now := newPace(), time.Now()
-	if got := p.sent(1, 4096, false); got != newLate {
+	p, now := NewHealth(), time.Now()
+	if got := p.Sent(1, 4096, false); got != DefaultLate {
 		t.Errorf("an unknown server is late after %v", got)
 	}
 	for _, c := range []struct{ took, min, max time.Duration }{
 		{100 * time.Microsecond, minLate, minLate}, {10 * time.Millisecond, 30 * time.Millisecond, 50 * time.Millisecond}, {3 * time.Second, maxLate, maxLate},
 	} {
-		for range 2 * quantileWindow {
-			p.got(1, 4096, c.took, 0, now)
+		for range 2 * latency.Window {
+			p.Answered(1, 4096, c.took, 0, now)
 		}
-		if got := p.sent(1, 4096, false); got < c.min || got > c.max {
+		if got := p.Sent(1, 4096, false); got < c.min || got > c.max {
 			t.Errorf("after answers in %v: late after %v, want %v to %v", c.took, got, c.min, c.max)
 		}
-		if got := p.sent(1, largeRead, false); got != newLate {
+		if got := p.Sent(1, largeRead, false); got != DefaultLate {
 			t.Errorf("large reads learned from small ones: %v", got)
 		}
 	}
@@ -32,22 +34,22 @@ func TestLatenessFollowsWhatAServerDoes(t *testing.T) {
 // hedges asks for a hedge of each of many requests, which are late after a few
 // milliseconds, one after the other; each takes so many requests. It gives the
 // requests that hedges took, and how many hedges there were.
-func hedges(p *pace, requests, each int, answers bool) (extra, granted int) {
+func hedges(p *Health, requests, each int, answers bool) (extra, granted int) {
 	now := time.Now()
 	for range requests {
 		sentAt := now
-		p.sent(1, 4096, false)
+		p.Sent(1, 4096, false)
 		now = now.Add(minLate)
-		if ok, _, _ := p.hedge(1, 4096, sentAt, now); ok {
+		if ok, _, _ := p.MayHedge(1, 4096, sentAt, now); ok {
 			for range each {
-				p.sent(2, 4096, true)
+				p.Sent(2, 4096, true)
 			}
-			p.spend(each)
+			p.Spend(each)
 			extra, granted = extra+each, granted+1
 		}
 		if answers {
 			now = now.Add(time.Millisecond)
-			p.got(1, 4096, minLate+time.Millisecond, 0, now)
+			p.Answered(1, 4096, minLate+time.Millisecond, 0, now)
 		}
 	}
 	return extra, granted
@@ -56,7 +58,7 @@ func hedges(p *pace, requests, each int, answers bool) (extra, granted int) {
 func TestTheRequestsOfHedgesAreCountedAgainstTheBudget(t *testing.T) {
 	const requests = 2000
 	for _, each := range []int{1, 4, 16} {
-		extra, _ := hedges(newPace(), requests, each, true)
+		extra, _ := hedges(NewHealth(), requests, each, true)
 		if want := newExtra + requests/hedgePart; extra < want-each || extra > want+each {
 			t.Errorf("hedges of %d requests each took %d for %d, want %d", each, extra, requests, want)
 		}
@@ -66,13 +68,13 @@ func TestTheRequestsOfHedgesAreCountedAgainstTheBudget(t *testing.T) {
 // One request after the other, and the one server answers each of them late: it
 // answered nothing since the latest was sent, which says nothing.
 func TestALateAnswerIsNoSilence(t *testing.T) {
-	p := newPace()
-	if _, granted := hedges(p, 500, 4, true); granted > (newExtra+500/hedgePart)/4+1 || p.suspect(1) {
-		t.Errorf("%d hedges, suspect %v", granted, p.suspect(1))
+	p := NewHealth()
+	if _, granted := hedges(p, 500, 4, true); granted > (newExtra+500/hedgePart)/4+1 || p.Suspect(1) {
+		t.Errorf("%d hedges, suspect %v", granted, p.Suspect(1))
 	}
 	busy := pacedServers(time.Now())
 	for range 100 {
-		busy.got(2, 4096, 100*time.Microsecond, 20*time.Millisecond, time.Now())
+		busy.Answered(2, 4096, 100*time.Microsecond, 20*time.Millisecond, time.Now())
 	}
 	if _, granted := hedges(busy, 500, 4, true); granted > 0 {
 		t.Errorf("%d hedges while requests wait in the other servers", granted)
@@ -80,91 +82,91 @@ func TestALateAnswerIsNoSilence(t *testing.T) {
 }
 
 func TestASilentServerNeedsNoBudget(t *testing.T) {
-	p, now := newPace(), time.Now()
-	p.spend(newExtra)
-	for range quantileFew {
-		p.got(1, 4096, time.Millisecond, 0, now)
+	p, now := NewHealth(), time.Now()
+	p.Spend(newExtra)
+	for range latency.MinSamples {
+		p.Answered(1, 4096, time.Millisecond, 0, now)
 	}
-	granted, _, again := p.hedge(1, 4096, now, now.Add(minLate))
-	if granted || again != minSilent-minLate {
+	granted, _, again := p.MayHedge(1, 4096, now, now.Add(minLate))
+	if granted || again != MinUnresponsive-minLate {
 		t.Errorf("granted %v with the budget spent; to be asked again after %v", granted, again)
 	}
-	granted, fresh, _ := p.hedge(1, 4096, now, now.Add(minSilent))
-	if !granted || !fresh || !p.suspect(1) {
-		t.Errorf("after %v without an answer: granted %v, to be probed %v", minSilent, granted, fresh)
+	granted, fresh, _ := p.MayHedge(1, 4096, now, now.Add(MinUnresponsive))
+	if !granted || !fresh || !p.Suspect(1) {
+		t.Errorf("after %v without an answer: granted %v, to be probed %v", MinUnresponsive, granted, fresh)
 	}
-	if granted, fresh, _ = p.hedge(1, 4096, now, now.Add(minSilent)); !granted || fresh {
+	if granted, fresh, _ = p.MayHedge(1, 4096, now, now.Add(MinUnresponsive)); !granted || fresh {
 		t.Errorf("once more: granted %v, to be probed again %v", granted, fresh)
 	}
 }
 
 func TestSilenceIsMeasuredByWhatAServerUsuallyTakes(t *testing.T) {
-	p, now := newPace(), time.Now()
+	p, now := NewHealth(), time.Now()
 	for range 100 {
-		p.got(1, 1<<20, 200*time.Millisecond, 0, now)
+		p.Answered(1, 1<<20, 200*time.Millisecond, 0, now)
 	}
-	if _, fresh, _ := p.hedge(1, 1<<20, now, now.Add(2*minSilent)); fresh {
+	if _, fresh, _ := p.MayHedge(1, 1<<20, now, now.Add(2*MinUnresponsive)); fresh {
 		t.Error("silent after as long as it usually takes")
 	}
-	if _, fresh, _ := p.hedge(1, 1<<20, now, now.Add(maxSilent)); !fresh {
+	if _, fresh, _ := p.MayHedge(1, 1<<20, now, now.Add(maxSilent)); !fresh {
 		t.Errorf("not silent after %v", maxSilent)
 	}
-	if _, fresh, _ := p.hedge(2, 1<<20, now, now.Add(newSilent-1)); fresh {
+	if _, fresh, _ := p.MayHedge(2, 1<<20, now, now.Add(newSilent-1)); fresh {
 		t.Errorf("a server of which nothing is known is silent before %v", newSilent)
 	}
 }
 
 func TestRequestsThatOthersOutranMakeASilenceToo(t *testing.T) {
-	p, now := newPace(), time.Now()
-	for range quantileFew {
-		p.got(1, 4096, time.Millisecond, 0, now)
+	p, now := NewHealth(), time.Now()
+	for range latency.MinSamples {
+		p.Answered(1, 4096, time.Millisecond, 0, now)
 	}
-	for i := range int(minSilent/minLate) - 1 {
-		if _, fresh, _ := p.hedge(1, 4096, now, now.Add(minLate)); fresh {
+	for i := range int(MinUnresponsive/minLate) - 1 {
+		if _, fresh, _ := p.MayHedge(1, 4096, now, now.Add(minLate)); fresh {
 			t.Fatalf("silent after %d requests of %v", i+1, minLate)
 		}
-		p.outrun(1, 4096, minLate, now.Add(minLate))
+		p.Overtaken(1, 4096, minLate, now.Add(minLate))
 	}
-	if _, fresh, _ := p.hedge(1, 4096, now, now.Add(minLate)); !fresh {
+	if _, fresh, _ := p.MayHedge(1, 4096, now, now.Add(minLate)); !fresh {
 		t.Error("requests waited in vain again and again, and the server is not suspect")
 	}
-	p.heard(1, now.Add(minLate))
-	if _, _, again := p.hedge(1, 4096, now, now.Add(2*minLate)); again != minSilent-minLate {
+	p.Alive(1, now.Add(minLate))
+	if _, _, again := p.MayHedge(1, 4096, now, now.Add(2*minLate)); again != MinUnresponsive-minLate {
 		t.Errorf("after an answer to be asked again after %v", again)
 	}
 }
 
 func TestReadsGoAroundSilentServersAsFarAsParityAllows(t *testing.T) {
-	p, now := newPace(), time.Now()
-	s := &segment{geometry: layout.Geometry{K: 2, M: 1}, shards: []place{{server: 1}, {server: 2}, {server: 3}}}
-	if p.down(s) != 0 {
+	p, now := NewHealth(), time.Now()
+	s := &session.Segment{Geometry: layout.Geometry{K: 2, M: 1}, Shards: []session.Place{{Server: 1}, {Server: 2}, {Server: 3}}}
+	if p.Avoid(s) != 0 {
 		t.Error("a shard is down, and nobody was late")
 	}
-	p.hedge(2, 4096, now, now.Add(newSilent))
-	if got := p.down(s); got != 0b010 {
+	p.MayHedge(2, 4096, now, now.Add(newSilent))
+	if got := p.Avoid(s); got != 0b010 {
 		t.Errorf("down %b, want the second shard", got)
 	}
-	if got := p.inOrder(s, 0b111); len(got) != 3 || got[2] != 1 {
+	if got := p.InOrder(s, 0b111); len(got) != 3 || got[2] != 1 {
 		t.Errorf("order %v", got)
 	}
-	p.hedge(3, 4096, now, now.Add(newSilent))
-	if got := p.down(s); got != 0 {
+	p.MayHedge(3, 4096, now, now.Add(newSilent))
+	if got := p.Avoid(s); got != 0 {
 		t.Errorf("down %b: more than the parity makes up for", got)
 	}
-	p.got(2, 4096, time.Millisecond, 0, now.Add(time.Second))
-	p.trust(3, now.Add(time.Second))
-	if p.down(s) != 0 || p.suspects.Load() != 0 {
+	p.Answered(2, 4096, time.Millisecond, 0, now.Add(time.Second))
+	p.Clear(3, now.Add(time.Second))
+	if p.Avoid(s) != 0 || p.suspects.Load() != 0 {
 		t.Errorf("%d suspects are left", p.suspects.Load())
 	}
 }
 
 // pacedServers is a pace that knows six servers that answer in 100 µs.
-func pacedServers(now time.Time) *pace {
-	p := newPace()
+func pacedServers(now time.Time) *Health {
+	p := NewHealth()
 	for id := layout.ServerID(1); id <= 6; id++ {
 		for range 100 {
-			p.sent(id, 4096, false)
-			p.got(id, 4096, 100*time.Microsecond, 0, now)
+			p.Sent(id, 4096, false)
+			p.Answered(id, 4096, 100*time.Microsecond, 0, now)
 		}
 	}
 	return p
@@ -175,18 +177,18 @@ func TestAServerThatLimpsIsReadAroundUntilItIsSound(t *testing.T) {
 	p := pacedServers(now)
 	const slow = 50 * time.Millisecond
 	for i := range limpStreak {
-		if p.suspect(1) {
+		if p.Suspect(1) {
 			t.Fatalf("suspect after %d slow answers", i)
 		}
 		now = now.Add(slow)
 		last := i == limpStreak-1
 		if i%2 == 0 {
-			p.got(1, 4096, slow, 0, now)
-		} else if fresh := p.outrun(1, 4096, minLate, now); fresh != last {
+			p.Answered(1, 4096, slow, 0, now)
+		} else if fresh := p.Overtaken(1, 4096, minLate, now); fresh != last {
 			t.Errorf("after %d slow answers: to be probed: %v", i+1, fresh)
 		}
 	}
-	if p.got(1, 4096, slow, 0, now); !p.suspect(1) {
+	if p.Answered(1, 4096, slow, 0, now); !p.Suspect(1) {
 		t.Fatal("an answer, slow as ever, cleared a server that limps")
 	}
 	for _, took := range []time.Duration{time.Millisecond, time.Millisecond, slow, time.Millisecond, time.Millisecond} {
@@ -194,7 +196,7 @@ func TestAServerThatLimpsIsReadAroundUntilItIsSound(t *testing.T) {
 			t.Fatal("sound after too few quick answers in a row")
 		}
 	}
-	if !p.probed(1, 4096, time.Millisecond, now) || p.suspect(1) || p.suspects.Load() != 0 {
+	if !p.probed(1, 4096, time.Millisecond, now) || p.Suspect(1) || p.suspects.Load() != 0 {
 		t.Error("not sound after quick answers")
 	}
 }
@@ -205,14 +207,14 @@ func TestAStallAndAQueueAreNoLimping(t *testing.T) {
 	now := time.Now()
 	p := pacedServers(now)
 	for range 4 * limpStreak {
-		p.got(1, 4096, 50*time.Millisecond, 0, now)
+		p.Answered(1, 4096, 50*time.Millisecond, 0, now)
 	}
-	p.got(1, 4096, time.Millisecond, 0, now.Add(limpTime))
+	p.Answered(1, 4096, time.Millisecond, 0, now.Add(limpTime))
 	for range 4 * limpStreak {
 		now = now.Add(limpTime)
-		p.got(1, 4096, 50*time.Millisecond, 50*time.Millisecond, now)
+		p.Answered(1, 4096, 50*time.Millisecond, 50*time.Millisecond, now)
 	}
-	if p.suspect(1) {
+	if p.Suspect(1) {
 		t.Error("suspect")
 	}
 }
@@ -224,7 +226,7 @@ func TestNoServerLimpsWhileAllDo(t *testing.T) {
 	for range 4 * limpStreak {
 		now = now.Add(limpTime)
 		for id := layout.ServerID(1); id <= 4; id++ {
-			p.got(id, 4096, 50*time.Millisecond, 0, now)
+			p.Answered(id, 4096, 50*time.Millisecond, 0, now)
 		}
 	}
 	if n := p.suspects.Load(); n != 0 {
@@ -236,21 +238,21 @@ func TestNoServerLimpsWhileAllDo(t *testing.T) {
 // as long as fifty of the others': the second round tells, and no other server.
 func TestANewClientSoonKnowsAServerThatLimps(t *testing.T) {
 	now := time.Now()
-	p := newPace()
+	p := NewHealth()
 	const slow = 200 * time.Millisecond
 	for round := range 2 {
 		for range 4 {
 			for id := layout.ServerID(2); id <= 4; id++ {
-				p.sent(id, 1<<20, false)
-				p.got(id, 1<<20, slow/50, 0, now)
+				p.Sent(id, 1<<20, false)
+				p.Answered(id, 1<<20, slow/50, 0, now)
 			}
 		}
 		now = now.Add(slow)
 		for range 4 {
-			p.sent(1, 1<<20, false)
-			p.got(1, 1<<20, slow, 0, now)
+			p.Sent(1, 1<<20, false)
+			p.Answered(1, 1<<20, slow, 0, now)
 		}
-		if got := p.suspect(1); got != (round == 1) {
+		if got := p.Suspect(1); got != (round == 1) {
 			t.Errorf("after round %d: suspect %v", round, got)
 		}
 	}
@@ -262,11 +264,11 @@ func TestANewClientSoonKnowsAServerThatLimps(t *testing.T) {
 func TestALateAnswerAfterASilenceIsNoSignOfHealth(t *testing.T) {
 	now := time.Now()
 	p := pacedServers(now)
-	if _, fresh, _ := p.hedge(1, 4096, now, now.Add(newSilent)); !fresh {
+	if _, fresh, _ := p.MayHedge(1, 4096, now, now.Add(newSilent)); !fresh {
 		t.Fatal("not suspect")
 	}
-	p.got(1, 4096, newSilent+time.Millisecond, 0, now)
-	if !p.suspect(1) {
+	p.Answered(1, 4096, newSilent+time.Millisecond, 0, now)
+	if !p.Suspect(1) {
 		t.Error("a server is sound by an answer that took as long as its silence")
 	}
 	if _, _, tell := p.limping(1, now); tell {
@@ -279,7 +281,7 @@ func TestALateAnswerAfterASilenceIsNoSignOfHealth(t *testing.T) {
 	for range soundStreak {
 		p.probed(1, 4096, time.Millisecond, now)
 	}
-	if p.suspect(1) || p.suspects.Load() != 0 {
+	if p.Suspect(1) || p.suspects.Load() != 0 {
 		t.Error("suspect after quick answers to probes")
 	}
 }
@@ -288,8 +290,8 @@ func TestALateAnswerAfterASilenceIsNoSignOfHealth(t *testing.T) {
 func TestASlowProbeAfterASilenceIsNoSignOfHealth(t *testing.T) {
 	now := time.Now()
 	p := pacedServers(now)
-	p.hedge(1, 4096, now, now.Add(newSilent))
-	if p.probed(1, 4096, 50*time.Millisecond, now) || !p.suspect(1) {
+	p.MayHedge(1, 4096, now, now.Add(newSilent))
+	if p.probed(1, 4096, 50*time.Millisecond, now) || !p.Suspect(1) {
 		t.Error("reads go back to a server that is as slow as ever")
 	}
 }
@@ -298,18 +300,18 @@ func TestASlowProbeAfterASilenceIsNoSignOfHealth(t *testing.T) {
 // seen by these, and its probes are as large.
 func TestAServerThatLimpsIsSeenByLargeReadsAlone(t *testing.T) {
 	now := time.Now()
-	p := newPace()
+	p := NewHealth()
 	for id := layout.ServerID(1); id <= 6; id++ {
 		for range 100 {
-			p.sent(id, 1<<20, false)
-			p.got(id, 1<<20, 10*time.Millisecond, 0, now)
+			p.Sent(id, 1<<20, false)
+			p.Answered(id, 1<<20, 10*time.Millisecond, 0, now)
 		}
 	}
 	for range 2 * limpStreak {
 		now = now.Add(60 * time.Millisecond)
-		p.got(1, 1<<20, 60*time.Millisecond, 0, now)
+		p.Answered(1, 1<<20, 60*time.Millisecond, 0, now)
 	}
-	if !p.suspect(1) {
+	if !p.Suspect(1) {
 		t.Fatal("not suspect")
 	}
 	if _, _, tell := p.limping(1, now); tell {
@@ -329,8 +331,8 @@ func TestSlownessIsMeasuredByTheOthers(t *testing.T) {
 	p := pacedServers(now)
 	for range 200 { // all slow down: a server is no worse than others
 		for id := layout.ServerID(1); id <= 6; id++ {
-			p.sent(id, 4096, false)
-			p.got(id, 4096, 4*time.Millisecond, 0, now)
+			p.Sent(id, 4096, false)
+			p.Answered(id, 4096, 4*time.Millisecond, 0, now)
 		}
 	}
 	if p.suspects.Load() != 0 {
@@ -338,9 +340,9 @@ func TestSlownessIsMeasuredByTheOthers(t *testing.T) {
 	}
 	p = pacedServers(now)
 	for range 300 {
-		p.got(1, 4096, 9*time.Millisecond, 0, now)
+		p.Answered(1, 4096, 9*time.Millisecond, 0, now)
 	}
-	if got := p.sent(1, 4096, false); got != minLate {
+	if got := p.Sent(1, 4096, false); got != minLate {
 		t.Errorf("a slow server among quick ones is late after %v, want %v", got, minLate)
 	}
 }
@@ -348,13 +350,13 @@ func TestSlownessIsMeasuredByTheOthers(t *testing.T) {
 func TestNobodyHedgesWhileTheServersAreBusy(t *testing.T) {
 	now := time.Now()
 	p := pacedServers(now)
-	if ok, _, _ := p.hedge(1, 4096, now, now.Add(minLate)); !ok {
+	if ok, _, _ := p.MayHedge(1, 4096, now, now.Add(minLate)); !ok {
 		t.Error("no hedge while all is quiet")
 	}
 	for range 100 {
-		p.got(2, 4096, 100*time.Microsecond, 20*time.Millisecond, now)
+		p.Answered(2, 4096, 100*time.Microsecond, 20*time.Millisecond, now)
 	}
-	if ok, _, _ := p.hedge(1, 4096, now, now.Add(minLate)); ok {
+	if ok, _, _ := p.MayHedge(1, 4096, now, now.Add(minLate)); ok {
 		t.Error("a hedge, and requests wait in the other servers")
 	}
 }
@@ -364,7 +366,7 @@ func TestADeadlineThatCannotBeMetIsRefusedAtOnce(t *testing.T) {
 	p := pacedServers(now)
 	for id := layout.ServerID(1); id <= 6; id++ {
 		for range 100 {
-			p.got(id, 1<<20, 10*time.Second, 0, now)
+			p.Answered(id, 1<<20, 10*time.Second, 0, now)
 		}
 	}
 	for _, c := range []struct {
@@ -377,19 +379,9 @@ func TestADeadlineThatCannotBeMetIsRefusedAtOnce(t *testing.T) {
 		{time.Second, largeRead, errs.OK}, // nothing is known of these
 	} {
 		ctx, cancel := context.WithDeadline(t.Context(), time.Now().Add(c.left))
-		if err := p.inTime(ctx, c.largest); errs.KindOf(err) != c.want {
+		if err := p.CheckDeadline(ctx, c.largest); errs.KindOf(err) != c.want {
 			t.Errorf("%v for %d bytes: %v, want %v", c.left, c.largest, err, c.want)
 		}
 		cancel()
-	}
-}
-
-func TestTheQuantileIsAnUpperBoundWithinAHalf(t *testing.T) {
-	var q quantile
-	for i := range 1000 {
-		q.add(time.Duration(i) * time.Microsecond)
-	}
-	if got := q.get(); got < 980*time.Microsecond || got > 1600*time.Microsecond {
-		t.Errorf("p99 of 0 to 1 ms is %v", got)
 	}
 }

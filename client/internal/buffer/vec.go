@@ -1,17 +1,18 @@
-package client
+package buffer
 
-// vec is one logical buffer in several pieces.
-type vec [][]byte
+// Vec is one logical buffer in several pieces.
+type Vec [][]byte
 
-func (v vec) size() (n int) {
+// Size returns the total length.
+func (v Vec) Size() (n int) {
 	for _, p := range v {
 		n += len(p)
 	}
 	return n
 }
 
-// slice appends the parts of [off, off+n) to dst.
-func (v vec) slice(dst [][]byte, off, n int) [][]byte {
+// Slice appends the pieces of [off, off+n) to dst.
+func (v Vec) Slice(dst [][]byte, off, n int) [][]byte {
 	for _, p := range v {
 		if n == 0 {
 			break
@@ -27,8 +28,8 @@ func (v vec) slice(dst [][]byte, off, n int) [][]byte {
 	return dst
 }
 
-// copyAt copies src to offset off.
-func (v vec) copyAt(src []byte, off int) {
+// CopyAt copies src to offset off.
+func (v Vec) CopyAt(src []byte, off int) {
 	for _, p := range v {
 		if len(src) == 0 {
 			return
@@ -42,8 +43,8 @@ func (v vec) copyAt(src []byte, off int) {
 	}
 }
 
-// readAt copies what is at offset off to dst.
-func (v vec) readAt(dst []byte, off int) {
+// ReadAt fills dst from offset off.
+func (v Vec) ReadAt(dst []byte, off int) {
 	for _, p := range v {
 		if len(dst) == 0 {
 			return
@@ -57,10 +58,10 @@ func (v vec) readAt(dst []byte, off int) {
 	}
 }
 
-// zero clears [off, off+n).
-func (v vec) zero(off, n int) {
+// Zero clears [off, off+n).
+func (v Vec) Zero(off, n int) {
 	var parts [8][]byte
-	for _, p := range v.slice(parts[:0], off, n) {
+	for _, p := range v.Slice(parts[:0], off, n) {
 		clear(p)
 	}
 }

@@ -1,4 +1,4 @@
-package client
+package session
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/task"
 )
 
 // An outage lasts for minutes, and all readers of a cell feel it at once.
@@ -14,7 +15,7 @@ func TestRechecksInVainGrowRare(t *testing.T) {
 	for _, apart := range []time.Duration{time.Millisecond, 300 * time.Millisecond} {
 		synctest.Test(t, func(t *testing.T) {
 			questions, longest := 0, 0
-			r := rechecker{ask: func(list []layout.SegmentID) bool {
+			r := rechecker{rt: task.Real, tasks: &task.Scope{}, ask: func(list []layout.SegmentID) bool {
 				questions, longest = questions+1, max(longest, len(list))
 				return false
 			}}
@@ -22,9 +23,9 @@ func TestRechecksInVainGrowRare(t *testing.T) {
 				r.add(t.Context(), id)
 				time.Sleep(apart)
 			}
-			r.done.close()
-			if most := int(time.Minute/recheckMost) + 10; questions > most || longest > maxRechecks {
-				t.Errorf("a miss every %v: %d questions in a minute, of up to %d segments; want at most %d of %d", apart, questions, longest, most, maxRechecks)
+			r.tasks.Close()
+			if most := int(time.Minute/recheckBackoff.Max) + 10; questions > most || longest > maxLookup {
+				t.Errorf("a miss every %v: %d questions in a minute, of up to %d segments; want at most %d of %d", apart, questions, longest, most, maxLookup)
 			}
 		})
 	}
@@ -32,18 +33,18 @@ func TestRechecksInVainGrowRare(t *testing.T) {
 
 func TestARecheckIsPromptAfterAMoveAndAfterAQuietTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		life, die := context.WithCancel(t.Context())
+		ctx, cancel := context.WithCancel(t.Context())
 		asked := make(chan time.Time)
-		r := rechecker{ask: func([]layout.SegmentID) bool { asked <- time.Now(); return true }}
+		r := rechecker{rt: task.Real, tasks: &task.Scope{}, ask: func([]layout.SegmentID) bool { asked <- time.Now(); return true }}
 		for _, quiet := range []time.Duration{0, 0, 0, time.Minute, 0} {
 			time.Sleep(quiet)
 			added := time.Now()
-			r.add(life, 1)
-			if took := (<-asked).Sub(added); took > recheckFirst {
+			r.add(ctx, 1)
+			if took := (<-asked).Sub(added); took > recheckBackoff.First {
 				t.Errorf("asked after %v, following a quiet of %v", took, quiet)
 			}
 		}
-		die()
-		r.done.close()
+		cancel()
+		r.tasks.Close()
 	})
 }

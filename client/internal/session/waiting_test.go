@@ -1,4 +1,4 @@
-package client
+package session
 
 import (
 	"fmt"
@@ -7,11 +7,10 @@ import (
 	"time"
 )
 
-// TestWhatIsWaitedForIsToldAfter5SecondsThenLessOften, and anew when it came and is
-// waited for again.
-func TestWhatIsWaitedForIsToldAfter5SecondsThenLessOften(t *testing.T) {
+// The schedule starts over when the operation blocks again.
+func TestABlockedCallIsReportedAfter5SecondsThenLessOften(t *testing.T) {
 	var told []string
-	tell := tellings{}
+	tell := waitSchedule{}
 	second := func(at int, list ...Waiting) {
 		for _, one := range tell.due(list) {
 			told = append(told, fmt.Sprintf("%d:%s", at, one.Op))

@@ -1,4 +1,4 @@
-package client
+package peers
 
 import (
 	"context"
@@ -24,10 +24,10 @@ const (
 	// limitKnown is how long an answer counts that told of no limit, and, against those
 	// that tell of none, one that told of one: servers learn of it one after the other.
 	limitKnown = 10 * time.Second
-	// heldFor is how long a server's word counts that requests wait for their limit, and
+	// ThrottledFor is how long a server's word counts that requests wait for their limit, and
 	// askTick how often who waits for the word looks for it.
-	heldFor = 250 * time.Millisecond
-	askTick = 5 * time.Millisecond
+	ThrottledFor = 250 * time.Millisecond
+	askTick      = 5 * time.Millisecond
 	// askFor is how long a read waits for that word, unless its class was throttled
 	// lately: a server that stands still never gives it.
 	askFor = 50 * time.Millisecond
@@ -40,7 +40,7 @@ type limits struct {
 	said [256]saying // by class
 
 	mu    sync.Mutex
-	asked map[heldBy]*word // guarded by mu
+	asked map[Flow]*word // guarded by mu
 }
 
 // saying is when the newest answer in a class came, the newest that told of a limit, and
@@ -48,10 +48,10 @@ type limits struct {
 type saying struct{ any, limited, throttled atomic.Int64 }
 
 // heldBy is a server, and whose work it may hold back.
-type heldBy struct {
-	server layout.ServerID
-	class  layout.Class
-	tenant layout.TenantID
+type Flow struct {
+	Server layout.ServerID
+	Class  layout.Class
+	Tenant layout.TenantID
 }
 
 // word is what a server said last. Guarded by limits.mu.
@@ -59,6 +59,19 @@ type word struct {
 	under bool // it is asked now
 	held  bool
 	at    time.Time // of the question while it is asked, else of the answer
+}
+
+// NoteReply records what a reply says about its class's limit and about other readers.
+func (s *Peers) NoteReply(class layout.Class, r *frame.Reply, now time.Time) {
+	s.limits.heard(class, r, now)
+	if r.Reading && class == layout.ClassBackground {
+		s.readAt.Store(now.UnixNano())
+	}
+}
+
+// RecentlyThrottled reports whether any server has throttled the class lately.
+func (s *Peers) RecentlyThrottled(class layout.Class, now time.Time) bool {
+	return s.limits.throttled(class, now)
 }
 
 // heard takes in what an answer says of its class.
@@ -92,20 +105,20 @@ func (l *limits) throttled(class layout.Class, now time.Time) bool {
 
 // ask asks a server whether work waits there for its limit. One that is only slow
 // answers; else it is silent.
-func (s *shardServers) ask(ctx context.Context, by heldBy) (held, silent bool) {
+func (s *Peers) AskThrottled(ctx context.Context, by Flow) (held, silent bool) {
 	reply, err := s.ping(ctx, by)
 	if err != nil {
 		return false, errs.KindOf(err) == errs.Deadline
 	}
-	s.limits.heard(by.class, &reply, time.Now())
+	s.limits.heard(by.Class, &reply, time.Now())
 	return reply.Throttled, false
 }
 
 // heldNow is ask for who can't wait: it gives the newest word, and when to look again;
 // 0: the work is not held.
-func (s *shardServers) heldNow(by heldBy, now time.Time) (again time.Duration) {
+func (s *Peers) Throttled(by Flow, now time.Time) (again time.Duration) {
 	l := &s.limits
-	if l.none(by.class, now) {
+	if l.none(by.Class, now) {
 		return 0
 	}
 	l.mu.Lock()
@@ -114,22 +127,22 @@ func (s *shardServers) heldNow(by heldBy, now time.Time) (again time.Duration) {
 	switch {
 	case a == nil:
 		if len(l.asked) >= maxAsked || l.asked == nil {
-			l.asked = map[heldBy]*word{}
+			l.asked = map[Flow]*word{}
 		}
 		a = &word{}
 		l.asked[by] = a
-	case a.under && (now.Sub(a.at) < askFor || l.throttled(by.class, now)):
+	case a.under && (now.Sub(a.at) < askFor || l.throttled(by.Class, now)):
 		return askTick
 	case a.under:
 		return 0
-	case now.Sub(a.at) < heldFor && a.held:
-		return heldFor
-	case now.Sub(a.at) < heldFor:
+	case now.Sub(a.at) < ThrottledFor && a.held:
+		return ThrottledFor
+	case now.Sub(a.at) < ThrottledFor:
 		return 0
 	}
 	a.at = now
-	a.under = s.work.start(func() {
-		held, _ := s.ask(s.cell.life, by)
+	a.under = s.Go(func() {
+		held, _ := s.AskThrottled(s.Session.Context(), by)
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		a.under, a.held, a.at = false, held, time.Now()
@@ -138,22 +151,25 @@ func (s *shardServers) heldNow(by heldBy, now time.Time) (again time.Duration) {
 }
 
 // ping asks a server for a sign of life, over a connection of its own.
-func (s *shardServers) ping(ctx context.Context, by heldBy) (frame.Reply, error) {
-	a, ok := s.cell.places.address(by.server)
+func (s *Peers) ping(ctx context.Context, by Flow) (frame.Reply, error) {
+	a, ok := s.Session.Places.Address(by.Server)
 	if !ok {
 		return frame.Reply{}, errs.New(errs.Unavailable, "", "no address is known")
 	}
 	ctx, cancel := context.WithTimeout(ctx, write.PingTimeout)
 	defer cancel()
-	conn, err := s.pool.GetLane(ctx, a.data, pingLane)
+	conn, err := s.pool.GetLane(ctx, a.Data, pingLane)
 	if err != nil {
 		return frame.Reply{}, err
 	}
 	done := make(chan struct{})
-	call := &transport.Call{Request: frame.Request{Kind: frame.Ping, Class: by.class, Tenant: by.tenant}}
+	call := &transport.Call{Request: frame.Request{Kind: frame.Ping, Class: by.Class, Tenant: by.Tenant}}
 	call.Done = func(*transport.Call) { close(done) }
-	if err = submit(conn, call); err == nil {
-		err = await(ctx, by.server, conn, call, done)
+	if err = Send(conn, call); err == nil {
+		err = await(ctx, by.Server, conn, call, done)
 	}
 	return call.Reply, err
 }
+
+// Unlimited reports whether recent replies say that the class has no rate limit.
+func (s *Peers) Unlimited(class layout.Class, now time.Time) bool { return s.limits.none(class, now) }

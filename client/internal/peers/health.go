@@ -1,4 +1,4 @@
-package client
+package peers
 
 import (
 	"context"
@@ -7,22 +7,26 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/client/internal/latency"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
 const (
+	// Tick is the resolution with which a request is found to be late.
+	Tick = 2 * time.Millisecond
 	// minLate and maxLate bound how long a shard may take before others are asked
 	// for the same bytes beside it.
 	minLate = 5 * time.Millisecond
 	maxLate = 250 * time.Millisecond
 	// newLate is that time for a server of which little is known.
-	newLate = 100 * time.Millisecond
+	DefaultLate = 100 * time.Millisecond
 	// A server that answers nothing for so long, or for lateTimes its recent p99, is
 	// silent; one of which little is known, after newSilent.
-	minSilent = 100 * time.Millisecond
-	newSilent = 250 * time.Millisecond
-	maxSilent = time.Second
+	MinUnresponsive = 100 * time.Millisecond
+	newSilent       = 250 * time.Millisecond
+	maxSilent       = time.Second
 	// lateTimes is how many times a server's recent p99 that is, and slowTimes how
 	// many times the others'.
 	lateTimes = 3
@@ -65,13 +69,13 @@ const (
 // time after time. Later reads go around
 // a suspect server, and a probe finds out when it is sound again: extra requests are
 // that server's share then. Safe for concurrent use.
-type pace struct {
+type Health struct {
 	suspects atomic.Int32 // so that a read need not lock when there is none
 
 	mu      sync.Mutex
-	servers map[layout.ServerID]*serverPace // guarded by mu, as is all below
-	budget  int                             // extra requests times hedgePart; below 0 after many at once
-	slow    [kinds]slowness                 // by kind
+	servers map[layout.ServerID]*serverHealth // guarded by mu, as is all below
+	budget  int                               // extra requests times hedgePart; below 0 after many at once
+	slow    [kinds]slowness                   // by kind
 }
 
 // slowness is what counts as slow, worked out now and then. Guarded by pace.mu.
@@ -91,8 +95,8 @@ const (
 )
 
 // serverPace is guarded by pace.mu.
-type serverPace struct {
-	kinds    [kinds]quantile
+type serverHealth struct {
+	kinds    [kinds]latency.Histogram
 	queue    time.Duration
 	answered time.Time     // when the latest answer came
 	waited   time.Duration // how long requests since then had waited in vain when others were quicker
@@ -108,19 +112,19 @@ type serverPace struct {
 
 // answersSlowly notes that a silence ended with a slow answer. So do those of all servers
 // after a stall of the network: nobody is told before the next probe was slow too.
-func (s *serverPace) answersSlowly(kind int) {
+func (s *serverHealth) answersSlowly(kind int) {
 	s.limps, s.streak, s.slowest, s.slowKind = true, 0, 0, kind
 }
 
-func newPace() *pace {
-	return &pace{servers: map[layout.ServerID]*serverPace{}, budget: newExtra * hedgePart}
+func NewHealth() *Health {
+	return &Health{servers: map[layout.ServerID]*serverHealth{}, budget: newExtra * hedgePart}
 }
 
 // of finds or makes a server's record. mu is held.
-func (p *pace) of(id layout.ServerID) *serverPace {
+func (p *Health) of(id layout.ServerID) *serverHealth {
 	s := p.servers[id]
 	if s == nil {
-		s = &serverPace{}
+		s = &serverHealth{}
 		p.servers[id] = s
 	}
 	return s
@@ -137,7 +141,7 @@ func kindOf(bytes int) int {
 }
 
 // slowness gives what is slow for a kind: medians over the servers. mu is held.
-func (p *pace) slowness(kind int) *slowness {
+func (p *Health) slowness(kind int) *slowness {
 	s := &p.slow[kind]
 	if s.age--; s.age > 0 {
 		return s
@@ -145,8 +149,8 @@ func (p *pace) slowness(kind int) *slowness {
 	var p99, half, fast [16]time.Duration
 	n := 0
 	for _, server := range p.servers {
-		if q := &server.kinds[kind]; q.get() > 0 && !server.suspect && n < len(p99) {
-			p99[n], half[n], fast[n] = q.p99, q.half, q.fast
+		if q := &server.kinds[kind]; q.P99() > 0 && !server.suspect && n < len(p99) {
+			p99[n], half[n], fast[n] = q.P99(), q.Median, q.P10
 			n++
 		}
 	}
@@ -163,26 +167,26 @@ func (p *pace) slowness(kind int) *slowness {
 
 // sent counts a request and tells how long its answer may take. One that asks for
 // what another shard should have given is extra: it allows no more of its kind.
-func (p *pace) sent(id layout.ServerID, bytes int, extra bool) time.Duration {
+func (p *Health) Sent(id layout.ServerID, bytes int, extra bool) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !extra {
 		p.budget = min(p.budget+1, maxExtra*hedgePart)
 	}
 	kind := kindOf(bytes)
-	late := lateTimes * p.of(id).kinds[kind].get()
+	late := lateTimes * p.of(id).kinds[kind].P99()
 	if others := slowTimes * p.slowness(kind).p99; others > 0 && (late == 0 || others < late) {
 		late = others
 	}
 	if late == 0 {
-		return newLate
+		return DefaultLate
 	}
 	return min(max(late, minLate), maxLate)
 }
 
 // inTime refuses a read whose deadline leaves less than what the quickest server
 // seldom beats with a request like the largest of its own, in bytes.
-func (p *pace) inTime(ctx context.Context, largest int) error {
+func (p *Health) CheckDeadline(ctx context.Context, largest int) error {
 	end, ok := ctx.Deadline()
 	if !ok {
 		return nil
@@ -198,12 +202,12 @@ func (p *pace) inTime(ctx context.Context, largest int) error {
 
 // got notes an answer; queue is how long it waited in the server. fresh tells that
 // the server became suspect by it: it is to be probed.
-func (p *pace) got(id layout.ServerID, bytes int, took, queue time.Duration, now time.Time) (fresh bool) {
+func (p *Health) Answered(id layout.ServerID, bytes int, took, queue time.Duration, now time.Time) (fresh bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.of(id)
 	kind := kindOf(bytes)
-	s.kinds[kind].add(took)
+	s.kinds[kind].Add(took)
 	s.queue += (queue - s.queue) / 16
 	s.answered, s.waited = now, 0
 	if s.suspect && !s.limps {
@@ -222,7 +226,7 @@ func (p *pace) got(id layout.ServerID, bytes int, took, queue time.Duration, now
 
 // outrun notes that others were faster than a late request, which is canceled after
 // so long.
-func (p *pace) outrun(id layout.ServerID, bytes int, took time.Duration, now time.Time) (fresh bool) {
+func (p *Health) Overtaken(id layout.ServerID, bytes int, took time.Duration, now time.Time) (fresh bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.of(id)
@@ -232,7 +236,7 @@ func (p *pace) outrun(id layout.ServerID, bytes int, took time.Duration, now tim
 
 // judge counts slow answers in a row, less the time that a request waited for others
 // in the server's queue. mu is held.
-func (p *pace) judge(s *serverPace, kind int, took time.Duration, now time.Time) (fresh bool) {
+func (p *Health) judge(s *serverHealth, kind int, took time.Duration, now time.Time) (fresh bool) {
 	if s.suspect {
 		return false
 	}
@@ -254,7 +258,7 @@ func (p *pace) judge(s *serverPace, kind int, took time.Duration, now time.Time)
 
 // alone tells whether nearly all other servers answer as ever: what slows down the
 // network or this client slows down all. mu is held.
-func (p *pace) alone(but *serverPace) bool {
+func (p *Health) alone(but *serverHealth) bool {
 	slow, all := 0, 0
 	for _, s := range p.servers {
 		if s != but && !s.suspect {
@@ -269,13 +273,13 @@ func (p *pace) alone(but *serverPace) bool {
 
 // isSlow compares with what the others' answers take: under load these spread widely,
 // and what they take now and then is not slow. mu is held.
-func (p *pace) isSlow(kind int, took time.Duration) bool {
+func (p *Health) isSlow(kind int, took time.Duration) bool {
 	others := p.slowness(kind)
 	return others.half > 0 && took > max(limpTimes*others.half, others.p99)
 }
 
 // clear makes a server one like others. mu is held.
-func (p *pace) clear(s *serverPace) {
+func (p *Health) clear(s *serverHealth) {
 	if s.suspect {
 		s.suspect, s.limps, s.streak = false, false, 0
 		p.suspects.Add(-1)
@@ -283,7 +287,7 @@ func (p *pace) clear(s *serverPace) {
 }
 
 // heard notes that a server answered, though not with what it was asked for.
-func (p *pace) heard(id layout.ServerID, now time.Time) {
+func (p *Health) Alive(id layout.ServerID, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.of(id)
@@ -292,7 +296,7 @@ func (p *pace) heard(id layout.ServerID, now time.Time) {
 
 // trust takes a server for one that answers: it refuses connections, which costs
 // no read any time.
-func (p *pace) trust(id layout.ServerID, now time.Time) {
+func (p *Health) Clear(id layout.ServerID, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.of(id)
@@ -302,7 +306,7 @@ func (p *pace) trust(id layout.ServerID, now time.Time) {
 
 // probed takes in the answer to a probe of so many bytes and tells whether the server
 // is sound.
-func (p *pace) probed(id layout.ServerID, bytes int, took time.Duration, now time.Time) (sound bool) {
+func (p *Health) probed(id layout.ServerID, bytes int, took time.Duration, now time.Time) (sound bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.of(id)
@@ -323,13 +327,13 @@ func (p *pace) probed(id layout.ServerID, bytes int, took time.Duration, now tim
 		if s.streak < soundStreak {
 			return false
 		}
-		s.kinds = [kinds]quantile{} // of its bad time
+		s.kinds = [kinds]latency.Histogram{} // of its bad time
 	}
 	p.clear(s)
 	return true
 }
 
-func (p *pace) suspect(id layout.ServerID) bool {
+func (p *Health) Suspect(id layout.ServerID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.servers[id]
@@ -339,7 +343,7 @@ func (p *pace) suspect(id layout.ServerID) bool {
 // limping tells whether a server is suspect for its slowness, or has been for its
 // silence for long; how long the latest of its slow answers took, or the silence; and
 // how long others' reads take at most, mostly.
-func (p *pace) limping(id layout.ServerID, now time.Time) (took, others time.Duration, limps bool) {
+func (p *Health) limping(id layout.ServerID, now time.Time) (took, others time.Duration, limps bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.servers[id]
@@ -356,24 +360,24 @@ func (p *pace) limping(id layout.ServerID, now time.Time) (took, others time.Dur
 
 // down gives the shards of a segment that a read had better go around, none when
 // there are more than the parity makes up for.
-func (p *pace) down(s *segment) (down layout.Mask) {
+func (p *Health) Avoid(s *session.Segment) (down layout.Mask) {
 	if p.suspects.Load() == 0 {
 		return 0
 	}
-	for i, at := range s.shards {
-		if p.suspect(at.server) {
+	for i, at := range s.Shards {
+		if p.Suspect(at.Server) {
 			down = down.With(layout.ShardIndex(i))
 		}
 	}
-	if down.Count() > int(s.geometry.M) {
+	if down.Count() > int(s.Geometry.M) {
 		return 0
 	}
 	return down
 }
 
 // inOrder gives the shards of a set, those on suspect servers last.
-func (p *pace) inOrder(s *segment, set layout.Mask) (list []layout.ShardIndex) {
-	down := p.down(s)
+func (p *Health) InOrder(s *session.Segment, set layout.Mask) (list []layout.ShardIndex) {
+	down := p.Avoid(s)
 	for _, m := range []layout.Mask{set &^ down, set & down} {
 		for ; m != 0; m &= m - 1 {
 			i, _ := m.Nth(0)

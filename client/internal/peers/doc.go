@@ -1,0 +1,18 @@
+// Package peers sends requests to chunk servers and tracks how they answer.
+//
+// [Peers] owns the data connections: one per server, tenant and class, opened on first
+// use. It follows a server to a new address. [Health] tracks each server's read latency,
+// and decides when a request is late, whether a reader may hedge it, and which servers
+// reads should avoid. A suspect server is probed until it answers normally again.
+//
+// # Invariants
+//
+//   - A submitted call completes exactly once, even if its server is unreachable.
+//   - Hedged requests stay within a budget and stop while the servers are busy, so that
+//     they cannot amplify an overload.
+//   - Time spent waiting for a class's rate limit never makes a server suspect.
+//
+// # Locking
+//
+// Health and the limit tracker each have one mutex. Neither is held during I/O.
+package peers

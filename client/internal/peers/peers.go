@@ -1,0 +1,262 @@
+package peers
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+	"time"
+
+	"strake/client/internal/session"
+	"strake/internal/erasure"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/internal/yield"
+	"strake/proto/frame"
+	"strake/proto/stripe"
+	"strake/proto/stripe/build"
+	"strake/proto/transport"
+)
+
+const (
+	// listPiece is how many bytes of headers one List request asks for.
+	listPiece = 1 << 20
+	// listTimeout limits one List request. Another shard has the same headers.
+	listTimeout = 5 * time.Second
+	// windowPause is the wait before a call goes again to a connection whose window
+	// is full.
+	windowPause = 500 * time.Microsecond
+)
+
+// Peers sends requests to the chunk servers of one cell. It is safe for concurrent use.
+type Peers struct {
+	Session *session.Session
+	Coders  *erasure.Set
+	Builder *build.Builder
+	Health  *Health
+
+	pool   *transport.Pool
+	limits limits
+	tasks  task.Scope   // calls that wait for a connection, probes and read-ahead
+	readAt atomic.Int64 // Unix ns: when a server last reported foreground reads
+}
+
+// Target is a server, and one of its segments by which a new address can be looked up.
+type Target struct {
+	Server  layout.ServerID
+	Segment layout.SegmentID
+}
+
+// New returns Peers that connect over t on first use.
+func New(s *session.Session, t transport.Transport, y *yield.Yielder) *Peers {
+	coders := &erasure.Set{}
+	hello := func(string) frame.HelloBody { return frame.HelloBody{Cell: s.Cell()} }
+	p := &Peers{Session: s, Coders: coders, Builder: build.New(coders), Health: NewHealth(),
+		pool: transport.NewPool(t, transport.PoolOptions{Hello: hello})}
+	p.Builder.Yield = y
+	return p
+}
+
+// Go runs f in the background, and Close waits for it. It returns false after Close.
+func (s *Peers) Go(f func()) bool { return s.tasks.Go(f) }
+
+// Close closes all connections. The caller has canceled the session's context.
+func (s *Peers) Close() {
+	s.pool.Close()
+	s.tasks.Close()
+}
+
+// readingFor is how long what a server said of others' reads counts.
+const readingFor = time.Second
+
+// reading tells whether others read beside background work, by the servers' latest answers.
+func (s *Peers) OthersReading(now time.Time) bool {
+	return now.UnixNano()-s.readAt.Load() < int64(readingFor)
+}
+
+// submit sends a call over a connection, under the token that it gave.
+func Send(conn transport.Conn, call *transport.Call) error {
+	call.Request.Token = conn.Peer().Handle
+	return conn.Submit(call)
+}
+
+// submit sends a call to a server. call.Done runs exactly once, also when the
+// server can't be reached; it may run before submit returns. It waits for
+// nothing: a connection that has to be made, or room in its window, is waited
+// for in the background, until ctx ends.
+func (s *Peers) Submit(ctx context.Context, t Target, call *transport.Call) {
+	if conn := s.Peek(t.Server, LaneOf(&call.Request)); conn != nil && Send(conn, call) == nil {
+		return
+	}
+	fail := func(err error) {
+		call.Err = err
+		call.Done(call)
+	}
+	if !s.Go(func() {
+		if err := s.Deliver(ctx, t, LaneOf(&call.Request), func(conn transport.Conn) error { return Send(conn, call) }); err != nil {
+			fail(err)
+		}
+	}) {
+		fail(errs.New(errs.Closed, "", "the cell is closed"))
+	}
+}
+
+// deliver waits for a connection and for room in its window.
+func (s *Peers) Deliver(ctx context.Context, t Target, lane transport.Lane, submit func(transport.Conn) error) error {
+	conn, err := s.connect(ctx, t, lane)
+	if err != nil {
+		return err
+	}
+	for {
+		err := submit(conn)
+		if errs.KindOf(err) != errs.Overloaded {
+			return err
+		}
+		_ = task.Real.Sleep(ctx, windowPause)
+		if ctx.Err() != nil {
+			return errs.Wrap(ctx.Err(), "wait for capacity on the connection to server %d", t.Server)
+		}
+	}
+}
+
+// laneOf gives each tenant's class connections of its own: a read must not stand behind the
+// payload of its process's checkpoint, and a server stops reading from a connection whose
+// writes it can't take. They open on first use, so who uses one class has one to a server.
+func LaneOf(r *frame.Request) transport.Lane {
+	tenant := cmp.Or(r.Tenant, layout.DefaultTenantID)
+	if tenant == layout.DefaultTenantID && r.Class == layout.ClassTraining {
+		return transport.Shared
+	}
+	return transport.Lane(tenant)<<8 | transport.Lane(r.Class)
+}
+
+// pingLane is that of pings, where no payload stands before them.
+const pingLane transport.Lane = 1
+
+// peek gives a server's connection for a lane if it works now, else nil.
+func (s *Peers) Peek(server layout.ServerID, lane transport.Lane) transport.Conn {
+	a, ok := s.Session.Places.Address(server)
+	if !ok {
+		return nil
+	}
+	conn, ok := s.pool.Peek(a.Data, lane)
+	if !ok || conn.Peer().Server != server {
+		return nil
+	}
+	return conn
+}
+
+// connect gives a working connection to a server. When there is none, or another
+// server is found there, the address may have changed: then it is asked for.
+func (s *Peers) connect(ctx context.Context, t Target, lane transport.Lane) (transport.Conn, error) {
+	conn, err := s.dial(ctx, t.Server, lane)
+	if err != nil && ctx.Err() == nil && s.Session.Places.Moved(ctx, t.Server, t.Segment) {
+		conn, err = s.dial(ctx, t.Server, lane)
+	}
+	return conn, errs.Wrap(err, "server %d", t.Server)
+}
+
+// dial gives the connection for a lane, or, where there are too many, the shared one.
+func (s *Peers) dial(ctx context.Context, server layout.ServerID, lane transport.Lane) (transport.Conn, error) {
+	a, ok := s.Session.Places.Address(server)
+	if !ok {
+		return nil, errs.New(errs.Unavailable, "", "no address is known")
+	}
+	conn, err := s.pool.GetLane(ctx, a.Data, lane)
+	if errs.KindOf(err) == errs.Overloaded {
+		conn, err = s.pool.Get(ctx, a.Data)
+	}
+	if errs.KindOf(err) == errs.WrongCell {
+		return nil, errs.New(errs.Unavailable, "", "a server of another cell answers at %s", a.Data)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if other := conn.Peer().Server; other != server {
+		return nil, errs.New(errs.Unavailable, "", "server %d answers at %s", other, a.Data)
+	}
+	return conn, nil
+}
+
+// do sends a call and waits for its answer, or until ctx ends: then no buffer of
+// the call is in use any more.
+func (s *Peers) Do(ctx context.Context, t Target, call *transport.Call) error {
+	done := make(chan struct{})
+	call.Done = func(*transport.Call) { close(done) }
+	var conn transport.Conn
+	err := s.Deliver(ctx, t, LaneOf(&call.Request), func(c transport.Conn) error {
+		conn = c
+		return Send(c, call)
+	})
+	if err != nil {
+		return err
+	}
+	return await(ctx, t.Server, conn, call, done)
+}
+
+// await waits until a call that was submitted is done, or until ctx ends.
+func await(ctx context.Context, server layout.ServerID, conn transport.Conn, call *transport.Call, done <-chan struct{}) error {
+	select {
+	case <-done:
+	case <-ctx.Done():
+		conn.Cancel(call)
+		<-done
+	}
+	if errs.KindOf(call.Err) == errs.Canceled && ctx.Err() != nil {
+		return errs.Wrap(ctx.Err(), "wait for server %d", server)
+	}
+	return call.Err
+}
+
+// list reads a shard's stripe headers up to a seq (0: all), and checks that they
+// are this shard's.
+func (s *Peers) List(ctx context.Context, seg *session.Segment, shard layout.ShardIndex, last layout.Seq) ([]*stripe.Header, error) {
+	var out []*stripe.Header
+	for from := layout.Seq(1); from != 0; {
+		body := frame.ListBody{Shard: seg.Ref(shard), From: from, Most: listPiece}
+		buf := make([]byte, listPiece+stripe.MaxLen)
+		call := &transport.Call{Request: frame.Request{Kind: frame.List, Class: layout.ClassInference}, Meta: body.AppendTo(nil), Into: [][]byte{buf}}
+		if err := s.DoWithin(ctx, listTimeout, Target{seg.Shards[shard].Server, seg.ID}, call); err != nil {
+			return nil, err
+		}
+		reply, err := frame.DecodeListReply(call.ReplyMeta)
+		if err != nil {
+			return nil, err
+		}
+		if reply.Next != 0 && reply.Next <= from {
+			return nil, errs.New(errs.Corrupt, "", "shard %d/%d continues with seq %d after %d", seg.ID, shard, reply.Next, from)
+		}
+		if out, err = appendHeaders(out, buf[:call.Reply.Payload], seg, shard, last); err != nil {
+			return nil, err
+		}
+		from = reply.Next
+		if last != 0 && from > last {
+			break
+		}
+	}
+	return out, nil
+}
+
+func (s *Peers) DoWithin(ctx context.Context, d time.Duration, t Target, call *transport.Call) error {
+	ctx, cancel := context.WithTimeout(ctx, d)
+	defer cancel()
+	return s.Do(ctx, t, call)
+}
+
+// appendHeaders decodes a list of headers and checks what each says of itself.
+func appendHeaders(out []*stripe.Header, b []byte, seg *session.Segment, shard layout.ShardIndex, last layout.Seq) ([]*stripe.Header, error) {
+	for len(b) > 0 {
+		h, n, err := stripe.Decode(b)
+		if err != nil {
+			return nil, err
+		}
+		b = b[n:]
+		if h.Segment != seg.ID || h.Shard != shard || h.Geometry != seg.Geometry || h.Volume != seg.Volume {
+			return nil, errs.New(errs.Corrupt, "", "shard %d/%d lists the header of volume %d, shard %d/%d", seg.ID, shard, h.Volume, h.Segment, h.Shard)
+		}
+		if last == 0 || h.Seq <= last {
+			out = append(out, h)
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,55 @@
+package session
+
+import (
+	"context"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/network"
+	"strake/internal/task"
+	"strake/proto/rpc"
+)
+
+const (
+	// DialTimeout limits the first contact with a cell.
+	DialTimeout = 5 * time.Second
+	// electionTimeout limits the wait for a cell whose metadata servers answer but have no
+	// leader. It covers a hung leader followed by several split votes.
+	electionTimeout = 20 * time.Second
+)
+
+// Dial connects to a cell and opens a session; the caller then calls Start. If cell is
+// not 0, only that cell may answer. Dial fails after DialTimeout if no server answers,
+// and waits longer for an election.
+func Dial(ctx context.Context, addresses string, policy network.Policy, cell layout.CellID, cfg Config) (*Session, error) {
+	conn, err := rpc.NewMeta(addresses, policy)
+	if err != nil {
+		return nil, err
+	}
+	conn.Bind(uint64(cell))
+	s := New(task.Real, conn, cfg)
+	s.Conn = conn
+	if err := s.openAfterElection(ctx); err != nil {
+		s.Abandon()
+		return nil, err
+	}
+	conn.Bind(uint64(s.cell))
+	return s, nil
+}
+
+func (s *Session) openAfterElection(ctx context.Context) error {
+	for began := time.Now(); ; {
+		round := time.Now()
+		limited, cancel := context.WithTimeout(ctx, DialTimeout)
+		err := s.Open(limited)
+		cancel()
+		waited := time.Since(began)
+		deadline, limit := ctx.Deadline()
+		if errs.KindOf(err) != errs.Unavailable || ctx.Err() != nil || limit && time.Until(deadline) < waitTick ||
+			!s.Conn.FollowerAnswered(round) || waited >= electionTimeout {
+			return err
+		}
+		s.reportWait(Waiting{Op: "connect to the cell", For: waited, Reason: "the metadata servers have not elected a leader yet"})
+	}
+}

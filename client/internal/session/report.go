@@ -1,0 +1,83 @@
+package session
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+const (
+	// maxReports and maxDeviceReports limit the queued reports. Further ones are dropped:
+	// the next read of a bad shard reports it again.
+	maxReports       = 256
+	maxDeviceReports = 64
+	// reportEvery is how long reports are collected before they are sent.
+	reportEvery = time.Second
+	// reportAgain is how long a report is not repeated, and maxReported limits how many
+	// are remembered for that.
+	reportAgain = time.Minute
+	maxReported = 4096
+)
+
+// reporter queues reports for the metadata service. It is best effort and never delays a
+// read.
+type reporter struct {
+	mu      sync.Mutex // guards all below
+	shards  []*pb.ShardReport
+	devices []*pb.DeviceReport      // the latest report for each device
+	queued  map[reportKey]time.Time // when each shard report was last queued
+	sending bool                    // a task will send what is queued
+}
+
+type reportKey struct {
+	shard layout.ShardKey
+	kind  errs.Kind
+}
+
+// ReportShard reports a shard that failed a read, so that it gets repaired.
+func (s *Session) ReportShard(segment *Segment, shard layout.ShardIndex, kind errs.Kind, at layout.ShardOffset) {
+	r := &s.reports
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	key, now := reportKey{layout.ShardKey{Segment: segment.ID, Shard: shard}, kind}, s.RT.Now()
+	if last, ok := r.queued[key]; len(r.shards) >= maxReports || ok && now.Sub(last) < reportAgain {
+		return
+	}
+	if r.queued == nil || len(r.queued) > maxReported {
+		r.queued = map[reportKey]time.Time{}
+	}
+	r.queued[key] = now
+	r.shards = append(r.shards, &pb.ShardReport{Shard: segment.RefPB(shard), Kind: uint32(kind), Offset: uint64(at)})
+	r.sending = r.sending || s.tasks.Go(s.sendReports)
+}
+
+// ReportDevice reports that a device is slow, or is healthy again.
+func (s *Session) ReportDevice(d *pb.DeviceReport) {
+	r := &s.reports
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.devices = slices.DeleteFunc(r.devices, func(old *pb.DeviceReport) bool { return old.Device == d.Device })
+	if len(r.devices) < maxDeviceReports {
+		r.devices = append(r.devices, d)
+		r.sending = r.sending || s.tasks.Go(s.sendReports)
+	}
+}
+
+// sendReports waits for more reports and sends them together. It sends them even if the
+// session is closing, because a program usually exits right after a failed read.
+func (s *Session) sendReports() {
+	_ = s.RT.Sleep(s.ctx, reportEvery)
+	r := &s.reports
+	r.mu.Lock()
+	request := &pb.ReportShardsRequest{Session: uint64(s.ID()), Reports: r.shards, Devices: r.devices}
+	r.shards, r.devices, r.sending = nil, nil, false
+	r.mu.Unlock()
+	ctx, cancel := s.RT.WithTimeout(context.WithoutCancel(s.ctx), reportEvery)
+	defer cancel()
+	_, _ = Do(ctx, s.Meta, pb.MetaClient.ReportShards, request)
+}
