@@ -8,6 +8,9 @@ import (
 
 	"strake/chunkd/store"
 	"strake/client/simclient"
+	"strake/e2e/sim/des"
+	"strake/e2e/sim/disk"
+	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task/fiber"
 	"strake/internal/vfs"
@@ -16,12 +19,12 @@ import (
 
 // chunkServer is one chunk server with one device.
 type chunkServer struct {
-	process
+	des.Process
 	s         *Sim
 	number    int
 	id        layout.ServerID
 	device    layout.DeviceID
-	disk      *disk
+	disk      *disk.Disk
 	store     *store.Store
 	serving   bool // registered in this life
 	leader    int  // the metadata server that answered last
@@ -44,26 +47,26 @@ type chunkServer struct {
 
 // powerCut cuts the power in the middle of a call.
 type powerCut struct {
-	skip  int   // matching operations of the disk before it
-	fails bool  // the disk fails instead, and the power stays
-	left  *disk // what it left, once it happened
+	skip  int        // matching operations of the disk before it
+	fails bool       // the disk fails instead, and the power stays
+	left  *disk.Disk // what it left, once it happened
 }
 
 func (c *chunkServer) String() string { return fmt.Sprintf("server %d", c.id) }
 
 // start opens the store and registers.
 func (c *chunkServer) start() {
-	if c.up || c.lost {
+	if c.Up || c.lost {
 		return
 	}
-	st, err := c.s.stores.open(c.disk, c.clock)
+	st, err := c.s.stores.Open(c.disk, c.Now)
 	if err != nil {
-		c.s.fail("server %d can't open its device: %v", c.id, err)
+		c.s.Fail("server %d can't open its device: %v", c.id, err)
 		return
 	}
-	c.store, c.up, c.serving = st, true, false
-	c.rt, c.busy = fiber.New(world{c.s, &c.process}, &c.s.bench.pool), map[layout.ShardKey]bool{}
-	c.s.note("server starts", uint64(c.number), uint64(st.Incarnation()))
+	c.store, c.Up, c.serving = st, true, false
+	c.rt, c.busy = fiber.New(&c.Process, &c.s.bench.pool), map[layout.ShardKey]bool{}
+	c.s.Note("server starts", uint64(c.number), uint64(st.Incarnation()))
 	c.register()
 	c.sweep()
 	c.scrub(0)
@@ -71,29 +74,29 @@ func (c *chunkServer) start() {
 
 // crash cuts the power. Of what was not synced a part survives.
 func (c *chunkServer) crash() {
-	if !c.up {
+	if !c.Up {
 		return
 	}
-	keep := [...]int{0, 10, 50, 100}[c.s.rand.IntN(4)]
-	c.fall(c.disk.after(c.drawPCG(), keep))
-	c.s.note("server crashes", uint64(c.number), uint64(keep))
+	keep := [...]int{0, 10, 50, 100}[c.s.Rand.IntN(4)]
+	c.fall(c.disk.AfterPowerCut(c.drawPCG(), keep))
+	c.s.Note("server crashes", uint64(c.number), uint64(keep))
 }
 
 func (c *chunkServer) drawPCG() *rand.Rand {
-	return rand.New(rand.NewPCG(c.s.rand.Uint64(), c.s.rand.Uint64()))
+	return rand.New(rand.NewPCG(c.s.Rand.Uint64(), c.s.Rand.Uint64()))
 }
 
 // fall ends this life; the next one begins with what is left on the disk.
-func (c *chunkServer) fall(left *disk) {
-	if !c.s.stores.pebble {
-		c.disk.data.Cut() // Close needs not write: nobody looks at this disk any more
+func (c *chunkServer) fall(left *disk.Disk) {
+	if !c.s.stores.Pebble {
+		c.disk.Data.Cut() // Close needs not write: nobody looks at this disk any more
 	}
 	_ = c.store.Close()
 	c.store, c.disk, c.cut = nil, left, nil
-	c.end()
+	c.End()
 	c.serving, c.busyUntil = false, 0
 	c.failing, c.failed, c.hang = false, false, hang{}
-	c.s.net.restarted(c.at)
+	c.s.net.Restarted(c.Node)
 	for _, j := range c.janitors {
 		j.Kill()
 	}
@@ -109,7 +112,7 @@ func (c *chunkServer) fall(left *disk) {
 // flight is one call under way to a chunk server.
 type flight struct {
 	s        *Sim
-	from     *process
+	from     *des.Process
 	to       *chunkServer
 	over     bool
 	answered func(*simclient.ChunkReply, error)
@@ -117,7 +120,7 @@ type flight struct {
 
 // reset tells the caller that the connection broke, if that gets through.
 func (f *flight) reset() {
-	f.s.net.send(f.to.at, f.from.at, kindControl, true, func() { f.finish(nil, broken(f.to.String())) })
+	f.s.net.Send(f.to.Node, f.from.Node, des.KindControl, true, func() { f.finish(nil, errs.New(errs.Unavailable, "", "%v: connection refused", f.to)) })
 }
 
 // finish gives the caller its answer, once, unless it died meanwhile.
@@ -129,29 +132,29 @@ func (f *flight) finish(r *simclient.ChunkReply, err error) {
 }
 
 // call sends a request to a chunk server for a process.
-func (s *Sim) call(from *process, to *chunkServer, request any, done func(*simclient.ChunkReply, error)) {
-	life := from.life
+func (s *Sim) call(from *des.Process, to *chunkServer, request any, done func(*simclient.ChunkReply, error)) {
+	life := from.Incarnation
 	f := &flight{s: s, from: from, to: to, answered: func(r *simclient.ChunkReply, err error) {
-		if from.life == life {
-			from.do(func() { done(r, err) })
+		if from.Incarnation == life {
+			from.Do(func() { done(r, err) })
 		}
 	}}
 	k := kindOf(request)
-	s.net.send(from.at, to.at, k, false, func() {
-		if !to.up || !to.serving {
+	s.net.Send(from.Node, to.Node, k, false, func() {
+		if !to.Up || !to.serving {
 			f.reset()
 			return
 		}
 		switch request.(type) {
 		case *simclient.Ping, *pb.ChunkStatusRequest: // they wait for no device
-			to.do(func() { to.answer(f, k, &simclient.ChunkReply{}, nil) })
+			to.Do(func() { to.answer(f, k, &simclient.ChunkReply{}, nil) })
 			return
 		}
 		to.calls = append(to.live(), f)
-		to.do(func() { to.serve(request, f, k) })
+		to.Do(func() { to.serve(request, f, k) })
 	})
-	s.after(time.Millisecond, func() { // a connection that is refused is refused at once
-		if !to.up && !s.net.blocked[[2]node{from.at, to.at}] {
+	s.After(time.Millisecond, func() { // a connection that is refused is refused at once
+		if !to.Up && !s.net.Blocked[[2]des.Node{from.Node, to.Node}] {
 			f.reset()
 		}
 	})
@@ -172,15 +175,15 @@ func (c *chunkServer) live() []*flight {
 }
 
 // serve does a call when the device comes to it, and sends the answer.
-func (c *chunkServer) serve(request any, f *flight, k kind) {
-	life := c.life
-	start := max(c.busyUntil, c.l.now)
+func (c *chunkServer) serve(request any, f *flight, k des.Kind) {
+	life := c.Incarnation
+	start := max(c.busyUntil, c.Loop.Now)
 	c.busyUntil = start + c.cost(request) + c.slowness
-	c.l.after(c.busyUntil-c.l.now, func() {
-		if c.life != life {
+	c.Loop.After(c.busyUntil-c.Loop.Now, func() {
+		if c.Incarnation != life {
 			return
 		}
-		c.do(func() {
+		c.Do(func() {
 			switch q := request.(type) {
 			case *pb.RecoverVolumeRequest:
 				c.recover(layout.VolumeID(q.Volume), func(err error) { c.answer(f, k, &simclient.ChunkReply{}, err) })
@@ -200,9 +203,9 @@ func (c *chunkServer) serve(request any, f *flight, k kind) {
 }
 
 // onDisk does a call that the disk has a part in, and sends the answer.
-func (c *chunkServer) onDisk(request any, f *flight, k kind) {
-	if c.hang.until > c.l.now && !c.hang.caught {
-		c.s.rare("a call met a disk that hangs")
+func (c *chunkServer) onDisk(request any, f *flight, k des.Kind) {
+	if c.hang.until > c.Loop.Now && !c.hang.caught {
+		c.s.Rare("a call met a disk that hangs")
 		c.afterHang(func() { c.onDisk(request, f, k) })
 		return
 	}
@@ -210,8 +213,8 @@ func (c *chunkServer) onDisk(request any, f *flight, k kind) {
 	c.holdUp(request)
 	r, err := c.handle(request)
 	if c.cut != nil && c.cut.left != nil {
-		c.s.note("power cut in a call", uint64(c.number))
-		c.s.rare("a power cut in the middle of a call")
+		c.s.Note("power cut in a call", uint64(c.number))
+		c.s.Rare("a power cut in the middle of a call")
 		c.fall(c.cut.left)
 		return
 	}
@@ -219,8 +222,8 @@ func (c *chunkServer) onDisk(request any, f *flight, k kind) {
 	c.afterHang(func() { c.answer(f, k, r, err) })
 }
 
-func (c *chunkServer) answer(f *flight, k kind, r *simclient.ChunkReply, err error) {
-	c.s.net.send(c.at, f.from.at, k, true, func() { f.finish(r, err) })
+func (c *chunkServer) answer(f *flight, k des.Kind, r *simclient.ChunkReply, err error) {
+	c.s.net.Send(c.Node, f.from.Node, k, true, func() { f.finish(r, err) })
 }
 
 func (c *chunkServer) cost(request any) time.Duration {
@@ -234,34 +237,34 @@ func (c *chunkServer) cost(request any) time.Duration {
 // arm makes the next call that writes to the log (or, without one, to a data
 // file alone) find the power cut.
 func (c *chunkServer) arm() {
-	if c.up && c.cut == nil {
-		c.cut = &powerCut{skip: c.s.rand.IntN(2)}
+	if c.Up && c.cut == nil {
+		c.cut = &powerCut{skip: c.s.Rand.IntN(2)}
 	}
 }
 
 // underCut runs a call with the power cut armed, if one is.
 func (c *chunkServer) underCut(single bool, call func() error) error {
 	cut := c.cut
-	if cut == nil || c.s.stores.mode == modeData && !single {
+	if cut == nil || c.s.stores.Mode == disk.ModeData && !single {
 		return call()
 	}
-	prefix := logDir + "/"
-	if c.s.stores.mode == modeData {
+	prefix := disk.LogDir + "/"
+	if c.s.stores.Mode == disk.ModeData {
 		prefix = "shards/"
 	}
-	keep, rng := [...]int{0, 10, 50, 100}[c.s.rand.IntN(4)], c.drawPCG()
-	c.disk.fault.Hook(func(op vfs.Op) error {
+	keep, rng := [...]int{0, 10, 50, 100}[c.s.Rand.IntN(4)], c.drawPCG()
+	c.disk.Fault.Hook(func(op vfs.Op) error {
 		if strings.HasPrefix(op.Path, prefix) && (op.Kind == vfs.OpWrite || op.Kind == vfs.OpSync) {
 			if cut.skip--; cut.skip < 0 && cut.left == nil {
 				if cut.fails {
 					c.cut = nil
 					return c.fail()
 				}
-				cut.left = c.disk.after(rng, keep)
+				cut.left = c.disk.AfterPowerCut(rng, keep)
 			}
 		}
 		return nil
 	})
-	defer c.disk.fault.Hook(nil)
+	defer c.disk.Fault.Hook(nil)
 	return call()
 }

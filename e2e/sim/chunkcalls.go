@@ -5,22 +5,23 @@ import (
 
 	"strake/chunkd/store"
 	"strake/client/simclient"
+	"strake/e2e/sim/des"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )
 
-func kindOf(request any) kind {
+func kindOf(request any) des.Kind {
 	switch request.(type) {
 	case *simclient.Append:
-		return kindAppend
+		return des.KindAppend
 	case *simclient.Read, *simclient.List:
-		return kindRead
+		return des.KindRead
 	case *simclient.Sync:
-		return kindSync
+		return des.KindSync
 	}
-	return kindControl
+	return des.KindControl
 }
 
 // handle does one call, to its end.
@@ -38,7 +39,7 @@ func (c *chunkServer) handle(request any) (*simclient.ChunkReply, error) {
 		err = c.sync(q)
 	case *simclient.Read:
 		err = c.read(q, r)
-		c.s.unreadable = c.s.unreadable || c.failing && errs.KindOf(err) == errs.Corrupt
+		c.s.Unreadable = c.s.Unreadable || c.failing && errs.KindOf(err) == errs.Corrupt
 	case *simclient.List:
 		r.Bytes, _, r.Next, err = c.store.List(q.Ref, q.From, q.Most)
 	case *simclient.Fence:
@@ -49,7 +50,7 @@ func (c *chunkServer) handle(request any) (*simclient.ChunkReply, error) {
 		r.Other, err = c.control(request)
 	}
 	if errs.KindOf(err) == errs.StaleGeneration {
-		c.s.rare("a stale generation refused")
+		c.s.Rare("a stale generation refused")
 	}
 	if err == nil && c.s.moved {
 		c.answers(request)
@@ -65,9 +66,9 @@ func (c *chunkServer) append(q *simclient.Append) error {
 		err = c.underCut(true, func() error { return c.store.Sync(q.Epoch, c.store.Incarnation(), []frame.ShardRef{q.Ref}) })
 	}
 	if err == nil {
-		c.s.took("an append", q.Ref.ShardKey, q.Epoch)
+		c.s.Accepted("an append", q.Ref.ShardKey, q.Epoch)
 	}
-	c.s.note("append", uint64(c.number), uint64(q.Ref.Segment)<<8|uint64(q.Ref.Shard), uint64(h.Seq), uint64(errs.KindOf(err)))
+	c.s.Note("append", uint64(c.number), uint64(q.Ref.Segment)<<8|uint64(q.Ref.Shard), uint64(h.Seq), uint64(errs.KindOf(err)))
 	return err
 }
 
@@ -78,10 +79,10 @@ func (c *chunkServer) sync(q *simclient.Sync) error {
 	err := c.underCut(len(q.Shards) == 1, func() error { return c.store.Sync(q.Epoch, q.Incarnation, q.Shards) })
 	for _, ref := range q.Shards {
 		if err == nil {
-			c.s.took("a sync", ref.ShardKey, q.Epoch)
+			c.s.Accepted("a sync", ref.ShardKey, q.Epoch)
 		}
 	}
-	c.s.note("sync", uint64(c.number), uint64(q.Epoch), uint64(len(q.Shards)), uint64(errs.KindOf(err)))
+	c.s.Note("sync", uint64(c.number), uint64(q.Epoch), uint64(len(q.Shards)), uint64(errs.KindOf(err)))
 	return err
 }
 
@@ -91,7 +92,7 @@ func (c *chunkServer) read(q *simclient.Read, r *simclient.ChunkReply) error {
 		if err := c.store.CheckRecovery(q.Ref, q.Epoch); err != nil {
 			return err
 		}
-		c.s.took("a recovery's read", q.Ref.ShardKey, q.Epoch)
+		c.s.Accepted("a recovery's read", q.Ref.ShardKey, q.Epoch)
 	case q.Epoch != 0:
 		if err := c.store.CheckReader(q.Ref, q.Epoch); err != nil {
 			return err
@@ -144,16 +145,16 @@ func (c *chunkServer) fence(q simclient.FenceShard, e layout.Epoch) simclient.Fe
 		list, err = c.store.Fence(q.Ref, e)
 		return err
 	})
-	c.s.note("fence", uint64(c.number), uint64(q.Ref.Segment)<<8|uint64(q.Ref.Shard), uint64(e), uint64(len(list)))
+	c.s.Note("fence", uint64(c.number), uint64(q.Ref.Segment)<<8|uint64(q.Ref.Shard), uint64(e), uint64(len(list)))
 	if a.Err == nil && (c.cut == nil || c.cut.left == nil) {
-		c.s.fenced(q.Ref.ShardKey, e)
+		c.s.Fenced(q.Ref.ShardKey, e)
 	}
 	if a.Err == nil && len(list) == 0 {
-		c.s.rare("a fence on a shard that was never written")
+		c.s.Rare("a fence on a shard that was never written")
 	}
 	for _, f := range list {
 		if f.Err != nil {
-			c.s.rare("a fenced shard can't tell of a stripe")
+			c.s.Rare("a fenced shard can't tell of a stripe")
 		}
 		a.Stripes = append(a.Stripes, simclient.FencedStripe{Seq: f.Seq, Header: f.Header, Kind: errs.KindOf(f.Err)})
 	}
@@ -162,14 +163,14 @@ func (c *chunkServer) fence(q simclient.FenceShard, e layout.Epoch) simclient.Fe
 
 // recover has a janitor recover a volume, and answers when it is done.
 func (c *chunkServer) recover(v layout.VolumeID, done func(error)) {
-	j := c.s.newClient(&c.process, simclient.Options{Owner: c.String() + "'s janitor", Janitor: true, MemoryCap: memoryCap})
+	j := c.s.newClient(&c.Process, simclient.Options{Owner: c.String() + "'s janitor", Janitor: true, MemoryCap: memoryCap})
 	c.janitors = append(c.janitors, j)
 	j.Go(func(f *simclient.Fiber) {
 		err := j.Open(f)
 		if err == nil {
 			_, err = j.Recover(f, v)
 		}
-		c.s.note("janitor", uint64(c.number), uint64(v), uint64(errs.KindOf(err)))
+		c.s.Note("janitor", uint64(c.number), uint64(v), uint64(errs.KindOf(err)))
 		done(err)
 		_ = j.Close(f)
 	})
@@ -177,21 +178,39 @@ func (c *chunkServer) recover(v layout.VolumeID, done func(error)) {
 
 // clean has a janitor clean a volume, and answers when it is done.
 func (c *chunkServer) clean(v layout.VolumeID, done func(error)) {
-	j := c.s.newClient(&c.process, simclient.Options{Owner: c.String() + "'s janitor", Janitor: true, MemoryCap: memoryCap, Clean: c.s.habits.cleaning()})
+	j := c.s.newClient(&c.Process, simclient.Options{Owner: c.String() + "'s janitor", Janitor: true, MemoryCap: memoryCap, Clean: c.s.habits.cleaning()})
 	c.janitors = append(c.janitors, j)
 	j.Go(func(f *simclient.Fiber) {
 		err := j.Open(f)
 		if err == nil {
 			_, err = j.CleanVolume(f, v)
 		}
-		c.s.note("janitor cleaned", uint64(c.number), uint64(v), uint64(errs.KindOf(err)))
+		c.s.Note("janitor cleaned", uint64(c.number), uint64(v), uint64(errs.KindOf(err)))
 		switch errs.KindOf(err) {
 		case errs.OK:
-			c.s.rare("a volume cleaned by a janitor")
+			c.s.Rare("a volume cleaned by a janitor")
 		case errs.LeaseLost, errs.StaleEpoch:
-			c.s.rare("a janitor that cleans gave way")
+			c.s.Rare("a janitor that cleans gave way")
 		}
 		done(err)
 		_ = j.Close(f)
 	})
+}
+
+// answers checks that a shard which answered has the generation that was asked for.
+func (c *chunkServer) answers(request any) {
+	var ref frame.ShardRef
+	switch q := request.(type) {
+	case *simclient.Read:
+		ref = q.Ref
+	case *simclient.Append:
+		ref = q.Ref
+	case *simclient.List:
+		ref = q.Ref
+	default:
+		return
+	}
+	if st, err := c.store.Stat(ref); err == nil && st.Ref != ref {
+		c.s.Fail("P3: server %d answers for shard %v of generation %d with generation %d", c.id, ref.ShardKey, ref.Generation, st.Ref.Generation)
+	}
 }

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"strake/client/simclient"
+	"strake/e2e/sim/des"
+	"strake/e2e/sim/workload"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -11,30 +13,27 @@ import (
 // world is what a process reaches of the simulation.
 type world struct {
 	s *Sim
-	p *process
+	*des.Process
 }
 
-func (w world) Now() time.Duration              { return w.p.clock() }
-func (w world) After(d time.Duration, f func()) { w.p.after(d, f) }
-func (w world) Draw() uint64                    { return w.s.rand.Uint64() }
-func (w world) MetaServers() int                { return metaServers }
+func (w world) MetaServers() int { return metaServers }
 func (w world) Meta(server int, request any, done func(any, error)) {
-	w.s.metaCall(w.p, server, request, done)
+	w.s.metaCall(w.Process, server, request, done)
 }
 
 func (w world) Chunk(server layout.ServerID, request any, done func(*simclient.ChunkReply, error)) {
 	to := w.s.servers[server]
 	if to == nil {
-		w.p.after(leastDelay, func() { done(nil, errs.New(errs.Unavailable, "", "no address known for server %d", server)) })
+		w.After(des.LeastDelay, func() { done(nil, errs.New(errs.Unavailable, "", "no address known for server %d", server)) })
 		return
 	}
-	w.s.call(w.p, to, request, done)
+	w.s.call(w.Process, to, request, done)
 }
 
 // watcher is the observer of one process.
 type watcher struct {
 	*Sim
-	p *process
+	p *des.Process
 }
 
 // Decided implements simclient.Observer. Some recoverers stand still before they do
@@ -42,67 +41,63 @@ type watcher struct {
 func (w watcher) Decided(v layout.VolumeID, e layout.Epoch, d simclient.Decision, err error) {
 	w.Sim.Decided(v, e, d, err)
 	switch {
-	case d.Tail == 0 || w.healed:
-	case w.chance(120):
-		w.note("recoverer stands still", uint64(v), uint64(e))
-		w.rare("a recoverer stands still")
-		w.p.pause(w.between(sessionTTL, 2*sessionTTL))
-	case w.chance(200):
+	case d.Tail == 0 || w.Healed:
+	case w.Chance(120):
+		w.Note("recoverer stands still", uint64(v), uint64(e))
+		w.Rare("a recoverer stands still")
+		w.p.Pause(w.Between(sessionTTL, 2*sessionTTL))
+	case w.Chance(200):
 		w.doomed[epochOf{v, e}] = w.p
 	}
 }
 
 // newClient makes a client in a process.
-func (s *Sim) newClient(p *process, o simclient.Options) *simclient.Client {
+func (s *Sim) newClient(p *des.Process, o simclient.Options) *simclient.Client {
 	o.Builder, o.Coders, o.Fibers = s.bench.builder, &s.bench.coders, &s.bench.fibers
 	return simclient.New(world{s, p}, watcher{s, p}, o)
 }
 
-// clientProcess is a program that uses volumes. It carries out a script of
-// random operations; when it dies it comes back and goes on.
-type clientProcess struct {
-	process
-	s      *Sim
-	number int
-	c      *simclient.Client
+// addClient adds a client process that has not started.
+func (s *Sim) addClient(at des.Node, o simclient.Options) *workload.Client {
+	o.MemoryCap = memoryCap
+	p := workload.NewClient(s.Oracle, len(s.clients), at, func(p *des.Process) *simclient.Client { return s.newClient(p, o) })
+	s.clients = append(s.clients, p)
+	return p
 }
 
-func newClientProcess(s *Sim, number int, at node) *clientProcess {
-	return &clientProcess{process: process{l: s.loop, at: at}, s: s, number: number}
+// leastGarbage is the garbage, in bytes, that clients leave alone.
+const leastGarbage = 32 << 10
+
+// habits are what users do in a seed, besides reading and writing.
+type habits struct {
+	branches   bool              // snapshots, clones, rollbacks
+	cleanEvery time.Duration     // how often writers look for garbage; 0: they don't
+	rows       layout.BlockCount // moved at once
 }
 
-// start begins a life.
-func (p *clientProcess) start() {
-	if p.up {
-		return
+// Of how many seeds of 1000 have users which habit.
+const (
+	branching = 450
+	cleaningW = 500
+)
+
+func (s *Sim) drawHabits() (h habits) {
+	h.branches = s.Chance(branching)
+	if s.Chance(cleaningW) {
+		h.cleanEvery = s.Between(100*time.Millisecond, 2*time.Second)
 	}
-	p.up = true
-	p.c = p.s.newClient(&p.process, simclient.Options{Owner: "client", MemoryCap: memoryCap, Clean: p.s.habits.cleaning()})
-	p.s.note("client starts", uint64(p.number))
-	p.c.Go(func(f *simclient.Fiber) {
-		for p.c.Open(f) != nil {
-			if !p.sleep(f, 200*time.Millisecond) {
-				return
-			}
-		}
-		script := &script{p: p, s: p.s, f: f}
-		for !p.s.healed && script.step() {
-		}
-	})
+	return h
 }
 
-// kill ends the process where it stands.
-func (p *clientProcess) kill() {
-	if !p.up {
-		return
-	}
-	p.c.Kill()
-	p.end()
-	for _, h := range p.s.volumes {
-		h.died(p)
-	}
+// cleaning is how the seed's clients clean: volumes are small, so little is left alone.
+func (h habits) cleaning() simclient.Cleaning {
+	return simclient.Cleaning{Every: h.cleanEvery, Rows: h.rows, Busy: simclient.Goal{Start: 400, Stop: 300, Least: leastGarbage},
+		Idle: simclient.Goal{Start: 100, Stop: 50, Least: leastGarbage}}
 }
 
-func (p *clientProcess) sleep(f *simclient.Fiber, d time.Duration) bool {
-	return f.Wait(func(done func()) { p.after(d, done) })
+// thorough is how a checker cleans, when it is time to: down to a twentieth.
+func (h habits) thorough() simclient.Cleaning {
+	c := h.cleaning()
+	c.Every, c.Idle = 0, simclient.Goal{Start: 50, Stop: 50, Least: leastGarbage}
+	return c
 }

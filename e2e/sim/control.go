@@ -15,7 +15,7 @@ import (
 func (c *chunkServer) control(request any) (proto.Message, error) {
 	var results []*pb.ShardResult
 	result := func(what string, ref *pb.ShardRef, err error) {
-		c.s.note(what, uint64(c.number), ref.Segment, uint64(ref.Shard), uint64(errs.KindOf(err)))
+		c.s.Note(what, uint64(c.number), ref.Segment, uint64(ref.Shard), uint64(errs.KindOf(err)))
 		r := &pb.ShardResult{Shard: ref, Kind: uint32(errs.KindOf(err))}
 		if err != nil {
 			r.Message = err.Error()

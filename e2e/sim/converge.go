@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"strake/client/simclient"
+	"strake/e2e/sim/oracle"
+	"strake/e2e/sim/workload"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state"
@@ -19,64 +21,64 @@ const (
 // converge heals the cell, opens and reads every volume, and waits until nothing
 // is left to do. Then the last checkers look.
 func (s *Sim) converge() {
-	if s.err != nil {
+	if s.Err != nil {
 		return
 	}
-	s.healed = true
-	s.note("healed")
-	s.net.heal()
+	s.Healed = true
+	s.Note("healed")
+	s.net.Heal()
 	for _, c := range s.clients {
-		c.kill()
+		c.Kill()
 	}
 	for _, c := range s.chunks {
-		c.slowness, c.standing, c.cut = 0, 0, nil
+		c.slowness, c.PausedUntil, c.cut = 0, 0, nil
 		if c.failing || c.hang.until == forever {
 			c.crash()
 		}
 		c.start()
 	}
 	if s.meta.leader < 0 {
-		s.meta.elect(s.rand.IntN(metaServers))
+		s.meta.elect(s.Rand.IntN(metaServers))
 	}
-	s.run(s.now+calm, func() bool { return false })
+	s.Run(s.Now+calm, func() bool { return false })
 	for _, c := range s.chunks { // one that was slow has work left from then
-		s.run(max(s.now, c.busyUntil), func() bool { return false })
+		s.Run(max(s.Now, c.busyUntil), func() bool { return false })
 	}
 	s.readAll()
-	if s.habits.cleanEvery > 0 && s.err == nil {
+	if s.habits.cleanEvery > 0 && s.Err == nil {
 		s.asChecker(s.cleanAll)
 	}
-	if s.chance(500) && s.err == nil {
+	if s.Chance(500) && s.Err == nil {
 		s.removeOne()
 	}
 	for round := 0; ; round++ {
 		s.settle()
-		if s.err != nil || s.scrubAll() == 0 {
+		if s.Err != nil || s.scrubAll() == 0 {
 			break
 		}
 		if round == scrubRounds {
-			s.fail("repair does not end: after %d rounds a scrub still finds bad shards", round)
+			s.Fail("repair does not end: after %d rounds a scrub still finds bad shards", round)
 		}
 	}
-	if s.habits.branches && s.err == nil {
+	if s.habits.branches && s.Err == nil {
 		s.asChecker(s.readFrozen)
 		s.settle() // a janitor may have begun something meanwhile
-		if s.habits.cleanEvery > 0 && s.chance(500) && s.err == nil {
+		if s.habits.cleanEvery > 0 && s.Chance(500) && s.Err == nil {
 			s.letGo()
 		}
 	}
-	if s.err == nil {
+	if s.Err == nil {
 		s.meta.agree()
-		s.checkFrozen(s.meta.view())
+		s.CheckSeals(s.meta.view())
 		s.checkSpace()
 	}
 }
 
 // settle waits until nothing is left to do.
 func (s *Sim) settle() {
-	s.run(s.now+settleLimit, s.settled)
-	if s.err == nil && !s.settled() {
-		s.fail("the cell does not settle: %s", s.unsettled())
+	s.Run(s.Now+settleLimit, s.settled)
+	if s.Err == nil && !s.settled() {
+		s.Fail("the cell does not settle: %s", s.unsettled())
 	}
 }
 
@@ -93,61 +95,32 @@ func (s *Sim) scrubAll() (found int) {
 			}
 		}
 	}
-	s.run(s.now+time.Second, func() bool { return found == 0 })
+	s.Run(s.Now+time.Second, func() bool { return found == 0 })
 	return found
 }
 
 // readAll opens every volume as a writer, reads all of it, writes and closes; then it
 // reads every snapshot.
 func (s *Sim) readAll() {
-	s.asChecker(func(p *clientProcess, f *simclient.Fiber) {
+	s.asChecker(func(x *workload.Script) {
 		for _, h := range s.heads() {
-			s.readOne(p, f, h)
+			x.CheckVolume(h)
 		}
-		s.readFrozen(p, f)
+		s.readFrozen(x)
 	})
 }
 
 // asChecker runs a client that must come to its end in a healed cell.
-func (s *Sim) asChecker(work func(p *clientProcess, f *simclient.Fiber)) {
+func (s *Sim) asChecker(work func(x *workload.Script)) {
 	done := false
-	p := &clientProcess{process: process{l: s.loop, at: s.clients[0].at, up: true}, s: s}
-	p.c = s.newClient(&p.process, simclient.Options{Owner: "checker", MemoryCap: memoryCap, Clean: s.habits.thorough()})
-	s.clients = append(s.clients, p)
-	p.c.Go(func(f *simclient.Fiber) {
-		if err := p.c.Open(f); err != nil {
-			s.fail("no session in a healed cell: %v", err)
-			return
-		}
-		work(p, f)
-		_ = p.c.Close(f)
+	s.addClient(s.clients[0].Node, simclient.Options{Owner: "checker", Clean: s.habits.thorough()}).Launch(func(x *workload.Script) {
+		work(x)
+		_ = x.Client.Cell.Close(x.Fiber)
 		done = true
 	})
-	s.run(s.now+settleLimit, func() bool { return done })
-	if s.err == nil && !done {
-		s.fail("a healed cell does not serve a client")
-	}
-}
-
-func (s *Sim) readOne(p *clientProcess, f *simclient.Fiber, h *history) {
-	v, err := p.c.OpenWriter(f, h.name, true)
-	if err != nil {
-		s.fail("P1: volume %d can't be opened in a healed cell: %v", h.id, err)
-		return
-	}
-	w := s.opened(v, p)
-	x := &script{p: p, s: s, f: f}
-	r := h.begin(v, w, 0, layout.BlockCount(s.blocks))
-	data := s.buffer(layout.BlockCount(s.blocks))
-	err = v.Read(f, data, 0)
-	r.end(data, err)
-	hd := &handle{v, w}
-	for range 3 {
-		x.write(hd)
-	}
-	x.flush(hd)
-	if err := v.Close(f); err != nil {
-		s.fail("volume %d can't be closed in a healed cell: %v", h.id, err)
+	s.Run(s.Now+settleLimit, func() bool { return done })
+	if s.Err == nil && !done {
+		s.Fail("a healed cell does not serve a client")
 	}
 }
 
@@ -157,16 +130,16 @@ const removeTries = 30
 // removeOne removes a volume for ever: all its shards must go. A janitor that cleans
 // it, or recovers it, just now is waited for.
 func (s *Sim) removeOne() {
-	id := s.heads()[s.rand.IntN(2)].id
+	id := s.heads()[s.Rand.IntN(2)].ID
 	for try := 1; ; try++ {
 		var result *state.Result
 		s.meta.submit(state.RemoveVolume{ID: 99, Volume: state.VolumeRef{ID: id}, Now: true}, func(r state.Result) { result = &r })
-		s.run(s.now+time.Second, func() bool { return false })
+		s.Run(s.Now+time.Second, func() bool { return false })
 		if result == nil || result.Err == nil {
 			return
 		}
 		if errs.KindOf(result.Err) != errs.LeaseHeld || try == removeTries {
-			s.fail("remove volume %d: %v", id, result.Err)
+			s.Fail("remove volume %d: %v", id, result.Err)
 			return
 		}
 	}
@@ -221,9 +194,9 @@ func (s *Sim) unsettled() (what string) {
 }
 
 // heads lists the volumes that have a name.
-func (s *Sim) heads() (list []*history) {
-	for _, name := range lines {
-		if h := s.named(name); h != nil && !h.removed {
+func (s *Sim) heads() (list []*oracle.History) {
+	for _, name := range workload.Names {
+		if h := s.Named(name); h != nil && !h.Removed {
 			list = append(list, h)
 		}
 	}
@@ -231,16 +204,16 @@ func (s *Sim) heads() (list []*history) {
 }
 
 // readFrozen reads every snapshot, all of it.
-func (s *Sim) readFrozen(p *clientProcess, f *simclient.Fiber) {
-	for _, name := range lines {
-		for _, n := range s.standing(name) {
-			v, err := p.c.OpenSnapshot(f, n.of.name, n.name)
+func (s *Sim) readFrozen(x *workload.Script) {
+	for _, name := range workload.Names {
+		for _, n := range s.Visible(name) {
+			v, err := x.Client.Cell.OpenSnapshot(x.Fiber, n.Volume.Name, n.Name)
 			if err != nil {
-				s.fail("P5: snapshot %d of volume %d can't be opened in a healed cell: %v", n.id, n.of.id, err)
+				s.Fail("P5: snapshot %d of volume %d can't be opened in a healed cell: %v", n.ID, n.Volume.ID, err)
 				return
 			}
-			s.readSnapshot(f, v, 0, layout.BlockCount(s.blocks))
-			_ = v.Close(f)
+			s.ReadSnapshot(x.Fiber, v, 0, layout.BlockCount(s.Blocks))
+			_ = v.Close(x.Fiber)
 		}
 	}
 }

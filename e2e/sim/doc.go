@@ -14,25 +14,19 @@
 // log with lag, three clients with 100 operations and more each, and at least
 // six faults. One that finds nothing to harm does not count: the clients' time ends
 // only when six have happened.
-// In some seeds the clients take turns on single blocks (linear.go),
-// in some an administrator makes snapshots, clones and rollbacks (admin.go), in some
+// In some seeds the clients take turns on single blocks,
+// in some an administrator makes snapshots, clones and rollbacks, in some
 // writers clean what they overwrite, and janitors what nobody writes.
 // Then the network heals, what is down comes back, and the cell must
 // converge. Every decision comes from the seed.
 //
-// # Checkers
+// # Packages
 //
-// Each property has a file: durable.go (P1), prefix.go (P2), wrong.go (P3),
-// onewriter.go (P4), linear.go (single blocks), frozen.go (seals), sane.go
-// (placement, redundancy, rebuild never lowers it and ends), immutable.go (P5),
-// garbage.go (cleaning gives back what is overwritten, in a bounded number of rounds),
-// space.go (what is deleted is gone). They are fed by history.go: what clients
-// submitted, what the cores claimed, what the log decided.
-//
-// A block's content tells volume, block and version. The history keeps for each
-// block the versions with the seq and epoch under which they were cut. The log
-// says where each epoch was cut off. So what any reader must see follows exactly,
-// and nothing is inferred from what is read.
+// Package des is the scheduler and the network, disk the chunk servers' storage, workload
+// the clients' operations, and oracle the checkers of P1 to P5. This package has the servers,
+// the faults, and the checks that look at the servers' stores: redundancy.go (a rebuild never
+// lowers it, and ends), garbage.go (overwritten data is collected in a bounded number of
+// rounds) and space.go (deleted data is gone).
 //
 // # How to read a failing seed
 //
@@ -50,6 +44,5 @@
 // on the order of a map. The store has goroutines of its own (Pebble's, and the
 // mover of its log): no answer of it depends on their pace, each call runs to its
 // end at its event, and what a power cut leaves is drawn from the seed for the
-// files that only calls write to. Pebble's files live in a second Mem, so that
-// its background work can't shift these draws.
+// files that only calls write to.
 package sim

@@ -4,40 +4,28 @@ import (
 	"testing"
 
 	"strake/client/simclient"
+	"strake/e2e/sim/workload"
 	"strake/internal/layout"
 	"strake/meta/state"
 )
 
 // asUser runs a client in a cell without faults, to its end.
-func (s *Sim) asUser(t *testing.T, work func(x *script)) {
+func (s *Sim) asUser(t *testing.T, work func(x *workload.Script)) {
 	t.Helper()
-	p, over := s.clients[0], false
-	p.up, p.c = true, s.newClient(&p.process, simclient.Options{Owner: "client", MemoryCap: memoryCap})
-	p.c.Go(func(f *simclient.Fiber) {
-		if err := p.c.Open(f); err != nil {
-			t.Errorf("open a session: %v", err)
-		}
-		work(&script{p: p, s: s, f: f})
+	over := false
+	s.addClient(s.clients[0].Node, simclient.Options{Owner: "client"}).Launch(func(x *workload.Script) {
+		work(x)
 		over = true
 	})
-	s.run(s.now+settleLimit, func() bool { return over })
-	if s.err != nil || !over {
-		t.Fatalf("the client is done: %v; %v", over, s.err)
+	s.Run(s.Now+settleLimit, func() bool { return over })
+	if s.Err != nil || !over {
+		t.Fatalf("the client is done: %v; %v", over, s.Err)
 	}
 }
 
 // writeSome opens a volume, writes to it, and closes it.
-func (x *script) writeSome(t *testing.T, name string) {
-	t.Helper()
-	v, err := x.p.c.OpenWriter(x.f, name, false)
-	if err != nil {
-		t.Errorf("open %s: %v", name, err)
-		return
-	}
-	x.write(&handle{v, x.s.opened(v, x.p)})
-	if err := v.Close(x.f); err != nil {
-		t.Errorf("close %s: %v", name, err)
-	}
+func (s *Sim) writeSome(x *workload.Script, name string) {
+	x.CheckVolume(s.Named(name))
 }
 
 // A client that stood still may read a removed snapshot before it learns that its
@@ -48,23 +36,23 @@ func TestARemovedSnapshotMayGoWithItsReadersSession(t *testing.T) {
 	s := bench.newSim(Options{Seed: 1})
 	defer s.close()
 	s.build()
-	s.asUser(t, func(x *script) {
-		x.writeSome(t, lines[0])
-		if err := x.p.c.CreateSnapshot(x.f, lines[0], "s"); err != nil {
+	s.asUser(t, func(x *workload.Script) {
+		s.writeSome(x, workload.Names[0])
+		if err := x.Client.Cell.CreateSnapshot(x.Fiber, workload.Names[0], "s"); err != nil {
 			t.Errorf("create the snapshot: %v", err)
 		}
-		v, err := x.p.c.OpenSnapshot(x.f, lines[0], "s")
+		v, err := x.Client.Cell.OpenSnapshot(x.Fiber, workload.Names[0], "s")
 		if err != nil {
 			t.Errorf("open the snapshot: %v", err)
 			return
 		}
-		if err := x.p.c.RemoveVolume(x.f, lines[0]); err != nil {
+		if err := x.Client.Cell.RemoveVolume(x.Fiber, workload.Names[0]); err != nil {
 			t.Errorf("remove the volume: %v", err)
 		}
-		all := layout.BlockCount(s.blocks)
-		x.sleep(calm, calm)
-		x.s.readSnapshot(x.f, v, 0, all)
-		if err := s.err; err != nil || s.frozen[v.Snapshot()].gone {
+		all := layout.BlockCount(s.Blocks)
+		x.Sleep(calm, calm)
+		s.ReadSnapshot(x.Fiber, v, 0, all)
+		if err := s.Err; err != nil || s.Snapshots[v.Snapshot()].Gone {
 			t.Errorf("the snapshot has a reader: %v", err)
 		}
 		s.meta.submit(state.ExpireSession{Session: v.Session()}, func(r state.Result) {
@@ -72,11 +60,11 @@ func TestARemovedSnapshotMayGoWithItsReadersSession(t *testing.T) {
 				t.Errorf("end the session: %v", r.Err)
 			}
 		})
-		x.sleep(calm, calm)
-		if err := v.Read(x.f, make([]byte, all.Bytes()), 0); err == nil {
+		x.Sleep(calm, calm)
+		if err := v.Read(x.Fiber, make([]byte, all.Bytes()), 0); err == nil {
 			t.Error("what the snapshot held is still there")
 		}
-		x.s.readSnapshot(x.f, v, 0, all)
+		s.ReadSnapshot(x.Fiber, v, 0, all)
 	})
 }
 
@@ -88,20 +76,20 @@ func TestPurgedVolumesAreWaitedFor(t *testing.T) {
 	s := bench.newSim(Options{Seed: 1})
 	defer s.close()
 	s.build()
-	s.asUser(t, func(x *script) {
-		x.writeSome(t, lines[0])
-		if err := x.p.c.CreateSnapshot(x.f, lines[0], "s"); err != nil {
+	s.asUser(t, func(x *workload.Script) {
+		s.writeSome(x, workload.Names[0])
+		if err := x.Client.Cell.CreateSnapshot(x.Fiber, workload.Names[0], "s"); err != nil {
 			t.Errorf("create the snapshot: %v", err)
 		}
-		if err := x.p.c.CloneVolume(x.f, lines[0], "s", lines[cloneLine]); err != nil {
+		if err := x.Client.Cell.CloneVolume(x.Fiber, workload.Names[0], "s", workload.Names[workload.Clone]); err != nil {
 			t.Errorf("clone it: %v", err)
 		}
-		x.writeSome(t, lines[0])
-		x.sleep(calm, calm)
+		s.writeSome(x, workload.Names[0])
+		x.Sleep(calm, calm)
 		if !s.settled() {
 			t.Errorf("not settled: %s", s.unsettled())
 		}
-		if err := x.p.c.RemoveVolume(x.f, lines[0]); err != nil {
+		if err := x.Client.Cell.RemoveVolume(x.Fiber, workload.Names[0]); err != nil {
 			t.Errorf("remove the volume: %v", err)
 		}
 		if s.settled() {
@@ -110,7 +98,7 @@ func TestPurgedVolumesAreWaitedFor(t *testing.T) {
 	})
 	s.settle()
 	s.checkSpace()
-	if s.err != nil {
-		t.Error(s.err)
+	if s.Err != nil {
+		t.Error(s.Err)
 	}
 }

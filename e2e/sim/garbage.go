@@ -1,7 +1,8 @@
 package sim
 
 import (
-	"strake/client/simclient"
+	"strake/e2e/sim/oracle"
+	"strake/e2e/sim/workload"
 	"strake/internal/layout"
 	"strake/meta/state"
 )
@@ -14,41 +15,36 @@ import (
 const mostRounds = 6
 
 // cleanAll cleans every volume.
-func (s *Sim) cleanAll(p *clientProcess, f *simclient.Fiber) {
+func (s *Sim) cleanAll(x *workload.Script) {
 	for _, h := range s.heads() {
-		v, err := p.c.OpenWriter(f, h.name, true)
+		v, err := x.Client.Cell.OpenWriter(x.Fiber, h.Name, true)
 		if err != nil {
-			s.fail("volume %d can't be opened for cleaning in a healed cell: %v", h.id, err)
+			s.Fail("volume %d can't be opened for cleaning in a healed cell: %v", h.ID, err)
 			return
 		}
-		s.opened(v, p)
-		r, err := v.Clean(f)
+		s.Opened(v)
+		r, err := v.Clean(x.Fiber)
 		if err != nil || r.Rounds > mostRounds {
-			s.fail("garbage: volume %d: cleaning ended after %d rounds with %d bytes of garbage: %v", h.id, r.Rounds, r.Garbage, err)
+			s.Fail("garbage: volume %d: cleaning ended after %d rounds with %d bytes of garbage: %v", h.ID, r.Rounds, r.Garbage, err)
 		}
-		if err := v.Close(f); err != nil {
-			s.fail("volume %d can't be closed after cleaning: %v", h.id, err)
+		if err := v.Close(x.Fiber); err != nil {
+			s.Fail("volume %d can't be closed after cleaning: %v", h.ID, err)
 		}
 		s.checkGarbage(h)
 	}
 }
 
 // checkGarbage compares what a volume's own segments store with what its content needs.
-func (s *Sim) checkGarbage(h *history) {
+func (s *Sim) checkGarbage(h *oracle.History) {
 	v := s.meta.view()
-	vol, _ := v.Volume(h.id)
-	live := 0
-	for b := range h.blocks {
-		if h.at(layout.BlockNumber(b), latest, ^layout.Seq(0)) != 0 {
-			live++
-		}
-	}
+	vol, _ := v.Volume(h.ID)
+	live := h.LiveBlocks()
 	stored, row := int64(0), int64(vol.Geometry.Shards())*layout.BlockSize
 	rounding := row // of the last rows of stripes
-	page, _ := v.SegmentsOfVolume(h.id, 0, 0)
+	page, _ := v.SegmentsOfVolume(h.ID, 0, 0)
 	for i := range page {
 		g := &page[i]
-		if g.Map || g.Retired != 0 || g.State != state.Sealed && g.State != state.Finalized || g.Seal.First <= v.FrozenSeq(h.id) {
+		if g.Map || g.Retired != 0 || g.State != state.Sealed && g.State != state.Finalized || g.Seal.First <= v.FrozenSeq(h.ID) {
 			continue
 		}
 		rounding += row
@@ -58,10 +54,10 @@ func (s *Sim) checkGarbage(h *history) {
 	}
 	k := s.widest(vol.Geometry)
 	needs := int64((live+k-1)/k) * int64(k+int(vol.Geometry.M)) * layout.BlockSize
-	s.note("garbage", uint64(h.id), uint64(live), uint64(stored), uint64(needs))
+	s.Note("garbage", uint64(h.ID), uint64(live), uint64(stored), uint64(needs))
 	// Segments that gain less than a twentieth are left as they are.
 	if most := needs + needs/20 + stored/20 + leastGarbage + rounding; stored > most {
-		s.fail("garbage: volume %d: %d live blocks need %d bytes, its segments store %d, at most %d are fine", h.id, live, needs, stored, most)
+		s.Fail("garbage: volume %d: %d live blocks need %d bytes, its segments store %d, at most %d are fine", h.ID, live, needs, stored, most)
 	}
 }
 

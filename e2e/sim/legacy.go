@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/client/simclient"
+	"strake/e2e/sim/disk"
 	"strake/internal/layout"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -28,7 +29,7 @@ func (t *term) serveLegacy(request any) (any, error) {
 	}
 	switch r := reply.(type) {
 	case *pb.OpenSessionReply:
-		return &simclient.Session{ID: layout.SessionID(r.Session), Cell: cellID, TTL: sessionTTL}, nil
+		return &simclient.Session{ID: layout.SessionID(r.Session), Cell: disk.CellID, TTL: sessionTTL}, nil
 	case *pb.KeepSessionReply:
 		kept := &simclient.Kept{Vacate: convertIDs[layout.SegmentID](r.Vacate)}
 		for _, e := range r.Events {

@@ -3,8 +3,8 @@ package sim
 import (
 	"testing"
 
-	"strake/client/simclient"
 	linear "strake/e2e/history"
+	"strake/e2e/sim/workload"
 	"strake/meta/state"
 )
 
@@ -15,35 +15,29 @@ func TestATurnMayOpenWhatARollbackMade(t *testing.T) {
 	s := bench.newSim(Options{Seed: 1})
 	defer s.close()
 	s.build()
-	s.linear = &linear.Log{}
-	p := s.clients[0]
-	p.up, p.c = true, s.newClient(&p.process, simclient.Options{Owner: "client", MemoryCap: memoryCap})
-	x, over := &script{p: p, s: s}, false
-	p.c.Go(func(f *simclient.Fiber) {
-		x.f = f
-		for _, name := range lines[:cloneLine] {
-			if err := p.c.CreateSnapshot(f, name, "s"); err != nil {
+	s.Linear = &linear.Log{}
+	over := false
+	s.clients[0].Launch(func(x *workload.Script) {
+		for _, name := range workload.Names[:workload.Clone] {
+			if err := x.Client.Cell.CreateSnapshot(x.Fiber, name, "s"); err != nil {
 				t.Errorf("create snapshot of %s: %v", name, err)
 			}
 		}
-		if err := p.c.Open(f); err != nil {
-			t.Errorf("open a session: %v", err)
-		}
-		for i, name := range lines[:cloneLine] { // these are proposed before the turn's lease
+		for i, name := range workload.Names[:workload.Clone] { // these are proposed before the turn's lease
 			s.meta.submit(state.RollbackVolume{ID: state.CommandID(10 + i), Volume: state.VolumeRef{Name: name}, Snapshot: "s"}, func(r state.Result) {
 				if r.Err != nil {
 					t.Errorf("roll %s back: %v", name, r.Err)
 				}
 			})
 		}
-		over = x.turn()
+		over = x.Compete()
 	})
-	s.run(timeLimit, func() bool { return over })
+	s.Run(timeLimit, func() bool { return over })
 	opened := 0
-	for _, h := range s.volumes[cloneLine:] {
-		opened += len(h.writers)
+	for _, h := range s.Volumes[workload.Clone:] {
+		opened += len(h.Writers)
 	}
-	if s.err != nil || !over || opened != 1 {
-		t.Fatalf("the turn is over: %v, it opened %d volumes that a rollback made: %v", over, opened, s.err)
+	if s.Err != nil || !over || opened != 1 {
+		t.Fatalf("the turn is over: %v, it opened %d volumes that a rollback made: %v", over, opened, s.Err)
 	}
 }

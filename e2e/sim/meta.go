@@ -6,6 +6,8 @@ import (
 	"log/slog"
 	"time"
 
+	"strake/e2e/sim/des"
+	"strake/e2e/sim/disk"
 	"strake/internal/layout"
 	"strake/internal/task/fiber"
 	"strake/meta/replica"
@@ -40,7 +42,7 @@ type metaService struct {
 
 // metaReplica is one metadata server.
 type metaReplica struct {
-	process
+	des.Process
 	m       *metaService
 	number  int
 	machine *server.Machine
@@ -67,9 +69,9 @@ type proposal struct {
 
 // newMetaService returns a service without a leader, whose log has formed the cell.
 func newMetaService(s *Sim, shardLength layout.ShardOffset) *metaService {
-	m := &metaService{s: s, leader: -1, term: &term{}, log: [][]byte{state.Encode(state.FormCell{Cell: cellID, ShardLength: shardLength})}}
+	m := &metaService{s: s, leader: -1, term: &term{}, log: [][]byte{state.Encode(state.FormCell{Cell: disk.CellID, ShardLength: shardLength})}}
 	for i := range m.replicas {
-		m.replicas[i] = &metaReplica{process: process{l: s.loop, at: node(i), up: true}, m: m, number: i, machine: server.NewMachine(nil)}
+		m.replicas[i] = &metaReplica{Process: des.Process{Loop: s.Loop, Node: des.Node(i), Up: true}, m: m, number: i, machine: server.NewMachine(nil)}
 	}
 	return m
 }
@@ -77,36 +79,25 @@ func newMetaService(s *Sim, shardLength layout.ShardOffset) *metaService {
 // view returns the leader's state, or some server's if there is no leader.
 func (m *metaService) view() *state.View { return m.replicas[max(m.leader, 0)].machine.View() }
 
-// newest returns the state that has applied the most.
-func (m *metaService) newest() *state.View {
-	best := m.replicas[0]
-	for _, r := range m.replicas {
-		if r.applied > best.applied {
-			best = r
-		}
-	}
-	return best.machine.View()
-}
-
 // elect makes a server the leader. The seed decides how much of what the old leader had
 // proposed is committed. Its callers get no answer.
 func (m *metaService) elect(number int) {
 	m.stepDown()
 	for _, p := range m.pending {
-		if !m.s.chance(500) {
+		if !m.s.Chance(500) {
 			break // the log has no gaps: what follows is lost too
 		}
 		m.log = append(m.log, p.cmd)
-		m.s.rare("a command committed by a later leader, its reply lost")
+		m.s.Rare("a command committed by a later leader, its reply lost")
 	}
 	r := m.replicas[number]
 	r.catchUp(len(m.log))
-	t := &term{m: m, on: r, number: m.term.number + 1, rt: fiber.New(world{m.s, &r.process}, &m.s.bench.pool), corrupt: map[layout.SegmentID]layout.Mask{}}
+	t := &term{m: m, on: r, number: m.term.number + 1, rt: fiber.New(&r.Process, &m.s.bench.pool), corrupt: map[layout.SegmentID]layout.Mask{}}
 	t.server = server.New(server.Options{Replica: t, Machine: r.machine, Runtime: t.rt, Dial: t.dial, Logger: slog.New(slog.DiscardHandler),
 		Peek:   func(*pb.PeekRequest) *pb.PeekReply { return &pb.PeekReply{Reads: state.Version} },
 		Timing: metaTiming(), MinGarbage: 4 * leastGarbage})
 	m.leader, m.term, m.pending = number, t, nil
-	m.s.note("leader", uint64(number), t.number)
+	m.s.Note("leader", uint64(number), t.number)
 	t.rt.Go(func() { t.server.Lead(context.Background(), t.number) })
 }
 
@@ -127,7 +118,7 @@ func (m *metaService) submit(cmd state.Command, done func(state.Result)) {
 func (m *metaService) propose(cmd []byte, done func(state.Result)) {
 	t := m.term
 	m.pending = append(m.pending, &proposal{cmd, done})
-	m.s.after(m.s.between(100*time.Microsecond, 1500*time.Microsecond), func() { t.rt.Do(m.commit) })
+	m.s.After(m.s.Between(100*time.Microsecond, 1500*time.Microsecond), func() { t.rt.Do(m.commit) })
 }
 
 // commit commits the oldest proposal.
@@ -165,7 +156,7 @@ func (r *metaReplica) follow() {
 		return
 	}
 	r.behind = true
-	r.l.after(r.l.between(200*time.Microsecond, 40*time.Millisecond), func() {
+	r.Loop.After(r.Loop.Between(200*time.Microsecond, 40*time.Millisecond), func() {
 		r.behind = false
 		r.catchUp(len(r.m.log))
 	})
@@ -178,7 +169,7 @@ func (r *metaReplica) catchUp(n int) (last state.Result) {
 		r.applied++
 		result, err := r.machine.Apply(uint64(r.applied), time.Time{}, entry)
 		if err != nil {
-			s.fail("%v", err)
+			s.Fail("%v", err)
 			return last
 		}
 		if last = result.(state.Result); r.applied > s.seen {
@@ -194,7 +185,7 @@ func (r *metaReplica) catchUp(n int) (last state.Result) {
 func (r *metaReplica) snapshot() []byte {
 	var b bytes.Buffer
 	if _, err := r.machine.View().Snapshot().WriteTo(&b); err != nil {
-		r.m.s.fail("snapshot: %v", err)
+		r.m.s.Fail("snapshot: %v", err)
 	}
 	return b.Bytes()
 }
@@ -204,9 +195,9 @@ func (r *metaReplica) snapshot() []byte {
 func (r *metaReplica) restart() {
 	before := r.snapshot()
 	if err := r.machine.Restore(bytes.NewReader(before)); err != nil || !bytes.Equal(before, r.snapshot()) {
-		r.m.s.fail("metadata server %d restored another state than it had (%v)", r.number, err)
+		r.m.s.Fail("metadata server %d restored another state than it had (%v)", r.number, err)
 	}
-	r.m.s.note("metadata server restarts", uint64(r.number))
+	r.m.s.Note("metadata server restarts", uint64(r.number))
 }
 
 // agree checks that all metadata servers reach the same, valid state.
@@ -214,10 +205,23 @@ func (m *metaService) agree() {
 	for _, r := range m.replicas {
 		r.catchUp(len(m.log))
 		if !bytes.Equal(m.replicas[0].snapshot(), r.snapshot()) {
-			m.s.fail("metadata server %d has another state than server 0 at log index %d", r.number, r.applied)
+			m.s.Fail("metadata server %d has another state than server 0 at log index %d", r.number, r.applied)
 		}
 		if err := r.machine.View().Check(); err != nil {
-			m.s.fail("metadata server %d: %v", r.number, err)
+			m.s.Fail("metadata server %d: %v", r.number, err)
+		}
+	}
+}
+
+// committed shows a command to the oracle, and to the faults and checks that need the servers.
+func (s *Sim) committed(cmd state.Command, r *state.Result, view *state.View) {
+	s.Oracle.Committed(cmd, r, view)
+	if c, ok := cmd.(state.CloseEpoch); ok && r.Err == nil && c.Undecided == "" && !r.Repeat {
+		s.closed(c.Volume, c.Epoch)
+	}
+	for _, e := range r.Events {
+		if e, ok := e.(state.ShardReplaced); ok {
+			s.replaced(view, e)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/client/simclient"
+	"strake/e2e/sim/des"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state"
@@ -23,16 +24,16 @@ import (
 
 // metaCall sends a request of the metadata API to a metadata server. done gets the answer,
 // if one comes.
-func (s *Sim) metaCall(from *process, server int, request any, done func(any, error)) {
-	life, at := from.life, s.meta.replicas[server]
+func (s *Sim) metaCall(from *des.Process, server int, request any, done func(any, error)) {
+	life, at := from.Incarnation, s.meta.replicas[server]
 	reply := func(r any, err error) {
-		s.net.send(at.at, from.at, kindMeta, true, func() {
-			if from.life == life {
-				from.do(func() { done(r, err) })
+		s.net.Send(at.Node, from.Node, des.KindMeta, true, func() {
+			if from.Incarnation == life {
+				from.Do(func() { done(r, err) })
 			}
 		})
 	}
-	s.net.send(from.at, at.at, kindMeta, false, func() {
+	s.net.Send(from.Node, at.Node, des.KindMeta, false, func() {
 		if t := s.meta.term; s.meta.leader == server {
 			t.rt.Go(func() { reply(t.serve(request)) })
 		} else {
@@ -74,9 +75,9 @@ func (t *term) requested(request any) {
 func (t *term) checkMarked(events []state.Event) {
 	for _, e := range events {
 		if e, ok := e.(state.SegmentFinalized); ok && t.corrupt[e.Segment] != 0 {
-			t.m.s.rare("a shard reported before its finalization marked lost")
+			t.m.s.Rare("a shard reported before its finalization marked lost")
 			if g, _ := t.m.view().Segment(e.Segment); t.corrupt[g.ID]&^g.Lost != 0 {
-				t.m.s.fail("segment %d is finalized with lost shards %b, but shards %b were reported corrupt", g.ID, g.Lost, t.corrupt[g.ID])
+				t.m.s.Fail("segment %d is finalized with lost shards %b, but shards %b were reported corrupt", g.ID, g.Lost, t.corrupt[g.ID])
 			}
 		}
 	}
@@ -89,25 +90,25 @@ func (t *term) answered(request, reply any, err error) {
 	case *pb.CheckShardsRequest:
 		r := reply.(*pb.CheckShardsReply)
 		for _, ref := range slices.Concat(r.GetLeftovers(), r.GetAbandoned()) {
-			s.mayBeGivenUp(t.m.view(), ref)
+			s.CheckOrphan(t.m.view(), keyOf(ref))
 		}
 	case *pb.KeepSessionRequest:
 		for _, id := range reply.(*pb.KeepSessionReply).GetVacate() {
 			if t.corrupt[layout.SegmentID(id)] != 0 {
-				s.rare("a writer told to vacate a corrupt shard")
+				s.Rare("a writer told to vacate a corrupt shard")
 			} else {
-				s.rare("a writer told to vacate a segment")
+				s.Rare("a writer told to vacate a segment")
 			}
 		}
 	case *pb.CreateSnapshotsRequest:
 		if errs.KindOf(err) == errs.LeaseHeld {
-			s.rare("a snapshot barrier refused")
+			s.Rare("a snapshot barrier refused")
 		}
 	case *pb.AnswerBarrierRequest:
-		s.rare("a snapshot barrier answered")
+		s.Rare("a snapshot barrier answered")
 	case *pb.HeartbeatRequest:
 		if errs.KindOf(err) == errs.NotFound {
-			s.rare("a server that was given up is asked to register")
+			s.Rare("a server that was given up is asked to register")
 		}
 	}
 }
@@ -142,7 +143,7 @@ func (c chunkConn) call(ctx context.Context, request any, reply proto.Message) e
 	var got *simclient.ChunkReply
 	var failure error
 	err := c.t.rt.Await(wait, func(done func()) {
-		c.t.m.s.call(&c.t.on.process, c.to, request, func(r *simclient.ChunkReply, err error) { got, failure = r, err; done() })
+		c.t.m.s.call(&c.t.on.Process, c.to, request, func(r *simclient.ChunkReply, err error) { got, failure = r, err; done() })
 	})
 	if err = cmp.Or(err, failure); err == nil && got.Other != nil {
 		proto.Merge(reply, got.Other.(proto.Message))
@@ -154,7 +155,7 @@ func (c chunkConn) call(ctx context.Context, request any, reply proto.Message) e
 // that through the network, or never.
 func (c chunkConn) rebuild(ctx context.Context, r *pb.RebuildShard, reply *pb.RebuildShardsReply) error {
 	s, key, q := c.t.m.s, keyOf(r.Target.Shard), &rebuildShard{request: r}
-	s.note("rebuild", uint64(key.Segment)<<8|uint64(key.Shard), uint64(c.to.id), uint64(r.Target.Shard.Generation))
+	s.Note("rebuild", uint64(key.Segment)<<8|uint64(key.Shard), uint64(c.to.id), uint64(r.Target.Shard.Generation))
 	view := s.meta.view()
 	g, _ := view.Segment(key.Segment)
 	old, _ := view.Device(g.Placements[key.Shard].Device)
@@ -166,23 +167,23 @@ func (c chunkConn) rebuild(ctx context.Context, r *pb.RebuildShard, reply *pb.Re
 	err := c.call(ctx, q, reply)
 	switch {
 	case errors.Is(err, context.Canceled):
-		s.note("recall", uint64(key.Segment)<<8|uint64(key.Shard))
-		s.rare("a rebuild recalled")
-		s.net.send(c.t.on.at, c.to.at, kindControl, false, q.end)
+		s.Note("recall", uint64(key.Segment)<<8|uint64(key.Shard))
+		s.Rare("a rebuild recalled")
+		s.net.Send(c.t.on.Node, c.to.Node, des.KindControl, false, q.end)
 	case err != nil:
-		if !c.to.up {
-			s.rare("a rebuild that lost its target")
+		if !c.to.Up {
+			s.Rare("a rebuild that lost its target")
 		}
 	case reply.Results[0].Result.Kind != 0:
-		s.rare("a rebuild failed: " + errs.Kind(reply.Results[0].Result.Kind).String())
+		s.Rare("a rebuild failed: " + errs.Kind(reply.Results[0].Result.Kind).String())
 	case r.InPlace:
 		s.resumed(key)
-		s.rare("a shard repaired in its place")
+		s.Rare("a shard repaired in its place")
 	default:
 		s.resumed(key)
-		s.rare("a shard rebuilt elsewhere")
+		s.Rare("a shard rebuilt elsewhere")
 		if view.Cell().Rebalancing != 0 && old.State == state.DeviceUp && !g.Lost.Has(key.Shard) {
-			s.rare("a shard moved by a rebalance")
+			s.Rare("a shard moved by a rebalance")
 		}
 	}
 	return err

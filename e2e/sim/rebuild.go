@@ -76,7 +76,7 @@ func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error
 				c.s.remade(c, ref)
 				c.letThrough(key)
 			}
-			c.s.note("rebuilt", uint64(c.number), uint64(key.Segment)<<8|uint64(key.Shard), uint64(r.Target.Shard.Generation), uint64(out.Result.Kind))
+			c.s.Note("rebuilt", uint64(c.number), uint64(key.Segment)<<8|uint64(key.Shard), uint64(r.Target.Shard.Generation), uint64(out.Result.Kind))
 			done(out, nil)
 		}
 	})
@@ -101,18 +101,18 @@ func (r remote) call(addr string, request any) (reply *simclient.ChunkReply, err
 		return nil, err
 	}
 	source := r.c.s.chunks[number]
-	life := source.life
+	life := source.Incarnation
 	ctx, cancel := r.rt.WithTimeout(context.Background(), sourceCall)
 	defer cancel()
 	var got *simclient.ChunkReply
 	var failure error
 	if r.rt.Await(ctx, func(done func()) {
-		r.c.s.call(&r.c.process, source, request, func(r *simclient.ChunkReply, err error) { got, failure = r, err; done() })
+		r.c.s.call(&r.c.Process, source, request, func(r *simclient.ChunkReply, err error) { got, failure = r, err; done() })
 	}) != nil {
 		failure = errs.New(errs.Unavailable, "", "server %s does not answer", addr)
 	}
 	reply, err = got, failure
-	if err != nil && source.life != life {
+	if err != nil && source.Incarnation != life {
 		r.c.s.crashedIn[r.making] = "a source"
 	}
 	return reply, err
@@ -150,7 +150,7 @@ func (s cutStore) under(call func() error) error {
 	err := s.c.underCut(true, call)
 	s.c.look()
 	if s.c.cut != nil && s.c.cut.left != nil {
-		s.c.s.rare("a power cut in the middle of a rebuild")
+		s.c.s.Rare("a power cut in the middle of a rebuild")
 		s.c.fall(s.c.cut.left)
 		return errs.New(errs.Canceled, "", "the power was cut")
 	}
@@ -163,8 +163,8 @@ func (s cutStore) Create(spec store.ShardSpec) error {
 
 func (s cutStore) Delete(ref frame.ShardRef) error {
 	err := s.under(func() error { return s.Store.Delete(ref) })
-	s.c.s.note("superseded", uint64(s.c.number), uint64(ref.Segment)<<8|uint64(ref.Shard), uint64(ref.Generation), uint64(errs.KindOf(err)))
-	s.c.s.rare("an older generation made way for a rebuild")
+	s.c.s.Note("superseded", uint64(s.c.number), uint64(ref.Segment)<<8|uint64(ref.Shard), uint64(ref.Generation), uint64(errs.KindOf(err)))
+	s.c.s.Rare("an older generation made way for a rebuild")
 	s.c.s.mayMakeWay(s.c, ref)
 	return err
 }
@@ -193,7 +193,7 @@ func (inTurn) Quantum(bool) int                                   { return sched
 
 // sweep asks of each shard whether it is needed, now and then.
 func (c *chunkServer) sweep() {
-	c.after(sweepEvery, func() {
+	c.After(sweepEvery, func() {
 		if c.looksAfter() {
 			c.sweepNow()
 		}
@@ -238,10 +238,10 @@ func (c *chunkServer) sweepNow() {
 func (c *chunkServer) missed(list []*pb.ShardRef) {
 	reports := janitor.Lacking(c.store, list)
 	for _, r := range reports {
-		c.s.note("missed", uint64(c.number), r.Shard.Segment<<8|uint64(r.Shard.Shard), uint64(r.Shard.Generation))
-		c.s.rare("a placed shard missed by its server")
-		if !c.s.hurt[c.device] {
-			c.s.fail("P3: server %d, whose medium is sound, does not have shard %v, which is placed there: %s", c.id, r.Shard, r.Detail)
+		c.s.Note("missed", uint64(c.number), r.Shard.Segment<<8|uint64(r.Shard.Shard), uint64(r.Shard.Generation))
+		c.s.Rare("a placed shard missed by its server")
+		if !c.s.Corrupted[c.device] {
+			c.s.Fail("P3: server %d, whose medium is sound, does not have shard %v, which is placed there: %s", c.id, r.Shard, r.Detail)
 		}
 	}
 	if len(reports) > 0 {
@@ -253,8 +253,8 @@ func (c *chunkServer) removeLeftover(ref *pb.ShardRef, remove func(frame.ShardRe
 	at := refOf(ref)
 	c.s.mayGo(c, at)
 	err := remove(at)
-	c.s.note("leftover", uint64(c.number), ref.Segment<<8|uint64(ref.Shard), uint64(ref.Generation), uint64(errs.KindOf(err)))
-	c.s.rare("a leftover removed")
+	c.s.Note("leftover", uint64(c.number), ref.Segment<<8|uint64(ref.Shard), uint64(ref.Generation), uint64(errs.KindOf(err)))
+	c.s.Rare("a leftover removed")
 }
 
 // askFor asks the leader; the answer may be lost, and then lost runs.
@@ -266,7 +266,7 @@ func (c *chunkServer) askFor(request any, answered func(any, error), lost func()
 			answered(r, err)
 		}
 	})
-	c.after(2*time.Second, func() {
+	c.After(2*time.Second, func() {
 		if !over {
 			over = true
 			lost()
@@ -276,7 +276,7 @@ func (c *chunkServer) askFor(request any, answered func(any, error), lost func()
 
 // scrub reads some shards now and then, and reports what is wrong.
 func (c *chunkServer) scrub(at int) {
-	c.after(scrubEvery, func() {
+	c.After(scrubEvery, func() {
 		list := c.scrubbed()
 		for n := 0; n < scrubShards && c.looksAfter() && len(list) > 0; n++ {
 			at = (at + 1) % len(list)
@@ -309,13 +309,13 @@ func (c *chunkServer) scrubOne(ref frame.ShardRef) int {
 	if kind := errs.KindOf(err); err == nil || c.failing || kind == errs.NotHere || kind == errs.StaleGeneration {
 		return 0
 	}
-	c.s.note("scrub finds", uint64(c.number), uint64(ref.Segment)<<8|uint64(ref.Shard))
-	c.s.rare("a scrub found a bad shard")
+	c.s.Note("scrub finds", uint64(c.number), uint64(ref.Segment)<<8|uint64(ref.Shard))
+	c.s.Rare("a scrub found a bad shard")
 	if g, ok := c.s.meta.view().Segment(ref.Segment); ok && g.Unsealed() {
-		c.s.rare("a scrub found a bad shard of an unsealed segment")
+		c.s.Rare("a scrub found a bad shard of an unsealed segment")
 	}
-	if !c.s.hurt[c.device] && !c.s.incomplete[ref] {
-		c.s.fail("P3: server %d, whose medium is sound, has a bad shard %v: %v", c.id, ref.ShardKey, err)
+	if !c.s.Corrupted[c.device] && !c.s.incomplete[ref] {
+		c.s.Fail("P3: server %d, whose medium is sound, has a bad shard %v: %v", c.id, ref.ShardKey, err)
 	}
 	c.ask(&pb.ReportShardsRequest{Reports: []*pb.ShardReport{badShard(ref, c.device, errs.Corrupt)}}, func(any, error) {})
 	return 1

@@ -6,6 +6,7 @@ import (
 
 	"strake/chunkd/store"
 	"strake/client/simclient"
+	"strake/e2e/sim/disk"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -19,7 +20,7 @@ const (
 // ask sends a request to the leader as far as it is known. No answer: done is
 // not called.
 func (c *chunkServer) ask(request any, done func(any, error)) {
-	c.s.metaCall(&c.process, c.leader, request, func(r any, err error) {
+	c.s.metaCall(&c.Process, c.leader, request, func(r any, err error) {
 		if moved, ok := err.(simclient.NotLeader); ok {
 			if c.leader = (c.leader + 1) % metaServers; moved.Leader >= 0 {
 				c.leader = moved.Leader
@@ -38,8 +39,8 @@ func (c *chunkServer) register() {
 	sb := c.store.Superblock()
 	c.heardBack = false
 	addr := strconv.Itoa(c.number)
-	c.ask(&pb.RegisterServerRequest{Cell: uint64(cellID), Uuid: sb.Server[:], DataAddress: addr, ControlAddress: addr,
-		Devices: []*pb.Device{{Uuid: sb.UUID[:], TotalBytes: diskBytes / c.s.scale, Incarnation: uint64(sb.Incarnation)}}},
+	c.ask(&pb.RegisterServerRequest{Cell: uint64(disk.CellID), Uuid: sb.Server[:], DataAddress: addr, ControlAddress: addr,
+		Devices: []*pb.Device{{Uuid: sb.UUID[:], TotalBytes: disk.Bytes / c.s.scale, Incarnation: uint64(sb.Incarnation)}}},
 		func(r any, err error) {
 			if err != nil || c.serving {
 				return
@@ -47,13 +48,13 @@ func (c *chunkServer) register() {
 			got := r.(*pb.RegisterServerReply)
 			c.id, c.device, c.serving = layout.ServerID(got.Server), layout.DeviceID(got.Devices[0].Id), true
 			if err := c.store.SetDevice(c.device); err != nil {
-				c.s.fail("server %d: %v", c.id, err)
+				c.s.Fail("server %d: %v", c.id, err)
 			}
 			c.s.servers[c.id] = c
-			c.s.note("server serves", uint64(c.number), uint64(c.id))
+			c.s.Note("server serves", uint64(c.number), uint64(c.id))
 			c.beat()
 		})
-	c.after(registerRetry, func() {
+	c.After(registerRetry, func() {
 		if !c.serving {
 			if !c.heardBack {
 				c.leader = (c.leader + 1) % metaServers
@@ -67,7 +68,7 @@ func (c *chunkServer) register() {
 // is not finalized counts as durable depends on its pace, and would steer a rebalance.
 func (c *chunkServer) stored() (bytes uint64) {
 	c.store.Each(func(st store.Stat) bool {
-		if st.State == store.StateFinalized || c.s.stores.mode == modeData {
+		if st.State == store.StateFinalized || c.s.stores.Mode == disk.ModeData {
 			bytes += uint64(st.Stored)
 		}
 		return true
@@ -80,14 +81,14 @@ func (c *chunkServer) beat() {
 	c.heardBack = false
 	c.probe()
 	c.ask(&pb.HeartbeatRequest{Server: uint64(c.id), Devices: []*pb.Device{{Id: uint64(c.device), Incarnation: uint64(c.store.Incarnation()),
-		TotalBytes: diskBytes / c.s.scale, ReservedBytes: c.store.Usage().Reserved / c.s.scale, UsedBytes: c.stored(), State: c.state().String()}}},
+		TotalBytes: disk.Bytes / c.s.scale, ReservedBytes: c.store.Usage().Reserved / c.s.scale, UsedBytes: c.stored(), State: c.state().String()}}},
 		func(_ any, err error) {
 			if errs.KindOf(err) == errs.NotFound {
 				c.serving = false
 				c.register()
 			}
 		})
-	c.after(heartbeatEvery, func() {
+	c.After(heartbeatEvery, func() {
 		if c.serving {
 			if !c.heardBack {
 				c.leader = (c.leader + 1) % metaServers

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -11,6 +10,10 @@ import (
 
 	"strake/client/simclient"
 	linear "strake/e2e/history"
+	"strake/e2e/sim/des"
+	"strake/e2e/sim/disk"
+	"strake/e2e/sim/oracle"
+	"strake/e2e/sim/workload"
 	"strake/internal/erasure"
 	"strake/internal/layout"
 	"strake/internal/task/fiber"
@@ -41,7 +44,7 @@ type Result struct {
 // Bench keeps what seeds share: it is dear to make and the same for all. One run
 // at a time may use it.
 type Bench struct {
-	plant   Plant
+	plant   disk.Factory
 	coders  erasure.Set
 	builder *build.Builder
 	fibers  simclient.Pool
@@ -74,38 +77,24 @@ const (
 
 // Sim is one run.
 type Sim struct {
-	*loop
+	*oracle.Oracle
 	bench      *Bench
 	opts       Options
-	stores     storeKind
-	net        *network
-	linear     *linear.Log // of a seed whose clients take turns on single blocks
+	stores     disk.Kind
+	net        *des.Network
 	meta       *metaService
 	chunks     []*chunkServer
 	servers    map[layout.ServerID]*chunkServer
-	clients    []*clientProcess
-	volumes    []*history
+	clients    []*workload.Client
 	seen       int // log index up to which the checkers looked
-	counts     map[string]int
-	ops        int
 	parity     int // the least m of the volumes
-	frozen     map[layout.SnapshotID]*snapshot
 	habits     habits
-	versions   uint64 // of blocks that were submitted
-	snapshots  int    // that were asked for
-	scale      uint64 // devices say that they are so many times smaller than they are
-	blocks     int    // of each volume
-	sealed     map[layout.SegmentID]*sealing
-	hurt       map[layout.DeviceID]bool // devices whose stored bytes were damaged
-	incomplete map[frame.ShardRef]bool  // shards whose rebuild has reported blocks that it could not decode
-	unreadable bool                     // a disk that failed has refused a read, which is told as damage
-	healed     bool
-	fences     map[layout.ShardKey]layout.Epoch // highest answered
-	crashedIn  map[layout.ShardKey]string       // who, in a rebuild that has not ended since
+	scale      uint64                     // devices say that they are so many times smaller than they are
+	incomplete map[frame.ShardRef]bool    // shards whose rebuild has reported blocks that it could not decode
+	crashedIn  map[layout.ShardKey]string // who, in a rebuild that has not ended since
 	faulted    int
-	moved      bool                 // a shard was rebuilt elsewhere
-	doomed     map[epochOf]*process // recoverers that die when their epoch is closed
-	buffers    [][]byte             // of reads that are over
+	moved      bool                     // a shard was rebuilt elsewhere
+	doomed     map[epochOf]*des.Process // recoverers that die when their epoch is closed
 }
 
 // Run runs one seed.
@@ -115,10 +104,10 @@ func (b *Bench) newSim(o Options) *Sim {
 	if o.Ops == 0 {
 		o.Ops = 300
 	}
-	s := &Sim{loop: newLoop(o.Seed), bench: b, opts: o, servers: map[layout.ServerID]*chunkServer{},
-		counts: map[string]int{}, frozen: map[layout.SnapshotID]*snapshot{}, sealed: map[layout.SegmentID]*sealing{}, hurt: map[layout.DeviceID]bool{}, incomplete: map[frame.ShardRef]bool{}, fences: map[layout.ShardKey]layout.Epoch{}, doomed: map[epochOf]*process{},
+	s := &Sim{Oracle: oracle.New(des.NewLoop(o.Seed)), bench: b, opts: o, servers: map[layout.ServerID]*chunkServer{},
+		incomplete: map[frame.ShardRef]bool{}, doomed: map[epochOf]*des.Process{},
 		crashedIn: map[layout.ShardKey]string{}}
-	s.log.trace = o.Trace
+	s.Log.Trace = o.Trace
 	return s
 }
 
@@ -127,27 +116,27 @@ func (s *Sim) play() (r Result) {
 	defer func() {
 		if p := recover(); p != nil {
 			r.Err = fmt.Errorf("panic: %v", p)
-			if s.log.trace != nil {
+			if s.Log.Trace != nil {
 				panic(p)
 			}
 		}
-		r.Hash, r.Events, r.Ops, r.Faults, r.Took, r.Rare = s.log.hash, s.log.n, s.ops, s.faulted, s.now, s.counts
+		r.Hash, r.Events, r.Ops, r.Faults, r.Took, r.Rare = s.Log.Hash, s.Log.Count, s.Ops, s.faulted, s.Now, s.Counts
 		if r.Err != nil {
-			r.Tail = s.log.tail()
+			r.Tail = s.Log.Tail()
 		}
 		s.close()
 	}()
 	s.build()
 	s.work()
 	s.converge()
-	s.checkLinear()
-	return Result{Err: s.err}
+	s.CheckLinear()
+	return Result{Err: s.Err}
 }
 
 // close frees what the run holds.
 func (s *Sim) close() {
 	for _, c := range s.clients {
-		c.kill()
+		c.Kill()
 	}
 	for _, c := range s.chunks {
 		if c.rt != nil {
@@ -165,73 +154,70 @@ func (s *Sim) close() {
 	}
 }
 
-// rare counts an event that seldom happens.
-func (s *Sim) rare(what string) { s.counts[what]++ }
-
 // build makes the cell: metadata servers, chunk servers, volumes, clients.
 func (s *Sim) build() {
-	s.stores = storeKind{mode: storeMode(s.rand.IntN(int(modes))), pebble: s.chance(pebbles)}
-	if s.blocks = smallVolume; s.chance(100) {
-		s.blocks = largeVolume
+	s.stores = disk.Kind{Mode: disk.Mode(s.Rand.IntN(int(disk.Modes))), Pebble: s.Chance(pebbles)}
+	if s.Blocks = smallVolume; s.Chance(100) {
+		s.Blocks = largeVolume
 	}
-	if s.chance(linears) {
-		s.linear = &linear.Log{}
+	if s.Chance(linears) {
+		s.Linear = &linear.Log{}
 	}
 	s.habits = s.drawHabits()
-	s.net = newNetwork(s.loop)
-	s.net.lost = func(k kind, reply bool) {
-		if k == kindMeta && reply {
-			s.rare("a lost metadata reply")
+	s.net = des.NewNetwork(s.Loop)
+	s.net.Lost = func(k des.Kind, reply bool) {
+		if k == des.KindMeta && reply {
+			s.Rare("a lost metadata reply")
 		}
 	}
-	for i := range 7 + s.rand.IntN(3) {
-		disk, err := s.bench.plant.disk(i+1, s.stores)
+	for i := range 7 + s.Rand.IntN(3) {
+		disk, err := s.bench.plant.New(i+1, s.stores)
 		if err != nil {
-			s.fail("format device: %v", err)
+			s.Fail("format device: %v", err)
 			return
 		}
-		c := &chunkServer{process: process{l: s.loop, at: node(metaServers + i)}, s: s, number: i, disk: disk,
+		c := &chunkServer{Process: des.Process{Loop: s.Loop, Node: des.Node(metaServers + i)}, s: s, number: i, disk: disk,
 			heldUp: map[layout.ShardKey]*simclient.Read{}}
 		s.chunks = append(s.chunks, c)
 	}
 	s.setUp()
-	clients := rival + 1
+	clients := workload.Rival + 1
 	if s.habits.branches {
-		clients = administrator + 1
+		clients = workload.Administrator + 1
 	}
 	for i := range clients {
-		s.clients = append(s.clients, newClientProcess(s, i, node(metaServers+len(s.chunks)+i)))
+		s.addClient(des.Node(metaServers+len(s.chunks)+i), simclient.Options{Owner: "client", Clean: s.habits.cleaning()})
 	}
 }
 
 // setUp forms the cell and makes the volumes, in good weather.
 func (s *Sim) setUp() {
 	lengths := [...]layout.ShardOffset{64 << 10, 128 << 10, 512 << 10, 2 << 20}
-	length := lengths[s.rand.IntN(len(lengths))]
-	if s.scale = 1; length <= 128<<10 && s.chance(smallDevices) {
+	length := lengths[s.Rand.IntN(len(lengths))]
+	if s.scale = 1; length <= 128<<10 && s.Chance(smallDevices) {
 		s.scale = 16
 	}
 	s.habits.rows = layout.Blocks(min(int64(length), layout.MaxUnit))
 	s.meta = newMetaService(s, length)
-	s.meta.elect(s.rand.IntN(metaServers))
+	s.meta.elect(s.Rand.IntN(metaServers))
 	for _, c := range s.chunks {
 		c.start()
 	}
-	s.run(s.now+time.Minute, func() bool { return len(s.servers) == len(s.chunks) })
+	s.Run(s.Now+time.Minute, func() bool { return len(s.servers) == len(s.chunks) })
 	geometries := [...]layout.Geometry{{K: 2, M: 1}, {K: 2, M: 2}, {K: 4, M: 2}, {K: 3, M: 1}}
 	s.parity = layout.MaxParity
 	for i := range 2 {
-		g := geometries[s.rand.IntN(len(geometries))]
+		g := geometries[s.Rand.IntN(len(geometries))]
 		s.parity = min(s.parity, int(g.M))
-		s.meta.submit(state.CreateVolume{ID: state.CommandID(i + 1), Name: lines[i], SizeBytes: uint64(s.blocks) * layout.BlockSize, Geometry: g}, func(r state.Result) {
+		s.meta.submit(state.CreateVolume{ID: state.CommandID(i + 1), Name: workload.Names[i], SizeBytes: uint64(s.Blocks) * layout.BlockSize, Geometry: g}, func(r state.Result) {
 			if r.Err != nil {
-				s.fail("create volume: %v", r.Err)
+				s.Fail("create volume: %v", r.Err)
 			}
-			s.volumes = append(s.volumes, newHistory(s, r.Volume, lines[i]))
+			s.AddVolume(r.Volume, workload.Names[i])
 		})
 	}
-	s.run(s.now+time.Minute, func() bool { return len(s.volumes) == 2 })
-	damaged := s.rand.Perm(len(s.chunks))[:s.parity]
+	s.Run(s.Now+time.Minute, func() bool { return len(s.Volumes) == 2 })
+	damaged := s.Rand.Perm(len(s.chunks))[:s.parity]
 	for _, i := range damaged {
 		s.chunks[i].damaged = true
 	}
@@ -240,33 +226,13 @@ func (s *Sim) setUp() {
 // work runs the clients' operations under faults.
 func (s *Sim) work() {
 	for _, c := range s.clients {
-		c.start()
+		c.Start()
 	}
 	s.faults()
-	s.run(timeLimit, func() bool { return s.ops >= s.opts.Ops && s.faulted >= leastFaults })
-	if s.err == nil && s.ops < s.opts.Ops {
-		s.fail("only %d operations in %v", s.ops, timeLimit)
+	s.Run(timeLimit, func() bool { return s.Ops >= s.opts.Ops && s.faulted >= leastFaults })
+	if s.Err == nil && s.Ops < s.opts.Ops {
+		s.Fail("only %d operations in %v", s.Ops, timeLimit)
 	}
-}
-
-// volume finds a volume's history.
-func (s *Sim) volume(id layout.VolumeID) *history {
-	for _, h := range s.volumes {
-		if h.id == id {
-			return h
-		}
-	}
-	return nil
-}
-
-// named gives the newest volume of a name; nil: there never was one.
-func (s *Sim) named(name string) (newest *history) {
-	for _, h := range s.volumes {
-		if h.name == name {
-			newest = h
-		}
-	}
-	return newest
 }
 
 // CountersText prints counters, one a line.
@@ -277,5 +243,3 @@ func CountersText(rare map[string]int) string {
 	}
 	return b.String()
 }
-
-func sortedIDs[K cmp.Ordered, V any](m map[K]V) []K { return slices.Sorted(maps.Keys(m)) }

@@ -40,8 +40,8 @@ func (s *Sim) lingering() *state.Volume {
 	page, _ := s.meta.view().Purged(0, 0)
 	for i := range page {
 		stands := false
-		for _, n := range s.frozen {
-			stands = stands || n.of.id == page[i].ID && !n.gone
+		for _, n := range s.Snapshots {
+			stands = stands || n.Volume.ID == page[i].ID && !n.Gone
 		}
 		if !stands {
 			return &page[i]
@@ -97,15 +97,15 @@ func (s *Sim) checkDevice(c *chunkServer, placed map[layout.ShardKey]state.Segme
 		switch {
 		case !ok && s.short(st.Ref.Segment): // it stays until its segment is whole
 		case !ok:
-			s.fail("space: server %d still has shard %v, which no segment places there", c.id, st.Ref.ShardKey)
+			s.Fail("space: server %d still has shard %v, which no segment places there", c.id, st.Ref.ShardKey)
 		case st.State == store.StateFinalized && uint32(g.Seal.Shards[st.Ref.Shard].Count) != st.Stripes:
-			s.fail("frozen: shard %v on server %d has %d stripes, the seal %d", st.Ref.ShardKey, c.id, st.Stripes, g.Seal.Shards[st.Ref.Shard].Count)
+			s.Fail("frozen: shard %v on server %d has %d stripes, the seal %d", st.Ref.ShardKey, c.id, st.Stripes, g.Seal.Shards[st.Ref.Shard].Count)
 		}
 		delete(placed, st.Ref.ShardKey)
-		return s.err == nil
+		return s.Err == nil
 	})
 	if u := c.store.Usage(); u.Reserved != charged {
-		s.fail("space: server %d has %d bytes reserved, its shards sum up to %d", c.id, u.Reserved, charged)
+		s.Fail("space: server %d has %d bytes reserved, its shards sum up to %d", c.id, u.Reserved, charged)
 	}
 	left := make([]layout.ShardKey, 0, len(placed))
 	for k, g := range placed {
@@ -116,11 +116,11 @@ func (s *Sim) checkDevice(c *chunkServer, placed map[layout.ShardKey]state.Segme
 	}
 	slices.SortFunc(left, func(a, b layout.ShardKey) int { return int(int64(a.Segment) - int64(b.Segment)) })
 	if len(left) > 0 {
-		s.fail("redundancy: shard %v is placed on server %d, which does not have it", left[0], c.id)
+		s.Fail("redundancy: shard %v is placed on server %d, which does not have it", left[0], c.id)
 	}
-	if !s.hurt[c.device] && s.err == nil {
+	if !s.Corrupted[c.device] && s.Err == nil {
 		if err := c.store.Check(); err != nil {
-			s.fail("store of server %d: %v", c.id, err)
+			s.Fail("store of server %d: %v", c.id, err)
 		}
 	}
 }

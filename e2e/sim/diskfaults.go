@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"time"
 
+	"strake/e2e/sim/disk"
 	"strake/internal/task/fiber"
 	"strake/internal/vfs"
 	"strake/meta/state"
@@ -35,10 +36,10 @@ func (s *Sim) faultDiskError() {
 	if !c.serving || c.cut != nil {
 		return
 	}
-	s.note("disk will fail", uint64(c.number))
-	n := s.rand.IntN(mostCalls)
-	if c.failing = true; s.stores.mode == modeData {
-		c.disk.fault.FailFrom(c.disk.fault.Ops()+1+int64(n), syscall.EIO)
+	s.Note("disk will fail", uint64(c.number))
+	n := s.Rand.IntN(mostCalls)
+	if c.failing = true; s.stores.Mode == disk.ModeData {
+		c.disk.Fault.FailFrom(c.disk.Fault.Ops()+1+int64(n), syscall.EIO)
 	} else {
 		c.cut = &powerCut{skip: n % 4, fails: true} // other calls may be the mover's, which go at their own pace
 	}
@@ -48,23 +49,23 @@ func (s *Sim) faultDiskError() {
 // faultHang makes a disk hang, for a while or until somebody looks after it.
 func (s *Sim) faultHang() {
 	c := s.anyChunk()
-	if !c.serving || c.hang.until > s.now {
+	if !c.serving || c.hang.until > s.Now {
 		return
 	}
-	c.hang = hang{since: s.now, until: s.now + s.between(50*time.Millisecond, 10*time.Second), caught: s.chance(500)}
-	if s.chance(300) {
+	c.hang = hang{since: s.Now, until: s.Now + s.Between(50*time.Millisecond, 10*time.Second), caught: s.Chance(500)}
+	if s.Chance(300) {
 		c.hang.until = forever
 		s.serviceLater(c)
 	}
-	s.note("disk hangs", uint64(c.number), uint64(c.hang.until))
+	s.Note("disk hangs", uint64(c.number), uint64(c.hang.until))
 }
 
 // serviceLater has somebody start a server again whose disk ails, at times so late
 // that its shards were made elsewhere.
 func (s *Sim) serviceLater(c *chunkServer) {
-	life := c.life
-	s.after(s.between(100*time.Millisecond, 2*rebuildAfter), func() {
-		if c.life == life {
+	life := c.Incarnation
+	s.After(s.Between(100*time.Millisecond, 2*rebuildAfter), func() {
+		if c.Incarnation == life {
 			c.crash()
 			s.restartLater(c)
 		}
@@ -73,7 +74,7 @@ func (s *Sim) serviceLater(c *chunkServer) {
 
 // fail makes the disk refuse the call that it is in, and all others.
 func (c *chunkServer) fail() error {
-	c.disk.fault.FailFrom(c.disk.fault.Ops(), syscall.EIO)
+	c.disk.Fault.FailFrom(c.disk.Fault.Ops(), syscall.EIO)
 	return syscall.EIO
 }
 
@@ -81,19 +82,19 @@ func (c *chunkServer) fail() error {
 func (c *chunkServer) look() {
 	if c.failing && !c.failed && c.store.Err() != nil {
 		c.failed = true
-		c.s.note("device failed", uint64(c.number))
-		c.s.rare("a device failed and answered no more")
+		c.s.Note("device failed", uint64(c.number))
+		c.s.Rare("a device failed and answered no more")
 	}
 }
 
 // probe writes to a disk that may have failed, as a server does to all of them now and
 // then, so that one that is only read tells, too.
 func (c *chunkServer) probe() {
-	if !c.failing || c.failed || c.s.stores.mode != modeData || c.hang.until > c.l.now {
+	if !c.failing || c.failed || c.s.stores.Mode != disk.ModeData || c.hang.until > c.Loop.Now {
 		return
 	}
-	if t, err := c.store.NewTrial(vfsPage, func() bool { return false }); err == nil {
-		_ = t.Write(vfs.AlignedBytes(vfsPage), 0, true)
+	if t, err := c.store.NewTrial(disk.PageSize, func() bool { return false }); err == nil {
+		_ = t.Write(vfs.AlignedBytes(disk.PageSize), 0, true)
 		_ = t.Close()
 	}
 	c.look()
@@ -104,8 +105,8 @@ func (c *chunkServer) state() state.DeviceState {
 	switch {
 	case c.failed:
 		return state.DeviceDown
-	case c.hang.until > c.l.now && c.l.now-c.hang.since > hungAfter:
-		c.s.rare("a disk hung until its device was down")
+	case c.hang.until > c.Loop.Now && c.Loop.Now-c.hang.since > hungAfter:
+		c.s.Rare("a disk hung until its device was down")
 		return state.DeviceDown
 	}
 	return state.DeviceUp
@@ -113,23 +114,23 @@ func (c *chunkServer) state() state.DeviceState {
 
 // afterHang runs f once the disk answers, unless the server dies before.
 func (c *chunkServer) afterHang(f func()) {
-	wait := c.hang.until - c.l.now
+	wait := c.hang.until - c.Loop.Now
 	switch {
 	case wait <= 0:
 		f()
 	case c.hang.until < forever:
-		c.after(wait, f)
+		c.After(wait, f)
 	}
 }
 
 // waitHang blocks a fiber until the disk answers.
 func (c *chunkServer) waitHang(rt *fiber.Runtime) {
-	if c.hang.until > c.l.now {
+	if c.hang.until > c.Loop.Now {
 		_ = rt.Await(context.Background(), c.afterHang) // the context never ends
 	}
 }
 
 // looksAfter tells whether the server can look after its shards now.
 func (c *chunkServer) looksAfter() bool {
-	return c.serving && c.store.Err() == nil && c.hang.until <= c.l.now
+	return c.serving && c.store.Err() == nil && c.hang.until <= c.Loop.Now
 }

@@ -9,40 +9,19 @@ import (
 	"strake/internal/layout"
 	"strake/meta/state"
 	"strake/proto/frame"
-	"strake/proto/pb"
 )
 
 // Placement is sane: shards of a segment stand on distinct servers, m is the
 // volume's. Redundancy is never lowered by the system itself: a shard of a segment
 // that its writer sealed matches the seal, unless its medium was damaged.
 
-func (s *Sim) checkPlaced(v *state.View, id layout.SegmentID) {
-	g, _ := v.Segment(id)
-	vol, _ := v.Volume(g.Volume)
-	if g.Geometry.M != vol.Geometry.M || g.Geometry.K > vol.Geometry.K {
-		s.fail("placement: segment %d has geometry %v in a volume of %v", id, g.Geometry, vol.Geometry)
-	}
-	if g.Geometry.K < vol.Geometry.K {
-		s.rare("k narrowed")
-	}
-	seen := map[layout.ServerID]bool{}
-	for _, p := range g.Placements {
-		d, _ := v.Device(p.Device)
-		if seen[d.Server] {
-			s.fail("placement: segment %d has two shards on server %d", id, d.Server)
-		}
-		seen[d.Server] = true
-	}
-}
-
 // finalized checks what a shard made of its seal.
 func (s *Sim) finalized(c *chunkServer, key layout.ShardKey, err error) {
-	was := s.sealed[key.Segment]
-	if errs.KindOf(err) == errs.Corrupt && was != nil && was.live && !was.isMap && !s.hurt[c.device] {
-		s.fail("redundancy: shard %v on server %d does not match the seal that its writer made of flushed stripes: %v", key, c.id, err)
+	if errs.KindOf(err) == errs.Corrupt && s.SealedByWriter(key.Segment) && !s.Corrupted[c.device] {
+		s.Fail("redundancy: shard %v on server %d does not match the seal that its writer made of flushed stripes: %v", key, c.id, err)
 	}
 	if errs.KindOf(err) == errs.Conflict {
-		s.fail("frozen: shard %v on server %d: %v", key, c.id, err)
+		s.Fail("frozen: shard %v on server %d: %v", key, c.id, err)
 	}
 }
 
@@ -57,7 +36,7 @@ func (s *Sim) replaced(v *state.View, e state.ShardReplaced) {
 	}
 	st, err := c.store.Stat(frame.ShardRef{ShardKey: e.Shard, Generation: e.New.Generation})
 	if err != nil || st.State != store.StateFinalized {
-		s.fail("redundancy: shard %v is recorded on server %d at generation %d, where it is not whole: %v, state %v", e.Shard, c.id, e.New.Generation, err, st.State)
+		s.Fail("redundancy: shard %v is recorded on server %d at generation %d, where it is not whole: %v, state %v", e.Shard, c.id, e.New.Generation, err, st.State)
 	}
 }
 
@@ -69,7 +48,7 @@ func (s *Sim) remade(c *chunkServer, ref frame.ShardRef) {
 		return err
 	})
 	if err != nil && !c.failing { // else its disk fails from now on
-		s.fail("redundancy: server %d answers for shard %v of generation %d, which is wrong at %d: %v", c.id, ref.ShardKey, ref.Generation, at, err)
+		s.Fail("redundancy: server %d answers for shard %v of generation %d, which is wrong at %d: %v", c.id, ref.ShardKey, ref.Generation, at, err)
 	}
 }
 
@@ -78,28 +57,10 @@ func (s *Sim) onDevice(v *state.View, id layout.DeviceID) *chunkServer {
 	return s.servers[d.Server]
 }
 
-// mayBeGivenUp checks, when the leader gives a shard up as left over, that by its own
-// record the segment is whole without it. What happens on the answer's way is nobody's
-// fault.
-func (s *Sim) mayBeGivenUp(v *state.View, ref *pb.ShardRef) {
-	g, ok := v.Segment(layout.SegmentID(ref.Segment))
-	if !ok || !v.Needed(&g) {
-		return
-	}
-	if g.State != state.Finalized || g.Lost != 0 {
-		s.fail("redundancy: shard %v of a segment that is %v and misses shards %b is given up", keyOf(ref), g.State, g.Lost)
-	}
-	for i, p := range g.Placements {
-		if d, _ := v.Device(p.Device); d.State == state.DeviceDead || d.State == state.DeviceDown {
-			s.fail("redundancy: shard %v is given up while shard %d of its segment is on device %d, which is %v", keyOf(ref), i, d.ID, d.State)
-		}
-	}
-}
-
 // mayGo checks a shard that is deleted because its segment has no need of it: no
 // segment places it there, and all k+m shards are where they are placed.
 func (s *Sim) mayGo(c *chunkServer, ref frame.ShardRef) {
-	v := s.meta.newest()
+	v := s.Newest
 	g, ok := v.Segment(ref.Segment)
 	if !ok || !v.Needed(&g) {
 		return
@@ -107,14 +68,14 @@ func (s *Sim) mayGo(c *chunkServer, ref frame.ShardRef) {
 	for i, p := range g.Placements {
 		at := layout.ShardKey{Segment: g.ID, Shard: layout.ShardIndex(i)}
 		if p.Device == c.device && p.Generation == ref.Generation && at == ref.ShardKey {
-			s.fail("redundancy: server %d deletes shard %v of generation %d, which is placed there", c.id, ref.ShardKey, ref.Generation)
+			s.Fail("redundancy: server %d deletes shard %v of generation %d, which is placed there", c.id, ref.ShardKey, ref.Generation)
 		}
 		holder := s.onDevice(v, p.Device)
 		if holder == nil || holder.store == nil || holder.store.Err() != nil {
 			continue // nothing can be said of it now
 		}
 		if st, err := holder.store.Stat(frame.ShardRef{ShardKey: at, Generation: p.Generation}); err != nil || st.State != store.StateFinalized && g.State == state.Finalized {
-			s.fail("redundancy: server %d deletes a leftover of shard %v (generation %d) while shard %v is not whole on server %d: %v", c.id, ref.ShardKey, ref.Generation, at, holder.id, err)
+			s.Fail("redundancy: server %d deletes a leftover of shard %v (generation %d) while shard %v is not whole on server %d: %v", c.id, ref.ShardKey, ref.Generation, at, holder.id, err)
 		}
 	}
 }
@@ -122,9 +83,9 @@ func (s *Sim) mayGo(c *chunkServer, ref frame.ShardRef) {
 // mayMakeWay checks a shard that was deleted to make way for a newer generation of
 // itself: no segment counts on it there.
 func (s *Sim) mayMakeWay(c *chunkServer, ref frame.ShardRef) {
-	g, ok := s.meta.newest().Segment(ref.Segment)
+	g, ok := s.Newest.Segment(ref.Segment)
 	if ok && !g.Lost.Has(ref.Shard) && g.Placements[ref.Shard] == (state.Placement{Device: c.device, Generation: ref.Generation}) {
-		s.fail("redundancy: server %d deletes shard %v of generation %d, which is placed there, for a newer one", c.id, ref.ShardKey, ref.Generation)
+		s.Fail("redundancy: server %d deletes shard %v of generation %d, which is placed there, for a newer one", c.id, ref.ShardKey, ref.Generation)
 	}
 }
 

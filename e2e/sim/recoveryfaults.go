@@ -3,6 +3,8 @@ package sim
 import (
 	"time"
 
+	"strake/e2e/sim/des"
+	"strake/e2e/sim/disk"
 	"strake/internal/layout"
 )
 
@@ -20,27 +22,27 @@ func (s *Sim) closed(v layout.VolumeID, e layout.Epoch) {
 	key := epochOf{v, e}
 	p := s.doomed[key]
 	delete(s.doomed, key)
-	if p == nil || s.healed {
+	if p == nil || s.Healed {
 		return
 	}
-	s.after(0, func() {
-		s.note("recoverer dies with its tail unsealed", uint64(v), uint64(e))
-		s.rare("a recoverer died before it sealed its tail")
+	s.After(0, func() {
+		s.Note("recoverer dies with its tail unsealed", uint64(v), uint64(e))
+		s.Rare("a recoverer died before it sealed its tail")
 		s.killRecoverer(p)
 		s.hurtTail(v, e)
 	})
 }
 
 // killRecoverer ends a client that recovered, or a server's janitors.
-func (s *Sim) killRecoverer(p *process) {
+func (s *Sim) killRecoverer(p *des.Process) {
 	for _, c := range s.clients {
-		if &c.process == p {
-			c.kill()
-			s.after(s.between(time.Millisecond, 300*time.Millisecond), c.start)
+		if &c.Process == p {
+			c.Kill()
+			s.After(s.Between(time.Millisecond, 300*time.Millisecond), c.Start)
 		}
 	}
 	for _, c := range s.chunks {
-		if &c.process == p {
+		if &c.Process == p {
 			for _, j := range c.janitors {
 				j.Kill()
 			}
@@ -52,22 +54,22 @@ func (s *Sim) killRecoverer(p *process) {
 // hurtTail lets bits rot in one shard of the tail and takes another's server away for
 // a while: what they have together may be more than m shards.
 func (s *Sim) hurtTail(v layout.VolumeID, e layout.Epoch) {
-	page, _ := s.meta.newest().Unsealed(v, 0, 0)
+	page, _ := s.Newest.Unsealed(v, 0, 0)
 	for i := range page {
 		g := &page[i]
 		if g.Map || g.Epoch != e {
 			continue
 		}
 		for at, p := range g.Placements {
-			c := s.onDevice(s.meta.newest(), p.Device)
+			c := s.onDevice(s.Newest, p.Device)
 			switch {
 			case c == nil || !c.serving:
-			case c.damaged && s.stores.mode == modeData:
-				f := c.shardPath(layout.ShardKey{Segment: g.ID, Shard: layout.ShardIndex(at)}, p.Generation)
+			case c.damaged && s.stores.Mode == disk.ModeData:
+				f := c.disk.ShardFile(layout.ShardKey{Segment: g.ID, Shard: layout.ShardIndex(at)}, p.Generation)
 				for range 6 {
 					s.flip(c, f)
 				}
-			case s.chance(700):
+			case s.Chance(700):
 				c.crash()
 				s.restartLater(c)
 			}

@@ -1,6 +1,7 @@
-package sim
+package disk
 
 import (
+	"math/rand/v2"
 	"testing"
 
 	"strake/internal/layout"
@@ -8,24 +9,24 @@ import (
 )
 
 func TestDamageComesToWhatIsStored(t *testing.T) {
-	const at, draws = 500 * vfsPage, 100
-	s, c := &Sim{loop: newLoop(1)}, &chunkServer{disk: newDisk()}
-	if err := c.disk.data.MkdirAll("shards"); err != nil {
+	const at, draws = 500 * PageSize, 100
+	d, rng := newDisk(), rand.New(rand.NewPCG(1, 2))
+	if err := d.Data.MkdirAll("shards"); err != nil {
 		t.Fatal(err)
 	}
-	file, err := c.disk.data.Create(c.shardPath(layout.ShardKey{}, 1).path)
+	file, err := d.Data.Create(d.ShardFile(layout.ShardKey{}, 1).Path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	page := vfs.AlignedBytes(vfsPage)
+	page := vfs.AlignedBytes(PageSize)
 	page[9] = 1
 	if _, err := file.WriteAt(page, at); err != nil {
 		t.Fatal(err)
 	}
-	f, hits := c.shardPath(layout.ShardKey{}, 1), 0
+	f, hits := d.ShardFile(layout.ShardKey{}, 1), 0
 	for range draws {
-		if s.anyPage(f) == at {
+		if f.RandomPage(rng) == at {
 			hits++
 		}
 	}

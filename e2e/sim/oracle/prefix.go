@@ -1,4 +1,4 @@
-package sim
+package oracle
 
 import (
 	"fmt"
@@ -10,23 +10,22 @@ import (
 // P2: after any crash a volume equals a prefix of its write order. The log tells
 // the prefix (its last seq), the history what it holds, block for block.
 
-// opened checks a writer's start: it goes on right after what the log decided. A
-// rollback gives a name to another volume at any time, so only the handle tells which
-// one was opened.
-func (s *Sim) opened(v *simclient.Volume, by *clientProcess) *writerHistory {
-	h := s.volume(v.ID)
+// Opened checks that a writer starts right after what the log decided. A rollback can give a
+// name to another volume at any time, so only the handle shows which was opened.
+func (o *Oracle) Opened(v *simclient.Volume) *Writer {
+	h := o.Volume(v.ID)
 	w := h.writer(v.Epoch)
-	w.by = by
+	w.opened = true
 	cut, known := h.cuts[v.Epoch]
-	w.cut, w.acked, w.flushed = cut, cut, cut
+	w.LastCut, w.Acked, w.flushed = cut, cut, cut
 	if !known || v.Applied() != cut || v.FlushedSeq() != cut {
-		s.fail("P2: volume %d: the writer of epoch %d starts with seq %d in its map and %d flushed; the log says %d (%v)", h.id, v.Epoch, v.Applied(), v.FlushedSeq(), cut, known)
+		o.Fail("P2: volume %d: the writer of epoch %d starts with seq %d in its map and %d flushed; the log says %d (%v)", h.ID, v.Epoch, v.Applied(), v.FlushedSeq(), cut, known)
 	}
 	return w
 }
 
 // explain names the property that a wrong version breaks.
-func (h *history) explain(r *reading, block layout.BlockNumber, got, want uint64) string {
+func (h *History) explain(r *Read, block layout.BlockNumber, got, want uint64) string {
 	view, upTo := latest, r.v.Applied()
 	if r.w != nil {
 		view = r.w.epoch
@@ -38,10 +37,10 @@ func (h *history) explain(r *reading, block layout.BlockNumber, got, want uint64
 		}
 	}
 	for _, v := range h.blocks[block] {
-		if w := h.writers[v.epoch]; v.number == want && w != nil && v.seq <= w.durable && h.visible(v, view) {
+		if w := h.Writers[v.epoch]; v.number == want && w != nil && v.seq <= w.durable && h.visible(v, view) {
 			what = fmt.Sprintf("P1: seq %d of epoch %d was flushed and does not read back", v.seq, v.epoch)
 		}
 	}
 	return fmt.Sprintf("%s: volume %d, block %d, view of epoch %d up to seq %d: got version %d, want %d; history %v",
-		what, h.id, block, r.v.Epoch, upTo, got, want, h.blocks[block])
+		what, h.ID, block, r.v.Epoch, upTo, got, want, h.blocks[block])
 }

@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"strake/client/simclient"
+	"strake/e2e/sim/des"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )
@@ -17,14 +18,14 @@ const upsets = 20
 
 // upset has the leader or a source crash during some rebuilds.
 func (s *Sim) upset(r *pb.RebuildShard) {
-	if len(r.Sources) == 0 || !s.chance(upsets) {
+	if len(r.Sources) == 0 || !s.Chance(upsets) {
 		return
 	}
-	source, _ := strconv.Atoi(r.Sources[s.rand.IntN(len(r.Sources))].DataAddress)
-	s.after(s.between(0, 4*usualDelay), func() {
+	source, _ := strconv.Atoi(r.Sources[s.Rand.IntN(len(r.Sources))].DataAddress)
+	s.After(s.Between(0, 4*des.UsualDelay), func() {
 		switch {
-		case s.healed:
-		case s.chance(300):
+		case s.Healed:
+		case s.Chance(300):
 			s.faultLeader()
 		default:
 			s.chunks[source].crash()
@@ -36,7 +37,7 @@ func (s *Sim) upset(r *pb.RebuildShard) {
 // resumed counts a rebuild that came to its end though somebody crashed during it.
 func (s *Sim) resumed(key layout.ShardKey) {
 	if who := s.crashedIn[key]; who != "" {
-		s.rare("a rebuild resumed after a crash of " + who)
+		s.Rare("a rebuild resumed after a crash of " + who)
 		delete(s.crashedIn, key)
 	}
 }
@@ -54,6 +55,6 @@ func (c *chunkServer) holdUp(request any) {
 // Nobody waits for the answer but the checkers.
 func (c *chunkServer) letThrough(key layout.ShardKey) {
 	if q := c.heldUp[key]; q != nil {
-		c.s.call(&c.process, c, q, func(*simclient.ChunkReply, error) {})
+		c.s.call(&c.Process, c, q, func(*simclient.ChunkReply, error) {})
 	}
 }

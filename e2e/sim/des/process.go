@@ -1,0 +1,74 @@
+package des
+
+import "time"
+
+// Process is a running program. It has a clock, may be paused, and dies. Its timers belong
+// to one incarnation.
+type Process struct {
+	Loop        *Loop
+	Node        Node
+	Incarnation int
+	Up          bool
+	PausedUntil time.Duration // until when it stands still
+	Skew        time.Duration // of its clock
+	stopped     time.Duration // what its clock showed when it stopped last
+	missed      time.Duration // by its clock, in all stops
+}
+
+// Now returns the process's monotonic clock.
+func (p *Process) Now() time.Duration { return max(p.Loop.Now+p.Skew, p.stopped) }
+
+// StopClock stops the clock and the timers for d.
+func (p *Process) StopClock(d time.Duration) {
+	if p.stopped = p.Now(); p.behind() == 0 {
+		p.Skew, p.missed = p.Skew-d, p.missed+d
+	}
+}
+
+// behind returns for how long the clock will stay stopped.
+func (p *Process) behind() time.Duration { return p.Now() - p.Loop.Now - p.Skew }
+
+// Do runs f now, or at the end of a pause, unless the process dies first.
+func (p *Process) Do(f func()) {
+	life := p.Incarnation
+	if wait := p.PausedUntil - p.Loop.Now; wait > 0 {
+		p.Loop.After(wait, func() {
+			if p.Incarnation == life {
+				p.Do(f)
+			}
+		})
+		return
+	}
+	f()
+}
+
+// After runs f after d on the process's clock, unless the process dies first.
+func (p *Process) After(d time.Duration, f func()) {
+	p.wait(d+p.behind(), f)
+}
+
+// wait runs f after a time and all stops of the clock that begin in it.
+func (p *Process) wait(d time.Duration, f func()) {
+	life, missed := p.Incarnation, p.missed
+	p.Loop.After(d, func() {
+		switch {
+		case p.Incarnation != life || !p.Up:
+		case p.missed > missed:
+			p.wait(p.missed-missed, f)
+		default:
+			p.Do(f)
+		}
+	})
+}
+
+// Pause suspends the process for d.
+func (p *Process) Pause(d time.Duration) { p.PausedUntil = max(p.PausedUntil, p.Loop.Now+d) }
+
+// End ends the current incarnation.
+func (p *Process) End() {
+	p.Incarnation++
+	p.Up, p.PausedUntil = false, 0
+}
+
+// Draw returns a random number.
+func (p *Process) Draw() uint64 { return p.Loop.Rand.Uint64() }

@@ -1,0 +1,63 @@
+package sim
+
+import (
+	"strake/e2e/sim/workload"
+	"strake/internal/errs"
+	"strake/meta/state"
+)
+
+// letGo takes away all that holds anything back beside the heads: every snapshot, and
+// what branches stand on. Then nothing may be stored but what the heads need.
+func (s *Sim) letGo() {
+	s.asChecker(func(x *workload.Script) {
+		for _, name := range workload.Names {
+			for _, n := range s.Visible(name) {
+				if err := x.Client.Cell.RemoveSnapshot(x.Fiber, n.Volume.Name, n.Name); err != nil {
+					s.Fail("snapshot %d of volume %d can't be removed in a healed cell: %v", n.ID, n.Volume.ID, err)
+					return
+				}
+			}
+		}
+		for _, h := range s.heads() {
+			if err := x.Client.Cell.FlattenVolume(x.Fiber, h.Name); err != nil && errs.KindOf(err) != errs.NotFound {
+				s.Fail("volume %d can't be flattened in a healed cell: %v", h.ID, err)
+				return
+			}
+		}
+		s.cleanAll(x) // which flattens
+	})
+	if s.Err == nil {
+		s.settle()
+	}
+	if s.Err == nil { // what branches stood on is gone only now
+		s.asChecker(s.cleanAll)
+	}
+	if s.Err == nil {
+		s.settle()
+	}
+	if s.Err == nil {
+		s.checkAllIsLive()
+	}
+}
+
+// checkAllIsLive checks that no volume is left but the heads, that these store nothing
+// that is retired, and hardly more than their content.
+func (s *Sim) checkAllIsLive() {
+	v := s.meta.view()
+	if purged, _ := v.Purged(0, 0); len(purged) > 0 {
+		s.Fail("garbage: volume %d is still there though nothing stands on it", purged[0].ID)
+	}
+	for _, h := range s.heads() {
+		if vol, _ := v.Volume(h.ID); vol.Origin != 0 {
+			s.Fail("garbage: volume %d still stands on snapshot %d", h.ID, vol.Origin)
+		}
+		page, _ := v.SegmentsOfVolume(h.ID, 0, 0)
+		for i := range page {
+			if g := &page[i]; g.Retired != 0 && g.State != state.Dropped {
+				s.Fail("garbage: segment %d of volume %d is retired and still there (map %v, %v)", g.ID, h.ID, g.Map, g.State)
+			}
+		}
+		s.checkGarbage(h)
+	}
+	s.Rare("nothing left but what is live")
+}
