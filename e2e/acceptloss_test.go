@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 	"strake/internal/network"
 	"strake/proto/pb"
 	metadial "strake/proto/rpc"

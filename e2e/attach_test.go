@@ -15,7 +15,7 @@ import (
 
 	"strake/client"
 	"strake/client/export/attach"
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // needLoopDriver skips a test that this process can't attach a loop device for.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // typist gives a function that runs a command, which must exit with a code and say something.

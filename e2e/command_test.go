@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // strake runs the command against a cell and wants an exit code.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/cluster"
-	"strake/e2e/workload"
+	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/workload"
 )
 
 const (

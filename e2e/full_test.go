@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 	"strake/internal/layout"
 )
 

@@ -4,7 +4,7 @@ import (
 	"net"
 	"testing"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // TestACellIsHealthyOnceServersThatWereStartedAgainServe: the cell says for seconds that

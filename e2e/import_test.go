@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // idleImport starts an import of standard input that gets some bytes, of which none

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/workload"
 	"strake/e2e/history"
-	"strake/e2e/workload"
 )
 
 const fighters = 3 // clients that take the volume from each other

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
-	"strake/e2e/cluster"
-	"strake/e2e/workload"
+	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/workload"
 )
 
 // writerEnv makes this test binary a writer, to be killed: CELL PLAN, the plan as JSON.

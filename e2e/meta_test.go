@@ -9,8 +9,8 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/client"
-	"strake/e2e/cluster"
-	"strake/e2e/workload"
+	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/workload"
 	"strake/internal/errs"
 	"strake/internal/network"
 	"strake/proto/pb"

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // needTools skips a test whose counterparts are not installed. In CI it fails instead.

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // blockedIn reports whether a thread of the process waits in a kernel function of that name.

@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client"
-	"strake/e2e/cluster"
-	"strake/e2e/workload"
+	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/workload"
 )
 
 // harms are the faults, each with how often it comes among the sum of all.

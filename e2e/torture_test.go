@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/workload"
 	"strake/e2e/disks"
-	"strake/e2e/workload"
 )
 
 var (

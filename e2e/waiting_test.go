@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // TestAWriterSaysWhichServersItWaitsFor: with fewer than m+1 servers an import stands

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"strake/ctl/bench/workload"
 	"strake/e2e/container"
 	"strake/e2e/history"
-	"strake/e2e/workload"
 )
 
 const (

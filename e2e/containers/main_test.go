@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"strake/ctl/bench/workload"
 	"strake/e2e/container"
-	"strake/e2e/workload"
 )
 
 var (

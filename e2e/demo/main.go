@@ -18,7 +18,7 @@ import (
 	"strings"
 	"syscall"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // options are the command line.

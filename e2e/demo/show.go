@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 const (

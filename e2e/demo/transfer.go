@@ -18,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 const (

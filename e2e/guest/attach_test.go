@@ -3,7 +3,7 @@ package guest_test
 import (
 	"testing"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 func TestAttach(t *testing.T) {

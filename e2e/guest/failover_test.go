@@ -3,7 +3,7 @@ package guest_test
 import (
 	"testing"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 	"strake/e2e/guest"
 	"strake/internal/network"
 )

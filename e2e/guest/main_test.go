@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 	"strake/e2e/guest"
 )
 

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // useCell starts a cell from an installed binary, stores a file in it and reads

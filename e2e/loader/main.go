@@ -25,7 +25,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/workload"
+	"strake/ctl/bench/workload"
 )
 
 // Bounds of a workload.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/e2e/workload"
+	"strake/ctl/bench/workload"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 )
 
 // blockTimeout bounds one block of the document.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"strake/client/export/attach"
-	"strake/e2e/cluster"
+	"strake/ctl/bench/cluster"
 	"strake/internal/porttest"
 )
 

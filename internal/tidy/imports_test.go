@@ -51,10 +51,10 @@ var mayImport = map[string][]string{
 	"client/export":            {"client", "client/export/"}, // the public API only
 	"client":                   {"internal/", "client/", "proto/"},
 	// The top.
-	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/", "e2e/bench", "e2e/cluster"}, // `strake bench` runs what e2e/bench measures
+	"ctl":          {"ctl/", "internal/", "proto/", "meta/", "chunkd/", "client/"},
 	"cmd":          {"ctl"},
 	"ctl/generate": {"ctl"},
-	"e2e":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "e2e/"},
+	"e2e":          {"internal/", "proto/", "meta/", "chunkd/", "client/", "ctl", "ctl/bench/", "e2e/"},
 }
 
 const module = "strake/"

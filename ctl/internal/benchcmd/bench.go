@@ -8,9 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"strake/ctl/bench"
+	"strake/ctl/bench/cases"
+	"strake/ctl/bench/report"
+	"strake/ctl/bench/worker"
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/devcell"
-	"strake/e2e/bench"
 	"strake/internal/errs"
 )
 
@@ -38,7 +41,7 @@ The default, all, runs every case but limping-* and gap-*, which slow down or ki
 			"  strake bench --case seqread-4m --clients 16\n  strake bench --cell 10.0.0.1:7400 --volume bench --case all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if list {
-				names := bench.Names()
+				names := cases.Names()
 				return a.Print(names, func(w io.Writer) { fmt.Fprintln(w, strings.Join(names, "\n")) })
 			}
 			r, err := a.bench(cmd, o)
@@ -78,7 +81,7 @@ func benchFlags(c *cobra.Command, o *bench.Options) {
 }
 
 // bench measures as the flags say; the global --cell names a cell that is there.
-func (a *app) bench(cmd *cobra.Command, o bench.Options) (*bench.Result, error) {
+func (a *app) bench(cmd *cobra.Command, o bench.Options) (*report.Result, error) {
 	if err := a.benchOptions(cmd, &o); err != nil {
 		return nil, err
 	}
@@ -142,7 +145,7 @@ func (a *app) benchWorker() *cobra.Command {
 		Use: "worker", Short: "generate the load that the benchmark requests on stdin", Args: cli.ExactArgs(0), Hidden: true,
 		Example: "  strake bench worker",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return bench.Work(cmd.Context(), cmd.InOrStdin(), a.Out)
+			return worker.Serve(cmd.Context(), cmd.InOrStdin(), a.Out)
 		},
 	}
 }

@@ -3,8 +3,8 @@ package benchcmd
 import (
 	"github.com/spf13/cobra"
 
+	"strake/ctl/bench"
 	"strake/ctl/internal/cli"
-	"strake/e2e/bench"
 )
 
 func (a *app) benchRebuild() *cobra.Command {

@@ -8,8 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"strake/ctl/bench"
+	"strake/ctl/bench/report"
 	"strake/ctl/internal/cli"
-	"strake/e2e/bench"
 	"strake/internal/errs"
 )
 
@@ -44,7 +45,7 @@ func (a *app) report(cmd *cobra.Command, o bench.Options, dir, from string) (str
 		if err != nil {
 			return "", err
 		}
-		return bench.WriteReport(dir, r)
+		return report.Write(dir, r)
 	}
 	b, err := os.ReadFile(from)
 	if err != nil {
@@ -55,15 +56,15 @@ func (a *app) report(cmd *cobra.Command, o bench.Options, dir, from string) (str
 		return "", errs.As(err, errs.InvalidArgument, "read the result %s", from)
 	}
 	if kind.Pairs != nil {
-		r := &bench.Interference{}
+		r := &report.Interference{}
 		if err := json.Unmarshal(b, r); err != nil {
 			return "", errs.As(err, errs.InvalidArgument, "read the result %s", from)
 		}
-		return bench.WriteInterferenceReport(dir, r)
+		return report.WriteInterference(dir, r)
 	}
-	r := &bench.Result{}
+	r := &report.Result{}
 	if err := json.Unmarshal(b, r); err != nil {
 		return "", errs.As(err, errs.InvalidArgument, "read the result %s", from)
 	}
-	return bench.WriteReport(dir, r)
+	return report.Write(dir, r)
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"strake/ctl/bench"
+	"strake/ctl/bench/cases"
 	"strake/ctl/internal/cli"
-	"strake/e2e/bench"
 )
 
 const (
@@ -23,7 +24,7 @@ func (a *app) benchInterference() *cobra.Command {
 	o := bench.Options{Clients: 1, Chunkds: matrixServers}
 	bytes := matrixSize
 	var pairs string
-	victims, aggressors := bench.PairNames()
+	victims, aggressors := cases.PairNames()
 	c := &cobra.Command{
 		Use: "interference", Short: "measure interference between workloads, with and without quality of service", Args: cli.ExactArgs(0),
 		Long: `Measure every victim workload alongside every aggressor in a temporary cell, with and without

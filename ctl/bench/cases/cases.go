@@ -1,0 +1,171 @@
+package cases
+
+import (
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/internal/errs"
+)
+
+// Sizes in bytes, and the names that cases are chosen by.
+const (
+	KiB = 1 << 10
+	MiB = 1 << 20
+	GiB = 1 << 30
+
+	DegradedPrefix = "degraded-"
+	LimpingPrefix  = "limping-" // one server's device is slow
+	SlowLatency    = 50 * time.Millisecond
+	CeilingPrefix  = "ceiling-"
+	Hotstart       = "hotstart"
+	hotClients     = 16
+)
+
+// Case is one kind of load. Its fields cross to the workers as JSON.
+type Case struct {
+	Name     string
+	Block    int64 // bytes of one operation; the largest when Smallest is set
+	Smallest int64 // bytes; sizes are drawn from here to Block in steps of 4 KiB; 0: always Block
+	Depth    int   // operations under way per client
+	Write    bool
+	Random   bool
+	Flush    bool // each write is followed by a flush, inside its latency
+	Settle   bool // a last flush belongs to the time
+	Clients  int  // processes; 0: as many as asked for
+	Cold     bool // what is opened is a tag, and that belongs to the time
+
+	Class string  // of the reads and writes; empty: the volume's
+	Clean bool    // the load is a cleaner's: see load.clean
+	Rate  float64 // operations a second that begin at their times, whatever the ones before do; 0: each when the one before has ended
+}
+
+// Healthy are the cases of a cell with all servers up, in the order they run.
+func Healthy() []Case {
+	return []Case{
+		{Name: "seqread-4m", Block: 4 * MiB, Depth: 4},
+		{Name: "seqread-1m", Block: MiB, Depth: 8},
+		{Name: "seqread-128k-qd1", Block: 128 * KiB, Depth: 1},
+		{Name: "randread-128k", Block: 128 * KiB, Depth: 16, Random: true},
+		{Name: "randread-4k-qd1", Block: 4 * KiB, Depth: 1, Random: true},
+		{Name: "randread-4k-qd32", Block: 4 * KiB, Depth: 32, Random: true},
+		{Name: "shuffle", Block: MiB, Smallest: 128 * KiB, Depth: 8, Random: true},
+		{Name: Hotstart, Block: MiB, Depth: 2, Clients: hotClients, Cold: true},
+		{Name: "seqwrite-4m", Block: 4 * MiB, Depth: 4, Write: true, Settle: true},
+		{Name: "randwrite-4k-qd1", Block: 4 * KiB, Depth: 1, Write: true, Random: true, Flush: true},
+		{Name: "randwrite-4k-qd1-noflush", Block: 4 * KiB, Depth: 1, Write: true, Random: true},
+		{Name: "randwrite-4k-qd32", Block: 4 * KiB, Depth: 32, Write: true, Random: true, Flush: true},
+		{Name: "randwrite-4k-qd32-noflush", Block: 4 * KiB, Depth: 32, Write: true, Random: true},
+	}
+}
+
+// Plan is what one run of the bench does, in order.
+type Plan struct {
+	Healthy, Degraded []Case
+	Limping           []Case
+	Gaps              []string
+	Loose             []Case   // ceilings that are asked for without their case
+	Compute           []string // compute ceilings
+}
+
+// ComputeCeilings are what one core does on bytes in memory.
+func ComputeCeilings() []string { return []string{"memory-copy", "crc32c", "encode"} }
+
+// loneCeilings are all that need no peer: what the disk takes, too.
+func loneCeilings() []string { return append(ComputeCeilings(), DiskWrite) }
+
+// NewPlan chooses cases by name: `all`, or a comma-separated list of names and
+// patterns of these. Error: InvalidArgument, naming what matched nothing.
+func NewPlan(names string) (Plan, error) {
+	var p Plan
+	for pattern := range strings.SplitSeq(names, ",") {
+		if !p.add(strings.TrimSpace(pattern)) {
+			return p, errs.New(errs.InvalidArgument, "choose cases", "no case matches %q", pattern).
+				WithHint("one of all, %s", strings.Join(Names(), ", "))
+		}
+	}
+	return p, nil
+}
+
+// add takes in every case that a pattern matches, each once; false when there is none.
+func (p *Plan) add(pattern string) (found bool) {
+	matches := func(name string) bool {
+		ok, err := path.Match(pattern, name)
+		ok = err == nil && ok || pattern == "all"
+		found = found || ok
+		return ok
+	}
+	for _, c := range Healthy() {
+		if matches(c.Name) {
+			p.Healthy = with(p.Healthy, c)
+		}
+		if matches(DegradedPrefix + c.Name) {
+			p.Degraded = with(p.Degraded, c)
+		}
+		if pattern != "all" && matches(LimpingPrefix+c.Name) {
+			p.Limping = with(p.Limping, c)
+		}
+		if pattern != "all" && matches(CeilingPrefix+c.Name) {
+			p.Loose = with(p.Loose, c)
+		}
+	}
+	for _, name := range gapNames() {
+		if pattern != "all" && matches(name) {
+			p.Gaps = with(p.Gaps, name)
+		}
+	}
+	for _, name := range loneCeilings() {
+		if matches(CeilingPrefix + name) {
+			p.Compute = with(p.Compute, name)
+		}
+	}
+	return found
+}
+
+// with is a list that has an element once.
+func with[T comparable](list []T, one T) []T {
+	if slices.Contains(list, one) {
+		return list
+	}
+	return append(list, one)
+}
+
+// Reads tells whether any case reads the shared volume.
+func (p Plan) Reads() bool {
+	return slices.ContainsFunc(slices.Concat(p.Healthy, p.Degraded), func(c Case) bool { return !c.Write })
+}
+
+// NeedsCell tells whether anything is measured but ceilings.
+func (p Plan) NeedsCell() bool {
+	return len(p.Healthy)+len(p.Degraded)+len(p.Limping)+len(p.Gaps) > 0
+}
+
+// Names lists every name that a case can be chosen by.
+func Names() (names []string) {
+	for _, prefix := range []string{"", DegradedPrefix, LimpingPrefix, CeilingPrefix} {
+		for _, c := range Healthy() {
+			names = append(names, prefix+c.Name)
+		}
+	}
+	for _, name := range loneCeilings() {
+		names = append(names, CeilingPrefix+name)
+	}
+	return append(names, gapNames()...)
+}
+
+// DiskWrite is the ceiling of sequential writes that the disk sets: nothing but k+m
+// files of one directory, each written by a goroutine of its own, a unit at a time
+// past the page cache, as chunk servers write units. Only the data's part of the
+// bytes counts, so its rate compares with a case's.
+const DiskWrite = "disk-write"
+
+// The faults of which gaps are measured.
+const (
+	GapKill   = "gap-kill"   // a chunk server is killed
+	GapStop   = "gap-stop"   // its process is stopped: connections stay, nothing answers
+	GapLeader = "gap-leader" // the metadata leader is killed
+	GapWriter = "gap-writer" // a volume's writer is killed, and another process opens it
+)
+
+func gapNames() []string { return []string{GapKill, GapStop, GapLeader, GapWriter} }

@@ -1,0 +1,126 @@
+package bench
+
+import (
+	"context"
+	"time"
+
+	"strake/ctl/bench/cases"
+	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/report"
+	"strake/ctl/bench/worker"
+	"strake/internal/errs"
+)
+
+// A run through a fault in parts of a case's length: the server is killed after the
+// first, started again after the second, and what that does is looked at in the others.
+const faultParts = 4
+
+// faultCases are what runs while a server is killed.
+func faultCases() []string { return []string{"seqread-4m", "randread-4k-qd32"} }
+
+// allFaults runs each case while a server is killed and started again.
+func (b *bench) allFaults(ctx context.Context) error {
+	for _, name := range faultCases() {
+		for _, c := range cases.Healthy() {
+			if c.Name != name {
+				continue
+			}
+			if err := b.fault(ctx, c); err != nil {
+				return errs.Wrap(err, "case %s with a server killed", name)
+			}
+		}
+	}
+	return nil
+}
+
+func (b *bench) fault(ctx context.Context, c cases.Case) error {
+	b.notify("fault-"+c.Name, nil)
+	jobs, _, err := b.jobs(ctx, c)
+	if err != nil {
+		return err
+	}
+	server, _, err := b.typical(ctx)
+	if err != nil {
+		return err
+	}
+	t, err := b.launcher.StartGroup(len(jobs))
+	if err != nil {
+		return err
+	}
+	defer t.Stop()
+	if _, err := t.All(ctx, func(i int) worker.Request { return worker.Request{Do: worker.DoOpen, Job: jobs[i]} }); err != nil {
+		return err
+	}
+	if _, err := t.All(ctx, worker.Same(worker.Request{Do: worker.DoWarm})); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	away := b.outage(ctx, server)
+	reports, err := t.All(ctx, worker.Same(worker.Request{Do: worker.DoRun, Seconds: faultParts * b.Seconds}))
+	if err != nil {
+		cancel()
+		<-away
+		return err
+	}
+	o := <-away
+	if o.err != nil {
+		return o.err
+	}
+	s := &sample{}
+	for _, r := range reports {
+		s.addTimeline(r.Tally.Timeline)
+	}
+	b.faults = append(b.faults, report.Fault{Name: c.Name, StepMs: worker.TimelineStep.Milliseconds(), MiBPerS: s.rates(faultParts * b.Seconds),
+		KilledAt: report.Rounded(o.killed.Seconds()), RestartedAt: report.Rounded(o.restarted.Seconds())})
+	return b.target.complete(ctx)
+}
+
+// outage is when a server was killed and started again, since the run's begin.
+type outage struct {
+	killed, restarted time.Duration
+	err               error
+}
+
+// outage kills a server when its time has come, and starts it again. The channel
+// tells once, when that is done or ctx has ended.
+func (b *bench) outage(ctx context.Context, p *cluster.Process) <-chan outage {
+	told, begun := make(chan outage, 1), time.Now()
+	part := time.Duration(b.Seconds * float64(time.Second))
+	go func() {
+		var o outage
+		defer func() { told <- o }()
+		if o.err = wait(ctx, part); o.err != nil {
+			return
+		}
+		o.killed = time.Since(begun)
+		if o.err = b.target.kill(p); o.err != nil {
+			return
+		}
+		if o.err = wait(ctx, part); o.err != nil {
+			return
+		}
+		o.restarted = time.Since(begun)
+		o.err = errs.As(p.Restart(), errs.Unavailable, "start the chunk server again")
+	}()
+	return told
+}
+
+// wait waits, or gives the context's error.
+func wait(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// rates gives MiB a second in each whole step of so many seconds.
+func (s *sample) rates(seconds float64) (list []float64) {
+	steps := int(time.Duration(seconds*float64(time.Second)+0.5) / worker.TimelineStep)
+	for _, n := range s.timeline[:min(len(s.timeline), steps)] {
+		list = append(list, report.Rounded(float64(n)/cases.MiB/worker.TimelineStep.Seconds()))
+	}
+	return list
+}

@@ -1,0 +1,58 @@
+package bench
+
+import (
+	"context"
+	"time"
+
+	"strake/ctl/bench/cases"
+	"strake/ctl/bench/report"
+	"strake/ctl/bench/worker"
+	"strake/internal/errs"
+)
+
+// gapLoads are the two loads that run through a fault.
+func gapLoads() []cases.Case {
+	return []cases.Case{
+		{Name: "gap-write", Block: 4 * cases.KiB, Depth: 2, Write: true, Random: true, Flush: true},
+		{Name: "gap-read", Block: 4 * cases.KiB, Depth: 2, Random: true, Class: "inference"},
+	}
+}
+
+// gap makes a fault as often as asked for, all under the same clients.
+func (b *bench) gap(ctx context.Context, name string) (err error) {
+	switch {
+	case b.target.own == nil:
+		b.notes = append(b.notes, name+" is left out: servers of a cell that is in use are not stopped")
+		return nil
+	case name == cases.GapLeader && len(b.target.own.Metas) < 3:
+		b.notes = append(b.notes, name+" is left out: a single metadata server has no failover; use --metas 3")
+		return nil
+	}
+	g := report.Gap{Name: name, Writes: []float64{}, Reads: []float64{}, WriteStalls: []float64{}, ReadStalls: []float64{}}
+	once := b.oneWriter
+	if name != cases.GapWriter {
+		loads, err := b.gapWorkers(ctx)
+		if err != nil {
+			return err
+		}
+		defer loads.group.Stop()
+		once = loads.once
+	}
+	for i := range b.Repeat {
+		b.notifyRun(name, i, nil)
+		if err := once(ctx, &g, i); err != nil {
+			return errs.Wrap(err, "%s, fault %d", name, i+1)
+		}
+	}
+	g.Finish()
+	b.gaps = append(b.gaps, g)
+	return nil
+}
+
+// addGap records one fault: the longest time without a write, and the longest read.
+func addGap(g *report.Gap, write, read worker.Span, machine *worker.Stalls) {
+	g.Writes, g.WriteStalls = append(g.Writes, millisOf(write.Length())), append(g.WriteStalls, millisOf(machine.Within(write, true)))
+	g.Reads, g.ReadStalls = append(g.Reads, millisOf(read.Length())), append(g.ReadStalls, millisOf(machine.Within(read, false)))
+}
+
+func millisOf(d time.Duration) float64 { return report.Rounded(1000 * d.Seconds()) }

@@ -1,0 +1,99 @@
+package bench
+
+import (
+	"context"
+	"slices"
+
+	"strake/ctl/bench/cluster"
+	"strake/ctl/bench/report"
+	"strake/internal/network"
+	"strake/proto/pb"
+	"strake/proto/rpc"
+)
+
+// holding is how a volume's data lies on chunk servers: bytes by data address,
+// parity left out. With m servers in k+m holding none of a segment's data, what it
+// costs to lose one depends on which.
+type holding map[string]uint64
+
+// add counts the data shards of sealed segments.
+func (h holding) add(segments []*pb.Segment, servers []*pb.ServerAddress) {
+	for _, s := range segments {
+		if s.Map || s.Seal == nil {
+			continue
+		}
+		for i, p := range s.Placements[:s.Geometry.K] {
+			at := slices.IndexFunc(servers, func(a *pb.ServerAddress) bool { return a.Server == p.Server })
+			if at >= 0 && i < len(s.Seal.Shards) {
+				h[servers[at].DataAddress] += s.Seal.Shards[i].Length
+			}
+		}
+	}
+}
+
+// typical gives the place in addresses of the server whose share of the data is
+// nearest to an even one, the first of equals, and its share.
+func (h holding) typical(addresses []string) (place int, share float64) {
+	var all uint64
+	for _, n := range h {
+		all += n
+	}
+	even := 1 / float64(len(addresses))
+	for i, a := range addresses {
+		if s := report.Ratio(float64(h[a]), float64(all)); i == 0 || report.Distance(s, even) < report.Distance(share, even) {
+			place, share = i, s
+		}
+	}
+	return place, share
+}
+
+// typical gives the chunk server to be stopped or slowed down: the one that holds
+// most nearly an even share of the volume that all read, and that share. Without
+// such a volume any server will do.
+func (b *bench) typical(ctx context.Context) (*cluster.Process, float64, error) {
+	own := b.target.own
+	if !b.filled[b.volumeName()] {
+		return own.Chunkds[0], 0, nil
+	}
+	held, err := b.holding(ctx, b.volumeName())
+	if err != nil {
+		return nil, 0, err
+	}
+	var addresses []string
+	for _, p := range own.Chunkds {
+		addresses = append(addresses, p.Addr)
+	}
+	place, share := held.typical(addresses)
+	return own.Chunkds[place], report.Rounded(share), nil
+}
+
+// holding asks the metadata service where a volume's data lies.
+func (b *bench) holding(ctx context.Context, volume string) (holding, error) {
+	v, err := b.target.cell.Volume(ctx, volume)
+	if err != nil {
+		return nil, err
+	}
+	meta, err := rpc.NewMeta(b.target.address, network.Policy{})
+	if err != nil {
+		return nil, err
+	}
+	defer meta.Close()
+	held, after := holding{}, uint64(0)
+	for more := true; more; {
+		err := meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
+			r, err := m.ListSegments(ctx, &pb.ListSegmentsRequest{Volume: v.ID, After: after})
+			if err != nil {
+				return err
+			}
+			held.add(r.Segments, r.Servers)
+			if more = r.More && len(r.Segments) > 0; more {
+				after = r.Segments[len(r.Segments)-1].Id
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return held, nil
+}

@@ -1,0 +1,84 @@
+package host
+
+import (
+	"os"
+	"time"
+)
+
+// Roles of the processes that are accounted.
+const (
+	RoleClient = "client"
+	RoleChunkd = "chunkd"
+	RoleMeta   = "meta"
+)
+
+// Meter accounts for the processes that take part in a run.
+type Meter struct {
+	PIDs map[string][]int // by role
+}
+
+// Reading is what the meters showed at one moment.
+type Reading struct {
+	At   time.Time
+	cpu  map[string]time.Duration // by role
+	own  time.Duration            // all roles and this process
+	busy time.Duration            // all cores
+}
+
+// Read reads the meters. A process that has ended counts for nothing from then
+// on: it does not end while a case runs.
+func (m Meter) Read() (Reading, error) {
+	r := Reading{cpu: map[string]time.Duration{}}
+	for role, pids := range m.PIDs {
+		for _, pid := range pids {
+			t, _ := processTime(pid)
+			r.cpu[role] += t
+			r.own += t
+		}
+	}
+	self, err := processTime(os.Getpid())
+	if err != nil {
+		return r, err
+	}
+	r.own += self
+	r.At = time.Now()
+	r.busy, err = machineBusy()
+	return r, err
+}
+
+// Used is the processor time by role between two readings, in seconds.
+func (r Reading) Used(since Reading) map[string]float64 {
+	out := map[string]float64{}
+	for role, t := range r.cpu {
+		out[role] = (t - since.cpu[role]).Seconds()
+	}
+	return out
+}
+
+// OthersBusy is how many cores others kept busy between two readings.
+func (r Reading) OthersBusy(since Reading) float64 {
+	wall := r.At.Sub(since.At).Seconds()
+	return max(0, ((r.busy-since.busy)-(r.own-since.own)).Seconds()/wall)
+}
+
+// ResetPeaks has the peaks of memory begin again.
+func (m Meter) ResetPeaks() {
+	for _, pids := range m.PIDs {
+		for _, pid := range pids {
+			resetPeak(pid)
+		}
+	}
+}
+
+// Peaks gives the peaks of memory by role, in MiB: the sum, and the largest one.
+func (m Meter) Peaks() (sum, largest map[string]float64) {
+	sum, largest = map[string]float64{}, map[string]float64{}
+	for role, pids := range m.PIDs {
+		for _, pid := range pids {
+			n, _ := peakMemory(pid)
+			sum[role] += float64(n) / (1 << 20)
+			largest[role] = max(largest[role], float64(n)/(1<<20))
+		}
+	}
+	return sum, largest
+}

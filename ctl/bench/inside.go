@@ -1,0 +1,59 @@
+package bench
+
+import (
+	"context"
+	"errors"
+
+	"strake/ctl/bench/cases"
+	"strake/ctl/bench/report"
+	"strake/ctl/bench/worker"
+)
+
+// inside is a writer in the victim's process, through its client. Its volume goes with
+// it.
+type inside struct {
+	i      *interference
+	hand   *worker.Process // the victim's
+	volume string
+	begun  bool
+}
+
+func (a *inside) begin(ctx context.Context) error {
+	i, load := a.i, cases.AggressorLoads()[1]
+	i.gen++
+	j := worker.Job{Cell: i.target.address, Volume: "aggressor", Case: load, Size: i.Size, Seed: i.Seed + 1, Clients: 1, Gen: i.gen + readGen}
+	if err := i.create(ctx, j.Volume, i.Size); err != nil {
+		return err
+	}
+	a.volume = j.Volume
+	if _, err := a.hand.Do(ctx, worker.Request{Do: worker.DoBeside, Job: &j}); err != nil {
+		return err
+	}
+	_, err := a.hand.Do(ctx, worker.Request{Do: worker.DoBegin, Seconds: i.Seconds + leadIn.Seconds()})
+	a.begun = err == nil
+	return err
+}
+
+func (a *inside) end(ctx context.Context, _ int64) (float64, error) {
+	a.begun = false
+	r, err := a.hand.Do(ctx, worker.Request{Do: worker.DoEnd})
+	if err != nil {
+		return 0, err
+	}
+	return report.Ratio(float64(r.Tally.Bytes)/cases.MiB, r.Tally.Seconds), nil
+}
+
+func (a *inside) close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), upkeepTimeout)
+	defer cancel()
+	var err error
+	if a.begun {
+		_, err = a.hand.Do(ctx, worker.Request{Do: worker.DoEnd})
+	}
+	if a.volume == "" {
+		return err
+	}
+	return errors.Join(err, a.i.target.cell.RemoveVolume(ctx, a.volume, true))
+}
+
+func (a *inside) pids() []int { return nil } // the victim's counts already

@@ -1,0 +1,192 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"strake/client"
+	"strake/ctl/bench/cases"
+	"strake/ctl/bench/host"
+	"strake/ctl/bench/report"
+	"strake/ctl/bench/worker"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/vfs"
+)
+
+const (
+	// rebuildPoll is how often a rebuild is looked at, and rebuildStall for how long
+	// it may make nothing before the bench gives up.
+	rebuildPoll  = 50 * time.Millisecond
+	rebuildStall = 5 * time.Minute
+	// readerWindow is how long, in seconds, the reader runs between two looks whether
+	// the rebuild is over.
+	readerWindow = 0.5
+)
+
+// Rebuild loses one chunk server of a throwaway cell for ever, a new cell for each run,
+// and measures the rebuild: beside a reader, to which it gives way, or alone. Errors are Run's.
+func Rebuild(ctx context.Context, o Options, alone bool) (*report.Rebuilt, error) {
+	if o.Cell != "" {
+		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "it destroys a server: a cell that is in use can't be measured").WithHint("leave --cell out")
+	}
+	if o.K < 1 || o.M < 1 {
+		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "geometry %d+%d: a rebuild needs data and parity", o.K, o.M).WithHint("--k 4 --m 2")
+	}
+	if o.Chunkds <= o.K+o.M {
+		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "%d servers less one have no place for %d+%d", o.Chunkds, o.K, o.M).
+			WithHint("--chunkds %d or more", o.K+o.M+1)
+	}
+	if n := o.ShardLength; n != 0 && (n < layout.FirstShardLength || n > layout.MaxShardLength || n&(n-1) != 0) {
+		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "shards of %d bytes", n).WithHint("--shard-length takes a power of two from 4MiB to 1GiB")
+	}
+	if err := o.check(); err != nil {
+		return nil, err
+	}
+	r := &report.Rebuilt{Machine: thisMachine(), Cell: report.CellInfo{K: o.K, M: o.M, ChunkServers: o.Chunkds, Counted: o.Chunkds, Sync: "fdatasync on flush", PageCache: "warm", Emulated: o.Emulate}}
+	defer worker.Prefault(o.Dir, o.Size*int64(o.K+o.M+2)/int64(o.K))()
+	var runs []report.RebuildFigures
+	for run := range o.Repeat {
+		l := &loss{bench: bench{Options: o, filled: map[string]bool{}, launcher: worker.NewLauncher(o.Binary)}}
+		l.notifyRun(cases.Rebuilding, run, nil)
+		err := errors.Join(l.run(ctx, alone), l.end())
+		l.launcher.Close()
+		if err != nil {
+			return nil, err
+		}
+		runs, r.Run = append(runs, l.figures), l.runInfo()
+	}
+	r.RebuildFigures, r.Min, r.Max = report.Summarize(runs)
+	r.Machine.OtherCoresBusy = r.Others
+	return r, nil
+}
+
+// loss is one run of Rebuild.
+type loss struct {
+	bench
+	reader  *worker.Process // nil: the rebuild is alone
+	figures report.RebuildFigures
+}
+
+func (l *loss) run(ctx context.Context, alone bool) (err error) {
+	if l.target, err = newTarget(ctx, l.Options); err != nil {
+		return err
+	}
+	volume, err := l.readVolume(ctx)
+	if err != nil {
+		return err
+	}
+	if !alone {
+		return l.besideReader(ctx, volume)
+	}
+	server, err := l.lose(ctx)
+	if err != nil {
+		return err
+	}
+	return l.rebuild(ctx, server)
+}
+
+func (l *loss) besideReader(ctx context.Context, volume string) (err error) {
+	if l.reader, err = l.startVictim(ctx, cases.Victims()[0], volume); err != nil {
+		return err
+	}
+	defer l.reader.Stop()
+	once := func() bool { return false }
+	if l.figures.Healthy, err = l.read(ctx, l.Seconds, once); err != nil {
+		return err
+	}
+	server, err := l.lose(ctx)
+	if err != nil {
+		return err
+	}
+	if l.figures.Degraded, err = l.read(ctx, l.Seconds, once); err != nil {
+		return err
+	}
+	var over atomic.Bool
+	var beside errgroup.Group
+	beside.Go(func() (err error) {
+		l.figures.During, err = l.read(ctx, readerWindow, func() bool { return !over.Load() })
+		return err
+	})
+	err = l.rebuild(ctx, server, l.reader.PID())
+	over.Store(true)
+	return errors.Join(err, beside.Wait())
+}
+
+// read has the reader run for a window, and for more while more says so; it gives the
+// p99 of all of them.
+func (l *loss) read(ctx context.Context, seconds float64, more func() bool) (float64, error) {
+	var tallies []*worker.Measurement
+	for len(tallies) == 0 || more() {
+		r, err := l.reader.Do(ctx, worker.Request{Do: worker.DoRun, Seconds: seconds})
+		if err != nil {
+			return 0, err
+		}
+		tallies = append(tallies, r.Tally)
+	}
+	s, err := newSample(tallies)
+	if err != nil {
+		return 0, err
+	}
+	return s.P99, nil
+}
+
+// lose kills a server that holds a typical share, and gives its id.
+func (l *loss) lose(ctx context.Context) (uint64, error) {
+	p, _, err := l.typical(ctx)
+	if err != nil {
+		return 0, err
+	}
+	at := slices.IndexFunc(l.target.servers, func(s client.ServerInfo) bool { return s.Address == p.Addr })
+	if at < 0 {
+		return 0, errs.New(errs.Unavailable, "lose a server", "the cell knows none at %s", p.Addr)
+	}
+	id := l.target.servers[at].ID
+	return id, l.target.stopOne(ctx, p)
+}
+
+// rebuild gives the server up and reads the meters around what follows.
+func (l *loss) rebuild(ctx context.Context, server uint64, clients ...int) error {
+	meter := l.target.with(clients)
+	before, err := meter.Read()
+	if err != nil {
+		return err
+	}
+	if _, err := l.target.cell.ChangeServer(ctx, server, client.RemoveDevices); err != nil {
+		return err
+	}
+	bytes, err := l.whole(ctx)
+	if err != nil {
+		return err
+	}
+	after, err := meter.Read()
+	if err != nil {
+		return err
+	}
+	f, used := &l.figures, after.Used(before)
+	f.Bytes, f.Seconds, f.Others = float64(bytes), after.At.Sub(before.At).Seconds(), after.OthersBusy(before)
+	f.MiBPerS, f.CPUPerGiB = report.Ratio(f.Bytes/cases.MiB, f.Seconds), report.Ratio(used[host.RoleChunkd]+used[host.RoleMeta], f.Bytes/cases.GiB)
+	if shape, err := vfs.ParseShape(l.Emulate); err == nil {
+		f.OfBound = report.Ratio(f.MiBPerS*cases.MiB, float64(shape.Read)*float64(l.Chunkds-1)/float64(l.K+1))
+	}
+	return nil
+}
+
+// whole waits until all that was lost is made again, and gives its bytes.
+func (l *loss) whole(ctx context.Context) (uint64, error) {
+	for shards, moved := uint64(0), time.Now(); ; time.Sleep(rebuildPoll) {
+		switch s, err := l.target.cell.Rebuild(ctx); {
+		case err != nil, s.RebuiltShards > 0 && s.LostShards+s.Running == 0:
+			return s.RebuiltBytes, err
+		case s.RebuiltShards > shards:
+			shards, moved = s.RebuiltShards, time.Now()
+		case time.Since(moved) > rebuildStall:
+			return 0, errs.New(errs.Unavailable, "wait for the rebuild", "none of %d lost shards was made in %v: %s", s.LostShards, rebuildStall, s.LastError)
+		}
+	}
+}

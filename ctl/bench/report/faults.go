@@ -1,0 +1,71 @@
+package report
+
+import (
+	"slices"
+
+	"strake/ctl/bench/cases"
+)
+
+// Fault is throughput over time while one chunk server is killed and comes back.
+type Fault struct {
+	Name        string    `json:"name"`
+	StepMs      int64     `json:"step_ms"`
+	MiBPerS     []float64 `json:"mib_per_s"` // by step
+	KilledAt    float64   `json:"killed_at_s"`
+	RestartedAt float64   `json:"restarted_at_s,omitempty"` // 0: not within the run
+}
+
+// Gap is what clients felt of a fault, each time it was made. One process writes
+// 4 KiB blocks and makes each durable, another reads them. In gap-writer nobody
+// reads, and the writer is who dies.
+type Gap struct {
+	Name         string    `json:"name"`
+	Faults       int       `json:"faults"`
+	LongestWrite float64   `json:"longest_gap_without_write_ms"` // between two writes that were made durable
+	MedianWrite  float64   `json:"median_gap_without_write_ms"`
+	LongestRead  float64   `json:"longest_read_ms"`
+	MedianRead   float64   `json:"median_longest_read_ms"`          // of the longest in each fault
+	LongestBack  float64   `json:"longest_until_back_ms,omitempty"` // until a client that came new had opened a volume (gap-leader), or had written to the dead one's (gap-writer)
+	MedianBack   float64   `json:"median_until_back_ms,omitempty"`
+	Writes       []float64 `json:"gaps_without_write_ms"` // by fault
+	Reads        []float64 `json:"longest_reads_ms"`
+	WriteStalls  []float64 `json:"machine_stalls_in_gaps_ms"` // how much of each gap the machine itself, or its disk, stood still
+	ReadStalls   []float64 `json:"machine_stalls_in_reads_ms"`
+	Backs        []float64 `json:"until_back_ms,omitempty"`
+}
+
+// gapTarget is the most that a fault may cost, in milliseconds; 0: no bar.
+type gapTarget struct{ write, read, back float64 }
+
+func targetOf(name string) gapTarget {
+	return map[string]gapTarget{
+		cases.GapKill:   {write: 500, read: 100},
+		cases.GapStop:   {write: 2500, read: 250},
+		cases.GapLeader: {back: 5000},
+		cases.GapWriter: {back: 10000},
+	}[name]
+}
+
+// stalled is how much of the longest of some times the machine stood still.
+func stalled(times, stalls []float64) float64 {
+	if len(times) == 0 {
+		return 0
+	}
+	return stalls[slices.Index(times, slices.Max(times))]
+}
+
+func (g *Gap) Finish() {
+	g.Faults = max(len(g.Writes), len(g.Backs))
+	g.LongestWrite, g.MedianWrite = longest(g.Writes)
+	g.LongestRead, g.MedianRead = longest(g.Reads)
+	g.LongestBack, g.MedianBack = longest(g.Backs)
+}
+
+// longest gives the greatest of some figures, and the middle one.
+func longest(list []float64) (most, middle float64) {
+	if len(list) == 0 {
+		return 0, 0
+	}
+	list = slices.Sorted(slices.Values(list))
+	return list[len(list)-1], list[len(list)/2]
+}
