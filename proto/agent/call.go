@@ -1,0 +1,142 @@
+package agent
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"strake/internal/errs"
+)
+
+// Call is the body of OpCall.
+type Call struct {
+	Method string          `json:"method"`
+	Params json.RawMessage `json:"params,omitempty"`
+}
+
+// DecodeJSON decodes a call or its parameters into v, and refuses unknown fields.
+// Absent parameters leave v as it is.
+func DecodeJSON(b []byte, v any) error {
+	if len(b) == 0 {
+		return nil
+	}
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields()
+	if err := d.Decode(v); err != nil {
+		return errs.New(errs.InvalidArgument, "", "malformed call: %v", err).WithHint("check that the library is not newer than the agent")
+	}
+	return nil
+}
+
+// failure is the body of a reply whose status is not 0.
+type failure struct {
+	Kind    string `json:"kind"`
+	Message string `json:"message"`
+	Hint    string `json:"hint"`
+}
+
+// EncodeError returns the body of the reply that reports err.
+func EncodeError(err error) []byte {
+	b, _ := json.Marshal(failure{errs.KindOf(err).String(), err.Error(), errs.HintOf(err)}) // strings always encode
+	return b
+}
+
+// DecodeError returns the error that a reply reports.
+func DecodeError(status errs.Kind, body []byte) error {
+	var f failure
+	if json.Unmarshal(body, &f) != nil {
+		f.Message = "the agent sent a malformed error"
+	}
+	return &errs.Error{Kind: status, Message: f.Message, Hint: f.Hint}
+}
+
+// Hello holds the parameters of the hello method.
+type Hello struct {
+	Version int    `json:"version"`
+	Cell    string `json:"cell,omitempty"`
+	Job     string `json:"job,omitempty"`
+	Class   string `json:"class,omitempty"`
+}
+
+// Welcome is the result of the hello method.
+type Welcome struct {
+	Version int    `json:"version"`
+	Release string `json:"release"`
+	Cell    string `json:"cell"`
+	CellID  string `json:"cell_id"`
+	PID     int    `json:"pid"`
+	Cache   bool   `json:"cache"`
+}
+
+// Open holds the parameters of the open method.
+type Open struct {
+	Name     string `json:"name"`
+	Write    bool   `json:"write,omitempty"`
+	Force    bool   `json:"force,omitempty"`
+	Class    string `json:"class,omitempty"`
+	Dataset  bool   `json:"dataset,omitempty"`
+	ExpectID string `json:"expect_id,omitempty"`
+}
+
+// Handle is the result of the open and stat methods.
+type Handle struct {
+	Handle   uint32 `json:"handle"`
+	Name     string `json:"name"`
+	ID       string `json:"id"`
+	Size     int64  `json:"size"`
+	Writable bool   `json:"writable"`
+	Samples  *int64 `json:"samples,omitempty"` // nil unless it is a dataset
+}
+
+// Entry describes a file, a directory or a symbolic link in a dataset.
+type Entry struct {
+	Path   string `json:"path"`
+	Type   string `json:"type"`
+	Size   int64  `json:"size"`
+	Mode   uint32 `json:"mode"`
+	MTime  int64  `json:"mtime"`
+	Sample *int64 `json:"sample,omitempty"` // files only
+	Offset *int64 `json:"offset,omitempty"` // files only
+	Target string `json:"target,omitempty"` // symbolic links only
+
+	// The files below a directory are the samples from FirstSample on.
+	FirstSample *int64 `json:"first_sample,omitempty"`
+	Samples     *int64 `json:"samples,omitempty"`
+}
+
+// Prefetch holds the parameters of the cache.prefetch method.
+type Prefetch struct {
+	Handle uint32 `json:"handle"`
+	Offset int64  `json:"offset"`
+	Length int64  `json:"length"` // of stored data; holes do not count
+	Pin    bool   `json:"pin,omitempty"`
+}
+
+// Prefetched is the result of the cache.prefetch method.
+type Prefetched struct {
+	CachedBytes  int64 `json:"cached_bytes"` // were in the cache already
+	FetchedBytes int64 `json:"fetched_bytes"`
+	Next         int64 `json:"next"`        // the offset to continue from; the size at the end
+	TotalBytes   int64 `json:"total_bytes"` // stored data in the whole snapshot
+}
+
+// CacheStatus is the result of the cache.show method. Its counters start with the agent.
+type CacheStatus struct {
+	Dir           string     `json:"dir"`
+	Problem       string     `json:"problem,omitempty"` // why the cache is bypassed now
+	CapacityBytes int64      `json:"capacity_bytes"`
+	UsedBytes     int64      `json:"used_bytes"`
+	PinnedBytes   int64      `json:"pinned_bytes"`
+	HitBytes      int64      `json:"hit_bytes"`
+	MissBytes     int64      `json:"miss_bytes"`
+	EvictedBytes  int64      `json:"evicted_bytes"`
+	CorruptReads  int64      `json:"corrupt_reads"`
+	DiskErrors    int64      `json:"disk_errors"`
+	Pins          []CachePin `json:"pins"`
+}
+
+// CachePin is a snapshot that the cache does not evict.
+type CachePin struct {
+	Name        string `json:"name"`
+	Bytes       int64  `json:"bytes"`        // space set aside for it
+	CachedBytes int64  `json:"cached_bytes"` // data in that space
+}
