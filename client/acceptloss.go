@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"strake/client/internal/recovery"
+	"strake/client/internal/takeover"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -58,8 +59,14 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 		return Recovered{}, err
 	}
 	defer own.Close()
-	r, err := own.recoverByHand(ctx, n, o)
-	r.Volume = n.String()
+	var loss *takeover.Loss
+	if o.AcceptLoss {
+		loss = &takeover.Loss{After: layout.Seq(o.LossAfter), Commit: o.Commit, Below: own.below}
+	}
+	out, err := own.takeover.RecoverManually(ctx, n, loss)
+	lost := out.Plan.Lost
+	r := Recovered{Volume: n.String(), Cut: uint64(out.Plan.Cut), Blocked: out.Blocked, Done: out.Done,
+		LostStripes: lost.Stripes, LostBytes: lost.Blocks * layout.BlockSize, LastLost: uint64(lost.Last)}
 	if err != nil {
 		return r, errs.Wrap(err, "%s", op)
 	}
@@ -71,68 +78,7 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 	return r, errs.Wrap(err, "%s", op)
 }
 
-// heldBySnapshots adds what people can do about a loss that reaches below a snapshot,
-// which must never change.
-func heldBySnapshots(err error, granted *pb.AcquireLeaseReply) error {
-	frozen := granted.Open.GetVolume().GetFrozenSeq()
-	if err == nil || frozen == 0 || frozen < granted.LastSeq {
-		return err
-	}
-	return errs.As(err, errs.KindOf(err), "its newest snapshot includes every write up to seq %d", frozen).(*errs.Error).WithHint("bring the servers back, or remove the volume's snapshots first and lose their data")
-}
-
-func (c *Cell) recoverByHand(ctx context.Context, n layout.VolumeName, o RecoverOptions) (Recovered, error) {
-	l, granted, err := c.acquireAfterRecovery(ctx, &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume})
-	if err != nil {
-		return Recovered{}, err
-	}
-	if granted.Clean {
-		return Recovered{Cut: granted.LastSeq, Done: true}, l.Release(ctx, layout.Seq(granted.LastSeq))
-	}
-	in, unsealed := recoveryInput(granted)
-	plan, err := l.decide(ctx, &in, unsealed)
-	var accepted *layout.Seq
-	r := Recovered{}
-	if kind := errs.KindOf(err); o.AcceptLoss && (kind == errs.Undecided || kind == errs.Unavailable || kind == errs.Corrupt) && ctx.Err() == nil {
-		r.Blocked = err.Error()
-		after := layout.Seq(o.LossAfter)
-		accepted, in.Accept = &after, &after
-		plan, err = c.decideWithLoss(ctx, in, granted.Open)
-		if errs.KindOf(err) == errs.Undecided {
-			err = errs.As(err, errs.Undecided, "this loss cannot be accepted").(*errs.Error).
-				WithHint("bring the named servers back, or copy the readable data with `strake volume export %s FILE --salvage`", n)
-		}
-		err = heldBySnapshots(err, granted)
-	}
-	if err != nil {
-		return r, err
-	}
-	r.Cut, r.LastLost = uint64(plan.Cut), uint64(plan.Lost.Last)
-	r.LostStripes, r.LostBytes = plan.Lost.Stripes, plan.Lost.Blocks*layout.BlockSize
-	if accepted != nil && !o.Commit {
-		return r, nil
-	}
-	if err := l.carryOut(ctx, plan, in, unsealed, accepted); err != nil {
-		return r, err
-	}
-	r.Done = true
-	return r, errs.Wrap(l.Release(ctx, plan.Cut), "release the lease")
-}
-
-// decideWithLoss decides an input that accepts loss. Where a stripe may lie unseen, it
-// first reads what the log below is made of, none of which may be given up.
-func (c *Cell) decideWithLoss(ctx context.Context, in recovery.Input, r *pb.OpenVolumeReply) (_ recovery.Plan, err error) {
-	if in.Blind() {
-		if in.Below, err = c.below(ctx, in.Covers, r); beyondParity(err) {
-			err = errs.As(err, errs.Undecided, "an earlier part of the log is also unreachable")
-		}
-		if err != nil {
-			return recovery.Plan{}, err
-		}
-	}
-	return recovery.Decide(in)
-}
-
+// below reads what a volume's log consists of up to its unsealed segments.
 func (c *Cell) below(ctx context.Context, covers layout.Seq, r *pb.OpenVolumeReply) (b recovery.Below, err error) {
 	v := c.newVolume(r.Volume)
 	defer c.maps.forget(v)

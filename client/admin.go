@@ -204,7 +204,7 @@ func (c *Cell) RemoveVolume(ctx context.Context, name string, now bool) error {
 		return err
 	}
 	request := &pb.RemoveVolumeRequest{Command: newCommand(), Tenant: n.Tenant, Name: n.Volume, Now: now}
-	return c.removable(ctx, n, func() error {
+	return c.takeover.Remove(ctx, n, func() error {
 		_, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.RemoveVolumeReply, error) {
 			return m.RemoveVolume(ctx, request)
 		})

@@ -15,6 +15,7 @@ import (
 	"strake/client/internal/extent"
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
+	"strake/client/internal/takeover"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -119,13 +120,14 @@ func (c Config) withDefaults() Config {
 
 // Cell is a connection to a cell. It is safe for concurrent use. Call Close when done.
 type Cell struct {
-	cfg     Config
-	session *session.Session
-	peers   *peers.Peers
-	watch   watch
-	buffers buffer.Pool
-	bulk    bulk
-	maps    mapAccount
+	cfg      Config
+	session  *session.Session
+	peers    *peers.Peers
+	takeover *takeover.Manager
+	watch    watch
+	buffers  buffer.Pool
+	bulk     bulk
+	maps     mapAccount
 
 	mu      sync.Mutex
 	volumes map[layout.VolumeID]*Volume // guarded by mu: those open for writing
@@ -156,6 +158,10 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		t = transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})
 	}
 	c.peers = peers.New(c.session, t, cfg.yield)
+	c.takeover = &takeover.Manager{Session: c.session, Catalog: volumeCatalog{c}, Chunks: c.peers, Builder: c.peers.Builder, Coders: c.peers.Coders,
+		RecoverApart: c.recoverApart, Reserve: func(n layout.VolumeName) (func(), error) {
+			return func() { c.leave(n.String()) }, c.enter("take the volume over", n.String(), false)
+		}}
 	c.watch.start()
 	c.session.Start()
 	return c, nil

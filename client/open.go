@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"strake/client/internal/salvage"
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -72,42 +73,21 @@ func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 }
 
 func (c *Cell) openReader(ctx context.Context, n layout.VolumeName, o OpenOptions) (*Volume, error) {
-	r, err := c.view(ctx, n)
+	r, err := c.takeover.ViewForReading(ctx, n)
+	if r != nil && o.salvage != nil && (salvage.BeyondParity(err) || errs.KindOf(err) == errs.Undecided) { // it may never be decided
+		v := c.newVolume(r.Volume)
+		return v, o.salvage.loadPrefix(ctx, v, r)
+	}
 	if err != nil {
 		return nil, err
-	}
-	if r.Volume.HolderSession == 0 && hasUnsealed(r) {
-		err := c.recoverElsewhere(ctx, layout.VolumeID(r.Volume.Id))
-		if o.salvage != nil && (beyondParity(err) || errs.KindOf(err) == errs.Undecided) { // it may never be decided
-			v := c.newVolume(r.Volume)
-			return v, o.salvage.loadPrefix(ctx, v, r)
-		}
-		if err != nil {
-			return nil, err
-		}
-		if r, err = c.view(ctx, n); err != nil {
-			return nil, err
-		}
 	}
 	v := c.newVolume(r.Volume)
 	err = v.follow(ctx, n, r)
 	hung := errs.KindOf(err) == errs.Deadline && ctx.Err() == nil // a server's silence, not the caller's hurry
-	if o.salvage != nil && (hung || beyondParity(err)) {
+	if o.salvage != nil && (hung || salvage.BeyondParity(err)) {
 		err = o.salvage.loadPrefix(ctx, v, r)
 	}
 	return v, err
-}
-
-// recoverElsewhere recovers a volume under a session of its own, which takes
-// the lease with it if that fails.
-func (c *Cell) recoverElsewhere(ctx context.Context, id layout.VolumeID) error {
-	cfg := c.config()
-	cfg.Owner = layout.RecoveryOwner(cfg.Owner)
-	_, _, _, err := NewJanitor(cfg).RecoverVolume(ctx, id, "it is opened for reading")
-	if errs.KindOf(err) == errs.LeaseHeld {
-		return nil // somebody writes it now
-	}
-	return err
 }
 
 func (c *Cell) openWriter(ctx context.Context, n layout.VolumeName, o OpenOptions) (*Volume, error) {
@@ -127,110 +107,26 @@ func (c *Cell) openWriter(ctx context.Context, n layout.VolumeName, o OpenOption
 
 // openLeased opens a volume for writing; class 0 is the volume's own.
 func (c *Cell) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, class layout.Class) (*Volume, error) {
-	l, granted, last, err := c.takeOver(ctx, request)
+	g, err := c.takeover.Acquire(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	v := c.newVolume(granted.Open.Volume)
+	v := c.newVolume(g.View.Volume)
 	if class != 0 {
 		v.class = class
 	}
-	if err := v.loadAll(ctx, granted.Open, last); err != nil {
-		l.giveUp(ctx, last)
+	if err := v.loadAll(ctx, g.View, g.Last); err != nil {
+		g.Return(ctx)
 		return nil, err
 	}
-	v.startWriter(l, last, granted.Open)
+	v.startWriter(lease{g.Lease, c}, g.Last, g.View)
 	if err := c.adopt(v); err != nil {
 		v.stop(err)
 		c.maps.forget(v)
-		l.giveUp(ctx, last)
+		g.Return(ctx)
 		return nil, err
 	}
 	return v, nil
-}
-
-// giveUp gives back the lease of a volume that was not written, at its best.
-func (l lease) giveUp(ctx context.Context, last layout.Seq) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), session.CleanupTimeout)
-	defer cancel()
-	if l.Release(ctx, last) != nil {
-		l.Abandon(ctx)
-	}
-}
-
-// takeOver acquires a volume's lease and recovers what older writers left. It
-// gives the lease with the view after recovery, and the log's last seq. With an
-// error the lease is let go.
-func (c *Cell) takeOver(ctx context.Context, request *pb.AcquireLeaseRequest) (lease, *pb.AcquireLeaseReply, layout.Seq, error) {
-	l, granted, err := c.acquireAfterRecovery(ctx, request)
-	if err != nil || granted.Clean {
-		return l, granted, layout.Seq(granted.GetLastSeq()), err
-	}
-	volume := granted.Open.Volume
-	recovered := c.session.BeginWait("recover "+volume.Name, "querying the servers that hold its unsealed segments")
-	last, err := l.recover(ctx, granted)
-	recovered()
-	if err != nil {
-		l.Abandon(ctx)
-		return l, nil, 0, errs.Wrap(err, "recover")
-	}
-	granted.Open, err = c.view(ctx, layout.VolumeName{Tenant: volume.Tenant, Volume: volume.Name})
-	switch {
-	case err != nil:
-	case granted.Open.Volume.Id != volume.Id: // renamed or rolled back, and the name is another's
-		err = errs.New(errs.StaleEpoch, "", "another volume took the name while it was being recovered").WithHint("open it again")
-	case granted.Open.Volume.Epoch != granted.Epoch: // its map would show a later writer's stripes
-		err = errs.New(errs.StaleEpoch, "", "epoch %d took the volume over while it was being recovered", granted.Open.Volume.Epoch)
-	}
-	if err != nil {
-		l.Abandon(ctx)
-	}
-	return l, granted, last, err
-}
-
-// acquire takes a volume's lease under this cell's session.
-func (c *Cell) acquire(ctx context.Context, request *pb.AcquireLeaseRequest) (lease, *pb.AcquireLeaseReply, error) {
-	l := lease{cell: c, Lease: session.Lease{Session: c.session, SessionID: c.session.ID()}}
-	request.Command, request.Session = newCommand(), uint64(l.SessionID)
-	granted, err := call(ctx, c, "acquire lease", func(ctx context.Context, m pb.MetaClient) (*pb.AcquireLeaseReply, error) {
-		return m.AcquireLease(ctx, request)
-	})
-	if err != nil {
-		if !settled(err) {
-			l.letGoUnseen(ctx, request)
-		}
-		return l, nil, err
-	}
-	c.session.Places.Learn(granted.Open.Segments, granted.Open.Servers)
-	l.Volume, l.Epoch = layout.VolumeID(granted.Open.Volume.Id), layout.Epoch(granted.Epoch)
-	l.Token = granted.Token
-	return l, granted, nil
-}
-
-// settled tells whether a failed command was answered: else it may have been, or may
-// yet be, carried out.
-func settled(err error) bool {
-	switch errs.KindOf(err) {
-	case errs.Canceled, errs.Deadline, errs.Unavailable:
-		return false
-	}
-	return true
-}
-
-// letGoUnseen abandons a lease that may have been taken without its caller hearing of
-// it, who would keep it from others for as long as the process lives. The repeat of the
-// command tells its epoch. At its best.
-func (l lease) letGoUnseen(ctx context.Context, request *pb.AcquireLeaseRequest) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), session.CleanupTimeout)
-	defer cancel()
-	_ = l.cell.session.Meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
-		granted, err := m.AcquireLease(ctx, request)
-		if err == nil {
-			l.Volume, l.Epoch = layout.VolumeID(granted.Open.Volume.Id), layout.Epoch(granted.Epoch)
-			l.Abandon(ctx)
-		}
-		return err
-	})
 }
 
 // view asks for what a reader needs: root, cuts and the segments to replay.
@@ -244,13 +140,16 @@ func (c *Cell) view(ctx context.Context, n layout.VolumeName) (*pb.OpenVolumeRep
 	return r, err
 }
 
-func hasUnsealed(r *pb.OpenVolumeReply) bool {
-	for _, s := range r.Segments {
-		if s.Seal == nil && !s.Map {
-			return true
-		}
-	}
-	return false
+// volumeCatalog implements takeover.Catalog.
+type volumeCatalog struct{ *Cell }
+
+func (c volumeCatalog) View(ctx context.Context, n layout.VolumeName) (*pb.OpenVolumeReply, error) {
+	return c.view(ctx, n)
+}
+
+func (c volumeCatalog) Volume(ctx context.Context, id layout.VolumeID) (*pb.Volume, error) {
+	r, err := session.Call(ctx, c.session, "look up the volume", pb.MetaClient.GetVolume, &pb.GetVolumeRequest{Id: uint64(id)})
+	return r.GetVolume(), err
 }
 
 func (c *Cell) newVolume(p *pb.Volume) *Volume {

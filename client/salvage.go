@@ -3,11 +3,12 @@ package client
 import (
 	"cmp"
 	"context"
+	"iter"
 	"slices"
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
-	"strake/client/internal/session"
+	"strake/client/internal/salvage"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -86,12 +87,13 @@ func (s *Salvage) Read(ctx context.Context, p []byte, off int64) (unreadable []S
 	}
 	head := off % layout.BlockSize
 	whole := layout.Range{Start: layout.BlockNumber(off / layout.BlockSize), Count: layout.Blocks(head + int64(len(p)))}
-	sv := sieve{v: s.v, whole: whole, buf: make([]byte, whole.Count.Bytes())}
-	if err := sv.fill(ctx); err != nil {
+	buf := make([]byte, whole.Count.Bytes())
+	lost, err := s.scan().Read(ctx, buf, whole)
+	if err != nil {
 		return nil, errs.Wrap(err, "%s: %d bytes at %d", op, len(p), off)
 	}
-	copy(p, sv.buf[head:])
-	for _, r := range sv.lost {
+	copy(p, buf[head:])
+	for _, r := range lost {
 		from, to := max(off, int64(blockBytes(r.Start))), min(end, int64(blockBytes(r.End())))
 		clear(p[from-off : to-off])
 		unreadable = append(unreadable, Span{from, to - from})
@@ -99,99 +101,57 @@ func (s *Salvage) Read(ctx context.Context, p []byte, off int64) (unreadable []S
 	return unreadable, nil
 }
 
-// sieve parts the blocks of a range that can be read from those that can't.
-type sieve struct {
-	v     *Volume
-	whole layout.Range
-	buf   []byte
-	lost  []layout.Range   // ascending once it is filled; buf holds anything there
-	pages []extent.PageRef // of the map, that can't be read
+// scan returns a new scan of the volume.
+func (s *Salvage) scan() *salvage.Scan {
+	return &salvage.Scan{Source: salvage.Source{Map: salvageMap{s.v}, Places: s.v.cell.session.Places,
+		Fetch: func(ctx context.Context, dst []byte, e extent.Extent) error {
+			return s.v.fetch(ctx, buffer.Vec{dst}, []readPiece{{e, 0}})
+		}}}
 }
 
-// fill looks the range up, as far as the map's pages are left, and reads what they name.
-func (s *sieve) fill(ctx context.Context) error {
-	var found []extent.Extent
-	err := s.sift(s.whole, func(r layout.Range) error {
-		list, err := s.extents(ctx, r)
-		found = append(found, list...)
-		return err
-	})
-	for _, e := range found {
-		if err == nil && !e.Zero {
-			err = s.read(ctx, e)
-		}
-	}
-	slices.SortFunc(s.lost, func(a, b layout.Range) int { return cmp.Compare(a.Start, b.Start) })
-	return cmp.Or(err, ctx.Err())
+// salvageMap implements salvage.Map.
+type salvageMap struct{ *Volume }
+
+func (m salvageMap) Lookup(ctx context.Context, r layout.Range) ([]extent.Extent, error) {
+	return m.extents(ctx, r)
 }
 
-// errHopeless stands for a read that is not tried.
-var errHopeless = errs.New(errs.Unavailable, "", "too few shards remain")
-
-// extents looks a range up, and asks for no page again that can't be read.
-func (s *sieve) extents(ctx context.Context, r layout.Range) ([]extent.Extent, error) {
-	if slices.ContainsFunc(s.needs(r), func(p extent.PageRef) bool { return slices.Contains(s.pages, p) }) {
-		return nil, errHopeless
-	}
-	list, err := s.v.extents(ctx, r)
-	if need := s.needs(r); beyondParity(err) && len(need) == 1 {
-		s.pages = append(s.pages, need[0])
-	}
-	return list, err
-}
-
-// needs gives the pages that a range can't be looked up without.
-func (s *sieve) needs(r layout.Range) []extent.PageRef {
-	s.v.mu.Lock()
-	defer s.v.mu.Unlock()
-	_, need := s.v.tree.Lookup(r, nil)
+func (m salvageMap) Missing(r layout.Range) []extent.PageRef {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, need := m.tree.Lookup(r, nil)
 	return need
 }
 
-// read reads an extent unit by unit: one whose shard is left needs no other.
-func (s *sieve) read(ctx context.Context, e extent.Extent) error {
-	seg, err := s.v.cell.session.Places.Segment(ctx, e.Place.Segment)
-	if err != nil {
-		return err // not to know where it lies is no loss
-	}
-	down := s.v.cell.session.Places.Down(seg) & (e.Place.Shape.Data | seg.Geometry.ParityMask())
-	try := func(r layout.Range) error {
-		part := e.Part(layout.BlockCount(r.Start-e.Start), r.Count)
-		if shard, _ := e.Place.Shape.Locate(layout.BlockCount(part.Place.Index)); down.Has(shard) && down.Count() > int(seg.Geometry.M) {
-			return errHopeless
+// Extents is Volume.Extents for what is left of a volume. Where the map cannot be read,
+// the range counts as allocated, so that Read reports it as unreadable. Neighbouring
+// extents may not be merged.
+func (s *Salvage) Extents(ctx context.Context, off, n int64) iter.Seq2[Extent, error] {
+	return func(yield func(Extent, error) bool) {
+		if off < 0 || n < 0 || off > s.Size()-n {
+			yield(Extent{}, errs.New(errs.OutOfRange, "salvage "+s.v.name, "%d bytes at %d are outside the volume's %d bytes", n, off, s.Size()))
+			return
 		}
-		return s.v.fetch(ctx, buffer.Vec{s.buf}, []readPiece{{part, blockBytes(r.Start - s.whole.Start)}})
+		scan := s.scan()
+		for at, end := off, off+n; at < end; {
+			first := layout.BlockNumber(at / layout.BlockSize)
+			r := layout.Range{Start: first, Count: min(salvageWindow, layout.Blocks(end)-layout.BlockCount(first))}
+			next := min(end, int64(r.End())*layout.BlockSize)
+			found, err := scan.Allocated(ctx, r)
+			if err != nil {
+				yield(Extent{}, errs.Wrap(err, "list the extents of %s", s.v.name))
+				return
+			}
+			for _, f := range found {
+				from, to := max(at, int64(f.Start)*layout.BlockSize), min(next, int64(f.End())*layout.BlockSize)
+				if !yield(Extent{from, to - from}, nil) {
+					return
+				}
+			}
+			at = next
+		}
 	}
-	unit := e.Place.Shape.UnitBlocks()
-	for i := layout.BlockCount(0); i < e.Count && err == nil; {
-		n := min(e.Count-i, unit-(layout.BlockCount(e.Place.Index)+i)%unit)
-		err = s.sift(e.Part(i, n).Range, try)
-		i += n
-	}
-	return err
 }
 
-// sift tries a range, and the halves of one that fails, down to single blocks.
-func (s *sieve) sift(r layout.Range, try func(layout.Range) error) error {
-	if err := try(r); !beyondParity(err) {
-		return err
-	}
-	if r.Count == 1 {
-		s.lost = append(s.lost, r)
-		return nil
-	}
-	first := layout.Range{Start: r.Start, Count: r.Count / 2}
-	if err := s.sift(first, try); err != nil {
-		return err
-	}
-	return s.sift(layout.Range{Start: first.End(), Count: r.Count - first.Count}, try)
-}
-
-// beyondParity tells whether a read or a list failed for want of shards.
-func beyondParity(err error) bool {
-	switch errs.KindOf(err) {
-	case errs.Unavailable, errs.Corrupt, errs.NotHere, errs.StaleGeneration:
-		return !session.Unlocated(err)
-	}
-	return false
-}
+// salvageWindow is how many blocks (1 GiB) are looked up at a time.
+const salvageWindow layout.BlockCount = 1 << 18

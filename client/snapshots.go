@@ -5,16 +5,10 @@ import (
 	"encoding/hex"
 	"time"
 
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
-)
-
-const (
-	// recoverTries bounds how often a command that wants a recovered volume is
-	// repeated, and recoverPause is the wait before each.
-	recoverTries = 20
-	recoverPause = 250 * time.Millisecond
 )
 
 // SnapshotInfo describes a snapshot or a tag.
@@ -113,8 +107,8 @@ func (c *Cell) freeze(ctx context.Context, tag bool, names []string) ([]Snapshot
 		volumes = append(volumes, layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume})
 	}
 	var r *pb.CreateSnapshotsReply
-	err := c.recovered(ctx, volumes, func() (err error) {
-		return c.session.Meta.DoWithin(ctx, barrierTimeout+recoverPause, func(ctx context.Context, m pb.MetaClient) (err error) {
+	err := c.takeover.WhenRecovered(ctx, volumes, func() (err error) {
+		return c.session.Meta.DoWithin(ctx, barrierTimeout+250*time.Millisecond, func(ctx context.Context, m pb.MetaClient) (err error) {
 			r, err = m.CreateSnapshots(ctx, request)
 			return err
 		})
@@ -218,36 +212,11 @@ func (c *Cell) RollbackVolume(ctx context.Context, snapshot string, force bool) 
 	volume := layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}
 	request := &pb.RollbackVolumeRequest{Command: newCommand(), Tenant: n.Tenant, Volume: n.Volume, Snapshot: n.Snapshot}
 	var r *pb.RollbackVolumeReply
-	rollBack := func() error {
-		return c.recovered(ctx, []layout.VolumeName{volume}, func() error {
-			return c.yielded(ctx, volume, func() (err error) {
-				r, err = call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.RollbackVolumeReply, error) {
-					return m.RollbackVolume(ctx, request)
-				})
-				return err
-			})
-		})
-	}
-	// Only a rollback that but for the writer would be carried out shuts it out.
-	if err = rollBack(); force && errs.KindOf(err) == errs.LeaseHeld {
-		if err = errs.Wrap(c.shutOut(ctx, volume, true), "%s", op); err == nil {
-			err = rollBack()
-		}
-	}
-	return volumeInfo(r.GetVolume()), snapshotInfo(r.GetKept()), err
-}
-
-// shutOut takes a volume from whoever writes it, without force from a janitor alone,
-// and leaves it recovered and without a writer.
-func (c *Cell) shutOut(ctx context.Context, n layout.VolumeName, force bool) error {
-	l, _, last, err := c.takeOver(ctx, &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume, Force: force})
-	if err != nil {
+	err = c.takeover.Rollback(ctx, op, volume, force, func() (err error) {
+		r, err = session.Call(ctx, c.session, op, pb.MetaClient.RollbackVolume, request)
 		return err
-	}
-	if err = l.Release(ctx, last); err != nil {
-		l.Abandon(ctx)
-	}
-	return err
+	})
+	return volumeInfo(r.GetVolume()), snapshotInfo(r.GetKept()), err
 }
 
 // HoldTag keeps a tag from being removed until ReleaseTag is called with the same holder.

@@ -1,0 +1,35 @@
+package peers
+
+import (
+	"context"
+	"io"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// Fence sends a fence request over a server's control connection. It passes each reply to
+// each, until that returns an error.
+func (s *Peers) Fence(ctx context.Context, server layout.ServerID, request *pb.FenceRequest, each func(*pb.FenceReply) error) error {
+	address, ok := s.Session.Places.Address(server)
+	if !ok {
+		return errs.New(errs.Unavailable, "", "no address known for server %d", server)
+	}
+	conn, err := s.Session.Conn.Pool().Get(address.Control)
+	if err != nil {
+		return err
+	}
+	stream, err := pb.NewChunkClient(conn).Fence(ctx, request)
+	for err == nil {
+		var reply *pb.FenceReply
+		if reply, err = stream.Recv(); err == io.EOF {
+			return nil
+		} else if err == nil {
+			if err := each(reply); err != nil {
+				return err
+			}
+		}
+	}
+	return pb.FromStatus(err)
+}

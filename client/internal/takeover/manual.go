@@ -1,0 +1,85 @@
+package takeover
+
+import (
+	"context"
+
+	"strake/client/internal/recovery"
+	"strake/client/internal/salvage"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// Loss says what a manual recovery may discard.
+type Loss struct {
+	After  layout.Seq // unrecoverable writes after this seq
+	Commit bool       // apply the loss; otherwise only report it
+	// Below reads what the log consists of up to the unsealed segments.
+	Below func(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeReply) (recovery.Below, error)
+}
+
+// Outcome is the result of a manual recovery.
+type Outcome struct {
+	Plan    recovery.Plan
+	Blocked string // why a recovery without loss is impossible, or empty
+	Done    bool   // the plan has been applied
+}
+
+// RecoverManually recovers a volume for an operator. If that is impossible without loss and
+// loss is not nil, it cuts the log after the last recoverable write. It keeps the lease
+// unless it is done, so the caller must end the session afterwards.
+func (m *Manager) RecoverManually(ctx context.Context, n layout.VolumeName, loss *Loss) (out Outcome, err error) {
+	l, granted, err := m.leaseAfterRecovery(ctx, &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume})
+	if err != nil {
+		return out, err
+	}
+	if last := layout.Seq(granted.LastSeq); granted.Clean {
+		return Outcome{Plan: recovery.Plan{Cut: last}, Done: true}, l.Release(ctx, last)
+	}
+	r := m.newRecovery(l, granted)
+	plan, err := r.decide(ctx)
+	if kind := errs.KindOf(err); loss != nil && (kind == errs.Undecided || kind == errs.Unavailable || kind == errs.Corrupt) && ctx.Err() == nil {
+		out.Blocked = err.Error()
+		plan, err = r.decideWithLoss(ctx, loss, granted.Open)
+		err = explainRefusal(err, n, granted)
+	}
+	if err != nil {
+		return out, err
+	}
+	if out.Plan = plan; r.in.Accept != nil && !loss.Commit {
+		return out, nil
+	}
+	if err := r.apply(ctx, plan); err != nil {
+		return out, err
+	}
+	out.Done = true
+	return out, errs.Wrap(l.Release(ctx, plan.Cut), "release the lease")
+}
+
+// decideWithLoss decides again on the last answers, now with loss accepted. If a stripe may
+// exist that no shard showed, it first reads the earlier log, none of which may be lost.
+func (r *recoverer) decideWithLoss(ctx context.Context, loss *Loss, view *pb.OpenVolumeReply) (_ recovery.Plan, err error) {
+	if r.in.Accept = &loss.After; r.in.Blind() {
+		if r.in.Below, err = loss.Below(ctx, r.in.Covers, view); salvage.BeyondParity(err) {
+			err = errs.As(err, errs.Undecided, "an earlier part of the log is also unreachable")
+		}
+		if err != nil {
+			return recovery.Plan{}, err
+		}
+	}
+	return recovery.Decide(r.in)
+}
+
+// explainRefusal adds what the operator can do about a loss that was refused.
+func explainRefusal(err error, n layout.VolumeName, granted *pb.AcquireLeaseReply) error {
+	if errs.KindOf(err) == errs.Undecided {
+		err = errs.As(err, errs.Undecided, "this loss cannot be accepted").(*errs.Error).
+			WithHint("bring the named servers back, or copy the readable data with `strake volume export %s FILE --salvage`", n)
+	}
+	snapshot := granted.Open.GetVolume().GetFrozenSeq()
+	if err == nil || snapshot == 0 || snapshot < granted.LastSeq {
+		return err
+	}
+	return errs.As(err, errs.KindOf(err), "its newest snapshot includes every write up to seq %d", snapshot).(*errs.Error).
+		WithHint("bring the servers back, or remove the volume's snapshots first and lose their data")
+}

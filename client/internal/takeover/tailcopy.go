@@ -1,0 +1,204 @@
+package takeover
+
+import (
+	"context"
+	"slices"
+	"sync"
+
+	"strake/client/internal/peers"
+	"strake/client/internal/recovery"
+	"strake/client/internal/session"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/proto/frame"
+	"strake/proto/stripe"
+	"strake/proto/transport"
+)
+
+const (
+	// tailTries bounds the segments tried for the tail copy.
+	tailTries = 4
+	// A tail copy has at most tailSlots slots of payload in flight. A stripe takes at least one.
+	tailSlots = 64
+	slotBytes = 1 << 20
+)
+
+// copyTail appends the tail's stripes again, durably and under the new epoch, to a fresh
+// segment. It avoids the servers that did not answer the fence, if there are enough others.
+//
+// It returns that segment's seal, after an empty seal for each segment where the copy failed:
+// the next recovery must not take a partial copy for the real one. With an error it returns
+// only the empty seals.
+func (r *recoverer) copyTail(ctx context.Context, plan recovery.Plan) (seals []stripe.Seal, err error) {
+	if len(plan.Tail) == 0 {
+		return nil, nil
+	}
+	avoid := r.in.SilentServers()
+	for try := 1; ; try++ {
+		to, err := r.tailSegment(ctx, plan.Tail, avoid)
+		if err != nil {
+			return seals, err
+		}
+		c := &tailCopy{recoverer: r, to: to, incarnations: make([]layout.Incarnation, len(to.Shards))}
+		seal, err := c.run(ctx, plan)
+		if err == nil {
+			return append(seals, seal), nil
+		}
+		seals, avoid = append(seals, stripe.NewSeal(to.ID, to.Geometry)), append(avoid, c.failed...)
+		if try == tailTries || ctx.Err() != nil {
+			return seals, err
+		}
+	}
+}
+
+// dropCopies seals the segments of a failed copy, as a best effort. The epoch is not closed,
+// so the tail stays where it was. Unsealed, they would pile up with each failed recovery
+// until the volume may not allocate another one.
+func (r *recoverer) dropCopies(ctx context.Context, empty []stripe.Seal) {
+	if len(empty) == 0 {
+		return
+	}
+	ctx, cancel := r.rt.WithTimeout(context.WithoutCancel(ctx), session.CleanupTimeout)
+	defer cancel()
+	_ = r.lease.Seal(ctx, empty...) // if this fails, the next recovery seals them
+}
+
+// tailCopy copies a tail into one segment, many stripes at once. One Sync for each device
+// makes all of it durable.
+type tailCopy struct {
+	*recoverer
+	to *session.Segment
+
+	mu           sync.Mutex
+	incarnations []layout.Incarnation // by shard: of the devices that stored something
+	failed       []layout.ServerID    // that did not store their part
+}
+
+func (c *tailCopy) run(ctx context.Context, plan recovery.Plan) (seal stripe.Seal, err error) {
+	from := map[layout.SegmentID]*session.Segment{}
+	for _, s := range c.unsealed {
+		from[s.ID] = s
+	}
+	headers, memory := c.place(plan), task.NewSemaphore(c.rt, tailSlots)
+	group, groupCtx := task.WithGroup(ctx, c.rt)
+	for i, t := range plan.Tail {
+		slots := min(max(1, (layout.BlockCount(t.Header.Blocks).Bytes()+slotBytes-1)/slotBytes), tailSlots)
+		for range slots {
+			_ = memory.Acquire(groupCtx) // checked below
+		}
+		if groupCtx.Err() != nil {
+			break
+		}
+		group.Go(func() error {
+			if err := c.copy(groupCtx, from[t.Segment], t, headers[i]); err != nil {
+				return err // which ends groupCtx
+			}
+			for range slots {
+				memory.Release()
+			}
+			return nil
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return seal, err
+	}
+	if err := ctx.Err(); err != nil {
+		return seal, errs.Wrap(err, "copy %s", layout.CountText(len(headers), "stripe", "stripes"))
+	}
+	if err := c.sync(ctx); err != nil {
+		return seal, err
+	}
+	seal = stripe.NewSeal(c.to.ID, c.to.Geometry)
+	for _, h := range headers {
+		seal.Add(h)
+	}
+	return seal, nil
+}
+
+// place returns the headers of the stripes in the new segment.
+func (c *tailCopy) place(plan recovery.Plan) (headers []*stripe.Header) {
+	var at layout.ShardOffset
+	for _, t := range plan.Tail {
+		h := *t.Header
+		h.Epoch, h.Segment, h.Geometry, h.Offset, h.CRCs = c.lease.Epoch, c.to.ID, c.to.Geometry, at, nil
+		h.Flushed = plan.Flushed
+		h.Shape = h.Geometry.ShapeFor(layout.BlockCount(h.Blocks), h.Seq)
+		at = h.End()
+		headers = append(headers, &h)
+	}
+	return headers
+}
+
+// copy reads one stripe and appends it.
+func (c *tailCopy) copy(ctx context.Context, from *session.Segment, t recovery.Tail, h *stripe.Header) error {
+	payload, err := c.readStripe(ctx, from, t)
+	if err != nil {
+		return errs.Wrap(err, "read stripe %d from segment %d", h.Seq, t.Segment)
+	}
+	units, err := c.Builder.Build(h, payload)
+	if err != nil {
+		return err
+	}
+	defer units.Release()
+	group := task.NewGroup(c.rt)
+	for m := h.Participants(); m != 0; m &= m - 1 {
+		h.Shard, _ = m.Nth(0)
+		shard := h.Shard
+		body := frame.AppendBody{Shard: c.to.Ref(shard), Header: h.AppendTo(nil)}
+		call := &transport.Call{Request: frame.Request{Kind: frame.Append},
+			Meta: body.AppendTo(nil), Payload: units.Of(shard)}
+		group.Go(func() error {
+			return errs.Wrap(c.send(ctx, shard, call), "append stripe %d to shard %d/%d", h.Seq, c.to.ID, shard)
+		})
+	}
+	return group.Wait()
+}
+
+// send sends an append and checks that the device has not restarted since the last one.
+func (c *tailCopy) send(ctx context.Context, shard layout.ShardIndex, call *transport.Call) error {
+	server := c.to.Shards[shard].Server
+	err := c.call(ctx, peers.Target{Server: server, Segment: c.to.ID}, call)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	incarnation := call.Reply.Incarnation
+	if err == nil && c.incarnations[shard] != 0 && c.incarnations[shard] != incarnation {
+		err = errs.New(errs.IncarnationMoved, "", "the device on server %d restarted", server)
+	}
+	if err != nil {
+		c.blame(ctx, server)
+		return errs.Wrap(err, "server %d", server)
+	}
+	c.incarnations[shard] = incarnation
+	return nil
+}
+
+// blame records a server that failed, unless the copy was canceled. The caller holds mu.
+func (c *tailCopy) blame(ctx context.Context, server layout.ServerID) {
+	if ctx.Err() == nil && !slices.Contains(c.failed, server) {
+		c.failed = append(c.failed, server)
+	}
+}
+
+// sync makes what the shards stored durable.
+func (c *tailCopy) sync(ctx context.Context) error {
+	group := task.NewGroup(c.rt)
+	for i, incarnation := range c.incarnations {
+		if incarnation == 0 {
+			continue
+		}
+		at := c.to.Shards[i]
+		body := frame.SyncBody{Incarnation: incarnation, Device: at.Device, Shards: []frame.ShardRef{c.to.Ref(layout.ShardIndex(i))}}
+		call := &transport.Call{Request: frame.Request{Kind: frame.Sync}, Meta: body.AppendTo(nil)}
+		group.Go(func() error {
+			err := c.call(ctx, peers.Target{Server: at.Server, Segment: c.to.ID}, call)
+			if err != nil {
+				c.mu.Lock()
+				defer c.mu.Unlock()
+				c.blame(ctx, at.Server)
+			}
+			return errs.Wrap(err, "sync shard %d/%d on server %d", c.to.ID, i, at.Server)
+		})
+	}
+	return group.Wait()
+}
