@@ -221,47 +221,51 @@ func (o overwrite) measure(b *testing.B) amplification {
 
 // TestSpaceAndWritesOfARandomOverwriteStayWithinTheirBars is the benchmark in small.
 func TestSpaceAndWritesOfARandomOverwriteStayWithinTheirBars(t *testing.T) {
-	o := overwrite{size: 24 * mib, times: 2, depth: 32}
-	c := Start(t, Options{Direct: true, Client: unattended})
-	cell, v := volume(t, c, o.size, 4, 2)
-	var relocated float64
-	a := o.run(t, c, cell, v, func() {
-		// The next writer cleans: open segments are not cleaned, each is as large as this
-		// volume, and how many there are depends on how fast servers answered.
-		if err := v.Close(); err != nil {
-			t.Fatal(err)
-		}
-		next, err := cell.Open(t.Context(), "v", writing)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, err = next.Clean(t.Context())
-		relocated = float64(next.Stats().AppendedBytes)
-		if err := errors.Join(err, next.Close()); err != nil {
-			t.Fatal(err)
-		}
-		c.Eventually("what was cleaned is freed", func() error {
-			if n := float64(storedOf(t, cell)) / float64(o.size); n > spaceBar {
-				return fmt.Errorf("%.2f bytes are stored for each", n)
+	bubble(t, func(t *testing.T) {
+		o := overwrite{size: 24 * mib, times: 2, depth: 32}
+		c := start(t, Options{Direct: true, Client: unattended})
+		cell, v := volume(t, c, o.size, 4, 2)
+		var relocated float64
+		a := o.run(t, c, cell, v, func() {
+			// The next writer cleans: open segments are not cleaned, each is as large as this
+			// volume, and how many there are depends on how fast servers answered.
+			if err := v.Close(); err != nil {
+				t.Fatal(err)
 			}
-			return nil
+			next, err := cell.Open(t.Context(), "v", writing)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_, err = next.Clean(t.Context())
+			relocated = float64(next.Stats().AppendedBytes)
+			if err := errors.Join(err, next.Close()); err != nil {
+				t.Fatal(err)
+			}
+			c.Eventually("what was cleaned is freed", func() error {
+				if n := float64(storedOf(t, cell)) / float64(o.size); n > spaceBar {
+					return fmt.Errorf("%.2f bytes are stored for each", n)
+				}
+				return nil
+			})
 		})
+		a.write += relocated / float64(o.size) / float64(o.times)
+		t.Log(a)
+		if a.write > writeBar || a.space < 1.5 || a.space > spaceBar {
+			t.Errorf("want writes of at most %.2f and space from 1.5 to %.2f", writeBar, spaceBar)
+		}
 	})
-	a.write += relocated / float64(o.size) / float64(o.times)
-	t.Log(a)
-	if a.write > writeBar || a.space < 1.5 || a.space > spaceBar {
-		t.Errorf("want writes of at most %.2f and space from 1.5 to %.2f", writeBar, spaceBar)
-	}
 }
 
 // TestThePaddingOfUnitsCountsAsAppended writes five blocks over four data shards: three
 // units of two blocks.
 func TestThePaddingOfUnitsCountsAsAppended(t *testing.T) {
-	c := Start(t, Options{})
-	_, v := volume(t, c, mib, 4, 2)
-	write(t, v, pattern(1, 5*block), 0)
-	if n := v.Stats().AppendedBytes; n != 6*block {
-		t.Errorf("%d bytes were appended in data units, want %d", n, 6*block)
-	}
-	closed(t, v)
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{})
+		_, v := volume(t, c, mib, 4, 2)
+		write(t, v, pattern(1, 5*block), 0)
+		if n := v.Stats().AppendedBytes; n != 6*block {
+			t.Errorf("%d bytes were appended in data units, want %d", n, 6*block)
+		}
+		closed(t, v)
+	})
 }

@@ -28,59 +28,63 @@ func storedOf(t *testing.T, cell *client.Cell) uint64 {
 // TestWhatWasOverwrittenHereAndThereComesBack overwrites blocks of a volume at random,
 // so that no segment is without a live block, and cleans.
 func TestWhatWasOverwrittenHereAndThereComesBack(t *testing.T) {
-	const size = 48 * mib
-	c := Start(t, Options{Client: unattended})
-	cell, v := volume(t, c, size, 4, 2)
-	model := pattern(1, size)
-	write(t, v, model, 0)
-	r := rand.New(rand.NewPCG(1, 1))
-	for i := range 3000 {
-		at := r.Int64N(size/block) * block
-		p := pattern(uint64(i+2), block)
-		copy(model[at:], p)
-		write(t, v, p, at)
-	}
-	flush(t, v)
-	report, err := v.Clean(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Logf("%+v %+v", report, v.Stats())
-	holds(t, v, model, 0)
-	closed(t, v)
-	c.Eventually("space comes back", func() error {
-		if n := storedOf(t, cell); n > size*3/2*6/5 {
-			return fmt.Errorf("%d MiB are stored for %d MiB of data", n/mib, size/mib)
+	bubble(t, func(t *testing.T) {
+		const size = 48 * mib
+		c := start(t, Options{Client: unattended})
+		cell, v := volume(t, c, size, 4, 2)
+		model := pattern(1, size)
+		write(t, v, model, 0)
+		r := rand.New(rand.NewPCG(1, 1))
+		for i := range 3000 {
+			at := r.Int64N(size/block) * block
+			p := pattern(uint64(i+2), block)
+			copy(model[at:], p)
+			write(t, v, p, at)
 		}
-		return nil
+		flush(t, v)
+		report, err := v.Clean(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Logf("%+v %+v", report, v.Stats())
+		holds(t, v, model, 0)
+		closed(t, v)
+		c.Eventually("space comes back", func() error {
+			if n := storedOf(t, cell); n > size*3/2*6/5 {
+				return fmt.Errorf("%d MiB are stored for %d MiB of data", n/mib, size/mib)
+			}
+			return nil
+		})
+		v = open(t, cell, "v", writing)
+		holds(t, v, model, 0)
+		closed(t, v)
 	})
-	v = open(t, cell, "v", writing)
-	holds(t, v, model, 0)
-	closed(t, v)
 }
 
 // A writer that opens a volume and overwrites all of it counts what it overwrote as
 // garbage, though it had none of the map's pages when it wrote.
 func TestARootCountsWhatWasOverwrittenUnseen(t *testing.T) {
-	const size = 48 * mib
-	c := Start(t, Options{Client: unattended})
-	cell, v := volume(t, c, size, 4, 2)
-	var live [2]uint64
-	for round := range live {
-		if round > 0 {
-			v = open(t, cell, "v", writing)
+	bubble(t, func(t *testing.T) {
+		const size = 48 * mib
+		c := start(t, Options{Client: unattended})
+		cell, v := volume(t, c, size, 4, 2)
+		var live [2]uint64
+		for round := range live {
+			if round > 0 {
+				v = open(t, cell, "v", writing)
+			}
+			write(t, v, pattern(uint64(round), size), 0)
+			closed(t, v)
+			info, err := cell.Volume(t.Context(), "v")
+			if err != nil {
+				t.Fatal(err)
+			}
+			live[round] = info.LiveBytes
 		}
-		write(t, v, pattern(uint64(round), size), 0)
-		closed(t, v)
-		info, err := cell.Volume(t.Context(), "v")
-		if err != nil {
-			t.Fatal(err)
+		if live[0] != size || live[1] != size {
+			t.Errorf("of a volume of %d bytes that was written twice %d bytes live by its roots", size, live)
 		}
-		live[round] = info.LiveBytes
-	}
-	if live[0] != size || live[1] != size {
-		t.Errorf("of a volume of %d bytes that was written twice %d bytes live by its roots", size, live)
-	}
+	})
 }
 
 // attended is a client whose writers clean often.
@@ -188,24 +192,27 @@ func (w *world) check() {
 // back, reopens, crashes and cleans at random, with a writer that cleans by itself
 // meanwhile, against an array of bytes; at the end nothing but what is live is stored.
 func TestCleaningChangesNothingAndLeavesNoGarbage(t *testing.T) {
+	t.Parallel()
 	seeds, steps := 4, 600
 	if testing.Short() {
 		seeds, steps = 1, 200
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			const size = 24 * mib
-			c := Start(t, Options{Chunkds: 4, Client: attended})
-			cell, v := volume(t, c, size, 2, 1)
-			w := &world{t: t, c: c, cell: cell, v: v, r: rand.New(rand.NewPCG(uint64(seed), 7)), model: make([]byte, size), frozen: map[string][]byte{}}
-			for i := range steps {
-				w.step()
-				if i%100 == 99 {
-					w.check()
+			bubble(t, func(t *testing.T) {
+				const size = 24 * mib
+				c := start(t, Options{Chunkds: 4, Client: attended})
+				cell, v := volume(t, c, size, 2, 1)
+				w := &world{t: t, c: c, cell: cell, v: v, r: rand.New(rand.NewPCG(uint64(seed), 7)), model: make([]byte, size), frozen: map[string][]byte{}}
+				for i := range steps {
+					w.step()
+					if i%100 == 99 {
+						w.check()
+					}
 				}
-			}
-			w.check()
-			w.settle()
+				w.check()
+				w.settle()
+			})
 		})
 	}
 }
@@ -247,158 +254,166 @@ func (w *world) settle() {
 // TestACleanerAndAWriterOfTheSameBlocksAgree has many writes of a few blocks on their
 // way while the segments in which these lie are cleaned again and again.
 func TestACleanerAndAWriterOfTheSameBlocksAgree(t *testing.T) {
-	const size = 8 * mib
-	c := Start(t, Options{Chunkds: 3, Client: unattended})
-	cell, v := volume(t, c, size, 2, 1)
-	model, relocated := pattern(1, size), uint64(0)
-	for round := range uint64(12) {
-		write(t, v, model, 0) // all of it lies in order, in segments that are sealed then
-		closed(t, v)
-		v = open(t, cell, "v", writing)
-		stop, done := make(chan struct{}), make(chan error)
-		go func() {
-			r := rand.New(rand.NewPCG(round, 1))
-			for i := uint64(0); ; i++ {
-				select {
-				case <-stop:
-					done <- v.Flush(t.Context())
-					return
-				default:
-				}
-				at := r.Int64N(size/block) * block
-				p := pattern(round<<32|i, block)
-				copy(model[at:], p)
-				if c := v.WriteAsync(p, at); i%64 == 63 {
-					if err := c.Wait(t.Context()); err != nil {
-						done <- err
+	bubble(t, func(t *testing.T) {
+		const size = 8 * mib
+		c := start(t, Options{Chunkds: 3, Client: unattended})
+		cell, v := volume(t, c, size, 2, 1)
+		model, relocated := pattern(1, size), uint64(0)
+		for round := range uint64(12) {
+			write(t, v, model, 0) // all of it lies in order, in segments that are sealed then
+			closed(t, v)
+			v = open(t, cell, "v", writing)
+			stop, done := make(chan struct{}), make(chan error)
+			go func() {
+				r := rand.New(rand.NewPCG(round, 1))
+				for i := uint64(0); ; i++ {
+					select {
+					case <-stop:
+						done <- v.Flush(t.Context())
 						return
+					default:
+					}
+					at := r.Int64N(size/block) * block
+					p := pattern(round<<32|i, block)
+					copy(model[at:], p)
+					if c := v.WriteAsync(p, at); i%64 == 63 {
+						if err := c.Wait(t.Context()); err != nil {
+							done <- err
+							return
+						}
 					}
 				}
+			}()
+			var err error
+			for range 3 {
+				if _, e := v.Clean(t.Context()); err == nil {
+					err = e
+				}
 			}
-		}()
-		var err error
-		for range 3 {
-			if _, e := v.Clean(t.Context()); err == nil {
-				err = e
+			close(stop)
+			if e := <-done; err != nil || e != nil {
+				t.Fatal(err, e)
 			}
+			holds(t, v, model, 0)
+			relocated += v.Stats().Relocated
 		}
-		close(stop)
-		if e := <-done; err != nil || e != nil {
-			t.Fatal(err, e)
+		if relocated == 0 {
+			t.Errorf("nothing was relocated: %+v", v.Stats())
 		}
-		holds(t, v, model, 0)
-		relocated += v.Stats().Relocated
-	}
-	if relocated == 0 {
-		t.Errorf("nothing was relocated: %+v", v.Stats())
-	}
-	closed(t, v)
-	frozenAs(t, cell, "v", model, 0)
+		closed(t, v)
+		frozenAs(t, cell, "v", model, 0)
+	})
 }
 
 // TestAJanitorCleansAVolumeWithoutAWriterAndGivesWayAtOnce leaves garbage behind: a
 // janitor cleans it. Whoever opens the volume meanwhile, removes it or rolls it back,
 // does not wait for the janitor's end.
 func TestAJanitorCleansAVolumeWithoutAWriterAndGivesWayAtOnce(t *testing.T) {
-	const size = 32 * mib
-	timing := quick()
-	timing.CleanAfter = 200 * time.Millisecond
-	c := Start(t, Options{Client: unattended, Timing: timing})
-	cell, v := volume(t, c, size, 4, 2)
-	model := pattern(1, size)
-	write(t, v, model, 0)
-	for i := range int64(size / block / 2) {
-		copy(model[2*i*block:], pattern(uint64(i+2), block))
-		v.WriteAsync(model[2*i*block:][:block], 2*i*block)
-	}
-	flush(t, v)
-	closed(t, v)
-	before := storedOf(t, cell)
-	reader := open(t, cell, "v", client.OpenOptions{}) // its segments go away under it
-	c.Eventually("a janitor cleans it", func() error {
-		if n := storedOf(t, cell); n > size*3/2*6/5 {
-			return fmt.Errorf("%d MiB are stored, %d were, for %d MiB of data", n/mib, before/mib, size/mib)
+	bubble(t, func(t *testing.T) {
+		const size = 32 * mib
+		timing := quick()
+		timing.CleanAfter = 200 * time.Millisecond
+		c := start(t, Options{Client: unattended, Timing: timing})
+		cell, v := volume(t, c, size, 4, 2)
+		model := pattern(1, size)
+		write(t, v, model, 0)
+		for i := range int64(size / block / 2) {
+			copy(model[2*i*block:], pattern(uint64(i+2), block))
+			v.WriteAsync(model[2*i*block:][:block], 2*i*block)
 		}
-		return nil
-	})
-	holds(t, reader, model, 0)
-	for i := range int64(6) {
-		v = open(t, cell, "v", writing) // without force, whoever has it
-		holds(t, v, model, 0)
-		for j := range int64(size / block / 4) {
-			copy(model[(4*j+i%4)*block:], pattern(uint64(i*100000+j), block))
-			v.WriteAsync(model[(4*j+i%4)*block:][:block], (4*j+i%4)*block)
-		}
+		flush(t, v)
 		closed(t, v)
-		if i%2 == 0 { // a janitor is at it
-			c.Eventually("a janitor has it", func() error {
-				if info, err := cell.Volume(t.Context(), "v"); err != nil || info.Holder == "" && info.GarbageBytes > size/4 {
-					return fmt.Errorf("%+v %v", info, err)
-				}
-				return nil
-			})
+		before := storedOf(t, cell)
+		reader := open(t, cell, "v", client.OpenOptions{}) // its segments go away under it
+		c.Eventually("a janitor cleans it", func() error {
+			if n := storedOf(t, cell); n > size*3/2*6/5 {
+				return fmt.Errorf("%d MiB are stored, %d were, for %d MiB of data", n/mib, before/mib, size/mib)
+			}
+			return nil
+		})
+		holds(t, reader, model, 0)
+		for i := range int64(6) {
+			v = open(t, cell, "v", writing) // without force, whoever has it
+			holds(t, v, model, 0)
+			for j := range int64(size / block / 4) {
+				copy(model[(4*j+i%4)*block:], pattern(uint64(i*100000+j), block))
+				v.WriteAsync(model[(4*j+i%4)*block:][:block], (4*j+i%4)*block)
+			}
+			closed(t, v)
+			if i%2 == 0 { // a janitor is at it
+				c.Eventually("a janitor has it", func() error {
+					if info, err := cell.Volume(t.Context(), "v"); err != nil || info.Holder == "" && info.GarbageBytes > size/4 {
+						return fmt.Errorf("%+v %v", info, err)
+					}
+					return nil
+				})
+			}
 		}
-	}
-	frozenAs(t, cell, "v", model, 0)
-	if err := cell.RemoveVolume(t.Context(), "v", true); err != nil {
-		t.Fatal(err)
-	}
-	allGone(t, c, cell)
+		frozenAs(t, cell, "v", model, 0)
+		if err := cell.RemoveVolume(t.Context(), "v", true); err != nil {
+			t.Fatal(err)
+		}
+		allGone(t, c, cell)
+	})
 }
 
 // TestACleaningIsGivenUpThoughItsRootCantBeWritten cleans what holds nothing any more,
 // so that a map root is all that is wanted, in a cell that has too few servers left for
 // one. A chunk server that cleans such a volume must be able to stop.
 func TestACleaningIsGivenUpThoughItsRootCantBeWritten(t *testing.T) {
-	const size = 32 * mib
-	c := Start(t, Options{Client: unattended})
-	cell, v := volume(t, c, size, 4, 2)
-	write(t, v, pattern(1, size), 0)
-	closed(t, v)
-	v = open(t, cell, "v", writing)
-	if _, err := v.Clean(t.Context()); err != nil { // loads the map's tables, wherever they lie
-		t.Fatal(err)
-	}
-	holds(t, v, pattern(1, size), 0) // and its leaves
-	write(t, v, pattern(2, size), 0)
-	flush(t, v)
-	KillAll(c.Chunkds[:4]...)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	within(t, 20*time.Second, "a cleaning that is given up", func() {
-		_, err := v.Clean(ctx)
-		fails(t, "cleaning", err, client.ErrDeadline)
+	bubble(t, func(t *testing.T) {
+		const size = 32 * mib
+		c := start(t, Options{Client: unattended})
+		cell, v := volume(t, c, size, 4, 2)
+		write(t, v, pattern(1, size), 0)
+		closed(t, v)
+		v = open(t, cell, "v", writing)
+		if _, err := v.Clean(t.Context()); err != nil { // loads the map's tables, wherever they lie
+			t.Fatal(err)
+		}
+		holds(t, v, pattern(1, size), 0) // and its leaves
+		write(t, v, pattern(2, size), 0)
+		flush(t, v)
+		KillAll(c.Chunkds[:4]...)
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		within(t, 20*time.Second, "a cleaning that is given up", func() {
+			_, err := v.Clean(ctx)
+			fails(t, "cleaning", err, client.ErrDeadline)
+		})
+		cell.Abandon()
 	})
-	cell.Abandon()
 }
 
 // TestACellThatIsFullIsCleanedFromItsReserve fills a cell, then overwrites what it can
 // until it is refused: garbage alone stands between it and room.
 func TestACellThatIsFullIsCleanedFromItsReserve(t *testing.T) {
-	long(t)
-	const disk = 256 * mib
-	c := Start(t, Options{Chunkds: 3, DiskBytes: disk, Client: unattended})
-	cell, v := volume(t, c, 512*mib, 2, 1)
-	chunk := pattern(1, mib)
-	var err error
-	written := int64(0)
-	for ; err == nil && written < 512; written++ { // two of three chunks are overwritten at once
-		if _, err = v.WriteAt(chunk, written/3*mib); err == nil && written%3 == 2 {
-			err = v.Flush(t.Context())
+	bubble(t, func(t *testing.T) {
+		long(t)
+		const disk = 256 * mib
+		c := start(t, Options{Chunkds: 3, DiskBytes: disk, Client: unattended})
+		cell, v := volume(t, c, 512*mib, 2, 1)
+		chunk := pattern(1, mib)
+		var err error
+		written := int64(0)
+		for ; err == nil && written < 512; written++ { // two of three chunks are overwritten at once
+			if _, err = v.WriteAt(chunk, written/3*mib); err == nil && written%3 == 2 {
+				err = v.Flush(t.Context())
+			}
 		}
-	}
-	fails(t, "a full cell", err, client.ErrNoSpace)
-	report, err := v.Clean(t.Context())
-	if err != nil {
-		t.Fatalf("cleaning a full cell: %v, after %+v", err, report)
-	}
-	c.Eventually("there is room again", func() error {
-		_, err := v.WriteAt(chunk, 0)
-		return err
+		fails(t, "a full cell", err, client.ErrNoSpace)
+		report, err := v.Clean(t.Context())
+		if err != nil {
+			t.Fatalf("cleaning a full cell: %v, after %+v", err, report)
+		}
+		c.Eventually("there is room again", func() error {
+			_, err := v.WriteAt(chunk, 0)
+			return err
+		})
+		for i := range (written - 3) / 3 {
+			holds(t, v, chunk, i*mib)
+		}
+		closed(t, v)
+		_ = cell
 	})
-	for i := range (written - 3) / 3 {
-		holds(t, v, chunk, i*mib)
-	}
-	closed(t, v)
-	_ = cell
 }

@@ -105,32 +105,34 @@ func (h *chain) scan(t testing.TB, v *client.Volume, want []byte, piece int) uin
 // TestA64thCloneIsReadAsAVolumeOfItsOwn counts the calls that an open, single blocks and
 // long reads take of a chain of clones, and of a volume that was written alike.
 func TestA64thCloneIsReadAsAVolumeOfItsOwn(t *testing.T) {
-	c := Start(t, Options{Direct: true, Client: unattended})
-	h := newChain(c)
-	flat, want := h.grow(t, "flat", deepest, deepest)
-	deep, same := h.grow(t, "deep", deepest, 0)
-	if !slices.Equal(want, same) {
-		t.Fatal("the volumes differ")
-	}
-	a, openFlat := h.opened(t, flat)
-	b, openDeep := h.opened(t, deep)
-	for _, piece := range []int{block, mib} {
-		h.scan(t, a, want, piece) // the map's pages are loaded
-		h.scan(t, b, want, piece)
-		before := b.Stats().ExtraRequests
-		n, m := h.scan(t, a, want, piece), h.scan(t, b, want, piece)
-		m -= b.Stats().ExtraRequests - before // what went around a server that was late is not the chain's doing
-		t.Logf("reads of %d bytes: %d calls, %d of a chain", piece, n, m)
-		if float64(m) > 1.1*float64(n) { // such a server is probed
-			t.Errorf("reads of %d bytes take %d calls, of a chain %d", piece, n, m)
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Direct: true, Client: unattended})
+		h := newChain(c)
+		flat, want := h.grow(t, "flat", deepest, deepest)
+		deep, same := h.grow(t, "deep", deepest, 0)
+		if !slices.Equal(want, same) {
+			t.Fatal("the volumes differ")
 		}
-	}
-	t.Logf("an open: %d calls, %d of a chain", openFlat, openDeep)
-	if openDeep > openFlat+4 {
-		t.Errorf("an open takes %d calls, of a chain %d", openFlat, openDeep)
-	}
-	closed(t, a)
-	closed(t, b)
+		a, openFlat := h.opened(t, flat)
+		b, openDeep := h.opened(t, deep)
+		for _, piece := range []int{block, mib} {
+			h.scan(t, a, want, piece) // the map's pages are loaded
+			h.scan(t, b, want, piece)
+			before := b.Stats().ExtraRequests
+			n, m := h.scan(t, a, want, piece), h.scan(t, b, want, piece)
+			m -= b.Stats().ExtraRequests - before // what went around a server that was late is not the chain's doing
+			t.Logf("reads of %d bytes: %d calls, %d of a chain", piece, n, m)
+			if float64(m) > 1.1*float64(n) { // such a server is probed
+				t.Errorf("reads of %d bytes take %d calls, of a chain %d", piece, n, m)
+			}
+		}
+		t.Logf("an open: %d calls, %d of a chain", openFlat, openDeep)
+		if openDeep > openFlat+4 {
+			t.Errorf("an open takes %d calls, of a chain %d", openFlat, openDeep)
+		}
+		closed(t, a)
+		closed(t, b)
+	})
 }
 
 // BenchmarkChain opens and reads a volume, the clone of one, and one that is 64 deep,

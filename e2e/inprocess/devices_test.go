@@ -30,7 +30,7 @@ func newDisk() *vfs.Fault { return vfs.NewFault(vfs.NewMem(vfs.MemOptions{})) }
 func newRack(t *testing.T, rebuildAfter time.Duration) *rack {
 	timing := quick()
 	timing.RebuildAfter = rebuildAfter
-	r := &rack{Cell: Start(t, Options{Chunkds: 3, Timing: timing}), t: t, b: newDisk()}
+	r := &rack{Cell: start(t, Options{Chunkds: 3, Timing: timing}), t: t, b: newDisk()}
 	r.admin, r.a = r.Dial(), vfs.NewFault(r.Chunkds[0].Disk)
 	t.Cleanup(r.Chunkds[0].Kill) // a disk that failed does not close
 	create(t, r.admin, "v", 64*mib, 2, 1)
@@ -142,71 +142,81 @@ func healthy(t *testing.T, c *Cell, cell *client.Cell) {
 }
 
 func TestADeviceThatWasLeftOutComesBackInAnyOrderWithItsShards(t *testing.T) {
-	r := newRack(t, time.Hour)
-	had := r.shardsOn(0)
-	r.restart(r.b)
-	r.read()
-	ask(t, r.Cell, func(ctx context.Context, m pb.MetaClient) error { // as readers do, in their own time
-		seg := segments(t, r.Cell, "v")[0]
-		shard := &pb.ShardRef{Segment: seg.Id, Generation: 1, Device: r.devices()[0].ID}
-		shard.Shard = uint32(slices.IndexFunc(seg.Placements, func(p *pb.Placement) bool { return p.Device == shard.Device }))
-		_, err := m.ReportShards(ctx, &pb.ReportShardsRequest{Reports: []*pb.ShardReport{{Shard: shard, Kind: uint32(errs.NotHere)}}})
-		return err
+	bubble(t, func(t *testing.T) {
+		r := newRack(t, time.Hour)
+		had := r.shardsOn(0)
+		r.restart(r.b)
+		r.read()
+		ask(t, r.Cell, func(ctx context.Context, m pb.MetaClient) error { // as readers do, in their own time
+			seg := segments(t, r.Cell, "v")[0]
+			shard := &pb.ShardRef{Segment: seg.Id, Generation: 1, Device: r.devices()[0].ID}
+			shard.Shard = uint32(slices.IndexFunc(seg.Placements, func(p *pb.Placement) bool { return p.Device == shard.Device }))
+			_, err := m.ReportShards(ctx, &pb.ReportShardsRequest{Reports: []*pb.ShardReport{{Shard: shard, Kind: uint32(errs.NotHere)}}})
+			return err
+		})
+		r.grow()
+		r.are("down up")
+		r.restart(r.b, r.a)
+		r.are("up up")
+		if has := r.shardsOn(0); has != had {
+			t.Errorf("it has %d shards, and had %d", has, had)
+		}
+		r.whole()
 	})
-	r.grow()
-	r.are("down up")
-	r.restart(r.b, r.a)
-	r.are("up up")
-	if has := r.shardsOn(0); has != had {
-		t.Errorf("it has %d shards, and had %d", has, had)
-	}
-	r.whole()
 }
 
 func TestADeviceThatIsBrokenAtTheStartIsReplaced(t *testing.T) {
-	r := newRack(t, time.Hour)
-	r.a.Cut()
-	r.restart(r.a, r.b)
-	r.are("down up")
-	r.change(0, client.RemoveDevices)
-	r.restart(newDisk(), r.b)
-	r.are("dead up up")
-	r.whole()
+	bubble(t, func(t *testing.T) {
+		r := newRack(t, time.Hour)
+		r.a.Cut()
+		r.restart(r.a, r.b)
+		r.are("down up")
+		r.change(0, client.RemoveDevices)
+		r.restart(newDisk(), r.b)
+		r.are("dead up up")
+		r.whole()
+	})
 }
 
 func TestADeviceThatWasGivenUpComesBack(t *testing.T) {
-	r := newRack(t, 200*time.Millisecond)
-	r.restart(r.b)
-	r.are("dead up")
-	r.restart(r.a, r.b)
-	r.are("up up")
-	r.whole()
+	bubble(t, func(t *testing.T) {
+		r := newRack(t, 200*time.Millisecond)
+		r.restart(r.b)
+		r.are("dead up")
+		r.restart(r.a, r.b)
+		r.are("up up")
+		r.whole()
+	})
 }
 
 func TestADeviceThatFailsUnderAWriterLeavesItsShardsToTheOther(t *testing.T) {
-	r := newRack(t, 200*time.Millisecond)
-	v := open(t, r.admin, "v", client.OpenOptions{Write: true})
-	before := r.shardsOn(0)
-	r.add(v)
-	device, disk, states := 0, r.a, "dead up"
-	if r.shardsOn(0) == before {
-		device, disk, states = 1, r.b, "up dead"
-	}
-	disk.Cut()
-	r.add(v)
-	closed(t, v)
-	r.are(states)
-	r.change(device, client.RemoveDevices)
-	r.whole()
+	bubble(t, func(t *testing.T) {
+		r := newRack(t, 200*time.Millisecond)
+		v := open(t, r.admin, "v", client.OpenOptions{Write: true})
+		before := r.shardsOn(0)
+		r.add(v)
+		device, disk, states := 0, r.a, "dead up"
+		if r.shardsOn(0) == before {
+			device, disk, states = 1, r.b, "up dead"
+		}
+		disk.Cut()
+		r.add(v)
+		closed(t, v)
+		r.are(states)
+		r.change(device, client.RemoveDevices)
+		r.whole()
+	})
 }
 
 func TestADeviceIsDrainedIntoTheOtherAndTakenOut(t *testing.T) {
-	r := newRack(t, time.Hour)
-	r.change(0, client.DrainDevices)
-	r.are("drained up")
-	r.change(0, client.RemoveDevices)
-	r.restart(r.a, r.b)
-	r.are("dead up")
-	r.restart(r.b)
-	r.whole()
+	bubble(t, func(t *testing.T) {
+		r := newRack(t, time.Hour)
+		r.change(0, client.DrainDevices)
+		r.are("drained up")
+		r.change(0, client.RemoveDevices)
+		r.restart(r.a, r.b)
+		r.are("dead up")
+		r.restart(r.b)
+		r.whole()
+	})
 }

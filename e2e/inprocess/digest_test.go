@@ -44,117 +44,123 @@ func tagged(t *testing.T, c *Cell, cell *client.Cell, name string) client.Snapsh
 }
 
 func TestEqualChecksumsAreNotEqualData(t *testing.T) {
-	c := Start(t, Options{Chunkds: 3})
-	cell, v := volume(t, c, 16*mib, 2, 1)
-	first := selfChecked(1, 600)
-	write(t, v, first, 0)
-	a := tagged(t, c, cell, "v@a")
-	second := slices.Concat(selfChecked(2, 2), first[2*block:5*block], pattern(3, block), selfChecked(4, 594))
-	write(t, v, second, 0)
-	b := tagged(t, c, cell, "v@b")
-	write(t, v, likeZeros(t), 1000*block)
-	write(t, v, make([]byte, block), 1001*block)
-	third := tagged(t, c, cell, "v@c")
-	create(t, cell, "short", block, 2, 1)
-	for _, test := range [][3]string{
-		{"v@a", "v@b", "[0+2 5+595]"}, {"v@b", "v@c", "[1000+1]"}, {"v@c", "v", "[]"}, {"v@c", "short", "[0+600 1000+1]"},
-	} {
-		var got []string
-		err := cell.Diff(t.Context(), test[0], test[1], func(off, n int64) error {
-			got = append(got, fmt.Sprintf("%d+%d", off/block, n/block))
-			return nil
-		})
-		if err != nil || fmt.Sprint(got) != test[2] {
-			t.Errorf("diff %s %s: blocks %v, %v; want %s", test[0], test[1], got, err, test[2])
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 3})
+		cell, v := volume(t, c, 16*mib, 2, 1)
+		first := selfChecked(1, 600)
+		write(t, v, first, 0)
+		a := tagged(t, c, cell, "v@a")
+		second := slices.Concat(selfChecked(2, 2), first[2*block:5*block], pattern(3, block), selfChecked(4, 594))
+		write(t, v, second, 0)
+		b := tagged(t, c, cell, "v@b")
+		write(t, v, likeZeros(t), 1000*block)
+		write(t, v, make([]byte, block), 1001*block)
+		third := tagged(t, c, cell, "v@c")
+		create(t, cell, "short", block, 2, 1)
+		for _, test := range [][3]string{
+			{"v@a", "v@b", "[0+2 5+595]"}, {"v@b", "v@c", "[1000+1]"}, {"v@c", "v", "[]"}, {"v@c", "short", "[0+600 1000+1]"},
+		} {
+			var got []string
+			err := cell.Diff(t.Context(), test[0], test[1], func(off, n int64) error {
+				got = append(got, fmt.Sprintf("%d+%d", off/block, n/block))
+				return nil
+			})
+			if err != nil || fmt.Sprint(got) != test[2] {
+				t.Errorf("diff %s %s: blocks %v, %v; want %s", test[0], test[1], got, err, test[2])
+			}
 		}
-	}
-	if b.Digest == third.Digest || b.DigestV1 != third.DigestV1 || third.DigestVersion != 2 || third.Content != 601*block {
-		t.Errorf("tags %+v and %+v", b, third)
-	}
-	frozenAs(t, cell, "v@"+third.Digest, likeZeros(t), 1000*block)
-	frozenAs(t, cell, "v@"+a.DigestV1, first, 0)
-	_, err := cell.OpenDigest(t.Context(), "", b.DigestV1)
-	fails(t, "open by an ambiguous digest", err, client.ErrConflict)
-	unfreeze(t, cell, "v@c")
-	_, err = cell.OpenDigest(t.Context(), "", third.Digest)
-	fails(t, "open by a removed tag's digest", err, client.ErrNotFound)
+		if b.Digest == third.Digest || b.DigestV1 != third.DigestV1 || third.DigestVersion != 2 || third.Content != 601*block {
+			t.Errorf("tags %+v and %+v", b, third)
+		}
+		frozenAs(t, cell, "v@"+third.Digest, likeZeros(t), 1000*block)
+		frozenAs(t, cell, "v@"+a.DigestV1, first, 0)
+		_, err := cell.OpenDigest(t.Context(), "", b.DigestV1)
+		fails(t, "open by an ambiguous digest", err, client.ErrConflict)
+		unfreeze(t, cell, "v@c")
+		_, err = cell.OpenDigest(t.Context(), "", third.Digest)
+		fails(t, "open by a removed tag's digest", err, client.ErrNotFound)
+	})
 }
 
 func TestTheDigestOfAThinVolumeReadsOnlyItsData(t *testing.T) {
-	c := Start(t, Options{Chunkds: 3})
-	cell, small := volume(t, c, 64*mib, 2, 1)
-	if _, err := cell.CreateVolume(t.Context(), "huge", client.VolumeOptions{Size: 1 << 48, K: 2, M: 1, Overcommit: true}); err != nil {
-		t.Fatal(err)
-	}
-	huge, image := open(t, cell, "huge", writing), make([]byte, 64*mib)
-	for i, at := range []int64{block, 3 * block, 4 * mib, 20 * mib, 40 * mib, 50 * mib} {
-		data := pattern(uint64(i), block+i*mib)
-		write(t, small, data, at)
-		write(t, huge, data, at)
-		copy(image[at:], data)
-	}
-	tag := tagged(t, c, cell, "v@t")
-	if other := tagged(t, c, cell, "huge@t"); other.Digest != tag.Digest {
-		t.Errorf("the same data has the digests %s and %s", tag.Digest, other.Digest)
-	}
-	sum := sha256.Sum256(image)
-	for name, want := range map[string]string{"v@t": hex.EncodeToString(sum[:]), "huge@t": ""} {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 3})
+		cell, small := volume(t, c, 64*mib, 2, 1)
+		if _, err := cell.CreateVolume(t.Context(), "huge", client.VolumeOptions{Size: 1 << 48, K: 2, M: 1, Overcommit: true}); err != nil {
+			t.Fatal(err)
+		}
+		huge, image := open(t, cell, "huge", writing), make([]byte, 64*mib)
+		for i, at := range []int64{block, 3 * block, 4 * mib, 20 * mib, 40 * mib, 50 * mib} {
+			data := pattern(uint64(i), block+i*mib)
+			write(t, small, data, at)
+			write(t, huge, data, at)
+			copy(image[at:], data)
+		}
+		tag := tagged(t, c, cell, "v@t")
+		if other := tagged(t, c, cell, "huge@t"); other.Digest != tag.Digest {
+			t.Errorf("the same data has the digests %s and %s", tag.Digest, other.Digest)
+		}
+		sum := sha256.Sum256(image)
+		for name, want := range map[string]string{"v@t": hex.EncodeToString(sum[:]), "huge@t": ""} {
+			var covered int64
+			r, err := cell.VerifyTagWith(t.Context(), name, client.VerifyOptions{MaxHoleBytes: 1 << 30, Progress: func(n int64) { covered += n }})
+			if err != nil || !r.Ready || r.Digest != tag.Digest || r.SHA256 != want || covered != r.Bytes {
+				t.Errorf("%s: %+v, %v, progress %d; want SHA-256 %q", name, r, err, covered, want)
+			}
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
 		var covered int64
-		r, err := cell.VerifyTagWith(t.Context(), name, client.VerifyOptions{MaxHoleBytes: 1 << 30, Progress: func(n int64) { covered += n }})
-		if err != nil || !r.Ready || r.Digest != tag.Digest || r.SHA256 != want || covered != r.Bytes {
-			t.Errorf("%s: %+v, %v, progress %d; want SHA-256 %q", name, r, err, covered, want)
-		}
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	var covered int64
-	_, err := cell.VerifyTag(ctx, "huge@t", func(n int64) {
-		if covered += n; covered > 64*mib {
-			cancel()
-		}
+		_, err := cell.VerifyTag(ctx, "huge@t", func(n int64) {
+			if covered += n; covered > 64*mib {
+				cancel()
+			}
+		})
+		fails(t, "cancel while a hole is hashed", err, client.ErrCanceled)
 	})
-	fails(t, "cancel while a hole is hashed", err, client.ErrCanceled)
 }
 
 // TestVersion1DigestsOpenTheirTagsUnlessAmbiguous creates tags while the version of one
 // metadata server is unknown, as in a rolling upgrade.
 func TestVersion1DigestsOpenTheirTagsUnlessAmbiguous(t *testing.T) {
-	c := Start(t, Options{Chunkds: 3, Metas: 3})
-	if err := c.Metas[2].Stop(); err != nil {
-		t.Fatal(err)
-	}
-	cell, v := volume(t, c, mib, 2, 1)
-	data := selfChecked(1, 8)
-	write(t, v, data, 0)
-	old := tagged(t, c, cell, "v@old")
-	if old.DigestVersion != 1 || old.Digest != old.DigestV1 {
-		t.Fatalf("%+v", old)
-	}
-	write(t, v, data, 0) // the same data at another location
-	tagged(t, c, cell, "v@same")
-	frozenAs(t, cell, "v@"+old.Digest, data, 0)
-	write(t, v, selfChecked(2, 8), 0)
-	tagged(t, c, cell, "v@other")
-	_, err := cell.OpenDigest(t.Context(), "", old.Digest)
-	fails(t, "open by an ambiguous digest", err, client.ErrConflict)
-	fails(t, "remove by an ambiguous digest", cell.RemoveSnapshot(t.Context(), "v@"+old.Digest), client.ErrConflict)
-	unfreeze(t, cell, "v@other")
-
-	c.Metas[2].Start()
-	write(t, v, data, 0)
-	tries := 0
-	c.Eventually("a tag gets a version 2 digest", func() error {
-		tries++
-		if tag := tagged(t, c, cell, fmt.Sprint("v@new", tries)); tag.DigestVersion != 2 {
-			return fmt.Errorf("%+v", tag)
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 3, Metas: 3})
+		if err := c.Metas[2].Stop(); err != nil {
+			t.Fatal(err)
 		}
-		return nil
+		cell, v := volume(t, c, mib, 2, 1)
+		data := selfChecked(1, 8)
+		write(t, v, data, 0)
+		old := tagged(t, c, cell, "v@old")
+		if old.DigestVersion != 1 || old.Digest != old.DigestV1 {
+			t.Fatalf("%+v", old)
+		}
+		write(t, v, data, 0) // the same data at another location
+		tagged(t, c, cell, "v@same")
+		frozenAs(t, cell, "v@"+old.Digest, data, 0)
+		write(t, v, selfChecked(2, 8), 0)
+		tagged(t, c, cell, "v@other")
+		_, err := cell.OpenDigest(t.Context(), "", old.Digest)
+		fails(t, "open by an ambiguous digest", err, client.ErrConflict)
+		fails(t, "remove by an ambiguous digest", cell.RemoveSnapshot(t.Context(), "v@"+old.Digest), client.ErrConflict)
+		unfreeze(t, cell, "v@other")
+
+		c.Metas[2].Start()
+		write(t, v, data, 0)
+		tries := 0
+		c.Eventually("a tag gets a version 2 digest", func() error {
+			tries++
+			if tag := tagged(t, c, cell, fmt.Sprint("v@new", tries)); tag.DigestVersion != 2 {
+				return fmt.Errorf("%+v", tag)
+			}
+			return nil
+		})
+		if err := cell.DigestTag(t.Context(), old.ID); err != nil { // a repeat changes nothing
+			t.Fatal(err)
+		}
+		r, err := cell.VerifyTag(t.Context(), "v@"+old.Digest, nil)
+		if err != nil || r.Name != "v@old" || !r.Ready || r.Digest != old.Digest || r.DigestVersion != 1 {
+			t.Errorf("%+v, %v", r, err)
+		}
 	})
-	if err := cell.DigestTag(t.Context(), old.ID); err != nil { // a repeat changes nothing
-		t.Fatal(err)
-	}
-	r, err := cell.VerifyTag(t.Context(), "v@"+old.Digest, nil)
-	if err != nil || r.Name != "v@old" || !r.Ready || r.Digest != old.Digest || r.DigestVersion != 1 {
-		t.Errorf("%+v, %v", r, err)
-	}
 }

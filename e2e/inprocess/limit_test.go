@@ -42,6 +42,7 @@ func limit(t *testing.T, c *Cell, cell *client.Cell, to client.Rate) {
 // TestALimitMakesAClassSlowAndNothingElse: who waits for the class's limit takes no
 // server for dead or slow, so nothing is written twice and nearly nothing read twice.
 func TestALimitMakesAClassSlowAndNothingElse(t *testing.T) {
+	t.Parallel()
 	long(t)
 	for _, test := range []struct {
 		name  string
@@ -55,43 +56,44 @@ func TestALimitMakesAClassSlowAndNothingElse(t *testing.T) {
 		{"operations", client.Rate{Ops: 60}, 60 * block, block, 1},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			t.Parallel()
-			c := Start(t, Options{Direct: true})
-			cell := c.Dial()
-			limit(t, c, cell, test.limit)
-			create(t, cell, "v", 64*mib, 4, 2)
-			v := open(t, cell, "v", writing)
-			data := pattern(1, test.bytes)
-			each := func(do func(p []byte, off int64)) {
-				var group errgroup.Group
-				group.SetLimit(test.depth)
-				for at := 0; at < len(data); at += test.piece {
-					group.Go(func() error { do(data[at:at+test.piece], int64(at)); return nil })
+			bubble(t, func(t *testing.T) {
+				c := start(t, Options{Direct: true})
+				cell := c.Dial()
+				limit(t, c, cell, test.limit)
+				create(t, cell, "v", 64*mib, 4, 2)
+				v := open(t, cell, "v", writing)
+				data := pattern(1, test.bytes)
+				each := func(do func(p []byte, off int64)) {
+					var group errgroup.Group
+					group.SetLimit(test.depth)
+					for at := 0; at < len(data); at += test.piece {
+						group.Go(func() error { do(data[at:at+test.piece], int64(at)); return nil })
+					}
+					group.Wait()
 				}
-				group.Wait()
-			}
-			begun := time.Now()
-			each(func(p []byte, off int64) {
-				if n, err := v.WriteAt(p, off); n != len(p) || err != nil {
-					t.Errorf("wrote %d bytes at %d: %v", n, off, err)
+				begun := time.Now()
+				each(func(p []byte, off int64) {
+					if n, err := v.WriteAt(p, off); n != len(p) || err != nil {
+						t.Errorf("wrote %d bytes at %d: %v", n, off, err)
+					}
+				})
+				flush(t, v)
+				took := time.Since(begun)
+				each(func(p []byte, off int64) {
+					if err := reads(t.Context(), v, p, off); err != nil {
+						t.Error(err)
+					}
+				})
+				s := v.Stats()
+				t.Logf("written in %v, read in %v: %+v", took, time.Since(begun)-took, s)
+				if s.Moves != 0 {
+					t.Errorf("%d stripes were written again elsewhere", s.Moves)
 				}
+				if s.ExtraRequests > 4 {
+					t.Errorf("%d of %d requests of reads were for what others should have given", s.ExtraRequests, s.ShardRequests)
+				}
+				closed(t, v)
 			})
-			flush(t, v)
-			took := time.Since(begun)
-			each(func(p []byte, off int64) {
-				if err := reads(t.Context(), v, p, off); err != nil {
-					t.Error(err)
-				}
-			})
-			s := v.Stats()
-			t.Logf("written in %v, read in %v: %+v", took, time.Since(begun)-took, s)
-			if s.Moves != 0 {
-				t.Errorf("%d stripes were written again elsewhere", s.Moves)
-			}
-			if s.ExtraRequests > 4 {
-				t.Errorf("%d of %d requests of reads were for what others should have given", s.ExtraRequests, s.ShardRequests)
-			}
-			closed(t, v)
 		})
 	}
 }
@@ -99,27 +101,29 @@ func TestALimitMakesAClassSlowAndNothingElse(t *testing.T) {
 // TestALimitExcusesNoServerThatIsGone: one that stands still is left, though its
 // silence might be the limit's.
 func TestALimitExcusesNoServerThatIsGone(t *testing.T) {
-	c := Start(t, Options{Chunkds: 5})
-	cell := c.Dial()
-	limit(t, c, cell, client.Rate{Bytes: 16 * mib})
-	create(t, cell, "v", 64*mib, 2, 1)
-	v := open(t, cell, "v", writing)
-	data := pattern(1, 4*mib)
-	write(t, v, data, 0)
-	flush(t, v)
-	gone := segments(t, c, "v")[0].Placements[0].Server
-	for _, s := range c.Chunkds {
-		if uint64(s.ID()) == gone {
-			s.data.pause()
-			defer s.data.resume()
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 5})
+		cell := c.Dial()
+		limit(t, c, cell, client.Rate{Bytes: 16 * mib})
+		create(t, cell, "v", 64*mib, 2, 1)
+		v := open(t, cell, "v", writing)
+		data := pattern(1, 4*mib)
+		write(t, v, data, 0)
+		flush(t, v)
+		gone := segments(t, c, "v")[0].Placements[0].Server
+		for _, s := range c.Chunkds {
+			if uint64(s.ID()) == gone {
+				s.data.pause()
+				defer s.data.resume()
+			}
 		}
-	}
-	write(t, v, data, 4*mib)
-	flush(t, v)
-	if v.Stats().Moves == 0 {
-		t.Error("the server that stands still was waited for")
-	}
-	holds(t, v, data, 0)
-	holds(t, v, data, 4*mib)
-	closed(t, v)
+		write(t, v, data, 4*mib)
+		flush(t, v)
+		if v.Stats().Moves == 0 {
+			t.Error("the server that stands still was waited for")
+		}
+		holds(t, v, data, 0)
+		holds(t, v, data, 4*mib)
+		closed(t, v)
+	})
 }

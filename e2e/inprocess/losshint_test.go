@@ -25,28 +25,32 @@ func (s *spread) advises(pattern string) {
 }
 
 func TestARestoredCellAdvisesToStartServersThatItDoesNotKnow(t *testing.T) {
-	s, restore := backedUp(t)
-	s.replaceAll(func(*Chunkd) {})
-	for _, server := range s.Chunkds[:3] {
-		s.emptied(server)
-	}
-	KillAll(s.Chunkds[3:]...)
-	restore()
-	s.advises("the backup does not know.*failing that:.*strake volume export")
+	bubble(t, func(t *testing.T) {
+		s, restore := backedUp(t)
+		s.replaceAll(func(*Chunkd) {})
+		for _, server := range s.Chunkds[:3] {
+			s.emptied(server)
+		}
+		KillAll(s.Chunkds[3:]...)
+		restore()
+		s.advises("the backup does not know.*failing that:.*strake volume export")
+	})
 }
 
 func TestALogWithoutAnEndIsRecoveredBeforeItIsSalvaged(t *testing.T) {
-	s, _ := backedUp(t)
-	writer := open(t, s.Dial(), "v", client.OpenOptions{Write: true})
-	if _, err := writer.WriteAt(s.want, 0); err != nil {
-		t.Fatal(err)
-	}
-	if err := writer.Flush(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	KillAll(s.Chunkds[1:]...)
-	s.advises("--accept-loss-after 0.*--salvage")
-	for _, server := range s.Chunkds[1:] {
-		server.Restart()
-	}
+	bubble(t, func(t *testing.T) {
+		s, _ := backedUp(t)
+		writer := open(t, s.Dial(), "v", client.OpenOptions{Write: true})
+		if _, err := writer.WriteAt(s.want, 0); err != nil {
+			t.Fatal(err)
+		}
+		if err := writer.Flush(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		KillAll(s.Chunkds[1:]...)
+		s.advises("--accept-loss-after 0.*--salvage")
+		for _, server := range s.Chunkds[1:] {
+			server.Restart()
+		}
+	})
 }

@@ -7,11 +7,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"strake/client"
+	"strake/internal/network/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -20,6 +22,20 @@ const (
 	block = 4096
 	mib   = 1 << 20
 )
+
+// bubble runs a test on fake time, in parallel with others. Its cells come from start.
+func bubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, test)
+}
+
+// start starts a cell on an in-memory network of its own.
+func start(t *testing.T, o Options) *Cell {
+	t.Helper()
+	o.Network = memnet.New()
+	return Start(t, o)
+}
 
 // create makes a volume.
 func create(t *testing.T, cell *client.Cell, name string, size int64, k, m int) {

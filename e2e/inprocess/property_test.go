@@ -38,6 +38,7 @@ func (h harmed) Harm(_ context.Context, pick uint64) (heal func() error, err err
 // TestAnyHistoryReadsAsInAModel carries out random histories, with a writer that cleans
 // by itself meanwhile, against arrays of bytes. A history that fails is shrunk.
 func TestAnyHistoryReadsAsInAModel(t *testing.T) {
+	t.Parallel()
 	first, last, steps := uint64(1), uint64(4), *propertySteps
 	if testing.Short() {
 		last, steps = 1, 150
@@ -47,17 +48,19 @@ func TestAnyHistoryReadsAsInAModel(t *testing.T) {
 	}
 	for seed := first; seed <= last; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			cell := harmed{Start(t, Options{Chunkds: 4, Client: attended, Seed: seed})}
-			tries := 0
-			run := func(ops []property.Op) error {
-				tries++
-				return property.Run(t.Context(), cell, fmt.Sprintf("h%d", tries), ops)
-			}
-			ops := property.Draw(seed, steps)
-			if err := run(ops); err != nil {
-				short, e := property.Shrink(ops, err, 60, run)
-				t.Errorf("%v\nagain: -property.seed=%d -property.steps=%d\nshrunk to %d operations, which fail with %v:\n%s", err, seed, steps, len(short), e, property.List(short))
-			}
+			bubble(t, func(t *testing.T) {
+				cell := harmed{start(t, Options{Chunkds: 4, Client: attended, Seed: seed})}
+				tries := 0
+				run := func(ops []property.Op) error {
+					tries++
+					return property.Run(t.Context(), cell, fmt.Sprintf("h%d", tries), ops)
+				}
+				ops := property.Draw(seed, steps)
+				if err := run(ops); err != nil {
+					short, e := property.Shrink(ops, err, 60, run)
+					t.Errorf("%v\nagain: -property.seed=%d -property.steps=%d\nshrunk to %d operations, which fail with %v:\n%s", err, seed, steps, len(short), e, property.List(short))
+				}
+			})
 		})
 	}
 }

@@ -29,7 +29,7 @@ const (
 )
 
 func newSpread(t *testing.T) *spread {
-	s := &spread{Cell: Start(t, Options{}), t: t, want: pattern(1, spreadSegments*spreadPart)}
+	s := &spread{Cell: start(t, Options{}), t: t, want: pattern(1, spreadSegments*spreadPart)}
 	s.admin = s.Dial()
 	create(t, s.admin, "v", mib, 2, 1)
 	for at := 0; at < len(s.want); at += spreadPart {
@@ -82,6 +82,7 @@ func (s *spread) replaceAll(away func(*Chunkd)) {
 
 // A server that is gone can't answer that a shard is not there any more.
 func TestAReaderFindsTheShardsOfServersThatAreGone(t *testing.T) {
+	t.Parallel()
 	for name, gone := range map[string]struct {
 		servers int
 		away    func(*Chunkd)
@@ -92,15 +93,17 @@ func TestAReaderFindsTheShardsOfServersThatAreGone(t *testing.T) {
 		"more than m are silent": {3, (*Chunkd).Pause},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSpread(t)
-			for _, server := range s.Chunkds[:gone.servers] {
-				s.retire(server, gone.away)
-			}
-			s.Eventually("no read is degraded", func() error {
-				if n := s.read(); n > 0 {
-					return fmt.Errorf("%d of %d are", n, spreadSegments)
+			bubble(t, func(t *testing.T) {
+				s := newSpread(t)
+				for _, server := range s.Chunkds[:gone.servers] {
+					s.retire(server, gone.away)
 				}
-				return nil
+				s.Eventually("no read is degraded", func() error {
+					if n := s.read(); n > 0 {
+						return fmt.Errorf("%d of %d are", n, spreadSegments)
+					}
+					return nil
+				})
 			})
 		})
 	}
@@ -108,71 +111,81 @@ func TestAReaderFindsTheShardsOfServersThatAreGone(t *testing.T) {
 
 // A read ends at the first segment that fails it, and background work waits for no server.
 func TestOneReadFindsAllItsSegmentsOnNewServers(t *testing.T) {
-	s := newSpread(t)
-	background := open(t, s.Dial(), "v", client.OpenOptions{Class: "background"})
-	s.replaceAll((*Chunkd).Kill)
-	holds(t, background, s.want, 0)
-	holds(t, s.reader, s.want, 0)
+	bubble(t, func(t *testing.T) {
+		s := newSpread(t)
+		background := open(t, s.Dial(), "v", client.OpenOptions{Class: "background"})
+		s.replaceAll((*Chunkd).Kill)
+		holds(t, background, s.want, 0)
+		holds(t, s.reader, s.want, 0)
+	})
 }
 
 // A server whose device has failed answers, but not that a shard is not there any more.
 func TestOneReadFindsTheShardsOfDevicesThatHaveFailed(t *testing.T) {
-	s := newSpread(t)
-	old := s.Chunkds
-	s.replaceAll(func(server *Chunkd) {
-		t.Cleanup(server.Kill) // a device that failed does not close
-		if err := server.Disk.Remove("SUPERBLOCK"); err != nil {
+	bubble(t, func(t *testing.T) {
+		s := newSpread(t)
+		old := s.Chunkds
+		s.replaceAll(func(server *Chunkd) {
+			t.Cleanup(server.Kill) // a device that failed does not close
+			if err := server.Disk.Remove("SUPERBLOCK"); err != nil {
+				t.Fatal(err)
+			}
+		})
+		if _, err := s.admin.Scrub(t.Context(), true, false); err != nil { // sooner than a probe
 			t.Fatal(err)
 		}
+		for _, server := range old {
+			waitForState(t, s.Cell, s.admin, uint64(server.ID()), "down")
+		}
+		holds(t, s.reader, s.want, 0)
 	})
-	if _, err := s.admin.Scrub(t.Context(), true, false); err != nil { // sooner than a probe
-		t.Fatal(err)
-	}
-	for _, server := range old {
-		waitForState(t, s.Cell, s.admin, uint64(server.ID()), "down")
-	}
-	holds(t, s.reader, s.want, 0)
 }
 
 // Each of these reads is over before a server counts as silent.
 func TestReadsWithDeadlinesFindNewServers(t *testing.T) {
-	s := newSpread(t)
-	s.replaceAll((*Chunkd).Pause)
-	s.Within(slow*3*time.Second, "a read is in time", func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 4*time.Millisecond)
-		defer cancel()
-		return reads(ctx, s.reader, s.want[:4096], 0)
+	bubble(t, func(t *testing.T) {
+		s := newSpread(t)
+		s.replaceAll((*Chunkd).Pause)
+		s.Within(slow*3*time.Second, "a read is in time", func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Millisecond)
+			defer cancel()
+			return reads(ctx, s.reader, s.want[:4096], 0)
+		})
 	})
 }
 
 func TestARemovedServerThatStartsAgainLeavesNoRecord(t *testing.T) {
-	c := Start(t, Options{Chunkds: 1})
-	cell, server := c.Dial(), c.Chunkds[0]
-	id := uint64(server.ID())
-	server.Kill()
-	c.Eventually("the server is removed", func() error { return cell.RemoveServer(t.Context(), id) })
-	fails(t, "its start", server.start(), errs.Conflict)
-	if list, err := cell.Servers(t.Context()); err != nil || len(list) > 0 {
-		t.Errorf("got %v, %v; want no server", list, err)
-	}
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 1})
+		cell, server := c.Dial(), c.Chunkds[0]
+		id := uint64(server.ID())
+		server.Kill()
+		c.Eventually("the server is removed", func() error { return cell.RemoveServer(t.Context(), id) })
+		fails(t, "its start", server.start(), errs.Conflict)
+		if list, err := cell.Servers(t.Context()); err != nil || len(list) > 0 {
+			t.Errorf("got %v, %v; want no server", list, err)
+		}
+	})
 }
 
 func TestAServerThatIsRefusedAfterAnOutageSaysWhy(t *testing.T) {
-	c := Start(t, Options{Chunkds: 1})
-	logged := func(line string) {
-		c.Eventually("the chunk server logs "+line, func() error {
-			if !strings.Contains(c.log.String(), line) {
-				return fmt.Errorf("it has not")
-			}
-			return nil
-		})
-	}
-	m := c.Metas[0]
-	if err := m.Stop(); err != nil {
-		t.Fatal(err)
-	}
-	logged("heartbeat failed")
-	m.disk = vfs.NewMem(vfs.MemOptions{}) // another cell
-	m.Start()
-	logged("the caller belongs to cell")
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 1})
+		logged := func(line string) {
+			c.Eventually("the chunk server logs "+line, func() error {
+				if !strings.Contains(c.log.String(), line) {
+					return fmt.Errorf("it has not")
+				}
+				return nil
+			})
+		}
+		m := c.Metas[0]
+		if err := m.Stop(); err != nil {
+			t.Fatal(err)
+		}
+		logged("heartbeat failed")
+		m.disk = vfs.NewMem(vfs.MemOptions{}) // another cell
+		m.Start()
+		logged("the caller belongs to cell")
+	})
 }

@@ -13,7 +13,7 @@ import (
 
 // backedUp is a cell of three servers with a volume at 2+1, and a backup of that.
 func backedUp(t *testing.T) (s *spread, restore func()) {
-	s = &spread{Cell: Start(t, Options{Chunkds: 3}), t: t, want: pattern(1, 64<<10)}
+	s = &spread{Cell: start(t, Options{Chunkds: 3}), t: t, want: pattern(1, 64<<10)}
 	s.admin = s.Dial()
 	create(t, s.admin, "v", mib, 2, 1)
 	rewritten(t, s.Cell, 1)
@@ -50,67 +50,73 @@ func (s *spread) readsAgain() {
 
 // Each shard ends where the backup has another, and one has moved twice.
 func TestShardsThatChangedPlacesAfterTheBackupAreAdopted(t *testing.T) {
-	s, restore := backedUp(t)
-	spare := s.AddChunkd()
-	for _, server := range s.Chunkds {
-		s.emptied(server)
-	}
-	spare.Kill()
-	restore()
-	s.readsAgain()
+	bubble(t, func(t *testing.T) {
+		s, restore := backedUp(t)
+		spare := s.AddChunkd()
+		for _, server := range s.Chunkds {
+			s.emptied(server)
+		}
+		spare.Kill()
+		restore()
+		s.readsAgain()
+	})
 }
 
 // Each shard has moved to where the backup has the one before, and the first is gone.
 func TestALostShardMakesWayForStrays(t *testing.T) {
-	s, restore := backedUp(t)
-	spare := s.AddChunkd()
-	for _, server := range s.Chunkds[:3] {
-		s.emptied(server)
-	}
-	spare.Kill()
-	restore()
-	s.readsAgain()
+	bubble(t, func(t *testing.T) {
+		s, restore := backedUp(t)
+		spare := s.AddChunkd()
+		for _, server := range s.Chunkds[:3] {
+			s.emptied(server)
+		}
+		spare.Kill()
+		restore()
+		s.readsAgain()
+	})
 }
 
 func TestOnlyAProvedStrayIsAdopted(t *testing.T) {
-	s, restore := backedUp(t)
-	for _, server := range s.Chunkds[:3] {
-		s.AddChunkd()
-		s.retire(server, func(*Chunkd) {})
-	}
-	moved := segments(t, s.Cell, "v")[0]
-	rotten, path := placed(s.Cell, moved, 2)
-	sound, _ := placed(s.Cell, moved, 0)
-	KillAll(s.Chunkds[3:]...)
-	flip := func() {
-		if err := rotten.Disk.FlipBit(path, 0, 3); err != nil {
-			t.Fatal(err)
+	bubble(t, func(t *testing.T) {
+		s, restore := backedUp(t)
+		for _, server := range s.Chunkds[:3] {
+			s.AddChunkd()
+			s.retire(server, func(*Chunkd) {})
 		}
-	}
-	flip()
-	restore()
-	KillAll(s.Chunkds[:3]...)
-	rotten.Restart()
-	sound.Restart()
-	s.Eventually("one stray is adopted and one refused", func() error {
-		if now := segments(t, s.Cell, "v")[0].Placements; now[0].Server != uint64(sound.ID()) || !strings.Contains(s.log.String(), "checksum mismatch in the block") {
-			return fmt.Errorf("the shards are at %v", now)
+		moved := segments(t, s.Cell, "v")[0]
+		rotten, path := placed(s.Cell, moved, 2)
+		sound, _ := placed(s.Cell, moved, 0)
+		KillAll(s.Chunkds[3:]...)
+		flip := func() {
+			if err := rotten.Disk.FlipBit(path, 0, 3); err != nil {
+				t.Fatal(err)
+			}
 		}
-		return nil
+		flip()
+		restore()
+		KillAll(s.Chunkds[:3]...)
+		rotten.Restart()
+		sound.Restart()
+		s.Eventually("one stray is adopted and one refused", func() error {
+			if now := segments(t, s.Cell, "v")[0].Placements; now[0].Server != uint64(sound.ID()) || !strings.Contains(s.log.String(), "checksum mismatch in the block") {
+				return fmt.Errorf("the shards are at %v", now)
+			}
+			return nil
+		})
+		ask(t, s.Cell, func(ctx context.Context, m pb.MetaClient) error {
+			id := uint64(rotten.ID()) // its device's too
+			_, err := m.OfferShard(ctx, &pb.OfferShardRequest{Server: id, Stray: &pb.StrayShard{
+				Shard: &pb.ShardRef{Segment: moved.Id, Shard: 2, Generation: 2, Device: id}, Seal: &pb.ShardSeal{Count: 1}}})
+			return err
+		})
+		if p := segments(t, s.Cell, "v")[0].Placements[2]; p.Generation != 1 {
+			t.Fatalf("a rotten shard, offered under another seal, is placed: %v", p)
+		}
+		flip() // it was kept
+		for _, server := range s.Chunkds[3:] {
+			server.Kill()
+			server.Restart()
+		}
+		s.readsAgain()
 	})
-	ask(t, s.Cell, func(ctx context.Context, m pb.MetaClient) error {
-		id := uint64(rotten.ID()) // its device's too
-		_, err := m.OfferShard(ctx, &pb.OfferShardRequest{Server: id, Stray: &pb.StrayShard{
-			Shard: &pb.ShardRef{Segment: moved.Id, Shard: 2, Generation: 2, Device: id}, Seal: &pb.ShardSeal{Count: 1}}})
-		return err
-	})
-	if p := segments(t, s.Cell, "v")[0].Placements[2]; p.Generation != 1 {
-		t.Fatalf("a rotten shard, offered under another seal, is placed: %v", p)
-	}
-	flip() // it was kept
-	for _, server := range s.Chunkds[3:] {
-		server.Kill()
-		server.Restart()
-	}
-	s.readsAgain()
 }
