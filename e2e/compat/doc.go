@@ -2,6 +2,5 @@
 // commands and flags, JSON output, RPC messages and stored data.
 //
 // `make test-compat` runs it. The tests build the release from the git history,
-// and skip if it is not there. The apidiff directory is a module of its own, so
-// that the tool's dependencies stay out of strake's go.mod.
+// and skip if it is not there.
 package compat
