@@ -1,4 +1,4 @@
-package containers
+package container_test
 
 import (
 	"testing"
