@@ -22,6 +22,10 @@ import (
 // no others: by default a minute, all that a short run has.
 const minimize = "1s"
 
+// longRun is the number of seconds from which dependencies are instrumented for coverage
+// too. Compiling them for that takes minutes.
+const longRun = 10
+
 // target is one fuzz function.
 type target struct{ dir, name string }
 
@@ -33,11 +37,10 @@ func main() {
 		fmt.Fprintln(os.Stderr, "fuzz: no targets:", err)
 		os.Exit(1)
 	}
-	var failed []string
-	for _, t := range targets {
-		if !t.run(*seconds) {
-			failed = append(failed, t.name+" in "+t.dir)
-		}
+	failed, err := runAll(targets, *seconds)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "fuzz:", err)
+		os.Exit(1)
 	}
 	if len(failed) > 0 {
 		fmt.Fprintf(os.Stderr, "--- FAIL: %d of %d fuzz targets: %s\n", len(failed), len(targets), strings.Join(failed, ", "))
@@ -80,11 +83,43 @@ func skip(root, path string) error {
 	return nil
 }
 
-// run fuzzes a target and tells whether it stands.
-func (t target) run(seconds int) bool {
+// runAll builds each package's tests once, and returns the targets that failed.
+func runAll(targets []target, seconds int) (failed []string, err error) {
+	cache, err := exec.Command("go", "env", "GOCACHE").Output()
+	if err != nil {
+		return nil, err
+	}
+	dir, err := os.MkdirTemp("", "strake-fuzz-")
+	if err != nil {
+		return nil, err
+	}
+	defer os.RemoveAll(dir)
+	instrument := "-fuzz=."
+	if seconds < longRun {
+		instrument = "-gcflags=strake/...=-d=libfuzzer"
+	}
+	binary, built := filepath.Join(dir, "fuzz.test"), ""
+	for _, t := range targets {
+		if t.dir != built {
+			if out, err := exec.Command("go", "test", "-c", "-vet=off", "-ldflags=-s -w", instrument, "-o", binary, "./"+t.dir).CombinedOutput(); err != nil {
+				return nil, fmt.Errorf("build %s: %w\n%s", t.dir, err, out)
+			}
+			built = t.dir
+		}
+		if !t.run(binary, filepath.Join(strings.TrimSpace(string(cache)), "fuzz", "strake", t.dir), seconds) {
+			failed = append(failed, t.name+" in "+t.dir)
+		}
+	}
+	return failed, nil
+}
+
+// run fuzzes a target and reports whether it passed. corpus keeps interesting inputs.
+func (t target) run(binary, corpus string, seconds int) bool {
+	fmt.Println("=== FUZZ", t.name, "in", t.dir)
 	var said strings.Builder
-	cmd := exec.Command("go", "test", "-run", "^$", "-fuzz", "^"+t.name+"$", "-fuzztime", fmt.Sprintf("%ds", seconds),
-		"-fuzzminimizetime", minimize, "./"+t.dir)
+	cmd := exec.Command(binary, "-test.run=^$", "-test.fuzz=^"+t.name+"$", fmt.Sprintf("-test.fuzztime=%ds", seconds),
+		"-test.fuzzminimizetime="+minimize, "-test.fuzzcachedir="+corpus)
+	cmd.Dir = t.dir
 	cmd.Stdout = &tee{&said}
 	cmd.Stderr = cmd.Stdout
 	err := cmd.Run()
