@@ -9,11 +9,13 @@ import (
 )
 
 const (
-	maxFuncLines   = 70
-	maxFileLines   = 500
-	usualFuncLines = 35
-	usualPercent   = 90 // of functions are at most usualFuncLines long
-	longList       = "testdata/long.txt"
+	maxFuncLines    = 70
+	maxFileLines    = 500
+	maxPackageFiles = 30
+	maxPackageLines = 4000
+	usualFuncLines  = 35
+	usualPercent    = 90 // of functions are at most usualFuncLines long
+	longList        = "testdata/long.txt"
 )
 
 // readLong reads the exceptions.
@@ -91,6 +93,21 @@ func ruleFilesAreShort(t *tree) (bad []string) {
 	for _, f := range t.written() {
 		if f.lines > maxFileLines {
 			bad = append(bad, fmt.Sprintf("%s:1: %d lines, at most %d are allowed: split it by duty", f.path, f.lines, maxFileLines))
+		}
+	}
+	return bad
+}
+
+// rulePackagesAreSmall limits the files and lines of a package, without its tests.
+func rulePackagesAreSmall(t *tree) (bad []string) {
+	files, lines := map[string]int{}, map[string]int{}
+	for _, f := range t.product() {
+		files[f.dir]++
+		lines[f.dir] += f.lines
+	}
+	for dir := range files {
+		if files[dir] > maxPackageFiles || lines[dir] > maxPackageLines {
+			bad = append(bad, fmt.Sprintf("%s: %d files and %d lines, at most %d and %d are allowed: split it by job", dir, files[dir], lines[dir], maxPackageFiles, maxPackageLines))
 		}
 	}
 	return bad

@@ -29,6 +29,7 @@ func TestTree(t *testing.T) {
 	check("FunctionsAreShort", ruleFunctionsAreShort(all, exceptions))
 	check("MostFunctionsAreSmall", ruleMostFunctionsAreSmall(all))
 	check("FilesAreShort", ruleFilesAreShort(all))
+	check("PackagesAreSmall", rulePackagesAreSmall(all))
 	check("DependenciesAreTold", ruleDependenciesAreTold(all))
 	check("NothingIsPutOff", ruleNothingIsPutOff(all))
 	check("OnlyMainExits", ruleOnlyMainExits(all))
@@ -77,6 +78,7 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"an exception that grew", "ctl/x.go", long, func(t *tree) []string { return ruleFunctionsAreShort(t, map[string]int{"ctl/x.go f": 71}) }, "may only shrink"},
 		{"only long functions", "ctl/x.go", long, ruleMostFunctionsAreSmall, "0 of 1"},
 		{"a long file", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", maxFileLines), ruleFilesAreShort, "501 lines"},
+		{"a large package", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", maxPackageLines), rulePackagesAreSmall, "4001 lines"},
 		{"work put off", "ctl/x.go", "package ctl\n\n// " + unfinishedMark + ": later\n", ruleNothingIsPutOff, unfinishedMark},
 		{"a library exits", "ctl/x.go", "package ctl\nimport \"os\"\nfunc f() { os.Exit(1) }\n", ruleOnlyMainExits, "only main exits"},
 		{"an init", "ctl/x.go", "package ctl\nfunc init() {}\n", ruleNoInit, "no init"},
