@@ -12,12 +12,18 @@ GENERATE = CGO_ENABLED=0 $(GO) run -trimpath ./ctl/generate
 # directory is temporary so that `sudo make install` leaves none that root owns.
 WITH_SHARE = share=$$(mktemp -d) && trap 'rm -rf "$$share"' EXIT && export SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) && \
   TZ=UTC GOOS= GOARCH= $(GENERATE) -share "$$share" &&
+# Every target compiles with the flags of the released binary, so they share a build cache.
+export CGO_ENABLED = 0
+export GOFLAGS += -trimpath
+# The packages whose tests start strake processes, and wait on real time.
+PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
+ALL_PACKAGES  = $(shell $(GO) list ./...)
 SECONDS ?= 20
 SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
 COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose) -p strake -f deploy/compose/compose.yaml
 
-.PHONY: install dist test-install test-compat test-kernel
+.PHONY: install dist test-install test-compat test-kernel test-processes coverage
 .PHONY: linearizable torture overload test-the-tester build test race lint generate generate-check fuzz sim demo run bench image up down e2e clean help
 
 build: ## the static binary bin/strake
@@ -42,13 +48,21 @@ test-kernel: ## ublk, nbd and NVMe over Fabrics on a real kernel in QEMU: [SHORT
 	e2e/guest/build.sh $(or $(GUEST),bin/guest)
 	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run $(RUN)) -args -guest=$(abspath $(or $(GUEST),bin/guest))
 
-test: build ## vet and every test, whole cells of processes included
+test: build ## vet, the tests of each package, whole cells on fake time, and simulation seeds
 	$(GO) vet ./...
-	$(GO) test -timeout 20m ./...
+	@$(GO) test -vet=off -timeout 20m $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
 
-race: ## the tests again under the race detector, the long ones cut short
-	$(GO) build -race -o /dev/null ./cmd/strake
-	$(GO) test -race -short -timeout 30m ./...
+test-processes: ## cells of real processes on loopback, the quick start and `strake bench`: [RACE=1]
+	@$(if $(RACE),CGO_ENABLED=1) $(GO) test -vet=off -timeout 30m $(if $(RACE),-race -short) $(filter $(PROCESS_TESTS),$(ALL_PACKAGES))
+
+race: ## `make test` under the race detector, without its long tests
+	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 30m $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
+
+coverage: ## the statements of client, chunkd and meta that seeds and fake-time cells cover
+	mkdir -p bin
+	$(GO) test -vet=off -timeout 30m -coverprofile bin/coverage.out \
+	  -coverpkg "$$($(GO) list -deps ./cmd/strake | grep -E '^strake/(client|chunkd|meta)' | paste -sd,)" ./e2e/sim ./e2e/inprocess | cut -d' ' -f1-5
+	@$(GO) tool cover -func bin/coverage.out | tail -1
 
 lint: ## format, vet, staticcheck, go.mod as the code needs it
 	@test -z "$$(gofmt -l . | tee /dev/stderr)"
