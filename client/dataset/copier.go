@@ -1,0 +1,177 @@
+package dataset
+
+import (
+	"context"
+	"io"
+)
+
+// batchSize is the most bytes in a batch. Batches end at multiples of it, so that
+// sequential data becomes aligned writes.
+const batchSize = 4 << 20
+
+// copier gathers adjacent bytes into batches, and runs several batches at once. Each reads
+// its files and updates its range of the volume. One goroutine calls the methods; a started
+// batch belongs to its own goroutine until that sends on done.
+type copier struct {
+	target  *target
+	workers int
+	// retired is called for each completed batch, in the order in which they started.
+	retired func(ctx context.Context, b *batch) error
+
+	open    [lanes]*batch
+	running []*batch
+	free    []*batch
+}
+
+// A lane is a sequence of mostly adjacent writes.
+type lane int
+
+const (
+	appending lane = iota
+	inPlace
+	lanes
+)
+
+type batch struct {
+	offset       int64
+	buf, scratch []byte
+	reads        []func(context.Context) error // fill parts of buf
+	// filesEnd, if not 0, is the end of the last appended member whose header ends in this batch.
+	filesEnd int64
+	done     chan error
+}
+
+// span calls fill with consecutive parts of the n bytes at offset. fill must write all of
+// part, or add a read to b that does.
+func (c *copier) span(ctx context.Context, l lane, offset, n int64, fill func(b *batch, part []byte, at int64) error) error {
+	for at := int64(0); at < n; {
+		b, err := c.batchAt(ctx, l, offset+at)
+		if err != nil {
+			return err
+		}
+		used, size := len(b.buf), min(n-at, batchSize-(offset+at)%batchSize)
+		b.buf = b.buf[:used+int(size)]
+		if err := fill(b, b.buf[used:], at); err != nil {
+			return err
+		}
+		at += size
+	}
+	return nil
+}
+
+func (c *copier) put(ctx context.Context, l lane, offset int64, p []byte) error {
+	return c.span(ctx, l, offset, int64(len(p)), func(_ *batch, part []byte, at int64) error {
+		copy(part, p[at:])
+		return nil
+	})
+}
+
+func (c *copier) putZeros(ctx context.Context, l lane, offset, n int64) error {
+	return c.span(ctx, l, offset, n, func(_ *batch, part []byte, _ int64) error {
+		clear(part)
+		return nil
+	})
+}
+
+// putData copies a regular file's data.
+func (c *copier) putData(ctx context.Context, l lane, offset int64, it item) error {
+	read := it.readAt
+	return c.span(ctx, l, offset, it.Size, func(b *batch, part []byte, at int64) (err error) {
+		if read == nil {
+			_, err = io.ReadFull(it.stream, part)
+		} else {
+			b.reads = append(b.reads, func(ctx context.Context) error { return read(ctx, part, at) })
+		}
+		return err
+	})
+}
+
+// batchAt returns the lane's batch that continues at offset.
+func (c *copier) batchAt(ctx context.Context, l lane, offset int64) (*batch, error) {
+	b := c.open[l]
+	if b != nil && offset == b.offset+int64(len(b.buf)) && offset%batchSize != 0 {
+		return b, nil
+	}
+	if err := c.start(ctx, l); err != nil {
+		return nil, err
+	}
+	if n := len(c.free); n > 0 {
+		b, c.free = c.free[n-1], c.free[:n-1]
+	} else {
+		b = &batch{buf: make([]byte, batchSize), done: make(chan error, 1)}
+	}
+	clear(b.reads)
+	b.offset, b.buf, b.reads, b.filesEnd = offset, b.buf[:0], b.reads[:0], 0
+	c.open[l] = b
+	return b, nil
+}
+
+// start starts the lane's open batch. It first retires the batches that have completed,
+// and waits for the oldest if all workers are busy.
+func (c *copier) start(ctx context.Context, l lane) error {
+	b := c.open[l]
+	if b == nil {
+		return nil
+	}
+	for len(c.running) >= c.workers || len(c.running) > 0 && len(c.running[0].done) > 0 {
+		if err := c.retire(ctx); err != nil {
+			return err
+		}
+	}
+	c.open[l], c.running = nil, append(c.running, b)
+	go func() { b.done <- c.run(ctx, b) }()
+	return nil
+}
+
+func (c *copier) run(ctx context.Context, b *batch) error {
+	for _, read := range b.reads {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if err := read(ctx); err != nil {
+			return err
+		}
+	}
+	if b.scratch == nil && b.offset < c.target.oldEnd {
+		b.scratch = make([]byte, batchSize)
+	}
+	return c.target.update(ctx, b.offset, b.buf, b.scratch)
+}
+
+func (c *copier) retire(ctx context.Context) error {
+	b := c.running[0]
+	c.running, c.free = c.running[1:], append(c.free, b)
+	if err := <-b.done; err != nil {
+		c.abandon() // later batches must not be retired past the failed one
+		return err
+	}
+	return c.retired(ctx, b)
+}
+
+// drain writes everything that was put.
+func (c *copier) drain(ctx context.Context) error {
+	for l := range lanes {
+		if err := c.start(ctx, l); err != nil {
+			return err
+		}
+	}
+	return c.wait(ctx)
+}
+
+// wait retires the batches that have started.
+func (c *copier) wait(ctx context.Context) error {
+	for len(c.running) > 0 {
+		if err := c.retire(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// abandon waits for the batches that have started, and ignores their results.
+func (c *copier) abandon() {
+	for _, b := range c.running {
+		<-b.done
+	}
+	c.running = nil
+}

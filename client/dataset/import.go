@@ -1,0 +1,257 @@
+package dataset
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"time"
+
+	"strake/client"
+	"strake/client/dataset/internal/extsort"
+	"strake/client/dataset/internal/index"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+const (
+	defaultWorkers = 16
+	// MaxWorkers is the limit of ImportOptions.Workers. Each worker holds up to 8 MiB.
+	MaxWorkers = 256
+
+	// checkpointBytes is how much an import appends before it records its progress.
+	checkpointBytes = 64 << 20
+	// sortBytes is the memory of each sorter.
+	sortBytes = 32 << 20
+	// stopTimeout bounds the last checkpoint of an import that failed or was canceled.
+	stopTimeout = 3 * time.Second
+)
+
+// ImportOptions configure Import. The zero value works.
+type ImportOptions struct {
+	K, M       int    // geometry of a new volume, as in client.VolumeOptions
+	Class      string // QoS class of the import's I/O; "" is the volume's
+	Overcommit bool   // let the volume's size exceed the cell's capacity
+	Force      bool   // take the volume's lease from another writer
+	// Dereference imports what the symbolic links in a directory point to, instead of the links.
+	Dereference bool
+	// Workers is the number of parallel file reads and volume writes; 0 is 16.
+	Workers int
+	// TempDir holds sorted names and indexes during the import; "" is os.TempDir.
+	TempDir string
+	// Progress, if not nil, is called often, from the goroutine that called Import.
+	Progress func(Progress)
+}
+
+func (o *ImportOptions) newSorter() *extsort.Sorter { return extsort.New(o.TempDir, sortBytes) }
+
+// Phase is what an import is doing.
+type Phase string
+
+// The phases, in order.
+const (
+	PhaseScan  Phase = "scan"  // listing what an interrupted import has stored
+	PhaseCopy  Phase = "copy"  // reading the inputs
+	PhaseIndex Phase = "index" // writing the index and the padding
+)
+
+// Progress reports how much of the inputs has been read.
+type Progress struct {
+	Phase Phase
+	Files int64
+	Bytes int64 // including tar headers
+}
+
+// ImportResult describes a completed import.
+type ImportResult struct {
+	Name string `json:"name"`
+	Info
+	// WrittenBytes is the data that the import sent to the cell, including headers and the index.
+	WrittenBytes int64 `json:"written_bytes"`
+	// KeptFiles counts the files that kept their place in the volume.
+	KeptFiles int64 `json:"kept_files"`
+	// Skipped counts devices, FIFOs and sockets, which a dataset cannot hold.
+	Skipped int64 `json:"skipped"`
+	// ExternalSymlinks counts the symbolic links that point out of the dataset.
+	ExternalSymlinks int64 `json:"external_symlinks"`
+	// Resumed reports that the volume held an unfinished import.
+	Resumed bool `json:"resumed"`
+}
+
+// importer is the state of one import. Only the goroutine that called Import uses it.
+type importer struct {
+	o        *ImportOptions
+	target   *target
+	copier   *copier
+	previous *localIndex
+	entries  *extsort.Sorter // by catalog key
+
+	end          int64 // where the next new member goes
+	checkpointed int64 // the FilesEnd that is durable
+	count        int64 // of entries
+	hardLinks    int64
+	header       []byte
+	progress     Progress
+	result       ImportResult
+}
+
+// Import stores the union of the inputs as the dataset name, which is volume@tag. It creates
+// and grows the volume. If the volume holds an earlier version or an unfinished import, only
+// the differences are written. A failed import creates no tag and affects no existing tag.
+//
+// Errors: ErrExists (the tag), ErrConflict (the volume holds other data, or a file changed
+// while it was read), ErrInvalidArgument and ErrTooLarge (an input or a name in it),
+// ErrCorrupt (an archive), ErrNotFound (an input), ErrLeaseHeld, ErrNoSpace.
+func Import(ctx context.Context, cell *client.Cell, name string, o ImportOptions, inputs ...Input) (ImportResult, error) {
+	result, err := importDataset(ctx, cell, name, &o, inputs)
+	var host *fs.PathError
+	switch {
+	case err == nil:
+		return result, nil
+	case ctx.Err() != nil:
+		err = &errs.Error{Kind: errs.KindOf(ctx.Err()), Cause: ctx.Err(), Hint: "run the same import again to resume it"}
+	case errs.KindOf(err) == errs.Internal && errors.As(err, &host): // errors of inputs have a kind
+		err = &errs.Error{Op: "use a temporary file", Kind: errs.KindOf(hostError(err)), Cause: err,
+			Hint: "set TMPDIR to a writable directory with about 200 bytes free for each file"}
+	}
+	return ImportResult{}, errs.Wrap(err, "import %s", name)
+}
+
+func importDataset(ctx context.Context, cell *client.Cell, name string, o *ImportOptions, inputs []Input) (ImportResult, error) {
+	n, err := checkImport(ctx, cell, name, o, inputs)
+	if err != nil {
+		return ImportResult{}, err
+	}
+	t, err := openTarget(ctx, cell, layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.String(), o)
+	if err != nil {
+		return ImportResult{}, err
+	}
+	im := &importer{o: o, target: t, entries: o.newSorter(), result: ImportResult{Name: n.String()}}
+	im.copier = &copier{target: t, workers: o.Workers, retired: im.retired}
+	defer im.entries.Close()
+	defer func() { im.previous.close() }()
+	if err = im.begin(ctx, n.Snapshot); err == nil {
+		err = im.run(ctx, inputs)
+	}
+	if err == nil {
+		_, err = cell.CreateTags(ctx, name)
+	}
+	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	if err == nil {
+		stop = ctx // sealing may take longer
+	}
+	_ = t.vol.CloseContext(stop) // the tag is durable, and the cell recovers a volume that was not closed
+	im.result.Info, im.result.WrittenBytes = infoOf(t.trailer), t.written.Load()
+	return im.result, err
+}
+
+// checkImport refuses what it can before a volume is created.
+func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportOptions, inputs []Input) (n layout.VolumeName, err error) {
+	if n, err = layout.ParseVolumeName(name); err != nil {
+		return n, errs.As(err, errs.InvalidArgument, "")
+	}
+	switch o.Workers = cmp.Or(o.Workers, defaultWorkers); {
+	case n.Snapshot == "":
+		return n, errs.New(errs.InvalidArgument, "", "the name has no tag").WithHint("name the version, as in %s@v1", name)
+	case len(inputs) == 0:
+		return n, errs.New(errs.InvalidArgument, "", "there is nothing to import")
+	case o.Workers < 0 || o.Workers > MaxWorkers:
+		return n, errs.New(errs.InvalidArgument, "", "the number of workers must be 1 to %d, not %d", MaxWorkers, o.Workers)
+	}
+	for _, in := range inputs {
+		if err := in.check(); err != nil {
+			return n, err
+		}
+	}
+	switch _, err := cell.Snapshot(ctx, name); {
+	case err == nil:
+		return n, errs.New(errs.AlreadyExists, "", "the tag exists, and a version never changes").
+			WithHint("import under a new tag, or first remove this one with `strake tag rm %s`", name)
+	case !errors.Is(err, errs.NotFound):
+		return n, err
+	}
+	return n, nil
+}
+
+// begin finds out what the volume holds, and marks it as being imported.
+func (im *importer) begin(ctx context.Context, tag string) (err error) {
+	t := im.target
+	if err := t.inspect(ctx); err != nil {
+		return err
+	}
+	im.result.Resumed = t.trailer.State != index.Complete && t.trailer.FilesEnd > 0
+	if im.previous, err = im.loadPrevious(ctx); err != nil {
+		return err
+	}
+	im.end, im.checkpointed = t.trailer.FilesEnd, t.trailer.FilesEnd
+	if t.trailer.State == index.Indexed { // partial padding would break a later scan of the headers
+		if err := im.pad(ctx, im.previous); err != nil {
+			im.copier.abandon()
+			return err
+		}
+	}
+	t.trailer, im.progress = index.Trailer{State: index.Copying, FilesEnd: im.end}, Progress{}
+	copy(t.trailer.Tag[:], tag)
+	return t.save(ctx)
+}
+
+// run writes the new version. After an error it records how far the copy got.
+func (im *importer) run(ctx context.Context, inputs []Input) error {
+	err := im.copyInputs(ctx, inputs)
+	if err == nil {
+		defer im.copier.abandon()
+		return im.finish(ctx)
+	}
+	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
+	defer cancel()
+	_ = im.copier.wait(stop) // err is the first error
+	im.copier.abandon()
+	_ = im.target.save(stop)
+	return err
+}
+
+func (im *importer) copyInputs(ctx context.Context, inputs []Input) error {
+	for _, in := range inputs {
+		err := in.each(ctx, im.o, func(it item) error { return im.add(ctx, in.under, it) })
+		if err != nil {
+			return errs.Wrap(err, "%s", in.label)
+		}
+	}
+	if err := im.copyHardLinks(ctx); err != nil {
+		return err
+	}
+	if im.progress.Files == 0 {
+		hint := "check the path, and that its file system is mounted"
+		if im.result.ExternalSymlinks > 0 {
+			hint = "use --dereference to import the files that the symbolic links point to"
+		}
+		return errs.New(errs.InvalidArgument, "", "the sources contain no regular files").WithHint("%s", hint)
+	}
+	return im.copier.drain(ctx)
+}
+
+// retired accounts for a completed batch, and takes a checkpoint when one is due.
+func (im *importer) retired(ctx context.Context, b *batch) error {
+	if im.progress.Phase == PhaseCopy {
+		im.progress.Bytes += int64(len(b.buf))
+	}
+	im.report(im.progress.Phase)
+	if b.filesEnd == 0 {
+		return nil
+	}
+	if im.target.trailer.FilesEnd = b.filesEnd; b.filesEnd-im.checkpointed < checkpointBytes {
+		return nil
+	}
+	im.checkpointed = b.filesEnd
+	if err := im.target.save(ctx); err != nil {
+		return err
+	}
+	return im.target.vol.Flush(ctx)
+}
+
+func (im *importer) report(phase Phase) {
+	if im.progress.Phase = phase; im.o.Progress != nil {
+		im.o.Progress(im.progress)
+	}
+}

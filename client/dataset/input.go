@@ -1,0 +1,94 @@
+package dataset
+
+import (
+	"context"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+
+	"strake/client/dataset/internal/index"
+	"strake/internal/errs"
+)
+
+// Input is a source of files for Import.
+type Input struct {
+	label  string
+	stream io.Reader // nil: label is a path
+	under  string
+}
+
+// Path returns the input for a directory, whose contents are imported, or for a file or
+// FIFO that is read as by Tar.
+func Path(name string) Input { return Input{label: name} }
+
+// Tar returns the input for one or more concatenated tar archives, plain or compressed
+// with gzip, zstd or bzip2. The label names it in errors.
+func Tar(label string, r io.Reader) Input { return Input{label: label, stream: r} }
+
+// Under returns an input whose files go into the given directory of the dataset.
+func (in Input) Under(dir string) Input {
+	in.under = dir
+	return in
+}
+
+// item is one member of an input.
+type item struct {
+	name string
+	index.Value
+	hardLink string // the earlier member that it duplicates
+	special  bool   // a device, FIFO or socket
+
+	// A regular file has one of these. The stream is valid until the next item; readAt
+	// stays valid and is safe for concurrent use.
+	stream io.Reader
+	readAt func(ctx context.Context, p []byte, offset int64) error
+}
+
+// check reports a path that does not exist.
+func (in Input) check() error {
+	if in.stream != nil {
+		return nil
+	}
+	_, err := os.Stat(in.label)
+	return hostError(err)
+}
+
+// each calls add for every member of the input, in order.
+func (in Input) each(ctx context.Context, o *ImportOptions, add func(item) error) error {
+	if in.stream != nil {
+		return readArchive(in.stream, add)
+	}
+	f, err := os.Open(in.label)
+	if err != nil {
+		return hostError(err)
+	}
+	defer f.Close()
+	defer context.AfterFunc(ctx, func() { f.Close() })() // ends a read from a FIFO
+	before, err := f.Stat()
+	if err != nil {
+		return hostError(err)
+	}
+	if before.IsDir() {
+		w := walker{workers: o.Workers, dereference: o.Dereference, add: add}
+		return w.walk(ctx, in.label, "", before)
+	}
+	err = readArchive(f, add)
+	if before.Mode().IsRegular() && ctx.Err() == nil {
+		if changed := checkUnchanged(f, before); changed != nil {
+			return changed // it explains a format error, if there is one
+		}
+	}
+	return err
+}
+
+// hostError gives an error of the local file system a kind.
+func hostError(err error) error {
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return errs.As(err, errs.NotFound, "")
+	case errors.Is(err, fs.ErrPermission):
+		return errs.As(err, errs.PermissionDenied, "")
+	}
+	return errs.As(err, errs.Unavailable, "")
+}
