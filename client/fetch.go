@@ -175,7 +175,7 @@ func (f *fetcher) run(ctx context.Context, pieces []readPiece, avoid bool) (arou
 		f.pieces = append(f.pieces, piece)
 	}
 	begun := f.op.Start(f.v.cell.session.Cell(), f.pieces)
-	if err := f.v.cell.peers.Health.CheckDeadline(ctx, largest(begun)); err != nil {
+	if err := f.v.cell.peers.Health.CheckDeadline(ctx, largest(begun), time.Now()); err != nil {
 		f.op.Abort(err) // nothing was sent: there is nothing to do
 		return false, err
 	}

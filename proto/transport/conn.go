@@ -97,7 +97,19 @@ func (c *conn) Submit(call *Call) error {
 	f.state.Store(waiting)
 	call.Err, call.ReplyMeta = nil, call.ReplyMeta[:0]
 	c.queue = append(c.queue, f)
-	writer := !c.writing
+	c.unlockAndWrite(!call.Corked)
+	return nil
+}
+
+// Flush writes the calls that were submitted as Corked.
+func (c *conn) Flush() {
+	c.mu.Lock()
+	c.unlockAndWrite(len(c.queue) > 0 && c.err == nil)
+}
+
+// unlockAndWrite releases mu and, if wanted, writes the queue unless another goroutine does.
+func (c *conn) unlockAndWrite(wanted bool) {
+	writer := wanted && !c.writing
 	if writer {
 		c.writing = true
 		c.ticket++
@@ -107,7 +119,6 @@ func (c *conn) Submit(call *Call) error {
 	if writer {
 		c.write(ticket)
 	}
-	return nil
 }
 
 // admit reserves window and id. mu is held.

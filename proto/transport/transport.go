@@ -56,6 +56,12 @@ type Conn interface {
 	Close() error
 }
 
+// Flusher is a Conn that can write several calls with one system call.
+type Flusher interface {
+	// Flush writes the calls that were submitted as Corked.
+	Flush()
+}
+
 // Call is one request and its reply. The zero value is ready to be filled in;
 // after Done it may be used again (which saves its allocation).
 type Call struct {
@@ -68,6 +74,9 @@ type Call struct {
 	User    any           // the caller's own
 	// Attended promises that the submitter calls Attend right after Submit.
 	Attended bool
+	// Corked promises that the submitter calls Flush, so the call may wait for that. Set it
+	// only for a Conn that is a Flusher.
+	Corked bool
 
 	// Set by the connection before Done.
 	Reply     frame.Reply

@@ -186,7 +186,7 @@ func (p *Health) Sent(id layout.ServerID, bytes int, extra bool) time.Duration {
 
 // inTime refuses a read whose deadline leaves less than what the quickest server
 // seldom beats with a request like the largest of its own, in bytes.
-func (p *Health) CheckDeadline(ctx context.Context, largest int) error {
+func (p *Health) CheckDeadline(ctx context.Context, largest int, now time.Time) error {
 	end, ok := ctx.Deadline()
 	if !ok {
 		return nil
@@ -194,7 +194,7 @@ func (p *Health) CheckDeadline(ctx context.Context, largest int) error {
 	p.mu.Lock()
 	least := p.slowness(kindOf(largest)).fast
 	p.mu.Unlock()
-	if left := time.Until(end); left < least {
+	if left := end.Sub(now); left < least {
 		return errs.New(errs.Deadline, "read from the shards", "the deadline is in %v, but a request of %s takes at least %v", max(left, 0), layout.SizeText(uint64(largest)), least)
 	}
 	return nil

@@ -379,7 +379,7 @@ func TestADeadlineThatCannotBeMetIsRefusedAtOnce(t *testing.T) {
 		{time.Second, largeRead, errs.OK}, // nothing is known of these
 	} {
 		ctx, cancel := context.WithDeadline(t.Context(), time.Now().Add(c.left))
-		if err := p.CheckDeadline(ctx, c.largest); errs.KindOf(err) != c.want {
+		if err := p.CheckDeadline(ctx, c.largest, time.Now()); errs.KindOf(err) != c.want {
 			t.Errorf("%v for %d bytes: %v, want %v", c.left, c.largest, err, c.want)
 		}
 		cancel()

@@ -110,7 +110,7 @@ func (s *Peers) AskThrottled(ctx context.Context, by Flow) (held, silent bool) {
 	if err != nil {
 		return false, errs.KindOf(err) == errs.Deadline
 	}
-	s.limits.heard(by.Class, &reply, time.Now())
+	s.limits.heard(by.Class, &reply, s.Session.RT.Now())
 	return reply.Throttled, false
 }
 
@@ -145,7 +145,7 @@ func (s *Peers) Throttled(by Flow, now time.Time) (again time.Duration) {
 		held, _ := s.AskThrottled(s.Session.Context(), by)
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		a.under, a.held, a.at = false, held, time.Now()
+		a.under, a.held, a.at = false, held, s.Session.RT.Now()
 	})
 	return askTick
 }
@@ -156,7 +156,7 @@ func (s *Peers) ping(ctx context.Context, by Flow) (frame.Reply, error) {
 	if !ok {
 		return frame.Reply{}, errs.New(errs.Unavailable, "", "no address is known")
 	}
-	ctx, cancel := context.WithTimeout(ctx, write.PingTimeout)
+	ctx, cancel := s.Session.RT.WithTimeout(ctx, write.PingTimeout)
 	defer cancel()
 	conn, err := s.pool.GetLane(ctx, a.Data, pingLane)
 	if err != nil {
@@ -166,7 +166,7 @@ func (s *Peers) ping(ctx context.Context, by Flow) (frame.Reply, error) {
 	call := &transport.Call{Request: frame.Request{Kind: frame.Ping, Class: by.Class, Tenant: by.Tenant}}
 	call.Done = func(*transport.Call) { close(done) }
 	if err = Send(conn, call); err == nil {
-		err = await(ctx, by.Server, conn, call, done)
+		err = s.await(ctx, by.Server, conn, call, done)
 	}
 	return call.Reply, err
 }

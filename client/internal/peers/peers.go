@@ -35,7 +35,7 @@ type Peers struct {
 	Builder *build.Builder
 	Health  *Health
 
-	pool   *transport.Pool
+	pool   Pool
 	limits limits
 	tasks  task.Scope   // calls that wait for a connection, probes and read-ahead
 	readAt atomic.Int64 // Unix ns: when a server last reported foreground reads
@@ -49,10 +49,21 @@ type Target struct {
 
 // New returns Peers that connect over t on first use.
 func New(s *session.Session, t transport.Transport, y *yield.Yielder) *Peers {
-	coders := &erasure.Set{}
 	hello := func(string) frame.HelloBody { return frame.HelloBody{Cell: s.Cell()} }
+	return NewWith(s, transport.NewPool(t, transport.PoolOptions{Hello: hello}), &erasure.Set{}, y)
+}
+
+// Pool holds connections by address and lane, as transport.Pool does.
+type Pool interface {
+	Peek(addr string, lane transport.Lane) (transport.Conn, bool)
+	GetLane(ctx context.Context, addr string, lane transport.Lane) (transport.Conn, error)
+	Close()
+}
+
+// NewWith returns Peers that use the given connections and coders.
+func NewWith(s *session.Session, pool Pool, coders *erasure.Set, y *yield.Yielder) *Peers {
 	p := &Peers{Session: s, Coders: coders, Builder: build.New(coders), Health: NewHealth(),
-		pool: transport.NewPool(t, transport.PoolOptions{Hello: hello})}
+		pool: pool, tasks: task.Scope{RT: s.RT}}
 	p.Builder.Yield = y
 	return p
 }
@@ -112,7 +123,7 @@ func (s *Peers) Deliver(ctx context.Context, t Target, lane transport.Lane, subm
 		if errs.KindOf(err) != errs.Overloaded {
 			return err
 		}
-		_ = task.Real.Sleep(ctx, windowPause)
+		_ = s.Session.RT.Sleep(ctx, windowPause)
 		if ctx.Err() != nil {
 			return errs.Wrap(ctx.Err(), "wait for capacity on the connection to server %d", t.Server)
 		}
@@ -164,7 +175,7 @@ func (s *Peers) dial(ctx context.Context, server layout.ServerID, lane transport
 	}
 	conn, err := s.pool.GetLane(ctx, a.Data, lane)
 	if errs.KindOf(err) == errs.Overloaded {
-		conn, err = s.pool.Get(ctx, a.Data)
+		conn, err = s.pool.GetLane(ctx, a.Data, transport.Shared)
 	}
 	if errs.KindOf(err) == errs.WrongCell {
 		return nil, errs.New(errs.Unavailable, "", "a server of another cell answers at %s", a.Data)
@@ -191,16 +202,14 @@ func (s *Peers) Do(ctx context.Context, t Target, call *transport.Call) error {
 	if err != nil {
 		return err
 	}
-	return await(ctx, t.Server, conn, call, done)
+	return s.await(ctx, t.Server, conn, call, done)
 }
 
 // await waits until a call that was submitted is done, or until ctx ends.
-func await(ctx context.Context, server layout.ServerID, conn transport.Conn, call *transport.Call, done <-chan struct{}) error {
-	select {
-	case <-done:
-	case <-ctx.Done():
+func (s *Peers) await(ctx context.Context, server layout.ServerID, conn transport.Conn, call *transport.Call, done <-chan struct{}) error {
+	if s.Session.RT.Wait(ctx, done) != nil {
 		conn.Cancel(call)
-		<-done
+		_ = s.Session.RT.Wait(context.Background(), done)
 	}
 	if errs.KindOf(call.Err) == errs.Canceled && ctx.Err() != nil {
 		return errs.Wrap(ctx.Err(), "wait for server %d", server)
@@ -238,7 +247,7 @@ func (s *Peers) List(ctx context.Context, seg *session.Segment, shard layout.Sha
 }
 
 func (s *Peers) DoWithin(ctx context.Context, d time.Duration, t Target, call *transport.Call) error {
-	ctx, cancel := context.WithTimeout(ctx, d)
+	ctx, cancel := s.Session.RT.WithTimeout(ctx, d)
 	defer cancel()
 	return s.Do(ctx, t, call)
 }

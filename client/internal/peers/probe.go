@@ -6,7 +6,6 @@ import (
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/task"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/transport"
@@ -32,20 +31,20 @@ func (s *Peers) Probe(t Target, device layout.DeviceID, shard frame.ShardRef, at
 		defer told.over()
 		into := make([]byte, at.Length)
 		for wait := probeFirst; ; wait = min(2*wait, probeMost) {
-			_ = task.Real.Sleep(ctx, wait)
+			_ = s.Session.RT.Sleep(ctx, wait)
 			if ctx.Err() != nil || !s.Health.Suspect(t.Server) {
 				return
 			}
-			told.tell(s.Health.limping(t.Server, time.Now()))
+			told.tell(s.Health.limping(t.Server, s.Session.RT.Now()))
 			body := frame.ReadBody{Shard: shard, Ranges: []frame.ReadRange{at}}
 			call := &transport.Call{Request: frame.Request{Kind: frame.Read, Flags: frame.NoCRCs, Class: layout.ClassInference},
 				Meta: body.AppendTo(nil), Into: [][]byte{into}}
-			begun := time.Now()
+			begun := s.Session.RT.Now()
 			kind := errs.KindOf(s.DoWithin(ctx, probeTimeout, t, call))
 			if kind == errs.Deadline || ctx.Err() != nil {
 				continue
 			}
-			now := time.Now()
+			now := s.Session.RT.Now()
 			if s.Health.probed(t.Server, len(into), now.Sub(begun), now) {
 				return
 			}
@@ -64,7 +63,7 @@ type limper struct {
 
 // tell says that reads take so long, now and then.
 func (l *limper) tell(took, others time.Duration, limps bool) {
-	if now := time.Now(); limps && now.Sub(l.at) >= limpsAgain {
+	if now := l.session.RT.Now(); limps && now.Sub(l.at) >= limpsAgain {
 		l.at = now
 		l.session.ReportDevice(&pb.DeviceReport{Device: uint64(l.device), TookNs: uint64(took), OthersNs: uint64(others)})
 	}

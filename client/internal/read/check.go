@@ -2,6 +2,7 @@ package read
 
 import (
 	"encoding/binary"
+	"hash/crc32"
 	"slices"
 
 	"strake/internal/errs"
@@ -17,7 +18,7 @@ type Verdict struct {
 }
 
 // Check judges a reply: the error it ended with, else its meta and its bytes in
-// range order, cut at block boundaries only. It changes nothing, so that many
+// range order. It changes nothing, so that many
 // replies can be checked at once.
 func (r *Request) Check(meta []byte, bufs [][]byte, err error) Verdict {
 	switch {
@@ -31,7 +32,7 @@ func (r *Request) Check(meta []byte, bufs [][]byte, err error) Verdict {
 }
 
 // Verify checks blocks against the encoded checksums of a reply and gives the
-// numbers of those that differ. The error is Corrupt when the counts differ.
+// numbers of those that differ. A block may span buffers. The error is Corrupt when the counts differ.
 func Verify(bufs [][]byte, crcs []byte) (bad []int, err error) {
 	total := 0
 	for _, b := range bufs {
@@ -40,16 +41,17 @@ func Verify(bufs [][]byte, crcs []byte) (bad []int, err error) {
 	if total%layout.BlockSize != 0 || len(crcs) != total/layout.BlockSize*4 {
 		return nil, errs.New(errs.Corrupt, "check reply", "%d bytes of checksums for %d bytes", len(crcs), total)
 	}
-	i := 0
+	i, have, crc := 0, 0, uint32(0) // the current block, and its bytes and checksum so far
 	for _, b := range bufs {
-		for ; len(b) >= layout.BlockSize; b = b[layout.BlockSize:] {
-			if stripe.BlockCRC(b[:layout.BlockSize]) != binary.LittleEndian.Uint32(crcs[4*i:]) {
-				bad = append(bad, i)
+		for len(b) > 0 {
+			n := min(len(b), layout.BlockSize-have)
+			crc, have, b = crc32.Update(crc, stripe.Castagnoli, b[:n]), have+n, b[n:]
+			if have == layout.BlockSize {
+				if crc != binary.LittleEndian.Uint32(crcs[4*i:]) {
+					bad = append(bad, i)
+				}
+				i, have, crc = i+1, 0, 0
 			}
-			i++
-		}
-		if len(b) > 0 {
-			return nil, errs.New(errs.Corrupt, "check reply", "a buffer ends inside a block")
 		}
 	}
 	return bad, nil

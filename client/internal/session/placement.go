@@ -221,3 +221,15 @@ func (p *Placements) Learn(segments []*pb.Segment, servers []*pb.ServerAddress) 
 	}
 	return list
 }
+
+// Preload looks up, with few requests, those of the segments that are not cached. It may
+// reorder list. A failure is left for Segment to find.
+func (p *Placements) Preload(ctx context.Context, list []layout.SegmentID) {
+	p.mu.Lock()
+	list = slices.DeleteFunc(list, func(id layout.SegmentID) bool { return p.segments[id] != nil })
+	p.mu.Unlock()
+	slices.Sort(list)
+	if list = slices.Compact(list); len(list) > 1 {
+		_ = p.RefreshAll(ctx, list)
+	}
+}

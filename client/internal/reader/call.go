@@ -1,0 +1,231 @@
+package reader
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"strake/client/internal/peers"
+	"strake/client/internal/read"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/proto/frame"
+	"strake/proto/transport"
+)
+
+// overloadBackoff spaces the retries of a request that a server refuses as overloaded.
+// After the last one, the read uses other shards.
+var overloadBackoff = task.Backoff{First: 2 * time.Millisecond, Tries: 5}
+
+// shardCall is one request of a fetcher. Each time it is sent, it is handed back exactly
+// once: by its connection, or by whoever failed to submit it.
+type shardCall struct {
+	transport.Call
+	f    *fetcher
+	id   int
+	req  *read.Request
+	to   peers.Target
+	own  []byte // receives a degraded request's bytes; a part of room
+	room []byte // kept for reuse
+	body frame.ReadBody
+
+	// Owned by the reading goroutine.
+	sentAt   time.Time
+	lateAt   time.Time
+	retries  int                // after Overloaded
+	late     bool               // it has been hedged
+	answered bool               // it has been taken back
+	stop     context.CancelFunc // ends a background wait for a connection
+
+	mu       sync.Mutex
+	conn     transport.Conn // guarded by mu: where it was submitted; nil before
+	canceled bool           // guarded by mu; written only by the reading goroutine
+}
+
+func newShardCall() *shardCall {
+	c := &shardCall{}
+	c.Done = func(*transport.Call) { c.handBack() }
+	return c
+}
+
+// send sends a request, which is one of n actions. The reply, or the failure to send it,
+// arrives as a finished call.
+func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
+	c, s, rd := f.newCall(r), f.segment(r.Segment), f.reader
+	if int(r.Shard) >= len(s.Shards) {
+		c.fail(errs.New(errs.Unavailable, "", "segment %d has no placement of shard %d", r.Segment, r.Shard))
+		return
+	}
+	c.sentAt = f.rt.Now()
+	c.to = peers.Target{Server: s.Shards[r.Shard].Server, Segment: r.Segment}
+	c.body = frame.ReadBody{Shard: s.Ref(r.Shard), Ranges: r.Ranges}
+	c.Meta = c.body.AppendTo(c.Meta[:0])
+	c.Request = frame.Request{Kind: frame.Read, Class: f.class, Tenant: rd.Tenant}
+	if deadline, ok := ctx.Deadline(); ok {
+		c.Request.Deadline = max(deadline.Sub(c.sentAt), time.Microsecond)
+	}
+	if s.Volume == rd.ID { // an ancestor's segments know the ancestor's epochs
+		c.Request.Epoch = rd.Epoch
+	}
+	if r.Headers {
+		c.Request.Flags |= frame.Headers
+	}
+	c.Into = c.Into[:0]
+	if r.Degraded() {
+		c.room = slices.Grow(c.room[:0], r.Bytes())
+		c.own = c.room[:r.Bytes()]
+		c.Into = append(c.Into, c.own)
+		f.extra++
+		rd.Stats.ExtraRequests.Add(1)
+		rd.Stats.ExtraBytes.Add(uint64(r.Bytes()))
+	}
+	rd.Stats.ShardRequests.Add(1)
+	for _, g := range r.Scatter {
+		c.Into = f.dest.slice(c.Into, int(g.Offset), g.Length)
+	}
+	c.lateAt = c.sentAt.Add(f.peers.Health.Sent(c.to.Server, r.Bytes(), r.Degraded()))
+	f.submit(ctx, c, n)
+}
+
+// newCall returns a call for a request. A request that is sent again gets a new one.
+func (f *fetcher) newCall(r *read.Request) *shardCall {
+	for len(f.sent) <= r.ID {
+		f.sent = append(f.sent, nil)
+	}
+	c := f.calls.Get().(*shardCall)
+	c.f, c.id, c.req, c.own, c.Err, c.Reply = f, r.ID, r, nil, nil, frame.Reply{}
+	c.conn, c.canceled, c.stop = nil, false, nil
+	c.retries, c.late, c.answered = 0, false, false
+	f.sent[r.ID] = c
+	f.inFlight++
+	return c
+}
+
+// submit sends a call now if its connection is open and has room, and otherwise in the
+// background. If it is one of several actions, it waits for flush, so that all requests
+// to one server share a system call.
+func (f *fetcher) submit(ctx context.Context, c *shardCall, actions int) {
+	conn := f.peers.Peek(c.to.Server, peers.LaneOf(&c.Request))
+	flusher, canCork := conn.(transport.Flusher)
+	alone, cork := actions == 1 && f.inFlight == 1, actions > 1 && canCork
+	c.Attended, c.Corked = alone, cork
+	switch {
+	case conn == nil || c.try(conn) != nil:
+		f.submitLater(ctx, c, 0)
+	case alone:
+		f.inline = conn
+	case cork && !slices.Contains(f.corked, flusher):
+		f.corked = append(f.corked, flusher)
+	}
+}
+
+// flush writes the requests that submit has queued.
+func (f *fetcher) flush() {
+	for _, conn := range f.corked {
+		conn.Flush()
+	}
+	clear(f.corked)
+	f.corked = f.corked[:0]
+}
+
+// submitLater sends a call in the background, after a delay.
+func (f *fetcher) submitLater(ctx context.Context, c *shardCall, delay time.Duration) {
+	s, to := f.Shared, c.to
+	ctx, cancel := context.WithCancel(ctx)
+	c.Attended, c.Corked, c.stop = false, false, cancel
+	started := s.peers.Go(func() {
+		defer cancel()
+		if delay > 0 {
+			_ = s.rt.Sleep(ctx, delay) // if the call was canceled, try says so
+		}
+		if err := s.peers.Deliver(ctx, to, peers.LaneOf(&c.Request), c.try); err != nil {
+			c.fail(err)
+		}
+	})
+	if !started {
+		cancel()
+		c.fail(errs.New(errs.Closed, "", "the cell is closed"))
+	}
+}
+
+// resend retries a call that the server refused as overloaded.
+func (f *fetcher) resend(ctx context.Context, c *shardCall) {
+	c.mu.Lock()
+	c.conn = nil
+	c.mu.Unlock()
+	c.Err, c.answered = nil, false
+	c.retries++
+	f.inFlight++
+	f.submitLater(ctx, c, overloadBackoff.Delay(c.retries))
+}
+
+// try submits the call unless it has been canceled.
+func (c *shardCall) try(conn transport.Conn) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.canceled {
+		return errs.New(errs.Canceled, "", "no longer needed")
+	}
+	if err := peers.Send(conn, &c.Call); err != nil {
+		return err
+	}
+	c.conn = conn
+	return nil
+}
+
+// disconnected reports whether the connection that carried a finished call has failed.
+func (c *shardCall) disconnected() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.conn != nil && c.conn.Err() != nil
+}
+
+// cancel cancels a request. When it returns, the request's buffers are no longer in use.
+func (f *fetcher) cancel(ctx context.Context, id int) {
+	c := f.sent[id]
+	c.mu.Lock()
+	c.canceled = true
+	conn := c.conn
+	c.mu.Unlock()
+	if conn != nil {
+		conn.Cancel(&c.Call)
+	} else if c.stop != nil {
+		c.stop()
+	}
+	suspect := false
+	switch health, now := f.peers.Health, f.rt.Now(); {
+	case c.late:
+		suspect = health.Overtaken(c.to.Server, c.req.Bytes(), now.Sub(c.sentAt), now)
+	case ctx.Err() == context.DeadlineExceeded && !f.peers.RecentlyThrottled(f.class, now):
+		suspect = health.TimedOut(c.to.Server, c.req.Bytes(), c.sentAt, now)
+	}
+	if suspect {
+		f.probe(c)
+	}
+}
+
+// probe starts probing a server that this call made suspect.
+func (f *fetcher) probe(c *shardCall) {
+	var device layout.DeviceID
+	if s := f.segment(c.to.Segment); s != nil && int(c.body.Shard.Shard) < len(s.Shards) {
+		device = s.Shards[c.body.Shard.Shard].Device
+	}
+	f.peers.Probe(c.to, device, c.body.Shard, c.body.Ranges[0])
+}
+
+// fail finishes a call that was not submitted.
+func (c *shardCall) fail(err error) {
+	c.Err = err
+	c.handBack()
+}
+
+// handBack passes a finished call to the reading goroutine.
+func (c *shardCall) handBack() {
+	f := c.f
+	f.mu.Lock()
+	f.ready = append(f.ready, c)
+	f.mu.Unlock()
+	task.Notify(f.wake)
+}

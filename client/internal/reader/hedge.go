@@ -1,0 +1,82 @@
+package reader
+
+import (
+	"context"
+	"time"
+
+	"strake/client/internal/peers"
+	"strake/client/internal/read"
+	"strake/internal/errs"
+)
+
+// pending reports whether the read is still waiting for this call, which may be nil.
+func (c *shardCall) pending() bool { return c != nil && !c.answered && !c.canceled }
+
+// hedgeLateCalls handles the calls that are late, and schedules the next check.
+func (f *fetcher) hedgeLateCalls(ctx context.Context) {
+	now := f.rt.Now()
+	for id, n := 0, len(f.sent); id < n && !f.over; id++ {
+		switch c := f.sent[id]; {
+		case !c.pending() || now.Before(c.lateAt):
+		case c.late:
+			f.stillLate(ctx, c, now)
+		default:
+			f.hedge(ctx, c, now)
+		}
+	}
+	f.setLate()
+}
+
+// hedge asks other shards for a late call's bytes. It postpones that while the call waits
+// for its class's rate limit, or while the hedge budget is used up.
+func (f *fetcher) hedge(ctx context.Context, c *shardCall, now time.Time) {
+	if again := f.peers.Throttled(peers.Flow{Server: c.to.Server, Class: f.class, Tenant: f.reader.Tenant}, now); again > 0 {
+		c.lateAt = now.Add(again)
+		return
+	}
+	health := f.peers.Health
+	granted, suspect, again := health.MayHedge(c.to.Server, c.req.Bytes(), c.sentAt, now)
+	if !granted {
+		c.lateAt = now.Add(again)
+		return
+	}
+	if suspect {
+		f.probe(c)
+	}
+	c.late, c.lateAt = true, now.Add(peers.MinUnresponsive)
+	if !f.hedged {
+		f.hedged = true
+		f.reader.Stats.HedgedReads.Add(1)
+		f.reader.Stats.Tally(f.class).Hedged()
+	}
+	before := f.extra
+	f.act(ctx, f.op.Late(c.id))
+	if !health.Suspect(c.to.Server) { // otherwise the requests replace that server's share
+		health.Spend(f.extra - before)
+	}
+}
+
+// stillLate handles a call that hedging could not replace. If its shard has moved, the
+// call would wait forever, so the attempt is aborted.
+func (f *fetcher) stillLate(ctx context.Context, c *shardCall, now time.Time) {
+	if f.seen.Has(read.Moved) || f.session.Places.Outdated(f.segment(c.req.Segment)) {
+		f.seen |= read.Moved
+		f.act(ctx, f.op.Abort(errs.New(errs.Unavailable, "", "server %d is unresponsive and its shards have moved", c.to.Server)))
+		return
+	}
+	f.session.Recheck(c.req.Segment)
+	c.lateAt = now.Add(peers.MinUnresponsive)
+}
+
+// setLate publishes to the watch when the next call is late.
+func (f *fetcher) setLate() {
+	var next int64
+	for _, c := range f.sent {
+		if c.pending() {
+			if at := f.watch.at(c.lateAt); next == 0 || at < next {
+				next = at
+			}
+		}
+	}
+	f.lateAt.Store(next)
+}

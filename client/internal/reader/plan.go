@@ -1,0 +1,61 @@
+package reader
+
+import (
+	"context"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/extent"
+	"strake/internal/layout"
+)
+
+// Map is a volume's extent map, as the reader sees it.
+type Map interface {
+	// Resolve resets a plan and fills it with the sources of a range's blocks.
+	Resolve(ctx context.Context, p *Plan, r layout.Range) error
+	// Refresh loads the volume's current map. The reader calls it when a segment is gone.
+	Refresh(ctx context.Context) error
+	// Size returns the volume's size in bytes.
+	Size() int64
+}
+
+// Plan says where the blocks of one range come from. The zero value is empty.
+type Plan struct {
+	Zeros  []layout.Range
+	Copies []Copy
+	Pieces []Piece
+
+	// Scratch space for the Map.
+	Extents []extent.Extent
+	Covered []bool // by block: an unflushed write holds it; empty if none does
+}
+
+// Copy is a run of bytes that an unflushed write holds in memory.
+type Copy struct {
+	Data []byte
+	At   int            // byte offset in the range
+	Buf  *buffer.Buffer // holds Data; the reader releases it
+}
+
+// Piece is an extent that is stored on the chunk servers.
+type Piece struct {
+	extent.Extent
+	At int // byte offset in the destination
+}
+
+// Reset empties the plan and keeps its memory.
+func (p *Plan) Reset() {
+	clear(p.Copies)
+	p.Extents, p.Zeros, p.Copies, p.Pieces, p.Covered = p.Extents[:0], p.Zeros[:0], p.Copies[:0], p.Pieces[:0], p.Covered[:0]
+}
+
+// Run returns how many blocks, from one on and at most most, are all covered or all not.
+func (p *Plan) Run(from layout.BlockNumber, most layout.BlockCount) (n layout.BlockCount, covered bool) {
+	if len(p.Covered) == 0 {
+		return most, false
+	}
+	list := p.Covered[from:][:most]
+	covered = list[0]
+	for n = 1; n < most && list[n] == covered; n++ {
+	}
+	return n, covered
+}

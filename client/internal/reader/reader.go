@@ -1,0 +1,170 @@
+package reader
+
+import (
+	"context"
+	"io"
+	"sync"
+	"sync/atomic"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/peers"
+	"strake/client/internal/session"
+	"strake/client/stats"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+// Shared is the state that all readers of one cell share.
+type Shared struct {
+	rt       task.Runtime
+	session  *session.Session
+	peers    *peers.Peers
+	buffers  *buffer.Pool
+	watch    watch
+	fetchers sync.Pool
+	calls    sync.Pool
+}
+
+// NewShared starts the task that watches for late requests. Call Close when done.
+func NewShared(p *peers.Peers, buffers *buffer.Pool) *Shared {
+	s := &Shared{rt: p.Session.RT, session: p.Session, peers: p, buffers: buffers}
+	s.fetchers.New = func() any { return &fetcher{Shared: s, wake: make(chan struct{}, 1)} }
+	s.calls.New = func() any { return newShardCall() }
+	s.watch.start(s.rt)
+	return s
+}
+
+// Close stops the task.
+func (s *Shared) Close() { s.watch.stop() }
+
+// Reader reads one open volume. Set the fields before the reads that depend on them, and do
+// not copy the Reader. It is then safe for concurrent use.
+type Reader struct {
+	Shared *Shared
+	Stats  *stats.Recorder
+	Map    Map
+	ID     layout.VolumeID
+	Name   string
+	Class  layout.Class // of read-ahead and ReadBlocks
+	Tenant layout.TenantID
+	K      uint8 // the volume's data shards
+
+	Immutable bool // the handle reads a snapshot
+	Salvage   bool // skip the servers that are down instead of waiting for them
+
+	// A handle that is open for writing sends its Epoch with each request, and calls Fenced
+	// when a server knows a newer one. Other handles leave both zero.
+	Epoch  layout.Epoch
+	Fenced func(error)
+
+	closed atomic.Bool
+	ahead  readAhead
+}
+
+// Close drops prefetched data. Later calls of Read and ReadBatch fail.
+func (rd *Reader) Close() {
+	rd.closed.Store(true)
+	rd.ahead.close()
+}
+
+func (rd *Reader) errClosed() error {
+	return errs.New(errs.Closed, "read "+rd.Name, "the volume is closed")
+}
+
+// Read reads into consecutive buffers from off, with any alignment. A read past the end is
+// short and returns io.EOF.
+func (rd *Reader) Read(ctx context.Context, class layout.Class, off int64, bufs ...[]byte) (int, error) {
+	began := rd.Stats.Begin()
+	n, err := rd.read(ctx, class, off, bufs)
+	rd.Stats.End(class, stats.Read, off, n, began, err)
+	return n, err
+}
+
+func (rd *Reader) read(ctx context.Context, class layout.Class, off int64, bufs buffer.Vec) (n int, eof error) {
+	size := rd.Map.Size()
+	switch {
+	case off < 0:
+		return 0, errs.New(errs.OutOfRange, "read "+rd.Name, "offset %d is negative", off)
+	case rd.closed.Load():
+		return 0, rd.errClosed()
+	case off >= size:
+		return 0, io.EOF
+	}
+	if n = bufs.Size(); int64(n) > size-off {
+		n, eof = int(size-off), io.EOF
+	}
+	if n == 0 {
+		return 0, nil
+	}
+	r := newRequest(class)
+	defer r.free()
+	for left := n; left > 0; bufs = bufs[1:] {
+		p := bufs[0][:min(left, len(bufs[0]))]
+		r.add(off+int64(n-left), p)
+		left -= len(p)
+	}
+	rd.ahead.begin(rd, off, n)
+	err := rd.fill(ctx, r)
+	rd.ahead.end(n)
+	if err != nil {
+		return 0, errs.Wrap(err, "read %s: %d bytes at %d", rd.Name, n, off)
+	}
+	rd.Stats.Reads.Add(1)
+	rd.Stats.ReadBytes.Add(uint64(n))
+	return n, eof
+}
+
+// ReadBlocks reads whole blocks for the library's own use. It neither counts as a read nor
+// triggers read-ahead, and it works after Close.
+func (rd *Reader) ReadBlocks(ctx context.Context, buf []byte, first layout.BlockNumber) error {
+	r := newRequest(rd.Class)
+	defer r.free()
+	r.add(layout.BlockCount(first).Bytes(), buf)
+	return rd.fill(ctx, r)
+}
+
+// mapRefreshes limits how often one read refreshes the map because a segment is gone.
+const mapRefreshes = 3
+
+// fill fills a request's buffers. The current map names nothing in a segment that has been
+// freed, so a read that finds one gone refreshes the map and starts over.
+func (rd *Reader) fill(ctx context.Context, r *request) error {
+	r.endRun()
+	for try := 0; ; try++ {
+		err := rd.fillOnce(ctx, r)
+		if !Freed(err) || try == mapRefreshes {
+			return err
+		}
+		if err := rd.Map.Refresh(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+func (rd *Reader) fillOnce(ctx context.Context, r *request) error {
+	r.pieces = r.pieces[:0]
+	at := 0
+	for _, run := range r.runs {
+		if err := rd.Map.Resolve(ctx, &r.plan, run); err != nil {
+			return err
+		}
+		for _, z := range r.plan.Zeros {
+			r.dest.zero(at+int(layout.BlockCount(z.Start-run.Start).Bytes()), int(z.Count.Bytes()))
+		}
+		for _, c := range r.plan.Copies {
+			r.dest.copyAt(c.Data, at+c.At)
+			rd.Stats.CopiedBytes.Add(uint64(len(c.Data)))
+			c.Buf.Release()
+		}
+		for _, p := range r.plan.Pieces {
+			r.pieces = append(r.pieces, Piece{p.Extent, at + p.At})
+		}
+		at += int(run.Count.Bytes())
+	}
+	pieces, err := rd.serveAhead(ctx, r)
+	if err != nil {
+		return err
+	}
+	return rd.fetch(ctx, r.class, &r.dest, pieces)
+}

@@ -1,0 +1,93 @@
+package reader
+
+import (
+	"context"
+
+	"strake/client/internal/read"
+	"strake/internal/errs"
+)
+
+// replied verifies a finished call and passes the verdict to the Op.
+func (f *fetcher) replied(ctx context.Context, c *shardCall) {
+	if c.canceled {
+		return
+	}
+	kind := errs.KindOf(c.Err)
+	f.noteHealth(c, kind)
+	if kind == errs.Overloaded && c.retries < overloadBackoff.Tries {
+		f.resend(ctx, c)
+		return
+	}
+	if kind != errs.OK {
+		f.noteFailure(c, kind)
+	} else if c.Reply.Generation != c.body.Shard.Generation {
+		c.Err = errs.New(errs.StaleGeneration, "", "shard %v has generation %d, its placement says %d", c.body.Shard.ShardKey, c.Reply.Generation, c.body.Shard.Generation)
+	}
+	if kind == errs.Deadline && f.missedDeadline(ctx, c) {
+		return
+	}
+	f.act(ctx, f.op.Replied(c.id, c.req.Check(c.ReplyMeta, c.Into, c.Err)))
+}
+
+// noteHealth records what a finished call says about its server.
+func (f *fetcher) noteHealth(c *shardCall, kind errs.Kind) {
+	health, now := f.peers.Health, f.rt.Now()
+	if c.Reply.Kind != 0 {
+		f.peers.NoteReply(f.class, &c.Reply, now)
+		f.reader.Stats.Tally(f.class).Reply(c.Reply.Queue, c.Reply.Throttled)
+	}
+	switch {
+	case kind == errs.OK && !c.Reply.Throttled:
+		if health.Answered(c.to.Server, c.req.Bytes(), now.Sub(c.sentAt), c.Reply.Queue, now) {
+			f.probe(c)
+		}
+	case kind == errs.OK, kind == errs.Overloaded && c.retries < overloadBackoff.Tries, c.Reply.Status == errs.Deadline:
+		health.Alive(c.to.Server, now)
+	case kind != errs.Deadline && kind != errs.Canceled:
+		health.Clear(c.to.Server, now)
+	}
+}
+
+// noteFailure records the symptoms of a failed call.
+func (f *fetcher) noteFailure(c *shardCall, kind errs.Kind) {
+	switch kind {
+	case errs.Unavailable:
+		f.seen |= read.Unavailable
+		if c.disconnected() {
+			f.seen |= read.Disconnected
+		}
+		if c.Reply.Status == errs.OK { // no reply came
+			f.seen |= read.Unreachable
+		}
+		f.session.Recheck(c.req.Segment)
+	case errs.Corrupt:
+		f.session.Recheck(c.req.Segment)
+	case errs.NotHere:
+		f.seen |= read.NotHere
+	case errs.StaleEpoch:
+		if rd := f.reader; rd.Fenced != nil {
+			rd.Fenced(errs.New(errs.StaleEpoch, "write "+rd.Name, "a newer writer holds the volume"))
+		}
+	}
+}
+
+// missedDeadline handles a call that failed with Deadline, and reports whether it has
+// passed the outcome to the Op. When a server refuses a request that cannot meet its
+// deadline, the read fails at once unless the hedge budget allows other shards: always
+// trying them would multiply an overload. A connect timeout counts as an unreachable server.
+func (f *fetcher) missedDeadline(ctx context.Context, c *shardCall) (handled bool) {
+	switch health := f.peers.Health; {
+	case c.Reply.Status != errs.Deadline || c.Request.Deadline == 0:
+		c.Err = errs.As(c.Err, errs.Unavailable, "")
+	case c.req.Degraded() || c.late: // other shards have been asked already
+	case health.MayRetry(c.to.Server):
+		before := f.extra
+		f.act(ctx, f.op.Replied(c.id, c.req.Check(nil, nil, c.Err)))
+		health.Spend(f.extra - before)
+		return true
+	default:
+		f.act(ctx, f.op.Abort(c.Err))
+		return true
+	}
+	return false
+}
