@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"strake/ctl/internal/agentcmd"
 	"strake/ctl/internal/benchcmd"
 	"strake/ctl/internal/cellcmd"
 	"strake/ctl/internal/cli"
@@ -23,6 +24,7 @@ func Tree() *cobra.Command { return program().Tree() }
 
 func program() cli.Program {
 	return cli.Program{Version: Version, Commit: Commit, Commands: []func(*cli.App) []*cobra.Command{
+		agentcmd.Commands,
 		benchcmd.Commands,
 		cellcmd.Commands,
 		daemoncmd.Commands,

@@ -209,5 +209,6 @@ var verbs = []string{
 	"tag create", "tag ls", "tag hold", "tag release", "tag verify",
 	"nvme serve", "nvme cleanup",
 	"attach", "attach ls", "detach", "nbd serve",
+	"agent serve", "agent start", "prefetch", "cache show", "cache unpin",
 	"config show", "config check", "version", "completion",
 }

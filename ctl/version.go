@@ -14,10 +14,12 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/store"
 	"strake/client"
+	"strake/client/agent"
 	"strake/ctl/internal/cli"
 	"strake/meta/backup"
 	"strake/meta/replica/logstore"
 	"strake/meta/state"
+	wire "strake/proto/agent"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -76,6 +78,7 @@ func formats() map[string]int {
 	return map[string]int{
 		"frame": frame.Version, "wire": pb.WireVersion, "stripe-header": stripe.Version, "command": state.Version, "snapshot": state.Version,
 		"map-page": client.MapPageVersion, "map-root": client.MapRootVersion, "backup": backup.Version, "raft-log": logstore.Version,
+		"agent-protocol": wire.Version, "node-cache": agent.CacheVersion,
 		"index": store.IndexVersion, "superblock": format.SuperblockVersion, "shard-record": format.ShardVersion, "shard-mark": format.MarkVersion, "log-record": format.LogVersion,
 	}
 }

@@ -236,7 +236,7 @@ func TestUnitsAreInOrder(t *testing.T) {
 		t.Skip("no systemd-analyze")
 	}
 	units, err := filepath.Glob("../../deploy/systemd/*.service")
-	if err != nil || len(units) != 3 {
+	if err != nil || len(units) != 4 {
 		t.Fatalf("units %v, %v", units, err)
 	}
 	dir := t.TempDir()
@@ -248,7 +248,7 @@ func TestUnitsAreInOrder(t *testing.T) {
 		check(t, os.WriteFile(filepath.Join(dir, filepath.Base(u)), []byte(text), 0o644))
 	}
 	out, err := exec.Command("systemd-analyze", "verify", "--man=no", filepath.Join(dir, "strake-meta.service"), filepath.Join(dir, "strake-chunkd.service"),
-		filepath.Join(dir, "strake-attach@.service")).CombinedOutput()
+		filepath.Join(dir, "strake-attach@.service"), filepath.Join(dir, "strake-agent.service")).CombinedOutput()
 	for line := range strings.Lines(string(out)) {
 		if strings.Contains(line, dir) || strings.Contains(line, "strake-") {
 			t.Errorf("systemd: %s", line)

@@ -20,7 +20,7 @@ const (
 
 // daemonSections are the tables of the configuration file: the flags of these
 // nouns' daemons can stand there, and in variables such as STRAKE_META_DIR.
-var daemonSections = []string{"meta", "chunkd", "dev"}
+var daemonSections = []string{"meta", "chunkd", "agent", "dev"}
 
 // config is what a flag, a variable or the configuration file decides, in this
 // order.
@@ -108,6 +108,9 @@ func (c *config) choose(flags *pflag.FlagSet, getenv func(string) string, key, i
 	c.all[key], c.from[key] = value, from
 	return value
 }
+
+// CellChosen reports whether a flag, a variable or the configuration file names the cell.
+func (a *App) CellChosen() bool { return a.Config.from["cell"] != "default" }
 
 // VariableOf is the variable of a daemon's flag.
 func VariableOf(key string) string {

@@ -19,11 +19,12 @@ type fileValues struct {
 	Class  string         `toml:"class"`
 	Meta   map[string]any `toml:"meta"`
 	Chunkd map[string]any `toml:"chunkd"`
+	Agent  map[string]any `toml:"agent"`
 	Dev    map[string]any `toml:"dev"`
 }
 
 func (f fileValues) section(name string) map[string]any {
-	return map[string]map[string]any{"meta": f.Meta, "chunkd": f.Chunkd, "dev": f.Dev}[name]
+	return map[string]map[string]any{"meta": f.Meta, "chunkd": f.Chunkd, "agent": f.Agent, "dev": f.Dev}[name]
 }
 
 // readConfigFile returns a file's values, and the keys outside the daemons' tables that

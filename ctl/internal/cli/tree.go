@@ -13,10 +13,11 @@ var helpGroups = []struct {
 }{
 	{"Volumes", []string{"volume", "snapshot", "tag"}},
 	{"Block devices and exports", []string{"attach", "detach", "nbd", "nvme"}},
+	{"Node cache", []string{"prefetch", "cache"}},
 	{"Monitoring", []string{"status", "health", "events", "explain", "top"}},
 	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub"}},
 	{"Quality of service", []string{"class", "reserve", "slo"}},
-	{"Daemons", []string{"dev", "meta", "chunkd"}},
+	{"Daemons", []string{"dev", "meta", "chunkd", "agent"}},
 	{"Tools", []string{"bench", "config", "version", "completion", "help"}},
 }
 

@@ -10,22 +10,28 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"strake/client/agent"
+	"strake/ctl/internal/agentcmd"
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/devcell"
 	"strake/internal/errs"
 )
 
 func (a *app) devCommand() *cobra.Command {
-	o := devcell.Options{Version: a.Program.Version}
+	o := devcell.Options{Version: a.Program.Version, Agent: &agent.Config{}}
+	var cache agentcmd.CacheFlags
 	c := &cobra.Command{
 		Use: "dev", Short: "run a complete cell in this process, for development and evaluation", Args: cli.ExactArgs(0),
-		Long: `Run a complete cell in this process: one metadata server and six chunk servers, so volumes
-default to 4+2. It listens on loopback and stops on Ctrl-C. Its data is deleted on exit
-unless --keep or --dir is given; start it with the same --dir to reuse the data.`,
+		Long: `Run a complete cell in this process: one metadata server, six chunk servers (so volumes
+default to 4+2) and an agent. It listens on loopback and stops on Ctrl-C. Its data is deleted
+on exit unless --keep or --dir is given; start it with the same --dir to reuse the data.`,
 		Example: "  strake dev\n  strake dev --dir /var/tmp/cell --chunkds 4\n  strake dev --listen 127.0.0.1:7500 --metrics 127.0.0.1:9400",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if o.Chunkds < 2 || o.Chunkds > devcell.MaxServers {
 				return cli.Usagef("--chunkds %d: must be from 2 to %d", o.Chunkds, devcell.MaxServers)
+			}
+			if err := cache.Apply(o.Agent); err != nil {
+				return err
 			}
 			return a.dev(cmd.Context(), o)
 		},
@@ -37,6 +43,7 @@ unless --keep or --dir is given; start it with the same --dir to reuse the data.
 	f.StringVar(&o.Listen, "listen", cli.DefaultCell, "address of the metadata server; loopback only")
 	f.StringVar(&o.Metrics, "metrics", "", cli.LoopbackMetrics)
 	f.BoolVar(&o.Verbose, "verbose", false, "print the servers' logs")
+	cache.Add(f)
 	return a.WithPprof(c)
 }
 
@@ -57,7 +64,7 @@ func (a *app) dev(ctx context.Context, o devcell.Options) (err error) {
 		}
 		return err
 	}
-	err = a.Print(map[string]any{"cell": cell.Address, "dir": o.Dir, "chunk_servers": o.Chunkds, "metrics": cell.Metrics.URL()},
+	err = a.Print(map[string]any{"cell": cell.Address, "dir": o.Dir, "chunk_servers": o.Chunkds, "metrics": cell.Metrics.URL(), "agent": cell.Socket},
 		func(w io.Writer) { devHelp(w, o, cell.Address, cell.Metrics.URL()) })
 	if err == nil {
 		select {

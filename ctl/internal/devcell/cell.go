@@ -15,6 +15,7 @@ import (
 
 	"strake/chunkd"
 	"strake/client"
+	"strake/client/agent"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
 	"strake/internal/telemetry"
@@ -37,6 +38,8 @@ type Options struct {
 	Metrics string
 	Verbose bool
 	Version string
+	// Agent, if not nil, configures an agent. The cell fills in its address and its socket.
+	Agent *agent.Config
 }
 
 // Cell is a running cell.
@@ -45,6 +48,8 @@ type Cell struct {
 	Meta    *meta.Server
 	chunkds []*chunkd.Server
 	janitor *client.Janitor
+	agent   *agent.Server       // nil: none
+	Socket  string              // the agent's, or empty
 	Metrics *telemetry.Endpoint // nil: none
 }
 
@@ -65,6 +70,7 @@ func Start(ctx context.Context, o Options, log *slog.Logger, tell func(format st
 	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err = d.startChunkds(ready, devices, o.Version, log, tell); err == nil {
+		d.startAgent(ready, o, log)
 		err = d.serveMetrics(ctx, o.Metrics, log)
 	}
 	if err != nil {
@@ -89,6 +95,25 @@ func (d *Cell) startChunkds(ctx context.Context, devices []string, version strin
 	return nil
 }
 
+// startAgent starts the user's own agent for this cell, where libraries look for it. It
+// replaces an agent of an earlier cell at the same address. The cell works without it.
+func (d *Cell) startAgent(ctx context.Context, o Options, log *slog.Logger) {
+	if o.Agent == nil {
+		return
+	}
+	cfg := *o.Agent
+	cfg.Client, cfg.Replace, cfg.Release = client.Config{Addresses: d.Address, Logger: log}, true, o.Version
+	var err error
+	if cfg.Socket, err = agent.PrivateSocket(d.Address); err == nil {
+		d.agent, err = agent.Start(ctx, cfg)
+	}
+	if err != nil {
+		log.Warn("running without an agent", "err", err)
+		return
+	}
+	d.Socket = cfg.Socket
+}
+
 // sharedBy opens devices that lie on one disk.
 func sharedBy(devices int) func(dir string) (vfs.FS, error) {
 	return func(dir string) (vfs.FS, error) {
@@ -103,11 +128,15 @@ func sharedBy(devices int) func(dir string) (vfs.FS, error) {
 // Stop stops everything, the metadata server last.
 func (d *Cell) Stop() error {
 	d.Metrics.Close()
+	var err error
+	if d.agent != nil {
+		err = d.agent.Close()
+	}
 	var group errgroup.Group
 	for _, s := range d.chunkds {
 		group.Go(s.Close)
 	}
-	return errors.Join(group.Wait(), d.janitor.Close(), d.Meta.Close())
+	return errors.Join(err, group.Wait(), d.janitor.Close(), d.Meta.Close())
 }
 
 // devDevices makes a directory for each chunk server.
@@ -132,6 +161,9 @@ func (d *Cell) serveMetrics(ctx context.Context, address string, log *slog.Logge
 	roles := []prometheus.Collector{d.Meta.Figures()}
 	for _, s := range d.chunkds {
 		roles = append(roles, prometheus.WrapCollectorWith(prometheus.Labels{"server": strconv.FormatUint(uint64(s.ID()), 10)}, s.Figures()))
+	}
+	if d.agent != nil {
+		roles = append(roles, d.agent.Collectors()...)
 	}
 	d.Metrics, err = cli.ListenOnLoopback(ctx, address, log, roles...)
 	return err

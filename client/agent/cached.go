@@ -1,0 +1,159 @@
+package agent
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"strake/client"
+	"strake/client/agent/internal/cache"
+	"strake/internal/errs"
+)
+
+// hitParallelism bounds the reads that one batch has in flight on the cache disk.
+const hitParallelism = 16
+
+// cachedSnapshot reads a snapshot through the node cache. The snapshot's own extent map
+// translates offsets to segment addresses, so versions of a dataset share cached data.
+type cachedSnapshot struct {
+	*client.Volume
+	store  *cache.Cache
+	cell   uint64
+	reader uint64 // identifies the snapshot to the eviction policy
+
+	stored atomic.Int64 // its bytes of data, once reserve has found room for them
+}
+
+// piece is a part of a read that lies in one slot.
+type piece struct {
+	client.Range
+	span cache.Span
+	fill *cache.Fill // for a miss that the cache wants
+}
+
+// fillRange returns the read that fills p.fill.
+func (p piece) fillRange() client.Range {
+	return client.Range{Offset: p.Offset - int64(p.span.Start-p.fill.Span.Start), Buf: p.fill.Buf}
+}
+
+// spans visits the stored bytes from off to end in order, one slot at a time.
+func (s *cachedSnapshot) spans(ctx context.Context, off, end int64, visit func(off int64, span cache.Span)) error {
+	var few [4]client.Location
+	locations, err := s.Locate(ctx, off, end-off, few[:0])
+	for _, l := range locations {
+		for at, stop := l.Offset, l.Offset+l.Length; at < stop; {
+			address := l.Address + at - l.Offset
+			start := address % cache.SlotSize
+			n := min(stop-at, cache.SlotSize-start)
+			key := cache.Key{Cell: s.cell, Segment: l.Segment, Number: uint64(address / cache.SlotSize)}
+			visit(at, cache.Span{Key: key, Start: int(start), End: int(start + n)})
+			at += n
+		}
+	}
+	return err
+}
+
+// split divides ranges into pieces, and zeroes the parts that are not stored.
+func (s *cachedSnapshot) split(ctx context.Context, ranges []client.Range) (pieces []piece, err error) {
+	for _, r := range ranges {
+		if r.Offset < 0 || int64(len(r.Buf)) > s.Size()-r.Offset {
+			return nil, errs.New(errs.OutOfRange, "", "%d bytes at %d are outside the snapshot's %d bytes", len(r.Buf), r.Offset, s.Size())
+		}
+		done := 0
+		err := s.spans(ctx, r.Offset, r.Offset+int64(len(r.Buf)), func(off int64, span cache.Span) {
+			at := int(off - r.Offset)
+			clear(r.Buf[done:at])
+			done = at + span.Len()
+			pieces = append(pieces, piece{Range: client.Range{Offset: off, Buf: r.Buf[at:done]}, span: span})
+		})
+		if err != nil {
+			return nil, err
+		}
+		clear(r.Buf[done:])
+	}
+	return pieces, nil
+}
+
+// ReadBatchIn reads the hits from the cache disk while it fetches the misses from the cell.
+func (s *cachedSnapshot) ReadBatchIn(ctx context.Context, class string, ranges []client.Range) error {
+	pieces, err := s.split(ctx, ranges)
+	if err != nil {
+		return errs.Wrap(err, "read %s", s.Name())
+	}
+	var hits, misses []piece
+	for _, p := range pieces {
+		var cached bool
+		if cached, p.fill = s.store.Lookup(s.reader, p.span); cached {
+			hits = append(hits, p)
+		} else {
+			misses = append(misses, p)
+		}
+	}
+	if len(hits) == 1 && len(misses) == 0 { // a small read needs no goroutines
+		if s.store.Read(hits[0].span, hits[0].Buf) {
+			return nil
+		}
+		return s.fetch(ctx, class, hits)
+	}
+	wait := s.readHits(ctx, hits)
+	err = s.fetch(ctx, class, misses)
+	if failed := wait(); err == nil {
+		err = s.fetch(ctx, class, failed)
+	}
+	return err
+}
+
+// readHits starts to read pieces from the cache. wait returns those that were not read.
+func (s *cachedSnapshot) readHits(ctx context.Context, hits []piece) (wait func() []piece) {
+	var group sync.WaitGroup
+	var next atomic.Int64
+	read := make([]bool, len(hits))
+	for range min(len(hits), hitParallelism) {
+		group.Go(func() {
+			for i := next.Add(1) - 1; i < int64(len(hits)) && ctx.Err() == nil; i = next.Add(1) - 1 {
+				read[i] = s.store.Read(hits[i].span, hits[i].Buf)
+			}
+		})
+	}
+	return func() (failed []piece) {
+		group.Wait()
+		for i, p := range hits {
+			if !read[i] {
+				failed = append(failed, p)
+			}
+		}
+		return failed
+	}
+}
+
+// fetch reads pieces from the cell, and commits or aborts their fills. A piece with a fill
+// goes through the fill's buffer, because the application could change its own.
+func (s *cachedSnapshot) fetch(ctx context.Context, class string, pieces []piece) error {
+	if len(pieces) == 0 {
+		return nil
+	}
+	batch := make([]client.Range, len(pieces))
+	for i, p := range pieces {
+		if batch[i] = p.Range; p.fill != nil {
+			batch[i] = p.fillRange()
+		}
+	}
+	var err error
+	for part := range slices.Chunk(batch, client.MaxBatchRanges) {
+		if err = s.Volume.ReadBatchIn(ctx, class, part); err != nil {
+			break
+		}
+	}
+	for _, p := range pieces {
+		switch {
+		case p.fill == nil:
+		case err != nil:
+			p.fill.Abort()
+		default:
+			copy(p.Buf, p.fill.Buf[p.span.Start-p.fill.Span.Start:])
+			p.fill.Commit()
+		}
+	}
+	return err
+}

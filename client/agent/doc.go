@@ -1,0 +1,22 @@
+// Package agent is the node agent and its Go client. The agent does I/O for applications
+// that cannot link the Go client, such as data loaders that fork. They send it requests
+// over a Unix socket and share memory with it. docs/agent.md describes how to run it, and
+// docs/agent-protocol.md the protocol.
+//
+// A Server owns one connection to one cell, the node cache and the socket. A session owns
+// everything that one application connection holds, and releases it when the connection
+// ends. Conn and Shared are the client side.
+//
+// Invariants:
+//
+//	A1  The agent maps only memory that cannot shrink, checks every range against the
+//	    mapping, and unmaps it only after the last request that uses it.
+//	A2  Nothing that the cache stores has passed through an application's memory.
+//	A3  The cache is reached only through the extent map of an open snapshot, so a hit
+//	    needs the same rights as a read from the cell.
+//	A4  Whatever a session holds counts against its own, its user's and the agent's limits.
+//
+// Concurrency: each session has one goroutine, which reads a request, runs it and writes
+// the reply. Only requests that ask for it get a goroutine of their own. No lock that
+// sessions share is held across I/O.
+package agent

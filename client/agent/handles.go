@@ -1,0 +1,182 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"strake/client"
+	"strake/internal/errs"
+	wire "strake/proto/agent"
+)
+
+// closeTimeout bounds the flush of a volume whose application has gone. After it, the cell
+// recovers the volume.
+const closeTimeout = 30 * time.Second
+
+// hold keeps x under a new handle number until the close method or the end of the
+// connection closes it. If the session has too many handles, hold closes x and fails.
+func (c *session) hold(x io.Closer) (uint32, error) {
+	if err := c.quota.take(handles, 1); err != nil {
+		return 0, errors.Join(err, x.Close())
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	number := c.nextNumber()
+	c.handles[number] = x
+	return number, nil
+}
+
+// nextNumber returns a number that no handle or buffer has. The caller holds c.mu.
+func (c *session) nextNumber() uint32 {
+	for {
+		if c.last++; c.last != 0 && c.handles[c.last] == nil && c.buffers[c.last] == nil {
+			return c.last
+		}
+	}
+}
+
+// held returns what hold keeps under a number.
+func held[T io.Closer](c *session, number uint32) (T, error) {
+	c.mu.Lock()
+	x := c.handles[number]
+	c.mu.Unlock()
+	typed, ok := x.(T)
+	switch {
+	case x == nil:
+		return typed, notOpen("handle", number)
+	case !ok:
+		return typed, errs.New(errs.InvalidArgument, "", "handle %d is of the wrong type for this request", number)
+	}
+	return typed, nil
+}
+
+func notOpen(what string, number uint32) error {
+	return errs.New(errs.Closed, "", "%s %d is not open on this connection", what, number).
+		WithHint("open it again; handles and buffers do not carry over to another connection")
+}
+
+// drop closes what hold keeps under a number.
+func (c *session) drop(ctx context.Context, number uint32) error {
+	c.mu.Lock()
+	x := c.handles[number]
+	delete(c.handles, number)
+	c.mu.Unlock()
+	if x == nil {
+		return notOpen("handle", number)
+	}
+	defer c.quota.release(handles, 1)
+	if v, ok := x.(*volume); ok {
+		return v.close(ctx)
+	}
+	return x.Close()
+}
+
+// closeHandles closes all handles, newest first, since a handle may depend on older ones.
+func (c *session) closeHandles(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
+	defer cancel()
+	for _, number := range slices.Backward(slices.Sorted(maps.Keys(c.handles))) {
+		if err := c.drop(ctx, number); err != nil {
+			c.server.log.Warn("cannot close a handle of an application that has gone", "pid", c.peer.pid, "err", err)
+		}
+	}
+}
+
+// batchReader is a client.Volume, or a snapshot behind the node cache.
+type batchReader interface {
+	ReadBatchIn(ctx context.Context, class string, ranges []client.Range) error
+}
+
+// volume is a handle that READ and WRITE accept.
+type volume struct {
+	*client.Volume
+	reader   batchReader
+	id       string
+	class    string // as requested; empty for the volume's default
+	writable bool
+}
+
+// Close implements io.Closer.
+func (v *volume) Close() error { return v.close(context.Background()) }
+
+func (v *volume) close(ctx context.Context) error {
+	return v.CloseContext(ctx)
+}
+
+func (v *volume) describe(number uint32) wire.Handle {
+	h := wire.Handle{Handle: number, Name: v.Name(), ID: v.id, Size: v.Size(), Writable: v.writable}
+	return h
+}
+
+// newVolume wraps an open volume. The ID of a snapshot names its last write, so two
+// snapshots have the same ID only if they have the same content.
+func (s *Server) newVolume(vol *client.Volume, writable bool) *volume {
+	at := vol.Position()
+	v := &volume{Volume: vol, reader: vol, writable: writable, id: fmt.Sprintf("%s-%d", s.cell.ID(), at.Volume)}
+	if isSnapshot(vol.Name()) {
+		v.id += fmt.Sprintf("-%d-%d", at.Seq, vol.Size())
+		v.reader = s.cache.wrap(vol, v.id)
+	}
+	return v
+}
+
+// adopt makes a handle of an open volume, and closes the volume if that fails.
+func (c *session) adopt(vol *client.Volume, writable bool) (wire.Handle, error) {
+	return c.holdVolume(c.server.newVolume(vol, writable))
+}
+
+func (c *session) holdVolume(v *volume) (wire.Handle, error) {
+	number, err := c.hold(v)
+	if err != nil {
+		return wire.Handle{}, err
+	}
+	return v.describe(number), nil
+}
+
+func openHandle(ctx context.Context, c *session, p wire.Open) (wire.Handle, error) {
+	op, class := "open "+p.Name, cmp.Or(p.Class, c.class)
+	if p.Dataset && !isSnapshot(p.Name) {
+		return wire.Handle{}, errs.New(errs.InvalidArgument, op, "a dataset is named NAME@TAG").WithHint("`strake tag ls %s` lists the versions", p.Name)
+	}
+	vol, err := c.cell.Open(ctx, p.Name, client.OpenOptions{Write: p.Write, Force: p.Force, Class: class})
+	if err != nil {
+		return wire.Handle{}, err
+	}
+	v := c.server.newVolume(vol, p.Write)
+	if p.ExpectID != "" && p.ExpectID != v.id {
+		err = errs.New(errs.Conflict, op, "the name now refers to other data").WithHint("it was removed and created again; open it anew")
+		return wire.Handle{}, errors.Join(err, vol.CloseContext(ctx))
+	}
+	v.class = class
+	return c.holdVolume(v)
+}
+
+type handleParams struct {
+	Handle uint32 `json:"handle"`
+}
+
+func closeHandle(ctx context.Context, c *session, p handleParams) (none, error) {
+	return none{}, c.drop(ctx, p.Handle)
+}
+
+type statParams struct {
+	Handle  uint32 `json:"handle"`
+	Refresh bool   `json:"refresh"`
+}
+
+func statHandle(ctx context.Context, c *session, p statParams) (wire.Handle, error) {
+	v, err := held[*volume](c, p.Handle)
+	if err == nil && p.Refresh {
+		err = v.Refresh(ctx)
+	}
+	if err != nil {
+		return wire.Handle{}, err
+	}
+	return v.describe(p.Handle), nil
+}

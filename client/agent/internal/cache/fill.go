@@ -1,0 +1,149 @@
+package cache
+
+import (
+	"context"
+	"time"
+
+	"strake/internal/errs"
+)
+
+const (
+	// maxFillBytes bounds the memory of fills. A disk that cannot keep up makes the cache
+	// skip fills; it does not slow reads down.
+	maxFillBytes = 512 << 20
+	// minFillCharge is the least that a fill counts for, which bounds their number.
+	minFillCharge = 16 << 10
+	fillWriters   = 4
+)
+
+// Fill is a permission to store a span. Its holder reads the span into Buf, and then calls
+// either Commit or Abort.
+type Fill struct {
+	Span Span // whole blocks
+	Buf  []byte
+
+	cache  *Cache
+	slot   int32
+	pooled *[]byte
+	done   chan error // nil unless a prefetch waits for it
+}
+
+func (f *Fill) charge() int { return max(BlockSize<<sizeClass(f.Span.Len()), minFillCharge) }
+
+// mayFill reports whether a fill may begin. The caller holds c.mu.
+func (c *Cache) mayFill(now time.Time) bool {
+	return c.fillBytes+SlotSize <= maxFillBytes && !now.Before(c.fillsResume)
+}
+
+// beginFill reserves slot i and memory for a fill. The caller holds c.mu.
+func (c *Cache) beginFill(i int32, s Span) *Fill {
+	f := &Fill{Span: s.Aligned(), cache: c, slot: i}
+	c.slots[i].users++
+	c.fillBytes += f.charge()
+	return f
+}
+
+func (f *Fill) withBuffer() *Fill {
+	if f != nil {
+		f.pooled = f.cache.buffers.get(f.Span.Len())
+		f.Buf = (*f.pooled)[:f.Span.Len()]
+	}
+	return f
+}
+
+// Prefetch is Lookup for a caller that wants s stored: it evicts whatever is not pinned, and
+// counts neither a hit nor a miss. It returns no fill if s is cached.
+//
+// Errors: Unavailable while the disk is failing, Overloaded while too many fills are in
+// progress, NoSpace if all slots are pinned or in use.
+func (c *Cache) Prefetch(snapshot uint64, s Span) (*Fill, error) {
+	now := time.Now()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch i, cached := c.locate(snapshot, s, now, true); {
+	case now.Before(c.fillsResume):
+		return nil, diskFailed(c.problem)
+	case cached:
+		return nil, nil
+	case !c.mayFill(now):
+		return nil, errs.New(errs.Overloaded, "", "the cache disk is busy").WithHint("try again")
+	case i == noSlot:
+		return nil, errs.New(errs.NoSpace, "", "the whole cache is pinned or in use").WithHint("`strake cache show` lists the pins")
+	default:
+		f := c.beginFill(i, s).withBuffer()
+		f.done = make(chan error, 1)
+		return f, nil
+	}
+}
+
+func diskFailed(err error) error {
+	return errs.New(errs.Unavailable, "", "the cache disk is full or failing: %v", err).WithHint("free space on it or lower --cache-size; reads go to the cell meanwhile")
+}
+
+// Commit hands Buf over to the cache, which writes it in the background.
+func (f *Fill) Commit() { f.cache.fills <- f } // maxFillBytes guarantees room
+
+// Abort gives the fill up.
+func (f *Fill) Abort() { f.finish(nil) }
+
+// Wait waits until a committed fill that came from Prefetch is written.
+func (f *Fill) Wait(ctx context.Context) error {
+	select {
+	case err := <-f.done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Drain waits until no fill is in progress, or until the disk has failed.
+func (c *Cache) Drain() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for c.fillBytes > 0 && !time.Now().Before(c.fillsResume) {
+		c.fillDone.Wait()
+	}
+}
+
+func (c *Cache) writeFills() {
+	for f := range c.fills {
+		f.finish(f.write())
+	}
+}
+
+func (f *Fill) write() error {
+	c := f.cache
+	if _, err := c.data.WriteAt(f.Buf, dataOffset(f.slot, f.Span)); err != nil {
+		return err
+	}
+	if _, err := c.index.WriteAt(checksums(f.Span, f.Buf), checksumOffset(f.slot, f.Span)); err != nil {
+		return err
+	}
+	header := &c.headers[int(f.slot)%len(c.headers)]
+	header.Lock()
+	defer header.Unlock()
+	c.mu.Lock()
+	valid := c.slots[f.slot].valid | f.Span.touched()
+	c.setValid(f.slot, valid)
+	c.mu.Unlock()
+	_, err := c.index.WriteAt(encodeHeader(f.Span.Key, valid), recordOffset(f.slot))
+	return err
+}
+
+func (f *Fill) finish(err error) {
+	c := f.cache
+	c.buffers.put(f.pooled)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.slots[f.slot].users--
+	c.fillBytes -= f.charge()
+	c.fillDone.Broadcast()
+	if err != nil {
+		c.stats.DiskErrors++
+		c.suspend(err, false)
+		err = diskFailed(err)
+	}
+	if f.done != nil {
+		f.done <- err
+	}
+}

@@ -1,0 +1,171 @@
+package agent
+
+import (
+	"context"
+	"hash/fnv"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"strconv"
+
+	"strake/client"
+	"strake/client/agent/internal/cache"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/vfs"
+	wire "strake/proto/agent"
+)
+
+const (
+	// CacheVersion is the format version of the node cache's files.
+	CacheVersion = cache.Version
+	// MinCacheBytes and MaxCacheBytes bound Config.CacheBytes.
+	MinCacheBytes, MaxCacheBytes = cache.MinBytes, cache.MaxBytes
+)
+
+// nodeCache is the agent's cache, or the reason why it has none.
+type nodeCache struct {
+	store   *cache.Cache // nil: not configured, or its disk is unusable
+	dir     string
+	problem error // why store is nil although dir is set
+	cell    uint64
+}
+
+// openNodeCache opens the configured cache. A broken disk does not keep the agent from
+// starting; a wrong size, or a second agent on the same directory, does.
+func openNodeCache(cfg Config, cell *client.Cell, log *slog.Logger) (*nodeCache, error) {
+	n := &nodeCache{dir: cfg.CacheDir}
+	if cfg.CacheDir == "" {
+		return n, nil
+	}
+	var err error
+	if n.cell, err = strconv.ParseUint(cell.ID(), 16, 64); err != nil {
+		return nil, err
+	}
+	n.store, err = openStore(cfg.CacheDir, cfg.CacheBytes, log)
+	switch op := "open the cache in " + cfg.CacheDir; errs.KindOf(err) {
+	case errs.OK:
+	case errs.Busy:
+		return nil, errs.New(errs.Busy, op, "another agent is using it").WithHint("stop that agent, or choose another --cache-dir")
+	case errs.InvalidArgument:
+		return nil, errs.Wrap(err, "%s", op)
+	default:
+		n.problem = errs.As(err, errs.Unavailable, "%s", op)
+		log.Error("running without the cache", "err", n.problem)
+	}
+	return n, nil
+}
+
+// openStore keeps the files in a subdirectory that only the agent's user can enter, since
+// they hold the data of all users.
+func openStore(dir string, size int64, log *slog.Logger) (*cache.Cache, error) {
+	dir = filepath.Join(dir, "strake-cache")
+	if err := privateDirectory(dir); err != nil {
+		return nil, err
+	}
+	disk, err := vfs.NewOS(dir)
+	if err != nil {
+		return nil, err
+	}
+	if space, err := disk.Usage(); err == nil && size > int64(space.Total) {
+		log.Warn("the cache is larger than its file system", "bytes", size, "dir", dir)
+	}
+	return cache.Open(disk, size, log)
+}
+
+// privateDirectory creates a directory, or checks an existing one, that only this user can enter.
+func privateDirectory(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	return checkPrivate(dir)
+}
+
+func (n *nodeCache) enabled() bool { return n.store != nil }
+
+func (n *nodeCache) close() error {
+	if n.store == nil {
+		return nil
+	}
+	return n.store.Close()
+}
+
+// wrap returns a reader of a snapshot that uses the cache, if there is one.
+func (n *nodeCache) wrap(snapshot *client.Volume, id string) batchReader {
+	if n.store == nil {
+		return snapshot
+	}
+	h := fnv.New64a()
+	h.Write([]byte(id))
+	return &cachedSnapshot{Volume: snapshot, store: n.store, cell: n.cell, reader: h.Sum64()}
+}
+
+// missing explains why there is no cache.
+func (n *nodeCache) missing() error {
+	if n.problem != nil {
+		return errs.New(errs.Unavailable, "", "%v", n.problem).WithHint("repair the disk and restart the agent")
+	}
+	return errs.New(errs.NotFound, "", "the agent has no cache").WithHint("start it with `strake agent serve --cache-dir DIR --cache-size SIZE`")
+}
+
+func cacheMethods() methods {
+	return methods{"cache.show": method(showCache), "cache.prefetch": method(prefetch), "cache.unpin": method(unpin)}
+}
+
+func showCache(_ context.Context, c *session, _ none) (wire.CacheStatus, error) {
+	n := c.server.cache
+	status := wire.CacheStatus{Dir: n.dir, Pins: []wire.CachePin{}}
+	if n.dir == "" {
+		return status, n.missing()
+	}
+	s := cache.Stats{Problem: n.problem}
+	if n.store != nil {
+		s = n.store.Stats()
+		for _, p := range n.store.Pins() {
+			status.Pins = append(status.Pins, wire.CachePin{Name: p.Name, Bytes: p.Bytes(), CachedBytes: n.store.CachedBytes(p)})
+		}
+	}
+	if s.Problem != nil {
+		status.Problem = s.Problem.Error()
+	}
+	status.CapacityBytes, status.UsedBytes, status.PinnedBytes = s.CapacityBytes, s.UsedBytes, s.PinnedBytes
+	status.HitBytes, status.MissBytes, status.EvictedBytes = s.HitBytes, s.MissBytes, s.EvictedBytes
+	status.CorruptReads, status.DiskErrors = s.CorruptReads, s.DiskErrors
+	return status, nil
+}
+
+func prefetch(ctx context.Context, c *session, p wire.Prefetch) (wire.Prefetched, error) {
+	v, err := held[*volume](c, p.Handle)
+	if err != nil {
+		return wire.Prefetched{}, err
+	}
+	op := "prefetch " + v.Name()
+	snapshot, ok := v.reader.(*cachedSnapshot)
+	switch {
+	case !isSnapshot(v.Name()):
+		err = errs.New(errs.InvalidArgument, "", "only snapshots and tags are cached").WithHint("name one as NAME@TAG")
+	case !ok:
+		err = c.server.cache.missing()
+	case p.Offset < 0 || p.Length < 0 || p.Offset > v.Size():
+		err = errs.New(errs.OutOfRange, "", "%d bytes at %d are outside its %d bytes", p.Length, p.Offset, v.Size())
+	default:
+		err = snapshot.reserve(ctx, p.Pin)
+	}
+	if err != nil {
+		return wire.Prefetched{}, errs.Wrap(err, "%s", op)
+	}
+	done, err := snapshot.prefetch(ctx, v.class, p.Offset, p.Length)
+	return done, errs.Wrap(err, "%s", op)
+}
+
+// unpin works by name alone, because the snapshot may have been removed from the cell.
+func unpin(_ context.Context, c *session, p nameParams) (none, error) {
+	name, err := layout.ParseVolumeName(p.Name)
+	if err != nil {
+		return none{}, errs.As(err, errs.InvalidArgument, "unpin")
+	}
+	if !c.server.cache.enabled() {
+		return none{}, c.server.cache.missing()
+	}
+	return none{}, c.server.cache.store.Unpin(name.String())
+}

@@ -1,0 +1,98 @@
+package agent
+
+import (
+	"sync"
+
+	"strake/internal/errs"
+)
+
+// resource is something of which a session may hold only so much.
+type resource int
+
+const (
+	connections resource = iota
+	handles
+	buffers
+	mappedBytes
+	resources // their number
+)
+
+// limit bounds a resource at three levels, so that a connection cannot use up its user's
+// share, nor a user the agent's.
+type limit struct {
+	name                    string
+	connection, user, agent int64
+}
+
+// limit returns the bounds of r. Those of buffers keep the agent well within the kernel's
+// default of 65,530 mappings and within its address space.
+func (r resource) limit() limit {
+	return [resources]limit{
+		connections: {"connections", 1, 4096, 16384},
+		handles:     {"handles", 4096, 65536, 262144},
+		buffers:     {"buffers", 1024, 16384, 49152},
+		mappedBytes: {"bytes of buffers", 256 << 30, 16 << 40, 48 << 40},
+	}[r]
+}
+
+type usage [resources]int64
+
+// quotas counts what all sessions hold.
+type quotas struct {
+	mu     sync.Mutex
+	total  usage            // guarded by mu
+	byUser map[uint32]usage // guarded by mu
+}
+
+// quota is one session's part of quotas.
+type quota struct {
+	all  *quotas
+	user uint32
+	held usage // guarded by all.mu
+}
+
+// take claims n units of r, or fails with Overloaded.
+func (q *quota) take(r resource, n int64) error {
+	q.all.mu.Lock()
+	defer q.all.mu.Unlock()
+	l := r.limit()
+	over := func(who string, most int64) error {
+		return errs.New(errs.Overloaded, "", "%s may hold at most %d %s", who, most, l.name).WithHint("close what is no longer needed")
+	}
+	switch {
+	case n > l.connection-q.held[r]:
+		return over("a connection", l.connection)
+	case n > l.user-q.all.byUser[q.user][r]:
+		return over("a user", l.user)
+	case n > l.agent-q.all.total[r]:
+		return over("the agent", l.agent)
+	}
+	q.add(r, n)
+	return nil
+}
+
+// release returns n units of r.
+func (q *quota) release(r resource, n int64) {
+	q.all.mu.Lock()
+	defer q.all.mu.Unlock()
+	q.add(r, -n)
+}
+
+func (q *quota) add(r resource, n int64) {
+	if q.all.byUser == nil {
+		q.all.byUser = map[uint32]usage{}
+	}
+	user := q.all.byUser[q.user]
+	user[r] += n
+	q.held[r] += n
+	q.all.total[r] += n
+	if q.all.byUser[q.user] = user; user == (usage{}) {
+		delete(q.all.byUser, q.user)
+	}
+}
+
+func (q *quotas) inUse() usage {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.total
+}

@@ -1,0 +1,175 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"sync"
+	"time"
+
+	"strake/client"
+)
+
+const (
+	// hangupInterval is how often the server checks whether the applications behind
+	// blocked requests are still there.
+	hangupInterval = 200 * time.Millisecond
+	acceptBackoff  = 100 * time.Millisecond
+)
+
+// Config configures an agent. Client.Addresses and Socket are required.
+type Config struct {
+	// Client configures the connection to the cell. Its Logger is also the agent's.
+	Client client.Config
+	// Socket is the path to listen on.
+	Socket string
+	// Replace takes Socket over from a running agent, which keeps its connections.
+	Replace bool
+	// Access says who may connect besides root and the agent's own user.
+	Access Access
+	// CacheDir and CacheBytes configure the node cache. Without CacheDir there is none.
+	CacheDir   string
+	CacheBytes int64
+	// IdleTimeout, if positive, makes the agent stop listening and close the Idle channel
+	// once it has had no connection for that long.
+	IdleTimeout time.Duration
+	// Release is the version of the program, which hello reports.
+	Release string
+}
+
+// Server is a running agent.
+type Server struct {
+	cfg      Config
+	log      *slog.Logger
+	cell     *client.Cell
+	cache    *nodeCache
+	listener *listener
+	methods  methods
+	quotas   quotas
+	jobs     jobs
+
+	stop    context.CancelFunc
+	running sync.WaitGroup
+	idle    chan struct{}
+	closing func() error
+
+	mu        sync.Mutex
+	sessions  map[*session]struct{} // guarded by mu
+	idleSince time.Time             // guarded by mu: when the last session ended
+}
+
+// Start connects to the cell and serves applications until Close. ctx bounds only the start.
+// Errors: ErrBusy if another agent has the socket or the cache, and those of client.Dial.
+func Start(ctx context.Context, cfg Config) (*Server, error) {
+	s := &Server{cfg: cfg, log: cmp.Or(cfg.Client.Logger, slog.New(slog.DiscardHandler)), methods: allMethods(),
+		idle: make(chan struct{}), sessions: map[*session]struct{}{}}
+	s.cfg.Client.Meter = cmp.Or(cfg.Client.Meter, &client.Meter{})
+	var err error
+	if s.cell, err = client.Dial(ctx, s.cfg.Client); err != nil {
+		return nil, err
+	}
+	if s.cache, err = openNodeCache(cfg, s.cell, s.log); err != nil {
+		return nil, errors.Join(err, s.cell.Close())
+	}
+	if s.listener, err = listen(cfg.Socket, cfg.Replace); err != nil {
+		return nil, errors.Join(err, s.cache.close(), s.cell.Close())
+	}
+	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
+	s.idleSince, s.closing = time.Now(), sync.OnceValue(s.shutDown)
+	s.running.Go(func() { s.accept(ctx) })
+	s.running.Go(func() { s.watch(ctx) })
+	return s, nil
+}
+
+// Idle is closed when Config.IdleTimeout has passed. The owner then calls Close.
+func (s *Server) Idle() <-chan struct{} { return s.idle }
+
+// Close ends all connections, which flushes and closes the volumes that they write.
+func (s *Server) Close() error { return s.closing() }
+
+func (s *Server) shutDown() error {
+	s.listener.close()
+	s.stop()
+	s.running.Wait()
+	return errors.Join(s.cache.close(), s.cell.Close())
+}
+
+func (s *Server) accept(ctx context.Context) {
+	for {
+		conn, err := s.listener.AcceptUnix()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil { // out of descriptors, most likely
+			s.log.Warn("cannot accept a connection", "err", err)
+			time.Sleep(acceptBackoff)
+			continue
+		}
+		s.running.Go(func() { s.serve(ctx, conn) })
+	}
+}
+
+// serve runs one connection to its end.
+func (s *Server) serve(ctx context.Context, conn *net.UnixConn) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	c := newSession(s, conn, cancel)
+	if err := c.admit(); err != nil {
+		c.refuse(err)
+		return
+	}
+	s.mu.Lock()
+	s.sessions[c] = struct{}{}
+	s.mu.Unlock()
+
+	c.run(ctx)
+
+	s.mu.Lock()
+	delete(s.sessions, c)
+	s.idleSince = time.Now()
+	s.mu.Unlock()
+}
+
+// watch cancels the requests of applications that have gone, and detects idleness.
+// A session notices a closed socket by itself only while it reads from it.
+func (s *Server) watch(ctx context.Context) {
+	ticker := time.NewTicker(hangupInterval)
+	defer ticker.Stop()
+	for expired := false; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		busy, idle := s.survey()
+		for _, c := range busy {
+			if c.socket.hungUp() {
+				c.cancel()
+			}
+		}
+		if !expired && s.cfg.IdleTimeout > 0 && idle >= s.cfg.IdleTimeout {
+			expired = true
+			s.listener.close()
+			close(s.idle)
+		}
+	}
+}
+
+// survey returns the sessions that are running a request, and how long there has been no
+// session at all.
+func (s *Server) survey() (busy []*session, idle time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for c := range s.sessions {
+		if c.busy.Load() {
+			busy = append(busy, c)
+		}
+	}
+	if len(s.sessions) == 0 {
+		idle = time.Since(s.idleSince)
+	}
+	return busy, idle
+}

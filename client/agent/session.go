@@ -1,0 +1,224 @@
+package agent
+
+import (
+	"bufio"
+	"context"
+	"io"
+	"net"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"strake/client"
+	"strake/internal/errs"
+	wire "strake/proto/agent"
+)
+
+const (
+	helloTimeout = 10 * time.Second
+	// refusalTimeout is how long a refused connection may take to send its hello.
+	refusalTimeout = time.Second
+	// replyTimeout is how long an application may leave a full socket unread.
+	replyTimeout = 30 * time.Second
+	// maxConcurrent bounds the concurrent requests of one connection.
+	maxConcurrent = 64
+	// readBufferSize holds a batch of 256 ranges, so that one system call reads it.
+	readBufferSize = 8 << 10
+)
+
+// session is the agent's state for one connection.
+type session struct {
+	server *Server
+	cell   *client.Cell
+	socket *socket
+	in     *bufio.Reader
+	cancel context.CancelFunc // ends the session
+	busy   atomic.Bool        // its goroutine is not reading from the socket
+	peer   peer
+	quota  quota
+
+	// hello sets these before any other request runs.
+	job   *job
+	class string
+
+	slots   chan struct{} // one element for each concurrent request
+	running sync.WaitGroup
+	sending sync.Mutex // serializes replies
+
+	mu      sync.Mutex
+	last    uint32               // guarded by mu: the newest number of a handle or a buffer
+	handles map[uint32]io.Closer // guarded by mu
+	buffers map[uint32]*mapping  // guarded by mu
+	classes []string             // guarded by mu
+}
+
+// request is a request in progress. Its slices are reused by the next one.
+type request struct {
+	wire.Request
+	body   []byte
+	file   int // the descriptor of a REGISTER
+	ranges []wire.Range
+	batch  []client.Range
+	value  uint64 // for the reply's header
+	result []byte // the reply's body
+	out    []byte
+}
+
+func newSession(s *Server, conn *net.UnixConn, cancel context.CancelFunc) *session {
+	c := &session{server: s, cell: s.cell, socket: &socket{UnixConn: conn}, cancel: cancel, slots: make(chan struct{}, maxConcurrent),
+		handles: map[uint32]io.Closer{}, buffers: map[uint32]*mapping{}, classes: wire.Classes()}
+	c.in = bufio.NewReaderSize(c.socket, readBufferSize)
+	return c
+}
+
+// admit checks the peer's credentials and counts the connection.
+func (c *session) admit() (err error) {
+	if c.peer, err = peerOf(c.socket.UnixConn); err != nil {
+		return errs.As(err, errs.Unauthenticated, "read the peer's credentials")
+	}
+	if err := c.server.cfg.Access.check(c.peer); err != nil {
+		return err
+	}
+	c.quota = quota{all: &c.server.quotas, user: c.peer.user}
+	return c.quota.take(connections, 1)
+}
+
+// refuse answers the hello with err. It reads the hello first, because the application
+// would otherwise see a broken connection instead of the reason.
+func (c *session) refuse(err error) {
+	defer c.socket.closeFiles()
+	_ = c.socket.SetReadDeadline(time.Now().Add(refusalTimeout))
+	var r request
+	if c.receiveHeader(&r) {
+		_, _ = c.in.Discard(min(int(r.Length), readBufferSize))
+		c.reply(&r, err)
+	}
+}
+
+// run serves requests until the connection ends, and then releases what it held.
+func (c *session) run(ctx context.Context) {
+	defer c.release(ctx)
+	r := &request{}
+	_ = c.socket.SetReadDeadline(time.Now().Add(helloTimeout))
+	if !c.receive(r) {
+		return
+	}
+	err := c.hello(ctx, r)
+	if c.reply(r, err); err != nil {
+		return
+	}
+	_ = c.socket.SetReadDeadline(time.Time{})
+	for ctx.Err() == nil && c.receive(r) {
+		c.busy.Store(true)
+		if r.Flags&wire.Concurrent == 0 {
+			c.reply(r, c.execute(ctx, r))
+		} else {
+			c.spawn(ctx, r)
+			r = &request{}
+		}
+		c.busy.Store(false)
+	}
+}
+
+func (c *session) spawn(ctx context.Context, r *request) {
+	c.slots <- struct{}{} // cancellation ends the running requests, which frees a slot
+	c.running.Go(func() {
+		c.reply(r, c.execute(ctx, r))
+		<-c.slots
+	})
+}
+
+// receive reads the next request into r, and reports whether there is one.
+func (c *session) receive(r *request) bool {
+	if !c.receiveHeader(r) {
+		return false
+	}
+	r.body = slices.Grow(r.body[:0], int(r.Length))[:r.Length]
+	if _, err := io.ReadFull(c.in, r.body); err != nil {
+		return false
+	}
+	if r.Op == wire.OpRegister && c.job != nil {
+		r.file = c.socket.takeFile()
+	}
+	return true
+}
+
+func (c *session) receiveHeader(r *request) bool {
+	header, err := c.in.Peek(wire.RequestSize)
+	if err != nil {
+		return false
+	}
+	r.value, r.result = 0, nil
+	if r.Request, err = wire.DecodeRequest(header); err != nil {
+		c.reply(r, err)
+		return false
+	}
+	_, _ = c.in.Discard(wire.RequestSize) // they are buffered
+	return true
+}
+
+// execute runs a request under its deadline.
+func (c *session) execute(ctx context.Context, r *request) error {
+	if r.TimeoutMS != 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Duration(r.TimeoutMS)*time.Millisecond)
+		defer cancel()
+	}
+	began := time.Now()
+	err := c.dispatch(ctx, r)
+	c.job.count(r, time.Since(began), err)
+	return err
+}
+
+func (c *session) dispatch(ctx context.Context, r *request) error {
+	switch r.Op {
+	case wire.OpRead:
+		return c.read(ctx, r)
+	case wire.OpWrite:
+		return c.write(ctx, r)
+	case wire.OpFlush:
+		return c.flush(ctx, r)
+	case wire.OpRegister:
+		return c.register(r)
+	case wire.OpUnregister:
+		return c.unregister(r.Buffer)
+	case wire.OpCall:
+		return c.call(ctx, r)
+	}
+	return errs.New(errs.InvalidArgument, "", "unknown operation %d", r.Op)
+}
+
+// reply sends the outcome of r, and ends the session if that fails.
+func (c *session) reply(r *request, err error) {
+	if err != nil {
+		r.result = wire.EncodeError(err)
+	}
+	header := wire.Reply{Length: uint32(len(r.result)), ID: r.ID, Status: errs.KindOf(err), Value: r.value}
+	r.out = append(header.Append(r.out[:0]), r.result...)
+	c.sending.Lock()
+	_ = c.socket.SetWriteDeadline(time.Now().Add(replyTimeout))
+	_, err = c.socket.Write(r.out)
+	c.sending.Unlock()
+	if err != nil {
+		c.cancel()
+	}
+	if r.result = nil; cap(r.out) > readBufferSize {
+		r.out = nil // an idle connection does not keep a large listing
+	}
+}
+
+// release frees everything that the connection held.
+func (c *session) release(ctx context.Context) {
+	c.cancel()
+	c.running.Wait()
+	c.socket.closeFiles()
+	c.closeHandles(ctx)
+	for number := range c.buffers {
+		_ = c.unregister(number) // it exists
+	}
+	if c.job != nil {
+		c.server.jobs.leave(c.job)
+	}
+	c.quota.release(connections, 1)
+}

@@ -1,0 +1,160 @@
+package agent
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"strake/client"
+	"strake/internal/errs"
+	"strake/internal/task"
+	wire "strake/proto/agent"
+)
+
+const (
+	sharedConnections = 16
+	sharedBufferSize  = 4 << 20
+	// reconnectTimeout is how long a read waits for an agent that is restarting.
+	reconnectTimeout  = time.Minute
+	reconnectInterval = 100 * time.Millisecond
+)
+
+// Shared reads a dataset through an agent, and so through the node cache. It is a
+// dataset.Source, is safe for concurrent use, and reconnects if the agent restarts.
+type Shared struct {
+	options Options
+	open    wire.Open
+	size    int64
+	reads   chan struct{} // one element for each read in progress
+	idle    chan *lane
+	lanes   atomic.Int32 // idle or in use
+}
+
+// lane is a connection with the dataset open and a buffer registered.
+type lane struct {
+	conn   *Conn
+	handle wire.Handle
+	buffer *Buffer
+	count  *atomic.Int32 // Shared.lanes
+}
+
+// OpenShared opens a dataset through a running agent. Errors: those of Dial and of the open method.
+func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
+	s := &Shared{options: o, open: wire.Open{Name: name, Dataset: true},
+		reads: make(chan struct{}, sharedConnections), idle: make(chan *lane, sharedConnections)}
+	l, err := s.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	s.size, s.open.ExpectID = l.handle.Size, l.handle.ID
+	s.idle <- l
+	return s, nil
+}
+
+func (s *Shared) connect(ctx context.Context) (l *lane, err error) {
+	l = &lane{count: &s.lanes}
+	if l.conn, err = Dial(ctx, s.options); err != nil {
+		return nil, err
+	}
+	if err = l.conn.Call(ctx, "open", s.open, &l.handle); err == nil {
+		l.buffer, err = l.conn.NewBuffer(ctx, sharedBufferSize)
+	}
+	if err != nil {
+		_ = l.conn.Close()
+		return nil, err
+	}
+	s.lanes.Add(1)
+	return l, nil
+}
+
+// Size rereads the snapshot's size in bytes.
+func (s *Shared) Size() int64 { return s.size }
+
+// ReadBatch is like client.Volume.ReadBatch.
+func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) error {
+	select {
+	case s.reads <- struct{}{}:
+		defer func() { <-s.reads }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	for began := time.Now(); ; {
+		l, err := s.take(ctx)
+		if err == nil {
+			if err = l.read(ctx, ranges); !errors.Is(err, errDisconnected) {
+				s.idle <- l
+				return err
+			}
+			l.close()
+		}
+		if !errors.Is(err, errs.Unavailable) || time.Since(began) > reconnectTimeout || task.Real.Sleep(ctx, reconnectInterval) != nil {
+			return err
+		}
+	}
+}
+
+// take rereads an idle lane or a new one. If the snapshot has been removed, it stays
+// readable only through the lanes that have it open, so take waits for one of them.
+func (s *Shared) take(ctx context.Context) (*lane, error) {
+	select {
+	case l := <-s.idle:
+		return l, nil
+	default:
+	}
+	l, err := s.connect(ctx)
+	if err == nil || errors.Is(err, errs.Unavailable) {
+		return l, err
+	}
+	for s.lanes.Load() > 0 && ctx.Err() == nil {
+		select {
+		case l := <-s.idle:
+			return l, nil
+		case <-time.After(reconnectInterval):
+		}
+	}
+	return nil, err
+}
+
+// Close closes the connections. No read may be in progress or follow.
+func (s *Shared) Close() error {
+	for len(s.idle) > 0 {
+		(<-s.idle).close()
+	}
+	return nil
+}
+
+func (l *lane) close() {
+	_ = l.conn.Close()
+	l.buffer.Free()
+	l.count.Add(-1)
+}
+
+// read copies ranges out of the shared buffer, in as many requests as its size requires.
+func (l *lane) read(ctx context.Context, ranges []client.Range) error {
+	var body []byte
+	var targets [][]byte
+	used := 0
+	send := func() error {
+		_, _, err := l.conn.Do(ctx, wire.Request{Op: wire.OpRead, Handle: l.handle.Handle, Buffer: l.buffer.Number}, body)
+		for i, from := 0, l.buffer.Bytes; err == nil && i < len(targets); i++ {
+			from = from[copy(targets[i], from):]
+		}
+		body, targets, used = body[:0], targets[:0], 0
+		return err
+	}
+	for _, r := range ranges {
+		for len(r.Buf) > 0 {
+			if used == sharedBufferSize || len(targets) == wire.MaxBatch {
+				if err := send(); err != nil {
+					return err
+				}
+			}
+			n := min(len(r.Buf), sharedBufferSize-used)
+			body = wire.Range{Offset: uint64(r.Offset), Length: uint64(n), At: uint64(used)}.Append(body)
+			targets, used = append(targets, r.Buf[:n]), used+n
+			r.Offset, r.Buf = r.Offset+int64(n), r.Buf[n:]
+		}
+	}
+	return send()
+}

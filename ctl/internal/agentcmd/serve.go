@@ -1,0 +1,226 @@
+package agentcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
+
+	"strake/client"
+	"strake/client/agent"
+	"strake/ctl/internal/cli"
+	"strake/internal/errs"
+	"strake/internal/network"
+	"strake/internal/telemetry"
+)
+
+// privateIdleTimeout is how long a private agent outlives its last connection.
+const privateIdleTimeout = 5 * time.Second
+
+// CacheFlags are the flags that configure an agent's cache.
+type CacheFlags struct {
+	dir  string
+	size cli.Size
+}
+
+// Add defines the flags.
+func (c *CacheFlags) Add(f *pflag.FlagSet) {
+	f.StringVar(&c.dir, "cache-dir", "", "directory on a local drive for the cache of snapshots and tags (default: no cache)")
+	f.Var(&c.size, "cache-size", "size of the cache; required with --cache-dir")
+}
+
+// Apply copies the flags to cfg. Its error is one of wrong usage.
+func (c *CacheFlags) Apply(cfg *agent.Config) (err error) {
+	switch {
+	case c.dir == "" && c.size == 0:
+		return nil
+	case c.dir == "" || c.size == 0:
+		return cli.Usagef("--cache-dir and --cache-size must be given together")
+	case c.size < agent.MinCacheBytes || c.size > agent.MaxCacheBytes:
+		return cli.Usagef("--cache-size %s: must be from 1MiB to 64TiB", c.size.String())
+	}
+	cfg.CacheBytes = int64(c.size)
+	cfg.CacheDir, err = filepath.Abs(c.dir)
+	return err
+}
+
+type serveOptions struct {
+	socket, metrics    string
+	users, groups      []string
+	everyone, insecure bool
+	cache              CacheFlags
+}
+
+func (a *app) serveCommand() *cobra.Command {
+	var o serveOptions
+	c := &cobra.Command{
+		Use: "serve", Short: "run an agent", Args: cli.ExactArgs(0),
+		Long: `Run the agent, which reads and writes for Python and C programs on this node, and keeps the
+node's cache. Root and the agent's own user may connect; the --allow flags add others.
+
+Run as root or by the systemd unit, it listens on ` + agent.NodeSocket + `.
+Run by another user, it becomes that user's own agent for the cell. Programs find either.`,
+		Example: "  strake agent serve --cache-dir /mnt/nvme/strake --cache-size 2TiB --allow-group ml\n" +
+			"  strake agent serve --socket /tmp/agent.sock --metrics 127.0.0.1:9420",
+		RunE: func(cmd *cobra.Command, _ []string) error { return a.serve(cmd.Context(), o) },
+	}
+	f := c.Flags()
+	f.StringVar(&o.socket, "socket", "", "path of the Unix socket (default: see above)")
+	f.StringSliceVar(&o.users, "allow-user", nil, "user who may connect, by name or id; may be repeated")
+	f.StringSliceVar(&o.groups, "allow-group", nil, "group whose members may connect, by name or id; may be repeated")
+	f.BoolVar(&o.everyone, "allow-everyone", false, "let every user of this node connect")
+	o.cache.Add(f)
+	f.StringVar(&o.metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
+	f.BoolVar(&o.insecure, network.InsecureFlag, false, "serve metrics beyond loopback without any security")
+	return a.WithPprof(c)
+}
+
+func (a *app) agentConfig(log *slog.Logger) agent.Config {
+	return agent.Config{Client: client.Config{Addresses: a.Config.Cell, Logger: log}, Release: a.Program.Version}
+}
+
+func (a *app) serve(ctx context.Context, o serveOptions) (err error) {
+	log := a.Logger()
+	cfg := a.agentConfig(log)
+	if err := o.apply(&cfg); err != nil {
+		return err
+	}
+	server, err := agent.Start(ctx, cfg)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, server.Close()) }()
+	var metrics *telemetry.Endpoint
+	if o.metrics != "" {
+		if metrics, err = telemetry.Listen(ctx, network.Policy{Insecure: o.insecure}, o.metrics, log, server.Collectors()...); err != nil {
+			return err
+		}
+		defer metrics.Close()
+	}
+	err = a.Print(map[string]any{"socket": cfg.Socket, "cell": a.Config.Cell, "metrics": metrics.URL()}, func(w io.Writer) {
+		fmt.Fprintf(w, "the agent for %s is listening on %s\n", a.Config.Cell, cfg.Socket)
+	})
+	if err = errors.Join(err, cli.AnnounceReady(os.DevNull)); err == nil {
+		<-ctx.Done()
+	}
+	return err
+}
+
+func (o serveOptions) apply(cfg *agent.Config) (err error) {
+	if err := o.cache.Apply(cfg); err != nil {
+		return err
+	}
+	cfg.Access.Everyone = o.everyone
+	if cfg.Access.Users, err = resolveIDs("--allow-user", o.users, userID); err != nil {
+		return err
+	}
+	if cfg.Access.Groups, err = resolveIDs("--allow-group", o.groups, groupID); err != nil {
+		return err
+	}
+	switch {
+	case o.socket != "":
+		cfg.Socket = o.socket
+	case os.Geteuid() == 0 || unix.Access(filepath.Dir(agent.NodeSocket), unix.W_OK) == nil:
+		cfg.Socket = agent.NodeSocket
+	case o.everyone || len(o.users)+len(o.groups) > 0:
+		return cli.Usagef("other users cannot reach your own agent's socket: give --socket, or run the agent as root")
+	default:
+		cfg.Replace = true // new programs should get this agent, not one that a library started
+		cfg.Socket, err = agent.PrivateSocket(cfg.Client.Addresses)
+	}
+	return err
+}
+
+// resolveIDs turns names and numbers of users or groups into numbers.
+func resolveIDs(flag string, names []string, lookUp func(name string) string) (ids []uint32, err error) {
+	for _, name := range names {
+		name = strings.TrimSpace(name)
+		id, err := strconv.ParseUint(name, 10, 32)
+		if err != nil {
+			id, err = strconv.ParseUint(lookUp(name), 10, 32)
+		}
+		if err != nil {
+			return nil, cli.Usage(errs.New(errs.InvalidArgument, flag, "%q is not in /etc/passwd or /etc/group", name).
+				WithHint("give the numeric id; `id` and `getent group` print it"))
+		}
+		ids = append(ids, uint32(id))
+	}
+	return ids, nil
+}
+
+func userID(name string) string {
+	if u, err := user.Lookup(name); err == nil {
+		return u.Uid
+	}
+	return ""
+}
+
+func groupID(name string) string {
+	if g, err := user.LookupGroup(name); err == nil {
+		return g.Gid
+	}
+	return ""
+}
+
+func (a *app) startCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "start", Short: "start your own agent in the background, unless it is running", Args: cli.ExactArgs(0),
+		Long: `Print the socket of your own agent for the cell, starting one in the background if none is
+running. That agent has no cache, and exits 5 s after its last connection closes.
+The Python and C libraries run this command when the node has no agent.`,
+		Example: "  strake agent start --cell 10.0.0.1:7400",
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.start(cmd.Context()) },
+	}
+}
+
+func (a *app) start(ctx context.Context) error {
+	socket, err := agent.PrivateSocket(a.Config.Cell)
+	switch {
+	case err != nil:
+		return err
+	case cli.InBackground():
+		return a.servePrivate(ctx, socket)
+	case agent.Listening(socket):
+		return a.printSocket(socket)
+	}
+	return a.StartBackground(ctx)
+}
+
+func (a *app) printSocket(socket string) error {
+	return a.Print(map[string]string{"socket": socket}, func(w io.Writer) { fmt.Fprintln(w, socket) })
+}
+
+// servePrivate is the background process of `agent start`. All private agents of a user
+// write their warnings to one log.
+func (a *app) servePrivate(ctx context.Context, socket string) error {
+	cfg := a.agentConfig(slog.New(slog.NewTextHandler(a.Err, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	cfg.Socket, cfg.IdleTimeout = socket, privateIdleTimeout
+	announce := func() error {
+		return errors.Join(a.printSocket(socket), cli.AnnounceReady(filepath.Join(filepath.Dir(socket), "agent.log")))
+	}
+	server, err := agent.Start(ctx, cfg)
+	if errors.Is(err, errs.Busy) {
+		return announce() // another process started one at the same time
+	}
+	if err != nil {
+		return err
+	}
+	if err = announce(); err == nil {
+		select {
+		case <-ctx.Done():
+		case <-server.Idle():
+		}
+	}
+	return errors.Join(err, server.Close())
+}
