@@ -100,17 +100,24 @@ type volume struct {
 	id       string
 	class    string // as requested; empty for the volume's default
 	writable bool
+	dataset  *sharedDataset // nil unless it was opened as a dataset
 }
 
 // Close implements io.Closer.
 func (v *volume) Close() error { return v.close(context.Background()) }
 
 func (v *volume) close(ctx context.Context) error {
+	if v.dataset != nil {
+		return v.dataset.release(ctx)
+	}
 	return v.CloseContext(ctx)
 }
 
 func (v *volume) describe(number uint32) wire.Handle {
 	h := wire.Handle{Handle: number, Name: v.Name(), ID: v.id, Size: v.Size(), Writable: v.writable}
+	if v.dataset != nil {
+		h.Samples = new(v.dataset.Len())
+	}
 	return h
 }
 
@@ -154,6 +161,11 @@ func openHandle(ctx context.Context, c *session, p wire.Open) (wire.Handle, erro
 		return wire.Handle{}, errors.Join(err, vol.CloseContext(ctx))
 	}
 	v.class = class
+	if p.Dataset {
+		if err := c.server.datasets.attach(ctx, v); err != nil {
+			return wire.Handle{}, err
+		}
+	}
 	return c.holdVolume(v)
 }
 

@@ -46,6 +46,7 @@ func allMethods() methods {
 	for _, more := range []methods{
 		volumeMethods(),
 		snapshotMethods(),
+		datasetMethods(),
 		cacheMethods(),
 	} {
 		maps.Copy(all, more)

@@ -49,6 +49,7 @@ type Server struct {
 	methods  methods
 	quotas   quotas
 	jobs     jobs
+	datasets datasets
 
 	stop    context.CancelFunc
 	running sync.WaitGroup

@@ -175,6 +175,8 @@ func (c *session) dispatch(ctx context.Context, r *request) error {
 	switch r.Op {
 	case wire.OpRead:
 		return c.read(ctx, r)
+	case wire.OpReadSamples:
+		return c.readSamples(ctx, r)
 	case wire.OpWrite:
 		return c.write(ctx, r)
 	case wire.OpFlush:
