@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/chunkd/calibrate"
-	"strake/chunkd/errand"
+	"strake/chunkd/internal/bounded"
 	"strake/chunkd/janitor"
 	"strake/chunkd/server"
 	"strake/chunkd/store"
@@ -45,7 +45,7 @@ type Server struct {
 	restored atomic.Uint64 // the latest restore of the cell that it knows of
 
 	metas  []string // noted on the devices; of start, then of noting alone
-	noting errand.Errand
+	noting bounded.Call
 
 	plane        *server.Server
 	classes      *classes

@@ -11,8 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"strake/chunkd/errand"
 	"strake/chunkd/format"
+	"strake/chunkd/internal/bounded"
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
 	"strake/internal/errs"
@@ -43,7 +43,7 @@ type device struct {
 	registered layout.Incarnation // before this start
 	id         layout.DeviceID    // 0 until this start is registered
 
-	measuring errand.Errand
+	measuring bounded.Call
 	usage     atomic.Pointer[store.Usage] // the latest that the disk told
 	condition condition
 }

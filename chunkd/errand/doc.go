@@ -1,3 +1,9 @@
-// Package errand bounds calls to a disk that may hang, so that a loop over all devices
-// can time out and continue. A hung disk holds at most one goroutine per errand.
+// Package errand keeps a released name.
+//
+// Deprecated: the chunk server no longer uses this package.
 package errand
+
+import "strake/chunkd/internal/bounded"
+
+// Errand limits the wait for a recurring call to a disk that may hang.
+type Errand = bounded.Call

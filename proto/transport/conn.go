@@ -67,7 +67,10 @@ type conn struct {
 }
 
 func newConn(l link, addr string, s Settings, n *counters) *conn {
-	c := &conn{yield: s.Yield, link: l, addr: addr, window: s.Window, idle: s.Idle, counters: n, reader: make(chan struct{}), turn: make(chan struct{}, 1)}
+	c := &conn{link: l, addr: addr, window: s.Window, idle: s.Idle, counters: n, reader: make(chan struct{}), turn: make(chan struct{}, 1)}
+	if !s.IgnoreQuick {
+		c.yield = s.Yield
+	}
 	c.ended = sync.NewCond(&c.mu)
 	c.tryStep, c.waitStep, c.readStep = c.tryOnce, c.waitOnce, c.readOnce
 	c.mu.Lock()

@@ -62,7 +62,7 @@ func TestALoneCallerReadsItsReplies(t *testing.T) {
 
 func TestAPeerThatLeavesAfterAttendedCallsIsSeen(t *testing.T) {
 	l := listen(t)
-	s := transporttest.Serve(l, func(req frame.Request, _, _ []byte, reply transport.ReplyFunc) {
+	s := transporttest.Serve(l, func(req frame.Request, _, _ []byte, reply transporttest.ReplyFunc) {
 		if req.Kind == frame.Hello {
 			hello(req, nil, nil, reply)
 			return

@@ -3,6 +3,8 @@ package transport_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,41 +13,78 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/network/memnet"
 	"strake/proto/frame"
 	"strake/proto/transport"
+	"strake/proto/transport/transporttest"
 )
 
-func hello(_ frame.Request, _, _ []byte, reply transport.ReplyFunc) {
+func hello(_ frame.Request, _, _ []byte, reply transporttest.ReplyFunc) {
 	body := frame.HelloReply{Server: 1}
 	reply(frame.Reply{}, body.AppendTo(nil))
 }
 
+// servers is a transport to named servers on an in-memory network. Use it in a bubble.
+type servers struct {
+	*transport.TCP
+	t       *testing.T
+	policy  network.Policy
+	running map[string]*transporttest.Server
+}
+
+func newServers(t *testing.T) *servers {
+	s := &servers{t: t, policy: network.Policy{Network: memnet.New()}, running: map[string]*transporttest.Server{}}
+	s.TCP = transport.NewTCPOver(func(ctx context.Context, name string) (net.Conn, error) {
+		return s.policy.Dial(ctx, addressOf(name))
+	}, transport.Settings{})
+	return s
+}
+
+func addressOf(name string) string { return fmt.Sprint("127.0.0.1:", 1000+int(name[0])) }
+
+func (s *servers) Serve(name string, h transporttest.Handler) {
+	l, err := s.policy.Listen(s.t.Context(), addressOf(name))
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.running[name] = transporttest.Serve(l, h)
+	s.t.Cleanup(s.running[name].Close)
+}
+
+// Stop returns when clients have seen their connections end.
+func (s *servers) Stop(name string) {
+	s.running[name].Close()
+	synctest.Wait()
+}
+
 func TestPoolConnectsOnceForMany(t *testing.T) {
-	var hellos atomic.Int32
-	m := transport.NewMem(transport.MemOptions{})
-	m.Serve("a", func(r frame.Request, meta, payload []byte, reply transport.ReplyFunc) {
-		hellos.Add(1)
-		hello(r, meta, payload, reply)
-	})
-	p := transport.NewPool(m, transport.PoolOptions{})
-	defer p.Close()
-	var wg sync.WaitGroup
-	for i := range 32 {
-		wg.Go(func() {
-			if _, err := p.GetLane(t.Context(), "a", transport.Lane(i%2)); err != nil {
-				t.Error(err)
-			}
+	synctest.Test(t, func(t *testing.T) {
+		var hellos atomic.Int32
+		m := newServers(t)
+		m.Serve("a", func(r frame.Request, meta, payload []byte, reply transporttest.ReplyFunc) {
+			hellos.Add(1)
+			hello(r, meta, payload, reply)
 		})
-	}
-	wg.Wait()
-	if hellos.Load() != 2 || p.Len() != 2 {
-		t.Fatalf("%d hellos on %d lanes, want 2 on 2", hellos.Load(), p.Len())
-	}
+		p := transport.NewPool(m, transport.PoolOptions{})
+		defer p.Close()
+		var wg sync.WaitGroup
+		for i := range 32 {
+			wg.Go(func() {
+				if _, err := p.GetLane(t.Context(), "a", transport.Lane(i%2)); err != nil {
+					t.Error(err)
+				}
+			})
+		}
+		wg.Wait()
+		if hellos.Load() != 2 || p.Len() != 2 {
+			t.Fatalf("%d hellos on %d lanes, want 2 on 2", hellos.Load(), p.Len())
+		}
+	})
 }
 
 func TestPoolPausesAfterFailureAndRecovers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := transport.NewMem(transport.MemOptions{})
+		m := newServers(t)
 		p := transport.NewPool(m, transport.PoolOptions{})
 		defer p.Close()
 		fail := func() {
@@ -73,8 +112,8 @@ func TestPoolPausesAfterFailureAndRecovers(t *testing.T) {
 
 func TestPoolGivesUpWithTheCallersContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		m := transport.NewMem(transport.MemOptions{})
-		m.Serve("a", func(frame.Request, []byte, []byte, transport.ReplyFunc) {})
+		m := newServers(t)
+		m.Serve("a", func(frame.Request, []byte, []byte, transporttest.ReplyFunc) {})
 		p := transport.NewPool(m, transport.PoolOptions{})
 		defer p.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
@@ -86,49 +125,53 @@ func TestPoolGivesUpWithTheCallersContext(t *testing.T) {
 }
 
 func TestPoolIsBounded(t *testing.T) {
-	m := transport.NewMem(transport.MemOptions{})
-	for _, a := range []string{"a", "b", "c"} {
-		m.Serve(a, hello)
-	}
-	p := transport.NewPool(m, transport.PoolOptions{Most: 2})
-	for _, a := range []string{"a", "b"} {
-		if _, err := p.Get(t.Context(), a); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		m := newServers(t)
+		for _, a := range []string{"a", "b", "c"} {
+			m.Serve(a, hello)
 		}
-	}
-	if _, err := p.Get(t.Context(), "c"); !errors.Is(err, errs.Overloaded) {
-		t.Fatalf("got %v, want overloaded", err)
-	}
-	m.Stop("a")
-	if _, err := p.Get(t.Context(), "c"); err != nil {
-		t.Fatalf("a lane whose connection is gone was not given up: %v", err)
-	}
-	p.Close()
-	if _, err := p.Get(t.Context(), "b"); !errors.Is(err, errs.Closed) {
-		t.Fatalf("got %v, want closed", err)
-	}
+		p := transport.NewPool(m, transport.PoolOptions{Most: 2})
+		for _, a := range []string{"a", "b"} {
+			if _, err := p.Get(t.Context(), a); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := p.Get(t.Context(), "c"); !errors.Is(err, errs.Overloaded) {
+			t.Fatalf("got %v, want overloaded", err)
+		}
+		m.Stop("a")
+		if _, err := p.Get(t.Context(), "c"); err != nil {
+			t.Fatalf("a lane whose connection is gone was not given up: %v", err)
+		}
+		p.Close()
+		if _, err := p.Get(t.Context(), "b"); !errors.Is(err, errs.Closed) {
+			t.Fatalf("got %v, want closed", err)
+		}
+	})
 }
 
 // TestLanesLeaveRoomForSharedConnections: half of the pool is for them alone.
 func TestLanesLeaveRoomForSharedConnections(t *testing.T) {
-	m := transport.NewMem(transport.MemOptions{})
-	m.Serve("a", hello)
-	m.Serve("b", hello)
-	p := transport.NewPool(m, transport.PoolOptions{Most: 4})
-	defer p.Close()
-	for lane := range transport.Lane(2) {
-		if _, err := p.GetLane(t.Context(), "a", lane+1); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		m := newServers(t)
+		m.Serve("a", hello)
+		m.Serve("b", hello)
+		p := transport.NewPool(m, transport.PoolOptions{Most: 4})
+		defer p.Close()
+		for lane := range transport.Lane(2) {
+			if _, err := p.GetLane(t.Context(), "a", lane+1); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	if _, err := p.GetLane(t.Context(), "a", 3); !errors.Is(err, errs.Overloaded) {
-		t.Errorf("a third lane: %v, want overloaded", err)
-	}
-	for _, a := range []string{"a", "b"} {
-		if _, err := p.Get(t.Context(), a); err != nil {
-			t.Errorf("the shared connection to %s: %v", a, err)
+		if _, err := p.GetLane(t.Context(), "a", 3); !errors.Is(err, errs.Overloaded) {
+			t.Errorf("a third lane: %v, want overloaded", err)
 		}
-	}
+		for _, a := range []string{"a", "b"} {
+			if _, err := p.Get(t.Context(), a); err != nil {
+				t.Errorf("the shared connection to %s: %v", a, err)
+			}
+		}
+	})
 }
 
 func TestIdleConnectionClosesAndIsReplaced(t *testing.T) {

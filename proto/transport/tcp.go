@@ -24,30 +24,35 @@ type Settings struct {
 	Window int            // payload bytes under way in each direction
 	Idle   time.Duration  // a connection closes after one to two times this without calls
 	Yield  *yield.Yielder // is asked when a reply says Quick, and followed by large transfers; may be nil
+	// IgnoreQuick keeps replies from asking Yield: a chunk server goes by its own devices.
+	IgnoreQuick bool
 }
 
 // TCP is the transport over TCP. Safe for concurrent use.
 type TCP struct {
-	policy   network.Policy
+	dial     func(ctx context.Context, addr string) (net.Conn, error)
 	settings Settings
 	link     func(net.Conn) link // newLink, but for tests
 	counters counters
 }
 
 // NewTCP makes a TCP transport.
-func NewTCP(policy network.Policy, s Settings) *TCP {
+func NewTCP(policy network.Policy, s Settings) *TCP { return NewTCPOver(policy.Dial, s) }
+
+// NewTCPOver makes a TCP transport whose connections come from dial.
+func NewTCPOver(dial func(ctx context.Context, addr string) (net.Conn, error), s Settings) *TCP {
 	if s.Window <= 0 {
 		s.Window = DefaultWindow
 	}
 	if s.Idle <= 0 {
 		s.Idle = DefaultIdle
 	}
-	return &TCP{policy: policy, settings: s, link: func(c net.Conn) link { return newLink(c, s.Yield) }}
+	return &TCP{dial: dial, settings: s, link: func(c net.Conn) link { return newLink(c, s.Yield) }}
 }
 
 // Dial connects and says hello.
 func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Conn, error) {
-	raw, err := t.policy.Dial(ctx, addr)
+	raw, err := t.dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
@@ -59,15 +64,8 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 	return c, nil
 }
 
-// Register does nothing: the kernel copies.
-func (t *TCP) Register([]byte) (Region, error) { return noRegion{}, nil }
-
 // Counters gives what all connections of this transport did so far.
 func (t *TCP) Counters() Counters { return t.counters.read() }
-
-type noRegion struct{}
-
-func (noRegion) Close() error { return nil }
 
 // hello is the first call of every connection.
 func (c *conn) hello(ctx context.Context, body frame.HelloBody) error {

@@ -205,7 +205,7 @@ func TestDialEndsWithItsContext(t *testing.T) {
 }
 
 func TestCountersCountSystemCalls(t *testing.T) {
-	s := transporttest.Serve(listen(t), func(req frame.Request, _, _ []byte, reply transport.ReplyFunc) {
+	s := transporttest.Serve(listen(t), func(req frame.Request, _, _ []byte, reply transporttest.ReplyFunc) {
 		if req.Kind == frame.Hello {
 			hello(req, nil, nil, reply)
 			return

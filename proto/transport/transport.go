@@ -12,17 +12,6 @@ type Transport interface {
 	// of kind Unavailable (refused, reset, no route: at once, never after a
 	// wait), Deadline, WrongCell or Unauthenticated.
 	Dial(ctx context.Context, addr string, hello frame.HelloBody) (Conn, error)
-	// Register prepares a buffer for zero-copy transfers, where the transport
-	// has such a thing; TCP and Mem do nothing. A registered buffer may be used,
-	// whole or in part, as Payload and Into of any call of this transport until
-	// the Region is closed.
-	Register(buf []byte) (Region, error)
-}
-
-// Region is a registered buffer.
-type Region interface {
-	// Close ends the registration. No call that uses the buffer may be under way.
-	Close() error
 }
 
 // Conn is one connection. Safe for concurrent use.

@@ -22,25 +22,17 @@ func listen(t testing.TB) net.Listener {
 	return l
 }
 
-func startTCP(t testing.TB, h transport.Handler, window int) (transport.Transport, string) {
+func startTCP(t testing.TB, h transporttest.Handler, window int) (transport.Transport, string) {
 	s := transporttest.Serve(listen(t), h)
 	t.Cleanup(s.Close)
 	return transport.NewTCP(network.Policy{}, transport.Settings{Window: window}), s.Addr()
 }
 
-func startMem(t testing.TB, h transport.Handler, window int) (transport.Transport, string) {
-	m := transport.NewMem(transport.MemOptions{Window: window})
-	m.Serve("server", h)
-	return m, "server"
-}
-
 func TestTCP(t *testing.T) { transporttest.Run(t, startTCP) }
-
-func TestMem(t *testing.T) { transporttest.Run(t, startMem) }
 
 // TestStream runs the suite over a connection that is no socket, as TLS is not.
 func TestStream(t *testing.T) {
-	transporttest.Run(t, func(t testing.TB, h transport.Handler, window int) (transport.Transport, string) {
+	transporttest.Run(t, func(t testing.TB, h transporttest.Handler, window int) (transport.Transport, string) {
 		s := transporttest.Serve(listen(t), h)
 		t.Cleanup(s.Close)
 		return transport.NewStreamTCP(network.Policy{}, transport.Settings{Window: window}), s.Addr()

@@ -62,7 +62,7 @@ func attendedAndOthersMix(t *testing.T, start Start) {
 // one attend beside it.
 func rouseEndsAttend(t *testing.T, start Start) {
 	held := make(chan func(), 1)
-	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply transport.ReplyFunc) {
+	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 		if body, _ := frame.DecodeRead(meta, nil); body.Ranges[0].Offset != 1<<20 {
 			store(req, meta, payload, reply)
 			return

@@ -35,7 +35,7 @@ func requestArrivesWhole(t *testing.T, start Start) {
 		meta, payload []byte
 	}
 	got := make(chan arrived, 1)
-	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply transport.ReplyFunc) {
+	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 		got <- arrived{req, bytes.Clone(meta), bytes.Clone(payload)}
 		reply(frame.Reply{}, nil)
 	}, 0)
@@ -60,7 +60,7 @@ func repliesComeInAnyOrder(t *testing.T, start Start) {
 	var mu sync.Mutex
 	var waiting []func()
 	const n = 50
-	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply transport.ReplyFunc) {
+	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 		mu.Lock()
 		defer mu.Unlock()
 		meta = bytes.Clone(meta)
@@ -86,7 +86,7 @@ func repliesComeInAnyOrder(t *testing.T, start Start) {
 }
 
 func errorRepliesAreTyped(t *testing.T, start Start) {
-	c := dial(t, start, func(_ frame.Request, _, _ []byte, reply transport.ReplyFunc) {
+	c := dial(t, start, func(_ frame.Request, _, _ []byte, reply ReplyFunc) {
 		reply.Refuse(errs.New(errs.StaleEpoch, "append", "epoch 4 is fenced").WithHint("stop"))
 	}, 0)
 	call, done := readCall(0, make([]byte, 4096))
@@ -102,7 +102,7 @@ func errorRepliesAreTyped(t *testing.T, start Start) {
 }
 
 func errorReplyPayloadIsThrownAway(t *testing.T, start Start) {
-	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply transport.ReplyFunc) {
+	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 		if body, _ := frame.DecodeRead(meta, nil); body.Ranges[0].Offset == 0 {
 			reply(frame.Reply{Status: errs.Corrupt}, nil, content(3, 200<<10))
 			return
@@ -124,7 +124,7 @@ func errorReplyPayloadIsThrownAway(t *testing.T, start Start) {
 }
 
 func listMayBeShort(t *testing.T, start Start) {
-	c := dial(t, start, func(_ frame.Request, _, _ []byte, reply transport.ReplyFunc) {
+	c := dial(t, start, func(_ frame.Request, _, _ []byte, reply ReplyFunc) {
 		reply(frame.Reply{}, nil, content(0, 100))
 	}, 0)
 	done := make(chan struct{})
@@ -138,7 +138,7 @@ func listMayBeShort(t *testing.T, start Start) {
 
 func wrongLengthBreaksTheConnection(t *testing.T, start Start) {
 	for _, n := range []int{0, 4095, 4097, 1 << 20} {
-		c := dial(t, start, func(_ frame.Request, _, _ []byte, reply transport.ReplyFunc) {
+		c := dial(t, start, func(_ frame.Request, _, _ []byte, reply ReplyFunc) {
 			reply(frame.Reply{}, nil, make([]byte, n))
 		}, 0)
 		call, done := readCall(0, make([]byte, 4096))

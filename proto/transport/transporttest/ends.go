@@ -14,7 +14,7 @@ import (
 )
 
 // silent answers nothing but offset 0.
-func silent(req frame.Request, meta, payload []byte, reply transport.ReplyFunc) {
+func silent(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 	if body, err := frame.DecodeRead(meta, nil); err == nil && body.Ranges[0].Offset == 0 {
 		store(req, meta, payload, reply)
 	}
@@ -31,7 +31,7 @@ func settle(t testing.TB, c transport.Conn) {
 
 func cancelGivesBuffersBack(t *testing.T, start Start) {
 	held := make(chan func(), 1)
-	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply transport.ReplyFunc) {
+	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 		if body, _ := frame.DecodeRead(meta, nil); body.Ranges[0].Offset == 0 {
 			store(req, meta, payload, reply)
 			return
@@ -161,7 +161,7 @@ func manyCallersEachAnsweredOnce(t *testing.T, start Start) {
 // randomCancelsNeverTouchBuffers writes over buffers as soon as Cancel returned;
 // the race detector sees who else still uses them.
 func randomCancelsNeverTouchBuffers(t *testing.T, start Start) {
-	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply transport.ReplyFunc) {
+	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 		if req.Kind == frame.Append {
 			if len(payload) > 0 && !bytes.Equal(payload, bytes.Repeat(payload[:1], len(payload))) {
 				t.Error("a canceled call's frame arrived with bytes of a later use of its buffer")

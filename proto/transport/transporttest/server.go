@@ -7,14 +7,13 @@ import (
 	"sync"
 
 	"strake/proto/frame"
-	"strake/proto/transport"
 )
 
 // Server answers frames on a listener by a handler: the least that can stand in
 // for a chunk server on TCP.
 type Server struct {
 	listener net.Listener
-	handler  transport.Handler
+	handler  Handler
 	wg       sync.WaitGroup
 
 	mu    sync.Mutex
@@ -22,7 +21,7 @@ type Server struct {
 }
 
 // Serve starts a server. Close ends it.
-func Serve(l net.Listener, h transport.Handler) *Server {
+func Serve(l net.Listener, h Handler) *Server {
 	s := &Server{listener: l, handler: h, conns: map[net.Conn]bool{}}
 	s.wg.Go(s.accept)
 	return s

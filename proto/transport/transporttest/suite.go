@@ -13,7 +13,7 @@ import (
 
 // Start starts a server with a handler and gives a transport that reaches it
 // under the address. All ends with the test.
-type Start func(t testing.TB, h transport.Handler, window int) (tr transport.Transport, addr string)
+type Start func(t testing.TB, h Handler, window int) (tr transport.Transport, addr string)
 
 // Run runs the whole suite.
 func Run(t *testing.T, start Start) {
@@ -50,8 +50,8 @@ func Run(t *testing.T, start Start) {
 }
 
 // welcome answers hello and leaves the rest to h.
-func welcome(h transport.Handler) transport.Handler {
-	return func(req frame.Request, meta, payload []byte, reply transport.ReplyFunc) {
+func welcome(h Handler) Handler {
+	return func(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 		if req.Kind == frame.Hello {
 			hello := frame.HelloReply{Server: 7, Handle: 9}
 			reply(frame.Reply{}, hello.AppendTo(nil))
@@ -61,7 +61,7 @@ func welcome(h transport.Handler) transport.Handler {
 	}
 }
 
-func dial(t testing.TB, start Start, h transport.Handler, window int) transport.Conn {
+func dial(t testing.TB, start Start, h Handler, window int) transport.Conn {
 	t.Helper()
 	tr, addr := start(t, welcome(h), window)
 	c, err := tr.Dial(t.Context(), addr, frame.HelloBody{Cell: 1})
@@ -87,7 +87,7 @@ func readCall(offset layout.ShardOffset, into ...[]byte) (*transport.Call, chan 
 }
 
 // store answers reads with bytes that follow from their place, and a checksum.
-func store(req frame.Request, meta, _ []byte, reply transport.ReplyFunc) {
+func store(req frame.Request, meta, _ []byte, reply ReplyFunc) {
 	body, err := frame.DecodeRead(meta, nil)
 	if err != nil {
 		reply.Refuse(err)
@@ -142,7 +142,7 @@ func helloIsAnsweredOrRefused(t *testing.T, start Start) {
 	if got, want := c.Peer(), (frame.HelloReply{Server: 7, Handle: 9}); got != want {
 		t.Fatalf("peer %+v, want %+v", got, want)
 	}
-	tr, addr := start(t, func(_ frame.Request, _, _ []byte, reply transport.ReplyFunc) {
+	tr, addr := start(t, func(_ frame.Request, _, _ []byte, reply ReplyFunc) {
 		reply.Refuse(errs.New(errs.WrongCell, "", "this is cell 2"))
 	}, 0)
 	_, err := tr.Dial(t.Context(), addr, frame.HelloBody{Cell: 1})

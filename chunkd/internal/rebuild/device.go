@@ -1,0 +1,116 @@
+package rebuild
+
+import (
+	"cmp"
+	"context"
+
+	"golang.org/x/sync/errgroup"
+
+	"strake/chunkd/format"
+	"strake/chunkd/sched"
+	"strake/chunkd/store"
+	"strake/internal/layout"
+	"strake/internal/vfs"
+	"strake/proto/frame"
+	"strake/proto/pb"
+	"strake/proto/stripe"
+)
+
+// RefToPB converts a shard reference for the metadata service.
+func RefToPB(ref frame.ShardRef, device layout.DeviceID) *pb.ShardRef {
+	return &pb.ShardRef{Segment: uint64(ref.Segment), Shard: uint32(ref.Shard), Generation: uint32(ref.Generation), Device: uint64(device)}
+}
+
+// Store is what the janitor needs of a device's store; *store.Store is one.
+type Store interface {
+	Superblock() format.Superblock
+	Create(spec store.ShardSpec) error
+	Fill(ref frame.ShardRef, units []store.Unit, turns store.Turns) error
+	Record(ref frame.ShardRef, units []store.Unit) error
+	Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error
+	Delete(ref frame.ShardRef) error
+	Discard(ref frame.ShardRef) error
+	ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error)
+	List(ref frame.ShardRef, from layout.Seq, most int) (headers []byte, count int, next layout.Seq, err error)
+	Stat(ref frame.ShardRef) (store.Stat, error)
+	Each(visit func(store.Stat) bool)
+	CheckFile(ref frame.ShardRef) error
+	Reopen(ref frame.ShardRef) error
+	CheckDirectory()
+	MoveLog()
+	Err() error
+}
+
+var _ Store = (*store.Store)(nil)
+
+// Device is one device that the janitor looks after.
+type Device struct {
+	ID    layout.DeviceID
+	Store Store
+	Sched sched.Scheduler
+	Dir   vfs.FS // its directory, for the scrub's cursor and findings; nil: none are kept
+
+	tenant layout.TenantID // whose turns it takes; 0: the default tenant's
+}
+
+// Read fills buf from a shard, each quantum in a turn of its own, so that others
+// get theirs in between. While quanta are short its halves are read side by side: else
+// the device would be idle from the end of one quantum to the begin of the next.
+func (d *Device) Read(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte) error {
+	quantum := d.Sched.Quantum(false)
+	if quantum == sched.Quantum || len(buf) <= quantum {
+		return d.readQuanta(ctx, ref, at, buf, false)
+	}
+	half := (len(buf)/quantum + 1) / 2 * quantum
+	var second errgroup.Group
+	second.Go(func() error { return d.readQuanta(ctx, ref, at+layout.ShardOffset(half), buf[half:], true) })
+	return cmp.Or(d.readQuanta(ctx, ref, at, buf[:half], false), second.Wait())
+}
+
+// readQuanta reads one quantum after the other; part tells that another piece stands
+// for the operation.
+func (d *Device) readQuanta(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte, part bool) (err error) {
+	var one [1]frame.ReadRange
+	work := func() { _, err = d.Store.ReadDirect(ref, one[:], buf[:one[0].Length]) }
+	for ; len(buf) > 0 && err == nil; part = true {
+		tag := d.background(false, min(len(buf), d.Sched.Quantum(false)))
+		tag.Part, one[0] = part, frame.ReadRange{Offset: at, Length: uint32(tag.Bytes)}
+		if refused := d.Sched.Do(ctx, tag, work); refused != nil {
+			return refused
+		}
+		at, buf = at+layout.ShardOffset(tag.Bytes), buf[tag.Bytes:]
+	}
+	return err
+}
+
+// fillSlots are a device's, as the store sees them, for the bytes of one Fill: one
+// piece after the other.
+type fillSlots struct {
+	dev  *Device
+	do   func(tag sched.Tag, work func()) error // waits as long as the task lasts
+	part bool
+}
+
+func (d *Device) slots(ctx context.Context) *fillSlots {
+	return &fillSlots{dev: d, do: func(tag sched.Tag, work func()) error { return d.Sched.Do(ctx, tag, work) }}
+}
+
+// Piece implements store.Turns.
+func (t *fillSlots) Piece() int { return t.dev.Sched.Quantum(true) }
+
+// Turn implements store.Turns.
+func (t *fillSlots) Turn(n int, work func() error) (err error) {
+	tag := t.dev.background(true, n)
+	tag.Part, t.part = t.part, true
+	if bad := t.do(tag, func() { err = work() }); bad != nil {
+		return bad
+	}
+	return err
+}
+
+// Wait implements store.Turns: nothing is under way.
+func (t *fillSlots) Wait() error { return nil }
+
+func (d *Device) background(write bool, n int) sched.Tag {
+	return sched.Tag{Class: layout.ClassBackground, Tenant: cmp.Or(d.tenant, layout.DefaultTenantID), Write: write, Upkeep: true, Bytes: n}
+}

@@ -1,0 +1,257 @@
+package rebuild
+
+import (
+	"context"
+	"slices"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/frame"
+	"strake/proto/stripe"
+)
+
+const (
+	// batchBytes bounds what a batch reads from its sources together, and
+	// batchStripes its stripes; a single stripe may be larger.
+	batchBytes   = 4 << 20
+	batchStripes = 512
+	// recordBytes is of how much data the units are made durable together: that takes two syncs.
+	recordBytes = 16 * batchBytes
+	// readUnits bounds the units of one request: the source may rest before each, and must
+	// be through within callTimeout.
+	readUnits = min(128, frame.MaxReadRanges)
+)
+
+// wanted is one stripe of a batch: what is at hand of it.
+type wanted struct {
+	sealed
+	units []([]byte)  // by shard; those in have are right
+	have  layout.Mask // held against the header
+	tried layout.Mask
+	done  bool // nothing more is needed
+
+	// Guarded by task.mu while sources are read:
+	damagedUnits map[layout.ShardIndex][]byte // units with wrong blocks
+	unreadable   []*source                    // that could not read their unit as a whole
+	unanswered   layout.Mask                  // shards whose read failed in a way that a retry may not
+
+	ownUnreadable bool  // the target could not read its own unit as a whole
+	holes         []int // blocks of the target's unit that could not be decoded
+}
+
+// needs is how many units decode the stripe.
+func (w *wanted) needs() int { return w.header.Shape.Data.Count() }
+
+// damaged counts the units of which some blocks may be good.
+func (w *wanted) damaged() int {
+	if w.ownUnreadable {
+		return len(w.damagedUnits) + len(w.unreadable) + 1
+	}
+	return len(w.damagedUnits) + len(w.unreadable)
+}
+
+// zero are the data shards that take no part in it.
+func (w *wanted) zero() layout.Mask { return w.header.Geometry.DataMask() &^ w.header.Shape.Data }
+
+// gather reads units until each stripe of a batch can be decoded, or has the
+// unit that is wanted itself (by index; MaxShards: none is). Sources that don't
+// answer, or hold wrong bytes, are replaced by others as long as there are any. After
+// that flawed units count towards one that is wanted, see salvage.
+func (t *operation) gather(ctx context.Context, batch []*wanted, itself layout.ShardIndex) error {
+	for round := 0; ; round++ {
+		plan, err := t.choose(batch, itself)
+		if err != nil || len(plan) == 0 {
+			return err
+		}
+		var reads []func()
+		for _, src := range t.line {
+			if list := plan[src]; len(list) > 0 {
+				reads = append(reads, func() { t.read(ctx, src, list); t.answered(src) })
+			}
+		}
+		t.Together(reads)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		for _, w := range batch {
+			w.have = 0
+			for s, u := range w.units {
+				if u != nil {
+					w.have = w.have.With(layout.ShardIndex(s))
+				}
+			}
+		}
+	}
+}
+
+// choose decides which source is read for which stripes.
+func (t *operation) choose(batch []*wanted, itself layout.ShardIndex) (map[*source][]*wanted, error) {
+	plan := map[*source][]*wanted{}
+	for _, w := range batch {
+		if w.done || w.header.Shape.Unit == 0 || itself < layout.MaxShards && w.have.Has(itself) || w.have.Count() >= w.needs() {
+			continue
+		}
+		if s := t.holder(w, itself); s != nil {
+			plan[s] = append(plan[s], w)
+			w.tried = w.tried.With(itself)
+			continue
+		}
+		missing := w.needs() - w.have.Count()
+		for _, s := range t.order(w) {
+			if missing == 0 {
+				break
+			}
+			plan[s] = append(plan[s], w)
+			w.tried = w.tried.With(s.ref.Shard)
+			missing--
+		}
+		if missing > w.damaged() && (w.unanswered != 0 || !t.partial) || missing > 0 && itself == layout.MaxShards {
+			return nil, errs.New(errs.Unavailable, "", "stripe %d of segment %d: %d good units of %d", w.header.Seq, w.header.Segment, w.needs()-missing, w.needs()).
+				WithHint("bring back the servers that hold its shards")
+		}
+	}
+	return plan, nil
+}
+
+// holder gives the source that has the wanted unit itself, while it is worth a try.
+func (t *operation) holder(w *wanted, itself layout.ShardIndex) *source {
+	for _, s := range t.sources {
+		if s.ref.Shard == itself && !s.failed && !w.tried.Has(itself) {
+			return s
+		}
+	}
+	return nil
+}
+
+// order gives the sources that can be tried for a stripe: whole ones that answer
+// first, and else as they stand in line.
+func (t *operation) order(w *wanted) (list []*source) {
+	for _, doubtful := range []bool{false, true} {
+		for _, s := range t.line {
+			worse := s.suspect || s.failed
+			if worse == doubtful && w.header.Participants().Has(s.ref.Shard) && !w.tried.Has(s.ref.Shard) {
+				list = append(list, s)
+			}
+		}
+	}
+	return list
+}
+
+// answered puts a source at the end of the line. So equal sources are read alike, and
+// where there are more than are needed, the busiest is left out of the next batch.
+func (t *operation) answered(src *source) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.line = append(slices.DeleteFunc(t.line, func(s *source) bool { return s == src }), src)
+}
+
+// read reads one source's units of stripes, and keeps those that are right.
+func (t *operation) read(ctx context.Context, src *source, list []*wanted) {
+	for len(list) > 0 {
+		n, bytes := 0, 0
+		for n < len(list) && n < readUnits && (n == 0 || bytes+int(list[n].header.Shape.Unit) <= batchBytes) {
+			bytes += int(list[n].header.Shape.Unit)
+			n++
+		}
+		buf := t.memory.bytes(bytes)
+		if err := t.readRanges(ctx, src, list[:n], buf); err != nil {
+			t.note(src, err)
+			if n > 1 && !t.hasFailed(src) { // find out which ones it can give
+				for _, w := range list[:n] {
+					t.read(ctx, src, []*wanted{w})
+				}
+			} else {
+				t.missed(src, list[:n], err)
+			}
+		} else {
+			t.keep(src, list[:n], buf)
+		}
+		list = list[n:]
+	}
+}
+
+// readRanges reads the units of stripes, neighbours as one range.
+func (t *operation) readRanges(ctx context.Context, src *source, list []*wanted, buf []byte) error {
+	var ranges []frame.ReadRange
+	for _, w := range list {
+		g := frame.ReadRange{Offset: w.header.Offset, Length: w.header.Shape.Unit}
+		if n := len(ranges); n > 0 && ranges[n-1].Offset+layout.ShardOffset(ranges[n-1].Length) == g.Offset {
+			ranges[n-1].Length += g.Length
+			continue
+		}
+		ranges = append(ranges, g)
+	}
+	return t.Remote.Read(ctx, src.addr, src.ref, ranges, buf)
+}
+
+// note remembers that a source failed. Guarded, as sources are read side by side.
+func (t *operation) note(src *source, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.last = err
+	switch kind := errs.KindOf(err); {
+	case unreachable(err), kind == errs.NotHere, kind == errs.StaleGeneration:
+		src.failed = true
+	case kind == errs.Corrupt:
+		src.corrupt = true
+	}
+}
+
+// missed records why a source did not deliver the units of some stripes.
+func (t *operation) missed(src *source, list []*wanted, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, w := range list {
+		switch {
+		case errs.KindOf(err) == errs.Corrupt && len(list) == 1:
+			w.unreadable = append(w.unreadable, src)
+		case errs.KindOf(err) == errs.Corrupt || absent(err):
+		default:
+			w.unanswered = w.unanswered.With(src.ref.Shard)
+		}
+	}
+}
+
+// absent reports whether a server has answered that it does not have what was asked for.
+func absent(err error) bool {
+	kind := errs.KindOf(err)
+	return kind == errs.NotHere || kind == errs.StaleGeneration || kind == errs.OutOfRange
+}
+
+func (t *operation) hasFailed(src *source) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return src.failed
+}
+
+// keep holds units against their headers.
+func (t *operation) keep(src *source, list []*wanted, buf []byte) {
+	bad := false
+	for _, w := range list {
+		unit := buf[:w.header.Shape.Unit:w.header.Shape.Unit]
+		buf = buf[len(unit):]
+		if unitMatches(w.header, src.ref.Shard, unit) {
+			w.units[src.ref.Shard] = unit
+		} else {
+			bad = true
+			t.keepDamaged(w, src.ref.Shard, unit)
+		}
+		t.Yield.After(len(unit))
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	src.corrupt, src.refused = src.corrupt || bad, 0
+	for _, w := range list {
+		t.readBytes += uint64(w.header.Shape.Unit)
+	}
+}
+
+// unitMatches tells whether a unit's blocks have the checksums in the header.
+func unitMatches(h *stripe.Header, shard layout.ShardIndex, unit []byte) bool {
+	for i, want := range h.UnitCRCs(shard) {
+		if stripe.BlockCRC(blockOf(unit, i)) != want {
+			return false
+		}
+	}
+	return true
+}

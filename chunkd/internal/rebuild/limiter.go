@@ -1,0 +1,48 @@
+package rebuild
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"strake/internal/task"
+)
+
+// burst is how far work may run ahead of its rate.
+const burst = 200 * time.Millisecond
+
+// Limiter holds work to a rate of bytes a second. The zero value has none.
+type Limiter struct {
+	mu   sync.Mutex
+	rate int64     // guarded by mu; 0: no ceiling
+	next time.Time // guarded by mu: when the bytes taken so far are due
+}
+
+// SetRate changes the rate.
+func (p *Limiter) SetRate(rate int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.rate = rate
+}
+
+// Wait waits until n bytes are due. Error: ctx's.
+func (p *Limiter) Wait(ctx context.Context, n int64) error {
+	if wait := p.due(n, time.Now()); wait > 0 {
+		return task.Real.Sleep(ctx, wait)
+	}
+	return ctx.Err()
+}
+
+// due books n bytes and tells how long they must wait.
+func (p *Limiter) due(n int64, now time.Time) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.rate <= 0 {
+		return 0
+	}
+	if earliest := now.Add(-burst); p.next.Before(earliest) {
+		p.next = earliest
+	}
+	p.next = p.next.Add(time.Duration(float64(n) / float64(p.rate) * float64(time.Second)))
+	return p.next.Sub(now)
+}

@@ -1,0 +1,254 @@
+package rebuild
+
+import (
+	"context"
+	"iter"
+	"slices"
+	"sync"
+
+	"strake/chunkd/store"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// operation is a job under way.
+type operation struct {
+	*job
+	Work
+	memory memory // of the batch under way
+
+	written uint64
+	stripes uint32
+
+	holes     map[layout.Seq][]int // blocks that could not be decoded, by stripe
+	firstHole error                // why not
+
+	mu        sync.Mutex
+	line      []*source // guarded by mu while sources are read: the first is asked first, see answered
+	readBytes uint64    // guarded by mu while sources are read
+	last      error     // guarded by mu while sources are read: why one failed
+}
+
+func newOperation(b *job, w Work) *operation {
+	first := uint64(b.spec.Key.Segment) % uint64(max(1, len(b.sources)))
+	return &operation{job: b, Work: w, memory: memory{slabs: w.Slabs}, holes: map[layout.Seq][]int{}, line: slices.Concat(b.sources[first:], b.sources[:first])}
+}
+
+func (t *operation) run(ctx context.Context) error {
+	err := t.create()
+	if errs.KindOf(err) == errs.Conflict {
+		err = t.supersede(ctx, err)
+	}
+	if err != nil {
+		return err
+	}
+	list, err := t.list(ctx)
+	if err != nil {
+		return err
+	}
+	if err := t.reopen(ctx); err != nil {
+		return err
+	}
+	for part := range parts(list, recordBytes) {
+		if err := t.fill(ctx, part); err != nil {
+			return err
+		}
+	}
+	t.memory.release()
+	if t.onlyHoles(list) {
+		return t.firstHole
+	}
+	if err := t.verifyWritten(ctx, list); err != nil {
+		return err
+	}
+	return t.Device.Store.Mend(t.ref(), t.seal.Last, t.goal())
+}
+
+// missingBlocks counts the holes.
+func (t *operation) missingBlocks() (n uint64) {
+	for _, rows := range t.holes {
+		n += uint64(len(rows))
+	}
+	return n
+}
+
+// onlyHoles reports whether no block of the shard could be decoded.
+func (t *operation) onlyHoles(list []sealed) bool {
+	var blocks uint64
+	for _, s := range list {
+		blocks += uint64(s.header.Shape.Unit / layout.BlockSize)
+	}
+	return blocks > 0 && t.missingBlocks() == blocks
+}
+
+// create makes the shard, or finds the one that an earlier try left. Like all that
+// changes records it needs no turn: the store takes its own, and would wait behind that one.
+func (t *operation) create() error {
+	if t.inPlace {
+		_, err := t.Device.Store.Stat(t.ref())
+		return err
+	}
+	return t.Device.Store.Create(t.spec)
+}
+
+// discard removes a new shard that was never finalized, so never answered for. A repeat uses
+// nothing of it, and may go to another device: a segment that can't be made whole would in
+// time take room on all of them. If this fails, it is a leftover.
+func (t *operation) discard() {
+	if st, err := t.Device.Store.Stat(t.ref()); err == nil && !t.inPlace && st.State == store.StateOpen {
+		_ = t.Device.Store.Discard(t.ref())
+	}
+}
+
+// fill makes and writes the target's units of some stripes, batch by batch, and records them.
+func (t *operation) fill(ctx context.Context, list []sealed) error {
+	for batch := range parts(list, batchBytes) {
+		if err := t.batch(ctx, batch); err != nil {
+			return err
+		}
+	}
+	units := make([]store.Unit, len(list))
+	for i := range list {
+		units[i].Header = list[i].raw
+	}
+	return t.Device.Store.Record(t.ref(), units)
+}
+
+// parts cuts a list after each stripe that brings a part to so many bytes of data, or to
+// batchStripes.
+func parts(list []sealed, most int) iter.Seq[[]sealed] {
+	return func(yield func([]sealed) bool) {
+		from, bytes := 0, 0
+		for i, s := range list {
+			bytes += int(s.header.Shape.Unit) * s.header.Shape.Data.Count()
+			if to := i + 1; bytes >= most || to-from == batchStripes || to == len(list) {
+				if !yield(list[from:to]) {
+					return
+				}
+				from, bytes = to, 0
+			}
+		}
+	}
+}
+
+// batch makes the target's units of some stripes, and writes them.
+func (t *operation) batch(ctx context.Context, list []sealed) error {
+	units, err := t.make(ctx, list, t.inPlace)
+	if err != nil {
+		return err
+	}
+	stripes, bytes := uint32(0), 0
+	for i, u := range units {
+		if u.Payload != nil {
+			stripes++
+			bytes += len(u.Payload) - len(u.Holes)*layout.BlockSize
+		}
+		if len(u.Holes) > 0 {
+			t.holes[list[i].header.Seq] = u.Holes
+		}
+	}
+	if err := t.throttle(ctx, bytes); err != nil {
+		return err
+	}
+	t.stripes += stripes
+	t.written += uint64(bytes)
+	return t.Device.Store.Fill(t.ref(), units, t.Device.slots(ctx))
+}
+
+// make makes the target's units of some stripes from the sources, and with own from what
+// the target has. They are there until it is called again.
+func (t *operation) make(ctx context.Context, list []sealed, own bool) ([]store.Unit, error) {
+	batch := make([]*wanted, len(list))
+	target := t.spec.Key.Shard
+	t.memory.release()
+	for i := range list {
+		batch[i] = &wanted{sealed: list[i], units: make([][]byte, t.spec.Geometry.Shards())}
+		if t.inPlace {
+			batch[i].tried = batch[i].tried.With(target)
+		}
+	}
+	if own {
+		if err := t.readOwn(ctx, batch); err != nil {
+			return nil, err
+		}
+	}
+	if err := t.gather(ctx, batch, target); err != nil {
+		return nil, err
+	}
+	units := make([]store.Unit, len(batch))
+	for i, w := range batch {
+		unit, err := t.unit(ctx, w)
+		if err != nil {
+			return nil, err
+		}
+		units[i] = store.Unit{Header: w.raw, Payload: unit, Holes: w.holes}
+		t.Yield.After(len(unit))
+	}
+	return units, nil
+}
+
+// throttle holds the task to the ceiling, unless it is urgent.
+func (t *operation) throttle(ctx context.Context, n int) error {
+	if t.urgent {
+		return ctx.Err()
+	}
+	return t.Pace(ctx, int64(n))
+}
+
+// unit gives the target's unit of a stripe; nil when it is right where it is, or
+// there is none.
+func (t *operation) unit(ctx context.Context, w *wanted) ([]byte, error) {
+	target := t.spec.Key.Shard
+	switch {
+	case w.done || w.header.Shape.Unit == 0:
+		return nil, nil
+	case w.have.Has(target):
+		return w.units[target], nil
+	case w.have.Count() < w.needs():
+		return t.salvage(ctx, w)
+	}
+	if err := t.encode(w, layout.Mask(0).With(target)); err != nil {
+		return nil, err
+	}
+	if !unitMatches(w.header, target, w.units[target]) { // wrong parity: other shards may do
+		w.units[target] = nil
+		return t.salvage(ctx, w)
+	}
+	return w.units[target], nil
+}
+
+// encode computes units from those at hand.
+func (t *operation) encode(w *wanted, want layout.Mask) error {
+	coder, err := t.Coders.For(t.spec.Geometry)
+	if err != nil {
+		return err
+	}
+	for m := want; m != 0; m &= m - 1 {
+		s, _ := m.Nth(0)
+		w.units[s] = t.memory.bytes(int(w.header.Shape.Unit))
+	}
+	return coder.Reconstruct(w.units, w.have&^want, w.zero(), want)
+}
+
+// readOwn reads the shard's own units and marks the stripes whose bytes are
+// right: their records alone are looked at.
+func (t *operation) readOwn(ctx context.Context, batch []*wanted) error {
+	var buf []byte
+	for _, w := range batch {
+		n := int(w.header.Shape.Unit)
+		if n == 0 {
+			continue
+		}
+		buf = aligned(buf, n)
+		err := t.Device.Read(ctx, t.ref(), w.header.Offset, buf)
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		w.done = err == nil && unitMatches(w.header, t.spec.Key.Shard, buf)
+		w.ownUnreadable = errs.KindOf(err) == errs.Corrupt
+		if err == nil && !w.done {
+			t.keepDamaged(w, t.spec.Key.Shard, slices.Clone(buf))
+		}
+	}
+	return nil
+}

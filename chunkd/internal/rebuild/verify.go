@@ -1,0 +1,170 @@
+package rebuild
+
+import (
+	"context"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/frame"
+	"strake/proto/pb"
+	"strake/proto/stripe"
+)
+
+const (
+	// verifyRead is the most that is read at once to be held against headers, and
+	// verifyPage how many bytes of those are listed at once. Both fit a processor's cache,
+	// and keep it from requests for some tens of microseconds.
+	verifyRead = 256 << 10
+	verifyPage = 32 << 10
+)
+
+// Verify holds every unit of a shard against its header. read reads the shard's
+// bytes from an offset on; units that lie next to each other are read together. n is
+// how many bytes were read, at where the first wrong one was found, or where those
+// begin that can't be read. Right bytes count only in a file that a restart would find.
+func Verify(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf []byte) error) (n int64, at layout.ShardOffset, err error) {
+	v := verifier{shard: ref.Shard, read: read}
+	for next := layout.Seq(1); next != 0 && err == nil; {
+		var page []byte
+		if page, _, next, err = st.List(ref, next, verifyPage); err != nil {
+			return v.done, 0, err
+		}
+		at, err = v.page(page)
+	}
+	if err == nil {
+		at, err = v.end(st, ref)
+	}
+	return v.done, at, err
+}
+
+// verifier collects units that lie next to each other, and reads them together.
+type verifier struct {
+	shard layout.ShardIndex
+	read  func(at layout.ShardOffset, buf []byte) error
+	holes map[layout.Seq][]int // blocks that are not read, by stripe
+	buf   []byte
+	done  int64 // bytes read
+
+	from layout.ShardOffset // where what was collected begins
+	crcs []uint32           // of its blocks
+}
+
+// page takes a page of encoded headers.
+func (v *verifier) page(page []byte) (at layout.ShardOffset, err error) {
+	for len(page) > 0 {
+		h, size, err := stripe.Decode(page)
+		if err != nil {
+			return 0, err
+		}
+		page = page[size:]
+		if h.Shape.Unit == 0 {
+			continue
+		}
+		crcs, from := h.UnitCRCs(v.shard), 0
+		for _, hole := range v.holes[h.Seq] {
+			if at, err := v.add(h.Offset+layout.ShardOffset(from*layout.BlockSize), crcs[from:hole]); err != nil {
+				return at, err
+			}
+			from = hole + 1
+		}
+		if at, err := v.add(h.Offset+layout.ShardOffset(from*layout.BlockSize), crcs[from:]); err != nil {
+			return at, err
+		}
+	}
+	return 0, nil
+}
+
+// add collects adjacent blocks.
+func (v *verifier) add(offset layout.ShardOffset, crcs []uint32) (at layout.ShardOffset, err error) {
+	if n := len(v.crcs) * layout.BlockSize; offset != v.from+layout.ShardOffset(n) || n >= verifyRead {
+		if at, err := v.check(); err != nil {
+			return at, err
+		}
+		v.from = offset
+	}
+	v.crcs = append(v.crcs, crcs...)
+	return 0, nil
+}
+
+// end checks what is left, and that a restart would find the file.
+func (v *verifier) end(st Store, ref frame.ShardRef) (at layout.ShardOffset, err error) {
+	if at, err := v.check(); err != nil {
+		return at, err
+	}
+	return 0, st.CheckFile(ref)
+}
+
+// check reads what was collected and holds it against the checksums.
+func (v *verifier) check() (at layout.ShardOffset, err error) {
+	crcs := v.crcs
+	v.crcs = v.crcs[:0]
+	for at = v.from; len(crcs) > 0; {
+		blocks := min(len(crcs), verifyRead/layout.BlockSize)
+		v.buf = aligned(v.buf, blocks*layout.BlockSize)
+		if err := v.read(at, v.buf); err != nil {
+			return at, err
+		}
+		v.done += int64(len(v.buf))
+		for i, want := range crcs[:blocks] {
+			if stripe.BlockCRC(v.buf[i*layout.BlockSize:(i+1)*layout.BlockSize]) != want {
+				return at, errs.New(errs.Corrupt, "", "checksum mismatch in the block at %d", at)
+			}
+			at += layout.BlockSize
+		}
+		crcs = crcs[blocks:]
+	}
+	return at, nil
+}
+
+// verifyWritten reads the whole shard back, from the device where that can be: a write that was
+// lost, or went elsewhere, told of no error. What counts on this shard from now on, and
+// deletes another for it, needs its bytes. They are held against the sealed list: a shard
+// with doubts gives none of its own until Mend has compared that with the seal.
+func (t *operation) verifyWritten(ctx context.Context, list []sealed) (err error) {
+	v := verifier{shard: t.spec.Key.Shard, holes: t.holes, read: func(at layout.ShardOffset, buf []byte) error {
+		return t.Device.Read(ctx, t.ref(), at, buf)
+	}}
+	var at layout.ShardOffset
+	for i := 0; i < len(list) && err == nil; i++ {
+		at, err = v.page(list[i].raw)
+	}
+	if err == nil {
+		at, err = v.end(t.Device.Store, t.ref())
+	}
+	return errs.Wrap(err, "verify the written data at %d", at)
+}
+
+// VerifySealed checks a shard's stripe list against a seal, and every byte against that list.
+// It changes nothing.
+func (d *Device) VerifySealed(ctx context.Context, ref frame.ShardRef, seal *pb.ShardSeal) error {
+	own, err := sealOfList(d.Store, ref)
+	if err != nil {
+		return err
+	}
+	want := stripe.ShardSeal{Count: seal.Count, Length: layout.ShardOffset(seal.Length)}
+	copy(want.Digest[:], seal.Digest)
+	if own != want {
+		return errs.New(errs.Corrupt, "", "its list of %d stripes does not match the seal's list of %d", own.Count, want.Count)
+	}
+	_, _, err = Verify(d.Store, ref, func(at layout.ShardOffset, buf []byte) error { return d.Read(ctx, ref, at, buf) })
+	return err
+}
+
+// sealOfList gives what a seal would say of a shard's list.
+func sealOfList(st Store, ref frame.ShardRef) (sum stripe.ShardSeal, err error) {
+	for next := layout.Seq(1); next != 0; {
+		var page []byte
+		if page, _, next, err = st.List(ref, next, verifyPage); err != nil {
+			return sum, err
+		}
+		for len(page) > 0 {
+			h, size, err := stripe.Decode(page)
+			if err != nil {
+				return sum, err
+			}
+			sum.Add(h)
+			page = page[size:]
+		}
+	}
+	return sum, nil
+}

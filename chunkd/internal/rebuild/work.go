@@ -1,0 +1,67 @@
+package rebuild
+
+import (
+	"context"
+
+	"strake/internal/erasure"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/spare"
+	"strake/internal/yield"
+	"strake/proto/frame"
+	"strake/proto/pb"
+)
+
+// Work is what a rebuild works with, beside its job: the seam at which the
+// seeded cluster takes the place of a janitor and its links.
+type Work struct {
+	Device   *Device
+	Coders   *erasure.Set
+	Slabs    *spare.Bytes   // nil: none are kept
+	Yield    *yield.Yielder // may be nil
+	Remote   Remote
+	Pace     func(ctx context.Context, bytes int64) error // of what is written, unless it is urgent
+	Together func(list []func())                          // runs all, beside each other or not, and waits
+}
+
+// Remote reads shards of other chunk servers.
+type Remote interface {
+	// Read fills buf with ranges of a shard.
+	Read(ctx context.Context, addr string, ref frame.ShardRef, ranges []frame.ReadRange, buf []byte) error
+	// List gives the encoded headers of a shard's stripes from a seq on, and where
+	// the next page begins; 0: this is the last one.
+	List(ctx context.Context, addr string, ref frame.ShardRef, from layout.Seq) (page []byte, next layout.Seq, err error)
+}
+
+// Rebuild makes one shard again, and says how it went.
+func (w Work) Rebuild(ctx context.Context, r *pb.RebuildShard) *pb.RebuiltShard {
+	out := &pb.RebuiltShard{Result: &pb.ShardResult{Shard: r.GetTarget().GetShard()}}
+	if err := w.rebuild(ctx, r, out); err != nil {
+		out.Result.Kind, out.Result.Message = uint32(errs.KindOf(err)), err.Error()
+	}
+	return out
+}
+
+func (w Work) rebuild(ctx context.Context, r *pb.RebuildShard, out *pb.RebuiltShard) error {
+	b, err := jobOf(r)
+	if err != nil {
+		return err
+	}
+	t := newOperation(b, w)
+	defer t.memory.release()
+	if err = t.run(ctx); err != nil {
+		t.discard()
+	} else if out.MissingBlocks = t.missingBlocks(); out.MissingBlocks > 0 {
+		err, t.last = errs.Wrap(t.firstHole, "rebuilt except for %s", layout.CountText(out.MissingBlocks, "block", "blocks")), nil
+	}
+	if err != nil && t.last != nil && errs.KindOf(err) == errs.Unavailable {
+		err = errs.New(errs.Unavailable, "", "%v (last: %v)", err, t.last)
+	}
+	out.ReadBytes, out.WrittenBytes, out.Stripes = t.readBytes, t.written, t.stripes
+	for _, s := range b.sources {
+		if s.corrupt {
+			out.Bad = append(out.Bad, RefToPB(s.ref, s.device))
+		}
+	}
+	return errs.Wrap(err, "rebuild shard %v", b.spec.Key)
+}

@@ -1,0 +1,113 @@
+package scrub
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"strake/chunkd/internal/rebuild"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/frame"
+	"strake/proto/pb"
+)
+
+// placementTimeout bounds the question where a segment's shards are.
+const placementTimeout = 30 * time.Second
+
+// compare reads a whole segment's data, encodes it again and holds the parity
+// against the headers' checksums. The server of a segment's first parity shard
+// does it, so that each segment is compared once.
+func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) {
+	st, err := s.dev.Store.Stat(ref)
+	if err != nil || int(ref.Shard) != int(st.Geometry.K) {
+		return
+	}
+	s.compareAt(ctx, ref, s.owner.cfg.Rebuilder.Work(&s.dev, false), func() (*pb.RebuildShard, error) { return s.owner.locate(ctx, ref) })
+}
+
+// compareTries bounds how often a comparison is begun because shards moved under it.
+const compareTries = 3
+
+// compareAt compares a segment where locate finds it, and reports what is wrong with it.
+func (s *deviceScrub) compareAt(ctx context.Context, ref frame.ShardRef, w rebuild.Work, locate func() (*pb.RebuildShard, error)) {
+	w.Pace = s.limiter.Wait
+	compared := func(bytes uint64) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.stats.ParityCompared += bytes
+	}
+	for try := 1; ; try++ {
+		segment, err := locate()
+		if err != nil {
+			s.notCompared(ctx, ref, err)
+			return
+		}
+		checks, moved, err := w.CheckParity(ctx, segment, compared)
+		if moved && try < compareTries {
+			continue
+		}
+		if err != nil {
+			s.notCompared(ctx, ref, err)
+		}
+		s.report(ctx, parityFindings(checks, segment.Target.Volume)...)
+		return
+	}
+}
+
+func parityFindings(checks []rebuild.ShardCheck, volume uint64) (found []finding) {
+	for _, c := range checks {
+		if c.Corrupt {
+			found = append(found, finding{shard: c.Shard, kind: errs.Corrupt, text: "deep scrub: read corrupt data"})
+		}
+		if c.Stripes > 0 {
+			found = append(found, finding{shard: c.Shard, at: c.At, kind: errs.Internal, text: mismatchText(c.Mismatch, volume)})
+		}
+	}
+	return found
+}
+
+// notCompared counts a shard as skipped, unless the state has no such finalized segment.
+func (s *deviceScrub) notCompared(ctx context.Context, ref frame.ShardRef, err error) {
+	if ctx.Err() == nil && errs.KindOf(err) != errs.NotFound {
+		s.skip(1)
+		s.owner.log.Warn("parity not compared", "segment", ref.Segment, "err", err)
+	}
+}
+
+// locate asks the metadata service where the shards of a segment are.
+func (sc *Scrubber) locate(ctx context.Context, ref frame.ShardRef) (*pb.RebuildShard, error) {
+	asking, cancel := context.WithTimeout(ctx, placementTimeout)
+	defer cancel()
+	var reply *pb.GetSegmentsReply
+	err := sc.cfg.Meta.Do(asking, func(ctx context.Context, m pb.MetaClient) (err error) {
+		reply, err = m.GetSegments(ctx, &pb.GetSegmentsRequest{Ids: []uint64{uint64(ref.Segment)}})
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if len(reply.Segments) == 0 || !reply.Segments[0].Finalized {
+		return nil, errs.New(errs.NotFound, "", "segment %d does not exist or is not finalized", ref.Segment)
+	}
+	seg := reply.Segments[0]
+	r := &pb.RebuildShard{Seal: seg.Seal, InPlace: true, Target: &pb.ShardSpec{Shard: &pb.ShardRef{Segment: seg.Id, Shard: uint32(ref.Shard), Generation: uint32(ref.Generation)},
+		Volume: seg.Volume, Epoch: seg.Epoch, Geometry: seg.Geometry, Length: seg.ShardLength, Map: seg.Map}}
+	addresses := map[uint64]string{}
+	for _, a := range reply.Servers {
+		addresses[a.Server] = a.DataAddress
+	}
+	for i, p := range seg.Placements {
+		r.Sources = append(r.Sources, &pb.RebuildSource{Shard: uint32(i), Generation: p.Generation, Device: p.Device, DataAddress: addresses[p.Server]})
+	}
+	return r, nil
+}
+
+// mismatchText describes wrong parity and its remedy. Right parity would not match the sealed headers, and
+// the cleaner leaves a segment without garbage alone, so the volume has to go.
+func mismatchText(o rebuild.Mismatch, volume uint64) string {
+	return fmt.Sprintf("deep scrub: the parity of %s, from seq %d on, does not match the data and can't be repaired. Copy the volume "+
+		"with id %d (`strake volume ls -o json`) while it has no writer, and likewise its clones and the snapshots "+
+		"that you need: `strake volume create NEW --size SIZE`, `strake volume export NAME FILE`, `strake volume "+
+		"import NEW FILE`; when all are copied, `strake volume rm NAME --yes`", layout.CountText(o.Stripes, "stripe", "stripes"), o.First, volume)
+}

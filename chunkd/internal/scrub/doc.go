@@ -1,0 +1,23 @@
+// Package scrub checks a chunk server's devices in the background. A scrub reads every shard
+// once per cycle and verifies its checksums; a deep scrub also compares parity with data. A
+// sweep compares a device's shards with the metadata, removes orphans and reports missing
+// shards. Findings go to the metadata leader, which orders the repairs.
+//
+// # Invariants
+//
+//	I1  A cycle reads all durable data of every shard that counts, unless the device was too
+//	    busy for minutes. A busy device is never taken for a bad shard.
+//	I2  After a restart a cycle resumes at the cursor. The cursor passes no shard whose findings
+//	    the leader has not accepted, except a cycle's first, so that every run makes progress.
+//	    That shard, and any that was postponed, then waits for the next cycle.
+//	I3  A sweep looks for a shard only after the leader has named it. What it reports missing
+//	    is therefore lost, whatever ran in the meantime.
+//	I4  A stray shard is offered to the leader only if it is finalized, its list is the sealed
+//	    one and every byte was verified. One that fails is left as it is.
+//
+// A cycle reads as fast as it must to end in time, or at Config.Rate when an operator
+// requested it, always in the background class.
+//
+// Each device has one goroutine that scrubs and one that resends its reports. One more
+// sweeps all devices. Close cancels them and waits.
+package scrub

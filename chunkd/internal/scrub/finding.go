@@ -1,0 +1,168 @@
+package scrub
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/store"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/proto/pb"
+)
+
+const (
+	// reportTimeout bounds one try to report findings.
+	reportTimeout = 30 * time.Second
+	// reportRetry is the wait between two tries.
+	reportRetry = 10 * time.Second
+)
+
+// finding is what is wrong with a shard.
+type finding struct {
+	shard    *pb.ShardRef
+	at       layout.ShardOffset
+	kind     errs.Kind // Internal: nothing can repair it; else the metadata service has it made again
+	text     string
+	accepted bool // by the metadata service
+	// unsealed: the shard was not finalized. The leader holds such a report in memory only.
+	unsealed bool
+	restored bool // from before a restart
+}
+
+// same reports whether two findings are of the same damage.
+func (f finding) same(o finding) bool {
+	return f.at == o.at && f.kind == o.kind && proto.Equal(f.shard, o.shard)
+}
+
+func (f finding) report() *pb.ShardReport {
+	return &pb.ShardReport{Shard: f.shard, Kind: uint32(f.kind), Offset: uint64(f.at), Detail: "scrub: " + f.text}
+}
+
+func findingsToPB(list []finding) (out []*pb.ScrubFinding) {
+	for _, f := range list {
+		out = append(out, &pb.ScrubFinding{Shard: f.shard, Offset: uint64(f.at), Message: f.text, Kind: uint32(f.kind), Taken: f.accepted, Unsealed: f.unsealed})
+	}
+	return out
+}
+
+// report counts findings and tells the metadata service.
+func (s *deviceScrub) report(ctx context.Context, list ...finding) {
+	var reports []*pb.ShardReport
+	s.mu.Lock()
+	for _, f := range list {
+		s.owner.log.Warn("scrub found a bad shard", "segment", f.shard.Segment, "shard", f.shard.Shard, "device", f.shard.Device, "err", f.text)
+		s.stats.Found++
+		s.findings = append(slices.DeleteFunc(s.findings, f.same), f)
+		reports = append(reports, f.report())
+	}
+	s.findings = s.findings[max(0, len(s.findings)-keptFindings):]
+	s.mu.Unlock()
+	if len(reports) == 0 {
+		return
+	}
+	s.save()
+	if !s.send(ctx, reports) {
+		s.unreported = reports
+	}
+}
+
+// resend repeats a report that failed until it is taken. The cycle waits for that, so
+// no more than one check's findings are kept, and none is dropped; without the metadata
+// service nothing is repaired anyway.
+func (s *deviceScrub) resend(ctx context.Context) {
+	for len(s.unreported) > 0 && task.Real.Sleep(ctx, reportRetry) == nil {
+		if s.send(ctx, s.unreported) {
+			s.unreported = nil
+		}
+	}
+}
+
+// send tries once to report findings, and records that they were taken.
+func (s *deviceScrub) send(ctx context.Context, reports []*pb.ShardReport) (taken bool) {
+	if !s.owner.send(ctx, reports) {
+		return false
+	}
+	s.update(func(f *finding) bool {
+		news := !f.accepted && slices.ContainsFunc(reports, func(r *pb.ShardReport) bool { return r.Shard == f.shard })
+		f.accepted = f.accepted || news
+		return news
+	})
+	return true
+}
+
+// update applies change to every finding, and saves them if it reports a change.
+func (s *deviceScrub) update(change func(*finding) bool) {
+	changed := false
+	s.mu.Lock()
+	for i := range s.findings {
+		changed = change(&s.findings[i]) || changed
+	}
+	s.mu.Unlock()
+	if changed {
+		s.save()
+	}
+}
+
+// follow repeats the reports that the leader may not have: those that were not taken before
+// a restart, and those of unsealed shards, which a new leader knows nothing of.
+func (s *deviceScrub) follow() {
+	for ctx := s.owner.ctx; task.Real.Sleep(ctx, reportRetry) == nil; {
+		s.mu.Lock()
+		list := slices.Clone(s.findings)
+		s.mu.Unlock()
+		for _, f := range list {
+			switch {
+			case f.unsealed:
+				s.followUnsealed(ctx, f)
+			case f.restored && !f.accepted:
+				s.send(ctx, []*pb.ShardReport{f.report()})
+			}
+		}
+	}
+}
+
+// followUnsealed reports a finding again until its shard is finalized, and then once more
+// unless the shard has been repaired. The claim keeps a repair from coming in between.
+func (s *deviceScrub) followUnsealed(ctx context.Context, f finding) {
+	ref := refFromPB(f.shard)
+	end, err := s.owner.cfg.Rebuilder.Claim(ref.ShardKey)
+	if err != nil {
+		return
+	}
+	defer end()
+	switch state := s.state(ref); {
+	case s.dev.Store.Err() != nil:
+		return
+	case state == store.StateFinalized:
+		_, _, err := rebuild.Verify(s.dev.Store, ref, func(at layout.ShardOffset, buf []byte) error { return s.dev.Read(ctx, ref, at, buf) })
+		if transient(err) || err != nil && !s.send(ctx, []*pb.ShardReport{f.report()}) {
+			return
+		}
+	case state != 0 && state != store.StateIncomplete:
+		s.send(ctx, []*pb.ShardReport{f.report()})
+		return
+	}
+	s.update(func(o *finding) bool {
+		o.unsealed = o.unsealed && !f.same(*o)
+		return true
+	})
+}
+
+// send tries once to report bad shards.
+func (sc *Scrubber) send(ctx context.Context, reports []*pb.ShardReport) (taken bool) {
+	telling, cancel := context.WithTimeout(ctx, reportTimeout)
+	defer cancel()
+	err := sc.cfg.Meta.Do(telling, func(ctx context.Context, m pb.MetaClient) error {
+		_, err := m.ReportShards(ctx, &pb.ReportShardsRequest{Reports: reports})
+		return err
+	})
+	if err != nil && ctx.Err() == nil {
+		sc.log.Warn("cannot report bad shards", "err", err)
+	}
+	return err == nil
+}

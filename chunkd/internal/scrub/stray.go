@@ -1,0 +1,27 @@
+package scrub
+
+import (
+	"context"
+
+	"strake/chunkd/internal/rebuild"
+	"strake/chunkd/store"
+	"strake/proto/pb"
+)
+
+// offer proves a stray that the leader wants, and tells it so. One that is not finalized is
+// a rebuild's, under way or given up, and is passed over.
+func (sc *Scrubber) offer(ctx context.Context, d *rebuild.Device, stray *pb.StrayShard) error {
+	ref := refFromPB(stray.GetShard())
+	if st, err := d.Store.Stat(ref); err != nil || st.State != store.StateFinalized || stray.Seal == nil {
+		return err
+	}
+	if err := d.VerifySealed(ctx, ref, stray.Seal); err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
+	defer cancel()
+	return sc.cfg.Meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
+		_, err := m.OfferShard(ctx, &pb.OfferShardRequest{Server: uint64(sc.cfg.Server), Stray: stray})
+		return err
+	})
+}
