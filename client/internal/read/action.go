@@ -39,6 +39,7 @@ type Action struct {
 	Shard   layout.ShardIndex  // Report
 	Reason  errs.Kind          // Report
 	Offset  layout.ShardOffset // Report: where it was found
+	InPlace bool               // Report: a checksum failed in the caller's buffer
 	Err     error              // Fail
 }
 

@@ -245,7 +245,7 @@ func (o *Op) corrupt(r *Request, v *Verdict) {
 	if planted.Is(planted.FirstRotOnly) {
 		bad = bad[:1]
 	}
-	o.do(Action{Kind: Report, Segment: r.Segment, Shard: r.Shard, Reason: errs.Corrupt, Offset: bad[0].offset})
+	o.do(Action{Kind: Report, Segment: r.Segment, Shard: r.Shard, Reason: errs.Corrupt, Offset: bad[0].offset, InPlace: !r.Degraded()})
 	err := errs.New(errs.Corrupt, "", "%d blocks from %d on", len(v.Bad), bad[0].offset)
 	r.state = failed
 	switch {

@@ -241,7 +241,11 @@ func (f *fetcher) report(a *read.Action) {
 	case errs.Deadline, errs.Canceled, errs.Overloaded, errs.Closed:
 		return
 	}
-	if s := f.segment(a.Segment); s != nil {
+	switch s := f.segment(a.Segment); {
+	case s == nil:
+	case a.InPlace && f.SharedBuffers:
+		f.confirm(s, a.Shard, a.Offset)
+	default:
 		f.session.ReportShard(s, a.Shard, a.Reason, a.Offset)
 	}
 }

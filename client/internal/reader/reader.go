@@ -17,6 +17,10 @@ import (
 
 // Shared is the state that all readers of one cell share.
 type Shared struct {
+	// SharedBuffers says that other processes can change the buffers of reads; see confirm.
+	SharedBuffers bool
+	confirms      atomic.Int32 // in flight
+
 	rt       task.Runtime
 	session  *session.Session
 	peers    *peers.Peers
