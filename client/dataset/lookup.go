@@ -14,6 +14,10 @@ import (
 // maxSymlinks is how many symbolic links Resolve follows, as in Linux.
 const maxSymlinks = 40
 
+// ErrNoEntry is the cause of the ErrNotFound for a path that is not in the dataset. It
+// distinguishes that from a Source whose tag is gone.
+var ErrNoEntry = errors.New("no such file or directory")
+
 // File returns the regular file with the given number. Errors: ErrOutOfRange.
 func (d *Dataset) File(ctx context.Context, number int64) (Entry, error) {
 	files, err := d.Files(ctx, []int64{number})
@@ -68,14 +72,14 @@ func (d *Dataset) Lookup(ctx context.Context, name string) (Entry, error) {
 			return d.nodeEntry(r, err)
 		}
 	}
-	return Entry{}, d.errorf(errs.NotFound, "there is no file %q", name).WithHint("`strake dataset ls` lists the files")
+	return Entry{}, &errs.Error{Op: d.op(), Kind: errs.NotFound, Message: quote(name), Cause: ErrNoEntry, Hint: "`strake dataset ls` lists the files"}
 }
 
 // Resolve is like Lookup, but follows symbolic links and "..". A link that leads out of
 // the dataset is ErrNotFound.
 func (d *Dataset) Resolve(ctx context.Context, name string) (Entry, error) {
 	e, err := d.Lookup(ctx, name)
-	if err == nil && e.Target == "" || err != nil && !errors.Is(err, errs.NotFound) {
+	if err == nil && e.Target == "" || err != nil && !errors.Is(err, ErrNoEntry) {
 		return e, err
 	}
 	at, rest := "", strings.Split(name, "/")

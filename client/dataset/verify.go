@@ -78,7 +78,7 @@ func (d *Dataset) verifyMembers(ctx context.Context, progress func(n int64)) err
 			continue
 		}
 		e, err := d.Lookup(ctx, m.Name)
-		if err != nil && !errors.Is(err, errs.NotFound) {
+		if err != nil && !errors.Is(err, ErrNoEntry) {
 			return err
 		}
 		if err != nil || !m.matches(e) {

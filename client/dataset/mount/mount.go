@@ -1,0 +1,153 @@
+package mount
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
+
+	"strake/client/dataset"
+	"strake/internal/errs"
+)
+
+const (
+	maxRead = 1 << 20
+	// maxBackground is how many read-ahead requests the kernel keeps in flight.
+	maxBackground = 64
+	// maxInflightBytes bounds the buffers of all requests.
+	maxInflightBytes = 256 << 20
+	readAheadKiB     = 4096
+)
+
+// Options configure Start.
+type Options struct {
+	// Name is the source that the mount table shows.
+	Name string
+	// AllowOther lets other users read the files whose modes permit it.
+	AllowOther bool
+	// Logger reports the cause of each EIO. Nil discards it.
+	Logger *slog.Logger
+}
+
+// Mount is a mounted dataset.
+type Mount struct {
+	dir  string
+	done chan struct{}
+}
+
+// Start mounts d on dir, which it creates if necessary, and returns when the mount works.
+// Without root it needs fusermount3 or fusermount. d must stay readable until Done.
+func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
+	op := "mount on " + dir
+	dir, err := prepare(dir)
+	if err != nil {
+		return nil, errs.Wrap(err, "%s", op)
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	server, err := fuse.NewServer(newFileSystem(ctx, d, o.Logger), dir, mountOptions(o))
+	if err != nil {
+		cancel()
+		return nil, errs.New(errs.Unavailable, op, "%s", strings.TrimSpace(err.Error())).
+			WithHint("it needs /dev/fuse, and either root or fusermount3 (package fuse3) and a directory that you own; " +
+				"without root, --allow-other needs user_allow_other in /etc/fuse.conf")
+	}
+	m := &Mount{dir: dir, done: make(chan struct{})}
+	go func() {
+		defer close(m.done)
+		defer cancel()
+		server.Serve()
+	}()
+	if err := server.WaitMount(); err != nil {
+		return nil, errs.As(errors.Join(err, m.Unmount()), errs.Unavailable, "%s", op)
+	}
+	raiseReadAhead(dir)
+	return m, nil
+}
+
+func mountOptions(o Options) *fuse.MountOptions {
+	options := []string{"ro"}
+	if o.AllowOther {
+		options = append(options, "default_permissions")
+	}
+	return &fuse.MountOptions{
+		Name: "strake", FsName: o.Name, Options: options, AllowOther: o.AllowOther,
+		DirectMount: true, DirectMountFlags: unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV,
+		MaxWrite: maxRead, MaxBackground: maxBackground, MaxInflightRequestBytes: maxInflightBytes,
+		DisableXAttrs: true, DisableSplice: true, EnableSymlinkCaching: true, ExplicitDataCacheControl: true,
+		ExtraCapabilities: fuse.CAP_ASYNC_DIO, DisabledCapabilities: fuse.CAP_PASSTHROUGH,
+		Logger: slog.NewLogLogger(o.Logger.Handler(), slog.LevelWarn),
+	}
+}
+
+// prepare creates and checks a mount point, and returns its absolute path.
+func prepare(dir string) (string, error) {
+	var st, parent unix.Stat_t
+	var fs unix.Statfs_t
+	switch err := unix.Statfs(dir, &fs); { // unlike stat, the kernel never answers this from its cache
+	case err == unix.ENOTCONN:
+		return "", errs.New(errs.Busy, "", "it is still mounted, but the mount's process has ended").WithHint("run `umount %s` or `fusermount3 -u %[1]s` first", dir)
+	case err == nil && fs.Type == unix.FUSE_SUPER_MAGIC && unix.Stat(dir, &st) == nil && unix.Stat(dir+"/..", &parent) == nil && st.Dev != parent.Dev:
+		return "", errs.New(errs.Busy, "", "it is already mounted").WithHint("choose another directory, or run `umount %s` first", dir)
+	}
+	if err := os.MkdirAll(dir, 0o777); err != nil {
+		kind := errs.InvalidArgument
+		if errors.Is(err, os.ErrPermission) {
+			kind = errs.PermissionDenied
+		}
+		return "", errs.New(kind, "", "%v", err).WithHint("name a directory that you own")
+	}
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return "", err
+	}
+	return filepath.EvalSymlinks(dir)
+}
+
+// raiseReadAhead lifts the kernel's limit of 128 KiB for this mount. Only root may, and the
+// mount works without it.
+func raiseReadAhead(dir string) {
+	var st unix.Stat_t
+	if unix.Stat(dir, &st) == nil {
+		setting := fmt.Sprintf("/sys/class/bdi/%d:%d/read_ahead_kb", unix.Major(st.Dev), unix.Minor(st.Dev))
+		_ = os.WriteFile(setting, []byte(strconv.Itoa(readAheadKiB)), 0)
+	}
+}
+
+// Dir returns the absolute path of the mount point.
+func (m *Mount) Dir() string { return m.dir }
+
+// Done is closed when the file system is unmounted, by anyone, and its last file is closed.
+func (m *Mount) Done() <-chan struct{} { return m.done }
+
+// Unmount removes the mount from the directory tree. Files that are open stay readable; Done
+// is closed after them.
+func (m *Mount) Unmount() error {
+	select {
+	case <-m.done:
+		return nil
+	default:
+	}
+	err := unix.Unmount(m.dir, unix.MNT_DETACH)
+	if err == unix.EPERM {
+		helper, missing := exec.LookPath("fusermount3")
+		if missing != nil {
+			helper = "fusermount"
+		}
+		var out []byte
+		if out, err = exec.Command(helper, "-u", "-z", m.dir).CombinedOutput(); err != nil {
+			err = fmt.Errorf("%w: %s", err, strings.TrimSpace(string(out)))
+		}
+	}
+	return errs.As(err, errs.Unavailable, "unmount %s", m.dir)
+}

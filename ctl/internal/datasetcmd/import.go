@@ -1,0 +1,198 @@
+package datasetcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/client/dataset"
+	"strake/ctl/hostio"
+	"strake/ctl/internal/cli"
+	"strake/internal/errs"
+)
+
+// maxShards bounds the expansion of one range.
+const maxShards = 1 << 20
+
+const importHelp = `Store the union of the sources as one version of a dataset. A source is a directory, whose
+contents are imported; a tar file, plain or compressed with gzip, zstd or bzip2; or - for a tar on
+standard input. A range in braces, such as train-{000..127}.tar, names several files.
+
+The volume is created and grown as needed; one that holds other data is refused. If it holds an
+earlier version, only the differences are written, and files that the sources lack are removed from
+the new version. To resume an import that was interrupted, run the same command again.`
+
+func (a *app) importCommand() *cobra.Command {
+	var o dataset.ImportOptions
+	var subdirs bool
+	c := &cobra.Command{
+		Use: "import NAME@TAG SOURCE...", Short: "create a version of a dataset from directories, tar files or standard input", Long: importHelp,
+		Example: "  strake dataset import imagenet@v1 /data/imagenet\n  strake dataset import laion@v1 shards/*.tar\n" +
+			"  xz -dc corpus.tar.xz | strake dataset import corpus@v1 -",
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) < 2 {
+				return cli.Usagef("expected NAME@TAG and at least one SOURCE")
+			}
+			return nil
+		},
+		RunE: func(cmd *cobra.Command, args []string) error {
+			name, err := wholeName(args[0])
+			if err != nil {
+				return err
+			}
+			if o.Workers < 1 || o.Workers > dataset.MaxWorkers {
+				return cli.Usagef("--workers must be 1 to %d", dataset.MaxWorkers)
+			}
+			var stdin io.Reader
+			if slices.Contains(args[1:], "-") {
+				source, err := hostio.OpenSource(cmd.Context(), "-", hostio.SourceOptions{Stdin: cmd.InOrStdin(), Note: a.NewNotes().Add})
+				if err != nil {
+					return err
+				}
+				defer source.Close()
+				stdin = source.Reader(cmd.Context())
+			}
+			inputs, err := parseSources(args[1:], stdin, subdirs)
+			if err != nil {
+				return err
+			}
+			return a.WithVolume(cmd.Context(), "create dataset", name, func(ctx context.Context, cell *client.Cell) error {
+				return a.runImport(ctx, cell, name, o, inputs)
+			})
+		},
+	}
+	f := c.Flags()
+	f.BoolVarP(&o.Dereference, "dereference", "L", false, "import what the symbolic links in a directory point to, instead of the links")
+	f.BoolVar(&subdirs, "subdirs", false, "put each source in a directory named after it, without a tar suffix")
+	f.IntVar(&o.Workers, "workers", 16, "number of parallel file reads and volume writes")
+	f.IntVar(&o.K, "k", 0, "data shards of a new volume (default: as for volume create)")
+	f.IntVar(&o.M, "m", 0, "parity shards of a new volume")
+	f.StringVar(&o.Class, "class", "", "class of its reads and writes (default: the volume's)")
+	f.BoolVar(&o.Overcommit, "overcommit", false, "let the volume's size exceed the capacity of the cell")
+	f.BoolVar(&o.Force, "force", false, "take the volume over from a live writer, which is fenced")
+	return a.WithMetrics(c)
+}
+
+var (
+	shardRange = regexp.MustCompile(`^(.*)\{(\d{1,9})\.\.(\d{1,9})\}(.*)$`)
+	tarSuffix  = regexp.MustCompile(`(?i)\.(tar(\.(gz|zst|zstd|bz2))?|tgz|tzst|tbz2)$`)
+)
+
+func parseSources(args []string, stdin io.Reader, subdirs bool) (inputs []dataset.Input, _ error) {
+	for i, arg := range args {
+		if arg == "-" {
+			if subdirs || slices.Index(args, "-") != i {
+				return nil, cli.Usagef("standard input can be a source only once, and not with --subdirs")
+			}
+			inputs = append(inputs, dataset.Tar("standard input", stdin))
+			continue
+		}
+		paths, err := expandRange(arg)
+		if err != nil {
+			return nil, err
+		}
+		for _, path := range paths {
+			in := dataset.Path(path)
+			if abs, err := filepath.Abs(path); subdirs && err == nil {
+				in = in.Under(tarSuffix.ReplaceAllString(filepath.Base(abs), ""))
+			}
+			inputs = append(inputs, in)
+		}
+	}
+	return inputs, nil
+}
+
+// expandRange expands WebDataset's notation for shards, unless a file has that very name.
+func expandRange(arg string) (paths []string, _ error) {
+	m := shardRange.FindStringSubmatch(arg)
+	if _, err := os.Lstat(arg); m == nil || err == nil {
+		return []string{arg}, nil
+	}
+	first, _ := strconv.Atoi(m[2])
+	last, _ := strconv.Atoi(m[3])
+	if last < first || last-first >= maxShards {
+		return nil, cli.Usagef("the range in %q must ascend and have at most %d files", arg, maxShards)
+	}
+	for n := first; n <= last; n++ {
+		paths = append(paths, fmt.Sprintf("%s%0*d%s", m[1], len(m[2]), n, m[4]))
+	}
+	return paths, nil
+}
+
+func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o dataset.ImportOptions, inputs []dataset.Input) error {
+	begun, progress := time.Now(), &importProgress{app: a}
+	o.Progress = progress.update
+	r, err := dataset.Import(ctx, cell, name, o, inputs...)
+	progress.endBar()
+	if errors.Is(err, errs.LeaseHeld) {
+		return cli.TakeOverHint(err, "dataset import "+name+" SOURCE...")
+	} else if err != nil {
+		return err
+	}
+	notes := a.NewNotes()
+	if r.Skipped > 0 {
+		notes.Add(fmt.Sprintf("skipped %s that a dataset cannot hold (devices, FIFOs or sockets)", count(r.Skipped, "file")))
+	}
+	if r.ExternalSymlinks > 0 {
+		notes.Add(fmt.Sprintf("stored %s to paths outside the dataset; --dereference imports their targets from a directory", count(r.ExternalSymlinks, "symbolic link")))
+	}
+	result := struct {
+		dataset.ImportResult
+		Seconds float64  `json:"seconds"`
+		Notes   []string `json:"notes,omitempty"`
+	}{r, time.Since(begun).Seconds(), notes.All()}
+	return a.Print(result, func(w io.Writer) {
+		fmt.Fprintf(w, "imported %s: %s, %s, in %.1f s\n", r.Name, count(r.Files, "file"), sizeText(r.Bytes), result.Seconds)
+		if r.KeptFiles > 0 {
+			fmt.Fprintf(w, "wrote %s; %s stayed in place\n", sizeText(r.WrittenBytes), count(r.KeptFiles, "file"))
+		}
+	})
+}
+
+func count(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// importProgress shows a bar while the sources are read, and a line for the other phases.
+type importProgress struct {
+	app  *app
+	bar  *cli.Progress
+	last dataset.Progress
+}
+
+func (p *importProgress) update(now dataset.Progress) {
+	switch {
+	case now.Phase == p.last.Phase:
+	case now.Phase == dataset.PhaseScan:
+		p.app.Infof("resuming: listing what the interrupted import stored")
+	case now.Phase == dataset.PhaseCopy:
+		p.bar = p.app.NewProgress("importing", 0)
+	case now.Phase == dataset.PhaseIndex:
+		p.endBar()
+		p.app.Infof("indexing %s", count(now.Files, "file"))
+	}
+	if p.bar != nil && now.Bytes > p.last.Bytes {
+		p.bar.Add(now.Bytes - p.last.Bytes)
+	}
+	p.last = now
+}
+
+func (p *importProgress) endBar() {
+	if p.bar != nil {
+		p.bar.Finish()
+		p.bar = nil
+	}
+}

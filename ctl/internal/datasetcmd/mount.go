@@ -1,0 +1,122 @@
+package datasetcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/client/agent"
+	"strake/client/dataset"
+	"strake/client/dataset/mount"
+	"strake/ctl/internal/cli"
+)
+
+const mountHelp = `Mount a dataset as a read-only directory tree, and return once it works. DIR is created if it
+does not exist. "umount DIR" ends the mount; without root, "fusermount3 -u DIR" does.
+
+If an agent for the cell is running, the mount reads through it and shares the node cache.
+Otherwise it reads from the cell directly. It needs /dev/fuse, and root or fusermount3.`
+
+type mountOptions struct {
+	name, dir, class, job          string
+	foreground, direct, allowOther bool
+}
+
+// mounted is the result of strake mount.
+type mounted struct {
+	Name  string `json:"name"`
+	Dir   string `json:"dir"`
+	Files int64  `json:"files"`
+	Agent bool   `json:"agent"` // it reads through an agent
+	PID   int    `json:"pid"`
+	Log   string `json:"log,omitempty"`
+}
+
+func (a *app) mountCommand() *cobra.Command {
+	var o mountOptions
+	c := &cobra.Command{
+		Use: "mount NAME@TAG DIR", Short: "mount a dataset as a read-only directory tree", Long: mountHelp, Args: cli.ExactArgs(2),
+		Example: "  strake mount imagenet@v1 /mnt/imagenet\n  umount /mnt/imagenet",
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if o.name, err = wholeName(args[0]); err != nil {
+				return err
+			}
+			if o.dir = args[1]; !cmd.Flags().Changed("allow-other") {
+				o.allowOther = os.Geteuid() == 0
+			}
+			if !o.foreground && !cli.InBackground() {
+				return a.StartBackground(cmd.Context())
+			}
+			return a.mount(cmd.Context(), o)
+		},
+	}
+	f := c.Flags()
+	f.BoolVar(&o.foreground, "foreground", false, "keep running until the dataset is unmounted; a signal unmounts it")
+	f.BoolVar(&o.direct, "direct", false, "read from the cell even if an agent is running")
+	f.BoolVar(&o.allowOther, "allow-other", false, "let other users read the files whose modes permit it (default: only if root mounts)")
+	f.StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
+	f.StringVar(&o.job, "job", "mount", "job label of its reads in the agent's metrics")
+	return c
+}
+
+// mount opens the dataset through an agent if there is one, and serves it.
+func (a *app) mount(ctx context.Context, o mountOptions) error {
+	if !o.direct {
+		volume, _, _ := strings.Cut(o.name, "@")
+		if err := a.FindCell(ctx, volume); err != nil {
+			return err
+		}
+		switch shared, err := agent.OpenShared(ctx, o.name, agent.Options{Cell: a.Config.Cell, Job: o.job, Class: o.class}); {
+		case err == nil: // the process ends with the mount, which closes the connections
+			d, err := dataset.Open(ctx, shared, dataset.Options{Name: o.name, CacheBytes: indexCacheBytes})
+			if err != nil {
+				return err
+			}
+			return a.serve(ctx, d, o, true)
+		case !errors.Is(err, agent.ErrNoAgent):
+			return err
+		}
+	}
+	return a.withDataset(ctx, o.name, o.class, func(ctx context.Context, _ *client.Cell, d *dataset.Dataset) error {
+		return a.serve(ctx, d, o, false)
+	})
+}
+
+// serve mounts d, and returns when it is unmounted or a signal arrives.
+func (a *app) serve(ctx context.Context, d *dataset.Dataset, o mountOptions, viaAgent bool) error {
+	log := a.Logger().With("dataset", o.name)
+	m, err := mount.Start(d, o.dir, mount.Options{Name: o.name, AllowOther: o.allowOther, Logger: log})
+	if err != nil {
+		return err
+	}
+	result := mounted{Name: o.name, Dir: m.Dir(), Files: d.Len(), Agent: viaAgent, PID: os.Getpid()}
+	if cli.InBackground() {
+		result.Log = logPath()
+	}
+	err = a.Print(result, func(w io.Writer) { fmt.Fprintf(w, "mounted %s on %s\n", o.name, m.Dir()) })
+	if err := errors.Join(err, cli.AnnounceReady(result.Log)); err != nil {
+		log.Warn("reporting the mount failed", "err", err)
+	}
+	select {
+	case <-m.Done():
+		return nil
+	case <-ctx.Done():
+		return m.Unmount()
+	}
+}
+
+// logPath returns the file that this user's background mounts log to.
+func logPath() string {
+	dir, err := os.UserCacheDir()
+	if dir = filepath.Join(dir, "strake"); err != nil || os.MkdirAll(dir, 0o700) != nil {
+		return os.DevNull
+	}
+	return filepath.Join(dir, "mount.log")
+}
