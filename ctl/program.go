@@ -10,6 +10,7 @@ import (
 	"strake/ctl/internal/cellcmd"
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/daemoncmd"
+	"strake/ctl/internal/datasetcmd"
 	"strake/ctl/internal/exportcmd"
 	"strake/ctl/internal/qoscmd"
 	"strake/ctl/internal/volumecmd"
@@ -28,6 +29,7 @@ func program() cli.Program {
 		benchcmd.Commands,
 		cellcmd.Commands,
 		daemoncmd.Commands,
+		datasetcmd.Commands,
 		exportcmd.Commands,
 		qoscmd.Commands,
 		volumecmd.Commands,

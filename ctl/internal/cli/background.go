@@ -16,7 +16,7 @@ import (
 )
 
 // A background daemon is this command again, with daemonVariable set. Its parent relays
-// its output, so progress and errors look as they do in the foreground. Once the device
+// its output, so progress and errors look as they do in the foreground. Once it
 // works, the daemon writes a byte to readyDescriptor and sends further output to its log.
 const (
 	daemonVariable  = "_STRAKE_BACKGROUND_DAEMON"
@@ -53,13 +53,13 @@ func (a *App) StartBackground(ctx context.Context) error {
 		return nil
 	}
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() <= 0 {
-		return errs.New(errs.Unavailable, "start the daemon", "it ended before the device worked: %v", err)
+		return errs.New(errs.Unavailable, "start the daemon", "it ended before it was ready: %v", err)
 	}
 	a.Exit = cmd.ProcessState.ExitCode()
 	return nil
 }
 
-// AnnounceReady reports a working device to the parent or to systemd.
+// AnnounceReady reports a working device or mount to the parent or to systemd.
 func AnnounceReady(logPath string) error {
 	if !InBackground() {
 		_, err := daemon.SdNotify(false, daemon.SdNotifyReady)

@@ -13,7 +13,7 @@ var helpGroups = []struct {
 }{
 	{"Volumes", []string{"volume", "snapshot", "tag"}},
 	{"Block devices and exports", []string{"attach", "detach", "nbd", "nvme"}},
-	{"Node cache", []string{"prefetch", "cache"}},
+	{"Datasets and the node cache", []string{"dataset", "mount", "prefetch", "cache"}},
 	{"Monitoring", []string{"status", "health", "events", "explain", "top"}},
 	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub"}},
 	{"Quality of service", []string{"class", "reserve", "slo"}},
