@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"slices"
 
 	"strake/client/internal/recovery"
 	"strake/client/internal/takeover"
@@ -79,24 +78,9 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 }
 
 // below reads what a volume's log consists of up to its unsealed segments.
-func (c *Cell) below(ctx context.Context, covers layout.Seq, r *pb.OpenVolumeReply) (b recovery.Below, err error) {
-	v := c.newVolume(r.Volume)
-	defer c.maps.forget(v)
-	v.salvaged = true // servers were waited for
-	if v.tree, err = rootMap(r.GetRoot()); err != nil {
-		return b, err
-	}
-	named, err := v.liveSegments(ctx)
-	if err != nil {
-		return b, err
-	}
-	for _, s := range named {
-		b.Named = append(b.Named, s.Segment)
-	}
-	sealed := slices.DeleteFunc(slices.Clone(r.Segments), func(s *pb.Segment) bool { return s.Seal == nil })
-	headers, _, err := c.replayHeaders(ctx, covers, sealed)
-	for _, h := range headers {
-		b.Sealed = append(b.Sealed, h.Seq)
-	}
-	return b, err
+func (c *Cell) below(ctx context.Context, covers layout.Seq, r *pb.OpenVolumeReply) (recovery.Below, error) {
+	v := c.newVolume(r.Volume, nil, 0)
+	defer v.m.Close()
+	v.reader.Salvage = true // servers were waited for
+	return v.m.Below(ctx, covers, r)
 }

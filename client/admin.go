@@ -183,7 +183,7 @@ func (c *Cell) shrinkVolume(ctx context.Context, op string, request *pb.ResizeVo
 			return info, err
 		}
 	}
-	request.Session, request.Epoch = uint64(v.w.lease.SessionID), uint64(v.w.lease.Epoch)
+	request.Session, request.Epoch = uint64(v.w.Lease().SessionID), uint64(v.w.Lease().Epoch)
 	return c.resizeVolume(ctx, op, request)
 }
 

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"time"
 
@@ -13,9 +14,13 @@ import (
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
+	"strake/client/internal/gc"
 	"strake/client/internal/peers"
+	"strake/client/internal/reader"
 	"strake/client/internal/session"
 	"strake/client/internal/takeover"
+	"strake/client/internal/volmap"
+	"strake/client/internal/writer"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -107,10 +112,10 @@ func (c Config) withDefaults() Config {
 		c.Tuning.MapHeaders = extent.DueHeaders
 	}
 	if c.Tuning.CloseHeaders == 0 {
-		c.Tuning.CloseHeaders = closeHeaders
+		c.Tuning.CloseHeaders = 512
 	}
 	if c.Tuning.CleanEvery == 0 {
-		c.Tuning.CleanEvery = cleanEvery
+		c.Tuning.CleanEvery = gc.DefaultInterval
 	}
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -124,10 +129,11 @@ type Cell struct {
 	session  *session.Session
 	peers    *peers.Peers
 	takeover *takeover.Manager
-	watch    watch
+	log      *volmap.Log
+	reading  *reader.Shared
+	writing  *writer.Shared
 	buffers  buffer.Pool
-	bulk     bulk
-	maps     mapAccount
+	maps     volmap.Budget
 
 	mu      sync.Mutex
 	volumes map[layout.VolumeID]*Volume // guarded by mu: those open for writing
@@ -145,7 +151,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	if cfg.yield == nil {
 		cfg.yield = yield.New()
 	}
-	c := &Cell{cfg: cfg, bulk: newBulk(cfg.yield), volumes: map[layout.VolumeID]*Volume{}, deposed: map[*Volume]bool{},
+	c := &Cell{cfg: cfg, maps: volmap.Budget{Limit: cfg.MapCap}, volumes: map[layout.VolumeID]*Volume{}, deposed: map[*Volume]bool{},
 		opening: map[string]bool{}, ended: make(chan struct{})}
 	var err error
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
@@ -158,11 +164,12 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		t = transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})
 	}
 	c.peers = peers.New(c.session, t, cfg.yield)
-	c.takeover = &takeover.Manager{Session: c.session, Catalog: volumeCatalog{c}, Chunks: c.peers, Builder: c.peers.Builder, Coders: c.peers.Coders,
+	c.log = &volmap.Log{Session: c.session, Shards: c.peers}
+	c.reading, c.writing = reader.NewShared(c.peers, &c.buffers), writer.NewShared(c.peers.Builder, cfg.yield, runtime.GOMAXPROCS(0))
+	c.takeover = &takeover.Manager{Session: c.session, Catalog: c.log, Chunks: c.peers, Builder: c.peers.Builder, Coders: c.peers.Coders,
 		RecoverApart: c.recoverApart, Reserve: func(n layout.VolumeName) (func(), error) {
 			return func() { c.leave(n.String()) }, c.enter("take the volume over", n.String(), false)
 		}}
-	c.watch.start()
 	c.session.Start()
 	return c, nil
 }
@@ -195,7 +202,7 @@ func (c *Cell) Close() error {
 	c.endErr = group.Wait()
 	c.session.Close()
 	c.peers.Close()
-	c.watch.stop()
+	c.reading.Close()
 	close(c.ended)
 	return c.endErr
 }
@@ -214,7 +221,7 @@ func (c *Cell) Abandon() {
 		v.abandon()
 	}
 	c.peers.Close()
-	c.watch.stop()
+	c.reading.Close()
 	c.session.Abandon()
 	c.endErr = errs.New(errs.Closed, "", "the cell was abandoned")
 	close(c.ended)
@@ -244,7 +251,7 @@ func (c *Cell) adopt(v *Volume) error {
 	switch {
 	case c.closed:
 		err = errs.New(errs.Closed, "open "+v.name, "the cell is closed")
-	case c.session.ID() != v.w.lease.SessionID:
+	case c.session.ID() != v.w.Lease().SessionID:
 		err = errs.New(errs.LeaseLost, "open "+v.name, "the session ended while the volume was being opened").WithHint("open it again")
 	default:
 		c.volumes[v.id] = v
@@ -254,7 +261,7 @@ func (c *Cell) adopt(v *Volume) error {
 	}
 	c.mu.Unlock()
 	if err == nil && old != nil {
-		old.lose(errs.New(errs.LeaseLost, "write "+v.name, "the volume was opened again, with Force"))
+		old.w.Lose(errs.New(errs.LeaseLost, "write "+v.name, "the volume was opened again, with Force"))
 	}
 	return err
 }
@@ -267,7 +274,7 @@ func (c *Cell) enter(op, name string, force bool) error {
 	defer c.mu.Unlock()
 	held := c.opening[name]
 	for _, v := range c.volumes {
-		held = held || v.name == name && !force && v.w.alive()
+		held = held || v.name == name && !force && v.w.Err() == nil
 	}
 	if held {
 		return errs.New(errs.LeaseHeld, op, "%s has it open for writing in this process", c.cfg.Owner).

@@ -104,8 +104,7 @@ func (c *Cell) cleanVolume(ctx context.Context, id layout.VolumeID) (r CleanRepo
 			err = e
 		}
 	}()
-	r, err = v.w.clean.clean(ctx, false)
-	return r, errs.Wrap(err, "clean %s", v.name)
+	return v.Clean(ctx)
 }
 
 // recoverApart recovers a volume under a session of its own.

@@ -1,10 +1,18 @@
 package client
 
 import (
+	"cmp"
 	"context"
 
+	"strake/client/internal/buffer"
+	"strake/client/internal/extent"
+	"strake/client/internal/gc"
+	"strake/client/internal/reader"
 	"strake/client/internal/salvage"
-	"strake/client/internal/session"
+	"strake/client/internal/takeover"
+	"strake/client/internal/volmap"
+	"strake/client/internal/writer"
+	"strake/client/stats"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -55,54 +63,51 @@ func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 	case n.Snapshot != "" && o.Write:
 		return nil, errs.New(errs.ReadOnly, op, "a snapshot is read-only").WithHint("clone it to get a writable volume: `strake volume clone %s NAME`", name)
 	case n.Snapshot != "":
-		open = c.openFrozen
+		open = c.openSnapshot
 	case o.Write:
 		open = c.openWriter
 	}
-	v, err := open(ctx, n, o)
+	v, err := open(ctx, n, o, class)
 	if err == nil && !o.Write && o.Resume != nil {
 		err = resumeReader(ctx, v, *o.Resume)
 	}
 	if err != nil {
 		return nil, errs.Wrap(err, "%s", op)
 	}
-	if class != 0 {
-		v.class = class
-	}
 	return v, nil
 }
 
-func (c *Cell) openReader(ctx context.Context, n layout.VolumeName, o OpenOptions) (*Volume, error) {
+func (c *Cell) openReader(ctx context.Context, n layout.VolumeName, o OpenOptions, class layout.Class) (*Volume, error) {
 	r, err := c.takeover.ViewForReading(ctx, n)
 	if r != nil && o.salvage != nil && (salvage.BeyondParity(err) || errs.KindOf(err) == errs.Undecided) { // it may never be decided
-		v := c.newVolume(r.Volume)
+		v := c.newVolume(r.Volume, nil, class)
 		return v, o.salvage.loadPrefix(ctx, v, r)
 	}
 	if err != nil {
 		return nil, err
 	}
-	v := c.newVolume(r.Volume)
-	err = v.follow(ctx, n, r)
-	hung := errs.KindOf(err) == errs.Deadline && ctx.Err() == nil // a server's silence, not the caller's hurry
+	v := c.newVolume(r.Volume, nil, class)
+	err = v.m.Follow(ctx, r)
+	hung := errs.KindOf(err) == errs.Deadline && ctx.Err() == nil // a server timed out, not the caller
 	if o.salvage != nil && (hung || salvage.BeyondParity(err)) {
 		err = o.salvage.loadPrefix(ctx, v, r)
 	}
 	return v, err
 }
 
-func (c *Cell) openWriter(ctx context.Context, n layout.VolumeName, o OpenOptions) (*Volume, error) {
+func (c *Cell) openWriter(ctx context.Context, n layout.VolumeName, o OpenOptions, class layout.Class) (*Volume, error) {
 	if err := c.enter("acquire lease", n.String(), o.Force); err != nil {
 		return nil, err
 	}
 	defer c.leave(n.String())
 	if o.Resume != nil {
-		return c.resumeWriter(ctx, n, *o.Resume)
+		return c.resumeWriter(ctx, n, *o.Resume, class)
 	}
 	request := &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume, Force: o.Force}
 	if o.Resumable {
-		request.Token = newCommand()
+		request.Token = c.session.NewCommand()
 	}
-	return c.openLeased(ctx, request, 0)
+	return c.openLeased(ctx, request, class)
 }
 
 // openLeased opens a volume for writing; class 0 is the volume's own.
@@ -111,55 +116,62 @@ func (c *Cell) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, 
 	if err != nil {
 		return nil, err
 	}
-	v := c.newVolume(g.View.Volume)
-	if class != 0 {
-		v.class = class
-	}
-	if err := v.loadAll(ctx, g.View, g.Last); err != nil {
+	v := c.newVolume(g.View.Volume, nil, class)
+	if err := v.m.LoadForWriting(ctx, g.View, g.Last); err != nil {
 		g.Return(ctx)
 		return nil, err
 	}
-	v.startWriter(lease{g.Lease, c}, g.Last, g.View)
+	v.startWriter(g)
 	if err := c.adopt(v); err != nil {
-		v.stop(err)
-		c.maps.forget(v)
+		v.stopWriter(err)
+		v.m.Close()
 		g.Return(ctx)
 		return nil, err
 	}
 	return v, nil
 }
 
-// view asks for what a reader needs: root, cuts and the segments to replay.
-func (c *Cell) view(ctx context.Context, n layout.VolumeName) (*pb.OpenVolumeReply, error) {
-	r, err := call(ctx, c, "open volume", func(ctx context.Context, m pb.MetaClient) (*pb.OpenVolumeReply, error) {
-		return m.OpenVolume(ctx, &pb.OpenVolumeRequest{Session: uint64(c.session.ID()), Tenant: n.Tenant, Name: n.Volume})
-	})
-	if err == nil {
-		c.session.Places.Learn(r.Segments, r.Servers)
+// startWriter makes the handle that of the lease's holder.
+func (v *Volume) startWriter(g takeover.Grant) {
+	c := v.cell
+	v.reader.Epoch, v.reader.Fenced = g.Epoch, func(err error) { v.w.Lose(err) }
+	v.w = writer.New(writer.Config{Lease: g.Lease, View: g.View, LastSeq: g.Last, Map: v.m, Class: v.class,
+		Peers: c.peers, Shared: c.writing, Buffers: &c.buffers, Stats: &v.stats, ReadBlocks: v.reader.ReadBlocks,
+		MemoryCap: c.cfg.MemoryCap, MapHeaders: c.cfg.Tuning.MapHeaders, CloseHeaders: c.cfg.Tuning.CloseHeaders})
+	policy := gc.Policy{Interval: c.cfg.Tuning.CleanEvery}
+	if c.cfg.janitor {
+		policy.Interval = 0
 	}
-	return r, err
+	v.gc = gc.Start(gc.Config{Policy: policy, RT: c.session.RT, Log: c.cfg.Logger, Volume: v.id, Geometry: v.w.Geometry(),
+		Catalog: c.log, Map: v.m, Reader: &v.reader, Writer: v.w, Buffers: &c.buffers, OthersReading: c.peers.OthersReading,
+		RoundDone: func(emptied int, _ bool) { v.stats.Cleaned.Add(uint64(emptied)) }})
 }
 
-// volumeCatalog implements takeover.Catalog.
-type volumeCatalog struct{ *Cell }
-
-func (c volumeCatalog) View(ctx context.Context, n layout.VolumeName) (*pb.OpenVolumeReply, error) {
-	return c.view(ctx, n)
-}
-
-func (c volumeCatalog) Volume(ctx context.Context, id layout.VolumeID) (*pb.Volume, error) {
-	r, err := session.Call(ctx, c.session, "look up the volume", pb.MetaClient.GetVolume, &pb.GetVolumeRequest{Id: uint64(id)})
-	return r.GetVolume(), err
-}
-
-func (c *Cell) newVolume(p *pb.Volume) *Volume {
-	v := &Volume{
-		cell: c, id: layout.VolumeID(p.Id), class: layout.Class(p.Class), tenant: layout.TenantOf(p.Tenant),
-		name:     layout.VolumeName{Tenant: p.Tenant, Volume: p.Name}.String(),
-		geometry: layout.Geometry{K: uint8(p.GetGeometry().GetK()), M: uint8(p.GetGeometry().GetM())},
-		ended:    make(chan struct{}),
+// newVolume returns a handle whose map is not loaded yet. snapshot is nil for a volume, and
+// class 0 is the volume's default.
+func (c *Cell) newVolume(p *pb.Volume, snapshot *pb.Snapshot, class layout.Class) *Volume {
+	c.session.NoteClass(layout.Class(p.Class), className(p))
+	n := layout.VolumeName{Tenant: p.Tenant, Volume: p.Name}
+	if snapshot != nil {
+		n = layout.VolumeName{Tenant: snapshot.Tenant, Volume: snapshot.VolumeName, Snapshot: snapshot.Name}
 	}
-	c.session.NoteClass(v.class, className(p))
-	v.size.Store(int64(p.SizeBytes))
+	v := &Volume{cell: c, name: n.String(), id: layout.VolumeID(p.Id), class: cmp.Or(class, layout.Class(p.Class)), snapshot: snapshot, ended: make(chan struct{})}
+	v.stats = stats.Recorder{Meter: c.cfg.Meter, Trace: c.cfg.Trace, ID: v.id, Name: v.name, ClassName: c.session.ClassName}
+	v.m = volmap.New(volmap.Config{Log: c.log, Budget: &c.maps, ReadPage: v.readPage}, p)
+	v.reader = reader.Reader{Shared: c.reading, Stats: &v.stats, Map: v.m, ID: v.id, Name: v.name, Class: v.class,
+		Tenant: layout.TenantOf(p.Tenant), K: uint8(p.GetGeometry().GetK()), Immutable: snapshot != nil}
 	return v
+}
+
+// fetch reads an extent from the chunk servers, in the handle's class.
+func (v *Volume) fetch(ctx context.Context, dst []byte, e extent.Extent) error {
+	return v.reader.Fetch(ctx, v.class, buffer.Vec{dst}, []reader.Piece{{Extent: e}})
+}
+
+func (v *Volume) readPage(ctx context.Context, dst []byte, where extent.Extent) error {
+	err := v.fetch(ctx, dst, where)
+	if err == nil {
+		v.stats.MapPages.Add(1)
+	}
+	return err
 }

@@ -22,33 +22,25 @@ type Position struct {
 // Position returns the handle's position. It covers every write that has been acknowledged.
 func (v *Volume) Position() Position {
 	p := Position{Volume: uint64(v.id)}
-	if v.frozen != nil {
-		p.Seq = uint64(v.frozen.seq)
+	if v.snapshot != nil {
+		p.Seq = v.snapshot.Seq
 	}
 	if v.w != nil {
-		v.mu.Lock() // a write completes before the same critical section publishes its seq
-		defer v.mu.Unlock()
-		p.Token, p.Epoch, p.Seq = v.w.lease.Token, uint64(v.w.lease.Epoch), v.w.acked.Load()
+		_, acked, _ := v.w.Seqs()
+		p.Token, p.Epoch, p.Seq = v.w.Lease().Token, uint64(v.w.Lease().Epoch), uint64(acked)
 	}
 	return p
 }
 
 // Err returns why a writer has stopped, such as ErrLeaseLost, or nil while the handle
 // works. It does no I/O.
-func (v *Volume) Err() error {
-	if v.w == nil {
-		return nil
-	}
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	return v.w.ending()
-}
+func (v *Volume) Err() error { return v.m.Err() }
 
 // ID returns the cell's id, as `strake status` prints it. Positions are valid within one cell.
 func (c *Cell) ID() string { return fmt.Sprintf("%016x", uint64(c.session.Cell())) }
 
 // resumeWriter opens a volume for the writer that had reached a position.
-func (c *Cell) resumeWriter(ctx context.Context, n layout.VolumeName, at Position) (*Volume, error) {
+func (c *Cell) resumeWriter(ctx context.Context, n layout.VolumeName, at Position, class layout.Class) (*Volume, error) {
 	info, err := c.Volume(ctx, n.String())
 	switch {
 	case err != nil:
@@ -63,15 +55,16 @@ func (c *Cell) resumeWriter(ctx context.Context, n layout.VolumeName, at Positio
 	if at.Token != 0 {
 		request = &pb.AcquireLeaseRequest{Volume: at.Volume, Token: at.Token, Resume: true, ResumeSeq: at.Seq}
 	}
-	v, err := c.openLeased(ctx, request, 0)
+	v, err := c.openLeased(ctx, request, class)
 	if err != nil {
 		return nil, err
 	}
+	first, _, _ := v.w.Seqs()
 	switch now := v.Position(); {
 	case now.Token == 0 && now.Epoch != at.Epoch+1:
 		err = errOpenedSince()
-	case uint64(v.w.firstSeq) < at.Seq:
-		err = errs.New(errs.Conflict, "", "acknowledged writes that were not flushed are lost: the log ends at seq %d, not at %d", v.w.firstSeq, at.Seq)
+	case uint64(first) < at.Seq:
+		err = errs.New(errs.Conflict, "", "acknowledged writes that were not flushed are lost: the log ends at seq %d, not at %d", first, at.Seq)
 	default:
 		return v, nil
 	}

@@ -1,13 +1,9 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"iter"
-	"slices"
 
-	"strake/client/internal/buffer"
-	"strake/client/internal/extent"
 	"strake/client/internal/salvage"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -38,26 +34,16 @@ func (c *Cell) Salvage(ctx context.Context, name, class string) (*Salvage, error
 	if err != nil {
 		return nil, err
 	}
-	s.v, v.salvaged = v, true
+	s.v, v.reader.Salvage = v, true
 	return s, nil
 }
 
 // loadPrefix builds the map of the log up to the first segment that can't be listed.
 func (s *Salvage) loadPrefix(ctx context.Context, v *Volume, r *pb.OpenVolumeReply) error {
-	unlisted := func(p *pb.Segment) bool {
-		_, err := v.cell.headerLists(ctx, layout.Seq(r.GetRoot().GetCovers()), []*pb.Segment{p})
-		return err != nil
-	}
-	r.Segments = slices.DeleteFunc(r.Segments, unlisted)
-	for _, a := range r.Ancestors {
-		a.Segments = slices.DeleteFunc(a.Segments, unlisted)
-	}
-	l, err := v.build(ctx, r)
-	if err = cmp.Or(err, ctx.Err()); err != nil {
+	if err := v.m.LoadPrefix(ctx, r); err != nil {
 		return err
 	}
-	v.install(l.tree)
-	cut := uint64(l.tree.Applied())
+	cut := uint64(v.m.Applied())
 	s.Cut = &cut
 	return nil
 }
@@ -94,7 +80,7 @@ func (s *Salvage) Read(ctx context.Context, p []byte, off int64) (unreadable []S
 	}
 	copy(p, buf[head:])
 	for _, r := range lost {
-		from, to := max(off, int64(blockBytes(r.Start))), min(end, int64(blockBytes(r.End())))
+		from, to := max(off, int64(r.Start)*layout.BlockSize), min(end, int64(r.End())*layout.BlockSize)
 		clear(p[from-off : to-off])
 		unreadable = append(unreadable, Span{from, to - from})
 	}
@@ -103,24 +89,7 @@ func (s *Salvage) Read(ctx context.Context, p []byte, off int64) (unreadable []S
 
 // scan returns a new scan of the volume.
 func (s *Salvage) scan() *salvage.Scan {
-	return &salvage.Scan{Source: salvage.Source{Map: salvageMap{s.v}, Places: s.v.cell.session.Places,
-		Fetch: func(ctx context.Context, dst []byte, e extent.Extent) error {
-			return s.v.fetch(ctx, buffer.Vec{dst}, []readPiece{{e, 0}})
-		}}}
-}
-
-// salvageMap implements salvage.Map.
-type salvageMap struct{ *Volume }
-
-func (m salvageMap) Lookup(ctx context.Context, r layout.Range) ([]extent.Extent, error) {
-	return m.extents(ctx, r)
-}
-
-func (m salvageMap) Missing(r layout.Range) []extent.PageRef {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	_, need := m.tree.Lookup(r, nil)
-	return need
+	return &salvage.Scan{Source: salvage.Source{Map: s.v.m, Places: s.v.cell.session.Places, Fetch: s.v.fetch}}
 }
 
 // Extents is Volume.Extents for what is left of a volume. Where the map cannot be read,

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/client/internal/session"
+	"strake/client/internal/writer"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -108,7 +109,7 @@ func (c *Cell) freeze(ctx context.Context, tag bool, names []string) ([]Snapshot
 	}
 	var r *pb.CreateSnapshotsReply
 	err := c.takeover.WhenRecovered(ctx, volumes, func() (err error) {
-		return c.session.Meta.DoWithin(ctx, barrierTimeout+250*time.Millisecond, func(ctx context.Context, m pb.MetaClient) (err error) {
+		return c.session.Meta.DoWithin(ctx, writer.BarrierTimeout+250*time.Millisecond, func(ctx context.Context, m pb.MetaClient) (err error) {
 			r, err = m.CreateSnapshots(ctx, request)
 			return err
 		})

@@ -1,16 +1,38 @@
 package client
 
 import (
-	"bytes"
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
-	"hash"
+	"iter"
 
+	"strake/client/internal/digest"
+	"strake/client/internal/extent"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )
+
+// OpenDigest opens one of a tenant's tags for reading, by its content digest of either
+// version (64 hexadecimal digits). An empty tenant means "default". Tags with one digest
+// hold the same data, but their sizes may differ by trailing zeros; see Volume.Size.
+//
+// A version 1 digest covers only checksums. If several tags have it, their data may have
+// to be compared first, and if it differs the digest is ambiguous and opens none of them.
+// Errors: ErrInvalidArgument, ErrNotFound, ErrConflict (ambiguous).
+func (c *Cell) OpenDigest(ctx context.Context, tenant, digest string) (*Volume, error) {
+	op := "open tag " + digest
+	if !layout.IsDigest(digest) {
+		return nil, errs.New(errs.InvalidArgument, op, "not a digest").WithHint("a digest has %d hexadecimal digits, in lower case", layout.DigestDigits)
+	}
+	return c.openDigest(ctx, op, layout.VolumeName{Tenant: tenant, Snapshot: digest}, 0)
+}
+
+func (c *Cell) openDigest(ctx context.Context, op string, n layout.VolumeName, class layout.Class) (*Volume, error) {
+	tag, err := c.tags().ByDigest(ctx, op, n)
+	if err != nil {
+		return nil, err
+	}
+	return c.openPinned(ctx, &pb.OpenSnapshotRequest{Id: tag.Id}, class)
+}
 
 // TagReport is the result of verifying a tag.
 type TagReport struct {
@@ -37,31 +59,7 @@ type VerifyOptions struct {
 
 // DigestTag reads a tag's data in the background class, computes its content digest and
 // records it. Chunk servers do this for every new tag; applications need not call it.
-func (c *Cell) DigestTag(ctx context.Context, id uint64) error {
-	v, err := c.openPinned(ctx, &pb.OpenSnapshotRequest{Id: id})
-	if err != nil {
-		return errs.Wrap(err, "open tag %d", id)
-	}
-	defer v.Close()
-	v.class = layout.ClassBackground
-	var d digests
-	if err := v.scan(ctx, func(p []byte, off int64) error { d.add(p, off); return nil }); err != nil {
-		return errs.Wrap(err, "compute the digest of %s", v.name)
-	}
-	v1, blocks := d.v1.Sum()
-	v2, blocksV2 := d.v2.Sum()
-	record := func(r *pb.MarkTagReadyRequest) error {
-		_, err := call(ctx, c, "record the digest of "+v.name, func(ctx context.Context, m pb.MetaClient) (*pb.MarkTagReadyReply, error) {
-			return m.MarkTagReady(ctx, r)
-		})
-		return err
-	}
-	err = record(&pb.MarkTagReadyRequest{Snapshot: id, Digest: v1[:], Blocks: blocks, DigestV2: v2[:], BlocksV2: blocksV2})
-	if errs.KindOf(err) == errs.Version { // an older leader rejects fields that it does not know
-		err = record(&pb.MarkTagReadyRequest{Snapshot: id, Digest: v1[:], Blocks: blocks})
-	}
-	return err
-}
+func (c *Cell) DigestTag(ctx context.Context, id uint64) error { return c.tags().Record(ctx, id) }
 
 // DigestTag calls Cell.DigestTag in a session of its own.
 func (j *Janitor) DigestTag(ctx context.Context, id layout.SnapshotID) error {
@@ -86,95 +84,65 @@ func (c *Cell) VerifyTagWith(ctx context.Context, name string, o VerifyOptions) 
 	if err != nil {
 		return TagReport{}, errs.Wrap(err, "%s", op)
 	}
-	v, err := c.openPinned(ctx, &pb.OpenSnapshotRequest{Id: tag.Id})
-	if err != nil {
-		return TagReport{}, errs.Wrap(err, "%s", op)
-	}
-	defer v.Close()
-	d, sum, err := v.hashData(ctx, o)
-	if err != nil {
-		return TagReport{}, errs.Wrap(err, "%s", op)
-	}
-	v1, _ := d.v1.Sum()
-	v2, blocks := d.v2.Sum()
-	r := TagReport{Name: v.name, Ready: len(tag.Digest) > 0, SHA256: hex.EncodeToString(sum),
-		Bytes: v.Size(), Content: layout.BlockCount(blocks).Bytes(), DigestVersion: 2}
-	got, want := v2[:], tag.DigestV2
-	if r.Ready && len(want) == 0 {
-		got, want, r.DigestVersion = v1[:], tag.Digest, 1
-	}
-	r.Digest = hex.EncodeToString(got)
-	if r.Ready && !bytes.Equal(got, want) {
-		return r, errs.New(errs.Corrupt, op, "the data has the digest %x, but the tag records %x", got, want).
-			WithHint("the tag does not hold the data that was tagged: leave the cell unchanged and report this as a bug")
-	}
-	return r, nil
+	r, err := c.tags().Verify(ctx, op, tag, o.Progress, o.MaxHoleBytes)
+	return TagReport(r), err
 }
 
-// hashData reads a snapshot and returns its digests and, if o allows, the SHA-256 of all bytes.
-func (v *Volume) hashData(ctx context.Context, o VerifyOptions) (d *digests, sum []byte, err error) {
-	holes := v.Size()
-	if o.MaxHoleBytes > 0 {
-		for e, err := range v.Extents(ctx, 0, v.Size()) {
-			if err != nil {
-				return nil, nil, err
-			}
-			holes -= e.Length
-		}
+// DiffOptions configures DiffWith.
+type DiffOptions struct {
+	// Progress, if not nil, is called with the number of additional bytes whose data is
+	// being read and compared. Calls come from the goroutine that called DiffWith.
+	Progress func(n int64)
+}
+
+// Diff calls changed for each range in which two snapshots or volumes differ. Ranges are
+// whole 4 KiB blocks, in ascending order, with neighbours merged. The shorter side counts as
+// zeros past its end. An error from changed ends the comparison.
+//
+// Blocks stored at the same location are equal, and blocks with different checksums
+// differ. Only the remaining blocks are read and compared byte by byte.
+func (c *Cell) Diff(ctx context.Context, from, to string, changed func(off, n int64) error) error {
+	return c.DiffWith(ctx, from, to, DiffOptions{}, changed)
+}
+
+// DiffWith is Diff with options.
+func (c *Cell) DiffWith(ctx context.Context, from, to string, o DiffOptions, changed func(off, n int64) error) error {
+	op := "compare " + from + " with " + to
+	a, err := c.Open(ctx, from, OpenOptions{})
+	if err != nil {
+		return errs.Wrap(err, "%s", op)
 	}
-	d, image := &digests{}, imageHash{progress: o.Progress}
-	if o.MaxHoleBytes == 0 || holes <= o.MaxHoleBytes {
-		image.sha = sha256.New()
+	defer a.Close()
+	b, err := c.Open(ctx, to, OpenOptions{})
+	if err != nil {
+		return errs.Wrap(err, "%s", op)
 	}
-	err = v.scan(ctx, func(p []byte, off int64) error {
-		d.add(p, off)
-		if err := image.zerosUntil(ctx, off); err != nil {
-			return err
-		}
-		image.write(p)
-		return nil
+	defer b.Close()
+	var stopped error // the caller's own, returned as it is
+	err = digest.Diff(ctx, c.log, mapped{a}, mapped{b}, o.Progress, func(off, n int64) error {
+		stopped = changed(off, n)
+		return stopped
 	})
-	if err == nil {
-		err = image.zerosUntil(ctx, v.Size())
+	if stopped != nil {
+		return stopped
 	}
-	if image.sha != nil {
-		sum = image.sha.Sum(nil)
-	}
-	return d, sum, err
+	return errs.Wrap(err, "%s", op)
 }
 
-// imageHash follows a scan through a volume, holes included.
-type imageHash struct {
-	sha      hash.Hash     // nil: only progress is reported
-	progress func(n int64) // may be nil
-	at       int64
-	zeros    []byte
+func (c *Cell) tags() digest.Tags {
+	return digest.Tags{Session: c.session, Headers: c.log, Open: func(ctx context.Context, id uint64, class layout.Class) (digest.Volume, error) {
+		v, err := c.openPinned(ctx, &pb.OpenSnapshotRequest{Id: id}, class)
+		return mapped{v}, err
+	}}
 }
 
-func (h *imageHash) write(p []byte) {
-	if h.sha != nil {
-		h.sha.Write(p)
-	}
-	h.advance(int64(len(p)))
+// mapped is a Volume with the map lookups that package digest needs.
+type mapped struct{ *Volume }
+
+func (v mapped) Allocated(ctx context.Context, r layout.Range) iter.Seq2[layout.Range, error] {
+	return v.m.Allocated(ctx, r)
 }
 
-func (h *imageHash) advance(n int64) {
-	h.at += n
-	if h.progress != nil && n > 0 {
-		h.progress(n)
-	}
-}
-
-// zerosUntil passes over the hole that ends at end.
-func (h *imageHash) zerosUntil(ctx context.Context, end int64) error {
-	if h.sha == nil {
-		h.advance(end - h.at)
-	}
-	for h.at < end && ctx.Err() == nil {
-		if h.zeros == nil {
-			h.zeros = make([]byte, scanPiece)
-		}
-		h.write(h.zeros[:min(scanPiece, end-h.at)])
-	}
-	return ctx.Err()
+func (v mapped) Lookup(ctx context.Context, r layout.Range) ([]extent.Extent, error) {
+	return v.m.Lookup(ctx, r)
 }

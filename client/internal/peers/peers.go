@@ -13,16 +13,11 @@ import (
 	"strake/internal/task"
 	"strake/internal/yield"
 	"strake/proto/frame"
-	"strake/proto/stripe"
 	"strake/proto/stripe/build"
 	"strake/proto/transport"
 )
 
 const (
-	// listPiece is how many bytes of headers one List request asks for.
-	listPiece = 1 << 20
-	// listTimeout limits one List request. Another shard has the same headers.
-	listTimeout = 5 * time.Second
 	// windowPause is the wait before a call goes again to a connection whose window
 	// is full.
 	windowPause = 500 * time.Microsecond
@@ -217,55 +212,13 @@ func (s *Peers) await(ctx context.Context, server layout.ServerID, conn transpor
 	return call.Err
 }
 
-// list reads a shard's stripe headers up to a seq (0: all), and checks that they
-// are this shard's.
-func (s *Peers) List(ctx context.Context, seg *session.Segment, shard layout.ShardIndex, last layout.Seq) ([]*stripe.Header, error) {
-	var out []*stripe.Header
-	for from := layout.Seq(1); from != 0; {
-		body := frame.ListBody{Shard: seg.Ref(shard), From: from, Most: listPiece}
-		buf := make([]byte, listPiece+stripe.MaxLen)
-		call := &transport.Call{Request: frame.Request{Kind: frame.List, Class: layout.ClassInference}, Meta: body.AppendTo(nil), Into: [][]byte{buf}}
-		if err := s.DoWithin(ctx, listTimeout, Target{seg.Shards[shard].Server, seg.ID}, call); err != nil {
-			return nil, err
-		}
-		reply, err := frame.DecodeListReply(call.ReplyMeta)
-		if err != nil {
-			return nil, err
-		}
-		if reply.Next != 0 && reply.Next <= from {
-			return nil, errs.New(errs.Corrupt, "", "shard %d/%d continues with seq %d after %d", seg.ID, shard, reply.Next, from)
-		}
-		if out, err = appendHeaders(out, buf[:call.Reply.Payload], seg, shard, last); err != nil {
-			return nil, err
-		}
-		from = reply.Next
-		if last != 0 && from > last {
-			break
-		}
-	}
-	return out, nil
-}
-
 func (s *Peers) DoWithin(ctx context.Context, d time.Duration, t Target, call *transport.Call) error {
 	ctx, cancel := s.Session.RT.WithTimeout(ctx, d)
 	defer cancel()
 	return s.Do(ctx, t, call)
 }
 
-// appendHeaders decodes a list of headers and checks what each says of itself.
-func appendHeaders(out []*stripe.Header, b []byte, seg *session.Segment, shard layout.ShardIndex, last layout.Seq) ([]*stripe.Header, error) {
-	for len(b) > 0 {
-		h, n, err := stripe.Decode(b)
-		if err != nil {
-			return nil, err
-		}
-		b = b[n:]
-		if h.Segment != seg.ID || h.Shard != shard || h.Geometry != seg.Geometry || h.Volume != seg.Volume {
-			return nil, errs.New(errs.Corrupt, "", "shard %d/%d lists the header of volume %d, shard %d/%d", seg.ID, shard, h.Volume, h.Segment, h.Shard)
-		}
-		if last == 0 || h.Seq <= last {
-			out = append(out, h)
-		}
-	}
-	return out, nil
+// InOrder sorts some shards of a segment by how soon they are likely to answer.
+func (s *Peers) InOrder(seg *session.Segment, set layout.Mask) []layout.ShardIndex {
+	return s.Health.InOrder(seg, set)
 }

@@ -1,0 +1,234 @@
+package gc
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"time"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/clean"
+	"strake/client/internal/extent"
+	"strake/client/internal/reader"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/proto/pb"
+)
+
+const (
+	// DefaultInterval is how often a writer checks whether its volume needs cleaning.
+	DefaultInterval = 5 * time.Second
+	// An unchanged volume is checked every idleIntervals intervals: snapshots may have been
+	// removed, or space may have become short.
+	idleIntervals = 3
+	// maxErrorDelay bounds the delay after a background collection that failed.
+	maxErrorDelay = time.Minute
+	// A collection that has no room for relocated blocks waits spaceDelay, at most spaceTries
+	// times in a row, for the segments that earlier roots retired.
+	spaceTries = 20
+	spaceDelay = 500 * time.Millisecond
+	// maxFutileRounds ends a collection whose rounds free nothing.
+	maxFutileRounds = 2
+)
+
+// Catalog looks up volumes and segments in the metadata service.
+type Catalog interface {
+	Volume(ctx context.Context, id layout.VolumeID) (*pb.Volume, error)
+	// Locate returns those of the segments that still exist.
+	Locate(ctx context.Context, ids []layout.SegmentID) ([]*pb.Segment, error)
+}
+
+// Map is the volume's extent map. See volmap.Map for the methods.
+type Map interface {
+	Applied() layout.Seq
+	Settle(ctx context.Context) error
+	DataSegments(ctx context.Context) ([]extent.SegmentLive, error)
+	MapSegments(ctx context.Context) ([]extent.SegmentLive, error)
+	LiveIn(ctx context.Context, id layout.SegmentID) ([]clean.Live, error)
+	Forget(ids ...layout.SegmentID)
+}
+
+// Reader reads extents from the chunk servers.
+type Reader interface {
+	Fetch(ctx context.Context, class layout.Class, into buffer.Vec, pieces []reader.Piece) error
+}
+
+// Writer appends to the volume's log. See writer.Writer for the methods.
+type Writer interface {
+	Context() context.Context
+	Writes() uint64
+	ColdGeometry(ctx context.Context) (layout.Geometry, error)
+	Relocate(ctx context.Context, list []clean.Live, data *buffer.Buffer) (moved layout.BlockCount, wait func(context.Context) error, err error)
+	CloseCold()
+	MovePages(mapSegments []layout.SegmentID, flat bool)
+	Checkpoint(ctx context.Context) error
+}
+
+// Policy says when and how far a volume is cleaned. Zero goals and a zero BatchRows select
+// the defaults; the simulation, whose volumes are tiny, sets them.
+type Policy struct {
+	Interval   time.Duration     // between background checks; 0 or negative: none
+	Busy, Idle clean.Goal        // while the application writes, and otherwise
+	BatchRows  layout.BlockCount // rows of a segment that one relocation fills
+}
+
+// Config is what a Collector works on. All fields but Policy are required.
+type Config struct {
+	Policy
+	RT       task.Runtime
+	Log      *slog.Logger
+	Volume   layout.VolumeID
+	Geometry layout.Geometry
+	Catalog  Catalog
+	Map      Map
+	Reader   Reader
+	Writer   Writer
+	Buffers  *buffer.Pool
+	// OthersReading reports whether foreground reads compete for the volume's devices.
+	OthersReading func(now time.Time) bool
+	// RoundDone is called after each round with the number of segments that it emptied, and
+	// whether a snapshot still holds one of them.
+	RoundDone func(emptied int, held bool)
+}
+
+// Report is the result of a collection. Sizes are in bytes.
+type Report struct {
+	Moved      int64 // live data that was relocated, without parity
+	Segments   int   // that were emptied
+	Garbage    int64 // that remains, with parity
+	Needed     int64 // by the live data
+	Blocked    int64 // in segments that snapshots need
+	Inherits   int64 // live data in segments of ancestors
+	Unreadable int   // victims with a live block that could not be read
+}
+
+// Collector collects the garbage of one volume. It is safe for concurrent use.
+type Collector struct {
+	cfg        Config
+	ctx        context.Context // ends with Stop or with the writer
+	cancel     context.CancelFunc
+	background chan struct{} // closed when the background task has ended
+
+	running  *task.Semaphore // guards all below
+	segments segmentCache
+	geometry layout.Geometry // that relocated blocks get
+	limiter  limiter
+	writes   activity // the application's
+	skipped  skipList
+	failures int // victims of the current round that could not be read
+}
+
+// Start returns a Collector, which checks the volume in the background if the policy has an
+// interval.
+func Start(cfg Config) *Collector {
+	cfg.Busy, cfg.Idle = cmp.Or(cfg.Busy, clean.Busy), cmp.Or(cfg.Idle, clean.Idle)
+	cfg.BatchRows = cmp.Or(cfg.BatchRows, layout.MaxUnit/layout.BlockSize)
+	c := &Collector{cfg: cfg, background: make(chan struct{}), running: task.NewSemaphore(cfg.RT, 1),
+		segments: segmentCache{}, geometry: cfg.Geometry, skipped: skipList{}}
+	c.ctx, c.cancel = context.WithCancel(cfg.Writer.Context())
+	if cfg.Interval > 0 {
+		cfg.RT.Go(c.run)
+	} else {
+		close(c.background)
+	}
+	return c
+}
+
+// Stop cancels any collection, and waits for the background task as long as ctx allows. A
+// root that is being recorded continues; the writer waits for it.
+func (c *Collector) Stop(ctx context.Context) {
+	c.cancel()
+	_ = c.cfg.RT.Wait(ctx, c.background) // the caller's next step sees that ctx has ended
+}
+
+func (c *Collector) run() {
+	defer close(c.background)
+	delay, idle, last := c.cfg.Interval, 0, c.cfg.Map.Applied()
+	for c.cfg.RT.Sleep(c.ctx, delay) == nil && c.ctx.Err() == nil {
+		busy := c.cfg.Map.Applied() != last
+		if idle++; !busy && idle < idleIntervals {
+			continue
+		}
+		_, err := c.collect(c.ctx, busy)
+		last, idle, delay = c.cfg.Map.Applied(), 0, c.cfg.Interval
+		if busy {
+			idle = idleIntervals // check again as soon as the writes stop
+		}
+		if err != nil && c.ctx.Err() == nil {
+			c.cfg.Log.Warn("cleaning failed", "volume", c.cfg.Volume, "err", err)
+			delay = min(2*delay, maxErrorDelay)
+		}
+	}
+}
+
+// Collect cleans the volume down to its idle goal, then evacuates its lost segments and
+// flattens it if that was requested.
+func (c *Collector) Collect(ctx context.Context) (Report, error) { return c.collect(ctx, false) }
+
+// collect is Collect with the busy goal while the application writes.
+func (c *Collector) collect(ctx context.Context, busy bool) (r Report, err error) {
+	if err := c.running.Acquire(ctx); err != nil {
+		return r, errs.Wrap(err, "wait for the cleaning in progress")
+	}
+	defer c.running.Release()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	c.cfg.RT.Go(func() {
+		_ = c.cfg.RT.Wait(ctx, c.ctx.Done())
+		cancel()
+	})
+	defer c.cfg.Writer.CloseCold()
+	s, noSpace := state{busy: busy}, 0
+	for least, futile := int64(-1), 0; ; {
+		next, fallback, err := c.plan(ctx, &s, &r)
+		if err != nil {
+			return r, err
+		}
+		if futile++; least < 0 || r.Garbage < least || c.failures > 0 {
+			least, futile = r.Garbage, 0
+		}
+		if next.isEmpty() || futile >= maxFutileRounds {
+			if fallback == nil {
+				return r, nil
+			}
+			next = *fallback
+		}
+		s.started = true
+		moved, err := c.runRound(ctx, &next, &r)
+		s.busy = s.busy && c.wroteWithin(c.cfg.Interval)
+		if noSpace++; err == nil || moved > 0 {
+			noSpace = 0
+		}
+		switch {
+		case err == nil:
+		case errs.KindOf(err) == errs.NoSpace && noSpace < spaceTries:
+			_ = c.cfg.RT.Sleep(ctx, spaceDelay) // the next call sees that ctx has ended
+		default:
+			return r, err
+		}
+	}
+}
+
+// runRound relocates the victims' live blocks, records a root that no longer refers to the
+// victims, and adds the result to report.
+func (c *Collector) runRound(ctx context.Context, r *round, report *Report) (moved int64, err error) {
+	c.failures = 0
+	moved, err = c.relocate(ctx, r)
+	report.Moved, report.Unreadable = report.Moved+moved, report.Unreadable+c.failures
+	if err != nil && (errs.KindOf(err) != errs.NoSpace || moved == 0) {
+		return moved, err
+	}
+	// A round that ran out of space still gets its root, which may free some.
+	c.cfg.Writer.MovePages(r.mapSegments, r.flat)
+	c.cfg.Writer.CloseCold() // so that the next round finds it sealed, and counts it
+	if err = cmp.Or(c.cfg.Writer.Checkpoint(ctx), err); err == nil {
+		emptied := len(r.victims) + len(r.dead) - c.failures
+		report.Segments += emptied
+		c.cfg.RoundDone(emptied, r.held)
+	}
+	return moved, err
+}
+
+// writerStopped reports whether the volume's writer has ended.
+func (c *Collector) writerStopped() bool { return c.cfg.Writer.Context().Err() != nil }

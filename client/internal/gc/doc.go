@@ -1,0 +1,20 @@
+// Package gc reclaims the space of a volume's overwritten and discarded blocks
+// (docs/architecture.md#garbage-collection). It also flattens clones and evacuates lost
+// segments, which take the same steps.
+//
+// A [Collector] runs in the process that holds the volume's lease. It works in rounds: count
+// the live blocks of each segment, let package clean choose the victims, append their live
+// blocks to the log again, and record a map root that no longer refers to them.
+//
+// # Invariants
+//
+//   - Relocations are ordinary writes in the volume's order, and only a root that covers
+//     them retires their source. So a Collector may stop, crash or lose the lease at any point.
+//   - A block is relocated only if it matches the checksum in its sealed stripe header.
+//
+// # Locking
+//
+// One collection runs at a time, under a semaphore that also guards the Collector's state.
+// The Collector holds no lock of the map or the writer. The package follows the rules of
+// package task, so the simulation runs it unchanged.
+package gc

@@ -1,0 +1,202 @@
+package gc
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/clean"
+	"strake/client/internal/extent"
+	"strake/client/internal/reader"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/proto/pb"
+	"strake/proto/stripe"
+)
+
+const segmentBlocks = 1 << 12
+
+var geometry = layout.Geometry{K: 4, M: 2}
+
+// model is a volume of zeros whose sealed segments each once held segmentBlocks blocks. The
+// simulation and e2e/inprocess run the Collector on the real map and writer.
+type model struct {
+	info    *pb.Volume
+	live    map[layout.SegmentID]layout.BlockCount
+	corrupt layout.SegmentID // reads as other bytes than were written
+	owner   uint64           // of the segments
+	noSpace int              // relocations that fail before one succeeds
+	writes  uint64
+	readers bool
+	flat    bool
+}
+
+func newModel(live ...layout.BlockCount) *model {
+	m := &model{info: &pb.Volume{}, live: map[layout.SegmentID]layout.BlockCount{}, owner: 1}
+	for i, n := range live {
+		m.live[layout.SegmentID(i+1)] = n
+	}
+	return m
+}
+
+func (m *model) start(interval time.Duration) *Collector {
+	return Start(Config{Policy: Policy{Interval: interval}, RT: task.Real, Log: slog.New(slog.DiscardHandler), Volume: 1, Geometry: geometry,
+		Catalog: m, Map: m, Reader: m, Writer: m, Buffers: &buffer.Pool{},
+		OthersReading: func(time.Time) bool { return m.readers }, RoundDone: func(int, bool) {}})
+}
+
+func (m *model) Volume(context.Context, layout.VolumeID) (*pb.Volume, error) { return m.info, nil }
+func (*model) Applied() layout.Seq                                           { return 9 }
+func (*model) Settle(context.Context) error                                  { return nil }
+func (*model) MapSegments(context.Context) ([]extent.SegmentLive, error)     { return nil, nil }
+func (*model) Forget(...layout.SegmentID)                                    {}
+func (*model) Context() context.Context                                      { return context.Background() }
+func (m *model) Writes() uint64                                              { return m.writes }
+func (*model) ColdGeometry(context.Context) (layout.Geometry, error)         { return geometry, nil }
+func (*model) CloseCold()                                                    {}
+func (m *model) MovePages(_ []layout.SegmentID, flat bool)                   { m.flat = flat }
+
+func (m *model) Locate(_ context.Context, ids []layout.SegmentID) (list []*pb.Segment, _ error) {
+	seal := &pb.Seal{FirstSeq: 1, LastSeq: 1, Shards: []*pb.ShardSeal{{Length: uint64(clean.Needs(segmentBlocks, geometry))}}}
+	for _, id := range ids {
+		list = append(list, &pb.Segment{Id: uint64(id), Volume: m.owner, Seal: seal})
+	}
+	return list, nil
+}
+
+func (m *model) DataSegments(context.Context) (list []extent.SegmentLive, _ error) {
+	for _, id := range slices.Sorted(maps.Keys(m.live)) {
+		list = append(list, extent.SegmentLive{Segment: id, Blocks: uint64(m.live[id])})
+	}
+	return list, nil
+}
+
+func (m *model) LiveIn(_ context.Context, id layout.SegmentID) ([]clean.Live, error) {
+	e := extent.Extent{Range: layout.Range{Start: layout.BlockNumber(id) * segmentBlocks, Count: m.live[id]}, Place: extent.Place{Segment: id}}
+	return []clean.Live{{Extent: e, Sums: slices.Repeat([]uint32{stripe.BlockCRC(make([]byte, layout.BlockSize))}, int(e.Count))}}, nil
+}
+
+func (m *model) Fetch(_ context.Context, _ layout.Class, into buffer.Vec, pieces []reader.Piece) error {
+	clear(into[0])
+	for _, p := range pieces {
+		if p.Place.Segment == m.corrupt {
+			into[0][p.At] = 1
+		}
+	}
+	return nil
+}
+
+func (m *model) Relocate(_ context.Context, list []clean.Live, data *buffer.Buffer) (moved layout.BlockCount, _ func(context.Context) error, _ error) {
+	data.Release()
+	if m.noSpace--; m.noSpace >= 0 {
+		return 0, nil, errs.New(errs.NoSpace, "", "the cell is full")
+	}
+	for _, e := range list {
+		m.live[e.Place.Segment] -= e.Count
+		moved += e.Count
+	}
+	return moved, func(context.Context) error { return nil }, nil
+}
+
+func (m *model) Checkpoint(context.Context) error {
+	maps.DeleteFunc(m.live, func(_ layout.SegmentID, n layout.BlockCount) bool { return n == 0 })
+	return nil
+}
+
+func (m *model) wantLeft(t *testing.T, c *Collector, want ...layout.SegmentID) Report {
+	t.Helper()
+	r, err := c.Collect(t.Context())
+	if left := slices.Sorted(maps.Keys(m.live)); err != nil || !slices.Equal(left, want) {
+		t.Errorf("segments %v are left, want %v: %+v, %v", left, want, r, err)
+	}
+	return r
+}
+
+func TestACorruptVictimIsSkippedAndTriedAgainLater(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(segmentBlocks, 8, 8, 0)
+		m.corrupt = 2
+		c := m.start(0)
+		if r := m.wantLeft(t, c, 1, 2); r.Unreadable != 1 || r.Segments != 2 || r.Moved != 8*layout.BlockSize {
+			t.Errorf("report %+v", r)
+		}
+		m.corrupt = 0
+		m.wantLeft(t, c, 1, 2)
+		time.Sleep(skipBackoff.First)
+		m.wantLeft(t, c, 1)
+	})
+}
+
+func TestACollectionWaitsForSpaceButNotForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(8)
+		m.noSpace = spaceTries + 3
+		c := m.start(0)
+		if _, err := c.Collect(t.Context()); errs.KindOf(err) != errs.NoSpace {
+			t.Errorf("got %v", err)
+		}
+		m.wantLeft(t, c)
+	})
+}
+
+func TestACloneIsFlatOnlyWhenAllInheritedBlocksHaveMoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(8, 8)
+		m.info, m.owner, m.corrupt = &pb.Volume{Flattening: true, Origin: 7}, 7, 1
+		if r := m.wantLeft(t, m.start(0), 1); m.flat || r.Inherits != 8*layout.BlockSize {
+			t.Errorf("flat %v with report %+v", m.flat, r)
+		}
+	})
+}
+
+func TestAnIdleVolumeIsCleanedInTheBackground(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(8)
+		c := m.start(time.Second)
+		time.Sleep((idleIntervals + 1) * time.Second)
+		if c.Stop(t.Context()); len(m.live) > 0 {
+			t.Errorf("segments %v are left", m.live)
+		}
+	})
+}
+
+func TestTheRateYieldsToReadersAndWritersUnlessSpaceIsShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel()
+		c := m.start(0)
+		for i, step := range []struct {
+			after   time.Duration
+			writes  uint64
+			readers bool
+			want    int64
+		}{{0, 0, false, idleRate}, {0, 5, false, busyRate}, {900 * time.Millisecond, 5, false, busyRate},
+			{100 * time.Millisecond, 5, false, idleRate}, {0, 6, true, readRate}, {0, 6, false, busyRate}} {
+			time.Sleep(step.after)
+			m.writes, m.readers = step.writes, step.readers
+			if got, urgent := c.rate(&round{}), c.rate(&round{urgent: true}); got != step.want || urgent != idleRate {
+				t.Errorf("step %d: %d bytes a second, want %d; %d when urgent", i, got, step.want, urgent)
+			}
+		}
+	})
+}
+
+// A volume that is overwritten in order empties its old segment by itself.
+func TestLiveBlocksInOpenSegmentsCountAsNeeded(t *testing.T) {
+	const blocks = 1 << 16
+	c := newModel().start(0)
+	var u usage
+	u.add(extent.SegmentLive{Segment: 1, Blocks: blocks / 4}, segmentInfo{own: true, sealed: true, first: 1, stored: clean.Needs(blocks, geometry)}, layout.Held{})
+	if r := c.planCleaning(&u, &state{busy: true}); len(r.victims) != 1 {
+		t.Errorf("victims %v of a volume that is three quarters garbage", r.victims)
+	}
+	u.add(extent.SegmentLive{Segment: 2, Blocks: blocks * 3 / 4}, segmentInfo{own: true}, layout.Held{})
+	if r := c.planCleaning(&u, &state{busy: true}); len(r.victims) != 0 {
+		t.Errorf("victims %v though there is less garbage than live data", r.victims)
+	}
+}

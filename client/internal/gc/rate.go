@@ -1,0 +1,64 @@
+package gc
+
+import (
+	"context"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/task"
+)
+
+// Bytes a second that a Collector moves: beside foreground reads, beside the application's
+// writes, and alone. The devices' schedulers limit its reads further, but not its use of
+// processors and the network.
+const (
+	readRate = 22 << 20
+	busyRate = 32 << 20
+	idleRate = 256 << 20
+)
+
+// writeWindow is how long after a write the application counts as writing.
+const writeWindow = time.Second
+
+// rate returns how many bytes a second a round may move now.
+func (c *Collector) rate(r *round) int64 {
+	switch {
+	case r.urgent:
+		return idleRate
+	case c.cfg.OthersReading(c.cfg.RT.Now()):
+		return readRate
+	case c.wroteWithin(writeWindow):
+		return busyRate
+	}
+	return idleRate
+}
+
+// activity records when the Collector last saw a counter change.
+type activity struct {
+	count   uint64
+	changed time.Time
+}
+
+// wroteWithin reports whether the Collector has noticed a write of the application in the
+// last d.
+func (c *Collector) wroteWithin(d time.Duration) bool {
+	now := c.cfg.RT.Now()
+	if count := c.cfg.Writer.Writes(); count != c.writes.count {
+		c.writes = activity{count, now}
+	}
+	return !c.writes.changed.IsZero() && now.Sub(c.writes.changed) < d
+}
+
+// limiter spreads bytes over time. Idle time earns no credit.
+type limiter struct{ next time.Time }
+
+// wait blocks until n more bytes are due at a rate in bytes a second.
+func (l *limiter) wait(ctx context.Context, rt task.Runtime, n, rate int64) error {
+	if now := rt.Now(); l.next.After(now) {
+		_ = rt.Sleep(ctx, l.next.Sub(now)) // ctx is checked below
+	} else {
+		l.next = now
+	}
+	l.next = l.next.Add(time.Duration(n) * time.Second / time.Duration(rate))
+	return errs.Wrap(ctx.Err(), "wait for the cleaning rate limit")
+}

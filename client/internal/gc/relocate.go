@@ -1,0 +1,148 @@
+package gc
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/clean"
+	"strake/client/internal/reader"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+// maxUnreadable bounds the victims that may fail in one round. If more do, the fault is
+// not theirs.
+const maxUnreadable = 8
+
+// skipBackoff is how long a segment is skipped after its live blocks could not be read.
+var skipBackoff = task.Backoff{First: time.Minute, Max: time.Hour}
+
+// relocate appends the victims' live blocks to the log. It reads each batch while the one
+// before is in flight.
+func (c *Collector) relocate(ctx context.Context, r *round) (moved int64, err error) {
+	list, err := c.liveBlocks(ctx, r)
+	var inFlight func(context.Context) error
+	for len(list) > 0 && err == nil {
+		batch, blocks, rest := clean.Batch(list, layout.BlockCount(c.cfg.Geometry.K)*c.cfg.BatchRows)
+		if err = c.limiter.wait(ctx, c.cfg.RT, blocks.Bytes(), c.rate(r)); err != nil {
+			break
+		}
+		data, readErr := c.read(ctx, batch)
+		if list = rest; readErr != nil {
+			list, err = c.dropUnreadable(ctx, batch, rest, readErr)
+			continue
+		}
+		n, wait, writeErr := c.cfg.Writer.Relocate(ctx, batch, data)
+		if err = writeErr; n > 0 {
+			if moved += n.Bytes(); inFlight != nil {
+				err = cmp.Or(err, inFlight(ctx))
+			}
+			inFlight = wait
+		}
+	}
+	if inFlight != nil {
+		err = cmp.Or(err, inFlight(ctx))
+	}
+	return moved, err
+}
+
+// liveBlocks lists the victims' live blocks in block order, or for an urgent round segment
+// by segment. It skips victims whose stripe headers cannot be read.
+func (c *Collector) liveBlocks(ctx context.Context, r *round) (all []clean.Live, err error) {
+	for _, id := range r.victims {
+		list, err := c.cfg.Map.LiveIn(ctx, id)
+		if err != nil {
+			if err = c.skip(ctx, id, err); err != nil {
+				return nil, err
+			}
+		}
+		all = append(all, list...)
+	}
+	if !r.urgent {
+		slices.SortFunc(all, func(a, b clean.Live) int { return cmp.Compare(a.Start, b.Start) })
+	}
+	return all, nil
+}
+
+// read reads a batch in the background class and verifies its checksums.
+func (c *Collector) read(ctx context.Context, batch []clean.Live) (*buffer.Buffer, error) {
+	pieces, size := make([]reader.Piece, len(batch)), 0
+	for i, e := range batch {
+		pieces[i] = reader.Piece{Extent: e.Extent, At: size}
+		size += int(e.Count.Bytes())
+	}
+	buf := c.cfg.Buffers.Get(size)
+	err := c.cfg.Reader.Fetch(ctx, layout.ClassBackground, buffer.Vec{buf.Bytes[:size]}, pieces)
+	if err == nil {
+		err = clean.Verify(batch, buf.Bytes[:size])
+	}
+	if err != nil {
+		buf.Release()
+		return nil, err
+	}
+	return buf, nil
+}
+
+// dropUnreadable reads a batch that failed with cause again, segment by segment. It skips
+// the segments that fail again, and returns the batch and the rest without them.
+func (c *Collector) dropUnreadable(ctx context.Context, batch, rest []clean.Live, cause error) ([]clean.Live, error) {
+	seen, bad := map[layout.SegmentID]bool{}, map[layout.SegmentID]bool{}
+	for _, e := range batch {
+		id := e.Place.Segment
+		if seen[id] {
+			continue
+		}
+		seen[id] = true
+		buf, err := c.read(ctx, slices.DeleteFunc(slices.Clone(batch), func(e clean.Live) bool { return e.Place.Segment != id }))
+		if err == nil {
+			buf.Release()
+			continue
+		}
+		if err = c.skip(ctx, id, err); err != nil {
+			return nil, err
+		}
+		bad[id] = true
+	}
+	if len(bad) == 0 {
+		return nil, cause
+	}
+	return slices.DeleteFunc(slices.Concat(batch, rest), func(e clean.Live) bool { return bad[e.Place.Segment] }), nil
+}
+
+// skip leaves a victim that could not be read out of this round and the next ones. It
+// returns cause if that says nothing about the victim, or if too many victims have failed.
+func (c *Collector) skip(ctx context.Context, id layout.SegmentID, cause error) error {
+	switch errs.KindOf(cause) {
+	case errs.Corrupt, errs.Unavailable, errs.NotFound, errs.NotHere, errs.StaleGeneration, errs.Deadline:
+	default:
+		return cause
+	}
+	if c.failures++; c.failures > maxUnreadable || ctx.Err() != nil || c.writerStopped() {
+		return cause
+	}
+	n := c.skipped[id].failures + 1
+	c.skipped[id] = skipEntry{n, c.cfg.RT.Now().Add(skipBackoff.Delay(n))}
+	c.cfg.Log.Warn("segment not cleaned: its live data is unreadable", "volume", c.cfg.Volume, "segment", id, "err", cause)
+	return nil
+}
+
+// skipList has the segments whose live blocks could not be read. They are tried again
+// later, because their servers may come back.
+type skipList map[layout.SegmentID]skipEntry
+
+type skipEntry struct {
+	failures int
+	until    time.Time
+}
+
+// filter removes the segments that are skipped now. One without live blocks needs no read.
+func (l skipList) filter(list []clean.Segment, now time.Time) []clean.Segment {
+	if len(l) == 0 {
+		return list
+	}
+	return slices.DeleteFunc(slices.Clone(list), func(s clean.Segment) bool { return s.Live > 0 && now.Before(l[s.ID].until) })
+}

@@ -1,0 +1,132 @@
+package gc
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"strake/client/internal/clean"
+	"strake/client/internal/extent"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// lookupBatch is how many segments one metadata call asks about.
+const lookupBatch = 1024
+
+// usage is what a volume's segments hold.
+type usage struct {
+	candidates     []clean.Segment    // own, sealed, and needed by no lasting snapshot
+	held           []clean.Segment    // own, sealed, and needed by a lasting snapshot
+	pages          []clean.Pages      // own sealed map segments
+	inherited      []clean.Segment    // of ancestors, with live blocks
+	inheritedPages []layout.SegmentID // map segments of ancestors, with live pages
+	blocked        int64              // bytes in segments that snapshots need
+	unsealed       layout.BlockCount  // live blocks in own unsealed segments
+	head           layout.Seq         // the log's last seq
+}
+
+// measure counts the volume's live blocks by segment.
+func (c *Collector) measure(ctx context.Context, held layout.Held) (u usage, err error) {
+	if err := c.cfg.Map.Settle(ctx); err != nil {
+		return u, err
+	}
+	data, err := c.cfg.Map.DataSegments(ctx)
+	if err != nil {
+		return u, err
+	}
+	pages, err := c.cfg.Map.MapSegments(ctx)
+	if err != nil {
+		return u, err
+	}
+	if err := c.updateCache(ctx, slices.Concat(data, pages)); err != nil {
+		return u, err
+	}
+	u.head = c.cfg.Map.Applied()
+	for _, s := range data {
+		if info, exists := c.segments[s.Segment]; exists {
+			u.add(s, info, held)
+		}
+	}
+	for _, s := range pages {
+		switch info, exists := c.segments[s.Segment]; {
+		case exists && !info.own:
+			if s.Blocks > 0 {
+				u.inheritedPages = append(u.inheritedPages, s.Segment)
+			}
+		case info.sealed:
+			u.pages = append(u.pages, clean.Pages{ID: s.Segment, Live: layout.BlockCount(s.Blocks), Stored: info.stored})
+		}
+	}
+	return u, nil
+}
+
+// add files a data segment. One that a snapshot holds is needed however little of it is
+// live, unless the snapshot is likely to be removed.
+func (u *usage) add(s extent.SegmentLive, info segmentInfo, held layout.Held) {
+	segment := clean.Segment{ID: s.Segment, Live: layout.BlockCount(s.Blocks), Stored: info.stored, Last: info.last}
+	switch {
+	case !info.own:
+		if s.Blocks > 0 {
+			u.inherited = append(u.inherited, segment)
+		}
+	case !info.sealed:
+		u.unsealed += segment.Live
+	case held.Holds(info.first) && s.Blocks > 0:
+		u.blocked += info.stored
+		if segment.Held = true; held.Rolls(info.first) {
+			u.candidates = append(u.candidates, segment)
+		} else {
+			u.held = append(u.held, segment)
+		}
+	default:
+		u.candidates = append(u.candidates, segment)
+	}
+}
+
+// segmentCache keeps what the metadata service said of the map's segments. The entry of a
+// sealed segment never changes.
+type segmentCache map[layout.SegmentID]segmentInfo
+
+type segmentInfo struct {
+	own         bool // of this volume, not of an ancestor
+	sealed      bool
+	first, last layout.Seq
+	stored      int64 // bytes on all shards
+}
+
+// updateCache makes the cache hold those of the listed segments that exist, and has the map
+// forget the others.
+func (c *Collector) updateCache(ctx context.Context, list []extent.SegmentLive) error {
+	listed := map[layout.SegmentID]bool{}
+	var unknown []layout.SegmentID
+	for _, s := range list {
+		if listed[s.Segment] = true; !c.segments[s.Segment].sealed {
+			unknown = append(unknown, s.Segment)
+		}
+	}
+	maps.DeleteFunc(c.segments, func(id layout.SegmentID, info segmentInfo) bool { return !listed[id] || !info.sealed })
+	for ids := range slices.Chunk(unknown, lookupBatch) {
+		found, err := c.cfg.Catalog.Locate(ctx, ids)
+		if err != nil {
+			return err
+		}
+		for _, s := range found {
+			c.segments[layout.SegmentID(s.Id)] = infoOf(c.cfg.Volume, s)
+		}
+	}
+	c.cfg.Map.Forget(slices.DeleteFunc(unknown, func(id layout.SegmentID) bool {
+		_, exists := c.segments[id]
+		return exists
+	})...)
+	return nil
+}
+
+func infoOf(volume layout.VolumeID, s *pb.Segment) segmentInfo {
+	info := segmentInfo{own: layout.VolumeID(s.Volume) == volume, sealed: s.Seal != nil,
+		first: layout.Seq(s.GetSeal().GetFirstSeq()), last: layout.Seq(s.GetSeal().GetLastSeq())}
+	for _, shard := range s.GetSeal().GetShards() {
+		info.stored += int64(shard.Length)
+	}
+	return info
+}

@@ -1,0 +1,168 @@
+package volmap
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"strake/client/internal/extent"
+	"strake/client/internal/recovery"
+	"strake/client/internal/write"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// LoadTries bounds the attempts to replay a log that changes meanwhile.
+const LoadTries = 5
+
+// LoadForWriting loads the map for the holder of the volume's lease. The log ends at last.
+func (m *Map) LoadForWriting(ctx context.Context, view *pb.OpenVolumeReply, last layout.Seq) error {
+	m.role = writing
+	m.payloads, m.stripes.places = map[write.WriteID]*Payload{}, map[placeKey]*write.Stripe{}
+	return m.loadAll(ctx, view, last)
+}
+
+// LoadSnapshot loads the map of a snapshot whose log ends at last.
+func (m *Map) LoadSnapshot(ctx context.Context, view *pb.OpenVolumeReply, last layout.Seq) error {
+	m.role = immutable
+	return m.loadAll(ctx, view, last)
+}
+
+func (m *Map) loadAll(ctx context.Context, view *pb.OpenVolumeReply, last layout.Seq) error {
+	r, err := m.cfg.Log.replay(ctx, view)
+	if err != nil {
+		return err
+	}
+	if r.tree.Applied() != last {
+		return errs.New(errs.Corrupt, "replay the log", "seq %d is missing, the log ends at %d", r.tree.Applied()+1, last)
+	}
+	m.install(r.tree)
+	return nil
+}
+
+// LoadPrefix loads the map of a damaged volume, up to the first segment whose headers
+// cannot be read. It removes such segments from view.
+func (m *Map) LoadPrefix(ctx context.Context, view *pb.OpenVolumeReply) error {
+	unreadable := func(s *pb.Segment) bool {
+		_, err := m.cfg.Log.headerLists(ctx, layout.Seq(view.GetRoot().GetCovers()), []*pb.Segment{s})
+		return err != nil
+	}
+	view.Segments = slices.DeleteFunc(view.Segments, unreadable)
+	for _, a := range view.Ancestors {
+		a.Segments = slices.DeleteFunc(a.Segments, unreadable)
+	}
+	r, err := m.cfg.Log.replay(ctx, view)
+	if err = cmp.Or(err, ctx.Err()); err == nil {
+		m.install(r.tree)
+	}
+	return err
+}
+
+// Below reads what a log consists of before its unsealed segments: the segments that the
+// root's map refers to, and the seqs after covers in sealed segments. It loads only the root.
+func (m *Map) Below(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeReply) (b recovery.Below, err error) {
+	tree, err := rootTree(view.GetRoot())
+	if err != nil {
+		return b, err
+	}
+	m.install(tree)
+	named, err := m.DataSegments(ctx)
+	if err != nil {
+		return b, err
+	}
+	for _, s := range named {
+		b.Named = append(b.Named, s.Segment)
+	}
+	sealed := slices.DeleteFunc(slices.Clone(view.Segments), func(s *pb.Segment) bool { return s.Seal == nil })
+	headers, _, err := m.cfg.Log.headersAfter(ctx, covers, &pb.OpenVolumeReply{Segments: sealed})
+	for _, h := range headers {
+		b.Sealed = append(b.Sealed, h.Seq)
+	}
+	return b, err
+}
+
+func (m *Map) install(tree *extent.Map) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.tree = tree
+}
+
+// Refresh updates the volume's size and, for a read-only handle, replays the log up to what
+// is durable now. It does nothing for a snapshot.
+func (m *Map) Refresh(ctx context.Context) error {
+	op := "refresh " + m.name.String()
+	if m.closed.Load() {
+		return errClosed(op)
+	}
+	if m.role == immutable {
+		return nil
+	}
+	view, err := m.view(ctx)
+	if err == nil {
+		m.size.Store(int64(view.Volume.SizeBytes))
+	}
+	if err == nil && m.role == following {
+		err = m.Follow(ctx, view)
+	}
+	return errs.Wrap(err, "%s", op)
+}
+
+// view fetches the volume's current state, and checks that the name still refers to it.
+func (m *Map) view(ctx context.Context) (*pb.OpenVolumeReply, error) {
+	view, err := m.cfg.Log.View(ctx, m.name)
+	if err == nil && layout.VolumeID(view.Volume.Id) != m.id {
+		err = errs.New(errs.NotFound, "", "the volume was removed or rolled back, and the name refers to other data").WithHint("open it again")
+	}
+	return view, err
+}
+
+// Follow loads the map of a volume that another client may be writing.
+//
+// Stripes that were flushed before the view was taken are in segments that it names. Later
+// ones may be in other segments, so the log may have a gap there, and the map ends at it.
+// During the replay a segment may also be freed, or a recovery may cut off a stripe that was
+// not flushed. Follow then tries again with a fresh view. A gap that persists below a seq
+// that was seen flushed is data loss, and an error.
+func (m *Map) Follow(ctx context.Context, view *pb.OpenVolumeReply) error {
+	var first layout.Seq // what the first attempt saw flushed
+	for try := 1; ; try++ {
+		r, err := m.cfg.Log.replay(ctx, view)
+		if try == 1 {
+			first = r.flushed
+		}
+		if err == nil && r.tree.Applied() < min(first, r.flushed) {
+			err = errs.New(errs.Corrupt, "replay the log", "seq %d is missing, and seq %d was flushed", r.tree.Applied()+1, r.flushed)
+		}
+		if err != nil && (try == LoadTries || ctx.Err() != nil) {
+			return err
+		}
+		if err != nil || len(r.unflushed) > 0 {
+			var viewErr error
+			if view, viewErr = m.view(ctx); viewErr != nil {
+				return viewErr
+			}
+		}
+		if err == nil && stillInLog(r.unflushed, view.Segments) {
+			m.install(r.tree)
+			return nil
+		}
+		if try == LoadTries {
+			return errs.New(errs.Busy, "replay the log", "the log after seq %d changed during every attempt to read it", r.flushed)
+		}
+	}
+}
+
+// stillInLog reports whether the log still holds the replayed stripes that are not known to
+// be flushed; unflushed has the last of them in each segment. A recovery keeps what all
+// participants hold in an unsealed segment. A stripe that a seal leaves out may be gone.
+func stillInLog(unflushed map[layout.SegmentID]layout.Seq, segments []*pb.Segment) bool {
+	found := 0
+	for _, s := range segments {
+		last, ok := unflushed[layout.SegmentID(s.Id)]
+		if ok && (s.Seal == nil || layout.Seq(s.Seal.LastSeq) >= last) {
+			found++
+		}
+	}
+	return found == len(unflushed)
+}

@@ -1,0 +1,174 @@
+package volmap
+
+import (
+	"context"
+	"slices"
+
+	"strake/client/internal/extent"
+	"strake/client/internal/recovery"
+	"strake/client/internal/session"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/proto/pb"
+	"strake/proto/stripe"
+)
+
+const (
+	// SegmentParallel bounds the segments whose headers are read at once.
+	SegmentParallel = 8
+	// LocateMost is how many segments one call of Locate should ask about.
+	LocateMost = 1024
+)
+
+// Log reads the logs of a cell's volumes: which segments they have, and the stripe headers
+// in these. It is safe for concurrent use.
+type Log struct {
+	Session *session.Session
+	Shards  Shards
+}
+
+// View fetches what a replay starts from: the volume's map root, its cuts and the segments
+// after the root.
+func (l *Log) View(ctx context.Context, n layout.VolumeName) (*pb.OpenVolumeReply, error) {
+	r, err := session.Call(ctx, l.Session, "open volume", pb.MetaClient.OpenVolume, &pb.OpenVolumeRequest{Session: uint64(l.Session.ID()), Tenant: n.Tenant, Name: n.Volume})
+	if err == nil {
+		l.Session.Places.Learn(r.Segments, r.Servers)
+	}
+	return r, err
+}
+
+// Volume looks up a volume by its ID.
+func (l *Log) Volume(ctx context.Context, id layout.VolumeID) (*pb.Volume, error) {
+	r, err := session.Call(ctx, l.Session, "look up the volume", pb.MetaClient.GetVolume, &pb.GetVolumeRequest{Id: uint64(id)})
+	return r.GetVolume(), err
+}
+
+// Locate returns those of the segments that still exist.
+func (l *Log) Locate(ctx context.Context, ids []layout.SegmentID) ([]*pb.Segment, error) {
+	r, err := session.Call(ctx, l.Session, "look up segments", pb.MetaClient.GetSegments, &pb.GetSegmentsRequest{Ids: session.IDs(ids)})
+	if err != nil {
+		return nil, err
+	}
+	l.Session.Places.Learn(r.Segments, r.Servers)
+	return r.Segments, nil
+}
+
+// Stripes returns the headers of a segment's stripes that carry data, by offset.
+func (l *Log) Stripes(ctx context.Context, s *pb.Segment) (map[layout.ShardOffset]*stripe.Header, error) {
+	lists, err := l.headerLists(ctx, 0, []*pb.Segment{s})
+	if err != nil {
+		return nil, err
+	}
+	out := make(map[layout.ShardOffset]*stripe.Header, len(lists[0].partial)+len(lists[0].durable))
+	for _, h := range slices.Concat(lists[0].partial, lists[0].durable) {
+		if h.Shape.Unit > 0 {
+			out[h.Offset] = h
+		}
+	}
+	return out, nil
+}
+
+// replayed is the result of a replay.
+type replayed struct {
+	tree      *extent.Map
+	flushed   layout.Seq                      // the last seq that is known to be durable
+	unflushed map[layout.SegmentID]layout.Seq // the last later seq that tree shows, by segment
+}
+
+// replay builds an extent tree from the newest root and the stripes after it, up to the
+// first that is missing.
+func (l *Log) replay(ctx context.Context, view *pb.OpenVolumeReply) (r replayed, err error) {
+	tree, err := rootTree(view.GetRoot())
+	if err != nil {
+		return r, err
+	}
+	headers, flushed, err := l.headersAfter(ctx, tree.Covers(), view)
+	if err != nil {
+		return r, errs.Wrap(err, "replay the log after seq %d", tree.Covers())
+	}
+	var cuts []recovery.Cut
+	for _, k := range view.Cuts {
+		cuts = append(cuts, recovery.Cut{Before: layout.Epoch(k.BeforeEpoch), Seq: layout.Seq(k.Seq)})
+	}
+	headers = recovery.Replay(headers, cuts)
+	for _, h := range headers {
+		if h.Seq > tree.Applied()+1 {
+			break
+		}
+		if err = tree.Apply(h); err != nil {
+			break
+		}
+	}
+	return replayed{tree, flushed, recovery.LastOf(headers, flushed, tree.Applied())}, err
+}
+
+// rootTree returns the extent tree of a map root, or an empty one if there is no root.
+func rootTree(root *pb.Root) (*extent.Map, error) {
+	if root.GetNumber() == 0 {
+		return extent.New(), nil
+	}
+	tree, err := extent.Open(extent.Root(root.Page))
+	return tree, errs.Wrap(err, "read map root %d", root.Number)
+}
+
+// headersAfter reads the durable stripe headers after a root, and returns them with the
+// last seq that is known to be flushed. A clone or snapshot also has its ancestors' stripes
+// up to their limits, which were flushed when it was created.
+func (l *Log) headersAfter(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeReply) (all []*stripe.Header, flushed layout.Seq, err error) {
+	lists, err := l.headerLists(ctx, covers, view.Segments)
+	if err != nil {
+		return nil, 0, err
+	}
+	flushed = covers
+	for _, list := range lists {
+		flushed = max(flushed, list.flushed)
+	}
+	if all = durableHeaders(lists, flushed); len(view.Ancestors) == 0 {
+		return all, flushed, nil
+	}
+	var segments []*pb.Segment // of all ancestors at once: in a long chain, each may have few
+	for _, a := range view.Ancestors {
+		segments = append(segments, a.Segments...)
+	}
+	if lists, err = l.headerLists(ctx, covers, segments); err != nil {
+		return nil, 0, errs.Wrap(err, "of an ancestor")
+	}
+	for _, a := range view.Ancestors {
+		later := func(h *stripe.Header) bool { return h.Seq > layout.Seq(a.Limit) }
+		all = append(all, slices.DeleteFunc(durableHeaders(lists[:len(a.Segments)], layout.Seq(a.Limit)), later)...)
+		lists = lists[len(a.Segments):]
+	}
+	return all, max(flushed, layout.Seq(view.Ancestors[0].Limit)), nil
+}
+
+// durableHeaders returns the headers that are durable, given that all up to flushed are.
+func durableHeaders(lists []headerList, flushed layout.Seq) (all []*stripe.Header) {
+	for _, l := range lists {
+		all = append(all, l.durable...)
+		for _, h := range l.partial {
+			if h.Seq <= flushed {
+				all = append(all, h)
+			}
+		}
+	}
+	return all
+}
+
+// forEach calls f for 0 to n-1, at most limit at a time, and returns the first error. That
+// error cancels the other calls.
+func (l *Log) forEach(ctx context.Context, n, limit int, f func(ctx context.Context, i int) error) error {
+	if n == 0 {
+		return nil
+	}
+	group, ctx := task.WithGroup(ctx, l.Session.RT)
+	slots := task.NewSemaphore(l.Session.RT, limit)
+	for i := range n {
+		_ = slots.Acquire(context.Background()) // the calls end with ctx
+		group.Go(func() error {
+			defer slots.Release()
+			return f(ctx, i)
+		})
+	}
+	return group.Wait()
+}

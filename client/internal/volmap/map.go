@@ -1,0 +1,134 @@
+package volmap
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"strake/client/internal/extent"
+	"strake/client/internal/write"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// pageParallel bounds the map pages that one call loads at once.
+const pageParallel = 16
+
+// Config is what a Map needs from its neighbours.
+type Config struct {
+	Log    *Log
+	Budget *Budget
+	// ReadPage reads the blocks of a map page from the chunk servers into dst.
+	ReadPage func(ctx context.Context, dst []byte, where extent.Extent) error
+}
+
+// Map is the extent map of one open volume or snapshot. One of LoadForWriting,
+// LoadSnapshot, Follow and LoadPrefix must succeed before any other use. It is safe for
+// concurrent use.
+type Map struct {
+	cfg    Config
+	id     layout.VolumeID
+	name   layout.VolumeName
+	size   atomic.Int64 // bytes
+	role   role
+	closed atomic.Bool
+
+	mu       sync.Mutex // guards all below
+	tree     *extent.Map
+	overlay  overlay
+	stripes  stripeQueue
+	payloads map[write.WriteID]*Payload // of writes that are not done or not flushed
+	free     []*Payload                 // for reuse
+	err      error                      // why the writer failed
+	charged  int64                      // bytes of tree that the Budget counts
+}
+
+// role says how a Map stays up to date.
+type role int
+
+const (
+	following role = iota // Refresh replays the log again
+	writing               // the writer updates it
+	immutable             // a snapshot
+)
+
+// New returns the Map of a volume, not loaded yet.
+func New(cfg Config, v *pb.Volume) *Map {
+	m := &Map{cfg: cfg, id: layout.VolumeID(v.Id), name: layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}}
+	m.size.Store(int64(v.SizeBytes))
+	return m
+}
+
+// Size returns the volume's size in bytes, as of the last Refresh.
+func (m *Map) Size() int64 { return m.size.Load() }
+
+// Applied returns the seq of the last stripe that the map shows.
+func (m *Map) Applied() layout.Seq {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.tree.Applied()
+}
+
+// MemoryBytes returns the memory that the extent tree holds.
+func (m *Map) MemoryBytes() int64 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.tree.MemoryBytes()
+}
+
+// Err returns why the volume's writer failed, or nil if it works, was closed in order or
+// does not exist.
+func (m *Map) Err() error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.err
+}
+
+// Close takes the map out of its Budget. Refresh and Allocated fail afterwards.
+func (m *Map) Close() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.closed.Store(true)
+	m.cfg.Budget.remove(m)
+}
+
+func errClosed(op string) error { return errs.New(errs.Closed, op, "the volume is closed") }
+
+// withPages calls lookup with the lock held, loads the pages that it asks for, and repeats
+// until it asks for none.
+func (m *Map) withPages(ctx context.Context, lookup func() []extent.PageRef) error {
+	for {
+		m.mu.Lock()
+		need := lookup()
+		m.mu.Unlock()
+		if len(need) == 0 {
+			return nil
+		}
+		if err := m.LoadPages(ctx, need); err != nil {
+			return err
+		}
+	}
+}
+
+// LoadPages reads pages of the extent tree and installs them. The tree verifies each page
+// against the checksum in its reference.
+func (m *Map) LoadPages(ctx context.Context, refs []extent.PageRef) error {
+	return m.cfg.Log.forEach(ctx, len(refs), pageParallel, func(ctx context.Context, i int) error {
+		return errs.Wrap(m.loadPage(ctx, refs[i]), "load a page of the extent map")
+	})
+}
+
+func (m *Map) loadPage(ctx context.Context, ref extent.PageRef) error {
+	page := make([]byte, ref.Bytes())
+	where := extent.Extent{
+		Range: layout.Range{Count: layout.BlockCount(ref.Blocks)},
+		Place: extent.Place{Segment: ref.Segment, Offset: ref.Offset, Shape: ref.Shape, Index: ref.Index},
+	}
+	if err := m.cfg.ReadPage(ctx, page, where); err != nil {
+		return err
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.tree.Install(ref, page)
+}

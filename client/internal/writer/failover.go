@@ -1,0 +1,120 @@
+package writer
+
+import (
+	"sync"
+	"time"
+
+	"strake/client/internal/peers"
+	"strake/client/internal/write"
+	"strake/internal/layout"
+)
+
+// avoidEvery is how often the writer checks on a server that it left as unresponsive.
+const avoidEvery = write.AvoidFor / 4
+
+// requestMove decides, in the background, whether a stripe may leave a server that is late.
+func (w *Writer) requestMove(c core, server layout.ServerID) {
+	w.tasks.Go(func() {
+		granted, retry := w.mayMove(server)
+		w.input(func(now time.Duration) { c.MoveGranted(now, server, granted, retry) })
+		if granted {
+			w.avoid(server)
+		}
+	})
+}
+
+// mayMove refuses a move if the server is only enforcing the class's QoS limit. Otherwise the
+// move needs the cell's budget, which keeps moves from making an overload worse. A server that
+// does not even answer a ping is left without the budget. mayMove pings at most once, because
+// that takes long if the server is unresponsive.
+func (w *Writer) mayMove(server layout.ServerID) (granted bool, retry time.Duration) {
+	unlimited := w.cfg.Peers.Unlimited(w.cfg.Class, w.rt.Now())
+	if unlimited {
+		if granted, retry = w.budgetedMove(server); granted {
+			return true, 0
+		}
+	}
+	switch throttled, unresponsive := w.askThrottled(server); {
+	case throttled:
+		return false, peers.ThrottledFor
+	case unresponsive || unlimited:
+		return unresponsive, retry
+	}
+	return w.budgetedMove(server)
+}
+
+// budgetedMove asks the metadata service for a move, unless its budget is known to be empty.
+func (w *Writer) budgetedMove(server layout.ServerID) (granted bool, retry time.Duration) {
+	if wait := time.Duration(w.noMovesUntil.Load()) - w.now(); wait > 0 {
+		return false, wait
+	}
+	if granted, retry = w.cfg.Lease.RequestMove(w.ctx, server); !granted {
+		w.noMovesUntil.Store(int64(w.now() + retry))
+	}
+	return granted, retry
+}
+
+func (w *Writer) askThrottled(server layout.ServerID) (throttled, unresponsive bool) {
+	return w.cfg.Peers.AskThrottled(w.ctx, peers.Flow{Server: server, Class: w.cfg.Class, Tenant: w.tenant})
+}
+
+// ping tells the core, in the background, whether a server answers at all.
+func (w *Writer) ping(c core, server layout.ServerID) {
+	w.tasks.Go(func() {
+		_, unresponsive := w.askThrottled(server)
+		w.input(func(now time.Duration) { c.Pinged(now, server, unresponsive) })
+		if unresponsive {
+			w.avoid(server)
+		}
+	})
+}
+
+// avoid excludes an unresponsive server until its outstanding requests end, which they do when
+// it comes back or its connection fails. Otherwise segments that were granted earlier would
+// lead back to it, and leaving it again would cost a move each time.
+func (w *Writer) avoid(server layout.ServerID) {
+	if !w.outstanding.beginAvoiding(server) {
+		return
+	}
+	for w.rt.Sleep(w.ctx, avoidEvery) == nil && w.outstanding.keepAvoiding(server) {
+		w.ServerDown(server)
+	}
+}
+
+// outstanding counts the appends and syncs that each server has not answered. The zero value
+// is ready, and safe for concurrent use.
+type outstanding struct {
+	mu       sync.Mutex
+	requests map[layout.ServerID]int  // guarded by mu
+	avoided  map[layout.ServerID]bool // guarded by mu: a task is in avoid
+}
+
+func (o *outstanding) add(server layout.ServerID, n int) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.requests == nil {
+		o.requests, o.avoided = map[layout.ServerID]int{}, map[layout.ServerID]bool{}
+	}
+	o.requests[server] += n
+}
+
+// beginAvoiding reports whether a server has outstanding requests and was not avoided yet.
+func (o *outstanding) beginAvoiding(server layout.ServerID) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.requests[server] == 0 || o.avoided[server] {
+		return false
+	}
+	o.avoided[server] = true
+	return true
+}
+
+// keepAvoiding reports whether an avoided server still has outstanding requests.
+func (o *outstanding) keepAvoiding(server layout.ServerID) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.requests[server] == 0 {
+		delete(o.avoided, server)
+	}
+	return o.avoided[server]
+}

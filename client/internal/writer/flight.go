@@ -1,0 +1,192 @@
+package writer
+
+import (
+	"sync/atomic"
+	"time"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/peers"
+	"strake/client/internal/write"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/frame"
+	"strake/proto/stripe"
+	"strake/proto/stripe/build"
+	"strake/proto/transport"
+)
+
+// flight is one copy of a stripe in flight to its participants. Its units and buffers live
+// until the last participant has replied; then the flight and its calls are reused. A reply
+// handler must therefore read what it needs before it decrements left.
+type flight struct {
+	w       *Writer
+	core    core
+	kind    write.Kind
+	s       *write.Stripe
+	shards  layout.Mask
+	parts   [][]byte         // the stripe's payload
+	buffers []*buffer.Buffer // that hold the parts
+	sums    []uint32         // of a relocation: the checksums that its blocks must have
+
+	units  *build.Units
+	header []byte        // encoded for the first participant
+	calls  []*appendCall // one for each participant
+	left   atomic.Int32  // participants that have not replied
+}
+
+// appendCall is the append to one participant.
+type appendCall struct {
+	transport.Call
+	f      *flight
+	shard  layout.ShardIndex
+	server layout.ServerID
+	meta   []byte
+}
+
+// newFlight returns a flight to which the caller adds the parts.
+func (w *Writer) newFlight(c core, kind write.Kind, s *write.Stripe, shards layout.Mask) *flight {
+	f, _ := w.cfg.Shared.flights.Get().(*flight)
+	if f == nil {
+		f = &flight{}
+	}
+	f.w, f.core, f.kind, f.s, f.shards = w, c, kind, s, shards
+	return f
+}
+
+// bytes returns the length of the payload.
+func (f *flight) bytes() int { return int(layout.BlockCount(f.s.Header.Blocks).Bytes()) }
+
+// send encodes the stripe and sends each participant its unit.
+func (f *flight) send() {
+	h := f.s.Header
+	if f.kind == write.Retry { // the core may be reading the checksums by now
+		again := *h
+		again.CRCs = nil
+		h = &again
+	}
+	units, err := f.w.cfg.Shared.builder.Build(h, f.parts)
+	must(err)
+	f.units = units
+	f.verifySums(h)
+	h.Shard, _ = f.shards.Nth(0)
+	f.header = h.AppendTo(f.header[:0])
+	n := f.shards.Count()
+	for len(f.calls) < n {
+		c := &appendCall{f: f}
+		c.Done = func(*transport.Call) { c.replied() }
+		f.calls = append(f.calls, c)
+	}
+	f.left.Store(int32(n))
+	calls, shards := f.calls[:n], f.shards // the flight may be reused once the last is sent
+	for _, c := range calls {
+		shard, _ := shards.Nth(0)
+		shards = shards.Without(shard)
+		c.send(shard)
+	}
+}
+
+// verifySums compares a relocation's checksums with those that its blocks had at their source,
+// so that bytes that were corrupted in memory do not get a valid checksum.
+func (f *flight) verifySums(h *stripe.Header) {
+	for i, want := range f.sums {
+		shard, block := h.Shape.Locate(layout.BlockCount(i))
+		if got := h.UnitCRCs(shard)[block]; got != want {
+			must(errs.New(errs.Corrupt, "relocate", "block %d of stripe %d changed in memory: checksum %08x, it was %08x", i, h.Seq, got, want))
+		}
+	}
+}
+
+// send sends one participant its header and unit.
+func (c *appendCall) send(shard layout.ShardIndex) {
+	f := c.f
+	w, at := f.w, &f.s.Segment.Shards[shard]
+	ref := frame.ShardRef{ShardKey: layout.ShardKey{Segment: f.s.Segment.ID, Shard: shard}, Generation: at.Generation}
+	body := frame.AppendBody{Shard: ref, Header: f.header}
+	c.meta = body.AppendTo(c.meta[:0])
+	stripe.Readdress(c.meta[len(c.meta)-len(f.header):], shard)
+	c.shard, c.server, c.Reply = shard, at.Server, frame.Reply{}
+	c.Meta, c.Payload, c.Request = c.meta, f.units.Of(shard), w.request(frame.Append)
+	if f.s.Durable {
+		c.Request.Flags |= frame.Durable
+	}
+	w.outstanding.add(at.Server, 1)
+	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: at.Server, Segment: ref.Segment}, &c.Call)
+}
+
+// replied gives one participant's reply to the core.
+func (c *appendCall) replied() {
+	f := c.f
+	w, to, err := f.w, f.core, c.Err
+	reply := write.Reply{Seq: f.s.Seq(), Copy: f.s.Copy, Shard: c.shard, Incarnation: c.Reply.Incarnation}
+	if c.Reply.Kind != 0 {
+		w.cfg.Peers.NoteReply(w.cfg.Class, &c.Reply, w.rt.Now())
+		w.cfg.Stats.Tally(w.cfg.Class).Reply(c.Reply.Queue, c.Reply.Throttled)
+	}
+	w.outstanding.add(c.server, -1)
+	if f.left.Add(-1) == 0 {
+		f.free()
+	}
+	w.input(func(now time.Duration) { to.Appended(now, reply, err) })
+}
+
+// free releases the flight's memory after the last reply.
+func (f *flight) free() {
+	f.units.Release()
+	for _, b := range f.buffers {
+		b.Release()
+	}
+	for _, c := range f.calls {
+		c.Payload = nil
+	}
+	clear(f.buffers)
+	clear(f.parts)
+	pool := &f.w.cfg.Shared.flights
+	f.w, f.core, f.s, f.units = nil, nil, nil, nil
+	f.parts, f.buffers, f.sums = f.parts[:0], f.buffers[:0], f.sums[:0]
+	pool.Put(f)
+}
+
+// syncCall is one Sync in flight. It is reused, with its memory.
+type syncCall struct {
+	transport.Call
+	w      *Writer
+	core   core
+	server layout.ServerID
+	id     write.SyncID
+	meta   []byte
+}
+
+// sendSync asks one device to make shards durable. It keeps no part of s, which the core
+// reuses after the reply.
+func (w *Writer) sendSync(to core, s *write.Sync) {
+	c, _ := w.cfg.Shared.syncCalls.Get().(*syncCall)
+	if c == nil {
+		c = newSyncCall()
+	}
+	body := frame.SyncBody{Incarnation: s.Incarnation, Device: s.Device, Shards: s.Shards}
+	c.meta = body.AppendTo(c.meta[:0])
+	c.w, c.core, c.server, c.id = w, to, s.Server, s.ID
+	c.Meta, c.Request = c.meta, w.request(frame.Sync)
+	w.outstanding.add(s.Server, 1)
+	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: s.Server, Segment: s.Shards[0].Segment}, &c.Call)
+}
+
+func newSyncCall() *syncCall {
+	c := &syncCall{}
+	c.Done = func(*transport.Call) { c.replied() }
+	return c
+}
+
+func (c *syncCall) replied() {
+	w, to, id, err := c.w, c.core, c.id, c.Err
+	w.outstanding.add(c.server, -1)
+	c.w, c.core = nil, nil
+	w.cfg.Shared.syncCalls.Put(c)
+	w.input(func(now time.Duration) { to.Synced(now, id, err) })
+}
+
+// request returns the header of a request to a chunk server.
+func (w *Writer) request(kind frame.Kind) frame.Request {
+	return frame.Request{Kind: kind, Class: w.cfg.Class, Tenant: w.tenant, Epoch: w.cfg.Lease.Epoch,
+		Acked: layout.Seq(w.acked.Load()), Flushed: layout.Seq(w.flushed.Load())}
+}

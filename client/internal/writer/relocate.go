@@ -1,0 +1,100 @@
+package writer
+
+import (
+	"context"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/clean"
+	"strake/client/internal/extent"
+	"strake/client/internal/volmap"
+	"strake/client/internal/write"
+	"strake/internal/layout"
+	"strake/proto/stripe"
+)
+
+const waitForRelocation = "memory for relocated blocks"
+
+// Relocate appends a batch of live blocks to the log again, for garbage collection, and
+// releases buf, which holds their data. At the moment when the batch gets its place in the
+// log, Relocate drops the blocks that a later write or discard has replaced or is about to.
+// It returns how many blocks remain and, if there are any, a function that waits until they
+// are acknowledged.
+func (w *Writer) Relocate(ctx context.Context, list []clean.Live, buf *buffer.Buffer) (moved layout.BlockCount, wait func(context.Context) error, err error) {
+	defer buf.Release()
+	var blocks layout.BlockCount
+	for _, e := range list {
+		blocks += e.Count
+	}
+	c := w.cfg.Shared.completion()
+	for try := 0; ; try++ {
+		var need []extent.PageRef
+		err = w.waitUntil(ctx, waitForRelocation, func() (bool, error) {
+			_, ready, err := w.core.RelocationReady(w.now(), blocks)
+			if err != nil || !ready || w.core.Full() {
+				return false, err
+			}
+			moved, need, err = w.admitRelocation(list, buf, c)
+			return true, err
+		}, nil)
+		if moved > 0 {
+			return moved, func(ctx context.Context) error { return w.Await(ctx, c) }, err
+		}
+		if err != nil || len(need) == 0 || try == volmap.PageTries {
+			return 0, nil, err
+		}
+		if err := w.cfg.Map.LoadPages(ctx, need); err != nil {
+			return 0, nil, err
+		}
+	}
+}
+
+// admitRelocation gives the core what is still live of a batch, or returns the map pages to
+// load first. The caller holds the lock.
+func (w *Writer) admitRelocation(list []clean.Live, buf *buffer.Buffer, c *Completion) (moved layout.BlockCount, need []extent.PageRef, err error) {
+	live := make([][]layout.Range, len(list))
+	for i, e := range list {
+		var missing []extent.PageRef
+		live[i], missing = w.m.StillLive(e.Extent)
+		need = append(need, missing...)
+	}
+	if len(need) > 0 {
+		return 0, need, nil // buf must stay as it is for the next attempt
+	}
+	var ranges []stripe.Range
+	var sums []uint32
+	var start layout.BlockCount // of e in buf
+	for i, e := range list {
+		for _, r := range live[i] {
+			skip := layout.BlockCount(r.Start - e.Start)
+			if start+skip != moved {
+				copy(buf.Bytes[moved.Bytes():], buf.Bytes[(start + skip).Bytes():][:r.Count.Bytes()])
+			}
+			ranges = append(ranges, stripe.Range{Start: r.Start, Count: uint32(r.Count), Kind: stripe.Write})
+			sums = append(sums, e.Sums[skip:][:r.Count]...)
+			moved += r.Count
+		}
+		start += e.Count
+	}
+	if moved == 0 {
+		return 0, nil, nil
+	}
+	w.lastID++
+	id := write.WriteID(w.lastID)
+	if err := w.core.Submit(w.now(), write.Write{ID: id, Ranges: ranges, Relocation: true}); err != nil {
+		return 0, nil, err
+	}
+	w.m.Add(volmap.Payload{ID: id, Range: stripe.Range{Count: uint32(moved), Kind: stripe.Write}, Buf: buf.Retain(), Sums: sums, Waiter: c})
+	return moved, nil, nil
+}
+
+// ColdGeometry waits for the segment that relocated blocks go to, and returns its geometry.
+func (w *Writer) ColdGeometry(ctx context.Context) (g layout.Geometry, err error) {
+	err = w.waitUntil(ctx, waitForRelocation, func() (ready bool, err error) {
+		g, _, err = w.core.RelocationReady(w.now(), 1)
+		return g.K > 0, err
+	}, nil)
+	return g, err
+}
+
+// CloseCold seals the segment that relocated blocks go to.
+func (w *Writer) CloseCold() { w.input(w.core.CloseCold) }

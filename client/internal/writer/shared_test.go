@@ -1,0 +1,45 @@
+package writer
+
+import (
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+)
+
+func TestLargeWritesLeaveAProcessorToSmallOnes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, all, end := NewShared(nil, nil, runtime.GOMAXPROCS(0)), runtime.GOMAXPROCS(0), make(chan struct{})
+		defer close(end)
+		var running atomic.Int32
+		for range all + 1 {
+			go b.limit(smallJob+1, func() { running.Add(1); <-end })
+		}
+		synctest.Wait()
+		if got := int(running.Load()); got != max(1, all-1) {
+			t.Errorf("%d run on %d processors", got, all)
+		}
+		b.limit(smallJob, func() {}) // if it waited, nothing would end it
+	})
+}
+
+func TestAStripeIsSentBeforeMostOfWhatWaitsToBeCopied(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b, end := NewShared(nil, nil, 2), make(chan struct{})
+		go b.limit(smallJob+1, func() { <-end })
+		synctest.Wait()
+		var copied atomic.Int32
+		for range 8 {
+			go func() { b.copy(make([]byte, 2*smallJob), make([]byte, 2*smallJob)); copied.Add(1) }()
+		}
+		synctest.Wait()
+		sent := make(chan struct{})
+		defer close(sent)
+		go b.limit(smallJob+1, func() { <-sent })
+		synctest.Wait()
+		close(end)
+		if synctest.Wait(); copied.Load() != 1 {
+			t.Errorf("%d writes were copied first", copied.Load())
+		}
+	})
+}
