@@ -40,10 +40,16 @@ func TestALostShardMakesWayOnlyWhereItIsNeedless(t *testing.T) {
 		SealSegments{Volume: 1, Epoch: 1, Seals: []Seal{{Segment: 1, First: 1, Last: 1, Count: 1, Shards: []ShardSeal{shard, shard, shard}}}},
 		MarkFinalized{Segments: one})
 
-	before, first, second := []Placement{{1, 1}, {2, 1}, {3, 1}}, Stray{1, Placement{1, 2}}, Stray{2, Placement{2, 2}}
+	before, first, second := []Placement{at(1, 1), at(2, 1), at(3, 1)}, stray(1, 1, 2), stray(2, 2, 2)
 	adopts(0, before, first, second) // a sound shard stays
 	must(MarkLost{Shards: []ShardAt{{1, 0, 1}, {1, 1, 1}, {1, 2, 1}}})
 	adopts(0b111, before, first) // and so does one whose good blocks may be needed
-	adopts(0b001, []Placement{{3, 1}, {1, 2}, {2, 2}}, first, second)
-	adopts(0, []Placement{{4, 2}, {1, 2}, {2, 2}}, Stray{0, Placement{4, 2}})
+	adopts(0b001, []Placement{at(3, 1), at(1, 2), at(2, 2)}, first, second)
+	adopts(0, []Placement{at(4, 2), at(1, 2), at(2, 2)}, stray(0, 4, 2))
+}
+
+func at(d layout.DeviceID, g layout.Generation) Placement { return Placement{Device: d, Generation: g} }
+
+func stray(shard layout.ShardIndex, d layout.DeviceID, g layout.Generation) Stray {
+	return Stray{Shard: shard, At: at(d, g)}
 }

@@ -1,61 +1,13 @@
 package state
 
 import (
+	"slices"
+	"strings"
+
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/state/internal/catalog"
 )
-
-// Cell is the cell's identity; ID is 0 before FormCell.
-type Cell struct {
-	ID          layout.CellID      `cbor:"1,keyasint"`
-	ShardLength layout.ShardOffset `cbor:"2,keyasint"`
-	Members     []Member           `cbor:"3,keyasint,omitempty"` // metadata servers that were seen, by address
-	Restored    []Gap              `cbor:"4,keyasint,omitempty"` // one for each restoration from a backup
-	// Rebalancing is the log index at which the rebalance under way began; 0: none is.
-	Rebalancing uint64 `cbor:"5,keyasint,omitempty"`
-}
-
-// Member is what is known of a metadata server's directory. An old copy of it has
-// the same number and was opened less often.
-type Member struct {
-	Address   string `cbor:"1,keyasint"`
-	Directory uint64 `cbor:"2,keyasint"` // drawn when the directory was first used
-	Life      uint64 `cbor:"3,keyasint"` // how often it was opened
-}
-
-// Gap are the segment ids that may have been handed out after a backup was made and
-// before it was restored: those above After, up to Last. Nobody knows what they hold.
-type Gap struct {
-	After layout.SegmentID `cbor:"1,keyasint,omitempty"`
-	Last  layout.SegmentID `cbor:"2,keyasint"`
-}
-
-// Unknown tells whether a segment may be of the time between a backup and its
-// restoration.
-func (c *Cell) Unknown(id layout.SegmentID) bool {
-	for _, g := range c.Restored {
-		if id > g.After && id <= g.Last {
-			return true
-		}
-	}
-	return false
-}
-
-// Older tells whether a segment is older than the last restoration: more may have
-// happened to it than the state knows.
-func (c *Cell) Older(id layout.SegmentID) bool {
-	return len(c.Restored) > 0 && id <= c.Restored[len(c.Restored)-1].Last
-}
-
-// Member gives what is known of the server of an address; zero when nothing is.
-func (c *Cell) Member(address string) Member {
-	for _, m := range c.Members {
-		if m.Address == address {
-			return m
-		}
-	}
-	return Member{}
-}
 
 func (c FormCell) check() error {
 	if c.Cell == 0 {
@@ -64,33 +16,131 @@ func (c FormCell) check() error {
 	if c.ShardLength == 0 {
 		return nil
 	}
-	return checkShardLength("form cell", c.ShardLength)
+	return catalog.CheckShardLength("form cell", c.ShardLength)
 }
 
-func checkShardLength(op string, n layout.ShardOffset) error {
-	if n < layout.BlockSize || n%layout.BlockSize != 0 || n > layout.MaxShardLength {
-		return errs.New(errs.InvalidArgument, op, "shard length of %d bytes", n).
-			WithHint("a shard length is a multiple of %d, up to %d", layout.BlockSize, layout.MaxShardLength)
-	}
-	return nil
-}
-
-func (c FormCell) apply(t *tables, r *Result) error {
+func (c FormCell) apply(t *machine, r *Result) error {
 	want := Cell{ID: c.Cell, ShardLength: c.ShardLength}
 	if want.ShardLength == 0 {
 		want.ShardLength = layout.DefaultShardLength
 	}
 	r.Cell = want.ID
-	if t.cell.ID == want.ID && t.cell.ShardLength == want.ShardLength {
+	if t.Cell.ID == want.ID && t.Cell.ShardLength == want.ShardLength {
 		r.Repeat = true
 		return nil
 	}
-	if t.cell.ID != 0 {
+	if t.Cell.ID != 0 {
 		return errs.New(errs.Conflict, "form cell", "this is already cell %x with shards of %d bytes, not %x with %d",
-			uint64(t.cell.ID), t.cell.ShardLength, uint64(want.ID), want.ShardLength).
+			uint64(t.Cell.ID), t.Cell.ShardLength, uint64(want.ID), want.ShardLength).
 			WithHint("a cell is formed only once; use empty directories for a new one")
 	}
-	t.cell = want
+	t.Cell = want
 	r.emit(CellFormed{Cell: want.ID, ShardLength: want.ShardLength})
+	return nil
+}
+
+const (
+	// restoreIDs and restoreEpochs are left out after a backup was restored: more
+	// than any cell hands out between two backups.
+	restoreIDs    = 1 << 40
+	restoreEpochs = 1 << 32
+	// perMs is more ids of a kind, or epochs of a volume, than a cell uses in a millisecond,
+	// and few enough for the numbers to stay exact in JSON's floats.
+	perMs = 1 << 10
+)
+
+func (c RestoreCell) check() error { return nil }
+
+// apply ends everything that was under way when the backup was made, and leaves out
+// the ids and epochs that may have been used since.
+func (c RestoreCell) apply(t *machine, r *Result) error {
+	if t.Cell.ID == 0 {
+		return errs.New(errs.InvalidArgument, "restore the cell", "the backup is of a cell that had not formed")
+	}
+	if len(t.Cell.Restored) == catalog.MaxRestored {
+		return errs.New(errs.TooLarge, "restore the cell", "it was restored %d times", catalog.MaxRestored)
+	}
+	for _, id := range sessionIDs(t) {
+		if err := t.endSession(id, true, r); err != nil {
+			return err
+		}
+	}
+	gap := Gap{After: t.Last.Segment}
+	skip(&t.Last.Server, restoreIDs, c.AtUnixMs)
+	skip(&t.Last.Device, restoreIDs, c.AtUnixMs)
+	skip(&t.Last.Session, restoreIDs, c.AtUnixMs)
+	skip(&t.Last.Volume, restoreIDs, c.AtUnixMs)
+	skip(&t.Last.Segment, restoreIDs, c.AtUnixMs)
+	skip(&t.Last.Snapshot, restoreIDs, c.AtUnixMs)
+	skip(&t.Last.Reservation, restoreIDs, c.AtUnixMs)
+	gap.Last = t.Last.Segment
+	t.Cell.Restored = append(slices.Clone(t.Cell.Restored), gap)
+	t.Cell.Members = nil
+	t.Volumes.Copy().Scan(func(_ layout.VolumeID, v *Volume) bool {
+		if !v.Purged {
+			t.skipEpochs(v.ID, c.AtUnixMs, r)
+		}
+		return true
+	})
+	r.Cell = t.Cell.ID
+	r.emit(CellRestored{Gap: gap})
+	return nil
+}
+
+// skip takes a counter to a number that grows with the time, faster than any cell counts:
+// a fixed step would lead two restorations of one backup to the same numbers. The step
+// remains for a clock that is behind the backup's counter.
+func skip[N ~uint64](last *N, step N, atUnixMs uint64) {
+	if byClock := step + N(atUnixMs*perMs); byClock > *last {
+		*last = byClock
+	} else {
+		*last += step
+	}
+}
+
+// skipEpochs begins a later epoch that nobody writes, as taking the lease would.
+func (t *machine) skipEpochs(id layout.VolumeID, atUnixMs uint64, r *Result) {
+	v := t.Volume(id)
+	skip(&v.Epoch, restoreEpochs, atUnixMs)
+	v.Closed = t.endUnsealed(v, r, false) == 0
+	if v.Closed {
+		v.Undecided = ""
+		addCut(v, Cut{Before: v.Epoch, Seq: t.Vouched(v)})
+	}
+	t.PutVolume(v)
+}
+
+func sessionIDs(t *machine) (ids []layout.SessionID) {
+	t.Sessions.Scan(func(id layout.SessionID, _ *Session) bool { ids = append(ids, id); return true })
+	return ids
+}
+
+func (c RecordMember) check() error {
+	if c.Member.Address == "" || len(c.Member.Address) > MaxText {
+		return errs.New(errs.InvalidArgument, "record a metadata server", "an address of %d bytes", len(c.Member.Address))
+	}
+	return nil
+}
+
+// apply keeps the list in the order of addresses. An earlier life of the same
+// directory is refused: it is an old copy.
+func (c RecordMember) apply(t *machine, r *Result) error {
+	known := t.Cell.Member(c.Member.Address)
+	if known == c.Member || known == (Member{}) && c.Member.Life == 0 {
+		r.Repeat = true
+		return nil
+	}
+	if known.Directory == c.Member.Directory && c.Member.Life != 0 && c.Member.Life < known.Life {
+		return errs.New(errs.Conflict, "record a metadata server", "%s has already been opened %d times, this directory claims %d", known.Address, known.Life, c.Member.Life)
+	}
+	list := slices.DeleteFunc(slices.Clone(t.Cell.Members), func(m Member) bool { return m.Address == c.Member.Address })
+	if c.Member.Life != 0 {
+		if len(list) == catalog.MaxMembers {
+			return errs.New(errs.TooLarge, "record a metadata server", "%d are recorded", catalog.MaxMembers)
+		}
+		list = append(list, c.Member)
+		slices.SortFunc(list, func(a, b Member) int { return strings.Compare(a.Address, b.Address) })
+	}
+	t.Cell.Members = list
 	return nil
 }

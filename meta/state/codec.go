@@ -2,23 +2,18 @@ package state
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"reflect"
 
-	"github.com/fxamacker/cbor/v2"
-
 	"strake/internal/errs"
+	"strake/meta/state/internal/codec"
 )
-
-// newerProgram is what to do about bytes of a later version.
-const newerProgram = "a newer version of strake wrote this: run that version or a later one on this server"
 
 // Encode gives a command's bytes: version (1 byte, see Since), type (1 byte), and the
 // command's fields as deterministic CBOR with the numbers of their tags for
 // keys (a geometry's keys are "K" and "M"). The same command gives the same bytes.
 func Encode(cmd Command) []byte {
-	body, err := encoding().Marshal(cmd)
+	body, err := codec.Marshal(cmd)
 	if err != nil {
 		panic(fmt.Sprintf("encode command %T: %v", cmd, err)) // only a type that CBOR can't carry: a bug
 	}
@@ -36,12 +31,12 @@ func Decode(b []byte) (Command, error) {
 	if len(b) < 2 {
 		return nil, errs.New(errs.Corrupt, op, "%d bytes", len(b))
 	}
-	if b[0] < firstVersion || b[0] > Version {
-		return nil, errs.New(errs.Version, op, "version %d, this program reads %d to %d", b[0], firstVersion, Version).WithHint(newerProgram)
+	if b[0] < codec.FirstVersion || b[0] > Version {
+		return nil, errs.New(errs.Version, op, "version %d, this program reads %d to %d", b[0], codec.FirstVersion, Version).WithHint(codec.NewerProgram)
 	}
 	k := kinds[b[1]]
 	if k.decode == nil {
-		return nil, errs.New(errs.Version, op, "unknown command type %d", b[1]).WithHint(newerProgram)
+		return nil, errs.New(errs.Version, op, "unknown command type %d", b[1]).WithHint(codec.NewerProgram)
 	}
 	cmd, err := k.decode(b[2:])
 	if err != nil {
@@ -62,7 +57,7 @@ type kind struct {
 
 func of[T Command]() kind {
 	var zero T
-	return kind{decode: decodeAs[T], zero: zero, marked: hasMarks(reflect.TypeFor[T]())}
+	return kind{decode: decodeAs[T], zero: zero, marked: codec.HasMarks(reflect.TypeFor[T]())}
 }
 
 // kinds are all commands by their type. Immutable.
@@ -118,47 +113,8 @@ var kinds = [1 << 8]kind{
 
 func decodeAs[T Command](b []byte) (Command, error) {
 	var c T
-	if err := decodeStrict(b, &c); err != nil {
-		return nil, undecoded(err, fmt.Sprintf("decode command type %d", c.Type()))
+	if err := codec.Unmarshal(b, &c); err != nil {
+		return nil, codec.DecodeError(err, fmt.Sprintf("decode command type %d", c.Type()))
 	}
 	return c, nil
-}
-
-// undecoded is the refusal of bytes that are no record this program knows: Version
-// for one with a field that it does not know, else Corrupt.
-func undecoded(err error, op string) error {
-	if _, ok := errors.AsType[*cbor.UnknownFieldError](err); ok {
-		return errs.As(err, errs.Version, "%s", op).(*errs.Error).WithHint(newerProgram)
-	}
-	return errs.As(err, errs.Corrupt, "%s", op)
-}
-
-func decodeStrict(b []byte, to any) error { return decoding().Unmarshal(b, to) }
-
-// The CBOR modes are immutable.
-var (
-	encMode, errEnc = cbor.CoreDetEncOptions().EncMode()
-	decMode, errDec = cbor.DecOptions{
-		DupMapKey:         cbor.DupMapKeyEnforcedAPF,
-		IndefLength:       cbor.IndefLengthForbidden,
-		TagsMd:            cbor.TagsForbidden,
-		ExtraReturnErrors: cbor.ExtraDecErrorUnknownField,
-		MaxArrayElements:  1 << 16,
-		MaxMapPairs:       64,
-		MaxNestedLevels:   8,
-	}.DecMode()
-)
-
-func encoding() cbor.EncMode {
-	if errEnc != nil {
-		panic(errEnc)
-	}
-	return encMode
-}
-
-func decoding() cbor.DecMode {
-	if errDec != nil {
-		panic(errDec)
-	}
-	return decMode
 }

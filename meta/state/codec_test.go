@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/state/internal/codec"
 	"strake/proto/stripe"
 )
 
@@ -47,9 +48,11 @@ func samples() []Command {
 		MarkSound{ID: 1, Shards: []ShardAt{{Segment: 2, Shard: 3, Generation: 4}}},
 		ChangeDevices{ID: 1, Devices: []layout.DeviceID{2, 3}, Change: GiveUpDevice, Registered: 4},
 		RemoveServer{ID: 1, Server: 2},
-		SetClass{ID: 1, Class: ClassRecord{2, "c", 3, 4, 5, 6, 7, 8, 9, 10, 11}, Add: true, Seen: 12, CapacityBytes: 13, CapacityOps: 14},
+		SetClass{ID: 1, Class: ClassRecord{Number: 2, Name: "c", ReservedBytes: 3, ReservedOps: 4, LimitBytes: 5, LimitOps: 6, Weight: 7,
+			TargetNs: 8, SLONs: 9, SLOBytes: 10, Changed: 11}, Add: true, Seen: 12, CapacityBytes: 13, CapacityOps: 14},
 		RemoveClass{ID: 1, Name: "c"},
-		Reserve{ID: 1, Reservation: Reservation{2, "job", 3, 4, 5, 6, 7, "t"}, CapacityBytes: 8, CapacityOps: 9, Joint: true},
+		Reserve{ID: 1, Reservation: Reservation{ID: 2, Job: "job", Class: 3, Bytes: 4, Ops: 5, TTLNs: 6, Renewed: 7, Tenant: "t"},
+			CapacityBytes: 8, CapacityOps: 9, Joint: true},
 		RenewReservation{ID: 1, Job: "job", TTLNs: 2},
 		EndReservation{ID: 1, Job: "job", Renewed: 2},
 		RestoreCell{ID: 1, AtUnixMs: 2},
@@ -65,7 +68,7 @@ func samples() []Command {
 		FreeSegments{ID: 1, Volume: 3},
 		Rebalance{ID: 1, On: true, Began: 5, Why: "even"},
 		FlattenVolume{ID: 1, Volume: ref, Stop: true},
-		AdoptShards{ID: 1, Segment: 2, Shards: []Stray{{3, Placement{4, 5}}}},
+		AdoptShards{ID: 1, Segment: 2, Shards: []Stray{stray(3, 4, 5)}},
 		MarkBadParity{ID: 1, Segment: 2},
 	}
 }
@@ -166,8 +169,8 @@ func reseal(b []byte) {
 		return
 	}
 	le.PutUint32(b[12:], crc32.Checksum(b[:12], stripe.Castagnoli))
-	for b = b[16:]; len(b) >= frameHeader+4; {
-		n := frameHeader + int(le.Uint32(b[4:]))
+	for b = b[16:]; len(b) >= codec.FrameHeader+4; {
+		n := codec.FrameHeader + int(le.Uint32(b[4:]))
 		if n > len(b)-4 {
 			return
 		}

@@ -62,21 +62,10 @@ type Command interface {
 	Type() Type
 	// CommandID is the command's id, 0 when it is not remembered.
 	CommandID() CommandID
-	// request is the part that the client chose, the same in each repeat: what
-	// the leader added (placements, its clock) is cleared.
-	request() Command
 	// check refuses what no state would accept; it needs no state.
 	check() error
 	// apply changes the tables, or refuses and changes nothing.
-	apply(t *tables, r *Result) error
-}
-
-// VolumeRef names a volume by id, or by tenant and name when the id is 0. An
-// empty tenant is "default".
-type VolumeRef struct {
-	ID     layout.VolumeID `cbor:"1,keyasint,omitempty"`
-	Tenant string          `cbor:"2,keyasint,omitempty"`
-	Name   string          `cbor:"3,keyasint,omitempty"`
+	apply(t *machine, r *Result) error
 }
 
 // FormCell is the first command of all: it gives the cell its identity.

@@ -40,36 +40,11 @@
 // is left to recover. An epoch outlives its session on purpose: time alone
 // decides nothing, a writer is out only once a higher epoch began.
 //
-// # Invariants
+// # Packages
 //
-// Check verifies them and names the one that broke.
-//
-//	I1  No id is above the highest handed out, and none is handed out twice.
-//	I2  Each device is listed by exactly one server, the one its record names.
-//	I3  A volume's record is possible: name, size, geometry; a holder is a
-//	    session that exists; purged implies removed and not held; undecided
-//	    implies an epoch that is not closed. Epochs only grow.
-//	I4  A root covers no more than seals, cuts and roots vouch for; root
-//	    numbers grow by one, covers never falls.
-//	I5  Cuts rise strictly in epoch and seq, and no sealed data segment of an
-//	    epoch below a cut ends beyond it. (So an old cut only repeats the seals.)
-//	I6  A segment's record is possible: its volume and devices exist, its shards
-//	    are on distinct devices, its epoch is none of the future, m is the
-//	    volume's and k is not above it.
-//	I7  A seal describes a possible list (see Seal) and never changes; an empty
-//	    segment is dropped. A retired data segment ends at or before its
-//	    `retired`, which is at or before the root's covers.
-//	I8  Once an epoch is closed, no lower epoch has an unsealed segment. Before
-//	    that, only open data segments.
-//	I9  What is kept for repeats is bounded, and in log order.
-//	I11 Every class and reservation is possible, of a name and number of its own;
-//	    a reservation's class exists.
-//	I12 A snapshot lies in its branch's history; of one branch's snapshots a later
-//	    one has no lower seq and no older root. A removed one exists as long as
-//	    something stands on it, and what a branch began as, or a session reads,
-//	    exists.
-//	I13 A segment that the head or a snapshot names is needed, and no other is.
-//	I10 Every index and figure agrees with the records.
+// This package has the commands, their encoding and what they do. Below it,
+// internal/catalog has the records, their indexes, the queries and the invariants;
+// internal/codec the snapshot format; internal/index the sets that indexes are made of.
 //
 // # Repeats
 //
@@ -85,15 +60,6 @@
 // trees and is read from any goroutine. A View taken between any two commands
 // makes the second copy the tree paths that it touches, some tens of KiB: take
 // one per batch of commands rather than one per command.
-//
-// # Memory
-//
-// Segments are packed into strings (see pack) and indexes into runs (see
-// index), both without pointers for the collector to follow. 4 Mi segments of
-// 4+2 are budgeted 1.5 GiB; a test measures.
-//
-// The formats are told where they are written: commands at Encode, segment
-// records at pack, snapshots at Snapshot.
 //
 // # Design notes
 //

@@ -33,7 +33,7 @@ func (c SealSegments) check() error {
 	return checkSeals("seal segments", c.Seals)
 }
 
-func (c SealSegments) apply(t *tables, r *Result) error {
+func (c SealSegments) apply(t *machine, r *Result) error {
 	op := "seal segments"
 	v, err := t.current(op, c.Volume, c.Epoch)
 	if err != nil {
@@ -55,7 +55,7 @@ func (c SealSegments) apply(t *tables, r *Result) error {
 	}
 	r.Repeat = len(todo) == 0
 	t.sealAll(todo, v, r)
-	t.putVolume(v)
+	t.PutVolume(v)
 	return nil
 }
 
@@ -64,7 +64,7 @@ func (c SealSegments) apply(t *tables, r *Result) error {
 // A segment that left the state had ended, and nothing that it held counts: its
 // seal is left out too.
 // allow has the last word on unsealed segments.
-func (t *tables) judgeSeals(op string, v *Volume, seals []Seal, allow func(*Segment, *Seal) error) (todo []Seal, err error) {
+func (t *machine) judgeSeals(op string, v *Volume, seals []Seal, allow func(*Segment, *Seal) error) (todo []Seal, err error) {
 	for i := range seals {
 		seal := &seals[i]
 		s, err := t.named(op, seal.Segment)
@@ -75,13 +75,13 @@ func (t *tables) judgeSeals(op string, v *Volume, seals []Seal, allow func(*Segm
 			continue
 		}
 		if s.Volume != v.ID {
-			return nil, errs.New(errs.NotFound, op, "segment %d does not belong to volume %s", seal.Segment, v.path())
+			return nil, errs.New(errs.NotFound, op, "segment %d does not belong to volume %s", seal.Segment, v.FullName())
 		}
-		if err := seal.fits(s); err != nil {
+		if err := seal.Fits(s); err != nil {
 			return nil, err
 		}
 		if !s.Unsealed() {
-			if !s.sealedAs(seal) {
+			if !sealedAs(s, seal) {
 				return nil, errs.New(errs.Conflict, op, "segment %d is %v at seq %d with %d stripes, not at seq %d with %d",
 					s.ID, s.State, s.Seal.Last, s.Seal.Count, seal.Last, seal.Count).
 					WithHint("a segment is sealed only once; read its seal and continue from there")
@@ -100,21 +100,21 @@ func (t *tables) judgeSeals(op string, v *Volume, seals []Seal, allow func(*Segm
 }
 
 // sealedAs tells whether the segment ended as the seal says.
-func (s *Segment) sealedAs(seal *Seal) bool {
+func sealedAs(s *Segment, seal *Seal) bool {
 	if s.State == Dropped {
 		return seal.Count == 0
 	}
-	return s.Seal.equal(seal)
+	return s.Seal.Equal(seal)
 }
 
-func (t *tables) sealAll(seals []Seal, v *Volume, r *Result) {
+func (t *machine) sealAll(seals []Seal, v *Volume, r *Result) {
 	for i := range seals {
-		t.sealSegment(t.segment(seals[i].Segment), seals[i], v, r)
+		t.sealSegment(t.Segment(seals[i].Segment), seals[i], v, r)
 	}
 }
 
 // sealSegment ends a segment. An empty one holds nothing and is dropped.
-func (t *tables) sealSegment(s *Segment, seal Seal, v *Volume, r *Result) {
+func (t *machine) sealSegment(s *Segment, seal Seal, v *Volume, r *Result) {
 	if seal.Count == 0 {
 		t.setDropped(s, v, r)
 		return
@@ -123,7 +123,7 @@ func (t *tables) sealSegment(s *Segment, seal Seal, v *Volume, r *Result) {
 	if !s.Map {
 		v.LastSeq = max(v.LastSeq, seal.Last)
 	}
-	t.putSegment(s, v)
+	t.PutSegment(s, v)
 	r.emit(SegmentSealed{Segment: s.ID, First: seal.First, Last: seal.Last, Count: seal.Count})
 }
 
@@ -143,7 +143,7 @@ func (c CloseEpoch) check() error {
 	return checkSeals("close epoch", c.Seals)
 }
 
-func (c CloseEpoch) apply(t *tables, r *Result) error {
+func (c CloseEpoch) apply(t *machine, r *Result) error {
 	op := "close epoch"
 	v, err := t.current(op, c.Volume, c.Epoch)
 	if err != nil {
@@ -153,8 +153,8 @@ func (c CloseEpoch) apply(t *tables, r *Result) error {
 	if c.Undecided != "" {
 		return c.block(t, v, r)
 	}
-	if stands := t.vouched(v); !v.Closed && c.Cut < stands {
-		return errs.New(errs.Conflict, op, "volume %s: cut %d, but seals, cuts, root and snapshots require seq %d", v.path(), c.Cut, stands).
+	if stands := t.Vouched(v); !v.Closed && c.Cut < stands {
+		return errs.New(errs.Conflict, op, "volume %s: cut %d, but seals, cuts, root and snapshots require seq %d", v.FullName(), c.Cut, stands).
 			WithHint("the log cannot end before data that is sealed or in a snapshot")
 	}
 	todo, err := t.judgeSeals(op, v, c.Seals, c.allow)
@@ -168,21 +168,21 @@ func (c CloseEpoch) apply(t *tables, r *Result) error {
 		return err
 	}
 	t.sealAll(todo, v, r)
-	t.reach(v)
-	v.addCut(Cut{Before: c.Epoch, Seq: c.Cut})
+	t.Reach(v)
+	addCut(v, Cut{Before: c.Epoch, Seq: c.Cut})
 	v.Closed, v.Undecided = true, ""
 	if c.AcceptLoss {
 		c.recordLoss(t, v, r)
 	}
-	t.putVolume(v)
+	t.PutVolume(v)
 	r.emit(EpochClosed{Volume: v.ID, Epoch: c.Epoch, Cut: c.Cut})
 	return nil
 }
 
 // recordLoss puts on record who gave up what.
-func (c CloseEpoch) recordLoss(t *tables, v *Volume, r *Result) {
+func (c CloseEpoch) recordLoss(t *machine, v *Volume, r *Result) {
 	loss := Loss{Epoch: c.Epoch, Cut: c.Cut, After: c.AcceptAfter, AtUnix: c.AtUnix}
-	if holder, ok := t.sessions.Get(v.Holder); ok {
+	if holder, ok := t.Sessions.Get(v.Holder); ok {
 		loss.By = holder.Owner
 	}
 	if c.From != "" {
@@ -195,16 +195,16 @@ func (c CloseEpoch) recordLoss(t *tables, v *Volume, r *Result) {
 
 // block records why recovery can't decide. The epoch stays open, and a later
 // CloseEpoch may still close it.
-func (c CloseEpoch) block(t *tables, v *Volume, r *Result) error {
+func (c CloseEpoch) block(t *machine, v *Volume, r *Result) error {
 	if v.Closed {
-		return errs.New(errs.Conflict, "close epoch", "volume %s: everything before epoch %d is decided already", v.path(), c.Epoch)
+		return errs.New(errs.Conflict, "close epoch", "volume %s: everything before epoch %d is decided already", v.FullName(), c.Epoch)
 	}
 	if v.Undecided == c.Undecided {
 		r.Repeat = true
 		return nil
 	}
 	v.Undecided = c.Undecided
-	t.putVolume(v)
+	t.PutVolume(v)
 	r.emit(RecoveryBlocked{Volume: v.ID, Epoch: c.Epoch, Reason: c.Undecided})
 	return nil
 }
@@ -232,7 +232,7 @@ func (c CloseEpoch) repeat(v *Volume, todo []Seal, r *Result) error {
 		}
 	}
 	if was != c.Cut || len(todo) > 0 {
-		return errs.New(errs.Conflict, "close epoch", "volume %s: epoch %d was closed at seq %d, not at %d", v.path(), c.Epoch, was, c.Cut).
+		return errs.New(errs.Conflict, "close epoch", "volume %s: epoch %d was closed at seq %d, not at %d", v.FullName(), c.Epoch, was, c.Cut).
 			WithHint("an earlier recovery closed it; reopen the volume and start from its cut")
 	}
 	r.Repeat = true
@@ -240,13 +240,13 @@ func (c CloseEpoch) repeat(v *Volume, todo []Seal, r *Result) error {
 }
 
 // checkComplete: every segment that lower epochs left unsealed has its seal here.
-func (t *tables) checkComplete(op string, v *Volume, e layout.Epoch, seals []Seal) error {
+func (t *machine) checkComplete(op string, v *Volume, e layout.Epoch, seals []Seal) error {
 	sealed := make(map[layout.SegmentID]bool, len(seals))
 	for i := range seals {
 		sealed[seals[i].Segment] = true
 	}
-	for _, id := range t.members(t.unsealed, uint64(v.ID)) {
-		if s := t.segment(id); s.Epoch < e && !sealed[id] {
+	for _, id := range t.Members(t.Unsealed, uint64(v.ID)) {
+		if s := t.Segment(id); s.Epoch < e && !sealed[id] {
 			return errs.New(errs.InvalidArgument, op, "segment %d of epoch %d has no seal", id, s.Epoch).
 				WithHint("an epoch is closed as a whole: a seal for each unsealed segment of lower epochs, in one command")
 		}

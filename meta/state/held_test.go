@@ -39,13 +39,13 @@ func TestWhatARemovalFreesIsWhatWasTold(t *testing.T) {
 				return
 			}
 			before := neededBytes(s.t)
-			s.t.frozen.Scan(func(id layout.SnapshotID, f *Frozen) bool {
+			s.t.Snapshots.Scan(func(id layout.SnapshotID, f *Frozen) bool {
 				if f.Removed {
 					return true
 				}
 				told, _ := view.Frees(f)
-				after := &State{t: s.t.clone()}
-				after.t.removeFrozen(after.t.snapshotOf(id), &Result{})
+				after := &State{t: &machine{s.t.Clone()}}
+				after.t.removeFrozen(after.t.SnapshotOf(id), &Result{})
 				if freed := before - neededBytes(after.t); freed != told {
 					t.Fatalf("seed %d index %d: removing %+v frees %d bytes, told were %d", seed, view.Applied(), f, freed, told)
 				}
@@ -62,11 +62,11 @@ func TestWhatARemovalFreesIsWhatWasTold(t *testing.T) {
 }
 
 // neededBytes is what the sealed segments hold that a head or a snapshot needs.
-func neededBytes(t *tables) (n uint64) {
-	t.volumes.Scan(func(id layout.VolumeID, v *Volume) bool {
-		t.byVolume.ascend(uint64(id), 0, func(m uint64) bool {
-			if s := t.segment(layout.SegmentID(m)); (s.State == Sealed || s.State == Finalized) && t.needed(s, v) {
-				n += s.Seal.storedBytes()
+func neededBytes(t *machine) (n uint64) {
+	t.Volumes.Scan(func(id layout.VolumeID, v *Volume) bool {
+		t.ByVolume.Ascend(uint64(id), 0, func(m uint64) bool {
+			if s := t.Segment(layout.SegmentID(m)); (s.State == Sealed || s.State == Finalized) && t.Needed(s, v) {
+				n += s.Seal.StoredBytes()
 			}
 			return true
 		})

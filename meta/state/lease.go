@@ -3,9 +3,11 @@ package state
 import (
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/state/internal/catalog"
 )
 
-func (c AcquireLease) check() error { return c.Volume.check("acquire lease") }
+func (c AcquireLease) check() error { return catalog.CheckRef(c.Volume, "acquire lease") }
+
 func (c ReleaseLease) check() error { return nil }
 
 // apply begins the next epoch. Everything that lower epochs may still append
@@ -17,17 +19,17 @@ func (c ReleaseLease) check() error { return nil }
 //   - open data segments stay unsealed: only their shards can tell what counts.
 //
 // When nothing is left, the epoch is closed at once.
-func (c AcquireLease) apply(t *tables, r *Result) error {
-	v, err := t.resolve("acquire lease", c.Volume)
+func (c AcquireLease) apply(t *machine, r *Result) error {
+	v, err := t.Resolve("acquire lease", c.Volume)
 	if err != nil {
 		return err
 	}
-	op := "acquire lease of volume " + v.path()
-	session, ok := t.sessions.Get(c.Session)
+	op := "acquire lease of volume " + v.FullName()
+	session, ok := t.Sessions.Get(c.Session)
 	if !ok {
 		return errs.New(errs.LeaseLost, op, "session %d has ended", c.Session).WithHint("open a new session")
 	}
-	if err := v.Writer.admit(op, c); err != nil {
+	if err := admitResume(v.Writer, op, c); err != nil {
 		return err
 	}
 	if v.Holder != 0 && v.Holder != c.Session && !c.Force && !c.Resume && !t.yields(v.Holder, session) {
@@ -39,34 +41,34 @@ func (c AcquireLease) apply(t *tables, r *Result) error {
 	}
 	v.Epoch++
 	v.Holder = c.Session
-	v.Writer.granted(c, v.Epoch, session.Janitor || layout.IsRecovery(session.Owner))
+	grantResumable(&v.Writer, c, v.Epoch, session.Janitor || layout.IsRecovery(session.Owner))
 	r.emit(LeaseTaken{Volume: v.ID, Epoch: v.Epoch, Session: c.Session, Old: old})
 	data := t.endUnsealed(v, r, false)
 	v.Closed = data == 0
 	if v.Closed {
 		v.Undecided = ""
 		if v.Epoch > 1 {
-			v.addCut(Cut{Before: v.Epoch, Seq: t.vouched(v)})
+			addCut(v, Cut{Before: v.Epoch, Seq: t.Vouched(v)})
 		}
 	}
-	t.putVolume(v)
-	r.Volume, r.Epoch, r.Open = v.ID, v.Epoch, t.open(v)
+	t.PutVolume(v)
+	r.Volume, r.Epoch, r.Open = v.ID, v.Epoch, t.Open(v)
 	return nil
 }
 
 // yields tells whether the holder gives way without force: a janitor does, to
 // all but janitors.
-func (t *tables) yields(holder layout.SessionID, to *Session) bool {
-	h, _ := t.sessions.Get(holder)
+func (t *machine) yields(holder layout.SessionID, to *Session) bool {
+	h, _ := t.Sessions.Get(holder)
 	return h.Janitor && !to.Janitor
 }
 
 // endUnsealed ends the unsealed segments that need no recovery, and with
 // givenBack also open data segments, which their writer says are empty. It
 // tells how many are left.
-func (t *tables) endUnsealed(v *Volume, r *Result, givenBack bool) (left int) {
-	for _, id := range t.members(t.unsealed, uint64(v.ID)) {
-		s := t.segment(id)
+func (t *machine) endUnsealed(v *Volume, r *Result, givenBack bool) (left int) {
+	for _, id := range t.Members(t.Unsealed, uint64(v.ID)) {
+		s := t.Segment(id)
 		switch {
 		case s.State == Open && s.Map && s.Listed:
 			t.sealSegment(s, s.Seal, v, r)
@@ -79,16 +81,10 @@ func (t *tables) endUnsealed(v *Volume, r *Result, givenBack bool) (left int) {
 	return left
 }
 
-// members gives the segments of one owner of an index that is bounded.
-func (t *tables) members(x index, owner uint64) (ids []layout.SegmentID) {
-	x.ascend(owner, 0, func(id uint64) bool { ids = append(ids, layout.SegmentID(id)); return true })
-	return ids
-}
-
 // addCut appends a cut. One with the same seq says no more than the newer. Past
 // the bound the oldest goes: every sealed segment of its epochs ends at or
 // before it (I5), so it only repeats what the seals say.
-func (v *Volume) addCut(c Cut) {
+func addCut(v *Volume, c Cut) {
 	cuts := append([]Cut(nil), v.Cuts...)
 	if n := len(cuts); n > 0 && cuts[n-1].Seq == c.Seq {
 		cuts = cuts[:n-1]
@@ -96,54 +92,28 @@ func (v *Volume) addCut(c Cut) {
 	cuts = append(cuts, c)
 	v.Cuts = cuts[max(0, len(cuts)-MaxCuts):]
 	v.LastSeq = max(v.LastSeq, c.Seq)
-	v.Writer.cut(c)
-}
-
-// open gives what somebody who opens the volume needs.
-func (t *tables) open(v *Volume) *OpenVolume {
-	// What is unsealed in a closed epoch with a holder is the holder's own.
-	o := &OpenVolume{Volume: *v, Clean: v.Closed && (v.Holder != 0 || v.Unsealed == 0), LastSeq: v.LastCut()}
-	if !v.Closed {
-		o.LastSeq = t.vouched(v)
-	}
-	for _, c := range v.Cuts {
-		if c.Seq > v.Root.Covers {
-			o.Cuts = append(o.Cuts, c)
-		}
-	}
-	o.Ancestors = t.ancestors(v.Origin, v.Root.Covers)
-	ids := t.members(t.unsealed, uint64(v.ID))
-	more := t.members(t.replayed, uint64(v.ID))
-	for len(ids)+len(more) > 0 {
-		from := &ids
-		if len(ids) == 0 || len(more) > 0 && more[0] < ids[0] {
-			from = &more
-		}
-		o.Segments = append(o.Segments, *t.segment((*from)[0]))
-		*from = (*from)[1:]
-	}
-	return o
+	cutResumable(&v.Writer, c)
 }
 
 // repeatedLease completes a remembered AcquireLease. The epoch is the first
 // result's; the segments are as they are now, which is what a writer that
 // never saw the first answer needs.
-func (t *tables) repeatedLease(r Result) Result {
-	v := t.volume(r.Volume)
+func (t *machine) repeatedLease(r Result) Result {
+	v := t.Volume(r.Volume)
 	if v == nil || v.Epoch != r.Epoch {
 		return refused(errs.New(errs.StaleEpoch, "acquire lease", "epoch %d of volume %d, which this command started, has ended", r.Epoch, r.Volume).
 			WithHint("acquire the lease again with a new command id"))
 	}
-	r.Open = t.open(v)
+	r.Open = t.Open(v)
 	return r
 }
 
-func (c ReleaseLease) apply(t *tables, r *Result) error {
+func (c ReleaseLease) apply(t *machine, r *Result) error {
 	v, err := t.current("release lease", c.Volume, c.Epoch)
 	if err != nil {
 		return err
 	}
-	op := "release lease of volume " + v.path()
+	op := "release lease of volume " + v.FullName()
 	r.Volume, r.Epoch = v.ID, v.Epoch
 	if c.Abandon {
 		return t.abandonLease(v, c.Session, r)
@@ -165,15 +135,15 @@ func (c ReleaseLease) apply(t *tables, r *Result) error {
 	}
 	t.endUnsealed(v, r, true)
 	v.Holder = 0
-	v.addCut(Cut{Before: v.Epoch + 1, Seq: c.LastSeq})
-	t.putVolume(v)
+	addCut(v, Cut{Before: v.Epoch + 1, Seq: c.LastSeq})
+	t.PutVolume(v)
 	r.emit(LeaseReleased{Volume: v.ID, Epoch: v.Epoch})
 	return nil
 }
 
 // abandonLease lets a session go of a lease and leaves the epoch as it is. One that
 // is gone already is a success.
-func (t *tables) abandonLease(v *Volume, session layout.SessionID, r *Result) error {
+func (t *machine) abandonLease(v *Volume, session layout.SessionID, r *Result) error {
 	if v.Holder != session || session == 0 {
 		r.Repeat = true
 		return nil
@@ -183,30 +153,30 @@ func (t *tables) abandonLease(v *Volume, session layout.SessionID, r *Result) er
 }
 
 // letGo takes a lease from its holder and leaves the epoch as it is.
-func (t *tables) letGo(v *Volume, r *Result) {
+func (t *machine) letGo(v *Volume, r *Result) {
 	session := v.Holder
 	v.Holder = 0
-	t.putVolume(v)
+	t.PutVolume(v)
 	r.emit(LeaseExpired{Volume: v.ID, Epoch: v.Epoch, Session: session, Unsealed: v.Unsealed})
 }
 
 // current gives a copy of a volume's record to a command of its writer, and
 // refuses one of another epoch.
-func (t *tables) current(op string, id layout.VolumeID, e layout.Epoch) (*Volume, error) {
-	v := t.volume(id)
+func (t *machine) current(op string, id layout.VolumeID, e layout.Epoch) (*Volume, error) {
+	v := t.Volume(id)
 	switch {
 	case v == nil || v.Purged:
 		return nil, errs.New(errs.NotFound, op, "there is no volume %d", id)
 	case e < v.Epoch:
-		return nil, errs.New(errs.StaleEpoch, op, "epoch %d of volume %s has ended: epoch %d belongs to %s", e, v.path(), v.Epoch, t.writer(v)).
+		return nil, errs.New(errs.StaleEpoch, op, "epoch %d of volume %s has ended: epoch %d belongs to %s", e, v.FullName(), v.Epoch, t.writer(v)).
 			WithHint("stop writing; reopen the volume to take it back")
 	case e > v.Epoch || e == 0:
-		return nil, errs.New(errs.InvalidArgument, op, "volume %s is at epoch %d, not %d", v.path(), v.Epoch, e)
+		return nil, errs.New(errs.InvalidArgument, op, "volume %s is at epoch %d, not %d", v.FullName(), v.Epoch, e)
 	}
 	return v, nil
 }
 
-func (t *tables) writer(v *Volume) string {
+func (t *machine) writer(v *Volume) string {
 	if v.Holder == 0 {
 		return "no current writer"
 	}
@@ -214,11 +184,97 @@ func (t *tables) writer(v *Volume) string {
 }
 
 // leaseHeld advises no force: only the caller knows whether it has any.
-func (t *tables) leaseHeld(op string, v *Volume) error {
+func (t *machine) leaseHeld(op string, v *Volume) error {
 	owner := t.owner(v.Holder)
 	err := errs.New(errs.LeaseHeld, op, "it is open for writing by %s (session %d, epoch %d)", owner, v.Holder, v.Epoch)
 	if layout.IsJob(owner) {
 		return err.WithHint("leave the chunk server running, and retry later")
 	}
 	return err.WithHint("close it there; the lease of a killed writer expires automatically")
+}
+
+// admitResume checks that a writer that asks to resume finds the volume as it left it. While
+// its epoch is not closed, the writer recovers the log and checks the end itself.
+func admitResume(w Resumable, op string, c AcquireLease) error {
+	switch {
+	case !c.Resume:
+		return nil
+	case w.Token == 0 || w.Token != c.Token:
+		return errs.New(errs.Conflict, op, "another writer has opened the volume since")
+	case w.Epoch == 0 && w.Cut < c.ResumeSeq:
+		return errs.New(errs.Conflict, op, "acknowledged writes that were not flushed are lost: the log ends at seq %d, not at %d", w.Cut, c.ResumeSeq)
+	}
+	return nil
+}
+
+// grantResumable updates the record for a lease that begins epoch e. A maintenance session
+// only recovers or cleans.
+func grantResumable(w *Resumable, c AcquireLease, e layout.Epoch, maintenance bool) {
+	switch {
+	case c.Token != 0:
+		*w = Resumable{Token: c.Token, Epoch: e}
+	case !maintenance || c.Force:
+		*w = Resumable{}
+	}
+}
+
+// cutResumable notes where the writer's log ended, at the first cut after its epoch.
+func cutResumable(w *Resumable, c Cut) {
+	if w.Epoch != 0 && c.Before > w.Epoch {
+		w.Epoch, w.Cut = 0, c.Seq
+	}
+}
+
+func (c OpenSession) check() error {
+	if len(c.Owner) > MaxText {
+		return errs.New(errs.InvalidArgument, "open session", "owner of %d bytes, at most %d", len(c.Owner), MaxText)
+	}
+	return nil
+}
+
+func (c OpenSession) apply(t *machine, r *Result) error {
+	t.Last.Session++
+	s := &Session{ID: t.Last.Session, Owner: c.Owner, Janitor: c.Janitor}
+	t.PutSession(s)
+	r.Cell, r.Session = t.Cell.ID, s.ID
+	r.emit(SessionOpened{Session: s.ID, Owner: s.Owner})
+	return nil
+}
+
+func (c CloseSession) check() error { return nil }
+
+func (c ExpireSession) check() error { return nil }
+
+func (c CloseSession) apply(t *machine, r *Result) error { return t.endSession(c.Session, false, r) }
+
+func (c ExpireSession) apply(t *machine, r *Result) error { return t.endSession(c.Session, true, r) }
+
+// endSession ends a session and its leases. The epochs stay: a writer that is
+// only cut off from the metadata service may go on until it is fenced, and may
+// still seal. Ending a session that has ended is a success.
+func (t *machine) endSession(id layout.SessionID, expired bool, r *Result) error {
+	if id == 0 || id > t.Last.Session {
+		return errs.New(errs.NotFound, "end session", "session %d never existed", id)
+	}
+	session, ok := t.Sessions.Get(id)
+	if !ok {
+		r.Repeat = true
+		return nil
+	}
+	var volumes []layout.VolumeID
+	t.Held.Ascend(uint64(id), 0, func(v uint64) bool { volumes = append(volumes, layout.VolumeID(v)); return true })
+	for _, volume := range volumes {
+		t.letGo(t.Volume(volume), r)
+	}
+	t.dropSession(session, r)
+	r.emit(SessionEnded{Session: id, Expired: expired})
+	return nil
+}
+
+// owner gives a session's text for people.
+func (t *machine) owner(id layout.SessionID) string {
+	if s, ok := t.Sessions.Get(id); ok && s.Owner != "" {
+		return s.Owner
+	}
+	return "a session without a name"
 }

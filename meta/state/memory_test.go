@@ -36,7 +36,7 @@ func grow(t testing.TB, servers, volumes, n int) *State {
 		epochs[id] = apply(AcquireLease{ID: 1<<42 + CommandID(i), Session: session, Volume: VolumeRef{ID: id}}).Epoch
 	}
 	for done := 0; done < n; {
-		v, _ := s.t.volumes.Get(layout.VolumeID(1 + rnd.Intn(volumes)))
+		v, _ := s.t.Volumes.Get(layout.VolumeID(1 + rnd.Intn(volumes)))
 		c := AllocateSegments{ID: CommandID(rnd.Uint64() | 1<<63), Session: session, Volume: v.ID, Epoch: v.Epoch, Count: 8}
 		for range c.Count {
 			p := PlacedSegment{Geometry: v.Geometry, ShardLength: 64 << 20}
@@ -49,7 +49,7 @@ func grow(t testing.TB, servers, volumes, n int) *State {
 		apply(OpenSegments{Segments: ids})
 		seal := SealSegments{Volume: v.ID, Epoch: v.Epoch}
 		for i, id := range ids {
-			seg := s.t.segment(id)
+			seg := s.t.Segment(id)
 			seal.Seals = append(seal.Seals, possibleSeal(rnd, seg, v.LastSeq+1+layout.Seq(i)*300, 300))
 		}
 		apply(seal)

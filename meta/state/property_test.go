@@ -23,8 +23,8 @@ func snapshotBytes(t testing.TB, s *State) []byte {
 // atIndex gives the snapshot as if the last command had stood at index.
 func atIndex(t testing.TB, s *State, index uint64) []byte {
 	t.Helper()
-	c := &State{t: s.t.clone()}
-	c.t.applied = index
+	c := &State{t: &machine{s.t.Clone()}}
+	c.t.Applied = index
 	return snapshotBytes(t, c)
 }
 
@@ -121,7 +121,7 @@ func TestASealNeverChanges(t *testing.T) {
 				}
 			}
 			for id, was := range seals {
-				if seg, ok := s.View().Segment(id); ok && !seg.Seal.equal(&was) {
+				if seg, ok := s.View().Segment(id); ok && !seg.Seal.Equal(&was) {
 					t.Fatalf("seed %d after %T: segment %d's seal changed", seed, cmd, id)
 				}
 			}

@@ -141,7 +141,7 @@ func (g *commander) client(v *View, vol Volume) Command {
 func (g *commander) freeze(v *View, vol Volume) Command {
 	ref := VolumeRef{ID: vol.ID}
 	name := fmt.Sprintf("s%d", g.rnd.Intn(8))
-	list, _ := v.Snapshots(vol.family(), 0, 0)
+	list, _ := v.Snapshots(vol.FamilyID(), 0, 0)
 	if len(list) > 0 && g.rnd.Intn(3) > 0 {
 		name = list[g.rnd.Intn(len(list))].Name
 	}
@@ -310,7 +310,7 @@ func (g *commander) replace(v *View) Command {
 	shard := g.rnd.Intn(len(s.Placements))
 	to := devices[g.rnd.Intn(len(devices))].ID
 	if shard%2 == 1 { // and shard 0 takes its place
-		return AdoptShards{Segment: s.ID, Shards: []Stray{{layout.ShardIndex(shard), Placement{to, 3}}, {0, Placement{s.Placements[shard].Device, 2}}}}
+		return AdoptShards{Segment: s.ID, Shards: []Stray{stray(layout.ShardIndex(shard), to, 3), stray(0, s.Placements[shard].Device, 2)}}
 	}
 	return ReplaceShard{Segment: s.ID, Shard: layout.ShardIndex(shard), Generation: s.Placements[shard].Generation, Device: to}
 }

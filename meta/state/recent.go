@@ -2,24 +2,11 @@ package state
 
 import (
 	"hash/fnv"
+	"slices"
 
 	"strake/internal/errs"
-	"strake/internal/layout"
+	"strake/meta/state/internal/catalog"
 )
-
-// remembered is a command that was carried out, for its repeats. Only commands
-// whose repeat the state itself does not recognise are remembered, the newest
-// MaxRecent of them; refusals are not: a repeat of a refused command is tried
-// again. Seals, roots, cuts and allocations need no memory, because what they
-// made carries them.
-type remembered struct {
-	ID      CommandID        `cbor:"1,keyasint"`
-	Index   uint64           `cbor:"2,keyasint"`
-	Print   uint64           `cbor:"3,keyasint"` // of the type and the client's part
-	Session layout.SessionID `cbor:"4,keyasint,omitempty"`
-	Volume  layout.VolumeID  `cbor:"5,keyasint,omitempty"`
-	Epoch   layout.Epoch     `cbor:"6,keyasint,omitempty"`
-}
 
 // memorable tells whether repeats of the command must be looked up.
 func memorable(c Command) bool {
@@ -32,25 +19,28 @@ func memorable(c Command) bool {
 	return false
 }
 
-// print is a fingerprint of what the client asked for.
-func print(c Command) uint64 {
+// fingerprint is a fingerprint of what the client asked for.
+func fingerprint(c Command) uint64 {
+	if r, ok := c.(completed); ok {
+		c = r.request()
+	}
 	h := fnv.New64a()
-	h.Write(Encode(c.request()))
+	h.Write(Encode(c))
 	return h.Sum64()
 }
 
 // repeated gives the first result of an equal command, or the conflict with an
 // unequal one. ok is false when the command is new.
-func (t *tables) repeated(c Command) (r Result, ok bool) {
-	was, found := t.recent.Get(c.CommandID())
+func (t *machine) repeated(c Command) (r Result, ok bool) {
+	was, found := t.Recent.Get(c.CommandID())
 	if !found || !memorable(c) {
 		return Result{}, false
 	}
-	if was.Print != print(c) {
+	if was.Print != fingerprint(c) {
 		return refused(errs.New(errs.Conflict, "repeat command", "command id %d was used at log index %d by another command", was.ID, was.Index).
 			WithHint("generate a new command id for each new command")), true
 	}
-	r = Result{Repeat: true, Cell: t.cell.ID, Session: was.Session, Volume: was.Volume, Epoch: was.Epoch}
+	r = Result{Repeat: true, Cell: t.Cell.ID, Session: was.Session, Volume: was.Volume, Epoch: was.Epoch}
 	if c.Type() == TypeAcquireLease {
 		return t.repeatedLease(r), true
 	}
@@ -58,19 +48,37 @@ func (t *tables) repeated(c Command) (r Result, ok bool) {
 }
 
 // remember keeps a command for its repeats and forgets the oldest past the bound.
-func (t *tables) remember(c Command, r *Result) {
+func (t *machine) remember(c Command, r *Result) {
 	if !memorable(c) {
 		return
 	}
-	t.putRemembered(&remembered{ID: c.CommandID(), Index: t.applied, Print: print(c),
+	t.PutRemembered(&catalog.Remembered{ID: c.CommandID(), Index: t.Applied, Print: fingerprint(c),
 		Session: r.Session, Volume: r.Volume, Epoch: r.Epoch})
-	for t.recentOrder.Len() > MaxRecent {
-		_, id, _ := t.recentOrder.PopMin()
-		t.recent.Delete(id)
+	for t.RecentOrder.Len() > MaxRecent {
+		_, id, _ := t.RecentOrder.PopMin()
+		t.Recent.Delete(id)
 	}
 }
 
-func (t *tables) putRemembered(m *remembered) {
-	t.recent.Set(m.ID, m)
-	t.recentOrder.Set(m.Index, m.ID)
+// completed is a command to which the leader adds something: placements, or its clock.
+type completed interface {
+	// request returns the part that the client chose, which is the same in each retry.
+	request() Command
+}
+
+func (c AllocateSegments) request() Command { c.Placed = nil; return c }
+func (c CloseEpoch) request() Command       { c.AtUnix = 0; return c }
+func (c RemoveVolume) request() Command     { c.AtUnix = 0; return c }
+func (c Reserve) request() Command          { c.CapacityBytes, c.CapacityOps, c.Joint = 0, 0, false; return c }
+func (c RollbackVolume) request() Command   { c.AtUnix = 0; return c }
+func (c SetClass) request() Command         { c.CapacityBytes, c.CapacityOps = 0, 0; return c }
+
+// request leaves out what the leader learned from writers: a repeat may bring other
+// barriers.
+func (c CreateSnapshots) request() Command {
+	c.AtUnix, c.Items = 0, slices.Clone(c.Items)
+	for i := range c.Items {
+		c.Items[i].Epoch, c.Items[i].Seq = 0, 0
+	}
+	return c
 }

@@ -19,7 +19,7 @@ func (c RecordRoot) check() error {
 	return checkSeals(op, c.MapLists)
 }
 
-func (c RecordRoot) apply(t *tables, r *Result) error {
+func (c RecordRoot) apply(t *machine, r *Result) error {
 	op := "record root"
 	v, err := t.current(op, c.Volume, c.Epoch)
 	if err != nil {
@@ -45,14 +45,14 @@ func (c RecordRoot) apply(t *tables, r *Result) error {
 	v.Root = c.Root
 	v.Root.Page = bytes.Clone(c.Root.Page)
 	v.LastSeq = max(v.LastSeq, c.Root.Covers)
-	v.forgetCuts()
+	forgetCuts(v)
 	for i := range lists {
-		s := t.segment(lists[i].Segment)
+		s := t.Segment(lists[i].Segment)
 		s.Seal, s.Listed = lists[i], true
-		t.putSegment(s, v)
+		t.PutSegment(s, v)
 	}
 	for _, s := range retired {
-		t.putSegment(s, v)
+		t.PutSegment(s, v)
 		r.emit(SegmentRetired{Segment: s.ID})
 	}
 	r.Segments = c.retiredOf(t)
@@ -61,14 +61,14 @@ func (c RecordRoot) apply(t *tables, r *Result) error {
 		v.Flat, v.Flattening = v.Root.Number, false
 		r.emit(VolumeFlattened{v.ID})
 	}
-	t.putVolume(v)
+	t.PutVolume(v)
 	r.emit(RootRecorded{Volume: v.ID, Number: v.Root.Number, Covers: v.Root.Covers})
 	t.settle(v, r)
 	return nil
 }
 
 func (c RecordRoot) checkRoot(v *Volume) error {
-	op := "record root of volume " + v.path()
+	op := "record root of volume " + v.FullName()
 	switch {
 	case v.Holder == 0:
 		return errs.New(errs.LeaseLost, op, "no writer holds epoch %d any more", c.Epoch).WithHint("reopen the volume")
@@ -85,7 +85,7 @@ func (c RecordRoot) checkRoot(v *Volume) error {
 // judgeLists checks what the root says of unsealed map segments. Lists only
 // grow, because a page that a root names must stay readable. Lists of segments
 // that were sealed meanwhile must be their seals; empty ones say nothing.
-func (c RecordRoot) judgeLists(t *tables, v *Volume) ([]Seal, error) {
+func (c RecordRoot) judgeLists(t *machine, v *Volume) ([]Seal, error) {
 	lists, err := t.judgeSeals("record root", v, c.MapLists, func(s *Segment, _ *Seal) error {
 		if !s.Map || s.State != Open {
 			return errs.New(errs.InvalidArgument, "record root", "segment %d is %v, not an open map segment", s.ID, s.State)
@@ -106,14 +106,14 @@ func (c RecordRoot) judgeLists(t *tables, v *Volume) ([]Seal, error) {
 // names, not which of them are sealed. Those that are retired or gone already,
 // that are not sealed yet, or that end above what the root covers are left out;
 // a later root may retire them. Those of a branch's ancestors are theirs.
-func (c RecordRoot) judgeRetired(t *tables, v *Volume) ([]*Segment, error) {
+func (c RecordRoot) judgeRetired(t *machine, v *Volume) ([]*Segment, error) {
 	var out []*Segment
 	for i, id := range append(append([]layout.SegmentID(nil), c.Retired...), c.RetiredMap...) {
 		s, err := t.named("record root", id)
 		if err != nil {
 			return nil, err
 		}
-		if s == nil || s.Volume != v.ID || s.gone() {
+		if s == nil || s.Volume != v.ID || isGone(s) {
 			continue
 		}
 		if s.Map != (i >= len(c.Retired)) {
@@ -131,14 +131,14 @@ func (c RecordRoot) judgeRetired(t *tables, v *Volume) ([]*Segment, error) {
 	return out, nil
 }
 
-// gone tells whether the head no longer names the segment.
-func (s *Segment) gone() bool { return s.State == Dropped || s.Retired != 0 }
+// isGone tells whether the head no longer names the segment.
+func isGone(s *Segment) bool { return s.State == Dropped || s.Retired != 0 }
 
 // retiredOf gives those of both lists that are retired, gone, or never were the
 // volume's own.
-func (c RecordRoot) retiredOf(t *tables) (out []layout.SegmentID) {
+func (c RecordRoot) retiredOf(t *machine) (out []layout.SegmentID) {
 	for _, id := range append(append([]layout.SegmentID(nil), c.Retired...), c.RetiredMap...) {
-		if s := t.segment(id); s == nil || s.Volume != c.Volume || s.gone() {
+		if s := t.Segment(id); s == nil || s.Volume != c.Volume || isGone(s) {
 			out = append(out, id)
 		}
 	}
@@ -147,7 +147,7 @@ func (c RecordRoot) retiredOf(t *tables) (out []layout.SegmentID) {
 
 // forgetCuts drops cuts that the root covers, but for the newest, which tells
 // the next writer's first seq.
-func (v *Volume) forgetCuts() {
+func forgetCuts(v *Volume) {
 	var cuts []Cut
 	for i, c := range v.Cuts {
 		if c.Seq > v.Root.Covers || i == len(v.Cuts)-1 {
@@ -158,10 +158,10 @@ func (v *Volume) forgetCuts() {
 }
 
 // forgetReplayed takes the segments that the new root covers out of replay.
-func (t *tables) forgetReplayed(v *Volume) {
-	for _, id := range t.members(t.replayed, uint64(v.ID)) {
-		if s := t.segment(id); !s.replayed(v) {
-			t.replayed.remove(uint64(v.ID), uint64(id))
+func (t *machine) forgetReplayed(v *Volume) {
+	for _, id := range t.Members(t.Replayed, uint64(v.ID)) {
+		if s := t.Segment(id); !s.Replayed(v) {
+			t.Replayed.Remove(uint64(v.ID), uint64(id))
 		}
 	}
 }

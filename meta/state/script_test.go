@@ -304,13 +304,13 @@ func (s *script) query() (out string, ok bool) {
 			return "gone", true
 		}
 		fmt.Fprintf(&b, "%s size=%d %v epoch=%d holder=%d closed=%v last=%d root=%d covers=%d cuts=%v segments=%d unsealed=%d stored=%d reserved=%d\n",
-			vol.path(), vol.SizeBytes, vol.Geometry, vol.Epoch, vol.Holder, vol.Closed, vol.LastSeq, vol.Root.Number, vol.Root.Covers, vol.Cuts, vol.Segments, vol.Unsealed, vol.StoredBytes, vol.ReservedBytes)
+			vol.FullName(), vol.SizeBytes, vol.Geometry, vol.Epoch, vol.Holder, vol.Closed, vol.LastSeq, vol.Root.Number, vol.Root.Covers, vol.Cuts, vol.Segments, vol.Unsealed, vol.StoredBytes, vol.ReservedBytes)
 		page, _ := v.SegmentsOfVolume(vol.ID, 0, 0)
 		for _, seg := range page {
 			fmt.Fprintf(&b, "  segment %d epoch=%d map=%v %v seq %d-%d retired=%d on %v\n", seg.ID, seg.Epoch, seg.Map, seg.State, seg.Seal.First, seg.Seal.Last, seg.Retired, seg.Placements)
 		}
 	case "snapshots":
-		v.t.frozen.Scan(func(_ layout.SnapshotID, f *Frozen) bool {
+		s.state.t.Snapshots.Scan(func(_ layout.SnapshotID, f *Frozen) bool {
 			fmt.Fprintf(&b, "%d %s of volume %d, %v, seq %d of epoch %d, root %d, cuts %v, segments %d to %d, removed=%v holds=%v ready=%v\n",
 				f.ID, f.Name, f.Volume, f.Kind, f.Seq, f.Epoch, f.Root.Number, f.Cuts, f.First, f.Last, f.Removed, f.Holds, f.Digest != nil)
 			return true
@@ -321,11 +321,11 @@ func (s *script) query() (out string, ok bool) {
 			fmt.Fprintf(&b, "segment %d\n", seg.ID)
 		}
 	case "open-snapshot":
-		f, err := v.t.resolveFrozen("open", s.ref(), s.text("name"))
+		f, err := s.state.t.ResolveSnapshot("open", s.ref(), s.text("name"))
 		if err != nil {
 			return err.Error(), true
 		}
-		b.WriteString(describeOpen(v.t.openFrozen(f)))
+		b.WriteString(describeOpen(s.state.t.OpenSnapshot(f)))
 	case "open":
 		o, err := v.Open(s.ref())
 		if err != nil {
@@ -338,7 +338,7 @@ func (s *script) query() (out string, ok bool) {
 	case "list":
 		page, more := v.Volumes(s.text("tenant"), s.text("after"), int(s.num("most")))
 		for _, vol := range page {
-			fmt.Fprintf(&b, "%d %s\n", vol.ID, vol.path())
+			fmt.Fprintf(&b, "%d %s\n", vol.ID, vol.FullName())
 		}
 		fmt.Fprintf(&b, "more=%v\n", more)
 	case "classes":

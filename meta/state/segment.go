@@ -3,6 +3,7 @@ package state
 import (
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/state/internal/catalog"
 )
 
 func (c AllocateSegments) check() error {
@@ -14,7 +15,7 @@ func (c AllocateSegments) check() error {
 		if !p.Geometry.Valid() || len(p.Devices) != p.Geometry.Shards() {
 			return errs.New(errs.InvalidArgument, op, "geometry %v on %d devices", p.Geometry, len(p.Devices))
 		}
-		if err := checkShardLength(op, p.ShardLength); err != nil {
+		if err := catalog.CheckShardLength(op, p.ShardLength); err != nil {
 			return err
 		}
 		if p.ShardLength < c.ShardLength {
@@ -24,12 +25,12 @@ func (c AllocateSegments) check() error {
 	return nil
 }
 
-func (c AllocateSegments) apply(t *tables, r *Result) error {
+func (c AllocateSegments) apply(t *machine, r *Result) error {
 	v, err := t.current("allocate segments", c.Volume, c.Epoch)
 	if err != nil {
 		return err
 	}
-	op := "allocate segments of volume " + v.path()
+	op := "allocate segments of volume " + v.FullName()
 	r.Volume, r.Epoch = v.ID, v.Epoch
 	if done, err := t.allocatedBy(op, c, r); done || err != nil {
 		return err
@@ -47,34 +48,34 @@ func (c AllocateSegments) apply(t *tables, r *Result) error {
 		}
 	}
 	for _, p := range c.Placed {
-		t.last.Segment++
-		s := &Segment{ID: t.last.Segment, Volume: v.ID, Epoch: c.Epoch, Command: c.ID, Geometry: p.Geometry, ShardLength: p.ShardLength, Map: c.Map}
+		t.Last.Segment++
+		s := &Segment{ID: t.Last.Segment, Volume: v.ID, Epoch: c.Epoch, Command: c.ID, Geometry: p.Geometry, ShardLength: p.ShardLength, Map: c.Map}
 		if c.Map {
 			s.Born = v.Root.Number + 1
 		}
 		for _, d := range p.Devices {
 			s.Placements = append(s.Placements, Placement{Device: d, Generation: 1})
 		}
-		t.putSegment(s, v)
+		t.PutSegment(s, v)
 		r.Segments = append(r.Segments, s.ID)
 		r.emit(SegmentAllocated{Segment: s.ID, Volume: v.ID})
 	}
-	t.putVolume(v)
+	t.PutVolume(v)
 	return nil
 }
 
 // allocatedBy finds the segments that an equal command allocated, by the id
 // that they carry. Where they were dropped meanwhile, because their shards
 // could not be created, the repeat allocates again.
-func (t *tables) allocatedBy(op string, c AllocateSegments, r *Result) (done bool, err error) {
+func (t *machine) allocatedBy(op string, c AllocateSegments, r *Result) (done bool, err error) {
 	if c.ID == 0 {
 		return false, errs.New(errs.InvalidArgument, op, "a command that creates something needs a command id")
 	}
-	for _, id := range t.members(t.unsealed, uint64(c.Volume)) {
-		if record, _ := t.segments.Get(id); commandOf(record) != c.ID {
+	for _, id := range t.Members(t.Unsealed, uint64(c.Volume)) {
+		if record, _ := t.Segments.Get(id); catalog.CommandOf(record) != c.ID {
 			continue
 		}
-		s := t.segment(id)
+		s := t.Segment(id)
 		if s.Map != c.Map || s.Epoch != c.Epoch || s.ShardLength < c.ShardLength || len(r.Segments) == int(c.Count) {
 			return false, errs.New(errs.Conflict, op, "command id %d allocated segment %d for another request", c.ID, id).
 				WithHint("generate a new command id for each new command")
@@ -88,17 +89,17 @@ func (t *tables) allocatedBy(op string, c AllocateSegments, r *Result) (done boo
 // checkPlaced holds the leader to the rules that no placement may break: m
 // never shrinks, k never grows, and shards stand on distinct devices, on
 // distinct servers where the cell has more than one.
-func (t *tables) checkPlaced(op string, v *Volume, p PlacedSegment) error {
+func (t *machine) checkPlaced(op string, v *Volume, p PlacedSegment) error {
 	if p.Geometry.M != v.Geometry.M || p.Geometry.K > v.Geometry.K {
 		return errs.New(errs.InvalidArgument, op, "geometry %v for a volume of %v: k may narrow, m never changes", p.Geometry, v.Geometry)
 	}
 	for i, id := range p.Devices {
-		d, ok := t.devices.Get(id)
+		d, ok := t.Devices.Get(id)
 		if !ok {
 			return errs.New(errs.NotFound, op, "device %d is unknown", id)
 		}
 		for _, other := range p.Devices[:i] {
-			if o, _ := t.devices.Get(other); other == id || o.Server == d.Server && t.servers.Len() > 1 {
+			if o, _ := t.Devices.Get(other); other == id || o.Server == d.Server && t.Servers.Len() > 1 {
 				return errs.New(errs.InvalidArgument, op, "devices %d and %d are on one server: one loss would take two shards", other, id)
 			}
 		}
@@ -115,21 +116,24 @@ func checkSegmentList(op string, ids []layout.SegmentID) error {
 
 // named gives a segment that a command names. A segment that left the state
 // gives nil; an id that was never handed out is refused.
-func (t *tables) named(op string, id layout.SegmentID) (*Segment, error) {
-	if id == 0 || id > t.last.Segment {
+func (t *machine) named(op string, id layout.SegmentID) (*Segment, error) {
+	if id == 0 || id > t.Last.Segment {
 		return nil, errs.New(errs.NotFound, op, "segment %d never existed", id)
 	}
-	return t.segment(id), nil
+	return t.Segment(id), nil
 }
 
-func (c OpenSegments) check() error  { return checkSegmentList("open segments", c.Segments) }
-func (c DropSegments) check() error  { return checkSegmentList("drop segments", c.Segments) }
+func (c OpenSegments) check() error { return checkSegmentList("open segments", c.Segments) }
+
+func (c DropSegments) check() error { return checkSegmentList("drop segments", c.Segments) }
+
 func (c MarkFinalized) check() error { return checkSegmentList("mark finalized", c.Segments) }
-func (c MarkDeleted) check() error   { return checkSegmentList("mark deleted", c.Segments) }
+
+func (c MarkDeleted) check() error { return checkSegmentList("mark deleted", c.Segments) }
 
 // judge looks at each named segment before any is changed: false skips it, an
 // error refuses the whole command.
-func (t *tables) judge(op string, ids []layout.SegmentID, ok func(s *Segment) (bool, error)) (todo []layout.SegmentID, err error) {
+func (t *machine) judge(op string, ids []layout.SegmentID, ok func(s *Segment) (bool, error)) (todo []layout.SegmentID, err error) {
 	seen := make(map[layout.SegmentID]bool, len(ids))
 	for _, id := range ids {
 		s, err := t.named(op, id)
@@ -149,22 +153,22 @@ func (t *tables) judge(op string, ids []layout.SegmentID, ok func(s *Segment) (b
 }
 
 // change carries out a command on the segments that were judged.
-func (t *tables) change(ids []layout.SegmentID, fn func(s *Segment, v *Volume)) {
+func (t *machine) change(ids []layout.SegmentID, fn func(s *Segment, v *Volume)) {
 	for _, id := range ids {
-		s := t.segment(id)
-		v := t.volume(s.Volume)
+		s := t.Segment(id)
+		v := t.Volume(s.Volume)
 		fn(s, v)
-		t.putVolume(v)
+		t.PutVolume(v)
 	}
 }
 
-func (c OpenSegments) apply(t *tables, r *Result) error {
+func (c OpenSegments) apply(t *machine, r *Result) error {
 	op := "open segments"
 	todo, err := t.judge(op, c.Segments, func(s *Segment) (bool, error) {
 		if s == nil || s.State == Dropped {
 			return false, errs.New(errs.StaleEpoch, op, "a segment was released before its shards were created").WithHint("do not use it; allocate again")
 		}
-		if v := t.volume(s.Volume); s.State == Allocated && v.Epoch != s.Epoch {
+		if v := t.Volume(s.Volume); s.State == Allocated && v.Epoch != s.Epoch {
 			return false, errs.New(errs.StaleEpoch, op, "segment %d belongs to epoch %d, the volume is at %d", s.ID, s.Epoch, v.Epoch)
 		}
 		return s.State == Allocated, nil
@@ -174,13 +178,13 @@ func (c OpenSegments) apply(t *tables, r *Result) error {
 	}
 	t.change(todo, func(s *Segment, v *Volume) {
 		s.State = Open
-		t.putSegment(s, v)
+		t.PutSegment(s, v)
 		r.emit(SegmentOpened{Segment: s.ID})
 	})
 	return nil
 }
 
-func (c DropSegments) apply(t *tables, r *Result) error {
+func (c DropSegments) apply(t *machine, r *Result) error {
 	op := "drop segments"
 	todo, err := t.judge(op, c.Segments, func(s *Segment) (bool, error) {
 		if s != nil && s.State != Allocated && s.State != Dropped {
@@ -197,8 +201,8 @@ func (c DropSegments) apply(t *tables, r *Result) error {
 }
 
 // setDropped gives a segment up: nothing that it holds counts.
-func (t *tables) setDropped(s *Segment, v *Volume, r *Result) {
+func (t *machine) setDropped(s *Segment, v *Volume, r *Result) {
 	s.State, s.Listed, s.Seal, s.Lost = Dropped, false, Seal{}, 0
-	t.putSegment(s, v)
+	t.PutSegment(s, v)
 	r.emit(SegmentDropped{Segment: s.ID})
 }

@@ -5,6 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/state/internal/catalog"
 )
 
 func (c RegisterServer) check() error {
@@ -33,9 +34,9 @@ func (c RegisterServer) check() error {
 	return nil
 }
 
-func (c RegisterServer) apply(t *tables, r *Result) error {
-	if c.Cell != 0 && c.Cell != t.cell.ID {
-		return errs.New(errs.WrongCell, "register server", "server %v belongs to cell %x, this is cell %x", c.UUID, uint64(c.Cell), uint64(t.cell.ID)).
+func (c RegisterServer) apply(t *machine, r *Result) error {
+	if c.Cell != 0 && c.Cell != t.Cell.ID {
+		return errs.New(errs.WrongCell, "register server", "server %v belongs to cell %x, this is cell %x", c.UUID, uint64(c.Cell), uint64(t.Cell.ID)).
 			WithHint("point it at its own cell's metadata servers with --cell")
 	}
 	for _, d := range c.Devices {
@@ -46,7 +47,7 @@ func (c RegisterServer) apply(t *tables, r *Result) error {
 	s, isNew := t.serverOf(c.UUID)
 	wentUp := !s.Up
 	s.DataAddress, s.ControlAddress, s.Domain, s.Version = c.DataAddress, c.ControlAddress, c.Domain, c.Version
-	s.Up, s.Registered = true, t.applied
+	s.Up, s.Registered = true, t.Applied
 	old := s.Devices
 	s.Devices = nil
 	r.emit(ServerRegistered{Server: s.ID, New: isNew})
@@ -57,37 +58,37 @@ func (c RegisterServer) apply(t *tables, r *Result) error {
 		s.Devices = append(s.Devices, t.registerDevice(s.ID, report, r))
 	}
 	t.leaveOut(s, old, r)
-	t.putServer(s)
-	r.Cell, r.Server, r.Devices = t.cell.ID, s.ID, slices.Clone(s.Devices)
+	t.PutServer(s)
+	r.Cell, r.Server, r.Devices = t.Cell.ID, s.ID, slices.Clone(s.Devices)
 	return nil
 }
 
 // serverOf gives a copy of the server with this uuid, a new one when there is none.
-func (t *tables) serverOf(uuid layout.UUID) (s *Server, isNew bool) {
-	if id, ok := t.serverByUUID.Get(string(uuid[:])); ok {
-		was, _ := t.servers.Get(id)
+func (t *machine) serverOf(uuid layout.UUID) (s *Server, isNew bool) {
+	if id, ok := t.ServerByUUID.Get(string(uuid[:])); ok {
+		was, _ := t.Servers.Get(id)
 		c := *was
 		return &c, false
 	}
-	t.last.Server++
-	return &Server{ID: t.last.Server, UUID: uuid}, true
+	t.Last.Server++
+	return &Server{ID: t.Last.Server, UUID: uuid}, true
 }
 
 // checkReport refuses a device whose store went back in time, one that another
 // living server has, and a second process in the same incarnation: a process
 // keeps its address for life, and whoever opens a device later raises its
 // incarnation, so that one runs on a copy.
-func (t *tables) checkReport(c *RegisterServer, d DeviceReport) error {
-	id, known := t.deviceByUUID.Get(string(d.UUID[:]))
+func (t *machine) checkReport(c *RegisterServer, d DeviceReport) error {
+	id, known := t.DeviceByUUID.Get(string(d.UUID[:]))
 	if !known {
 		return nil
 	}
-	was, _ := t.devices.Get(id)
+	was, _ := t.Devices.Get(id)
 	if d.Incarnation < was.Incarnation {
 		return errs.New(errs.Conflict, "register server", "device %d (%v) reports incarnation %d after %d: its store went back in time", id, d.UUID, d.Incarnation, was.Incarnation).
 			WithHint("this directory is an older copy of the device: keep it unchanged, and start the server on the drive that was used last")
 	}
-	owner, _ := t.servers.Get(was.Server)
+	owner, _ := t.Servers.Get(was.Server)
 	if d.Incarnation == was.Incarnation && (owner.UUID != c.UUID || owner.DataAddress != c.DataAddress) {
 		return errs.New(errs.Conflict, "register server", "device %d (%v) is in incarnation %d at %s already, not at %s", id, d.UUID, d.Incarnation, owner.DataAddress, c.DataAddress).
 			WithHint("one of the two is a copy of the other: keep both unchanged, and run only the one that was written last")
@@ -99,53 +100,42 @@ func (t *tables) checkReport(c *RegisterServer, d DeviceReport) error {
 	return nil
 }
 
-func (t *tables) registerDevice(server layout.ServerID, report DeviceReport, r *Result) layout.DeviceID {
-	id, known := t.deviceByUUID.Get(string(report.UUID[:]))
+func (t *machine) registerDevice(server layout.ServerID, report DeviceReport, r *Result) layout.DeviceID {
+	id, known := t.DeviceByUUID.Get(string(report.UUID[:]))
 	d := Device{UUID: report.UUID, State: report.State}
 	if known {
-		was, _ := t.devices.Get(id)
+		was, _ := t.Devices.Get(id)
 		d = *was
 		t.takeDevice(d.Server, server, id)
 	} else {
-		t.last.Device++
-		d.ID = t.last.Device
+		t.Last.Device++
+		d.ID = t.Last.Device
 	}
 	d.Server, d.Path, d.Incarnation = server, report.Path, report.Incarnation
 	d.Total, d.Used, d.Reserved = report.Total, report.Used, report.Reserved
-	if state := d.wished(report.State); d.State != state {
+	if state := catalog.Wished(&d, report.State); d.State != state {
 		r.emit(DeviceStateChanged{Device: d.ID, Old: d.State, New: state})
 		d.State = state
 	}
-	t.putDevice(&d)
+	t.PutDevice(&d)
 	return d.ID
 }
 
-// wished is the state of a device that reports one, under the administrator's wish.
-func (d *Device) wished(reported DeviceState) DeviceState {
-	switch {
-	case d.Wish == WishRemoved:
-		return DeviceDead
-	case d.Wish == WishDrained && (reported == DeviceUp || reported == DeviceLimping):
-		return DeviceDraining
-	}
-	return reported
-}
-
 // takeDevice removes a device that moved from its old server's list.
-func (t *tables) takeDevice(from, to layout.ServerID, id layout.DeviceID) {
+func (t *machine) takeDevice(from, to layout.ServerID, id layout.DeviceID) {
 	if from == to {
 		return
 	}
-	was, _ := t.servers.Get(from)
+	was, _ := t.Servers.Get(from)
 	s := *was
 	s.Devices = slices.DeleteFunc(slices.Clone(s.Devices), func(d layout.DeviceID) bool { return d == id })
-	t.putServer(&s)
+	t.PutServer(&s)
 }
 
 // leaveOut keeps the devices that a registration no longer names, as down.
-func (t *tables) leaveOut(s *Server, old []layout.DeviceID, r *Result) {
+func (t *machine) leaveOut(s *Server, old []layout.DeviceID, r *Result) {
 	for _, id := range old {
-		d, _ := t.devices.Get(id)
+		d, _ := t.Devices.Get(id)
 		if d.Server != s.ID || slices.Contains(s.Devices, id) {
 			continue
 		}
@@ -154,7 +144,7 @@ func (t *tables) leaveOut(s *Server, old []layout.DeviceID, r *Result) {
 			r.emit(DeviceStateChanged{Device: id, Old: d.State, New: DeviceDown})
 			c := *d
 			c.State = DeviceDown
-			t.putDevice(&c)
+			t.PutDevice(&c)
 		}
 	}
 }
@@ -171,39 +161,29 @@ func (c UpdateDevices) check() error {
 	return nil
 }
 
-func (c UpdateDevices) apply(t *tables, r *Result) error {
+func (c UpdateDevices) apply(t *machine, r *Result) error {
 	for _, u := range c.Devices {
-		if _, ok := t.devices.Get(u.Device); !ok {
+		if _, ok := t.Devices.Get(u.Device); !ok {
 			return errs.New(errs.NotFound, "update devices", "device %d is not known", u.Device).WithHint("register its server first")
 		}
 	}
 	for _, u := range c.Devices {
-		was, _ := t.devices.Get(u.Device)
+		was, _ := t.Devices.Get(u.Device)
 		d := *was
 		d.Total, d.Used, d.Reserved = u.Total, u.Used, u.Reserved
 		if state := d.Reports(u.State); d.State != state {
 			r.emit(DeviceStateChanged{Device: d.ID, Old: d.State, New: state})
 			d.State = state
 		}
-		t.putDevice(&d)
+		t.PutDevice(&d)
 	}
 	return nil
 }
 
-// Reports is the device's state after its server reports one while it serves: the
-// administrator's wish stands above it, and a device that was given up comes back
-// by registering only.
-func (d *Device) Reports(reported DeviceState) DeviceState {
-	if d.State == DeviceDead {
-		return DeviceDead
-	}
-	return d.wished(reported)
-}
-
 func (c SetServerState) check() error { return nil }
 
-func (c SetServerState) apply(t *tables, r *Result) error {
-	was, ok := t.servers.Get(c.Server)
+func (c SetServerState) apply(t *machine, r *Result) error {
+	was, ok := t.Servers.Get(c.Server)
 	if !ok {
 		return errs.New(errs.NotFound, "set server state", "server %d is not known", c.Server)
 	}
@@ -217,11 +197,137 @@ func (c SetServerState) apply(t *tables, r *Result) error {
 	}
 	s := *was
 	s.Up = c.Up
-	t.putServer(&s)
+	t.PutServer(&s)
 	if c.Up {
 		r.emit(ServerWentUp{Server: s.ID})
 	} else {
 		r.emit(ServerWentDown{Server: s.ID})
+	}
+	return nil
+}
+
+func (c ChangeDevices) check() error {
+	if len(c.Devices) == 0 || len(c.Devices) > MaxSegmentList || c.Change < DrainDevice || c.Change > GiveUpDevice {
+		return errs.New(errs.InvalidArgument, "change devices", "change %d of %d devices; 1 to %d devices are allowed", c.Change, len(c.Devices), MaxSegmentList)
+	}
+	return nil
+}
+
+func (c ChangeDevices) apply(t *machine, r *Result) error {
+	for _, id := range c.Devices {
+		if err := c.allowed(t, id); err != nil {
+			return err
+		}
+	}
+	for _, id := range c.Devices {
+		was, _ := t.Devices.Get(id)
+		d := *was
+		c.change(&d, r)
+		if d.State != was.State {
+			r.emit(DeviceStateChanged{Device: id, Old: was.State, New: d.State})
+		}
+		t.PutDevice(&d)
+	}
+	return nil
+}
+
+func (c ChangeDevices) allowed(t *machine, id layout.DeviceID) error {
+	op := "change devices"
+	d, ok := t.Devices.Get(id)
+	if !ok {
+		return errs.New(errs.NotFound, op, "device %d is unknown", id).WithHint("`strake server ls` lists them")
+	}
+	owner, _ := t.Servers.Get(d.Server)
+	switch {
+	case c.Change == GiveUpDevice && owner.Registered != c.Registered:
+		return errs.New(errs.Conflict, op, "server %d registered again at log index %d, after %d", owner.ID, owner.Registered, c.Registered).
+			WithHint("check its state again")
+	case c.Change == GiveUpDevice && owner.Up && d.State != DeviceDown:
+		return errs.New(errs.Conflict, op, "device %d is %v and its server is up", id, d.State)
+	case c.Change != RemoveDevice && d.Wish == WishRemoved:
+		return errs.New(errs.Conflict, op, "device %d was permanently removed", id).WithHint("add an empty device in its place")
+	}
+	return nil
+}
+
+// change carries one change out.
+func (c ChangeDevices) change(d *Device, r *Result) {
+	switch c.Change {
+	case DrainDevice:
+		if d.Wish != WishDrained {
+			r.emit(DrainBegun{d.ID})
+		}
+		d.Wish, d.State = WishDrained, drained(d)
+	case UndrainDevice:
+		if d.Wish = WishNone; d.State == DeviceDraining {
+			d.State = DeviceUp
+		}
+	case RemoveDevice:
+		if d.Wish != WishRemoved {
+			r.emit(DeviceRemoved{d.ID})
+		}
+		d.Wish, d.State = WishRemoved, DeviceDead
+	case GiveUpDevice:
+		d.State = DeviceDead
+	}
+}
+
+func drained(d *Device) DeviceState {
+	if d.State == DeviceUp || d.State == DeviceLimping {
+		return DeviceDraining
+	}
+	return d.State
+}
+
+func (c RemoveServer) check() error { return nil }
+
+func (c RemoveServer) apply(t *machine, r *Result) error {
+	op := "remove server"
+	s, ok := t.Servers.Get(c.Server)
+	if !ok {
+		if c.Server != 0 && c.Server <= t.Last.Server {
+			r.Repeat = true
+			return nil
+		}
+		return errs.New(errs.NotFound, op, "server %d is unknown", c.Server).WithHint("`strake server ls` lists them")
+	}
+	if err := t.MayForget(s); err != nil {
+		return err
+	}
+	for _, id := range slices.Clone(s.Devices) {
+		d, _ := t.Devices.Delete(id)
+		t.DeviceByUUID.Delete(string(d.UUID[:]))
+	}
+	t.Servers.Delete(s.ID)
+	t.ServerByUUID.Delete(string(s.UUID[:]))
+	r.emit(ServerForgotten{s.ID})
+	return nil
+}
+
+// Rebalance begins or ends the moving of sealed segments from full devices to
+// empty ones. The leader ends it when devices are even, or can't become more so.
+type Rebalance struct {
+	ID CommandID `cbor:"1,keyasint,omitempty"`
+	On bool      `cbor:"2,keyasint,omitempty"`
+	// Began is, with On false and not 0, the rebalance that is meant: that of this
+	// log index. Another one goes on.
+	Began uint64 `cbor:"3,keyasint,omitempty"`
+	// Why is told when the leader ends it.
+	Why string `cbor:"4,keyasint,omitempty"`
+}
+
+func (c Rebalance) check() error { return nil }
+
+// apply never refuses: to begin what goes on already changes nothing.
+func (c Rebalance) apply(t *machine, r *Result) error {
+	began := t.Cell.Rebalancing
+	switch {
+	case c.On && began == 0:
+		t.Cell.Rebalancing = t.Applied
+		r.emit(RebalanceBegan{})
+	case !c.On && began != 0 && (c.Began == 0 || c.Began == began):
+		t.Cell.Rebalancing = 0
+		r.emit(RebalanceEnded{Why: c.Why})
 	}
 	return nil
 }

@@ -1,11 +1,13 @@
 package state
 
 import (
+	"slices"
+
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
-func (c MarkFinalized) apply(t *tables, r *Result) error {
+func (c MarkFinalized) apply(t *machine, r *Result) error {
 	op := "mark finalized"
 	todo, err := t.judge(op, c.Segments, func(s *Segment) (bool, error) {
 		if s != nil && s.Unsealed() {
@@ -18,7 +20,7 @@ func (c MarkFinalized) apply(t *tables, r *Result) error {
 	}
 	t.change(todo, func(s *Segment, v *Volume) {
 		s.State = Finalized
-		t.putSegment(s, v)
+		t.PutSegment(s, v)
 		r.emit(SegmentFinalized{Segment: s.ID})
 	})
 	return nil
@@ -33,7 +35,7 @@ func (c ReplaceShard) check() error {
 
 // apply compares and sets one shard's placement. The old shard may be deleted
 // only after this succeeded.
-func (c ReplaceShard) apply(t *tables, r *Result) error {
+func (c ReplaceShard) apply(t *machine, r *Result) error {
 	op := "replace shard " + layout.ShardKey{Segment: c.Segment, Shard: c.Shard}.String()
 	s, err := t.named(op, c.Segment)
 	if err != nil {
@@ -42,7 +44,7 @@ func (c ReplaceShard) apply(t *tables, r *Result) error {
 	if s == nil || int(c.Shard) >= len(s.Placements) {
 		return errs.New(errs.NotFound, op, "there is no such shard").WithHint("delete the new copy")
 	}
-	d, ok := t.devices.Get(c.Device)
+	d, ok := t.Devices.Get(c.Device)
 	if !ok {
 		return errs.New(errs.NotFound, op, "device %d is unknown", c.Device)
 	}
@@ -62,44 +64,28 @@ func (c ReplaceShard) apply(t *tables, r *Result) error {
 	if s.State != Finalized {
 		return errs.New(errs.Conflict, op, "the segment is %v: only finalized shards are sources", s.State)
 	}
-	if err := t.checkApart(op, s, c.Shard, c.Device); err != nil {
+	if err := t.CheckApart(op, s, c.Shard, c.Device); err != nil {
 		return err
 	}
-	v := t.volume(s.Volume)
+	v := t.Volume(s.Volume)
 	s.Placements[c.Shard] = now
 	if s.Lost = s.Lost.Without(c.Shard); c.Incomplete {
 		s.Lost = s.Lost.With(c.Shard)
 	}
-	t.putSegment(s, v)
-	t.putVolume(v)
+	t.PutSegment(s, v)
+	t.PutVolume(v)
 	r.emit(ShardReplaced{Shard: layout.ShardKey{Segment: c.Segment, Shard: c.Shard}, Old: was, New: now})
 	return nil
 }
 
-// checkApart: the new place shares no device with another shard, and no server
-// where the cell has more than one.
-func (t *tables) checkApart(op string, s *Segment, shard layout.ShardIndex, to layout.DeviceID) error {
-	d, _ := t.devices.Get(to)
-	for i, p := range s.Placements {
-		if i == int(shard) {
-			continue
-		}
-		if o, _ := t.devices.Get(p.Device); p.Device == to || o.Server == d.Server && t.servers.Len() > 1 {
-			return errs.New(errs.InvalidArgument, op, "device %d shares a server with shard %d", to, i).
-				WithHint("choose a device of a server that holds no shard of the segment")
-		}
-	}
-	return nil
-}
-
-func (c MarkDeleted) apply(t *tables, r *Result) error {
+func (c MarkDeleted) apply(t *machine, r *Result) error {
 	op := "mark deleted"
 	todo, err := t.judge(op, c.Segments, func(s *Segment) (bool, error) {
 		if s == nil {
 			return false, nil
 		}
-		if v := t.volume(s.Volume); t.needed(s, v) {
-			return false, errs.New(errs.Conflict, op, "segment %d of volume %s is needed", s.ID, v.path()).
+		if v := t.Volume(s.Volume); t.Needed(s, v) {
+			return false, errs.New(errs.Conflict, op, "segment %d of volume %s is needed", s.ID, v.FullName()).
 				WithHint("its shards must not be deleted; this is a bug in the caller")
 		}
 		return true, nil
@@ -109,14 +95,150 @@ func (c MarkDeleted) apply(t *tables, r *Result) error {
 	}
 	var touched []layout.VolumeID
 	t.change(todo, func(s *Segment, v *Volume) {
-		t.dropSegment(s, v)
+		t.DropSegment(s, v)
 		touched = append(touched, v.ID)
 		r.emit(SegmentDeleted{Segment: s.ID})
 	})
 	for _, id := range touched {
-		if v := t.volume(id); v != nil {
+		if v := t.Volume(id); v != nil {
 			t.settle(v, r)
 		}
+	}
+	return nil
+}
+
+func (c MarkLost) check() error { return checkShards("mark lost", c.Shards) }
+
+func (c MarkSound) check() error { return checkShards("mark sound", c.Shards) }
+
+func checkShards(op string, list []ShardAt) error {
+	if len(list) == 0 || len(list) > MaxSegmentList {
+		return errs.New(errs.InvalidArgument, op, "%d shards given, 1 to %d are allowed", len(list), MaxSegmentList)
+	}
+	for _, at := range list {
+		if at.Segment == 0 || at.Generation == 0 || at.Shard >= layout.MaxShards {
+			return errs.New(errs.InvalidArgument, op, "shard %d/%d generation %d", at.Segment, at.Shard, at.Generation)
+		}
+	}
+	return nil
+}
+
+func (c MarkLost) apply(t *machine, r *Result) error {
+	t.markShards(c.Shards, func(s *Segment, i layout.ShardIndex) bool {
+		if s.Lost.Has(i) {
+			return false
+		}
+		s.Lost = s.Lost.With(i)
+		r.emit(ShardLost{layout.ShardKey{Segment: s.ID, Shard: i}})
+		return true
+	})
+	return nil
+}
+
+func (c MarkSound) apply(t *machine, r *Result) error {
+	t.markShards(c.Shards, func(s *Segment, i layout.ShardIndex) bool {
+		if !s.Lost.Has(i) {
+			return false
+		}
+		s.Lost = s.Lost.Without(i)
+		r.emit(ShardRepaired{layout.ShardKey{Segment: s.ID, Shard: i}})
+		return true
+	})
+	return nil
+}
+
+// markShards calls mark for each shard that is still where the sender saw it, in
+// a segment that is sealed; mark tells whether it changed the segment.
+func (t *machine) markShards(list []ShardAt, mark func(*Segment, layout.ShardIndex) bool) {
+	for _, at := range list {
+		s := t.Segment(at.Segment)
+		if s == nil || s.State != Sealed && s.State != Finalized || int(at.Shard) >= len(s.Placements) || s.Placements[at.Shard].Generation != at.Generation {
+			continue
+		}
+		if mark(s, at.Shard) {
+			v := t.Volume(s.Volume)
+			t.PutSegment(s, v)
+			t.PutVolume(v)
+		}
+	}
+}
+
+// MarkBadParity records that a deep scrub found parity in a segment that matches its
+// checksums but is not the encoding of the data. No repair undoes that: the mark lasts as
+// long as the segment. A segment that is gone is ignored.
+type MarkBadParity struct {
+	ID      CommandID        `cbor:"1,keyasint,omitempty" since:"8"`
+	Segment layout.SegmentID `cbor:"2,keyasint,omitempty" since:"8"`
+}
+
+func (c MarkBadParity) since() uint32 { return 8 }
+
+func (c MarkBadParity) check() error {
+	if c.Segment == 0 {
+		return errs.New(errs.InvalidArgument, "mark bad parity", "no segment")
+	}
+	return nil
+}
+
+func (c MarkBadParity) apply(t *machine, _ *Result) error {
+	s := t.Segment(c.Segment)
+	if s == nil || s.State != Finalized {
+		return nil
+	}
+	v := t.Volume(s.Volume)
+	list := slices.DeleteFunc(slices.Clone(v.BadParity), func(id layout.SegmentID) bool { return id == s.ID || t.Segment(id) == nil })
+	list = append(list, s.ID)
+	v.BadParity = list[max(0, len(list)-MaxBadParity):]
+	t.PutVolume(v)
+	return nil
+}
+
+// AdoptShards places shards of a finalized segment where they were moved in the time that
+// a restored cell has forgotten. It takes all or none, since they may have changed places
+// with each other. Lost shards make way for them, see withStrays.
+type AdoptShards struct {
+	ID      CommandID        `cbor:"1,keyasint,omitempty" since:"7"`
+	Segment layout.SegmentID `cbor:"2,keyasint,omitempty" since:"7"`
+	Shards  []Stray          `cbor:"3,keyasint,omitempty" since:"7"`
+}
+
+func (c AdoptShards) since() uint32 { return 7 }
+
+func (c AdoptShards) check() error {
+	if c.Segment == 0 || len(c.Shards) == 0 || len(c.Shards) > layout.MaxShards {
+		return errs.New(errs.InvalidArgument, "adopt shards", "%d of segment %d", len(c.Shards), c.Segment)
+	}
+	return nil
+}
+
+func (c AdoptShards) apply(t *machine, r *Result) error {
+	const op = "adopt shards"
+	s := t.Segment(c.Segment)
+	if s == nil || s.State != Finalized {
+		return errs.New(errs.Conflict, op, "segment %d does not exist or is not finalized", c.Segment)
+	}
+	var replaced []ShardReplaced
+	for _, stray := range c.Shards {
+		key := layout.ShardKey{Segment: s.ID, Shard: stray.Shard}
+		if int(stray.Shard) >= len(s.Placements) || stray.At.Generation <= s.Placements[stray.Shard].Generation {
+			return errs.New(errs.StaleGeneration, op, "generation %d of shard %v is not newer", stray.At.Generation, key)
+		}
+		if d, ok := t.Devices.Get(stray.At.Device); !ok || d.State == DeviceDead {
+			return errs.New(errs.Conflict, op, "device %d is dead or unknown", stray.At.Device)
+		}
+		replaced = append(replaced, ShardReplaced{Shard: key, Old: s.Placements[stray.Shard], New: stray.At})
+	}
+	s = t.WithStrays(*s, c.Shards)
+	for _, stray := range c.Shards {
+		if err := t.CheckApart(op, s, stray.Shard, stray.At.Device); err != nil {
+			return err
+		}
+	}
+	v := t.Volume(s.Volume)
+	t.PutSegment(s, v)
+	t.PutVolume(v)
+	for _, e := range replaced {
+		r.emit(e)
 	}
 	return nil
 }

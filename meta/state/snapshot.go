@@ -1,158 +1,318 @@
 package state
 
 import (
-	"encoding/binary"
-	"hash/crc32"
-	"io"
+	"bytes"
+	"fmt"
+	"slices"
 
+	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/proto/stripe"
+	"strake/internal/planted"
+	"strake/meta/state/internal/catalog"
 )
 
-// A snapshot is a magic number and frames, little-endian, frozen:
-//
-//	 0  8  magic "STRKMETA"
-//	 8  4  version: what the state holds, at least 2; see Version. Version 1 had no
-//	       sections above 8, and is read
-//	12  4  CRC32C of the 12 bytes before
-//	then frames:
-//	 0  1  section      1  3  zero
-//	 4  4  length n of the payload, 1 to 1 MiB
-//	 8  n  payload
-//	 .. 4  CRC32C of all bytes of the frame before
-//
-// Sections come in the order below. A section may take many frames; a record
-// never crosses one.
-//
-//	1  cell      CBOR: identity, last ids, applied index; one record
-//	2  servers   CBOR records by id       3  devices   the same
-//	4  sessions  the same                 5  volumes   the same
-//	9  snapshots of volumes: CBOR records by id
-//	6  segments  by id: u id, u length of the record, the record (see pack)
-//	7  recent    CBOR: remembered commands by log index
-//	8  end       CBOR: how many records each section had, by its number
-//
-// Everything else is derived. There is no compression and no time, so the same
-// state gives the same bytes.
-const (
-	snapshotMagic = "STRKMETA"
-	frameHeader   = 8
-	maxFrame      = 1 << 20
-	frameTarget   = 64 << 10 // a frame is written once it has this much
-
-	sectionCell     = 1
-	sectionServers  = 2
-	sectionDevices  = 3
-	sectionSessions = 4
-	sectionVolumes  = 5
-	sectionSegments = 6
-	sectionRecent   = 7
-	sectionEnd      = 8
-	sectionFrozen   = 9
-	sections        = 10 // one more than the highest
-)
-
-// sectionOrder is the order in which sections come.
-var sectionOrder = [...]byte{0, sectionCell, sectionServers, sectionDevices, sectionSessions, sectionVolumes,
-	sectionFrozen, sectionSegments, sectionRecent, sectionEnd}
-
-// cellRecord is section 1.
-type cellRecord struct {
-	Cell    Cell    `cbor:"1,keyasint"`
-	Last    lastIDs `cbor:"2,keyasint"`
-	Applied uint64  `cbor:"3,keyasint"`
-
-	// Since version 1 these may be left out, and are while nobody set any.
-	Classes      classTable       `cbor:"4,keyasint,omitempty"`
-	Reservations reservationTable `cbor:"5,keyasint,omitempty"`
-	QoSChanged   uint64           `cbor:"6,keyasint,omitempty"`
+func (c CreateSnapshots) check() error {
+	op := "create snapshots"
+	if len(c.Items) == 0 || len(c.Items) > MaxGroup {
+		return errs.New(errs.InvalidArgument, op, "%d volumes given, expected 1 to %d", len(c.Items), MaxGroup).WithHint("split them into groups")
+	}
+	for _, i := range c.Items {
+		if err := catalog.CheckRef(i.Volume, op); err != nil {
+			return err
+		}
+		if err := layout.CheckName("snapshot", i.Name); err != nil {
+			return errs.As(err, errs.InvalidArgument, "%s", op)
+		}
+	}
+	return nil
 }
 
-// Snapshot is the state at one moment, ready to be written.
-type Snapshot struct{ view *View }
+// apply freezes all of the volumes or none.
+func (c CreateSnapshots) apply(t *machine, r *Result) error {
+	seen := map[string]bool{}
+	volumes := make([]*Volume, len(c.Items))
+	for i, item := range c.Items {
+		v, err := item.judge(t)
+		if err != nil {
+			return err
+		}
+		key := catalog.SnapshotKey(v.FamilyID(), item.Name)
+		if seen[key] {
+			return errs.New(errs.InvalidArgument, "create snapshots", "%s@%s is named twice", v.FullName(), item.Name).WithHint("name each snapshot once")
+		}
+		seen[key], volumes[i] = true, v
+	}
+	kind := PlainSnapshot
+	if c.Tag {
+		kind = TagSnapshot
+	}
+	for i, item := range c.Items {
+		v := t.Volume(volumes[i].ID) // two snapshots of one volume: the first changed it
+		t.freeze(v, item.Name, kind, item.Seq, c.AtUnix, r)
+	}
+	r.Volume = volumes[0].ID
+	return nil
+}
 
-// WriteTo writes the snapshot as a stream. It may run in another goroutine
-// than Apply.
-func (s *Snapshot) WriteTo(w io.Writer) (int64, error) {
-	f := &frameWriter{w: w}
-	t := s.view.t
-	f.start(t.version)
-	f.record(sectionCell, cellRecord{t.cell, t.last, t.applied, t.classes, t.reservations, t.qosChanged})
-	t.servers.Scan(func(_ layout.ServerID, r *Server) bool { return f.record(sectionServers, r) })
-	t.devices.Scan(func(_ layout.DeviceID, r *Device) bool { return f.record(sectionDevices, r) })
-	t.sessions.Scan(func(_ layout.SessionID, r *Session) bool { return f.record(sectionSessions, r) })
-	t.volumes.Scan(func(_ layout.VolumeID, r *Volume) bool { return f.record(sectionVolumes, r) })
-	t.frozen.Scan(func(_ layout.SnapshotID, r *Frozen) bool { return f.record(sectionFrozen, r) })
-	t.segments.Scan(func(id layout.SegmentID, r string) bool { return f.segment(id, r) })
-	t.recentOrder.Scan(func(_ uint64, id CommandID) bool {
-		r, _ := t.recent.Get(id)
-		return f.record(sectionRecent, r)
+// judge refuses an item that can't be frozen now. StaleEpoch and Conflict say
+// that the writer must be asked again.
+func (i SnapshotItem) judge(t *machine) (*Volume, error) {
+	v, err := t.Resolve("create snapshot", i.Volume)
+	if err != nil {
+		return nil, err
+	}
+	op := "create snapshot " + v.FullName() + "@" + i.Name
+	switch {
+	case v.Removed:
+		return nil, errs.New(errs.NotFound, op, "the volume is removed").WithHint("restore it with `strake volume undelete`")
+	case v.Holder == 0 && v.Unsealed > 0:
+		return nil, errs.New(errs.Busy, op, "its writer is gone and recovery has not finished").WithHint("retry shortly")
+	case v.Holder != 0 && !v.Closed:
+		return nil, errs.New(errs.Busy, op, "%s is recovering it", t.owner(v.Holder)).WithHint("retry shortly")
+	case v.Holder != 0 && i.Epoch != v.Epoch:
+		return nil, errs.New(errs.StaleEpoch, op, "%s writes it under epoch %d, not %d", t.owner(v.Holder), v.Epoch, i.Epoch).WithHint("ask its writer for a barrier")
+	case v.Holder != 0 && i.Seq < v.Root.Covers:
+		return nil, errs.New(errs.StaleEpoch, op, "seq %d, but a newer map root covers seq %d", i.Seq, v.Root.Covers).WithHint("ask its writer for another barrier")
+	}
+	return v, t.nameFree(op, v, i.Name)
+}
+
+// nameFree refuses a snapshot's name that is taken, and one too many.
+func (t *machine) nameFree(op string, v *Volume, name string) error {
+	if id, taken := t.SnapshotNames.Get(catalog.SnapshotKey(v.FamilyID(), name)); taken {
+		f, _ := t.Snapshots.Get(id)
+		return errs.New(errs.AlreadyExists, op, "a %v with that name already exists", f.Kind).WithHint("choose another name")
+	}
+	if n := t.CountSnapshots(v.FamilyID()); n >= MaxSnapshots {
+		return errs.New(errs.TooLarge, op, "the volume has %d snapshots, at most %d are allowed", n, MaxSnapshots).WithHint("remove some with `strake snapshot rm`")
+	}
+	return nil
+}
+
+// freeze makes a snapshot at seq, or at the newest snapshot's seq when that is
+// higher: what was flushed later than asked for is in it then. Without a writer
+// it is the end of the log.
+func (t *machine) freeze(v *Volume, name string, kind SnapshotKind, seq layout.Seq, at uint64, r *Result) *Frozen {
+	if v.Holder == 0 {
+		seq = v.LastSeq
+	}
+	if last := t.Newest(v.ID); last != nil {
+		seq = max(seq, last.Seq)
+	}
+	t.Last.Snapshot++
+	f := &Frozen{ID: t.Last.Snapshot, Volume: v.ID, Family: v.FamilyID(), Name: name, Kind: kind, Seq: seq, Epoch: v.Epoch,
+		Root: v.Root, SizeBytes: v.SizeBytes, Last: t.Last.Segment, AtUnix: at}
+	for _, cut := range v.Cuts {
+		if cut.Seq > v.Root.Covers && cut.Seq < seq {
+			f.Cuts = append(f.Cuts, cut)
+		}
+	}
+	f.First = layout.SegmentID(min(t.Replayed.First(uint64(v.ID)), t.Unsealed.First(uint64(v.ID)), uint64(f.Last)))
+	t.PutSnapshot(f)
+	t.PutVolume(v)
+	r.emit(SnapshotCreated{Snapshot: f.ID, Volume: v.ID, Seq: seq})
+	return f
+}
+
+func (c RemoveSnapshot) check() error { return checkFrozenRef("remove snapshot", c.Volume, c.Name) }
+
+func checkFrozenRef(op string, v VolumeRef, name string) error {
+	if err := catalog.CheckRef(v, op); err != nil {
+		return err
+	}
+	return errs.As(layout.CheckName("snapshot", name), errs.InvalidArgument, "%s", op)
+}
+
+func (c RemoveSnapshot) apply(t *machine, r *Result) error {
+	f, err := t.ResolveSnapshot("remove snapshot", c.Volume, c.Name)
+	if err != nil {
+		return err
+	}
+	r.Volume = f.Volume
+	if len(f.Holds) > 0 {
+		return errs.New(errs.Busy, "remove tag "+c.Name, "it is held by %s", f.Holds[0]).WithHint("release the hold with `strake tag release`")
+	}
+	t.removeFrozen(f, r)
+	return nil
+}
+
+// removeFrozen takes a snapshot away, or hides it while something stands on it.
+// The space comes back with FreeSegments.
+func (t *machine) removeFrozen(f *Frozen, r *Result) {
+	if !f.Removed {
+		r.emit(SnapshotRemoved{Snapshot: f.ID, Volume: f.Volume})
+	}
+	f.Removed, f.Holds = true, nil
+	t.PutSnapshot(f)
+	t.dropUnused(f, r)
+}
+
+// dropUnused ends a removed snapshot that nothing stands on.
+func (t *machine) dropUnused(f *Frozen, r *Result) {
+	if !f.Removed || t.Branches.Owns(uint64(f.ID)) || t.Pinned.Owns(uint64(f.ID)) && !planted.Is(planted.PinForgotten) {
+		return
+	}
+	t.Snapshots.Delete(f.ID)
+	t.UnfileSnapshot(f)
+	r.emit(SnapshotGone{Snapshot: f.ID, Volume: f.Volume})
+	v := t.Volume(f.Volume)
+	t.looseEnds(v)
+	t.PutVolume(v)
+	t.settle(v, r)
+}
+
+// looseEnds has the volume's retired segments looked at again: some may not be
+// needed any more. A purged volume's are looked at all the time.
+func (t *machine) looseEnds(v *Volume) {
+	switch {
+	case v.Purged || !t.Retired.Owns(uint64(v.ID)):
+	case v.Freeing:
+		v.FreeAgain = true
+	default:
+		v.Freeing, v.FreeAfter = true, 0
+	}
+}
+
+// settle lets go of what a volume no longer stands on, and forgets a purged one
+// that has nothing left. v is a copy of its record as it is.
+func (t *machine) settle(v *Volume, r *Result) {
+	has := catalog.From(t.SnapshotTree.BySeq, v.ID, 0, 0) != 0
+	if v.Origin != 0 && t.detached(v, has) {
+		origin := t.SnapshotOf(v.Origin)
+		v.Origin = 0
+		t.PutVolume(v)
+		t.dropUnused(origin, r)
+	}
+	if v.Purged && !has && !t.ByVolume.Owns(uint64(v.ID)) {
+		t.DropVolume(v.ID)
+		r.emit(VolumeGone{Volume: v.ID})
+	}
+}
+
+// detached tells whether neither the head nor a snapshot of a branch names
+// anything of the branch's origin.
+func (t *machine) detached(v *Volume, has bool) bool {
+	switch {
+	case v.Purged && !has:
+		return true
+	case v.Flat == 0:
+		return false
+	case !has:
+		return true
+	}
+	oldest, _ := t.Snapshots.Get(catalog.From(t.SnapshotTree.ByRoot, v.ID, 0, 0))
+	return oldest.Root.Number >= v.Flat
+}
+
+func (c FreeSegments) check() error { return nil }
+
+// apply looks at the next retired segments of a volume whose snapshots became
+// fewer, and files those that are needed no more with the deletable ones. What
+// it changes is derived: who restores the state from its records has them there
+// already.
+func (c FreeSegments) apply(t *machine, r *Result) error {
+	v := t.Volume(c.Volume)
+	if v == nil || !v.Freeing {
+		r.Repeat = true
+		return nil
+	}
+	r.Volume = v.ID
+	seen := 0
+	t.Retired.Ascend(uint64(v.ID), uint64(v.FreeAfter), func(id uint64) bool {
+		v.FreeAfter = layout.SegmentID(id)
+		if s := t.Segment(layout.SegmentID(id)); !t.Needed(s, v) {
+			t.Refile(s, v)
+		}
+		seen++
+		return seen < MaxSegmentList
 	})
-	f.record(sectionEnd, f.counts)
-	f.flush()
-	return f.written, f.err
-}
-
-// frameWriter gathers records into frames. The first error latches.
-type frameWriter struct {
-	w       io.Writer
-	section byte
-	buf     []byte // the frame that is being gathered, header included
-	counts  [sections]uint64
-	written int64
-	err     error
-}
-
-func (f *frameWriter) start(version uint32) {
-	b := binary.LittleEndian.AppendUint32([]byte(snapshotMagic), version)
-	f.write(binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, stripe.Castagnoli)))
-}
-
-// record adds a CBOR record; false once writing failed.
-func (f *frameWriter) record(section byte, r any) bool {
-	b, err := encoding().Marshal(r)
-	if err != nil && f.err == nil {
-		f.err = err
+	if seen < MaxSegmentList {
+		v.Freeing, v.FreeAgain, v.FreeAfter = v.FreeAgain, false, 0
 	}
-	return f.add(section, b)
+	t.PutVolume(v)
+	return nil
 }
 
-func (f *frameWriter) segment(id layout.SegmentID, record string) bool {
-	var head [2 * binary.MaxVarintLen64]byte
-	b := binary.AppendUvarint(head[:0], uint64(id))
-	b = binary.AppendUvarint(b, uint64(len(record)))
-	return f.add(sectionSegments, b, []byte(record))
+func (c HoldTag) check() error {
+	if err := checkFrozenRef("hold tag", c.Volume, c.Name); err != nil {
+		return err
+	}
+	return errs.As(layout.CheckName("holder", c.By), errs.InvalidArgument, "hold tag")
 }
 
-func (f *frameWriter) add(section byte, parts ...[]byte) bool {
-	if section != f.section || len(f.buf) >= frameTarget {
-		f.flush()
-		f.section = section
-		f.buf = append(f.buf[:0], section, 0, 0, 0, 0, 0, 0, 0)
+func (c HoldTag) apply(t *machine, r *Result) error {
+	f, err := t.ResolveSnapshot("hold tag", c.Volume, c.Name)
+	if err != nil {
+		return err
 	}
-	for _, p := range parts {
-		f.buf = append(f.buf, p...)
+	op := fmt.Sprintf("hold tag %s", c.Name)
+	r.Volume = f.Volume
+	at, held := slices.BinarySearch(f.Holds, c.By)
+	switch {
+	case f.Kind != TagSnapshot:
+		return errs.New(errs.InvalidArgument, op, "it is a %v; only tags can be held", f.Kind).WithHint("create a tag with `strake tag create`")
+	case held != c.Release:
+		r.Repeat = true
+		return nil
+	case len(f.Holds) == MaxHolds && !c.Release:
+		return errs.New(errs.TooLarge, op, "it already has %d holds, the maximum", MaxHolds).WithHint("release unused holds with `strake tag release`")
+	case c.Release:
+		f.Holds = slices.Delete(slices.Clone(f.Holds), at, at+1)
+	default:
+		f.Holds = slices.Insert(slices.Clone(f.Holds), at, c.By)
 	}
-	if section != sectionEnd {
-		f.counts[section]++
-	}
-	return f.err == nil
+	t.PutSnapshot(f)
+	r.emit(TagHeld{Snapshot: f.ID, By: c.By, Released: c.Release})
+	return nil
 }
 
-func (f *frameWriter) flush() {
-	if len(f.buf) == 0 {
-		return
+func (c MarkTagReady) check() error {
+	switch {
+	case len(c.Digest) != DigestBytes:
+		return errs.New(errs.InvalidArgument, "mark tag ready", "the digest has %d bytes, expected %d", len(c.Digest), DigestBytes)
+	case len(c.DigestV2) != 0 && len(c.DigestV2) != DigestBytes:
+		return errs.New(errs.InvalidArgument, "mark tag ready", "the version 2 digest has %d bytes, expected %d", len(c.DigestV2), DigestBytes)
 	}
-	binary.LittleEndian.PutUint32(f.buf[4:], uint32(len(f.buf)-frameHeader))
-	f.write(binary.LittleEndian.AppendUint32(f.buf, crc32.Checksum(f.buf, stripe.Castagnoli)))
-	f.buf = f.buf[:0]
+	return nil
 }
 
-func (f *frameWriter) write(b []byte) {
-	if f.err != nil {
-		return
+// apply records a tag's digests. Two computations of one tag agree, or one of
+// them is wrong.
+func (c MarkTagReady) apply(t *machine, r *Result) error {
+	f := t.SnapshotOf(c.Snapshot)
+	if f == nil || f.Removed {
+		r.Repeat = true // removed meanwhile
+		return nil
 	}
-	n, err := f.w.Write(b)
-	f.written += int64(n)
-	f.err = err
+	r.Volume = f.Volume
+	if f.Digest != nil {
+		err := c.agreesWith(f)
+		r.Repeat = err == nil
+		return err
+	}
+	if f.Kind != TagSnapshot {
+		return errs.New(errs.InvalidArgument, "mark tag ready", "%s is a %v, not a tag", f.Name, f.Kind)
+	}
+	f.Digest, f.Blocks = slices.Clone(c.Digest), c.Blocks
+	if len(c.DigestV2) > 0 {
+		f.DigestV2, f.BlocksV2 = slices.Clone(c.DigestV2), c.BlocksV2
+	}
+	t.PutSnapshot(f)
+	r.emit(TagReady{Snapshot: f.ID})
+	return nil
+}
+
+// agreesWith compares the digests of the versions that both the command and the tag have.
+func (c MarkTagReady) agreesWith(f *Frozen) error {
+	conflict := func(has []byte, hasBlocks uint64, got []byte, gotBlocks uint64) error {
+		if bytes.Equal(has, got) && hasBlocks == gotBlocks {
+			return nil
+		}
+		return errs.New(errs.Conflict, "mark tag ready", "tag %s has digest %x of %d blocks, not %x of %d", f.Name, has, hasBlocks, got, gotBlocks).
+			WithHint("the tag's data may be corrupt: run `strake tag verify`")
+	}
+	if err := conflict(f.Digest, f.Blocks, c.Digest, c.Blocks); err != nil || f.DigestV2 == nil || len(c.DigestV2) == 0 {
+		return err
+	}
+	return conflict(f.DigestV2, f.BlocksV2, c.DigestV2, c.BlocksV2)
 }

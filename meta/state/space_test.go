@@ -9,9 +9,9 @@ func TestWhatWasWrittenBeforeARollbackCountsAsRemovedWithItsVolumeOnly(t *testin
 		{ID: 2, Tenant: "t", Name: "v"}:                           {Removed: 100}, // another of that name
 	} {
 		s := New()
-		s.t.putVolume(&Volume{ID: 1, Tenant: "t", Name: "v", Removed: true, Purged: true, StoredBytes: 100})
-		s.t.putVolume(head)
-		if got := (&View{t: s.t}).Space(); got != want {
+		s.t.PutVolume(&Volume{ID: 1, Tenant: "t", Name: "v", Removed: true, Purged: true, StoredBytes: 100})
+		s.t.PutVolume(head)
+		if got := newView(s.t.Tables).Space(); got != want {
 			t.Errorf("under %+v: got %+v, want %+v", head, got, want)
 		}
 	}

@@ -1,19 +1,27 @@
 package state
 
 import (
+	"io"
+
 	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/state/internal/catalog"
+	"strake/meta/state/internal/codec"
 )
 
 // State is the whole machine. It has one writer: the caller serialises Apply,
 // View and Snapshot. What View and Snapshot return is immutable and may be read
 // from any goroutine while Apply goes on.
 type State struct {
-	t    *tables
+	t    *machine
 	view *View // of the current tables; nil once they changed
 }
 
+// machine applies commands to the tables.
+type machine struct{ *catalog.Tables }
+
 // New gives the empty state, before FormCell.
-func New() *State { return &State{t: newTables()} }
+func New() *State { return &State{t: &machine{catalog.New()}} }
 
 // Apply carries out the command that stands at index of the log. It either
 // changes the state and says what happened, or refuses and changes nothing but
@@ -21,10 +29,10 @@ func New() *State { return &State{t: newTables()} }
 // same results, bit for bit.
 func (s *State) Apply(index uint64, cmd Command) Result {
 	s.view = nil
-	if index <= s.t.applied {
-		return refused(errs.New(errs.Internal, "apply command", "log index %d comes after %d", index, s.t.applied))
+	if index <= s.t.Applied {
+		return refused(errs.New(errs.Internal, "apply command", "log index %d comes after %d", index, s.t.Applied))
 	}
-	s.t.applied = index
+	s.t.Applied = index
 	return s.t.dispatch(cmd)
 }
 
@@ -32,10 +40,98 @@ func (s *State) Apply(index uint64, cmd Command) Result {
 // whatever the size, and nothing while no command was applied in between.
 func (s *State) View() *View {
 	if s.view == nil {
-		s.view = &View{t: s.t.clone()}
+		s.view = newView(s.t.Clone())
 	}
 	return s.view
 }
 
 // Snapshot gives what WriteTo needs to write the state as it is now. O(1).
-func (s *State) Snapshot() *Snapshot { return &Snapshot{view: s.View()} }
+func (s *State) Snapshot() *Snapshot { return s.View().Snapshot() }
+
+// dispatch carries out one command: what no state would accept is refused
+// first, then repeats are answered, then the command decides. A command that was carried
+// out gives the state its version.
+func (t *machine) dispatch(c Command) Result {
+	if err := c.check(); err != nil {
+		return refused(err)
+	}
+	if memorable(c) && c.CommandID() == 0 {
+		return refused(errs.New(errs.InvalidArgument, "apply command", "a command that creates something needs a command id").
+			WithHint("generate a random command id, and reuse it for each retry"))
+	}
+	if t.Cell.ID == 0 && c.Type() != TypeFormCell {
+		return refused(errs.New(errs.Unavailable, "apply command", "the cell has not formed").
+			WithHint("wait until the metadata servers have formed the cell"))
+	}
+	if r, ok := t.repeated(c); ok {
+		return r
+	}
+	var r Result
+	if err := c.apply(t, &r); err != nil {
+		return refused(err)
+	}
+	t.Version = max(t.Version, Since(c))
+	t.remember(c, &r)
+	return r
+}
+
+// Result is what a command gave. Only the fields that belong to the command
+// are set.
+type Result struct {
+	Err    error // nil or *errs.Error: nothing was changed
+	Repeat bool  // an equal command was applied before; this is its result
+
+	Cell     layout.CellID      // FormCell, RegisterServer, OpenSession
+	Server   layout.ServerID    // RegisterServer
+	Devices  []layout.DeviceID  // RegisterServer: in the command's order
+	Session  layout.SessionID   // OpenSession
+	Volume   layout.VolumeID    // every command on a volume
+	Epoch    layout.Epoch       // AcquireLease
+	Snapshot layout.SnapshotID  // PinSnapshot; RollbackVolume: what the volume was
+	Segments []layout.SegmentID // AllocateSegments; RecordRoot: of both lists, those retired or gone
+	Open     *OpenVolume        // AcquireLease: as of this command
+
+	Events []Event
+}
+
+func refused(err error) Result { return Result{Err: err} }
+
+func (r *Result) emit(e Event) { r.Events = append(r.Events, e) }
+
+// View is the state at one moment. It never changes, and has the read methods of
+// catalog.View. What they return belongs to the caller, except for the slices inside records.
+type View struct {
+	reader
+	t *catalog.Tables
+}
+
+type reader = catalog.View
+
+func newView(t *catalog.Tables) *View { return &View{t.View(), t} }
+
+// Repeats reports whether the command's job already has exactly this reservation. If it has
+// another, the error is Conflict.
+func (v *View) Repeats(c Reserve) (bool, error) { return c.repeats(v.t) }
+
+// Snapshot returns this state in a form that can be written.
+func (v *View) Snapshot() *Snapshot { return &Snapshot{v.t} }
+
+// Snapshot is the state at one moment, ready to be written.
+type Snapshot struct{ t *catalog.Tables }
+
+// WriteTo writes the snapshot as a stream. It may run concurrently with Apply.
+func (s *Snapshot) WriteTo(w io.Writer) (int64, error) { return codec.Write(w, s.t) }
+
+// Restore reads a snapshot as a stream, and checks every record. Errors: Corrupt, Version,
+// and the reader's own.
+func Restore(r io.Reader) (*State, error) {
+	t, err := codec.Read(r, Version)
+	if err != nil {
+		return nil, err
+	}
+	return &State{t: &machine{t}}, nil
+}
+
+// SkipSnapshot reads exactly one snapshot from r, by the lengths of its frames. It verifies
+// nothing else. Errors: Corrupt, and the reader's own.
+func SkipSnapshot(r io.Reader) error { return codec.Skip(r) }

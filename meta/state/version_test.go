@@ -17,6 +17,8 @@ import (
 	"testing"
 
 	"strake/internal/errs"
+	"strake/meta/state/internal/catalog"
+	"strake/meta/state/internal/codec"
 )
 
 // rewriting tells whether the goldens are to follow the code.
@@ -74,18 +76,19 @@ func shapes(t *testing.T) (list []shape) {
 		if k.zero == nil {
 			continue
 		}
-		since := uint32(firstVersion)
+		since := uint32(codec.FirstVersion)
 		if n, ok := k.zero.(newer); ok {
 			since = n.since()
 		}
 		w.add(since, "command %d %s", typ, reflect.TypeOf(k.zero).Name())
 		w.walk(reflect.TypeOf(k.zero))
 	}
-	for _, r := range []any{cellRecord{}, Server{}, Device{}, Session{}, Volume{}, Frozen{}, remembered{}} {
+	for _, r := range []any{codec.CellRecord{}, Server{}, Device{}, Session{}, Volume{}, Frozen{}, catalog.Remembered{}} {
 		w.add(0, "record %T", r)
 		w.walk(reflect.TypeOf(r))
 	}
 	w.values(".")
+	w.values("internal/catalog")
 	w.values("../../internal/layout")
 	return w.list
 }
@@ -96,8 +99,12 @@ type walker struct {
 	list []shape
 }
 
+// asState names a type as the golden file does, whichever package declares it.
+var asState = strings.NewReplacer("catalog.", "state.", "codec.", "state.", "Remembered", "remembered", "LastIDs", "lastIDs",
+	"ClassTable", "classTable", "ReservationTable", "reservationTable", "CellRecord", "cellRecord")
+
 func (w *walker) add(since uint32, format string, args ...any) {
-	w.list = append(w.list, shape{fmt.Sprintf(format, args...), since})
+	w.list = append(w.list, shape{asState.Replace(fmt.Sprintf(format, args...)), since})
 }
 
 // walk lists the fields of a type, and of those that it is made of.
@@ -118,7 +125,7 @@ func (w *walker) walk(typ reflect.Type) {
 		if tag == "-" || !f.IsExported() && tag == "" {
 			continue
 		}
-		w.add(sinceField(f), "field %s %s %s", typ.Name(), cmpOr(tag, f.Name), f.Type)
+		w.add(codec.SinceField(f), "field %s %s %s", typ.Name(), cmpOr(tag, f.Name), f.Type)
 		w.walk(f.Type)
 	}
 }
@@ -191,7 +198,7 @@ func TestWhatIsAddedRaisesTheVersion(t *testing.T) {
 		switch {
 		case !ok && s.since != 0 && max(s.since, FirstCounted) != newest+1:
 			t.Errorf("new, and must be marked as of version %d: %s", newest+1, s.line)
-		case !ok && s.since > firstVersion && strings.HasPrefix(s.line, "field") && !strings.Contains(s.line, "omitempty"):
+		case !ok && s.since > codec.FirstVersion && strings.HasPrefix(s.line, "field") && !strings.Contains(s.line, "omitempty"):
 			t.Errorf("new, and must be left out while it is zero: %s", s.line)
 		case !ok:
 			added = append(added, s.line)
@@ -298,15 +305,15 @@ func TestAFieldHasTheVersionThatBroughtIt(t *testing.T) {
 		value outer
 		want  uint32
 	}{
-		{outer{Old: 1, Inner: []inner{{Old: 1}}}, firstVersion},
+		{outer{Old: 1, Inner: []inner{{Old: 1}}}, codec.FirstVersion},
 		{outer{New: 1, Inner: []inner{{Old: 1}}}, 5},
 		{outer{New: 1, Inner: []inner{{}, {New: 1}}}, 7},
 	} {
-		if got := max(newestIn(reflect.ValueOf(c.value)), firstVersion); got != c.want {
+		if got := max(codec.NewestIn(reflect.ValueOf(c.value)), codec.FirstVersion); got != c.want {
 			t.Errorf("%+v: version %d, want %d", c.value, got, c.want)
 		}
 	}
-	if !hasMarks(reflect.TypeFor[outer]()) || hasMarks(reflect.TypeFor[SealSegments]()) {
+	if !codec.HasMarks(reflect.TypeFor[outer]()) || codec.HasMarks(reflect.TypeFor[SealSegments]()) {
 		t.Error("types with marks are told wrong")
 	}
 }
@@ -319,13 +326,13 @@ func TestARecordWithAnUnknownFieldIsOfAnotherVersion(t *testing.T) {
 	s.Apply(2, OpenSession{ID: 2, Owner: "a"})
 	b := snapshotBytes(t, s)
 	session := []byte{0xa2, 1, 1, 2, 0x61, 'a'} // CBOR: id 1, owner "a"
-	at := bytes.Index(b, append([]byte{sectionSessions, 0, 0, 0, byte(len(session)), 0, 0, 0}, session...))
+	at := bytes.Index(b, append([]byte{codec.SectionSessions, 0, 0, 0, byte(len(session)), 0, 0, 0}, session...))
 	if at < 0 {
 		t.Fatalf("the session is not there: %x", b)
 	}
-	bad := slices.Insert(b, at+frameHeader+len(session), 0x18, 99, 1) // field 99: 1
+	bad := slices.Insert(b, at+codec.FrameHeader+len(session), 0x18, 99, 1) // field 99: 1
 	bad[at+4] += 3
-	bad[at+frameHeader]++
+	bad[at+codec.FrameHeader]++
 	reseal(bad)
 	if _, err := Restore(bytes.NewReader(bad)); errs.KindOf(err) != errs.Version {
 		t.Errorf("got %v", err)

@@ -1,10 +1,9 @@
 package state
 
 import (
-	"math/bits"
-
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/state/internal/catalog"
 )
 
 func (c CreateVolume) check() error {
@@ -17,7 +16,7 @@ func (c CreateVolume) check() error {
 			return errs.As(err, errs.InvalidArgument, "create volume")
 		}
 	}
-	if err := checkSize(op, c.SizeBytes); err != nil {
+	if err := catalog.CheckSize(op, c.SizeBytes); err != nil {
 		return err
 	}
 	g := c.Geometry
@@ -32,123 +31,45 @@ func (c CreateVolume) check() error {
 		WithHint("k is 1 to %d, m is 1 to %d", layout.MaxData, layout.MaxParity)
 }
 
-func checkSize(op string, n uint64) error {
-	if n < layout.MinVolumeBytes || n > layout.MaxVolumeBytes || n%layout.BlockSize != 0 {
-		return errs.New(errs.InvalidArgument, op, "size of %d bytes", n).
-			WithHint("a size is a multiple of %d, from %d to %d bytes", layout.BlockSize, layout.MinVolumeBytes, uint64(layout.MaxVolumeBytes))
-	}
-	return nil
-}
-
-func (c CreateVolume) apply(t *tables, r *Result) error {
+func (c CreateVolume) apply(t *machine, r *Result) error {
 	if c.Tenant == "" {
 		c.Tenant = layout.DefaultTenant
 	}
-	op := "create volume " + pathOf(c.Tenant, c.Name)
-	if id, taken := t.names.Get(nameKey(c.Tenant, c.Name)); taken {
+	op := "create volume " + catalog.PathOf(c.Tenant, c.Name)
+	if id, taken := t.Names.Get(catalog.NameKey(c.Tenant, c.Name)); taken {
 		return errs.New(errs.AlreadyExists, op, "the name belongs to volume %d", id).WithHint("choose another name")
 	}
-	if err := t.checkClass(op, c.Class); err != nil {
+	if err := t.CheckClass(op, c.Class); err != nil {
 		return err
 	}
-	g, err := t.geometryFor(op, c.Geometry)
+	g, err := t.GeometryFor(op, c.Geometry)
 	if err != nil {
 		return err
 	}
-	if err := t.checkCapacity(op, c.SizeBytes, g); err != nil && !c.Overcommit {
+	if err := t.CheckCapacity(op, c.SizeBytes, g); err != nil && !c.Overcommit {
 		return err
 	}
-	t.last.Volume++
-	v := &Volume{ID: t.last.Volume, Tenant: c.Tenant, Name: c.Name, SizeBytes: c.SizeBytes, Geometry: g, Class: c.Class, Closed: true}
-	t.putVolume(v)
+	t.Last.Volume++
+	v := &Volume{ID: t.Last.Volume, Tenant: c.Tenant, Name: c.Name, SizeBytes: c.SizeBytes, Geometry: g, Class: c.Class, Closed: true}
+	t.PutVolume(v)
 	r.Volume = v.ID
 	r.emit(VolumeCreated{Volume: v.ID})
 	return nil
 }
 
-// width is how many shards of a segment the cell can keep apart: by server, or
-// by device in a cell of one server (a development cell).
-func (t *tables) width() (n int, what string) {
-	devices, servers := 0, 0
-	t.servers.Scan(func(_ layout.ServerID, s *Server) bool {
-		usable := 0
-		for _, id := range s.Devices {
-			if d, _ := t.devices.Get(id); d.State != DeviceDead {
-				usable++
-			}
-		}
-		if usable > 0 {
-			servers++
-		}
-		devices += usable
-		return true
-	})
-	if servers == 1 {
-		return devices, "devices"
-	}
-	return servers, "servers"
-}
-
-// geometryFor fits a wanted geometry to the cell; zero takes the widest usual one.
-func (t *tables) geometryFor(op string, want layout.Geometry) (layout.Geometry, error) {
-	width, what := t.width()
-	if want == (layout.Geometry{}) {
-		for _, g := range []layout.Geometry{{K: 4, M: 2}, {K: 2, M: 2}, {K: 2, M: 1}, {K: 1, M: 1}} {
-			if g.Shards() <= width {
-				return g, nil
-			}
-		}
-		want = layout.Geometry{K: 1, M: 1}
-	}
-	if want.Shards() > width {
-		refused := errs.New(errs.InvalidArgument, op, "geometry %v needs %d %s, the cell has %d", want, want.Shards(), what, width)
-		if want == (layout.Geometry{K: 1, M: 1}) {
-			return want, refused.WithHint("it is the smallest geometry: add %s", what)
-		}
-		return want, refused.WithHint("choose a smaller geometry or add %s", what)
-	}
-	return want, nil
-}
-
-// checkCapacity refuses a volume that the whole cell, empty, could not hold.
-func (t *tables) checkCapacity(op string, size uint64, g layout.Geometry) error {
-	var total uint64
-	t.devices.Scan(func(_ layout.DeviceID, d *Device) bool {
-		if d.State != DeviceDead {
-			total += d.Total
-		}
-		return true
-	})
-	return checkFits(op, size, g, total)
-}
-
-func checkFits(op string, size uint64, g layout.Geometry, total uint64) error {
-	// size * (k+m) > total * k, in 128 bits.
-	needHi, needLo := bits.Mul64(size, uint64(g.Shards()))
-	haveHi, haveLo := bits.Mul64(total, uint64(g.K))
-	if needHi > haveHi || needHi == haveHi && needLo > haveLo {
-		hi, lo := haveHi, haveLo
-		most, _ := bits.Div64(hi, lo, uint64(g.Shards()))
-		return errs.New(errs.NoSpace, op, "%s is beyond the cell's capacity: its devices have %s, which hold %s at %v",
-			layout.SizeText(size), layout.SizeText(total), layout.SizeText(most), g).
-			WithHint("choose a smaller size or add devices")
-	}
-	return nil
-}
-
 func (c ResizeVolume) check() error {
-	if err := c.Volume.check("resize volume"); err != nil {
+	if err := catalog.CheckRef(c.Volume, "resize volume"); err != nil {
 		return err
 	}
-	return checkSize("resize volume", c.SizeBytes)
+	return catalog.CheckSize("resize volume", c.SizeBytes)
 }
 
-func (c ResizeVolume) apply(t *tables, r *Result) error {
-	v, err := t.resolve("resize volume", c.Volume)
+func (c ResizeVolume) apply(t *machine, r *Result) error {
+	v, err := t.Resolve("resize volume", c.Volume)
 	if err != nil {
 		return err
 	}
-	op := "resize volume " + v.path()
+	op := "resize volume " + v.FullName()
 	if c.SizeBytes < v.SizeBytes {
 		if !c.Shrink {
 			return errs.New(errs.InvalidArgument, op, "%d bytes is less than its current %d; data beyond the new size would be lost", c.SizeBytes, v.SizeBytes).
@@ -160,15 +81,113 @@ func (c ResizeVolume) apply(t *tables, r *Result) error {
 		case c.Session != v.Holder:
 			return t.leaseHeld(op, v)
 		}
-	} else if err := t.checkCapacity(op, c.SizeBytes, v.Geometry); err != nil && !c.Overcommit {
+	} else if err := t.CheckCapacity(op, c.SizeBytes, v.Geometry); err != nil && !c.Overcommit {
 		return err
 	}
 	old := v.SizeBytes
 	v.SizeBytes = c.SizeBytes
-	t.putVolume(v)
+	t.PutVolume(v)
 	r.Volume = v.ID
 	if old != v.SizeBytes {
 		r.emit(VolumeResized{Volume: v.ID, Old: old, New: v.SizeBytes})
 	}
 	return nil
+}
+
+func (c RemoveVolume) check() error { return catalog.CheckRef(c.Volume, "remove volume") }
+
+func (c UndeleteVolume) check() error { return catalog.CheckRef(c.Volume, "undelete volume") }
+
+func (c PurgeVolume) check() error { return nil }
+
+func (c RemoveVolume) apply(t *machine, r *Result) error {
+	v, err := t.Resolve("remove volume", c.Volume)
+	if err != nil {
+		return err
+	}
+	if v.Holder != 0 {
+		return t.leaseHeld("remove volume "+v.FullName(), v)
+	}
+	if err := t.mayGo("remove volume "+v.FullName(), v, c.Now); err != nil {
+		return err
+	}
+	r.Volume = v.ID
+	if !v.Removed {
+		v.Removed, v.RemovedAtUnix = true, c.AtUnix
+		t.PutVolume(v)
+		r.emit(VolumeRemoved{Volume: v.ID})
+	}
+	if c.Now {
+		t.purge(v, r)
+	}
+	return nil
+}
+
+func (c UndeleteVolume) apply(t *machine, r *Result) error {
+	v, err := t.ResolveRemoved(c.Volume)
+	if err != nil {
+		return err
+	}
+	op := "undelete volume " + v.FullName()
+	if id, taken := t.Names.Get(catalog.NameKey(v.Tenant, v.Name)); taken {
+		return errs.New(errs.AlreadyExists, op, "the name is now used by volume %d", id).WithHint("remove that volume first")
+	}
+	v.Removed, v.RemovedAtUnix = false, 0
+	t.PutVolume(v)
+	r.Volume = v.ID
+	r.emit(VolumeUndeleted{Volume: v.ID})
+	return nil
+}
+
+func (c PurgeVolume) apply(t *machine, r *Result) error {
+	v := t.Volume(c.Volume)
+	r.Volume = c.Volume
+	if (v == nil && c.Volume != 0 && c.Volume <= t.Last.Volume) || v != nil && v.Purged {
+		r.Repeat = true
+		return nil
+	}
+	if v == nil {
+		return errs.New(errs.NotFound, "purge volume", "volume %d never existed", c.Volume)
+	}
+	if !v.Removed {
+		return errs.New(errs.Conflict, "purge volume "+v.FullName(), "it is not removed").WithHint("remove it first")
+	}
+	if v.Holder != 0 {
+		return t.leaseHeld("purge volume "+v.FullName(), v)
+	}
+	if err := t.mayGo("purge volume "+v.FullName(), v, true); err != nil {
+		return err
+	}
+	t.purge(v, r)
+	return nil
+}
+
+// mayGo refuses to remove a volume with a tag that is held, or, for ever, one
+// with snapshots that is not recovered: clones may need what its writer left.
+func (t *machine) mayGo(op string, v *Volume, ever bool) error {
+	for _, id := range t.SnapshotsOf(v.FamilyID()) {
+		f, _ := t.Snapshots.Get(id)
+		if len(f.Holds) > 0 {
+			return errs.New(errs.Busy, op, "its tag %s is held by %s", f.Name, f.Holds[0]).WithHint("release it with `strake tag release`")
+		}
+	}
+	if ever && v.Unsealed > 0 && t.Newest(v.ID) != nil {
+		return errs.New(errs.Busy, op, "its writer has exited, it is not recovered yet, and it has snapshots").WithHint("retry later")
+	}
+	return nil
+}
+
+// purge makes all the volume's segments deletable that clones of it don't need,
+// in one step whatever their number, and its snapshots with it. The record stays
+// until the last of them is gone.
+func (t *machine) purge(v *Volume, r *Result) {
+	v.Purged, v.Undecided = true, ""
+	t.PutVolume(v)
+	r.emit(VolumePurged{Volume: v.ID})
+	for _, id := range t.SnapshotsOf(v.FamilyID()) {
+		t.removeFrozen(t.SnapshotOf(id), r)
+	}
+	if v := t.Volume(v.ID); v != nil {
+		t.settle(v, r)
+	}
 }

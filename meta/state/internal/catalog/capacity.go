@@ -1,0 +1,103 @@
+package catalog
+
+import (
+	"math/bits"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+func CheckSize(op string, n uint64) error {
+	if n < layout.MinVolumeBytes || n > layout.MaxVolumeBytes || n%layout.BlockSize != 0 {
+		return errs.New(errs.InvalidArgument, op, "size of %d bytes", n).
+			WithHint("a size is a multiple of %d, from %d to %d bytes", layout.BlockSize, layout.MinVolumeBytes, uint64(layout.MaxVolumeBytes))
+	}
+	return nil
+}
+
+func CheckShardLength(op string, n layout.ShardOffset) error {
+	if n < layout.BlockSize || n%layout.BlockSize != 0 || n > layout.MaxShardLength {
+		return errs.New(errs.InvalidArgument, op, "shard length of %d bytes", n).
+			WithHint("a shard length is a multiple of %d, up to %d", layout.BlockSize, layout.MaxShardLength)
+	}
+	return nil
+}
+
+// CheckSize refuses a volume that a cell of total bytes could not hold. A geometry of
+// zero stands for the default; one that the cell cannot hold is not its concern.
+func (v *View) CheckSize(op string, size uint64, want layout.Geometry, total uint64) error {
+	if g, err := v.t.GeometryFor(op, want); err == nil && g.Valid() {
+		return checkFits(op, size, g, total)
+	}
+	return nil
+}
+
+// width is how many shards of a segment the cell can keep apart: by server, or
+// by device in a cell of one server (a development cell).
+func (t *Tables) width() (n int, what string) {
+	devices, servers := 0, 0
+	t.Servers.Scan(func(_ layout.ServerID, s *Server) bool {
+		usable := 0
+		for _, id := range s.Devices {
+			if d, _ := t.Devices.Get(id); d.State != DeviceDead {
+				usable++
+			}
+		}
+		if usable > 0 {
+			servers++
+		}
+		devices += usable
+		return true
+	})
+	if servers == 1 {
+		return devices, "devices"
+	}
+	return servers, "servers"
+}
+
+// GeometryFor fits a wanted geometry to the cell; zero takes the widest usual one.
+func (t *Tables) GeometryFor(op string, want layout.Geometry) (layout.Geometry, error) {
+	width, what := t.width()
+	if want == (layout.Geometry{}) {
+		for _, g := range []layout.Geometry{{K: 4, M: 2}, {K: 2, M: 2}, {K: 2, M: 1}, {K: 1, M: 1}} {
+			if g.Shards() <= width {
+				return g, nil
+			}
+		}
+		want = layout.Geometry{K: 1, M: 1}
+	}
+	if want.Shards() > width {
+		refused := errs.New(errs.InvalidArgument, op, "geometry %v needs %d %s, the cell has %d", want, want.Shards(), what, width)
+		if want == (layout.Geometry{K: 1, M: 1}) {
+			return want, refused.WithHint("it is the smallest geometry: add %s", what)
+		}
+		return want, refused.WithHint("choose a smaller geometry or add %s", what)
+	}
+	return want, nil
+}
+
+// CheckCapacity refuses a volume that the whole cell, empty, could not hold.
+func (t *Tables) CheckCapacity(op string, size uint64, g layout.Geometry) error {
+	var total uint64
+	t.Devices.Scan(func(_ layout.DeviceID, d *Device) bool {
+		if d.State != DeviceDead {
+			total += d.Total
+		}
+		return true
+	})
+	return checkFits(op, size, g, total)
+}
+
+func checkFits(op string, size uint64, g layout.Geometry, total uint64) error {
+	// size * (k+m) > total * k, in 128 bits.
+	needHi, needLo := bits.Mul64(size, uint64(g.Shards()))
+	haveHi, haveLo := bits.Mul64(total, uint64(g.K))
+	if needHi > haveHi || needHi == haveHi && needLo > haveLo {
+		hi, lo := haveHi, haveLo
+		most, _ := bits.Div64(hi, lo, uint64(g.Shards()))
+		return errs.New(errs.NoSpace, op, "%s is beyond the cell's capacity: its devices have %s, which hold %s at %v",
+			layout.SizeText(size), layout.SizeText(total), layout.SizeText(most), g).
+			WithHint("choose a smaller size or add devices")
+	}
+	return nil
+}

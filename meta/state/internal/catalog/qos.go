@@ -1,0 +1,327 @@
+package catalog
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/qos"
+)
+
+// FirstAdded is the lowest number of an added class.
+const FirstAdded layout.Class = 16
+
+// ClassRecord is a class in the form that commands and snapshots carry.
+type ClassRecord struct {
+	Number        layout.Class `cbor:"1,keyasint,omitempty"`
+	Name          string       `cbor:"2,keyasint"`
+	ReservedBytes int64        `cbor:"3,keyasint,omitempty"` // a second, cell-wide
+	ReservedOps   int64        `cbor:"4,keyasint,omitempty"`
+	LimitBytes    int64        `cbor:"5,keyasint,omitempty"`
+	LimitOps      int64        `cbor:"6,keyasint,omitempty"`
+	Weight        int64        `cbor:"7,keyasint,omitempty"`
+	TargetNs      int64        `cbor:"8,keyasint,omitempty"`
+	SLONs         int64        `cbor:"9,keyasint,omitempty"`
+	SLOBytes      int64        `cbor:"10,keyasint,omitempty"`
+	Changed       uint64       `cbor:"11,keyasint,omitempty"` // log index of its last change; 0: as built in
+}
+
+// RecordOf returns a class's record; Changed stays 0.
+func RecordOf(c qos.Class) ClassRecord {
+	return ClassRecord{Number: c.Number, Name: c.Name, ReservedBytes: c.Params.Reservation.Bytes, ReservedOps: c.Params.Reservation.Ops,
+		LimitBytes: c.Params.Limit.Bytes, LimitOps: c.Params.Limit.Ops, Weight: int64(c.Params.Weight), TargetNs: int64(c.Params.Target),
+		SLONs: int64(c.SLO.P99), SLOBytes: c.SLO.Bytes}
+}
+
+// Reserved is what the class keeps for itself, beside what jobs reserve in it.
+func (r ClassRecord) Reserved() qos.Rate { return qos.Rate{Bytes: r.ReservedBytes, Ops: r.ReservedOps} }
+
+// Class returns the class of a record.
+func (r ClassRecord) Class() qos.Class {
+	weight := int(min(max(r.Weight, math.MinInt32), math.MaxInt32)) // what does not fit an int is out of bounds too
+	return qos.Class{Number: r.Number, Name: r.Name, SLO: qos.SLO{P99: time.Duration(r.SLONs), Bytes: r.SLOBytes},
+		Params: qos.Params{Reservation: qos.Rate{Bytes: r.ReservedBytes, Ops: r.ReservedOps}, Limit: qos.Rate{Bytes: r.LimitBytes, Ops: r.LimitOps},
+			Weight: weight, Target: time.Duration(r.TargetNs)}}
+}
+
+func UnknownClass(op, name string) error {
+	return errs.New(errs.NotFound, op, "there is no class of that name (%s)", name).WithHint("`strake class ls` lists them")
+}
+
+// ClassTable are the classes that differ from what is built in, by number. It is
+// replaced, never changed in place: views share it.
+type ClassTable []ClassRecord
+
+// all returns every class, those as built in too, by number.
+func (list ClassTable) all() []ClassRecord {
+	out := slices.Clone(list)
+	for _, b := range qos.Builtin() {
+		if _, changed := list.byNumber(b.Number); !changed {
+			out = append(out, RecordOf(b))
+		}
+	}
+	slices.SortFunc(out, func(a, b ClassRecord) int { return int(a.Number) - int(b.Number) })
+	return out
+}
+
+func (list ClassTable) byNumber(n layout.Class) (ClassRecord, bool) {
+	i := slices.IndexFunc(list, func(c ClassRecord) bool { return c.Number == n })
+	if i < 0 {
+		return ClassRecord{}, false
+	}
+	return list[i], true
+}
+
+// ByName finds a class, built in or not.
+func (list ClassTable) ByName(name string) (ClassRecord, bool) {
+	all := list.all()
+	i := slices.IndexFunc(all, func(c ClassRecord) bool { return c.Name == name })
+	if i < 0 {
+		return ClassRecord{}, false
+	}
+	return all[i], true
+}
+
+// reserved is what classes keep for themselves; none that is built in does unless it
+// was changed.
+func (list ClassTable) reserved() (sum qos.Rate) {
+	for _, c := range list {
+		sum = sum.Plus(c.Reserved())
+	}
+	return sum
+}
+
+// FreeNumber returns the next free number after the last that was given, round and round:
+// handles and caches that still have a removed class's number must not meet another
+// class by it soon.
+func (list ClassTable) FreeNumber(last layout.Class) (layout.Class, error) {
+	all := list.all()
+	if len(all) >= qos.MaxClasses {
+		return 0, errs.New(errs.Overloaded, "add class", "there are %d classes", len(all)).WithHint("remove an unused one")
+	}
+	next := func(n layout.Class) layout.Class { return max(n+1, FirstAdded) } // after 255 comes 0
+	n := next(last)
+	for slices.ContainsFunc(all, func(c ClassRecord) bool { return c.Number == n }) {
+		n = next(n)
+	}
+	return n, nil
+}
+
+// SetClass puts a class's record.
+func (t *Tables) SetClass(c ClassRecord) {
+	list := slices.DeleteFunc(slices.Clone(t.Classes), func(old ClassRecord) bool { return old.Number == c.Number })
+	list = append(list, c)
+	slices.SortFunc(list, func(a, b ClassRecord) int { return int(a.Number) - int(b.Number) })
+	t.Classes, t.QoSChanged = list, t.Applied
+}
+
+// CheckClass reports whether a class's number is known; 0 is each volume's default.
+func (t *Tables) CheckClass(op string, n layout.Class) error {
+	if _, ok := t.Class(n); ok || n == layout.ClassDefault {
+		return nil
+	}
+	return errs.New(errs.NotFound, op, "there is no class %d", n).WithHint("`strake class ls` lists them")
+}
+
+// check refuses a table that no commands make.
+func (list ClassTable) check() error {
+	names := map[string]bool{}
+	last := layout.Class(0)
+	for _, c := range list {
+		if c.Class().Check() != nil || c.Number <= last || c.Changed == 0 || !qos.IsBuiltin(c.Number) && c.Number < FirstAdded ||
+			qos.IsBuiltin(c.Number) && c.Name != c.Number.String() {
+			return errs.New(errs.Internal, "check classes", "I11: class %d %q after %d, changed at %d", c.Number, c.Name, last, c.Changed)
+		}
+		last = c.Number
+	}
+	for _, c := range list.all() {
+		if names[c.Name] {
+			return errs.New(errs.Internal, "check classes", "I11: two classes are called %s", c.Name)
+		}
+		names[c.Name] = true
+	}
+	return nil
+}
+
+// Classes returns every class by number.
+func (v *View) Classes() []ClassRecord { return v.t.Classes.all() }
+
+// ClassByName finds a class. Error: NotFound.
+func (v *View) ClassByName(name string) (ClassRecord, error) {
+	c, ok := v.t.Classes.ByName(strings.TrimSpace(name))
+	if !ok {
+		return c, UnknownClass("look up class "+name, name)
+	}
+	return c, nil
+}
+
+// ClassByNumber finds a class.
+func (v *View) ClassByNumber(n layout.Class) (ClassRecord, bool) { return v.t.Class(n) }
+
+// Class finds a class, built in or not.
+func (t *Tables) Class(n layout.Class) (ClassRecord, bool) {
+	if c, ok := t.Classes.byNumber(n); ok || !qos.IsBuiltin(n) {
+		return c, ok
+	}
+	return RecordOf(qos.Class{Number: n, Name: n.String(), Params: qos.Defaults(n)}), true
+}
+
+// QoSChanged is the log index of the last change of a class or reservation.
+func (v *View) QoSChanged() uint64 { return v.t.QoSChanged }
+
+// ReservationID numbers reservations; it is never used again.
+type ReservationID uint64
+
+// Reservation is bandwidth and operations that are kept for a job: for its tenant's
+// work in a class, and a time that the leader counts from the last renewal that it saw.
+type Reservation struct {
+	ID    ReservationID `cbor:"1,keyasint,omitempty"`
+	Job   string        `cbor:"2,keyasint"`
+	Class layout.Class  `cbor:"3,keyasint"`
+	Bytes int64         `cbor:"4,keyasint,omitempty"` // a second, cell-wide
+	Ops   int64         `cbor:"5,keyasint,omitempty"`
+	TTLNs int64         `cbor:"6,keyasint"`
+	// Renewed is the log index of the last renewal, or of the reservation itself.
+	Renewed uint64 `cbor:"7,keyasint,omitempty"`
+	Tenant  string `cbor:"8,keyasint,omitempty" since:"4"` // empty: the tenant "default"
+}
+
+// Rate is what is reserved.
+func (r Reservation) Rate() qos.Rate { return qos.Rate{Bytes: r.Bytes, Ops: r.Ops} }
+
+// CheckRequested refuses a reservation that no job may request.
+func CheckRequested(r Reservation) error {
+	op := "reserve for job " + r.Job
+	if err := CheckJob(r.Job); err != nil {
+		return err
+	}
+	params := qos.Params{Reservation: r.Rate()}
+	if r.Tenant != "" {
+		if err := layout.CheckName("tenant", r.Tenant); err != nil {
+			return errs.As(err, errs.InvalidArgument, "%s", op)
+		}
+	}
+	switch {
+	case r.ID != 0 || r.Renewed != 0:
+		return errs.New(errs.InvalidArgument, op, "the number and the renewal time cannot be set by the caller")
+	case r.Class == layout.ClassDefault:
+		return errs.New(errs.InvalidArgument, op, "no class").WithHint("--class inference")
+	case params.Reservation.IsZero():
+		return errs.New(errs.InvalidArgument, op, "neither bytes nor operations").WithHint("--bandwidth 1GiB or --iops 5000")
+	}
+	if err := params.Check(); err != nil {
+		return errs.As(err, errs.InvalidArgument, "%s", op)
+	}
+	return CheckTTL(op, r.TTLNs)
+}
+
+// Bounds of reservations.
+const (
+	MaxReservations = 1024
+	MinTTL          = time.Second
+	MaxTTL          = 366 * 24 * time.Hour
+	MaxJob          = 128 // bytes
+)
+
+func CheckJob(job string) error {
+	if job == "" || len(job) > MaxJob {
+		return errs.New(errs.InvalidArgument, "reserve", "job name of %d bytes, want 1 to %d", len(job), MaxJob)
+	}
+	for _, c := range []byte(job) {
+		if c <= ' ' || c > '~' {
+			return errs.New(errs.InvalidArgument, "reserve", "job %q: want printable characters without spaces", job)
+		}
+	}
+	return nil
+}
+
+func CheckTTL(op string, ns int64) error {
+	if ttl := time.Duration(ns); ttl < MinTTL || ttl > MaxTTL {
+		return errs.New(errs.InvalidArgument, op, "TTL of %v, want %v to %v", ttl, MinTTL, MaxTTL)
+	}
+	return nil
+}
+
+func NoReservation(op, job string) error {
+	return errs.New(errs.NotFound, op, "job %s has no reservation", job).
+		WithHint("it was removed or has expired; `strake reserve ls` lists the active ones")
+}
+
+// ReservationTable are the reservations by id. It is replaced, never changed in
+// place: views share it.
+type ReservationTable []Reservation
+
+func (list ReservationTable) Of(job string) (Reservation, bool) {
+	i := slices.IndexFunc(list, func(r Reservation) bool { return r.Job == job })
+	if i < 0 {
+		return Reservation{}, false
+	}
+	return list[i], true
+}
+
+func (list ReservationTable) Without(job string) ReservationTable {
+	return slices.DeleteFunc(slices.Clone(list), func(r Reservation) bool { return r.Job == job })
+}
+
+// Sum is what all of them hold.
+func (list ReservationTable) Sum() (s qos.Rate) {
+	for _, r := range list {
+		s = s.Plus(r.Rate())
+	}
+	return s
+}
+
+// Reserved is what jobs and classes hold.
+func (t *Tables) Reserved() qos.Rate { return t.Reservations.Sum().Plus(t.Classes.reserved()) }
+
+func (t *Tables) SetReservations(list ReservationTable) {
+	slices.SortFunc(list, func(a, b Reservation) int { return cmp.Compare(a.ID, b.ID) })
+	if len(list) == 0 {
+		list = nil
+	}
+	t.Reservations, t.QoSChanged = list, t.Applied
+}
+
+// check refuses a table that no commands make.
+func (list ReservationTable) check(t *Tables) error {
+	last, jobs := ReservationID(0), map[string]bool{}
+	for _, r := range list {
+		bare := r
+		bare.ID, bare.Renewed = 0, 0
+		if r.ID <= last || r.ID > t.Last.Reservation || r.Renewed == 0 || r.Renewed > t.Applied || jobs[r.Job] ||
+			CheckRequested(bare) != nil || t.CheckClass("check", r.Class) != nil {
+			return errs.New(errs.Internal, "check reservations", "I11: reservation %d of job %q after %d", r.ID, r.Job, last)
+		}
+		last, jobs[r.Job] = r.ID, true
+	}
+	if len(list) > MaxReservations {
+		return errs.New(errs.Internal, "check reservations", "I11: %d reservations", len(list))
+	}
+	return nil
+}
+
+func CheckQoS(t *Tables) error {
+	if err := t.Classes.check(); err != nil {
+		return err
+	}
+	return t.Reservations.check(t)
+}
+
+// Reservations returns all reservations by id.
+func (v *View) Reservations() []Reservation { return slices.Clone(v.t.Reservations) }
+
+// Reservation finds a job's. Error: NotFound.
+func (v *View) Reservation(job string) (Reservation, error) {
+	r, ok := v.t.Reservations.Of(job)
+	if !ok {
+		return r, NoReservation("look up reservation", job)
+	}
+	return r, nil
+}
+
+// Reserved is what all reservations, of jobs and of classes, hold together.
+func (v *View) Reserved() qos.Rate { return v.t.Reserved() }

@@ -1,0 +1,242 @@
+package catalog
+
+import (
+	"fmt"
+
+	"github.com/tidwall/btree"
+
+	"strake/internal/layout"
+	"strake/internal/planted"
+)
+
+// SnapshotKind says why a snapshot exists. The numbers are stored, and never change.
+type SnapshotKind uint8
+
+// Kinds of snapshots.
+const (
+	PlainSnapshot     SnapshotKind = 0
+	TagSnapshot       SnapshotKind = 1 // has a digest, and can be held
+	AutomaticSnapshot SnapshotKind = 2 // what a volume was before a rollback, or what a clone was made of
+)
+
+// String returns the kind's name as the command line prints it.
+func (k SnapshotKind) String() string {
+	names := [...]string{"snapshot", "tag", "automatic"}
+	if int(k) < len(names) {
+		return names[k]
+	}
+	return "unknown"
+}
+
+// Frozen is a volume's snapshot: what the volume was at Seq. Of one branch, Seq
+// and Root never fall from one snapshot to the next.
+type Frozen struct {
+	ID     layout.SnapshotID `cbor:"1,keyasint"`
+	Volume layout.VolumeID   `cbor:"2,keyasint"` // the branch that it was taken of
+	Family layout.VolumeID   `cbor:"3,keyasint"` // in whose name space Name stands
+	Name   string            `cbor:"4,keyasint"`
+	Kind   SnapshotKind      `cbor:"5,keyasint,omitempty"`
+
+	Seq       layout.Seq   `cbor:"6,keyasint,omitempty"` // flushed
+	Epoch     layout.Epoch `cbor:"7,keyasint,omitempty"` // of the volume when it was taken
+	Root      Root         `cbor:"8,keyasint"`           // the newest with covers <= Seq
+	Cuts      []Cut        `cbor:"9,keyasint,omitempty"` // those between
+	SizeBytes uint64       `cbor:"10,keyasint"`
+	// The branch's segments with stripes above the root's covers, and none above
+	// Seq alone, have ids in [First, Last].
+	First layout.SegmentID `cbor:"11,keyasint,omitempty"`
+	Last  layout.SegmentID `cbor:"12,keyasint,omitempty"`
+
+	Removed bool     `cbor:"13,keyasint,omitempty"` // hidden; it goes when nothing stands on it any more
+	Holds   []string `cbor:"14,keyasint,omitempty"` // who wants a tag kept, in order, at most MaxHolds
+	AtUnix  uint64   `cbor:"15,keyasint,omitempty"` // the leader's clock, for display only
+	// Digest is the content digest of a tag, once it was computed; Blocks are the
+	// blocks that are not zero.
+	Digest []byte `cbor:"16,keyasint,omitempty"`
+	Blocks uint64 `cbor:"17,keyasint,omitempty"`
+	// DigestV2 and BlocksV2 are the same over the data instead of its checksums. They are
+	// recorded together with Digest or never, so a tag's digest does not change once shown.
+	DigestV2 []byte `cbor:"18,keyasint,omitempty" since:"8"`
+	BlocksV2 uint64 `cbor:"19,keyasint,omitempty" since:"8"`
+}
+
+// snapshotTree files the snapshots of branches in two orders: by seq, for what data
+// segments are needed, and by root number, for what map segments are. Both rise
+// with the id within a branch.
+type snapshotTree struct {
+	BySeq, ByRoot *btree.BTreeG[position]
+}
+
+// position is a snapshot's place in one order.
+type position struct {
+	volume layout.VolumeID
+	at     uint64
+	id     layout.SnapshotID
+}
+
+func positionLess(a, b position) bool {
+	switch {
+	case a.volume != b.volume:
+		return a.volume < b.volume
+	case a.at != b.at:
+		return a.at < b.at
+	}
+	return a.id < b.id
+}
+
+func newSnapshotTree() snapshotTree {
+	return snapshotTree{btree.NewBTreeGOptions(positionLess, btree.Options{NoLocks: true}), btree.NewBTreeGOptions(positionLess, btree.Options{NoLocks: true})}
+}
+
+func (x snapshotTree) copy() snapshotTree { return snapshotTree{x.BySeq.IsoCopy(), x.ByRoot.IsoCopy()} }
+
+func (x snapshotTree) put(s *Frozen) {
+	x.BySeq.Set(position{s.Volume, uint64(s.Seq), s.ID})
+	x.ByRoot.Set(position{s.Volume, uint64(s.Root.Number), s.ID})
+}
+
+func (x snapshotTree) drop(s *Frozen) {
+	x.BySeq.Delete(position{s.Volume, uint64(s.Seq), s.ID})
+	x.ByRoot.Delete(position{s.Volume, uint64(s.Root.Number), s.ID})
+}
+
+// From returns the first snapshot of a branch at or after a place in one order, other
+// than `but`; 0 when there is none.
+func From(order *btree.BTreeG[position], volume layout.VolumeID, at uint64, but layout.SnapshotID) (id layout.SnapshotID) {
+	order.Ascend(position{volume: volume, at: at}, func(s position) bool {
+		if s.volume == volume && s.id == but {
+			return true
+		}
+		if s.volume == volume {
+			id = s.id
+		}
+		return false
+	})
+	return id
+}
+
+// Newest returns a branch's newest snapshot, nil when it has none; newestBut the newest
+// other than one.
+func (t *Tables) Newest(volume layout.VolumeID) *Frozen { return t.newestBut(volume, 0) }
+
+func (t *Tables) newestBut(volume layout.VolumeID, but layout.SnapshotID) (newest *Frozen) {
+	t.SnapshotTree.BySeq.Descend(position{volume: volume, at: ^uint64(0), id: ^layout.SnapshotID(0)}, func(s position) bool {
+		if s.volume == volume && s.id == but {
+			return true
+		}
+		if s.volume == volume {
+			newest, _ = t.Snapshots.Get(s.id)
+		}
+		return false
+	})
+	return newest
+}
+
+// Needed reports whether anything names the segment: the head, unless it was
+// purged, or a snapshot of its branch. Of a data segment a snapshot needs those
+// that begin at or before its seq and were not retired when its root was
+// recorded; the first in seq order that may is the one with the oldest root. Of
+// a map segment it needs those in whose span of roots its own lies.
+//
+// Once a retired segment is needed no more, it never is again: a new snapshot's
+// root is newer than the one that retired it.
+func (t *Tables) Needed(s *Segment, v *Volume) bool {
+	switch {
+	case s.State == Dropped:
+		return false
+	case s.Retired == 0 && !v.Purged:
+		return true
+	}
+	return t.neededBy(s) != nil
+}
+
+// neededBy returns a snapshot that needs the segment, nil when none does; neededBut one
+// other than `but`.
+func (t *Tables) neededBy(s *Segment) *Frozen { return t.neededBut(s, 0) }
+
+func (t *Tables) neededBut(s *Segment, but layout.SnapshotID) *Frozen {
+	if s.Map {
+		f, _ := t.Snapshots.Get(From(t.SnapshotTree.ByRoot, s.Volume, uint64(s.Born), but))
+		if f != nil && (s.Retired == 0 || uint64(f.Root.Number) < s.Retired) {
+			return f
+		}
+		return nil
+	}
+	first := s.Seal.First
+	if planted.Is(planted.FreedWhileReachable) {
+		first = s.Seal.Last
+	}
+	f, _ := t.Snapshots.Get(From(t.SnapshotTree.BySeq, s.Volume, uint64(first), but))
+	if f != nil && (s.Retired == 0 || uint64(f.Root.Covers) < s.Retired) {
+		return f
+	}
+	return nil
+}
+
+// PutSnapshot puts a copy.
+func (t *Tables) PutSnapshot(f *Frozen) {
+	c := *f
+	if old, ok := t.Snapshots.Get(f.ID); ok {
+		t.UnfileSnapshot(old)
+	}
+	t.Snapshots.Set(f.ID, &c)
+	t.SnapshotTree.put(&c)
+	if c.Removed {
+		return
+	}
+	t.SnapshotNames.Set(SnapshotKey(c.Family, c.Name), c.ID)
+	t.ofFamily.Add(uint64(c.Family), uint64(c.ID))
+	if c.Kind == TagSnapshot && c.Digest == nil {
+		t.undigested.Add(all, uint64(c.ID))
+	}
+	if c.Digest != nil {
+		t.byDigest.Set(digestKey(c.Digest, c.ID), c.ID)
+	}
+	if c.DigestV2 != nil {
+		t.byDigest.Set(digestKey(c.DigestV2, c.ID), c.ID)
+	}
+}
+
+func (t *Tables) UnfileSnapshot(f *Frozen) {
+	t.SnapshotTree.drop(f)
+	if f.Removed {
+		return
+	}
+	t.SnapshotNames.Delete(SnapshotKey(f.Family, f.Name))
+	t.ofFamily.Remove(uint64(f.Family), uint64(f.ID))
+	t.undigested.Remove(all, uint64(f.ID))
+	if f.Digest != nil {
+		t.byDigest.Delete(digestKey(f.Digest, f.ID))
+	}
+	if f.DigestV2 != nil {
+		t.byDigest.Delete(digestKey(f.DigestV2, f.ID))
+	}
+}
+
+// SnapshotOf returns a copy of a snapshot's record, nil when there is none.
+func (t *Tables) SnapshotOf(id layout.SnapshotID) *Frozen {
+	f, ok := t.Snapshots.Get(id)
+	if !ok {
+		return nil
+	}
+	c := *f
+	return &c
+}
+
+// SnapshotKey is a snapshot's place among the names of its family.
+func SnapshotKey(family layout.VolumeID, name string) string {
+	return fmt.Sprintf("%020d/%s", uint64(family), name)
+}
+
+// digestKey is a tag's place among digests.
+func digestKey(digest []byte, id layout.SnapshotID) string {
+	return string(digest) + fmt.Sprintf("%020d", uint64(id))
+}
+
+// CountSnapshots counts a family's snapshots that are not removed.
+func (t *Tables) CountSnapshots(family layout.VolumeID) int { return t.ofFamily.Count(uint64(family)) }
+
+func (t *Tables) SnapshotsOf(family layout.VolumeID) (ids []layout.SnapshotID) {
+	t.ofFamily.Ascend(uint64(family), 0, func(id uint64) bool { ids = append(ids, layout.SnapshotID(id)); return true })
+	return ids
+}
