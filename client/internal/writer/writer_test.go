@@ -130,6 +130,7 @@ func TestARelocationDropsOverwrittenBlocksThoughAMapPageIsMissing(t *testing.T) 
 		for i := range int64(300) { // more extents than fit into the root
 			w.WriteAsync(bytes.Repeat([]byte{3}, block), (4+2*i*i*i)*block, time.Time{})
 		}
+		check(t, w.FlushAll(t.Context()))
 		check(t, w.Checkpoint(t.Context()))
 		for i := range int64(3) { // these are replayed, and need no page
 			mustWrite(t, w, i*block, block, byte(i))
