@@ -23,7 +23,7 @@ SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
 COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose) -p strake -f deploy/compose/compose.yaml
 
-.PHONY: install dist test-install test-compat test-kernel test-processes coverage
+.PHONY: capi install dist test-install test-compat test-kernel test-processes coverage
 .PHONY: linearizable torture overload test-the-tester build test race lint generate generate-check fuzz sim demo run bench image up down e2e clean help
 
 build: ## the static binary bin/strake
@@ -37,6 +37,9 @@ dist: ## reproducible tar.gz and .deb packages in dist/: [ARCHES="amd64 arm64"]
 	for arch in $(ARCHES); do \
 	  GOOS=linux GOARCH=$$arch GOAMD64=v1 GOARM64=v8.0 $(BUILD) -buildvcs=false -o bin/linux-$$arch/strake ./cmd/strake || exit; done
 	$(WITH_SHARE) deploy/package/dist.sh "$(VERSION)" "$$share" $(ARCHES)
+
+capi: ## the C library in bin/capi
+	$(MAKE) -C client/capi
 
 test-install: ## install from the packages and from a git URL, and use the result: [TEST_ARCHES="amd64 arm64"]
 	$(GO) test ./e2e/install -count=1 -timeout 20m -v -args -install -arches="$(TEST_ARCHES)"
