@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"strake/client/internal/recovery"
+	"strake/client/internal/session"
 	"strake/client/internal/takeover"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -49,7 +50,7 @@ type Recovered struct {
 // accepted; ErrUnavailable if the log is intact but sealed segments are lost.
 func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions) (Recovered, error) {
 	op := "recover volume " + name
-	n, err := parseName(op, name)
+	n, err := session.ParseVolume(op, name)
 	if err != nil {
 		return Recovered{}, err
 	}

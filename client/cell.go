@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"strake/client/admin"
 	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
 	"strake/client/internal/gc"
@@ -25,7 +26,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/yield"
-	"strake/proto/pb"
 	"strake/proto/transport"
 )
 
@@ -125,6 +125,8 @@ func (c Config) withDefaults() Config {
 
 // Cell is a connection to a cell. It is safe for concurrent use. Call Close when done.
 type Cell struct {
+	*admin.Client // the administrative methods, such as CreateVolume and Status
+
 	cfg      Config
 	session  *session.Session
 	peers    *peers.Peers
@@ -170,6 +172,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		RecoverApart: c.recoverApart, Reserve: func(n layout.VolumeName) (func(), error) {
 			return func() { c.leave(n.String()) }, c.enter("take the volume over", n.String(), false)
 		}}
+	c.Client = admin.New(c.session, c.takeover, c.tags(), c.truncate)
 	c.session.Start()
 	return c, nil
 }
@@ -319,15 +322,4 @@ func (c *Cell) writers() []session.Writer {
 		list = append(list, v.w)
 	}
 	return list
-}
-
-// call runs one metadata call and names the operation in its error.
-func call[R any](ctx context.Context, c *Cell, op string, f func(context.Context, pb.MetaClient) (R, error)) (R, error) {
-	var out R
-	defer c.session.BeginWait(op, "the metadata leader has not answered yet")()
-	err := c.session.Meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) (err error) {
-		out, err = f(ctx, m)
-		return err
-	})
-	return out, errs.Wrap(err, "%s", op)
 }

@@ -9,6 +9,7 @@ import (
 	"strake/client/internal/gc"
 	"strake/client/internal/reader"
 	"strake/client/internal/salvage"
+	"strake/client/internal/session"
 	"strake/client/internal/takeover"
 	"strake/client/internal/volmap"
 	"strake/client/internal/writer"
@@ -150,7 +151,7 @@ func (v *Volume) startWriter(g takeover.Grant) {
 // newVolume returns a handle whose map is not loaded yet. snapshot is nil for a volume, and
 // class 0 is the volume's default.
 func (c *Cell) newVolume(p *pb.Volume, snapshot *pb.Snapshot, class layout.Class) *Volume {
-	c.session.NoteClass(layout.Class(p.Class), className(p))
+	c.session.NoteClass(layout.Class(p.Class), session.VolumeClass(p))
 	n := layout.VolumeName{Tenant: p.Tenant, Volume: p.Name}
 	if snapshot != nil {
 		n = layout.VolumeName{Tenant: snapshot.Tenant, Volume: snapshot.VolumeName, Snapshot: snapshot.Name}

@@ -19,20 +19,6 @@ func (c *Cell) OpenSnapshot(ctx context.Context, name string) (*Volume, error) {
 	return c.Open(ctx, name, OpenOptions{})
 }
 
-// findSnapshot parses volume@snapshot, or volume@digest, of which it looks up the tag's
-// name.
-func (c *Cell) findSnapshot(ctx context.Context, op, name string) (layout.VolumeName, error) {
-	n, err := parseSnapshot(op, name)
-	if err != nil || !layout.IsDigest(n.Snapshot) {
-		return n, err
-	}
-	f, err := c.tags().ByDigest(ctx, op, n)
-	if err == nil {
-		n.Snapshot = f.Name
-	}
-	return n, err
-}
-
 func (c *Cell) openSnapshot(ctx context.Context, n layout.VolumeName, _ OpenOptions, class layout.Class) (*Volume, error) {
 	if layout.IsDigest(n.Snapshot) {
 		return c.openDigest(ctx, "open tag "+n.String(), n, class)

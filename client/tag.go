@@ -80,7 +80,7 @@ func (c *Cell) VerifyTag(ctx context.Context, name string, read func(n int64)) (
 // digest, if there is one. Errors: ErrCorrupt if they differ, and those of OpenSnapshot.
 func (c *Cell) VerifyTagWith(ctx context.Context, name string, o VerifyOptions) (TagReport, error) {
 	op := "verify " + name
-	tag, err := c.lookUpSnapshot(ctx, name)
+	tag, err := c.tags().LookUp(ctx, name)
 	if err != nil {
 		return TagReport{}, errs.Wrap(err, "%s", op)
 	}

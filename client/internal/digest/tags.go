@@ -136,3 +136,27 @@ func (t Tags) proveEqual(ctx context.Context, tag *pb.Snapshot, others []*pb.Sna
 	}
 	return nil
 }
+
+// Resolve parses volume@name. For volume@digest it returns the name of the tag.
+func (t Tags) Resolve(ctx context.Context, op, name string) (layout.VolumeName, error) {
+	n, err := session.ParseSnapshot(op, name)
+	if err != nil || !layout.IsDigest(n.Snapshot) {
+		return n, err
+	}
+	tag, err := t.ByDigest(ctx, op, n)
+	if err == nil {
+		n.Snapshot = tag.Name
+	}
+	return n, err
+}
+
+// LookUp describes the snapshot or tag that Resolve names.
+func (t Tags) LookUp(ctx context.Context, name string) (*pb.Snapshot, error) {
+	op := "look up snapshot " + name
+	n, err := t.Resolve(ctx, op, name)
+	if err != nil {
+		return nil, err
+	}
+	r, err := session.Call(ctx, t.Session, op, pb.MetaClient.GetSnapshot, &pb.GetSnapshotRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot})
+	return r.GetSnapshot(), err
+}

@@ -62,3 +62,11 @@ func (s *Session) ClassName(class layout.Class) string {
 	}
 	return class.String()
 }
+
+// VolumeClass returns the name of a volume's default class.
+func VolumeClass(v *pb.Volume) string {
+	if name := v.GetClassName(); name != "" {
+		return name
+	}
+	return layout.Class(v.GetClass()).String()
+}

@@ -18,6 +18,8 @@ const (
 	AllocateTimeout = 20 * time.Second
 	sealTimeout     = 10 * time.Second
 	moveTimeout     = time.Second
+	// BarrierTimeout is how long the metadata service waits for a writer to flush for a snapshot.
+	BarrierTimeout = 5 * time.Second
 	// CleanupTimeout limits a call that cleans up after the caller's context has ended.
 	CleanupTimeout = 2 * time.Second
 )

@@ -1,4 +1,4 @@
-package client
+package session
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -16,12 +17,9 @@ import (
 // quorumTimeout bounds CheckQuorum.
 const quorumTimeout = 500 * time.Millisecond
 
-// CheckQuorum helps to explain why a cell is unavailable. It asks each metadata server of
-// cfg.Addresses once, and returns an error of kind ErrUnavailable if some of them answer
-// and none knows a leader. In every other case it returns nil, including when no server
-// answers, because the addresses may be wrong.
-func CheckQuorum(ctx context.Context, cfg Config) error {
-	meta, err := rpc.NewMeta(cfg.withDefaults().Addresses, cfg.policy())
+// CheckQuorum returns Unavailable if some metadata servers answer and none knows a leader.
+func CheckQuorum(ctx context.Context, addressList string, policy network.Policy) error {
+	meta, err := rpc.NewMeta(addressList, policy)
 	if err != nil {
 		return nil
 	}

@@ -1,8 +1,9 @@
-package client
+package admin
 
 import (
 	"context"
 
+	"strake/client/internal/session"
 	"strake/proto/pb"
 )
 
@@ -41,11 +42,9 @@ type DeviceFill struct {
 // Rebalance starts or stops a rebalance and returns its status. A zero change only
 // returns the status. A rebalance ends when the devices are evenly filled; starting one
 // that is running has no effect.
-func (c *Cell) Rebalance(ctx context.Context, change RebalanceChange) (RebalanceInfo, error) {
-	request := &pb.RebalanceRequest{Command: newCommand(), Change: pb.RebalanceRequest_Change(change)}
-	r, err := call(ctx, c, "rebalance", func(ctx context.Context, m pb.MetaClient) (*pb.RebalanceReply, error) {
-		return m.Rebalance(ctx, request)
-	})
+func (c *Client) Rebalance(ctx context.Context, change RebalanceChange) (RebalanceInfo, error) {
+	request := &pb.RebalanceRequest{Command: c.session.NewCommand(), Change: pb.RebalanceRequest_Change(change)}
+	r, err := session.Call(ctx, c.session, "rebalance", pb.MetaClient.Rebalance, request)
 	if err != nil {
 		return RebalanceInfo{}, err
 	}

@@ -1,19 +1,15 @@
-package client
+package admin
 
 import (
 	"context"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"strake/internal/errs"
 	"strake/proto/pb"
 )
 
-const (
-	figuresTimeout = 2 * time.Second // of one server's answer
-	figuresAtOnce  = 64
-)
+// metricsTimeout limits the wait for one server's metrics.
+const metricsTimeout = 2 * time.Second
 
 // ServerFigures holds a chunk server's metrics since it started.
 type ServerFigures struct {
@@ -72,39 +68,21 @@ type SLOFigures struct {
 
 // Figures fetches the metrics of all chunk servers concurrently. An unreachable server
 // is listed with Err set.
-func (c *Cell) Figures(ctx context.Context) ([]ServerFigures, error) {
+func (c *Client) Figures(ctx context.Context) ([]ServerFigures, error) {
 	servers, err := c.Servers(ctx)
 	if err != nil {
 		return nil, err
 	}
-	list := make([]ServerFigures, len(servers))
-	var group errgroup.Group
-	group.SetLimit(figuresAtOnce)
-	for i, s := range servers {
-		group.Go(func() error {
-			list[i] = c.figuresOf(ctx, s)
-			return nil
-		})
-	}
-	_ = group.Wait() // each reason stands beside its server
-	return list, ctx.Err()
+	return eachServer(servers, func(s ServerInfo) ServerFigures { return c.metricsOf(ctx, s) }), ctx.Err()
 }
 
-func (c *Cell) figuresOf(ctx context.Context, s ServerInfo) ServerFigures {
-	f := ServerFigures{Server: s}
-	conn, err := c.session.Conn.Pool().Get(s.Control)
-	if err != nil {
-		f.Err = err
-		return f
-	}
-	ctx, cancel := context.WithTimeout(ctx, figuresTimeout)
-	defer cancel()
-	began := time.Now()
-	r, err := pb.NewChunkClient(conn).ChunkStatus(ctx, &pb.ChunkStatusRequest{})
+func (c *Client) metricsOf(ctx context.Context, s ServerInfo) ServerFigures {
+	f, began := ServerFigures{Server: s}, time.Now()
+	r, err := callServer(ctx, c, s, metricsTimeout, pb.ChunkClient.ChunkStatus, &pb.ChunkStatusRequest{})
 	f.At = time.Now()
 	f.RoundTrip = f.At.Sub(began)
 	if err != nil {
-		f.Err = errs.Wrap(pb.FromStatus(err), "ask chunk server %d", s.ID)
+		f.Err = errs.Wrap(err, "ask chunk server %d", s.ID)
 		return f
 	}
 	f.fill(r)

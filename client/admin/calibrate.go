@@ -1,11 +1,9 @@
-package client
+package admin
 
 import (
 	"context"
 	"slices"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"strake/internal/errs"
 	"strake/proto/pb"
@@ -32,7 +30,7 @@ type Calibration struct {
 // control uses the results from the next heartbeat on. A device that could not be
 // measured is listed with an error. Errors: ErrNotFound, ErrUnavailable if no device was
 // measured.
-func (c *Cell) Calibrate(ctx context.Context, server uint64, most time.Duration) ([]Calibration, error) {
+func (c *Client) Calibrate(ctx context.Context, server uint64, most time.Duration) ([]Calibration, error) {
 	servers, err := c.Servers(ctx)
 	if err != nil {
 		return nil, err
@@ -46,13 +44,7 @@ func (c *Cell) Calibrate(ctx context.Context, server uint64, most time.Duration)
 	if server != 0 && len(asked) == 0 {
 		return nil, errs.New(errs.NotFound, "calibrate", "server %d does not exist", server).WithHint("`strake server ls` lists them")
 	}
-	answers := make([][]Calibration, len(asked))
-	var group errgroup.Group
-	group.SetLimit(figuresAtOnce)
-	for i, s := range asked {
-		group.Go(func() error { answers[i] = c.calibrateOne(ctx, s, most); return nil })
-	}
-	_ = group.Wait() // each answer holds its own error
+	answers := eachServer(asked, func(s ServerInfo) []Calibration { return c.calibrateOne(ctx, s, most) })
 	var list []Calibration
 	measured := false
 	for _, d := range slices.Concat(answers...) {
@@ -65,16 +57,11 @@ func (c *Cell) Calibrate(ctx context.Context, server uint64, most time.Duration)
 	return list, ctx.Err()
 }
 
-func (c *Cell) calibrateOne(ctx context.Context, s ServerInfo, most time.Duration) (list []Calibration) {
-	conn, err := c.session.Conn.Pool().Get(s.Control)
-	var r *pb.CalibrateReply
-	if err == nil {
-		ctx, cancel := context.WithTimeout(ctx, calibrateTimeout)
-		defer cancel()
-		r, err = pb.NewChunkClient(conn).Calibrate(ctx, &pb.CalibrateRequest{MostMs: uint32(min(max(0, most), calibrateTimeout).Milliseconds())})
-	}
+func (c *Client) calibrateOne(ctx context.Context, s ServerInfo, most time.Duration) (list []Calibration) {
+	request := &pb.CalibrateRequest{MostMs: uint32(min(max(0, most), calibrateTimeout).Milliseconds())}
+	r, err := callServer(ctx, c, s, calibrateTimeout, pb.ChunkClient.Calibrate, request)
 	if err != nil {
-		return []Calibration{{Server: s.ID, Error: pb.FromStatus(err).Error()}}
+		return []Calibration{{Server: s.ID, Error: err.Error()}}
 	}
 	for _, d := range r.Devices {
 		list = append(list, Calibration{s.ID, d.Device, d.ReadBytesPerS, d.WriteBytesPerS, d.ReadOpsPerS, d.WriteOpsPerS, d.TookMs, d.Message})

@@ -1,4 +1,4 @@
-package client
+package admin
 
 import (
 	"context"
@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"strake/client/internal/session"
-	"strake/client/internal/writer"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -35,7 +34,7 @@ type SnapshotInfo struct {
 	Content  int64    `json:"content_bytes,omitempty"` // bytes in a tag's blocks that are not zero
 	Holds    []string `json:"holds,omitempty"`         // holders that keep a tag from being removed
 
-	// The remaining fields are set only by Cell.Snapshot.
+	// The remaining fields are set only by Client.Snapshot.
 	Clones []string `json:"clones,omitempty"` // volumes cloned from it
 	Open   bool     `json:"open,omitempty"`   // a reader has it open
 	// FreesBytes is the space that removing it frees at once, and CleanableBytes an estimate
@@ -64,43 +63,31 @@ func snapshotInfo(s *pb.Snapshot) SnapshotInfo {
 	return info
 }
 
-// parseSnapshot parses `[tenant/]volume@snapshot`.
-func parseSnapshot(op, name string) (layout.VolumeName, error) {
-	n, err := layout.ParseVolumeName(name)
-	if err != nil {
-		return n, errs.As(err, errs.InvalidArgument, "%s", op)
-	}
-	if n.Snapshot == "" {
-		return n, errs.New(errs.InvalidArgument, op, "%q names a volume, not a snapshot", name).WithHint("name a snapshot as volume@name")
-	}
-	return n, nil
-}
-
 // CreateSnapshots takes snapshots of one or more volumes, each named `volume@name`,
 // atomically: all or none. A snapshot holds every write that was acknowledged before the
 // call, and equals a prefix of its volume's write order. A writer on another node is asked
 // to flush first; if it does not within 5 s, the call fails with ErrLeaseHeld and names it.
 // Errors: ErrNotFound, ErrExists, ErrLeaseHeld.
-func (c *Cell) CreateSnapshots(ctx context.Context, names ...string) ([]SnapshotInfo, error) {
-	return c.freeze(ctx, false, names)
+func (c *Client) CreateSnapshots(ctx context.Context, names ...string) ([]SnapshotInfo, error) {
+	return c.createSnapshots(ctx, false, names)
 }
 
 // CreateTags is like CreateSnapshots, but creates tags: snapshots that can be held, and
 // opened by a content digest. Chunk servers compute the digest in the background by reading
 // the tag's data once; see SnapshotInfo.Ready.
-func (c *Cell) CreateTags(ctx context.Context, names ...string) ([]SnapshotInfo, error) {
-	return c.freeze(ctx, true, names)
+func (c *Client) CreateTags(ctx context.Context, names ...string) ([]SnapshotInfo, error) {
+	return c.createSnapshots(ctx, true, names)
 }
 
-func (c *Cell) freeze(ctx context.Context, tag bool, names []string) ([]SnapshotInfo, error) {
+func (c *Client) createSnapshots(ctx context.Context, tag bool, names []string) ([]SnapshotInfo, error) {
 	op := "create snapshot"
 	if len(names) == 1 {
 		op += " " + names[0]
 	}
-	request := &pb.CreateSnapshotsRequest{Command: newCommand(), Tag: tag}
+	request := &pb.CreateSnapshotsRequest{Command: c.session.NewCommand(), Tag: tag}
 	var volumes []layout.VolumeName
 	for _, name := range names {
-		n, err := parseSnapshot(op, name)
+		n, err := session.ParseSnapshot(op, name)
 		if err != nil {
 			return nil, err
 		}
@@ -109,10 +96,8 @@ func (c *Cell) freeze(ctx context.Context, tag bool, names []string) ([]Snapshot
 	}
 	var r *pb.CreateSnapshotsReply
 	err := c.takeover.WhenRecovered(ctx, volumes, func() (err error) {
-		return c.session.Meta.DoWithin(ctx, writer.BarrierTimeout+250*time.Millisecond, func(ctx context.Context, m pb.MetaClient) (err error) {
-			r, err = m.CreateSnapshots(ctx, request)
-			return err
-		})
+		r, err = session.DoWithin(ctx, c.session.Meta, session.BarrierTimeout+250*time.Millisecond, pb.MetaClient.CreateSnapshots, request)
+		return err
 	})
 	if err != nil {
 		return nil, errs.Wrap(err, "%s", op)
@@ -125,37 +110,23 @@ func (c *Cell) freeze(ctx context.Context, tag bool, names []string) ([]Snapshot
 }
 
 // Snapshot describes a snapshot or a tag, including its clones and the space that removing
-// it would free. Errors: ErrNotFound, ErrConflict (see OpenDigest).
-func (c *Cell) Snapshot(ctx context.Context, name string) (SnapshotInfo, error) {
-	s, err := c.lookUpSnapshot(ctx, name)
+// it would free. Errors: ErrNotFound, ErrConflict (see client.Cell.OpenDigest).
+func (c *Client) Snapshot(ctx context.Context, name string) (SnapshotInfo, error) {
+	s, err := c.tags.LookUp(ctx, name)
 	return snapshotInfo(s), err
-}
-
-func (c *Cell) lookUpSnapshot(ctx context.Context, name string) (*pb.Snapshot, error) {
-	op := "look up snapshot " + name
-	n, err := c.findSnapshot(ctx, op, name)
-	if err != nil {
-		return nil, err
-	}
-	r, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.GetSnapshotReply, error) {
-		return m.GetSnapshot(ctx, &pb.GetSnapshotRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot})
-	})
-	return r.GetSnapshot(), err
 }
 
 // Snapshots returns one page of a volume's snapshots, oldest first. The page starts after
 // the ID after (0 for the first page) and has up to most entries (0 means 1000, which is also
 // the limit). Pass next as after to get the following page; it is 0 on the last one. If tags
 // is set, only tags are returned, and any page may be short.
-func (c *Cell) Snapshots(ctx context.Context, volume string, after uint64, most int, tags bool) (list []SnapshotInfo, next uint64, err error) {
+func (c *Client) Snapshots(ctx context.Context, volume string, after uint64, most int, tags bool) (list []SnapshotInfo, next uint64, err error) {
 	op := "list snapshots of " + volume
-	n, err := parseName(op, volume)
+	n, err := session.ParseVolume(op, volume)
 	if err != nil {
 		return nil, 0, err
 	}
-	r, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.ListSnapshotsReply, error) {
-		return m.ListSnapshots(ctx, &pb.ListSnapshotsRequest{Tenant: n.Tenant, Volume: n.Volume, After: after, Most: uint32(max(most, 0)), Tags: tags})
-	})
+	r, err := session.Call(ctx, c.session, op, pb.MetaClient.ListSnapshots, &pb.ListSnapshotsRequest{Tenant: n.Tenant, Volume: n.Volume, After: after, Most: uint32(max(most, 0)), Tags: tags})
 	for _, s := range r.GetSnapshots() {
 		list = append(list, snapshotInfo(s))
 	}
@@ -168,35 +139,31 @@ func (c *Cell) Snapshots(ctx context.Context, volume string, after uint64, most 
 // RemoveSnapshot removes a snapshot or a tag. Space that only it uses is freed in the
 // background. While clones or readers depend on it, it is hidden but keeps its space.
 // Errors: ErrNotFound, ErrBusy (the tag is held; the message names a holder).
-func (c *Cell) RemoveSnapshot(ctx context.Context, name string) error {
+func (c *Client) RemoveSnapshot(ctx context.Context, name string) error {
 	op := "remove snapshot " + name
-	n, err := c.findSnapshot(ctx, op, name)
+	n, err := c.tags.Resolve(ctx, op, name)
 	if err != nil {
 		return err
 	}
-	request := &pb.RemoveSnapshotRequest{Command: newCommand(), Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot}
-	_, err = call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.RemoveSnapshotReply, error) {
-		return m.RemoveSnapshot(ctx, request)
-	})
+	request := &pb.RemoveSnapshotRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot}
+	_, err = session.Call(ctx, c.session, op, pb.MetaClient.RemoveSnapshot, request)
 	return err
 }
 
 // CloneVolume creates a writable volume from a snapshot without copying data.
 // Errors: ErrNotFound, ErrExists.
-func (c *Cell) CloneVolume(ctx context.Context, snapshot, name string) (VolumeInfo, error) {
+func (c *Client) CloneVolume(ctx context.Context, snapshot, name string) (VolumeInfo, error) {
 	op := "clone " + snapshot + " to " + name
-	n, err := c.findSnapshot(ctx, op, snapshot)
+	n, err := c.tags.Resolve(ctx, op, snapshot)
 	if err != nil {
 		return VolumeInfo{}, err
 	}
-	to, err := parseName(op, name)
+	to, err := session.ParseVolume(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
 	}
-	request := &pb.CloneVolumeRequest{Command: newCommand(), Tenant: n.Tenant, Volume: n.Volume, Snapshot: n.Snapshot, ToTenant: to.Tenant, ToName: to.Volume}
-	r, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.CloneVolumeReply, error) {
-		return m.CloneVolume(ctx, request)
-	})
+	request := &pb.CloneVolumeRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume, Snapshot: n.Snapshot, ToTenant: to.Tenant, ToName: to.Volume}
+	r, err := session.Call(ctx, c.session, op, pb.MetaClient.CloneVolume, request)
 	return volumeInfo(r.GetVolume()), err
 }
 
@@ -204,14 +171,14 @@ func (c *Cell) CloneVolume(ctx context.Context, snapshot, name string) (VolumeIn
 // content is kept as an automatic snapshot, which is returned. If the volume has a writer,
 // the call fails unless force is set, which fences the writer. Errors: ErrNotFound,
 // ErrLeaseHeld (the message names the writer).
-func (c *Cell) RollbackVolume(ctx context.Context, snapshot string, force bool) (VolumeInfo, SnapshotInfo, error) {
+func (c *Client) RollbackVolume(ctx context.Context, snapshot string, force bool) (VolumeInfo, SnapshotInfo, error) {
 	op := "roll back to " + snapshot
-	n, err := c.findSnapshot(ctx, op, snapshot)
+	n, err := c.tags.Resolve(ctx, op, snapshot)
 	if err != nil {
 		return VolumeInfo{}, SnapshotInfo{}, err
 	}
 	volume := layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}
-	request := &pb.RollbackVolumeRequest{Command: newCommand(), Tenant: n.Tenant, Volume: n.Volume, Snapshot: n.Snapshot}
+	request := &pb.RollbackVolumeRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume, Snapshot: n.Snapshot}
 	var r *pb.RollbackVolumeReply
 	err = c.takeover.Rollback(ctx, op, volume, force, func() (err error) {
 		r, err = session.Call(ctx, c.session, op, pb.MetaClient.RollbackVolume, request)
@@ -223,22 +190,35 @@ func (c *Cell) RollbackVolume(ctx context.Context, snapshot string, force bool) 
 // HoldTag keeps a tag from being removed until ReleaseTag is called with the same holder.
 // The holder's name, by, follows the rules for volume names. Errors: ErrNotFound,
 // ErrInvalidArgument.
-func (c *Cell) HoldTag(ctx context.Context, name, by string) (SnapshotInfo, error) {
+func (c *Client) HoldTag(ctx context.Context, name, by string) (SnapshotInfo, error) {
 	return c.holdTag(ctx, "hold tag "+name, name, by, false)
 }
 
 // ReleaseTag removes a hold that HoldTag placed. Errors are those of HoldTag.
-func (c *Cell) ReleaseTag(ctx context.Context, name, by string) (SnapshotInfo, error) {
+func (c *Client) ReleaseTag(ctx context.Context, name, by string) (SnapshotInfo, error) {
 	return c.holdTag(ctx, "release tag "+name, name, by, true)
 }
 
-func (c *Cell) holdTag(ctx context.Context, op, name, by string, release bool) (SnapshotInfo, error) {
-	n, err := c.findSnapshot(ctx, op, name)
+func (c *Client) holdTag(ctx context.Context, op, name, by string, release bool) (SnapshotInfo, error) {
+	n, err := c.tags.Resolve(ctx, op, name)
 	if err != nil {
 		return SnapshotInfo{}, err
 	}
-	r, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.HoldTagReply, error) {
-		return m.HoldTag(ctx, &pb.HoldTagRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot, By: by, Release: release})
-	})
+	r, err := session.Call(ctx, c.session, op, pb.MetaClient.HoldTag, &pb.HoldTagRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot, By: by, Release: release})
 	return snapshotInfo(r.GetSnapshot()), err
+}
+
+// FlattenVolume starts making a clone independent of its origin. The volume's writer, or
+// a chunk server if it has none, copies the shared data in the background.
+// VolumeInfo.Inherited shows what remains, and Origin is empty when it is done. The
+// clone's earlier snapshots keep the origin until they are removed. If stop is set,
+// flattening stops and copied data stays. Errors: ErrNotFound.
+func (c *Client) FlattenVolume(ctx context.Context, name string, stop bool) (VolumeInfo, error) {
+	op := "flatten volume " + name
+	n, err := session.ParseVolume(op, name)
+	if err != nil {
+		return VolumeInfo{}, err
+	}
+	r, err := session.Call(ctx, c.session, op, pb.MetaClient.FlattenVolume, &pb.FlattenVolumeRequest{Tenant: n.Tenant, Name: n.Volume, Stop: stop})
+	return volumeInfo(r.GetVolume()), err
 }

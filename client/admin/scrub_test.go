@@ -1,4 +1,4 @@
-package client
+package admin
 
 import (
 	"testing"
@@ -12,7 +12,7 @@ func TestAShardThatTwoScrubsFoundCountsOnce(t *testing.T) {
 	alone, parity := both, both
 	alone.Segment, parity.kind = 3, errs.Internal
 	list := []ScrubInfo{{Device: 4, Found: 3, Findings: []ScrubFinding{both, alone, parity}}, {Device: 5, Found: 1, Findings: []ScrubFinding{both}}}
-	dropEchoes(list)
+	dropDuplicates(list)
 	if list[0].Found != 2 || list[0].Findings[0] != alone || list[1].Found != 1 {
 		t.Errorf("got %+v", list)
 	}

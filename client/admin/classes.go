@@ -1,10 +1,11 @@
-package client
+package admin
 
 import (
 	"context"
 	"strings"
 	"time"
 
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/proto/pb"
 )
@@ -31,10 +32,8 @@ type Class struct {
 }
 
 // Classes lists the cell's classes, ordered by number.
-func (c *Cell) Classes(ctx context.Context) ([]Class, error) {
-	r, err := call(ctx, c, "list classes", func(ctx context.Context, m pb.MetaClient) (*pb.ListClassesReply, error) {
-		return m.ListClasses(ctx, &pb.ListClassesRequest{})
-	})
+func (c *Client) Classes(ctx context.Context) ([]Class, error) {
+	r, err := session.Call(ctx, c.session, "list classes", pb.MetaClient.ListClasses, &pb.ListClassesRequest{})
 	var list []Class
 	for _, p := range r.GetClasses() {
 		list = append(list, classOf(p))
@@ -43,7 +42,7 @@ func (c *Cell) Classes(ctx context.Context) ([]Class, error) {
 }
 
 // Class finds a class. Error: ErrNotFound.
-func (c *Cell) Class(ctx context.Context, name string) (Class, error) {
+func (c *Client) Class(ctx context.Context, name string) (Class, error) {
 	list, err := c.Classes(ctx)
 	if err != nil {
 		return Class{}, err
@@ -61,34 +60,30 @@ func (c *Cell) Class(ctx context.Context, name string) (Class, error) {
 // SetClass replaces a class's settings if class.Changed matches its current version.
 // Chunk servers apply them within a second. Errors: ErrInvalidArgument, ErrNotFound,
 // ErrConflict if the class has changed since it was read.
-func (c *Cell) SetClass(ctx context.Context, class Class) (Class, error) {
+func (c *Client) SetClass(ctx context.Context, class Class) (Class, error) {
 	return c.setClass(ctx, "set class "+class.Name, class, false)
 }
 
 // AddClass creates a class and assigns its number. Errors: ErrInvalidArgument,
 // ErrExists, ErrOverloaded if there are too many classes.
-func (c *Cell) AddClass(ctx context.Context, class Class) (Class, error) {
+func (c *Client) AddClass(ctx context.Context, class Class) (Class, error) {
 	class.Number, class.Changed = 0, 0
 	return c.setClass(ctx, "add class "+class.Name, class, true)
 }
 
-func (c *Cell) setClass(ctx context.Context, op string, class Class, add bool) (Class, error) {
-	request := &pb.SetClassRequest{Command: newCommand(), Add: add, Class: &pb.QosClass{Number: class.Number, Name: class.Name,
+func (c *Client) setClass(ctx context.Context, op string, class Class, add bool) (Class, error) {
+	request := &pb.SetClassRequest{Command: c.session.NewCommand(), Add: add, Class: &pb.QosClass{Number: class.Number, Name: class.Name,
 		Reservation: rateToPB(class.Reservation), Limit: rateToPB(class.Limit), Weight: class.Weight, TargetNs: int64(class.Target),
 		SloNs: int64(class.SLO), SloBytes: class.SLOBytes, Changed: class.Changed}}
-	r, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.SetClassReply, error) {
-		return m.SetClass(ctx, request)
-	})
+	r, err := session.Call(ctx, c.session, op, pb.MetaClient.SetClass, request)
 	return classOf(r.GetClass()), err
 }
 
 // RemoveClass removes a class. Errors: ErrNotFound, ErrInvalidArgument for a built-in
 // class, ErrBusy while a volume or reservation uses it.
-func (c *Cell) RemoveClass(ctx context.Context, name string) error {
-	request := &pb.RemoveClassRequest{Command: newCommand(), Name: name}
-	_, err := call(ctx, c, "remove class "+name, func(ctx context.Context, m pb.MetaClient) (*pb.RemoveClassReply, error) {
-		return m.RemoveClass(ctx, request)
-	})
+func (c *Client) RemoveClass(ctx context.Context, name string) error {
+	request := &pb.RemoveClassRequest{Command: c.session.NewCommand(), Name: name}
+	_, err := session.Call(ctx, c.session, "remove class "+name, pb.MetaClient.RemoveClass, request)
 	return err
 }
 

@@ -1,9 +1,10 @@
-package client
+package admin
 
 import (
 	"context"
 	"fmt"
 
+	"strake/client/internal/session"
 	"strake/proto/pb"
 )
 
@@ -66,10 +67,8 @@ type DeviceInfo struct {
 }
 
 // Status returns the state of the cell.
-func (c *Cell) Status(ctx context.Context) (CellStatus, error) {
-	r, err := call(ctx, c, "get cell status", func(ctx context.Context, m pb.MetaClient) (*pb.StatusReply, error) {
-		return m.Status(ctx, &pb.StatusRequest{})
-	})
+func (c *Client) Status(ctx context.Context) (CellStatus, error) {
+	r, err := session.Call(ctx, c.session, "get cell status", pb.MetaClient.Status, &pb.StatusRequest{})
 	if err != nil {
 		return CellStatus{}, err
 	}
@@ -92,10 +91,8 @@ func (c *Cell) Status(ctx context.Context) (CellStatus, error) {
 }
 
 // Servers lists the chunk servers in id order.
-func (c *Cell) Servers(ctx context.Context) ([]ServerInfo, error) {
-	r, err := call(ctx, c, "list servers", func(ctx context.Context, m pb.MetaClient) (*pb.ListServersReply, error) {
-		return m.ListServers(ctx, &pb.ListServersRequest{})
-	})
+func (c *Client) Servers(ctx context.Context) ([]ServerInfo, error) {
+	r, err := session.Call(ctx, c.session, "list servers", pb.MetaClient.ListServers, &pb.ListServersRequest{})
 	if err != nil {
 		return nil, err
 	}

@@ -1,9 +1,10 @@
-package client
+package admin
 
 import (
 	"context"
 	"time"
 
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/proto/pb"
 )
@@ -68,14 +69,14 @@ func capacitiesFromPB(list []*pb.DeviceCapacity) (out []DeviceCapacity) {
 // request succeeds. If dry is set, it only reports whether the reservation would fit.
 // Errors: ErrInvalidArgument (also above the class's limit), ErrNotFound for the class,
 // ErrConflict if the job has a different reservation, ErrNoSpace if it does not fit.
-func (c *Cell) Reserve(ctx context.Context, r Reservation, dry bool) (Admission, error) {
+func (c *Client) Reserve(ctx context.Context, r Reservation, dry bool) (Admission, error) {
 	op := "reserve for job " + r.Job
 	if r.TTL < 0 {
 		return Admission{}, errs.New(errs.InvalidArgument, op, "invalid TTL %v, want a positive duration", r.TTL)
 	}
-	request := &pb.ReserveRequest{Command: newCommand(), DryRun: dry,
+	request := &pb.ReserveRequest{Command: c.session.NewCommand(), DryRun: dry,
 		Reservation: &pb.Reservation{Job: r.Job, Class: r.Class, Tenant: r.Tenant, Rate: rateToPB(r.Rate), TtlMs: uint64(r.TTL.Milliseconds())}}
-	a, err := call(ctx, c, op, func(ctx context.Context, m pb.MetaClient) (*pb.ReserveReply, error) { return m.Reserve(ctx, request) })
+	a, err := session.Call(ctx, c.session, op, pb.MetaClient.Reserve, request)
 	return Admission{Reservation: reservationOf(a.GetReservation()), Fits: a.GetFits(), Capacity: rateFromPB(a.GetCapacity()),
 		Reserved: rateFromPB(a.GetReserved()), Short: rateFromPB(a.GetShort()), Expected: time.Duration(a.GetExpectedMs()) * time.Millisecond,
 		Devices: capacitiesFromPB(a.GetDevices()), Unmeasured: int(a.GetUnmeasured())}, err
@@ -83,32 +84,26 @@ func (c *Cell) Reserve(ctx context.Context, r Reservation, dry bool) (Admission,
 
 // RenewReservation restarts a reservation's TTL. A ttl of 0 keeps the current value.
 // Errors: ErrNotFound, ErrInvalidArgument.
-func (c *Cell) RenewReservation(ctx context.Context, job string, ttl time.Duration) (Reservation, error) {
+func (c *Client) RenewReservation(ctx context.Context, job string, ttl time.Duration) (Reservation, error) {
 	if ttl != 0 && ttl < time.Millisecond { // the wire has milliseconds, and 0 means another thing
 		return Reservation{}, errs.New(errs.InvalidArgument, "renew reservation of job "+job, "invalid TTL %v, want at least 1s", ttl)
 	}
-	request := &pb.RenewReservationRequest{Command: newCommand(), Job: job, TtlMs: uint64(ttl.Milliseconds())}
-	r, err := call(ctx, c, "renew reservation of job "+job, func(ctx context.Context, m pb.MetaClient) (*pb.RenewReservationReply, error) {
-		return m.RenewReservation(ctx, request)
-	})
+	request := &pb.RenewReservationRequest{Command: c.session.NewCommand(), Job: job, TtlMs: uint64(ttl.Milliseconds())}
+	r, err := session.Call(ctx, c.session, "renew reservation of job "+job, pb.MetaClient.RenewReservation, request)
 	return reservationOf(r.GetReservation()), err
 }
 
 // EndReservation releases a job's reservation. Errors: ErrNotFound.
-func (c *Cell) EndReservation(ctx context.Context, job string) error {
-	request := &pb.EndReservationRequest{Command: newCommand(), Job: job}
-	_, err := call(ctx, c, "end reservation of job "+job, func(ctx context.Context, m pb.MetaClient) (*pb.EndReservationReply, error) {
-		return m.EndReservation(ctx, request)
-	})
+func (c *Client) EndReservation(ctx context.Context, job string) error {
+	request := &pb.EndReservationRequest{Command: c.session.NewCommand(), Job: job}
+	_, err := session.Call(ctx, c.session, "end reservation of job "+job, pb.MetaClient.EndReservation, request)
 	return err
 }
 
 // Reservations returns a job's reservation, or all if job is "", and the cell's
 // capacity. Errors: ErrNotFound if the job has none.
-func (c *Cell) Reservations(ctx context.Context, job string) ([]Reservation, Capacity, error) {
-	r, err := call(ctx, c, "list reservations", func(ctx context.Context, m pb.MetaClient) (*pb.ListReservationsReply, error) {
-		return m.ListReservations(ctx, &pb.ListReservationsRequest{Job: job})
-	})
+func (c *Client) Reservations(ctx context.Context, job string) ([]Reservation, Capacity, error) {
+	r, err := session.Call(ctx, c.session, "list reservations", pb.MetaClient.ListReservations, &pb.ListReservationsRequest{Job: job})
 	var list []Reservation
 	for _, p := range r.GetReservations() {
 		list = append(list, reservationOf(p))
