@@ -44,7 +44,7 @@ var mayImport = map[string][]string{
 	"chunkd/sched":             {"internal/errs", "internal/layout", "internal/qos", "chunkd/sched/"},
 	"chunkd":                   {"internal/", "chunkd/", "proto/"},
 	"client/internal/extent":   {"internal/errs", "internal/layout", "proto/stripe"},
-	"client/internal/write":    {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/fifo"},
+	"client/internal/write":    {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/fifo", "client/internal/latency"},
 	"client/internal/read":     {"internal/errs", "internal/layout", "proto/stripe", "proto/frame", "client/internal/extent"},
 	"client/internal/clean":    {"internal/errs", "internal/layout", "proto/stripe", "client/internal/extent"},
 	"client/internal/recovery": {"internal/errs", "internal/layout", "proto/stripe"},

@@ -6,53 +6,65 @@ import (
 )
 
 const (
-	Buckets    = 64   // half octaves from 1 µs on
-	Window     = 1024 // samples after which older ones count half
-	MinSamples = 4    // fewer samples say nothing
-	stale      = 32   // samples between two looks, but for the first ones
+	// Buckets is the number of buckets. They are half octaves, from 1 µs on.
+	Buckets = 64
+	// Window is the number of samples at which a Histogram decays.
+	Window = 1024
+	// MinSamples is the number of samples below which there are no percentiles.
+	MinSamples = 4
+	// stale is how many samples pass before the percentiles are computed again.
+	stale = 32
 )
 
 // Histogram tracks percentiles of recent durations. The zero value is ready.
 type Histogram struct {
 	buckets [Buckets]uint16
 	total   int
-	fresh   int // samples since the last look
+	fresh   int // samples since the percentiles were computed
 	p99     time.Duration
 	Median  time.Duration // as of the last call of P99
 	P10     time.Duration // as of the last call of P99; a lower bound
 }
 
 // Add records a duration.
-func (q *Histogram) Add(d time.Duration) {
-	q.buckets[Bucket(d)]++
-	q.total++
-	q.fresh++
-	if q.total >= Window {
-		q.total = 0
-		for i := range q.buckets {
-			q.buckets[i] /= 2
-			q.total += int(q.buckets[i])
-		}
+func (h *Histogram) Add(d time.Duration) {
+	h.buckets[Bucket(d)]++
+	h.total++
+	h.fresh++
+	if h.total >= Window {
+		h.Decay()
 	}
 }
 
+// Decay halves the weight of the samples so far.
+func (h *Histogram) Decay() {
+	h.total = 0
+	for i := range h.buckets {
+		h.buckets[i] /= 2
+		h.total += int(h.buckets[i])
+	}
+}
+
+// Len returns the weight of all samples.
+func (h *Histogram) Len() int { return h.total }
+
 // P99 returns an upper bound of the 99th percentile, or 0 while there are too few samples.
-func (q *Histogram) P99() time.Duration {
-	if q.total < MinSamples {
+func (h *Histogram) P99() time.Duration {
+	if h.total < MinSamples {
 		return 0
 	}
-	if q.p99 == 0 || q.fresh >= min(stale, q.total/2) {
-		q.fresh = 0
-		q.p99 = Edge(q.rank(q.total-q.total/100) + 1)
-		q.Median = Edge(q.rank((q.total+1)/2) + 1)
-		q.P10 = Edge(q.rank(q.total/10 + 1))
+	if h.p99 == 0 || h.fresh >= min(stale, h.total/2) {
+		h.fresh = 0
+		h.p99 = Edge(h.rank(h.total-h.total/100) + 1)
+		h.Median = Edge(h.rank((h.total+1)/2) + 1)
+		h.P10 = Edge(h.rank(h.total/10 + 1))
 	}
-	return q.p99
+	return h.p99
 }
 
 // rank is the bucket of the n-th shortest sample.
-func (q *Histogram) rank(n int) (bucket int) {
-	for seen := int(q.buckets[0]); seen < n && bucket < Buckets-1; seen += int(q.buckets[bucket]) {
+func (h *Histogram) rank(n int) (bucket int) {
+	for seen := int(h.buckets[0]); seen < n && bucket < Buckets-1; seen += int(h.buckets[bucket]) {
 		bucket++
 	}
 	return bucket

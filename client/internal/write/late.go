@@ -28,7 +28,7 @@ func (c *Core) scan(now time.Duration) {
 type debt struct {
 	owed
 	server       *server
-	usual        *latency // of such answers
+	usual        *replyTimes // of such answers
 	sentAt, turn time.Duration
 }
 

@@ -1,77 +1,44 @@
 package write
 
 import (
-	"math/bits"
 	"time"
+
+	"strake/client/internal/latency"
 )
 
 const (
-	latencyBuckets = 96               // quarter octaves from 1 µs to 16 s
-	latencyWindow  = 1024             // samples after which the older half is dropped
-	latencyAge     = 10 * time.Second // or this long
-	latencyFew     = 16               // fewer samples say nothing
-	lateFactor     = 4                // 'a few times its recent p99'
+	latencyAge = 10 * time.Second // samples lose half their weight in this time
+	latencyFew = 16               // fewer samples say nothing
+	lateFactor = 4                // a reply is late after this many times the recent p99
 )
 
-// latency is a histogram of recent durations: the window being filled and the
-// one before it.
-type latency struct {
-	now, before [latencyBuckets]uint32
-	nowN, n     int // samples in now; in both
-	since       time.Duration
-	cached      time.Duration
-	stale       int // samples since cached was computed
+// replyTimes tracks how long a server takes to answer one kind of request.
+type replyTimes struct {
+	recent  latency.Histogram
+	decayed time.Duration // when recent last decayed for its age
 }
 
-func (l *latency) add(now, d time.Duration) {
-	if l.nowN >= latencyWindow || now-l.since > latencyAge && l.nowN > 0 {
-		l.before, l.now = l.now, [latencyBuckets]uint32{}
-		l.n, l.nowN, l.since = l.nowN, 0, now
-		l.stale = latencyFew
+func (l *replyTimes) add(now, d time.Duration) {
+	if now-l.decayed > latencyAge {
+		l.recent.Decay()
+		l.decayed = now
 	}
-	l.now[latencyBucket(d)]++
-	l.nowN++
-	l.n++
-	l.stale++
+	l.recent.Add(d)
 }
 
 // p99 is 0 while there are too few samples.
-func (l *latency) p99() time.Duration {
-	if l.n < latencyFew {
+func (l *replyTimes) p99() time.Duration {
+	if l.recent.Len() < latencyFew {
 		return 0
 	}
-	if l.stale < latencyFew && l.cached != 0 {
-		return l.cached
-	}
-	above := l.n / 100
-	i := latencyBuckets - 1
-	for seen := 0; i > 0; i-- {
-		if seen += int(l.now[i] + l.before[i]); seen > above {
-			break
-		}
-	}
-	l.cached, l.stale = latencyUpper(i), 0
-	return l.cached
+	return l.recent.P99()
 }
 
-// limit is how long an answer may take before it is late.
-func (l *latency) limit() time.Duration {
+// limit is how long a reply may take before it is late.
+func (l *replyTimes) limit() time.Duration {
 	p := l.p99()
 	if p == 0 {
 		return MaxLate
 	}
 	return min(max(lateFactor*p, MinLate), MaxLate)
-}
-
-func latencyBucket(d time.Duration) int {
-	us := max(uint64(d/time.Microsecond), 1)
-	octave := bits.Len64(us) - 1
-	quarter := us << 2 >> octave & 3
-	return min(4*octave+int(quarter), latencyBuckets-1)
-}
-
-// latencyUpper is the upper end of a bucket.
-func latencyUpper(i int) time.Duration {
-	octave, quarter := i/4, time.Duration(i%4)
-	return (5 + quarter) * time.Microsecond << octave / 4
 }

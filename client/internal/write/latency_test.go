@@ -3,15 +3,17 @@ package write
 import (
 	"testing"
 	"time"
+
+	"strake/client/internal/latency"
 )
 
 func TestLateIsAFewTimesTheRecentP99WithinBounds(t *testing.T) {
-	var l latency
+	var l replyTimes
 	if l.limit() != MaxLate {
 		t.Fatalf("without samples: %v", l.limit())
 	}
 	fill := func(d time.Duration, from time.Duration) {
-		for i := range 2 * latencyWindow {
+		for i := range 2 * latency.Window {
 			l.add(from+time.Duration(i)*time.Millisecond, d)
 		}
 	}
@@ -26,14 +28,6 @@ func TestLateIsAFewTimesTheRecentP99WithinBounds(t *testing.T) {
 	fill(time.Second, time.Hour)
 	if l.limit() != MaxLate {
 		t.Fatalf("at 1 s: %v", l.limit())
-	}
-}
-
-func TestLatencyBucketsHoldTheirValues(t *testing.T) {
-	for d := time.Microsecond; d < 10*time.Second; d = d*9/8 + time.Microsecond {
-		if i := latencyBucket(d); latencyUpper(i) < d-time.Microsecond || latencyUpper(i) > d*3/2+2*time.Microsecond {
-			t.Fatalf("%v is in bucket %d up to %v", d, i, latencyUpper(i))
-		}
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 // server is what the core knows of one chunk server.
 type server struct {
 	id         layout.ServerID
-	appends    latency
-	syncs      latency
+	appends    replyTimes
+	syncs      replyTimes
 	avoidUntil time.Duration
 	failure    int           // number of its last failure, of all servers
 	asked      bool          // a RequestMove is under way
