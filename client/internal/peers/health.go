@@ -16,111 +16,104 @@ import (
 const (
 	// Tick is the resolution with which a request is found to be late.
 	Tick = 2 * time.Millisecond
-	// minLate and maxLate bound how long a shard may take before others are asked
-	// for the same bytes beside it.
-	minLate = 5 * time.Millisecond
-	maxLate = 250 * time.Millisecond
-	// newLate is that time for a server of which little is known.
-	DefaultLate = 100 * time.Millisecond
-	// A server that answers nothing for so long, or for lateTimes its recent p99, is
-	// silent; one of which little is known, after newSilent.
-	MinUnresponsive = 100 * time.Millisecond
-	newSilent       = 250 * time.Millisecond
-	maxSilent       = time.Second
-	// lateTimes is how many times a server's recent p99 that is, and slowTimes how
-	// many times the others'.
-	lateTimes = 3
-	slowTimes = 6
-	// largeRead and hugeRead are from how many bytes on a request is of another kind:
-	// its time is compared with that of its own kind.
+	// A request is late after lateTimes its server's recent p99, or slowTimesP99 times the
+	// other servers', within minLate and maxLate. DefaultLate applies without samples.
+	lateTimes    = 3
+	slowTimesP99 = 6
+	minLate      = 5 * time.Millisecond
+	maxLate      = 250 * time.Millisecond
+	DefaultLate  = 100 * time.Millisecond
+	// A server is unresponsive when it has sent nothing for lateTimes its p99, within
+	// MinUnresponsive and maxUnresponsive. defaultUnresponsive applies without samples.
+	MinUnresponsive     = 100 * time.Millisecond
+	maxUnresponsive     = time.Second
+	defaultUnresponsive = 250 * time.Millisecond
+	// reportUnresponsive is how long a server is unresponsive before the metadata service
+	// hears of it. Missing heartbeats reveal a dead or stopped server sooner.
+	reportUnresponsive = 6 * time.Second
+	// Requests are compared within size classes, which start at 0, largeRead and hugeRead.
 	largeRead = 64 << 10
 	hugeRead  = 512 << 10
-	kinds     = 3
-	// For each hedgePart requests one more may be sent to be quicker, and maxExtra
-	// at once after a quiet time, newExtra at first. A read of one unit of k+m takes
-	// k of them.
-	hedgePart = 20
-	maxExtra  = 32
-	newExtra  = 16
-	// busyQueue is how long requests wait in the other servers, on average, when
-	// they are too busy to be asked twice.
+	sizes     = 3
+	// The budget gains one extra request for every hedgeEvery normal ones. It starts at
+	// newExtra and holds at most maxExtra. Replacing one unit takes k extra requests.
+	hedgeEvery = 20
+	newExtra   = 16
+	maxExtra   = 32
+	// busyQueue is the mean queueing delay above which the servers are too busy for hedging.
 	busyQueue = 2 * time.Millisecond
-	// limpStreak slow answers in a row, over at least limpTime, while nearly all others
-	// answer as ever, and a server limps; soundStreak quick ones to probes and it does no
-	// more. Slow are answers of at least minLimp, and of more than limpTimes the others'
-	// median, which a few answers tell and one late one does not move. The metadata
-	// service is told from slowTimes the others' p99 on.
-	limpStreak  = 4
-	limpTime    = 100 * time.Millisecond
-	soundStreak = 3
-	minLimp     = 10 * time.Millisecond
-	limpTimes   = 3
-	// minSilence is for how long a server must have answered nothing before others
-	// are told: one that is down, or stands still, is known by its heartbeats sooner.
-	minSilence = 6 * time.Second
+	// A reply is slow if it takes at least minSlow, and more than both the other servers' p99
+	// and slowTimesMedian times their median. A server is slow after slowStreak such replies
+	// in a row over at least slowFor, while nearly all others answer normally. It is healthy
+	// again after healthyStreak fast probes. The metadata service gets a report from
+	// slowTimesP99 times the others' p99 on.
+	minSlow         = 10 * time.Millisecond
+	slowTimesMedian = 3
+	slowStreak      = 4
+	slowFor         = 100 * time.Millisecond
+	healthyStreak   = 3
 )
 
-// pace knows how fast each chunk server answers reads, and which one is silent or
-// limps. A request that takes a few times the recent p99 of its kind, of its
-// server or of the others, is late: the read may ask other shards within a budget
-// of requests, and not while the other servers are busy, so that hedges do not feed
-// an overload. A server that answered nothing for minSilent and longer is suspect, and
-// no budget is asked. It also is when its answers take much longer than the others'
-// time after time. Later reads go around
-// a suspect server, and a probe finds out when it is sound again: extra requests are
-// that server's share then. Safe for concurrent use.
+// Health tracks how fast each chunk server answers reads. A reader may hedge a late
+// request, within a budget and while the other servers are not busy. A server that is
+// unresponsive or consistently slow becomes suspect: reads avoid it, without charge to the
+// budget, until a probe finds it healthy.
+//
+// Methods with a result called fresh set it when the call made the server suspect. The
+// caller then starts a probe. Health is safe for concurrent use.
 type Health struct {
-	suspects atomic.Int32 // so that a read need not lock when there is none
+	suspects atomic.Int32 // lets a read skip the lock when no server is suspect
 
 	mu      sync.Mutex
 	servers map[layout.ServerID]*serverHealth // guarded by mu, as is all below
-	budget  int                               // extra requests times hedgePart; below 0 after many at once
-	slow    [kinds]slowness                   // by kind
+	budget  int                               // extra requests times hedgeEvery; negative after a large hedge
+	slow    [sizes]baseline                   // by size class
 }
 
-// slowness is what counts as slow, worked out now and then. Guarded by pace.mu.
-type slowness struct {
-	age  int // requests until it is worked out again
-	next int // the age that it gets then
-	p99  time.Duration
-	half time.Duration // the median of the servers' medians
-	fast time.Duration // what the fastest server seldom beats
+// baseline is the typical latency of the healthy servers in one size class.
+type baseline struct {
+	age    int // requests until it is recomputed
+	next   int // the age that it gets then
+	p99    time.Duration
+	median time.Duration // the median of the servers' medians
+	fast   time.Duration // what the fastest server seldom beats
 }
 
-// slowAge is after how many requests slowness is worked out again, newSlowAge while
-// nothing is known; it doubles from the one to the other.
+// A baseline is recomputed after firstBaselineAge requests, and then at doubling intervals
+// of at most baselineAge.
 const (
-	slowAge    = 256
-	newSlowAge = 16
+	baselineAge      = 256
+	firstBaselineAge = 16
 )
 
-// serverPace is guarded by pace.mu.
+// serverHealth is guarded by Health.mu.
 type serverHealth struct {
-	kinds    [kinds]latency.Histogram
-	queue    time.Duration
-	answered time.Time     // when the latest answer came
-	waited   time.Duration // how long requests since then had waited in vain when others were quicker
-	owes     time.Time     // when the first request since then was sent whose read ran out of time
-	suspect  bool
-	silent   time.Time     // while it is suspect for its silence: since when it owes an answer
-	limps    bool          // suspect for its slowness, not for its silence
-	streak   int           // slow answers in a row; of one that limps, quick ones to probes
-	since    time.Time     // while streak counts slow ones: of the first
-	slowest  time.Duration // the latest slow answer
-	slowKind int           // and of which kind it was
+	sizes           [sizes]latency.Histogram
+	queue           time.Duration
+	answered        time.Time     // when the latest reply came
+	waited          time.Duration // the total wait of the requests since then that hedges overtook
+	unansweredSince time.Time     // when the first request since then that timed out was sent
+	suspect         bool
+	unresponsive    time.Time     // when it stopped answering, if that made it suspect
+	slow            bool          // it is suspect because it is slow, rather than unresponsive
+	streak          int           // slow replies in a row; once it is slow, fast probes in a row
+	since           time.Time     // when the first slow reply of the streak came
+	slowest         time.Duration // the latest slow answer
+	slowSize        int           // its size class
 }
 
-// answersSlowly notes that a silence ended with a slow answer. So do those of all servers
-// after a stall of the network: nobody is told before the next probe was slow too.
-func (s *serverHealth) answersSlowly(kind int) {
-	s.limps, s.streak, s.slowest, s.slowKind = true, 0, 0, kind
+// answersSlowly records that an unresponsive server has sent a slow reply. All servers do
+// so after a network stall, so nothing is reported unless the next probe is slow too.
+func (s *serverHealth) answersSlowly(size int) {
+	s.slow, s.streak, s.slowest, s.slowSize = true, 0, 0, size
 }
 
+// NewHealth returns a Health without samples.
 func NewHealth() *Health {
-	return &Health{servers: map[layout.ServerID]*serverHealth{}, budget: newExtra * hedgePart}
+	return &Health{servers: map[layout.ServerID]*serverHealth{}, budget: newExtra * hedgeEvery}
 }
 
-// of finds or makes a server's record. mu is held.
+// of returns a server's record, and creates it if necessary. mu is held.
 func (p *Health) of(id layout.ServerID) *serverHealth {
 	s := p.servers[id]
 	if s == nil {
@@ -130,7 +123,7 @@ func (p *Health) of(id layout.ServerID) *serverHealth {
 	return s
 }
 
-func kindOf(bytes int) int {
+func sizeClass(bytes int) int {
 	switch {
 	case bytes >= hugeRead:
 		return 2
@@ -140,42 +133,42 @@ func kindOf(bytes int) int {
 	return 0
 }
 
-// slowness gives what is slow for a kind: medians over the servers. mu is held.
-func (p *Health) slowness(kind int) *slowness {
-	s := &p.slow[kind]
+// baseline returns the medians over the healthy servers for a size class. mu is held.
+func (p *Health) baseline(size int) *baseline {
+	s := &p.slow[size]
 	if s.age--; s.age > 0 {
 		return s
 	}
-	var p99, half, fast [16]time.Duration
+	var p99, median, fast [16]time.Duration
 	n := 0
 	for _, server := range p.servers {
-		if q := &server.kinds[kind]; q.P99() > 0 && !server.suspect && n < len(p99) {
-			p99[n], half[n], fast[n] = q.P99(), q.Median, q.P10
+		if q := &server.sizes[size]; q.P99() > 0 && !server.suspect && n < len(p99) {
+			p99[n], median[n], fast[n] = q.P99(), q.Median, q.P10
 			n++
 		}
 	}
 	if n < 2 {
-		*s = slowness{age: newSlowAge}
+		*s = baseline{age: firstBaselineAge}
 		return s
 	}
 	slices.Sort(p99[:n])
-	slices.Sort(half[:n])
-	age := max(s.next, newSlowAge)
-	*s = slowness{age: age, next: min(2*age, slowAge), p99: p99[(n-1)/2], half: half[(n-1)/2], fast: slices.Min(fast[:n])}
+	slices.Sort(median[:n])
+	age := max(s.next, firstBaselineAge)
+	*s = baseline{age: age, next: min(2*age, baselineAge), p99: p99[(n-1)/2], median: median[(n-1)/2], fast: slices.Min(fast[:n])}
 	return s
 }
 
-// sent counts a request and tells how long its answer may take. One that asks for
-// what another shard should have given is extra: it allows no more of its kind.
+// Sent counts a request and returns after how long it is late. An extra request, which
+// replaces another, earns no budget.
 func (p *Health) Sent(id layout.ServerID, bytes int, extra bool) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !extra {
-		p.budget = min(p.budget+1, maxExtra*hedgePart)
+		p.budget = min(p.budget+1, maxExtra*hedgeEvery)
 	}
-	kind := kindOf(bytes)
-	late := lateTimes * p.of(id).kinds[kind].P99()
-	if others := slowTimes * p.slowness(kind).p99; others > 0 && (late == 0 || others < late) {
+	size := sizeClass(bytes)
+	late := lateTimes * p.of(id).sizes[size].P99()
+	if others := slowTimesP99 * p.baseline(size).p99; others > 0 && (late == 0 || others < late) {
 		late = others
 	}
 	if late == 0 {
@@ -184,15 +177,15 @@ func (p *Health) Sent(id layout.ServerID, bytes int, extra bool) time.Duration {
 	return min(max(late, minLate), maxLate)
 }
 
-// inTime refuses a read whose deadline leaves less than what the quickest server
-// seldom beats with a request like the largest of its own, in bytes.
+// CheckDeadline refuses a read whose deadline is closer than the fastest server's 10th
+// percentile for the read's largest request.
 func (p *Health) CheckDeadline(ctx context.Context, largest int, now time.Time) error {
 	end, ok := ctx.Deadline()
 	if !ok {
 		return nil
 	}
 	p.mu.Lock()
-	least := p.slowness(kindOf(largest)).fast
+	least := p.baseline(sizeClass(largest)).fast
 	p.mu.Unlock()
 	if left := end.Sub(now); left < least {
 		return errs.New(errs.Deadline, "read from the shards", "the deadline is in %v, but a request of %s takes at least %v", max(left, 0), layout.SizeText(uint64(largest)), least)
@@ -200,64 +193,61 @@ func (p *Health) CheckDeadline(ctx context.Context, largest int, now time.Time) 
 	return nil
 }
 
-// got notes an answer; queue is how long it waited in the server. fresh tells that
-// the server became suspect by it: it is to be probed.
+// Answered records a reply; queue is the part of took that it spent in the server's queue.
 func (p *Health) Answered(id layout.ServerID, bytes int, took, queue time.Duration, now time.Time) (fresh bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.of(id)
-	kind := kindOf(bytes)
-	s.kinds[kind].Add(took)
+	size := sizeClass(bytes)
+	s.sizes[size].Add(took)
 	s.queue += (queue - s.queue) / 16
 	s.answered, s.waited = now, 0
-	if s.suspect && !s.limps {
-		if own := took - queue; own >= minLimp && p.isSlow(kind, own) {
-			s.answersSlowly(kind)
+	if s.suspect && !s.slow {
+		if own := took - queue; own >= minSlow && p.isSlow(size, own) {
+			s.answersSlowly(size)
 			return false
 		}
 		p.clear(s)
 	}
-	if took < minLimp {
+	if took < minSlow {
 		s.streak = 0
 		return false
 	}
-	return p.judge(s, kind, took-queue, now)
+	return p.judge(s, size, took-queue, now)
 }
 
-// outrun notes that others were faster than a late request, which is canceled after
-// so long.
+// Overtaken records that a late request was canceled because its hedge finished first.
 func (p *Health) Overtaken(id layout.ServerID, bytes int, took time.Duration, now time.Time) (fresh bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.of(id)
 	s.waited += took
-	return p.judge(s, kindOf(bytes), took, now)
+	return p.judge(s, sizeClass(bytes), took, now)
 }
 
-// judge counts slow answers in a row, less the time that a request waited for others
-// in the server's queue. mu is held.
-func (p *Health) judge(s *serverHealth, kind int, took time.Duration, now time.Time) (fresh bool) {
+// judge counts slow replies in a row. took excludes the queueing delay. mu is held.
+func (p *Health) judge(s *serverHealth, size int, took time.Duration, now time.Time) (fresh bool) {
 	if s.suspect {
 		return false
 	}
-	if !p.isSlow(kind, took) {
+	if !p.isSlow(size, took) {
 		s.streak = 0
 		return false
 	}
 	if s.streak == 0 {
 		s.since = now
 	}
-	s.slowest, s.slowKind = took, kind
-	if s.streak++; s.streak < limpStreak || now.Sub(s.since) < max(limpTime, took) || !p.alone(s) {
-		return false // one stall makes all late that were under way
+	s.slowest, s.slowSize = took, size
+	if s.streak++; s.streak < slowStreak || now.Sub(s.since) < max(slowFor, took) || !p.alone(s) {
+		return false // a single stall delays all requests in flight
 	}
-	s.suspect, s.limps, s.streak = true, true, 0
+	s.suspect, s.slow, s.streak = true, true, 0
 	p.suspects.Add(1)
 	return true
 }
 
-// alone tells whether nearly all other servers answer as ever: what slows down the
-// network or this client slows down all. mu is held.
+// alone reports whether nearly all other servers answer normally. A slow network or client
+// affects them all. mu is held.
 func (p *Health) alone(but *serverHealth) bool {
 	slow, all := 0, 0
 	for _, s := range p.servers {
@@ -271,22 +261,22 @@ func (p *Health) alone(but *serverHealth) bool {
 	return 4*slow <= all
 }
 
-// isSlow compares with what the others' answers take: under load these spread widely,
-// and what they take now and then is not slow. mu is held.
-func (p *Health) isSlow(kind int, took time.Duration) bool {
-	others := p.slowness(kind)
-	return others.half > 0 && took > max(limpTimes*others.half, others.p99)
+// isSlow compares a latency with the other servers'. Their p99 counts too, because
+// latencies spread widely under load. mu is held.
+func (p *Health) isSlow(size int, took time.Duration) bool {
+	others := p.baseline(size)
+	return others.median > 0 && took > max(slowTimesMedian*others.median, others.p99)
 }
 
-// clear makes a server one like others. mu is held.
+// clear ends the suspicion of a server. mu is held.
 func (p *Health) clear(s *serverHealth) {
 	if s.suspect {
-		s.suspect, s.limps, s.streak = false, false, 0
+		s.suspect, s.slow, s.streak = false, false, 0
 		p.suspects.Add(-1)
 	}
 }
 
-// heard notes that a server answered, though not with what it was asked for.
+// Alive records a reply whose latency says nothing, such as a refusal.
 func (p *Health) Alive(id layout.ServerID, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -294,8 +284,7 @@ func (p *Health) Alive(id layout.ServerID, now time.Time) {
 	s.answered, s.waited = now, 0
 }
 
-// trust takes a server for one that answers: it refuses connections, which costs
-// no read any time.
+// Clear ends the suspicion of a server that fails requests at once, which delays no read.
 func (p *Health) Clear(id layout.ServerID, now time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -304,35 +293,35 @@ func (p *Health) Clear(id layout.ServerID, now time.Time) {
 	p.clear(s)
 }
 
-// probed takes in the answer to a probe of so many bytes and tells whether the server
-// is sound.
-func (p *Health) probed(id layout.ServerID, bytes int, took time.Duration, now time.Time) (sound bool) {
+// probed records the reply to a probe, and reports whether the server is healthy.
+func (p *Health) probed(id layout.ServerID, bytes int, took time.Duration, now time.Time) (healthy bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.of(id)
 	s.answered, s.waited = now, 0
-	kind := kindOf(bytes)
-	if p.slowness(kind).half == 0 { // nobody else reads so little
-		kind = s.slowKind
+	size := sizeClass(bytes)
+	if p.baseline(size).median == 0 { // the other servers have no samples of this size
+		size = s.slowSize
 	}
-	slow := took >= minLimp && p.isSlow(kind, took)
-	if slow && s.suspect && !s.limps {
-		s.answersSlowly(kind)
+	slow := took >= minSlow && p.isSlow(size, took)
+	if slow && s.suspect && !s.slow {
+		s.answersSlowly(size)
 		return false
 	}
-	if s.limps {
+	if s.slow {
 		if s.streak++; slow {
-			s.streak, s.slowest, s.slowKind = 0, took, kind
+			s.streak, s.slowest, s.slowSize = 0, took, size
 		}
-		if s.streak < soundStreak {
+		if s.streak < healthyStreak {
 			return false
 		}
-		s.kinds = [kinds]latency.Histogram{} // of its bad time
+		s.sizes = [sizes]latency.Histogram{} // forget the slow period
 	}
 	p.clear(s)
 	return true
 }
 
+// Suspect reports whether reads should avoid a server.
 func (p *Health) Suspect(id layout.ServerID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -340,26 +329,26 @@ func (p *Health) Suspect(id layout.ServerID) bool {
 	return s != nil && s.suspect
 }
 
-// limping tells whether a server is suspect for its slowness, or has been for its
-// silence for long; how long the latest of its slow answers took, or the silence; and
-// how long others' reads take at most, mostly.
-func (p *Health) limping(id layout.ServerID, now time.Time) (took, others time.Duration, limps bool) {
+// slowReport returns a suspect server's latest latency, or how long it has been
+// unresponsive, and the other servers' p99. slow says whether that is bad enough to
+// report.
+func (p *Health) slowReport(id layout.ServerID, now time.Time) (took, others time.Duration, slow bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.servers[id]
 	switch {
 	case s == nil || !s.suspect:
 		return 0, 0, false
-	case !s.limps:
-		took = now.Sub(s.silent)
-		return took, p.slowness(0).p99, took >= minSilence
+	case !s.slow:
+		took = now.Sub(s.unresponsive)
+		return took, p.baseline(0).p99, took >= reportUnresponsive
 	}
-	others = p.slowness(s.slowKind).p99
-	return s.slowest, others, s.slowest > slowTimes*others
+	others = p.baseline(s.slowSize).p99
+	return s.slowest, others, s.slowest > slowTimesP99*others
 }
 
-// down gives the shards of a segment that a read had better go around, none when
-// there are more than the parity makes up for.
+// Avoid returns the shards of a segment that are on suspect servers, or none if parity
+// cannot replace that many.
 func (p *Health) Avoid(s *session.Segment) (down layout.Mask) {
 	if p.suspects.Load() == 0 {
 		return 0
@@ -375,7 +364,7 @@ func (p *Health) Avoid(s *session.Segment) (down layout.Mask) {
 	return down
 }
 
-// inOrder gives the shards of a set, those on suspect servers last.
+// InOrder lists a set of shards, with those on suspect servers last.
 func (p *Health) InOrder(s *session.Segment, set layout.Mask) (list []layout.ShardIndex) {
 	down := p.Avoid(s)
 	for _, m := range []layout.Mask{set &^ down, set & down} {

@@ -59,7 +59,7 @@ func TestTheRequestsOfHedgesAreCountedAgainstTheBudget(t *testing.T) {
 	const requests = 2000
 	for _, each := range []int{1, 4, 16} {
 		extra, _ := hedges(NewHealth(), requests, each, true)
-		if want := newExtra + requests/hedgePart; extra < want-each || extra > want+each {
+		if want := newExtra + requests/hedgeEvery; extra < want-each || extra > want+each {
 			t.Errorf("hedges of %d requests each took %d for %d, want %d", each, extra, requests, want)
 		}
 	}
@@ -69,10 +69,10 @@ func TestTheRequestsOfHedgesAreCountedAgainstTheBudget(t *testing.T) {
 // answered nothing since the latest was sent, which says nothing.
 func TestALateAnswerIsNoSilence(t *testing.T) {
 	p := NewHealth()
-	if _, granted := hedges(p, 500, 4, true); granted > (newExtra+500/hedgePart)/4+1 || p.Suspect(1) {
+	if _, granted := hedges(p, 500, 4, true); granted > (newExtra+500/hedgeEvery)/4+1 || p.Suspect(1) {
 		t.Errorf("%d hedges, suspect %v", granted, p.Suspect(1))
 	}
-	busy := pacedServers(time.Now())
+	busy := warmedUp(time.Now())
 	for range 100 {
 		busy.Answered(2, 4096, 100*time.Microsecond, 20*time.Millisecond, time.Now())
 	}
@@ -81,7 +81,7 @@ func TestALateAnswerIsNoSilence(t *testing.T) {
 	}
 }
 
-func TestASilentServerNeedsNoBudget(t *testing.T) {
+func TestAnUnresponsiveServerNeedsNoBudget(t *testing.T) {
 	p, now := NewHealth(), time.Now()
 	p.Spend(newExtra)
 	for range latency.MinSamples {
@@ -108,11 +108,11 @@ func TestSilenceIsMeasuredByWhatAServerUsuallyTakes(t *testing.T) {
 	if _, fresh, _ := p.MayHedge(1, 1<<20, now, now.Add(2*MinUnresponsive)); fresh {
 		t.Error("silent after as long as it usually takes")
 	}
-	if _, fresh, _ := p.MayHedge(1, 1<<20, now, now.Add(maxSilent)); !fresh {
-		t.Errorf("not silent after %v", maxSilent)
+	if _, fresh, _ := p.MayHedge(1, 1<<20, now, now.Add(maxUnresponsive)); !fresh {
+		t.Errorf("not silent after %v", maxUnresponsive)
 	}
-	if _, fresh, _ := p.MayHedge(2, 1<<20, now, now.Add(newSilent-1)); fresh {
-		t.Errorf("a server of which nothing is known is silent before %v", newSilent)
+	if _, fresh, _ := p.MayHedge(2, 1<<20, now, now.Add(defaultUnresponsive-1)); fresh {
+		t.Errorf("a server of which nothing is known is silent before %v", defaultUnresponsive)
 	}
 }
 
@@ -136,20 +136,20 @@ func TestRequestsThatOthersOutranMakeASilenceToo(t *testing.T) {
 	}
 }
 
-func TestReadsGoAroundSilentServersAsFarAsParityAllows(t *testing.T) {
+func TestReadsGoAroundUnresponsiveServersAsFarAsParityAllows(t *testing.T) {
 	p, now := NewHealth(), time.Now()
 	s := &session.Segment{Geometry: layout.Geometry{K: 2, M: 1}, Shards: []session.Place{{Server: 1}, {Server: 2}, {Server: 3}}}
 	if p.Avoid(s) != 0 {
 		t.Error("a shard is down, and nobody was late")
 	}
-	p.MayHedge(2, 4096, now, now.Add(newSilent))
+	p.MayHedge(2, 4096, now, now.Add(defaultUnresponsive))
 	if got := p.Avoid(s); got != 0b010 {
 		t.Errorf("down %b, want the second shard", got)
 	}
 	if got := p.InOrder(s, 0b111); len(got) != 3 || got[2] != 1 {
 		t.Errorf("order %v", got)
 	}
-	p.MayHedge(3, 4096, now, now.Add(newSilent))
+	p.MayHedge(3, 4096, now, now.Add(defaultUnresponsive))
 	if got := p.Avoid(s); got != 0 {
 		t.Errorf("down %b: more than the parity makes up for", got)
 	}
@@ -160,8 +160,8 @@ func TestReadsGoAroundSilentServersAsFarAsParityAllows(t *testing.T) {
 	}
 }
 
-// pacedServers is a pace that knows six servers that answer in 100 µs.
-func pacedServers(now time.Time) *Health {
+// warmedUp returns a Health that knows six servers that answer in 100 µs.
+func warmedUp(now time.Time) *Health {
 	p := NewHealth()
 	for id := layout.ServerID(1); id <= 6; id++ {
 		for range 100 {
@@ -172,16 +172,16 @@ func pacedServers(now time.Time) *Health {
 	return p
 }
 
-func TestAServerThatLimpsIsReadAroundUntilItIsSound(t *testing.T) {
+func TestAServerThatIsSlowIsReadAroundUntilItIsHealthy(t *testing.T) {
 	now := time.Now()
-	p := pacedServers(now)
+	p := warmedUp(now)
 	const slow = 50 * time.Millisecond
-	for i := range limpStreak {
+	for i := range slowStreak {
 		if p.Suspect(1) {
 			t.Fatalf("suspect after %d slow answers", i)
 		}
 		now = now.Add(slow)
-		last := i == limpStreak-1
+		last := i == slowStreak-1
 		if i%2 == 0 {
 			p.Answered(1, 4096, slow, 0, now)
 		} else if fresh := p.Overtaken(1, 4096, minLate, now); fresh != last {
@@ -202,16 +202,16 @@ func TestAServerThatLimpsIsReadAroundUntilItIsSound(t *testing.T) {
 }
 
 // A stall makes many answers late at once, and a server's queue makes them late for as
-// long as it is full: neither is limping.
-func TestAStallAndAQueueAreNoLimping(t *testing.T) {
+// long as it is full: neither makes a server slow.
+func TestAStallAndAQueueAreNoSlowness(t *testing.T) {
 	now := time.Now()
-	p := pacedServers(now)
-	for range 4 * limpStreak {
+	p := warmedUp(now)
+	for range 4 * slowStreak {
 		p.Answered(1, 4096, 50*time.Millisecond, 0, now)
 	}
-	p.Answered(1, 4096, time.Millisecond, 0, now.Add(limpTime))
-	for range 4 * limpStreak {
-		now = now.Add(limpTime)
+	p.Answered(1, 4096, time.Millisecond, 0, now.Add(slowFor))
+	for range 4 * slowStreak {
+		now = now.Add(slowFor)
 		p.Answered(1, 4096, 50*time.Millisecond, 50*time.Millisecond, now)
 	}
 	if p.Suspect(1) {
@@ -220,11 +220,11 @@ func TestAStallAndAQueueAreNoLimping(t *testing.T) {
 }
 
 // What slows down the network, or this client, makes all servers late.
-func TestNoServerLimpsWhileAllDo(t *testing.T) {
+func TestNoServerIsSlowWhileAllAre(t *testing.T) {
 	now := time.Now()
-	p := pacedServers(now)
-	for range 4 * limpStreak {
-		now = now.Add(limpTime)
+	p := warmedUp(now)
+	for range 4 * slowStreak {
+		now = now.Add(slowFor)
 		for id := layout.ServerID(1); id <= 4; id++ {
 			p.Answered(id, 4096, 50*time.Millisecond, 0, now)
 		}
@@ -236,7 +236,7 @@ func TestNoServerLimpsWhileAllDo(t *testing.T) {
 
 // A new client's first reads of 4 MiB, four at a time, of which one server's part takes
 // as long as fifty of the others': the second round tells, and no other server.
-func TestANewClientSoonKnowsAServerThatLimps(t *testing.T) {
+func TestANewClientSoonKnowsAServerThatIsSlow(t *testing.T) {
 	now := time.Now()
 	p := NewHealth()
 	const slow = 200 * time.Millisecond
@@ -263,22 +263,22 @@ func TestANewClientSoonKnowsAServerThatLimps(t *testing.T) {
 
 func TestALateAnswerAfterASilenceIsNoSignOfHealth(t *testing.T) {
 	now := time.Now()
-	p := pacedServers(now)
-	if _, fresh, _ := p.MayHedge(1, 4096, now, now.Add(newSilent)); !fresh {
+	p := warmedUp(now)
+	if _, fresh, _ := p.MayHedge(1, 4096, now, now.Add(defaultUnresponsive)); !fresh {
 		t.Fatal("not suspect")
 	}
-	p.Answered(1, 4096, newSilent+time.Millisecond, 0, now)
+	p.Answered(1, 4096, defaultUnresponsive+time.Millisecond, 0, now)
 	if !p.Suspect(1) {
 		t.Error("a server is sound by an answer that took as long as its silence")
 	}
-	if _, _, tell := p.limping(1, now); tell {
+	if _, _, update := p.slowReport(1, now); update {
 		t.Error("others are told of one late answer, as every server gives after a stall of the network")
 	}
-	p.probed(1, 4096, newSilent, now)
-	if _, _, tell := p.limping(1, now); !tell {
+	p.probed(1, 4096, defaultUnresponsive, now)
+	if _, _, update := p.slowReport(1, now); !update {
 		t.Error("nobody is told though a probe was as slow")
 	}
-	for range soundStreak {
+	for range healthyStreak {
 		p.probed(1, 4096, time.Millisecond, now)
 	}
 	if p.Suspect(1) || p.suspects.Load() != 0 {
@@ -289,8 +289,8 @@ func TestALateAnswerAfterASilenceIsNoSignOfHealth(t *testing.T) {
 // Hedges outrun every request of a slow server, so that only a probe hears from it.
 func TestASlowProbeAfterASilenceIsNoSignOfHealth(t *testing.T) {
 	now := time.Now()
-	p := pacedServers(now)
-	p.MayHedge(1, 4096, now, now.Add(newSilent))
+	p := warmedUp(now)
+	p.MayHedge(1, 4096, now, now.Add(defaultUnresponsive))
 	if p.probed(1, 4096, 50*time.Millisecond, now) || !p.Suspect(1) {
 		t.Error("reads go back to a server that is as slow as ever")
 	}
@@ -298,7 +298,7 @@ func TestASlowProbeAfterASilenceIsNoSignOfHealth(t *testing.T) {
 
 // Large reads alone, of which the others' take 10 ms: a server that takes 50 more is
 // seen by these, and its probes are as large.
-func TestAServerThatLimpsIsSeenByLargeReadsAlone(t *testing.T) {
+func TestAServerThatIsSlowIsSeenByLargeReadsAlone(t *testing.T) {
 	now := time.Now()
 	p := NewHealth()
 	for id := layout.ServerID(1); id <= 6; id++ {
@@ -307,18 +307,18 @@ func TestAServerThatLimpsIsSeenByLargeReadsAlone(t *testing.T) {
 			p.Answered(id, 1<<20, 10*time.Millisecond, 0, now)
 		}
 	}
-	for range 2 * limpStreak {
+	for range 2 * slowStreak {
 		now = now.Add(60 * time.Millisecond)
 		p.Answered(1, 1<<20, 60*time.Millisecond, 0, now)
 	}
 	if !p.Suspect(1) {
 		t.Fatal("not suspect")
 	}
-	if _, _, tell := p.limping(1, now); tell {
+	if _, _, update := p.slowReport(1, now); update {
 		t.Error("others are told of what is not that slow")
 	}
 	for _, bytes := range []int{1 << 20, 4096} { // of a ragged volume, a request's first range is small
-		for range 2 * soundStreak {
+		for range 2 * healthyStreak {
 			if p.probed(1, bytes, 60*time.Millisecond, now) {
 				t.Fatalf("sound with slow answers to probes of %d bytes", bytes)
 			}
@@ -328,7 +328,7 @@ func TestAServerThatLimpsIsSeenByLargeReadsAlone(t *testing.T) {
 
 func TestSlownessIsMeasuredByTheOthers(t *testing.T) {
 	now := time.Now()
-	p := pacedServers(now)
+	p := warmedUp(now)
 	for range 200 { // all slow down: a server is no worse than others
 		for id := layout.ServerID(1); id <= 6; id++ {
 			p.Sent(id, 4096, false)
@@ -338,7 +338,7 @@ func TestSlownessIsMeasuredByTheOthers(t *testing.T) {
 	if p.suspects.Load() != 0 {
 		t.Errorf("%d servers are suspect, all are alike", p.suspects.Load())
 	}
-	p = pacedServers(now)
+	p = warmedUp(now)
 	for range 300 {
 		p.Answered(1, 4096, 9*time.Millisecond, 0, now)
 	}
@@ -349,7 +349,7 @@ func TestSlownessIsMeasuredByTheOthers(t *testing.T) {
 
 func TestNobodyHedgesWhileTheServersAreBusy(t *testing.T) {
 	now := time.Now()
-	p := pacedServers(now)
+	p := warmedUp(now)
 	if ok, _, _ := p.MayHedge(1, 4096, now, now.Add(minLate)); !ok {
 		t.Error("no hedge while all is quiet")
 	}
@@ -363,7 +363,7 @@ func TestNobodyHedgesWhileTheServersAreBusy(t *testing.T) {
 
 func TestADeadlineThatCannotBeMetIsRefusedAtOnce(t *testing.T) {
 	now := time.Now()
-	p := pacedServers(now)
+	p := warmedUp(now)
 	for id := layout.ServerID(1); id <= 6; id++ {
 		for range 100 {
 			p.Answered(id, 1<<20, 10*time.Second, 0, now)

@@ -6,9 +6,8 @@ import (
 	"strake/internal/layout"
 )
 
-// hedge asks whether other shards may be asked beside a request that is late; what
-// is sent then is told to spend. If they may not, again is when to ask next. fresh
-// tells that the server became suspect by this: it is to be probed.
+// MayHedge reports whether a late request may be hedged. If so, the caller passes the
+// requests that it sends to Spend. If not, again says when to ask next.
 func (p *Health) MayHedge(id layout.ServerID, bytes int, sentAt, now time.Time) (granted, fresh bool, again time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -17,66 +16,66 @@ func (p *Health) MayHedge(id layout.ServerID, bytes int, sentAt, now time.Time) 
 	if s.answered.After(since) {
 		since = s.answered
 	}
-	silent := now.Sub(since) + s.waited
-	most := s.silentAfter(bytes)
-	if silent >= most {
-		return true, p.silence(s, since), 0
+	unresponsive := now.Sub(since) + s.waited
+	most := s.unresponsiveAfter(bytes)
+	if unresponsive >= most {
+		return true, p.markUnresponsive(s, since), 0
 	}
-	return p.affords(s), false, max(most-silent, Tick)
+	return p.canHedge(s), false, max(most-unresponsive, Tick)
 }
 
-// missed notes that a read ran out of time while it waited for a request. Reads with short
-// deadlines never wait until one is late: only together do they tell a silent server.
-// fresh is as of hedge.
+// TimedOut records that a read reached its deadline while it waited for a request. Reads
+// with short deadlines end before a request is late, so only several of them together
+// reveal an unresponsive server.
 func (p *Health) TimedOut(id layout.ServerID, bytes int, sentAt, now time.Time) (fresh bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	s := p.of(id)
-	if !s.owes.After(s.answered) {
-		s.owes = sentAt
+	if !s.unansweredSince.After(s.answered) {
+		s.unansweredSince = sentAt
 		return false
 	}
-	return now.Sub(s.owes) >= s.silentAfter(bytes) && p.silence(s, sentAt)
+	return now.Sub(s.unansweredSince) >= s.unresponsiveAfter(bytes) && p.markUnresponsive(s, sentAt)
 }
 
-// silentAfter is after how long without an answer to a request a server is silent.
-func (s *serverHealth) silentAfter(bytes int) time.Duration {
-	if usual := s.kinds[kindOf(bytes)].P99(); usual > 0 {
-		return min(max(MinUnresponsive, lateTimes*usual), maxSilent)
+// unresponsiveAfter returns how long without a reply makes the server unresponsive.
+func (s *serverHealth) unresponsiveAfter(bytes int) time.Duration {
+	if usual := s.sizes[sizeClass(bytes)].P99(); usual > 0 {
+		return min(max(MinUnresponsive, lateTimes*usual), maxUnresponsive)
 	}
-	return newSilent
+	return defaultUnresponsive
 }
 
-// silence makes a server suspect for its silence, unless it is suspect already. mu is held.
-func (p *Health) silence(s *serverHealth, since time.Time) (fresh bool) {
+// markUnresponsive makes a server suspect, unless it already is. mu is held.
+func (p *Health) markUnresponsive(s *serverHealth, since time.Time) (fresh bool) {
 	if s.suspect {
 		return false
 	}
-	s.suspect, s.silent = true, since
+	s.suspect, s.unresponsive = true, since
 	p.suspects.Add(1)
 	return true
 }
 
-// retry asks whether other shards may be asked in place of one whose server won't
-// answer in time; what is sent then is told to spend.
+// MayRetry reports whether other shards may replace a request that its server refused for
+// its deadline. The caller passes the requests that it sends to Spend.
 func (p *Health) MayRetry(id layout.ServerID) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.affords(p.of(id))
+	return p.canHedge(p.of(id))
 }
 
-// spend takes extra requests out of the budget.
+// Spend charges extra requests to the budget.
 func (p *Health) Spend(requests int) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.budget -= requests * hedgePart
+	p.budget -= requests * hedgeEvery
 }
 
-// affords tells whether servers but one may be asked for what that one should give.
-// mu is held.
-func (p *Health) affords(but *serverHealth) bool { return p.budget >= hedgePart && !p.busy(but) }
+// canHedge reports whether the other servers may take over one server's request. mu is
+// held.
+func (p *Health) canHedge(but *serverHealth) bool { return p.budget >= hedgeEvery && !p.busy(but) }
 
-// busy tells whether the servers but one are too busy to be asked twice. mu is held.
+// busy reports whether the other servers are too busy for hedging. mu is held.
 func (p *Health) busy(but *serverHealth) bool {
 	var sum time.Duration
 	n := time.Duration(0)

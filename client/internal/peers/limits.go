@@ -13,57 +13,55 @@ import (
 	"strake/proto/transport"
 )
 
-// A class's limit makes its requests slow, and no server bad. Chunk servers say in each
-// answer whether the request's class has a limit there, and whether its work waits for it.
-// Where one of the latest answers in a class told of a limit, or none came lately, a request
-// that takes long is no sign of anything yet: the server is asked, by a ping that waits for
-// no device, and what it says counts. So a server that is gone or slow is left also then,
-// and reads of other classes are as quick to ask other servers as ever.
+// A class's rate limit delays its requests even though the servers are healthy. Every reply
+// says whether its class has a limit, and whether the request waited for it. If the class
+// has a limit, or no reply has come lately, a slow request proves nothing. The client then
+// pings the server, which answers without touching a device, to ask whether it is
+// throttling the class. Classes without a limit hedge as quickly as ever.
 
 const (
-	// limitKnown is how long an answer counts that told of no limit, and, against those
-	// that tell of none, one that told of one: servers learn of it one after the other.
+	// limitKnown is how long a reply's statement about a limit is valid. A limit outweighs
+	// replies without one for that long, because the servers learn of it one by one.
 	limitKnown = 10 * time.Second
-	// ThrottledFor is how long a server's word counts that requests wait for their limit, and
-	// askTick how often who waits for the word looks for it.
+	// ThrottledFor is how long the answer to a ping is valid.
 	ThrottledFor = 250 * time.Millisecond
-	askTick      = 5 * time.Millisecond
-	// askFor is how long a read waits for that word, unless its class was throttled
-	// lately: a server that stands still never gives it.
-	askFor = 50 * time.Millisecond
-	// maxAsked bounds what is remembered of such words.
-	maxAsked = 4096
+	// A read polls for that answer every pollEvery. It gives up after pingWait, since a
+	// stopped server never answers, unless its class was throttled lately.
+	pollEvery = 5 * time.Millisecond
+	pingWait  = 50 * time.Millisecond
+	// maxAnswers limits the cached answers.
+	maxAnswers = 4096
 )
 
-// limits is what is known of classes' limits. Safe for concurrent use.
+// limits tracks the rate limits of classes. It is safe for concurrent use.
 type limits struct {
-	said [256]saying // by class
+	classes [256]classLimit // by class
 
-	mu    sync.Mutex
-	asked map[Flow]*word // guarded by mu
+	mu      sync.Mutex
+	answers map[Flow]*throttleAnswer // guarded by mu
 }
 
-// saying is when the newest answer in a class came, the newest that told of a limit, and
-// of waiting for it; in Unix ns, 0: none did.
-type saying struct{ any, limited, throttled atomic.Int64 }
+// classLimit holds when the latest reply in a class came, the latest that mentioned a
+// limit, and the latest that had waited for it. Times are Unix ns; 0 means never.
+type classLimit struct{ any, limited, throttled atomic.Int64 }
 
-// heldBy is a server, and whose work it may hold back.
+// Flow is one tenant's requests in one class to one server.
 type Flow struct {
 	Server layout.ServerID
 	Class  layout.Class
 	Tenant layout.TenantID
 }
 
-// word is what a server said last. Guarded by limits.mu.
-type word struct {
-	under bool // it is asked now
-	held  bool
-	at    time.Time // of the question while it is asked, else of the answer
+// throttleAnswer is a server's latest answer to a ping. It is guarded by limits.mu.
+type throttleAnswer struct {
+	pending   bool // the ping is in flight
+	throttled bool
+	at        time.Time // when the ping was sent, or once it is answered, when that was
 }
 
 // NoteReply records what a reply says about its class's limit and about other readers.
 func (s *Peers) NoteReply(class layout.Class, r *frame.Reply, now time.Time) {
-	s.limits.heard(class, r, now)
+	s.limits.note(class, r, now)
 	if r.Reading && class == layout.ClassBackground {
 		s.readAt.Store(now.UnixNano())
 	}
@@ -74,9 +72,9 @@ func (s *Peers) RecentlyThrottled(class layout.Class, now time.Time) bool {
 	return s.limits.throttled(class, now)
 }
 
-// heard takes in what an answer says of its class.
-func (l *limits) heard(class layout.Class, r *frame.Reply, now time.Time) {
-	s := &l.said[class]
+// note records what a reply says about its class.
+func (l *limits) note(class layout.Class, r *frame.Reply, now time.Time) {
+	s := &l.classes[class]
 	s.any.Store(now.UnixNano())
 	if r.Limited {
 		s.limited.Store(now.UnixNano())
@@ -86,73 +84,73 @@ func (l *limits) heard(class layout.Class, r *frame.Reply, now time.Time) {
 	}
 }
 
-// has tells whether a class has a limit, by the latest answers.
+// has reports whether recent replies say that the class has a limit.
 func (l *limits) has(class layout.Class) bool {
-	s := &l.said[class]
+	s := &l.classes[class]
 	at := s.limited.Load()
 	return at != 0 && s.any.Load()-at < int64(limitKnown)
 }
 
-// none tells whether a class is known to have no limit.
+// none reports whether the class is known to have no limit.
 func (l *limits) none(class layout.Class, now time.Time) bool {
-	return !l.has(class) && now.UnixNano()-l.said[class].any.Load() < int64(limitKnown)
+	return !l.has(class) && now.UnixNano()-l.classes[class].any.Load() < int64(limitKnown)
 }
 
-// throttled tells whether a class waited for its limit lately, at any server.
+// throttled reports whether any server has throttled the class lately.
 func (l *limits) throttled(class layout.Class, now time.Time) bool {
-	return now.UnixNano()-l.said[class].throttled.Load() < int64(limitKnown)
+	return now.UnixNano()-l.classes[class].throttled.Load() < int64(limitKnown)
 }
 
-// ask asks a server whether work waits there for its limit. One that is only slow
-// answers; else it is silent.
-func (s *Peers) AskThrottled(ctx context.Context, by Flow) (held, silent bool) {
-	reply, err := s.ping(ctx, by)
+// AskThrottled pings a server to ask whether it is throttling a flow. A server that is
+// only slow still answers; otherwise it is unresponsive.
+func (s *Peers) AskThrottled(ctx context.Context, flow Flow) (throttled, unresponsive bool) {
+	reply, err := s.ping(ctx, flow)
 	if err != nil {
 		return false, errs.KindOf(err) == errs.Deadline
 	}
-	s.limits.heard(by.Class, &reply, s.Session.RT.Now())
+	s.limits.note(flow.Class, &reply, s.Session.RT.Now())
 	return reply.Throttled, false
 }
 
-// heldNow is ask for who can't wait: it gives the newest word, and when to look again;
-// 0: the work is not held.
-func (s *Peers) Throttled(by Flow, now time.Time) (again time.Duration) {
+// Throttled is AskThrottled without blocking. It returns 0 if the flow is not throttled,
+// and otherwise, or while a ping is pending, when to ask again.
+func (s *Peers) Throttled(flow Flow, now time.Time) (again time.Duration) {
 	l := &s.limits
-	if l.none(by.Class, now) {
+	if l.none(flow.Class, now) {
 		return 0
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a := l.asked[by]
+	a := l.answers[flow]
 	switch {
 	case a == nil:
-		if len(l.asked) >= maxAsked || l.asked == nil {
-			l.asked = map[Flow]*word{}
+		if len(l.answers) >= maxAnswers || l.answers == nil {
+			l.answers = map[Flow]*throttleAnswer{}
 		}
-		a = &word{}
-		l.asked[by] = a
-	case a.under && (now.Sub(a.at) < askFor || l.throttled(by.Class, now)):
-		return askTick
-	case a.under:
+		a = &throttleAnswer{}
+		l.answers[flow] = a
+	case a.pending && (now.Sub(a.at) < pingWait || l.throttled(flow.Class, now)):
+		return pollEvery
+	case a.pending:
 		return 0
-	case now.Sub(a.at) < ThrottledFor && a.held:
+	case now.Sub(a.at) < ThrottledFor && a.throttled:
 		return ThrottledFor
 	case now.Sub(a.at) < ThrottledFor:
 		return 0
 	}
 	a.at = now
-	a.under = s.Go(func() {
-		held, _ := s.AskThrottled(s.Session.Context(), by)
+	a.pending = s.Go(func() {
+		throttled, _ := s.AskThrottled(s.Session.Context(), flow)
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		a.under, a.held, a.at = false, held, s.Session.RT.Now()
+		a.pending, a.throttled, a.at = false, throttled, s.Session.RT.Now()
 	})
-	return askTick
+	return pollEvery
 }
 
-// ping asks a server for a sign of life, over a connection of its own.
-func (s *Peers) ping(ctx context.Context, by Flow) (frame.Reply, error) {
-	a, ok := s.Session.Places.Address(by.Server)
+// ping pings a server over a connection that carries no payload.
+func (s *Peers) ping(ctx context.Context, flow Flow) (frame.Reply, error) {
+	a, ok := s.Session.Places.Address(flow.Server)
 	if !ok {
 		return frame.Reply{}, errs.New(errs.Unavailable, "", "no address is known")
 	}
@@ -163,10 +161,10 @@ func (s *Peers) ping(ctx context.Context, by Flow) (frame.Reply, error) {
 		return frame.Reply{}, err
 	}
 	done := make(chan struct{})
-	call := &transport.Call{Request: frame.Request{Kind: frame.Ping, Class: by.Class, Tenant: by.Tenant}}
+	call := &transport.Call{Request: frame.Request{Kind: frame.Ping, Class: flow.Class, Tenant: flow.Tenant}}
 	call.Done = func(*transport.Call) { close(done) }
 	if err = Send(conn, call); err == nil {
-		err = s.await(ctx, by.Server, conn, call, done)
+		err = s.await(ctx, flow.Server, conn, call, done)
 	}
 	return call.Reply, err
 }

@@ -12,17 +12,17 @@ import (
 // A client that is new, or was idle, knows nothing of limits and asks; a server that
 // stands still must not hold its read for as long as a ping may take.
 func TestAPingWithoutAnAnswerHoldsNoReadUpForLong(t *testing.T) {
-	now, by := time.Now(), Flow{Server: 1, Class: layout.ClassInference}
+	now, flow := time.Now(), Flow{Server: 1, Class: layout.ClassInference}
 	s := &Peers{}
-	s.limits.asked = map[Flow]*word{by: {under: true, at: now}}
-	if s.Throttled(by, now.Add(askFor-1)) == 0 {
+	s.limits.answers = map[Flow]*throttleAnswer{flow: {pending: true, at: now}}
+	if s.Throttled(flow, now.Add(pingWait-1)) == 0 {
 		t.Error("the server gets no time to answer")
 	}
-	if s.Throttled(by, now.Add(askFor)) != 0 {
+	if s.Throttled(flow, now.Add(pingWait)) != 0 {
 		t.Error("a silent server is waited for")
 	}
-	s.limits.heard(by.Class, &frame.Reply{Limited: true, Throttled: true}, now)
-	if s.Throttled(by, now.Add(askFor)) == 0 {
+	s.limits.note(flow.Class, &frame.Reply{Limited: true, Throttled: true}, now)
+	if s.Throttled(flow, now.Add(pingWait)) == 0 {
 		t.Error("a class that is at its limit spends it on hedges before the server has answered")
 	}
 }

@@ -18,9 +18,8 @@ import (
 )
 
 const (
-	// windowPause is the wait before a call goes again to a connection whose window
-	// is full.
-	windowPause = 500 * time.Microsecond
+	// windowRetry is the delay before a call is submitted again to a full connection.
+	windowRetry = 500 * time.Microsecond
 )
 
 // Peers sends requests to the chunk servers of one cell. It is safe for concurrent use.
@@ -72,24 +71,24 @@ func (s *Peers) Close() {
 	s.tasks.Close()
 }
 
-// readingFor is how long what a server said of others' reads counts.
-const readingFor = time.Second
+// readersFor is how long a server's report of foreground reads is valid.
+const readersFor = time.Second
 
-// reading tells whether others read beside background work, by the servers' latest answers.
+// OthersReading reports whether recent replies to background requests mention foreground
+// reads.
 func (s *Peers) OthersReading(now time.Time) bool {
-	return now.UnixNano()-s.readAt.Load() < int64(readingFor)
+	return now.UnixNano()-s.readAt.Load() < int64(readersFor)
 }
 
-// submit sends a call over a connection, under the token that it gave.
+// Send submits a call with the token from the connection's handshake.
 func Send(conn transport.Conn, call *transport.Call) error {
 	call.Request.Token = conn.Peer().Handle
 	return conn.Submit(call)
 }
 
-// submit sends a call to a server. call.Done runs exactly once, also when the
-// server can't be reached; it may run before submit returns. It waits for
-// nothing: a connection that has to be made, or room in its window, is waited
-// for in the background, until ctx ends.
+// Submit sends a call to a server without blocking. call.Done runs exactly once, even if
+// the server is unreachable, and may run before Submit returns. If there is no connection
+// or no room in its window, a background task waits for it until ctx ends.
 func (s *Peers) Submit(ctx context.Context, t Target, call *transport.Call) {
 	if conn := s.Peek(t.Server, LaneOf(&call.Request)); conn != nil && Send(conn, call) == nil {
 		return
@@ -107,7 +106,7 @@ func (s *Peers) Submit(ctx context.Context, t Target, call *transport.Call) {
 	}
 }
 
-// deliver waits for a connection and for room in its window.
+// Deliver waits for a connection and for room in its window, and calls submit.
 func (s *Peers) Deliver(ctx context.Context, t Target, lane transport.Lane, submit func(transport.Conn) error) error {
 	conn, err := s.connect(ctx, t, lane)
 	if err != nil {
@@ -118,16 +117,16 @@ func (s *Peers) Deliver(ctx context.Context, t Target, lane transport.Lane, subm
 		if errs.KindOf(err) != errs.Overloaded {
 			return err
 		}
-		_ = s.Session.RT.Sleep(ctx, windowPause)
+		_ = s.Session.RT.Sleep(ctx, windowRetry)
 		if ctx.Err() != nil {
 			return errs.Wrap(ctx.Err(), "wait for capacity on the connection to server %d", t.Server)
 		}
 	}
 }
 
-// laneOf gives each tenant's class connections of its own: a read must not stand behind the
+// LaneOf gives each tenant and class its own connections. A read must not queue behind the
 // payload of its process's checkpoint, and a server stops reading from a connection whose
-// writes it can't take. They open on first use, so who uses one class has one to a server.
+// writes it cannot take. Connections open on first use.
 func LaneOf(r *frame.Request) transport.Lane {
 	tenant := cmp.Or(r.Tenant, layout.DefaultTenantID)
 	if tenant == layout.DefaultTenantID && r.Class == layout.ClassTraining {
@@ -136,10 +135,10 @@ func LaneOf(r *frame.Request) transport.Lane {
 	return transport.Lane(tenant)<<8 | transport.Lane(r.Class)
 }
 
-// pingLane is that of pings, where no payload stands before them.
+// pingLane carries only pings, so that they never queue behind payload.
 const pingLane transport.Lane = 1
 
-// peek gives a server's connection for a lane if it works now, else nil.
+// Peek returns a server's connection for a lane if it is open, and otherwise nil.
 func (s *Peers) Peek(server layout.ServerID, lane transport.Lane) transport.Conn {
 	a, ok := s.Session.Places.Address(server)
 	if !ok {
@@ -152,8 +151,8 @@ func (s *Peers) Peek(server layout.ServerID, lane transport.Lane) transport.Conn
 	return conn
 }
 
-// connect gives a working connection to a server. When there is none, or another
-// server is found there, the address may have changed: then it is asked for.
+// connect returns a connection to a server. If that fails, or another server answers, it
+// checks whether the address has changed.
 func (s *Peers) connect(ctx context.Context, t Target, lane transport.Lane) (transport.Conn, error) {
 	conn, err := s.dial(ctx, t.Server, lane)
 	if err != nil && ctx.Err() == nil && s.Session.Places.Moved(ctx, t.Server, t.Segment) {
@@ -162,7 +161,7 @@ func (s *Peers) connect(ctx context.Context, t Target, lane transport.Lane) (tra
 	return conn, errs.Wrap(err, "server %d", t.Server)
 }
 
-// dial gives the connection for a lane, or, where there are too many, the shared one.
+// dial returns a lane's connection, or the shared one if there are too many.
 func (s *Peers) dial(ctx context.Context, server layout.ServerID, lane transport.Lane) (transport.Conn, error) {
 	a, ok := s.Session.Places.Address(server)
 	if !ok {
@@ -184,8 +183,8 @@ func (s *Peers) dial(ctx context.Context, server layout.ServerID, lane transport
 	return conn, nil
 }
 
-// do sends a call and waits for its answer, or until ctx ends: then no buffer of
-// the call is in use any more.
+// Do sends a call and waits for its reply, or until ctx ends. When it returns, the call's
+// buffers are no longer in use.
 func (s *Peers) Do(ctx context.Context, t Target, call *transport.Call) error {
 	done := make(chan struct{})
 	call.Done = func(*transport.Call) { close(done) }
@@ -200,7 +199,7 @@ func (s *Peers) Do(ctx context.Context, t Target, call *transport.Call) error {
 	return s.await(ctx, t.Server, conn, call, done)
 }
 
-// await waits until a call that was submitted is done, or until ctx ends.
+// await waits for a submitted call, and cancels it if ctx ends first.
 func (s *Peers) await(ctx context.Context, server layout.ServerID, conn transport.Conn, call *transport.Call, done <-chan struct{}) error {
 	if s.Session.RT.Wait(ctx, done) != nil {
 		conn.Cancel(call)
@@ -212,6 +211,7 @@ func (s *Peers) await(ctx context.Context, server layout.ServerID, conn transpor
 	return call.Err
 }
 
+// DoWithin is Do with a timeout.
 func (s *Peers) DoWithin(ctx context.Context, d time.Duration, t Target, call *transport.Call) error {
 	ctx, cancel := s.Session.RT.WithTimeout(ctx, d)
 	defer cancel()

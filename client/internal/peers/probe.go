@@ -6,36 +6,36 @@ import (
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/task"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/transport"
 )
 
 const (
-	// limpsAgain is how often the metadata service is told that a device still limps.
-	limpsAgain = 5 * time.Second
-	// probeFirst and probeMost bound the waits between two probes of a suspect
-	// server, and probeTimeout each of them.
-	probeFirst   = 100 * time.Millisecond
-	probeMost    = 2 * time.Second
-	probeTimeout = time.Second
+	// reportSlowEvery is how often the report of a slow device is repeated.
+	reportSlowEvery = 5 * time.Second
+	probeTimeout    = time.Second
 )
 
-// probe asks a suspect server until it answers as others do, or refuses. It reads
-// what was late, since a server whose device hangs still answers pings, and as much of
-// it at once, since a large read's time says nothing of a small one's.
+// probeBackoff spaces the probes of a server. It starts over whenever the server answers.
+var probeBackoff = task.Backoff{First: 100 * time.Millisecond, Max: 2 * time.Second}
+
+// Probe probes a suspect server in the background until it answers normally or refuses. It
+// repeats the read that was late, at the same size: a server whose device hangs still
+// answers pings, and latencies of different sizes are not comparable.
 func (s *Peers) Probe(t Target, device layout.DeviceID, shard frame.ShardRef, at frame.ReadRange) {
 	s.Go(func() {
 		ctx := s.Session.Context()
-		told := limper{session: s.Session, device: device}
-		defer told.over()
+		report := deviceReporter{session: s.Session, device: device}
+		defer report.retract()
 		into := make([]byte, at.Length)
-		for wait := probeFirst; ; wait = min(2*wait, probeMost) {
-			_ = s.Session.RT.Sleep(ctx, wait)
+		for n := 1; ; n++ {
+			_ = s.Session.RT.Sleep(ctx, probeBackoff.Delay(n))
 			if ctx.Err() != nil || !s.Health.Suspect(t.Server) {
 				return
 			}
-			told.tell(s.Health.limping(t.Server, s.Session.RT.Now()))
+			report.update(s.Health.slowReport(t.Server, s.Session.RT.Now()))
 			body := frame.ReadBody{Shard: shard, Ranges: []frame.ReadRange{at}}
 			call := &transport.Call{Request: frame.Request{Kind: frame.Read, Flags: frame.NoCRCs, Class: layout.ClassInference},
 				Meta: body.AppendTo(nil), Into: [][]byte{into}}
@@ -48,29 +48,28 @@ func (s *Peers) Probe(t Target, device layout.DeviceID, shard frame.ShardRef, at
 			if s.Health.probed(t.Server, len(into), now.Sub(begun), now) {
 				return
 			}
-			wait = probeFirst / 2
+			n = 0
 		}
 	})
 }
 
-// limper tells the metadata service of a device that limps, or answers nothing, as
-// long as it does.
-type limper struct {
+// deviceReporter reports a slow or unresponsive device to the metadata service.
+type deviceReporter struct {
 	session *session.Session
 	device  layout.DeviceID
-	at      time.Time // of the last word; zero: none was said
+	at      time.Time // of the latest report; zero if there was none
 }
 
-// tell says that reads take so long, now and then.
-func (l *limper) tell(took, others time.Duration, limps bool) {
-	if now := l.session.RT.Now(); limps && now.Sub(l.at) >= limpsAgain {
+// update sends a report if the device is slow and a report is due.
+func (l *deviceReporter) update(took, others time.Duration, slow bool) {
+	if now := l.session.RT.Now(); slow && now.Sub(l.at) >= reportSlowEvery {
 		l.at = now
 		l.session.ReportDevice(&pb.DeviceReport{Device: uint64(l.device), TookNs: uint64(took), OthersNs: uint64(others)})
 	}
 }
 
-// over takes back what was said.
-func (l *limper) over() {
+// retract withdraws the reports.
+func (l *deviceReporter) retract() {
 	if !l.at.IsZero() {
 		l.session.ReportDevice(&pb.DeviceReport{Device: uint64(l.device), Sound: true})
 	}

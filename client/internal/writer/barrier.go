@@ -10,8 +10,6 @@ import (
 )
 
 const (
-	// BarrierTimeout is how long the metadata service waits for the answer to a barrier.
-	BarrierTimeout = 5 * time.Second
 	// barrierRootTimeout bounds the part of it that is spent waiting for a map checkpoint.
 	barrierRootTimeout = 2 * time.Second
 )
@@ -21,7 +19,7 @@ const (
 // not covered, because every client that opens the tag would have to replay them.
 func (w *Writer) Barrier(id uint64, root bool) {
 	w.tasks.Go(func() {
-		ctx, cancel := w.rt.WithTimeout(w.ctx, BarrierTimeout)
+		ctx, cancel := w.rt.WithTimeout(w.ctx, session.BarrierTimeout)
 		defer cancel()
 		if root {
 			w.checkpointForTag(ctx)
