@@ -129,7 +129,9 @@ func TestUsersCanNameEveryTypeAndKind(t *testing.T) {
 		}
 	}
 	for _, o := range all {
-		w.visit(o.Pkg().Name()+"."+o.Name(), o.Type())
+		if name := o.Pkg().Name() + "." + o.Name(); name != "admin.New" { // only package client calls it
+			w.visit(name, o.Type())
+		}
 	}
 	for k := client.KindOK; !strings.HasPrefix(k.String(), "kind-"); k++ {
 		if !values[strconv.Itoa(int(k))] {

@@ -82,6 +82,29 @@ func ExampleVolume_ReadAt() {
 	// Output: "sample\x00\x00"
 }
 
+// One call reads many ranges, in any order and with any alignment.
+func ExampleVolume_ReadBatch() {
+	cell, stop := cellWithVolume()
+	defer stop()
+	ctx := context.Background()
+	writeText(cell, "train", "cat,dog,bird")
+
+	vol, err := cell.Open(ctx, "train", client.OpenOptions{})
+	if err != nil {
+		log.Panic(err)
+	}
+	defer vol.Close()
+	batch := []client.Range{
+		{Offset: 8, Buf: make([]byte, 4)},
+		{Offset: 0, Buf: make([]byte, 3)},
+	}
+	if err := vol.ReadBatch(ctx, batch); err != nil {
+		log.Panic(err)
+	}
+	fmt.Printf("%s %s\n", batch[0].Buf, batch[1].Buf)
+	// Output: bird cat
+}
+
 // Writes need no alignment. They are durable once Flush returns.
 func ExampleVolume_WriteAt() {
 	cell, stop := cellWithVolume()
