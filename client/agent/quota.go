@@ -14,6 +14,7 @@ const (
 	handles
 	buffers
 	mappedBytes
+	messageBytes
 	resources // their number
 )
 
@@ -28,10 +29,11 @@ type limit struct {
 // default of 65,530 mappings and within its address space.
 func (r resource) limit() limit {
 	return [resources]limit{
-		connections: {"connections", 1, 4096, 16384},
-		handles:     {"handles", 4096, 65536, 262144},
-		buffers:     {"buffers", 1024, 16384, 49152},
-		mappedBytes: {"bytes of buffers", 256 << 30, 16 << 40, 48 << 40},
+		connections:  {"connections", 1, 4096, 16384},
+		handles:      {"handles", 4096, 65536, 262144},
+		buffers:      {"buffers", 1024, 16384, 49152},
+		mappedBytes:  {"bytes of buffers", 256 << 30, 16 << 40, 48 << 40},
+		messageBytes: {"bytes of requests and replies", 64 << 20, 1 << 30, 4 << 30},
 	}[r]
 }
 

@@ -25,6 +25,9 @@ const (
 	maxConcurrent = 64
 	// readBufferSize holds a batch of 256 ranges, so that one system call reads it.
 	readBufferSize = 8 << 10
+	// largeMessage is the size above which a message counts against the quota, and its
+	// memory is not kept for the next one.
+	largeMessage = 64 << 10
 )
 
 // session is the agent's state for one connection.
@@ -56,13 +59,14 @@ type session struct {
 // request is a request in progress. Its slices are reused by the next one.
 type request struct {
 	wire.Request
-	body   []byte
-	file   int // the descriptor of a REGISTER
-	ranges []wire.Range
-	batch  []client.Range
-	value  uint64 // for the reply's header
-	result []byte // the reply's body
-	out    []byte
+	body    []byte
+	charged int64 // against the quota of messageBytes, until the reply is sent
+	file    int   // the descriptor of a REGISTER
+	ranges  []wire.Range
+	batch   []client.Range
+	value   uint64 // for the reply's header
+	result  []byte // the reply's body
+	out     []byte
 }
 
 func newSession(s *Server, conn *net.UnixConn, cancel context.CancelFunc) *session {
@@ -131,17 +135,54 @@ func (c *session) spawn(ctx context.Context, r *request) {
 
 // receive reads the next request into r, and reports whether there is one.
 func (c *session) receive(r *request) bool {
-	if !c.receiveHeader(r) {
-		return false
+	for {
+		if !c.receiveHeader(r) {
+			return false
+		}
+		err := c.chargeBody(r)
+		if err == nil {
+			break
+		}
+		_, _ = c.in.Discard(int(r.Length)) // the next header reports an error
+		if r.Op == wire.OpRegister {
+			c.socket.closeFiles()
+		}
+		c.reply(r, err)
 	}
 	r.body = slices.Grow(r.body[:0], int(r.Length))[:r.Length]
 	if _, err := io.ReadFull(c.in, r.body); err != nil {
+		c.recycle(r)
 		return false
 	}
 	if r.Op == wire.OpRegister && c.job != nil {
 		r.file = c.socket.takeFile()
 	}
 	return true
+}
+
+// chargeBody counts a request against the quota, unless it is small and the only one.
+func (c *session) chargeBody(r *request) error {
+	if r.Flags&wire.Concurrent == 0 && r.Length <= largeMessage {
+		return nil
+	}
+	return c.charge(r, readBufferSize+int(r.Length))
+}
+
+func (c *session) charge(r *request, n int) error {
+	err := c.quota.take(messageBytes, int64(n))
+	if err == nil {
+		r.charged += int64(n)
+	}
+	return err
+}
+
+// recycle prepares a finished request for reuse.
+func (c *session) recycle(r *request) {
+	if r.charged > 0 {
+		c.quota.release(messageBytes, r.charged)
+		*r = request{}
+	}
+	clear(r.batch) // it points into memory that may be unmapped
 }
 
 func (c *session) receiveHeader(r *request) bool {
@@ -193,20 +234,22 @@ func (c *session) dispatch(ctx context.Context, r *request) error {
 
 // reply sends the outcome of r, and ends the session if that fails.
 func (c *session) reply(r *request, err error) {
+	defer c.recycle(r)
+	if err == nil && len(r.result) > largeMessage { // it stays in memory until the application reads it
+		err = c.charge(r, len(r.result))
+	}
 	if err != nil {
 		r.result = wire.EncodeError(err)
 	}
 	header := wire.Reply{Length: uint32(len(r.result)), ID: r.ID, Status: errs.KindOf(err), Value: r.value}
 	r.out = append(header.Append(r.out[:0]), r.result...)
+	r.result = nil
 	c.sending.Lock()
 	_ = c.socket.SetWriteDeadline(time.Now().Add(replyTimeout))
 	_, err = c.socket.Write(r.out)
 	c.sending.Unlock()
 	if err != nil {
 		c.cancel()
-	}
-	if r.result = nil; cap(r.out) > readBufferSize {
-		r.out = nil // an idle connection does not keep a large listing
 	}
 }
 

@@ -6,8 +6,11 @@ import (
 	"math"
 	"net"
 	"os"
+	"runtime"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -161,6 +164,81 @@ func TestAnApplicationThatNeverReadsHoldsUpNobody(t *testing.T) {
 	a := n.connect("")
 	a.expect(a.open(wire.Open{Name: "v@one"}), 0, []byte("data"))
 	n.must(n.server.Close())
+}
+
+func TestLargeMessagesCountAgainstTheQuota(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, 0)
+	n.tag("v", "one", 0, []byte("data"))
+	a := n.connect("")
+	h, large := a.open(wire.Open{Name: "v@one"}), make([]wire.Range, wire.MaxBatch)
+	sibling := quota{all: &n.server.quotas, user: uint32(os.Geteuid()), held: usage{messageBytes: -1 << 40}}
+	n.must(sibling.take(messageBytes, messageBytes.limit().user))
+	n.refused("a large request", a.do(wire.OpRead, h, large...), errs.Overloaded)
+	a.expect(h, 0, []byte("data"))
+	sibling.release(messageBytes, messageBytes.limit().user)
+	n.must(a.do(wire.OpRead, h, large...))
+	a.conn.Close()
+	n.awaitReleased()
+}
+
+// A checksum that fails in an application's memory says nothing about the shard.
+func TestAnApplicationThatScribblesOnItsBufferCannotCondemnAShard(t *testing.T) {
+	t.Parallel()
+	n, data := startNode(t, 0), randomBytes(4<<20)
+	n.tag("v", "one", 0, data)
+	a := n.connect("")
+	h := a.open(wire.Open{Name: "v@one"})
+	var stop atomic.Bool
+	var scribbler sync.WaitGroup
+	scribbler.Go(func() {
+		for !stop.Load() {
+			for at := 0; at < len(data); at += 64 << 10 {
+				a.buffer.Bytes[at] = ^data[at]
+			}
+			runtime.Gosched()
+		}
+	})
+	n.cell.Eventually("a read notices the changes", func() error {
+		if err := a.do(wire.OpRead, h, span(0, uint64(len(data)), 0)); err == nil && n.metric("strake_client_degraded_reads_total", "") <= 0 {
+			return errors.New("none has")
+		}
+		return nil
+	})
+	stop.Store(true)
+	scribbler.Wait()
+	a.expect(h, 0, data)
+	n.must(n.server.Close()) // sends the reports that are due
+	if n.condemnedShards() > 0 {
+		t.Error("a healthy shard was marked lost")
+	}
+}
+
+func (n *node) condemnedShards() uint64 {
+	info, err := n.admin.Rebuild(n.Context())
+	n.must(err)
+	return info.LostShards + info.RebuiltShards + info.RepairedShards
+}
+
+func TestRealCorruptionIsStillReported(t *testing.T) {
+	t.Parallel()
+	n, data := startNode(t, 0), randomBytes(2<<20)
+	n.tag("v", "one", 0, data)
+	a := n.connect("")
+	h := a.open(wire.Open{Name: "v@one"})
+	for i, s := range n.cell.Chunkds { // in different rows, so that parity covers each
+		files, err := s.Disk.List("shards")
+		n.must(err)
+		for _, name := range files {
+			_ = s.Disk.FlipBit("shards/"+name, int64(16+i)*4096, 0) // the map's shards are shorter
+		}
+	}
+	n.cell.Eventually("the cell learns of the corruption", func() error {
+		if a.expect(h, 0, data); n.condemnedShards() == 0 {
+			return errors.New("it has not")
+		}
+		return nil
+	})
 }
 
 func TestHelloChecksVersionAndCell(t *testing.T) {

@@ -129,6 +129,30 @@ func TestServeExportsMetricsAndKeepsItsCacheWhenKilled(t *testing.T) {
 	expect(t, "cache show", 1, "strake agent serve")
 }
 
+func TestAnotherUserNeedsPermission(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("NOT CHECKED: only root can run a process as another user")
+	}
+	dir := startCell(t, nil)
+	must(t, os.Chmod(dir, 0o755))
+	cfg := agent.Config{Client: client.Config{Addresses: os.Getenv("STRAKE_CELL")}, Socket: filepath.Join(dir, "sock"), Access: agent.Access{Groups: []uint32{4242}}}
+	server, err := agent.Start(t.Context(), cfg)
+	must(t, err)
+	defer server.Close()
+	for group, want := range map[uint32]string{4241: "user 65534 may not use this agent", 4242: "the agent has no cache"} {
+		cmd := process("cache", "show", "--socket", cfg.Socket)
+		cmd.Path, cmd.Dir = "/proc/self/exe", dir // that user cannot enter the build directory
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534, Groups: []uint32{group}}}
+		out, err := cmd.CombinedOutput()
+		if cmd.ProcessState == nil {
+			t.Skipf("NOT CHECKED: cannot run a process as another user: %v", err)
+		}
+		if !strings.Contains(string(out), want) {
+			t.Errorf("in group %d: got %q, want %q", group, out, want)
+		}
+	}
+}
+
 func TestSimultaneousStartsShareOnePrivateAgent(t *testing.T) {
 	startCell(t, nil)
 	expect(t, "cache show", 1, "no agent is running")
