@@ -30,6 +30,7 @@ var mayImport = map[string][]string{
 	"proto/transport":    {"internal/errs", "internal/layout", "internal/network/", "internal/yield", "proto/frame", "proto/transport/"},
 	"proto/frame":        {"internal/errs", "internal/layout", "proto/stripe"},
 	"proto/pb":           {"internal/errs"},
+	"proto/agent":        {"internal/errs"},
 	"proto/rpc":          {"internal/discovery", "internal/errs", "internal/network", "proto/pb"},
 	"proto/generate":     {},
 	"proto":              {},
