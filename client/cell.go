@@ -59,6 +59,9 @@ type Config struct {
 	Trace *Trace
 	// Meter counts and times them, by volume and class. nil: none.
 	Meter *Meter
+	// SharedBuffers says that other processes can write to the buffers of reads. A block that
+	// fails its checksum there is read again, privately, before its shard is reported as corrupt.
+	SharedBuffers bool
 	// Network carries the connections. Default: TCP.
 	Network Network
 	// Deprecated: Tuning exists for strake's own tests. Leave it zero.
@@ -168,6 +171,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	c.peers = peers.New(c.session, t, cfg.yield)
 	c.log = &volmap.Log{Session: c.session, Shards: c.peers}
 	c.reading, c.writing = reader.NewShared(c.peers, &c.buffers), writer.NewShared(c.peers.Builder, cfg.yield, runtime.GOMAXPROCS(0))
+	c.reading.SharedBuffers = cfg.SharedBuffers
 	c.takeover = &takeover.Manager{Session: c.session, Catalog: c.log, Chunks: c.peers, Builder: c.peers.Builder, Coders: c.peers.Coders,
 		RecoverApart: c.recoverApart, Reserve: func(n layout.VolumeName) (func(), error) {
 			return func() { c.leave(n.String()) }, c.enter("take the volume over", n.String(), false)

@@ -11,7 +11,8 @@
 //
 //	A1  The agent maps only memory that cannot shrink, checks every range against the
 //	    mapping, and unmaps it only after the last request that uses it.
-//	A2  Nothing that the cache stores has passed through an application's memory.
+//	A2  Nothing that the cache stores has passed through an application's memory, and no
+//	    shard is reported as corrupt because of what that memory holds.
 //	A3  The cache is reached only through the extent map of an open snapshot, so a hit
 //	    needs the same rights as a read from the cell.
 //	A4  Whatever a session holds counts against its own, its user's and the agent's limits.

@@ -66,7 +66,7 @@ type Server struct {
 func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, log: cmp.Or(cfg.Client.Logger, slog.New(slog.DiscardHandler)), methods: allMethods(),
 		idle: make(chan struct{}), sessions: map[*session]struct{}{}}
-	s.cfg.Client.Meter = cmp.Or(cfg.Client.Meter, &client.Meter{})
+	s.cfg.Client.Meter, s.cfg.Client.SharedBuffers = cmp.Or(cfg.Client.Meter, &client.Meter{}), true
 	var err error
 	if s.cell, err = client.Dial(ctx, s.cfg.Client); err != nil {
 		return nil, err
