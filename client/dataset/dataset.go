@@ -137,6 +137,9 @@ func (d *Dataset) Len() int64 { return d.trailer.Files.Records }
 // Info returns the dataset's totals. It does no I/O.
 func (d *Dataset) Info() Info { return infoOf(d.trailer) }
 
+// MembersEnd returns the offset at which the tar's last member ends, and its end marker starts.
+func (d *Dataset) MembersEnd() int64 { return d.trailer.MembersEnd }
+
 func infoOf(t index.Trailer) Info {
 	return Info{Files: t.Files.Records, Directories: t.Nodes.Records - t.Links - 1, Symlinks: t.Links, Bytes: t.Bytes,
 		TarBytes: t.Offset, IndexBytes: t.Pages * index.PageSize, FormatVersion: FormatVersion}

@@ -49,14 +49,14 @@ func (im *importer) finish(ctx context.Context) error {
 }
 
 // writeTail writes the members of links and directories, the end of the tar and the index,
-// and erases older data after them. It sets the offset in x's trailer.
+// and erases older data after them. It sets the offsets in x's trailer.
 func (im *importer) writeTail(ctx context.Context, x *localIndex) error {
 	at, err := im.writeNodes(ctx, x)
 	if err != nil {
 		return err
 	}
 	offset, size := roundToBlock(at+tarfmt.EndSize), x.trailer.Pages*index.PageSize
-	x.trailer.Offset = offset
+	x.trailer.MembersEnd, x.trailer.Offset = at, offset
 	if err := im.target.reserve(ctx, offset+size); err != nil {
 		return err
 	}

@@ -152,8 +152,8 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 		return n, errs.As(err, errs.InvalidArgument, "")
 	}
 	switch o.Workers = cmp.Or(o.Workers, defaultWorkers); {
-	case n.Snapshot == "":
-		return n, errs.New(errs.InvalidArgument, "", "the name has no tag").WithHint("name the version, as in %s@v1", name)
+	case n.Snapshot == "" || len(n.Snapshot) > layout.MaxName: // longer: a digest
+		return n, errs.New(errs.InvalidArgument, "", "the name has no tag").WithHint("name the version, as in %s@v1", n.Volume)
 	case len(inputs) == 0:
 		return n, errs.New(errs.InvalidArgument, "", "there is nothing to import")
 	case o.Workers < 0 || o.Workers > MaxWorkers:

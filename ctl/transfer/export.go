@@ -41,6 +41,9 @@ type Export struct {
 	Target        *hostio.Target // between Begin and Commit
 	Offset, Bytes int64
 	SHA256        bool
+	// Boundary is an offset that no write crosses, so that Progress shows whether all
+	// bytes before it were written.
+	Boundary int64
 
 	Progress   func(n int64)       // n more bytes were written
 	Unreadable func([]client.Span) // receives the ranges that were replaced by zeros, in order
@@ -144,22 +147,33 @@ func (c *exporter) writeOldest(ctx context.Context) error {
 	if err := c.holeUntil(ctx, r.off); err != nil {
 		return err
 	}
-	if err := c.Target.Write(ctx, r.buf); err != nil {
-		return err
+	for p := r.buf; len(p) > 0; {
+		n := c.untilBoundary(int64(len(p)))
+		if err := c.Target.Write(ctx, p[:n]); err != nil {
+			return err
+		}
+		p, c.at = p[n:], c.at+n
+		c.Progress(n)
 	}
 	c.Unreadable(r.unreadable)
 	c.sum.data(r.buf)
-	c.at += int64(len(r.buf))
-	c.Progress(int64(len(r.buf)))
 	if len(r.buf) == chunk {
 		c.free = append(c.free, r.buf)
 	}
 	return nil
 }
 
+// untilBoundary shortens a write of n bytes that would cross the boundary.
+func (c *exporter) untilBoundary(n int64) int64 {
+	if c.at < c.Boundary {
+		return min(n, c.Boundary-c.at)
+	}
+	return n
+}
+
 func (c *exporter) holeUntil(ctx context.Context, end int64) error {
 	for c.at < end {
-		n := end - c.at
+		n := c.untilBoundary(end - c.at)
 		if !c.Target.Sparse() {
 			n = min(n, maxDenseStep)
 		}

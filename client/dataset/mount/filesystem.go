@@ -125,7 +125,10 @@ func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.
 		return nil, f.status(err)
 	}
 	n, err := f.data.ReadAt(f.ctx, e, buf[:in.Size], int64(in.Offset))
-	return fuse.ReadResultData(buf[:n]), f.status(err)
+	if err != nil {
+		return nil, f.status(err) // go-fuse ignores the status if there is a result
+	}
+	return fuse.ReadResultData(buf[:n]), fuse.OK
 }
 
 func (f *fileSystem) OpenDir(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {

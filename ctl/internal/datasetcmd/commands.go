@@ -36,15 +36,11 @@ func splitName(arg string) (name, path string, _ error) {
 	}
 	tag, path, _ := strings.Cut(rest, "/")
 	name = volume + "@" + tag
-	if !isDigest(tag) {
-		if _, err := layout.ParseVolumeName(name); err != nil {
-			return "", "", cli.Usage(err)
-		}
+	if _, err := layout.ParseVolumeName(name); err != nil {
+		return "", "", cli.Usage(err)
 	}
 	return name, path, nil
 }
-
-func isDigest(tag string) bool { return len(tag) == 64 && strings.Trim(tag, "0123456789abcdef") == "" }
 
 // wholeName is splitName for a command that takes no path.
 func wholeName(arg string) (string, error) {

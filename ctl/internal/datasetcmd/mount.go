@@ -73,7 +73,8 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 		if err := a.FindCell(ctx, volume); err != nil {
 			return err
 		}
-		switch shared, err := agent.OpenShared(ctx, o.name, agent.Options{Cell: a.Config.Cell, Job: o.job, Class: o.class}); {
+		options := agent.Options{Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: o.job, Class: o.class}
+		switch shared, err := agent.OpenShared(ctx, o.name, options); {
 		case err == nil: // the process ends with the mount, which closes the connections
 			d, err := dataset.Open(ctx, shared, dataset.Options{Name: o.name, CacheBytes: indexCacheBytes})
 			if err != nil {

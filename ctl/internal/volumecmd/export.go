@@ -3,12 +3,15 @@ package volumecmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/client/dataset"
 	"strake/ctl/hostio"
 	"strake/ctl/internal/cli"
 	"strake/ctl/transfer"
@@ -73,6 +76,16 @@ func (a *app) export(ctx context.Context, cell *client.Cell, name string, to *ho
 	return cmp.Or(a.PrintBeside(to, r, func(w io.Writer) { r.text(w, "exported") }), r.failure(name))
 }
 
+// datasetTarEnd returns the size of the tar's members if vol is a dataset, and otherwise 0.
+func datasetTarEnd(ctx context.Context, vol exportable) int64 {
+	if v, ok := vol.(entire); ok {
+		if d, err := dataset.Open(ctx, v, dataset.Options{}); err == nil {
+			return d.MembersEnd()
+		}
+	}
+	return 0
+}
+
 func (a *app) exportRange(ctx context.Context, vol exportable, to *hostio.Target, o exportOptions) (r CopyResult, err error) {
 	at, n := int64(o.offset), int64(o.bytes)
 	if o.all {
@@ -92,9 +105,17 @@ func (a *app) exportRange(ctx context.Context, vol exportable, to *hostio.Target
 	}
 	bar := a.NewProgress("exporting", n)
 	defer bar.Finish()
-	job := transfer.Export{Volume: vol, Target: to, Offset: at, Bytes: n, Progress: bar.Add, Unreadable: r.gaps.add}
+	job := transfer.Export{Volume: vol, Target: to, Offset: at, Bytes: n, Unreadable: r.gaps.add}
 	job.SHA256, r.unhashed = a.wantsSHA256(o.noSHA256, n-data)
-	if r.SHA256, err = job.Run(ctx); err != nil {
+	if job.Boundary = datasetTarEnd(ctx, vol); job.Boundary > 0 {
+		defer cli.SurviveBrokenPipe()()
+	}
+	written := int64(0)
+	job.Progress = func(n int64) { written += n; bar.Add(n) }
+	r.SHA256, err = job.Run(ctx)
+	if errors.Is(err, syscall.EPIPE) && at < job.Boundary && at+written >= job.Boundary {
+		n = written // tar has all that it needs, and does not read the index
+	} else if err != nil {
 		return r, err
 	}
 	err = to.Commit(ctx)

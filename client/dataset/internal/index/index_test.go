@@ -122,7 +122,7 @@ func FuzzPages(f *testing.F) {
 }
 
 func FuzzTrailer(f *testing.F) {
-	valid := Trailer{State: Complete, FilesEnd: 1024, Offset: 4096, Pages: 2, Files: Tree{1, 0}, Nodes: Tree{1, 1}, Bytes: 5}
+	valid := Trailer{State: Complete, FilesEnd: 1024, MembersEnd: 1024, Offset: 4096, Pages: 2, Files: Tree{1, 0}, Nodes: Tree{1, 1}, Bytes: 5}
 	f.Add(valid.Encode()[:200])
 	f.Fuzz(func(t *testing.T, head []byte) {
 		const end = 1 << 20

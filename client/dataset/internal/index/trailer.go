@@ -41,6 +41,7 @@ type Trailer struct {
 	State      State
 	FirstBlock uint32 // Checksum of the volume's first 4096 bytes
 	FilesEnd   int64  // where the last regular file's member ends
+	MembersEnd int64  // where the last member of any type ends
 	Offset     int64  // of page 0; the tar ends before it
 	Pages      int64
 	Files      Tree
@@ -94,7 +95,8 @@ func (t *Trailer) valid(end int64) bool {
 		return false
 	}
 	tree := func(r Tree) bool { return within(r.Records, t.Pages*PageSize) && within(r.Root, t.Pages-1) }
-	return within(t.FilesEnd, t.Offset) && tree(t.Files) && tree(t.Nodes) && within(t.Links, t.Nodes.Records-1) && within(t.Bytes, t.FilesEnd)
+	return within(t.FilesEnd, t.MembersEnd) && within(t.MembersEnd, t.Offset) &&
+		tree(t.Files) && tree(t.Nodes) && within(t.Links, t.Nodes.Records-1) && within(t.Bytes, t.FilesEnd)
 }
 
 func within(n, limit int64) bool { return 0 <= n && n <= limit }

@@ -1,0 +1,226 @@
+package mount
+
+import (
+	"archive/tar"
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	"strake/client"
+	"strake/client/dataset"
+	"strake/e2e/inprocess"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func random(n int) []byte {
+	p := make([]byte, n)
+	rand.NewChaCha8([32]byte{}).Read(p)
+	return p
+}
+
+// source counts the reads of a tag, and fails them on request.
+type source struct {
+	*client.Volume
+	reads  atomic.Int64
+	broken atomic.Bool
+}
+
+func (s *source) ReadBatch(ctx context.Context, ranges []client.Range) error {
+	if s.reads.Add(1); s.broken.Load() {
+		return client.ErrNotFound
+	}
+	return s.Volume.ReadBatch(ctx, ranges)
+}
+
+// importTar imports an archive into a new cell. It skips the test where FUSE is unavailable.
+func importTar(t testing.TB, chunkds int, write func(*tar.Writer)) (*dataset.Dataset, *source) {
+	fuse, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
+	if err != nil {
+		t.Skip(err)
+	}
+	fuse.Close()
+	if _, err := exec.LookPath("fusermount3"); err != nil && os.Geteuid() != 0 {
+		t.Skip(err)
+	}
+	var archive bytes.Buffer
+	w := tar.NewWriter(&archive)
+	write(w)
+	must(t, w.Close())
+	cell := inprocess.Start(t, inprocess.Options{Chunkds: chunkds, Direct: true}).Dial()
+	_, err = dataset.Import(t.Context(), cell, "ds@v1", dataset.ImportOptions{}, dataset.Tar("test", &archive))
+	must(t, err)
+	vol, err := cell.OpenSnapshot(t.Context(), "ds@v1")
+	must(t, err)
+	t.Cleanup(func() { vol.Close() })
+	src := &source{Volume: vol}
+	d, err := dataset.Open(t.Context(), src, dataset.Options{})
+	must(t, err)
+	return d, src
+}
+
+var testTime = time.Unix(1_700_000_000, 0)
+
+func addFile(w *tar.Writer, name string, data []byte) {
+	w.WriteHeader(&tar.Header{Name: name, Size: int64(len(data)), Mode: 0o640, ModTime: testTime})
+	w.Write(data) // Close reports an error
+}
+
+func start(t testing.TB, d *dataset.Dataset) *Mount {
+	m, err := Start(d, filepath.Join(t.TempDir(), "new"), Options{Name: "ds@v1"})
+	must(t, err)
+	t.Cleanup(func() {
+		must(t, m.Unmount())
+		<-m.Done()
+	})
+	return m
+}
+
+func TestMount(t *testing.T) {
+	big := random(3<<20 + 123)
+	d, src := importTar(t, 2, func(w *tar.Writer) {
+		for i := range 1500 { // more than one reply to READDIR holds
+			addFile(w, fmt.Sprintf("many/%04d", i), fmt.Append(nil, i))
+		}
+		addFile(w, "many/0700.d/nested", nil)
+		addFile(w, "big", big)
+		addFile(w, "mapped", big[:100_000])
+		addFile(w, "unread", big[:10])
+		w.WriteHeader(&tar.Header{Name: "link", Typeflag: tar.TypeSymlink, Linkname: "many/0007", Mode: 0o777})
+	})
+	m := start(t, d)
+	for name, test := range map[string]func(*testing.T, string){
+		"listing": testListing, "read-only": testReadOnly,
+		"data is cached": func(t *testing.T, dir string) { testCaching(t, dir, big, src) },
+		"mmap":           func(t *testing.T, dir string) { testMmap(t, dir, big[:100_000]) },
+		"a failed read is EIO": func(t *testing.T, dir string) {
+			src.broken.Store(true)
+			_, err := os.ReadFile(dir + "/unread")
+			src.broken.Store(false)
+			if data, _ := os.ReadFile(dir + "/unread"); !errors.Is(err, syscall.EIO) || !bytes.Equal(data, big[:10]) {
+				t.Errorf("got %v, and then %x", err, data)
+			}
+		},
+		"a second mount is refused": func(t *testing.T, dir string) {
+			if _, err := Start(d, dir, Options{}); !errors.Is(err, client.ErrBusy) {
+				t.Errorf("got %v", err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) { test(t, m.Dir()) })
+	}
+}
+
+func testListing(t *testing.T, dir string) {
+	for range 2 { // the second listing comes from the kernel's cache
+		entries, err := os.ReadDir(dir + "/many")
+		must(t, err)
+		if len(entries) != 1501 || !entries[701].IsDir() || entries[1500].Name() != "1499" {
+			t.Fatalf("%d entries", len(entries))
+		}
+	}
+	info, err := os.Stat(dir + "/link")
+	must(t, err)
+	if data, _ := os.ReadFile(dir + "/link"); string(data) != "7" || info.Mode() != 0o640 || info.Size() != 1 || !info.ModTime().Equal(testTime) {
+		t.Errorf("the link leads to %q with mode %v, size %d and time %v", data, info.Mode(), info.Size(), info.ModTime())
+	}
+	if data, err := os.ReadFile(dir + "/many/0700.d/nested"); err != nil || len(data) > 0 {
+		t.Errorf("the empty file gives %q, %v", data, err)
+	}
+	if _, err := os.Stat(dir + "/many/1500"); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("a missing file gives %v", err)
+	}
+}
+
+func testReadOnly(t *testing.T, dir string) {
+	for _, err := range []error{os.WriteFile(dir+"/big", nil, 0), os.Remove(dir + "/big"), os.Mkdir(dir+"/d", 0o755), os.Chmod(dir+"/big", 0)} {
+		if !errors.Is(err, syscall.EROFS) {
+			t.Errorf("got %v, want EROFS", err)
+		}
+	}
+}
+
+func testCaching(t *testing.T, dir string, want []byte, src *source) {
+	var reads [2]int64
+	for i := range reads {
+		before := src.reads.Load()
+		if got, err := os.ReadFile(dir + "/big"); err != nil || !bytes.Equal(got, want) {
+			t.Fatalf("read %d bytes that differ: %v", len(got), err)
+		}
+		reads[i] = src.reads.Load() - before
+	}
+	if reads[1] >= reads[0] { // memory pressure may evict some pages
+		t.Errorf("the first pass took %d reads and the second %d", reads[0], reads[1])
+	}
+}
+
+// A page fault on its own mount can deadlock a Go process, so another process maps the file.
+func testMmap(t *testing.T, dir string, want []byte) {
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip(err)
+	}
+	const script = `
+import mmap, sys
+f = open(sys.argv[1], "rb")
+for flags in mmap.MAP_SHARED, mmap.MAP_PRIVATE:
+    sys.stdout.buffer.write(mmap.mmap(f.fileno(), 0, flags, mmap.PROT_READ)[:])`
+	got, err := exec.Command("python3", "-c", script, dir+"/mapped").Output()
+	if err != nil || string(got) != strings.Repeat(string(want), 2) {
+		t.Errorf("mapped %d bytes that differ: %v", len(got), err)
+	}
+}
+
+// BenchmarkRead1MiB reads a file in 1 MiB pieces, one at a time, through the Go client and
+// through a new mount in turn. It reports the mount's throughput relative to the client's.
+func BenchmarkRead1MiB(b *testing.B) {
+	const pieces = 256
+	d, src := importTar(b, 6, func(w *tar.Writer) { addFile(w, "f", random(pieces<<20)) })
+	e, err := d.File(b.Context(), 0)
+	must(b, err)
+	inOrder := make([]int, pieces)
+	for i := range inOrder {
+		inOrder[i] = i
+	}
+	for name, order := range map[string][]int{"sequential": inOrder, "random": rand.Perm(pieces)} {
+		b.Run(name, func(b *testing.B) {
+			buf := make([]byte, 1<<20)
+			timed := func(r io.ReaderAt) float64 {
+				begun := time.Now()
+				for _, i := range order {
+					_, err := r.ReadAt(buf, int64(i)<<20)
+					must(b, err)
+				}
+				return time.Since(begun).Seconds()
+			}
+			var direct, mounted float64
+			for b.Loop() {
+				direct += timed(io.NewSectionReader(src, e.Offset, e.Size))
+				m := start(b, d)
+				f, err := os.Open(m.Dir() + "/f")
+				must(b, err)
+				mounted += timed(f)
+				must(b, errors.Join(f.Close(), m.Unmount()))
+				<-m.Done()
+			}
+			b.ReportMetric(float64(b.N*pieces)/direct, "client-MiB/s")
+			b.ReportMetric(float64(b.N*pieces)/mounted, "mount-MiB/s")
+			b.ReportMetric(direct/mounted, "ratio")
+		})
+	}
+}
