@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
-	"strake/internal/network"
 	"strake/proto/pb"
 )
 
@@ -58,7 +57,7 @@ func startChunk(t *testing.T, c *apiClient, n byte) *fakeChunk {
 // newChunk starts a fake chunk server that nobody knows.
 func newChunk(t *testing.T, c *apiClient, n byte) *fakeChunk {
 	t.Helper()
-	l, err := network.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+	l, err := policy(t).Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +73,7 @@ func newChunk(t *testing.T, c *apiClient, n byte) *fakeChunk {
 
 func (f *fakeChunk) register() {
 	f.c.t.Helper()
-	f.life = uint64(time.Now().UnixNano())
+	f.life = max(f.life+1, uint64(time.Now().UnixNano()))
 	r := must(f.c, pb.MetaClient.RegisterServer, f.registration(f.life))
 	f.id, f.device = r.Server, r.Devices[0].Id
 }

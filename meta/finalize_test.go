@@ -29,23 +29,27 @@ func heldUp(t *testing.T) (c *apiClient, seg *pb.Segment, finish func()) {
 
 // TestCorruptShardsOfASealedSegmentAreMarkedAtOnce, and it is finalized though they are more than m.
 func TestCorruptShardsOfASealedSegmentAreMarkedAtOnce(t *testing.T) {
-	c, seg, finish := heldUp(t)
-	for shard, at := range seg.Placements[:2] {
-		ref := &pb.ShardRef{Segment: seg.Id, Shard: uint32(shard), Generation: at.Generation, Device: at.Device}
-		must(c, pb.MetaClient.ReportShards, &pb.ReportShardsRequest{Reports: []*pb.ShardReport{{Shard: ref, Kind: uint32(errs.Corrupt)}}})
-	}
-	if got := markedLost(c); got != 2 {
-		t.Errorf("%d shards are marked lost, want 2", got)
-	}
-	finish()
+	bubble(t, func(t *testing.T) {
+		c, seg, finish := heldUp(t)
+		for shard, at := range seg.Placements[:2] {
+			ref := &pb.ShardRef{Segment: seg.Id, Shard: uint32(shard), Generation: at.Generation, Device: at.Device}
+			must(c, pb.MetaClient.ReportShards, &pb.ReportShardsRequest{Reports: []*pb.ShardReport{{Shard: ref, Kind: uint32(errs.Corrupt)}}})
+		}
+		if got := markedLost(c); got != 2 {
+			t.Errorf("%d shards are marked lost, want 2", got)
+		}
+		finish()
+	})
 }
 
 func TestAFinalizationThatTimesOutCostsNoShard(t *testing.T) {
-	c, _, finish := heldUp(t)
-	finish()
-	if got := markedLost(c); got != 0 {
-		t.Errorf("%d shards are marked lost", got)
-	}
+	bubble(t, func(t *testing.T) {
+		c, _, finish := heldUp(t)
+		finish()
+		if got := markedLost(c); got != 0 {
+			t.Errorf("%d shards are marked lost", got)
+		}
+	})
 }
 
 func markedLost(c *apiClient) (shards int) {

@@ -31,29 +31,33 @@ func TestARebuildThatHasNotBegunTellsWhatItWaitsFor(t *testing.T) {
 		{3, 2, "too many others are missing", 1},
 	} {
 		t.Run(fmt.Sprint(one.down, " of ", one.servers), func(t *testing.T) {
-			c, holders := mirrored(t, one.servers)
-			for _, f := range holders[:one.down] {
-				f.silence()
-			}
-			eventually(t, "it says "+one.says, func() bool {
-				r := must(c, pb.MetaClient.RebuildStatus, &pb.RebuildStatusRequest{})
-				return len(r.Waiting) == one.down && strings.Contains(r.Waiting[0], "has been down for") && strings.Contains(r.Waiting[0], one.says) &&
-					strings.Contains(r.HeldUpBy, "1 segment") && r.Lacking == one.lacking
+			bubble(t, func(t *testing.T) {
+				c, holders := mirrored(t, one.servers)
+				for _, f := range holders[:one.down] {
+					f.silence()
+				}
+				eventually(t, "it says "+one.says, func() bool {
+					r := must(c, pb.MetaClient.RebuildStatus, &pb.RebuildStatusRequest{})
+					return len(r.Waiting) == one.down && strings.Contains(r.Waiting[0], "has been down for") && strings.Contains(r.Waiting[0], one.says) &&
+						strings.Contains(r.HeldUpBy, "1 segment") && r.Lacking == one.lacking
+				})
 			})
 		})
 	}
 }
 
 func TestStatusTellsHowToBeRidOfAnEmptyDeviceThatFailed(t *testing.T) {
-	_, c, servers := chunks(t, 2)
-	problems := func() string {
-		return strings.Join(must(c, pb.MetaClient.Status, &pb.StatusRequest{}).Problems, "\n")
-	}
-	servers[0].fail()
-	advice := fmt.Sprintf("strake device replace %d --yes", servers[0].device)
-	eventually(t, "it advises "+advice, func() bool { return strings.Contains(problems(), advice) })
-	if err := servers[0].change(1, pb.ChangeDevicesRequest_REMOVE); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "no problem is left", func() bool { return problems() == "" })
+	bubble(t, func(t *testing.T) {
+		_, c, servers := chunks(t, 2)
+		problems := func() string {
+			return strings.Join(must(c, pb.MetaClient.Status, &pb.StatusRequest{}).Problems, "\n")
+		}
+		servers[0].fail()
+		advice := fmt.Sprintf("strake device replace %d --yes", servers[0].device)
+		eventually(t, "it advises "+advice, func() bool { return strings.Contains(problems(), advice) })
+		if err := servers[0].change(1, pb.ChangeDevicesRequest_REMOVE); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "no problem is left", func() bool { return problems() == "" })
+	})
 }

@@ -6,13 +6,16 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
 
 	"strake/internal/network"
+	"strake/internal/network/memnet"
 	"strake/internal/porttest"
 	"strake/internal/vfs"
 	"strake/meta/replica"
@@ -23,8 +26,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience bounds every wait of these tests.
-const patience = 20 * time.Second
+// timeout bounds every wait of these tests.
+const timeout = 20 * time.Second
 
 var (
 	quickRaft = replica.Timing{Heartbeat: 250 * time.Millisecond, Commit: 5 * time.Millisecond, RPC: 2 * time.Second, LogFile: 1 << 20}
@@ -33,16 +36,47 @@ var (
 	}
 )
 
+// networks holds the in-memory network of each test that runs in a bubble.
+var networks sync.Map
+
+// bubble runs a test on fake time and an in-memory network of its own.
+func bubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		networks.Store(t, memnet.New())
+		t.Cleanup(func() { networks.Delete(t) })
+		test(t)
+	})
+}
+
+// policy returns a test's network: TCP, unless the test runs in a bubble.
+func policy(t *testing.T) network.Policy {
+	if n, ok := networks.Load(t); ok {
+		return network.Policy{Network: n.(*memnet.Network)}
+	}
+	return network.Policy{}
+}
+
+// address returns a loopback address that only this test uses.
+func address(t *testing.T) string {
+	t.Helper()
+	if n, ok := networks.Load(t); ok {
+		return n.(*memnet.Network).Reserve()
+	}
+	addr, err := porttest.Reserve(t)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return addr
+}
+
 // addresses gives n loopback addresses of the test's own, sorted.
 func addresses(t *testing.T, n int) []string {
 	t.Helper()
 	var list []string
 	for range n {
-		address, err := porttest.Reserve(t)
-		if err != nil {
-			t.Fatal(err)
-		}
-		list = append(list, address)
+		list = append(list, address(t))
 	}
 	slices.Sort(list)
 	return list
@@ -57,7 +91,7 @@ type node struct {
 
 func newNode(t *testing.T, addr string, peers ...string) *node {
 	return &node{t: t, cfg: Config{
-		Listen: addr, Advertise: addr, Peers: peers, FS: vfs.NewMem(vfs.MemOptions{}), Timing: quick, Raft: quickRaft,
+		Policy: policy(t), Listen: addr, Advertise: addr, Peers: peers, FS: vfs.NewMem(vfs.MemOptions{}), Timing: quick, Raft: quickRaft,
 		Logger: slog.New(slog.NewTextHandler(testWriter{t}, nil)).With("at", addr), ShardLength: 16 << 20,
 	}}
 }
@@ -97,7 +131,7 @@ func api(t *testing.T, nodes ...*node) *apiClient {
 	for _, n := range nodes {
 		addrs = append(addrs, n.cfg.Advertise)
 	}
-	m, err := rpc.NewMeta(strings.Join(addrs, ","), network.Policy{})
+	m, err := rpc.NewMeta(strings.Join(addrs, ","), policy(t))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -110,12 +144,12 @@ type apiClient struct {
 	meta *rpc.Meta
 }
 
-// call makes one call at the leader, with patience.
+// call makes one call at the leader.
 func call[Q, R any](c *apiClient, method func(pb.MetaClient, context.Context, Q, ...grpc.CallOption) (R, error), req Q) (R, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	var reply R
-	err := c.meta.DoWithin(ctx, patience, func(ctx context.Context, m pb.MetaClient) (err error) {
+	err := c.meta.DoWithin(ctx, timeout, func(ctx context.Context, m pb.MetaClient) (err error) {
 		reply, err = method(m, ctx, req)
 		return err
 	})
@@ -134,7 +168,7 @@ func must[Q, R any](c *apiClient, method func(pb.MetaClient, context.Context, Q,
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		if ok() {
 			return
 		}

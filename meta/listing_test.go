@@ -38,6 +38,7 @@ func viaEtcd(t *testing.T, etcd *etcdtest.Etcd) *apiClient {
 // Three servers that are started alike form one cell, which goes on, and comes
 // back whole, while etcd is dead.
 func TestServersThatEtcdListsFormACellAndThenNeedItNoMore(t *testing.T) {
+	t.Parallel()
 	etcd := etcdtest.Start(t, "http")
 	nodes := listed(t, etcd, 3)
 	c := viaEtcd(t, etcd)
@@ -64,6 +65,7 @@ func TestServersThatEtcdListsFormACellAndThenNeedItNoMore(t *testing.T) {
 
 // A cell that exists is not formed again, whatever etcd says.
 func TestAnEtcdThatForgotFormsNoSecondCell(t *testing.T) {
+	t.Parallel()
 	etcd := etcdtest.Start(t, "http")
 	nodes := listed(t, etcd, 3)
 	c := viaEtcd(t, etcd)
@@ -82,7 +84,7 @@ func TestAnEtcdThatForgotFormsNoSecondCell(t *testing.T) {
 }
 
 func TestBootstrapIsBounded(t *testing.T) {
-	_, err := Start(t.Context(), Config{Listen: "127.0.0.1:0", FS: vfs.NewMem(vfs.MemOptions{}), Directory: "etcd://127.0.0.1:1/c"})
+	_, err := Start(t.Context(), Config{Listen: "127.0.0.1:0", FS: vfs.NewMem(vfs.MemOptions{}), Directory: "etcd://" + address(t) + "/c"})
 	if errs.KindOf(err) != errs.InvalidArgument {
 		t.Fatalf("got %v", err)
 	}

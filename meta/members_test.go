@@ -30,7 +30,9 @@ func leaderOf(t *testing.T, nodes []*node) (leader *node, others []*node) {
 	return leader, others
 }
 
+// This test runs on TCP, because it needs the name localhost.
 func TestOnlyAnEmptyServerIsAddedAndByItsOwnName(t *testing.T) {
+	t.Parallel()
 	first, foreign := cell(t, 1)[0], cell(t, 1)[0]
 	must(api(t, first), pb.MetaClient.Status, &pb.StatusRequest{})
 	must(api(t, foreign), pb.MetaClient.Status, &pb.StatusRequest{})
@@ -38,11 +40,11 @@ func TestOnlyAnEmptyServerIsAddedAndByItsOwnName(t *testing.T) {
 		what, address, says string
 		want                errs.Kind
 	}{
-		{"nobody", "127.0.0.1:1", "is unreachable", errs.Unavailable},
+		{"nobody", address(t), "is unreachable", errs.Unavailable},
 		{"a member under another name", strings.Replace(first.cfg.Advertise, "127.0.0.1", "localhost", 1), first.cfg.Advertise, errs.InvalidArgument},
 		{"another cell's server", foreign.cfg.Advertise, "not empty", errs.Conflict},
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		_, err := first.api.AddMember(ctx, &pb.AddMemberRequest{Address: c.address})
 		cancel()
 		if errs.KindOf(err) != c.want || !strings.Contains(err.Error(), c.says) || len(first.replica.Members()) != 1 {
@@ -52,19 +54,21 @@ func TestOnlyAnEmptyServerIsAddedAndByItsOwnName(t *testing.T) {
 }
 
 func TestNoMemberIsRemovedThatTheMajorityNeeds(t *testing.T) {
-	nodes := cell(t, 3)
-	leader, others := leaderOf(t, nodes)
-	dead, live := others[0], others[1]
-	dead.Close()
-	c := api(t, leader, live)
-	for _, n := range []*node{live, leader} {
-		_, err := call(c, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: n.cfg.Advertise})
-		if errs.KindOf(err) != errs.Conflict || errs.HintOf(err) == "" {
-			t.Fatalf("one of the two that are left: %v", err)
+	bubble(t, func(t *testing.T) {
+		nodes := cell(t, 3)
+		leader, others := leaderOf(t, nodes)
+		dead, live := others[0], others[1]
+		dead.Close()
+		c := api(t, leader, live)
+		for _, n := range []*node{live, leader} {
+			_, err := call(c, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: n.cfg.Advertise})
+			if errs.KindOf(err) != errs.Conflict || errs.HintOf(err) == "" {
+				t.Fatalf("one of the two that are left: %v", err)
+			}
 		}
-	}
-	must(c, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: dead.cfg.Advertise})
-	must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+		must(c, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: dead.cfg.Advertise})
+		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 1, Owner: "a"})
+	})
 }
 
 // sighting notes that a log has a line with some text.
@@ -83,8 +87,12 @@ func (s *sighting) Write(p []byte) (int, error) {
 // A member that lost its disk, and is started without peers, forms a cell of its own. The
 // first entries of both logs are alike by index and term, which is all that raft compares.
 func TestRaftSpeaksToNoServerOfAnotherCell(t *testing.T) {
-	t.Run("formed", func(t *testing.T) { meetsAnotherCell(t, true, "belongs to cell") })
-	t.Run("forming", func(t *testing.T) { meetsAnotherCell(t, false, "a cell of its own") })
+	t.Run("formed", func(t *testing.T) {
+		bubble(t, func(t *testing.T) { meetsAnotherCell(t, true, "belongs to cell") })
+	})
+	t.Run("forming", func(t *testing.T) {
+		bubble(t, func(t *testing.T) { meetsAnotherCell(t, false, "a cell of its own") })
+	})
 }
 
 func meetsAnotherCell(t *testing.T, formed bool, logged string) {
@@ -109,7 +117,7 @@ func meetsAnotherCell(t *testing.T, formed bool, logged string) {
 		must(api(t, foreign.start()), pb.MetaClient.Status, &pb.StatusRequest{})
 		foreign.Close()
 	}
-	foreign.cfg.Raft = replica.Timing{Heartbeat: 10 * patience} // it stays as it starts: nothing is applied
+	foreign.cfg.Raft = replica.Timing{Heartbeat: 10 * timeout} // it stays as it starts: nothing is applied
 	foreign.start()
 
 	must(api(t, nodes[1].start(), nodes[2].start()), pb.MetaClient.Status, &pb.StatusRequest{})

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -40,11 +41,12 @@ type Server struct {
 
 	metrics *telemetry.Endpoint // nil: none
 
-	cancel context.CancelFunc
-	wg     sync.WaitGroup // join and the gRPC server
-	fatal  chan error     // holds the first reason to end
-	once   sync.Once      // Close
-	fenced sync.Once      // superseded
+	cancel  context.CancelFunc
+	wg      sync.WaitGroup // join and the gRPC server
+	fatal   chan error     // holds the first reason to end
+	closing atomic.Bool    // Close was called
+	closed  chan struct{}  // closed when it has finished
+	fenced  sync.Once      // superseded
 
 	mu     sync.Mutex
 	asking bool     // guarded by mu: it does not know yet whether its directory is an old copy
@@ -88,7 +90,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, errors.Join(err, below.Close())
 	}
-	s := &Server{cfg: cfg, fs: fs, pool: rpc.NewPool(cfg.Policy), mux: mux.New(below), fatal: make(chan error, 1),
+	s := &Server{cfg: cfg, fs: fs, pool: rpc.NewPool(cfg.Policy), mux: mux.New(below), fatal: make(chan error, 1), closed: make(chan struct{}),
 		why: "this server is starting", peers: cfg.Peers}
 	if err := s.build(fs); err != nil {
 		s.mux.Close()
@@ -227,29 +229,32 @@ func (s *Server) waitFor(why string) {
 
 // Close stops the server: controllers first, then leadership is handed on, then
 // calls under way get a second to end.
-func (s *Server) Close() (err error) {
-	s.once.Do(func() {
-		s.cancel()
-		s.metrics.Close()
-		if s.listing != nil {
-			s.listing.Close()
-		}
-		err = s.replica.Close()
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
-			s.grpc.GracefulStop()
-		}()
-		select {
-		case <-done:
-		case <-time.After(graceful):
-			s.grpc.Stop()
-			<-done
-		}
-		err = errors.Join(err, s.mux.Close())
-		s.wg.Wait()
-		s.pool.Close()
-		s.cfg.Logger.Info("metadata server stopped", "peer", s.cfg.Advertise)
-	})
+func (s *Server) Close() error {
+	if s.closing.Swap(true) {
+		<-s.closed
+		return nil
+	}
+	defer close(s.closed)
+	s.cancel()
+	s.metrics.Close()
+	if s.listing != nil {
+		s.listing.Close()
+	}
+	err := s.replica.Close()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		s.grpc.GracefulStop()
+	}()
+	select {
+	case <-done:
+	case <-time.After(graceful):
+		s.grpc.Stop()
+		<-done
+	}
+	err = errors.Join(err, s.mux.Close())
+	s.wg.Wait()
+	s.pool.Close()
+	s.cfg.Logger.Info("metadata server stopped", "peer", s.cfg.Advertise)
 	return err
 }

@@ -39,7 +39,7 @@ func life(t *testing.T, fs vfs.FS, name string) (acknowledged []string, ended bo
 		return leads || len(m.fatal) > 0
 	})
 	for i := 0; leads && i < 24; i++ {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), timeout)
 		command := fmt.Sprintf("%s%d", name, i)
 		_, err := m.Propose(ctx, []byte(command))
 		if ctx.Err() != nil {
@@ -65,9 +65,15 @@ func life(t *testing.T, fs vfs.FS, name string) (acknowledged []string, ended bo
 // call hangs, no goroutine stays (see TestMain), and a member that can't write ends.
 func TestAMemberWhoseDiskFailsAtAnyCallEndsAndLosesNothing(t *testing.T) {
 	whole := vfs.NewFault(vfs.NewMem(vfs.MemOptions{}))
-	if acknowledged, ended := life(t, whole, "a"); len(acknowledged) != 24 || ended {
-		t.Fatalf("without a fault: %d acknowledged, ended %v", len(acknowledged), ended)
-	}
+	t.Run("without", func(t *testing.T) { // returns when its parallel subtest has ended
+		t.Run("faults", func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				if acknowledged, ended := life(t, whole, "a"); len(acknowledged) != 24 || ended {
+					t.Fatalf("%d acknowledged, ended %v", len(acknowledged), ended)
+				}
+			})
+		})
+	})
 	calls, step := whole.Ops(), int64(1)
 	if testing.Short() {
 		step = 11
@@ -76,15 +82,16 @@ func TestAMemberWhoseDiskFailsAtAnyCallEndsAndLosesNothing(t *testing.T) {
 	t.Run("call", func(t *testing.T) {
 		for n := int64(1); n <= calls; n += step {
 			t.Run(fmt.Sprint(n), func(t *testing.T) {
-				t.Parallel()
-				mem := vfs.NewMem(vfs.MemOptions{})
-				fault := vfs.NewFault(mem)
-				fault.FailAt(n, syscall.EIO)
-				acknowledged, ended := life(t, fault, "a")
-				if ended {
-					ends.Add(1)
-				}
-				afterwards(t, mem.Crash(nil, 0), acknowledged)
+				bubble(t, func(t *testing.T) {
+					mem := vfs.NewMem(vfs.MemOptions{})
+					fault := vfs.NewFault(mem)
+					fault.FailAt(n, syscall.EIO)
+					acknowledged, ended := life(t, fault, "a")
+					if ended {
+						ends.Add(1)
+					}
+					afterwards(t, mem.Crash(nil, 0), acknowledged)
+				})
 			})
 		}
 	})

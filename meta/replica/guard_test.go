@@ -187,51 +187,55 @@ func TestACorruptVoteIsFoundAtItsRead(t *testing.T) {
 }
 
 func TestALeaderWhoseLogFailsEndsAndAcknowledgesNothing(t *testing.T) {
-	var below *breakable
-	m := newMember(t)
-	m.wrap = func(s store) store {
-		below = &breakable{store: s}
-		return below
-	}
-	m.start(m.addr)
-	leaderOf(t, m).propose("a")
-	below.fail(errors.New("boom"))
-	if _, err := m.Propose(t.Context(), []byte("b")); errs.KindOf(err) != errs.Unavailable {
-		t.Fatalf("got %v", err)
-	}
-	if err := <-m.fatal; err == nil {
-		t.Fatal("not fatal")
-	}
-	below.fail(nil)
-	if _, err := m.Propose(t.Context(), []byte("c")); errs.KindOf(err) != errs.Unavailable {
-		t.Fatalf("after the failure: %v", err)
-	}
-	m.stop()
-	m.wrap = nil
-	m.start()
-	leaderOf(t, m)
-	if got := m.list.all(); !slices.Equal(got, []string{"a"}) {
-		t.Fatalf("after the restart: %q", got)
-	}
+	bubble(t, func(t *testing.T) {
+		var below *breakable
+		m := newMember(t)
+		m.wrap = func(s store) store {
+			below = &breakable{store: s}
+			return below
+		}
+		m.start(m.addr)
+		leaderOf(t, m).propose("a")
+		below.fail(errors.New("boom"))
+		if _, err := m.Propose(t.Context(), []byte("b")); errs.KindOf(err) != errs.Unavailable {
+			t.Fatalf("got %v", err)
+		}
+		if err := <-m.fatal; err == nil {
+			t.Fatal("not fatal")
+		}
+		below.fail(nil)
+		if _, err := m.Propose(t.Context(), []byte("c")); errs.KindOf(err) != errs.Unavailable {
+			t.Fatalf("after the failure: %v", err)
+		}
+		m.stop()
+		m.wrap = nil
+		m.start()
+		leaderOf(t, m)
+		if got := m.list.all(); !slices.Equal(got, []string{"a"}) {
+			t.Fatalf("after the restart: %q", got)
+		}
+	})
 }
 
 func TestAFollowerWhoseEntryRottedEndsWithoutAPanic(t *testing.T) {
-	members := group(t, 3)
-	leader := leaderOf(t, members...)
-	leader.propose("a")
-	for _, m := range members {
-		if m == leader {
-			continue
+	bubble(t, func(t *testing.T) {
+		members := group(t, 3)
+		leader := leaderOf(t, members...)
+		leader.propose("a")
+		for _, m := range members {
+			if m == leader {
+				continue
+			}
+			m.stop()
+			m.wrap = func(s store) store { return &breakable{store: s, rotten: "b"} }
+			m.start()
+			leader.propose("b")
+			if err := <-m.fatal; errs.KindOf(err) != errs.Corrupt {
+				t.Fatalf("got %v", err)
+			}
+			return
 		}
-		m.stop()
-		m.wrap = func(s store) store { return &breakable{store: s, rotten: "b"} }
-		m.start()
-		leader.propose("b")
-		if err := <-m.fatal; errs.KindOf(err) != errs.Corrupt {
-			t.Fatalf("got %v", err)
-		}
-		return
-	}
+	})
 }
 
 // breakable is a store whose writes fail when told, and which gives a changed

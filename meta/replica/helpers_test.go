@@ -10,24 +10,61 @@ import (
 	"net"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
 
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/network/memnet"
 	"strake/internal/porttest"
 	"strake/internal/vfs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience bounds every wait of these tests.
-const patience = 20 * time.Second
+// timeout bounds every wait of these tests.
+const timeout = 20 * time.Second
 
 var quick = Timing{
 	Heartbeat: 250 * time.Millisecond, Commit: 5 * time.Millisecond, RPC: 2 * time.Second,
 	Watchdog: 5 * time.Second, SnapshotInterval: time.Hour, LogFile: 1 << 20,
+}
+
+// networks holds the in-memory network of each test that runs in a bubble.
+var networks sync.Map
+
+// bubble runs a test on fake time and an in-memory network of its own.
+func bubble(t *testing.T, test func(*testing.T)) {
+	t.Helper()
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		networks.Store(t, memnet.New())
+		t.Cleanup(func() { networks.Delete(t) })
+		test(t)
+	})
+}
+
+// policy returns a test's network: TCP, unless the test runs in a bubble.
+func policy(t *testing.T) network.Policy {
+	if n, ok := networks.Load(t); ok {
+		return network.Policy{Network: n.(*memnet.Network)}
+	}
+	return network.Policy{}
+}
+
+// address returns a loopback address that only this test uses.
+func address(t *testing.T) string {
+	t.Helper()
+	if n, ok := networks.Load(t); ok {
+		return n.(*memnet.Network).Reserve()
+	}
+	addr, err := porttest.Reserve(t)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return addr
 }
 
 // poison is a command that list can't apply.
@@ -93,11 +130,7 @@ type member struct {
 // newMember gives a member with a directory and an address, not yet open.
 func newMember(t *testing.T) *member {
 	t.Helper()
-	addr, err := porttest.Reserve(t)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return &member{t: t, fs: vfs.NewMem(vfs.MemOptions{}), addr: addr, timing: quick}
+	return &member{t: t, fs: vfs.NewMem(vfs.MemOptions{}), addr: address(t), timing: quick}
 }
 
 func (m *member) options() Options {
@@ -105,7 +138,7 @@ func (m *member) options() Options {
 	m.fatal = make(chan error, 1)
 	m.leading = make(chan struct{}, 16)
 	return Options{
-		ID: m.addr, FS: m.fs, Machine: m.list, Dial: network.Policy{}.Dial, Timing: m.timing,
+		ID: m.addr, FS: m.fs, Machine: m.list, Dial: policy(m.t).Dial, Timing: m.timing,
 		Logger: slog.New(slog.NewTextHandler(testWriter{m.t}, &slog.HandlerOptions{Level: slog.LevelInfo})),
 		Lead: func(ctx context.Context, _ uint64) {
 			m.leading <- struct{}{}
@@ -122,7 +155,7 @@ func (m *member) open() error {
 	var l net.Listener
 	eventually(m.t, "listen", func() (ok bool) {
 		var err error
-		l, err = network.Policy{}.Listen(context.Background(), m.addr)
+		l, err = policy(m.t).Listen(context.Background(), m.addr)
 		return err == nil
 	})
 	opts.Listener = l
@@ -154,7 +187,7 @@ func (m *member) stop() {
 
 func (m *member) propose(command string) {
 	m.t.Helper()
-	ctx, cancel := context.WithTimeout(m.t.Context(), patience)
+	ctx, cancel := context.WithTimeout(m.t.Context(), timeout)
 	defer cancel()
 	if _, err := m.Propose(ctx, []byte(command)); err != nil {
 		m.t.Fatalf("propose %q at %s: %v", command, m.addr, err)
@@ -198,7 +231,7 @@ func leaderOf(t *testing.T, members ...*member) *member {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
+	for deadline := time.Now().Add(timeout); time.Now().Before(deadline); time.Sleep(2 * time.Millisecond) {
 		if ok() {
 			return
 		}

@@ -21,52 +21,56 @@ func newerMeans(t *testing.T, what string, err error) {
 
 // TestACommandOfANewerProgramEndsAnOlderOneWithTheRightAdvice: also at each later start.
 func TestACommandOfANewerProgramEndsAnOlderOneWithTheRightAdvice(t *testing.T) {
-	m := newMember(t)
-	if err := m.open(); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Start([]string{m.addr}); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "it leads", func() bool { return m.Leading() == nil })
-	if _, err := m.Propose(t.Context(), []byte(poison)); err == nil {
-		t.Error("a command that can't be applied was")
-	}
-	newerMeans(t, "the command", <-m.fatal)
-	m.stop()
-	if err := m.open(); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Start(nil); err != nil {
-		newerMeans(t, "the next start", err)
-		return
-	}
-	newerMeans(t, "the next life", <-m.fatal)
+	bubble(t, func(t *testing.T) {
+		m := newMember(t)
+		if err := m.open(); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.Start([]string{m.addr}); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "it leads", func() bool { return m.Leading() == nil })
+		if _, err := m.Propose(t.Context(), []byte(poison)); err == nil {
+			t.Error("a command that can't be applied was")
+		}
+		newerMeans(t, "the command", <-m.fatal)
+		m.stop()
+		if err := m.open(); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.Start(nil); err != nil {
+			newerMeans(t, "the next start", err)
+			return
+		}
+		newerMeans(t, "the next life", <-m.fatal)
+	})
 }
 
 // TestASnapshotOfANewerProgramIsNotCalledDamaged starts on one that the machine does
 // not know.
 func TestASnapshotOfANewerProgramIsNotCalledDamaged(t *testing.T) {
-	m := newMember(t)
-	if err := m.open(); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.Start([]string{m.addr}); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "it leads", func() bool { return m.Leading() == nil })
-	if _, err := m.Propose(t.Context(), []byte("a")); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.raft.Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	m.stop()
-	if err := m.open(); err != nil {
-		t.Fatal(err)
-	}
-	m.list.newer = true
-	newerMeans(t, "the start", m.Start(nil))
+	bubble(t, func(t *testing.T) {
+		m := newMember(t)
+		if err := m.open(); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.Start([]string{m.addr}); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "it leads", func() bool { return m.Leading() == nil })
+		if _, err := m.Propose(t.Context(), []byte("a")); err != nil {
+			t.Fatal(err)
+		}
+		if err := m.raft.Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		m.stop()
+		if err := m.open(); err != nil {
+			t.Fatal(err)
+		}
+		m.list.newer = true
+		newerMeans(t, "the start", m.Start(nil))
+	})
 }
 
 // TestTheFileOfASnapshotHasAVersion: another magic, another version of raft's
@@ -116,36 +120,38 @@ func TestTheFileOfASnapshotHasAVersion(t *testing.T) {
 // TestAMemberIsReadyOnceItGoesWithTheOthers: one that starts alone has its snapshot's
 // state, and is not.
 func TestAMemberIsReadyOnceItGoesWithTheOthers(t *testing.T) {
-	members := group(t, 3)
-	alone := members[0]
-	eventually(t, "all are ready", func() bool {
-		for _, m := range members {
-			if m.Follows() != nil {
-				return false
+	bubble(t, func(t *testing.T) {
+		members := group(t, 3)
+		alone := members[0]
+		eventually(t, "all are ready", func() bool {
+			for _, m := range members {
+				if m.Follows() != nil {
+					return false
+				}
 			}
-		}
-		return true
-	})
-	eventually(t, "one leads", func() bool {
-		for _, m := range members {
-			if m.Leading() == nil {
-				m.propose("a")
-				return true
+			return true
+		})
+		eventually(t, "one leads", func() bool {
+			for _, m := range members {
+				if m.Leading() == nil {
+					m.propose("a")
+					return true
+				}
 			}
+			return false
+		})
+		eventually(t, "it is applied", func() bool { return len(alone.list.all()) == 1 })
+		if err := alone.raft.Snapshot().Error(); err != nil {
+			t.Fatal(err)
 		}
-		return false
+		for _, m := range members {
+			m.stop()
+		}
+		alone.start()
+		if got := alone.list.all(); len(got) != 1 || errs.KindOf(alone.Follows()) != errs.Unavailable {
+			t.Errorf("alone, with %q: %v", got, alone.Follows())
+		}
+		members[1].start()
+		eventually(t, "it goes with another", func() bool { return alone.Follows() == nil })
 	})
-	eventually(t, "it is applied", func() bool { return len(alone.list.all()) == 1 })
-	if err := alone.raft.Snapshot().Error(); err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range members {
-		m.stop()
-	}
-	alone.start()
-	if got := alone.list.all(); len(got) != 1 || errs.KindOf(alone.Follows()) != errs.Unavailable {
-		t.Errorf("alone, with %q: %v", got, alone.Follows())
-	}
-	members[1].start()
-	eventually(t, "it goes with another", func() bool { return alone.Follows() == nil })
 }

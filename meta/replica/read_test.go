@@ -78,38 +78,42 @@ func TestCallersShareRoundsThatBeginAfterThem(t *testing.T) {
 }
 
 func TestALeaderWithoutAMajorityReadsNothing(t *testing.T) {
-	members := group(t, 3)
-	leader := leaderOf(t, members...)
-	for _, m := range members {
-		if m != leader {
-			m.stop()
+	bubble(t, func(t *testing.T) {
+		members := group(t, 3)
+		leader := leaderOf(t, members...)
+		for _, m := range members {
+			if m != leader {
+				m.stop()
+			}
 		}
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if err := leader.Read(ctx); err == nil {
-		t.Fatal("it read")
-	}
-	eventually(t, "it knows that it does not lead", func() bool { return errs.KindOf(leader.Read(ctx)) == errs.NotLeader })
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		if err := leader.Read(ctx); err == nil {
+			t.Fatal("it read")
+		}
+		eventually(t, "it knows that it does not lead", func() bool { return errs.KindOf(leader.Read(ctx)) == errs.NotLeader })
+	})
 }
 
 func TestACommandThatCantBeAppliedEndsTheServer(t *testing.T) {
-	m := newMember(t)
-	m.start(m.addr)
-	leaderOf(t, m).propose("a")
-	ctx, cancel := context.WithCancel(t.Context())
-	go func() {
-		if err := <-m.fatal; errs.KindOf(err) != errs.Version {
-			t.Errorf("fatal got %v", err)
+	bubble(t, func(t *testing.T) {
+		m := newMember(t)
+		m.start(m.addr)
+		leaderOf(t, m).propose("a")
+		ctx, cancel := context.WithCancel(t.Context())
+		go func() {
+			if err := <-m.fatal; errs.KindOf(err) != errs.Version {
+				t.Errorf("fatal got %v", err)
+			}
+			cancel()
+		}()
+		if _, err := m.Propose(ctx, []byte(poison)); err == nil {
+			t.Fatal("it was acknowledged")
 		}
-		cancel()
-	}()
-	if _, err := m.Propose(ctx, []byte(poison)); err == nil {
-		t.Fatal("it was acknowledged")
-	}
-	if got := m.list.all(); len(got) != 1 {
-		t.Fatalf("got %q", got)
-	}
+		if got := m.list.all(); len(got) != 1 {
+			t.Fatalf("got %q", got)
+		}
+	})
 }
 
 func BenchmarkPropose(b *testing.B) {
