@@ -32,7 +32,7 @@ type node struct {
 
 // startNode starts a cell and an agent, with a cache unless cacheBytes is 0.
 func startNode(t testing.TB, cacheBytes int64) *node {
-	n := &node{TB: t, cell: inprocess.Start(t, inprocess.Options{Chunkds: 3})}
+	n := &node{TB: t, cell: inprocess.Start(t, inprocess.Options{Chunkds: 3, DiskBytes: 256 << 20})}
 	n.admin = n.cell.Dial()
 	dir, err := os.MkdirTemp("", "agent") // t.TempDir can be too long for a socket
 	n.must(err)
@@ -311,6 +311,9 @@ func TestSharedReadsAcrossARestartOfTheAgent(t *testing.T) {
 	shared, err := OpenShared(t.Context(), "d@v1", Options{Socket: n.cfg.Socket})
 	n.must(err)
 	defer shared.Close()
+	if !shared.Cached() {
+		t.Error("the agent does not report its cache")
+	}
 	d, err := dataset.Open(t.Context(), shared, dataset.Options{})
 	n.must(err)
 	e, err := d.Lookup(t.Context(), "c")

@@ -145,7 +145,7 @@ func (s *Server) watch(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		busy, idle := s.survey()
+		busy, idle := s.activity()
 		for _, c := range busy {
 			if c.socket.hungUp() {
 				c.cancel()
@@ -159,9 +159,9 @@ func (s *Server) watch(ctx context.Context) {
 	}
 }
 
-// survey returns the sessions that are running a request, and how long there has been no
+// activity returns the sessions that are running a request, and how long there has been no
 // session at all.
-func (s *Server) survey() (busy []*session, idle time.Duration) {
+func (s *Server) activity() (busy []*session, idle time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for c := range s.sessions {

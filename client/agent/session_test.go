@@ -183,7 +183,7 @@ func TestLargeMessagesCountAgainstTheQuota(t *testing.T) {
 }
 
 // A checksum that fails in an application's memory says nothing about the shard.
-func TestAnApplicationThatScribblesOnItsBufferCannotCondemnAShard(t *testing.T) {
+func TestAnApplicationThatScribblesOnItsBufferGetsNoShardMarkedLost(t *testing.T) {
 	t.Parallel()
 	n, data := startNode(t, 0), randomBytes(4<<20)
 	n.tag("v", "one", 0, data)
@@ -209,12 +209,12 @@ func TestAnApplicationThatScribblesOnItsBufferCannotCondemnAShard(t *testing.T) 
 	scribbler.Wait()
 	a.expect(h, 0, data)
 	n.must(n.server.Close()) // sends the reports that are due
-	if n.condemnedShards() > 0 {
+	if n.shardsMarkedLost() > 0 {
 		t.Error("a healthy shard was marked lost")
 	}
 }
 
-func (n *node) condemnedShards() uint64 {
+func (n *node) shardsMarkedLost() uint64 {
 	info, err := n.admin.Rebuild(n.Context())
 	n.must(err)
 	return info.LostShards + info.RebuiltShards + info.RepairedShards
@@ -234,7 +234,7 @@ func TestRealCorruptionIsStillReported(t *testing.T) {
 		}
 	}
 	n.cell.Eventually("the cell learns of the corruption", func() error {
-		if a.expect(h, 0, data); n.condemnedShards() == 0 {
+		if a.expect(h, 0, data); n.shardsMarkedLost() == 0 {
 			return errors.New("it has not")
 		}
 		return nil
@@ -335,7 +335,7 @@ func TestAPrivateAgentIsFoundAndEndsWhenIdle(t *testing.T) {
 	n.restart()
 	conn, err := find(t.Context(), node, Options{Cell: n.cell.Address})
 	n.must(err)
-	if _, idle := n.server.survey(); idle != 0 {
+	if _, idle := n.server.activity(); idle != 0 {
 		t.Errorf("idle for %v with a connection", idle)
 	}
 	conn.Close()

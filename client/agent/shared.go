@@ -26,6 +26,7 @@ type Shared struct {
 	options Options
 	open    wire.Open
 	size    int64
+	cached  bool
 	reads   chan struct{} // one element for each read in progress
 	idle    chan *lane
 	lanes   atomic.Int32 // idle or in use
@@ -48,6 +49,7 @@ func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
 		return nil, err
 	}
 	s.size, s.open.ExpectID = l.handle.Size, l.handle.ID
+	s.cached = l.conn.Agent.Cache
 	s.idle <- l
 	return s, nil
 }
@@ -70,6 +72,9 @@ func (s *Shared) connect(ctx context.Context) (l *lane, err error) {
 
 // Size rereads the snapshot's size in bytes.
 func (s *Shared) Size() int64 { return s.size }
+
+// Cached reports whether the agent has a node cache. Without one, reading directly is faster.
+func (s *Shared) Cached() bool { return s.cached }
 
 // ReadBatch is like client.Volume.ReadBatch.
 func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) error {
