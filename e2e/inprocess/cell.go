@@ -22,8 +22,9 @@ import (
 const (
 	// patience bounds every wait.
 	patience = slow * 60 * time.Second
-	// lookEvery is the pause between two looks at a state that is waited for.
-	lookEvery = 5 * time.Millisecond
+	// A wait polls its condition after firstPoll, then less and less often up to lastPoll.
+	firstPoll = 5 * time.Millisecond
+	lastPoll  = 200 * time.Millisecond
 )
 
 // T is what Start needs of a *testing.T.
@@ -223,9 +224,7 @@ func (c *Cell) Eventually(what string, look func() error) {
 // Within is Eventually with a bound of its own.
 func (c *Cell) Within(bound time.Duration, what string, look func() error) {
 	c.t.Helper()
-	tick := time.NewTicker(lookEvery)
-	defer tick.Stop()
-	for begun := time.Now(); ; <-tick.C {
+	for begun := time.Now(); ; time.Sleep(min(max(firstPoll, time.Since(begun)/4), lastPoll)) {
 		err := look()
 		if err == nil {
 			return

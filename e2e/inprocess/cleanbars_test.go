@@ -143,7 +143,7 @@ func cleanedByJanitor(ctx context.Context, cell *client.Cell, v *client.Volume) 
 		if err != nil || info.GarbageBytes < info.LiveBytes/10 && info.Holder == "" {
 			return err
 		}
-		if err := idle(lookEvery); err != nil {
+		if err := idle(firstPoll); err != nil {
 			return err
 		}
 	}

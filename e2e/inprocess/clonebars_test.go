@@ -25,7 +25,7 @@ const (
 // newChain counts what its client asks data servers for.
 func newChain(c *Cell) *chain {
 	h := &chain{}
-	h.Config, h.counters = client.Counted(c.o.Client)
+	h.Config, h.counters = client.Counted(c.Config(c.o.Client))
 	c.o.Client = h.Config
 	h.cell = c.Dial()
 	return h

@@ -5,13 +5,15 @@ import (
 	"testing"
 
 	"strake/client"
+	"strake/internal/network/memnet"
 )
 
 // counting starts a cell, and a client whose calls to data servers are counted.
 func counting(t *testing.T) (cell *client.Cell, calls func(f func()) uint64) {
 	t.Helper()
-	cfg, counters := client.Counted(unattended)
-	c := start(t, Options{Direct: true, Client: cfg})
+	network := memnet.New()
+	cfg, counters := client.Counted(client.Config{Network: network, Tuning: unattended.Tuning})
+	c := start(t, Options{Network: network, Direct: true, Client: cfg})
 	return c.Dial(), func(f func()) uint64 {
 		before := counters().Calls
 		f()

@@ -30,10 +30,19 @@ func bubble(t *testing.T, test func(*testing.T)) {
 	synctest.Test(t, test)
 }
 
+// slowNetwork returns a network whose round trip through a gate takes 1 ms.
+func slowNetwork() *memnet.Network {
+	n := memnet.New()
+	n.Latency = 250 * time.Microsecond
+	return n
+}
+
 // start starts a cell on an in-memory network of its own.
 func start(t *testing.T, o Options) *Cell {
 	t.Helper()
-	o.Network = memnet.New()
+	if o.Network == nil {
+		o.Network = memnet.New()
+	}
 	return Start(t, o)
 }
 

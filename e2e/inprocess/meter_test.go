@@ -11,7 +11,7 @@ import (
 func TestAMeterCountsEveryCallInItsClass(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		meter, ctx := &client.Meter{}, t.Context()
-		c := start(t, Options{Chunkds: 2, Client: client.Config{Meter: meter}})
+		c := start(t, Options{Network: slowNetwork(), Chunkds: 2, Client: client.Config{Meter: meter}})
 		cell, v := volume(t, c, mib, 1, 1)
 		_, added := cell.AddClass(ctx, client.Class{Name: "nightly"})
 		p := pattern(1, block)

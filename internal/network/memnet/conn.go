@@ -2,7 +2,9 @@ package memnet
 
 import (
 	"bytes"
+	"cmp"
 	"io"
+	"math"
 	"net"
 	"net/netip"
 	"os"
@@ -12,9 +14,6 @@ import (
 	"time"
 )
 
-// bufferSize bounds the unread bytes of one direction of a connection.
-const bufferSize = 1 << 20
-
 // conn is one end of a connection.
 type conn struct {
 	local, remote netip.AddrPort
@@ -22,8 +21,8 @@ type conn struct {
 	reset         atomic.Bool
 }
 
-func newPair(a, b netip.AddrPort) (*conn, *conn) {
-	ab, ba := newPipe(), newPipe()
+func newPair(a, b netip.AddrPort, n *Network) (*conn, *conn) {
+	ab, ba := newPipe(n), newPipe(n)
 	return &conn{local: a, remote: b, in: ba, out: ab}, &conn{local: b, remote: a, in: ab, out: ba}
 }
 
@@ -91,9 +90,13 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 
 // pipe is one direction of a connection.
 type pipe struct {
+	latency time.Duration
+	limit   int
+
 	mu             sync.Mutex // guards the fields below
 	changed        sync.Cond
 	buffer         bytes.Buffer
+	inFlight       bool // the buffer was empty less than latency ago, and cannot be read yet
 	reader, writer side
 	writing        bool // a write is in progress; concurrent writes do not interleave
 }
@@ -110,8 +113,8 @@ func (s *side) fail(err error) {
 	}
 }
 
-func newPipe() *pipe {
-	p := &pipe{}
+func newPipe(n *Network) *pipe {
+	p := &pipe{latency: n.Latency, limit: cmp.Or(n.Buffer, math.MaxInt)}
 	p.changed.L = &p.mu
 	return p
 }
@@ -131,7 +134,7 @@ func (p *pipe) await(s *side, ready func() bool) error {
 			return os.ErrDeadlineExceeded
 		case ready():
 			return nil
-		case s.err != nil:
+		case s.err != nil && !(s == &p.reader && p.buffer.Len() > 0):
 			return s.err
 		case s.deadline.IsZero():
 			p.changed.Wait()
@@ -146,7 +149,7 @@ func (p *pipe) await(s *side, ready func() bool) error {
 func (p *pipe) read(b []byte) (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.await(&p.reader, func() bool { return p.buffer.Len() > 0 }); err != nil {
+	if err := p.await(&p.reader, func() bool { return p.buffer.Len() > 0 && !p.inFlight }); err != nil {
 		return 0, err
 	}
 	p.changed.Broadcast()
@@ -161,8 +164,12 @@ func (p *pipe) write(b []byte) (n int, err error) {
 	}
 	p.writing = true
 	for n < len(b) && err == nil {
-		if err = p.await(&p.writer, func() bool { return p.writer.err == nil && p.buffer.Len() < bufferSize }); err == nil {
-			m, _ := p.buffer.Write(b[n:min(len(b), n+bufferSize-p.buffer.Len())])
+		if err = p.await(&p.writer, func() bool { return p.writer.err == nil && p.buffer.Len() < p.limit }); err == nil {
+			if p.buffer.Len() == 0 && p.latency > 0 {
+				p.inFlight = true
+				time.AfterFunc(p.latency, func() { p.change(func(p *pipe) { p.inFlight = false }) })
+			}
+			m, _ := p.buffer.Write(b[n:][:min(len(b)-n, p.limit-p.buffer.Len())])
 			n += m
 			p.changed.Broadcast()
 		}

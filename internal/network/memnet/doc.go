@@ -5,7 +5,10 @@
 // bubble.
 //
 // Connections behave like TCP connections on loopback: a dial succeeds before the listener
-// accepts, a write blocks only when the peer's buffer is full, a reader gets the buffered
-// bytes and then io.EOF after the peer has closed, and deadlines work. One suite checks this
-// package and real TCP.
+// accepts, a reader gets the buffered bytes and then io.EOF after the peer has closed, and
+// deadlines work.
+//
+// Waiting for a sync.Mutex is not durably blocking. A bubble therefore hangs if a goroutine
+// waits for fake time while it holds a mutex that another wants. Servers hold one while they
+// write to a connection, so by default a write never blocks and takes no time.
 package memnet

@@ -41,7 +41,9 @@ func connect(t *testing.T, p network.Policy) (client, server net.Conn) {
 
 func TestConnectionsKeepTheContractOfNetConn(t *testing.T) {
 	nettest.TestConn(t, func() (net.Conn, net.Conn, func(), error) {
-		a, b := connect(t, network.Policy{Network: New()})
+		n := New()
+		n.Buffer = 64 << 10
+		a, b := connect(t, network.Policy{Network: n})
 		return a, b, func() { a.Close(); b.Close() }, nil
 	})
 }
@@ -88,12 +90,29 @@ func TestThePeerSeesCloseAsEOFAndAResetAsAnError(t *testing.T) {
 
 func TestFakeTimeAdvancesWhileAWriteIsBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, _ := connect(t, network.Policy{Network: New()})
+		const bufferSize = 1000
+		small := New()
+		small.Buffer = bufferSize
+		client, _ := connect(t, network.Policy{Network: small})
 		began := time.Now()
 		client.SetWriteDeadline(began.Add(time.Hour))
 		n, err := client.Write(make([]byte, 2*bufferSize))
 		if n != bufferSize || !errors.Is(err, os.ErrDeadlineExceeded) || time.Since(began) != time.Hour {
 			t.Errorf("wrote %d bytes in %v: %v; want one buffer and a timeout after an hour", n, time.Since(began), err)
+		}
+	})
+}
+
+func TestBytesArriveAfterTheLatencyAndBeforeEOF(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := New()
+		n.Latency = time.Second
+		client, server := connect(t, network.Policy{Network: n})
+		began := time.Now()
+		io.WriteString(client, "late")
+		client.Close()
+		if got, err := io.ReadAll(server); string(got) != "late" || err != nil || time.Since(began) != time.Second {
+			t.Errorf("read %q after %v: %v", got, time.Since(began), err)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"sync"
 	"syscall"
+	"time"
 )
 
 const (
@@ -15,8 +16,15 @@ const (
 	backlog = 1024
 )
 
-// Network implements network.Network. Addresses are IP:PORT. It is safe for concurrent use.
+// Network implements network.Network. Addresses are IP:PORT. Set its fields before the
+// first Dial. It is safe for concurrent use.
 type Network struct {
+	// Latency delays the bytes of each direction of a connection. Without it a loop of
+	// requests never blocks a bubble, so fake time stands still.
+	Latency time.Duration
+	// Buffer bounds the unread bytes of each direction. With 0, a write never blocks.
+	Buffer int
+
 	mu        sync.Mutex
 	listeners map[netip.AddrPort]*listener // guarded by mu
 	nextPort  uint16                       // guarded by mu
@@ -73,7 +81,7 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	if l == nil || len(l.pending) == backlog {
 		return nil, opError("dial", addr, syscall.ECONNREFUSED)
 	}
-	client, server := newPair(netip.AddrPortFrom(addr.Addr(), 1), addr)
+	client, server := newPair(netip.AddrPortFrom(addr.Addr(), 1), addr, n)
 	l.pending <- server
 	return client, nil
 }
