@@ -277,6 +277,7 @@ func TestACleanerAndAWriterOfTheSameBlocksAgree(t *testing.T) {
 					p := pattern(round<<32|i, block)
 					copy(model[at:], p)
 					if c := v.WriteAsync(p, at); i%64 == 63 {
+						time.Sleep(20 * time.Millisecond) // fake time must pass for the rate limit of garbage collection
 						if err := c.Wait(t.Context()); err != nil {
 							done <- err
 							return

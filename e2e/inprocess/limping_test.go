@@ -29,43 +29,42 @@ func (s *switched) Sleep(d time.Duration) {
 // notices, the leader says so everywhere, new segments lie elsewhere; and it takes
 // part again once it is quick.
 func TestALimpingDeviceGetsNoSegmentUntilItIsQuickAgain(t *testing.T) {
-	bubble(t, func(t *testing.T) {
-		long(t)
-		var slow switched
-		c := start(t, Options{Chunkds: 4, Disk: func(i int) (vfs.FS, error) {
-			mem := vfs.NewMem(vfs.MemOptions{Capacity: 1 << 40})
-			if i != 1 {
-				return mem, nil
-			}
-			return vfs.NewShape(mem, vfs.ShapeSpec{Latency: 300 * time.Millisecond}, &slow), nil
-		}})
-		cell, v := volume(t, c, 16*mib, 2, 1)
-		bad := uint64(c.Chunkds[1].ID())
-		slow.on.Store(true)
-		device := waitForState(t, c, cell, bad, "limping")
-		s, err := cell.Status(t.Context())
-		if err != nil || s.Health != "degraded" || !slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "is slow") }) {
-			t.Errorf("health %s, problems %q: %v", s.Health, s.Problems, err)
+	t.Parallel() // on real time: the store holds locks while a slow disk waits, which would stop fake time
+	long(t)
+	var slow switched
+	c := start(t, Options{Chunkds: 4, Disk: func(i int) (vfs.FS, error) {
+		mem := vfs.NewMem(vfs.MemOptions{Capacity: 1 << 40})
+		if i != 1 {
+			return mem, nil
 		}
-		hasEvent(t, cell, "device-limps")
-		create(t, cell, "w", 16*mib, 2, 1)
-		w := open(t, cell, "w", writing)
-		write(t, w, pattern(1, 12*mib), 0)
-		flush(t, w)
-		for _, seg := range segments(t, c, "w") {
-			for _, p := range seg.Placements {
-				if p.Device == device {
-					t.Errorf("segment %d of %d+%d has a shard on the device that limps", seg.Id, seg.Geometry.K, seg.Geometry.M)
-				}
+		return vfs.NewShape(mem, vfs.ShapeSpec{Latency: 300 * time.Millisecond}, &slow), nil
+	}})
+	cell, v := volume(t, c, 16*mib, 2, 1)
+	bad := uint64(c.Chunkds[1].ID())
+	slow.on.Store(true)
+	device := waitForState(t, c, cell, bad, "limping")
+	s, err := cell.Status(t.Context())
+	if err != nil || s.Health != "degraded" || !slices.ContainsFunc(s.Problems, func(p string) bool { return strings.Contains(p, "is slow") }) {
+		t.Errorf("health %s, problems %q: %v", s.Health, s.Problems, err)
+	}
+	hasEvent(t, cell, "device-limps")
+	create(t, cell, "w", 16*mib, 2, 1)
+	w := open(t, cell, "w", writing)
+	write(t, w, pattern(1, 12*mib), 0)
+	flush(t, w)
+	for _, seg := range segments(t, c, "w") {
+		for _, p := range seg.Placements {
+			if p.Device == device {
+				t.Errorf("segment %d of %d+%d has a shard on the device that limps", seg.Id, seg.Geometry.K, seg.Geometry.M)
 			}
 		}
-		slow.on.Store(false)
-		waitForState(t, c, cell, bad, "up")
-		hasEvent(t, cell, "device-sound")
-		holds(t, w, pattern(1, 12*mib), 0)
-		closed(t, w)
-		closed(t, v)
-	})
+	}
+	slow.on.Store(false)
+	waitForState(t, c, cell, bad, "up")
+	hasEvent(t, cell, "device-sound")
+	holds(t, w, pattern(1, 12*mib), 0)
+	closed(t, w)
+	closed(t, v)
 }
 
 // TestTwoClientsConvictADevice has two sessions say that a device limps: together
