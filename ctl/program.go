@@ -8,6 +8,7 @@ import (
 	"strake/ctl/internal/agentcmd"
 	"strake/ctl/internal/benchcmd"
 	"strake/ctl/internal/cellcmd"
+	"strake/ctl/internal/checkpointcmd"
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/daemoncmd"
 	"strake/ctl/internal/datasetcmd"
@@ -28,6 +29,7 @@ func program() cli.Program {
 		agentcmd.Commands,
 		benchcmd.Commands,
 		cellcmd.Commands,
+		checkpointcmd.Commands,
 		daemoncmd.Commands,
 		datasetcmd.Commands,
 		exportcmd.Commands,

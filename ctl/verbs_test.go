@@ -203,6 +203,7 @@ var verbs = []string{
 	"dataset import", "dataset ls", "dataset show", "dataset cat", "dataset verify", "mount",
 	"class ls", "class show", "class set", "class add", "class rm",
 	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
+	"checkpoint ls", "checkpoint rm",
 	"top", "slo", "explain class",
 	"bench", "bench report", "bench interference", "bench rebuild",
 	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",

@@ -15,6 +15,7 @@ import (
 	"strake/chunkd/store"
 	"strake/client"
 	"strake/client/agent"
+	"strake/client/checkpoint"
 	"strake/client/dataset"
 	"strake/ctl/internal/cli"
 	"strake/meta/backup"
@@ -77,7 +78,7 @@ type build struct {
 // same ones read each other's.
 func formats() map[string]int {
 	return map[string]int{
-		"frame": frame.Version, "wire": pb.WireVersion, "stripe-header": stripe.Version, "command": state.Version, "snapshot": state.Version,
+		"checkpoint-manifest": checkpoint.Version, "frame": frame.Version, "wire": pb.WireVersion, "stripe-header": stripe.Version, "command": state.Version, "snapshot": state.Version,
 		"map-page": client.MapPageVersion, "map-root": client.MapRootVersion, "backup": backup.Version, "raft-log": logstore.Version,
 		"agent-protocol": wire.Version, "node-cache": agent.CacheVersion, "dataset-index": dataset.FormatVersion,
 		"index": store.IndexVersion, "superblock": format.SuperblockVersion, "shard-record": format.ShardVersion, "shard-mark": format.MarkVersion, "log-record": format.LogVersion,

@@ -48,6 +48,7 @@ func allMethods() methods {
 		snapshotMethods(),
 		datasetMethods(),
 		cacheMethods(),
+		checkpointMethods(),
 	} {
 		maps.Copy(all, more)
 	}

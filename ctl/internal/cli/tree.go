@@ -11,7 +11,7 @@ var helpGroups = []struct {
 	title    string
 	commands []string
 }{
-	{"Volumes", []string{"volume", "snapshot", "tag"}},
+	{"Volumes", []string{"volume", "snapshot", "tag", "checkpoint"}},
 	{"Block devices and exports", []string{"attach", "detach", "nbd", "nvme"}},
 	{"Datasets and the node cache", []string{"dataset", "mount", "prefetch", "cache"}},
 	{"Monitoring", []string{"status", "health", "events", "explain", "top"}},

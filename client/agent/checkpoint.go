@@ -1,0 +1,159 @@
+package agent
+
+import (
+	"context"
+
+	"strake/client/checkpoint"
+	"strake/internal/errs"
+)
+
+func checkpointMethods() methods {
+	return methods{
+		"checkpoint.begin":       method(beginCheckpoint),
+		"checkpoint.create_rank": method(createCheckpointRank),
+		"checkpoint.commit":      method(commitCheckpoint),
+		"checkpoint.open":        method(openCheckpoint),
+		"checkpoint.metadata":    method(readCheckpointMetadata),
+		"checkpoint.rank":        method(findCheckpointRank),
+		"checkpoint.list":        method(listCheckpoints),
+		"checkpoint.prune":       method(pruneCheckpoints),
+		"checkpoint.remove":      method(removeCheckpoint),
+	}
+}
+
+// runningSave is a save that dies with its handle, and so with its application.
+type runningSave struct{ *checkpoint.Save }
+
+// Close implements io.Closer.
+func (s runningSave) Close() error {
+	ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
+	defer cancel()
+	return s.Save.Close(ctx)
+}
+
+// stepParams name a step of a run.
+type stepParams struct {
+	Name string
+	Step *int64
+}
+
+func (p stepParams) check() error {
+	if p.Step == nil || *p.Step < 0 {
+		return errs.New(errs.InvalidArgument, "checkpoint "+p.Name, "step must be 0 or more")
+	}
+	return nil
+}
+
+func beginCheckpoint(ctx context.Context, c *session, p stepParams) (map[string]any, error) {
+	if err := p.check(); err != nil {
+		return nil, err
+	}
+	save, err := checkpoint.Begin(ctx, c.cell, p.Name, *p.Step)
+	if err != nil {
+		return nil, err
+	}
+	handle, err := c.hold(runningSave{save})
+	return map[string]any{"handle": handle, "id": save.ID()}, err
+}
+
+func createCheckpointRank(ctx context.Context, c *session, p struct {
+	ID   string
+	Rank int
+	Size int64
+}) (nameParams, error) {
+	name, err := checkpoint.CreateRankVolume(ctx, c.cell, p.ID, p.Rank, p.Size)
+	return nameParams{name}, err
+}
+
+func commitCheckpoint(ctx context.Context, c *session, p struct {
+	Handle, Buffer uint32
+	RankBytes      []int64 `json:"rank_bytes"`
+}) (checkpoint.Info, error) {
+	save, err := held[runningSave](c, p.Handle)
+	if err != nil {
+		return checkpoint.Info{}, err
+	}
+	metadata, err := c.useBuffer(p.Buffer)
+	if err != nil {
+		return checkpoint.Info{}, err
+	}
+	defer metadata.release()
+	return save.Commit(ctx, p.RankBytes, metadata.memory)
+}
+
+type openedCheckpoint struct {
+	checkpoint.Info
+	Handle        uint32 `json:"handle"`
+	MetadataBytes int64  `json:"metadata_bytes"`
+}
+
+func openCheckpoint(ctx context.Context, c *session, p struct {
+	stepParams
+	ExpectID string `json:"expect_id"`
+}) (result openedCheckpoint, err error) {
+	var opened *checkpoint.Checkpoint
+	switch {
+	case p.ExpectID != "":
+		opened, err = checkpoint.OpenID(ctx, c.cell, p.ExpectID)
+	case p.Step == nil:
+		opened, err = checkpoint.Open(ctx, c.cell, p.Name, checkpoint.Latest)
+	default:
+		if err = p.check(); err == nil {
+			opened, err = checkpoint.Open(ctx, c.cell, p.Name, *p.Step)
+		}
+	}
+	if err != nil {
+		return result, err
+	}
+	handle, err := c.hold(opened)
+	return openedCheckpoint{opened.Info(), handle, opened.MetadataBytes}, err
+}
+
+func readCheckpointMetadata(ctx context.Context, c *session, p struct{ Handle, Buffer uint32 }) (none, error) {
+	opened, err := held[*checkpoint.Checkpoint](c, p.Handle)
+	if err != nil {
+		return none{}, err
+	}
+	buffer, err := c.useBuffer(p.Buffer)
+	if err != nil {
+		return none{}, err
+	}
+	defer buffer.release()
+	into, err := buffer.slice(0, uint64(opened.MetadataBytes))
+	if err != nil {
+		return none{}, err
+	}
+	return none{}, opened.ReadMetadata(ctx, into)
+}
+
+func findCheckpointRank(_ context.Context, c *session, p struct{ Handle, Rank uint32 }) (checkpoint.Rank, error) {
+	opened, err := held[*checkpoint.Checkpoint](c, p.Handle)
+	if err != nil {
+		return checkpoint.Rank{}, err
+	}
+	if int64(p.Rank) >= int64(len(opened.Ranks)) {
+		return checkpoint.Rank{}, errs.New(errs.OutOfRange, "checkpoint "+opened.Run, "it has %d ranks, and no rank %d", len(opened.Ranks), p.Rank)
+	}
+	return opened.Ranks[p.Rank], nil
+}
+
+func listCheckpoints(ctx context.Context, c *session, p nameParams) (map[string]any, error) {
+	list, err := checkpoint.List(ctx, c.cell, p.Name)
+	return map[string]any{"checkpoints": list}, err
+}
+
+func pruneCheckpoints(ctx context.Context, c *session, p struct {
+	Name string
+	Keep int
+}) (map[string]any, error) {
+	steps, err := checkpoint.Prune(ctx, c.cell, p.Name, p.Keep)
+	return map[string]any{"removed_steps": steps}, err
+}
+
+func removeCheckpoint(ctx context.Context, c *session, p stepParams) (map[string]any, error) {
+	if err := p.check(); err != nil {
+		return nil, err
+	}
+	steps, err := checkpoint.Remove(ctx, c.cell, p.Name, *p.Step)
+	return map[string]any{"removed_steps": steps}, err
+}

@@ -1,0 +1,29 @@
+// Package checkpoint stores the checkpoints of a training run, which many ranks write
+// and read in parallel. It uses only the public API of package client.
+//
+// One rank, the coordinator, calls [Begin] and sends the save's ID to the others. Each
+// rank calls [CreateRankVolume], writes its data there and closes the volume. When all
+// have succeeded, the coordinator calls [Save.Commit] and then [Prune]. Any number of
+// ranks read the result through [Open].
+//
+// # Volumes and snapshots
+//
+// A save consists of a manifest volume and one volume for each rank that has data:
+//
+//	ckpt.RUN.sSTEP.NONCE             the manifest volume; its name is the save's ID
+//	ckpt.RUN.sSTEP.NONCE@published   exists while the checkpoint is listed
+//	ckpt.RUN.sSTEP.NONCE@manifest    the manifest; every load keeps it open
+//	ckpt.RUN.sSTEP.NONCE.rN@data     the data of rank N
+//
+// # Invariants
+//
+//   - The coordinator holds the manifest volume's lease from Begin until after Commit has
+//     published it. A save that has lost that lease unpublished is dead and stays dead.
+//   - Commit creates @published after all other snapshots, in one step.
+//   - A load opens @manifest and then checks that @published exists. A removal removes
+//     @published and then checks that nobody has @manifest open. At least one of them
+//     sees the other, so a load that has started never loses its data.
+//   - A removal that is interrupted leaves a dead save, which the next one removes.
+//
+// The package keeps no state of its own. A Save or a Checkpoint is for one goroutine.
+package checkpoint

@@ -1,0 +1,144 @@
+package checkpoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"strake/client"
+)
+
+// Latest is the step that selects a run's most recent checkpoint: the published one whose
+// save began last. After a run has restarted from an earlier step, that need not be the
+// highest step.
+const Latest = -1
+
+// openAttempts bounds how often Open looks again because newer saves replaced its choice.
+const openAttempts = 3
+
+// Checkpoint is an open checkpoint. Until Close, neither Prune nor Remove frees it, so
+// the snapshots in Ranks can be opened as they are needed.
+type Checkpoint struct {
+	Manifest
+	volume     *client.Volume
+	metadataAt int64
+}
+
+// Open opens a step of a run, or Latest. Errors: ErrInvalidArgument, ErrNotFound,
+// ErrCorrupt, ErrVersion.
+func Open(ctx context.Context, cell *client.Cell, name string, step int64) (*Checkpoint, error) {
+	op := "open checkpoint " + name
+	r, err := parseRun(op, name)
+	if err != nil {
+		return nil, err
+	}
+	for attempt := 1; ; attempt++ {
+		saves, err := scan(ctx, cell, r.Tenant, r.prefix())
+		if err != nil {
+			return nil, client.WrapError(err, "%s", op)
+		}
+		i := slices.IndexFunc(saves, func(s *storedSave) bool { return s.listed && (step == Latest || s.step == step) })
+		if i < 0 {
+			return nil, notFound(op, name, step)
+		}
+		c, err := OpenID(ctx, cell, saves[i].id)
+		if !errors.Is(err, client.ErrNotFound) || attempt == openAttempts {
+			return c, err
+		}
+	}
+}
+
+// OpenID opens a checkpoint by its ID. Errors are those of Open.
+func OpenID(ctx context.Context, cell *client.Cell, id string) (*Checkpoint, error) {
+	op := "open checkpoint " + id
+	if err := checkID(op, id); err != nil {
+		return nil, err
+	}
+	c, err := readManifest(ctx, cell, id+manifestSuffix)
+	if err != nil {
+		return nil, client.WrapError(err, "%s", op)
+	}
+	// This check must follow the open; see the invariants in the package comment.
+	if _, err := cell.Snapshot(ctx, id+publishedSuffix); err != nil {
+		return nil, client.WrapError(errors.Join(err, c.Close()), "%s", op)
+	}
+	return c, nil
+}
+
+func readManifest(ctx context.Context, cell *client.Cell, snapshot string) (*Checkpoint, error) {
+	volume, err := cell.OpenSnapshot(ctx, snapshot)
+	if err != nil {
+		return nil, err
+	}
+	c := &Checkpoint{volume: volume}
+	c.Manifest, c.metadataAt, err = decodeManifest(readerAt(func(p []byte, off int64) (int, error) {
+		return volume.ReadAtContext(ctx, p, off)
+	}))
+	if err != nil {
+		return nil, errors.Join(err, c.Close())
+	}
+	return c, nil
+}
+
+type readerAt func(p []byte, off int64) (int, error)
+
+func (f readerAt) ReadAt(p []byte, off int64) (int, error) { return f(p, off) }
+
+// ReadMetadata reads the metadata that was given to Commit. p must be MetadataBytes long.
+func (c *Checkpoint) ReadMetadata(ctx context.Context, p []byte) error {
+	op := fmt.Sprintf("read the metadata of checkpoint %s step %d", c.Run, c.Step)
+	if int64(len(p)) != c.MetadataBytes {
+		return client.NewError(client.ErrInvalidArgument, op, "it has %d bytes, not %d", c.MetadataBytes, len(p))
+	}
+	_, err := c.volume.ReadAtContext(ctx, p, c.metadataAt)
+	return client.WrapError(err, "%s", op)
+}
+
+// Close ends the load.
+func (c *Checkpoint) Close() error { return c.volume.Close() }
+
+// List returns the checkpoints of a run, oldest first. If name is empty, it returns those
+// of all runs.
+func List(ctx context.Context, cell *client.Cell, name string) ([]Info, error) {
+	const op = "list checkpoints"
+	var tenant, prefix string
+	if name != "" {
+		r, err := parseRun(op, name)
+		if err != nil {
+			return nil, err
+		}
+		tenant, prefix = r.Tenant, r.prefix()
+	}
+	saves, err := scan(ctx, cell, tenant, prefix)
+	if err != nil {
+		return nil, client.WrapError(err, op)
+	}
+	list := []Info{}
+	for _, s := range slices.Backward(saves) {
+		if !s.listed {
+			continue
+		}
+		// Reading @published rather than @manifest keeps a listing from counting as a load.
+		c, err := readManifest(ctx, cell, s.id+publishedSuffix)
+		if errors.Is(err, client.ErrNotFound) {
+			continue // removed since the scan
+		}
+		if err == nil {
+			list = append(list, c.Info())
+			err = c.Close()
+		}
+		if err != nil {
+			return nil, client.WrapError(err, "%s: %s", op, s.id)
+		}
+	}
+	return list, nil
+}
+
+func notFound(op, name string, step int64) error {
+	why := "the run has no checkpoints"
+	if step >= 0 {
+		why = fmt.Sprintf("the run has no checkpoint of step %d", step)
+	}
+	return client.NewError(client.ErrNotFound, op, "%s", why).WithHint("list the checkpoints with `strake checkpoint ls %s`", name)
+}

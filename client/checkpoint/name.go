@@ -1,0 +1,101 @@
+package checkpoint
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"strake/client"
+	"strake/internal/layout"
+)
+
+// Limits of a checkpoint. The first two keep derived volume names within 63 characters.
+const (
+	MaxStep          = 999_999_999_999_999
+	MaxRanks         = 1_000_000
+	MaxMetadataBytes = 1 << 30
+)
+
+// Class is the QoS class in which checkpoints are written and read.
+const Class = "checkpoint"
+
+const (
+	publishedSuffix = "@published"
+	manifestSuffix  = "@manifest"
+	dataSuffix      = "@data"
+
+	// keyLength is the length of a shortened run name. Shorter names are used as they are.
+	keyLength = 24
+)
+
+// volumePattern matches the volumes of a save. Its groups are the ID, the run's prefix,
+// the step and the rank suffix.
+var volumePattern = regexp.MustCompile(`^(((?:[^/]+/)?ckpt\..+)\.s([0-9]{1,15})\.[0-9a-f]{8})(\.r[0-9]{1,6})?$`)
+
+// run is the parsed name of a training run.
+type run struct {
+	layout.VolumeName
+}
+
+func parseRun(op, name string) (run, error) {
+	n, err := layout.ParseVolumeName(name)
+	if err != nil {
+		return run{}, &client.Error{Op: op, Kind: client.ErrInvalidArgument, Cause: err}
+	}
+	if n.Snapshot != "" {
+		return run{}, client.NewError(client.ErrInvalidArgument, op, "the name of a run has no @").
+			WithHint("name the run as [tenant/]run, and give the step separately")
+	}
+	return run{n}, nil
+}
+
+// prefix is the start of the names of the run's volumes, tenant included.
+func (r run) prefix() string {
+	key := r.Volume
+	if len(key) >= keyLength {
+		sum := sha256.Sum256([]byte(key))
+		key = fmt.Sprintf("%s-%x", key[:keyLength-11], sum[:5])
+	}
+	return layout.VolumeName{Tenant: r.Tenant, Volume: "ckpt." + key}.String()
+}
+
+func (r run) newID(step int64) string {
+	var nonce [4]byte
+	_, _ = rand.Read(nonce[:]) // never fails
+	return fmt.Sprintf("%s.s%d.%x", r.prefix(), step, nonce)
+}
+
+// volumeName is the parsed name of a volume that belongs to a save.
+type volumeName struct {
+	id, prefix string
+	step       int64
+	isRank     bool
+}
+
+func parseVolume(name string) (n volumeName, ok bool) {
+	m := volumePattern.FindStringSubmatch(name)
+	if m == nil || strings.Contains(name, "@") {
+		return n, false
+	}
+	step, err := strconv.ParseInt(m[3], 10, 64)
+	return volumeName{id: m[1], prefix: m[2], step: step, isRank: m[4] != ""}, err == nil
+}
+
+func checkID(op, id string) error {
+	if n, ok := parseVolume(id); !ok || n.isRank {
+		return client.NewError(client.ErrInvalidArgument, op, "%q is not the ID of a save", id)
+	}
+	return nil
+}
+
+func checkStep(op string, step int64) error {
+	if step < 0 || step > MaxStep {
+		return client.NewError(client.ErrInvalidArgument, op, "step %d is not between 0 and %d", step, int64(MaxStep))
+	}
+	return nil
+}
+
+func rankVolume(id string, rank int) string { return fmt.Sprintf("%s.r%d", id, rank) }

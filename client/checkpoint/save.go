@@ -1,0 +1,155 @@
+package checkpoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"strake/client"
+)
+
+const (
+	// groupSize is the most volumes that one call of CreateSnapshots takes.
+	groupSize = 64
+	// manifestVolumeBytes holds the largest manifest. Volumes are thin.
+	manifestVolumeBytes = 2 << 30
+	blockBytes          = 4096
+)
+
+// Save is a checkpoint that is being written. If its process dies or calls Close before
+// Commit, the save is dead: it is never listed, and the run's next save frees its space.
+type Save struct {
+	cell     *client.Cell
+	manifest Manifest
+	volume   *client.Volume // the manifest volume; its lease marks the save as in progress
+}
+
+// Begin starts a save of a step of the run `[tenant/]run`, after freeing the run's dead
+// saves. If the step already exists, Commit replaces it. Errors: ErrInvalidArgument, and
+// those of client.Cell.Open.
+func Begin(ctx context.Context, cell *client.Cell, name string, step int64) (*Save, error) {
+	op := fmt.Sprintf("save checkpoint %s step %d", name, step)
+	r, err := parseRun(op, name)
+	if err != nil {
+		return nil, err
+	}
+	if err := checkStep(op, step); err != nil {
+		return nil, err
+	}
+	// A dead save that cannot be freed yet must not block this one. The Prune after
+	// Commit tries again and reports the error.
+	_, _ = Prune(ctx, cell, name, 0)
+
+	id := r.newID(step)
+	if _, err := cell.CreateVolume(ctx, id, client.VolumeOptions{Size: manifestVolumeBytes, Class: Class, Overcommit: true}); err != nil {
+		return nil, client.WrapError(err, "%s", op)
+	}
+	volume, err := cell.Open(ctx, id, client.OpenOptions{Write: true})
+	if err != nil {
+		_ = cell.RemoveVolume(ctx, id, true) // it is empty, so a failure wastes no space
+		return nil, client.WrapError(err, "%s", op)
+	}
+	return &Save{cell: cell, volume: volume, manifest: Manifest{Run: r.String(), Step: step, ID: id}}, nil
+}
+
+// ID identifies the save. The other ranks pass it to CreateRankVolume.
+func (s *Save) ID() string { return s.manifest.ID }
+
+// CreateRankVolume creates the volume for size bytes of a rank's data, in class
+// checkpoint, and returns its name. The rank opens it, writes from offset 0 and closes
+// it. A rank without data needs no volume. Errors: ErrInvalidArgument, ErrExists,
+// ErrNoSpace.
+func CreateRankVolume(ctx context.Context, cell *client.Cell, id string, rank int, size int64) (string, error) {
+	op := fmt.Sprintf("create the checkpoint volume of rank %d", rank)
+	if err := checkID(op, id); err != nil {
+		return "", err
+	}
+	if rank < 0 || rank >= MaxRanks {
+		return "", client.NewError(client.ErrInvalidArgument, op, "ranks are numbered from 0 to %d", MaxRanks-1)
+	}
+	size = (size + blockBytes - 1) / blockBytes * blockBytes
+	info, err := cell.CreateVolume(ctx, rankVolume(id, rank), client.VolumeOptions{Size: size, Class: Class})
+	return info.Name, client.WrapError(err, "%s", op)
+}
+
+// Commit publishes the checkpoint atomically. Call it after every rank has closed its
+// volume without an error. rankBytes holds the number of bytes that each rank wrote.
+// metadata is stored for the application, typically to say what is where.
+// Errors: ErrInvalidArgument, ErrTooLarge, ErrNotFound (a rank has no volume),
+// ErrLeaseLost (the save was given up for dead).
+func (s *Save) Commit(ctx context.Context, rankBytes []int64, metadata []byte) (Info, error) {
+	op := fmt.Sprintf("commit checkpoint %s step %d", s.manifest.Run, s.manifest.Step)
+	if len(metadata) > MaxMetadataBytes {
+		return Info{}, client.NewError(client.ErrTooLarge, op, "%d bytes of metadata, at most %d are allowed", len(metadata), MaxMetadataBytes)
+	}
+	if len(rankBytes) == 0 || len(rankBytes) > MaxRanks || slices.Min(rankBytes) < 0 {
+		return Info{}, client.NewError(client.ErrInvalidArgument, op, "expected the sizes of 1 to %d ranks, none negative", MaxRanks)
+	}
+	m := s.manifest
+	m.CreatedAt, m.MetadataBytes = time.Now().UTC().Truncate(time.Second), int64(len(metadata))
+	var err error
+	if m.Ranks, err = s.snapshotRanks(ctx, rankBytes); err == nil {
+		err = s.publish(ctx, &m, metadata)
+	}
+	if err != nil {
+		return Info{}, client.WrapError(err, "%s", op)
+	}
+	return m.Info(), nil
+}
+
+// snapshotRanks makes the ranks' data immutable. The groups need not be atomic together,
+// because nothing refers to them before the manifest is published.
+func (s *Save) snapshotRanks(ctx context.Context, rankBytes []int64) ([]Rank, error) {
+	ranks := make([]Rank, len(rankBytes))
+	var names []string
+	var sizes []int64
+	for i, n := range rankBytes {
+		if n > 0 {
+			ranks[i] = Rank{Snapshot: rankVolume(s.ID(), i) + dataSuffix, Bytes: n}
+			names, sizes = append(names, ranks[i].Snapshot), append(sizes, n)
+		}
+	}
+	for first := 0; first < len(names); first += groupSize {
+		created, err := s.cell.CreateSnapshots(ctx, names[first:min(first+groupSize, len(names))]...)
+		if err != nil {
+			return nil, err
+		}
+		for i, snapshot := range created {
+			if want := sizes[first+i]; snapshot.Size < want {
+				return nil, client.NewError(client.ErrInvalidArgument, snapshot.Name, "it holds %d bytes, not %d", snapshot.Size, want)
+			}
+		}
+	}
+	return ranks, nil
+}
+
+func (s *Save) publish(ctx context.Context, m *Manifest, metadata []byte) error {
+	encoded, err := m.encode()
+	if err != nil {
+		return err
+	}
+	if _, err := s.volume.WriteAtContext(ctx, encoded, 0); err != nil {
+		return err
+	}
+	if _, err := s.volume.WriteAtContext(ctx, metadata, int64(len(encoded))); err != nil {
+		return err
+	}
+	if err := s.volume.Flush(ctx); err != nil {
+		return err
+	}
+	if _, err := s.cell.CreateSnapshots(ctx, m.ID+manifestSuffix, m.ID+publishedSuffix); err != nil {
+		return err
+	}
+	// Closing proves that the lease lasted. Otherwise a Prune may have found the save dead
+	// just before it was published, and may be removing it.
+	err = s.volume.CloseContext(ctx)
+	if errors.Is(err, client.ErrLeaseLost) || errors.Is(err, client.ErrStaleEpoch) {
+		return errors.Join(err, unpublish(ctx, s.cell, m.ID))
+	}
+	return err
+}
+
+// Close ends the save. It has no effect after Commit has succeeded.
+func (s *Save) Close(ctx context.Context) error { return s.volume.CloseContext(ctx) }

@@ -1,0 +1,137 @@
+package checkpointcmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"strake/client"
+	"strake/client/checkpoint"
+	"strake/ctl/internal/cli"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+type app struct{ *cli.App }
+
+// Commands returns the package's top-level commands.
+func Commands(shared *cli.App) []*cobra.Command {
+	a := &app{shared}
+	return []*cobra.Command{cli.Group("checkpoint", "list and remove the checkpoints of training runs", a.list(), a.remove())}
+}
+
+func (a *app) list() *cobra.Command {
+	return &cobra.Command{
+		Use: "ls [RUN]", Short: "list checkpoints",
+		Args: func(c *cobra.Command, args []string) error { return cli.ExactArgs(min(len(args), 1))(c, args) },
+		Long: `List the checkpoints of one run, or of all runs, oldest first. Saves that are in progress
+or have failed are not listed.`,
+		Example: "  strake checkpoint ls\n  strake checkpoint ls run1",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var run string
+			if len(args) > 0 {
+				run = args[0]
+			}
+			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				list, err := checkpoint.List(ctx, cell, run)
+				if err != nil {
+					return err
+				}
+				return a.Print(map[string]any{"checkpoints": list}, func(w io.Writer) { printTable(w, list) })
+			})
+		},
+	}
+}
+
+func printTable(w io.Writer, list []checkpoint.Info) {
+	var rows [][]string
+	for _, c := range list {
+		rows = append(rows, []string{c.Run, strconv.FormatInt(c.Step, 10), strconv.Itoa(c.Ranks), layout.SizeText(uint64(c.Bytes)), c.CreatedAt.Format(time.DateTime)})
+	}
+	cli.Table(w, []string{"RUN", "STEP", "RANKS", "SIZE", "CREATED (UTC)"}, rows)
+}
+
+// removal says which checkpoints of a run to remove.
+type removal struct {
+	run  string
+	step int64 // or checkpoint.All
+	keep int   // if not 0, this many of the most recent ones stay
+}
+
+func (a *app) remove() *cobra.Command {
+	var r removal
+	var yes bool
+	c := &cobra.Command{
+		Use: "rm RUN", Short: "remove checkpoints", Args: cli.ExactArgs(1),
+		Long: `Remove all checkpoints of a run, one step, or all but the most recent ones, along with what
+failed saves have left. The space is freed at once, and the removal cannot be undone.
+Saves in progress and checkpoints that are being loaded are never removed.`,
+		Example: "  strake checkpoint rm run1 --step 1000 --yes\n  strake checkpoint rm run1 --keep 2 --yes\n  strake checkpoint rm run1 --yes",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.run = args[0]
+			switch step, keep := cmd.Flags().Changed("step"), cmd.Flags().Changed("keep"); {
+			case step && keep:
+				return cli.Usagef("give --step or --keep, not both")
+			case r.step < 0 || keep && r.keep < 1:
+				return cli.Usagef("--step must be 0 or more, and --keep 1 or more")
+			case !step:
+				r.step = checkpoint.All
+			}
+			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				if !yes {
+					return r.refuse(ctx, cell)
+				}
+				return a.carryOut(ctx, cell, r)
+			})
+		},
+	}
+	c.Flags().Int64Var(&r.step, "step", 0, "remove only this step")
+	c.Flags().IntVar(&r.keep, "keep", 0, "keep this many of the most recent checkpoints")
+	c.Flags().BoolVar(&yes, "yes", false, "confirm the removal")
+	return c
+}
+
+// refuse returns an error that says what the removal would lose.
+func (r removal) refuse(ctx context.Context, cell *client.Cell) error {
+	list, err := checkpoint.List(ctx, cell, r.run)
+	if err != nil {
+		return err
+	}
+	list = slices.DeleteFunc(list[:max(len(list)-r.keep, 0)], func(c checkpoint.Info) bool { return r.step != checkpoint.All && c.Step != r.step })
+	op := "remove checkpoint " + r.run
+	if len(list) == 0 {
+		return errs.New(errs.NotFound, op, "no checkpoint matches").WithHint("list them with `strake checkpoint ls`; --yes still frees what failed saves have left")
+	}
+	var steps []int64
+	var size int64
+	for _, c := range list {
+		steps, size = append(steps, c.Step), size+c.Bytes
+	}
+	return errs.New(errs.InvalidArgument, op, "steps %v (%v) would be lost", steps, layout.SizeText(uint64(size))).WithHint("add --yes to remove them")
+}
+
+func (a *app) carryOut(ctx context.Context, cell *client.Cell, r removal) (err error) {
+	var steps []int64
+	if r.keep > 0 {
+		steps, err = checkpoint.Prune(ctx, cell, r.run, r.keep)
+	} else {
+		steps, err = checkpoint.Remove(ctx, cell, r.run, r.step)
+	}
+	if err != nil && len(steps) == 0 {
+		return err
+	}
+	return errors.Join(err, a.Print(map[string]any{"run": r.run, "removed_steps": steps}, func(w io.Writer) {
+		if len(steps) == 0 {
+			fmt.Fprintln(w, "no checkpoint was removed")
+		}
+		for _, step := range steps {
+			fmt.Fprintf(w, "removed %s step %d\n", r.run, step)
+		}
+	}))
+}
