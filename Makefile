@@ -24,6 +24,8 @@ IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
 COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose) -p strake -f deploy/compose/compose.yaml
 
 .PHONY: capi install dist test-install test-compat test-kernel test-processes coverage
+.PHONY: wheel python-root test-python bench-python
+.PHONY: install dist test-install test-compat test-kernel test-processes coverage
 .PHONY: linearizable torture overload test-the-tester build test race lint generate generate-check fuzz sim demo run bench image up down e2e clean help
 
 build: ## the static binary bin/strake
@@ -40,6 +42,19 @@ dist: ## reproducible tar.gz and .deb packages in dist/: [ARCHES="amd64 arm64"]
 
 capi: ## the C library in bin/capi
 	$(MAKE) -C client/capi
+wheel: build ## the Python wheel, with the binary in it, in dist/
+	STRAKE_BIN=bin/strake STRAKE_VERSION="$(VERSION)" python3 client/python/build_backend.py dist
+
+python-root: ## build and cache the Debian 13 root with PyTorch that the next two targets use
+	e2e/python/root.sh
+
+test-python: build ## flake8, mypy, the Python tests and the examples
+	e2e/python/root.sh e2e/python/test.sh
+
+bench-python: build ## Python against the Go client, and a DataLoader against the local disk: [FILES=100000] [SECONDS=n]
+	$(BUILD) -o bin/baseline ./e2e/python/baseline
+	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=examples python3 client/python/bench.py \
+	  --baseline bin/baseline --seconds $(SECONDS) $(if $(FILES),--files $(FILES))
 
 test-install: ## install from the packages and from a git URL, and use the result: [TEST_ARCHES="amd64 arm64"]
 	$(GO) test ./e2e/install -count=1 -timeout 20m -v -args -install -arches="$(TEST_ARCHES)"

@@ -1,0 +1,39 @@
+"""Read and write strake volumes, snapshots and datasets.
+
+    with strake.open("weights@v3") as f:
+        header = f.read(8)
+    sample = strake.Dataset("imagenet@v1")[0]
+
+The package talks to the node's strake agent, and starts a private one if none runs. Its
+objects are safe to use from several threads and after a fork. The submodules aio, fsspec,
+safetensors and torch are imported on first use.
+"""
+
+import importlib
+from typing import TYPE_CHECKING
+
+from . import errors
+from ._buffer import Buffer
+from ._cell import Cell, connect
+from ._dataset import Dataset, Entry
+from ._file import File, open
+from .errors import (
+    BusyError, ClosedError, ConflictError, CorruptError, DeadlineError, Error, ExistsError, InvalidArgumentError,
+    LeaseHeldError, LeaseLostError, NoSpaceError, NotFoundError, OutOfRangeError, PermissionDeniedError,
+    ReadOnlyError, TooLargeError, UnavailableError, VersionError, WrongCellError,
+)
+
+__all__ = [
+    "Buffer", "Cell", "Dataset", "Entry", "File", "connect", "errors", "open",
+    "BusyError", "ClosedError", "ConflictError", "CorruptError", "DeadlineError", "Error", "ExistsError",
+    "InvalidArgumentError", "LeaseHeldError", "LeaseLostError", "NoSpaceError", "NotFoundError", "OutOfRangeError",
+    "PermissionDeniedError", "ReadOnlyError", "TooLargeError", "UnavailableError", "VersionError", "WrongCellError",
+]
+
+if TYPE_CHECKING:
+    from . import aio as aio, fsspec as fsspec, safetensors as safetensors, torch as torch  # noqa: F401
+else:
+    def __getattr__(name):
+        if name in ("aio", "fsspec", "safetensors", "torch"):
+            return importlib.import_module(f"{__name__}.{name}")
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

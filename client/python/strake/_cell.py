@@ -1,0 +1,236 @@
+"""A cell as seen through the agent: connecting, reconnecting and administration."""
+
+from __future__ import annotations
+
+import operator
+import os
+import re
+import sys
+import threading
+import time
+import warnings
+import weakref
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from . import _agent, errors
+from ._connection import Connection, Disconnected
+
+T = TypeVar("T")
+Record = dict[str, Any]
+
+# How long to wait for an agent that was reachable before, in seconds.
+RECONNECT_TIMEOUT = 30.0
+_ATTEMPTS = 5
+
+
+class Cell:
+    """A strake cell. It connects on first use, and again after a fork or an agent restart.
+
+    address defaults to STRAKE_CELL, agent (a socket path) to STRAKE_AGENT, and job (the label
+    of the stall metric) to STRAKE_JOB, SLURM_JOB_ID or the program's name. Methods that
+    describe something return the same fields as the strake command with `-o json`.
+    """
+
+    def __init__(self, address: str | None = None, *, agent: str | None = None, job: str | None = None) -> None:
+        self.address = address or os.environ.get("STRAKE_CELL") or None
+        self.agent = agent or os.environ.get("STRAKE_AGENT") or None
+        self.job = job or os.environ.get("STRAKE_JOB") or os.environ.get("SLURM_JOB_ID") or _program()
+        self._current: Connection | None = None
+        self._was_connected = False
+        self._lock = threading.Lock()
+        _cells.add(self)
+
+    def __repr__(self) -> str:
+        return f"strake.Cell({self.address!r})"
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return _shared, (self.address, self.agent, self.job)
+
+    def __enter__(self) -> Cell:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Disconnect from the agent. A later request connects again."""
+        if self._current is not None:
+            self._current.close()
+
+    def create_volume(
+        self, name: str, size: int | str, *, qos: str | None = None, k: int | None = None, m: int | None = None,
+        overcommit: bool = False,
+    ) -> Record:
+        """Create a volume. size is in bytes, or text such as "10GiB", and is rounded up to 4 KiB."""
+        params = {"name": name, "size": _parse_size(size), "class": qos, "k": k, "m": m, "overcommit": overcommit}
+        return self._change("volume.create", params)
+
+    def volume(self, name: str) -> Record:
+        """Describe a volume."""
+        return self._query("volume.show", {"name": name})
+
+    def volumes(self, tenant: str | None = None) -> list[Record]:
+        """List the volumes of a tenant, or of all."""
+        return self._query("volume.list", {"tenant": tenant})["volumes"] or []
+
+    def resize_volume(self, name: str, size: int | str, *, shrink: bool = False, overcommit: bool = False) -> Record:
+        """Change a volume's size. A smaller size loses data, and needs shrink."""
+        params = {"name": name, "size": _parse_size(size), "shrink": shrink, "overcommit": overcommit}
+        return self._change("volume.resize", params)
+
+    def clone_volume(self, snapshot: str, name: str) -> Record:
+        """Create a writable volume from `volume@snapshot` without copying data."""
+        return self._change("volume.clone", {"snapshot": snapshot, "name": name})
+
+    def remove_volume(self, name: str, *, now: bool = False) -> None:
+        """Remove a volume. Unless now is set, `strake volume undelete` can restore it for 24 hours."""
+        self._change("volume.remove", {"name": name, "now": now})
+
+    def create_snapshots(self, *names: str) -> list[Record]:
+        """Take snapshots, each named `volume@name`: all or none."""
+        return list(self._change("snapshot.create", {"names": names})["snapshots"])
+
+    def create_tags(self, *names: str) -> list[Record]:
+        """Create tags, which are snapshots that have a content digest and can be held."""
+        return list(self._change("snapshot.create", {"names": names, "tag": True})["snapshots"])
+
+    def snapshot(self, name: str) -> Record:
+        """Describe a snapshot or a tag."""
+        return self._query("snapshot.show", {"name": name})
+
+    def snapshots(self, volume: str, *, tags: bool = False) -> list[Record]:
+        """List a volume's snapshots and tags, or only its tags, oldest first."""
+        return self._query("snapshot.list", {"volume": volume, "tags": tags})["snapshots"] or []
+
+    def remove_snapshot(self, name: str) -> None:
+        """Remove a snapshot or a tag."""
+        self._change("snapshot.remove", {"name": name})
+
+    def hold_tag(self, name: str, by: str) -> Record:
+        """Keep a tag from being removed until the same holder releases it."""
+        return self._query("tag.hold", {"name": name, "by": by})
+
+    def release_tag(self, name: str, by: str) -> Record:
+        """Release a hold."""
+        return self._query("tag.release", {"name": name, "by": by})
+
+    def checkpoints(self, run: str | None = None) -> list[Record]:
+        """List the checkpoints of a run, or of all runs, oldest first."""
+        return list(self._query("checkpoint.list", {"name": run})["checkpoints"])
+
+    def remove_checkpoint(self, run: str, step: int) -> None:
+        """Remove a checkpoint permanently."""
+        self._change("checkpoint.remove", {"name": run, "step": operator.index(step)})
+
+    def report_stall(self, seconds: float) -> None:
+        """Add to the time that this job has waited for data. A failure is only a warning."""
+        try:
+            self._change("stall", {"seconds": seconds})
+        except errors.UnavailableError as error:
+            warnings.warn(f"cannot report stall time: {error}")
+
+    def _query(self, method: str, params: Record) -> Record:
+        return self._retry(lambda connection: connection.call(method, params))
+
+    def _change(self, method: str, params: Record) -> Record:
+        return self._retry(lambda connection: connection.call(method, params), idempotent=False)
+
+    def _retry(self, run: Callable[[Connection], T], idempotent: bool = True) -> T:
+        """Call run, and again on a new connection if the agent goes away."""
+        for _ in range(_ATTEMPTS - 1):
+            connection = self._connection()
+            try:
+                return run(connection)
+            except Disconnected as error:
+                if error.sent and not idempotent:
+                    raise
+        return run(self._connection())
+
+    def _connection(self) -> Connection:
+        connection = self._current
+        if connection is not None and connection.alive:
+            return connection
+        with self._lock:
+            if self._current is None or not self._current.alive:
+                self._current = self._dial()
+                self._was_connected = True
+            return self._current
+
+    def _dial(self) -> Connection:
+        deadline = time.monotonic() + (RECONNECT_TIMEOUT if self._was_connected else 0)
+        delay = 0.01
+        while True:
+            try:
+                return _agent.dial(self.agent, {"cell": self.address, "job": self.job})
+            except errors.UnavailableError:
+                if time.monotonic() >= deadline:
+                    raise
+            time.sleep(delay)
+            delay = min(2 * delay, 0.5)
+
+    def _separate(self) -> Cell:
+        """Return the same cell with a connection of its own, which nothing else can interrupt."""
+        cell = Cell(self.address, agent=self.agent, job=self.job)
+        cell._was_connected = self._was_connected
+        return cell
+
+
+_cells: weakref.WeakSet[Cell] = weakref.WeakSet()
+_by_settings: dict[tuple[str | None, ...], Cell] = {}
+_default: Cell | None = None
+
+
+def _program() -> str:
+    name = os.path.basename(sys.argv[0]) if sys.argv else ""
+    return name if name[:1].isalnum() and name.isprintable() else "python"
+
+
+def _reset_locks() -> None:
+    for cell in list(_cells):
+        cell._lock = threading.Lock()
+
+
+os.register_at_fork(after_in_child=_reset_locks)
+
+
+def _shared(address: str | None = None, agent: str | None = None, job: str | None = None) -> Cell:
+    cell = Cell(address, agent=agent, job=job)
+    return _by_settings.setdefault((cell.address, cell.agent, cell.job), cell)
+
+
+def connect(address: str | None = None, *, agent: str | None = None, job: str | None = None) -> Cell:
+    """Connect to a cell, and make it the default for the rest of the package. See Cell for the arguments."""
+    global _default
+    cell = _shared(address, agent, job)
+    cell._connection()
+    _default = cell
+    return cell
+
+
+def resolve(url: str, cell: Cell | None) -> tuple[Cell, str, str]:
+    """Split `[strake://][cell/][tenant/]volume[@snapshot[/path]]` into a cell, a name and a path."""
+    cell = cell or _default or _shared()
+    before, at, after = url.removeprefix("strake://").partition("@")
+    snapshot, _, path = after.partition("/")
+    parts = before.split("/")
+    if len(parts) > 1 and ":" in parts[0]:
+        cell = _shared(parts.pop(0), cell.agent, cell.job)
+    elif len(parts) == 3 and cell.address and cell.address.startswith("etcd://"):
+        cell = _shared(f"etcd://{cell.address.split('/')[2]}/{parts.pop(0)}", cell.agent, cell.job)
+    if len(parts) > 2:
+        raise errors.InvalidArgumentError(
+            f"{url!r} is not the name of a volume or a file",
+            "write [HOST:PORT/][tenant/]volume[@snapshot]; a path in a dataset follows the @snapshot",
+        )
+    return cell, "/".join(parts) + at + snapshot, path.strip("/")
+
+
+def _parse_size(size: int | str) -> int:
+    if isinstance(size, str):
+        match = re.fullmatch(r"(\d+(?:\.\d+)?) *(?:([kmgtp])(i?b?)|b?)", size.strip().lower())
+        if not match or re.search("[KMGTP]b", size):  # Gb may mean bits
+            raise errors.InvalidArgumentError(f"{size!r} is not a size", "write it like 4096, 10GiB or 10GB")
+        number, prefix, unit = match.groups()
+        size = int(float(number) * (1000 if unit == "b" else 1024) ** " kmgtp".index(prefix or " "))
+    return -(-operator.index(size) // 4096) * 4096

@@ -1,0 +1,261 @@
+"""Handles that outlive their connection, and the data requests on them."""
+
+from __future__ import annotations
+
+import math
+import operator
+import os
+import struct
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import Any, TypeVar
+
+from . import errors
+from ._buffer import Buffer, locate
+from ._cell import Cell, Record
+from ._connection import (
+    CONCURRENT, MAX_RANGES, MAX_REQUEST_BYTES, READ, SCRATCH_BYTES, WRITE, Connection, Disconnected,
+)
+
+T = TypeVar("T")
+Range = tuple[int, int]  # offset and length
+Placed = tuple[int, int, int]  # offset, length and position in memory
+
+_RANGE = struct.Struct("<QQQ")
+# The agent serves a read of up to this size before it looks at the next request, which is faster.
+_SMALL_READ = 64 << 10
+
+
+class Handle:
+    """An open volume, dataset or checkpoint.
+
+    A read-only handle opens itself again after an agent restart, a fork or pickling. An
+    exclusive handle holds a lease, so it has its own connection and ends with it.
+    """
+
+    def __init__(
+        self, cell: Cell, params: Record, *, method: str = "open", exclusive: bool = False,
+        timeout: float | None = None,
+    ) -> None:
+        self._open: tuple[Connection, int] | None = None
+        self.name: str = params["name"]
+        self.cell = cell._separate() if exclusive else cell
+        self.exclusive = exclusive
+        self.closed = False
+        self._method, self._params, self._pid = method, params, os.getpid()
+        self._timeout_ms = _milliseconds(timeout)
+        self.info = self.cell._retry(self._attach, idempotent=not exclusive)
+        self._params = {**params, "expect_id": self.info["id"]}
+
+    def _attach(self, connection: Connection) -> Record:
+        info = connection.call(self._method, self._params)
+        if self._open is not None and self._open[0] is connection:  # another thread was faster
+            connection.forget_handle(info["handle"])
+        else:
+            self._open = connection, info["handle"]
+        return info
+
+    def check_open(self) -> None:
+        if self.closed:
+            raise errors.ClosedError(f"{self.name} is closed", "open it again")
+
+    def run(self, request: Callable[[Connection, int], T]) -> T:
+        """Call request with a connection and the handle's number on it."""
+        self.check_open()
+        try:
+            if self._open is not None and self._open[0].alive:
+                return request(*self._open)
+        except Disconnected:
+            pass
+        if self.exclusive:
+            raise self._lost()
+        return self.cell._retry(lambda connection: request(connection, self._number_on(connection)))
+
+    def _number_on(self, connection: Connection) -> int:
+        while True:
+            current = self._open
+            if current is not None and current[0] is connection:
+                return current[1]
+            self.check_open()
+            self._attach(connection)
+
+    def _lost(self) -> errors.Error:
+        if self._pid != os.getpid():
+            return errors.ClosedError(f"{self.name} is open for writing in the parent process", "write it from there")
+        return errors.LeaseLostError(
+            f"write {self.name}: the connection to the agent has ended, and writes that were not flushed may be lost",
+            "open it again and repeat the writes since the last flush",
+        )
+
+    def call(self, method: str, **params: Any) -> Record:
+        return self.run(lambda connection, number: connection.call(method, {"handle": number, **params}))
+
+    def send(
+        self, connection: Connection, number: int, op: int, body: bytes, buffer: Buffer | None,
+        flags: int = CONCURRENT, qos: str | None = None, timeout: float | None = None,
+    ) -> tuple[int, bytes]:
+        """Send a data request. This is for the functions that run calls."""
+        return connection.request(
+            op, body, number, 0 if buffer is None else connection.buffer_number(buffer), flags,
+            connection.class_number(qos) if qos else 0,
+            self._timeout_ms if timeout is None else _milliseconds(timeout),
+        )
+
+    def read(self, offset: int, length: int, qos: str | None = None, timeout: float | None = None) -> bytes:
+        if length > SCRATCH_BYTES:
+            whole = bytearray(length)
+            self.read_into(memoryview(whole), [(offset, length, 0)], qos, timeout)
+            return bytes(whole)
+
+        def request(connection: Connection, number: int) -> bytes:
+            scratch = connection.take_scratch()
+            try:
+                flags = CONCURRENT if length > _SMALL_READ else 0
+                self.send(connection, number, READ, _RANGE.pack(offset, length, 0), scratch, flags, qos, timeout)
+                return scratch[:length]
+            finally:
+                connection.return_scratch(scratch)
+
+        return self.run(request)
+
+    def read_ranges(self, ranges: Sequence[Range], qos: str | None = None, timeout: float | None = None) -> list[bytes]:
+        parts: list[list[bytes]] = [[] for _ in ranges]
+        # A range's "position" identifies it: its index is in the bits above any length.
+        for batch in _batches([(*r, i << 64) for i, r in enumerate(ranges)], SCRATCH_BYTES):
+            def collect(scratch: Buffer, at: int, length: int, position: int) -> None:
+                parts[position >> 64].append(scratch[at:at + length])
+
+            self._read_staged(batch, collect, qos, timeout)
+        self.check_open()
+        return [b"".join(p) for p in parts]
+
+    def read_into(
+        self, view: memoryview, ranges: Iterable[Placed], qos: str | None = None, timeout: float | None = None,
+    ) -> None:
+        """Read ranges into a view: directly if it lies in a Buffer, and otherwise with a copy."""
+        self.check_open()
+        if shared := locate(view):
+            self._transfer(READ, *shared, ranges, qos, timeout)
+            return
+
+        def copy(scratch: Buffer, at: int, length: int, position: int) -> None:
+            view[position:position + length] = memoryview(scratch)[at:at + length]
+
+        for batch in _batches(ranges, SCRATCH_BYTES):
+            self._read_staged(batch, copy, qos, timeout)
+
+    def _read_staged(
+        self, batch: list[Placed], deliver: Callable[[Buffer, int, int, int], None], qos: str | None,
+        timeout: float | None,
+    ) -> None:
+        staged = pack((offset, length) for offset, length, _ in batch)
+
+        def request(connection: Connection, number: int) -> None:
+            scratch = connection.take_scratch()
+            try:
+                self.send(connection, number, READ, _encode(staged, 0), scratch, _flags(staged), qos, timeout)
+                for (_, length, at), (_, _, position) in zip(staged, batch):
+                    deliver(scratch, at, length, position)
+            finally:
+                connection.return_scratch(scratch)
+
+        self.run(request)
+
+    def _transfer(
+        self, op: int, buffer: Buffer, base: int, ranges: Iterable[Placed], qos: str | None, timeout: float | None,
+    ) -> None:
+        for batch in _batches(ranges, MAX_REQUEST_BYTES):
+            body, flags = _encode(batch, base), _flags(batch)
+            self.run(lambda connection, number: self.send(connection, number, op, body, buffer, flags, qos, timeout))
+
+    def write(self, view: memoryview, offset: int, timeout: float | None = None) -> None:
+        if shared := locate(view):
+            self._transfer(WRITE, *shared, [(offset, len(view), 0)], None, timeout)
+            return
+
+        def request(connection: Connection, number: int) -> None:
+            scratch = connection.take_scratch()
+            try:
+                for at in range(0, len(view), SCRATCH_BYTES):
+                    part = view[at:at + SCRATCH_BYTES]
+                    scratch[:len(part)] = part
+                    body = _RANGE.pack(offset + at, len(part), 0)
+                    self.send(connection, number, WRITE, body, scratch, timeout=timeout)
+            finally:
+                connection.return_scratch(scratch)
+
+        self.run(request)
+
+    def close(self) -> None:
+        """Close the handle. An exclusive one flushes first, and raises an error if it cannot."""
+        if self.closed:
+            return
+        self.closed = True
+        current, self._open = self._open, None
+        try:
+            if current is not None:
+                current[0].call("close", {"handle": current[1]})
+        except Disconnected:
+            if self.exclusive and self._pid == os.getpid():
+                raise self._lost() from None
+        finally:
+            if self.exclusive:
+                self.cell.close()
+
+    def __del__(self) -> None:
+        # An exclusive handle's connection goes with it, and the agent then flushes and closes it.
+        if self._open is not None and not self.exclusive:
+            self._open[0].forget_handle(self._open[1])
+
+    def __getstate__(self) -> dict[str, Any]:
+        if self.exclusive:
+            raise TypeError(f"cannot pickle {self.name}, which is open for writing")
+        return {**self.__dict__, "_open": None}
+
+
+def pack(ranges: Iterable[Range]) -> list[Placed]:
+    """Lay ranges out back to back from position 0."""
+    placed, at = [], 0
+    for offset, length in ranges:
+        placed.append((offset, length, at))
+        at += length
+    return placed
+
+
+def integer(what: str, value: int) -> int:
+    """Return a nonnegative int for anything that can serve as an index."""
+    value = operator.index(value)
+    if value < 0:
+        raise errors.InvalidArgumentError(f"{what} {value} is negative")
+    return value
+
+
+def _batches(ranges: Iterable[Placed], max_bytes: int) -> Iterator[list[Placed]]:
+    """Group ranges into requests, splitting those that do not fit and dropping empty ones."""
+    batch: list[Placed] = []
+    room = max_bytes
+    for offset, length, at in ranges:
+        while length:
+            n = length if length < room else room
+            batch.append((offset, n, at))
+            offset, length, at, room = offset + n, length - n, at + n, room - n
+            if not room or len(batch) == MAX_RANGES:
+                yield batch
+                batch, room = [], max_bytes
+    if batch:
+        yield batch
+
+
+def _encode(batch: list[Placed], base: int) -> bytes:
+    return b"".join([_RANGE.pack(offset, length, base + at) for offset, length, at in batch])
+
+
+def _flags(batch: list[Placed]) -> int:
+    return 0 if len(batch) == 1 and batch[0][1] <= _SMALL_READ else CONCURRENT
+
+
+def _milliseconds(timeout: float | None) -> int:
+    if timeout is None:
+        return 0
+    if not timeout > 0:
+        raise errors.InvalidArgumentError(f"timeout {timeout} is not a positive number of seconds")
+    return math.ceil(min(timeout * 1000, 0xFFFFFFFF))

@@ -1,0 +1,177 @@
+"""Loads safetensors files into torch tensors by large reads, without mmap.
+
+    weights = strake.safetensors.load("strake://llama@v1/model.safetensors")
+    mine = strake.safetensors.load(url, {"embed.weight": slice(rank * rows, (rank + 1) * rows)})
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import operator
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+import torch
+
+from . import _file, errors
+from ._cell import Cell
+from ._tensors import Load, Reader, Shape, Stored
+
+Selection = Iterable[str] | Mapping[str, Any] | None
+
+_MAX_HEADER_BYTES = 100_000_000
+_DTYPES = {
+    "BOOL": "bool", "U8": "uint8", "I8": "int8", "U16": "uint16", "I16": "int16", "U32": "uint32", "I32": "int32",
+    "U64": "uint64", "I64": "int64", "F16": "float16", "BF16": "bfloat16", "F32": "float32", "F64": "float64",
+    "C64": "complex64", "F8_E4M3": "float8_e4m3fn", "F8_E5M2": "float8_e5m2", "F8_E8M0": "float8_e8m0fnu",
+}
+
+
+def load(
+    name: str, tensors: Selection = None, *, device: str | int | torch.device = "cpu", qos: str | None = None,
+    cell: Cell | None = None,
+) -> dict[str, torch.Tensor]:
+    """Load tensors from a safetensors file, or from the shards that an `.index.json` file lists.
+
+    tensors is None for all, a list of names, or a dict from names to indexes. An index is what
+    goes in brackets: integers, slices with step 1, and `...`. Only the selected parts are read.
+    """
+    if not name.endswith(".index.json"):
+        with safe_open(name, device=device, qos=qos, cell=cell) as file:
+            return file.load(tensors)
+    with _file.open(name, qos=qos, cell=cell) as index:
+        try:
+            shard_of = dict(json.loads(index.read())["weight_map"])
+        except (ValueError, KeyError, TypeError):
+            raise errors.CorruptError(f"{name} is not a safetensors index: it has no weight_map") from None
+    wanted = _select(name, tensors, shard_of)
+    loaded = {}
+    for shard in sorted({shard_of[key] for key in wanted}):
+        part = {key: index for key, index in wanted.items() if shard_of[key] == shard}
+        loaded.update(load(f"{name.rpartition('/')[0]}/{shard}", part, device=device, qos=qos, cell=cell))
+    return {key: loaded[key] for key in wanted}
+
+
+class safe_open:
+    """An open safetensors file, with the interface of safetensors.safe_open. It is for one thread."""
+
+    def __init__(
+        self, name: str, framework: str = "pt", device: str | int | torch.device = "cpu", *, qos: str | None = None,
+        cell: Cell | None = None,
+    ) -> None:
+        if framework not in ("pt", "torch", "pytorch"):
+            raise errors.InvalidArgumentError(f"framework {framework!r} is not supported", 'use "pt"')
+        self._file, self._device, self._reader = _file.open(name, qos=qos, cell=cell), device, Reader()
+        self._tensors, self._metadata = _read_header(self._file)
+
+    def __enter__(self) -> safe_open:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self._file.close()
+
+    def keys(self) -> list[str]:
+        return sorted(self._tensors)
+
+    def metadata(self) -> dict[str, str] | None:
+        return self._metadata
+
+    def get_tensor(self, key: str) -> torch.Tensor:
+        return self.load([key])[key]
+
+    def get_slice(self, key: str) -> Slice:
+        _select(self._file.name, [key], self._tensors)
+        return Slice(self, key)
+
+    def load(self, tensors: Selection = None) -> dict[str, torch.Tensor]:
+        """Load many tensors or parts of them at once, which is faster than one by one."""
+        loaded, loads = {}, []
+        for key, index in _select(self._file.name, tensors, self._tensors).items():
+            source = self._tensors[key]
+            starts, lengths, shape = _box(key, source.shape, index)
+            target = torch.empty(lengths, dtype=source.dtype, device=self._device)
+            loads.append(Load(source, starts, target))
+            loaded[key] = target.view(shape)
+        self._reader.load(sorted(loads, key=lambda load: load.source.offset))
+        return loaded
+
+
+class Slice:
+    """A tensor that is read when it is indexed."""
+
+    def __init__(self, file: safe_open, key: str) -> None:
+        self._file, self._key = file, key
+
+    def get_shape(self) -> list[int]:
+        return list(self._file._tensors[self._key].shape)
+
+    def get_dtype(self) -> str:
+        dtype = self._file._tensors[self._key].dtype
+        return next(code for code, name in _DTYPES.items() if getattr(torch, name, None) == dtype)
+
+    def __getitem__(self, index: Any) -> torch.Tensor:
+        return self._file.load({self._key: index})[self._key]
+
+
+def _select(name: str, tensors: Selection, known: Mapping[str, object]) -> dict[str, Any]:
+    if not isinstance(tensors, Mapping):
+        tensors = dict.fromkeys(known if tensors is None else [tensors] if isinstance(tensors, str) else tensors, ...)
+    for key in tensors:
+        if key not in known:
+            raise errors.NotFoundError(f"{name} has no tensor {key!r}", "safe_open(...).keys() lists the tensors")
+    return dict(tensors)
+
+
+def _box(key: str, shape: Shape, index: Any) -> tuple[Shape, Shape, Shape]:
+    """Return where an index starts, how far it reaches, and the shape of its result."""
+    parts = list(index) if isinstance(index, tuple) else [index]
+    at = next((i for i, part in enumerate(parts) if part is ...), len(parts))
+    del parts[at:at + 1]
+    if len(parts) > len(shape):
+        raise errors.InvalidArgumentError(f"too many indexes for {key}, which has shape {shape}")
+    parts[at:at] = [slice(None)] * (len(shape) - len(parts))
+    starts, lengths, result = [], [], []
+    for part, size in zip(parts, shape):
+        if isinstance(part, slice) and part.step in (None, 1):
+            span = range(size)[part]
+            result.append(len(span))
+        elif not hasattr(part, "__index__"):
+            raise errors.InvalidArgumentError(f"cannot index {key} with {part!r}", "use integers, and slices of step 1")
+        elif -size <= operator.index(part) < size:
+            span = range(size)[part % size:][:1]
+        else:
+            raise errors.OutOfRangeError(f"index {part} is outside {key}, which has shape {shape}")
+        starts.append(span.start if span else 0)
+        lengths.append(len(span))
+    return tuple(starts), tuple(lengths), tuple(result)
+
+
+def _read_header(file: _file.File) -> tuple[dict[str, Stored], dict[str, str] | None]:
+    def damaged(why: str) -> errors.Error:
+        return errors.CorruptError(f"{file.name} is not a valid safetensors file: {why}", "import an intact copy")
+
+    length = int.from_bytes(file.pread(0, 8), "little")
+    if not 0 < length <= min(_MAX_HEADER_BYTES, file.size - 8):
+        raise damaged(f"its header cannot have {length} bytes")
+    text = file.pread(8, length)
+    try:
+        header = dict(json.loads(text))
+        metadata = header.pop("__metadata__", None)
+        entries = [
+            (key, str(entry["dtype"]), tuple(map(operator.index, entry["shape"])), range(*entry["data_offsets"]))
+            for key, entry in header.items()
+        ]
+    except (ValueError, KeyError, TypeError, RecursionError):
+        raise damaged("its header is malformed") from None
+    tensors = {}
+    for key, code, shape, span in entries:
+        dtype = getattr(torch, _DTYPES.get(code, ""), None)
+        if dtype is None:
+            raise errors.VersionError(f"{file.name}: tensor {key!r} has the unsupported type {code}")
+        if min(shape, default=0) < 0 or span.start < 0 or span.stop - span.start != math.prod(shape) * dtype.itemsize:
+            raise damaged(f"the offsets of tensor {key!r} do not match its shape")
+        if 8 + length + span.stop > file.size:
+            raise damaged(f"it is truncated within tensor {key!r}")
+        tensors[key] = Stored(file, 8 + length + span.start, dtype, shape)
+    return tensors, metadata

@@ -1,0 +1,91 @@
+import fsspec
+import numpy
+import pytest
+
+import strake.fsspec
+from conftest import DATA, FILES
+
+CONTENTS = list(FILES.values())
+
+
+def test_a_dataset_is_a_sequence_of_its_files(pets):
+    with strake.Dataset(pets) as ds:
+        assert len(ds) == len(FILES)
+        assert list(ds) == [ds[i] for i in range(len(ds))] == [ds.read(path) for path in FILES] == CONTENTS
+        assert list(ds.names()) == [ds.name(i) for i in range(len(ds))] == list(FILES)
+        assert (ds[-1], ds[numpy.int64(1)], ds[2:9:3]) == (CONTENTS[-1], b"", CONTENTS[2:9:3])
+        assert ds.read("link") == FILES["README"]
+        assert ds.stat("link", follow_symlinks=False).target == "README"
+        assert {entry.path for entry in ds.scandir()} == {"README", "empty", "link", "shards", "train"}
+    with pytest.raises(strake.ClosedError):
+        ds[0]
+
+
+@pytest.mark.parametrize("make", [lambda n: None, bytearray, strake.Buffer])
+def test_batches_of_any_size(pets, make):
+    indices = [9, 1, 9, 0, 8] + [2] * 17_000
+    want = [CONTENTS[i] for i in indices]
+    assert [bytes(s) for s in strake.Dataset(pets).read_batch(indices, make(sum(map(len, want))))] == want
+
+
+def test_samples_larger_than_the_scratch_buffer(pets, monkeypatch):
+    monkeypatch.setattr("strake._dataset.SCRATCH_BYTES", 80_000)
+    assert strake.Dataset(pets)[:] == CONTENTS
+
+
+@pytest.mark.parametrize("error, request_", [
+    (strake.NotFoundError, lambda ds: strake.Dataset("pets@unknown")),
+    (strake.InvalidArgumentError, lambda ds: strake.Dataset("blob@v1")),
+    (strake.InvalidArgumentError, lambda ds: strake.Dataset("pets")),
+    (IndexError, lambda ds: ds[len(ds)]),
+    (IndexError, lambda ds: ds.name(-len(ds) - 1)),
+    (TypeError, lambda ds: ds[1.0]),
+    (FileNotFoundError, lambda ds: ds.read("train/missing")),
+    (strake.InvalidArgumentError, lambda ds: ds.read("train")),
+    (strake.Error, lambda ds: ds.read("../../etc/hosts")),
+    (strake.Error, lambda ds: ds.read("x" * 100_000)),
+    (strake.TooLargeError, lambda ds: ds.read("x" * (2 << 20))),
+    (strake.InvalidArgumentError, lambda ds: ds.read("not utf-8 \udcff")),
+    (strake.InvalidArgumentError, lambda ds: ds.read_batch([0], strake.Buffer(5))),
+    (strake.InvalidArgumentError, lambda ds: ds.read_batch([0], bytearray(5))),
+    (strake.InvalidArgumentError, lambda ds: ds.read_batch([0], bytes(500))),
+])
+def test_bad_input_raises_and_harms_nothing(pets, blob, error, request_):
+    ds = strake.Dataset(pets)
+    with pytest.raises(error):
+        request_(ds)
+    assert ds[0] == CONTENTS[0]
+
+
+def test_fsspec_shows_a_tree(pets, blob):
+    fs = fsspec.filesystem("strake")
+    with fsspec.open(f"strake://{pets}/README", "rt") as f:
+        assert f.readlines() == ["first line\n", "second line\n"]
+    assert fs.find(pets) == sorted(f"{pets}/{path}" for path in [*FILES, "link"])
+    assert fs.glob(f"strake://{pets}/train/*/*.jpg") == [f"{pets}/train/cat/0.jpg", f"{pets}/train/cat/1.jpg"]
+    assert fs.isdir(f"{pets}/train/") and not fs.exists(f"{pets}/missing") and not fs.exists("missing@v1")
+    assert fs.cat(f"{pets}/empty") == b"" and fs.cat_file(f"{pets}/README", -5) == b"line\n"
+    assert fs.ls(blob) == [{"name": blob, "type": "file", "size": len(DATA)}] and "blob" in fs.ls("", detail=False)
+    with pytest.raises(strake.ReadOnlyError):
+        fs.pipe_file(f"{pets}/README", b"changed")
+
+
+def test_fsspec_copies_out_and_writes_volumes(pets, name, tmp_path):
+    fs = fsspec.filesystem("strake")
+    fs.get(f"{pets}/shards", str(tmp_path / "out"), recursive=True)
+    assert (tmp_path / "out/a.jpg").read_bytes() == FILES["shards/a.jpg"]
+    with fs.open(name, "wb", size="1MiB") as f:
+        f.write(b"written")
+    assert fs.cat_file(name, 0, 7) == b"written"
+
+
+def test_cat_ranges_is_one_read_for_each_dataset(pets, blob, data_requests):
+    fs = strake.fsspec.StrakeFileSystem()
+    paths = [f"{pets}/README", blob, f"{pets}/missing", f"strake://{pets}/train/cat/1.jpg", blob, f"{pets}/README"]
+    got = fs.cat_ranges(paths, [6, 10, 0, -10, 5, None], [10, 20, 1, None, 2, 10_000])
+    assert isinstance(got.pop(2), FileNotFoundError)
+    assert got == [b"line", DATA[10:20], FILES["train/cat/1.jpg"][-10:], b"", FILES["README"]]
+    assert len(data_requests) == 2
+    assert fs.cat_ranges([blob, blob], 1, 3) == [DATA[1:3]] * 2
+    with pytest.raises(FileNotFoundError):
+        fs.cat_ranges(paths, 0, 1, on_error="raise")

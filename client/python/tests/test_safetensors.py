@@ -1,0 +1,96 @@
+import json
+
+import pytest
+import safetensors.torch
+import torch
+
+import strake.safetensors
+from conftest import import_files
+
+torch.manual_seed(0)
+TENSORS = {
+    "wide": torch.randn(16, 32768),
+    "cube": torch.randn(5, 6, 7).to(torch.bfloat16),
+    "mask": torch.tensor([True, False, True]),
+    "scalar": torch.tensor(7),
+    "nothing": torch.empty(0, 3),
+}
+GOOD = safetensors.torch.save(TENSORS, {"format": "pt"})
+
+
+def with_header(header):
+    text = json.dumps(header).encode()
+    return len(text).to_bytes(8, "little") + text + bytes(64)
+
+
+DAMAGED = {
+    "empty": b"",
+    "text": b"this is not a safetensors file",
+    "truncated": GOOD[:-1],
+    "list": with_header([1]),
+    "offsets": with_header({"a": {"dtype": "F32", "shape": [2], "data_offsets": [0, 4]}}),
+    "negative": with_header({"a": {"dtype": "U8", "shape": [4], "data_offsets": [-4, 0]}}),
+    "shape": with_header({"a": {"dtype": "U8", "shape": ["4"], "data_offsets": [0, 4]}}),
+    "bad.index.json": b"{}",
+}
+
+
+@pytest.fixture(scope="module")
+def model(cell):
+    return "strake://" + import_files("llama@v1", {
+        "model.safetensors": GOOD,
+        "extra.safetensors": safetensors.torch.save({"extra": torch.ones(2)}),
+        "model.safetensors.index.json": json.dumps(
+            {"weight_map": {"mask": "model.safetensors", "extra": "extra.safetensors"}},
+        ).encode(),
+        **DAMAGED,
+    })
+
+
+def assert_equal(got, want):
+    torch.testing.assert_close(got, want, rtol=0, atol=0)
+
+
+def test_a_whole_file_takes_one_read_after_the_header(model, data_requests):
+    assert_equal(strake.safetensors.load(f"{model}/model.safetensors"), TENSORS)
+    assert len(data_requests) == 3
+
+
+def test_a_file_in_a_volume_and_a_sharded_model(model, name):
+    with strake.open(name, "wb", size=len(GOOD)) as f:
+        f.write(GOOD)
+    assert_equal(strake.safetensors.load(name, ["cube"]), {"cube": TENSORS["cube"]})
+    sharded = strake.safetensors.load(f"{model}/model.safetensors.index.json")
+    assert_equal(sharded, {"mask": TENSORS["mask"], "extra": torch.ones(2)})
+
+
+@pytest.mark.parametrize("index", [slice(4, 8), (slice(None), slice(8192, 16384))])
+def test_a_rank_reads_only_its_slice(model, data_requests, index):
+    want = TENSORS["wide"][index]
+    assert_equal(strake.safetensors.load(f"{model}/model.safetensors", {"wide": index}), {"wide": want})
+    assert data_requests[2:] == [want.nbytes]
+
+
+@pytest.mark.parametrize("stage, gap", [(1 << 20, 8192), (1 << 20, 0), (64, 0), (128, 16)])
+def test_indexes_work_as_in_torch(model, monkeypatch, stage, gap):
+    monkeypatch.setattr("strake._tensors.STAGE_BYTES", stage)
+    monkeypatch.setattr("strake._tensors.MAX_GAP", gap)
+    s = slice
+    with strake.safetensors.safe_open(f"{model}/model.safetensors") as f:
+        cube = f.get_slice("cube")
+        assert (f.keys(), f.metadata()) == (sorted(TENSORS), {"format": "pt"})
+        assert (cube.get_shape(), cube.get_dtype()) == ([5, 6, 7], "BF16")
+        for index in ..., -1, (1, 2, 3), (..., s(2, 5)), (s(1, 4), s(2, 99)), (s(3), ..., 0), s(4, 2), (s(1, 4),) * 3:
+            assert_equal(cube[index], TENSORS["cube"][index])
+        assert_equal(f.get_slice("wide")[3:5, 100:200], TENSORS["wide"][3:5, 100:200])
+        for index in s(0, 4, 2), 5, (0, 0, 0, 0), [1], None:
+            with pytest.raises((strake.InvalidArgumentError, strake.OutOfRangeError)):
+                cube[index]
+        with pytest.raises(strake.NotFoundError):
+            f.get_tensor("missing")
+
+
+@pytest.mark.parametrize("path", DAMAGED)
+def test_damaged_files_are_refused(model, path):
+    with pytest.raises(strake.CorruptError, match=path):
+        strake.safetensors.load(f"{model}/{path}")

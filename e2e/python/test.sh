@@ -1,0 +1,19 @@
+#!/bin/bash
+# Runs flake8, mypy, the Python tests and the examples against bin/strake. It needs the
+# tools that root.sh provides. A step that fails does not stop the others.
+set -u
+cd "$(dirname "${BASH_SOURCE[0]}")/../../client/python" || exit 1
+export STRAKE_BIN=$PWD/../../bin/strake PYTHONPATH=$PWD OMP_NUM_THREADS=1 OPENBLAS_NUM_THREADS=1
+failed=0
+
+step() {
+  echo "--- $*"
+  timeout 600 "$@" || { echo "FAIL: $*"; failed=1; }
+}
+
+step flake8 . ../../examples
+step mypy --cache-dir ~/.cache/mypy
+step python3 -m pytest -q -p no:cacheprovider
+step python3 ../../examples/train.py
+step python3 ../../examples/checkpoint.py
+exit $failed
