@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"
@@ -13,32 +15,32 @@ import (
 // admit decides, under the shard's lock, whether a stripe may enter, and enters
 // it. repeat: an equal one is here already. An entry in state writing counts as
 // in flight until landed.
-func (s *Store) admit(sh *shard, a *Append, h *stripe.Header, e entry) (repeat bool, err error) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
+func (s *Store) admit(sh *shardtable.Shard, a *Append, h *stripe.Header, e shardtable.Entry) (repeat bool, err error) {
+	sh.Mu.Lock()
+	defer sh.Mu.Unlock()
 	for {
 		if err := s.mayAppend(sh, a.Epoch, h); err != nil {
 			return false, err
 		}
-		if sh.exclusive {
+		if sh.Exclusive {
 			// To wait would end in the same answer. And who appends may have the device's
 			// turn, for which those wait whom the fence, finalize or delete waits for.
 			return false, errs.New(errs.Sealed, "", "the shard is being ended and takes no more appends")
 		}
-		i, found := sh.search(e.offset, e.seq)
-		if found && sh.entries[i].state == writing {
-			sh.changed.Wait() // then look again: the first write may have failed
+		i, found := sh.Search(e.Offset, e.Seq)
+		if found && sh.Entries[i].State == shardtable.Writing {
+			sh.Changed.Wait() // then look again: the first write may have failed
 			continue
 		}
 		if found {
-			return true, s.sameHeader(&sh.entries[i], a.Header)
+			return true, s.sameHeader(&sh.Entries[i], a.Header)
 		}
 		if repeat, err := s.fits(sh, i, a, e); repeat || err != nil {
 			return repeat, err
 		}
-		sh.entries = slices.Insert(sh.entries, i, e)
-		if e.state == writing {
-			sh.inflight++
+		sh.Entries = slices.Insert(sh.Entries, i, e)
+		if e.State == shardtable.Writing {
+			sh.Inflight++
 		}
 		return false, nil
 	}
@@ -46,26 +48,26 @@ func (s *Store) admit(sh *shard, a *Append, h *stripe.Header, e entry) (repeat b
 
 // mayAppend checks the stripe against the shard's row. Called with sh.mu held,
 // so that no fence comes between this and the entry.
-func (s *Store) mayAppend(sh *shard, epoch layout.Epoch, h *stripe.Header) error {
-	if sh.gone {
-		return goneError(sh.ref)
+func (s *Store) mayAppend(sh *shardtable.Shard, epoch layout.Epoch, h *stripe.Header) error {
+	if sh.Gone {
+		return shardtable.GoneError(sh.Ref)
 	}
-	r := s.table.row(sh.slot)
+	r := s.table.Row(sh.Slot)
 	switch {
-	case epoch < r.minEpoch():
+	case epoch < r.MinEpoch():
 		return staleEpoch(&r, epoch)
-	case r.state != format.ShardOpen || r.fence != 0:
-		return errs.New(errs.Sealed, "", "the shard is %v and takes no more appends", r.stateName())
-	case h.Volume != r.volume || h.Geometry != r.geometry:
-		return errs.New(errs.Corrupt, "", "the header is of volume %d, geometry %v; the shard of %d, %v", h.Volume, h.Geometry, r.volume, r.geometry)
-	case h.End() > layout.ShardOffset(r.length)*layout.BlockSize:
-		return errs.New(errs.OutOfRange, "", "the unit ends at %d, the shard at %d", h.End(), int64(r.length)*layout.BlockSize)
+	case r.State != format.ShardOpen || r.Fence != 0:
+		return errs.New(errs.Sealed, "", "the shard is %v and takes no more appends", State(r.State))
+	case h.Volume != r.Volume || h.Geometry != r.Geometry:
+		return errs.New(errs.Corrupt, "", "the header is of volume %d, geometry %v; the shard of %d, %v", h.Volume, h.Geometry, r.Volume, r.Geometry)
+	case h.End() > layout.ShardOffset(r.Length)*layout.BlockSize:
+		return errs.New(errs.OutOfRange, "", "the unit ends at %d, the shard at %d", h.End(), int64(r.Length)*layout.BlockSize)
 	}
 	return nil
 }
 
-func staleEpoch(r *row, epoch layout.Epoch) error {
-	return errs.New(errs.StaleEpoch, "", "epoch %d is over: shard %v answers to %d and above", epoch, r.key(), r.minEpoch())
+func staleEpoch(r *shardtable.Row, epoch layout.Epoch) error {
+	return errs.New(errs.StaleEpoch, "", "epoch %d is over: shard %v answers to %d and above", epoch, r.Key(), r.MinEpoch())
 }
 
 // fits checks order and place: stripes of a shard do not overlap, and their
@@ -75,20 +77,20 @@ func staleEpoch(r *row, epoch layout.Epoch) error {
 // The index is asked only for a stripe that comes before the index's tail: a
 // late one. That look-up is done with sh.mu held, so that no rival for the same
 // place can pass meanwhile.
-func (s *Store) fits(sh *shard, i int, a *Append, e entry) (repeat bool, err error) {
-	if i > 0 && !ascend(sh.entries[i-1].offset, sh.entries[i-1].end(), sh.entries[i-1].seq, e.offset, e.seq) ||
-		i < len(sh.entries) && !ascend(e.offset, e.end(), e.seq, sh.entries[i].offset, sh.entries[i].seq) {
+func (s *Store) fits(sh *shardtable.Shard, i int, a *Append, e shardtable.Entry) (repeat bool, err error) {
+	if i > 0 && !ascend(sh.Entries[i-1].Offset, sh.Entries[i-1].End(), sh.Entries[i-1].Seq, e.Offset, e.Seq) ||
+		i < len(sh.Entries) && !ascend(e.Offset, e.End(), e.Seq, sh.Entries[i].Offset, sh.Entries[i].Seq) {
 		return false, misplaced(&e)
 	}
-	if !sh.known {
+	if !sh.TailKnown {
 		if err := s.learnTail(sh); err != nil {
 			return false, err
 		}
 	}
-	if e.offset >= sh.tailEnd && e.seq > sh.tailSeq {
+	if e.Offset >= sh.TailEnd && e.Seq > sh.TailSeq {
 		return false, nil
 	}
-	return s.fitsIndex(sh.ref.ShardKey, a.Header, &e)
+	return s.fitsIndex(sh.Ref.ShardKey, a.Header, &e)
 }
 
 // ascend: a stripe at (offset, end, seq) may stand before one at (next, nextSeq).
@@ -96,32 +98,32 @@ func ascend(offset, end layout.ShardOffset, seq layout.Seq, next layout.ShardOff
 	return end <= next && seq < nextSeq && offset <= next
 }
 
-func misplaced(e *entry) error {
-	return errs.New(errs.Conflict, "", "stripe %d at %d: another stripe has this place or this seq", e.seq, e.offset)
+func misplaced(e *shardtable.Entry) error {
+	return errs.New(errs.Conflict, "", "stripe %d at %d: another stripe has this place or this seq", e.Seq, e.Offset)
 }
 
 // learnTail reads the end of what the index has. Called with sh.mu held, once in
 // a shard's active life.
-func (s *Store) learnTail(sh *shard) error {
-	it, err := s.index.keysOf(format.KindStripe, sh.ref.ShardKey)
+func (s *Store) learnTail(sh *shardtable.Shard) error {
+	it, err := s.index.KeysOf(format.KindStripe, sh.Ref.ShardKey)
 	if err != nil {
 		return err
 	}
 	if it.Last() {
-		v, err := recordView(it)
+		v, err := index.RecordView(it)
 		if err != nil {
 			_ = it.Close()
 			return err
 		}
-		sh.tailEnd, sh.tailSeq = v.End(), v.Seq
+		sh.TailEnd, sh.TailSeq = v.End(), v.Seq
 	}
-	sh.known = true
+	sh.TailKnown = true
 	return errs.As(it.Close(), errs.Corrupt, "read index")
 }
 
 // fitsIndex is fits against the stripes in the index.
-func (s *Store) fitsIndex(key layout.ShardKey, header []byte, e *entry) (repeat bool, err error) {
-	it, err := s.index.keysOf(format.KindStripe, key)
+func (s *Store) fitsIndex(key layout.ShardKey, header []byte, e *shardtable.Entry) (repeat bool, err error) {
+	it, err := s.index.KeysOf(format.KindStripe, key)
 	if err != nil {
 		return false, err
 	}
@@ -130,24 +132,24 @@ func (s *Store) fitsIndex(key layout.ShardKey, header []byte, e *entry) (repeat 
 			err = errs.As(e, errs.Corrupt, "read index")
 		}
 	}()
-	if it.SeekGE(format.AppendStripeKey(nil, format.KindStripe, key, e.offset, e.seq)) {
-		v, err := recordView(it)
+	if it.SeekGE(format.AppendStripeKey(nil, format.KindStripe, key, e.Offset, e.Seq)) {
+		v, err := index.RecordView(it)
 		if err != nil {
 			return false, err
 		}
-		if v.Offset == e.offset && v.Seq == e.seq {
+		if v.Offset == e.Offset && v.Seq == e.Seq {
 			return sameBytes(it.Value(), header)
 		}
-		if !ascend(e.offset, e.end(), e.seq, v.Offset, v.Seq) {
+		if !ascend(e.Offset, e.End(), e.Seq, v.Offset, v.Seq) {
 			return false, misplaced(e)
 		}
 	}
-	if it.SeekLT(format.AppendStripeKey(nil, format.KindStripe, key, e.offset, e.seq)) {
-		v, err := recordView(it)
+	if it.SeekLT(format.AppendStripeKey(nil, format.KindStripe, key, e.Offset, e.Seq)) {
+		v, err := index.RecordView(it)
 		if err != nil {
 			return false, err
 		}
-		if !ascend(v.Offset, v.End(), v.Seq, e.offset, e.seq) {
+		if !ascend(v.Offset, v.End(), v.Seq, e.Offset, e.Seq) {
 			return false, misplaced(e)
 		}
 	}
@@ -156,9 +158,9 @@ func (s *Store) fitsIndex(key layout.ShardKey, header []byte, e *entry) (repeat 
 
 // sameHeader tells whether an entry's header equals another: with its CRCs equal,
 // so is the unit.
-func (s *Store) sameHeader(e *entry, header []byte) error {
-	if e.inMemory() {
-		_, err := sameBytes(e.headerBytes(), header)
+func (s *Store) sameHeader(e *shardtable.Entry, header []byte) error {
+	if e.InMemory() {
+		_, err := sameBytes(e.HeaderBytes(), header)
 		return err
 	}
 	stored, _, err := s.readLogged(e)

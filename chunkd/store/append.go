@@ -4,6 +4,9 @@ import (
 	"bytes"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"
@@ -18,38 +21,38 @@ import (
 // (another stripe has this seq or this place), NoSpace, InvalidArgument.
 func (s *Store) Append(a Append) error {
 	if err := s.append(&a); err != nil {
-		return typed(err, "append to shard %v", a.Ref.ShardKey)
+		return device.Wrap(err, "append to shard %v", a.Ref.ShardKey)
 	}
 	return nil
 }
 
 func (s *Store) append(a *Append) error {
-	if err := s.dev.err(); err != nil {
+	if err := s.dev.Err(); err != nil {
 		return err
 	}
 	h, err := s.checkHeader(a)
 	if err != nil {
 		return err
 	}
-	sh, err := s.table.pin(a.Ref)
+	sh, err := s.table.Pin(a.Ref)
 	if err != nil {
 		return err
 	}
-	defer s.table.unpin(sh)
-	if err := s.ballast.check(s); err != nil {
+	defer s.table.Unpin(sh)
+	if err := s.ballast.Check(); err != nil {
 		return err
 	}
 	n := format.LogRecordLen(len(a.Header), len(a.Payload))
-	if len(a.Payload) <= s.opts.SmallAppend && s.log.accepts(n) && s.pending.Load()+n <= s.opts.LogBytes/2 {
+	if len(a.Payload) <= s.opts.SmallAppend && s.log.Accepts(n) && s.pending.Load()+n <= s.opts.LogBytes/2 {
 		err = s.appendSmall(sh, a, h, n)
 	} else {
 		err = s.appendLarge(sh, a, h)
 	}
 	if err == nil {
-		s.took(a.Ref.ShardKey)
+		s.quiet.note(s.opts.Clock, a.Ref.ShardKey)
 	}
 	if err == nil && a.Durable {
-		err = s.syncAt(a.Epoch, []*shard{sh})
+		err = s.syncAt(a.Epoch, []*shardtable.Shard{sh})
 	}
 	return err
 }
@@ -93,20 +96,20 @@ func (a *Append) sum(block int) uint32 {
 }
 
 // appendSmall keeps the unit in memory until the next sync writes it to the log.
-func (s *Store) appendSmall(sh *shard, a *Append, h *stripe.Header, n int64) error {
-	r := s.pool.get(n)
-	at := copy(r.bytes[format.LogHeadLen:], a.Header) + format.LogHeadLen
-	at += copy(r.bytes[at:], a.Payload)
-	clear(r.bytes[at:])
-	s.dev.copies.Add(1)
-	s.dev.copied.Add(uint64(len(a.Payload)))
-	r.ref = a.Ref
-	r.head = format.LogHead{Key: a.Ref.ShardKey, Generation: a.Ref.Generation, Seq: h.Seq, Offset: h.Offset,
+func (s *Store) appendSmall(sh *shardtable.Shard, a *Append, h *stripe.Header, n int64) error {
+	r := s.pool.Get(n)
+	at := copy(r.Bytes[format.LogHeadLen:], a.Header) + format.LogHeadLen
+	at += copy(r.Bytes[at:], a.Payload)
+	clear(r.Bytes[at:])
+	s.dev.Copies.Add(1)
+	s.dev.Copied.Add(uint64(len(a.Payload)))
+	r.Ref = a.Ref
+	r.Head = format.LogHead{Key: a.Ref.ShardKey, Generation: a.Ref.Generation, Seq: h.Seq, Offset: h.Offset,
 		Header: uint32(len(a.Header)), Payload: h.Shape.Unit, HeaderCRC: format.LogSum(a.Header, a.Payload), Incarnation: s.Incarnation()}
-	e := entry{offset: h.Offset, seq: h.Seq, unit: h.Shape.Unit, header: uint32(len(a.Header)), state: written, record: r}
+	e := shardtable.Entry{Offset: h.Offset, Seq: h.Seq, Unit: h.Shape.Unit, HeaderLen: uint32(len(a.Header)), State: shardtable.Written, Record: r}
 	repeat, err := s.admit(sh, a, h, e)
 	if repeat || err != nil {
-		s.pool.put(r)
+		s.pool.Put(r)
 		return err
 	}
 	s.pending.Add(n)
@@ -114,20 +117,20 @@ func (s *Store) appendSmall(sh *shard, a *Append, h *stripe.Header, n int64) err
 }
 
 // appendLarge writes the unit to the data file.
-func (s *Store) appendLarge(sh *shard, a *Append, h *stripe.Header) error {
-	file, err := s.files.acquire(fileName{a.Ref.ShardKey, a.Ref.Generation})
+func (s *Store) appendLarge(sh *shardtable.Shard, a *Append, h *stripe.Header) error {
+	file, err := s.files.Acquire(datafile.Name{Key: a.Ref.ShardKey, Generation: a.Ref.Generation})
 	if err != nil {
 		return err
 	}
-	defer s.files.release(file)
-	e := entry{offset: h.Offset, seq: h.Seq, unit: h.Shape.Unit, header: uint32(len(a.Header)), state: writing, large: bytes.Clone(a.Header)}
+	defer s.files.Release(file)
+	e := shardtable.Entry{Offset: h.Offset, Seq: h.Seq, Unit: h.Shape.Unit, HeaderLen: uint32(len(a.Header)), State: shardtable.Writing, Large: bytes.Clone(a.Header)}
 	repeat, err := s.admit(sh, a, h, e)
 	if repeat || err != nil {
 		return err
 	}
-	r := s.table.row(sh.slot)
-	if err = file.stretch(int64(r.lengthBytes())); err == nil {
-		err = writeUnit(file, a, int64(h.Offset))
+	r := s.table.Row(sh.Slot)
+	if err = file.Extend(int64(r.LengthBytes())); err == nil {
+		err = datafile.WriteUnit(file, a.Payload, int64(h.Offset), a.Turns)
 	}
 	if err != nil {
 		// What arrived of it must not be read: no stripe covers it.
@@ -137,53 +140,20 @@ func (s *Store) appendLarge(sh *shard, a *Append, h *stripe.Header) error {
 	return err
 }
 
-// writeUnit writes a large unit piece by piece. What was written of a unit that
-// fails is taken back, since the bytes that no stripe covers read as zeros (I8);
-// should that fail too, the next unit at this place covers them.
-func writeUnit(file *handle, a *Append, off int64) error {
-	err := writePieces(file, a.Payload, off, a.Turns)
-	if err != nil {
-		_ = file.PunchHole(off, int64(len(a.Payload)))
-	}
-	return err
-}
-
-// writePieces writes p at off, each piece in its turn; without turns, at once. No
-// piece is being written any more when it returns.
-func writePieces(file *handle, p []byte, off int64, turns Turns) (err error) {
-	if turns == nil {
-		_, err = file.WriteDirect(p, off, false)
-		return err
-	}
-	for len(p) > 0 && err == nil {
-		n := min(len(p), max(layout.BlockSize, turns.Piece()&^(layout.BlockSize-1)))
-		piece, at := p[:n], off
-		err = turns.Turn(n, func() error {
-			_, err := file.WriteDirect(piece, at, false)
-			return err
-		})
-		p, off = p[n:], off+int64(n)
-	}
-	if bad := turns.Wait(); err == nil {
-		err = bad
-	}
-	return err
-}
-
 // landed ends the writing state of a large entry: whole, or forgotten.
-func (s *Store) landed(sh *shard, h *stripe.Header, file *handle, err error) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	i, _ := sh.search(h.Offset, h.Seq)
+func (s *Store) landed(sh *shardtable.Shard, h *stripe.Header, file *datafile.File, err error) {
+	sh.Mu.Lock()
+	defer sh.Mu.Unlock()
+	i, _ := sh.Search(h.Offset, h.Seq)
 	if err != nil {
-		sh.drop(func(e *entry) bool { return e.offset == h.Offset && e.seq == h.Seq })
+		sh.Drop(func(e *shardtable.Entry) bool { return e.Offset == h.Offset && e.Seq == h.Seq })
 	} else {
-		sh.entries[i].state = written
+		sh.Entries[i].State = shardtable.Written
 	}
-	if sh.dirty == nil {
-		s.files.retain(file)
-		sh.dirty = file
+	if sh.Dirty == nil {
+		s.files.Retain(file)
+		sh.Dirty = file
 	}
-	sh.inflight--
-	sh.changed.Broadcast()
+	sh.Inflight--
+	sh.Changed.Broadcast()
 }

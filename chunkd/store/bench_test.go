@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/proto/frame"
@@ -191,11 +192,11 @@ func atMost(t *testing.T, what string, most float64, call func()) {
 func TestShardAtRestTakesAtMost128Bytes(t *testing.T) {
 	const shards = 100_000
 	before := heap()
-	table := newTable()
+	table := shardtable.New()
 	for i := range shards {
 		rec := format.Shard{Key: layout.ShardKey{Segment: layout.SegmentID(i + 1), Shard: 2}, Generation: 1, State: format.ShardFinalized,
 			Geometry: testGeometry, Length: 1 << 20}
-		table.insert(rowOf(&rec))
+		table.Insert(shardtable.RowOf(&rec))
 	}
 	per := (heap() - before) / shards
 	t.Logf("%d bytes a shard", per)

@@ -1,6 +1,9 @@
+//go:build planted
+
 package store
 
 import (
+	"sync"
 	"time"
 
 	"strake/internal/layout"
@@ -9,28 +12,29 @@ import (
 	"strake/proto/stripe"
 )
 
-// What is here belongs to the planted bug LeaseByWallClock alone: a store that takes
-// a shard's writer for one whose lease is over, because the shard was quiet for long
-// by the clock, and lists the shard without fencing it. Builds without planted bugs
-// drop it.
+// This file is the planted bug LeaseByWallClock: the store assumes that a writer's lease has
+// expired because its shard has been idle, and lists the shard without fencing it.
+
+// lastAppends maps each shard to the time of its last append.
+type lastAppends struct{ sync.Map }
 
 // quietLease is for how long the shard must have been quiet.
 const quietLease = 1500 * time.Millisecond
 
-// took notes when a shard took an append.
-func (s *Store) took(key layout.ShardKey) {
-	if planted.Is(planted.LeaseByWallClock) && s.opts.Clock != nil {
-		s.quiet.Store(key, s.opts.Clock())
+// note records the time of an append.
+func (l *lastAppends) note(clock func() time.Duration, key layout.ShardKey) {
+	if planted.Is(planted.LeaseByWallClock) && clock != nil {
+		l.Store(key, clock())
 	}
 }
 
-func (s *Store) leaseOver(key layout.ShardKey) bool {
-	if !planted.Is(planted.LeaseByWallClock) || s.opts.Clock == nil {
+func (l *lastAppends) leaseOver(clock func() time.Duration, key layout.ShardKey) bool {
+	if !planted.Is(planted.LeaseByWallClock) || clock == nil {
 		return false
 	}
-	at, _ := s.quiet.Load(key)
+	at, _ := l.Load(key)
 	last, _ := at.(time.Duration)
-	return s.opts.Clock()-last >= quietLease
+	return clock()-last >= quietLease
 }
 
 func (s *Store) listUnfenced(ref frame.ShardRef) (list []Fenced, err error) {

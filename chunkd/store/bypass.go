@@ -3,12 +3,16 @@ package store
 import (
 	"slices"
 
+	"strake/chunkd/store/internal/applog"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/layout"
 )
 
 const (
 	// bypassShare: what one sync of one shard brings passes the log by when it would take
-	// one part of so many of it (512 KiB by default), and more than leastBatch.
+	// one part of so many of it (512 KiB by default), and more than LeastBatch.
 	bypassShare = 64
 	// bypassRuns is in how many separate runs that much may lie.
 	bypassRuns = 4
@@ -19,51 +23,51 @@ const (
 // would leave a stream of small writes half of its device.
 //
 // Where they can't be written they stay for the log, which has its space already.
-func (s *Store) bypass(w *syncWork) {
-	if !streams(w.small, max(leastBatch, s.opts.LogBytes/bypassShare)) {
+func (s *Store) bypass(w *shardtable.SyncWork) {
+	if !streams(w.Small, max(device.LeastBatch, s.opts.LogBytes/bypassShare)) {
 		return
 	}
-	if w.file == nil {
-		file, err := s.files.acquire(fileName{w.sh.ref.ShardKey, w.sh.ref.Generation})
+	if w.File == nil {
+		file, err := s.files.Acquire(datafile.Name{Key: w.Sh.Ref.ShardKey, Generation: w.Sh.Ref.Generation})
 		if err != nil {
 			return
 		}
-		w.file = file
+		w.File = file
 	}
 	if s.writeRecords(w) != nil {
 		return
 	}
-	for _, r := range w.small {
-		w.filed = append(w.filed, entry{offset: r.head.Offset, seq: r.head.Seq, record: r})
+	for _, r := range w.Small {
+		w.Filed = append(w.Filed, shardtable.Entry{Offset: r.Head.Offset, Seq: r.Head.Seq, Record: r})
 	}
-	slices.SortFunc(w.filed, byPlace)
-	w.small = nil
+	slices.SortFunc(w.Filed, shardtable.ByPlace)
+	w.Small = nil
 }
 
 // streams tells whether records in ascending order have more than least bytes, in long runs.
-func streams(records []*record, least int64) bool {
+func streams(records []*applog.Record, least int64) bool {
 	var bytes, runs int64
 	end := layout.ShardOffset(-1)
 	for _, r := range records {
-		if r.head.Offset != end {
+		if r.Head.Offset != end {
 			runs++
 		}
-		bytes += int64(r.head.Payload)
-		end = r.head.Offset + layout.ShardOffset(r.head.Payload)
+		bytes += int64(r.Head.Payload)
+		end = r.Head.Offset + layout.ShardOffset(r.Head.Payload)
 	}
 	return bytes > least && bytes >= runs*least/bypassRuns
 }
 
-func (s *Store) writeRecords(w *syncWork) error {
-	row := s.table.row(w.sh.slot)
-	if err := w.file.stretch(int64(row.lengthBytes())); err != nil {
+func (s *Store) writeRecords(w *shardtable.SyncWork) error {
+	row := s.table.Row(w.Sh.Slot)
+	if err := w.File.Extend(int64(row.LengthBytes())); err != nil {
 		return err
 	}
-	out := s.runsOf(w.file)
-	for _, r := range w.small {
-		if err := out.add(int64(r.head.Offset), r.payload()); err != nil {
+	out := datafile.NewRunWriter(w.File, s.opts.Queue, s.runBufs)
+	for _, r := range w.Small {
+		if err := out.Add(int64(r.Head.Offset), r.Payload()); err != nil {
 			return err
 		}
 	}
-	return out.flush()
+	return out.Flush()
 }

@@ -7,6 +7,10 @@ import (
 	"slices"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -14,45 +18,45 @@ import (
 // Check verifies every invariant of doc.go over index, data files and log, and
 // reads every byte. The error names what is broken. No call may run beside it.
 func (s *Store) Check() error {
-	if err := s.dev.err(); err != nil {
+	if err := s.dev.Err(); err != nil {
 		return err
 	}
 	s.moveMu.Lock() // keeps the mover out
 	defer s.moveMu.Unlock()
 	charged, stored := int64(0), int64(0)
-	for i := range s.table.size() {
-		r := s.table.row(slot(i))
-		if r.state == 0 {
+	for i := range s.table.Size() {
+		r := s.table.Row(shardtable.Slot(i))
+		if r.State == 0 {
 			continue
 		}
-		if err := s.checkShard(slot(i), &r); err != nil {
-			return errs.As(err, errs.Internal, "check shard %v", r.key())
+		if err := s.checkShard(shardtable.Slot(i), &r); err != nil {
+			return errs.As(err, errs.Internal, "check shard %v", r.Key())
 		}
-		charged += r.charge()
-		stored += int64(r.stored) * layout.BlockSize
+		charged += r.Charge()
+		stored += int64(r.Stored) * layout.BlockSize
 	}
-	if t := s.table; charged != t.charged || stored != t.stored {
-		return errs.New(errs.Internal, "check account", "I7: charged %d and stored %d, the shards sum up to %d and %d", t.charged, t.stored, charged, stored)
+	if t := s.table; charged != t.Charged || stored != t.Stored {
+		return errs.New(errs.Internal, "check account", "I7: charged %d and stored %d, the shards sum up to %d and %d", t.Charged, t.Stored, charged, stored)
 	}
 	if err := s.checkStrays(); err != nil {
 		return err
 	}
-	return s.log.check()
+	return s.log.Check()
 }
 
 // checkShard: its record, its list, its bytes.
-func (s *Store) checkShard(i slot, r *row) error {
-	rec, err := s.loadShard(r.key())
+func (s *Store) checkShard(i shardtable.Slot, r *shardtable.Row) error {
+	rec, err := s.loadShard(r.Key())
 	if err != nil {
 		return err
 	}
-	if rec.Generation != r.generation || rec.State != r.state || rec.Volume != r.volume || rec.Epoch != r.epoch || r.fenced && rec.Fence != r.fence {
+	if rec.Generation != r.Generation || rec.State != r.State || rec.Volume != r.Volume || rec.Epoch != r.Epoch || r.Fenced && rec.Fence != r.Fence {
 		return errs.New(errs.Internal, "", "I2: the record and the table differ: %+v, %+v", rec, *r)
 	}
-	if g, gone, err := s.tombstone(r.key()); err != nil || gone && rec.Generation <= g {
+	if g, gone, err := s.tombstone(r.Key()); err != nil || gone && rec.Generation <= g {
 		return errors.Join(err, errs.New(errs.Internal, "", "I6: generation %d is here, %d was deleted", rec.Generation, g))
 	}
-	if r.flags&format.FlagDoubtful != 0 {
+	if r.Flags&format.FlagDoubtful != 0 {
 		return nil // it says of itself that it can't tell
 	}
 	list, err := s.checkList(i, r)
@@ -63,81 +67,83 @@ func (s *Store) checkShard(i slot, r *row) error {
 }
 
 // checkList: records and entries are what they say, in order, without overlap.
-func (s *Store) checkList(i slot, r *row) (list []entry, err error) {
+func (s *Store) checkList(i shardtable.Slot, r *shardtable.Row) (list []shardtable.Entry, err error) {
 	var blocks, stripes uint32
-	err = s.index.stripesOf(r.key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
-		v, err := checkRecord(r.key(), offset, seq, header)
+	err = s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
+		v, err := index.CheckRecord(r.Key(), offset, seq, header)
 		if err != nil {
 			return err
 		}
 		stripes++
 		blocks += v.Unit / layout.BlockSize
-		list = append(list, entry{offset: offset, seq: seq, unit: v.Unit, large: slices.Clone(header)})
+		list = append(list, shardtable.Entry{Offset: offset, Seq: seq, Unit: v.Unit, Large: slices.Clone(header)})
 		return nil
 	})
-	if err == nil && (blocks != r.stored || stripes != r.stripes) {
-		err = errs.New(errs.Internal, "", "I7: %d blocks in %d stripes, the table says %d and %d", blocks, stripes, r.stored, r.stripes)
+	if err == nil && (blocks != r.Stored || stripes != r.Stripes) {
+		err = errs.New(errs.Internal, "", "I7: %d blocks in %d stripes, the table says %d and %d", blocks, stripes, r.Stored, r.Stripes)
 	}
-	if sh := s.table.pinActive(i, r.ref()); sh != nil {
-		defer s.table.unpin(sh)
-		list = append(list, sh.entries...)
+	if sh := s.table.PinActive(i, r.Ref()); sh != nil {
+		defer s.table.Unpin(sh)
+		list = append(list, sh.Entries...)
 	}
-	slices.SortFunc(list, func(a, b entry) int { return cmp.Or(cmp.Compare(a.offset, b.offset), cmp.Compare(a.seq, b.seq)) })
+	slices.SortFunc(list, func(a, b shardtable.Entry) int {
+		return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Seq, b.Seq))
+	})
 	for j := 1; j < len(list) && err == nil; j++ {
-		if a, b := &list[j-1], &list[j]; !ascend(a.offset, a.end(), a.seq, b.offset, b.seq) {
-			err = errs.New(errs.Internal, "", "I4: stripe %d at %d and stripe %d at %d", a.seq, a.offset, b.seq, b.offset)
+		if a, b := &list[j-1], &list[j]; !ascend(a.Offset, a.End(), a.Seq, b.Offset, b.Seq) {
+			err = errs.New(errs.Internal, "", "I4: stripe %d at %d and stripe %d at %d", a.Seq, a.Offset, b.Seq, b.Offset)
 		}
 	}
 	return list, err
 }
 
 // checkFile: every unit's bytes are right, and all else in the file is zeros.
-func (s *Store) checkFile(r *row, list []entry) error {
-	file, err := s.files.acquire(fileName{r.key(), r.generation})
+func (s *Store) checkFile(r *shardtable.Row, list []shardtable.Entry) error {
+	file, err := s.files.Acquire(datafile.Name{Key: r.Key(), Generation: r.Generation})
 	if err != nil {
 		return err
 	}
-	defer s.files.release(file)
+	defer s.files.Release(file)
 	size, err := file.Size()
 	if err != nil {
 		return err
 	}
-	if size > int64(r.lengthBytes()) || r.state == format.ShardFinalized && size != int64(r.end)*layout.BlockSize {
+	if size > int64(r.LengthBytes()) || r.State == format.ShardFinalized && size != int64(r.End)*layout.BlockSize {
 		return errs.New(errs.Internal, "", "I8: the file has %d bytes", size)
 	}
 	at := layout.ShardOffset(0)
 	for j := range list {
 		e := &list[j]
-		if e.unit == 0 {
+		if e.Unit == 0 {
 			continue
 		}
 		if err := s.checkUnit(file, e, r); err != nil {
 			return err
 		}
-		if err := checkZeros(file, int64(at), min(int64(e.offset), size)); err != nil {
+		if err := checkZeros(file, int64(at), min(int64(e.Offset), size)); err != nil {
 			return err
 		}
-		at = e.end()
+		at = e.End()
 	}
 	return checkZeros(file, int64(at), size)
 }
 
-func (s *Store) checkUnit(file *handle, e *entry, r *row) error {
-	if e.state == logged {
+func (s *Store) checkUnit(file *datafile.File, e *shardtable.Entry, r *shardtable.Row) error {
+	if e.State == shardtable.Logged {
 		_, _, err := s.readLogged(e)
-		return errs.As(err, errs.Internal, "I5: stripe %d in the log", e.seq)
+		return errs.As(err, errs.Internal, "I5: stripe %d in the log", e.Seq)
 	}
-	if e.record != nil {
+	if e.Record != nil {
 		return nil
 	}
-	v, err := format.ParseView(e.large)
+	v, err := format.ParseView(e.Large)
 	if err == nil {
 		_, err = readVerified(file, &v, nil)
 	}
-	return errs.As(err, errs.Internal, "I1: stripe %d of shard %v", e.seq, r.key())
+	return errs.As(err, errs.Internal, "I1: stripe %d of shard %v", e.Seq, r.Key())
 }
 
-func checkZeros(file *handle, from, to int64) error {
+func checkZeros(file *datafile.File, from, to int64) error {
 	if from >= to {
 		return nil
 	}
@@ -154,13 +160,13 @@ func checkZeros(file *handle, from, to int64) error {
 // checkStrays: no record and no file without its shard.
 func (s *Store) checkStrays() error {
 	for _, kind := range [...]byte{format.KindStripe, format.KindDoubt} {
-		it, err := s.index.keysOfKind(kind)
+		it, err := s.index.KeysOfKind(kind)
 		if err != nil {
 			return err
 		}
-		err = each(it, func(key, _ []byte) error {
+		err = index.Each(it, func(key, _ []byte) error {
 			k, _, _, ok := format.DecodeStripeKey(key)
-			if _, known := s.table.slots[k]; !ok || !known {
+			if _, known := s.table.Lookup(k); !ok || !known {
 				return errs.New(errs.Internal, "check index", "I6: a record of shard %v, which is not here", k)
 			}
 			return nil
@@ -169,29 +175,14 @@ func (s *Store) checkStrays() error {
 			return err
 		}
 	}
-	names, err := s.data.List(shardDir)
+	names, err := s.data.List(device.ShardDir)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
 		k, g, ok := format.ParseShardFileName(name)
-		if i, known := s.table.slots[k]; !ok || !known || s.table.row(i).generation != g {
+		if i, known := s.table.Lookup(k); !ok || !known || s.table.Row(i).Generation != g {
 			return errs.New(errs.Internal, "check files", "I6: the file %s belongs to no shard", name)
-		}
-	}
-	return nil
-}
-
-// check: the log keeps within its bound and its marks in order.
-func (l *appendLog) check() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.freedLSN > l.durable || l.durable >= l.next {
-		return errs.New(errs.Internal, "check log", "I5: freed %d, durable %d, next %d", l.freedLSN, l.durable, l.next)
-	}
-	for _, f := range l.files {
-		if f.end > f.size {
-			return errs.New(errs.Internal, "check log", "I5: %s is %d bytes long and used up to %d", f.name, f.size, f.end)
 		}
 	}
 	return nil

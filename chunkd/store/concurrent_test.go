@@ -3,7 +3,6 @@ package store
 import (
 	"bytes"
 	"errors"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -11,7 +10,6 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
 	"strake/proto/frame"
 )
 
@@ -107,56 +105,6 @@ func (w *racer) fence() {
 	if err != nil || len(first) != len(again) || int64(len(first)) < before || w.synced.Load() > int64(len(first)) {
 		w.t.Errorf("shard %d: %d synced, the fence lists %d, then %d of %d synced: %v", w.id, before, len(first), len(again), w.synced.Load(), err)
 	}
-}
-
-// TestAppendsThatWaitShareOneWriteOfTheLog holds the first write of the log until all
-// other appends, each of another volume, wait for the next: one write takes them all.
-func TestAppendsThatWaitShareOneWriteOfTheLog(t *testing.T) {
-	const writers = 7 // what one batch holds at least: 32 KiB
-	disk := vfs.NewFault(newMem())
-	s := opened(t, formatted(t, disk))
-	for id := range writers {
-		ok(t, s.Create(testSpec(segment(id+1))))
-	}
-	isLog := map[string]bool{}
-	for _, f := range s.log.files {
-		isLog[f.name] = true
-	}
-	waiting := func() int {
-		s.log.mu.Lock()
-		defer s.log.mu.Unlock()
-		if s.log.waiting == nil {
-			return 0
-		}
-		return len(s.log.waiting.records)
-	}
-	start, before := s.log.next, s.Counters().Fsyncs
-	var writes atomic.Int64
-	disk.Hook(func(op vfs.Op) error {
-		if op.Kind == vfs.OpWrite && isLog[op.Path] && writes.Add(1) == 1 {
-			for here := int(s.log.next - start); waiting() < writers-here; {
-				runtime.Gosched() // the goroutine that writes has the log's writeMu
-			}
-		}
-		return nil
-	})
-	var wg sync.WaitGroup
-	for id := range writers {
-		wg.Go(func() {
-			a := unitOf(segment(id+1), 5, 1, 0, 4096)
-			a.Durable = true
-			if err := s.Append(a); err != nil {
-				t.Error(err)
-			}
-		})
-	}
-	wg.Wait()
-	if n, syncs := writes.Load(), s.Counters().Fsyncs-before; n > 2 || syncs > 2 {
-		t.Errorf("%d durable appends took %d writes and %d syncs, want at most 2", writers, n, syncs)
-	}
-	disk.Heal()
-	ok(t, s.Check())
-	ok(t, s.Close())
 }
 
 // oneTurn is a device that does one thing at a time: who is in turn has it.

@@ -4,6 +4,10 @@ import (
 	"slices"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/crccache"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -14,7 +18,7 @@ import (
 func (s *Store) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte, error) {
 	r, file, sh, err := s.openRead(ref)
 	if err != nil {
-		return nil, typedRead(err, "read headers of shard %v", ref.ShardKey)
+		return nil, device.WrapRead(err, "read headers of shard %v", ref.ShardKey)
 	}
 	defer s.closeRead(file, sh)
 	type found struct {
@@ -23,14 +27,14 @@ func (s *Store) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte,
 	}
 	var list []found
 	for _, g := range ranges {
-		err := r.checkRange(g)
+		err := r.CheckRange(g)
 		if err == nil {
 			err = s.cover(sh, ref, g, func(v *format.View, header []byte) {
 				list = append(list, found{v.Offset, slices.Clone(header)})
 			})
 		}
 		if err != nil {
-			return nil, typedRead(err, "read headers of shard %v", ref.ShardKey)
+			return nil, device.WrapRead(err, "read headers of shard %v", ref.ShardKey)
 		}
 	}
 	slices.SortFunc(list, func(a, b found) int { return int(a.offset - b.offset) })
@@ -48,14 +52,14 @@ func (s *Store) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte,
 func (s *Store) CRCs(ref frame.ShardRef, ranges []frame.ReadRange, dst []uint32) ([]uint32, error) {
 	r, file, sh, err := s.openRead(ref)
 	if err != nil {
-		return dst, typedRead(err, "read checksums of shard %v", ref.ShardKey)
+		return dst, device.WrapRead(err, "read checksums of shard %v", ref.ShardKey)
 	}
 	defer s.closeRead(file, sh)
 	for _, g := range ranges {
-		if err = r.checkRange(g); err != nil {
+		if err = r.CheckRange(g); err != nil {
 			break
 		}
-		if r.state == format.ShardFinalized {
+		if r.State == format.ShardFinalized {
 			dst, err = s.cachedCRCs(ref, g, dst)
 		} else {
 			dst, err = s.rangeCRCs(sh, ref, g, dst)
@@ -65,32 +69,24 @@ func (s *Store) CRCs(ref frame.ShardRef, ranges []frame.ReadRange, dst []uint32)
 		}
 	}
 	if err != nil {
-		return dst, typedRead(err, "read checksums of shard %v", ref.ShardKey)
+		return dst, device.WrapRead(err, "read checksums of shard %v", ref.ShardKey)
 	}
 	return dst, nil
 }
 
 // rangeCRCs reads the checksums of one range from the headers.
-func (s *Store) rangeCRCs(sh *shard, ref frame.ShardRef, g frame.ReadRange, dst []uint32) ([]uint32, error) {
+func (s *Store) rangeCRCs(sh *shardtable.Shard, ref frame.ShardRef, g frame.ReadRange, dst []uint32) ([]uint32, error) {
 	at := len(dst)
 	for range g.Length / layout.BlockSize {
 		dst = append(dst, 0)
 	}
-	return dst, s.cover(sh, ref, g, func(v *format.View, _ []byte) { copyCRCs(dst[at:], g.Offset, v) })
-}
-
-// copyCRCs fills in what a header knows of dst, the checksums of the blocks from an offset on.
-func copyCRCs(dst []uint32, from layout.ShardOffset, v *format.View) {
-	end := from + layout.ShardOffset(len(dst))*layout.BlockSize
-	for o := max(from, v.Offset); o < min(end, v.End()); o += layout.BlockSize {
-		dst[(o-from)/layout.BlockSize] = v.BlockCRC(int((o - v.Offset) / layout.BlockSize))
-	}
+	return dst, s.cover(sh, ref, g, func(v *format.View, _ []byte) { crccache.CopyCRCs(dst[at:], g.Offset, v) })
 }
 
 // cover visits the headers of all stripes with bytes in a range. First those in
 // memory and in the log, then the index: one that moves meanwhile is visited
 // twice, never missed.
-func (s *Store) cover(sh *shard, ref frame.ShardRef, g frame.ReadRange, visit func(v *format.View, header []byte)) error {
+func (s *Store) cover(sh *shardtable.Shard, ref frame.ShardRef, g frame.ReadRange, visit func(v *format.View, header []byte)) error {
 	end := g.Offset + layout.ShardOffset(g.Length)
 	if sh != nil {
 		if err := s.coverEntries(sh, g.Offset, end, visit); err != nil {
@@ -100,20 +96,20 @@ func (s *Store) cover(sh *shard, ref frame.ShardRef, g frame.ReadRange, visit fu
 	return s.coverIndex(ref.ShardKey, g.Offset, end, visit)
 }
 
-func (s *Store) coverEntries(sh *shard, from, to layout.ShardOffset, visit func(v *format.View, header []byte)) error {
+func (s *Store) coverEntries(sh *shardtable.Shard, from, to layout.ShardOffset, visit func(v *format.View, header []byte)) error {
 	var headers [][]byte
-	var inLog []entry
-	sh.mu.Lock()
-	for i := sh.firstAt(from); i < len(sh.entries) && sh.entries[i].offset < to; i++ {
-		switch e := &sh.entries[i]; {
-		case e.unit == 0 || e.state == writing:
-		case e.inMemory():
-			headers = append(headers, slices.Clone(e.headerBytes()))
+	var inLog []shardtable.Entry
+	sh.Mu.Lock()
+	for i := sh.FirstAt(from); i < len(sh.Entries) && sh.Entries[i].Offset < to; i++ {
+		switch e := &sh.Entries[i]; {
+		case e.Unit == 0 || e.State == shardtable.Writing:
+		case e.InMemory():
+			headers = append(headers, slices.Clone(e.HeaderBytes()))
 		default:
 			inLog = append(inLog, *e)
 		}
 	}
-	sh.mu.Unlock()
+	sh.Mu.Unlock()
 	for i := range inLog {
 		header, err := s.loggedHeader(sh, &inLog[i])
 		if err != nil {
@@ -135,19 +131,19 @@ func (s *Store) coverEntries(sh *shard, from, to layout.ShardOffset, visit func(
 
 // loggedHeader reads the header of a logged entry; nil when it moved to the index
 // while it was read.
-func (s *Store) loggedHeader(sh *shard, e *entry) ([]byte, error) {
-	header := make([]byte, e.header)
-	_, err := e.file.file.ReadAt(header, e.pos+format.LogHeadLen)
+func (s *Store) loggedHeader(sh *shardtable.Shard, e *shardtable.Entry) ([]byte, error) {
+	header := make([]byte, e.HeaderLen)
+	_, err := e.File.File.ReadAt(header, e.Pos+format.LogHeadLen)
 	if err == nil {
-		_, err = checkRecord(sh.ref.ShardKey, e.offset, e.seq, header)
+		_, err = index.CheckRecord(sh.Ref.ShardKey, e.Offset, e.Seq, header)
 	}
 	if err == nil {
 		return header, nil
 	}
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	i, found := sh.search(e.offset, e.seq)
-	if !found || sh.entries[i].lsn != e.lsn {
+	sh.Mu.Lock()
+	defer sh.Mu.Unlock()
+	i, found := sh.Search(e.Offset, e.Seq)
+	if !found || sh.Entries[i].LSN != e.LSN {
 		return nil, nil
 	}
 	return nil, err
@@ -155,7 +151,7 @@ func (s *Store) loggedHeader(sh *shard, e *entry) ([]byte, error) {
 
 // coverIndex visits the stripes in the index with bytes in [from, to).
 func (s *Store) coverIndex(key layout.ShardKey, from, to layout.ShardOffset, visit func(v *format.View, header []byte)) (err error) {
-	it, err := s.index.keysOf(format.KindStripe, key)
+	it, err := s.index.KeysOf(format.KindStripe, key)
 	if err != nil {
 		return err
 	}
@@ -164,9 +160,9 @@ func (s *Store) coverIndex(key layout.ShardKey, from, to layout.ShardOffset, vis
 			err = errs.As(e, errs.Corrupt, "read index")
 		}
 	}()
-	ok, err := seekCovering(it, key, from)
+	ok, err := index.SeekCovering(it, key, from)
 	for ; ok && err == nil; ok = it.Next() {
-		v, err := recordView(it)
+		v, err := index.RecordView(it)
 		if err != nil {
 			return err
 		}
@@ -180,18 +176,34 @@ func (s *Store) coverIndex(key layout.ShardKey, from, to layout.ShardOffset, vis
 	return err
 }
 
-// seekCovering moves to the last stripe with bytes that begins at or before off,
-// or else to the first after it.
-func seekCovering(it Iterator, key layout.ShardKey, off layout.ShardOffset) (ok bool, err error) {
-	after := format.AppendStripeKey(make([]byte, 0, 32), format.KindStripe, key, off+1, 0)
-	for ok = it.SeekLT(after); ok; ok = it.Prev() {
-		v, err := recordView(it)
-		if err != nil {
-			return false, err
+// cachedCRCs is rangeCRCs for a finalized shard.
+func (s *Store) cachedCRCs(ref frame.ShardRef, g frame.ReadRange, dst []uint32) ([]uint32, error) {
+	block, end := uint32(g.Offset/layout.BlockSize), uint32((g.Offset+layout.ShardOffset(g.Length))/layout.BlockSize)
+	for block < end {
+		index := block / crccache.SpanBlocks
+		var crcs [crccache.SpanBlocks]uint32
+		if !s.crcs.Get(ref, index, &crcs) {
+			if err := s.loadSpan(ref, index, &crcs); err != nil {
+				return dst, err
+			}
 		}
-		if v.Unit > 0 {
-			return true, nil
-		}
+		stop := min(end, (index+1)*crccache.SpanBlocks)
+		dst = append(dst, crcs[block-index*crccache.SpanBlocks:stop-index*crccache.SpanBlocks]...)
+		block = stop
 	}
-	return it.SeekGE(after), nil
+	return dst, nil
+}
+
+// loadSpan reads a span from the index. The other spans of its units are kept as well: their
+// header is read and verified already, which is nearly all that a miss costs.
+func (s *Store) loadSpan(ref frame.ShardRef, index uint32, crcs *[crccache.SpanBlocks]uint32) error {
+	from := layout.ShardOffset(index) * crccache.SpanBytes
+	err := s.coverIndex(ref.ShardKey, from, from+crccache.SpanBytes, func(v *format.View, _ []byte) {
+		crccache.CopyCRCs(crcs[:], from, v)
+		s.crcs.PutUnit(ref, v)
+	})
+	if err == nil {
+		s.crcs.Put(ref, index, crcs)
+	}
+	return err
 }

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"strake/chunkd/store/internal/device"
 	"strake/internal/vfs"
 	"strake/internal/yield"
 )
@@ -70,7 +71,7 @@ func besideInference() Options {
 	return opts
 }
 
-type shortPieces struct{ atOnce }
+type shortPieces struct{ device.Unqueued }
 
 func (shortPieces) Piece() int { return 8 << 10 }
 

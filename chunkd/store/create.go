@@ -6,6 +6,10 @@ import (
 	"sync"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -16,13 +20,13 @@ import (
 // before anything is written.
 func (s *Store) Create(spec ShardSpec) error {
 	if err := s.create(&spec); err != nil {
-		return typed(err, "create shard %v", spec.Key)
+		return device.Wrap(err, "create shard %v", spec.Key)
 	}
 	return nil
 }
 
 func (s *Store) create(spec *ShardSpec) error {
-	if err := s.dev.err(); err != nil {
+	if err := s.dev.Err(); err != nil {
 		return err
 	}
 	if err := s.checkSpec(spec); err != nil {
@@ -43,7 +47,7 @@ func (s *Store) create(spec *ShardSpec) error {
 		return err
 	}
 	err := s.writeShard(spec)
-	s.unreserve(int64(spec.Length)) // the row takes over the charge
+	s.table.Unreserve(int64(spec.Length)) // the row takes over the charge
 	return err
 }
 
@@ -65,15 +69,13 @@ func (s *Store) checkSpec(spec *ShardSpec) error {
 
 // sameSpec tells whether the shard exists, and a Conflict when it differs.
 func (s *Store) sameSpec(spec *ShardSpec) (exists bool, err error) {
-	s.table.mu.RLock()
-	i, exists := s.table.slots[spec.Key]
-	s.table.mu.RUnlock()
+	i, exists := s.table.Lookup(spec.Key)
 	if !exists {
 		return false, nil
 	}
-	r := s.table.row(i)
-	if r.generation != spec.Generation || r.volume != spec.Volume || r.epoch != spec.Epoch || r.geometry != spec.Geometry ||
-		int64(r.length)*layout.BlockSize != int64(spec.Length) || r.flags&format.FlagMap != 0 != spec.Map {
+	r := s.table.Row(i)
+	if r.Generation != spec.Generation || r.Volume != spec.Volume || r.Epoch != spec.Epoch || r.Geometry != spec.Geometry ||
+		int64(r.Length)*layout.BlockSize != int64(spec.Length) || r.Flags&format.FlagMap != 0 != spec.Map {
 		return true, errs.New(errs.Conflict, "", "it exists with another specification")
 	}
 	return true, nil
@@ -90,7 +92,7 @@ func (s *Store) checkTombstone(spec *ShardSpec) error {
 }
 
 func (s *Store) tombstone(key layout.ShardKey) (layout.Generation, bool, error) {
-	v, ok, err := s.index.get(format.AppendShardKey(nil, format.KindTombstone, key))
+	v, ok, err := s.index.Get(format.AppendShardKey(nil, format.KindTombstone, key))
 	if err != nil || !ok {
 		return 0, false, err
 	}
@@ -101,7 +103,7 @@ func (s *Store) tombstone(key layout.ShardKey) (layout.Generation, bool, error) 
 // writeShard makes the data file, durably, and then the record that promises it.
 // A file without a record is removed by the next Open.
 func (s *Store) writeShard(spec *ShardSpec) error {
-	path := fileName{spec.Key, spec.Generation}.path()
+	path := datafile.Name{Key: spec.Key, Generation: spec.Generation}.Path()
 	if err := s.data.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err // left by a create that failed
 	}
@@ -112,7 +114,7 @@ func (s *Store) writeShard(spec *ShardSpec) error {
 	if err := f.Close(); err != nil {
 		return err
 	}
-	if err := s.data.SyncDir(shardDir); err != nil {
+	if err := s.data.SyncDir(device.ShardDir); err != nil {
 		return err
 	}
 	rec := format.Shard{Key: spec.Key, Generation: spec.Generation, State: format.ShardOpen, Geometry: spec.Geometry,
@@ -120,25 +122,15 @@ func (s *Store) writeShard(spec *ShardSpec) error {
 	if spec.Map {
 		rec.Flags |= format.FlagMap
 	}
-	b := s.batch()
-	if err := putShard(b, &rec); err != nil {
+	b := s.index.NewBatch()
+	if err := index.PutShard(b, &rec); err != nil {
 		return err
 	}
 	if err := s.commit(b); err != nil {
 		return err
 	}
-	s.table.insert(rowOf(&rec))
+	s.table.Insert(shardtable.RowOf(&rec))
 	return nil
-}
-
-// rowOf gives the row of a record; what an open shard stores is counted apart.
-func rowOf(rec *format.Shard) row {
-	return row{
-		volume: rec.Volume, epoch: rec.Epoch, fence: rec.Fence, segment: rec.Key.Segment, shard: rec.Key.Shard,
-		length: uint32(rec.Length / layout.BlockSize), end: uint32(rec.Seal.Length / layout.BlockSize),
-		stored: uint32(rec.Stored / layout.BlockSize), stripes: rec.Seal.Count, generation: rec.Generation,
-		geometry: rec.Geometry, state: rec.State, flags: rec.Flags, fenced: rec.Fence != 0,
-	}
 }
 
 func goneFromIndex(key layout.ShardKey) error {

@@ -3,8 +3,12 @@ package store
 import (
 	"errors"
 	"io/fs"
+	"time"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/proto/frame"
 )
@@ -16,7 +20,7 @@ import (
 // nobody would delete what it makes. StaleGeneration: another generation is here.
 func (s *Store) Delete(ref frame.ShardRef) error {
 	if err := s.delete(ref); err != nil {
-		return typed(err, "delete shard %v", ref.ShardKey)
+		return device.Wrap(err, "delete shard %v", ref.ShardKey)
 	}
 	return nil
 }
@@ -29,33 +33,33 @@ func (s *Store) Discard(ref frame.ShardRef) error {
 	if errs.KindOf(err) == errs.NotHere {
 		return nil
 	}
-	return typed(err, "discard shard %v", ref.ShardKey)
+	return device.Wrap(err, "discard shard %v", ref.ShardKey)
 }
 
 func (s *Store) delete(ref frame.ShardRef) error { return s.remove(ref, true) }
 
 func (s *Store) remove(ref frame.ShardRef, tombstone bool) error {
-	if err := s.dev.err(); err != nil {
+	if err := s.dev.Err(); err != nil {
 		return err
 	}
-	sh, err := s.table.pin(ref)
+	sh, err := s.table.Pin(ref)
 	if err != nil && !tombstone {
 		return err
 	}
 	if err != nil {
 		return s.forbid(ref, err)
 	}
-	defer s.table.unpin(sh)
-	if err := sh.enterAlone(func() error { return nil }); err != nil {
+	defer s.table.Unpin(sh)
+	if err := sh.EnterExclusive(func() error { return nil }); err != nil {
 		return nil // deleted meanwhile
 	}
 	defer s.kick()
-	defer sh.leaveAlone()
+	defer sh.LeaveExclusive()
 	if err := s.bury(ref, tombstone); err != nil {
 		return err
 	}
 	s.forget(sh)
-	return s.unlink(fileName{ref.ShardKey, ref.Generation})
+	return s.unlink(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation})
 }
 
 // forbid deals with a shard that is not here, for the reason why: it never comes.
@@ -66,7 +70,7 @@ func (s *Store) forbid(ref frame.ShardRef, why error) error {
 	if g, ok, err := s.tombstone(ref.ShardKey); err != nil || ok && g >= ref.Generation {
 		return err
 	}
-	switch _, _, err := s.table.find(ref); {
+	switch _, _, err := s.table.Find(ref); {
 	case err == nil: // created meanwhile
 		return errs.New(errs.Busy, "", "shard %v was just created", ref.ShardKey).WithHint("delete it again")
 	case errs.KindOf(err) != errs.NotHere:
@@ -81,7 +85,7 @@ func (s *Store) forbid(ref frame.ShardRef, why error) error {
 // bury takes the shard's records away, for a tombstone where one is wanted.
 func (s *Store) bury(ref frame.ShardRef, tombstone bool) (err error) {
 	k := ref.ShardKey
-	b := s.batch()
+	b := s.index.NewBatch()
 	if tombstone {
 		err = b.Set(format.AppendShardKey(nil, format.KindTombstone, k), format.AppendTombstone(nil, ref.Generation), nil)
 	}
@@ -96,37 +100,84 @@ func (s *Store) bury(ref frame.ShardRef, tombstone bool) (err error) {
 }
 
 // forget drops what memory holds of a deleted shard.
-func (s *Store) forget(sh *shard) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	sh.gone = true
-	sh.drop(func(e *entry) bool {
+func (s *Store) forget(sh *shardtable.Shard) {
+	sh.Mu.Lock()
+	defer sh.Mu.Unlock()
+	sh.Gone = true
+	sh.Drop(func(e *shardtable.Entry) bool {
 		s.giveBack(e)
 		return true
 	})
-	if sh.dirty != nil {
-		s.files.release(sh.dirty)
-		sh.dirty = nil
+	if sh.Dirty != nil {
+		s.files.Release(sh.Dirty)
+		sh.Dirty = nil
 	}
-	s.table.remove(sh.slot)
+	s.table.Remove(sh.Slot)
 }
 
 // unlink removes a data file. Should it fail, the next Open removes it: the
 // tombstone stands.
-func (s *Store) unlink(name fileName) error {
-	var last *handle
+func (s *Store) unlink(name datafile.Name) error {
+	var last *datafile.File
 	if s.opts.Yield.Asked() {
-		last, _ = s.files.acquire(name) // without one the file goes at once
+		last, _ = s.files.Acquire(name) // without one the file goes at once
 	}
 	if last != nil {
-		defer s.files.release(last)
+		defer s.files.Release(last)
 	}
-	users := s.files.forget(name)
-	if err := s.data.Remove(name.path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	users := s.files.Forget(name)
+	if err := s.data.Remove(name.Path()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	if last != nil && users == 1 {
 		s.shrinkLater(last)
 	}
-	return s.data.SyncDir(shardDir)
+	return s.data.SyncDir(device.ShardDir)
+}
+
+// Removed files are freed by shrinkStep bytes each shrinkPause, about 400 MiB a second. Up
+// to maxShrinking wait for that; others go at once.
+const (
+	shrinkStep   = 512 << 10
+	shrinkPause  = time.Millisecond
+	maxShrinking = 16
+)
+
+// shrinkLater hands a removed file that nobody else uses to the shrinker.
+func (s *Store) shrinkLater(file *datafile.File) {
+	s.files.Retain(file)
+	select {
+	case s.removed <- file:
+	default:
+		s.files.Release(file)
+	}
+}
+
+// shrinker frees removed files in steps, for as long as somebody waits for short answers.
+// The kernel keeps its processor for a millisecond for every few MiB of pages that it frees,
+// and many shards go at the same moment. What is left of a file goes when it is closed.
+func (s *Store) shrinker() {
+	for {
+		select {
+		case file := <-s.removed:
+			s.shrink(file)
+			s.files.Release(file)
+		case <-s.stop:
+			if len(s.removed) == 0 {
+				return
+			}
+		}
+	}
+}
+
+func (s *Store) shrink(file *datafile.File) {
+	for size, err := file.Size(); err == nil && size > shrinkStep && s.opts.Yield.Asked(); {
+		size -= shrinkStep
+		err = file.Truncate(size)
+		select {
+		case <-s.stop:
+			return
+		case <-time.After(shrinkPause):
+		}
+	}
 }

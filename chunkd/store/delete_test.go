@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
 	"strake/internal/errs"
 	"strake/internal/vfs"
 	"strake/internal/yield"
@@ -41,9 +43,9 @@ func TestBesideShortReadsAFileGoesInStepsButNeverUnderAReader(t *testing.T) {
 				opts.Yield.Ask()
 			}
 			if c.read {
-				file, err := s.files.acquire(fileName{testRef(1).ShardKey, 1})
+				file, err := s.files.Acquire(datafile.Name{Key: testRef(1).ShardKey, Generation: 1})
 				ok(t, err)
-				defer s.files.release(file)
+				defer s.files.Release(file)
 			}
 			n := 0
 			fsys.Hook(func(op vfs.Op) error {
@@ -67,12 +69,12 @@ func TestAReadThatADeleteOvertakesFindsNoShard(t *testing.T) {
 	s := opened(t, fsys)
 	defer s.Close()
 	ok(t, s.Finalize(testRef(1), 1, sealOf(appended(t, s, 1, 4096)...)))
-	s.files.close() // the read has to open the file
+	s.files.Close() // the read has to open the file
 	opening, removing, read := make(chan struct{}), make(chan struct{}), make(chan error)
 	var got error
 	fsys.Hook(func(op vfs.Op) error {
 		switch {
-		case !strings.HasPrefix(op.Path, shardDir):
+		case !strings.HasPrefix(op.Path, device.ShardDir):
 		case op.Kind == vfs.OpOpen:
 			close(opening)
 			<-removing
@@ -89,7 +91,7 @@ func TestAReadThatADeleteOvertakesFindsNoShard(t *testing.T) {
 	<-opening
 	ok(t, s.Delete(testRef(1)))
 	is(t, got, errs.NotHere)
-	if n := len(s.files.open); n != 0 {
+	if n := s.files.Len(); n != 0 {
 		t.Errorf("%d files stay open", n)
 	}
 }

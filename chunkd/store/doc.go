@@ -5,6 +5,9 @@
 // It does not know volumes' owners, tokens, classes or the network; it does not
 // verify what it reads for a client (the client does), nor repair.
 //
+// This package holds the operations. Its parts are under internal: device (access to the
+// disk), index, applog (the log of small appends), datafile, crccache and shardtable.
+//
 // # Where a unit is
 //
 // A large unit is written to the shard's data file at once, past the page cache
@@ -51,17 +54,15 @@
 //
 // # Concurrency
 //
-// Locks, in the order in which they are taken: moveMu, shard.syncMu (in the order
-// of keys), shard.mu, then table.mu, appendLog.mu or handles.mu, which are leaves.
-// Appends and reads of one shard run beside each other; shard.mu is held to look
-// and to enter, not across I/O but where admit.go says so. A fence, finalize or
-// delete is alone in its shard (shard.go tells how). The goroutines are the
-// mover and the shrinker; Close waits for them.
+// Locks are taken in this order: moveMu, Shard.SyncMu (by key), Shard.Mu, then the lock of
+// the table, the log or the file cache, which are leaves. Appends and reads of one shard run
+// concurrently; Shard.Mu is not held across I/O except where admit.go says so. A fence,
+// finalize or delete has its shard to itself. The goroutines are the mover and the shrinker;
+// Close waits for them.
 //
-// Turns. What the store writes by itself (the log, the index, moves and the syncs
-// of both) waits for the device's scheduler (Queue), in pieces, and with shards
-// entered or closed to others. An append that was given a turn may wait for such a
-// shard, so the Queue's patience has a bound: else the two could wait for each other.
+// The store's own writes (log, index, moves and their syncs) wait for the device's scheduler
+// (Queue), in pieces, while they hold shards. An append that the scheduler has dispatched may
+// wait for such a shard, so the Queue's wait has a timeout; otherwise the two could deadlock.
 //
 // # What is assumed of the disk
 //

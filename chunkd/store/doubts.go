@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -12,11 +14,11 @@ import (
 // doubtsOf visits the stripes that were durable in a shard and are damaged
 // beyond their record.
 func (s *Store) doubtsOf(key layout.ShardKey, visit func(offset layout.ShardOffset, seq layout.Seq, unit uint32) error) error {
-	it, err := s.index.keysOf(format.KindDoubt, key)
+	it, err := s.index.KeysOf(format.KindDoubt, key)
 	if err != nil {
 		return err
 	}
-	return each(it, func(k, value []byte) error {
+	return index.Each(it, func(k, value []byte) error {
 		_, offset, seq, ok := format.DecodeStripeKey(k)
 		unit, err := format.DecodeDoubt(value)
 		if !ok || err != nil {
@@ -27,12 +29,12 @@ func (s *Store) doubtsOf(key layout.ShardKey, visit func(offset layout.ShardOffs
 }
 
 // addDoubts adds the doubts to a fenced shard's list.
-func (s *Store) addDoubts(sh *shard, list []Fenced) ([]Fenced, error) {
-	if !s.table.row(sh.slot).doubts {
+func (s *Store) addDoubts(sh *shardtable.Shard, list []Fenced) ([]Fenced, error) {
+	if !s.table.Row(sh.Slot).Doubts {
 		return list, nil
 	}
-	err := s.doubtsOf(sh.ref.ShardKey, func(_ layout.ShardOffset, seq layout.Seq, _ uint32) error {
-		list = append(list, Fenced{Seq: seq, Err: doubtful(sh.ref.ShardKey, seq)})
+	err := s.doubtsOf(sh.Ref.ShardKey, func(_ layout.ShardOffset, seq layout.Seq, _ uint32) error {
+		list = append(list, Fenced{Seq: seq, Err: doubtful(sh.Ref.ShardKey, seq)})
 		return nil
 	})
 	slices.SortStableFunc(list, func(a, b Fenced) int { return cmp.Compare(a.Seq, b.Seq) })

@@ -4,6 +4,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/planted"
@@ -20,41 +24,41 @@ import (
 // one that the shard can't tell of. An error of the whole call means that it
 // can't tell of any. A repeat gives the list again.
 func (s *Store) Fence(ref frame.ShardRef, epoch layout.Epoch) ([]Fenced, error) {
-	if s.leaseOver(ref.ShardKey) {
+	if s.quiet.leaseOver(s.opts.Clock, ref.ShardKey) {
 		return s.listUnfenced(ref)
 	}
 	list, err := s.fence(ref, epoch)
 	if err != nil {
-		return nil, typed(err, "fence shard %v at epoch %d", ref.ShardKey, epoch)
+		return nil, device.Wrap(err, "fence shard %v at epoch %d", ref.ShardKey, epoch)
 	}
 	return list, nil
 }
 
 func (s *Store) fence(ref frame.ShardRef, epoch layout.Epoch) ([]Fenced, error) {
-	if err := s.dev.err(); err != nil {
+	if err := s.dev.Err(); err != nil {
 		return nil, err
 	}
-	sh, err := s.table.pin(ref)
+	sh, err := s.table.Pin(ref)
 	if err != nil {
 		return nil, err
 	}
-	defer s.table.unpin(sh)
-	if err := sh.enterAlone(func() error { return s.raiseFence(sh, epoch) }); err != nil {
+	defer s.table.Unpin(sh)
+	if err := sh.EnterExclusive(func() error { return s.raiseFence(sh, epoch) }); err != nil {
 		return nil, err
 	}
 	defer s.kick()
-	defer sh.leaveAlone()
+	defer sh.LeaveExclusive()
 	err = s.settle(sh, func(b *pebble.Batch) error { return s.putFence(b, sh, epoch) })
 	if err != nil {
 		return nil, err
 	}
-	s.table.update(sh.slot, func(r *row) {
-		r.fenced = true
-		if r.state == format.ShardOpen {
-			r.state = format.ShardFenced
+	s.table.Update(sh.Slot, func(r *shardtable.Row) {
+		r.Fenced = true
+		if r.State == format.ShardOpen {
+			r.State = format.ShardFenced
 		}
 	})
-	if r := s.table.row(sh.slot); r.flags&format.FlagDoubtful != 0 {
+	if r := s.table.Row(sh.Slot); r.Flags&format.FlagDoubtful != 0 {
 		return nil, errs.New(errs.Corrupt, "", "stripes that were durable may be missing from this shard").
 			WithHint("the shard is rebuilt after recovery from the others")
 	}
@@ -62,47 +66,47 @@ func (s *Store) fence(ref frame.ShardRef, epoch layout.Epoch) ([]Fenced, error) 
 }
 
 // raiseFence refuses lower epochs, in memory. Called with sh.mu held.
-func (s *Store) raiseFence(sh *shard, epoch layout.Epoch) error {
-	r := s.table.row(sh.slot)
-	if epoch < r.minEpoch() || epoch == 0 {
+func (s *Store) raiseFence(sh *shardtable.Shard, epoch layout.Epoch) error {
+	r := s.table.Row(sh.Slot)
+	if epoch < r.MinEpoch() || epoch == 0 {
 		return staleEpoch(&r, epoch)
 	}
-	s.table.update(sh.slot, func(r *row) {
-		r.fenced = r.fenced && r.fence == epoch
-		r.fence = epoch
+	s.table.Update(sh.Slot, func(r *shardtable.Row) {
+		r.Fenced = r.Fenced && r.Fence == epoch
+		r.Fence = epoch
 	})
 	return nil
 }
 
-func (s *Store) putFence(b *pebble.Batch, sh *shard, epoch layout.Epoch) error {
+func (s *Store) putFence(b *pebble.Batch, sh *shardtable.Shard, epoch layout.Epoch) error {
 	if planted.Is(planted.FenceNotPersisted) {
 		return nil
 	}
-	rec, err := s.loadShard(sh.ref.ShardKey)
+	rec, err := s.loadShard(sh.Ref.ShardKey)
 	if err != nil {
 		return err
 	}
 	rec.Fence = epoch
-	rec.Flags |= s.table.row(sh.slot).flags & format.FlagDoubtful
+	rec.Flags |= s.table.Row(sh.Slot).Flags & format.FlagDoubtful
 	if rec.State == format.ShardOpen {
 		rec.State = format.ShardFenced
 	}
-	return putShard(b, &rec)
+	return index.PutShard(b, &rec)
 }
 
 // CheckRecovery tells whether the shard is fenced, durably, at exactly this
 // epoch: only then may a recovery read or list it.
 func (s *Store) CheckRecovery(ref frame.ShardRef, epoch layout.Epoch) error {
 	const op = "recover from shard %v"
-	_, r, err := s.table.find(ref)
+	_, r, err := s.table.Find(ref)
 	switch {
 	case err != nil:
 		return errs.Wrap(err, op, ref.ShardKey)
-	case epoch < r.fence && !planted.Is(planted.FenceNotOnRecoveryReads):
+	case epoch < r.Fence && !planted.Is(planted.FenceNotOnRecoveryReads):
 		return errs.Wrap(staleEpoch(&r, epoch), op, ref.ShardKey)
 	case planted.Is(planted.FenceNotOnRecoveryReads):
-	case r.fence != epoch || !r.fenced:
-		return errs.Wrap(errs.New(errs.Conflict, "", "it is fenced at epoch %d, not %d", r.fence, epoch).
+	case r.Fence != epoch || !r.Fenced:
+		return errs.Wrap(errs.New(errs.Conflict, "", "it is fenced at epoch %d, not %d", r.Fence, epoch).
 			WithHint("fence it first"), op, ref.ShardKey)
 	}
 	return nil
@@ -111,8 +115,8 @@ func (s *Store) CheckRecovery(ref frame.ShardRef, epoch layout.Epoch) error {
 // CheckReader refuses, with StaleEpoch, a reader under a writer's token of an
 // epoch below the fence; 0 is a reader without such a token.
 func (s *Store) CheckReader(ref frame.ShardRef, epoch layout.Epoch) error {
-	_, r, err := s.table.find(ref)
-	if err == nil && epoch != 0 && epoch < r.fence {
+	_, r, err := s.table.Find(ref)
+	if err == nil && epoch != 0 && epoch < r.Fence {
 		err = staleEpoch(&r, epoch)
 	}
 	if err != nil {
@@ -123,16 +127,16 @@ func (s *Store) CheckReader(ref frame.ShardRef, epoch layout.Epoch) error {
 
 // listFenced reads all stripes back and verifies them. The caller is alone in
 // the shard, and all it has is in the index.
-func (s *Store) listFenced(sh *shard) (list []Fenced, err error) {
-	file, err := s.files.acquire(fileName{sh.ref.ShardKey, sh.ref.Generation})
+func (s *Store) listFenced(sh *shardtable.Shard) (list []Fenced, err error) {
+	file, err := s.files.Acquire(datafile.Name{Key: sh.Ref.ShardKey, Generation: sh.Ref.Generation})
 	if err != nil {
 		return nil, err
 	}
-	defer s.files.release(file)
+	defer s.files.Release(file)
 	var unit []byte
-	err = s.index.stripesOf(sh.ref.ShardKey, func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
+	err = s.index.StripesOf(sh.Ref.ShardKey, func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
 		f := Fenced{Seq: seq}
-		v, err := checkRecord(sh.ref.ShardKey, offset, seq, header)
+		v, err := index.CheckRecord(sh.Ref.ShardKey, offset, seq, header)
 		if err == nil {
 			f.Header = append([]byte(nil), header...)
 			unit, err = readVerified(file, &v, unit)
@@ -143,9 +147,9 @@ func (s *Store) listFenced(sh *shard) (list []Fenced, err error) {
 		if err != nil && planted.Is(planted.NeverForCorrupt) {
 			return nil
 		}
-		f.Err = errs.As(err, errs.Corrupt, "stripe %d of shard %v", seq, sh.ref.ShardKey)
+		f.Err = errs.As(err, errs.Corrupt, "stripe %d of shard %v", seq, sh.Ref.ShardKey)
 		list = append(list, f)
-		return s.dev.err()
+		return s.dev.Err()
 	})
 	if err != nil {
 		return nil, err
@@ -154,7 +158,7 @@ func (s *Store) listFenced(sh *shard) (list []Fenced, err error) {
 }
 
 // readVerified reads a unit into b, grown as needed, and checks it.
-func readVerified(file *handle, v *format.View, b []byte) ([]byte, error) {
+func readVerified(file *datafile.File, v *format.View, b []byte) ([]byte, error) {
 	if cap(b) < int(v.Unit) {
 		b = make([]byte, v.Unit)
 	}

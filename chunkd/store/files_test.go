@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
 	"strake/internal/errs"
 	"strake/internal/vfs"
 )
@@ -21,7 +23,7 @@ func TestALackOfDescriptorsIsWaitedOut(t *testing.T) {
 	disk := vfs.NewFault(formatted(t, newMem()))
 	var calls atomic.Int64
 	disk.Hook(func(op vfs.Op) error {
-		if opens(op) && op.Path != superblockFile && calls.Add(1)%2 == 1 {
+		if opens(op) && op.Path != device.SuperblockFile && calls.Add(1)%2 == 1 {
 			return syscall.EMFILE
 		}
 		return nil
@@ -37,7 +39,7 @@ func TestALackOfDescriptorsFailsNeitherDeviceNorShard(t *testing.T) {
 	disk := vfs.NewFault(formatted(t, newMem()))
 	s := opened(t, disk)
 	disk.Hook(func(op vfs.Op) error {
-		if op.Kind == vfs.OpSyncDir && op.Path == shardDir {
+		if op.Kind == vfs.OpSyncDir && op.Path == device.ShardDir {
 			return syscall.EMFILE
 		}
 		return nil
@@ -45,7 +47,7 @@ func TestALackOfDescriptorsFailsNeitherDeviceNorShard(t *testing.T) {
 	is(t, s.Create(testSpec(1)), errs.Unavailable)
 	disk.Heal()
 	ok(t, s.Create(testSpec(1)))
-	is(t, typedRead(syscall.EMFILE, "read"), errs.Unavailable)
+	is(t, device.WrapRead(syscall.EMFILE, "read"), errs.Unavailable)
 	ok(t, s.Close())
 }
 
@@ -59,18 +61,16 @@ func TestOpenDataFilesStayWithinTheLimit(t *testing.T) {
 		ok(t, s.Append(unitOf(segment(i), 5, 1, 0, 16<<10)))
 		synced(t, s, segment(i))
 	}
-	s.files.mu.Lock()
-	if n := len(s.files.open); n == 0 || fixedFiles+2*n > LeastFiles {
+	if n := s.files.Len(); n == 0 || fixedFiles+2*n > LeastFiles {
 		t.Errorf("%d data files are open", n)
 	}
-	s.files.mu.Unlock()
 	ok(t, s.Close())
 }
 
 func TestTheReserveCannotBeCompressed(t *testing.T) {
 	disk := formatted(t, newMem())
 	ok(t, opened(t, disk).Close())
-	reserve, err := readAll(disk, reserveFile)
+	reserve, err := index.ReadAll(disk, device.ReserveFile)
 	ok(t, err)
 	var packed bytes.Buffer
 	w, err := flate.NewWriter(&packed, flate.BestSpeed)
@@ -85,7 +85,7 @@ func TestTheReserveCannotBeCompressed(t *testing.T) {
 
 // Raising this number makes devices unreadable for earlier releases.
 func TestTheIndexFormatIsPinned(t *testing.T) {
-	if IndexVersion != 24 {
-		t.Errorf("the index has format %d, want 24", IndexVersion)
+	if index.Version != 24 {
+		t.Errorf("the index has format %d, want 24", index.Version)
 	}
 }

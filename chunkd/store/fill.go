@@ -4,10 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
+	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -33,29 +37,29 @@ type Unit struct {
 // the header the shard), OutOfRange, NoSpace. Data is written in turns, nil: at
 // once; nobody else is inside the shard meanwhile.
 func (s *Store) Fill(ref frame.ShardRef, units []Unit, turns Turns) error {
-	err := s.admitted(ref, units, func(sh *shard, file *handle, views []format.View) error {
+	err := s.admitted(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
 		return s.writeUnits(sh, file, units, views, turns)
 	})
-	return typed(err, "fill shard %v", ref.ShardKey)
+	return device.Wrap(err, "fill shard %v", ref.ShardKey)
 }
 
 // Record makes units durable that were given to Fill, in any number of calls: fdatasync,
 // then one synced batch with the records (I1). It needs their headers alone. An equal record
 // is left as it is. Errors are Fill's.
 func (s *Store) Record(ref frame.ShardRef, units []Unit) error {
-	err := s.admitted(ref, units, func(sh *shard, file *handle, views []format.View) error {
+	err := s.admitted(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
 		if err := file.Sync(); err != nil {
 			return err
 		}
 		vfs.DropCached(file.File) // for who reads it back where the page cache can't be passed by
 		return s.putRecords(sh, units, views)
 	})
-	return typed(err, "record stripes of shard %v", ref.ShardKey)
+	return device.Wrap(err, "record stripes of shard %v", ref.ShardKey)
 }
 
 // admitted runs do alone in a shard, if it admits all the units.
-func (s *Store) admitted(ref frame.ShardRef, units []Unit, do func(*shard, *handle, []format.View) error) error {
-	return s.alone(ref, func(sh *shard) error {
+func (s *Store) admitted(ref frame.ShardRef, units []Unit, do func(*shardtable.Shard, *datafile.File, []format.View) error) error {
+	return s.alone(ref, func(sh *shardtable.Shard) error {
 		rec, err := s.loadShard(ref.ShardKey)
 		if err != nil {
 			return err
@@ -66,35 +70,35 @@ func (s *Store) admitted(ref frame.ShardRef, units []Unit, do func(*shard, *hand
 				return err
 			}
 		}
-		file, err := s.files.acquire(fileName{ref.ShardKey, ref.Generation})
+		file, err := s.files.Acquire(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation})
 		if err != nil {
 			return err
 		}
-		defer s.files.release(file)
+		defer s.files.Release(file)
 		return do(sh, file, views)
 	})
 }
 
 // alone runs do while nobody else is inside the shard, with all that it had in
 // memory or in the log in its data file.
-func (s *Store) alone(ref frame.ShardRef, do func(sh *shard) error) error {
-	if err := s.dev.err(); err != nil {
+func (s *Store) alone(ref frame.ShardRef, do func(sh *shardtable.Shard) error) error {
+	if err := s.dev.Err(); err != nil {
 		return err
 	}
-	sh, err := s.table.pin(ref)
+	sh, err := s.table.Pin(ref)
 	if err != nil {
 		return err
 	}
-	defer s.table.unpin(sh)
-	if err := sh.enterAlone(func() error { return nil }); err != nil {
+	defer s.table.Unpin(sh)
+	if err := sh.EnterExclusive(func() error { return nil }); err != nil {
 		return err
 	}
 	defer s.kick()
-	defer sh.leaveAlone()
-	if err := s.ensureFile(fileName{ref.ShardKey, ref.Generation}); err != nil {
+	defer sh.LeaveExclusive()
+	if err := s.ensureFile(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation}); err != nil {
 		return err
 	}
-	if len(sh.entries) > 0 || sh.dirty != nil {
+	if len(sh.Entries) > 0 || sh.Dirty != nil {
 		if err := s.settle(sh, func(*pebble.Batch) error { return nil }); err != nil {
 			return err
 		}
@@ -103,20 +107,20 @@ func (s *Store) alone(ref frame.ShardRef, do func(sh *shard) error) error {
 }
 
 // ensureFile makes a data file again that is missing.
-func (s *Store) ensureFile(name fileName) error {
-	file, err := s.files.acquire(name)
+func (s *Store) ensureFile(name datafile.Name) error {
+	file, err := s.files.Acquire(name)
 	if err == nil {
-		s.files.release(file)
+		s.files.Release(file)
 		return nil
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	f, err := s.data.Create(name.path())
+	f, err := s.data.Create(name.Path())
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Close(), s.data.SyncDir(shardDir))
+	return errors.Join(f.Close(), s.data.SyncDir(device.ShardDir))
 }
 
 // admits checks a unit against the shard and the unit's header.
@@ -136,10 +140,10 @@ func admits(r *format.Shard, u *Unit) (format.View, error) {
 	return v, errs.Wrap(u.verify(&v), "stripe %d", v.Seq)
 }
 
-func (s *Store) writeUnits(sh *shard, file *handle, units []Unit, views []format.View, turns Turns) error {
-	r := s.table.row(sh.slot)
-	if r.state != format.ShardFinalized {
-		if err := file.stretch(int64(r.lengthBytes())); err != nil {
+func (s *Store) writeUnits(sh *shardtable.Shard, file *datafile.File, units []Unit, views []format.View, turns Turns) error {
+	r := s.table.Row(sh.Slot)
+	if r.State != format.ShardFinalized {
+		if err := file.Extend(int64(r.LengthBytes())); err != nil {
 			return err
 		}
 	}
@@ -147,7 +151,7 @@ func (s *Store) writeUnits(sh *shard, file *handle, units []Unit, views []format
 		if len(units[i].Payload) == 0 {
 			continue
 		}
-		if err := units[i].write(file, &views[i], r.state != format.ShardFinalized, turns); err != nil {
+		if err := units[i].write(file, &views[i], r.State != format.ShardFinalized, turns); err != nil {
 			return err
 		}
 	}
@@ -156,18 +160,18 @@ func (s *Store) writeUnits(sh *shard, file *handle, units []Unit, views []format
 
 // putRecords puts the records that are missing or differ, and takes doubts about
 // the stripes back.
-func (s *Store) putRecords(sh *shard, units []Unit, views []format.View) error {
-	b := s.batch()
+func (s *Store) putRecords(sh *shardtable.Shard, units []Unit, views []format.View) error {
+	b := s.index.NewBatch()
 	var blocks, stripes uint32
 	changed := false
 	for i := range units {
-		v, k := &views[i], sh.ref.ShardKey
+		v, k := &views[i], sh.Ref.ShardKey
 		key := format.AppendStripeKey(nil, format.KindStripe, k, v.Offset, v.Seq)
-		old, had, err := s.index.get(key)
+		old, had, err := s.index.Get(key)
 		if err != nil {
 			return errors.Join(err, b.Close())
 		}
-		if had && bytes.Equal(old, units[i].Header) && !s.table.row(sh.slot).doubts {
+		if had && bytes.Equal(old, units[i].Header) && !s.table.Row(sh.Slot).Doubts {
 			continue
 		}
 		if changed = true; !had {
@@ -177,7 +181,7 @@ func (s *Store) putRecords(sh *shard, units []Unit, views []format.View) error {
 		if err != nil {
 			return errors.Join(err, b.Close())
 		}
-		s.crcs.forget(sh.ref, v)
+		s.crcs.Forget(sh.Ref, v)
 	}
 	if !changed {
 		return b.Close()
@@ -185,33 +189,13 @@ func (s *Store) putRecords(sh *shard, units []Unit, views []format.View) error {
 	if err := s.commit(b); err != nil {
 		return err
 	}
-	sh.mu.Lock()
-	sh.known = false // the tail is read again
-	sh.mu.Unlock()
-	if s.table.row(sh.slot).state != format.ShardFinalized {
-		s.table.update(sh.slot, func(r *row) { r.stored, r.stripes = r.stored+blocks, r.stripes+stripes })
+	sh.Mu.Lock()
+	sh.TailKnown = false // the tail is read again
+	sh.Mu.Unlock()
+	if s.table.Row(sh.Slot).State != format.ShardFinalized {
+		s.table.Update(sh.Slot, func(r *shardtable.Row) { r.Stored, r.Stripes = r.Stored+blocks, r.Stripes+stripes })
 	}
 	return nil
-}
-
-// forget drops the checksums of a stripe that were cached while its record was
-// missing.
-func (c *crcCache) forget(ref frame.ShardRef, v *format.View) {
-	for at := v.Offset / spanBytes; at*spanBytes < v.End(); at++ {
-		c.forgetSpan(ref, uint32(at))
-	}
-}
-
-func (c *crcCache) forgetSpan(ref frame.ShardRef, index uint32) {
-	i := c.set(ref, index)
-	lock := &c.locks[i%spanLocks]
-	lock.Lock()
-	defer lock.Unlock()
-	for w := range c.sets[i] {
-		if p := &c.sets[i][w]; p.is(ref, index) {
-			*p = span{}
-		}
-	}
 }
 
 // Mend ends a rebuild or repair whose caller has held every unit against its
@@ -219,7 +203,7 @@ func (c *crcCache) forgetSpan(ref frame.ShardRef, index uint32) {
 // shard is then finalized and without doubts. Else it is incomplete and the
 // error Corrupt. It also ends a finalized shard earlier, for a restored cell.
 func (s *Store) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
-	err := s.alone(ref, func(sh *shard) error {
+	err := s.alone(ref, func(sh *shardtable.Shard) error {
 		rec, err := s.loadShard(ref.ShardKey)
 		if err != nil {
 			return err
@@ -227,7 +211,45 @@ func (s *Store) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal)
 		return s.match(sh, &rec, last, seal)
 	})
 	if err != nil {
-		return typed(err, "mend shard %v", ref.ShardKey)
+		return device.Wrap(err, "mend shard %v", ref.ShardKey)
 	}
 	return nil
+}
+
+// verify checks every block of the unit but its holes against the header.
+func (u *Unit) verify(v *format.View) error {
+	if len(u.Holes) == 0 || len(u.Payload) != int(v.Unit) {
+		return v.Verify(u.Payload)
+	}
+	for i := range len(u.Payload) / layout.BlockSize {
+		if !slices.Contains(u.Holes, i) && stripe.BlockCRC(u.Payload[i*layout.BlockSize:][:layout.BlockSize]) != v.BlockCRC(i) {
+			return errs.New(errs.Corrupt, "", "block %d of the unit: checksum mismatch", i)
+		}
+	}
+	return nil
+}
+
+// write writes the unit around its holes. In a new shard a hole reads as zeros, and the lost
+// block may have had the checksum of zeros: such a hole is filled with something else.
+func (u *Unit) write(file *datafile.File, v *format.View, isNew bool, turns Turns) error {
+	from := 0
+	for _, hole := range u.Holes {
+		to := hole * layout.BlockSize
+		if from < to {
+			if err := datafile.WritePieces(file, u.Payload[from:to], int64(v.Offset)+int64(from), turns); err != nil {
+				return err
+			}
+		}
+		from = to + layout.BlockSize
+		if filler := vfs.AlignedBytes(layout.BlockSize); isNew && stripe.BlockCRC(filler) == v.BlockCRC(hole) {
+			filler[0] = 1 // a CRC detects every single flipped bit
+			if err := datafile.WritePieces(file, filler, int64(v.Offset)+int64(to), turns); err != nil {
+				return err
+			}
+		}
+	}
+	if from == len(u.Payload) {
+		return nil
+	}
+	return datafile.WritePieces(file, u.Payload[from:], int64(v.Offset)+int64(from), turns)
 }

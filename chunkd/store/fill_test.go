@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"strake/chunkd/store/internal/datafile"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -97,7 +98,7 @@ func TestRottenBytesAndAMissingFileAreMended(t *testing.T) {
 	ok(t, s.Create(testSpec(1)))
 	ok(t, filled(s, list...))
 	ok(t, s.Mend(testRef(1), 6, sealOf(list...)))
-	path := fileName{testRef(1).ShardKey, 1}.path()
+	path := datafile.Name{Key: testRef(1).ShardKey, Generation: 1}.Path()
 	f, err := fsys.Open(path)
 	ok(t, err)
 	_, err = f.WriteAt([]byte("rot"), 70<<10)

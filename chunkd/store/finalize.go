@@ -6,6 +6,10 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -20,25 +24,25 @@ import (
 // Conflict.
 func (s *Store) Finalize(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
 	if err := s.finalize(ref, last, seal); err != nil {
-		return typed(err, "finalize shard %v", ref.ShardKey)
+		return device.Wrap(err, "finalize shard %v", ref.ShardKey)
 	}
 	return nil
 }
 
 func (s *Store) finalize(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
-	if err := s.dev.err(); err != nil {
+	if err := s.dev.Err(); err != nil {
 		return err
 	}
-	sh, err := s.table.pin(ref)
+	sh, err := s.table.Pin(ref)
 	if err != nil {
 		return err
 	}
-	defer s.table.unpin(sh)
-	if err := sh.enterAlone(func() error { return nil }); err != nil {
+	defer s.table.Unpin(sh)
+	if err := sh.EnterExclusive(func() error { return nil }); err != nil {
 		return err
 	}
 	defer s.kick()
-	defer sh.leaveAlone()
+	defer sh.LeaveExclusive()
 	rec, err := s.loadShard(ref.ShardKey)
 	if err != nil {
 		return err
@@ -59,9 +63,9 @@ func (s *Store) finalize(ref frame.ShardRef, last layout.Seq, seal stripe.ShardS
 }
 
 // match compares the list with the seal and records the outcome.
-func (s *Store) match(sh *shard, rec *format.Shard, last layout.Seq, seal stripe.ShardSeal) error {
-	own, stored, beyond, err := s.sumUp(sh.ref.ShardKey, last)
-	if dead := s.dev.err(); dead != nil {
+func (s *Store) match(sh *shardtable.Shard, rec *format.Shard, last layout.Seq, seal stripe.ShardSeal) error {
+	own, stored, beyond, err := s.sumUp(sh.Ref.ShardKey, last)
+	if dead := s.dev.Err(); dead != nil {
 		return dead
 	}
 	if err == nil && own != seal {
@@ -76,9 +80,9 @@ func (s *Store) match(sh *shard, rec *format.Shard, last layout.Seq, seal stripe
 	}
 	rec.State, rec.Last, rec.Seal, rec.Stored = format.ShardFinalized, last, seal, stored
 	rec.Flags = rec.Flags&^format.FlagDoubtful | format.FlagUntrimmed // the digest proves the list
-	b := s.batch()
-	k := sh.ref.ShardKey
-	err = errors.Join(putShard(b, rec),
+	b := s.index.NewBatch()
+	k := sh.Ref.ShardKey
+	err = errors.Join(index.PutShard(b, rec),
 		b.DeleteRange(format.AppendShardKey(nil, format.KindDoubt, k), format.AppendKeysEnd(nil, format.KindDoubt, k), nil))
 	if beyond != nil {
 		err = errors.Join(err, b.DeleteRange(beyond, format.AppendKeysEnd(nil, format.KindStripe, k), nil))
@@ -89,9 +93,9 @@ func (s *Store) match(sh *shard, rec *format.Shard, last layout.Seq, seal stripe
 	if err := s.commit(b); err != nil {
 		return err
 	}
-	s.table.update(sh.slot, func(r *row) {
-		doubted := rowOf(rec)
-		doubted.fenced = r.fenced
+	s.table.Update(sh.Slot, func(r *shardtable.Row) {
+		doubted := shardtable.RowOf(rec)
+		doubted.Fenced = r.Fenced
 		*r = doubted
 	})
 	return s.trim(rec, sh)
@@ -102,22 +106,22 @@ func incomplete(why string) error {
 }
 
 // saveState writes a shard's record and takes its state over into the row.
-func (s *Store) saveState(sh *shard, rec *format.Shard) error {
-	b := s.batch()
-	if err := putShard(b, rec); err != nil {
+func (s *Store) saveState(sh *shardtable.Shard, rec *format.Shard) error {
+	b := s.index.NewBatch()
+	if err := index.PutShard(b, rec); err != nil {
 		return err
 	}
 	if err := s.commit(b); err != nil {
 		return err
 	}
-	s.table.update(sh.slot, func(r *row) { r.state, r.flags = rec.State, rec.Flags })
+	s.table.Update(sh.Slot, func(r *shardtable.Row) { r.State, r.Flags = rec.State, rec.Flags })
 	return nil
 }
 
 // sumUp seals the own list up to last. beyond is the key of the first stripe
 // after it, nil when there is none.
 func (s *Store) sumUp(key layout.ShardKey, last layout.Seq) (own stripe.ShardSeal, stored int64, beyond []byte, err error) {
-	err = s.index.stripesOf(key, func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
+	err = s.index.StripesOf(key, func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
 		if beyond != nil {
 			return nil
 		}
@@ -125,7 +129,7 @@ func (s *Store) sumUp(key layout.ShardKey, last layout.Seq) (own stripe.ShardSea
 			beyond = format.AppendStripeKey(nil, format.KindStripe, key, offset, seq)
 			return nil
 		}
-		if _, err := checkRecord(key, offset, seq, header); err != nil {
+		if _, err := index.CheckRecord(key, offset, seq, header); err != nil {
 			return err
 		}
 		h, _, err := stripe.Decode(header)
@@ -141,23 +145,23 @@ func (s *Store) sumUp(key layout.ShardKey, last layout.Seq) (own stripe.ShardSea
 
 // trim cuts what lies beyond the seal off the data file, durably, and clears the
 // flag that asked for it. A crash before that leaves the flag: Open trims again.
-func (s *Store) trim(rec *format.Shard, sh *shard) error {
+func (s *Store) trim(rec *format.Shard, sh *shardtable.Shard) error {
 	if rec.Flags&format.FlagUntrimmed == 0 {
 		return nil
 	}
-	if err := s.truncate(fileName{rec.Key, rec.Generation}, rec.Seal.Length); err != nil {
+	if err := s.truncate(datafile.Name{Key: rec.Key, Generation: rec.Generation}, rec.Seal.Length); err != nil {
 		return err
 	}
 	rec.Flags &^= format.FlagUntrimmed
 	return s.saveState(sh, rec)
 }
 
-func (s *Store) truncate(name fileName, length layout.ShardOffset) error {
-	file, err := s.files.acquire(name)
+func (s *Store) truncate(name datafile.Name, length layout.ShardOffset) error {
+	file, err := s.files.Acquire(name)
 	if err != nil {
 		return err
 	}
-	defer s.files.release(file)
+	defer s.files.Release(file)
 	if err := file.Truncate(int64(length)); err != nil {
 		return err
 	}

@@ -4,6 +4,9 @@ import (
 	"slices"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -15,7 +18,7 @@ import (
 func (s *Store) List(ref frame.ShardRef, from layout.Seq, most int) (headers []byte, count int, next layout.Seq, err error) {
 	l := lister{store: s, ref: ref, from: from, most: most}
 	if err := l.run(); err != nil {
-		return nil, 0, 0, typedRead(err, "list shard %v from seq %d", ref.ShardKey, from)
+		return nil, 0, 0, device.WrapRead(err, "list shard %v from seq %d", ref.ShardKey, from)
 	}
 	return l.headers, l.count, l.next, nil
 }
@@ -28,8 +31,8 @@ type lister struct {
 	from  layout.Seq
 	most  int
 
-	sh      *shard
-	logged  []entry
+	sh      *shardtable.Shard
+	logged  []shardtable.Entry
 	headers []byte
 	count   int
 	next    layout.Seq
@@ -41,50 +44,34 @@ func (l *lister) run() error {
 		return err
 	}
 	defer l.store.closeRead(file, sh)
-	if r.flags&format.FlagDoubtful != 0 || r.doubts {
+	if r.Flags&format.FlagDoubtful != 0 || r.Doubts {
 		return incomplete("stripes that were durable may be missing from its list")
 	}
 	if l.sh = sh; sh != nil {
-		l.logged = sh.loggedFrom(l.from)
+		l.logged = sh.LoggedFrom(l.from)
 	}
-	it, err := l.store.index.keysOf(format.KindStripe, l.ref.ShardKey)
+	it, err := l.store.index.KeysOf(format.KindStripe, l.ref.ShardKey)
 	if err != nil {
 		return err
 	}
-	err = l.merge(it, r.lengthBytes())
+	err = l.merge(it, r.LengthBytes())
 	if e := it.Close(); e != nil && err == nil {
 		err = errs.As(e, errs.Corrupt, "read index")
 	}
 	return err
 }
 
-// loggedFrom gives the entries in the log from a seq on.
-func (sh *shard) loggedFrom(from layout.Seq) []entry {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	var list []entry
-	for i := range sh.entries {
-		if e := sh.entries[i]; e.state == logged && e.seq >= from {
-			if e.record != nil { // its memory is used again after the move
-				e.large, e.record = slices.Clone(e.record.header()), nil
-			}
-			list = append(list, e)
-		}
-	}
-	return list
-}
-
-func (l *lister) merge(it Iterator, length layout.ShardOffset) error {
-	ok, err := seekSeq(it, l.ref.ShardKey, length, l.from)
+func (l *lister) merge(it index.Iterator, length layout.ShardOffset) error {
+	ok, err := index.SeekSeq(it, l.ref.ShardKey, length, l.from)
 	for more := true; more && err == nil; {
 		var v format.View
 		if ok {
-			if v, err = recordView(it); err != nil {
+			if v, err = index.RecordView(it); err != nil {
 				return err
 			}
 		}
 		switch {
-		case len(l.logged) > 0 && (!ok || l.logged[0].seq <= v.Seq):
+		case len(l.logged) > 0 && (!ok || l.logged[0].Seq <= v.Seq):
 			ok, more, err = l.fromLog(ok, &v, it)
 		case ok:
 			more = l.add(v.Seq, it.Value())
@@ -98,12 +85,12 @@ func (l *lister) merge(it Iterator, length layout.ShardOffset) error {
 
 // fromLog adds the next stripe of the log. One that moved away is looked for in
 // the index anew, as it may be younger than the iterator.
-func (l *lister) fromLog(ok bool, v *format.View, it Iterator) (stillOK, more bool, err error) {
+func (l *lister) fromLog(ok bool, v *format.View, it index.Iterator) (stillOK, more bool, err error) {
 	e := &l.logged[0]
-	if ok && e.seq == v.Seq {
+	if ok && e.Seq == v.Seq {
 		ok = it.Next() // in both
 	}
-	header := e.large
+	header := e.Large
 	if header == nil {
 		header, err = l.store.loggedHeader(l.sh, e)
 	}
@@ -113,20 +100,20 @@ func (l *lister) fromLog(ok bool, v *format.View, it Iterator) (stillOK, more bo
 	if err != nil {
 		return ok, false, err
 	}
-	more = l.add(e.seq, header)
+	more = l.add(e.Seq, header)
 	l.logged = slices.Delete(l.logged, 0, 1)
 	return ok, more, nil
 }
 
-func (s *Store) indexedHeader(key layout.ShardKey, e *entry) ([]byte, error) {
-	header, ok, err := s.index.get(format.AppendStripeKey(nil, format.KindStripe, key, e.offset, e.seq))
+func (s *Store) indexedHeader(key layout.ShardKey, e *shardtable.Entry) ([]byte, error) {
+	header, ok, err := s.index.Get(format.AppendStripeKey(nil, format.KindStripe, key, e.Offset, e.Seq))
 	if err != nil {
 		return nil, err
 	}
 	if !ok {
-		return nil, doubtful(key, e.seq)
+		return nil, doubtful(key, e.Seq)
 	}
-	_, err = checkRecord(key, e.offset, e.seq, header)
+	_, err = index.CheckRecord(key, e.Offset, e.Seq, header)
 	return header, err
 }
 
@@ -139,34 +126,4 @@ func (l *lister) add(seq layout.Seq, header []byte) bool {
 	l.headers = append(l.headers, header...)
 	l.count++
 	return true
-}
-
-// seekSeq moves to the first stripe with a seq from `from` on. The keys are
-// sorted by offset; as seqs ascend with offsets (I4), it halves the offsets.
-func seekSeq(it Iterator, key layout.ShardKey, length layout.ShardOffset, from layout.Seq) (ok bool, err error) {
-	seek := func(offset layout.ShardOffset, seq layout.Seq) (layout.ShardOffset, layout.Seq, bool) {
-		if !it.SeekGE(format.AppendStripeKey(nil, format.KindStripe, key, offset, seq)) {
-			return 0, 0, false
-		}
-		_, o, q, ok := format.DecodeStripeKey(it.Key())
-		return o, q, ok
-	}
-	lo, hi := layout.ShardOffset(0), length+layout.BlockSize // the answer begins in [lo, hi)
-	for hi-lo > layout.BlockSize {
-		mid := lo + (hi-lo)/2/layout.BlockSize*layout.BlockSize
-		if o, q, ok := seek(mid, 0); ok && q < from {
-			lo = o
-		} else {
-			hi = mid
-		}
-	}
-	if _, _, ok = seek(lo, from); !ok {
-		return false, it.Error()
-	}
-	for ok = true; ok; ok = it.Next() {
-		if _, _, q, _ := format.DecodeStripeKey(it.Key()); q >= from {
-			break
-		}
-	}
-	return ok, it.Error()
 }

@@ -4,20 +4,25 @@ import (
 	"errors"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/applog"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
 // load fills the table from the index.
 func (s *Store) load() error {
-	if err := s.index.onlyKnown(); err != nil {
+	if err := s.index.CheckKinds(); err != nil {
 		return err
 	}
-	it, err := s.index.keysOfKind(format.KindShard)
+	it, err := s.index.KeysOfKind(format.KindShard)
 	if err != nil {
 		return err
 	}
-	err = each(it, func(key, value []byte) error {
+	err = index.Each(it, func(key, value []byte) error {
 		k, ok := format.DecodeShardKey(key)
 		rec, err := format.DecodeShard(value)
 		if err != nil {
@@ -26,13 +31,13 @@ func (s *Store) load() error {
 		if !ok || rec.Key != k {
 			return errs.New(errs.Corrupt, "read index", "shard key %x", key)
 		}
-		r := rowOf(&rec)
-		if r.state != format.ShardFinalized {
+		r := shardtable.RowOf(&rec)
+		if r.State != format.ShardFinalized {
 			if err := s.count(&r); err != nil {
 				return err
 			}
 		}
-		s.table.insert(r)
+		s.table.Insert(r)
 		return nil
 	})
 	if err != nil {
@@ -44,53 +49,51 @@ func (s *Store) load() error {
 // count sums up what the index has of a shard that can still change. A shard
 // whose list can't be read can't tell; a record of another version is refused, with
 // Version: left out, it would count as a write that never came.
-func (s *Store) count(r *row) error {
-	r.stored, r.stripes = 0, 0
-	err := s.index.stripesOf(r.key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
-		r.stripes++
-		v, err := checkRecord(r.key(), offset, seq, header)
+func (s *Store) count(r *shardtable.Row) error {
+	r.Stored, r.Stripes = 0, 0
+	err := s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
+		r.Stripes++
+		v, err := index.CheckRecord(r.Key(), offset, seq, header)
 		if errs.KindOf(err) == errs.Version {
-			return errs.As(err, errs.Version, "read index").(*errs.Error).WithHint(otherBuild)
+			return errs.As(err, errs.Version, "read index").(*errs.Error).WithHint(applog.OtherBuild)
 		}
 		if err != nil {
-			s.logger.Error("a stripe's record is damaged", "segment", r.segment, "shard", r.shard, "seq", seq, "err", err)
+			s.logger.Error("a stripe's record is damaged", "segment", r.Segment, "shard", r.Shard, "seq", seq, "err", err)
 			return nil // known by its key: the stripe alone is in doubt
 		}
-		r.stored += v.Unit / layout.BlockSize
+		r.Stored += v.Unit / layout.BlockSize
 		return nil
 	})
 	if errs.KindOf(err) == errs.Version {
 		return err
 	}
 	if err != nil {
-		s.logger.Error("a shard's list is unreadable", "segment", r.segment, "shard", r.shard, "err", err)
-		r.flags |= format.FlagDoubtful
+		s.logger.Error("a shard's list is unreadable", "segment", r.Segment, "shard", r.Shard, "err", err)
+		r.Flags |= format.FlagDoubtful
 	}
 	return nil
 }
 
 func (s *Store) loadDoubts() error {
-	it, err := s.index.keysOfKind(format.KindDoubt)
+	it, err := s.index.KeysOfKind(format.KindDoubt)
 	if err != nil {
 		return err
 	}
-	return each(it, func(key, _ []byte) error {
+	return index.Each(it, func(key, _ []byte) error {
 		k, _, _, ok := format.DecodeStripeKey(key)
 		if !ok {
 			return errs.New(errs.Corrupt, "read index", "doubt key %x", key)
 		}
-		s.withRow(k, func(r *row) { r.doubts = true })
+		s.withRow(k, func(r *shardtable.Row) { r.Doubts = true })
 		return nil
 	})
 }
 
 // withRow changes the row of a shard, if there is one.
-func (s *Store) withRow(k layout.ShardKey, change func(r *row)) {
-	s.table.mu.RLock()
-	i, ok := s.table.slots[k]
-	s.table.mu.RUnlock()
+func (s *Store) withRow(k layout.ShardKey, change func(r *shardtable.Row)) {
+	i, ok := s.table.Lookup(k)
 	if ok {
-		s.table.update(i, change)
+		s.table.Update(i, change)
 	}
 }
 
@@ -99,7 +102,7 @@ func (s *Store) withRow(k layout.ShardKey, change func(r *row)) {
 // bytes that no stripe covers (units that were never synced) are cut away, so
 // that they read as zeros.
 func (s *Store) sweep() error {
-	names, err := s.data.List(shardDir)
+	names, err := s.data.List(device.ShardDir)
 	if err != nil {
 		return err
 	}
@@ -109,17 +112,17 @@ func (s *Store) sweep() error {
 		if !ok {
 			continue
 		}
-		if i, known := s.table.slots[k]; known && s.table.row(i).generation == g {
+		if i, known := s.table.Lookup(k); known && s.table.Row(i).Generation == g {
 			present[k] = true
 			continue
 		}
 		removed = true
-		if err := s.data.Remove(shardDir + "/" + name); err != nil {
+		if err := s.data.Remove(device.ShardDir + "/" + name); err != nil {
 			return err
 		}
 	}
 	if removed {
-		if err := s.data.SyncDir(shardDir); err != nil {
+		if err := s.data.SyncDir(device.ShardDir); err != nil {
 			return err
 		}
 	}
@@ -127,15 +130,15 @@ func (s *Store) sweep() error {
 }
 
 func (s *Store) sweepShards(present map[layout.ShardKey]bool) error {
-	for k, i := range s.table.slots {
-		r := s.table.row(i)
+	for k, i := range s.table.All() {
+		r := s.table.Row(i)
 		switch {
 		case !present[k]:
 			s.logger.Error("a data file is missing", "segment", k.Segment, "shard", k.Shard)
-			s.table.update(i, func(r *row) { r.flags |= format.FlagDoubtful })
-		case r.state == format.ShardFinalized && r.flags&format.FlagUntrimmed == 0, r.flags&format.FlagDoubtful != 0:
+			s.table.Update(i, func(r *shardtable.Row) { r.Flags |= format.FlagDoubtful })
+		case r.State == format.ShardFinalized && r.Flags&format.FlagUntrimmed == 0, r.Flags&format.FlagDoubtful != 0:
 		default:
-			if err := s.clean(i, &r); err != nil && errs.KindOf(typed(err, "")) != errs.NoSpace {
+			if err := s.clean(i, &r); err != nil && errs.KindOf(device.Wrap(err, "")) != errs.NoSpace {
 				return err
 			}
 		}
@@ -144,27 +147,27 @@ func (s *Store) sweepShards(present map[layout.ShardKey]bool) error {
 }
 
 // clean cuts away what no stripe covers in one data file.
-func (s *Store) clean(i slot, r *row) error {
-	name := fileName{r.key(), r.generation}
-	if r.state == format.ShardFinalized {
-		if err := s.truncate(name, layout.ShardOffset(r.end)*layout.BlockSize); err != nil {
+func (s *Store) clean(i shardtable.Slot, r *shardtable.Row) error {
+	name := datafile.Name{Key: r.Key(), Generation: r.Generation}
+	if r.State == format.ShardFinalized {
+		if err := s.truncate(name, layout.ShardOffset(r.End)*layout.BlockSize); err != nil {
 			return err
 		}
-		s.table.update(i, func(r *row) { r.flags &^= format.FlagUntrimmed })
+		s.table.Update(i, func(r *shardtable.Row) { r.Flags &^= format.FlagUntrimmed })
 		return nil // the record's flag stays until it is next written; trimming twice does no harm
 	}
-	file, err := s.files.acquire(name)
+	file, err := s.files.Acquire(name)
 	if err != nil {
 		return err
 	}
-	defer s.files.release(file)
+	defer s.files.Release(file)
 	size, err := file.Size()
 	if err != nil || size == 0 {
 		return err
 	}
 	end := layout.ShardOffset(0)
-	err = s.index.stripesOf(r.key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
-		v, err := checkRecord(r.key(), offset, seq, header)
+	err = s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
+		v, err := index.CheckRecord(r.Key(), offset, seq, header)
 		if err != nil {
 			return errSkip // its unit's extent is unknown: leave the file alone
 		}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -30,9 +32,9 @@ func TestSmallUnitsAreReadFromMemoryUntilTheyMove(t *testing.T) {
 	var logReads, dataWrites atomic.Int64
 	fault.Hook(func(op vfs.Op) error {
 		switch {
-		case op.Kind == vfs.OpRead && strings.HasPrefix(op.Path, logDir):
+		case op.Kind == vfs.OpRead && strings.HasPrefix(op.Path, device.LogDir):
 			logReads.Add(1)
-		case op.Kind == vfs.OpWrite && strings.HasPrefix(op.Path, shardDir):
+		case op.Kind == vfs.OpWrite && strings.HasPrefix(op.Path, device.ShardDir):
 			dataWrites.Add(1)
 		}
 		return nil
@@ -67,10 +69,10 @@ func TestRunsWriteTheirUnitsWhereTheyBelong(t *testing.T) {
 	spec := testSpec(1)
 	spec.Length = 8 << 20
 	ok(t, s.Create(spec))
-	file, err := s.files.acquire(fileName{spec.Key, 1})
+	file, err := s.files.Acquire(datafile.Name{Key: spec.Key, Generation: 1})
 	ok(t, err)
-	defer s.files.release(file)
-	w := s.runsOf(file)
+	defer s.files.Release(file)
+	w := datafile.NewRunWriter(file, s.opts.Queue, s.runBufs)
 	want := make([]byte, 6<<20)
 	at := 0
 	for i, n := range []int{4096, 4096, -8192, 4096, -4096, 65536, 4096, 0, -4096, 1 << 20, 1 << 20, 4096, -4096, 2 << 20} {
@@ -79,25 +81,15 @@ func TestRunsWriteTheirUnitsWhereTheyBelong(t *testing.T) {
 			continue
 		}
 		unit := bytes.Repeat([]byte{byte(i + 1)}, n)
-		ok(t, w.add(int64(at), unit))
+		ok(t, w.Add(int64(at), unit))
 		at += copy(want[at:], unit)
 	}
-	ok(t, w.flush())
+	ok(t, w.Flush())
 	got := make([]byte, at)
 	_, err = file.ReadAt(got, 0)
 	ok(t, err)
 	if !bytes.Equal(got, want[:at]) {
 		t.Fatal("the file is not what was added")
-	}
-}
-
-func TestRecordsAreAtLeastAsLongAsAsked(t *testing.T) {
-	for n := int64(512); n < 1<<20; n += 512 {
-		class, capacity := classOf(n)
-		again, same := classOf(capacity)
-		if capacity < n || capacity > n+n/4+512 || again != class || same != capacity {
-			t.Fatalf("%d bytes: class %d of %d bytes; that is class %d of %d", n, class, capacity, again, same)
-		}
 	}
 }
 

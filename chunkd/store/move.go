@@ -7,6 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/applog"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/layout"
 	"strake/internal/planted"
 )
@@ -14,14 +17,14 @@ import (
 // mover empties full log files in the background, one at a time.
 func (s *Store) mover() {
 	defer s.done.Done()
-	defer s.log.halt()
+	defer s.log.Halt()
 	for {
 		select {
 		case <-s.stop:
 			return
 		case <-s.wake:
 		}
-		if err := s.moveFull(); err != nil && s.dev.err() == nil {
+		if err := s.moveFull(); err != nil && s.dev.Err() == nil {
 			s.logger.Warn("cannot move the append log into the data files", "err", err)
 		}
 	}
@@ -40,7 +43,7 @@ func (s *Store) moveFull() error {
 	s.moveMu.Lock()
 	defer s.moveMu.Unlock()
 	for {
-		f := s.log.oldestFull()
+		f := s.log.OldestFull()
 		if f == nil {
 			return s.startLog()
 		}
@@ -48,7 +51,7 @@ func (s *Store) moveFull() error {
 		if err == nil && !freed { // a shard is busy: its fence, finalize or delete kicks again
 			return nil
 		}
-		s.log.moved(err)
+		s.log.Moved(err)
 		if err != nil {
 			return err
 		}
@@ -58,30 +61,30 @@ func (s *Store) moveFull() error {
 // startLog opens the log for batches, once nothing of an earlier life is in it,
 // and says so in the index first.
 func (s *Store) startLog() error {
-	if s.log.started() {
+	if s.log.Started() {
 		return nil
 	}
-	size := s.opts.LogBytes / logFiles &^ (format.LogAlign - 1)
-	if err := s.log.begin(size); err != nil {
+	size := s.opts.LogBytes / applog.FileCount &^ (format.LogAlign - 1)
+	if err := s.log.Prepare(size); err != nil {
 		return err
 	}
-	if err := s.commitMark(s.batch(), true, s.Incarnation()); err != nil {
+	if err := s.commitMark(s.index.NewBatch(), true, s.Incarnation()); err != nil {
 		return err
 	}
-	s.log.mayStart()
+	s.log.Start()
 	return nil
 }
 
 // MoveLog has all that the log holds moved to the data files, in the background. Else the
 // last units of a quiet device stay there, where no read would notice that they rot.
 func (s *Store) MoveLog() {
-	s.log.retire()
+	s.log.Retire()
 	s.kick()
 }
 
 // moveAll empties the log.
 func (s *Store) moveAll() error {
-	s.log.retire()
+	s.log.Retire()
 	return s.moveFull()
 }
 
@@ -89,36 +92,36 @@ func (s *Store) moveAll() error {
 // fdatasync, one synced batch with the records (I1, I5). Only then is the file
 // free. A reader that holds an old place finds another record there and looks
 // again. freed is false when a shard could not be entered.
-func (s *Store) moveFile(f *logFile) (freed bool, err error) {
-	live := s.log.liveIn(f)
-	slices.SortFunc(live, func(a, b liveRecord) int {
-		return cmp.Or(cmp.Compare(a.ref.Segment, b.ref.Segment), cmp.Compare(a.ref.Shard, b.ref.Shard),
-			cmp.Compare(a.ref.Generation, b.ref.Generation), cmp.Compare(a.offset, b.offset), cmp.Compare(a.seq, b.seq))
+func (s *Store) moveFile(f *applog.File) (freed bool, err error) {
+	live := s.log.LiveIn(f)
+	slices.SortFunc(live, func(a, b applog.LiveRecord) int {
+		return cmp.Or(cmp.Compare(a.Ref.Segment, b.Ref.Segment), cmp.Compare(a.Ref.Shard, b.Ref.Shard),
+			cmp.Compare(a.Ref.Generation, b.Ref.Generation), cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Seq, b.Seq))
 	})
-	b, freed := s.batch(), true
+	b, freed := s.index.NewBatch(), true
 	var moves []shardMove
 	defer func() {
 		for _, m := range moves {
-			m.sh.leave()
-			s.table.unpin(m.sh)
+			m.sh.Leave()
+			s.table.Unpin(m.sh)
 		}
 	}()
 	for len(live) > 0 {
 		n := 1
-		for n < len(live) && live[n].ref == live[0].ref {
+		for n < len(live) && live[n].Ref == live[0].Ref {
 			n++
 		}
-		sh, err := s.table.pin(live[0].ref)
+		sh, err := s.table.Pin(live[0].Ref)
 		live = live[n:]
 		if err != nil {
 			continue // deleted
 		}
-		if !sh.tryEnter() {
+		if !sh.TryEnter() {
 			freed = false
-			s.table.unpin(sh)
+			s.table.Unpin(sh)
 			continue
 		}
-		moves = append(moves, shardMove{sh: sh, entries: sh.loggedIn(f)})
+		moves = append(moves, shardMove{sh: sh, entries: sh.LoggedIn(f)})
 		if err := s.moveShard(&moves[len(moves)-1], b); err != nil {
 			_ = b.Close()
 			return false, err
@@ -129,9 +132,9 @@ func (s *Store) moveFile(f *logFile) (freed bool, err error) {
 
 // shardMove is what one shard has in a log file.
 type shardMove struct {
-	sh      *shard
-	entries []entry
-	lost    []entry // of these: what became a doubt
+	sh      *shardtable.Shard
+	entries []shardtable.Entry
+	lost    []shardtable.Entry // of these: what became a doubt
 }
 
 // moveShard writes a shard's units to its data file, syncs it, and adds their
@@ -140,16 +143,16 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 	if len(m.entries) == 0 {
 		return nil
 	}
-	name := fileName{m.sh.ref.ShardKey, m.sh.ref.Generation}
+	name := datafile.Name{Key: m.sh.Ref.ShardKey, Generation: m.sh.Ref.Generation}
 	if err := s.ensureFile(name); err != nil { // or one lost file would block the log of all shards
 		return err
 	}
-	file, err := s.files.acquire(name)
+	file, err := s.files.Acquire(name)
 	if err != nil {
 		return err
 	}
-	defer s.files.release(file)
-	w := s.runsOf(file)
+	defer s.files.Release(file)
+	w := datafile.NewRunWriter(file, s.opts.Queue, s.runBufs)
 	for i := range m.entries {
 		e := &m.entries[i]
 		header, payload, err := s.smallUnit(e)
@@ -160,85 +163,72 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 			}
 			continue
 		}
-		if err := w.add(int64(e.offset), payload); err != nil {
+		if err := w.Add(int64(e.Offset), payload); err != nil {
 			return err
 		}
-		if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, m.sh.ref.ShardKey, e.offset, e.seq), header, nil); err != nil {
+		if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, m.sh.Ref.ShardKey, e.Offset, e.Seq), header, nil); err != nil {
 			return err
 		}
 	}
-	if err := w.flush(); err != nil {
+	if err := w.Flush(); err != nil {
 		return err
 	}
 	if planted.Is(planted.LogFreedBeforeSync) {
 		return nil
 	}
-	return w.sync()
+	return w.Sync()
 }
 
 // switchPlaces commits the batch: from here on the index knows the stripes.
-func (s *Store) switchPlaces(f *logFile, moves []shardMove, b *pebble.Batch, freed bool) error {
+func (s *Store) switchPlaces(f *applog.File, moves []shardMove, b *pebble.Batch, freed bool) error {
 	if freed {
-		s.log.setFreed(f)
+		s.log.SetFreed(f)
 	}
 	if err := s.commitMark(b, true, s.Incarnation()); err != nil {
 		return err
 	}
 	for i := range moves {
 		m := &moves[i]
-		s.indexed(m.sh, func(e *entry) bool { return e.state == logged && has(m.entries, e) })
+		s.indexed(m.sh, func(e *shardtable.Entry) bool { return e.State == shardtable.Logged && has(m.entries, e) })
 		s.discount(m.sh, m.lost)
 	}
 	if freed {
-		s.log.reuse(f)
+		s.log.Reuse(f)
 	}
 	return nil
 }
 
 // discount takes lost stripes out of the account again.
-func (s *Store) discount(sh *shard, lost []entry) {
-	s.table.update(sh.slot, func(r *row) {
+func (s *Store) discount(sh *shardtable.Shard, lost []shardtable.Entry) {
+	s.table.Update(sh.Slot, func(r *shardtable.Row) {
 		for i := range lost {
-			r.stored -= lost[i].unit / layout.BlockSize
-			r.stripes--
+			r.Stored -= lost[i].Unit / layout.BlockSize
+			r.Stripes--
 		}
 	})
 }
 
 // putDoubt records that a stripe was durable here and is damaged: the shard
 // can't tell any more, and must never say that it never had it.
-func (s *Store) putDoubt(sh *shard, b *pebble.Batch, e *entry, cause error) error {
-	if err := s.dev.err(); err != nil {
+func (s *Store) putDoubt(sh *shardtable.Shard, b *pebble.Batch, e *shardtable.Entry, cause error) error {
+	if err := s.dev.Err(); err != nil {
 		return err // the device failed, which says nothing of the record
 	}
-	s.logger.Error("a log record is damaged", "segment", sh.ref.Segment, "shard", sh.ref.Shard, "seq", e.seq, "err", cause)
-	s.table.update(sh.slot, func(r *row) { r.doubts = true })
-	return b.Set(format.AppendStripeKey(nil, format.KindDoubt, sh.ref.ShardKey, e.offset, e.seq), format.AppendDoubt(nil, e.unit), nil)
+	s.logger.Error("a log record is damaged", "segment", sh.Ref.Segment, "shard", sh.Ref.Shard, "seq", e.Seq, "err", cause)
+	s.table.Update(sh.Slot, func(r *shardtable.Row) { r.Doubts = true })
+	return b.Set(format.AppendStripeKey(nil, format.KindDoubt, sh.Ref.ShardKey, e.Offset, e.Seq), format.AppendDoubt(nil, e.Unit), nil)
 }
 
 // smallUnit gives a small entry's header and unit, from memory or from the log.
-func (s *Store) smallUnit(e *entry) (header, payload []byte, err error) {
-	if e.record != nil {
-		return e.record.header(), e.record.payload(), nil
+func (s *Store) smallUnit(e *shardtable.Entry) (header, payload []byte, err error) {
+	if e.Record != nil {
+		return e.Record.Header(), e.Record.Payload(), nil
 	}
 	return s.readLogged(e)
 }
 
 // readLogged reads a logged entry's record from the log.
-func (s *Store) readLogged(e *entry) (header, payload []byte, err error) {
-	b := make([]byte, format.LogRecordLen(int(e.header), int(e.unit)))
-	return s.log.read(e.file, e.pos, e.lsn, b)
-}
-
-// loggedIn gives the entries that stand in a log file.
-func (sh *shard) loggedIn(f *logFile) []entry {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	var list []entry
-	for i := range sh.entries {
-		if sh.entries[i].state == logged && sh.entries[i].file == f {
-			list = append(list, sh.entries[i])
-		}
-	}
-	return list
+func (s *Store) readLogged(e *shardtable.Entry) (header, payload []byte, err error) {
+	b := make([]byte, format.LogRecordLen(int(e.HeaderLen), int(e.Unit)))
+	return s.log.Read(e.File, e.Pos, e.LSN, b)
 }

@@ -6,6 +6,12 @@ import (
 	"log/slog"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/applog"
+	"strake/chunkd/store/internal/crccache"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/spare"
@@ -18,7 +24,7 @@ const LeastBytes = 80 << 20
 
 const (
 	defaultLogBytes    = 32 << 20
-	minLogBytes        = logFiles * 32 << 10
+	minLogBytes        = applog.FileCount * 32 << 10
 	defaultSmallAppend = 64 << 10
 	defaultCacheBytes  = 8 << 20
 )
@@ -28,7 +34,7 @@ func (o Options) withDefaults() Options {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.Queue == nil {
-		o.Queue = atOnce{}
+		o.Queue = device.Unqueued{}
 	}
 	if o.LogBytes == 0 {
 		o.LogBytes = defaultLogBytes
@@ -52,11 +58,11 @@ func (o Options) withDefaults() Options {
 func Open(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error) {
 	s, err := newStore(fsys, want, opts.withDefaults())
 	if err != nil {
-		return nil, typed(err, "open device")
+		return nil, device.Wrap(err, "open device")
 	}
 	if err := s.start(); err != nil {
 		s.abandon()
-		return nil, typed(err, "open device")
+		return nil, device.Wrap(err, "open device")
 	}
 	return s, nil
 }
@@ -67,25 +73,25 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 	if err != nil {
 		return nil, err
 	}
-	if err := matches(sb, want); err != nil {
+	if err := device.MatchSuperblock(sb, want); err != nil {
 		return nil, err
 	}
-	lock, err := fsys.Lock(lockFile)
+	lock, err := fsys.Lock(device.LockFile)
 	if err != nil {
 		return nil, err
 	}
-	dev := newDevice()
+	dev := device.New()
 	s := &Store{
 		opts: opts, logger: opts.Logger.With("device", sb.UUID.String()), dev: dev, lock: lock,
-		data:  &gate{fs: fsys, dev: dev, kind: dataTraffic},
-		table: newTable(), crcs: newCRCCache(opts.HeaderCacheBytes), runBufs: new(spare.List[[]byte]),
-		wake: make(chan struct{}, 1), removed: make(chan *handle, maxShrinking), stop: make(chan struct{}),
+		data:  dev.Guard(fsys, device.DataTraffic, nil),
+		table: shardtable.New(), crcs: crccache.New(opts.HeaderCacheBytes), runBufs: new(spare.List[[]byte]),
+		wake: make(chan struct{}, 1), removed: make(chan *datafile.File, maxShrinking), stop: make(chan struct{}),
 	}
 	_, dataFiles := divideFiles(opts.OpenFiles)
-	s.files = newHandles(s.data, dataFiles)
-	dev.shed = s.files.shed
-	s.log = newAppendLog(&gate{fs: fsys, dev: dev, kind: logTraffic}, dev, opts.Queue, sb.LogKey, s.kick)
-	dev.relieve = func() bool { return s.ballast.relieve(s) }
+	s.files = datafile.NewCache(s.data, dataFiles)
+	dev.CloseIdle = s.files.CloseIdle
+	s.log = applog.New(dev.Guard(fsys, device.LogTraffic, nil), dev, opts.Queue, sb.LogKey, s.kick)
+	s.ballast = device.NewBallast(s.data, s.logger, sb.UUID)
 	if sb, err = Inspect(fsys); err != nil { // again, now that it can't change
 		s.abandon()
 		return nil, err
@@ -97,11 +103,11 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 // abandon releases a device whose opening failed.
 func (s *Store) abandon() {
 	if s.index != nil {
-		_ = s.index.close()
+		_ = s.index.Close()
 	}
-	s.dev.shut()
-	s.files.close()
-	s.log.close()
+	s.dev.Close()
+	s.files.Close()
+	s.log.Close()
 	_ = s.lock.Close()
 }
 
@@ -113,15 +119,16 @@ func (s *Store) start() error {
 			return err
 		}
 	}
-	if err := s.ballast.prepare(s); err != nil {
+	if err := s.ballast.Prepare(); err != nil {
 		return err
 	}
 	var err error
-	g := &gate{fs: s.data.fs, dev: s.dev, kind: indexTraffic, queue: s.opts.Queue}
-	if err := checkIndexLogs(g); err != nil {
+	g := s.dev.Guard(s.data.Below, device.IndexTraffic, s.opts.Queue)
+	if err := index.CheckLogs(g); err != nil {
 		return err
 	}
-	if s.index, err = openIndex(g, s.dev, &s.opts, fresh); err != nil {
+	tables, _ := divideFiles(s.opts.OpenFiles)
+	if s.index, err = index.Open(g, s.dev, &index.Config{Engine: s.opts.Engine, Logger: s.opts.Logger, OpenFiles: tables}, fresh); err != nil {
 		if errors.Is(err, fs.ErrNotExist) || errs.KindOf(err) == errs.Internal {
 			err = errs.As(err, errs.Corrupt, "open index")
 		}
@@ -140,7 +147,7 @@ func (s *Store) start() error {
 	if err := s.sweep(); err != nil {
 		return err
 	}
-	if err := s.moveFull(); err != nil && errs.KindOf(typed(err, "")) != errs.NoSpace {
+	if err := s.moveFull(); err != nil && errs.KindOf(device.Wrap(err, "")) != errs.NoSpace {
 		return err
 	}
 	s.done.Add(1)
@@ -150,7 +157,7 @@ func (s *Store) start() error {
 }
 
 func (s *Store) makeFolders() error {
-	for _, dir := range [...]string{shardDir, logDir, indexDir} {
+	for _, dir := range [...]string{device.ShardDir, device.LogDir, device.IndexDir} {
 		if err := s.data.MkdirAll(dir); err != nil {
 			return err
 		}
@@ -164,7 +171,7 @@ func (s *Store) makeFolders() error {
 func (s *Store) loadMark(sb *format.Superblock, fresh bool) (format.Mark, error) {
 	var m format.Mark
 	for _, move := range [...]bool{true, false} {
-		v, ok, err := s.index.get(format.AppendMarkKey(nil, move))
+		v, ok, err := s.index.Get(format.AppendMarkKey(nil, move))
 		if err != nil {
 			return m, err
 		}
@@ -193,7 +200,7 @@ func (s *Store) loadMark(sb *format.Superblock, fresh bool) (format.Mark, error)
 // recover replays the log and makes this life known: to the index with what the
 // replay found, then to the superblock.
 func (s *Store) recover(mark format.Mark, inc layout.Incarnation) error {
-	b := s.batch()
+	b := s.index.NewBatch()
 	if err := s.replay(mark, b); err != nil {
 		return err
 	}
@@ -202,7 +209,7 @@ func (s *Store) recover(mark format.Mark, inc layout.Incarnation) error {
 	}
 	sb := s.Superblock()
 	sb.Incarnation = inc
-	if err := writeSuperblock(s.data, sb); err != nil {
+	if err := device.WriteSuperblock(s.data, sb); err != nil {
 		return err
 	}
 	sb.Write++

@@ -8,6 +8,7 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
+	"strake/chunkd/store/internal/device"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 )
@@ -137,12 +138,12 @@ func TestTheStoresOwnWritesTakeTurns(t *testing.T) {
 	}
 	ok(t, s.moveAll())
 	w.mu.Lock()
-	if w.longest > leastBatch || w.longest < piece {
-		t.Errorf("the device got %d bytes at once, want %d at most", w.longest, leastBatch)
+	if w.longest > device.LeastBatch || w.longest < piece {
+		t.Errorf("the device got %d bytes at once, want %d at most", w.longest, device.LeastBatch)
 	}
 	w.mu.Unlock()
 	c := s.Counters()
-	if longest, sum := q.taken(); longest > leastBatch || uint64(sum) < c.LogBytes+c.DataBytes-before.LogBytes-before.DataBytes {
+	if longest, sum := q.taken(); longest > device.LeastBatch || uint64(sum) < c.LogBytes+c.DataBytes-before.LogBytes-before.DataBytes {
 		t.Errorf("turns of up to %d bytes, %d in all; %d were written to the log and %d moved", longest, sum, c.LogBytes-before.LogBytes, c.DataBytes-before.DataBytes)
 	}
 	ok(t, s.Check())
@@ -192,7 +193,7 @@ func TestTheIndexOfALongMoveTakesTurns(t *testing.T) {
 		t.Fatalf("the move put %d bytes into the index, too few to tell", n)
 	}
 	w.mu.Lock()
-	if most := leastBatch + block; w.longest > most {
+	if most := device.LeastBatch + block; w.longest > most {
 		t.Errorf("the device got %d bytes at once, want %d at most", w.longest, most)
 	}
 	w.mu.Unlock()

@@ -3,9 +3,11 @@ package store
 import (
 	"errors"
 	"io"
-	"sort"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -32,7 +34,7 @@ type fileRead func(f vfs.File, p []byte, off int64) (int, error)
 func (s *Store) read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte, how fileRead) (int, error) {
 	n, err := s.readRanges(ref, ranges, dst, how)
 	if err != nil {
-		return 0, typedRead(err, "read shard %v", ref.ShardKey)
+		return 0, device.WrapRead(err, "read shard %v", ref.ShardKey)
 	}
 	return n, nil
 }
@@ -45,13 +47,13 @@ func (s *Store) readRanges(ref frame.ShardRef, ranges []frame.ReadRange, dst []b
 	defer s.closeRead(file, sh)
 	n := 0
 	for _, g := range ranges {
-		if err := r.checkRange(g); err != nil {
+		if err := r.CheckRange(g); err != nil {
 			return 0, err
 		}
 		if n+int(g.Length) > len(dst) {
 			return 0, errs.New(errs.InvalidArgument, "", "%d bytes of room for the ranges are too few", len(dst))
 		}
-		if r.doubts {
+		if r.Doubts {
 			if err := s.checkDoubts(ref.ShardKey, g.Offset, int64(g.Length)); err != nil {
 				return 0, err
 			}
@@ -66,65 +68,57 @@ func (s *Store) readRanges(ref frame.ShardRef, ranges []frame.ReadRange, dst []b
 
 // openRead finds a shard and its file; sh is nil when nothing of it is in memory
 // or in the log. closeRead must follow.
-func (s *Store) openRead(ref frame.ShardRef) (r row, file *handle, sh *shard, err error) {
-	if err := s.dev.err(); err != nil {
-		return row{}, nil, nil, err
+func (s *Store) openRead(ref frame.ShardRef) (r shardtable.Row, file *datafile.File, sh *shardtable.Shard, err error) {
+	if err := s.dev.Err(); err != nil {
+		return shardtable.Row{}, nil, nil, err
 	}
-	i, r, err := s.table.find(ref)
+	i, r, err := s.table.Find(ref)
 	if err != nil {
-		return row{}, nil, nil, err
+		return shardtable.Row{}, nil, nil, err
 	}
-	if file, err = s.fileOf(r.ref()); err != nil {
-		return row{}, nil, nil, typed(err, "open data file")
+	if file, err = s.fileOf(r.Ref()); err != nil {
+		return shardtable.Row{}, nil, nil, device.Wrap(err, "open data file")
 	}
-	if r.state != format.ShardFinalized {
-		sh = s.table.pinActive(i, ref)
+	if r.State != format.ShardFinalized {
+		sh = s.table.PinActive(i, ref)
 	}
 	return r, file, sh, nil
 }
 
 // fileOf gives the data file of a shard that nothing keeps from being deleted. A delete knows
 // only of those who have the file already: who opens it looks again.
-func (s *Store) fileOf(ref frame.ShardRef) (*handle, error) {
-	name := fileName{ref.ShardKey, ref.Generation}
-	if file := s.files.share(name); file != nil {
+func (s *Store) fileOf(ref frame.ShardRef) (*datafile.File, error) {
+	name := datafile.Name{Key: ref.ShardKey, Generation: ref.Generation}
+	if file := s.files.Share(name); file != nil {
 		return file, nil
 	}
-	file, err := s.files.acquire(name)
-	if _, _, gone := s.table.find(ref); gone != nil {
+	file, err := s.files.Acquire(name)
+	if _, _, gone := s.table.Find(ref); gone != nil {
 		if file != nil {
-			s.files.forget(name)
-			s.files.release(file)
+			s.files.Forget(name)
+			s.files.Release(file)
 		}
 		return nil, gone
 	}
 	return file, err
 }
 
-func (s *Store) closeRead(file *handle, sh *shard) {
-	s.files.release(file)
+func (s *Store) closeRead(file *datafile.File, sh *shardtable.Shard) {
+	s.files.Release(file)
 	if sh != nil {
-		s.table.unpin(sh)
+		s.table.Unpin(sh)
 	}
-}
-
-func (r *row) checkRange(g frame.ReadRange) error {
-	if g.Offset < 0 || g.Offset%layout.BlockSize != 0 || g.Length%layout.BlockSize != 0 ||
-		g.Offset+layout.ShardOffset(g.Length) > r.lengthBytes() {
-		return errs.New(errs.OutOfRange, "", "range at %d of %d bytes in a shard of %d", g.Offset, g.Length, r.lengthBytes())
-	}
-	return nil
 }
 
 // readRange reads one range. A unit may move from memory to the log to the data
 // file while it is read; drops counts the moves, and when one came between, the
 // range is read again.
-func (s *Store) readRange(sh *shard, file *handle, off layout.ShardOffset, p []byte, how fileRead) error {
+func (s *Store) readRange(sh *shardtable.Shard, file *datafile.File, off layout.ShardOffset, p []byte, how fileRead) error {
 	if sh == nil {
 		return readFile(file, int64(off), p, how)
 	}
 	for {
-		drops, covered := sh.look(off, len(p))
+		drops, covered := sh.Look(off, len(p))
 		if !covered {
 			if err := readFile(file, int64(off), p, how); err != nil {
 				return err
@@ -138,7 +132,7 @@ func (s *Store) readRange(sh *shard, file *handle, off layout.ShardOffset, p []b
 }
 
 // readFile reads from a data file; what lies past its end reads as zeros.
-func readFile(file *handle, off int64, p []byte, how fileRead) error {
+func readFile(file *datafile.File, off int64, p []byte, how fileRead) error {
 	n, err := how(file.File, p, off)
 	if errors.Is(err, io.EOF) {
 		clear(p[n:])
@@ -147,53 +141,37 @@ func readFile(file *handle, off int64, p []byte, how fileRead) error {
 	return err
 }
 
-// look tells the count of drops, and whether one unit outside the data file
-// covers the whole range.
-func (sh *shard) look(off layout.ShardOffset, n int) (drops uint64, covered bool) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	i := sh.firstAt(off)
-	covered = i < len(sh.entries) && sh.entries[i].offset <= off && sh.entries[i].end() >= off+layout.ShardOffset(n) &&
-		(sh.entries[i].state == logged || sh.entries[i].record != nil)
-	return sh.drops, covered
-}
-
-// firstAt finds the first entry that ends after off. Called with mu held.
-func (sh *shard) firstAt(off layout.ShardOffset) int {
-	return sort.Search(len(sh.entries), func(i int) bool { return sh.entries[i].end() > off })
-}
-
 // overlay puts the units that are not in the data file over p. same is false
 // when one moved meanwhile. Units in memory are copied under the lock, as their
 // memory is used again once they are in the log; at most SmallAppend each.
-func (s *Store) overlay(sh *shard, drops uint64, off layout.ShardOffset, p []byte) (same bool, err error) {
-	var few [4]entry
+func (s *Store) overlay(sh *shardtable.Shard, drops uint64, off layout.ShardOffset, p []byte) (same bool, err error) {
+	var few [4]shardtable.Entry
 	inLog := few[:0]
 	end := off + layout.ShardOffset(len(p))
-	sh.mu.Lock()
-	for i := sh.firstAt(off); i < len(sh.entries) && sh.entries[i].offset < end; i++ {
-		switch e := &sh.entries[i]; {
-		case e.record != nil:
-			from, to := max(off, e.offset), min(end, e.end())
-			copy(p[from-off:to-off], e.record.payload()[from-e.offset:])
-		case e.state == logged:
+	sh.Mu.Lock()
+	for i := sh.FirstAt(off); i < len(sh.Entries) && sh.Entries[i].Offset < end; i++ {
+		switch e := &sh.Entries[i]; {
+		case e.Record != nil:
+			from, to := max(off, e.Offset), min(end, e.End())
+			copy(p[from-off:to-off], e.Record.Payload()[from-e.Offset:])
+		case e.State == shardtable.Logged:
 			inLog = append(inLog, *e)
 		}
 	}
-	same = sh.drops == drops
-	sh.mu.Unlock()
+	same = sh.Drops == drops
+	sh.Mu.Unlock()
 	for i := range inLog {
 		e := &inLog[i]
-		from, to := max(off, e.offset), min(end, e.end())
-		at := e.pos + format.LogHeadLen + int64(e.header) + int64(from-e.offset)
-		if _, e := e.file.file.ReadAt(p[from-off:to-off], at); e != nil {
+		from, to := max(off, e.Offset), min(end, e.End())
+		at := e.Pos + format.LogHeadLen + int64(e.HeaderLen) + int64(from-e.Offset)
+		if _, e := e.File.File.ReadAt(p[from-off:to-off], at); e != nil {
 			err = e
 		}
 	}
 	if len(inLog) > 0 {
-		sh.mu.Lock()
-		same = same && sh.drops == drops
-		sh.mu.Unlock()
+		sh.Mu.Lock()
+		same = same && sh.Drops == drops
+		sh.Mu.Unlock()
 	}
 	return same, err
 }

@@ -11,6 +11,10 @@ import (
 	"testing"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -30,13 +34,13 @@ func inLog(t *testing.T, n int) (mem *vfs.Mem, places []string, offs []int64) {
 		a.Durable = true
 		ok(t, s.Append(a))
 	}
-	sh, err := s.table.pin(testRef(1))
+	sh, err := s.table.Pin(testRef(1))
 	ok(t, err)
-	for _, e := range sh.entries {
-		if e.state != logged {
-			t.Fatalf("seq %d is not in the log", e.seq)
+	for _, e := range sh.Entries {
+		if e.State != shardtable.Logged {
+			t.Fatalf("seq %d is not in the log", e.Seq)
 		}
-		places, offs = append(places, e.file.name), append(offs, e.pos)
+		places, offs = append(places, e.File.Name), append(offs, e.Pos)
 	}
 	return mem.Crash(nil, 0), places, offs
 }
@@ -135,8 +139,8 @@ func TestAStripeOfAnotherVersionInTheIndexIsRefused(t *testing.T) {
 	ok(t, s.Create(testSpec(1)))
 	a := unitOf(1, 5, 2, 4096, 4096)
 	newerHeader(a.Header)
-	b := s.index.db.NewBatch()
-	ok(t, errors.Join(b.Set(format.AppendStripeKey(nil, format.KindStripe, a.Ref.ShardKey, 4096, 2), a.Header, nil), s.index.commit(b)))
+	b := s.index.NewBatch()
+	ok(t, errors.Join(b.Set(format.AppendStripeKey(nil, format.KindStripe, a.Ref.ShardKey, 4096, 2), a.Header, nil), s.index.Commit(b)))
 	_, err := s.Fence(testRef(1), 6)
 	is(t, err, errs.Version)
 	ok(t, s.Close())
@@ -158,8 +162,8 @@ func TestAnIndexWithRecordsOfAnUnknownKindIsRefused(t *testing.T) {
 	mem := newMem()
 	s := opened(t, formatted(t, mem))
 	ok(t, s.Create(testSpec(1)))
-	b := s.index.db.NewBatch()
-	ok(t, errors.Join(b.Set([]byte("n12345678"), []byte{1}, nil), s.index.commit(b), s.Close()))
+	b := s.index.NewBatch()
+	ok(t, errors.Join(b.Set([]byte("n12345678"), []byte{1}, nil), s.index.Commit(b), s.Close()))
 	_, err := Open(mem, format.Superblock{}, testOptions)
 	is(t, err, errs.Version)
 }
@@ -196,7 +200,7 @@ func TestMissingDataFileIsCannotTell(t *testing.T) {
 	s := opened(t, formatted(t, mem))
 	ok(t, s.Create(testSpec(1)))
 	ok(t, s.Close())
-	ok(t, mem.Remove(fileName{testRef(1).ShardKey, 1}.path()))
+	ok(t, mem.Remove(datafile.Name{Key: testRef(1).ShardKey, Generation: 1}.Path()))
 	s = opened(t, mem)
 	_, err := s.Fence(testRef(1), 6)
 	is(t, err, errs.Corrupt)
@@ -210,8 +214,8 @@ func TestAMissingDataFileHoldsTheLogNotUp(t *testing.T) {
 	ok(t, s.Append(unitOf(1, 5, 1, 0, 16<<10)))
 	ok(t, s.Append(unitOf(1, 5, 2, 16<<10, 4096)))
 	synced(t, s, 1)
-	ok(t, mem.Remove(fileName{testRef(1).ShardKey, 1}.path()))
-	ok(t, mem.SyncDir(shardDir))
+	ok(t, mem.Remove(datafile.Name{Key: testRef(1).ShardKey, Generation: 1}.Path()))
+	ok(t, mem.SyncDir(device.ShardDir))
 	after := mem.Crash(rand.New(rand.NewPCG(1, 1)), 100)
 	_ = s.Close() // its disk is gone
 	s = opened(t, after)
@@ -223,12 +227,12 @@ func TestAMissingDataFileHoldsTheLogNotUp(t *testing.T) {
 func TestAnIndexThatIsRemovedEndsTheDeviceAndNotTheProcess(t *testing.T) {
 	mem := newMem()
 	s := opened(t, formatted(t, mem))
-	names, err := mem.List(indexDir)
+	names, err := mem.List(device.IndexDir)
 	ok(t, err)
 	for _, name := range names {
-		ok(t, mem.Remove(indexDir+"/"+name))
+		ok(t, mem.Remove(device.IndexDir+"/"+name))
 	}
-	ok(t, mem.Remove(indexDir))
+	ok(t, mem.Remove(device.IndexDir))
 	is(t, s.Close(), errs.Unavailable)
 }
 
@@ -237,10 +241,10 @@ func TestADiskThatFailsAsTheIndexReusesALogEndsNoProcess(t *testing.T) {
 	s := opened(t, formatted(t, fault))
 	for i := range 3 {
 		ok(t, s.Create(testSpec(segment(i+1))))
-		ok(t, s.index.db.(pebbleEngine).db.Flush())
+		ok(t, s.index.Db.(index.PebbleEngine).Db.Flush())
 	}
 	fault.Cut()
-	_ = s.index.db.(pebbleEngine).db.Flush() // it is told less than the truth
+	_ = s.index.Db.(index.PebbleEngine).Db.Flush() // it is told less than the truth
 	is(t, s.Close(), errs.Unavailable)
 }
 
@@ -249,10 +253,10 @@ func TestWipedIndexIsRefused(t *testing.T) {
 	s := opened(t, formatted(t, mem))
 	ok(t, s.Create(testSpec(1)))
 	ok(t, s.Close())
-	names, err := mem.List(indexDir)
+	names, err := mem.List(device.IndexDir)
 	ok(t, err)
 	for _, name := range names {
-		ok(t, mem.Remove(indexDir+"/"+name))
+		ok(t, mem.Remove(device.IndexDir+"/"+name))
 	}
 	_, err = Open(mem, format.Superblock{}, testOptions)
 	is(t, err, errs.Corrupt)
@@ -322,10 +326,10 @@ func TestRotOfIndexIsNeverTakenForAbsence(t *testing.T) {
 		ok(t, s.Append(a))
 	}
 	left := made.Crash(nil, 0)
-	logs, err := left.List(indexDir)
+	logs, err := left.List(device.IndexDir)
 	ok(t, err)
 	for _, name := range logs {
-		path := indexDir + "/" + name
+		path := device.IndexDir + "/" + name
 		info, err := left.Stat(path)
 		ok(t, err)
 		for off := int64(0); off < info.Size(); off += 1 + info.Size()/40 {
@@ -352,7 +356,7 @@ func TestMovingTheLogHealsWhatRottedThere(t *testing.T) {
 	defer s.Close()
 	list := appended(t, s, 2, 4096)
 	synced(t, s, 1)
-	ok(t, mem.FlipBit(logDir+"/0", 2000, 3))
+	ok(t, mem.FlipBit(device.LogDir+"/0", 2000, 3))
 	s.MoveLog()
 	ok(t, s.moveFull()) // with or after the mover
 	after := opened(t, mem.CrashClone(nil, 0))

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -188,5 +189,5 @@ func (sc *script) checkRecovery(a scriptArgs) string {
 
 // rot flips a bit of the shard's data file.
 func (sc *script) rot(a scriptArgs) string {
-	return answer(sc.mem.FlipBit(fileName{sc.ref(a).ShardKey, 1}.path(), int64(a.at), 3), "a bit flipped at %d", a.at)
+	return answer(sc.mem.FlipBit(datafile.Name{Key: sc.ref(a).ShardKey, Generation: 1}.Path(), int64(a.at), 3), "a bit flipped at %d", a.at)
 }

@@ -1,22 +1,24 @@
 package store
 
 import (
-	"strake/chunkd/format"
-	"strake/internal/layout"
-
 	"github.com/cockroachdb/pebble/v2"
+
+	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/layout"
 )
 
 // settle brings all that a shard holds to its data file and the index: data
 // written, fdatasync, then one synced batch with the records and what more adds.
 // The caller is alone in the shard.
-func (s *Store) settle(sh *shard, more func(b *pebble.Batch) error) error {
-	file, err := s.files.acquire(fileName{sh.ref.ShardKey, sh.ref.Generation})
+func (s *Store) settle(sh *shardtable.Shard, more func(b *pebble.Batch) error) error {
+	file, err := s.files.Acquire(datafile.Name{Key: sh.Ref.ShardKey, Generation: sh.Ref.Generation})
 	if err != nil {
 		return err
 	}
-	defer s.files.release(file)
-	b := s.batch()
+	defer s.files.Release(file)
+	b := s.index.NewBatch()
 	lost, err := s.settleEntries(sh, file, b)
 	if err == nil {
 		err = s.syncDirty(sh, file)
@@ -31,18 +33,18 @@ func (s *Store) settle(sh *shard, more func(b *pebble.Batch) error) error {
 	if err := s.commit(b); err != nil {
 		return err
 	}
-	s.indexed(sh, func(*entry) bool { return true })
+	s.indexed(sh, func(*shardtable.Entry) bool { return true })
 	s.discount(sh, lost)
 	return nil
 }
 
 // settleEntries writes what is in memory or in the log to the data file and adds
 // all records to the batch.
-func (s *Store) settleEntries(sh *shard, file *handle, b *pebble.Batch) (lost []entry, err error) {
-	w := s.runsOf(file)
-	for i := range sh.entries { // nobody else is inside: no lock
-		e := &sh.entries[i]
-		header, payload := e.large, []byte(nil)
+func (s *Store) settleEntries(sh *shardtable.Shard, file *datafile.File, b *pebble.Batch) (lost []shardtable.Entry, err error) {
+	w := datafile.NewRunWriter(file, s.opts.Queue, s.runBufs)
+	for i := range sh.Entries { // nobody else is inside: no lock
+		e := &sh.Entries[i]
+		header, payload := e.Large, []byte(nil)
 		if header == nil {
 			var damage error
 			if header, payload, damage = s.smallUnit(e); damage != nil {
@@ -53,19 +55,19 @@ func (s *Store) settleEntries(sh *shard, file *handle, b *pebble.Batch) (lost []
 				continue
 			}
 		}
-		if err := w.add(int64(e.offset), payload); err != nil {
+		if err := w.Add(int64(e.Offset), payload); err != nil {
 			return nil, err
 		}
-		if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, sh.ref.ShardKey, e.offset, e.seq), header, nil); err != nil {
+		if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, sh.Ref.ShardKey, e.Offset, e.Seq), header, nil); err != nil {
 			return nil, err
 		}
 	}
-	return lost, w.flush()
+	return lost, w.Flush()
 }
 
 // syncDirty syncs the data file when there is anything to sync.
-func (s *Store) syncDirty(sh *shard, file *handle) error {
-	if len(sh.entries) == 0 && sh.dirty == nil {
+func (s *Store) syncDirty(sh *shardtable.Shard, file *datafile.File) error {
+	if len(sh.Entries) == 0 && sh.Dirty == nil {
 		return nil
 	}
 	var err error
@@ -73,16 +75,16 @@ func (s *Store) syncDirty(sh *shard, file *handle) error {
 	if err != nil {
 		return err
 	}
-	if sh.dirty != nil {
-		s.files.release(sh.dirty)
-		sh.dirty = nil
+	if sh.Dirty != nil {
+		s.files.Release(sh.Dirty)
+		sh.Dirty = nil
 	}
 	return nil
 }
 
 // loadShard reads a shard's record from the index.
 func (s *Store) loadShard(key layout.ShardKey) (format.Shard, error) {
-	v, ok, err := s.index.get(format.AppendShardKey(nil, format.KindShard, key))
+	v, ok, err := s.index.Get(format.AppendShardKey(nil, format.KindShard, key))
 	if err != nil {
 		return format.Shard{}, err
 	}

@@ -3,6 +3,7 @@ package store
 import (
 	"testing"
 
+	"strake/chunkd/store/internal/device"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -127,11 +128,11 @@ func TestLogKeepsWithinItsBound(t *testing.T) {
 		a.Durable = true
 		ok(t, s.Append(a))
 	}
-	names, err := mem.List(logDir)
+	names, err := mem.List(device.LogDir)
 	ok(t, err)
 	total := int64(0)
 	for _, name := range names {
-		info, err := mem.Stat(logDir + "/" + name)
+		info, err := mem.Stat(device.LogDir + "/" + name)
 		ok(t, err)
 		total += info.Size()
 	}

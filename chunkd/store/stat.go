@@ -2,6 +2,7 @@ package store
 
 import (
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -9,10 +10,10 @@ import (
 
 // Stat tells a shard's properties and fill.
 func (s *Store) Stat(ref frame.ShardRef) (Stat, error) {
-	if err := s.dev.err(); err != nil {
+	if err := s.dev.Err(); err != nil {
 		return Stat{}, errs.Wrap(err, "stat shard %v", ref.ShardKey)
 	}
-	i, r, err := s.table.find(ref)
+	i, r, err := s.table.Find(ref)
 	if err != nil {
 		return Stat{}, errs.Wrap(err, "stat shard %v", ref.ShardKey)
 	}
@@ -21,36 +22,36 @@ func (s *Store) Stat(ref frame.ShardRef) (Stat, error) {
 
 // Volume tells whose a shard is, 0 when it is not here. It costs one look at memory.
 func (s *Store) Volume(ref frame.ShardRef) layout.VolumeID {
-	_, r, _ := s.table.find(ref)
-	return r.volume
+	_, r, _ := s.table.Find(ref)
+	return r.Volume
 }
 
 // Each visits all shards, in no order, until visit returns false. Shards that
 // come or go meanwhile may be visited or not.
 func (s *Store) Each(visit func(Stat) bool) {
-	for i := range s.table.size() {
-		r := s.table.row(slot(i))
-		if r.state != 0 && !visit(s.stat(slot(i), &r)) {
+	for i := range s.table.Size() {
+		r := s.table.Row(shardtable.Slot(i))
+		if r.State != 0 && !visit(s.stat(shardtable.Slot(i), &r)) {
 			return
 		}
 	}
 }
 
-func (s *Store) stat(i slot, r *row) Stat {
+func (s *Store) stat(i shardtable.Slot, r *shardtable.Row) Stat {
 	st := Stat{
-		Ref: r.ref(), Volume: r.volume, Epoch: r.epoch, Fence: r.fence, Geometry: r.geometry, Length: r.lengthBytes(),
-		Stored: int64(r.stored) * layout.BlockSize, Stripes: r.stripes, State: State(r.state), Map: r.flags&format.FlagMap != 0,
+		Ref: r.Ref(), Volume: r.Volume, Epoch: r.Epoch, Fence: r.Fence, Geometry: r.Geometry, Length: r.LengthBytes(),
+		Stored: int64(r.Stored) * layout.BlockSize, Stripes: r.Stripes, State: State(r.State), Map: r.Flags&format.FlagMap != 0,
 	}
-	if r.state == format.ShardFinalized {
-		st.Length = layout.ShardOffset(r.end) * layout.BlockSize
+	if r.State == format.ShardFinalized {
+		st.Length = layout.ShardOffset(r.End) * layout.BlockSize
 	}
-	if sh := s.table.pinActive(i, st.Ref); sh != nil {
-		defer s.table.unpin(sh)
-		sh.mu.Lock()
-		defer sh.mu.Unlock()
-		for j := range sh.entries {
-			if e := &sh.entries[j]; e.state == logged {
-				st.Stored += int64(e.unit)
+	if sh := s.table.PinActive(i, st.Ref); sh != nil {
+		defer s.table.Unpin(sh)
+		sh.Mu.Lock()
+		defer sh.Mu.Unlock()
+		for j := range sh.Entries {
+			if e := &sh.Entries[j]; e.State == shardtable.Logged {
+				st.Stored += int64(e.Unit)
 				st.Stripes++
 			}
 		}
@@ -58,13 +59,30 @@ func (s *Store) stat(i slot, r *row) Stat {
 	return st
 }
 
-func (r *row) ref() frame.ShardRef {
-	return frame.ShardRef{ShardKey: r.key(), Generation: r.generation}
+// Usage tells the device's account. Free follows the disk's own count, less what
+// is promised to shards and not yet written, less the reserve; so it is right
+// even when something else fills the disk.
+func (s *Store) Usage() Usage {
+	before := s.table.Account()
+	disk, err := s.data.Usage()
+	after := s.table.Account()
+	u := Usage{Stored: uint64(after.Stored), Reserved: uint64(after.Charged), Shards: uint64(after.Shards)}
+	if err != nil {
+		return u
+	}
+	u.Total = disk.Total
+	u.Other = uint64(max(0, int64(disk.Total-min(disk.Free, disk.Total))-after.Stored-(after.Removed-before.Removed)))
+	u.Free = uint64(max(0, before.Free(disk.Free, after)-int64(layout.ForData.Kept(disk.Total))))
+	return u
 }
 
-// size is the number of slots ever given out.
-func (t *table) size() int {
-	t.mu.RLock()
-	defer t.mu.RUnlock()
-	return t.used
+// reserve charges the account, or refuses: the purpose leaves a part of the device
+// free.
+func (s *Store) reserve(n int64, purpose layout.Purpose) error {
+	before := s.table.Account()
+	disk, err := s.data.Usage()
+	if err != nil {
+		return err
+	}
+	return s.table.Reserve(n, before, disk.Free, purpose.Kept(disk.Total))
 }

@@ -8,6 +8,12 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/applog"
+	"strake/chunkd/store/internal/crccache"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/spare"
@@ -19,31 +25,31 @@ import (
 type Store struct {
 	opts    Options
 	logger  *slog.Logger
-	dev     *device
-	data    *gate // data files, superblock, reserve
+	dev     *device.Device
+	data    *device.FS // data files, superblock, reserve
 	lock    vfs.Lock
-	index   *index
-	log     *appendLog
-	table   *table
-	files   *handles
-	crcs    *crcCache
-	pool    records
+	index   *index.Index
+	log     *applog.Log
+	table   *shardtable.Table
+	files   *datafile.Cache
+	crcs    *crccache.Cache
+	pool    applog.Pool
 	runBufs *spare.List[[]byte] // apart, or its timer would keep a closed store alive
-	ballast ballast
+	ballast *device.Ballast
 
 	creating [64]sync.Mutex // by key; see Create
+	quiet    lastAppends    // see byclock.go
 	trials   sync.Mutex     // see NewTrial
 
 	superMu sync.Mutex // held across the write of the superblock: writes must not mix
 	super   atomic.Pointer[format.Superblock]
 	pending atomic.Int64 // bytes of records that wait for a sync
 
-	wake    chan struct{} // asks the mover for a move; capacity 1
-	removed chan *handle  // to the shrinker
+	wake    chan struct{}       // asks the mover for a move; capacity 1
+	removed chan *datafile.File // to the shrinker
 	stop    chan struct{}
 	done    sync.WaitGroup // the mover and the shrinker
 	moveMu  sync.Mutex     // one move at a time
-	quiet   sync.Map       // when shards took an append last; see byclock.go
 }
 
 // Superblock is the device's identity.
@@ -66,8 +72,8 @@ func (s *Store) SetOwner(server layout.UUID, id layout.DeviceID) error {
 		return nil
 	}
 	sb.Device, sb.Server = id, server
-	if err := writeSuperblock(s.data, sb); err != nil {
-		return typed(err, "set device")
+	if err := device.WriteSuperblock(s.data, sb); err != nil {
+		return device.Wrap(err, "set device")
 	}
 	sb.Write++
 	s.super.Store(&sb)
@@ -76,21 +82,21 @@ func (s *Store) SetOwner(server layout.UUID, id layout.DeviceID) error {
 
 // Failed is closed by the first error of an fsync or of the index. From then on
 // every call answers Unavailable.
-func (s *Store) Failed() <-chan struct{} { return s.dev.failed }
+func (s *Store) Failed() <-chan struct{} { return s.dev.Failed }
 
 // Refuse makes the device stop answering, as if it had failed: a later life of it
 // is registered, and what this one would say could be wrong.
-func (s *Store) Refuse(why error) { s.dev.refuse(why) }
+func (s *Store) Refuse(why error) { s.dev.Refuse(why) }
 
 // Err is why the device failed; nil while it has not.
-func (s *Store) Err() error { return s.dev.err() }
+func (s *Store) Err() error { return s.dev.Err() }
 
 // Counters tells what was done to the device since Open.
 func (s *Store) Counters() Counters {
 	d := s.dev
 	return Counters{
-		DataBytes: d.written[dataTraffic].Load(), LogBytes: d.written[logTraffic].Load(),
-		IndexBytes: d.written[indexTraffic].Load(), ReadBytes: d.read.Load(), Fsyncs: d.syncs.Load(), Copies: d.copies.Load(), CopiedBytes: d.copied.Load(),
+		DataBytes: d.Written[device.DataTraffic].Load(), LogBytes: d.Written[device.LogTraffic].Load(),
+		IndexBytes: d.Written[device.IndexTraffic].Load(), ReadBytes: d.Read.Load(), Fsyncs: d.Syncs.Load(), Copies: d.Copies.Load(), CopiedBytes: d.Copied.Load(),
 	}
 }
 
@@ -103,42 +109,34 @@ func (s *Store) Close() error {
 	if err == nil {
 		err = s.moveAll()
 	}
-	if errs.KindOf(typed(err, "")) == errs.NoSpace {
+	if errs.KindOf(device.Wrap(err, "")) == errs.NoSpace {
 		err = nil // the log is durable; the next Open moves it
 	}
-	if e := s.index.close(); err == nil {
+	if e := s.index.Close(); err == nil {
 		err = e
 	}
 	if err == nil {
-		err = s.dev.err()
+		err = s.dev.Err()
 	}
-	s.dev.shut()
-	s.files.close()
-	s.log.close()
+	s.dev.Close()
+	s.files.Close()
+	s.log.Close()
 	if e := s.lock.Close(); err == nil {
 		err = e
 	}
-	return typed(err, "close device")
+	return device.Wrap(err, "close device")
 }
 
 // syncAll syncs every shard.
 func (s *Store) syncAll() error {
-	for _, sh := range s.table.pinAll() {
-		err := s.syncShards([]*shard{sh})
-		s.table.unpin(sh)
+	for _, sh := range s.table.PinAll() {
+		err := s.syncShards([]*shardtable.Shard{sh})
+		s.table.Unpin(sh)
 		if err != nil && errs.KindOf(err) != errs.NotHere {
 			return err
 		}
 	}
 	return nil
-}
-
-// batch starts an index batch.
-func (s *Store) batch() *pebble.Batch { return s.index.db.NewBatch() }
-
-// putShard adds a shard's record to a batch.
-func putShard(b *pebble.Batch, r *format.Shard) error {
-	return b.Set(format.AppendShardKey(nil, format.KindShard, r.Key), r.AppendTo(nil), nil)
 }
 
 // commit makes a batch durable, and with it what is known of the log: each
@@ -147,9 +145,9 @@ func (s *Store) commit(b *pebble.Batch) error { return s.commitMark(b, false, s.
 
 func (s *Store) commitMark(b *pebble.Batch, move bool, inc layout.Incarnation) error {
 	m := format.Mark{UUID: s.Superblock().UUID, Incarnation: inc}
-	m.Freed, m.Durable = s.log.marks()
+	m.Freed, m.Durable = s.log.Marks()
 	if err := b.Set(format.AppendMarkKey(nil, move), m.AppendTo(nil), nil); err != nil {
 		return err
 	}
-	return s.index.commit(b)
+	return s.index.Commit(b)
 }

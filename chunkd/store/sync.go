@@ -7,6 +7,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/chunkd/format"
+	"strake/chunkd/store/internal/applog"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/planted"
@@ -23,7 +27,7 @@ const maxParallelSyncs = 8
 // Refusals: IncarnationMoved (the device restarted: un-synced units are gone),
 // StaleEpoch, NotHere, StaleGeneration, NoSpace (nothing is lost: try again).
 func (s *Store) Sync(epoch layout.Epoch, incarnation layout.Incarnation, refs []frame.ShardRef) error {
-	if err := s.dev.err(); err != nil {
+	if err := s.dev.Err(); err != nil {
 		return errs.Wrap(err, "sync")
 	}
 	if now := s.Incarnation(); incarnation != now && !planted.Is(planted.IncarnationIgnored) {
@@ -34,16 +38,16 @@ func (s *Store) Sync(epoch layout.Epoch, incarnation layout.Incarnation, refs []
 		err = s.syncAt(epoch, shards)
 	}
 	for _, sh := range shards {
-		s.table.unpin(sh)
+		s.table.Unpin(sh)
 	}
-	return typed(err, "sync")
+	return device.Wrap(err, "sync")
 }
 
 // pinSorted pins each shard once, in the order of keys.
-func (s *Store) pinSorted(refs []frame.ShardRef) ([]*shard, error) {
-	shards := make([]*shard, 0, len(refs))
+func (s *Store) pinSorted(refs []frame.ShardRef) ([]*shardtable.Shard, error) {
+	shards := make([]*shardtable.Shard, 0, len(refs))
 	for _, ref := range refs {
-		sh, err := s.table.pin(ref)
+		sh, err := s.table.Pin(ref)
 		if err != nil {
 			return shards, err
 		}
@@ -52,19 +56,19 @@ func (s *Store) pinSorted(refs []frame.ShardRef) ([]*shard, error) {
 	if len(shards) < 2 {
 		return shards, nil
 	}
-	slices.SortFunc(shards, func(a, b *shard) int {
-		return cmp.Or(cmp.Compare(a.ref.Segment, b.ref.Segment), cmp.Compare(a.ref.Shard, b.ref.Shard))
+	slices.SortFunc(shards, func(a, b *shardtable.Shard) int {
+		return cmp.Or(cmp.Compare(a.Ref.Segment, b.Ref.Segment), cmp.Compare(a.Ref.Shard, b.Ref.Shard))
 	})
-	return slices.CompactFunc(shards, func(a, b *shard) bool {
+	return slices.CompactFunc(shards, func(a, b *shardtable.Shard) bool {
 		if a == b {
-			s.table.unpin(b)
+			s.table.Unpin(b)
 		}
 		return a == b
 	}), nil
 }
 
 // syncAt is syncShards for a writer: the fence is looked at before and after.
-func (s *Store) syncAt(epoch layout.Epoch, shards []*shard) error {
+func (s *Store) syncAt(epoch layout.Epoch, shards []*shardtable.Shard) error {
 	if err := s.checkEpoch(epoch, shards); err != nil {
 		return err
 	}
@@ -74,9 +78,9 @@ func (s *Store) syncAt(epoch layout.Epoch, shards []*shard) error {
 	return s.checkEpoch(epoch, shards)
 }
 
-func (s *Store) checkEpoch(epoch layout.Epoch, shards []*shard) error {
+func (s *Store) checkEpoch(epoch layout.Epoch, shards []*shardtable.Shard) error {
 	for _, sh := range shards {
-		if r := s.table.row(sh.slot); epoch < r.minEpoch() {
+		if r := s.table.Row(sh.Slot); epoch < r.MinEpoch() {
 			return staleEpoch(&r, epoch)
 		}
 	}
@@ -85,21 +89,21 @@ func (s *Store) checkEpoch(epoch layout.Epoch, shards []*shard) error {
 
 // syncShards makes what was written durable. shards are pinned, sorted and
 // differ from each other.
-func (s *Store) syncShards(shards []*shard) error {
+func (s *Store) syncShards(shards []*shardtable.Shard) error {
 	for i, sh := range shards {
-		if err := sh.enter(); err != nil {
+		if err := sh.Enter(); err != nil {
 			leaveAll(shards[:i])
 			return err
 		}
 	}
 	defer leaveAll(shards)
 	for _, sh := range shards {
-		sh.syncMu.Lock()
-		defer sh.syncMu.Unlock()
+		sh.SyncMu.Lock()
+		defer sh.SyncMu.Unlock()
 	}
-	work := make([]syncWork, len(shards))
+	work := make([]shardtable.SyncWork, len(shards))
 	for i, sh := range shards {
-		work[i] = sh.unsynced()
+		work[i] = sh.Unsynced()
 		s.bypass(&work[i])
 	}
 	if err := s.syncFiled(work); err != nil {
@@ -108,51 +112,24 @@ func (s *Store) syncShards(shards []*shard) error {
 	return s.syncSmall(work)
 }
 
-func leaveAll(shards []*shard) {
+func leaveAll(shards []*shardtable.Shard) {
 	for _, sh := range shards {
-		sh.leave()
+		sh.Leave()
 	}
-}
-
-// syncWork is what one shard has to sync.
-type syncWork struct {
-	sh    *shard
-	file  *handle   // nil: nothing in the data file
-	filed []entry   // in the data file, ascending
-	small []*record // for the log, ascending
-}
-
-// unsynced takes a shard's work. The caller holds syncMu, so that what is taken
-// is nobody else's.
-func (sh *shard) unsynced() syncWork {
-	w := syncWork{sh: sh}
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	w.file, sh.dirty = sh.dirty, nil
-	for i := range sh.entries {
-		switch e := &sh.entries[i]; {
-		case e.state != written:
-		case e.record != nil:
-			w.small = append(w.small, e.record)
-		default:
-			w.filed = append(w.filed, *e)
-		}
-	}
-	return w
 }
 
 // syncFiled: data first, then the records in one synced batch (I1).
-func (s *Store) syncFiled(work []syncWork) error {
+func (s *Store) syncFiled(work []shardtable.SyncWork) error {
 	var g errgroup.Group
 	g.SetLimit(maxParallelSyncs)
 	any := false
 	for i := range work {
-		if w := &work[i]; w.file != nil {
-			any = any || len(w.filed) > 0
+		if w := &work[i]; w.File != nil {
+			any = any || len(w.Filed) > 0
 			if len(work) == 1 {
 				return s.syncOne(w)
 			}
-			g.Go(func() error { return s.syncFile(w.file) })
+			g.Go(func() error { return s.syncFile(w.File) })
 		}
 	}
 	if err := g.Wait(); err != nil || !any {
@@ -162,15 +139,15 @@ func (s *Store) syncFiled(work []syncWork) error {
 }
 
 // syncOne is syncFiled for one shard, without goroutines.
-func (s *Store) syncOne(w *syncWork) error {
-	if err := s.syncFile(w.file); err != nil || len(w.filed) == 0 {
+func (s *Store) syncOne(w *shardtable.SyncWork) error {
+	if err := s.syncFile(w.File); err != nil || len(w.Filed) == 0 {
 		return err
 	}
-	return s.indexFiled([]syncWork{*w})
+	return s.indexFiled([]shardtable.SyncWork{*w})
 }
 
-func (s *Store) syncFile(f *handle) error {
-	defer s.files.release(f)
+func (s *Store) syncFile(f *datafile.File) error {
+	defer s.files.Release(f)
 	if planted.Is(planted.AckBeforeFsync) {
 		return nil
 	}
@@ -179,12 +156,12 @@ func (s *Store) syncFile(f *handle) error {
 	return err
 }
 
-func (s *Store) indexFiled(work []syncWork) error {
-	b := s.batch()
+func (s *Store) indexFiled(work []shardtable.SyncWork) error {
+	b := s.index.NewBatch()
 	for i := range work {
-		for j := range work[i].filed {
-			e := &work[i].filed[j]
-			if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, work[i].sh.ref.ShardKey, e.offset, e.seq), e.headerBytes(), nil); err != nil {
+		for j := range work[i].Filed {
+			e := &work[i].Filed[j]
+			if err := b.Set(format.AppendStripeKey(nil, format.KindStripe, work[i].Sh.Ref.ShardKey, e.Offset, e.Seq), e.HeaderBytes(), nil); err != nil {
 				return err
 			}
 		}
@@ -193,65 +170,65 @@ func (s *Store) indexFiled(work []syncWork) error {
 		return err
 	}
 	for i := range work {
-		s.indexed(work[i].sh, func(e *entry) bool { return e.state == written && has(work[i].filed, e) })
+		s.indexed(work[i].Sh, func(e *shardtable.Entry) bool { return e.State == shardtable.Written && has(work[i].Filed, e) })
 	}
 	return nil
 }
 
 // has tells whether a sorted list holds an entry.
-func has(list []entry, e *entry) bool {
-	_, found := slices.BinarySearchFunc(list, *e, byPlace)
+func has(list []shardtable.Entry, e *shardtable.Entry) bool {
+	_, found := slices.BinarySearchFunc(list, *e, shardtable.ByPlace)
 	return found
 }
 
 // indexed forgets entries that the index has by now, and counts them.
-func (s *Store) indexed(sh *shard, moved func(e *entry) bool) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
+func (s *Store) indexed(sh *shardtable.Shard, moved func(e *shardtable.Entry) bool) {
+	sh.Mu.Lock()
+	defer sh.Mu.Unlock()
 	var blocks, stripes uint32
-	sh.drop(func(e *entry) bool {
+	sh.Drop(func(e *shardtable.Entry) bool {
 		if !moved(e) {
 			return false
 		}
-		blocks += e.unit / layout.BlockSize
+		blocks += e.Unit / layout.BlockSize
 		stripes++
-		if e.end() >= sh.tailEnd {
-			sh.tailEnd, sh.tailSeq = e.end(), max(sh.tailSeq, e.seq)
+		if e.End() >= sh.TailEnd {
+			sh.TailEnd, sh.TailSeq = e.End(), max(sh.TailSeq, e.Seq)
 		}
 		s.giveBack(e)
 		return true
 	})
-	s.table.update(sh.slot, func(r *row) {
-		r.stored += blocks
-		r.stripes += stripes
+	s.table.Update(sh.Slot, func(r *shardtable.Row) {
+		r.Stored += blocks
+		r.Stripes += stripes
 	})
 }
 
 // giveBack gives the memory of a small entry back that is dropped.
-func (s *Store) giveBack(e *entry) {
-	if e.record == nil {
+func (s *Store) giveBack(e *shardtable.Entry) {
+	if e.Record == nil {
 		return
 	}
-	if e.state == written {
-		s.pending.Add(-e.record.length())
+	if e.State == shardtable.Written {
+		s.pending.Add(-e.Record.Length())
 	}
-	s.pool.put(e.record)
+	s.pool.Put(e.Record)
 }
 
 // syncSmall writes what waits in memory to the log, one group for all shards.
-func (s *Store) syncSmall(work []syncWork) error {
-	var records []*record
+func (s *Store) syncSmall(work []shardtable.SyncWork) error {
+	var records []*applog.Record
 	for i := range work {
 		if len(work) == 1 {
-			records = work[i].small
+			records = work[i].Small
 		} else {
-			records = append(records, work[i].small...)
+			records = append(records, work[i].Small...)
 		}
 	}
-	err := s.log.commit(records)
+	err := s.log.Commit(records)
 	for i := range work {
-		if len(work[i].small) > 0 {
-			s.nowLogged(work[i].sh, work[i].small)
+		if len(work[i].Small) > 0 {
+			s.nowLogged(work[i].Sh, work[i].Small)
 		}
 	}
 	return err
@@ -260,20 +237,20 @@ func (s *Store) syncSmall(work []syncWork) error {
 // nowLogged notes where entries are in the log, those that got there. The units
 // stay in memory as well until they are moved: reads of what was just written and
 // the move itself then need not read the log.
-func (s *Store) nowLogged(sh *shard, records []*record) {
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
+func (s *Store) nowLogged(sh *shardtable.Shard, records []*applog.Record) {
+	sh.Mu.Lock()
+	defer sh.Mu.Unlock()
 	for _, r := range records {
-		if r.file == nil {
+		if r.File == nil {
 			continue // the group failed before
 		}
-		i, found := sh.search(r.head.Offset, r.head.Seq)
-		if !found || sh.entries[i].record != r {
+		i, found := sh.Search(r.Head.Offset, r.Head.Seq)
+		if !found || sh.Entries[i].Record != r {
 			panic("an entry vanished during its sync")
 		}
-		e := &sh.entries[i]
-		e.state, e.file, e.pos, e.lsn = logged, r.file, r.pos, r.head.LSN
-		s.log.publish(r.file)
-		s.pending.Add(-r.length())
+		e := &sh.Entries[i]
+		e.State, e.File, e.Pos, e.LSN = shardtable.Logged, r.File, r.Pos, r.Head.LSN
+		s.log.Publish(r.File)
+		s.pending.Add(-r.Length())
 	}
 }

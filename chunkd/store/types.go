@@ -4,6 +4,10 @@ import (
 	"log/slog"
 	"time"
 
+	"strake/chunkd/store/internal/applog"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/index"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/internal/yield"
@@ -28,6 +32,22 @@ type Options struct {
 	// Clock is a clock for a planted bug to trust; the store itself looks at none.
 	Clock func() time.Duration
 }
+
+type (
+	// Queue is the device's scheduler for the store's own writes: log, index and moves.
+	Queue = device.Queue
+	// Turns dispatches the pieces of a large unit to the device.
+	Turns = datafile.Turns
+	// Trial is a temporary file for measuring the device.
+	Trial = device.Trial
+	// Engine is the ordered map that holds the index. Tests may replace Pebble with their own.
+	Engine = index.Engine
+	// Iterator iterates over an Engine's keys.
+	Iterator = index.Iterator
+)
+
+// IndexVersion is the format version of the index's files.
+const IndexVersion = index.Version
 
 // ShardSpec is what a shard is made as.
 type ShardSpec struct {
@@ -54,19 +74,6 @@ type Append struct {
 	Sums    []uint32
 	Turns   Turns // the device's scheduler, for a large unit; nil: it is written at once
 	Durable bool  // return only when the unit is durable
-}
-
-// Turns gives a large unit its turns at the device, so that no unit stands before
-// others for longer than a piece takes. Used by one unit at a time.
-type Turns interface {
-	// Piece is how many bytes the next piece should have at most.
-	Piece() int
-	// Turn runs work on n bytes when its turn has come, or has it run: it may return
-	// while work of several calls is under way. The error is that of a turn that did
-	// not come, or of earlier work.
-	Turn(n int, work func() error) error
-	// Wait waits for all work, and gives the first error.
-	Wait() error
 }
 
 // Fenced is one stripe of a fenced shard's list.
@@ -124,3 +131,30 @@ type Counters struct {
 	Copies                          uint64 // payloads copied in memory, once into a record each
 	CopiedBytes                     uint64 // of these, and of records copied into batches of the log
 }
+
+const (
+	// fixedFiles are the descriptors that a store always needs: its directory and lock,
+	// the log files (two each, for direct I/O), the index's log and manifest, and trial files.
+	fixedFiles = 2*applog.FileCount + 16
+	// mostIndexFiles bounds the open tables of the index.
+	mostIndexFiles = 256
+
+	// LeastFiles is the fewest file descriptors that a store works with.
+	LeastFiles = fixedFiles + 16
+	// MostFiles is the most that it has a use for.
+	MostFiles = fixedFiles + mostIndexFiles + 2*datafile.MaxOpen
+)
+
+// divideFiles divides a store's descriptors between index tables and data files. A data
+// file takes two.
+func divideFiles(limit int) (index, data int) {
+	if limit == 0 {
+		limit = MostFiles
+	}
+	spare := min(max(limit, LeastFiles), MostFiles) - fixedFiles
+	index = spare * mostIndexFiles / (MostFiles - fixedFiles)
+	return index, (spare - index) / 2
+}
+
+// ShardDir is the directory of a device that holds its shard files.
+const ShardDir = device.ShardDir

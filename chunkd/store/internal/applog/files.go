@@ -1,0 +1,96 @@
+package applog
+
+import (
+	"slices"
+
+	"strake/internal/layout"
+	"strake/proto/frame"
+)
+
+// The life of a log file: free -> active (batches go there) -> full (waits for
+// the move) -> free.
+
+// OldestFull gives the full file with the lowest LSNs, once all its records are
+// published.
+func (l *Log) OldestFull() *File {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	var oldest *File
+	for _, f := range l.files {
+		if f.state == logFull && (oldest == nil || f.last < oldest.last) {
+			oldest = f
+		}
+	}
+	if oldest != nil && oldest.unpublished > 0 {
+		return nil
+	}
+	return oldest
+}
+
+// Retire makes the active file full, so that a move takes it too. It waits for a batch that
+// is being written there: the move would free the file under it.
+func (l *Log) Retire() {
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if f := l.active; f != nil {
+		f.state, l.active = logFull, nil
+	}
+}
+
+func (l *Log) LiveIn(f *File) []LiveRecord {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(f.live)
+}
+
+// SetFreed raises the mark that the next batch of a move carries.
+func (l *Log) SetFreed(f *File) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.freedLSN = max(l.freedLSN, f.last)
+}
+
+// Reuse frees a file whose records are all in the index.
+func (l *Log) Reuse(f *File) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	f.state, f.live, f.end = logFree, nil, 0
+}
+
+// Moved tells those that wait for space how a move went.
+func (l *Log) Moved(err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.moves++
+	l.moveErr = err
+	l.freed.Broadcast()
+}
+
+// Halt tells that no more moves will come.
+func (l *Log) Halt() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopped = true
+	l.freed.Broadcast()
+}
+
+// Start opens the log for batches. From here on a missing LSN below a later
+// batch means damage, so nothing of an earlier incarnation may be left.
+func (l *Log) Start() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.ready = true
+}
+
+func (l *Log) Started() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.ready
+}
+
+// Keep records that a replay found a needed record in the file. The log must not be in use yet.
+func (f *File) Keep(ref frame.ShardRef, offset layout.ShardOffset, seq layout.Seq) {
+	f.live = append(f.live, LiveRecord{ref, offset, seq})
+}

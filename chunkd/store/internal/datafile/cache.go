@@ -1,0 +1,188 @@
+package datafile
+
+import (
+	"sync"
+	"sync/atomic"
+
+	"strake/chunkd/format"
+	"strake/chunkd/store/internal/device"
+	"strake/internal/layout"
+	"strake/internal/vfs"
+)
+
+// MaxOpen bounds the data files that stay open.
+const MaxOpen = 512
+
+// Name names a data file.
+type Name struct {
+	Key        layout.ShardKey
+	Generation layout.Generation
+}
+
+func (n Name) Path() string { return device.ShardDir + "/" + format.ShardFileName(n.Key, n.Generation) }
+
+// File is an open data file. A file with un-synced bytes is retained by its
+// shard, so that the descriptor that learns of a failed write-back is the one
+// that is synced.
+type File struct {
+	vfs.File
+	name   Name
+	spread atomic.Bool // the file was given its full length
+	// Guarded by handles.mu:
+	refs       int
+	dead       bool  // the file was removed: close with the last reference
+	prev, next *File // in the ring of idle handles while refs is 0, else nil
+}
+
+// link puts f before at in a ring; unlink takes it out. The ring's links are in
+// the handles, so that a read allocates nothing.
+func (f *File) link(at *File) {
+	f.prev, f.next = at.prev, at
+	f.prev.next, f.next.prev = f, f
+}
+
+func (f *File) unlink() {
+	f.prev.next, f.next.prev = f.next, f.prev
+	f.prev, f.next = nil, nil
+}
+
+// Extend gives the file the length that its shard may reach, without space for it.
+// Writes that lengthen a file hold up others, and whoever syncs it writes the new
+// length too. It is done once for each time that the file is opened.
+func (f *File) Extend(length int64) error {
+	if f.spread.Swap(true) {
+		return nil
+	}
+	return f.Truncate(length)
+}
+
+// Cache keeps a bounded number of data files open.
+type Cache struct {
+	fs    vfs.FS
+	most  int // files; those in use are never closed
+	mu    sync.Mutex
+	open  map[Name]*File
+	idle  File // the ring's head; oldest first
+	idles int
+}
+
+func NewCache(fsys vfs.FS, most int) *Cache {
+	h := &Cache{fs: fsys, most: most, open: map[Name]*File{}}
+	h.idle.prev, h.idle.next = &h.idle, &h.idle
+	return h
+}
+
+// Acquire opens a data file, or shares the open one. release must follow.
+func (h *Cache) Acquire(name Name) (*File, error) {
+	if f := h.Share(name); f != nil {
+		return f, nil
+	}
+	file, err := h.fs.Open(name.Path())
+	if err != nil {
+		return nil, err
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if f := h.open[name]; f != nil { // another caller was faster
+		h.retainLocked(f)
+		return f, file.Close()
+	}
+	f := &File{File: file, name: name, refs: 1}
+	h.open[name] = f
+	return f, nil
+}
+
+func (h *Cache) Share(name Name) *File {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f := h.open[name]
+	if f != nil {
+		h.retainLocked(f)
+	}
+	return f
+}
+
+func (h *Cache) Retain(f *File) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.retainLocked(f)
+}
+
+func (h *Cache) retainLocked(f *File) {
+	if f.next != nil {
+		f.unlink()
+		h.idles--
+	}
+	f.refs++
+}
+
+// Release gives a reference back and closes what is too much. The error of a
+// Close says nothing: what mattered was synced.
+func (h *Cache) Release(f *File) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if f.refs--; f.refs > 0 {
+		return
+	}
+	if f.dead {
+		_ = f.Close()
+		return
+	}
+	f.link(&h.idle)
+	h.idles++
+	h.trimLocked(h.most)
+}
+
+// CloseIdle closes all idle files.
+func (h *Cache) CloseIdle() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.trimLocked(0)
+}
+
+// trimLocked closes idle files, oldest first, until at most so many files are open.
+func (h *Cache) trimLocked(most int) {
+	for h.idles > 0 && len(h.open) > most {
+		oldest := h.idle.next
+		oldest.unlink()
+		h.idles--
+		delete(h.open, oldest.name)
+		_ = oldest.Close()
+	}
+}
+
+// Forget closes a file that was removed, once nobody uses it, and tells how many do.
+func (h *Cache) Forget(name Name) (users int) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	f := h.open[name]
+	if f == nil {
+		return 0
+	}
+	delete(h.open, name)
+	f.dead = true
+	if f.next != nil {
+		f.unlink()
+		h.idles--
+		_ = f.Close()
+	}
+	return f.refs
+}
+
+// Close closes all files; nobody may use one any more.
+func (h *Cache) Close() {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for _, f := range h.open {
+		_ = f.Close()
+	}
+	clear(h.open)
+	h.idle.prev, h.idle.next, h.idles = &h.idle, &h.idle, 0
+}
+
+// Len returns how many files are open.
+func (h *Cache) Len() int {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return len(h.open)
+}

@@ -1,0 +1,128 @@
+package device
+
+import (
+	"errors"
+	"io/fs"
+	"log/slog"
+	"math/rand/v2"
+	"sync"
+	"sync/atomic"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/vfs"
+)
+
+// Ballast is a file of random bytes, which no file system can compress, that is given up when the index finds the disk
+// really full, so that deletes, fences and seals still have room for their
+// records. While it is gone, appends are refused with NoSpace; it is made again
+// once there is room for it twice.
+type Ballast struct {
+	data   *FS
+	logger *slog.Logger
+	uuid   layout.UUID
+
+	size int64
+	mu   sync.Mutex // held across the I/O: it is given up once
+	gone atomic.Bool
+}
+
+const (
+	maxBallast     = 16 << 20
+	ballastDivisor = 128 // of the device's size
+)
+
+// NewBallast returns a device's ballast, and lets the device release it.
+func NewBallast(data *FS, logger *slog.Logger, uuid layout.UUID) *Ballast {
+	b := &Ballast{data: data, logger: logger, uuid: uuid}
+	data.dev.releaseReserve = b.release
+	return b
+}
+
+// Prepare makes the file when there is room, and finds out how things stand.
+func (b *Ballast) Prepare() error {
+	u, err := b.data.Usage()
+	if err != nil {
+		return err
+	}
+	b.size = min(maxBallast, int64(u.Total/ballastDivisor)) &^ 4095
+	if info, err := b.data.Below.Stat(ReserveFile); err == nil && info.Size() >= b.size {
+		return nil
+	}
+	b.gone.Store(true)
+	if err := b.restore(); err != nil && errs.KindOf(err) != errs.NoSpace {
+		return err
+	}
+	return nil
+}
+
+// release gives the file up; false when it was gone already. It goes round the
+// gate, as it runs inside one of its calls.
+func (b *Ballast) release() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.gone.Swap(true) {
+		return false
+	}
+	b.logger.Error("the disk is full: released the reserve for deletes, refusing appends")
+	return b.data.Below.Remove(ReserveFile) == nil
+}
+
+// Check refuses appends while the reserve is gone and can't be made again.
+func (b *Ballast) Check() error {
+	if !b.gone.Load() {
+		return nil
+	}
+	return b.restore()
+}
+
+func (b *Ballast) restore() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.gone.Load() {
+		return nil
+	}
+	u, err := b.data.Usage()
+	if err != nil {
+		return err
+	}
+	if int64(u.Free) < 2*b.size {
+		return errs.New(errs.NoSpace, "", "the disk is full, only %s are free", layout.SizeText(u.Free)).WithHint("delete something")
+	}
+	if err := b.write(); err != nil {
+		_ = b.data.Remove(ReserveFile)
+		return Wrap(err, "make reserve")
+	}
+	b.gone.Store(false)
+	return nil
+}
+
+func (b *Ballast) write() error {
+	if err := b.data.Remove(ReserveFile); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f, err := b.data.Create(ReserveFile)
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(writeRandom(f, b.size, b.uuid), f.Close()); err != nil {
+		return err
+	}
+	return b.data.SyncDir(".")
+}
+
+// writeRandom fills a file durably. Seeding by the device's UUID keeps a deduplicating
+// file system from sharing the blocks between devices.
+func writeRandom(f vfs.File, size int64, device layout.UUID) error {
+	var seed [32]byte
+	copy(seed[:], device[:])
+	source := rand.NewChaCha8(seed)
+	b := make([]byte, min(size, 1<<20))
+	for at := int64(0); at < size; at += int64(len(b)) {
+		_, _ = source.Read(b) // never fails
+		if _, err := f.WriteAt(b[:min(int64(len(b)), size-at)], at); err != nil {
+			return err
+		}
+	}
+	return f.Sync()
+}

@@ -1,0 +1,36 @@
+package device
+
+import (
+	"errors"
+	"io/fs"
+	"syscall"
+	"testing"
+
+	"strake/internal/errs"
+	"strake/internal/vfs"
+)
+
+func TestAFailedSyncTakesTheDeviceOutOfService(t *testing.T) {
+	disk, dev := vfs.NewFault(vfs.NewMem(vfs.MemOptions{})), New()
+	data, index := dev.Guard(disk, DataTraffic, nil), dev.Guard(disk, IndexTraffic, nil)
+	f, err := data.Create("a")
+	if err != nil {
+		t.Fatal(err)
+	}
+	disk.Hook(func(vfs.Op) error { return syscall.EIO })
+	if err := f.Sync(); errs.KindOf(err) != errs.Unavailable {
+		t.Errorf("the sync: %v", err)
+	}
+	disk.Heal()
+	<-dev.Failed
+	if err := f.Sync(); errs.KindOf(err) != errs.Unavailable {
+		t.Errorf("a later sync, which the disk would accept: %v", err)
+	}
+	// Pebble must see no error, and its writes must not reach the disk.
+	if _, err := index.Create("b"); err != nil {
+		t.Errorf("the index was told: %v", err)
+	}
+	if _, err := disk.Stat("b"); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the index's file on the disk: %v", err)
+	}
+}

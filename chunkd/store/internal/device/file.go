@@ -1,0 +1,120 @@
+package device
+
+import (
+	"io"
+	"sync/atomic"
+
+	"strake/internal/vfs"
+)
+
+// file is an open file behind a gate. Size, Named, Sector, Fd and Close pass unguarded.
+type file struct {
+	vfs.File
+	gate  *FS
+	dirty atomic.Int64 // bytes written that no sync or write-back was asked for
+}
+
+func (f *file) ReadAt(p []byte, off int64) (int, error) {
+	if err := f.gate.dev.Err(); err != nil {
+		return 0, err
+	}
+	n, err := f.File.ReadAt(p, off)
+	f.gate.dev.Read.Add(uint64(n))
+	return n, err
+}
+
+func (f *file) ReadDirect(p []byte, off int64) (int, error) {
+	if err := f.gate.dev.Err(); err != nil {
+		return 0, err
+	}
+	n, err := f.File.ReadDirect(p, off)
+	f.gate.dev.Read.Add(uint64(n))
+	return n, err
+}
+
+func (f *file) ReadvAt(bufs [][]byte, off int64) (int, error) {
+	if err := f.gate.dev.Err(); err != nil {
+		return 0, err
+	}
+	n, err := f.File.ReadvAt(bufs, off)
+	f.gate.dev.Read.Add(uint64(n))
+	return n, err
+}
+
+func (f *file) WriteAt(p []byte, off int64) (int, error) {
+	if sunk, err := f.gate.dropped(); sunk {
+		return len(p), err
+	}
+	n, err := f.File.WriteAt(p, off)
+	if err != nil && f.gate.retryWithReserve(err) {
+		n, err = f.File.WriteAt(p, off)
+	}
+	f.gate.dev.Written[f.gate.kind].Add(uint64(n))
+	dirty := f.dirty.Add(int64(n))
+	if err != nil {
+		if err = f.gate.reported(err); err == nil {
+			n = len(p)
+		}
+	} else if f.gate.queue != nil && dirty >= maxBatch(f.gate.queue) {
+		err = f.Sync()
+	}
+	return n, err
+}
+
+func (f *file) WritevAt(bufs [][]byte, off int64) (int, error) {
+	if sunk, err := f.gate.dropped(); sunk {
+		return 0, err // Pebble, which is told of success, has no vectors
+	}
+	n, err := f.File.WritevAt(bufs, off)
+	f.gate.dev.Written[f.gate.kind].Add(uint64(n))
+	return n, err
+}
+
+func (f *file) WriteDirect(p []byte, off int64, durable bool) (int, error) {
+	if sunk, err := f.gate.dropped(); sunk {
+		return 0, err
+	}
+	n, err := f.File.WriteDirect(p, off, durable)
+	f.gate.dev.Written[f.gate.kind].Add(uint64(n))
+	if durable {
+		err = f.gate.dev.synced(err)
+	}
+	return n, err
+}
+
+func (f *file) Sync() error {
+	if sunk, err := f.gate.dropped(); sunk {
+		return err
+	}
+	var err error
+	f.gate.turn(f.dirty.Swap(0), func() { err = f.File.Sync() })
+	return f.gate.reported(f.gate.dev.synced(err))
+}
+
+func (f *file) StartWriteback(off, n int64) error {
+	if sunk, err := f.gate.dropped(); sunk {
+		return err
+	}
+	var err error
+	f.gate.turn(f.dirty.Swap(0), func() { err = f.File.StartWriteback(off, n) })
+	return err
+}
+
+func (f *file) Truncate(size int64) error {
+	return f.gate.mutate(func() error { return f.File.Truncate(size) })
+}
+
+func (f *file) PunchHole(off, n int64) error {
+	return f.gate.mutate(func() error { return f.File.PunchHole(off, n) })
+}
+
+// discardFile is a file that the index makes after the device failed. The gate keeps
+// all calls from it but these.
+type discardFile struct{ vfs.File }
+
+func (discardFile) Size() (int64, error)              { return 0, nil }
+func (discardFile) Named() (bool, error)              { return false, nil }
+func (discardFile) Sector() int64                     { return vfs.DirectAlign }
+func (discardFile) Fd() (uintptr, bool)               { return 0, false }
+func (discardFile) Close() error                      { return nil }
+func (discardFile) ReadAt([]byte, int64) (int, error) { return 0, io.EOF }

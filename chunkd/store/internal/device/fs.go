@@ -1,0 +1,222 @@
+package device
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+	"syscall"
+	"time"
+
+	"strake/internal/vfs"
+)
+
+// FS is a vfs.FS that counts, and lets nothing through once the device failed.
+//
+// The index is told less than the truth: a mutation of it that fails latches the
+// device, and it and all later ones seem to succeed and go nowhere. Pebble, told
+// the truth, repeats a flush that fails for ever, and panics, past any recover,
+// where it can't make a log or sync a directory: that would cost the process its
+// other devices. Nobody is misled, as the latch is looked at before anything is
+// acknowledged. Index traffic that finds the disk full gets the reserve and a
+// second try first.
+type FS struct {
+	Below vfs.FS
+	dev   *Device
+	kind  traffic
+	// queue gives syncs their turns, where not nil: those of the index, whose callers
+	// know nothing of turns.
+	queue Queue
+}
+
+// Guard returns fsys behind the device's latch, with its writes counted as kind. If queue is
+// not nil, syncs wait for it.
+func (d *Device) Guard(fsys vfs.FS, kind traffic, queue Queue) *FS {
+	return &FS{Below: fsys, dev: d, kind: kind, queue: queue}
+}
+
+// turn runs work that has the device write n bytes.
+func (g *FS) turn(n int64, work func()) {
+	if g.queue == nil {
+		work()
+		return
+	}
+	g.queue.Turn(int(n), work)
+}
+
+var _ vfs.FS = (*FS)(nil)
+
+// dropped tells whether a mutation shall go nowhere, and what to answer.
+func (g *FS) dropped() (sunk bool, err error) {
+	err = g.dev.Err()
+	if err != nil && g.kind == IndexTraffic {
+		return true, nil
+	}
+	return err != nil, err
+}
+
+// again: the disk is full, it is the index that asks, and the reserve made room.
+func (g *FS) retryWithReserve(err error) bool {
+	return g.kind == IndexTraffic && errors.Is(err, syscall.ENOSPC) && g.dev.releaseReserve()
+}
+
+// reported is what the caller is told of a mutation that failed.
+func (g *FS) reported(err error) error {
+	if err == nil || g.kind != IndexTraffic || errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	_ = g.dev.Fail(fmt.Errorf("index: %w", err))
+	return nil
+}
+
+func (g *FS) mutate(call func() error) error {
+	if sunk, err := g.dropped(); sunk {
+		return err
+	}
+	err := g.withFiles(call)
+	if err != nil && g.retryWithReserve(err) {
+		err = call()
+	}
+	return g.reported(err)
+}
+
+func (g *FS) query(call func() error) error {
+	if err := g.dev.Err(); err != nil {
+		return err
+	}
+	return g.withFiles(call)
+}
+
+// syncDir syncs a directory and latches its error.
+func (g *FS) syncDir(path string) error {
+	return g.mutate(func() error { return g.dev.synced(g.Below.SyncDir(path)) })
+}
+
+// Create makes a manifest of the index durable at once, and Remove first makes
+// durable what is to stand in place of a marker: Pebble relies on a directory's
+// changes to become durable in their order, which vfs does not promise.
+func (g *FS) Create(path string) (vfs.File, error) {
+	var f vfs.File = discardFile{}
+	err := g.mutate(func() error {
+		made, err := g.Below.Create(path)
+		if err == nil {
+			f = made
+		}
+		return err
+	})
+	if err == nil && g.ordered(path, "MANIFEST-") {
+		err = g.syncDir(IndexDir)
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return &file{File: f, gate: g}, nil
+}
+
+// ordered: the directory change is one that must not overtake another.
+func (g *FS) ordered(path, prefix string) bool {
+	return g.kind == IndexTraffic && strings.HasPrefix(path, IndexDir+"/"+prefix)
+}
+
+// Remove: see Create.
+func (g *FS) Remove(path string) error {
+	if g.ordered(path, "marker.") {
+		if err := g.syncDir(IndexDir); err != nil {
+			return err
+		}
+	}
+	var absent error // the one mutation for which that is no failure of the device
+	err := g.mutate(func() error {
+		err := g.Below.Remove(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			absent, err = err, nil
+		}
+		return err
+	})
+	return cmp.Or(err, absent)
+}
+
+// Open is a mutation to the index, which uses an old log again by it.
+func (g *FS) Open(path string) (vfs.File, error) {
+	f, err := g.open(path, g.Below.Open)
+	if err != nil && g.reported(err) == nil {
+		return &file{File: discardFile{}, gate: g}, nil
+	}
+	return f, err
+}
+
+func (g *FS) OpenRead(path string) (vfs.File, error) { return g.open(path, g.Below.OpenRead) }
+
+func (g *FS) open(path string, open func(string) (vfs.File, error)) (f vfs.File, err error) {
+	err = g.query(func() (err error) {
+		f, err = open(path)
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &file{File: f, gate: g}, nil
+}
+
+func (g *FS) Rename(from, to string) error {
+	return g.mutate(func() error { return g.Below.Rename(from, to) })
+}
+
+func (g *FS) Link(from, to string) error {
+	return g.mutate(func() error { return g.Below.Link(from, to) })
+}
+
+func (g *FS) MkdirAll(path string) error {
+	return g.mutate(func() error { return g.Below.MkdirAll(path) })
+}
+
+func (g *FS) List(path string) (names []string, err error) {
+	err = g.query(func() (err error) { names, err = g.Below.List(path); return err })
+	return names, err
+}
+
+func (g *FS) Stat(path string) (info fs.FileInfo, err error) {
+	err = g.query(func() (err error) { info, err = g.Below.Stat(path); return err })
+	return info, err
+}
+
+func (g *FS) SyncDir(path string) error { return g.syncDir(path) }
+
+func (g *FS) Lock(path string) (vfs.Lock, error) { return g.Below.Lock(path) }
+
+func (g *FS) Usage() (u vfs.Usage, err error) {
+	err = g.query(func() (err error) { u, err = g.Below.Usage(); return err })
+	return u, err
+}
+
+const (
+	// dataFileWait and indexFileWait bound the wait for a free descriptor. A request that
+	// gets none fails alone, but the index cannot recover from a failed call.
+	dataFileWait  = time.Second
+	indexFileWait = time.Minute
+)
+
+// outOfFiles reports whether the process or the system has no free file descriptor. That
+// is no fault of the device.
+func outOfFiles(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
+
+// withFiles runs a call that may open a file. While there is no descriptor for it, it
+// closes idle files and retries.
+func (g *FS) withFiles(call func() error) error {
+	left := dataFileWait
+	if g.kind == IndexTraffic {
+		left = indexFileWait
+	}
+	for pause := time.Duration(0); ; pause = min(2*pause+time.Millisecond, 100*time.Millisecond) {
+		err := call()
+		if err == nil || !outOfFiles(err) || left <= 0 || g.dev.Err() != nil {
+			return err
+		}
+		g.dev.CloseIdle()
+		time.Sleep(pause)
+		left -= pause
+	}
+}

@@ -1,0 +1,59 @@
+package device
+
+import (
+	"errors"
+
+	"strake/internal/vfs"
+)
+
+// Trial is a file without a name on the device, to measure it by. It holds no data
+// and is gone after Close, or after a crash.
+type Trial struct {
+	file vfs.File
+	size int64
+}
+
+// NewTrial writes a new file once, until it has size bytes or enough returns true. After an
+// error it closes the file.
+func NewTrial(f vfs.File, size int64, enough func() bool) (*Trial, error) {
+	t := &Trial{file: f}
+	if err := errors.Join(t.extend(size, enough), f.Sync()); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return t, nil
+}
+
+// extend writes the file for the first time.
+func (t *Trial) extend(size int64, enough func() bool) error {
+	b := vfs.AlignedBytes(int(min(size, 1<<20)))
+	for t.size < size && (t.size == 0 || !enough()) {
+		n := min(int64(len(b)), size-t.size)
+		if err := t.Write(b[:n], t.size, false); err != nil {
+			return err
+		}
+		t.size += n
+	}
+	return nil
+}
+
+// Size is the file's length in bytes.
+func (t *Trial) Size() int64 { return t.size }
+
+// Write writes p, from vfs.AlignedBytes, at off, past the page cache where that can
+// be. After an error of a durable write the device answers no more.
+func (t *Trial) Write(p []byte, off int64, durable bool) error {
+	_, err := t.file.WriteDirect(p, off, durable)
+	return err
+}
+
+// Read reads p at off. What was written since it was read last comes from the device.
+func (t *Trial) Read(p []byte, off int64) error {
+	_, err := t.file.ReadAt(p, off)
+	return err
+}
+
+// Sync makes durable what was written.
+func (t *Trial) Sync() error { return t.file.Sync() }
+
+// Close gives the file's room back.
+func (t *Trial) Close() error { return t.file.Close() }

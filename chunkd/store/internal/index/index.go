@@ -1,0 +1,283 @@
+package index
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"strake/chunkd/format"
+	"strake/chunkd/store/internal/device"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/vfs"
+	"strake/internal/vfs/pebblefs"
+)
+
+// Index is the store of records, on Pebble. Payloads stay out of it.
+//
+// Pebble's mutations never fail in its eyes (see gate). Where it can't go on for
+// another reason, an index that rots under a compaction, it tries again for ever,
+// calls Fatalf, and expects not to come back from that, or panics: each latches
+// the device's failure here, and commit looks at the latch before it says that
+// anything is durable.
+type Index struct {
+	Db  Engine
+	dev *device.Device
+}
+
+// Version is the version of the index's own files. A newer one is written by a
+// newer Pebble, and can't be read by an older one.
+const Version = int(indexFormat)
+
+// indexFormat is pinned: Pebble upgrades a store irreversibly when it opens it with a
+// newer format, which would prevent a downgrade. CheckLogs depends on it too.
+const indexFormat = pebble.FormatValueSeparation
+
+const (
+	memTableBytes = 4 << 20
+	// indexCacheBytes leaves 8 MiB for blocks: Pebble counts its memtables against the cache,
+	// the one in use and the one that it keeps for the next.
+	indexCacheBytes = 8<<20 + 2*memTableBytes
+	// indexSyncBytes is how much of a table is written at a time, in one turn.
+	indexSyncBytes = 64 << 10
+)
+
+// Config configures Open.
+type Config struct {
+	Engine    func(fsys vfs.FS, dir string) (Engine, error) // nil: Pebble
+	Logger    *slog.Logger
+	OpenFiles int // limit of open tables
+}
+
+// Open opens the index in fsys. It creates one only if fresh is set.
+func Open(fsys vfs.FS, dev *device.Device, o *Config, fresh bool) (*Index, error) {
+	if o.Engine != nil {
+		db, err := o.Engine(fsys, device.IndexDir)
+		return &Index{Db: db, dev: dev}, err
+	}
+	db, err := openPebbles(fsys, dev, o, fresh)
+	if err != nil {
+		return nil, err
+	}
+	return &Index{Db: PebbleEngine{db}, dev: dev}, nil
+}
+
+// openPebbles opens Pebble, a new one twice.
+func openPebbles(fsys vfs.FS, dev *device.Device, o *Config, fresh bool) (*pebble.DB, error) {
+	opts := indexOptions(fsys, dev, o.Logger)
+	opts.MaxOpenFiles = o.OpenFiles
+	opts.ErrorIfNotExists = !fresh
+	defer func() {
+		if dev.Err() == nil { // else Pebble may still be at it
+			opts.Cache.Unref()
+		}
+	}()
+	db, err := openPebble(opts, dev)
+	if err == nil && fresh {
+		// A new Pebble begins its log before it raises its format, and without the
+		// sync offsets that tell rot from a torn tail. The second log has them.
+		if err = db.Close(); err == nil {
+			db, err = openPebble(opts, dev)
+		}
+	}
+	return db, err
+}
+
+// openPebble gives up once the device failed, and then closes what may still be
+// opened.
+func openPebble(opts *pebble.Options, dev *device.Device) (*pebble.DB, error) {
+	// Pebble's usual scheduler has a goroutine that an Open that fails leaves behind. It
+	// only looks whether more compactions at a time are allowed than before, and here it is
+	// always one. This is the same scheduler without it; each Open needs its own.
+	opts = opts.Clone()
+	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
+	var db *pebble.DB
+	var err error
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		defer func() {
+			if r := recover(); r != nil {
+				err = dev.Fail(fmt.Errorf("open index: %v", r))
+			}
+		}()
+		db, err = pebble.Open("", opts)
+	}()
+	select {
+	case <-done:
+	case <-dev.Failed:
+	}
+	if dead := dev.Err(); dead != nil {
+		go func() {
+			<-done
+			if db != nil {
+				closeQuietly(PebbleEngine{db})
+			}
+		}()
+		return nil, dead
+	}
+	return db, err
+}
+
+func indexOptions(fsys vfs.FS, dev *device.Device, logger *slog.Logger) *pebble.Options {
+	return &pebble.Options{
+		FS:                    pebblefs.New(fsys, device.IndexDir),
+		Cache:                 pebble.NewCache(indexCacheBytes),
+		MemTableSize:          memTableBytes,
+		FormatMajorVersion:    indexFormat,
+		Logger:                pebbleLogger{dev, logger},
+		L0CompactionThreshold: 4,
+		BytesPerSync:          indexSyncBytes,
+		// Pebble collects statistics in a goroutine that outlives an Open that fails,
+		// and then panics. Without them space of deleted shards comes back with the
+		// ordinary compactions.
+		DisableTableStats: true,
+		EventListener: &pebble.EventListener{
+			BackgroundError: func(err error) { _ = dev.Fail(fmt.Errorf("index: %w", err)) },
+		},
+	}
+}
+
+// Close releases the index. After a failure nobody waits for it.
+func (x *Index) Close() error {
+	if x.dev.Err() != nil {
+		go closeQuietly(x.Db)
+		return nil
+	}
+	return errors.Join(x.Db.Close(), x.dev.Err())
+}
+
+// closeQuietly ends what Pebble runs, whatever it says of a failed device.
+func closeQuietly(db Engine) {
+	defer func() { _ = recover() }()
+	_ = db.Close()
+}
+
+// NewBatch starts a batch for Commit.
+func (x *Index) NewBatch() *pebble.Batch { return x.Db.NewBatch() }
+
+// Commit applies a batch durably.
+func (x *Index) Commit(b *pebble.Batch) (err error) {
+	defer func() {
+		if r := recover(); r != nil {
+			err = x.dev.Fail(fmt.Errorf("write index: %v", r))
+		}
+	}()
+	if err := x.dev.Err(); err != nil {
+		return err
+	}
+	if err := x.Db.Commit(b); err != nil {
+		return x.dev.Fail(err)
+	}
+	if err := x.dev.Err(); err != nil {
+		return err
+	}
+	return b.Close()
+}
+
+// Get reads one value; ok is false when there is none.
+func (x *Index) Get(key []byte) (value []byte, ok bool, err error) {
+	if err := x.dev.Err(); err != nil {
+		return nil, false, err
+	}
+	v, closer, err := x.Db.Get(key)
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil, false, nil
+	}
+	if err != nil {
+		return nil, false, errs.As(err, errs.Corrupt, "read index")
+	}
+	return append([]byte(nil), v...), true, closer.Close()
+}
+
+// KeysOf gives an iterator over a shard's keys of a kind. The caller closes it.
+func (x *Index) KeysOf(kind byte, k layout.ShardKey) (Iterator, error) {
+	return x.iter(format.AppendShardKey(nil, kind, k), format.AppendKeysEnd(nil, kind, k))
+}
+
+// KeysOfKind gives an iterator over all keys of a kind.
+func (x *Index) KeysOfKind(kind byte) (Iterator, error) {
+	return x.iter([]byte{kind}, []byte{kind + 1})
+}
+
+// CheckKinds refuses an index with records of a kind that this program does not know.
+func (x *Index) CheckKinds() error {
+	it, err := x.iter([]byte{0}, []byte{0xff, 0xff})
+	if err != nil {
+		return err
+	}
+	defer it.Close()
+	for ok := it.First(); ok; ok = it.SeekGE([]byte{it.Key()[0] + 1}) {
+		if kind := it.Key()[0]; strings.IndexByte(format.Kinds, kind) < 0 {
+			return errs.New(errs.Version, "read index", "it has records of kind %q, which this program does not know", kind).
+				WithHint("start the version of the program that wrote it")
+		}
+	}
+	return errs.As(it.Error(), errs.Corrupt, "read index")
+}
+
+func (x *Index) iter(lower, upper []byte) (Iterator, error) {
+	if err := x.dev.Err(); err != nil {
+		return nil, err
+	}
+	it, err := x.Db.NewIter(lower, upper)
+	if err != nil {
+		return nil, errs.As(err, errs.Corrupt, "read index")
+	}
+	return it, nil
+}
+
+// Each visits all records of an iterator in order and closes it. An unreadable
+// index is Corrupt: what was not visited is unknown, never absent.
+func Each(it Iterator, visit func(key, value []byte) error) (err error) {
+	defer func() {
+		if e := it.Close(); e != nil && err == nil {
+			err = errs.As(e, errs.Corrupt, "read index")
+		}
+	}()
+	for ok := it.First(); ok; ok = it.Next() {
+		v, err := it.ValueAndErr()
+		if err != nil {
+			return errs.As(err, errs.Corrupt, "read index")
+		}
+		if err := visit(it.Key(), v); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// StripesOf visits a shard's stripe records in order of (offset, seq).
+func (x *Index) StripesOf(k layout.ShardKey, visit func(offset layout.ShardOffset, seq layout.Seq, header []byte) error) error {
+	it, err := x.KeysOf(format.KindStripe, k)
+	if err != nil {
+		return err
+	}
+	return Each(it, func(key, value []byte) error {
+		_, offset, seq, ok := format.DecodeStripeKey(key)
+		if !ok {
+			return errs.New(errs.Corrupt, "read index", "stripe key %x", key)
+		}
+		return visit(offset, seq, value)
+	})
+}
+
+// pebbleLogger hands Pebble's words on.
+type pebbleLogger struct {
+	dev    *device.Device
+	logger *slog.Logger
+}
+
+func (l pebbleLogger) Infof(string, ...any) {}
+
+func (l pebbleLogger) Errorf(format string, args ...any) {
+	l.logger.Warn("index reports an error", "err", fmt.Sprintf(format, args...))
+}
+
+// Fatalf latches. See index.
+func (l pebbleLogger) Fatalf(format string, args ...any) {
+	_ = l.dev.Fail(fmt.Errorf("index: "+format, args...))
+}

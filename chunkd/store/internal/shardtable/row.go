@@ -1,0 +1,69 @@
+package shardtable
+
+import (
+	"strake/chunkd/format"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/frame"
+)
+
+func (r *Row) LengthBytes() layout.ShardOffset {
+	return layout.ShardOffset(r.Length) * layout.BlockSize
+}
+
+// RowOf gives the row of a record; what an open shard stores is counted apart.
+func RowOf(rec *format.Shard) Row {
+	return Row{
+		Volume: rec.Volume, Epoch: rec.Epoch, Fence: rec.Fence, Segment: rec.Key.Segment, Shard: rec.Key.Shard,
+		Length: uint32(rec.Length / layout.BlockSize), End: uint32(rec.Seal.Length / layout.BlockSize),
+		Stored: uint32(rec.Stored / layout.BlockSize), Stripes: rec.Seal.Count, Generation: rec.Generation,
+		Geometry: rec.Geometry, State: rec.State, Flags: rec.Flags, Fenced: rec.Fence != 0,
+	}
+}
+
+func (r *Row) CheckRange(g frame.ReadRange) error {
+	if g.Offset < 0 || g.Offset%layout.BlockSize != 0 || g.Length%layout.BlockSize != 0 ||
+		g.Offset+layout.ShardOffset(g.Length) > r.LengthBytes() {
+		return errs.New(errs.OutOfRange, "", "range at %d of %d bytes in a shard of %d", g.Offset, g.Length, r.LengthBytes())
+	}
+	return nil
+}
+
+func (r *Row) Ref() frame.ShardRef {
+	return frame.ShardRef{ShardKey: r.Key(), Generation: r.Generation}
+}
+
+// Row is a shard at rest: 72 bytes without a pointer, so that 100,000 shards
+// cost a few MiB and the garbage collector nothing. With the map's 20 bytes an
+// entry it stays under 128 bytes a shard.
+type Row struct {
+	Volume     layout.VolumeID
+	Epoch      layout.Epoch // that allocated it
+	Fence      layout.Epoch // refuse lower epochs; may be ahead of the disk
+	Segment    layout.SegmentID
+	Length     uint32 // promised, blocks
+	End        uint32 // finalized: where the last unit ends, blocks
+	Stored     uint32 // durable units, blocks
+	Stripes    uint32 // durable ones
+	Generation layout.Generation
+	Shard      layout.ShardIndex
+	Geometry   layout.Geometry
+	State      format.ShardState // 0: the slot is free
+	Flags      format.ShardFlags
+	Fenced     bool // the fence is durable
+	Doubts     bool // some stripes have a doubt in the index
+}
+
+func (r *Row) Key() layout.ShardKey { return layout.ShardKey{Segment: r.Segment, Shard: r.Shard} }
+
+// MinEpoch is the lowest epoch that the shard answers to.
+func (r *Row) MinEpoch() layout.Epoch { return max(r.Epoch, r.Fence) }
+
+// Charge is what the shard costs in the device's account, in bytes: its full
+// length while it can grow, what it stores once it is immutable.
+func (r *Row) Charge() int64 {
+	if r.State == format.ShardFinalized {
+		return int64(r.Stored) * layout.BlockSize
+	}
+	return int64(r.Length) * layout.BlockSize
+}

@@ -1,0 +1,202 @@
+package shardtable
+
+import (
+	"iter"
+	"maps"
+	"sync"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/planted"
+	"strake/proto/frame"
+)
+
+// Slot names a row.
+type Slot uint32
+
+const rowsPerPage = 1024
+
+// Table holds every shard of the device, and the active ones among them.
+type Table struct {
+	mu      sync.RWMutex // guards all below; taken after shard.mu (but see shrink)
+	slots   map[layout.ShardKey]Slot
+	pages   []*[rowsPerPage]Row
+	free    []Slot
+	used    int             // slots ever given out
+	active  map[Slot]*Shard // with appends, or lately used
+	Charged int64           // sum of charge over all rows, and of what is being created
+	Stored  int64           // sum of stored over all rows, bytes
+	removed int64           // bytes by which stored ever fell
+}
+
+func New() *Table {
+	return &Table{slots: map[layout.ShardKey]Slot{}, active: map[Slot]*Shard{}}
+}
+
+func (t *Table) at(i Slot) *Row { return &t.pages[i/rowsPerPage][i%rowsPerPage] }
+
+// Insert adds a row; the key must be new. Its charge is added with it.
+func (t *Table) Insert(r Row) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var i Slot
+	if n := len(t.free); n > 0 {
+		i, t.free = t.free[n-1], t.free[:n-1]
+	} else {
+		if t.used%rowsPerPage == 0 {
+			t.pages = append(t.pages, new([rowsPerPage]Row))
+		}
+		i = Slot(t.used)
+		t.used++
+	}
+	*t.at(i) = r
+	t.slots[r.Key()] = i
+	t.Charged += r.Charge()
+	t.Stored += int64(r.Stored) * layout.BlockSize
+}
+
+// Remove forgets a shard and its charge.
+func (t *Table) Remove(i Slot) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.at(i)
+	delete(t.slots, r.Key())
+	delete(t.active, i)
+	t.Charged -= r.Charge()
+	t.Stored -= int64(r.Stored) * layout.BlockSize
+	t.removed += int64(r.Stored) * layout.BlockSize
+	*r = Row{}
+	t.free = append(t.free, i)
+}
+
+// Update changes a row and keeps the account.
+func (t *Table) Update(i Slot, change func(r *Row)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	r := t.at(i)
+	was := int64(r.Stored) * layout.BlockSize
+	t.Charged -= r.Charge()
+	change(r)
+	now := int64(r.Stored) * layout.BlockSize
+	t.Charged += r.Charge()
+	t.Stored += now - was
+	t.removed += max(0, was-now)
+}
+
+// Row gives a copy.
+func (t *Table) Row(i Slot) Row {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return *t.at(i)
+}
+
+// Find gives a shard's slot and row.
+func (t *Table) Find(ref frame.ShardRef) (Slot, Row, error) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	i, err := t.locate(ref)
+	if err != nil {
+		return 0, Row{}, err
+	}
+	return i, *t.at(i), nil
+}
+
+// locate is called with mu held.
+func (t *Table) locate(ref frame.ShardRef) (Slot, error) {
+	i, ok := t.slots[ref.ShardKey]
+	if !ok {
+		return 0, errs.New(errs.NotHere, "", "shard %v is not on this device", ref.ShardKey)
+	}
+	if g := t.at(i).Generation; g != ref.Generation && !planted.Is(planted.StaleGenerationAccepted) {
+		return 0, errs.New(errs.StaleGeneration, "", "shard %v has generation %d here, not %d", ref.ShardKey, g, ref.Generation)
+	}
+	return i, nil
+}
+
+// Pin gives the active form of a shard and keeps it from being dropped.
+func (t *Table) Pin(ref frame.ShardRef) (*Shard, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	i, err := t.locate(ref)
+	if err != nil {
+		return nil, err
+	}
+	sh := t.active[i]
+	if sh == nil {
+		t.shrink()
+		sh = newShard(i, ref)
+		t.active[i] = sh
+	}
+	sh.refs++
+	return sh, nil
+}
+
+// PinActive is pin for a shard that may hold entries in memory; nil when it
+// doesn't.
+func (t *Table) PinActive(i Slot, ref frame.ShardRef) *Shard {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	sh := t.active[i]
+	if sh == nil || sh.Ref != ref {
+		return nil
+	}
+	sh.refs++
+	return sh
+}
+
+func (t *Table) Unpin(sh *Shard) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	sh.refs--
+}
+
+// maxActive bounds the shards that stay active without a reason.
+const maxActive = 4096
+
+// shrink drops idle active shards when there are too many. It is called with mu
+// held. Nobody is inside a shard without references, so locking its mu here, in the
+// wrong order, can't wait for anybody.
+func (t *Table) shrink() {
+	if len(t.active) < maxActive {
+		return
+	}
+	looked := 0
+	for i, sh := range t.active {
+		if looked++; looked > 64 {
+			return // a few at a time: each pin drops more than it adds
+		}
+		if sh.refs == 0 && !sh.held() {
+			delete(t.active, i)
+		}
+	}
+}
+
+// PinAll pins every active shard.
+func (t *Table) PinAll() []*Shard {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	list := make([]*Shard, 0, len(t.active))
+	for _, sh := range t.active {
+		sh.refs++
+		list = append(list, sh)
+	}
+	return list
+}
+
+// Lookup returns the slot of a shard of any generation.
+func (t *Table) Lookup(k layout.ShardKey) (Slot, bool) {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	i, ok := t.slots[k]
+	return i, ok
+}
+
+// All iterates over all shards without the lock, so none may be added or removed meanwhile.
+func (t *Table) All() iter.Seq2[layout.ShardKey, Slot] { return maps.All(t.slots) }
+
+// Size is the number of slots ever given out.
+func (t *Table) Size() int {
+	t.mu.RLock()
+	defer t.mu.RUnlock()
+	return t.used
+}
