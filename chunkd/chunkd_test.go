@@ -15,17 +15,18 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // disks are file systems in memory by directory; they survive the servers on them.
-type disks map[string]*vfs.Mem
+type disks map[string]*memfs.FS
 
 func (d disks) open(dir string) (vfs.FS, error) {
 	if d[dir] == nil {
-		d[dir] = vfs.NewMem(vfs.MemOptions{})
+		d[dir] = memfs.New(memfs.Options{})
 	}
 	return d[dir], nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // TestABrokenDeviceDoesNotStopTheOthers: it is told, left out of the registration,
@@ -80,7 +81,7 @@ func TestWithoutAnyDeviceThatWorksThereIsNoServer(t *testing.T) {
 
 func TestADeviceThatIsTooSmallIsRefusedAtItsFirstStart(t *testing.T) {
 	m := startMeta(t)
-	d := disks{"a": vfs.NewMem(vfs.MemOptions{Capacity: 64 << 20})}
+	d := disks{"a": memfs.New(memfs.Options{Capacity: 64 << 20})}
 	if _, err := Start(t.Context(), d.config(m, "a")); !errors.Is(err, errs.InvalidArgument) || !strings.Contains(err.Error(), "device a") {
 		t.Errorf("got %v", err)
 	}

@@ -9,13 +9,14 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
 
 // A device that answers nothing does not fail by itself: what it holds would never be
 // made again elsewhere. Should it answer after all, it is up again.
 func TestADeviceThatHangsIsDownUntilItAnswers(t *testing.T) {
-	d := deviceOn(t, vfs.NewMem(vfs.MemOptions{Capacity: 1 << 30}))
+	d := deviceOn(t, memfs.New(memfs.Options{Capacity: 1 << 30}))
 	p := newProber(d)
 	s := &Server{devices: []*device{d}, probers: []*prober{p}}
 	said := func(want string) {
@@ -34,7 +35,7 @@ func TestADeviceThatHangsIsDownUntilItAnswers(t *testing.T) {
 }
 
 func TestADiskThatHangsHoldsNoHeartbeatUp(t *testing.T) {
-	disk := vfs.NewFault(vfs.NewMem(vfs.MemOptions{Capacity: 1 << 30}))
+	disk := vfs.NewFault(memfs.New(memfs.Options{Capacity: 1 << 30}))
 	s := &Server{devices: []*device{deviceOn(t, disk)}}
 	defer s.done.Wait()
 	s.report()
@@ -57,7 +58,7 @@ func TestADiskThatHangsHoldsNoHeartbeatUp(t *testing.T) {
 }
 
 func TestADiskThatHangsHoldsNoStatusUp(t *testing.T) {
-	disk := vfs.NewFault(vfs.NewMem(vfs.MemOptions{Capacity: 1 << 30}))
+	disk := vfs.NewFault(memfs.New(memfs.Options{Capacity: 1 << 30}))
 	cfg := disks{}.config(startMeta(t), "a")
 	cfg.FS = func(string) (vfs.FS, error) { return disk, nil }
 	s := started(t, cfg)

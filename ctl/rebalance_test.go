@@ -7,6 +7,7 @@ import (
 
 	"strake/client"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // TestAServerThatJoinsIsFilledByARebalance: it gets new segments without being
@@ -16,12 +17,12 @@ func TestAServerThatJoinsIsFilledByARebalance(t *testing.T) {
 		t.Skip("SKIPPED: a cell of eight servers is filled and rebalanced; without -short it runs")
 	}
 	var mu sync.Mutex
-	disks := map[string]*vfs.Mem{}
+	disks := map[string]*memfs.FS{}
 	c := startUpkeepCell(t, 6, "", func(dir string) (vfs.FS, error) {
 		mu.Lock()
 		defer mu.Unlock()
 		if disks[dir] == nil {
-			disks[dir] = vfs.NewMem(vfs.MemOptions{Capacity: 320 << 20})
+			disks[dir] = memfs.New(memfs.Options{Capacity: 320 << 20})
 		}
 		return disks[dir], nil
 	})

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -184,7 +184,7 @@ func TestAnEmptiedServerStaysOutUntilItIsAddedAsNew(t *testing.T) {
 						}
 					}
 				} else {
-					lost.cfg.FS = vfs.NewMem(vfs.MemOptions{})
+					lost.cfg.FS = memfs.New(memfs.Options{})
 				}
 				lost.start()
 				eventually(t, "it says what to do", func() bool { return strings.Contains(lost.waiting(), "strake meta rm") })
@@ -221,7 +221,7 @@ func TestAPortInUseIsRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	_, err = Start(t.Context(), Config{Listen: l.Addr().String(), FS: vfs.NewMem(vfs.MemOptions{})})
+	_, err = Start(t.Context(), Config{Listen: l.Addr().String(), FS: memfs.New(memfs.Options{})})
 	if errs.KindOf(err) != errs.Busy {
 		t.Fatalf("got %v", err)
 	}

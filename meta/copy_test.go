@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
 
@@ -29,7 +29,7 @@ func TestAnOldCopyOfADirectoryIsRefused(t *testing.T) {
 		self := victim.cfg.Advertise
 		eventually(t, "it knows the session", func() bool { return len(victim.machine.View().Sessions()) == 1 })
 		victim.Close()
-		old := victim.cfg.FS.(*vfs.Mem).CrashClone(nil, 0)
+		old := victim.cfg.FS.(*memfs.FS).CrashClone(nil, 0)
 		must(c, pb.MetaClient.OpenSession, &pb.OpenSessionRequest{Command: 2, Owner: "after"})
 		victim.start()
 		_, life := victim.replica.Life()
@@ -52,7 +52,7 @@ func TestAnOldCopyOfADirectoryIsRefused(t *testing.T) {
 		victim.isFenced() // or enough restarts would age it beyond the record
 
 		must(c, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: self})
-		victim.cfg.FS = vfs.NewMem(vfs.MemOptions{})
+		victim.cfg.FS = memfs.New(memfs.Options{})
 		victim.start()
 		must(c, pb.MetaClient.AddMember, &pb.AddMemberRequest{Address: self})
 		eventually(t, "it caught up as a new member", func() bool { return len(victim.machine.View().Sessions()) == 2 })

@@ -17,7 +17,7 @@ import (
 	"strake/internal/network"
 	"strake/internal/network/memnet"
 	"strake/internal/porttest"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/meta/replica"
 	"strake/meta/server"
 	"strake/proto/pb"
@@ -91,7 +91,7 @@ type node struct {
 
 func newNode(t *testing.T, addr string, peers ...string) *node {
 	return &node{t: t, cfg: Config{
-		Policy: policy(t), Listen: addr, Advertise: addr, Peers: peers, FS: vfs.NewMem(vfs.MemOptions{}), Timing: quick, Raft: quickRaft,
+		Policy: policy(t), Listen: addr, Advertise: addr, Peers: peers, FS: memfs.New(memfs.Options{}), Timing: quick, Raft: quickRaft,
 		Logger: slog.New(slog.NewTextHandler(testWriter{t}, nil)).With("at", addr), ShardLength: 16 << 20,
 	}}
 }

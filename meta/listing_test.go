@@ -8,7 +8,7 @@ import (
 	"strake/internal/discovery/etcdtest"
 	"strake/internal/errs"
 	"strake/internal/network"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -75,7 +75,7 @@ func TestAnEtcdThatForgotFormsNoSecondCell(t *testing.T) {
 	etcd.Restart()
 	lost := nodes[0]
 	lost.Close()
-	lost.cfg.FS = vfs.NewMem(vfs.MemOptions{})
+	lost.cfg.FS = memfs.New(memfs.Options{})
 	lost.start()
 	eventually(t, "the server without a disk stays out", func() bool { return strings.Contains(lost.waiting(), "strake meta rm") })
 	if got := must(c, pb.MetaClient.Status, &pb.StatusRequest{}).Cell; got != cell {
@@ -84,7 +84,7 @@ func TestAnEtcdThatForgotFormsNoSecondCell(t *testing.T) {
 }
 
 func TestBootstrapIsBounded(t *testing.T) {
-	_, err := Start(t.Context(), Config{Listen: "127.0.0.1:0", FS: vfs.NewMem(vfs.MemOptions{}), Directory: "etcd://" + address(t) + "/c"})
+	_, err := Start(t.Context(), Config{Listen: "127.0.0.1:0", FS: memfs.New(memfs.Options{}), Directory: "etcd://" + address(t) + "/c"})
 	if errs.KindOf(err) != errs.InvalidArgument {
 		t.Fatalf("got %v", err)
 	}

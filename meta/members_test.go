@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/meta/replica"
 	"strake/proto/pb"
 )
@@ -112,7 +112,7 @@ func meetsAnotherCell(t *testing.T, formed bool, logged string) {
 		n.Close()
 	}
 	foreign := nodes[0]
-	foreign.cfg.FS, foreign.cfg.Peers = vfs.NewMem(vfs.MemOptions{}), nil
+	foreign.cfg.FS, foreign.cfg.Peers = memfs.New(memfs.Options{}), nil
 	if formed {
 		must(api(t, foreign.start()), pb.MetaClient.Status, &pb.StatusRequest{})
 		foreign.Close()

@@ -14,7 +14,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
 
@@ -120,7 +120,7 @@ func TestNoBackupThatIsDamagedIsRestored(t *testing.T) {
 		if err := os.WriteFile(file, b, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		fs := vfs.NewMem(vfs.MemOptions{})
+		fs := memfs.New(memfs.Options{})
 		_, err = Restore(t.Context(), Config{Advertise: "127.0.0.1:1", FS: fs}, Restoration{File: file, Yes: true})
 		if errs.KindOf(err) != errs.Corrupt {
 			t.Fatalf("got %v", err)
@@ -200,7 +200,7 @@ func TestNoCellIsRestoredUnderANameThatNoServerMayHave(t *testing.T) {
 		file := backupOf(t, api(t, n))
 		n.Close()
 		for _, name := range []string{"0.0.0.0:1", ":1", "host", ""} {
-			_, err := Restore(t.Context(), Config{Advertise: name, FS: vfs.NewMem(vfs.MemOptions{})}, Restoration{File: file, Yes: true})
+			_, err := Restore(t.Context(), Config{Advertise: name, FS: memfs.New(memfs.Options{})}, Restoration{File: file, Yes: true})
 			if errs.KindOf(err) != errs.InvalidArgument || !strings.Contains(errs.HintOf(err), "--advertise") {
 				t.Errorf("%q: got %v", name, err)
 			}

@@ -12,6 +12,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // shaped is a file on an emulated device, in the time of a synctest bubble.
@@ -38,7 +39,7 @@ func emulated(t *testing.T, spec string, scheduler sched.Scheduler) Device {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fsys := vfs.NewShape(vfs.NewMem(vfs.MemOptions{}), shape, nil)
+	fsys := vfs.NewShape(memfs.New(memfs.Options{}), shape, nil)
 	return Device{Sched: scheduler, New: func(size int64, enough func() bool) (File, error) {
 		f, err := fsys.Create("trial")
 		if err != nil {

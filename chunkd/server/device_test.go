@@ -5,7 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )
@@ -13,7 +13,7 @@ import (
 // TestAShardOnTwoDevicesIsServedByGeneration: while it moves, the old generation
 // answers from where it is, and goes without taking the new one along.
 func TestAShardOnTwoDevicesIsServedByGeneration(t *testing.T) {
-	a, b := openStore(t, vfs.NewMem(vfs.MemOptions{})), openStore(t, vfs.NewMem(vfs.MemOptions{}))
+	a, b := openStore(t, memfs.New(memfs.Options{})), openStore(t, memfs.New(memfs.Options{}))
 	old := ref(9, 0)
 	moved := frame.ShardRef{ShardKey: old.ShardKey, Generation: old.Generation + 1}
 	shard(t, a, old, 4<<20)
@@ -42,7 +42,7 @@ func TestAShardOnTwoDevicesIsServedByGeneration(t *testing.T) {
 func TestWhatARebuildLeftOnAnotherDeviceHidesNoShard(t *testing.T) {
 	var stores []Store
 	for range 3 {
-		stores = append(stores, openStore(t, vfs.NewMem(vfs.MemOptions{})))
+		stores = append(stores, openStore(t, memfs.New(memfs.Options{})))
 		shard(t, stores[len(stores)-1], ref(9, 0), 4<<20)
 	}
 	if err := stores[1].Finalize(ref(9, 0), 0, stripe.ShardSeal{}); err != nil {

@@ -9,7 +9,7 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/store"
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
 
@@ -20,7 +20,7 @@ func TestDurableAppendSurvivesAPowerCut(t *testing.T) {
 	for _, slow := range []bool{false, true} {
 		for _, n := range []int{4096, 128 << 10} { // through the store's log, and past it
 			t.Run(fmt.Sprintf("slow=%v/bytes=%d", slow, n), func(t *testing.T) {
-				mem := vfs.NewMem(vfs.MemOptions{})
+				mem := memfs.New(memfs.Options{})
 				s := openStore(t, mem)
 				shard(t, s, ref(9, 0), 4<<20)
 				c := start(t, Limits{}, s)
@@ -41,7 +41,7 @@ func TestDurableAppendSurvivesAPowerCut(t *testing.T) {
 }
 
 // afterPowerCut opens a store on what was synced of a disk.
-func afterPowerCut(t *testing.T, mem *vfs.Mem) *store.Store {
+func afterPowerCut(t *testing.T, mem *memfs.FS) *store.Store {
 	t.Helper()
 	s, err := store.Open(mem.CrashClone(nil, 0), format.Superblock{}, store.Options{})
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
 
@@ -34,7 +35,7 @@ func newShapedStore(t testing.TB, spec string) *shapedStore {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f, err := vfs.NewShape(vfs.NewMem(vfs.MemOptions{}), shape, nil).Create("data")
+	f, err := vfs.NewShape(memfs.New(memfs.Options{}), shape, nil).Create("data")
 	if err != nil {
 		t.Fatal(err)
 	}

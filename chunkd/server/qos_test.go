@@ -11,7 +11,7 @@ import (
 	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
 
@@ -92,7 +92,7 @@ func TestWhatCantBeInTimeIsRefusedBeforeItRuns(t *testing.T) {
 // TestLargeTransfersTakeATurnForEachQuantum, and are one operation. A unit is one
 // quantum while no class with a latency target is in use.
 func TestLargeTransfersTakeATurnForEachQuantum(t *testing.T) {
-	s := openStore(t, vfs.NewMem(vfs.MemOptions{}))
+	s := openStore(t, memfs.New(memfs.Options{}))
 	c := start(t, Limits{}, s)
 	shard(t, s, ref(9, 0), 4<<20)
 	p := c.connect(t)

@@ -9,6 +9,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
 
@@ -74,7 +75,7 @@ func TestTwoQuantaOfAReadAreAtTheDeviceAtOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := openStore(t, vfs.NewShape(vfs.NewMem(vfs.MemOptions{}), shape, nil))
+	s := openStore(t, vfs.NewShape(memfs.New(memfs.Options{}), shape, nil))
 	c := start(t, Limits{}, s)
 	shard(t, s, ref(9, 0), 4<<20)
 	writer, p := c.connect(t), c.connect(t)

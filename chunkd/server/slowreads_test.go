@@ -15,6 +15,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )
@@ -63,7 +64,7 @@ type slowRead struct {
 func newRig(t testing.TB, fifo bool) *rig {
 	g := &rig{t: t, link: &pipes{accept: make(chan net.Conn), closed: make(chan struct{})}, stop: make(chan struct{}), segment: 9}
 	spec := vfs.ShapeSpec{Read: 60 << 20, Write: 60 << 20, IOPS: 4000, Latency: 100 * time.Microsecond}
-	g.device = &deviceLog{FS: vfs.NewShape(vfs.NewMem(vfs.MemOptions{}), spec, vfs.NewPreciseClock())}
+	g.device = &deviceLog{FS: vfs.NewShape(memfs.New(memfs.Options{}), spec, vfs.NewPreciseClock())}
 	id := format.Superblock{Cell: testCell, Server: layout.UUID{1}, UUID: layout.UUID{2}}
 	scheduler, opts := sched.Scheduler(sched.NewFIFO(0, 0)), store.Options{}
 	if !fifo {

@@ -7,6 +7,7 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // openStore gives a device's real store over a file system.
@@ -38,7 +39,7 @@ func eachStore(t *testing.T, test func(t *testing.T, c *cluster, s Store)) {
 		test(t, c, c.store)
 	})
 	t.Run("real", func(t *testing.T) {
-		s := openStore(t, vfs.NewMem(vfs.MemOptions{}))
+		s := openStore(t, memfs.New(memfs.Options{}))
 		test(t, start(t, Limits{}, s), s)
 	})
 }

@@ -4,14 +4,14 @@ import (
 	"testing"
 
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
 
 // TestADamagedBlockOfALargeUnitIsRefused: checksums that are made while a unit is
 // received find a flipped bit in each of its blocks, first, inner and last.
 func TestADamagedBlockOfALargeUnitIsRefused(t *testing.T) {
-	s := openStore(t, vfs.NewMem(vfs.MemOptions{}))
+	s := openStore(t, memfs.New(memfs.Options{}))
 	shard(t, s, ref(9, 0), 4<<20)
 	c := start(t, Limits{}, s)
 	p := c.connect(t)

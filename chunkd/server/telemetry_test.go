@@ -7,7 +7,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 	"strake/proto/pb"
 )
@@ -47,7 +47,7 @@ func TestObjectivesAreJudgedByMinute(t *testing.T) {
 
 // TestAStatusTellsClassesVolumesAndObjectives of what was served.
 func TestAStatusTellsClassesVolumesAndObjectives(t *testing.T) {
-	s := openStore(t, vfs.NewMem(vfs.MemOptions{}))
+	s := openStore(t, memfs.New(memfs.Options{}))
 	c := start(t, Limits{}, s)
 	shard(t, s, ref(9, 0), 4<<20)
 	c.SetSLO(layout.ClassInference, qos.SLO{P99: time.Hour})

@@ -11,7 +11,7 @@ import (
 	"strake/chunkd/sched/mclock"
 	"strake/chunkd/store"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
 
@@ -42,7 +42,7 @@ func (h *heldTurns) Wait() error {
 func TestAppendsEndWithTheirLastPiece(t *testing.T) {
 	for name, open := range map[string]func(t *testing.T) Store{
 		"fake": func(*testing.T) Store { return newFakeStore() },
-		"real": func(t *testing.T) Store { return openStore(t, vfs.NewMem(vfs.MemOptions{})) },
+		"real": func(t *testing.T) Store { return openStore(t, memfs.New(memfs.Options{})) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
 
@@ -141,7 +142,7 @@ func TestAUnitThatDoesNotFitIsRefused(t *testing.T) {
 func TestAFillIsWholeOrGoesOnAfterAPowerCut(t *testing.T) {
 	list := someStripes(1)
 	for n := int64(1); ; n++ {
-		disk := formatted(t, newMem()).(*vfs.Mem)
+		disk := formatted(t, newMem()).(*memfs.FS)
 		fault := vfs.NewFault(disk)
 		s := opened(t, fault)
 		ok(t, s.Create(testSpec(1)))
@@ -172,7 +173,7 @@ func TestAFillThatAnErrorMetIsNotToldWhole(t *testing.T) {
 	list := someStripes(1)
 	for _, bad := range []error{syscall.EIO, syscall.ENOSPC} {
 		for n := int64(1); ; n += stride(t) {
-			disk := formatted(t, newMem()).(*vfs.Mem)
+			disk := formatted(t, newMem()).(*memfs.FS)
 			fault := vfs.NewFault(disk)
 			s := opened(t, fault)
 			ok(t, s.Create(testSpec(1)))

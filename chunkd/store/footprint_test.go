@@ -6,7 +6,7 @@ import (
 
 	"strake/chunkd/format"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // BenchmarkOpenHundredThousandShards tells what a device's store takes of memory
@@ -21,7 +21,7 @@ func BenchmarkOpenHundredThousandShards(b *testing.B) {
 
 // footprint is what an open store of so many shards adds to the heap, in MiB.
 func footprint(b *testing.B, shards int) float64 {
-	fsys := vfs.NewMem(vfs.MemOptions{Capacity: 8 << 30})
+	fsys := memfs.New(memfs.Options{Capacity: 8 << 30})
 	ok(b, Format(fsys, testID))
 	s, err := Open(fsys, format.Superblock{}, Options{})
 	ok(b, err)

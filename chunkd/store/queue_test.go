@@ -11,6 +11,7 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // loneQueue gives one turn at a time, and notes how long each is.
@@ -170,7 +171,7 @@ func TestALongBatchOfTheLogGoesInPiecesAndIsDurable(t *testing.T) {
 // index in one batch, which the device must not get at once.
 func TestTheIndexOfALongMoveTakesTurns(t *testing.T) {
 	const piece, shards, units = 16 << 10, 4, 200
-	w, q := &writeWatch{FS: vfs.NewMem(vfs.MemOptions{})}, newLoneQueue(piece)
+	w, q := &writeWatch{FS: memfs.New(memfs.Options{})}, newLoneQueue(piece)
 	ok(t, Format(w, testID))
 	opts := testOptions
 	opts.Queue, opts.LogBytes = q, defaultLogBytes

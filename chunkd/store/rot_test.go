@@ -18,13 +18,14 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )
 
 // inLog makes a device with n durable units of shard 1 in the log, seqs from 1,
 // and tells where each record stands, as file and offset.
-func inLog(t *testing.T, n int) (mem *vfs.Mem, places []string, offs []int64) {
+func inLog(t *testing.T, n int) (mem *memfs.FS, places []string, offs []int64) {
 	t.Helper()
 	mem = newMem()
 	s := opened(t, formatted(t, mem))
@@ -45,7 +46,7 @@ func inLog(t *testing.T, n int) (mem *vfs.Mem, places []string, offs []int64) {
 	return mem.Crash(nil, 0), places, offs
 }
 
-func fencedKinds(t *testing.T, mem *vfs.Mem) (kinds []string, err error) {
+func fencedKinds(t *testing.T, mem *memfs.FS) (kinds []string, err error) {
 	t.Helper()
 	s := opened(t, mem)
 	list, err := s.Fence(testRef(1), 6)

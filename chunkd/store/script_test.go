@@ -13,7 +13,7 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )
@@ -32,7 +32,7 @@ func TestScripts(t *testing.T) {
 
 type script struct {
 	t     *testing.T
-	mem   *vfs.Mem
+	mem   *memfs.FS
 	s     *Store
 	units map[layout.SegmentID][]Append
 }

@@ -6,11 +6,11 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // fill writes a foreign file until the disk is full.
-func fill(t *testing.T, mem *vfs.Mem) {
+func fill(t *testing.T, mem *memfs.FS) {
 	t.Helper()
 	f, err := mem.Create("foreign")
 	ok(t, err)
@@ -29,7 +29,7 @@ func fill(t *testing.T, mem *vfs.Mem) {
 }
 
 func TestFullDiskLosesNothingAndStillDeletes(t *testing.T) {
-	mem := vfs.NewMem(vfs.MemOptions{Capacity: 96 << 20})
+	mem := memfs.New(memfs.Options{Capacity: 96 << 20})
 	s := opened(t, formatted(t, mem))
 	for id := range 3 {
 		ok(t, s.Create(testSpec(segment(id+1))))
@@ -74,7 +74,7 @@ func TestFullDiskLosesNothingAndStillDeletes(t *testing.T) {
 }
 
 func TestDeletesWorkOnAFullDiskUntilItHasRoomAgain(t *testing.T) {
-	mem := vfs.NewMem(vfs.MemOptions{Capacity: 96 << 20})
+	mem := memfs.New(memfs.Options{Capacity: 96 << 20})
 	s := opened(t, formatted(t, mem))
 	const shards = 30
 	for id := range shards {

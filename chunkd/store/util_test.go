@@ -9,6 +9,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 	"strake/proto/stripe"
 )
@@ -76,7 +77,7 @@ func opened(t testing.TB, fsys vfs.FS) *Store {
 	return s
 }
 
-func newMem() *vfs.Mem { return vfs.NewMem(vfs.MemOptions{Capacity: 64 << 20}) }
+func newMem() *memfs.FS { return memfs.New(memfs.Options{Capacity: 64 << 20}) }
 
 func ok(t testing.TB, err error) {
 	t.Helper()

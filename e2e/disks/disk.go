@@ -8,24 +8,25 @@ import (
 	"syscall"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // Disk is one disk and what ails it.
 type Disk struct {
 	mu       sync.Mutex
-	mem      *vfs.Mem      // guarded by mu
+	mem      *memfs.FS     // guarded by mu
 	fault    *vfs.Fault    // guarded by mu; over mem
 	serving  *session      // guarded by mu; of the process that opened the disk last
 	released chan struct{} // guarded by mu; calls hang until it is closed; nil: none does
 }
 
-func newDisk(mem *vfs.Mem) *Disk {
+func newDisk(mem *memfs.FS) *Disk {
 	return &Disk{mem: mem, fault: vfs.NewFault(mem)}
 }
 
 // Cut cuts the power of a disk whose process has ended: of what was not synced,
 // each write survives with a chance of keepPercent (0 to 100), whole or as some of
-// its sectors; see vfs.Mem.Crash. What ailed the disk has ended too.
+// its sectors; see memfs.FS.Crash. What ailed the disk has ended too.
 func (d *Disk) Cut(r *rand.Rand, keepPercent int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -36,7 +37,7 @@ func (d *Disk) Cut(r *rand.Rand, keepPercent int) {
 }
 
 // Mem is what is on the disk, past all that ails it: for rot and for looking.
-func (d *Disk) Mem() *vfs.Mem {
+func (d *Disk) Mem() *memfs.FS {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.mem

@@ -3,7 +3,7 @@
 // them read-only, hang or rot, which it can't do to a real file system. A SIGKILL
 // alone proves nothing about fsync, as the kernel keeps what was not synced.
 //
-// A Host listens on a Unix socket and has Disks by name, each a vfs.Mem behind a
+// A Host listens on a Unix socket and has Disks by name, each a memfs.FS behind a
 // vfs.Fault. In the server process, Dial gives a vfs.FS whose every call crosses
 // the socket. What holds:
 //

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // Host serves disks to processes. Close it.
@@ -42,7 +42,7 @@ func (h *Host) Address() string { return h.listener.Addr().String() }
 
 // Add makes a disk of so many bytes, empty.
 func (h *Host) Add(name string, bytes int64) *Disk {
-	d := newDisk(vfs.NewMem(vfs.MemOptions{Capacity: bytes}))
+	d := newDisk(memfs.New(memfs.Options{Capacity: bytes}))
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.disks[name] = d

@@ -15,6 +15,7 @@ import (
 	"strake/internal/network/memnet"
 	"strake/internal/porttest"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/meta/replica"
 	"strake/meta/server"
 )
@@ -150,7 +151,7 @@ func (c *Cell) startMetas() (err error) {
 		}
 	}
 	for i, a := range addresses {
-		m := &Meta{cell: c, address: a, peers: addresses, disk: vfs.NewMem(vfs.MemOptions{})}
+		m := &Meta{cell: c, address: a, peers: addresses, disk: memfs.New(memfs.Options{})}
 		if c.o.MetaDisk != nil {
 			if m.disk, err = c.o.MetaDisk(i); err != nil {
 				return err

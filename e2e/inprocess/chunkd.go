@@ -11,6 +11,7 @@ import (
 	"strake/chunkd"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // drain bounds a server's clean stop.
@@ -19,7 +20,7 @@ const drain = time.Second
 // Chunkd is one chunk server with one device, as a rule. Its addresses and disk stay
 // over restarts.
 type Chunkd struct {
-	Disk *vfs.Mem // its device; another one after a cut of the power
+	Disk *memfs.FS // its device; another one after a cut of the power
 	// Disks are its devices in place of Disk, from its next start on. No crash touches them.
 	Disks []vfs.FS
 
@@ -31,7 +32,7 @@ type Chunkd struct {
 }
 
 func newChunkd(c *Cell, i int) (s *Chunkd, err error) {
-	s = &Chunkd{Disk: vfs.NewMem(vfs.MemOptions{Capacity: c.o.DiskBytes}), cell: c, number: i, rng: rand.New(rand.NewPCG(c.o.Seed, uint64(i)))}
+	s = &Chunkd{Disk: memfs.New(memfs.Options{Capacity: c.o.DiskBytes}), cell: c, number: i, rng: rand.New(rand.NewPCG(c.o.Seed, uint64(i)))}
 	return s, s.newGates()
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"strake/client"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // spoil overwrites every second 64 KiB of a volume that was written in sequence: each
@@ -94,7 +95,7 @@ func besideCleaner(b *testing.B, janitor, emulated bool) {
 	if emulated {
 		spec := vfs.ShapeSpec{Read: 60 * mib, Write: 60 * mib, IOPS: 4000, Latency: 100 * time.Microsecond}
 		o.Disk = func(int) (vfs.FS, error) {
-			return vfs.NewShape(vfs.NewMem(vfs.MemOptions{}), spec, vfs.NewPreciseClock()), nil
+			return vfs.NewShape(memfs.New(memfs.Options{}), spec, vfs.NewPreciseClock()), nil
 		}
 	}
 	o.Timing.CleanAfter = 100 * time.Millisecond

@@ -10,6 +10,7 @@ import (
 
 	"strake/client"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // TestADeadlineThatTheDevicesCannotMeetIsRefusedAsOne reads with less time than each
@@ -20,7 +21,7 @@ func TestADeadlineThatTheDevicesCannotMeetIsRefusedAsOne(t *testing.T) {
 	long(t)
 	var slow switched
 	c := start(t, Options{Disk: func(int) (vfs.FS, error) {
-		return vfs.NewShape(vfs.NewMem(vfs.MemOptions{Capacity: 1 << 40}), vfs.ShapeSpec{Latency: time.Second}, &slow), nil
+		return vfs.NewShape(memfs.New(memfs.Options{Capacity: 1 << 40}), vfs.ShapeSpec{Latency: time.Second}, &slow), nil
 	}})
 	_, v := volume(t, c, 16*mib, 4, 2)
 	write(t, v, pattern(1, 4*mib), 0)

@@ -11,6 +11,7 @@ import (
 	"strake/client"
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
 
@@ -24,7 +25,7 @@ type rack struct {
 	want  []byte
 }
 
-func newDisk() *vfs.Fault { return vfs.NewFault(vfs.NewMem(vfs.MemOptions{})) }
+func newDisk() *vfs.Fault { return vfs.NewFault(memfs.New(memfs.Options{})) }
 
 // newRack gives one with shards on both disks.
 func newRack(t *testing.T, rebuildAfter time.Duration) *rack {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
 
@@ -443,7 +443,7 @@ func TestRottenBytesAreReadAroundAndReported(t *testing.T) {
 }
 
 // rot flips a bit in every megabyte of the shards on a disk.
-func rot(t *testing.T, disk *vfs.Mem, from int64) (flipped int) {
+func rot(t *testing.T, disk *memfs.FS, from int64) (flipped int) {
 	t.Helper()
 	names, err := disk.List("shards")
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
 
@@ -32,7 +33,7 @@ type site struct {
 // bays are the drives of a host, by path.
 type bays map[string]vfs.FS
 
-func newDrive() *vfs.Mem { return vfs.NewMem(vfs.MemOptions{}) }
+func newDrive() *memfs.FS { return memfs.New(memfs.Options{}) }
 
 func newSite(t *testing.T) *site {
 	timing := quick()

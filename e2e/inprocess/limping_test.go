@@ -11,6 +11,7 @@ import (
 
 	"strake/client"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
 
@@ -33,7 +34,7 @@ func TestALimpingDeviceGetsNoSegmentUntilItIsQuickAgain(t *testing.T) {
 	long(t)
 	var slow switched
 	c := start(t, Options{Chunkds: 4, Disk: func(i int) (vfs.FS, error) {
-		mem := vfs.NewMem(vfs.MemOptions{Capacity: 1 << 40})
+		mem := memfs.New(memfs.Options{Capacity: 1 << 40})
 		if i != 1 {
 			return mem, nil
 		}

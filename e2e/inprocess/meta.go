@@ -6,6 +6,7 @@ import (
 
 	"strake/client"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/meta"
 )
 
@@ -24,7 +25,7 @@ type Meta struct {
 // stays as it is.
 func (c *Cell) AddMeta(by *client.Cell) *Meta {
 	c.t.Helper()
-	m := &Meta{cell: c, peers: c.Metas[0].peers, disk: vfs.NewMem(vfs.MemOptions{})}
+	m := &Meta{cell: c, peers: c.Metas[0].peers, disk: memfs.New(memfs.Options{})}
 	var err error
 	if m.address, err = c.reserve(); err == nil {
 		err = m.start()

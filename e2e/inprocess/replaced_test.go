@@ -10,7 +10,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
 
@@ -184,7 +184,7 @@ func TestAServerThatIsRefusedAfterAnOutageSaysWhy(t *testing.T) {
 			t.Fatal(err)
 		}
 		logged("heartbeat failed")
-		m.disk = vfs.NewMem(vfs.MemOptions{}) // another cell
+		m.disk = memfs.New(memfs.Options{}) // another cell
 		m.Start()
 		logged("the caller belongs to cell")
 	})

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/meta"
 	"strake/proto/pb"
 )
@@ -41,7 +41,7 @@ func backUpRestarting(t *testing.T, c *Cell, known []*Chunkd) (restore func()) {
 			t.Fatal(err)
 		}
 		KillAll(known...)
-		m.disk = vfs.NewMem(vfs.MemOptions{})
+		m.disk = memfs.New(memfs.Options{})
 		cfg := meta.Config{Policy: c.Policy, Advertise: m.address, FS: m.disk, Raft: quickRaft, Logger: c.logger("restore")}
 		if _, err := meta.Restore(t.Context(), cfg, meta.Restoration{File: file, Yes: true}); err != nil {
 			t.Fatal(err)

@@ -2,7 +2,7 @@
 // metadata service, the network, disks and clocks in one loop and in virtual
 // time. The same seed gives the same history, event for event.
 //
-// The shipped code in it: chunkd/store on vfs.Mem (with Pebble in some seeds, and
+// The shipped code in it: chunkd/store on memfs.FS (with Pebble in some seeds, and
 // e2e/sim/ordered in the others), the janitor's rebuild, the whole metadata server above
 // Raft (meta/server and its controllers, on fibers), and the client under client/simclient.
 // An ordered log stands in for Raft, whose library cannot be seeded, and function calls for

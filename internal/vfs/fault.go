@@ -3,12 +3,14 @@ package vfs
 import (
 	"math"
 	"sync"
+
+	"strake/internal/errs"
 )
 
 // Fault wraps a file system and makes chosen calls fail, hang, or find the
 // power cut. It counts every method of FS and File except Close and Fd, in the
 // order in which they begin, starting with 1. A failed call does not reach the
-// file system below, except that a failed Sync loses what was un-synced in a Mem. All methods are safe for concurrent use.
+// file system below, except that a failed Sync loses what was un-synced in a memfs.FS. All methods are safe for concurrent use.
 type Fault struct {
 	below FS
 
@@ -52,7 +54,7 @@ func (f *Fault) FailFrom(n int64, err error) {
 }
 
 // CutAt cuts the power as call n begins: it and all later ones fail with
-// ErrPowerCut, and a Mem below is cut too, so that its Crash tells what is left.
+// ErrPowerCut, and a memfs.FS below is cut too, so that its Crash tells what is left.
 func (f *Fault) CutAt(n int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -100,7 +102,7 @@ func (f *Fault) begin(kind OpKind, name string) error {
 		err = hook(op)
 	}
 	if err != nil {
-		return pathError(kind.String(), name, err)
+		return PathError(kind.String(), name, err)
 	}
 	return nil
 }
@@ -126,3 +128,6 @@ func (f *Fault) next(kind OpKind, name string) (Op, func(Op) error, error) {
 	}
 	return op, f.hook, nil
 }
+
+// ErrPowerCut is what a memfs.FS and its files answer after the power was cut.
+var ErrPowerCut error = errs.New(errs.Unavailable, "device", "the power was cut")

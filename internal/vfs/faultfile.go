@@ -59,13 +59,13 @@ func (f *faultFile) WriteDirect(p []byte, off int64, durable bool) (int, error) 
 	return n, err
 }
 
-// Sync implements File. A failed one over a Mem leaves what Linux leaves: the
+// Sync implements File. A failed one over a memfs.FS leaves what Linux leaves: the
 // un-synced content reads back, a later Sync succeeds without writing it, and a
 // power cut loses it.
 func (f *faultFile) Sync() error {
 	if err := f.fs.begin(OpSync, f.path); err != nil {
-		if m, ok := f.below.(*memFile); ok {
-			m.failSync()
+		if m, ok := f.below.(interface{ FailSync() }); ok {
+			m.FailSync()
 		}
 		return err
 	}

@@ -50,7 +50,7 @@ func (o *OS) OpenRead(path string) (File, error) {
 	}
 	info, err := f.f.Stat()
 	if err == nil && info.IsDir() {
-		err = pathError("open", path, syscall.EISDIR)
+		err = PathError("open", path, syscall.EISDIR)
 	}
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
@@ -98,7 +98,7 @@ func (o *OS) Rename(from, to string) error {
 		return err
 	}
 	if info.IsDir() {
-		return pathError("rename", from, syscall.EISDIR)
+		return PathError("rename", from, syscall.EISDIR)
 	}
 	return o.root.Rename(a, b)
 }
@@ -170,7 +170,7 @@ func (o *OS) Lock(path string) (Lock, error) {
 		return f, nil
 	}
 	if errors.Is(err, unix.EWOULDBLOCK) {
-		err = busy(filepath.Join(o.root.Name(), path))
+		err = LockBusy(filepath.Join(o.root.Name(), path))
 	}
 	return nil, errors.Join(err, f.Close())
 }

@@ -177,7 +177,7 @@ func (o *osFile) call(op string, call func(fd int) error) error {
 		err = os.ErrClosed
 	}
 	if err != nil {
-		return pathError(op, o.f.Name(), err)
+		return PathError(op, o.f.Name(), err)
 	}
 	return nil
 }

@@ -31,12 +31,14 @@ func Clean(name string) (string, error) {
 	return path.Clean(name), nil
 }
 
-func busy(path string) error {
+// LockBusy is the error of an FS whose lock is taken.
+func LockBusy(path string) error {
 	return errs.New(errs.Busy, "lock "+path, "held by another process or handle").
 		WithHint("stop the process that uses it")
 }
 
-func pathError(op, path string, err error) error {
+// PathError is the error of an FS for a failed operation on a path.
+func PathError(op, path string, err error) error {
 	return &fs.PathError{Op: op, Path: path, Err: err}
 }
 

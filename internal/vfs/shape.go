@@ -15,8 +15,8 @@ import (
 // other calls on names are free. The time that the file system below needs is
 // part of the emulated time as long as it is shorter.
 type Shape struct {
-	below FS
-	disk  *schedule
+	FS
+	disk *schedule
 
 	mu    sync.Mutex        // guards all below and every dirty; not held while sleeping
 	files map[string]*dirty // by clean path: open, or with something un-synced
@@ -42,7 +42,7 @@ func NewShape(below FS, spec ShapeSpec, clock Clock) *Shape {
 	if spec.Cache == 0 {
 		spec.Cache = DefaultCache
 	}
-	return &Shape{below: below, disk: &schedule{spec: spec, clock: clock}, files: map[string]*dirty{}}
+	return &Shape{FS: below, disk: &schedule{spec: spec, clock: clock}, files: map[string]*dirty{}}
 }
 
 // read books a read.

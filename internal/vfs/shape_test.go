@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/internal/vfs/vfstest"
 )
 
@@ -16,7 +17,7 @@ const mib = 1 << 20
 // shaped gives a file on an emulated device; 0 is an exact, fast clock.
 func shaped(t *testing.T, spec string) (vfs.FS, vfs.File) {
 	t.Helper()
-	s := vfs.NewShape(vfs.NewMem(vfs.MemOptions{}), must[vfs.ShapeSpec](t)(vfs.ParseShape(spec)), nil)
+	s := vfs.NewShape(memfs.New(memfs.Options{}), must[vfs.ShapeSpec](t)(vfs.ParseShape(spec)), nil)
 	return s, must[vfs.File](t)(s.Create("a"))
 }
 
@@ -46,7 +47,7 @@ func crowd(n, times int, do func()) {
 
 func TestShapeMeetsContract(t *testing.T) {
 	vfstest.Run(t, func(*testing.T) vfs.FS {
-		return vfs.NewShape(vfs.NewMem(vfs.MemOptions{}), vfs.ShapeSpec{Read: 1 << 40, IOPS: 1e7}, nil)
+		return vfs.NewShape(memfs.New(memfs.Options{}), vfs.ShapeSpec{Read: 1 << 40, IOPS: 1e7}, nil)
 	})
 }
 
@@ -138,7 +139,7 @@ func (c *coarse) Sleep(d time.Duration) { c.now = c.now.Add(d + 200*time.Microse
 
 func TestShapeMakesOversleepingGood(t *testing.T) {
 	c := &coarse{now: time.Unix(0, 0)}
-	s := vfs.NewShape(vfs.NewMem(vfs.MemOptions{}), vfs.ShapeSpec{Read: 64 * mib}, c)
+	s := vfs.NewShape(memfs.New(memfs.Options{}), vfs.ShapeSpec{Read: 64 * mib}, c)
 	f := must[vfs.File](t)(s.Create("a"))
 	start := c.now
 	for range 1024 { // alone, 64 KiB at a time
@@ -146,5 +147,20 @@ func TestShapeMakesOversleepingGood(t *testing.T) {
 	}
 	if got := c.now.Sub(start); got < 970*time.Millisecond || got > 1030*time.Millisecond {
 		t.Fatalf("64 MiB took %v, want 1s", got)
+	}
+}
+
+func must[T any](t *testing.T) func(v T, err error) T {
+	return func(v T, err error) T {
+		t.Helper()
+		check(t, err)
+		return v
+	}
+}
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -1,15 +1,13 @@
 package vfs
 
-import "io/fs"
-
 // Create implements FS.
-func (s *Shape) Create(path string) (File, error) { return s.open(path, s.below.Create) }
+func (s *Shape) Create(path string) (File, error) { return s.open(path, s.FS.Create) }
 
 // Open implements FS.
-func (s *Shape) Open(path string) (File, error) { return s.open(path, s.below.Open) }
+func (s *Shape) Open(path string) (File, error) { return s.open(path, s.FS.Open) }
 
 // OpenRead implements FS.
-func (s *Shape) OpenRead(path string) (File, error) { return s.open(path, s.below.OpenRead) }
+func (s *Shape) OpenRead(path string) (File, error) { return s.open(path, s.FS.OpenRead) }
 
 func (s *Shape) open(path string, open func(string) (File, error)) (File, error) {
 	name, err := Clean(path)
@@ -29,7 +27,7 @@ func (s *Shape) Remove(path string) error {
 	if err != nil {
 		return err
 	}
-	if err = s.below.Remove(name); err == nil {
+	if err = s.FS.Remove(name); err == nil {
 		s.forget(name)
 	}
 	return err
@@ -41,34 +39,16 @@ func (s *Shape) Rename(from, to string) error {
 	if err != nil {
 		return err
 	}
-	if err = s.below.Rename(a, b); err == nil && a != b {
+	if err = s.FS.Rename(a, b); err == nil && a != b {
 		s.moved(a, b)
 	}
 	return err
 }
 
-// Link implements FS.
-func (s *Shape) Link(from, to string) error { return s.below.Link(from, to) }
-
-// MkdirAll implements FS.
-func (s *Shape) MkdirAll(path string) error { return s.below.MkdirAll(path) }
-
-// List implements FS.
-func (s *Shape) List(path string) ([]string, error) { return s.below.List(path) }
-
-// Stat implements FS.
-func (s *Shape) Stat(path string) (fs.FileInfo, error) { return s.below.Stat(path) }
-
 // SyncDir implements FS.
 func (s *Shape) SyncDir(path string) error {
 	end := s.disk.reserve(0, 0).Add(s.disk.spec.Latency)
-	err := s.below.SyncDir(path)
+	err := s.FS.SyncDir(path)
 	s.disk.wait(end)
 	return err
 }
-
-// Lock implements FS.
-func (s *Shape) Lock(path string) (Lock, error) { return s.below.Lock(path) }
-
-// Usage implements FS.
-func (s *Shape) Usage() (Usage, error) { return s.below.Usage() }

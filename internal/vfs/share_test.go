@@ -1,17 +1,22 @@
-package vfs
+package vfs_test
 
-import "testing"
+import (
+	"testing"
+
+	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
+)
 
 func TestSharesTogetherPromiseNoMoreThanTheDisk(t *testing.T) {
 	const parts = 6
-	disk := NewMem(MemOptions{Capacity: 1 << 20})
+	disk := memfs.New(memfs.Options{Capacity: 1 << 20})
 	whole, err := disk.Usage()
 	if err != nil || whole.Total == 0 || whole.Free == 0 {
 		t.Fatalf("the disk: %+v, %v", whole, err)
 	}
-	var sum Usage
+	var sum vfs.Usage
 	for range parts {
-		u, err := NewShare(disk, parts).Usage()
+		u, err := vfs.NewShare(disk, parts).Usage()
 		if err != nil {
 			t.Fatal(err)
 		}

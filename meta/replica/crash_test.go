@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 var crashOptions = Options{
@@ -126,7 +127,7 @@ func verify(t *testing.T, fs vfs.FS, p *promised) {
 }
 
 // run runs the script on a disk of which call n finds the power cut.
-func run(mem *vfs.Mem, prepare func(*vfs.Fault)) (*promised, int64, error) {
+func run(mem *memfs.FS, prepare func(*vfs.Fault)) (*promised, int64, error) {
 	fault := vfs.NewFault(mem)
 	prepare(fault)
 	p := &promised{entries: map[uint64]string{}}
@@ -144,7 +145,7 @@ func run(mem *vfs.Mem, prepare func(*vfs.Fault)) (*promised, int64, error) {
 // shall be short.
 func everyCall(t *testing.T, do func(n int64)) {
 	t.Helper()
-	mem := vfs.NewMem(vfs.MemOptions{})
+	mem := memfs.New(memfs.Options{})
 	p, calls, err := run(mem, func(*vfs.Fault) {})
 	if err != nil {
 		t.Fatal(err)
@@ -161,7 +162,7 @@ func everyCall(t *testing.T, do func(n int64)) {
 
 func TestWhatWasAcknowledgedOutlivesAnErrorOfAnyCall(t *testing.T) {
 	everyCall(t, func(n int64) {
-		mem := vfs.NewMem(vfs.MemOptions{})
+		mem := memfs.New(memfs.Options{})
 		p, _, _ := run(mem, func(f *vfs.Fault) { f.FailAt(n, syscall.EIO) })
 		t.Run(fmt.Sprintf("call %d", n), func(t *testing.T) { verify(t, mem.Crash(nil, 0), p) })
 	})
@@ -169,7 +170,7 @@ func TestWhatWasAcknowledgedOutlivesAnErrorOfAnyCall(t *testing.T) {
 
 func TestWhatWasAcknowledgedOutlivesAPowerCutAtAnyCall(t *testing.T) {
 	everyCall(t, func(n int64) {
-		mem := vfs.NewMem(vfs.MemOptions{})
+		mem := memfs.New(memfs.Options{})
 		p, _, _ := run(mem, func(f *vfs.Fault) { f.CutAt(n) })
 		for _, keep := range []int{0, 50, 100} {
 			rng := rand.New(rand.NewPCG(uint64(n), uint64(keep)))
@@ -194,7 +195,7 @@ func TestACrashWhileASnapshotIsInstalledLeavesALogThatCanGrow(t *testing.T) {
 				}
 			}
 			opts := crashOptions
-			opts.FS = vfs.NewMem(vfs.MemOptions{})
+			opts.FS = memfs.New(memfs.Options{})
 			d, err := openDisk(opts)
 			must(err)
 			for i := range uint64(4) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // faultTiming makes a member of one elect itself at once.
@@ -64,7 +65,7 @@ func life(t *testing.T, fs vfs.FS, name string) (acknowledged []string, ended bo
 // fails, for every n of a member's life: no command that was acknowledged is lost, no
 // call hangs, no goroutine stays (see TestMain), and a member that can't write ends.
 func TestAMemberWhoseDiskFailsAtAnyCallEndsAndLosesNothing(t *testing.T) {
-	whole := vfs.NewFault(vfs.NewMem(vfs.MemOptions{}))
+	whole := vfs.NewFault(memfs.New(memfs.Options{}))
 	t.Run("without", func(t *testing.T) { // returns when its parallel subtest has ended
 		t.Run("faults", func(t *testing.T) {
 			bubble(t, func(t *testing.T) {
@@ -83,7 +84,7 @@ func TestAMemberWhoseDiskFailsAtAnyCallEndsAndLosesNothing(t *testing.T) {
 		for n := int64(1); n <= calls; n += step {
 			t.Run(fmt.Sprint(n), func(t *testing.T) {
 				bubble(t, func(t *testing.T) {
-					mem := vfs.NewMem(vfs.MemOptions{})
+					mem := memfs.New(memfs.Options{})
 					fault := vfs.NewFault(mem)
 					fault.FailAt(n, syscall.EIO)
 					acknowledged, ended := life(t, fault, "a")

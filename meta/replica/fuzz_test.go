@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // flip gives b with one bit changed, nil where there is none.
@@ -62,7 +62,7 @@ func FuzzSnapshotFile(f *testing.F) {
 // readSnapshot tells whether bytes are taken for a snapshot.
 func readSnapshot(t *testing.T, b []byte) bool {
 	t.Helper()
-	fs := vfs.NewMem(vfs.MemOptions{})
+	fs := memfs.New(memfs.Options{})
 	file, err := fs.Create("s")
 	if err != nil {
 		t.Fatal(err)

@@ -20,6 +20,7 @@ import (
 	"strake/internal/network/memnet"
 	"strake/internal/porttest"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -130,7 +131,7 @@ type member struct {
 // newMember gives a member with a directory and an address, not yet open.
 func newMember(t *testing.T) *member {
 	t.Helper()
-	return &member{t: t, fs: vfs.NewMem(vfs.MemOptions{}), addr: address(t), timing: quick}
+	return &member{t: t, fs: memfs.New(memfs.Options{}), addr: address(t), timing: quick}
 }
 
 func (m *member) options() Options {

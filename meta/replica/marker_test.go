@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/meta/replica/smallfile"
 )
 
@@ -12,7 +12,7 @@ import (
 // must not get lost when the file is written again.
 func TestSmallFilesOfANewerProgramAreRefused(t *testing.T) {
 	for _, body := range []string{`{"Member":"1","Votes":3}`, `{"Member":"1"}{}`, `[]`} {
-		fs := vfs.NewMem(vfs.MemOptions{})
+		fs := memfs.New(memfs.Options{})
 		if err := smallfile.Write(fs, markerFile, []byte(body)); err != nil {
 			t.Fatal(err)
 		}
@@ -20,7 +20,7 @@ func TestSmallFilesOfANewerProgramAreRefused(t *testing.T) {
 			t.Errorf("a marker %s: got %+v, %v", body, m, err)
 		}
 	}
-	fs := vfs.NewMem(vfs.MemOptions{})
+	fs := memfs.New(memfs.Options{})
 	if err := smallfile.Write(fs, "meta", []byte(`{"Files":[1],"Stable":{},"Learners":2}`)); err != nil {
 		t.Fatal(err)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // newerMeans checks that an error says that a newer program wrote, and that nobody is
@@ -77,7 +78,7 @@ func TestASnapshotOfANewerProgramIsNotCalledDamaged(t *testing.T) {
 // description, a field in it that is not known.
 func TestTheFileOfASnapshotHasAVersion(t *testing.T) {
 	write := func(magic, meta string) vfs.FS {
-		fs := vfs.NewMem(vfs.MemOptions{})
+		fs := memfs.New(memfs.Options{})
 		if err := fs.MkdirAll(snapDir); err != nil {
 			t.Fatal(err)
 		}

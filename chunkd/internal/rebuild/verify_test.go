@@ -8,7 +8,7 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 )
 
@@ -25,9 +25,9 @@ func (s treacherous) Fill(ref frame.ShardRef, units []store.Unit, turns store.Tu
 
 // TestAShardIsAnsweredForOnlyWhenItReadsBack: the disk said that all was written.
 func TestAShardIsAnsweredForOnlyWhenItReadsBack(t *testing.T) {
-	for name, betray := range map[string]func(*vfs.Mem, string) error{
-		"lost":        func(m *vfs.Mem, path string) error { return m.LoseNextWrite(path) },
-		"misdirected": func(m *vfs.Mem, path string) error { return m.MisdirectNextWrite(path, 2*layout.BlockSize) },
+	for name, betray := range map[string]func(*memfs.FS, string) error{
+		"lost":        func(m *memfs.FS, path string) error { return m.LoseNextWrite(path) },
+		"misdirected": func(m *memfs.FS, path string) error { return m.MisdirectNextWrite(path, 2*layout.BlockSize) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := shardtest.New(t)

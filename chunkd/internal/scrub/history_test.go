@@ -8,12 +8,12 @@ import (
 	"strake/chunkd/internal/rebuild"
 	"strake/chunkd/internal/shardtest"
 	"strake/internal/errs"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 func TestAFindingThatWasNotTakenIsReportedAfterARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		dev := rebuild.Device{ID: 1, Store: unreadable(errs.Corrupt), Dir: vfs.NewMem(vfs.MemOptions{Capacity: 1 << 20})}
+		dev := rebuild.Device{ID: 1, Store: unreadable(errs.Corrupt), Dir: memfs.New(memfs.Options{Capacity: 1 << 20})}
 		life := func(heard *listener, start bool) *deviceScrub {
 			sc := startScrubber(Config{Meta: heard, Devices: []rebuild.Device{dev}, Cycle: -1})
 			defer sc.Close()
@@ -30,7 +30,7 @@ func TestAFindingThatWasNotTakenIsReportedAfterARestart(t *testing.T) {
 				t.Errorf("%v, reported %v; want one finding and %d reports", st, heard.said, want)
 			}
 		}
-		if err := dev.Dir.(*vfs.Mem).FlipBit(historyFile, 9, 1); err != nil {
+		if err := dev.Dir.(*memfs.FS).FlipBit(historyFile, 9, 1); err != nil {
 			t.Fatal(err)
 		}
 		if st := life(&listener{}, false).status(); len(st.Findings) != 0 {

@@ -21,7 +21,7 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -394,7 +394,7 @@ func TestAFindingIsReportedUntilItIsTaken(t *testing.T) {
 
 // TestACycleGoesOnAfterARestart: each life ends in its third shard, and adds two segments.
 func TestACycleGoesOnAfterARestart(t *testing.T) {
-	dev := rebuild.Device{Dir: vfs.NewMem(vfs.MemOptions{Capacity: 1 << 20})}
+	dev := rebuild.Device{Dir: memfs.New(memfs.Options{Capacity: 1 << 20})}
 	if err := writeCursor(&dev, layout.ShardKey{Segment: 8}); err != nil { // of a shard that is gone
 		t.Fatal(err)
 	}
@@ -419,7 +419,7 @@ func TestACycleGoesOnAfterARestart(t *testing.T) {
 }
 
 func TestAShardThatNoLifeGetsThroughDoesNotPinTheCursor(t *testing.T) {
-	dev := rebuild.Device{Dir: vfs.NewMem(vfs.MemOptions{Capacity: 1 << 20})}
+	dev := rebuild.Device{Dir: memfs.New(memfs.Options{Capacity: 1 << 20})}
 	if err := writeCursor(&dev, layout.ShardKey{Segment: 4}); err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/erasure"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -25,7 +25,7 @@ func (r *Segment) Flip(i layout.ShardIndex, seq layout.Seq) {
 type Segment struct {
 	T      *testing.T
 	Stores [3]*store.Store
-	Disks  [3]*vfs.Mem
+	Disks  [3]*memfs.FS
 	Seal   stripe.Seal
 	Units  [3][][]byte // by shard and stripe
 	Coders erasure.Set
@@ -75,7 +75,7 @@ func NewOpen(t *testing.T, odd layout.Seq) *Segment { return NewOpenWith(t, odd,
 func NewOpenWith(t *testing.T, odd layout.Seq, data []byte) *Segment {
 	r := &Segment{T: t, Seal: stripe.NewSeal(ID, Geometry), odd: odd, data: data}
 	for i := range r.Stores {
-		r.Disks[i] = vfs.NewMem(vfs.MemOptions{Capacity: 64 << 20})
+		r.Disks[i] = memfs.New(memfs.Options{Capacity: 64 << 20})
 		r.Must(store.Format(r.Disks[i], format.Superblock{Cell: Cell, UUID: layout.UUID{byte(i + 1)}, Server: layout.UUID{9}, LogKey: [16]byte{1}}))
 		var err error
 		r.Stores[i], err = store.Open(r.Disks[i], format.Superblock{}, store.Options{LogBytes: 1 << 20, SmallAppend: 1})

@@ -11,6 +11,7 @@ import (
 	"strake/e2e/sim/ordered"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 const (
@@ -23,13 +24,13 @@ const (
 // Disk is a device's medium: the index's files in one Mem (or the index itself,
 // where it is not Pebble), all others in another.
 type Disk struct {
-	Data, index *vfs.Mem
+	Data, index *memfs.FS
 	Ordered     *ordered.Disk
 	Fault       *vfs.Fault // in front of data
 }
 
 func newDisk() *Disk {
-	d := &Disk{Data: vfs.NewMem(vfs.MemOptions{Capacity: Bytes}), index: vfs.NewMem(vfs.MemOptions{Capacity: Bytes}), Ordered: ordered.NewDisk()}
+	d := &Disk{Data: memfs.New(memfs.Options{Capacity: Bytes}), index: memfs.New(memfs.Options{Capacity: Bytes}), Ordered: ordered.NewDisk()}
 	d.Fault = vfs.NewFault(d.Data)
 	return d
 }

@@ -14,6 +14,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/internal/vfs/pebblefs"
 )
 
@@ -82,7 +83,7 @@ func TestStoreReopensOnOS(t *testing.T) {
 	testStore(t, fsys)
 }
 
-func TestStoreReopensOnMem(t *testing.T) { testStore(t, vfs.NewMem(vfs.MemOptions{})) }
+func TestStoreReopensOnMem(t *testing.T) { testStore(t, memfs.New(memfs.Options{})) }
 
 // TestSyncedKeysSurviveCutAtEveryCall runs a store once. Before each call that
 // it makes, it takes what a power cut would leave, and opens a store on it.
@@ -91,12 +92,12 @@ func TestSyncedKeysSurviveCutAtEveryCall(t *testing.T) {
 	type cut struct {
 		op    vfs.Op
 		acked int
-		after *vfs.Mem
+		after *memfs.FS
 	}
 	var mu sync.Mutex // guards acked and cuts
 	var acked int
 	var cuts []cut
-	m := vfs.NewMem(vfs.MemOptions{})
+	m := memfs.New(memfs.Options{})
 	f := vfs.NewFault(m)
 	f.Hook(func(op vfs.Op) error {
 		mu.Lock()
@@ -126,7 +127,7 @@ func TestSyncedKeysSurviveCutAtEveryCall(t *testing.T) {
 }
 
 func TestFileSystemForPebble(t *testing.T) {
-	below := vfs.NewMem(vfs.MemOptions{Capacity: 1 << 20})
+	below := memfs.New(memfs.Options{Capacity: 1 << 20})
 	fsys := pebblefs.New(below, "x/y")
 	check(t, fsys.MkdirAll("/a/b", 0o755))
 	for range 2 { // the second replaces the first

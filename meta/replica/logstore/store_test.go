@@ -15,6 +15,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/meta/replica/smallfile"
 )
 
@@ -151,7 +152,7 @@ func newModel() *model { return &model{terms: map[uint64]uint64{}, sizes: map[ui
 func TestRandomHistoriesReadBackOverRestarts(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		fs, m := vfs.NewMem(vfs.MemOptions{}), newModel()
+		fs, m := memfs.New(memfs.Options{}), newModel()
 		s := open(t, fs)
 		for i := range 80 {
 			if err := m.step(s, r); err != nil {
@@ -194,11 +195,11 @@ func TestNothingAcknowledgedIsLostByACutOrAnErrorOfAnyCall(t *testing.T) {
 		}
 		return m
 	}
-	whole := vfs.NewFault(vfs.NewMem(vfs.MemOptions{}))
+	whole := vfs.NewFault(memfs.New(memfs.Options{}))
 	history(whole)
 	for n := int64(1); n <= whole.Ops(); n++ {
 		for _, cut := range []bool{true, false} {
-			mem := vfs.NewMem(vfs.MemOptions{})
+			mem := memfs.New(memfs.Options{})
 			fault := vfs.NewFault(mem)
 			if cut {
 				fault.CutAt(n)
@@ -241,7 +242,7 @@ func verifyAfter(t *testing.T, what string, fs vfs.FS, m *model) {
 }
 
 func TestRotIsNoTornBatch(t *testing.T) {
-	fs := vfs.NewMem(vfs.MemOptions{})
+	fs := memfs.New(memfs.Options{})
 	s := open(t, fs)
 	for i := uint64(1); i <= 4; i++ {
 		if err := s.StoreLog(entry(i, 1, 20)); err != nil {
@@ -277,7 +278,7 @@ func TestRotIsNoTornBatch(t *testing.T) {
 }
 
 func TestAFileThatIsMissingIsNoticed(t *testing.T) {
-	fs := vfs.NewMem(vfs.MemOptions{})
+	fs := memfs.New(memfs.Options{})
 	s := open(t, fs)
 	for i := uint64(1); i <= 60; i++ {
 		if err := s.StoreLog(entry(i, 1, 200)); err != nil {
@@ -298,7 +299,7 @@ func TestAFileThatIsMissingIsNoticed(t *testing.T) {
 }
 
 func TestReadersMayReadWhileTheBeginningGoes(t *testing.T) {
-	s := open(t, vfs.NewMem(vfs.MemOptions{}))
+	s := open(t, memfs.New(memfs.Options{}))
 	defer s.Close()
 	var readers sync.WaitGroup
 	stop := make(chan struct{})
@@ -346,7 +347,7 @@ func TestAFileOfVersion1IsRead(t *testing.T) {
 	if err != nil || !bytes.Equal(want, frozenBytes()) {
 		t.Fatalf("the format changed (%v): now %x", err, frozenBytes())
 	}
-	fs := vfs.NewMem(vfs.MemOptions{})
+	fs := memfs.New(memfs.Options{})
 	fs.MkdirAll("log")
 	f, err := fs.Create("log/" + nameOf(5))
 	if err != nil {
@@ -371,7 +372,7 @@ func TestAFileOfVersion1IsRead(t *testing.T) {
 // The newest file of a newer program is refused, and left as it is: it is no torn
 // batch, whose entries nobody acknowledged.
 func TestAFileOfAnotherVersionIsRefused(t *testing.T) {
-	fs := vfs.NewMem(vfs.MemOptions{})
+	fs := memfs.New(memfs.Options{})
 	fs.MkdirAll("log")
 	f, err := fs.Create("log/" + nameOf(5))
 	if err != nil {

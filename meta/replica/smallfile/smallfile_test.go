@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"testing"
 
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // frozen is a file that holds `body`.
@@ -46,7 +46,7 @@ func TestTheFormatIsFrozen(t *testing.T) {
 }
 
 func TestAValueIsReplacedAsAWhole(t *testing.T) {
-	fs := vfs.NewMem(vfs.MemOptions{})
+	fs := memfs.New(memfs.Options{})
 	if b, err := Read(fs, "f"); b != nil || err != nil {
 		t.Fatalf("a file that is not there: %q, %v", b, err)
 	}

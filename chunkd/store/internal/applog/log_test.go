@@ -9,6 +9,7 @@ import (
 	"strake/chunkd/store/internal/device"
 	"strake/internal/layout"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 func ok(t *testing.T, err error) {
@@ -21,7 +22,7 @@ func ok(t *testing.T, err error) {
 // The test holds the first write until all other commits wait for the next one.
 func TestCommitsThatWaitShareOneWrite(t *testing.T) {
 	const writers = 7
-	disk, dev := vfs.NewFault(vfs.NewMem(vfs.MemOptions{})), device.New()
+	disk, dev := vfs.NewFault(memfs.New(memfs.Options{})), device.New()
 	ok(t, disk.MkdirAll(device.LogDir))
 	l := New(dev.Guard(disk, device.LogTraffic, nil), dev, device.Unqueued{}, [16]byte{1}, func() {})
 	defer l.Close()

@@ -5,7 +5,7 @@ import (
 
 	"strake/chunkd/store/internal/device"
 	"strake/internal/layout"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 func ok(t *testing.T, err error) {
@@ -16,7 +16,7 @@ func ok(t *testing.T, err error) {
 }
 
 func TestOnlyIdleFilesAreClosedToKeepTheLimit(t *testing.T) {
-	disk := vfs.NewMem(vfs.MemOptions{})
+	disk := memfs.New(memfs.Options{})
 	ok(t, disk.MkdirAll(device.ShardDir))
 	c := NewCache(disk, 2)
 	defer c.Close()

@@ -8,10 +8,11 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 func TestAFailedSyncTakesTheDeviceOutOfService(t *testing.T) {
-	disk, dev := vfs.NewFault(vfs.NewMem(vfs.MemOptions{})), New()
+	disk, dev := vfs.NewFault(memfs.New(memfs.Options{})), New()
 	data, index := dev.Guard(disk, DataTraffic, nil), dev.Guard(disk, IndexTraffic, nil)
 	f, err := data.Create("a")
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 
 	"strake/chunkd/store/internal/device"
-	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 func ok(t *testing.T, err error) {
@@ -20,7 +20,7 @@ func ok(t *testing.T, err error) {
 
 func newIndex(t *testing.T) (*Index, *pebble.DB) {
 	dev := device.New()
-	fsys := dev.Guard(vfs.NewMem(vfs.MemOptions{}), device.IndexTraffic, nil)
+	fsys := dev.Guard(memfs.New(memfs.Options{}), device.IndexTraffic, nil)
 	ok(t, fsys.MkdirAll(device.IndexDir))
 	x, err := Open(fsys, dev, &Config{Logger: slog.New(slog.DiscardHandler), OpenFiles: 256}, true)
 	ok(t, err)

@@ -14,6 +14,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 func open(t *testing.T, disk vfs.FS, slots int) *Cache {
@@ -25,7 +26,7 @@ func open(t *testing.T, disk vfs.FS, slots int) *Cache {
 	return c
 }
 
-func newDisk() *vfs.Mem { return vfs.NewMem(vfs.MemOptions{}) }
+func newDisk() *memfs.FS { return memfs.New(memfs.Options{}) }
 
 // content is what the cell holds at s: every block starts with its own identity.
 func content(s Span) []byte {

@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import "syscall"
 
@@ -18,7 +18,7 @@ const (
 
 // FlipBit flips one bit (0 to 7) of the byte at off, as rot of the medium does:
 // now, and in what a power cut leaves. It fails with EINVAL past the end.
-func (m *Mem) FlipBit(path string, off int64, bit uint) error {
+func (m *FS) FlipBit(path string, off int64, bit uint) error {
 	return m.onFile("flip", path, func(n *node) error {
 		if off < 0 || off >= n.data.size || bit > 7 {
 			return syscall.EINVAL
@@ -32,7 +32,7 @@ func (m *Mem) FlipBit(path string, off int64, bit uint) error {
 
 // LoseNextWrite makes the next WriteAt or WritevAt on the file succeed without
 // storing a byte; the file still grows, with zeros.
-func (m *Mem) LoseNextWrite(path string) error {
+func (m *FS) LoseNextWrite(path string) error {
 	return m.onFile("lose", path, func(n *node) error {
 		n.trick = trick{kind: trickLose}
 		return nil
@@ -41,14 +41,14 @@ func (m *Mem) LoseNextWrite(path string) error {
 
 // MisdirectNextWrite makes the next WriteAt or WritevAt on the file store its
 // bytes at off; where they belong, what was there stays.
-func (m *Mem) MisdirectNextWrite(path string, off int64) error {
+func (m *FS) MisdirectNextWrite(path string, off int64) error {
 	return m.onFile("misdirect", path, func(n *node) error {
 		n.trick = trick{kind: trickMisdirect, off: off}
 		return checkRange(off, 0)
 	})
 }
 
-func (m *Mem) onFile(op, path string, do func(n *node) error) error {
+func (m *FS) onFile(op, path string, do func(n *node) error) error {
 	return m.at(op, path, func(clean string) error {
 		n, err := m.findFile(clean)
 		if err != nil {

@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"errors"
@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 func exists(t *testing.T, fsys vfs.FS, path string) bool {
@@ -18,7 +19,7 @@ func exists(t *testing.T, fsys vfs.FS, path string) bool {
 }
 
 func TestUnsyncedNameIsLostThoughFileWasSynced(t *testing.T) {
-	m := vfs.NewMem(vfs.MemOptions{})
+	m := memfs.New(memfs.Options{})
 	f := must[vfs.File](t)(m.Create("a"))
 	check(t, f.Sync())
 	if exists(t, m.Crash(nil, 0), "a") {
@@ -27,7 +28,7 @@ func TestUnsyncedNameIsLostThoughFileWasSynced(t *testing.T) {
 }
 
 func TestUnsyncedParentHidesSyncedChild(t *testing.T) {
-	m := vfs.NewMem(vfs.MemOptions{})
+	m := memfs.New(memfs.Options{})
 	check(t, m.MkdirAll("d"))
 	must[vfs.File](t)(m.Create("d/tmp"))
 	check(t, m.Rename("d/tmp", "d/a"))
@@ -40,7 +41,7 @@ func TestUnsyncedParentHidesSyncedChild(t *testing.T) {
 
 func TestRenameIsAtomicAcrossCut(t *testing.T) {
 	for seed := range 200 {
-		m := vfs.NewMem(vfs.MemOptions{})
+		m := memfs.New(memfs.Options{})
 		syncedFile(t, m, "CURRENT", []byte("old"))
 		f := must[vfs.File](t)(m.Create("tmp"))
 		must[int](t)(f.WriteAt([]byte("new"), 0))
@@ -56,7 +57,7 @@ func TestRenameIsAtomicAcrossCut(t *testing.T) {
 
 func TestFileThatAlwaysHadANameKeepsOne(t *testing.T) {
 	for seed := range 300 {
-		m := vfs.NewMem(vfs.MemOptions{})
+		m := memfs.New(memfs.Options{})
 		syncedFile(t, m, "a", []byte("one"))
 		check(t, m.MkdirAll("d/e"))
 		check(t, m.Rename("a", "d/e/a"))
@@ -74,7 +75,7 @@ func TestFileThatAlwaysHadANameKeepsOne(t *testing.T) {
 
 func TestRemovedDirectoryTakesNoMovedFileWithIt(t *testing.T) {
 	for seed := range 200 {
-		m := vfs.NewMem(vfs.MemOptions{})
+		m := memfs.New(memfs.Options{})
 		check(t, m.MkdirAll("d"))
 		f := must[vfs.File](t)(m.Create("d/a"))
 		check(t, f.Sync())

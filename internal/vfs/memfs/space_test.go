@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"errors"
@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 func TestCapacityGivesENOSPCAndKeepsWhatFits(t *testing.T) {
-	m := vfs.NewMem(vfs.MemOptions{Capacity: 4 * 4096})
+	m := memfs.New(memfs.Options{Capacity: 4 * 4096})
 	f := must[vfs.File](t)(m.Create("a"))
 	n, err := f.WriteAt(make([]byte, 5*4096), 100)
 	if n != 4*4096-100 || !errors.Is(err, syscall.ENOSPC) {
@@ -24,7 +25,7 @@ func TestCapacityGivesENOSPCAndKeepsWhatFits(t *testing.T) {
 }
 
 func TestSpaceComesBack(t *testing.T) {
-	m := vfs.NewMem(vfs.MemOptions{})
+	m := memfs.New(memfs.Options{})
 	a := syncedFile(t, m, "a", make([]byte, 10*4096))
 	syncedFile(t, m, "b", make([]byte, 3*4096))
 	steps := []struct {
@@ -47,7 +48,7 @@ func TestSpaceComesBack(t *testing.T) {
 }
 
 func TestSparseFileIsCheap(t *testing.T) {
-	m := vfs.NewMem(vfs.MemOptions{})
+	m := memfs.New(memfs.Options{})
 	f := must[vfs.File](t)(m.Create("a"))
 	check(t, f.Truncate(64<<20))
 	must[int](t)(f.WriteAt([]byte("x"), 40<<20))
@@ -60,7 +61,7 @@ func TestSparseFileIsCheap(t *testing.T) {
 }
 
 func TestRot(t *testing.T) {
-	m := vfs.NewMem(vfs.MemOptions{})
+	m := memfs.New(memfs.Options{})
 	f := syncedFile(t, m, "a", []byte("0123456789"))
 	check(t, m.FlipBit("a", 2, 0))
 	wantFile(t, m, "0133456789")
@@ -85,7 +86,7 @@ func TestRot(t *testing.T) {
 	}
 }
 
-func wantFile(t *testing.T, m *vfs.Mem, want string) {
+func wantFile(t *testing.T, m *memfs.FS, want string) {
 	t.Helper()
 	if got := readAll(t, m, "a"); string(got) != want {
 		t.Fatalf("got %q, want %q", got, want)

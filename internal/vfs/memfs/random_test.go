@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"bytes"
@@ -7,10 +7,11 @@ import (
 	"testing"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 // life makes random calls on a few files and directories of m.
-func life(t *testing.T, m *vfs.Mem, r *rand.Rand, calls int) {
+func life(t *testing.T, m *memfs.FS, r *rand.Rand, calls int) {
 	t.Helper()
 	for range calls {
 		dir := fmt.Sprintf("d%d", r.IntN(3))
@@ -34,7 +35,7 @@ func life(t *testing.T, m *vfs.Mem, r *rand.Rand, calls int) {
 	}
 }
 
-func scribble(t *testing.T, m *vfs.Mem, r *rand.Rand, path string) {
+func scribble(t *testing.T, m *memfs.FS, r *rand.Rand, path string) {
 	t.Helper()
 	f, err := m.Open(path)
 	if err != nil {
@@ -61,7 +62,7 @@ func scribble(t *testing.T, m *vfs.Mem, r *rand.Rand, path string) {
 
 func TestCrashIsDeterministic(t *testing.T) {
 	outcome := func(seed, keep int) string {
-		m := vfs.NewMem(vfs.MemOptions{})
+		m := memfs.New(memfs.Options{})
 		life(t, m, rng(seed), 100)
 		return dump(t, m.Crash(rng(seed), keep), ".")
 	}
@@ -76,7 +77,7 @@ func TestCrashIsDeterministic(t *testing.T) {
 
 func TestCrashKeepingAllChangesNothing(t *testing.T) {
 	for seed := range 100 {
-		m := vfs.NewMem(vfs.MemOptions{})
+		m := memfs.New(memfs.Options{})
 		life(t, m, rng(seed), 100)
 		want := dump(t, m, ".")
 		if got := dump(t, m.Crash(nil, 100), "."); got != want {
@@ -88,7 +89,7 @@ func TestCrashKeepingAllChangesNothing(t *testing.T) {
 func TestSyncedStateSurvivesCutsInARow(t *testing.T) {
 	for seed := range 60 {
 		r := rng(seed)
-		m := vfs.NewMem(vfs.MemOptions{})
+		m := memfs.New(memfs.Options{})
 		for range 5 {
 			life(t, m, r, 40)
 			syncAll(t, m, ".")
@@ -108,21 +109,21 @@ func TestSyncedStateSurvivesCutsInARow(t *testing.T) {
 	}
 }
 
-func usedPages(t *testing.T, m *vfs.Mem) uint64 {
+func usedPages(t *testing.T, m *memfs.FS) uint64 {
 	t.Helper()
 	u := must[vfs.Usage](t)(m.Usage())
 	return (u.Total - u.Free) / 4096
 }
 
 // countPages removes everything and tells how many pages that freed.
-func countPages(t *testing.T, m *vfs.Mem) uint64 {
+func countPages(t *testing.T, m *memfs.FS) uint64 {
 	t.Helper()
 	before := usedPages(t, m)
 	removeAll(t, m, ".")
 	return before - usedPages(t, m)
 }
 
-func removeAll(t *testing.T, m *vfs.Mem, dir string) {
+func removeAll(t *testing.T, m *memfs.FS, dir string) {
 	t.Helper()
 	for _, name := range must[[]string](t)(m.List(dir)) {
 		path := dir + "/" + name
@@ -135,7 +136,7 @@ func removeAll(t *testing.T, m *vfs.Mem, dir string) {
 
 type isDirer interface{ IsDir() bool }
 
-func syncAll(t *testing.T, m *vfs.Mem, dir string) {
+func syncAll(t *testing.T, m *memfs.FS, dir string) {
 	t.Helper()
 	for _, name := range must[[]string](t)(m.List(dir)) {
 		path := dir + "/" + name

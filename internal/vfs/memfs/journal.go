@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import "slices"
 
@@ -72,7 +72,7 @@ func (c *dirChange) wants() []claim {
 
 // enter makes a change now, and durable with the next syncDir of a directory
 // that it touches.
-func (m *Mem) enter(c dirChange) {
+func (m *FS) enter(c dirChange) {
 	for _, s := range c.sets { // first, so that a moved file is never without a name
 		if s.to != nil {
 			s.to.links++
@@ -90,7 +90,7 @@ func (m *Mem) enter(c dirChange) {
 }
 
 // syncDir makes the changes that touch dir durable, and what they need.
-func (m *Mem) syncDir(dir *node) {
+func (m *FS) syncDir(dir *node) {
 	wanted := map[claim]bool{inside(dir): true}
 	chosen := make([]bool, len(m.journal))
 	for i := len(m.journal) - 1; i >= 0; i-- {

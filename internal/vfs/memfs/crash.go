@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import (
 	"maps"
@@ -9,7 +9,7 @@ import (
 
 // Cut cuts the power: from now on every call on m and on its open files fails
 // with ErrPowerCut, except Close. Crash tells what the disk then holds.
-func (m *Mem) Cut() {
+func (m *FS) Cut() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.cut = true
@@ -22,7 +22,7 @@ func (m *Mem) Cut() {
 // 100). A sector that survives holds everything that was written to it until
 // then. rng decides; it may be nil for 0 and 100. m stays as it was, so that
 // Crash with another rng shows another outcome of the same cut.
-func (m *Mem) Crash(rng *rand.Rand, keepPercent int) *Mem {
+func (m *FS) Crash(rng *rand.Rand, keepPercent int) *FS {
 	m.Cut()
 	return m.CrashClone(rng, keepPercent)
 }
@@ -30,12 +30,12 @@ func (m *Mem) Crash(rng *rand.Rand, keepPercent int) *Mem {
 // CrashClone is Crash without the cut: m goes on, and the result tells what a
 // cut at this moment would have left. It costs time and memory for the lists of
 // pages, not for their bytes.
-func (m *Mem) CrashClone(rng *rand.Rand, keepPercent int) *Mem {
+func (m *FS) CrashClone(rng *rand.Rand, keepPercent int) *FS {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	c := crash{rng: rng, keep: keepPercent, dirs: map[*node]map[string]*node{}, done: map[*node]*node{}}
 	c.directories(m.journal)
-	after := NewMem(MemOptions{Capacity: m.capacity})
+	after := New(Options{Capacity: m.capacity})
 	after.root = c.survivor(m.root)
 	for _, n := range c.done {
 		after.used += int64(len(n.data.pages))

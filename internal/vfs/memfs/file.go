@@ -1,15 +1,17 @@
-package vfs
+package memfs
 
 import (
 	"bytes"
 	"os"
 	"path"
 	"syscall"
+
+	"strake/internal/vfs"
 )
 
-// memFile is a handle on a node.
-type memFile struct {
-	m        *Mem
+// file is a handle on a node.
+type file struct {
+	m        *FS
 	n        *node
 	name     string
 	readOnly bool
@@ -17,7 +19,7 @@ type memFile struct {
 }
 
 // at runs do under the lock, unless the handle or the device is gone.
-func (f *memFile) at(op string, do func(c *content) error) error {
+func (f *file) at(op string, do func(c *content) error) error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
 	var err error
@@ -25,18 +27,18 @@ func (f *memFile) at(op string, do func(c *content) error) error {
 	case f.closed:
 		err = os.ErrClosed
 	case f.m.cut:
-		err = ErrPowerCut
+		err = vfs.ErrPowerCut
 	default:
 		err = do(&f.n.data)
 	}
 	if err != nil {
-		return pathError(op, f.name, err)
+		return vfs.PathError(op, f.name, err)
 	}
 	return nil
 }
 
 // change is at for calls that alter the file; it keeps account of pages.
-func (f *memFile) change(op string, do func(c *content) error) error {
+func (f *file) change(op string, do func(c *content) error) error {
 	return f.at(op, func(c *content) error {
 		if f.readOnly {
 			return syscall.EBADF
@@ -48,8 +50,8 @@ func (f *memFile) change(op string, do func(c *content) error) error {
 	})
 }
 
-// ReadAt implements File.
-func (f *memFile) ReadAt(p []byte, off int64) (n int, err error) {
+// ReadAt implements vfs.File.
+func (f *file) ReadAt(p []byte, off int64) (n int, err error) {
 	var end error // io.EOF, which must come unwrapped
 	err = f.at("read", func(c *content) error {
 		if off < 0 {
@@ -64,8 +66,8 @@ func (f *memFile) ReadAt(p []byte, off int64) (n int, err error) {
 	return n, end
 }
 
-// WriteAt implements File. Without space for all of p it writes what fits.
-func (f *memFile) WriteAt(p []byte, off int64) (n int, err error) {
+// WriteAt implements vfs.File. Without space for all of p it writes what fits.
+func (f *file) WriteAt(p []byte, off int64) (n int, err error) {
 	err = f.change("write", func(c *content) error {
 		if off < 0 {
 			return syscall.EINVAL
@@ -82,11 +84,11 @@ func (f *memFile) WriteAt(p []byte, off int64) (n int, err error) {
 	return n, err
 }
 
-// ReadDirect implements File.
-func (f *memFile) ReadDirect(p []byte, off int64) (int, error) { return f.ReadAt(p, off) }
+// ReadDirect implements vfs.File.
+func (f *file) ReadDirect(p []byte, off int64) (int, error) { return f.ReadAt(p, off) }
 
-// ReadvAt implements File.
-func (f *memFile) ReadvAt(bufs [][]byte, off int64) (int, error) {
+// ReadvAt implements vfs.File.
+func (f *file) ReadvAt(bufs [][]byte, off int64) (int, error) {
 	total := 0
 	for i, p := range bufs {
 		if len(p) == 0 && i > 0 {
@@ -101,13 +103,13 @@ func (f *memFile) ReadvAt(bufs [][]byte, off int64) (int, error) {
 	return total, nil
 }
 
-// WritevAt implements File; for a power cut it is one write.
-func (f *memFile) WritevAt(bufs [][]byte, off int64) (int, error) {
+// WritevAt implements vfs.File; for a power cut it is one write.
+func (f *file) WritevAt(bufs [][]byte, off int64) (int, error) {
 	return f.WriteAt(bytes.Join(bufs, nil), off)
 }
 
-// WriteDirect implements File.
-func (f *memFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
+// WriteDirect implements vfs.File.
+func (f *file) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 	n, err := f.WriteAt(p, off)
 	if err == nil && durable {
 		err = f.Sync()
@@ -115,11 +117,11 @@ func (f *memFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 	return n, err
 }
 
-// Sector implements File: writes are torn by these.
-func (f *memFile) Sector() int64 { return sectorSize }
+// Sector implements vfs.File: writes are torn by these.
+func (f *file) Sector() int64 { return sectorSize }
 
-// Sync implements File.
-func (f *memFile) Sync() error {
+// Sync implements vfs.File.
+func (f *file) Sync() error {
 	return f.at("sync", func(c *content) error {
 		f.m.reuse(c.pending)
 		c.settle()
@@ -127,21 +129,21 @@ func (f *memFile) Sync() error {
 	})
 }
 
-// failSync is what a failed sync does to the un-synced content. Fault calls it.
-func (f *memFile) failSync() {
+// FailSync is what a failed sync does to the un-synced content. Fault calls it.
+func (f *file) FailSync() {
 	_ = f.at("sync", func(c *content) error {
 		c.forsake()
 		return nil
 	})
 }
 
-// StartWriteback implements File; it does nothing, as it promises nothing.
-func (f *memFile) StartWriteback(off, n int64) error {
+// StartWriteback implements vfs.File; it does nothing, as it promises nothing.
+func (f *file) StartWriteback(off, n int64) error {
 	return f.at("writeback", func(*content) error { return checkRange(off, n) })
 }
 
-// Truncate implements File.
-func (f *memFile) Truncate(size int64) error {
+// Truncate implements vfs.File.
+func (f *file) Truncate(size int64) error {
 	return f.change("truncate", func(c *content) error {
 		if size < 0 {
 			return syscall.EINVAL
@@ -151,8 +153,8 @@ func (f *memFile) Truncate(size int64) error {
 	})
 }
 
-// PunchHole implements File.
-func (f *memFile) PunchHole(off, n int64) error {
+// PunchHole implements vfs.File.
+func (f *file) PunchHole(off, n int64) error {
 	return f.change("punch hole", func(c *content) error {
 		if n > 0 && off >= 0 {
 			c.log(change{kind: changePunch, off: off, n: n})
@@ -161,8 +163,8 @@ func (f *memFile) PunchHole(off, n int64) error {
 	})
 }
 
-// Size implements File.
-func (f *memFile) Size() (size int64, err error) {
+// Size implements vfs.File.
+func (f *file) Size() (size int64, err error) {
 	err = f.at("size", func(c *content) error {
 		size = c.size
 		return nil
@@ -170,8 +172,8 @@ func (f *memFile) Size() (size int64, err error) {
 	return size, err
 }
 
-// Named implements File.
-func (f *memFile) Named() (named bool, err error) {
+// Named implements vfs.File.
+func (f *file) Named() (named bool, err error) {
 	err = f.at("stat", func(*content) error {
 		n, err := f.m.find(path.Clean(f.name))
 		named = err == nil && n == f.n
@@ -180,15 +182,15 @@ func (f *memFile) Named() (named bool, err error) {
 	return named, err
 }
 
-// Fd implements File: there is none.
-func (f *memFile) Fd() (uintptr, bool) { return 0, false }
+// Fd implements vfs.File: there is none.
+func (f *file) Fd() (uintptr, bool) { return 0, false }
 
-// Close implements File. It succeeds after a power cut too.
-func (f *memFile) Close() error {
+// Close implements vfs.File. It succeeds after a power cut too.
+func (f *file) Close() error {
 	f.m.mu.Lock()
 	defer f.m.mu.Unlock()
 	if f.closed {
-		return pathError("close", f.name, os.ErrClosed)
+		return vfs.PathError("close", f.name, os.ErrClosed)
 	}
 	f.closed = true
 	f.n.opens--

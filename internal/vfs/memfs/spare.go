@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import "slices"
 
@@ -12,7 +12,7 @@ const (
 )
 
 // copyOf gives a copy of p, in a spare buffer if one is long enough.
-func (m *Mem) copyOf(p []byte) []byte {
+func (m *FS) copyOf(p []byte) []byte {
 	for i, b := range m.spare {
 		if cap(b) >= len(p) {
 			m.spare = slices.Delete(m.spare, i, i+1)
@@ -23,7 +23,7 @@ func (m *Mem) copyOf(p []byte) []byte {
 }
 
 // reuse takes the bytes of changes that were synced.
-func (m *Mem) reuse(changes []change) {
+func (m *FS) reuse(changes []change) {
 	for _, ch := range changes {
 		if n := cap(ch.data); n > 0 && n <= longSpare && len(m.spare) < mostSpare {
 			m.spare = append(m.spare, ch.data)

@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import (
 	"io/fs"
@@ -7,26 +7,23 @@ import (
 	"sync"
 	"syscall"
 
-	"strake/internal/errs"
+	"strake/internal/vfs"
 )
 
 // defaultCapacity is large enough never to matter.
 const defaultCapacity = 1 << 40
 
-// ErrPowerCut is what a Mem and its files answer after the power was cut.
-var ErrPowerCut error = errs.New(errs.Unavailable, "device", "the power was cut")
-
-// MemOptions are the properties of a Mem; the zero value is useful.
-type MemOptions struct {
+// Options are the properties of an FS; the zero value is useful.
+type Options struct {
 	// Capacity is in bytes; 0 means 1 TiB. Only pages of 4 KiB that were written
 	// count, so sparse files are cheap; names and directories are free.
 	Capacity int64
 }
 
-// Mem is a file system in memory with power cuts. All its methods are safe for
+// FS is a file system in memory with power cuts. All its methods are safe for
 // concurrent use. It reads no clock (modification times are zero) and draws no
 // random numbers of its own, so equal calls give equal states.
-type Mem struct {
+type FS struct {
 	capacity int64
 
 	mu      sync.Mutex // guards all below, and every node
@@ -39,37 +36,37 @@ type Mem struct {
 	spare   [][]byte // of writes that were synced: for the next ones
 }
 
-var _ FS = (*Mem)(nil)
+var _ vfs.FS = (*FS)(nil)
 
-// NewMem gives an empty file system in memory.
-func NewMem(opts MemOptions) *Mem {
+// New gives an empty file system in memory.
+func New(opts Options) *FS {
 	if opts.Capacity == 0 {
 		opts.Capacity = defaultCapacity
 	}
-	return &Mem{capacity: opts.Capacity, root: newDir(), locked: map[*node]bool{}}
+	return &FS{capacity: opts.Capacity, root: newDir(), locked: map[*node]bool{}}
 }
 
 // at runs do with a clean path under the lock and names op and path in its error.
-func (m *Mem) at(op, name string, do func(clean string) error) error {
-	clean, err := Clean(name)
+func (m *FS) at(op, name string, do func(clean string) error) error {
+	clean, err := vfs.Clean(name)
 	if err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	err = ErrPowerCut
+	err = vfs.ErrPowerCut
 	if !m.cut {
 		err = do(clean)
 	}
 	if err != nil {
-		return pathError(op, name, err)
+		return vfs.PathError(op, name, err)
 	}
 	return nil
 }
 
-// Create implements FS.
-func (m *Mem) Create(name string) (File, error) {
-	var f *memFile
+// Create implements vfs.FS.
+func (m *FS) Create(name string) (vfs.File, error) {
+	var f *file
 	err := m.at("create", name, func(clean string) error {
 		at, n, err := m.slot(clean)
 		if err != nil {
@@ -84,14 +81,14 @@ func (m *Mem) Create(name string) (File, error) {
 	return asFile(f, err)
 }
 
-// Open implements FS.
-func (m *Mem) Open(name string) (File, error) { return m.open(name, false) }
+// Open implements vfs.FS.
+func (m *FS) Open(name string) (vfs.File, error) { return m.open(name, false) }
 
-// OpenRead implements FS.
-func (m *Mem) OpenRead(name string) (File, error) { return m.open(name, true) }
+// OpenRead implements vfs.FS.
+func (m *FS) OpenRead(name string) (vfs.File, error) { return m.open(name, true) }
 
-func (m *Mem) open(name string, readOnly bool) (File, error) {
-	var f *memFile
+func (m *FS) open(name string, readOnly bool) (vfs.File, error) {
+	var f *file
 	err := m.at("open", name, func(clean string) error {
 		n, err := m.findFile(clean)
 		if err == nil {
@@ -102,45 +99,45 @@ func (m *Mem) open(name string, readOnly bool) (File, error) {
 	return asFile(f, err)
 }
 
-func (m *Mem) handle(n *node, name string, readOnly bool) *memFile {
+func (m *FS) handle(n *node, name string, readOnly bool) *file {
 	n.opens++
-	return &memFile{m: m, n: n, name: name, readOnly: readOnly}
+	return &file{m: m, n: n, name: name, readOnly: readOnly}
 }
 
-// asFile keeps a nil *memFile from becoming a File that is not nil.
-func asFile(f *memFile, err error) (File, error) {
+// asFile keeps a nil *file from becoming a File that is not nil.
+func asFile(f *file, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
 	return f, nil
 }
 
-// Remove implements FS.
-func (m *Mem) Remove(name string) error { return m.at("remove", name, m.remove) }
+// Remove implements vfs.FS.
+func (m *FS) Remove(name string) error { return m.at("remove", name, m.remove) }
 
-// Rename implements FS. A directory is refused with EISDIR.
-func (m *Mem) Rename(from, to string) error {
-	to, err := Clean(to)
+// Rename implements vfs.FS. A directory is refused with EISDIR.
+func (m *FS) Rename(from, to string) error {
+	to, err := vfs.Clean(to)
 	if err != nil {
 		return err
 	}
 	return m.at("rename", from, func(clean string) error { return m.rename(clean, to) })
 }
 
-// Link implements FS.
-func (m *Mem) Link(from, to string) error {
-	to, err := Clean(to)
+// Link implements vfs.FS.
+func (m *FS) Link(from, to string) error {
+	to, err := vfs.Clean(to)
 	if err != nil {
 		return err
 	}
 	return m.at("link", from, func(clean string) error { return m.link(clean, to) })
 }
 
-// MkdirAll implements FS.
-func (m *Mem) MkdirAll(name string) error { return m.at("mkdir", name, m.mkdirs) }
+// MkdirAll implements vfs.FS.
+func (m *FS) MkdirAll(name string) error { return m.at("mkdir", name, m.mkdirs) }
 
-// List implements FS.
-func (m *Mem) List(name string) (names []string, err error) {
+// List implements vfs.FS.
+func (m *FS) List(name string) (names []string, err error) {
 	err = m.at("list", name, func(clean string) error {
 		dir, err := m.findDir(clean)
 		if err == nil {
@@ -151,20 +148,20 @@ func (m *Mem) List(name string) (names []string, err error) {
 	return names, err
 }
 
-// Stat implements FS.
-func (m *Mem) Stat(name string) (info fs.FileInfo, err error) {
+// Stat implements vfs.FS.
+func (m *FS) Stat(name string) (info fs.FileInfo, err error) {
 	err = m.at("stat", name, func(clean string) error {
 		n, err := m.find(clean)
 		if err == nil {
-			info = memInfo{name: clean, size: n.data.size, dir: n.isDir}
+			info = fileInfo{name: clean, size: n.data.size, dir: n.isDir}
 		}
 		return err
 	})
 	return info, err
 }
 
-// SyncDir implements FS.
-func (m *Mem) SyncDir(name string) error {
+// SyncDir implements vfs.FS.
+func (m *FS) SyncDir(name string) error {
 	return m.at("sync", name, func(clean string) error {
 		dir, err := m.findDir(clean)
 		if err == nil {
@@ -174,15 +171,15 @@ func (m *Mem) SyncDir(name string) error {
 	})
 }
 
-// Lock implements FS; like OS it makes the file when it is not there.
-func (m *Mem) Lock(name string) (Lock, error) {
-	l := &memLock{m: m}
+// Lock implements vfs.FS; like OS it makes the file when it is not there.
+func (m *FS) Lock(name string) (vfs.Lock, error) {
+	l := &lock{m: m}
 	err := m.at("lock", name, func(clean string) (err error) {
 		if l.n, err = m.ensure(clean); err != nil {
 			return err
 		}
 		if m.locked[l.n] {
-			return busy(name)
+			return vfs.LockBusy(name)
 		}
 		m.locked[l.n] = true
 		return nil
@@ -193,21 +190,21 @@ func (m *Mem) Lock(name string) (Lock, error) {
 	return l, nil
 }
 
-// Usage implements FS.
-func (m *Mem) Usage() (u Usage, err error) {
+// Usage implements vfs.FS.
+func (m *FS) Usage() (u vfs.Usage, err error) {
 	err = m.at("usage", ".", func(string) error {
-		u = Usage{Total: uint64(m.capacity), Free: uint64(m.free() * pageSize)}
+		u = vfs.Usage{Total: uint64(m.capacity), Free: uint64(m.free() * pageSize)}
 		return nil
 	})
 	return u, err
 }
 
 // free is in pages.
-func (m *Mem) free() int64 { return max(0, m.capacity/pageSize-m.used-m.others) }
+func (m *FS) free() int64 { return max(0, m.capacity/pageSize-m.used-m.others) }
 
 // Occupy takes all free room but so many bytes, as somebody else who fills the
 // device does; Occupy(math.MaxInt64) gives all of it back. What a power cut leaves has none of it.
-func (m *Mem) Occupy(leave int64) {
+func (m *FS) Occupy(leave int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.others = 0
@@ -216,7 +213,7 @@ func (m *Mem) Occupy(leave int64) {
 
 // release gives a file's pages back when it has neither a name nor a handle.
 // The node lives on in the journal, for a power cut that brings it back.
-func (m *Mem) release(n *node) {
+func (m *FS) release(n *node) {
 	if n.links == 0 && n.opens == 0 {
 		m.used -= int64(len(n.data.pages))
 	}

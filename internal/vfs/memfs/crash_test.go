@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"bytes"
@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 )
 
 var percents = []int{0, 10, 50, 100}
@@ -69,7 +70,7 @@ func dump(t *testing.T, fsys vfs.FS, dir string) string {
 }
 
 func TestCutFailsOpenFilesAndCalls(t *testing.T) {
-	m := vfs.NewMem(vfs.MemOptions{})
+	m := memfs.New(memfs.Options{})
 	f := syncedFile(t, m, "a", []byte("one"))
 	after := m.Crash(nil, 0)
 	for what, err := range map[string]error{
@@ -97,7 +98,7 @@ func TestUnsyncedWriteIsMixOfOldAndNewSectors(t *testing.T) {
 	seen := map[string]bool{}
 	for seed := range 200 {
 		for _, keep := range percents {
-			m := vfs.NewMem(vfs.MemOptions{})
+			m := memfs.New(memfs.Options{})
 			f := syncedFile(t, m, "a", old)
 			must[int](t)(f.WriteAt(fresh, 0))
 			got := readAll(t, m.Crash(rng(seed), keep), "a")
@@ -130,7 +131,7 @@ func newSectors(t *testing.T, p []byte) (n int) {
 
 func TestSectorHoldsAllWritesUntilThen(t *testing.T) {
 	for seed := range 300 {
-		m := vfs.NewMem(vfs.MemOptions{})
+		m := memfs.New(memfs.Options{})
 		f := syncedFile(t, m, "a", make([]byte, 512))
 		for i := range 8 {
 			must[int](t)(f.WriteAt([]byte{byte(i + 1)}, int64(i)))
@@ -146,7 +147,7 @@ func TestSectorHoldsAllWritesUntilThen(t *testing.T) {
 func TestLostTruncationTakesLaterGrowthWithIt(t *testing.T) {
 	old, fresh := bytes.Repeat([]byte{1}, 8192), bytes.Repeat([]byte{2}, 8192)
 	for seed := range 200 {
-		m := vfs.NewMem(vfs.MemOptions{})
+		m := memfs.New(memfs.Options{})
 		f := syncedFile(t, m, "a", old)
 		check(t, f.Truncate(0))
 		must[int](t)(f.WriteAt(fresh, 0))
@@ -158,7 +159,7 @@ func TestLostTruncationTakesLaterGrowthWithIt(t *testing.T) {
 }
 
 func TestHardLinksStayLinkedAcrossCut(t *testing.T) {
-	m := vfs.NewMem(vfs.MemOptions{})
+	m := memfs.New(memfs.Options{})
 	syncedFile(t, m, "a", []byte("one"))
 	check(t, m.Link("a", "b"))
 	after := m.Crash(nil, 100)

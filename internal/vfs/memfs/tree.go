@@ -1,4 +1,4 @@
-package vfs
+package memfs
 
 import (
 	"path"
@@ -22,7 +22,7 @@ func newDir() *node {
 }
 
 // find gives the node at a clean path.
-func (m *Mem) find(name string) (*node, error) {
+func (m *FS) find(name string) (*node, error) {
 	n := m.root
 	if name == "." {
 		return n, nil
@@ -38,7 +38,7 @@ func (m *Mem) find(name string) (*node, error) {
 	return n, nil
 }
 
-func (m *Mem) findDir(name string) (*node, error) {
+func (m *FS) findDir(name string) (*node, error) {
 	n, err := m.find(name)
 	if err == nil && !n.isDir {
 		err = syscall.ENOTDIR
@@ -46,7 +46,7 @@ func (m *Mem) findDir(name string) (*node, error) {
 	return n, err
 }
 
-func (m *Mem) findFile(name string) (*node, error) {
+func (m *FS) findFile(name string) (*node, error) {
 	n, err := m.find(name)
 	if err == nil && n.isDir {
 		err = syscall.EISDIR
@@ -56,7 +56,7 @@ func (m *Mem) findFile(name string) (*node, error) {
 
 // slot gives the directory of a clean path, its last element, and what is there
 // now (nil for nothing). The root has no slot.
-func (m *Mem) slot(name string) (slot, *node, error) {
+func (m *FS) slot(name string) (slot, *node, error) {
 	if name == "." {
 		return slot{}, nil, syscall.EBUSY
 	}
@@ -69,14 +69,14 @@ func (m *Mem) slot(name string) (slot, *node, error) {
 }
 
 // create makes an empty file in a free slot.
-func (m *Mem) create(at slot) *node {
+func (m *FS) create(at slot) *node {
 	n := &node{}
 	m.enter(dirChange{sets: []setting{{at, n}}, nodes: []*node{n}})
 	return n
 }
 
 // ensure gives the file at a clean path and makes it when it is not there.
-func (m *Mem) ensure(name string) (*node, error) {
+func (m *FS) ensure(name string) (*node, error) {
 	at, n, err := m.slot(name)
 	switch {
 	case err != nil:
@@ -90,7 +90,7 @@ func (m *Mem) ensure(name string) (*node, error) {
 }
 
 // mkdirs makes a directory and its parents, each as a change of its own.
-func (m *Mem) mkdirs(name string) error {
+func (m *FS) mkdirs(name string) error {
 	dir := m.root
 	if name == "." {
 		return nil
@@ -109,7 +109,7 @@ func (m *Mem) mkdirs(name string) error {
 	return nil
 }
 
-func (m *Mem) remove(name string) error {
+func (m *FS) remove(name string) error {
 	at, n, err := m.slot(name)
 	switch {
 	case err != nil:
@@ -127,7 +127,7 @@ func (m *Mem) remove(name string) error {
 	return nil
 }
 
-func (m *Mem) link(from, to string) error {
+func (m *FS) link(from, to string) error {
 	n, err := m.find(from)
 	if err != nil {
 		return err
@@ -148,7 +148,7 @@ func (m *Mem) link(from, to string) error {
 // way claims the names of all directories above the clean path to. A file that
 // comes there from another directory needs them, else it could lose its last
 // name to a cut; within one directory nothing is needed.
-func (m *Mem) way(from, to string) []claim {
+func (m *FS) way(from, to string) []claim {
 	if path.Dir(from) == path.Dir(to) {
 		return nil
 	}
@@ -161,7 +161,7 @@ func (m *Mem) way(from, to string) []claim {
 	return out
 }
 
-func (m *Mem) rename(from, to string) error {
+func (m *FS) rename(from, to string) error {
 	n, err := m.findFile(from)
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package vfs_test
+package memfs_test
 
 import (
 	"bytes"
@@ -9,10 +9,11 @@ import (
 	"testing/synctest"
 
 	"strake/internal/vfs"
+	"strake/internal/vfs/memfs"
 	"strake/internal/vfs/vfstest"
 )
 
-func newFault() *vfs.Fault { return vfs.NewFault(vfs.NewMem(vfs.MemOptions{})) }
+func newFault() *vfs.Fault { return vfs.NewFault(memfs.New(memfs.Options{})) }
 
 func TestFaultMeetsContract(t *testing.T) {
 	vfstest.Run(t, func(*testing.T) vfs.FS { return newFault() })
@@ -67,7 +68,7 @@ func TestFaultFailsFromOnUntilHealed(t *testing.T) {
 }
 
 func TestFaultCutReachesMem(t *testing.T) {
-	m := vfs.NewMem(vfs.MemOptions{})
+	m := memfs.New(memfs.Options{})
 	f := vfs.NewFault(m)
 	file := syncedFile(t, f, "a", []byte("one"))
 	f.CutAt(f.Ops() + 2)
@@ -164,7 +165,7 @@ func TestFaultCountsConcurrentCallsOnce(t *testing.T) {
 }
 
 func TestSyncAfterFailedSyncLies(t *testing.T) {
-	m := vfs.NewMem(vfs.MemOptions{})
+	m := memfs.New(memfs.Options{})
 	f := vfs.NewFault(m)
 	old, fresh := make([]byte, 3*4096), make([]byte, 3*4096)
 	for i := range fresh {
@@ -217,7 +218,7 @@ func TestReplacedFileIsOldOrNewAtEveryCut(t *testing.T) {
 	}
 	for n := range int64(6) {
 		for _, keep := range percents {
-			m := vfs.NewMem(vfs.MemOptions{})
+			m := memfs.New(memfs.Options{})
 			syncedFile(t, m, "a", []byte("old"))
 			f := vfs.NewFault(m)
 			f.CutAt(1 + n)
