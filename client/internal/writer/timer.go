@@ -10,9 +10,10 @@ import (
 
 // timer runs a function in a task of its own, at the earliest time that was requested.
 type timer struct {
-	rt   task.Runtime
-	wake chan struct{}
-	done chan struct{}
+	rt    task.Runtime
+	wake  chan struct{}
+	done  chan struct{}
+	clock *time.Timer // of sleep, on task.Real
 
 	mu      sync.Mutex
 	at      time.Time // guarded by mu; zero: no request
@@ -57,10 +58,27 @@ func (t *timer) run(fire func()) {
 		case idle:
 			_ = t.rt.Wait(context.Background(), t.wake) // the context never ends
 		case wait > 0:
-			task.WaitFor(context.Background(), t.rt, t.wake, wait)
+			t.sleep(wait)
 		default:
 			fire()
 		}
+	}
+}
+
+// sleep waits for d or for a new request. In production it reuses one time.Timer, because a
+// busy writer gets here about once a millisecond.
+func (t *timer) sleep(d time.Duration) {
+	if t.rt != task.Real {
+		task.WaitFor(context.Background(), t.rt, t.wake, d)
+		return
+	}
+	if t.clock == nil {
+		t.clock = time.NewTimer(d)
+	}
+	t.clock.Reset(d)
+	select {
+	case <-t.wake:
+	case <-t.clock.C:
 	}
 }
 
