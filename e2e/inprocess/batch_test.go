@@ -50,7 +50,7 @@ func TestABatchCostsAFewFramesAndOneWritePerServer(t *testing.T) {
 		const size, servers = 16 * mib, 6
 		network := memnet.New()
 		cfg, counters := client.Counted(client.Config{Network: network})
-		c := Start(t, Options{Network: network, Direct: true, Client: cfg, ShardLength: 2 * mib})
+		c := Start(t, Options{Network: network, Direct: true, Client: cfg})
 		v, want := storedVolume(t, c, size)
 		holds(t, v, want, 0) // loads the map and opens the connections
 		stored := len(slices.DeleteFunc(segments(t, c, "v"), (*pb.Segment).GetMap))
@@ -93,17 +93,17 @@ func TestABatchSurvivesCorruptStoppedAndLostServers(t *testing.T) {
 			t.Error("the corrupt block was not decoded")
 		}
 		stopped, _ := placed(c, segment, 0)
+		lost, _ := placed(c, segment, 1)
+		third, _ := placed(c, segment, 2)
 		stopped.Pause()
 		batchHolds(t, v, want, samples(2, 256, 9000, size))
 		if v.Stats().HedgedReads == 0 {
 			t.Error("the requests to the stopped server were not hedged")
 		}
 		stopped.Kill()
-		lost, _ := placed(c, segment, 1)
 		lost.Kill()
 		batchHolds(t, v, want, samples(3, 256, 9000, size))
 
-		third, _ := placed(c, segment, 2)
 		third.Kill()
 		fails(t, "a batch without three servers", v.ReadBatch(t.Context(), samples(4, 256, 9000, size)), client.ErrUnavailable)
 	})

@@ -9,10 +9,8 @@ import (
 	"strake/proto/pb"
 )
 
-const (
-	// barrierRootTimeout bounds the part of it that is spent waiting for a map checkpoint.
-	barrierRootTimeout = 2 * time.Second
-)
+// barrierRootTimeout bounds the part of a barrier that is spent waiting for a map checkpoint.
+const barrierRootTimeout = 2 * time.Second
 
 // Barrier answers a snapshot barrier in the background: it flushes, and reports the flushed
 // seq to the metadata service. With root it first writes a map checkpoint if many stripes are
