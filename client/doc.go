@@ -8,6 +8,15 @@
 //	_, err = vol.WriteAt(p, off) // acknowledged by the chunk servers
 //	err = vol.Flush(ctx)         // durable, along with every earlier write
 //
+// [Volume.ReadBatch] reads many ranges in one call.
+//
+// # Administration
+//
+// A Cell embeds an [admin.Client], so it also has the methods that manage volumes,
+// snapshots, tags, classes, reservations and servers, such as CreateVolume,
+// CreateSnapshots and Status. See `go doc strake/client/admin.Client`. Package
+// [strake/client/stats] documents [Meter] and [Trace].
+//
 // # Guarantees
 //
 // Flushed data survives the loss of up to m shards of each segment. After a crash,
@@ -28,7 +37,19 @@
 //
 // # Implementation
 //
-// This package owns the sockets, goroutines, locks and clock. The decisions are made
-// by deterministic packages under client/internal: extent, write, read and recovery.
-// One mutex guards a Volume's state, and no I/O is done while it is held.
+// This package is a facade over the packages under client/internal. Each of them has one
+// job and its own locks, and imports only those above it in this list:
+//
+//	session   the metadata service: leases, pins, placements, reports
+//	peers     connections to chunk servers, and their health
+//	reader    reads, batches, hedging and read-ahead
+//	volmap    a volume's extent map and its unflushed writes
+//	writer    writes, flushes, map checkpoints and snapshot barriers
+//	takeover  acquiring a lease, and recovery after a writer has crashed
+//	gc        garbage collection and flattening
+//	digest    the content digests of tags
+//	volume    opening and closing handles
+//
+// They leave decisions to deterministic cores that do no I/O: extent, read, write,
+// recovery and clean.
 package client

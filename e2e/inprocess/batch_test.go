@@ -47,20 +47,50 @@ func storedVolume(t *testing.T, c *Cell, size int) (*client.Volume, []byte) {
 
 func TestABatchCostsAFewFramesAndOneWritePerServer(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		const size, servers = 16 * mib, 6
+		const size, parts, servers = 4 * mib, 4, 6
 		network := memnet.New()
 		cfg, counters := client.Counted(client.Config{Network: network})
-		c := Start(t, Options{Network: network, Direct: true, Client: cfg})
-		v, want := storedVolume(t, c, size)
+		cell := Start(t, Options{Network: network, Direct: true, Client: cfg}).Dial()
+		create(t, cell, "v", size, 4, 2)
+		want := pattern(1, size)
+		for at := 0; at < size; at += size / parts { // each writer fills a segment of its own
+			v := open(t, cell, "v", writing)
+			write(t, v, want[at:][:size/parts], int64(at))
+			closed(t, v)
+		}
+		v := open(t, cell, "v", client.OpenOptions{})
 		holds(t, v, want, 0) // loads the map and opens the connections
-		stored := len(slices.DeleteFunc(segments(t, c, "v"), (*pb.Segment).GetMap))
 
 		before := counters()
 		batchHolds(t, v, want, samples(1, 256, 3000, size))
 		frames, writes := counters().Calls-before.Calls, counters().Writes-before.Writes
-		t.Logf("256 samples in %d segments: %d frames, %d writes", stored, frames, writes)
-		if frames > uint64(4*stored) || frames > 4*servers || writes > servers {
-			t.Errorf("%d frames in %d writes; want at most one frame per data shard and one write per server", frames, writes)
+		if frames != 4*parts || writes > servers {
+			t.Errorf("256 samples cost %d frames in %d writes; want one frame per data shard and one write per server", frames, writes)
+		}
+	})
+}
+
+func TestAColdBatchLoadsEachMapPageOnce(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const size = 2048 * piece
+		cell := start(t, Options{Direct: true}).Dial()
+		create(t, cell, "v", size, 4, 2)
+		v := open(t, cell, "v", writing)
+		scatter(t, v, size)
+		closed(t, v)
+		var ranges []client.Range
+		for at := int64(0); at < size; at += 8 * piece {
+			ranges = append(ranges, client.Range{Offset: at, Buf: make([]byte, block)})
+		}
+		batched, single := open(t, cell, "v", client.OpenOptions{}), open(t, cell, "v", client.OpenOptions{})
+		if err := batched.ReadBatch(t.Context(), ranges); err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range ranges {
+			holds(t, single, r.Buf, r.Offset)
+		}
+		if got, want := batched.Stats().MapPages, single.Stats().MapPages; got != want || want < 3 {
+			t.Errorf("the batch loaded %d pages, single reads %d", got, want)
 		}
 	})
 }

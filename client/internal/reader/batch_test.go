@@ -38,8 +38,9 @@ func newMemoryReader(blocks int) (*Reader, *memoryMap) {
 	return &Reader{Shared: &Shared{rt: s.RT, session: s, peers: closed, buffers: &m.buffers}, Stats: &stats.Recorder{}, Map: m, Name: "v", K: 2}, m
 }
 
-func (m *memoryMap) Size() int64                   { return int64(len(m.data)) }
-func (m *memoryMap) Refresh(context.Context) error { return nil }
+func (m *memoryMap) Size() int64                             { return int64(len(m.data)) }
+func (m *memoryMap) Preload(context.Context, []layout.Range) {}
+func (m *memoryMap) Refresh(context.Context) error           { return nil }
 
 func (m *memoryMap) Resolve(_ context.Context, p *Plan, r layout.Range) error {
 	p.Reset()

@@ -12,6 +12,8 @@ import (
 type Map interface {
 	// Resolve resets a plan and fills it with the sources of a range's blocks.
 	Resolve(ctx context.Context, p *Plan, r layout.Range) error
+	// Preload loads what resolving all of the ranges needs, concurrently. It is best effort.
+	Preload(ctx context.Context, ranges []layout.Range)
 	// Refresh loads the volume's current map. The reader calls it when a segment is gone.
 	Refresh(ctx context.Context) error
 	// Size returns the volume's size in bytes.

@@ -147,6 +147,9 @@ func (rd *Reader) fill(ctx context.Context, r *request) error {
 }
 
 func (rd *Reader) fillOnce(ctx context.Context, r *request) error {
+	if len(r.runs) > 1 {
+		rd.Map.Preload(ctx, r.runs)
+	}
 	r.pieces = r.pieces[:0]
 	at := 0
 	for _, run := range r.runs {

@@ -2,6 +2,7 @@ package volmap
 
 import (
 	"context"
+	"slices"
 
 	"strake/client/internal/extent"
 	"strake/client/internal/reader"
@@ -120,4 +121,26 @@ func (m *Map) Missing(r layout.Range) []extent.PageRef {
 	defer m.mu.Unlock()
 	_, need := m.tree.Lookup(r, nil)
 	return need
+}
+
+// preloadRounds limits Preload, which loads one level of the tree in each round. Under
+// memory pressure, pages can be evicted as fast as it loads them.
+const preloadRounds = 4
+
+// Preload loads the pages that ascending ranges need, each level of the tree concurrently.
+// Resolve reports a failure, or loads what is still missing.
+func (m *Map) Preload(ctx context.Context, ranges []layout.Range) {
+	var extents []extent.Extent
+	for range preloadRounds {
+		var all, need []extent.PageRef
+		for _, r := range ranges {
+			m.mu.Lock()
+			extents, need = m.tree.Lookup(r, extents[:0])
+			m.mu.Unlock()
+			all = append(all, need...)
+		}
+		if len(all) == 0 || m.LoadPages(ctx, slices.Compact(all)) != nil {
+			return
+		}
+	}
 }
