@@ -79,5 +79,5 @@ func (c *Cell) truncate(ctx context.Context, n layout.VolumeName, size int64, re
 			return err
 		}
 	}
-	return resize(v.w.Lease())
+	return resize(v.h.Writer.Lease())
 }

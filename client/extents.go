@@ -25,7 +25,7 @@ func (e Extent) End() int64 { return e.Offset + e.Length }
 // An error ends the sequence. Errors: ErrOutOfRange, ErrClosed, and those of ReadAtContext.
 func (v *Volume) Extents(ctx context.Context, off, n int64) iter.Seq2[Extent, error] {
 	return func(yield func(Extent, error) bool) {
-		fail := func(err error) { yield(Extent{}, errs.Wrap(err, "list the extents of %s", v.name)) }
+		fail := func(err error) { yield(Extent{}, errs.Wrap(err, "list the extents of %s", v.h.Name)) }
 		if err := v.checkRange("", off, n); err != nil {
 			fail(err)
 			return
@@ -35,7 +35,7 @@ func (v *Volume) Extents(ctx context.Context, off, n int64) iter.Seq2[Extent, er
 		}
 		first := off / layout.BlockSize
 		blocks := layout.Range{Start: layout.BlockNumber(first), Count: layout.Blocks(off+n) - layout.BlockCount(first)}
-		for r, err := range v.m.Allocated(ctx, blocks) {
+		for r, err := range v.h.Map.Allocated(ctx, blocks) {
 			if err != nil {
 				fail(err)
 				return

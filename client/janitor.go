@@ -5,10 +5,8 @@ import (
 	"os"
 	"sync/atomic"
 
-	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/proto/pb"
 )
 
 // Janitor recovers and cleans volumes that have no writer, on behalf of a chunk server.
@@ -65,7 +63,7 @@ func (j *Janitor) RecoverVolume(ctx context.Context, id layout.VolumeID, reason 
 	}
 	defer cell.Close()
 	j.config().withDefaults().Logger.Info("recovering volume", "volume", id, "reason", reason)
-	cut, sealed, err = cell.takeover.Recover(ctx, id)
+	cut, sealed, err = cell.volumes.Takeover.Recover(ctx, id)
 	if kind := errs.KindOf(err); kind == errs.Undecided || kind == errs.Unavailable {
 		return 0, 0, err.Error(), err
 	}
@@ -84,27 +82,8 @@ func (j *Janitor) CleanVolume(ctx context.Context, id layout.VolumeID, reason st
 	}
 	defer cell.Close()
 	j.config().withDefaults().Logger.Info("cleaning volume", "volume", id, "reason", reason)
-	r, err := cell.cleanVolume(ctx, id)
+	r, err := cell.volumes.Collect(ctx, id)
 	return uint64(r.Moved), uint64(r.Garbage), err
-}
-
-func (c *Cell) cleanVolume(ctx context.Context, id layout.VolumeID) (r CleanReport, err error) {
-	v, err := c.openLeased(ctx, &pb.AcquireLeaseRequest{Volume: uint64(id)}, layout.ClassBackground)
-	if err != nil {
-		return r, errs.Wrap(err, "open volume %d", id)
-	}
-	defer func() { // release the lease now, not when the session expires
-		bound := closeTimeout
-		if ctx.Err() != nil { // the server is stopping, possibly because its cell is gone
-			bound = session.CleanupTimeout
-		}
-		end, cancel := context.WithTimeout(context.WithoutCancel(ctx), bound)
-		defer cancel()
-		if e := v.CloseContext(end); err == nil {
-			err = e
-		}
-	}()
-	return v.Clean(ctx)
 }
 
 // recoverApart recovers a volume under a session of its own.

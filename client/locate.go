@@ -26,9 +26,9 @@ type Location struct {
 // and those of ReadAtContext.
 func (v *Volume) Locate(ctx context.Context, off, n int64, into []Location) ([]Location, error) {
 	switch size := v.Size(); {
-	case v.snapshot == nil:
+	case v.h.Snapshot == nil:
 		return into, errs.New(errs.InvalidArgument, "locate data of "+v.Name(), "only a snapshot's data stays in place")
-	case v.closed.Load():
+	case v.h.Closed():
 		return into, errs.New(errs.Closed, "locate data of "+v.Name(), "the snapshot is closed")
 	case off < 0 || n < 0 || n > size-off:
 		return into, errs.New(errs.OutOfRange, "locate data of "+v.Name(), "%d bytes at %d are outside its %d bytes", n, off, size)
@@ -36,7 +36,7 @@ func (v *Volume) Locate(ctx context.Context, off, n int64, into []Location) ([]L
 		return into, nil
 	}
 	first := off / layout.BlockSize
-	extents, err := v.m.Lookup(ctx, layout.Range{Start: layout.BlockNumber(first), Count: layout.Blocks(off+n) - layout.BlockCount(first)})
+	extents, err := v.h.Map.Lookup(ctx, layout.Range{Start: layout.BlockNumber(first), Count: layout.Blocks(off+n) - layout.BlockCount(first)})
 	if err != nil {
 		return into, errs.Wrap(err, "locate data of %s", v.Name())
 	}

@@ -1,19 +1,9 @@
 package client
 
 import (
-	"cmp"
 	"context"
 
-	"strake/client/internal/buffer"
-	"strake/client/internal/extent"
-	"strake/client/internal/gc"
-	"strake/client/internal/reader"
-	"strake/client/internal/salvage"
-	"strake/client/internal/session"
-	"strake/client/internal/takeover"
-	"strake/client/internal/volmap"
-	"strake/client/internal/writer"
-	"strake/client/stats"
+	"strake/client/internal/volume"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -36,7 +26,7 @@ type OpenOptions struct {
 	// is lost, or if the name refers to other data.
 	Resume *Position
 
-	salvage *Salvage // not nil: a log that can't be listed to its end is read as far as it can
+	salvage *Salvage // not nil: open what is left of a damaged log
 }
 
 // Open opens a volume, or a snapshot (volume@snapshot) for reading. If the previous
@@ -59,120 +49,41 @@ func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 			return nil, err
 		}
 	}
-	open := c.openReader
+	var h *volume.Handle
 	switch {
 	case n.Snapshot != "" && o.Write:
 		return nil, errs.New(errs.ReadOnly, op, "a snapshot is read-only").WithHint("clone it to get a writable volume: `strake volume clone %s NAME`", name)
 	case n.Snapshot != "":
-		open = c.openSnapshot
+		h, err = c.openSnapshot(ctx, n, class)
 	case o.Write:
-		open = c.openWriter
+		h, err = c.volumes.OpenWriter(ctx, n, volume.WriteOptions{Class: class, Force: o.Force, Resumable: o.Resumable, Resume: (*volume.Position)(o.Resume)})
+	case o.salvage != nil:
+		h, o.salvage.Cut, err = c.volumes.OpenDamaged(ctx, n, class)
+	default:
+		h, err = c.volumes.OpenReader(ctx, n, class)
 	}
-	v, err := open(ctx, n, o, class)
 	if err == nil && !o.Write && o.Resume != nil {
-		err = resumeReader(ctx, v, *o.Resume)
+		err = h.ResumeReader(ctx, volume.Position(*o.Resume))
 	}
 	if err != nil {
 		return nil, errs.Wrap(err, "%s", op)
 	}
-	return v, nil
+	return &Volume{c, h}, nil
 }
 
-func (c *Cell) openReader(ctx context.Context, n layout.VolumeName, o OpenOptions, class layout.Class) (*Volume, error) {
-	r, err := c.takeover.ViewForReading(ctx, n)
-	if r != nil && o.salvage != nil && (salvage.BeyondParity(err) || errs.KindOf(err) == errs.Undecided) { // it may never be decided
-		v := c.newVolume(r.Volume, nil, class)
-		return v, o.salvage.loadPrefix(ctx, v, r)
+// OpenSnapshot opens a snapshot or a tag for reading, as `volume@name` or, for a tag,
+// `volume@digest`. The handle stays readable until it is closed, even if the snapshot is
+// removed. Errors: ErrNotFound, ErrUnavailable, ErrConflict (see OpenDigest).
+func (c *Cell) OpenSnapshot(ctx context.Context, name string) (*Volume, error) {
+	if n, err := layout.ParseVolumeName(name); err == nil && n.Snapshot == "" {
+		return nil, errs.New(errs.InvalidArgument, "open snapshot "+name, "this is a volume's name").WithHint("name a snapshot as volume@name")
 	}
-	if err != nil {
-		return nil, err
-	}
-	v := c.newVolume(r.Volume, nil, class)
-	err = v.m.Follow(ctx, r)
-	hung := errs.KindOf(err) == errs.Deadline && ctx.Err() == nil // a server timed out, not the caller
-	if o.salvage != nil && (hung || salvage.BeyondParity(err)) {
-		err = o.salvage.loadPrefix(ctx, v, r)
-	}
-	return v, err
+	return c.Open(ctx, name, OpenOptions{})
 }
 
-func (c *Cell) openWriter(ctx context.Context, n layout.VolumeName, o OpenOptions, class layout.Class) (*Volume, error) {
-	if err := c.enter("acquire lease", n.String(), o.Force); err != nil {
-		return nil, err
+func (c *Cell) openSnapshot(ctx context.Context, n layout.VolumeName, class layout.Class) (*volume.Handle, error) {
+	if layout.IsDigest(n.Snapshot) {
+		return c.openDigest(ctx, "open tag "+n.String(), n, class)
 	}
-	defer c.leave(n.String())
-	if o.Resume != nil {
-		return c.resumeWriter(ctx, n, *o.Resume, class)
-	}
-	request := &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume, Force: o.Force}
-	if o.Resumable {
-		request.Token = c.session.NewCommand()
-	}
-	return c.openLeased(ctx, request, class)
-}
-
-// openLeased opens a volume for writing; class 0 is the volume's own.
-func (c *Cell) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, class layout.Class) (*Volume, error) {
-	g, err := c.takeover.Acquire(ctx, request)
-	if err != nil {
-		return nil, err
-	}
-	v := c.newVolume(g.View.Volume, nil, class)
-	if err := v.m.LoadForWriting(ctx, g.View, g.Last); err != nil {
-		g.Return(ctx)
-		return nil, err
-	}
-	v.startWriter(g)
-	if err := c.adopt(v); err != nil {
-		v.stopWriter(err)
-		v.m.Close()
-		g.Return(ctx)
-		return nil, err
-	}
-	return v, nil
-}
-
-// startWriter makes the handle that of the lease's holder.
-func (v *Volume) startWriter(g takeover.Grant) {
-	c := v.cell
-	v.reader.Epoch, v.reader.Fenced = g.Epoch, func(err error) { v.w.Lose(err) }
-	v.w = writer.New(writer.Config{Lease: g.Lease, View: g.View, LastSeq: g.Last, Map: v.m, Class: v.class,
-		Peers: c.peers, Shared: c.writing, Buffers: &c.buffers, Stats: &v.stats, ReadBlocks: v.reader.ReadBlocks,
-		MemoryCap: c.cfg.MemoryCap, MapHeaders: c.cfg.Tuning.MapHeaders, CloseHeaders: c.cfg.Tuning.CloseHeaders})
-	policy := gc.Policy{Interval: c.cfg.Tuning.CleanEvery}
-	if c.cfg.janitor {
-		policy.Interval = 0
-	}
-	v.gc = gc.Start(gc.Config{Policy: policy, RT: c.session.RT, Log: c.cfg.Logger, Volume: v.id, Geometry: v.w.Geometry(),
-		Catalog: c.log, Map: v.m, Reader: &v.reader, Writer: v.w, Buffers: &c.buffers, OthersReading: c.peers.OthersReading,
-		RoundDone: func(emptied int, _ bool) { v.stats.Cleaned.Add(uint64(emptied)) }})
-}
-
-// newVolume returns a handle whose map is not loaded yet. snapshot is nil for a volume, and
-// class 0 is the volume's default.
-func (c *Cell) newVolume(p *pb.Volume, snapshot *pb.Snapshot, class layout.Class) *Volume {
-	c.session.NoteClass(layout.Class(p.Class), session.VolumeClass(p))
-	n := layout.VolumeName{Tenant: p.Tenant, Volume: p.Name}
-	if snapshot != nil {
-		n = layout.VolumeName{Tenant: snapshot.Tenant, Volume: snapshot.VolumeName, Snapshot: snapshot.Name}
-	}
-	v := &Volume{cell: c, name: n.String(), id: layout.VolumeID(p.Id), class: cmp.Or(class, layout.Class(p.Class)), snapshot: snapshot, ended: make(chan struct{})}
-	v.stats = stats.Recorder{Meter: c.cfg.Meter, Trace: c.cfg.Trace, ID: v.id, Name: v.name, ClassName: c.session.ClassName}
-	v.m = volmap.New(volmap.Config{Log: c.log, Budget: &c.maps, ReadPage: v.readPage}, p)
-	v.reader = reader.Reader{Shared: c.reading, Stats: &v.stats, Map: v.m, ID: v.id, Name: v.name, Class: v.class,
-		Tenant: layout.TenantOf(p.Tenant), K: uint8(p.GetGeometry().GetK()), Immutable: snapshot != nil}
-	return v
-}
-
-// fetch reads an extent from the chunk servers, in the handle's class.
-func (v *Volume) fetch(ctx context.Context, dst []byte, e extent.Extent) error {
-	return v.reader.Fetch(ctx, v.class, buffer.Vec{dst}, []reader.Piece{{Extent: e}})
-}
-
-func (v *Volume) readPage(ctx context.Context, dst []byte, where extent.Extent) error {
-	err := v.fetch(ctx, dst, where)
-	if err == nil {
-		v.stats.MapPages.Add(1)
-	}
-	return err
+	return c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot}, class)
 }

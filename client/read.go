@@ -14,23 +14,23 @@ import (
 // Errors: ErrCorrupt if more than m units of a stripe are corrupt, ErrUnavailable if
 // their servers stay unreachable for 10 s, ErrDeadline, ErrOutOfRange, ErrClosed.
 func (v *Volume) ReadAtContext(ctx context.Context, p []byte, off int64) (int, error) {
-	return v.reader.Read(ctx, v.reader.Class, off, p)
+	return v.h.Reader.Read(ctx, v.h.Reader.Class, off, p)
 }
 
 // ReadIn is like ReadAtContext, but uses the named QoS class for this read. Extent map
 // pages still load in the handle's class. Errors: ErrInvalidArgument for an unknown
 // class, and those of ReadAtContext.
 func (v *Volume) ReadIn(ctx context.Context, class string, p []byte, off int64) (int, error) {
-	number, err := v.cell.session.ReadClass(ctx, v.reader.Name, class)
+	number, err := v.cell.session.ReadClass(ctx, v.h.Reader.Name, class)
 	if err != nil {
 		return 0, err
 	}
-	return v.reader.Read(ctx, number, off, p)
+	return v.h.Reader.Read(ctx, number, off, p)
 }
 
 // Readv reads into several buffers, one after another, from off.
 func (v *Volume) Readv(ctx context.Context, bufs [][]byte, off int64) (int, error) {
-	return v.reader.Read(ctx, v.reader.Class, off, bufs...)
+	return v.h.Reader.Read(ctx, v.h.Reader.Class, off, bufs...)
 }
 
 // MaxBatchRanges is the most ranges that one call of ReadBatch takes.
@@ -51,7 +51,7 @@ type Range struct {
 // Errors: ErrOutOfRange if a range is not entirely within the volume, ErrTooLarge for more
 // than MaxBatchRanges ranges, and those of ReadAtContext.
 func (v *Volume) ReadBatch(ctx context.Context, ranges []Range) error {
-	return reader.ReadBatch(ctx, &v.reader, v.reader.Class, ranges)
+	return reader.ReadBatch(ctx, &v.h.Reader, v.h.Reader.Class, ranges)
 }
 
 // ReadBatchIn is like ReadBatch, but uses the named QoS class; "" is the handle's class.
@@ -59,9 +59,9 @@ func (v *Volume) ReadBatchIn(ctx context.Context, class string, ranges []Range) 
 	if class == "" {
 		return v.ReadBatch(ctx, ranges)
 	}
-	number, err := v.cell.session.ReadClass(ctx, v.reader.Name, class)
+	number, err := v.cell.session.ReadClass(ctx, v.h.Reader.Name, class)
 	if err != nil {
 		return err
 	}
-	return reader.ReadBatch(ctx, &v.reader, number, ranges)
+	return reader.ReadBatch(ctx, &v.h.Reader, number, ranges)
 }

@@ -7,7 +7,6 @@ import (
 	"strake/client/internal/salvage"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/proto/pb"
 )
 
 // Salvage reads what is left of a volume that has lost more shards than parity covers.
@@ -34,18 +33,8 @@ func (c *Cell) Salvage(ctx context.Context, name, class string) (*Salvage, error
 	if err != nil {
 		return nil, err
 	}
-	s.v, v.reader.Salvage = v, true
+	s.v, v.h.Reader.Salvage = v, true
 	return s, nil
-}
-
-// loadPrefix builds the map of the log up to the first segment that can't be listed.
-func (s *Salvage) loadPrefix(ctx context.Context, v *Volume, r *pb.OpenVolumeReply) error {
-	if err := v.m.LoadPrefix(ctx, r); err != nil {
-		return err
-	}
-	cut := uint64(v.m.Applied())
-	s.Cut = &cut
-	return nil
 }
 
 // Name is the volume's name.
@@ -64,7 +53,7 @@ func (s *Salvage) Close() error { return s.v.Close() }
 // them in ascending order; all other bytes are verified. Errors: ErrOutOfRange,
 // ErrDeadline, and those of the metadata service.
 func (s *Salvage) Read(ctx context.Context, p []byte, off int64) (unreadable []Span, err error) {
-	op, end := "salvage "+s.v.name, off+int64(len(p))
+	op, end := "salvage "+s.v.h.Name, off+int64(len(p))
 	if off < 0 || off > s.Size()-int64(len(p)) {
 		return nil, errs.New(errs.OutOfRange, op, "%d bytes at %d of %d", len(p), off, s.Size())
 	}
@@ -89,7 +78,7 @@ func (s *Salvage) Read(ctx context.Context, p []byte, off int64) (unreadable []S
 
 // scan returns a new scan of the volume.
 func (s *Salvage) scan() *salvage.Scan {
-	return &salvage.Scan{Source: salvage.Source{Map: s.v.m, Places: s.v.cell.session.Places, Fetch: s.v.fetch}}
+	return &salvage.Scan{Source: salvage.Source{Map: s.v.h.Map, Places: s.v.cell.session.Places, Fetch: s.v.h.Fetch}}
 }
 
 // Extents is Volume.Extents for what is left of a volume. Where the map cannot be read,
@@ -98,7 +87,7 @@ func (s *Salvage) scan() *salvage.Scan {
 func (s *Salvage) Extents(ctx context.Context, off, n int64) iter.Seq2[Extent, error] {
 	return func(yield func(Extent, error) bool) {
 		if off < 0 || n < 0 || off > s.Size()-n {
-			yield(Extent{}, errs.New(errs.OutOfRange, "salvage "+s.v.name, "%d bytes at %d are outside the volume's %d bytes", n, off, s.Size()))
+			yield(Extent{}, errs.New(errs.OutOfRange, "salvage "+s.v.h.Name, "%d bytes at %d are outside the volume's %d bytes", n, off, s.Size()))
 			return
 		}
 		scan := s.scan()
@@ -108,7 +97,7 @@ func (s *Salvage) Extents(ctx context.Context, off, n int64) iter.Seq2[Extent, e
 			next := min(end, int64(r.End())*layout.BlockSize)
 			found, err := scan.Allocated(ctx, r)
 			if err != nil {
-				yield(Extent{}, errs.Wrap(err, "list the extents of %s", s.v.name))
+				yield(Extent{}, errs.Wrap(err, "list the extents of %s", s.v.h.Name))
 				return
 			}
 			for _, f := range found {

@@ -6,6 +6,7 @@ import (
 
 	"strake/client/internal/digest"
 	"strake/client/internal/extent"
+	"strake/client/internal/volume"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -23,15 +24,19 @@ func (c *Cell) OpenDigest(ctx context.Context, tenant, digest string) (*Volume, 
 	if !layout.IsDigest(digest) {
 		return nil, errs.New(errs.InvalidArgument, op, "not a digest").WithHint("a digest has %d hexadecimal digits, in lower case", layout.DigestDigits)
 	}
-	return c.openDigest(ctx, op, layout.VolumeName{Tenant: tenant, Snapshot: digest}, 0)
+	h, err := c.openDigest(ctx, op, layout.VolumeName{Tenant: tenant, Snapshot: digest}, 0)
+	if err != nil {
+		return nil, err
+	}
+	return &Volume{c, h}, nil
 }
 
-func (c *Cell) openDigest(ctx context.Context, op string, n layout.VolumeName, class layout.Class) (*Volume, error) {
+func (c *Cell) openDigest(ctx context.Context, op string, n layout.VolumeName, class layout.Class) (*volume.Handle, error) {
 	tag, err := c.tags().ByDigest(ctx, op, n)
 	if err != nil {
 		return nil, err
 	}
-	return c.openPinned(ctx, &pb.OpenSnapshotRequest{Id: tag.Id}, class)
+	return c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Id: tag.Id}, class)
 }
 
 // TagReport is the result of verifying a tag.
@@ -119,7 +124,7 @@ func (c *Cell) DiffWith(ctx context.Context, from, to string, o DiffOptions, cha
 	}
 	defer b.Close()
 	var stopped error // the caller's own, returned as it is
-	err = digest.Diff(ctx, c.log, mapped{a}, mapped{b}, o.Progress, func(off, n int64) error {
+	err = digest.Diff(ctx, c.volumes.Log, mapped{a}, mapped{b}, o.Progress, func(off, n int64) error {
 		stopped = changed(off, n)
 		return stopped
 	})
@@ -130,9 +135,9 @@ func (c *Cell) DiffWith(ctx context.Context, from, to string, o DiffOptions, cha
 }
 
 func (c *Cell) tags() digest.Tags {
-	return digest.Tags{Session: c.session, Headers: c.log, Open: func(ctx context.Context, id uint64, class layout.Class) (digest.Volume, error) {
-		v, err := c.openPinned(ctx, &pb.OpenSnapshotRequest{Id: id}, class)
-		return mapped{v}, err
+	return digest.Tags{Session: c.session, Headers: c.volumes.Log, Open: func(ctx context.Context, id uint64, class layout.Class) (digest.Volume, error) {
+		h, err := c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Id: id}, class)
+		return mapped{&Volume{c, h}}, err
 	}}
 }
 
@@ -140,9 +145,9 @@ func (c *Cell) tags() digest.Tags {
 type mapped struct{ *Volume }
 
 func (v mapped) Allocated(ctx context.Context, r layout.Range) iter.Seq2[layout.Range, error] {
-	return v.m.Allocated(ctx, r)
+	return v.h.Map.Allocated(ctx, r)
 }
 
 func (v mapped) Lookup(ctx context.Context, r layout.Range) ([]extent.Extent, error) {
-	return v.m.Lookup(ctx, r)
+	return v.h.Map.Lookup(ctx, r)
 }

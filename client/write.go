@@ -32,11 +32,11 @@ func (v *Volume) WriteDurable(ctx context.Context, p []byte, off int64) (int, er
 }
 
 func (v *Volume) writeAt(ctx context.Context, p []byte, off int64, durable bool) (n int, err error) {
-	began := v.stats.Begin()
-	if err = v.writable("write "+v.name, off, int64(len(p))); err == nil {
-		n, err = v.w.WriteAt(ctx, p, off, durable)
+	began := v.h.Stats.Begin()
+	if err = v.writable("write "+v.h.Name, off, int64(len(p))); err == nil {
+		n, err = v.h.Writer.WriteAt(ctx, p, off, durable)
 	}
-	v.stats.End(v.class, TraceWrite, off, n, began, err)
+	v.h.Stats.End(v.h.Class, TraceWrite, off, n, began, err)
 	return n, err
 }
 
@@ -44,21 +44,21 @@ func (v *Volume) writeAt(ctx context.Context, p []byte, off int64, durable bool)
 // memory cap is reached or edge blocks must be read first. p is copied before it
 // returns.
 func (v *Volume) WriteAsync(p []byte, off int64) *Completion {
-	op, began := "write "+v.name, v.stats.Begin()
+	op, began := "write "+v.h.Name, v.h.Stats.Begin()
 	err := v.writable(op, off, int64(len(p)))
 	if err == nil && len(p) > writer.MaxPiece {
 		err = errs.New(errs.TooLarge, op, "%d bytes in one asynchronous write", len(p)).
 			WithHint("at most %d; WriteAt takes any length", writer.MaxPiece)
 	}
 	if err != nil || len(p) == 0 {
-		v.stats.Tally(v.class).End(TraceWrite, len(p), began, err)
+		v.h.Stats.Tally(v.h.Class).End(TraceWrite, len(p), began, err)
 		return (*Completion)(writer.Finished(err))
 	}
-	done := v.w.WriteAsync(p, off, began)
+	done := v.h.Writer.WriteAsync(p, off, began)
 	if n := len(p); v.cell.cfg.Trace != nil { // tracing does I/O, and a write ends under the volume's lock
 		go func() {
 			<-done.Done()
-			v.stats.EndTrace(v.class, TraceWrite, off, n, began, done.Err())
+			v.h.Stats.EndTrace(v.h.Class, TraceWrite, off, n, began, done.Err())
 		}()
 	}
 	return (*Completion)(done)
@@ -80,12 +80,12 @@ func (c *Completion) Wait(ctx context.Context) error { return (*writer.Completio
 // Discard deallocates the whole blocks within a range. They read as zeros, and their
 // space is reclaimed.
 func (v *Volume) Discard(ctx context.Context, off, n int64) error {
-	return v.clear(ctx, "discard in "+v.name, off, n, stripe.Discard)
+	return v.clear(ctx, "discard in "+v.h.Name, off, n, stripe.Discard)
 }
 
 // WriteZeroes makes a range, of any offset and length, read as zeros.
 func (v *Volume) WriteZeroes(ctx context.Context, off, n int64) error {
-	op := "write zeroes to " + v.name
+	op := "write zeroes to " + v.h.Name
 	if err := v.writable(op, off, n); err != nil {
 		return err
 	}
@@ -106,26 +106,26 @@ func (v *Volume) WriteZeroes(ctx context.Context, off, n int64) error {
 
 // clear discards or zeroes the whole blocks within a range.
 func (v *Volume) clear(ctx context.Context, op string, off, n int64, kind stripe.RangeKind) error {
-	began := v.stats.Begin()
+	began := v.h.Stats.Begin()
 	err := v.writable(op, off, n)
 	if err == nil {
-		err = errs.Wrap(v.w.Clear(ctx, off, n, kind), "%s: %d bytes at %d", op, n, off)
+		err = errs.Wrap(v.h.Writer.Clear(ctx, off, n, kind), "%s: %d bytes at %d", op, n, off)
 	}
-	v.stats.End(v.class, TraceClear, off, int(n), began, err)
+	v.h.Stats.End(v.h.Class, TraceClear, off, int(n), began, err)
 	return err
 }
 
 // Flush makes every acknowledged write durable: it survives the loss of up to m shards
 // of each segment. If ctx ends first, the flush continues in the background.
 func (v *Volume) Flush(ctx context.Context) error {
-	op := "flush " + v.name
+	op := "flush " + v.h.Name
 	if err := v.writable(op, 0, 0); err != nil {
 		return err
 	}
-	v.stats.Flushes.Add(1)
-	began := v.stats.Begin()
-	err := errs.Wrap(v.w.Flush(ctx), "%s", op)
-	v.stats.End(v.class, TraceFlush, 0, 0, began, err)
+	v.h.Stats.Flushes.Add(1)
+	began := v.h.Stats.Begin()
+	err := errs.Wrap(v.h.Writer.Flush(ctx), "%s", op)
+	v.h.Stats.End(v.h.Class, TraceFlush, 0, 0, began, err)
 	return err
 }
 
@@ -147,19 +147,19 @@ type CleanReport struct {
 // that snapshots need, or that is unreadable, stays. Errors: ErrReadOnly, ErrNoSpace,
 // and those of WriteAtContext.
 func (v *Volume) Clean(ctx context.Context) (CleanReport, error) {
-	if err := v.writable("clean "+v.name, 0, 0); err != nil {
+	if err := v.writable("clean "+v.h.Name, 0, 0); err != nil {
 		return CleanReport{}, err
 	}
-	r, err := v.gc.Collect(ctx)
-	return CleanReport(r), errs.Wrap(err, "clean %s", v.name)
+	r, err := v.h.GC.Collect(ctx)
+	return CleanReport(r), errs.Wrap(err, "clean %s", v.h.Name)
 }
 
 // writable checks that the handle takes writes and that the range lies within the volume.
 func (v *Volume) writable(op string, off, n int64) error {
 	switch {
-	case v.w == nil:
+	case v.h.Writer == nil:
 		return errs.New(errs.ReadOnly, op, "the volume is open for reading only").WithHint("open it with Write")
-	case v.closed.Load():
+	case v.h.Closed():
 		return errs.New(errs.Closed, op, "the volume is closed")
 	}
 	return v.checkRange(op, off, n)

@@ -1,50 +1,94 @@
 package simclient
 
 import (
-	"strake/client/internal/extent"
-	"strake/internal/errs"
+	"context"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/gc"
+	"strake/client/internal/volume"
 	"strake/internal/layout"
+	"strake/proto/pb"
 	"strake/proto/stripe"
 )
 
-// Volume is an open volume.
+// Volume is an open volume or snapshot. It works in whole blocks, and shows the checkers the
+// seqs that package client hides.
 type Volume struct {
-	ID       layout.VolumeID
-	Name     string
-	Epoch    layout.Epoch // of a writer; 0: a reader
-	Blocks   layout.BlockCount
-	geometry layout.Geometry
-	c        *Client
-	tree     *extent.Map
-	overlay  overlay
-	w        *writer           // nil: a reader
-	snapshot layout.SnapshotID // that it reads; 0: a volume
-	session  layout.SessionID  // that keeps it
-	closed   bool
+	ID      layout.VolumeID
+	Epoch   layout.Epoch // of a writer; 0 for a reader
+	c       *Client
+	h       *volume.Handle
+	session layout.SessionID // at the start of the open
+	buffers buffer.Pool
 }
 
-// Applied is the last seq that the map shows.
-func (v *Volume) Applied() layout.Seq { return v.tree.Applied() }
-
-// FlushedSeq is a writer's flushed seq.
-func (v *Volume) FlushedSeq() layout.Seq { return v.w.core.FlushedSeq() }
-
-// Err is why a writer ended, nil while it works.
-func (v *Volume) Err() error {
-	if v.w == nil {
-		return nil
+func (c *Client) open(open func(context.Context) (*volume.Handle, error)) (*Volume, error) {
+	v := &Volume{c: c, session: c.volumes.Session.ID()}
+	if err := c.timed(func(ctx context.Context) (err error) { v.h, err = open(ctx); return err }); err != nil {
+		return nil, err
 	}
-	return v.w.err
+	v.ID, v.Epoch = v.h.ID, v.h.Reader.Epoch
+	return v, nil
 }
 
-// Write submits a write of whole blocks; done gets its outcome. An Overloaded
-// error means that nothing was taken: wait for Room.
+// OpenReader opens a volume for reading what is durable now.
+func (c *Client) OpenReader(name string) (*Volume, error) {
+	return c.open(func(ctx context.Context) (*volume.Handle, error) {
+		return c.volumes.OpenReader(ctx, layout.VolumeName{Volume: name}, 0)
+	})
+}
+
+// OpenWriter opens a volume for writing; force takes it from a live writer.
+func (c *Client) OpenWriter(name string, force bool) (*Volume, error) {
+	return c.open(func(ctx context.Context) (*volume.Handle, error) {
+		return c.volumes.OpenWriter(ctx, layout.VolumeName{Volume: name}, volume.WriteOptions{Force: force})
+	})
+}
+
+// OpenSnapshot opens a snapshot for reading.
+func (c *Client) OpenSnapshot(of, name string) (*Volume, error) {
+	return c.open(func(ctx context.Context) (*volume.Handle, error) {
+		return c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Volume: of, Name: name}, 0)
+	})
+}
+
+// Holds reports whether the client still has the session in which it opened v.
+func (c *Client) Holds(v *Volume) bool { return c.volumes.Session.ID() == v.session }
+
+// Session returns the session in which the handle was opened.
+func (v *Volume) Session() layout.SessionID { return v.session }
+
+// Snapshot returns the snapshot that the handle reads, or 0.
+func (v *Volume) Snapshot() layout.SnapshotID { return layout.SnapshotID(v.h.Snapshot.GetId()) }
+
+// Applied returns the last seq that the map shows.
+func (v *Volume) Applied() layout.Seq { return v.h.Map.Applied() }
+
+// FlushedSeq returns a writer's flushed seq.
+func (v *Volume) FlushedSeq() layout.Seq {
+	_, _, flushed := v.h.Writer.Seqs()
+	return flushed
+}
+
+// Err returns why a writer has ended, or nil while it works.
+func (v *Volume) Err() error { return v.h.Writer.Err() }
+
+// Read fills buf with the blocks from first on.
+func (v *Volume) Read(buf []byte, first layout.BlockNumber) error {
+	return v.c.timed(func(ctx context.Context) error {
+		_, err := v.h.Reader.Read(ctx, v.h.Class, int64(first)*layout.BlockSize, buf)
+		return err
+	})
+}
+
+// Write submits a write. Unless it returns an error, done gets the outcome later.
 func (v *Volume) Write(first layout.BlockNumber, data []byte, durable bool, done func(error)) error {
-	r := stripe.Range{Start: first, Count: uint32(len(data) / layout.BlockSize), Kind: stripe.Write}
-	return v.submit(r, data, durable, done)
+	buf := v.buffers.Get(len(data))
+	copy(buf.Bytes, data)
+	return v.submit(stripe.Range{Start: first, Count: uint32(len(data) / layout.BlockSize), Kind: stripe.Write}, buf, durable, done)
 }
 
-// Discard submits a discard, or with zero a write-zeroes.
+// Discard is Write for a discard or, with zero, a write-zeroes.
 func (v *Volume) Discard(first layout.BlockNumber, count layout.BlockCount, zero bool, done func(error)) error {
 	r := stripe.Range{Start: first, Count: uint32(count), Kind: stripe.Discard}
 	if zero {
@@ -53,75 +97,29 @@ func (v *Volume) Discard(first layout.BlockNumber, count layout.BlockCount, zero
 	return v.submit(r, nil, false, done)
 }
 
-func (v *Volume) submit(r stripe.Range, data []byte, durable bool, done func(error)) error {
-	if v.closed {
-		return errs.New(errs.Closed, "", "volume %d is closed", v.ID)
+func (v *Volume) submit(r stripe.Range, buf *buffer.Buffer, durable bool, done func(error)) error {
+	completion, err := v.h.Writer.Submit(context.Background(), r, buf, durable)
+	if err == nil {
+		v.c.Go(func() { done(v.h.Writer.Await(context.Background(), completion)) })
 	}
-	return v.w.submit([]stripe.Range{r}, data, durable, done)
+	return err
 }
 
-// Room waits until the memory cap is not reached any more, or the writer's end.
-func (v *Volume) Room(f *Fiber) bool {
-	for v.w.full && v.w.err == nil {
-		if !v.w.room.wait(f) {
-			return false
-		}
-	}
-	return true
-}
+// Flush makes every acknowledged write durable.
+func (v *Volume) Flush() error { return v.h.Writer.Flush(context.Background()) }
 
-// Flush makes all that was submitted durable; done gets the outcome.
-func (v *Volume) Flush(done func(error)) { v.w.flush(done) }
-
-// FlushWait is Flush for a fiber.
-func (v *Volume) FlushWait(f *Fiber) error {
-	err := errKilled
-	var out error = err
-	f.Wait(func(done func()) {
-		v.w.flush(func(e error) {
-			out = e
-			done()
-		})
-	})
-	return out
-}
-
-// FlushAcked makes all that was acknowledged durable.
-func (v *Volume) FlushAcked(f *Fiber) error {
-	var out error = errKilled
-	f.Wait(func(done func()) {
-		v.w.flushWith(v.w.core.FlushAcked, func(e error) {
-			out = e
-			done()
-		})
-	})
-	return out
-}
-
-// Close flushes, writes a map checkpoint when asked to, seals the open segments
-// and gives the lease back.
-func (v *Volume) Close(f *Fiber) error {
-	if v.closed {
-		return nil
-	}
-	v.closed = true
-	if v.snapshot != 0 {
-		v.c.unpin(f, v.snapshot)
-	}
-	if v.w == nil {
-		return nil
-	}
-	defer v.c.forget(v)
-	if !v.w.clean.rest(f) {
-		return errKilled
-	}
-	err := v.w.mapper.close(f)
-	if releaseErr := v.w.release(f); err == nil {
-		err = releaseErr
-	}
-	v.w.stopped = true
-	return errs.Wrap(err, "close volume %d", v.ID)
-}
+// FlushAll makes every submitted write durable.
+func (v *Volume) FlushAll() error { return v.h.Writer.FlushAll(context.Background()) }
 
 // Checkpoint writes the map and has its root recorded.
-func (v *Volume) Checkpoint(f *Fiber) error { return v.w.mapper.checkpoint(f) }
+func (v *Volume) Checkpoint() error { return v.h.Writer.Checkpoint(context.Background()) }
+
+// Clean collects the volume's garbage, and returns how many rounds that took.
+func (v *Volume) Clean() (r gc.Report, rounds int, err error) {
+	before := v.c.rounds
+	r, err = v.h.GC.Collect(context.Background())
+	return r, v.c.rounds - before, err
+}
+
+// Close closes the handle.
+func (v *Volume) Close() error { return v.h.Close(context.Background()) }

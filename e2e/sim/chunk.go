@@ -228,7 +228,7 @@ func (c *chunkServer) answer(f *flight, k des.Kind, r *simclient.ChunkReply, err
 
 func (c *chunkServer) cost(request any) time.Duration {
 	switch request.(type) {
-	case *simclient.Sync, *simclient.Fence, *pb.FinalizeRequest, *pb.CreateShardsRequest:
+	case *simclient.Sync, *pb.FenceRequest, *pb.FinalizeRequest, *pb.CreateShardsRequest:
 		return 150 * time.Microsecond
 	}
 	return 15 * time.Microsecond

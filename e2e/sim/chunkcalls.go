@@ -9,6 +9,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
+	"strake/proto/pb"
 	"strake/proto/stripe"
 )
 
@@ -28,7 +29,7 @@ func kindOf(request any) des.Kind {
 func (c *chunkServer) handle(request any) (*simclient.ChunkReply, error) {
 	r := &simclient.ChunkReply{Incarnation: c.store.Incarnation()}
 	err := c.store.Err()
-	if _, each := request.(*simclient.Fence); err != nil && !each {
+	if _, each := request.(*pb.FenceRequest); err != nil && !each {
 		return r, err
 	}
 	err = nil
@@ -42,9 +43,9 @@ func (c *chunkServer) handle(request any) (*simclient.ChunkReply, error) {
 		c.s.Unreadable = c.s.Unreadable || c.failing && errs.KindOf(err) == errs.Corrupt
 	case *simclient.List:
 		r.Bytes, _, r.Next, err = c.store.List(q.Ref, q.From, q.Most)
-	case *simclient.Fence:
+	case *pb.FenceRequest:
 		for _, shard := range q.Shards {
-			r.Fenced = append(r.Fenced, c.fence(shard, q.Epoch))
+			r.Fenced = append(r.Fenced, c.fence(shard, layout.Epoch(q.Epoch)))
 		}
 	default:
 		r.Other, err = c.control(request)
@@ -134,57 +135,63 @@ func (c *chunkServer) headers(q *simclient.Read) ([]byte, error) {
 }
 
 // fence fences one shard and gives its answer.
-func (c *chunkServer) fence(q simclient.FenceShard, e layout.Epoch) simclient.Fenced {
-	a := simclient.Fenced{Ref: q.Ref}
-	if q.Device != c.device {
-		a.Err = errs.New(errs.NotHere, "", "device %d is not on this server", q.Device)
-		return a
+func (c *chunkServer) fence(shard *pb.ShardRef, e layout.Epoch) *pb.FenceReply {
+	ref := frame.ShardRef{ShardKey: keyOf(shard), Generation: layout.Generation(shard.Generation)}
+	if layout.DeviceID(shard.Device) != c.device {
+		return &pb.FenceReply{Shard: shard, Done: true, Kind: uint32(errs.NotHere), Wiped: true, Message: "the device is not on this server"}
 	}
 	var list []store.Fenced
-	a.Err = c.underCut(true, func() (err error) {
-		list, err = c.store.Fence(q.Ref, e)
+	err := c.underCut(true, func() (err error) {
+		list, err = c.store.Fence(ref, e)
 		return err
 	})
-	c.s.Note("fence", uint64(c.number), uint64(q.Ref.Segment)<<8|uint64(q.Ref.Shard), uint64(e), uint64(len(list)))
-	if a.Err == nil && (c.cut == nil || c.cut.left == nil) {
-		c.s.Fenced(q.Ref.ShardKey, e)
+	c.s.Note("fence", uint64(c.number), uint64(ref.Segment)<<8|uint64(ref.Shard), uint64(e), uint64(len(list)))
+	if err != nil {
+		return &pb.FenceReply{Shard: shard, Done: true, Kind: uint32(errs.KindOf(err)), Message: err.Error()}
 	}
-	if a.Err == nil && len(list) == 0 {
+	if c.cut == nil || c.cut.left == nil {
+		c.s.Fenced(ref.ShardKey, e)
+	}
+	if len(list) == 0 {
 		c.s.Rare("a fence on a shard that was never written")
 	}
+	r := &pb.FenceReply{Shard: shard, Done: true}
 	for _, f := range list {
 		if f.Err != nil {
 			c.s.Rare("a fenced shard can't tell of a stripe")
 		}
-		a.Stripes = append(a.Stripes, simclient.FencedStripe{Seq: f.Seq, Header: f.Header, Kind: errs.KindOf(f.Err)})
+		r.Stripes = append(r.Stripes, &pb.FencedStripe{Seq: uint64(f.Seq), Header: f.Header, Kind: uint32(errs.KindOf(f.Err))})
 	}
-	return a
+	return r
+}
+
+// job runs work in a new client of the server's process, under a session of its own.
+func (c *chunkServer) job(o simclient.Options, work func(*simclient.Client) error, done func(error)) {
+	j := c.s.newClient(&c.Process, o)
+	c.janitors = append(c.janitors, j)
+	j.Go(func() {
+		err := j.Open()
+		if err == nil {
+			err = work(j)
+			_ = j.Close() // work has closed its volume
+		}
+		done(err)
+	})
 }
 
 // recover has a janitor recover a volume, and answers when it is done.
 func (c *chunkServer) recover(v layout.VolumeID, done func(error)) {
-	j := c.s.newClient(&c.Process, simclient.Options{Owner: c.String() + "'s janitor", Janitor: true, MemoryCap: memoryCap})
-	c.janitors = append(c.janitors, j)
-	j.Go(func(f *simclient.Fiber) {
-		err := j.Open(f)
-		if err == nil {
-			_, err = j.Recover(f, v)
-		}
+	c.job(simclient.Options{Owner: layout.RecoveryOwner(c.String())}, func(j *simclient.Client) error {
+		err := j.Recover(v)
 		c.s.Note("janitor", uint64(c.number), uint64(v), uint64(errs.KindOf(err)))
-		done(err)
-		_ = j.Close(f)
-	})
+		return err
+	}, done)
 }
 
 // clean has a janitor clean a volume, and answers when it is done.
 func (c *chunkServer) clean(v layout.VolumeID, done func(error)) {
-	j := c.s.newClient(&c.Process, simclient.Options{Owner: c.String() + "'s janitor", Janitor: true, MemoryCap: memoryCap, Clean: c.s.habits.cleaning()})
-	c.janitors = append(c.janitors, j)
-	j.Go(func(f *simclient.Fiber) {
-		err := j.Open(f)
-		if err == nil {
-			_, err = j.CleanVolume(f, v)
-		}
+	c.job(simclient.Options{Owner: c.String() + "'s janitor", Janitor: true, Clean: c.s.habits.cleaning()}, func(j *simclient.Client) error {
+		err := j.CleanVolume(v)
 		c.s.Note("janitor cleaned", uint64(c.number), uint64(v), uint64(errs.KindOf(err)))
 		switch errs.KindOf(err) {
 		case errs.OK:
@@ -192,9 +199,8 @@ func (c *chunkServer) clean(v layout.VolumeID, done func(error)) {
 		case errs.LeaseLost, errs.StaleEpoch:
 			c.s.Rare("a janitor that cleans gave way")
 		}
-		done(err)
-		_ = j.Close(f)
-	})
+		return err
+	}, done)
 }
 
 // answers checks that a shard which answered has the generation that was asked for.

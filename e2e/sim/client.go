@@ -1,7 +1,10 @@
 package sim
 
 import (
+	"strconv"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"strake/client/simclient"
 	"strake/e2e/sim/des"
@@ -17,8 +20,14 @@ type world struct {
 }
 
 func (w world) MetaServers() int { return metaServers }
-func (w world) Meta(server int, request any, done func(any, error)) {
+func (w world) Meta(server int, request proto.Message, done func(any, error)) {
 	w.s.metaCall(w.Process, server, request, done)
+}
+
+// ServerAt implements simclient.World. A chunk server's address is its number.
+func (w world) ServerAt(addr string) layout.ServerID {
+	number, _ := strconv.Atoi(addr) // register made it
+	return w.s.chunks[number].id
 }
 
 func (w world) Chunk(server layout.ServerID, request any, done func(*simclient.ChunkReply, error)) {
@@ -53,13 +62,12 @@ func (w watcher) Decided(v layout.VolumeID, e layout.Epoch, d simclient.Decision
 
 // newClient makes a client in a process.
 func (s *Sim) newClient(p *des.Process, o simclient.Options) *simclient.Client {
-	o.Builder, o.Coders, o.Fibers = s.bench.builder, &s.bench.coders, &s.bench.fibers
+	o.Builder, o.Coders, o.Pool, o.MemoryCap = s.bench.builder, &s.bench.coders, &s.bench.pool, memoryCap
 	return simclient.New(world{s, p}, watcher{s, p}, o)
 }
 
 // addClient adds a client process that has not started.
 func (s *Sim) addClient(at des.Node, o simclient.Options) *workload.Client {
-	o.MemoryCap = memoryCap
 	p := workload.NewClient(s.Oracle, len(s.clients), at, func(p *des.Process) *simclient.Client { return s.newClient(p, o) })
 	s.clients = append(s.clients, p)
 	return p
@@ -91,13 +99,13 @@ func (s *Sim) drawHabits() (h habits) {
 
 // cleaning is how the seed's clients clean: volumes are small, so little is left alone.
 func (h habits) cleaning() simclient.Cleaning {
-	return simclient.Cleaning{Every: h.cleanEvery, Rows: h.rows, Busy: simclient.Goal{Start: 400, Stop: 300, Least: leastGarbage},
+	return simclient.Cleaning{Interval: h.cleanEvery, BatchRows: h.rows, Busy: simclient.Goal{Start: 400, Stop: 300, Least: leastGarbage},
 		Idle: simclient.Goal{Start: 100, Stop: 50, Least: leastGarbage}}
 }
 
 // thorough is how a checker cleans, when it is time to: down to a twentieth.
 func (h habits) thorough() simclient.Cleaning {
 	c := h.cleaning()
-	c.Every, c.Idle = 0, simclient.Goal{Start: 50, Stop: 50, Least: leastGarbage}
+	c.Interval, c.Idle = 0, simclient.Goal{Start: 50, Stop: 50, Least: leastGarbage}
 	return c
 }

@@ -115,7 +115,7 @@ func (s *Sim) asChecker(work func(x *workload.Script)) {
 	done := false
 	s.addClient(s.clients[0].Node, simclient.Options{Owner: "checker", Clean: s.habits.thorough()}).Launch(func(x *workload.Script) {
 		work(x)
-		_ = x.Client.Cell.Close(x.Fiber)
+		_ = x.Client.Cell.Close()
 		done = true
 	})
 	s.Run(s.Now+settleLimit, func() bool { return done })
@@ -207,13 +207,13 @@ func (s *Sim) heads() (list []*oracle.History) {
 func (s *Sim) readFrozen(x *workload.Script) {
 	for _, name := range workload.Names {
 		for _, n := range s.Visible(name) {
-			v, err := x.Client.Cell.OpenSnapshot(x.Fiber, n.Volume.Name, n.Name)
+			v, err := x.Client.Cell.OpenSnapshot(n.Volume.Name, n.Name)
 			if err != nil {
 				s.Fail("P5: snapshot %d of volume %d can't be opened in a healed cell: %v", n.ID, n.Volume.ID, err)
 				return
 			}
-			s.ReadSnapshot(x.Fiber, v, 0, layout.BlockCount(s.Blocks))
-			_ = v.Close(x.Fiber)
+			s.ReadSnapshot(v, 0, layout.BlockCount(s.Blocks))
+			_ = v.Close()
 		}
 	}
 }

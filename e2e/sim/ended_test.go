@@ -38,20 +38,20 @@ func TestARemovedSnapshotMayGoWithItsReadersSession(t *testing.T) {
 	s.build()
 	s.asUser(t, func(x *workload.Script) {
 		s.writeSome(x, workload.Names[0])
-		if err := x.Client.Cell.CreateSnapshot(x.Fiber, workload.Names[0], "s"); err != nil {
+		if err := x.Client.Cell.CreateSnapshot(workload.Names[0], "s"); err != nil {
 			t.Errorf("create the snapshot: %v", err)
 		}
-		v, err := x.Client.Cell.OpenSnapshot(x.Fiber, workload.Names[0], "s")
+		v, err := x.Client.Cell.OpenSnapshot(workload.Names[0], "s")
 		if err != nil {
 			t.Errorf("open the snapshot: %v", err)
 			return
 		}
-		if err := x.Client.Cell.RemoveVolume(x.Fiber, workload.Names[0]); err != nil {
+		if err := x.Client.Cell.RemoveVolume(workload.Names[0]); err != nil {
 			t.Errorf("remove the volume: %v", err)
 		}
 		all := layout.BlockCount(s.Blocks)
 		x.Sleep(calm, calm)
-		s.ReadSnapshot(x.Fiber, v, 0, all)
+		s.ReadSnapshot(v, 0, all)
 		if err := s.Err; err != nil || s.Snapshots[v.Snapshot()].Gone {
 			t.Errorf("the snapshot has a reader: %v", err)
 		}
@@ -61,10 +61,10 @@ func TestARemovedSnapshotMayGoWithItsReadersSession(t *testing.T) {
 			}
 		})
 		x.Sleep(calm, calm)
-		if err := v.Read(x.Fiber, make([]byte, all.Bytes()), 0); err == nil {
+		if err := v.Read(make([]byte, all.Bytes()), 0); err == nil {
 			t.Error("what the snapshot held is still there")
 		}
-		s.ReadSnapshot(x.Fiber, v, 0, all)
+		s.ReadSnapshot(v, 0, all)
 	})
 }
 
@@ -78,10 +78,10 @@ func TestPurgedVolumesAreWaitedFor(t *testing.T) {
 	s.build()
 	s.asUser(t, func(x *workload.Script) {
 		s.writeSome(x, workload.Names[0])
-		if err := x.Client.Cell.CreateSnapshot(x.Fiber, workload.Names[0], "s"); err != nil {
+		if err := x.Client.Cell.CreateSnapshot(workload.Names[0], "s"); err != nil {
 			t.Errorf("create the snapshot: %v", err)
 		}
-		if err := x.Client.Cell.CloneVolume(x.Fiber, workload.Names[0], "s", workload.Names[workload.Clone]); err != nil {
+		if err := x.Client.Cell.CloneVolume(workload.Names[0], "s", workload.Names[workload.Clone]); err != nil {
 			t.Errorf("clone it: %v", err)
 		}
 		s.writeSome(x, workload.Names[0])
@@ -89,7 +89,7 @@ func TestPurgedVolumesAreWaitedFor(t *testing.T) {
 		if !s.settled() {
 			t.Errorf("not settled: %s", s.unsettled())
 		}
-		if err := x.Client.Cell.RemoveVolume(x.Fiber, workload.Names[0]); err != nil {
+		if err := x.Client.Cell.RemoveVolume(workload.Names[0]); err != nil {
 			t.Errorf("remove the volume: %v", err)
 		}
 		if s.settled() {

@@ -17,17 +17,17 @@ const mostRounds = 6
 // cleanAll cleans every volume.
 func (s *Sim) cleanAll(x *workload.Script) {
 	for _, h := range s.heads() {
-		v, err := x.Client.Cell.OpenWriter(x.Fiber, h.Name, true)
+		v, err := x.Client.Cell.OpenWriter(h.Name, true)
 		if err != nil {
 			s.Fail("volume %d can't be opened for cleaning in a healed cell: %v", h.ID, err)
 			return
 		}
 		s.Opened(v)
-		r, err := v.Clean(x.Fiber)
-		if err != nil || r.Rounds > mostRounds {
-			s.Fail("garbage: volume %d: cleaning ended after %d rounds with %d bytes of garbage: %v", h.ID, r.Rounds, r.Garbage, err)
+		r, rounds, err := v.Clean()
+		if err != nil || rounds > mostRounds {
+			s.Fail("garbage: volume %d: cleaning ended after %d rounds with %d bytes of garbage: %v", h.ID, rounds, r.Garbage, err)
 		}
-		if err := v.Close(x.Fiber); err != nil {
+		if err := v.Close(); err != nil {
 			s.Fail("volume %d can't be closed after cleaning: %v", h.ID, err)
 		}
 		s.checkGarbage(h)

@@ -19,7 +19,7 @@ func TestATurnMayOpenWhatARollbackMade(t *testing.T) {
 	over := false
 	s.clients[0].Launch(func(x *workload.Script) {
 		for _, name := range workload.Names[:workload.Clone] {
-			if err := x.Client.Cell.CreateSnapshot(x.Fiber, name, "s"); err != nil {
+			if err := x.Client.Cell.CreateSnapshot(name, "s"); err != nil {
 				t.Errorf("create snapshot of %s: %v", name, err)
 			}
 		}
@@ -30,7 +30,8 @@ func TestATurnMayOpenWhatARollbackMade(t *testing.T) {
 				}
 			})
 		}
-		over = x.Compete()
+		x.Compete()
+		over = true
 	})
 	s.Run(timeLimit, func() bool { return over })
 	opened := 0

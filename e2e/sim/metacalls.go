@@ -24,7 +24,7 @@ import (
 
 // metaCall sends a request of the metadata API to a metadata server. done gets the answer,
 // if one comes.
-func (s *Sim) metaCall(from *des.Process, server int, request any, done func(any, error)) {
+func (s *Sim) metaCall(from *des.Process, server int, request proto.Message, done func(any, error)) {
 	life, at := from.Incarnation, s.meta.replicas[server]
 	reply := func(r any, err error) {
 		s.net.Send(at.Node, from.Node, des.KindMeta, true, func() {
@@ -43,16 +43,12 @@ func (s *Sim) metaCall(from *des.Process, server int, request any, done func(any
 }
 
 // serve calls the handler that gRPC would call: XRequest goes to the method X.
-func (t *term) serve(request any) (any, error) {
-	message, ok := request.(proto.Message)
-	if !ok {
-		return t.serveLegacy(request)
-	}
-	name := strings.TrimSuffix(string(message.ProtoReflect().Descriptor().Name()), "Request")
+func (t *term) serve(request proto.Message) (any, error) {
+	name := strings.TrimSuffix(string(request.ProtoReflect().Descriptor().Name()), "Request")
 	for _, method := range pb.Meta_ServiceDesc.Methods {
 		if method.MethodName == name {
 			t.requested(request)
-			reply, err := method.Handler(t.server, context.Background(), func(in any) error { proto.Merge(in.(proto.Message), message); return nil }, nil)
+			reply, err := method.Handler(t.server, context.Background(), func(in any) error { proto.Merge(in.(proto.Message), request); return nil }, nil)
 			t.answered(request, reply, err)
 			return reply, err
 		}

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"strake/chunkd/janitor"
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
@@ -258,7 +260,7 @@ func (c *chunkServer) removeLeftover(ref *pb.ShardRef, remove func(frame.ShardRe
 }
 
 // askFor asks the leader; the answer may be lost, and then lost runs.
-func (c *chunkServer) askFor(request any, answered func(any, error), lost func()) {
+func (c *chunkServer) askFor(request proto.Message, answered func(any, error), lost func()) {
 	over := false
 	c.ask(request, func(r any, err error) {
 		if !over {

@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"strake/chunkd/store"
 	"strake/client/simclient"
 	"strake/e2e/sim/disk"
@@ -19,7 +21,7 @@ const (
 
 // ask sends a request to the leader as far as it is known. No answer: done is
 // not called.
-func (c *chunkServer) ask(request any, done func(any, error)) {
+func (c *chunkServer) ask(request proto.Message, done func(any, error)) {
 	c.s.metaCall(&c.Process, c.leader, request, func(r any, err error) {
 		if moved, ok := err.(simclient.NotLeader); ok {
 			if c.leader = (c.leader + 1) % metaServers; moved.Leader >= 0 {

@@ -12,14 +12,14 @@ func (s *Sim) letGo() {
 	s.asChecker(func(x *workload.Script) {
 		for _, name := range workload.Names {
 			for _, n := range s.Visible(name) {
-				if err := x.Client.Cell.RemoveSnapshot(x.Fiber, n.Volume.Name, n.Name); err != nil {
+				if err := x.Client.Cell.RemoveSnapshot(n.Volume.Name, n.Name); err != nil {
 					s.Fail("snapshot %d of volume %d can't be removed in a healed cell: %v", n.ID, n.Volume.ID, err)
 					return
 				}
 			}
 		}
 		for _, h := range s.heads() {
-			if err := x.Client.Cell.FlattenVolume(x.Fiber, h.Name); err != nil && errs.KindOf(err) != errs.NotFound {
+			if err := x.Client.Cell.FlattenVolume(h.Name); err != nil && errs.KindOf(err) != errs.NotFound {
 				s.Fail("volume %d can't be flattened in a healed cell: %v", h.ID, err)
 				return
 			}

@@ -47,12 +47,11 @@ type Bench struct {
 	plant   disk.Factory
 	coders  erasure.Set
 	builder *build.Builder
-	fibers  simclient.Pool
 	pool    fiber.Pool
 }
 
 // Close ends what the bench keeps.
-func (b *Bench) Close() { b.fibers.Close(); b.pool.Close() }
+func (b *Bench) Close() { b.pool.Close() }
 
 // NewBench makes an empty bench.
 func NewBench() *Bench {

@@ -4,7 +4,7 @@
 // a constant, and the compiler drops the bug.
 //
 // To plant one more: add it to the list in bugs.go, write
-// `if planted.Is(planted.YourBug) { … }` where it belongs, and run
+// `if planted.Is(planted.YourBug) { … }` where it belongs, in one shipped package, and run
 // `make test-the-tester`. Nothing else knows the list; the seeded cluster's
 // checkers must not know a bug.
 //

@@ -34,6 +34,7 @@ func TestTree(t *testing.T) {
 	check("NothingIsPutOff", ruleNothingIsPutOff(all))
 	check("OnlyMainExits", ruleOnlyMainExits(all))
 	check("NoInit", ruleNoInit(all))
+	check("BugsArePlantedOnce", ruleBugsArePlantedOnce(all))
 }
 
 // TestGeneratedCodeIsFresh makes the protobuf code again and compares.
@@ -81,6 +82,8 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"a large package", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", maxPackageLines), rulePackagesAreSmall, "4001 lines"},
 		{"work put off", "ctl/x.go", "package ctl\n\n// " + unfinishedMark + ": later\n", ruleNothingIsPutOff, unfinishedMark},
 		{"a library exits", "ctl/x.go", "package ctl\nimport \"os\"\nfunc f() { os.Exit(1) }\n", ruleOnlyMainExits, "only main exits"},
+		{"a bug in the simulator", "e2e/sim/x.go", "package sim\nvar _ = planted.Is(planted.X)\n", ruleBugsArePlantedOnce, "in the simulator"},
+		{"a bug that is not planted", "internal/planted/bugs.go", "package planted\nconst X = 1\n", ruleBugsArePlantedOnce, "in 0 packages"},
 		{"an init", "ctl/x.go", "package ctl\nfunc init() {}\n", ruleNoInit, "no init"},
 	}
 	for _, c := range cases {

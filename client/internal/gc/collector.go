@@ -87,9 +87,16 @@ type Config struct {
 	Buffers  *buffer.Pool
 	// OthersReading reports whether foreground reads compete for the volume's devices.
 	OthersReading func(now time.Time) bool
-	// RoundDone is called after each round with the number of segments that it emptied, and
-	// whether a snapshot still holds one of them.
-	RoundDone func(emptied int, held bool)
+	// RoundDone is called after each round that succeeded.
+	RoundDone func(Round)
+}
+
+// Round describes a finished round.
+type Round struct {
+	Emptied int  // segments
+	Held    bool // a snapshot still holds one of them
+	Raced   bool // a write replaced a block while it was being relocated
+	Flat    bool // the root declares the clone independent of its ancestors
 }
 
 // Report is the result of a collection. Sizes are in bytes.
@@ -220,12 +227,12 @@ func (c *Collector) runRound(ctx context.Context, r *round, report *Report) (mov
 		return moved, err
 	}
 	// A round that ran out of space still gets its root, which may free some.
-	c.cfg.Writer.MovePages(r.mapSegments, r.flat)
+	c.cfg.Writer.MovePages(r.mapSegments, r.Flat)
 	c.cfg.Writer.CloseCold() // so that the next round finds it sealed, and counts it
 	if err = cmp.Or(c.cfg.Writer.Checkpoint(ctx), err); err == nil {
-		emptied := len(r.victims) + len(r.dead) - c.failures
-		report.Segments += emptied
-		c.cfg.RoundDone(emptied, r.held)
+		r.Emptied = len(r.victims) + len(r.dead) - c.failures
+		report.Segments += r.Emptied
+		c.cfg.RoundDone(r.Round)
 	}
 	return moved, err
 }

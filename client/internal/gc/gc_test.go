@@ -48,7 +48,7 @@ func newModel(live ...layout.BlockCount) *model {
 func (m *model) start(interval time.Duration) *Collector {
 	return Start(Config{Policy: Policy{Interval: interval}, RT: task.Real, Log: slog.New(slog.DiscardHandler), Volume: 1, Geometry: geometry,
 		Catalog: m, Map: m, Reader: m, Writer: m, Buffers: &buffer.Pool{},
-		OthersReading: func(time.Time) bool { return m.readers }, RoundDone: func(int, bool) {}})
+		OthersReading: func(time.Time) bool { return m.readers }, RoundDone: func(Round) {}})
 }
 
 func (m *model) Volume(context.Context, layout.VolumeID) (*pb.Volume, error) { return m.info, nil }
@@ -136,11 +136,12 @@ func TestACorruptVictimIsSkippedAndTriedAgainLater(t *testing.T) {
 func TestACollectionWaitsForSpaceButNotForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newModel(8)
-		m.noSpace = spaceTries + 3
+		m.noSpace = 1000
 		c := m.start(0)
-		if _, err := c.Collect(t.Context()); errs.KindOf(err) != errs.NoSpace {
-			t.Errorf("got %v", err)
+		if r := m.wantLeft(t, c, 1); r.Garbage == 0 {
+			t.Errorf("no garbage is reported: %+v", r)
 		}
+		m.noSpace = 1
 		m.wantLeft(t, c)
 	})
 }

@@ -21,12 +21,11 @@ const (
 
 // round is the work up to the next map root.
 type round struct {
+	Round
 	victims     []layout.SegmentID // whose live blocks are relocated
 	dead        []layout.SegmentID // without live blocks: the root alone frees them
 	mapSegments []layout.SegmentID // whose pages are written again
 	urgent      bool               // empty one victim after the other, at the full rate
-	flat        bool               // the root declares the clone independent of its ancestors
-	held        bool               // a snapshot still holds one of the victims
 }
 
 func (r *round) isEmpty() bool { return len(r.victims)+len(r.dead)+len(r.mapSegments) == 0 }
@@ -106,7 +105,7 @@ func (c *Collector) planCleaning(u *usage, s *state) round {
 		if v.Live == 0 {
 			r.dead = append(r.dead, v.ID)
 		} else {
-			r.victims, r.held = append(r.victims, v.ID), r.held || v.Held
+			r.victims, r.Held = append(r.victims, v.ID), r.Held || v.Held
 		}
 	}
 	r.mapSegments = clean.Vacate(u.pages, c.geometry, extent.MaxMapSegments/2, goal.Least)
@@ -125,7 +124,7 @@ func (c *Collector) planFlattening(u *usage, s *state) *round {
 		}
 		r.victims = append(r.victims, segment.ID)
 	}
-	if r.flat = r.isEmpty(); r.flat && len(u.inherited) > 0 {
+	if r.Flat = r.isEmpty(); r.Flat && len(u.inherited) > 0 {
 		return nil
 	}
 	return r

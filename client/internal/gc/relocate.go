@@ -37,6 +37,7 @@ func (c *Collector) relocate(ctx context.Context, r *round) (moved int64, err er
 			continue
 		}
 		n, wait, writeErr := c.cfg.Writer.Relocate(ctx, batch, data)
+		r.Raced = r.Raced || writeErr == nil && n < blocks
 		if err = writeErr; n > 0 {
 			if moved += n.Bytes(); inFlight != nil {
 				err = cmp.Or(err, inFlight(ctx))

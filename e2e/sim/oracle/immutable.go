@@ -87,23 +87,19 @@ func (o *Oracle) branched(v *state.View, id layout.VolumeID, from layout.Snapsho
 }
 
 // ReadSnapshot reads and checks a part of a snapshot.
-func (o *Oracle) ReadSnapshot(f *simclient.Fiber, v *simclient.Volume, first layout.BlockNumber, count layout.BlockCount) bool {
+func (o *Oracle) ReadSnapshot(v *simclient.Volume, first layout.BlockNumber, count layout.BlockCount) {
 	n := o.Snapshots[v.Snapshot()]
 	data := o.Buffer(count)
-	err := v.Read(f, data, first)
-	if !f.Alive() {
-		return false
-	}
+	err := v.Read(data, first)
 	o.Note("read snapshot", uint64(n.ID), uint64(first), uint64(count), uint64(errs.KindOf(err)))
 	if err != nil {
 		if o.Healed || o.kept(n, v) && (errs.KindOf(err) == errs.NotFound || o.Unexplained(err)) {
 			o.Fail("P5: snapshot %d of volume %d can't be read: %v", n.ID, n.Volume.ID, err)
 		}
-		return true
+		return
 	}
 	o.checkSnapshot(n, first, data)
 	o.buffers = append(o.buffers, data)
-	return true
 }
 
 // kept reports whether a handle must still show its snapshot. A removed snapshot goes with

@@ -31,7 +31,8 @@ func (p *Client) Start() {
 	}
 	p.o.Note("client starts", uint64(p.Number))
 	p.Launch(func(x *Script) {
-		for !p.o.Healed && x.step() {
+		for !p.o.Healed {
+			x.step()
 		}
 	})
 }
@@ -39,25 +40,20 @@ func (p *Client) Start() {
 // Launch starts an incarnation that opens a session and then calls work.
 func (p *Client) Launch(work func(*Script)) {
 	p.Up, p.Cell = true, p.connect(&p.Process)
-	p.Cell.Go(func(f *simclient.Fiber) {
-		for p.Cell.Open(f) != nil {
-			if !p.sleep(f, 200*time.Millisecond) {
-				return
-			}
+	p.Cell.Go(func() {
+		x := &Script{Client: p, o: p.o, answered: make(chan struct{}, 1)}
+		for p.Cell.Open() != nil {
+			x.Sleep(200*time.Millisecond, 200*time.Millisecond)
 		}
-		work(&Script{Client: p, o: p.o, Fiber: f})
+		work(x)
 	})
 }
 
-// Kill ends the process at once.
+// Kill ends the process at once. Its script does not return from the call that it is in.
 func (p *Client) Kill() {
 	if !p.Up {
 		return
 	}
 	p.Cell.Kill()
 	p.End()
-}
-
-func (p *Client) sleep(f *simclient.Fiber, d time.Duration) bool {
-	return f.Wait(func(done func()) { p.After(d, done) })
 }

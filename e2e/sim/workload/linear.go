@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"context"
 	"time"
 
 	linear "strake/e2e/history"
@@ -16,7 +17,7 @@ import (
 const linearScratch = 32
 
 // Compete reads or writes one block, and takes the volume over first if necessary.
-func (x *Script) Compete() bool {
+func (x *Script) Compete() {
 	at := x.o.Rand.IntN(2)
 	x.o.Ops++
 	h := &x.open[at]
@@ -24,60 +25,49 @@ func (x *Script) Compete() bool {
 		*h = handle{}
 	}
 	if h.v == nil {
-		v, err := x.Client.Cell.OpenWriter(x.Fiber, Names[at], x.o.Chance(400))
-		if x.dead() {
-			return false
-		}
+		v, err := x.Client.Cell.OpenWriter(Names[at], x.o.Chance(400))
 		if err != nil {
-			return x.Sleep(20*time.Millisecond, 300*time.Millisecond)
+			x.Sleep(20*time.Millisecond, 300*time.Millisecond)
+			return
 		}
 		*h = handle{v, x.o.Opened(v)}
 	}
 	block := layout.BlockNumber(x.o.Rand.IntN(oracle.LinearBlocks))
-	ok := false
 	if x.o.Chance(500) {
-		ok = x.readOne(h, block)
+		x.readOne(h, block)
 	} else {
-		ok = x.writeOne(h, block, x.o.Linear)
-	}
-	if !ok {
-		return false
+		x.writeOne(h, block, x.o.Linear)
 	}
 	if x.o.Chance(150) {
-		return x.close(at)
+		x.close(at)
+		return
 	}
-	return x.Sleep(0, 30*time.Millisecond)
+	x.Sleep(0, 30*time.Millisecond)
 }
 
 func (h *handle) name(b layout.BlockNumber) uint64 { return oracle.BlockName(h.v.ID, b) }
 
 // readOne reads a block; the read counts when a durable write after it proves that
 // the lease was still held.
-func (x *Script) readOne(h *handle, b layout.BlockNumber) bool {
+func (x *Script) readOne(h *handle, b layout.BlockNumber) {
 	op := x.o.Linear.Read(x.Client.Number, h.name(b))
 	r := x.o.Volume(h.v.ID).BeginRead(h.v, h.w, b, 1)
 	data := make([]byte, layout.BlockSize)
-	err := h.v.Read(x.Fiber, data, b)
-	if x.dead() {
-		return false
-	}
+	err := h.v.Read(data, b)
 	got, _ := oracle.VersionOf(data, x.o.Volume(h.v.ID).Stamp, b)
 	r.End(data, err)
 	if err != nil {
-		return true
+		return
 	}
-	if !x.writeOne(h, layout.BlockNumber(linearScratch+x.Client.Number), nil) {
-		return false
-	}
+	x.writeOne(h, layout.BlockNumber(linearScratch+x.Client.Number), nil)
 	if x.last == nil {
 		op.Done(got)
 		x.o.Rare("a linearizable read")
 	}
-	return true
 }
 
 // writeOne writes a block durably and waits for it; what came of it is in last.
-func (x *Script) writeOne(h *handle, b layout.BlockNumber, log *linear.Log) bool {
+func (x *Script) writeOne(h *handle, b layout.BlockNumber, log *linear.Log) {
 	his := x.o.Volume(h.v.ID)
 	from, number := his.Submit(h.w, b, 1, false)
 	data := make([]byte, layout.BlockSize)
@@ -87,21 +77,17 @@ func (x *Script) writeOne(h *handle, b layout.BlockNumber, log *linear.Log) bool
 		op = log.Write(x.Client.Number, h.name(b), uint64(number))
 	}
 	w := h.w
-	var refused error
-	alive := x.Fiber.Wait(func(done func()) {
-		refused = h.v.Write(b, data, true, func(err error) {
-			his.AnsweredWrite(w, from, 1, true, err)
-			x.last = err
-			done()
-		})
-		if refused != nil {
-			his.Withdraw(w, from, 1)
-			x.last = refused
-			done()
-		}
+	done := make(chan struct{})
+	refused := h.v.Write(b, data, true, func(err error) {
+		his.AnsweredWrite(w, from, 1, true, err)
+		x.last = err
+		close(done)
 	})
-	if !alive || x.dead() {
-		return false
+	if refused != nil {
+		his.Withdraw(w, from, 1)
+		x.last = refused
+	} else {
+		_ = x.Client.Cell.Wait(context.Background(), done) // the context never ends
 	}
 	if op != nil && x.last == nil {
 		op.Done(0)
@@ -109,5 +95,4 @@ func (x *Script) writeOne(h *handle, b layout.BlockNumber, log *linear.Log) bool
 	} else if op != nil && refused != nil {
 		op.Refused()
 	}
-	return true
 }

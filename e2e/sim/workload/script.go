@@ -1,12 +1,14 @@
 package workload
 
 import (
+	"context"
 	"time"
 
 	"strake/client/simclient"
 	"strake/e2e/sim/oracle"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/task"
 )
 
 const (
@@ -16,13 +18,12 @@ const (
 
 // Script is the sequence of random operations of one incarnation.
 type Script struct {
-	Client  *Client
-	o       *oracle.Oracle
-	Fiber   *simclient.Fiber
-	open    [len(Names)]handle
-	waiting int    // writes that are not answered
-	fewer   func() // told when one is
-	last    error  // what came of the last durable write
+	Client   *Client
+	o        *oracle.Oracle
+	open     [len(Names)]handle
+	waiting  int           // writes that are not answered
+	answered chan struct{} // notified when one is
+	last     error         // what came of the last durable write
 }
 
 // handle is a volume open for writing.
@@ -32,80 +33,83 @@ type handle struct {
 }
 
 // Sleep waits for a random time between lo and hi.
-func (x *Script) Sleep(lo, hi time.Duration) bool {
-	return x.Client.sleep(x.Fiber, x.o.Between(lo, hi))
+func (x *Script) Sleep(lo, hi time.Duration) {
+	_ = x.Client.Cell.Sleep(context.Background(), x.o.Between(lo, hi)) // the context never ends
 }
 
-// step does one operation and rests; false: the process died.
-func (x *Script) step() bool {
+// step does one operation and rests.
+func (x *Script) step() {
 	if x.Client.Number == Administrator {
-		return x.administer()
+		x.administer()
+		return
 	}
 	if x.o.Linear != nil {
-		return x.Compete()
+		x.Compete()
+		return
 	}
 	at := x.Client.Number
 	if at == Rival {
 		at = x.o.Rand.IntN(2)
 	}
 	x.o.Ops++
-	if !x.do(at) {
-		return false
-	}
+	x.do(at)
 	if x.o.Chance(850) {
-		return x.Sleep(0, 3*time.Millisecond)
+		x.Sleep(0, 3*time.Millisecond)
+		return
 	}
-	return x.Sleep(50*time.Millisecond, 600*time.Millisecond)
+	x.Sleep(50*time.Millisecond, 600*time.Millisecond)
 }
 
-func (x *Script) do(at int) bool {
+func (x *Script) do(at int) {
 	h := &x.open[at]
 	if h.v != nil && h.v.Err() != nil {
 		*h = handle{} // deposed
 	}
 	if h.v == nil {
-		return x.start(at)
+		x.start(at)
+		return
 	}
 	switch n := x.o.Rand.IntN(100); {
 	case n < 52:
-		return x.write(h)
+		x.write(h)
 	case n < 60:
-		return x.discard(h)
+		x.discard(h)
 	case n < 74:
-		return x.flush(h)
+		x.flush(h)
 	case n < 90:
-		return x.read(h)
+		x.read(h)
 	case n < 94:
 		x.checkpoint(h)
 	case n < 97:
-		return x.close(at)
+		x.close(at)
 	default:
-		return x.peek(at)
+		x.peek(at)
 	}
-	return true
 }
 
 // start opens the volume: the rival mostly reads it, or takes it by force.
-func (x *Script) start(at int) bool {
+func (x *Script) start(at int) {
 	force := x.o.Chance(150)
 	if x.Client.Number == Rival {
 		if !x.o.Chance(80) {
-			return x.peek(at)
+			x.peek(at)
+			return
 		}
 		force = true
 		x.o.Rare("a volume taken over by force")
 	}
-	v, err := x.Client.Cell.OpenWriter(x.Fiber, Names[at], force)
+	v, err := x.Client.Cell.OpenWriter(Names[at], force)
 	x.o.Note("open", uint64(x.Client.Number), uint64(at), uint64(errs.KindOf(err)))
 	if err != nil {
-		return x.Sleep(100*time.Millisecond, time.Second)
+		x.Sleep(100*time.Millisecond, time.Second)
+		return
 	}
 	x.open[at] = handle{v, x.o.Opened(v)}
-	return x.verify(x.o.Volume(v.ID), v, x.open[at].w)
+	x.verify(x.o.Volume(v.ID), v, x.open[at].w)
 }
 
 // verify reads a volume that was just opened, all of it at times.
-func (x *Script) verify(h *oracle.History, v *simclient.Volume, w *oracle.Writer) bool {
+func (x *Script) verify(h *oracle.History, v *simclient.Volume, w *oracle.Writer) {
 	first, count := layout.BlockNumber(0), layout.BlockCount(x.o.Blocks)
 	if !x.o.Chance(100) {
 		count = layout.BlockCount(x.o.Blocks / 8)
@@ -113,27 +117,19 @@ func (x *Script) verify(h *oracle.History, v *simclient.Volume, w *oracle.Writer
 	}
 	r := h.BeginRead(v, w, first, count)
 	data := x.o.Buffer(count)
-	err := v.Read(x.Fiber, data, first)
-	if x.dead() {
-		return false
-	}
+	err := v.Read(data, first)
 	r.End(data, err)
-	return true
 }
 
-func (x *Script) dead() bool { return !x.Client.Up || !x.Fiber.Alive() }
-
 // peek opens a volume for reading, and reads.
-func (x *Script) peek(at int) bool {
-	v, err := x.Client.Cell.OpenReader(x.Fiber, Names[at])
-	if x.dead() {
-		return false
-	}
+func (x *Script) peek(at int) {
+	v, err := x.Client.Cell.OpenReader(Names[at])
 	x.o.Note("open reader", uint64(x.Client.Number), uint64(at), uint64(errs.KindOf(err)))
 	if err != nil {
-		return x.Sleep(50*time.Millisecond, 500*time.Millisecond)
+		x.Sleep(50*time.Millisecond, 500*time.Millisecond)
+		return
 	}
-	return x.verify(x.o.Volume(v.ID), v, nil)
+	x.verify(x.o.Volume(v.ID), v, nil)
 }
 
 // draw chooses a range: mostly small ones.
@@ -152,122 +148,97 @@ func (x *Script) draw() (first layout.BlockNumber, count int) {
 }
 
 // write submits a write; at times it waits for it, or asks for FUA.
-func (x *Script) write(h *handle) bool {
+func (x *Script) write(h *handle) {
 	first, count := x.draw()
 	his := x.o.Volume(h.v.ID)
 	from, number := his.Submit(h.w, first, count, false)
 	data := make([]byte, layout.BlockCount(count).Bytes())
 	oracle.Fill(data, his.Stamp, first, uint64(number))
 	durable := x.o.Chance(80)
-	return x.submitted(h, from, count, durable, func(done func(error)) error { return h.v.Write(first, data, durable, done) })
+	x.submitted(h, from, count, durable, func(done func(error)) error { return h.v.Write(first, data, durable, done) })
 }
 
-func (x *Script) discard(h *handle) bool {
+func (x *Script) discard(h *handle) {
 	first, count := x.draw()
 	zero := x.o.Chance(400)
 	from, _ := x.o.Volume(h.v.ID).Submit(h.w, first, count, true)
-	return x.submitted(h, from, count, false, func(done func(error)) error {
+	x.submitted(h, from, count, false, func(done func(error)) error {
 		return h.v.Discard(first, layout.BlockCount(count), zero, done)
 	})
 }
 
 // submitted submits an operation, and waits while too many are in flight.
-func (x *Script) submitted(h *handle, from, count int, durable bool, hand func(done func(error)) error) bool {
+func (x *Script) submitted(h *handle, from, count int, durable bool, hand func(done func(error)) error) {
 	his, w := x.o.Volume(h.v.ID), h.w
 	x.waiting++
 	err := hand(func(err error) {
 		his.AnsweredWrite(w, from, count, durable, err)
 		x.waiting--
-		if fewer := x.fewer; fewer != nil {
-			x.fewer = nil
-			fewer()
-		}
+		task.Notify(x.answered)
 	})
 	if err != nil {
 		x.waiting--
 		his.Withdraw(w, from, count)
-		if errs.KindOf(err) == errs.Overloaded {
-			x.o.Rare("a write refused at the memory cap")
-			return h.v.Room(x.Fiber)
-		}
-		return true
+		return
 	}
 	most := mostWaiting
 	if x.o.Chance(300) {
 		most = 0
 	}
 	for x.waiting > most {
-		if !x.Fiber.Wait(func(done func()) { x.fewer = done }) {
-			return false
-		}
+		_ = x.Client.Cell.Wait(context.Background(), x.answered) // the context never ends
 	}
-	return true
 }
 
-func (x *Script) flush(h *handle) bool {
+func (x *Script) flush(h *handle) {
 	his, w := x.o.Volume(h.v.ID), h.w
 	if x.o.Chance(400) {
-		return x.flushAcked(h)
+		x.flushAcked(h)
+		return
 	}
 	before := len(w.Submitted)
-	err := h.v.FlushWait(x.Fiber)
-	if x.dead() {
-		return false
-	}
+	err := h.v.FlushAll()
 	his.AnsweredFlush(w, before, err)
-	return true
 }
 
 // flushAcked flushes the acknowledged writes, and not those in flight.
-func (x *Script) flushAcked(h *handle) bool {
+func (x *Script) flushAcked(h *handle) {
 	acked := h.w.Acked
 	if acked < h.w.LastCut {
 		x.o.Rare("a flush while stripes are in flight")
 	}
-	err := h.v.FlushAcked(x.Fiber)
-	if x.dead() {
-		return false
-	}
+	err := h.v.Flush()
 	x.o.Volume(h.v.ID).AnsweredFlushAcked(h.w, acked, err)
-	return true
 }
 
-func (x *Script) read(h *handle) bool {
+func (x *Script) read(h *handle) {
 	first, count := x.draw()
 	r := x.o.Volume(h.v.ID).BeginRead(h.v, h.w, first, layout.BlockCount(count))
 	data := x.o.Buffer(layout.BlockCount(count))
-	err := h.v.Read(x.Fiber, data, first)
-	if x.dead() {
-		return false
-	}
+	err := h.v.Read(data, first)
 	r.End(data, err)
-	return true
 }
 
 // checkpoint writes the map beside the other operations.
 func (x *Script) checkpoint(h *handle) {
 	v := h.v
-	x.Client.Cell.Go(func(f *simclient.Fiber) {
-		err := v.Checkpoint(f)
+	x.Client.Cell.Go(func() {
+		err := v.Checkpoint()
 		x.o.Note("map checkpoint", uint64(v.ID), uint64(errs.KindOf(err)))
 	})
 }
 
-func (x *Script) close(at int) bool {
+func (x *Script) close(at int) {
 	h := x.open[at]
 	x.open[at] = handle{}
-	err := h.v.Close(x.Fiber)
-	if x.dead() {
-		return false
-	}
+	err := h.v.Close()
 	x.o.Note("close", uint64(x.Client.Number), uint64(h.v.ID), uint64(errs.KindOf(err)))
-	return true
 }
 
 // CheckVolume opens a volume of a healed cell, reads all of it, writes and closes it.
 func (x *Script) CheckVolume(h *oracle.History) {
-	s, p, f := x.o, x.Client, x.Fiber
-	v, err := p.Cell.OpenWriter(f, h.Name, true)
+	s, p := x.o, x.Client
+	v, err := p.Cell.OpenWriter(h.Name, true)
 	if err != nil {
 		s.Fail("P1: volume %d can't be opened in a healed cell: %v", h.ID, err)
 		return
@@ -275,14 +246,14 @@ func (x *Script) CheckVolume(h *oracle.History) {
 	w := s.Opened(v)
 	r := h.BeginRead(v, w, 0, layout.BlockCount(s.Blocks))
 	data := s.Buffer(layout.BlockCount(s.Blocks))
-	err = v.Read(f, data, 0)
+	err = v.Read(data, 0)
 	r.End(data, err)
 	hd := &handle{v, w}
 	for range 3 {
 		x.write(hd)
 	}
 	x.flush(hd)
-	if err := v.Close(f); err != nil {
+	if err := v.Close(); err != nil {
 		s.Fail("volume %d can't be closed in a healed cell: %v", h.ID, err)
 	}
 }

@@ -3,12 +3,10 @@ package client
 import (
 	"context"
 
-	"strake/client/internal/recovery"
 	"strake/client/internal/session"
 	"strake/client/internal/takeover"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/proto/pb"
 )
 
 // RecoverOptions sets how much data loss a manual recovery may accept.
@@ -61,9 +59,9 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 	defer own.Close()
 	var loss *takeover.Loss
 	if o.AcceptLoss {
-		loss = &takeover.Loss{After: layout.Seq(o.LossAfter), Commit: o.Commit, Below: own.below}
+		loss = &takeover.Loss{After: layout.Seq(o.LossAfter), Commit: o.Commit, Below: own.volumes.Below}
 	}
-	out, err := own.takeover.RecoverManually(ctx, n, loss)
+	out, err := own.volumes.Takeover.RecoverManually(ctx, n, loss)
 	lost := out.Plan.Lost
 	r := Recovered{Volume: n.String(), Cut: uint64(out.Plan.Cut), Blocked: out.Blocked, Done: out.Done,
 		LostStripes: lost.Stripes, LostBytes: lost.Blocks * layout.BlockSize, LastLost: uint64(lost.Last)}
@@ -76,12 +74,4 @@ func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions)
 		return r, errs.New(errs.Unavailable, op, "its log is intact up to seq %d, but %s, which recovery cannot repair", r.Cut, r.Lost).WithHint("%s", r.LostHint)
 	}
 	return r, errs.Wrap(err, "%s", op)
-}
-
-// below reads what a volume's log consists of up to its unsealed segments.
-func (c *Cell) below(ctx context.Context, covers layout.Seq, r *pb.OpenVolumeReply) (recovery.Below, error) {
-	v := c.newVolume(r.Volume, nil, 0)
-	defer v.m.Close()
-	v.reader.Salvage = true // servers were waited for
-	return v.m.Below(ctx, covers, r)
 }

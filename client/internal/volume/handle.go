@@ -1,0 +1,148 @@
+package volume
+
+import (
+	"cmp"
+	"context"
+	"sync/atomic"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/extent"
+	"strake/client/internal/gc"
+	"strake/client/internal/reader"
+	"strake/client/internal/takeover"
+	"strake/client/internal/volmap"
+	"strake/client/internal/write"
+	"strake/client/internal/writer"
+	"strake/client/stats"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// Handle is an open volume or snapshot. Its fields do not change once it is open, and it is
+// safe for concurrent use.
+type Handle struct {
+	ID       layout.VolumeID
+	Name     string
+	Class    layout.Class
+	Snapshot *pb.Snapshot // nil for a volume
+
+	Stats  stats.Recorder
+	Map    *volmap.Map
+	Reader reader.Reader
+	Writer *writer.Writer // nil when read-only
+	GC     *gc.Collector  // nil when read-only
+
+	set    *Set
+	closed atomic.Bool   // Close has begun
+	done   chan struct{} // closed when Close has finished
+	err    error         // set before done is closed
+}
+
+// newHandle returns a handle whose map is not loaded yet. Class 0 is the volume's default.
+func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, class layout.Class) *Handle {
+	s.Session.NoteClass(layout.Class(v.Class), cmp.Or(v.ClassName, layout.Class(v.Class).String()))
+	n := layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}
+	if snapshot != nil {
+		n = layout.VolumeName{Tenant: snapshot.Tenant, Volume: snapshot.VolumeName, Snapshot: snapshot.Name}
+	}
+	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.String(), Class: cmp.Or(class, layout.Class(v.Class)), Snapshot: snapshot, set: s, done: make(chan struct{})}
+	h.Stats = stats.Recorder{Meter: s.cfg.Meter, Trace: s.cfg.Trace, ID: h.ID, Name: h.Name, ClassName: s.Session.ClassName}
+	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage}, v)
+	h.Reader = reader.Reader{Shared: s.reading, Stats: &h.Stats, Map: h.Map, ID: h.ID, Name: h.Name, Class: h.Class,
+		Tenant: layout.TenantOf(v.Tenant), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil}
+	return h
+}
+
+// Fetch reads an extent from the chunk servers, in the handle's class.
+func (h *Handle) Fetch(ctx context.Context, dst []byte, e extent.Extent) error {
+	return h.Reader.Fetch(ctx, h.Class, buffer.Vec{dst}, []reader.Piece{{Extent: e}})
+}
+
+func (h *Handle) readPage(ctx context.Context, dst []byte, where extent.Extent) error {
+	err := h.Fetch(ctx, dst, where)
+	if err == nil {
+		h.Stats.MapPages.Add(1)
+	}
+	return err
+}
+
+// startWriter starts the writer and the garbage collector.
+func (h *Handle) startWriter(g takeover.Grant) {
+	s := h.set
+	cfg := writer.Config{Lease: g.Lease, View: g.View, LastSeq: g.Last, Map: h.Map, Class: h.Class,
+		Peers: s.peers, Shared: s.writing, Buffers: &s.buffers, Stats: &h.Stats, ReadBlocks: h.Reader.ReadBlocks,
+		MemoryCap: s.cfg.MemoryCap, MapHeaders: s.cfg.MapHeaders, CloseHeaders: s.cfg.CloseHeaders}
+	if s.cfg.OnAction != nil {
+		cfg.Observe = func(isMap bool, a *write.Action) { s.cfg.OnAction(g.Lease, isMap, a) }
+	}
+	h.Reader.Epoch, h.Reader.Fenced = g.Epoch, func(err error) { h.Writer.Lose(err) }
+	h.Writer = writer.New(cfg)
+	policy := s.cfg.GC
+	if s.Session.Janitor { // it collects once, and closes the volume
+		policy.Interval = 0
+	}
+	h.GC = gc.Start(gc.Config{Policy: policy, RT: s.Session.RT, Log: s.Session.Log, Volume: h.ID, Geometry: h.Writer.Geometry(),
+		Catalog: s.Log, Map: h.Map, Reader: &h.Reader, Writer: h.Writer, Buffers: &s.buffers, OthersReading: s.peers.OthersReading,
+		RoundDone: func(r gc.Round) {
+			if h.Stats.Cleaned.Add(uint64(r.Emptied)); s.cfg.OnRound != nil {
+				s.cfg.OnRound(r)
+			}
+		}})
+}
+
+// stopWriter ends their tasks. Writes and flushes in flight get err.
+func (h *Handle) stopWriter(err error) {
+	h.Writer.Abort(err)
+	h.GC.Stop(context.Background())
+	h.Writer.Wait()
+}
+
+// Closed reports whether Close has been called.
+func (h *Handle) Closed() bool { return h.closed.Load() }
+
+// Close closes the handle. A writer flushes, seals its segments and releases the lease; if
+// ctx ends first, it leaves the volume to be recovered. A second call waits for the first.
+func (h *Handle) Close(ctx context.Context) error {
+	if h.closed.Swap(true) {
+		if err := h.set.Session.RT.Wait(ctx, h.done); err != nil {
+			return errs.Wrap(err, "wait until %s is closed", h.Name)
+		}
+		return h.err
+	}
+	h.Reader.Close()
+	if h.Snapshot != nil {
+		h.set.Session.Unpin(ctx, h.Snapshot.Id)
+	}
+	if h.Writer != nil {
+		h.err = errs.Wrap(h.closeWriter(ctx), "close %s", h.Name)
+	}
+	h.Map.Close()
+	close(h.done)
+	return h.err
+}
+
+func (h *Handle) closeWriter(ctx context.Context) error {
+	defer h.set.unregister(h)
+	defer h.set.Session.BeginWait("close "+h.Name, "flushing its writes and sealing its segments")()
+	h.GC.Stop(ctx)
+	err := h.Writer.Close(ctx)
+	h.stopWriter(errs.New(errs.Closed, "", "the volume was closed"))
+	if err != nil {
+		h.Writer.Lease().Abandon(ctx)
+	}
+	return err
+}
+
+// abandon stops a writing handle at once, as a crash would.
+func (h *Handle) abandon() {
+	if h.closed.Swap(true) {
+		_ = h.set.Session.RT.Wait(context.Background(), h.done) // the context never ends
+		return
+	}
+	h.err = errs.New(errs.Closed, "write "+h.Name, "the volume was abandoned")
+	h.Reader.Close()
+	h.stopWriter(h.err)
+	h.Map.Close()
+	close(h.done)
+}

@@ -1,0 +1,143 @@
+package volume
+
+import (
+	"context"
+
+	"strake/client/internal/gc"
+	"strake/client/internal/recovery"
+	"strake/client/internal/salvage"
+	"strake/client/internal/session"
+	"strake/client/internal/volmap"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// In the functions below, class 0 selects the volume's default class.
+
+// OpenReader opens a volume for reading what is durable now.
+func (s *Set) OpenReader(ctx context.Context, n layout.VolumeName, class layout.Class) (*Handle, error) {
+	view, err := s.Takeover.ViewForReading(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	h := s.newHandle(view.Volume, nil, class)
+	return h, h.Map.Follow(ctx, view)
+}
+
+// OpenDamaged is OpenReader for a volume whose log may be unreadable or undecidable. In that
+// case the handle shows only a prefix of the log, and cut points to its last seq.
+func (s *Set) OpenDamaged(ctx context.Context, n layout.VolumeName, class layout.Class) (h *Handle, cut *uint64, err error) {
+	view, err := s.Takeover.ViewForReading(ctx, n)
+	if view == nil {
+		return nil, nil, err
+	}
+	h = s.newHandle(view.Volume, nil, class)
+	stuck := errs.KindOf(err) == errs.Undecided
+	if err == nil {
+		err = h.Map.Follow(ctx, view)
+		stuck = errs.KindOf(err) == errs.Deadline && ctx.Err() == nil // a server timed out, not the caller
+	}
+	if stuck || salvage.BeyondParity(err) {
+		if err = h.Map.LoadPrefix(ctx, view); err == nil {
+			cut = new(uint64(h.Map.Applied()))
+		}
+	}
+	return h, cut, err
+}
+
+// OpenSnapshot opens a snapshot and pins it in the session. Segments may be sealed or moved
+// while their headers are read, so it tries again with a fresh view.
+func (s *Set) OpenSnapshot(ctx context.Context, request *pb.OpenSnapshotRequest, class layout.Class) (*Handle, error) {
+	for try := 1; ; try++ {
+		r, err := s.Session.Pin(ctx, request)
+		if err != nil {
+			return nil, err
+		}
+		h := s.newHandle(r.Open.Volume, r.Snapshot, class)
+		if err = h.Map.LoadSnapshot(ctx, r.Open, layout.Seq(r.Snapshot.Seq)); err == nil {
+			return h, nil
+		}
+		s.Session.Unpin(ctx, r.Snapshot.Id)
+		if try == volmap.LoadTries || ctx.Err() != nil {
+			return nil, err
+		}
+	}
+}
+
+// WriteOptions says how a volume is opened for writing. See client.OpenOptions.
+type WriteOptions struct {
+	Class            layout.Class
+	Force, Resumable bool
+	Resume           *Position
+}
+
+// OpenWriter takes a volume's lease, recovers the volume if necessary, and opens it.
+func (s *Set) OpenWriter(ctx context.Context, n layout.VolumeName, o WriteOptions) (*Handle, error) {
+	release, err := s.reserve("acquire lease", n, o.Force)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	if o.Resume != nil {
+		return s.resumeWriter(ctx, n, *o.Resume, o.Class)
+	}
+	request := &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume, Force: o.Force}
+	if o.Resumable {
+		request.Token = s.Session.NewCommand()
+	}
+	return s.openLeased(ctx, request, o.Class)
+}
+
+func (s *Set) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, class layout.Class) (*Handle, error) {
+	g, err := s.Takeover.Acquire(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	h := s.newHandle(g.View.Volume, nil, class)
+	if err := h.Map.LoadForWriting(ctx, g.View, g.Last); err != nil {
+		g.Return(ctx)
+		return nil, err
+	}
+	h.startWriter(g)
+	old, err := s.register(h)
+	if err != nil {
+		h.stopWriter(err)
+		h.Map.Close()
+		g.Return(ctx)
+		return nil, err
+	}
+	if old != nil {
+		old.Writer.Lose(errs.New(errs.LeaseLost, "write "+h.Name, "the volume was opened again, with Force"))
+	}
+	return h, nil
+}
+
+// Collect opens a volume that has no writer, collects its garbage in the background class,
+// and closes it.
+func (s *Set) Collect(ctx context.Context, id layout.VolumeID) (gc.Report, error) {
+	h, err := s.openLeased(ctx, &pb.AcquireLeaseRequest{Volume: uint64(id)}, layout.ClassBackground)
+	if err != nil {
+		return gc.Report{}, errs.Wrap(err, "open volume %d", id)
+	}
+	r, err := h.GC.Collect(ctx)
+	timeout := closeTimeout
+	if ctx.Err() != nil { // the server is stopping, possibly because its cell is gone
+		timeout = session.CleanupTimeout
+	}
+	ctx, cancel := s.Session.RT.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	if closeErr := h.Close(ctx); err == nil {
+		return r, closeErr
+	}
+	return r, errs.Wrap(err, "clean %s", h.Name)
+}
+
+// Below reads what a volume's log consists of up to its unsealed segments. It does not wait
+// for servers that are down, because the recovery that asks has done so.
+func (s *Set) Below(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeReply) (recovery.Below, error) {
+	h := s.newHandle(view.Volume, nil, 0)
+	defer h.Map.Close()
+	h.Reader.Salvage = true
+	return h.Map.Below(ctx, covers, view)
+}

@@ -1,0 +1,103 @@
+package simclient
+
+import (
+	"strake/client/internal/gc"
+	"strake/client/internal/recovery"
+	"strake/client/internal/session"
+	"strake/client/internal/write"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/stripe"
+)
+
+// Observer sees what a client claims, at the moment of the claim.
+type Observer interface {
+	// Cut: a stripe got its seq; its blocks are the next ones that were submitted.
+	Cut(v layout.VolumeID, e layout.Epoch, h *stripe.Header)
+	// Acked and Flushed: all stripes up to seq are.
+	Acked(v layout.VolumeID, e layout.Epoch, seq layout.Seq)
+	Flushed(v layout.VolumeID, e layout.Epoch, seq layout.Seq)
+	// Moved: a stripe has a new copy.
+	Moved(v layout.VolumeID, e layout.Epoch, seq layout.Seq, to layout.SegmentID)
+	// Ended: the writer has stopped.
+	Ended(v layout.VolumeID, e layout.Epoch, err error)
+	// Decided: a recovery has decided, or failed to.
+	Decided(v layout.VolumeID, e layout.Epoch, d Decision, err error)
+	// Rare counts an event that seldom happens.
+	Rare(name string)
+}
+
+// Decision is what a recovery decided.
+type Decision struct {
+	Cut, Flushed layout.Seq
+	Fallen       int        // stripes that some shard lists and that are cut off
+	Incomplete   int        // stripes that are kept though a participant may lack them
+	Tail         int        // stripes to copy
+	Standing     layout.Seq // known to be kept, and unreachable; 0: none
+	Discards     bool       // a stripe without payload is kept where m shards did not answer
+	Left         bool       // a tail that was never sealed was among the segments
+}
+
+func (c *Client) observeAction(l session.Lease, isMap bool, a *write.Action) {
+	switch {
+	case a.Kind == write.Fail:
+		c.watch.Ended(l.Volume, l.Epoch, a.Err)
+	case a.Kind == write.Aborted:
+		c.watch.Rare("a map checkpoint aborted")
+	case a.Kind == write.Checkpointed:
+		c.watch.Rare("a map checkpoint written")
+	case isMap:
+	case a.Kind == write.Cut:
+		c.watch.Cut(l.Volume, l.Epoch, a.Stripe.Header)
+	case a.Kind == write.Move:
+		c.watch.Moved(l.Volume, l.Epoch, a.Stripe.Seq(), a.Stripe.Header.Segment)
+	case a.Kind == write.Acked:
+		c.watch.Acked(l.Volume, l.Epoch, a.Seq)
+	case a.Kind == write.Flushed:
+		c.watch.Flushed(l.Volume, l.Epoch, a.Seq)
+	case a.Kind == write.Released:
+		c.watch.Ended(l.Volume, l.Epoch, errs.New(errs.Closed, "", "the volume is closed"))
+	}
+}
+
+func (c *Client) observeRound(r gc.Round) {
+	c.rounds++
+	c.watch.Rare("a cleaner's round")
+	if r.Held {
+		c.watch.Rare("what snapshots hold for now was emptied")
+	}
+	if r.Raced {
+		c.watch.Rare("a relocation raced by a write")
+	}
+	if r.Flat {
+		c.watch.Rare("a clone flattened")
+	}
+}
+
+// observeDecision reports what a recovery's decision does to the stripes.
+func (c *Client) observeDecision(l session.Lease, in *recovery.Input, p *recovery.Plan, err error) {
+	d := Decision{Cut: p.Cut, Flushed: p.Flushed, Tail: len(p.Tail), Standing: p.Standing}
+	fallen, unanswered := map[layout.Seq]bool{}, map[layout.SegmentID]int{}
+	for _, s := range in.Segments {
+		unanswered[s.ID] = -int(s.Geometry.M) // 0: as many as may be lost
+		for _, shard := range s.Shards {
+			if shard.State != recovery.Listed {
+				unanswered[s.ID]++
+			}
+			for _, st := range shard.Stripes {
+				if st.Seq > p.Cut {
+					fallen[st.Seq] = true
+				}
+				d.Left = d.Left || st.Seq > in.Covers && st.Seq <= in.LastCut
+			}
+		}
+	}
+	for _, t := range p.Tail {
+		if t.Have != t.Header.Participants() {
+			d.Incomplete++
+		}
+		d.Discards = d.Discards || t.Header.Blocks == 0 && unanswered[t.Segment] >= 0
+	}
+	d.Fallen = len(fallen)
+	c.watch.Decided(l.Volume, l.Epoch, d, err)
+}
