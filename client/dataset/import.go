@@ -55,11 +55,11 @@ const (
 	PhaseIndex Phase = "index" // writing the index and the padding
 )
 
-// Progress reports how much of the inputs has been read.
+// Progress reports how far an import has got.
 type Progress struct {
 	Phase Phase
-	Files int64
-	Bytes int64 // including tar headers
+	Files int64 // regular files found in the inputs
+	Bytes int64 // of the volume that this phase has covered
 }
 
 // ImportResult describes a completed import.
@@ -186,12 +186,13 @@ func (im *importer) begin(ctx context.Context, tag string) (err error) {
 	}
 	im.end, im.checkpointed = t.trailer.FilesEnd, t.trailer.FilesEnd
 	if t.trailer.State == index.Indexed { // partial padding would break a later scan of the headers
+		im.report(PhaseScan)
 		if err := im.pad(ctx, im.previous); err != nil {
 			im.copier.abandon()
 			return err
 		}
 	}
-	t.trailer, im.progress = index.Trailer{State: index.Copying, FilesEnd: im.end}, Progress{}
+	t.trailer = index.Trailer{State: index.Copying, FilesEnd: im.end}
 	copy(t.trailer.Tag[:], tag)
 	return t.save(ctx)
 }
@@ -233,14 +234,12 @@ func (im *importer) copyInputs(ctx context.Context, inputs []Input) error {
 
 // retired accounts for a completed batch, and takes a checkpoint when one is due.
 func (im *importer) retired(ctx context.Context, b *batch) error {
-	if im.progress.Phase == PhaseCopy {
-		im.progress.Bytes += int64(len(b.buf))
-	}
+	im.progress.Bytes += int64(len(b.buf))
 	im.report(im.progress.Phase)
 	if b.filesEnd == 0 {
 		return nil
 	}
-	if im.target.trailer.FilesEnd = b.filesEnd; b.filesEnd-im.checkpointed < checkpointBytes {
+	if im.target.trailer.FilesEnd = b.filesEnd; b.filesEnd-im.checkpointed < checkpointBytes { // a large file counts from its start
 		return nil
 	}
 	im.checkpointed = b.filesEnd
@@ -251,7 +250,10 @@ func (im *importer) retired(ctx context.Context, b *batch) error {
 }
 
 func (im *importer) report(phase Phase) {
-	if im.progress.Phase = phase; im.o.Progress != nil {
+	if phase != im.progress.Phase {
+		im.progress.Phase, im.progress.Bytes = phase, 0
+	}
+	if im.o.Progress != nil {
 		im.o.Progress(im.progress)
 	}
 }

@@ -33,9 +33,12 @@ func wantError(t *testing.T, err error, kind client.Kind, text string) {
 	}
 }
 
-func startCell(t testing.TB) *client.Cell {
-	return inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true}).Dial()
+func startServers(t *testing.T) *inprocess.Cell {
+	t.Parallel() // a cell mostly waits while it starts
+	return inprocess.Start(t, inprocess.Options{Chunkds: 3, Direct: true})
 }
+
+func startCell(t *testing.T) *client.Cell { return startServers(t).Dial() }
 
 // tree maps the names of regular files to their data.
 type tree map[string]string

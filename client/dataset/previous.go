@@ -52,7 +52,7 @@ func (im *importer) indexMembers(ctx context.Context) (*localIndex, error) {
 		if err := sorted.Add(m.Name, v.Append(nil)); err != nil {
 			return nil, err
 		}
-		last = end
+		last, im.progress.Bytes = end, end
 		im.report(PhaseScan)
 	}
 	return newLocalIndex(im.o.TempDir, func(x *localIndex, w *bufio.Writer) error {

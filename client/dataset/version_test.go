@@ -111,6 +111,37 @@ func TestInterruptedImportResumesWithinAFile(t *testing.T) {
 	check(t, cell, "ds@v1", files)
 }
 
+func TestImportResumesFromItsCheckpointAfterACrash(t *testing.T) {
+	servers := startServers(t)
+	files := tree{"a": "first", "b": random(1, 100_000), "c": "last"}
+	dir := files.dir(t)
+	must(t, os.Truncate(dir+"/b", checkpointBytes+8*batchSize))
+	crashing, crashed := servers.Dial(), false
+	_, err := Import(t.Context(), crashing, "ds@v1", ImportOptions{Workers: 2, Progress: func(p Progress) {
+		if p.Bytes > checkpointBytes && !crashed {
+			crashed = true
+			crashing.Abandon()
+		}
+	}}, Path(dir))
+	if err == nil {
+		t.Fatal("the import survived the crash")
+	}
+	cell := servers.Dial()
+	r, err := Import(t.Context(), cell, "ds@v1", ImportOptions{Force: true}, Path(dir))
+	must(t, err)
+	if !r.Resumed || r.KeptFiles != 2 || r.WrittenBytes > 50_000 {
+		t.Errorf("%+v, want only the last file and the index written", r)
+	}
+	d, _ := open(t, cell, "ds@v1")
+	must(t, d.Verify(t.Context(), nil))
+	e, err := d.Lookup(t.Context(), "b")
+	must(t, err)
+	head := make([]byte, len(files["b"]))
+	if _, err := d.ReadAt(t.Context(), e, head, 0); err != nil || string(head) != files["b"] {
+		t.Errorf("the resumed file has other data: %v", err)
+	}
+}
+
 // Each version is preceded by imports of other files that are canceled at random points.
 func TestImportContinuesFromAnyInterruption(t *testing.T) {
 	cell, rng := startCell(t), rand.New(rand.NewPCG(1, 2))

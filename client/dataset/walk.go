@@ -131,11 +131,14 @@ func checkUnchanged(f *os.File, before fs.FileInfo) error {
 	if err != nil {
 		return hostError(err)
 	}
-	if !os.SameFile(now, before) || now.Size() != before.Size() || !now.ModTime().Equal(before.ModTime()) {
+	if !os.SameFile(now, before) || now.Size() != before.Size() || !now.ModTime().Equal(before.ModTime()) || changeTime(now) != changeTime(before) {
 		return errChanged(f.Name())
 	}
 	return nil
 }
+
+// changeTime also reveals a writer that restores the modification time.
+func changeTime(info fs.FileInfo) syscall.Timespec { return info.Sys().(*syscall.Stat_t).Ctim }
 
 func errChanged(path string) error {
 	return errs.New(errs.Conflict, "", "%s changed during the import", path).

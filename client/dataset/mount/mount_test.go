@@ -186,6 +186,19 @@ for flags in mmap.MAP_SHARED, mmap.MAP_PRIVATE:
 	}
 }
 
+// cost is elapsed time, and the processor time of the reader, the mount and the servers, in seconds.
+type cost struct{ wall, cpu float64 }
+
+func (c *cost) measure() (stop func()) {
+	cpu := func() float64 {
+		var usage syscall.Rusage
+		syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
+		return float64(usage.Utime.Nano()+usage.Stime.Nano()) / 1e9
+	}
+	begun, used := time.Now(), cpu()
+	return func() { c.wall, c.cpu = c.wall+time.Since(begun).Seconds(), c.cpu+cpu()-used }
+}
+
 // BenchmarkRead1MiB reads a file in 1 MiB pieces, one at a time, through the Go client and
 // through a new mount in turn. It reports the mount's throughput relative to the client's.
 func BenchmarkRead1MiB(b *testing.B) {
@@ -197,30 +210,39 @@ func BenchmarkRead1MiB(b *testing.B) {
 	for i := range inOrder {
 		inOrder[i] = i
 	}
-	for name, order := range map[string][]int{"sequential": inOrder, "random": rand.Perm(pieces)} {
-		b.Run(name, func(b *testing.B) {
+	for _, c := range []struct {
+		name  string
+		order []int
+		flags int
+	}{
+		{"sequential", inOrder, 0}, {"random", rand.Perm(pieces), 0},
+		{"sequential-direct", inOrder, syscall.O_DIRECT}, {"random-direct", rand.Perm(pieces), syscall.O_DIRECT},
+	} {
+		b.Run(c.name, func(b *testing.B) {
 			buf := make([]byte, 1<<20)
-			timed := func(r io.ReaderAt) float64 {
-				begun := time.Now()
-				for _, i := range order {
+			var direct, mounted cost
+			src.reads.Store(0)
+			timed := func(sum *cost, r io.ReaderAt) {
+				defer sum.measure()()
+				for _, i := range c.order {
 					_, err := r.ReadAt(buf, int64(i)<<20)
 					must(b, err)
 				}
-				return time.Since(begun).Seconds()
 			}
-			var direct, mounted float64
 			for b.Loop() {
-				direct += timed(io.NewSectionReader(src, e.Offset, e.Size))
+				timed(&direct, io.NewSectionReader(src, e.Offset, e.Size))
 				m := start(b, d)
-				f, err := os.Open(m.Dir() + "/f")
+				f, err := os.OpenFile(m.Dir()+"/f", os.O_RDONLY|c.flags, 0)
 				must(b, err)
-				mounted += timed(f)
+				timed(&mounted, f)
 				must(b, errors.Join(f.Close(), m.Unmount()))
 				<-m.Done()
 			}
-			b.ReportMetric(float64(b.N*pieces)/direct, "client-MiB/s")
-			b.ReportMetric(float64(b.N*pieces)/mounted, "mount-MiB/s")
-			b.ReportMetric(direct/mounted, "ratio")
+			b.ReportMetric(float64(b.N*pieces)/direct.wall, "client-MiB/s")
+			b.ReportMetric(float64(b.N*pieces)/mounted.wall, "mount-MiB/s")
+			b.ReportMetric(direct.wall/mounted.wall, "ratio")
+			b.ReportMetric(direct.cpu/mounted.cpu, "cpu-ratio")
+			b.ReportMetric(float64(src.reads.Load())/float64(b.N*pieces), "requests/MiB")
 		})
 	}
 }

@@ -166,7 +166,7 @@ func count(n int64, noun string) string {
 	return fmt.Sprintf("%d %ss", n, noun)
 }
 
-// importProgress shows a bar while the sources are read, and a line for the other phases.
+// importProgress shows a bar for each phase.
 type importProgress struct {
 	app  *app
 	bar  *cli.Progress
@@ -174,17 +174,18 @@ type importProgress struct {
 }
 
 func (p *importProgress) update(now dataset.Progress) {
-	switch {
-	case now.Phase == p.last.Phase:
-	case now.Phase == dataset.PhaseScan:
-		p.app.Infof("resuming: listing what the interrupted import stored")
-	case now.Phase == dataset.PhaseCopy:
-		p.bar = p.app.NewProgress("importing", 0)
-	case now.Phase == dataset.PhaseIndex:
+	if now.Phase != p.last.Phase {
+		what := "importing"
+		switch now.Phase {
+		case dataset.PhaseScan:
+			what = "scanning the interrupted import"
+		case dataset.PhaseIndex:
+			what = "indexing " + count(now.Files, "file")
+		}
 		p.endBar()
-		p.app.Infof("indexing %s", count(now.Files, "file"))
+		p.bar, p.last.Bytes = p.app.NewProgress(what, 0), 0
 	}
-	if p.bar != nil && now.Bytes > p.last.Bytes {
+	if now.Bytes > p.last.Bytes {
 		p.bar.Add(now.Bytes - p.last.Bytes)
 	}
 	p.last = now
