@@ -3,7 +3,8 @@
 // It owns how a process becomes a member (form.go decides, join.go looks round
 // and carries out) and how it starts and stops. The parts below it each have one
 // duty: state is the machine, placement and reconcile decide, replica keeps the
-// machine the same everywhere, server is the API and the leader's controllers.
+// machine the same everywhere, server is the API, and internal/leader runs the
+// leader's controllers.
 //
 // # One port
 //
