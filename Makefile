@@ -25,7 +25,6 @@ COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compos
 
 .PHONY: capi install dist test-install test-compat test-kernel test-processes coverage
 .PHONY: wheel python-root test-python bench-python
-.PHONY: install dist test-install test-compat test-kernel test-processes coverage
 .PHONY: linearizable torture overload test-the-tester build test race lint generate generate-check fuzz sim demo run bench image up down e2e clean help
 
 build: ## the static binary bin/strake
