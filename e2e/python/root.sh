@@ -67,6 +67,8 @@ unpack() {
 configure() {
   (cd "$root" && printf '/%s\n' usr/lib/*-linux-gnu/{openblas-pthread,blas,lapack}) >"$root/etc/ld.so.conf.d/blas.conf"
   PATH=$PATH:/sbin ldconfig -r "$root"
+  mkdir -p "$root/etc/ssl/certs" # pip needs the bundle even without a network
+  cat "$root"/usr/share/ca-certificates/mozilla/* >"$root/etc/ssl/certs/ca-certificates.crt"
   printf '127.0.0.1 localhost\n' >"$root/etc/hosts"
   echo 'root:x:0:0:root:/root:/bin/bash' >"$root/etc/passwd"
 }
