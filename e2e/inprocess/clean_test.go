@@ -282,7 +282,6 @@ func TestACleanerAndAWriterOfTheSameBlocksAgree(t *testing.T) {
 							done <- err
 							return
 						}
-						time.Sleep(5 * time.Millisecond) // lets the bubble's clock, and so the cleaner, advance
 					}
 				}
 			}()

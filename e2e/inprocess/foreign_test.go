@@ -11,10 +11,16 @@ import (
 	"strake/client"
 )
 
+// twoCells starts two cells on one network.
+func twoCells(t *testing.T, chunkds int) (*Cell, *Cell) {
+	c := start(t, Options{Chunkds: chunkds})
+	return c, start(t, Options{Chunkds: chunkds, Network: c.o.Network})
+}
+
 // Both cells have a server 1, a device 1, a session 1 and a segment 1.
 func TestNobodyIsServedByAnotherCellWhileItsOwnIsAway(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, other := start(t, Options{Chunkds: 3}), start(t, Options{Chunkds: 3})
+		c, other := twoCells(t, 3)
 		create(t, other.Dial(), "v", mib, 2, 1)
 		c.Address += "," + other.Address
 		c.Chunkds[0].Kill()
@@ -46,7 +52,7 @@ func turnedAway(c *Cell, call string) {
 // The address of a chunk server passes to one of another cell, which has the same shards by name.
 func TestNoCellTouchesAnothersShardsAtAnAddressOfItsOwn(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, other := start(t, Options{Chunkds: 2}), start(t, Options{Chunkds: 2})
+		c, other := twoCells(t, 2)
 		cell, mine := volume(t, c, mib, 1, 1)
 		_, theirs := volume(t, other, mib, 1, 1)
 		for _, v := range []*client.Volume{mine, theirs} {
