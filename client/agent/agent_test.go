@@ -250,9 +250,11 @@ func TestSamplesAreReadByNumber(t *testing.T) {
 	first, a := n.connect(""), n.connect("")
 	first.open(wire.Open{Name: "d@v1", Dataset: true})
 	h := a.open(wire.Open{Name: "d@v1", Dataset: true})
-	if len(n.server.datasets.open) != 1 || *h.Samples != 4 {
-		t.Errorf("%d datasets are open, with %d samples", len(n.server.datasets.open), *h.Samples)
+	n.server.datasets.mu.Lock()
+	if open := len(n.server.datasets.open); open != 1 || *h.Samples != 4 {
+		t.Errorf("%d datasets are open, with %d samples", open, *h.Samples)
 	}
+	n.server.datasets.mu.Unlock()
 	first.must(first.call("close", params{"handle": h.Handle}, nil))
 	read := func(capacity uint64, numbers ...uint64) (uint64, []byte, error) {
 		body := wire.Samples{At: 64, Capacity: capacity, Numbers: numbers}.Append(nil)

@@ -18,7 +18,7 @@ import (
 const (
 	helloTimeout = 10 * time.Second
 	// refusalTimeout is how long a refused connection may take to send its hello.
-	refusalTimeout = time.Second
+	refusalTimeout = 5 * time.Second
 	// replyTimeout is how long an application may leave a full socket unread.
 	replyTimeout = 30 * time.Second
 	// maxConcurrent bounds the concurrent requests of one connection.

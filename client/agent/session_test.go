@@ -407,8 +407,10 @@ func TestJobLabelsAreBounded(t *testing.T) {
 func FuzzSession(f *testing.F) {
 	n := startNode(f, MinCacheBytes)
 	n.importFiles("d@v1", map[string][]byte{"a": randomBytes(5000), "b/c": {1}})
+	n.server.mu.Lock()                  // a new session takes it before it reads the methods
 	n.server.methods = datasetMethods() // not those that remove data
 	n.server.methods["open"] = method(openHandle)
+	n.server.mu.Unlock()
 	for op, body := range map[wire.Op][]byte{wire.OpRead: encodeRanges(span(1, 5000, 7)), wire.OpUnregister: nil,
 		wire.OpReadSamples: wire.AppendNumbers(nil, 0, 8192, 1, 0), wire.OpCall: []byte(`{"method":"dataset.list","params":{"handle":2,"after":"1"}}`)} {
 		f.Add(append(wire.Request{Length: uint32(len(body)), Op: op, Handle: 2, Buffer: 1}.Append(nil), body...))
