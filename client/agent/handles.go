@@ -133,19 +133,6 @@ func (s *Server) newVolume(vol *client.Volume, writable bool) *volume {
 	return v
 }
 
-// adopt makes a handle of an open volume, and closes the volume if that fails.
-func (c *session) adopt(vol *client.Volume, writable bool) (wire.Handle, error) {
-	return c.holdVolume(c.server.newVolume(vol, writable))
-}
-
-func (c *session) holdVolume(v *volume) (wire.Handle, error) {
-	number, err := c.hold(v)
-	if err != nil {
-		return wire.Handle{}, err
-	}
-	return v.describe(number), nil
-}
-
 func openHandle(ctx context.Context, c *session, p wire.Open) (wire.Handle, error) {
 	op, class := "open "+p.Name, cmp.Or(p.Class, c.class)
 	if p.Dataset && !isSnapshot(p.Name) {
@@ -166,7 +153,11 @@ func openHandle(ctx context.Context, c *session, p wire.Open) (wire.Handle, erro
 			return wire.Handle{}, err
 		}
 	}
-	return c.holdVolume(v)
+	number, err := c.hold(v)
+	if err != nil {
+		return wire.Handle{}, err
+	}
+	return v.describe(number), nil
 }
 
 type handleParams struct {
