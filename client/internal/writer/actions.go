@@ -168,7 +168,10 @@ func (w *Writer) writeDone(id write.WriteID, err error) {
 	if c.unwaited {
 		w.unwaited--
 	}
-	c.finish(errs.Wrap(err, "write %s", w.name))
+	if err != nil { // the arguments would be allocated for each write
+		err = errs.Wrap(err, "write %s", w.name)
+	}
+	c.finish(err)
 	w.m.Done(p, err != nil)
 }
 
