@@ -21,10 +21,8 @@ import (
 	"strake/proto/transport"
 )
 
-const (
-	// DefaultMemoryCap is the default of Config.MemoryCap, in bytes.
-	DefaultMemoryCap = 256 << 20
-)
+// DefaultMemoryCap is the default of Config.MemoryCap, in bytes.
+const DefaultMemoryCap = 256 << 20
 
 // Config configures a connection to a cell. Only Addresses is required.
 type Config struct {
@@ -57,10 +55,10 @@ type Config struct {
 	// Deprecated: Tuning exists for strake's own tests. Leave it zero.
 	Tuning Tuning
 
-	transport transport.Transport // tests put another in
-	yield     *yield.Yielder      // that the transport has; nil: a new one
-	cell      layout.CellID       // the only one that may answer; 0: any
-	janitor   bool                // others take its leases without force
+	transport transport.Transport // set by Counted; nil: a new one
+	yield     *yield.Yielder      // shared with the transport; nil: a new one
+	cell      layout.CellID       // the only cell that may answer; 0: any
+	janitor   bool                // other clients may take its leases without force
 }
 
 // Waiting describes a call that has been blocked for at least 5 s. Its fields are:
@@ -117,6 +115,8 @@ func (c Config) withDefaults() Config {
 }
 
 // Cell is a connection to a cell. It is safe for concurrent use. Call Close when done.
+// Its administrative methods are those of [admin.Client]: see
+// `go doc strake/client/admin.Client`.
 type Cell struct {
 	*admin.Client // the administrative methods, such as CreateVolume and Status
 
@@ -152,7 +152,8 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	return c, nil
 }
 
-// config is what another session with the same cell dials with, wherever that is by now.
+// config returns the configuration for another session with the same cell, at its current
+// addresses.
 func (c *Cell) config() Config {
 	cfg := c.cfg
 	cfg.cell, cfg.Addresses = c.session.Cell(), c.session.Conn.Whereabouts()

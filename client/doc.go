@@ -45,6 +45,7 @@
 //	reader    reads, batches, hedging and read-ahead
 //	volmap    a volume's extent map and its unflushed writes
 //	writer    writes, flushes, map checkpoints and snapshot barriers
+//	salvage   reading what is left of a volume that has lost data
 //	takeover  acquiring a lease, and recovery after a writer has crashed
 //	gc        garbage collection and flattening
 //	digest    the content digests of tags

@@ -91,7 +91,7 @@ func (e *FleetCell) ask(ctx context.Context, cfg Config, f func(context.Context,
 // Config.Addresses. Errors: ErrNotFound, ErrInvalidArgument if several cells have the
 // name, ErrUnavailable if a cell that may have it is unreachable.
 func FindVolume(ctx context.Context, cfg Config, name string) (address string, err error) {
-	var op = "find volume " + name
+	op := "find volume " + name
 	list, err := visit(ctx, cfg, func(ctx context.Context, c *Cell, entry *FleetCell) error {
 		_, err := c.Volume(ctx, name)
 		if errs.KindOf(err) == errs.NotFound {
@@ -106,11 +106,11 @@ func FindVolume(ctx context.Context, cfg Config, name string) (address string, e
 	if err != nil {
 		return "", err
 	}
-	var has, silent []string
+	var has, unreachable []string
 	for _, c := range list {
 		switch {
 		case c.Error != "":
-			silent = append(silent, c.Name+": "+c.Error)
+			unreachable = append(unreachable, c.Name+": "+c.Error)
 		case c.Health == "has it":
 			has, address = append(has, c.Name), c.Address
 		}
@@ -120,8 +120,8 @@ func FindVolume(ctx context.Context, cfg Config, name string) (address string, e
 		return address, nil
 	case len(has) > 1:
 		return "", errs.New(errs.InvalidArgument, op, "the name exists in several cells: %s", strings.Join(has, ", ")).WithHint("name the cell: --cell etcd://HOST/CELL")
-	case len(silent) > 0:
-		return "", errs.As(errors.New(strings.Join(silent, "; ")), errs.Unavailable, "%s: not found in the reachable cells", op).(*errs.Error).
+	case len(unreachable) > 0:
+		return "", errs.As(errors.New(strings.Join(unreachable, "; ")), errs.Unavailable, "%s: not found in the reachable cells", op).(*errs.Error).
 			WithHint("retry when all cells are reachable; `strake cell ls` shows which are")
 	}
 	return "", errs.New(errs.NotFound, op, "it is not in the fleet's %s", layout.CountText(len(list), "cell", "cells")).WithHint("`strake cell ls` lists them")

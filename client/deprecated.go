@@ -1,6 +1,7 @@
 package client
 
 import (
+	"strake/client/internal/extent"
 	"strake/internal/yield"
 	"strake/proto/transport"
 )
@@ -20,3 +21,11 @@ func Counted(cfg Config) (Config, func() TransportCounters) {
 	cfg.transport = tcp
 	return cfg, tcp.Counters
 }
+
+// The format versions of the map pages and map roots that this library writes.
+//
+// Deprecated: They exist for `strake version`. Applications do not need them.
+const (
+	MapPageVersion = extent.PageVersion
+	MapRootVersion = extent.RootVersion
+)
