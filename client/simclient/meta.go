@@ -67,6 +67,9 @@ func (s metaServer) Invoke(ctx context.Context, _ string, request, reply any, _ 
 	if q, ok := request.(*pb.RequestMoveRequest); ok {
 		move, _ := answer.(*pb.RequestMoveReply)
 		s.moveRefused[layout.ServerID(q.Server)] = !move.GetGranted()
+		if err == nil && !move.Granted {
+			s.watch.Rare("a move by time-out refused for budget")
+		}
 	}
 	if err == nil {
 		proto.Merge(reply.(proto.Message), answer.(proto.Message))

@@ -4,7 +4,8 @@
 //
 // The shipped code in it: chunkd/store on memfs.FS (with Pebble in some seeds, and
 // e2e/sim/ordered in the others), the janitor's rebuild, the whole metadata server above
-// Raft (meta/server and its controllers, on fibers), and the client under client/simclient.
+// Raft (meta/server and its controllers, on fibers), and the client below its public
+// facade (client/simclient connects it to the simulated network).
 // An ordered log stands in for Raft, whose library cannot be seeded, and function calls for
 // sockets. docs/testing.md says what that leaves out.
 //

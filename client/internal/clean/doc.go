@@ -1,6 +1,6 @@
 // Package clean decides what the cleaner of a volume does: whether there is
 // garbage worth collecting, and which segments to empty for it. It is pure: it
-// sees figures and gives segments. The shell (package client) counts live blocks,
+// sees figures and gives segments. Package gc counts live blocks,
 // relocates what is live in the segments that Choose gives, and has them retired.
 //
 // # What garbage is
