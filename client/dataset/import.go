@@ -167,7 +167,7 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 	switch _, err := cell.Snapshot(ctx, name); {
 	case err == nil:
 		return n, errs.New(errs.AlreadyExists, "", "the tag exists, and a version never changes").
-			WithHint("import under a new tag, or first remove this one with `strake tag rm %s`", name)
+			WithHint("import under a new tag, or first remove this one with `strake snapshot rm %s`", name)
 	case !errors.Is(err, errs.NotFound):
 		return n, err
 	}
