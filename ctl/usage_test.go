@@ -40,6 +40,8 @@ func TestMistakesExit2WithASuggestion(t *testing.T) {
 		"reserve renew j --ttl 60":                 "no unit",
 		"bench --case nothing":                     "no case",
 		"bench rebuild --k 0":                      "0+2",
+		"bench train --model vgg":                  "unet3d",
+		"bench checkpoint --ranks 0":               "1 to 256",
 		"meta serve --dir d --shard-length 5M":     "power of two",
 		"meta serve --dir d --rebuild-after 1s":    "at least 10s",
 		"chunkd serve --device d --scrub-cycle 1s": "at least 1m",

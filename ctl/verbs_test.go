@@ -205,7 +205,7 @@ var verbs = []string{
 	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
 	"checkpoint ls", "checkpoint rm",
 	"top", "slo", "explain class",
-	"bench", "bench report", "bench interference", "bench rebuild",
+	"bench", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint",
 	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",
 	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",
 	"tag create", "tag ls", "tag hold", "tag release", "tag verify",

@@ -53,7 +53,7 @@ The default, all, runs every case but limping-* and gap-*, which slow down or ki
 	}
 	benchFlags(c, &o)
 	c.Flags().BoolVar(&list, "list", false, "list the cases without running them")
-	c.AddCommand(a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchWorker())
+	c.AddCommand(a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchTrain(), a.benchCheckpoint(), a.benchWorker())
 	return c
 }
 
