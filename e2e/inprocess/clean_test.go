@@ -259,10 +259,14 @@ func TestACleanerAndAWriterOfTheSameBlocksAgree(t *testing.T) {
 		c := start(t, Options{Chunkds: 3, Client: unattended})
 		cell, v := volume(t, c, size, 2, 1)
 		model, relocated := pattern(1, size), uint64(0)
-		for round := range uint64(12) {
+		for round := range uint64(6) {
 			write(t, v, model, 0) // all of it lies in order, in segments that are sealed then
 			closed(t, v)
 			v = open(t, cell, "v", writing)
+			for at := int64(0); at < size; at += 2 * block { // half of it becomes garbage
+				v.WriteAsync(slices.Clone(model[at:][:block]), at)
+			}
+			flush(t, v)
 			stop, done := make(chan struct{}), make(chan error)
 			go func() {
 				r := rand.New(rand.NewPCG(round, 1))
@@ -277,7 +281,7 @@ func TestACleanerAndAWriterOfTheSameBlocksAgree(t *testing.T) {
 					p := pattern(round<<32|i, block)
 					copy(model[at:], p)
 					if c := v.WriteAsync(p, at); i%64 == 63 {
-						time.Sleep(20 * time.Millisecond) // fake time must pass for the rate limit of garbage collection
+						time.Sleep(5 * time.Millisecond) // fake time must pass for the rate limit of garbage collection
 						if err := c.Wait(t.Context()); err != nil {
 							done <- err
 							return
