@@ -166,7 +166,10 @@ func (j *job) measure(ctx context.Context, r *Result, epochBytes float64) error 
 	done := make(chan struct{})
 	group, ctx := errgroup.WithContext(ctx)
 	group.Go(func() (err error) { r.Checkpoint, err = saveRepeatedly(ctx, j.cell, j.Size/4, done); return err })
-	group.Go(func() (err error) { r.InferenceP99US, err = serveInference(ctx, j.cell, int64(epochBytes), done); return err })
+	group.Go(func() (err error) {
+		r.InferenceP99US, err = serveInference(ctx, j.cell, int64(epochBytes), done)
+		return err
+	})
 	group.Go(func() (err error) {
 		defer close(done)
 		mixed, err = j.phase(ctx, "training beside checkpoints and inference")
