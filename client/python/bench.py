@@ -121,6 +121,7 @@ def bench_epoch(options: argparse.Namespace, cell: LocalCell) -> dict[str, Any]:
             evict([directory, *cell.directories])
             local.append(time_epoch(LocalFiles(paths), options))
             ours.append(time_epoch(strake.torch.Dataset("samples@v1"), options))
+            print(f"epoch: local disk {local[-1]:.1f} s, strake {ours[-1]:.1f} s", file=sys.stderr)
     local_s, strake_s = statistics.median(local), statistics.median(ours)
     return {"cold_epoch": {
         "files": options.files, "workers": options.workers, "local_disk_s": round(local_s, 2),
@@ -142,6 +143,7 @@ def main() -> None:
             wait_until(lambda: os.path.exists(socket), "the agent is up")
             print("comparing with the Go client", file=sys.stderr)
             results = bench_reads(options)
+            print(results, file=sys.stderr)
             print(f"comparing with the local disk, on {options.files} files", file=sys.stderr)
             results.update(bench_epoch(options, cell))
     print(json.dumps(results, indent=2))
