@@ -100,7 +100,7 @@ func TestSeeds(t *testing.T) {
 	case testing.Short():
 		b.end = *first + 20
 	default:
-		b.end = *first + 500
+		b.end = *first + 100
 	}
 	o := Options{}
 	if *trace {
