@@ -28,8 +28,8 @@ func ruleBugsArePlantedOnce(t *tree) (bad []string) {
 				bug := plantedName(n.Args[0])
 				if strings.HasPrefix(f.path, "e2e/") || strings.HasPrefix(f.path, "client/simclient/") {
 					bad = append(bad, t.at(n, "%s is planted in the simulator: plant it in the code that ships", bug))
-				} else if !slices.Contains(packages[bug], f.dir) {
-					packages[bug] = append(packages[bug], f.dir)
+				} else if dir := ownerOf(f.dir); !slices.Contains(packages[bug], dir) {
+					packages[bug] = append(packages[bug], dir)
 				}
 			}
 			return true
@@ -51,4 +51,12 @@ func plantedName(e ast.Expr) string {
 		}
 	}
 	return ""
+}
+
+// ownerOf counts the parts of the device store as one package: it syncs in two of them.
+func ownerOf(dir string) string {
+	if strings.HasPrefix(dir, "chunkd/store/") {
+		return "chunkd/store"
+	}
+	return dir
 }
