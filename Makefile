@@ -72,6 +72,10 @@ test: build ## vet, the tests of each package, whole cells on fake time, and sim
 test-processes: ## cells of real processes on loopback, the quick start and `strake bench`: [RACE=1]
 	@$(if $(RACE),CGO_ENABLED=1) $(GO) test -vet=off -timeout 30m $(if $(RACE),-race -short) $(filter $(PROCESS_TESTS),$(ALL_PACKAGES))
 
+.PHONY: test-crash
+test-crash: ## the store under every kind of power cut and disk error at every disk operation
+	$(GO) test ./chunkd/store -run 'EveryOperation' -timeout 20m -args -exhaustive
+
 race: ## `make test` under the race detector, without its long tests
 	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 30m $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
 

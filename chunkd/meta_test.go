@@ -10,6 +10,7 @@ import (
 	"strake/chunkd/server"
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/network/memnet"
 	"strake/proto/pb"
 )
 
@@ -19,6 +20,7 @@ const testCell = 0xce11
 type fakeMeta struct {
 	pb.UnimplementedMetaServer
 	addr       string
+	policy     network.Policy
 	beats      chan *pb.HeartbeatRequest      // each heartbeat, as far as the test takes them
 	registered chan *pb.RegisterServerRequest // each registration
 
@@ -34,14 +36,17 @@ type fakeMeta struct {
 	restored uint64            // guarded by mu
 }
 
-// startMeta serves a metadata server until the test ends.
-func startMeta(t *testing.T) *fakeMeta {
+// startMeta serves a metadata server on an in-memory network until the test ends. Call it in
+// a bubble.
+func startMeta(t *testing.T) *fakeMeta { return startMetaOn(t, network.Policy{Network: memnet.New()}) }
+
+func startMetaOn(t *testing.T, policy network.Policy) *fakeMeta {
 	t.Helper()
-	l, err := network.Policy{}.Listen(t.Context(), "127.0.0.1:0")
+	l, err := policy.Listen(t.Context(), "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := &fakeMeta{addr: l.Addr().String(), cell: testCell, devices: map[string]uint64{},
+	m := &fakeMeta{policy: policy, addr: l.Addr().String(), cell: testCell, devices: map[string]uint64{},
 		beats: make(chan *pb.HeartbeatRequest), registered: make(chan *pb.RegisterServerRequest, 100)}
 	g := grpc.NewServer(server.Typed(0)...)
 	pb.RegisterMetaServer(g, m)

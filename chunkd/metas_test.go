@@ -7,12 +7,13 @@ import (
 
 	"strake/internal/discovery"
 	"strake/internal/discovery/etcdtest"
+	"strake/internal/network"
 )
 
 // TestAChunkServerStartsWhileEtcdIsAway: it was started once before.
 func TestAChunkServerStartsWhileEtcdIsAway(t *testing.T) {
 	etcd := etcdtest.Start(t, "http")
-	m, d := startMeta(t), disks{}
+	m, d := startMetaOn(t, network.Policy{}), disks{}
 	at, err := discovery.Parse(etcd.URL("here"))
 	if err != nil {
 		t.Fatal(err)

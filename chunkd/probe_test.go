@@ -8,6 +8,7 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/store"
 	"strake/internal/layout"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
@@ -59,7 +60,7 @@ func TestADiskThatHangsHoldsNoHeartbeatUp(t *testing.T) {
 
 func TestADiskThatHangsHoldsNoStatusUp(t *testing.T) {
 	disk := vfs.NewFault(memfs.New(memfs.Options{Capacity: 1 << 30}))
-	cfg := disks{}.config(startMeta(t), "a")
+	cfg := disks{}.config(startMetaOn(t, network.Policy{}), "a")
 	cfg.FS = func(string) (vfs.FS, error) { return disk, nil }
 	s := started(t, cfg)
 	conn, err := s.meta.Pool().Get(s.ControlAddress())

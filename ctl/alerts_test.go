@@ -6,6 +6,7 @@ import (
 )
 
 func TestAlertRulesFireWhenTheyShould(t *testing.T) {
+	t.Parallel()
 	if _, err := exec.LookPath("promtool"); err != nil {
 		t.Skip("promtool is not installed (Debian package prometheus)")
 	}

@@ -51,7 +51,7 @@ func TestBenchRefusesBeforeItStarts(t *testing.T) {
 // TestBenchReportDrawsAnOldResult goes from JSON to a page.
 func TestBenchReportDrawsAnOldResult(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "out")
-	out, bad, code := run("bench", "report", dir, "--from", filepath.Join("..", "e2e", "bench", "testdata", "bench.json"))
+	out, bad, code := run("bench", "report", dir, "--from", filepath.Join("bench", "report", "testdata", "bench.json"))
 	if code != 0 || !strings.Contains(out, "report.html") {
 		t.Fatalf("exit %d, stdout %q, stderr %q", code, out, bad)
 	}

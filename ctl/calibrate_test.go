@@ -11,9 +11,10 @@ import (
 // TestAdmissionCountsOnWhatWasCalibrated measures the emulated devices of a cell that
 // nobody used, and reserves what they were found to do, less one server.
 func TestAdmissionCountsOnWhatWasCalibrated(t *testing.T) {
+	t.Parallel()
 	const device = 40 << 20
 	c := startUpkeepCell(t, 3, "read=60MiB,write=40MiB,iops=4000,latency=100us", nil)
-	cell, err := client.Dial(t.Context(), client.Config{Addresses: c.address})
+	cell, err := client.Dial(t.Context(), client.Config{Network: testNet, Addresses: c.address})
 	must(t, err)
 	defer cell.Close()
 	list, err := cell.Calibrate(t.Context(), 0, 2*time.Second)

@@ -39,7 +39,7 @@ func startWatchedCell(t *testing.T, hosts ...string) *watchedCell {
 
 // startMeta starts a metadata server on an empty directory.
 func (c *watchedCell) startMeta() {
-	m, err := meta.Start(c.t.Context(), meta.Config{Listen: c.address, Dir: c.t.TempDir(), Metrics: c.metrics, Logger: slog.New(slog.DiscardHandler),
+	m, err := meta.Start(c.t.Context(), meta.Config{Policy: policy(), Listen: c.address, Dir: c.t.TempDir(), Metrics: c.metrics, Logger: slog.New(slog.DiscardHandler),
 		ShardLength: 4 << 20, Timing: server.Timing{ServerSilence: time.Second, Control: 50 * time.Millisecond}})
 	must(c.t, err)
 	c.meta = m
@@ -48,7 +48,7 @@ func (c *watchedCell) startMeta() {
 
 func (c *watchedCell) addServer(host string) {
 	dir := c.t.TempDir()
-	s, err := chunkd.Start(c.t.Context(), chunkd.Config{Cell: c.address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0", Domain: "z/r/" + host,
+	s, err := chunkd.Start(c.t.Context(), chunkd.Config{Policy: policy(), Cell: c.address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0", Domain: "z/r/" + host,
 		Devices: []string{dir}, Logger: slog.New(slog.DiscardHandler)})
 	must(c.t, err)
 	c.dirs = append(c.dirs, dir)
@@ -74,95 +74,105 @@ func (c *watchedCell) exports(name, label string, want float64) {
 }
 
 func TestAVolumeThatOneHostWouldBreakIsReported(t *testing.T) {
-	const risk = "volume v would not survive the loss of one host"
-	c := startWatchedCell(t, "a", "a", "b")
-	c.says("volume create safe --size 1MiB --k 1 --m 1", 0, "!survive")
-	c.comesToSay("status", 0, "!survive")
-	c.says("volume create v --size 1MiB --k 2 --m 1", 0, "warning: "+risk, "--k 1 --m 1")
-	c.says("status", 1, risk)
-	c.says("explain volume v", 0, "not healthy", risk)
-	c.says("explain volume safe", 0, "safe is healthy", "!survive")
-	c.exports("strake_cell_conditions", "host_loss", 1)
-	c.exports("strake_cell_health", "", 1)
+	bubble(t, func(t *testing.T) {
+		const risk = "volume v would not survive the loss of one host"
+		c := startWatchedCell(t, "a", "a", "b")
+		c.says("volume create safe --size 1MiB --k 1 --m 1", 0, "!survive")
+		c.comesToSay("status", 0, "!survive")
+		c.says("volume create v --size 1MiB --k 2 --m 1", 0, "warning: "+risk, "--k 1 --m 1")
+		c.says("status", 1, risk)
+		c.says("explain volume v", 0, "not healthy", risk)
+		c.says("explain volume safe", 0, "safe is healthy", "!survive")
+		c.exports("strake_cell_conditions", "host_loss", 1)
+		c.exports("strake_cell_health", "", 1)
 
-	file := filepath.Join(t.TempDir(), "in")
-	must(t, os.WriteFile(file, []byte(strings.Repeat("data", 1024)), 0o644))
-	c.says("volume import v "+file, 0)
-	c.addServer("c") // new segments are safe, those that exist are not
-	c.comesToSay("status", 1, risk, "on host z/r/a", "strake server drain")
-	c.says("explain volume v", 0, "not healthy", "on host z/r/a")
-	c.says("server drain 1", 0)
-	c.comesToSay("status", 0, "!survive")
-	c.exports("strake_cell_conditions", "host_loss", 0)
+		file := filepath.Join(t.TempDir(), "in")
+		must(t, os.WriteFile(file, []byte(strings.Repeat("data", 1024)), 0o644))
+		c.says("volume import v "+file, 0)
+		c.addServer("c") // new segments are safe, those that exist are not
+		c.comesToSay("status", 1, risk, "on host z/r/a", "strake server drain")
+		c.says("explain volume v", 0, "not healthy", "on host z/r/a")
+		c.says("server drain 1", 0)
+		c.comesToSay("status", 0, "!survive")
+		c.exports("strake_cell_conditions", "host_loss", 0)
+	})
 }
 
 func TestOneHostAndASharedFileSystemAreWarnings(t *testing.T) {
-	c := startWatchedCell(t, "a", "a")
-	wants := []string{"warning: the whole cell is on one host", "warning: devices 1, 2 share one file system"}
-	c.comesToSay("status", 0, wants...)
-	c.says("volume create v --size 1MiB", 0, wants...)
-	c.says("explain volume v", 0, append(wants, "v is healthy")...)
-	c.exports("strake_cell_conditions", "single_host", 1)
-	c.exports("strake_cell_conditions", "shared_file_system", 1)
-	c.exports("strake_cell_health", "", 0)
+	bubble(t, func(t *testing.T) {
+		c := startWatchedCell(t, "a", "a")
+		wants := []string{"warning: the whole cell is on one host", "warning: devices 1, 2 share one file system"}
+		c.comesToSay("status", 0, wants...)
+		c.says("volume create v --size 1MiB", 0, wants...)
+		c.says("explain volume v", 0, append(wants, "v is healthy")...)
+		c.exports("strake_cell_conditions", "single_host", 1)
+		c.exports("strake_cell_conditions", "shared_file_system", 1)
+		c.exports("strake_cell_health", "", 0)
 
-	disk, err := vfs.MountOf(c.dirs[0])
-	must(t, err)
-	var status client.CellStatus
-	asked(t, c.address, &status, "status")
-	if status.TotalBytes != disk.Total || status.OtherBytes > disk.Total || len(status.Warnings) < 2 {
-		t.Errorf("on a file system of %d bytes: %+v", disk.Total, status)
-	}
-	c.exports("strake_cell_bytes", "total", float64(disk.Total))
-	tooLarge := fmt.Sprintf("--size %d", disk.Total/4*3>>12<<12) // 1+1 stores it twice
-	refusedAll(t, c.address, []refusal{
-		{"volume create large " + tooLarge, "no-space", "share a file system"},
-		{"volume resize v " + tooLarge, "no-space", "share a file system"},
+		disk, err := vfs.MountOf(c.dirs[0])
+		must(t, err)
+		var status client.CellStatus
+		asked(t, c.address, &status, "status")
+		if status.TotalBytes != disk.Total || status.OtherBytes > disk.Total || len(status.Warnings) < 2 {
+			t.Errorf("on a file system of %d bytes: %+v", disk.Total, status)
+		}
+		c.exports("strake_cell_bytes", "total", float64(disk.Total))
+		tooLarge := fmt.Sprintf("--size %d", disk.Total/4*3>>12<<12) // 1+1 stores it twice
+		refusedAll(t, c.address, []refusal{
+			{"volume create large " + tooLarge, "no-space", "share a file system"},
+			{"volume resize v " + tooLarge, "no-space", "share a file system"},
+		})
+		c.says("volume create large --overcommit "+tooLarge, 0)
 	})
-	c.says("volume create large --overcommit "+tooLarge, 0)
 }
 
 func TestADeviceThatCannotCreateFilesIsReportedBeforeAnyWrite(t *testing.T) {
-	const refusal = "device 1 of server 1 refuses new shards: create a file in"
-	c := startWatchedCell(t, "a", "b")
-	shards := filepath.Join(c.dirs[0], "shards")
-	must(t, os.WriteFile(shards+".file", nil, 0o600))
-	swap := func() {
-		must(t, unix.Renameat2(unix.AT_FDCWD, shards, unix.AT_FDCWD, shards+".file", unix.RENAME_EXCHANGE))
-	}
-	swap() // unlike permissions, this also stops root
-	c.comesToSay("status", 1, refusal)
-	c.says("volume create v --size 1MiB", 0, refusal)
-	c.says("explain volume v", 0, "not healthy", "writes are stalled", refusal)
-	c.says("server ls", 0, "device 1 gets no new shards")
-	c.exports("strake_cell_conditions", "device_refusing", 1)
-	swap()
-	c.comesToSay("status", 0)
+	bubble(t, func(t *testing.T) {
+		const refusal = "device 1 of server 1 refuses new shards: create a file in"
+		c := startWatchedCell(t, "a", "b")
+		shards := filepath.Join(c.dirs[0], "shards")
+		must(t, os.WriteFile(shards+".file", nil, 0o600))
+		swap := func() {
+			must(t, unix.Renameat2(unix.AT_FDCWD, shards, unix.AT_FDCWD, shards+".file", unix.RENAME_EXCHANGE))
+		}
+		swap() // unlike permissions, this also stops root
+		c.comesToSay("status", 1, refusal)
+		c.says("volume create v --size 1MiB", 0, refusal)
+		c.says("explain volume v", 0, "not healthy", "writes are stalled", refusal)
+		c.says("server ls", 0, "device 1 gets no new shards")
+		c.exports("strake_cell_conditions", "device_refusing", 1)
+		swap()
+		c.comesToSay("status", 0)
+	})
 }
 
 func TestServersThatAnEmptyMetadataServerRejectsAreReported(t *testing.T) {
-	c := startWatchedCell(t, "a")
-	must(t, c.meta.Close())
-	c.startMeta()
-	c.comesToSay("status", 1, "is being rejected", "mount the right one")
-	c.exports("strake_cell_conditions", "server_rejected", 1)
+	bubble(t, func(t *testing.T) {
+		c := startWatchedCell(t, "a")
+		must(t, c.meta.Close())
+		c.startMeta()
+		c.comesToSay("status", 1, "is being rejected", "mount the right one")
+		c.exports("strake_cell_conditions", "server_rejected", 1)
+	})
 }
 
 func TestStatusExitsWith2WithoutAQuorum(t *testing.T) {
-	peers, metrics := []string{freeAddress(t), freeAddress(t), freeAddress(t)}, []string{freeAddress(t), "", ""}
-	var servers []*meta.Server
-	for i, address := range peers {
-		m, err := meta.Start(t.Context(), meta.Config{Listen: address, Peers: slices.Clone(peers), Dir: t.TempDir(), Metrics: metrics[i],
-			Logger: slog.New(slog.DiscardHandler), Raft: replica.Timing{Heartbeat: 250 * time.Millisecond}})
-		must(t, err)
-		t.Cleanup(func() { must(t, m.Close()) })
-		servers = append(servers, m)
-	}
-	c := &watchedCell{upkeepCell: &upkeepCell{t: t, address: strings.Join(peers, ",")}, test: t, metrics: metrics[0]}
-	c.comesToSay("status", 0)
-	c.comesToSay("health --ready "+peers[0], 0)
-	must(t, servers[1].Close())
-	must(t, servers[2].Close())
-	c.exports("strake_cell_leader", "", 0)
-	c.says("status -o json", 2, `"kind":"unavailable"`, "no quorum", peers[0])
+	bubble(t, func(t *testing.T) {
+		peers, metrics := []string{freeAddress(t), freeAddress(t), freeAddress(t)}, []string{freeAddress(t), "", ""}
+		var servers []*meta.Server
+		for i, address := range peers {
+			m, err := meta.Start(t.Context(), meta.Config{Policy: policy(), Listen: address, Peers: slices.Clone(peers), Dir: t.TempDir(), Metrics: metrics[i],
+				Logger: slog.New(slog.DiscardHandler), Raft: replica.Timing{Heartbeat: 250 * time.Millisecond}})
+			must(t, err)
+			t.Cleanup(func() { must(t, m.Close()) })
+			servers = append(servers, m)
+		}
+		c := &watchedCell{upkeepCell: &upkeepCell{t: t, address: strings.Join(peers, ",")}, test: t, metrics: metrics[0]}
+		c.comesToSay("status", 0)
+		c.comesToSay("health --ready "+peers[0], 0)
+		must(t, servers[1].Close())
+		must(t, servers[2].Close())
+		c.exports("strake_cell_leader", "", 0)
+		c.says("status -o json", 2, `"kind":"unavailable"`, "no quorum", peers[0])
+	})
 }

@@ -51,7 +51,7 @@ func (c copyCell) result(line string) (r volumecmd.CopyResult) {
 // allocated returns a volume's size and how much of it holds data.
 func (c copyCell) allocated(name string) (size, data int64) {
 	c.t.Helper()
-	cell, err := client.Dial(c.t.Context(), client.Config{Addresses: c.address})
+	cell, err := client.Dial(c.t.Context(), client.Config{Network: testNet, Addresses: c.address})
 	must(c.t, err)
 	defer cell.Close()
 	vol, err := cell.Open(c.t.Context(), name, client.OpenOptions{})
@@ -131,26 +131,28 @@ func TestHolesAndZerosReplaceOldContentAndTakeNoSpace(t *testing.T) {
 
 // Reading or hashing the holes of this test would take most of an hour.
 func TestHugeHolesTakeNoTime(t *testing.T) {
-	c := newCopyCell(t)
-	data := noise(100_000)
-	sparseImage(t, "image", 1<<40, map[int64][]byte{1 << 39: data})
-	for _, line := range []string{"volume import v image --create --overcommit", "volume export v out", "volume export v salvaged --salvage"} {
-		if out, _ := c.do(line); strings.Contains(out, "sha256") || !strings.Contains(out, "checksum omitted") {
-			t.Errorf("%s: %s", line, out)
+	bubble(t, func(t *testing.T) {
+		c := newCopyCell(t)
+		data := noise(100_000)
+		sparseImage(t, "image", 1<<40, map[int64][]byte{1 << 39: data})
+		for _, line := range []string{"volume import v image --create --overcommit", "volume export v out", "volume export v salvaged --salvage"} {
+			if out, _ := c.do(line); strings.Contains(out, "sha256") || !strings.Contains(out, "checksum omitted") {
+				t.Errorf("%s: %s", line, out)
+			}
 		}
-	}
-	if r := c.result("volume export v out --force --no-sha256"); r.SHA256 != "" || r.Bytes != 1<<40 || !r.Complete {
-		t.Errorf("got %+v", r)
-	}
-	for _, path := range []string{"out", "salvaged"} {
-		f, err := os.Open(path)
-		must(t, err)
-		got := make([]byte, len(data))
-		if _, err := f.ReadAt(got, 1<<39); err != nil || !bytes.Equal(got, data) {
-			t.Errorf("%s: the data differs: %v", path, err)
+		if r := c.result("volume export v out --force --no-sha256"); r.SHA256 != "" || r.Bytes != 1<<40 || !r.Complete {
+			t.Errorf("got %+v", r)
 		}
-		f.Close()
-	}
+		for _, path := range []string{"out", "salvaged"} {
+			f, err := os.Open(path)
+			must(t, err)
+			got := make([]byte, len(data))
+			if _, err := f.ReadAt(got, 1<<39); err != nil || !bytes.Equal(got, data) {
+				t.Errorf("%s: the data differs: %v", path, err)
+			}
+			f.Close()
+		}
+	})
 }
 
 func TestImportCreatesTheVolumeAtTheSizeNeeded(t *testing.T) {
@@ -190,18 +192,20 @@ func TestImportCreatesTheVolumeAtTheSizeNeeded(t *testing.T) {
 }
 
 func TestImportThatCannotFitFencesNoWriter(t *testing.T) {
-	c := newCopyCell(t)
-	c.do("volume create v --size 4096")
-	must(t, os.WriteFile("large", noise(8192), 0o644))
-	cell, err := client.Dial(t.Context(), client.Config{Addresses: c.address})
-	must(t, err)
-	defer cell.Close()
-	vol, err := cell.Open(t.Context(), "v", client.OpenOptions{Write: true})
-	must(t, err)
-	refusedAll(t, c.address, []refusal{{"volume import v large --force", "out-of-range", "too small"}})
-	_, err = vol.WriteAt(noise(4096), 0)
-	must(t, err)
-	must(t, vol.Close())
+	bubble(t, func(t *testing.T) {
+		c := newCopyCell(t)
+		c.do("volume create v --size 4096")
+		must(t, os.WriteFile("large", noise(8192), 0o644))
+		cell, err := client.Dial(t.Context(), client.Config{Network: testNet, Addresses: c.address})
+		must(t, err)
+		defer cell.Close()
+		vol, err := cell.Open(t.Context(), "v", client.OpenOptions{Write: true})
+		must(t, err)
+		refusedAll(t, c.address, []refusal{{"volume import v large --force", "out-of-range", "too small"}})
+		_, err = vol.WriteAt(noise(4096), 0)
+		must(t, err)
+		must(t, vol.Close())
+	})
 }
 
 func TestDataAndMessagesNeverShareAStream(t *testing.T) {

@@ -45,6 +45,7 @@ func runOK(t *testing.T, line string) string {
 // A volume is found by its name in whichever cell of the fleet has it; a cell that
 // does not answer hides nothing and is never taken for one that says no.
 func TestAVolumeIsFoundAcrossTheCellsOfAFleet(t *testing.T) {
+	t.Parallel()
 	etcd := etcdtest.Start(t, "http")
 	fleet := "etcd://" + etcd.Host
 	east, west := devTest(t, 2), devTest(t, 2)

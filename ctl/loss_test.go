@@ -112,147 +112,159 @@ func lossCell(t *testing.T) *upkeepCell {
 
 // TestLossIsToldAndHasAWayOut takes the steps of docs/disaster-recovery.md#salvage-a-volume.
 func TestLossIsToldAndHasAWayOut(t *testing.T) {
-	c := lossCell(t)
-	content, seg := c.imported("v", 1)
-	c.says("snapshot create v@s", 0)
-	c.says("volume clone v@s w", 0)
-	c.says("volume create sound --size 4MiB", 0)
-	gone := seg.Placements[2:5] // two data shards and one of parity
-	for _, p := range gone {
-		c.down(c.at(layout.ServerID(p.Server)))
-	}
-	c.comesToSay("status", 2, "3 down", "in volumes v, w\n  bring back chunk servers",
-		"\n  failing that:\n    1. save what can be read: strake volume export NAME FILE --salvage\n    2. remove")
-	if n := c.devices("up"); n != 3 {
-		t.Errorf("%d devices are up on three servers", n)
-	}
-	for _, name := range []string{"v", "w"} {
-		way := "export " + name + " FILE --salvage"
-		c.says("volume recover "+name, 1, "1 segment has lost", way)
-		c.says("volume recover "+name+" --accept-loss-after 0 --yes", 1, way)
-		c.says("volume show "+name, 0, way, "!idle")
-		c.says("explain volume "+name, 0, way, "!all their shards")
-		c.salvaged(name, content, 0, 2<<20)
-	}
-	c.says("volume export v@s "+filepath.Join(t.TempDir(), "out"), 1, "strake explain volume v\n", "export v@s FILE --salvage")
-	c.salvaged("v@s", content, 3<<20+5, 1<<20-5)
-	c.says("volume ls", 0, "lost", "idle")
-	c.says("volume recover sound", 0, "nothing is lost")
-	c.says("volume export sound - --bytes 1 --salvage", 0)
-	c.says(fmt.Sprint("device replace --yes --at-risk ", gone[0].Device), 1, "--salvage")
-	c.says(fmt.Sprint("server rm --yes ", gone[0].Server), 1, "--salvage")
+	bubble(t, func(t *testing.T) {
+		c := lossCell(t)
+		content, seg := c.imported("v", 1)
+		c.says("snapshot create v@s", 0)
+		c.says("volume clone v@s w", 0)
+		c.says("volume create sound --size 4MiB", 0)
+		gone := seg.Placements[2:5] // two data shards and one of parity
+		for _, p := range gone {
+			c.down(c.at(layout.ServerID(p.Server)))
+		}
+		c.comesToSay("status", 2, "3 down", "in volumes v, w\n  bring back chunk servers",
+			"\n  failing that:\n    1. save what can be read: strake volume export NAME FILE --salvage\n    2. remove")
+		if n := c.devices("up"); n != 3 {
+			t.Errorf("%d devices are up on three servers", n)
+		}
+		for _, name := range []string{"v", "w"} {
+			way := "export " + name + " FILE --salvage"
+			c.says("volume recover "+name, 1, "1 segment has lost", way)
+			c.says("volume recover "+name+" --accept-loss-after 0 --yes", 1, way)
+			c.says("volume show "+name, 0, way, "!idle")
+			c.says("explain volume "+name, 0, way, "!all their shards")
+			c.salvaged(name, content, 0, 2<<20)
+		}
+		c.says("volume export v@s "+filepath.Join(t.TempDir(), "out"), 1, "strake explain volume v\n", "export v@s FILE --salvage")
+		c.salvaged("v@s", content, 3<<20+5, 1<<20-5)
+		c.says("volume ls", 0, "lost", "idle")
+		c.says("volume recover sound", 0, "nothing is lost")
+		c.says("volume export sound - --bytes 1 --salvage", 0)
+		c.says(fmt.Sprint("device replace --yes --at-risk ", gone[0].Device), 1, "--salvage")
+		c.says(fmt.Sprint("server rm --yes ", gone[0].Server), 1, "--salvage")
 
-	c.says("volume rm v --yes", 0)
-	c.says("status", 2, "v (removed, --id 1)")
-	c.says("volume rm v --now --yes", 0)
-	c.says("status", 2, "in volume w\n")
-	c.says("volume rm w --now --yes", 0)
-	for _, p := range gone {
-		c.join()
-		c.says(fmt.Sprint("device replace --yes ", p.Device), 0)
-	}
-	for _, p := range gone {
-		c.comesToSay(fmt.Sprint("server rm --yes ", p.Server), 0)
-	}
-	c.says("status", 0)
+		c.says("volume rm v --yes", 0)
+		c.says("status", 2, "v (removed, --id 1)")
+		c.says("volume rm v --now --yes", 0)
+		c.says("status", 2, "in volume w\n")
+		c.says("volume rm w --now --yes", 0)
+		for _, p := range gone {
+			c.join()
+			c.says(fmt.Sprint("device replace --yes ", p.Device), 0)
+		}
+		for _, p := range gone {
+			c.comesToSay(fmt.Sprint("server rm --yes ", p.Server), 0)
+		}
+		c.says("status", 0)
+	})
 }
 
 func TestRotCostsASalvageItsBlocksAloneAndBlamesNoServer(t *testing.T) {
-	c := lossCell(t)
-	content, seg := c.imported("v", 1)
-	for shard := range 3 {
-		f, err := os.OpenFile(c.shardFile(seg, shard), os.O_WRONLY, 0)
-		must(t, err)
-		for _, at := range []int64{0, 300 << 10, 1<<20 - 10} { // both ends of a unit, too
-			_, err = f.WriteAt([]byte("rot"), at)
+	bubble(t, func(t *testing.T) {
+		c := lossCell(t)
+		content, seg := c.imported("v", 1)
+		for shard := range 3 {
+			f, err := os.OpenFile(c.shardFile(seg, shard), os.O_WRONLY, 0)
 			must(t, err)
+			for _, at := range []int64{0, 300 << 10, 1<<20 - 10} { // both ends of a unit, too
+				_, err = f.WriteAt([]byte("rot"), at)
+				must(t, err)
+			}
+			must(t, f.Close())
 		}
-		must(t, f.Close())
-	}
-	c.salvaged("v", content, 0, 9*layout.BlockSize)
-	c.says("status", 2, "1 lost", "damaged", "--salvage", "!bring")
-	c.says("explain volume v", 0, "damaged", "!bring")
-	c.says("rebuild status", 0, "!bring")
-	c.says("volume rm v --now --yes", 0)
-	c.comesToSay("status", 0)
+		c.salvaged("v", content, 0, 9*layout.BlockSize)
+		c.says("status", 2, "1 lost", "damaged", "--salvage", "!bring")
+		c.says("explain volume v", 0, "damaged", "!bring")
+		c.says("rebuild status", 0, "!bring")
+		c.says("volume rm v --now --yes", 0)
+		c.comesToSay("status", 0)
+	})
 }
 
 func TestSalvageEndsWhereTheLogCannotBeListed(t *testing.T) {
-	c := lossCell(t)
-	content, before := c.imported("v", 1)
-	_, seg := c.imported("v", 2)
-	c.says("snapshot create v@s", 0)
-	for shard := 3; shard < 6; shard++ {
-		i := c.at(layout.ServerID(seg.Placements[shard].Server))
-		file := c.shardFile(seg, shard)
-		c.down(i)
-		must(t, os.Remove(file))
-	}
-	for i, s := range c.chunkds {
-		if s == nil {
-			must(t, c.up(i, slog.New(slog.DiscardHandler)))
+	bubble(t, func(t *testing.T) {
+		c := lossCell(t)
+		content, before := c.imported("v", 1)
+		_, seg := c.imported("v", 2)
+		c.says("snapshot create v@s", 0)
+		for shard := 3; shard < 6; shard++ {
+			i := c.at(layout.ServerID(seg.Placements[shard].Server))
+			file := c.shardFile(seg, shard)
+			c.down(i)
+			must(t, os.Remove(file))
 		}
-	}
-	c.says("volume clone v@s w", 0)
-	for _, name := range []string{"v", "w"} {
-		if r := c.salvaged(name, content, 0, 0); r.Cut == nil || *r.Cut != before.Seal.LastSeq {
-			t.Errorf("%s is copied as of %v, want seq %d", name, r.Cut, before.Seal.LastSeq)
+		for i, s := range c.chunkds {
+			if s == nil {
+				must(t, c.up(i, slog.New(slog.DiscardHandler)))
+			}
 		}
-	}
+		c.says("volume clone v@s w", 0)
+		for _, name := range []string{"v", "w"} {
+			if r := c.salvaged(name, content, 0, 0); r.Cut == nil || *r.Cut != before.Seal.LastSeq {
+				t.Errorf("%s is copied as of %v, want seq %d", name, r.Cut, before.Seal.LastSeq)
+			}
+		}
+	})
 }
 
 func TestNoStepIsAdvisedThatTheCellRefuses(t *testing.T) {
-	c := lossCell(t)
-	c.imported("v", 1)
-	c.says("server rm 1", 1, "is up", "add servers first", "!--yes")
-	c.says("device replace 1", 1, "add servers first", "--at-risk", "!--yes")
-	c.says("device replace 1 --at-risk", 1, "add --yes", "!drain")
-	c.join()
-	c.says("server rm 1", 1, "drain it", "!add")
-	c.says("device replace 1", 1, "add --yes", "server drain")
-	if n := c.devices("up"); n != 7 {
-		t.Errorf("without --yes %d of 7 devices stay up", n)
-	}
+	bubble(t, func(t *testing.T) {
+		c := lossCell(t)
+		c.imported("v", 1)
+		c.says("server rm 1", 1, "is up", "add servers first", "!--yes")
+		c.says("device replace 1", 1, "add servers first", "--at-risk", "!--yes")
+		c.says("device replace 1 --at-risk", 1, "add --yes", "!drain")
+		c.join()
+		c.says("server rm 1", 1, "drain it", "!add")
+		c.says("device replace 1", 1, "add --yes", "server drain")
+		if n := c.devices("up"); n != 7 {
+			t.Errorf("without --yes %d of 7 devices stay up", n)
+		}
+	})
 }
 
 func TestSalvageListsWhatALostPageOfTheMapNamed(t *testing.T) {
-	c := lossCell(t)
-	cell, err := client.Dial(t.Context(), client.Config{Addresses: c.address, Tuning: client.Tuning{MapHeaders: 1}})
-	must(t, err)
-	defer cell.Close()
-	const size = 64 << 20
-	c.says("volume resize v --size 64MiB", 0)
-	vol, err := cell.Open(t.Context(), "v", client.OpenOptions{Write: true})
-	must(t, err)
-	block := bytes.Repeat([]byte{1}, layout.BlockSize)
-	var writes []*client.Completion
-	for at := int64(0); at < size; at += 4 * layout.BlockSize { // more extents than a root holds
-		writes = append(writes, vol.WriteAsync(block, at))
-	}
-	for _, w := range writes {
-		must(t, w.Wait(t.Context()))
-	}
-	must(t, vol.Close())
-	c.down(0, 1, 2, 3, 4, 5)
-	c.comesToSay("status", 2, "6 down")
-	c.says("volume export v "+filepath.Join(t.TempDir(), "out")+" --salvage", 1, "unreadable: ", "in 1 range ")
+	bubble(t, func(t *testing.T) {
+		c := lossCell(t)
+		cell, err := client.Dial(t.Context(), client.Config{Network: testNet, Addresses: c.address, Tuning: client.Tuning{MapHeaders: 1}})
+		must(t, err)
+		defer cell.Close()
+		const size = 64 << 20
+		c.says("volume resize v --size 64MiB", 0)
+		vol, err := cell.Open(t.Context(), "v", client.OpenOptions{Write: true})
+		must(t, err)
+		block := bytes.Repeat([]byte{1}, layout.BlockSize)
+		var writes []*client.Completion
+		for at := int64(0); at < size; at += 4 * layout.BlockSize { // more extents than a root holds
+			writes = append(writes, vol.WriteAsync(block, at))
+		}
+		for _, w := range writes {
+			must(t, w.Wait(t.Context()))
+		}
+		must(t, vol.Close())
+		c.down(0, 1, 2, 3, 4, 5)
+		c.comesToSay("status", 2, "6 down")
+		c.says("volume export v "+filepath.Join(t.TempDir(), "out")+" --salvage", 1, "unreadable: ", "in 1 range ")
+	})
 }
 
 func TestARepairKeepsARemovedFileThatIsTheOnlyCopy(t *testing.T) {
-	c := lossCell(t)
-	content, seg := c.imported("v", 1)
-	must(t, os.Remove(c.shardFile(seg, 0))) // its server has it open
-	for shard := 4; shard < 6; shard++ {
-		f, err := os.OpenFile(c.shardFile(seg, shard), os.O_WRONLY, 0)
-		must(t, err)
-		_, err = f.WriteString("rot")
-		must(t, err)
-		must(t, f.Close())
-	}
-	c.says("scrub start", 0)
-	c.comesToSay("rebuild status -o json", 0, `!"repaired_shards": 0`, `"lost_shards": 0`)
-	c.comesToSay("status", 0)
-	if out, bad, _ := run("volume", "export", "v", "-", "--cell", c.address); out != string(content) {
-		t.Errorf("the volume reads otherwise: %s", bad)
-	}
+	bubble(t, func(t *testing.T) {
+		c := lossCell(t)
+		content, seg := c.imported("v", 1)
+		must(t, os.Remove(c.shardFile(seg, 0))) // its server has it open
+		for shard := 4; shard < 6; shard++ {
+			f, err := os.OpenFile(c.shardFile(seg, shard), os.O_WRONLY, 0)
+			must(t, err)
+			_, err = f.WriteString("rot")
+			must(t, err)
+			must(t, f.Close())
+		}
+		c.says("scrub start", 0)
+		c.comesToSay("rebuild status -o json", 0, `!"repaired_shards": 0`, `"lost_shards": 0`)
+		c.comesToSay("status", 0)
+		if out, bad, _ := run("volume", "export", "v", "-", "--cell", c.address); out != string(content) {
+			t.Errorf("the volume reads otherwise: %s", bad)
+		}
+	})
 }

@@ -1,9 +1,11 @@
 package ctl
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -18,6 +20,7 @@ import (
 	"strake/chunkd"
 	"strake/client"
 	"strake/ctl/internal/devcell"
+	"strake/internal/network/memnet"
 	"strake/internal/porttest"
 	"strake/meta"
 	"strake/meta/server"
@@ -26,6 +29,9 @@ import (
 // freeAddress is a loopback address that nobody listens on.
 func freeAddress(t *testing.T) string {
 	t.Helper()
+	if n, ok := testNet.(*memnet.Network); ok {
+		return n.Reserve()
+	}
 	address, err := porttest.Reserve(t)
 	must(t, err)
 	return address
@@ -37,7 +43,8 @@ func scrape(t *testing.T, address string) map[string]*dto.MetricFamily {
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/metrics", nil)
 	must(t, err)
 	r.Header.Set("Accept", "application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited")
-	reply, err := http.DefaultClient.Do(r)
+	dial := func(ctx context.Context, _, address string) (net.Conn, error) { return policy().Dial(ctx, address) }
+	reply, err := (&http.Transport{DialContext: dial, DisableKeepAlives: true}).RoundTrip(r)
 	must(t, err)
 	defer reply.Body.Close()
 	body, err := io.ReadAll(reply.Body)
@@ -79,19 +86,20 @@ func (d *delimited) ReadByte() (byte, error) {
 // an objective and a reservation serve every metric of deploy/alerts, and the times
 // come as native histograms.
 func TestAlertsNameMetricsThatAreServed(t *testing.T) {
+	t.Parallel()
 	log, dir, metaAt, chunkAt := slog.New(slog.DiscardHandler), t.TempDir(), freeAddress(t), freeAddress(t)
-	m, err := meta.Start(t.Context(), meta.Config{Listen: "127.0.0.1:0", Dir: filepath.Join(dir, "meta"), Logger: log, Metrics: metaAt,
+	m, err := meta.Start(t.Context(), meta.Config{Policy: policy(), Listen: "127.0.0.1:0", Dir: filepath.Join(dir, "meta"), Logger: log, Metrics: metaAt,
 		ShardLength: 4 << 20, Timing: server.Timing{ServerSilence: time.Second, Control: 50 * time.Millisecond}})
 	must(t, err)
 	t.Cleanup(func() { must(t, m.Close()) })
 	for n, at := range []string{chunkAt, ""} {
 		devices := filepath.Join(dir, string(rune('a'+n)))
 		must(t, os.MkdirAll(devices, 0o755))
-		s, err := chunkd.Start(t.Context(), chunkd.Config{Cell: m.Addr().String(), Listen: "127.0.0.1:0", Control: "127.0.0.1:0", Domain: "z/r/" + devices, Devices: []string{devices}, Metrics: at, Logger: log})
+		s, err := chunkd.Start(t.Context(), chunkd.Config{Policy: policy(), Cell: m.Addr().String(), Listen: "127.0.0.1:0", Control: "127.0.0.1:0", Domain: "z/r/" + devices, Devices: []string{devices}, Metrics: at, Logger: log})
 		must(t, err)
 		t.Cleanup(func() { must(t, s.Close()) })
 	}
-	cell, err := client.Dial(t.Context(), client.Config{Addresses: m.Addr().String()})
+	cell, err := client.Dial(t.Context(), client.Config{Network: testNet, Addresses: m.Addr().String()})
 	must(t, err)
 	t.Cleanup(func() { must(t, cell.Close()) })
 	class, err := cell.Class(t.Context(), "training")
@@ -155,6 +163,7 @@ func labelled(f *dto.MetricFamily, label string) (values []string) {
 }
 
 func TestDevServesAllItsServersAtOneEndpoint(t *testing.T) {
+	t.Parallel()
 	o := devcell.Options{Dir: t.TempDir(), Chunkds: 2, Listen: "127.0.0.1:0", Metrics: "127.0.0.1:0"}
 	cell, err := devcell.Start(t.Context(), o, slog.New(slog.DiscardHandler), t.Logf)
 	must(t, err)
@@ -177,6 +186,7 @@ func (f writerFunc) Write(p []byte) (int, error) { f(); return len(p), nil }
 
 // TestAnExportServesItsReadsWhileItRuns, in the class that it was told or the volume's.
 func TestAnExportServesItsReadsWhileItRuns(t *testing.T) {
+	t.Parallel()
 	cell := devTest(t, 2)
 	asked(t, cell, &client.Class{}, "class", "add", "nightly")
 	asked(t, cell, &client.VolumeInfo{}, "volume", "create", "v", "--size", "64KiB", "--class", "nightly")

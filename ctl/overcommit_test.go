@@ -6,12 +6,14 @@ import (
 )
 
 func TestOvercommitAllowsASizeBeyondTheCell(t *testing.T) {
-	cell := devTest(t, 2)
-	for _, line := range []string{"volume create v --size 100PiB", "volume resize v --size 200PiB"} {
-		refusedAll(t, cell, []refusal{{line, "no-space", "--overcommit"}})
-		out, bad, code := run(append(strings.Fields(line), "--overcommit", "--cell", cell)...)
-		if code != 0 || !strings.Contains(out, "00.0 PiB") {
-			t.Fatalf("%s --overcommit: exit %d, %s%s", line, code, out, bad)
+	bubble(t, func(t *testing.T) {
+		cell := devTest(t, 2)
+		for _, line := range []string{"volume create v --size 100PiB", "volume resize v --size 200PiB"} {
+			refusedAll(t, cell, []refusal{{line, "no-space", "--overcommit"}})
+			out, bad, code := run(append(strings.Fields(line), "--overcommit", "--cell", cell)...)
+			if code != 0 || !strings.Contains(out, "00.0 PiB") {
+				t.Fatalf("%s --overcommit: exit %d, %s%s", line, code, out, bad)
+			}
 		}
-	}
+	})
 }

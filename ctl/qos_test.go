@@ -30,6 +30,7 @@ func asked(t *testing.T, cell string, into any, args ...string) {
 // that was added serves a volume, a reservation is kept once the devices were
 // measured, and the commands that show it all agree.
 func TestClassesAndReservationsByHand(t *testing.T) {
+	t.Parallel()
 	cell, dir := devTest(t, 2), t.TempDir()
 	var class client.Class
 	asked(t, cell, &class, "class", "add", "nightly", "--weight", "30", "--slo", "10s")
@@ -128,9 +129,11 @@ func classesShowTheJob(t *testing.T, cell string) {
 }
 
 func TestAGlobalFlagIsNoChangeOfAClass(t *testing.T) {
-	if _, bad, code := run("class", "set", "training", "--cell", devTest(t, 2)); code != cli.ExitUsage {
-		t.Errorf("exit %d, %s", code, bad)
-	}
+	bubble(t, func(t *testing.T) {
+		if _, bad, code := run("class", "set", "training", "--cell", devTest(t, 2)); code != cli.ExitUsage {
+			t.Errorf("exit %d, %s", code, bad)
+		}
+	})
 }
 
 // traceHas wants writes of a class in a trace.

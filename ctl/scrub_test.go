@@ -10,33 +10,35 @@ import (
 // TestTheRemedyForWrongParityLeavesNoOldShard follows what a deep scrub's finding advises,
 // without the day's wait for a removed volume.
 func TestTheRemedyForWrongParityLeavesNoOldShard(t *testing.T) {
-	c := newUpkeepCell(t, 6)
-	strake := func(line string) string { return runOK(t, line+" --cell "+c.address) }
-	want := c.filled("v", 1<<20)
-	strake("snapshot create v@s")
-	strake("volume clone v@s clone")
-	old, _ := filepath.Glob(filepath.Join(c.dirs[0], "shards", "*"))
-	if list := strake("volume ls -o json"); len(old) == 0 || !strings.Contains(list, `"id"`) {
-		t.Fatalf("shards %v of volumes %s: want some, and ids", old, list)
-	}
-	copies := map[string]string{"v": "v2", "v@s": "s2", "clone": "clone2"}
-	for from, to := range copies {
-		file := filepath.Join(t.TempDir(), to)
-		strake("volume create " + to + " --size 1MiB")
-		strake("volume export " + from + " " + file)
-		strake("volume import " + to + " " + file)
-	}
-	strake("volume rm clone --yes --now")
-	strake("volume rm v --yes --now")
-	c.eventually("the old shards are gone", func() string {
-		for _, path := range old {
-			if _, err := os.Stat(path); err == nil {
-				return path
-			}
+	bubble(t, func(t *testing.T) {
+		c := newUpkeepCell(t, 6)
+		strake := func(line string) string { return runOK(t, line+" --cell "+c.address) }
+		want := c.filled("v", 1<<20)
+		strake("snapshot create v@s")
+		strake("volume clone v@s clone")
+		old, _ := filepath.Glob(filepath.Join(c.dirs[0], "shards", "*"))
+		if list := strake("volume ls -o json"); len(old) == 0 || !strings.Contains(list, `"id"`) {
+			t.Fatalf("shards %v of volumes %s: want some, and ids", old, list)
 		}
-		return ""
+		copies := map[string]string{"v": "v2", "v@s": "s2", "clone": "clone2"}
+		for from, to := range copies {
+			file := filepath.Join(t.TempDir(), to)
+			strake("volume create " + to + " --size 1MiB")
+			strake("volume export " + from + " " + file)
+			strake("volume import " + to + " " + file)
+		}
+		strake("volume rm clone --yes --now")
+		strake("volume rm v --yes --now")
+		c.eventually("the old shards are gone", func() string {
+			for _, path := range old {
+				if _, err := os.Stat(path); err == nil {
+					return path
+				}
+			}
+			return ""
+		})
+		for _, name := range copies {
+			c.check(name, want)
+		}
 	})
-	for _, name := range copies {
-		c.check(name, want)
-	}
 }

@@ -19,7 +19,6 @@ import (
 	"strake/chunkd"
 	"strake/client"
 	"strake/internal/layout"
-	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/meta"
 	"strake/meta/server"
@@ -54,7 +53,7 @@ func startUpkeepCell(t testing.TB, n int, emulate string, fs func(string) (vfs.F
 		log = slog.New(slog.NewTextHandler(testLines{t}, &slog.HandlerOptions{Level: slog.LevelInfo}))
 	}
 	dir := t.TempDir()
-	m, err := meta.Start(t.Context(), meta.Config{Listen: "127.0.0.1:0", Dir: filepath.Join(dir, "meta"), Logger: log,
+	m, err := meta.Start(t.Context(), meta.Config{Policy: policy(), Listen: "127.0.0.1:0", Dir: filepath.Join(dir, "meta"), Logger: log,
 		ShardLength: 4 << 20, RebuildAfter: 500 * time.Millisecond, Timing: server.Timing{ServerSilence: time.Second, Control: 50 * time.Millisecond}})
 	must(t, err)
 	c := &upkeepCell{t: t, emulate: emulate, fs: fs, meta: m, address: m.Addr().String(), chunkds: make([]*chunkd.Server, n)}
@@ -67,8 +66,8 @@ func startUpkeepCell(t testing.TB, n int, emulate string, fs func(string) (vfs.F
 		}
 		must(t, errors.Join(group.Wait(), c.janitor.Close(), m.Close()))
 	})
-	c.janitor = client.NewJanitor(client.Config{Addresses: c.address, Logger: log})
-	c.caller, err = rpc.NewMeta(c.address, network.Policy{})
+	c.janitor = client.NewJanitor(client.Config{Network: testNet, Addresses: c.address, Logger: log})
+	c.caller, err = rpc.NewMeta(c.address, policy())
 	must(t, err)
 	t.Cleanup(c.caller.Close)
 	for i := range n {
@@ -91,7 +90,7 @@ func (c *upkeepCell) join() {
 }
 
 func (c *upkeepCell) up(i int, log *slog.Logger) (err error) {
-	c.chunkds[i], err = chunkd.Start(c.t.Context(), chunkd.Config{Cell: c.address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0", Domain: fmt.Sprintf("z/r/h%d", i),
+	c.chunkds[i], err = chunkd.Start(c.t.Context(), chunkd.Config{Policy: policy(), Cell: c.address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0", Domain: fmt.Sprintf("z/r/h%d", i),
 		Devices: []string{c.dirs[i]}, Emulate: c.emulate, FS: c.fs, Recoverer: c.janitor, Logger: log.With("at", i+1), Upkeep: chunkd.Upkeep{SweepEvery: 300 * time.Millisecond}})
 	return err
 }
@@ -172,7 +171,7 @@ func (c *upkeepCell) eventually(what string, lacks func() string) {
 // filled makes a volume and writes it in pieces of all sizes.
 func (c *upkeepCell) filled(name string, bytes int) []byte {
 	c.t.Helper()
-	cell, err := client.Dial(c.t.Context(), client.Config{Addresses: c.address})
+	cell, err := client.Dial(c.t.Context(), client.Config{Network: testNet, Addresses: c.address})
 	must(c.t, err)
 	defer cell.Close()
 	_, err = cell.CreateVolume(c.t.Context(), name, client.VolumeOptions{Size: int64(bytes)})
@@ -202,7 +201,7 @@ func (c *upkeepCell) filled(name string, bytes int) []byte {
 
 func (c *upkeepCell) check(name string, want []byte) {
 	c.t.Helper()
-	cell, err := client.Dial(c.t.Context(), client.Config{Addresses: c.address})
+	cell, err := client.Dial(c.t.Context(), client.Config{Network: testNet, Addresses: c.address})
 	must(c.t, err)
 	defer cell.Close()
 	vol, err := cell.Open(c.t.Context(), name, client.OpenOptions{})
@@ -233,89 +232,87 @@ func (c *upkeepCell) files(i int) (list []string) {
 // TestRedundancyComesBack loses a server for good, then two more: the data
 // outlives more losses than parity covers, because each is made up for first.
 func TestRedundancyComesBack(t *testing.T) {
-	if testing.Short() {
-		t.Skip("SKIPPED: a cell loses three servers; without -short it runs")
-	}
-	c := newUpkeepCell(t, 9)
-	content := c.filled("v", 8<<20)
-	for i := range 3 { // of one segment alone, three of nine servers may hold nothing
-		c.filled(fmt.Sprintf("more-%d", i), 1<<20)
-	}
-	began := time.Now()
-	c.down(2)
-	c.whole("after one server", 1)
-	t.Logf("whole after %v", time.Since(began))
-	c.check("v", content)
-	began = time.Now()
-	c.down(0, 5)
-	c.whole("after two more", 3)
-	t.Logf("whole after %v", time.Since(began))
-	c.check("v", content)
-	if r, _ := c.status(); r.RebuiltShards == 0 {
-		t.Errorf("no shard was made again: %v", r)
-	}
-	// What comes back is known by its generation and removed.
-	must(t, c.up(2, slog.New(slog.DiscardHandler)))
-	c.eventually("leftovers go", func() string {
-		if n := len(c.files(2)); n > 0 {
-			return fmt.Sprintf("%d files", n)
+	bubble(t, func(t *testing.T) {
+		c := newUpkeepCell(t, 9)
+		content := c.filled("v", 8<<20)
+		for i := range 3 { // of one segment alone, three of nine servers may hold nothing
+			c.filled(fmt.Sprintf("more-%d", i), 1<<20)
 		}
-		return ""
+		began := time.Now()
+		c.down(2)
+		c.whole("after one server", 1)
+		t.Logf("whole after %v", time.Since(began))
+		c.check("v", content)
+		began = time.Now()
+		c.down(0, 5)
+		c.whole("after two more", 3)
+		t.Logf("whole after %v", time.Since(began))
+		c.check("v", content)
+		if r, _ := c.status(); r.RebuiltShards == 0 {
+			t.Errorf("no shard was made again: %v", r)
+		}
+		// What comes back is known by its generation and removed.
+		must(t, c.up(2, slog.New(slog.DiscardHandler)))
+		c.eventually("leftovers go", func() string {
+			if n := len(c.files(2)); n > 0 {
+				return fmt.Sprintf("%d files", n)
+			}
+			return ""
+		})
+		c.check("v", content)
 	})
-	c.check("v", content)
 }
 
 // TestUpkeepVerbs drains a server, takes it back, scrubs, and gives a device up.
 func TestUpkeepVerbs(t *testing.T) {
-	if testing.Short() {
-		t.Skip("SKIPPED: a cell drains a server and gives a device up; without -short it runs")
-	}
-	c := newUpkeepCell(t, 7)
-	content := c.filled("v", 4<<20)
-	verb := func(want int, args ...string) string {
-		t.Helper()
-		out, bad, code := run(append(args, "--cell", c.address, "-o", "json")...)
-		if code != want {
-			t.Fatalf("%v: exit %d, want %d: %s%s", args, code, want, out, bad)
+	bubble(t, func(t *testing.T) {
+		c := newUpkeepCell(t, 7)
+		content := c.filled("v", 4<<20)
+		verb := func(want int, args ...string) string {
+			t.Helper()
+			out, bad, code := run(append(args, "--cell", c.address, "-o", "json")...)
+			if code != want {
+				t.Fatalf("%v: exit %d, want %d: %s%s", args, code, want, out, bad)
+			}
+			return out + bad
 		}
-		return out + bad
-	}
-	verb(0, "server", "drain", "2")
-	c.eventually("server 2 is empty", func() string {
-		r, _ := c.status()
-		if c.devices("drained") == 1 && r.MovingShards == 0 && r.Running == 0 && len(c.files(c.at(2))) == 0 {
-			return ""
+		verb(0, "server", "drain", "2")
+		c.eventually("server 2 is empty", func() string {
+			r, _ := c.status()
+			if c.devices("drained") == 1 && r.MovingShards == 0 && r.Running == 0 && len(c.files(c.at(2))) == 0 {
+				return ""
+			}
+			return r.String()
+		})
+		if out := verb(0, "server", "ls"); strings.Count(out, `"drained": true`) != 1 {
+			t.Errorf("one server is drained: %s", out)
 		}
-		return r.String()
+		if out, _, _ := run("server", "ls", "--cell", c.address); !strings.Contains(out, "server 2 is drained") {
+			t.Errorf("server 2 is drained: %s", out)
+		}
+		if out := verb(1, "server", "drain", "3"); !strings.Contains(out, "frozen") || !strings.Contains(out, "too few for volume v") {
+			t.Errorf("a drain that leaves 5 servers for 4+2: %s", out)
+		}
+		verb(0, "server", "undrain", "2")
+		if out := verb(1, "server", "rm", "2", "--yes"); !strings.Contains(out, "busy") {
+			t.Errorf("rm of a server that is up: %s", out)
+		}
+		verb(1, "device", "replace", "3") // wants --yes
+		verb(0, "device", "replace", "3", "--yes")
+		c.whole("after device 3", 1)
+		c.check("v", content)
+		verb(0, "scrub", "start", "--deep")
+		c.eventually("every device was scrubbed", func() string {
+			out := verb(0, "scrub", "status")
+			if strings.Count(out, `"cycles": 1`) == 7 && strings.Count(out, `"finished_at"`) == 7 {
+				return ""
+			}
+			return out
+		})
+		if out := verb(0, "rebuild", "status"); !strings.Contains(out, `"lost_shards": 0`) {
+			t.Errorf("rebuild status: %s", out)
+		}
 	})
-	if out := verb(0, "server", "ls"); strings.Count(out, `"drained": true`) != 1 {
-		t.Errorf("one server is drained: %s", out)
-	}
-	if out, _, _ := run("server", "ls", "--cell", c.address); !strings.Contains(out, "server 2 is drained") {
-		t.Errorf("server 2 is drained: %s", out)
-	}
-	if out := verb(1, "server", "drain", "3"); !strings.Contains(out, "frozen") || !strings.Contains(out, "too few for volume v") {
-		t.Errorf("a drain that leaves 5 servers for 4+2: %s", out)
-	}
-	verb(0, "server", "undrain", "2")
-	if out := verb(1, "server", "rm", "2", "--yes"); !strings.Contains(out, "busy") {
-		t.Errorf("rm of a server that is up: %s", out)
-	}
-	verb(1, "device", "replace", "3") // wants --yes
-	verb(0, "device", "replace", "3", "--yes")
-	c.whole("after device 3", 1)
-	c.check("v", content)
-	verb(0, "scrub", "start", "--deep")
-	c.eventually("every device was scrubbed", func() string {
-		out := verb(0, "scrub", "status")
-		if strings.Count(out, `"cycles": 1`) == 7 && strings.Count(out, `"finished_at"`) == 7 {
-			return ""
-		}
-		return out
-	})
-	if out := verb(0, "rebuild", "status"); !strings.Contains(out, `"lost_shards": 0`) {
-		t.Errorf("rebuild status: %s", out)
-	}
 }
 
 // at is the index of the server with an id.

@@ -19,7 +19,7 @@ func TestMistakesExit2WithASuggestion(t *testing.T) {
 		"snap ls v":                                "did you mean strake snapshot?",
 		"-o json stauts":                           "did you mean strake status?",
 		"list volumes":                             "did you mean strake volume ls?",
-		"import v file":                            "did you mean strake volume import?",
+		"import v file":                            "did you mean strake dataset import or strake volume import?",
 		"volume craete v --size 1G":                "did you mean strake volume create?",
 		"volume delte v":                           "did you mean strake volume rm?",
 		"volume craete --help":                     "did you mean strake volume create?",
@@ -54,20 +54,22 @@ func TestMistakesExit2WithASuggestion(t *testing.T) {
 }
 
 func TestOnlyAVolumesSizeIsRoundedUp(t *testing.T) {
-	cell := devTest(t, 2)
-	for _, step := range [][2]string{
-		{"volume create v --size 1MB", "rounded up from 1000000 to 1003520 bytes"},
-		{"volume resize v --size 2mb", "rounded up from 2000000 to 2002944 bytes"},
-		{"volume info v -o json", `"size_bytes": 2002944`},
-		{"class set training --limit 100.000001MB/s -o json", "100000001"},
-	} {
-		if out, bad, code := run(append(strings.Fields(step[0]), "--cell", cell)...); code != 0 || !strings.Contains(out, step[1]) {
-			t.Errorf("%s: exit %d, stdout %q, stderr %q", step[0], code, out, bad)
+	bubble(t, func(t *testing.T) {
+		cell := devTest(t, 2)
+		for _, step := range [][2]string{
+			{"volume create v --size 1MB", "rounded up from 1000000 to 1003520 bytes"},
+			{"volume resize v --size 2mb", "rounded up from 2000000 to 2002944 bytes"},
+			{"volume info v -o json", `"size_bytes": 2002944`},
+			{"class set training --limit 100.000001MB/s -o json", "100000001"},
+		} {
+			if out, bad, code := run(append(strings.Fields(step[0]), "--cell", cell)...); code != 0 || !strings.Contains(out, step[1]) {
+				t.Errorf("%s: exit %d, stdout %q, stderr %q", step[0], code, out, bad)
+			}
 		}
-	}
-	if out, _, _ := run("volume", "export", "v", "-", "--offset", "1kB", "--bytes", "1.001kB", "--cell", cell); len(out) != 1001 {
-		t.Errorf("exported %d bytes, want 1001", len(out))
-	}
+		if out, _, _ := run("volume", "export", "v", "-", "--offset", "1kB", "--bytes", "1.001kB", "--cell", cell); len(out) != 1001 {
+			t.Errorf("exported %d bytes, want 1001", len(out))
+		}
+	})
 }
 
 func TestAskingForHelpExits0(t *testing.T) {

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"bytes"
 	"encoding/json"
 	"io/fs"
 	"maps"
@@ -17,13 +16,6 @@ import (
 
 	"strake/ctl/internal/cli"
 )
-
-// run runs the command and gives what it printed and its exit code.
-func run(args ...string) (stdout, stderr string, code int) {
-	var out, bad bytes.Buffer
-	code = Main(args, &out, &bad)
-	return out.String(), bad.String(), code
-}
 
 // verbsOf gives the verbs of a command tree: whatever runs, but nouns, which only
 // list what is below them, and what is hidden. Each shell of completion counts

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"syscall"
@@ -91,21 +92,28 @@ func countOps(t *testing.T) int64 {
 	return fault.Ops()
 }
 
-// stride thins a test out when time is short.
-func stride(t *testing.T) int64 {
-	if testing.Short() {
+var exhaustive = flag.Bool("exhaustive", false, "inject every variant of a fault at every operation")
+
+// stride is the distance between the operations at which one variant of a fault is injected.
+// Each test has four variants that begin at different operations, so by default every
+// operation meets one of them.
+func stride() int64 {
+	switch {
+	case *exhaustive:
+		return 1
+	case testing.Short():
 		return 17
 	}
-	return 1
+	return 4
 }
 
 func TestPowerCutAfterEveryOperationKeepsPromises(t *testing.T) {
 	ops := countOps(t)
 	t.Logf("%d operations", ops)
-	for _, keep := range []int{0, 10, 50, 100} {
+	for variant, keep := range []int{0, 10, 50, 100} {
 		t.Run(fmt.Sprintf("keep=%d", keep), func(t *testing.T) {
 			t.Parallel()
-			for n := int64(1); n <= ops+1; n += stride(t) {
+			for n := 1 + int64(variant)%stride(); n <= ops+1; n += stride() {
 				mem := newMem()
 				fault := vfs.NewFault(mem)
 				fault.CutAt(n)
@@ -122,11 +130,11 @@ func TestPowerCutAfterEveryOperationKeepsPromises(t *testing.T) {
 
 func TestErrorAtEveryOperationKeepsPromises(t *testing.T) {
 	ops := countOps(t)
-	for _, e := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
-		for _, forever := range []bool{false, true} {
+	for i, e := range []syscall.Errno{syscall.EIO, syscall.ENOSPC} {
+		for j, forever := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%v/forever=%v", e, forever), func(t *testing.T) {
 				t.Parallel()
-				for n := int64(1); n <= ops; n += stride(t) {
+				for n := 1 + int64(2*i+j)%stride(); n <= ops; n += stride() {
 					mem := newMem()
 					fault := vfs.NewFault(mem)
 					if forever {

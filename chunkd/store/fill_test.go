@@ -172,7 +172,7 @@ func TestAFillIsWholeOrGoesOnAfterAPowerCut(t *testing.T) {
 func TestAFillThatAnErrorMetIsNotToldWhole(t *testing.T) {
 	list := someStripes(1)
 	for _, bad := range []error{syscall.EIO, syscall.ENOSPC} {
-		for n := int64(1); ; n += stride(t) {
+		for n := int64(1); ; n++ {
 			disk := formatted(t, newMem()).(*memfs.FS)
 			fault := vfs.NewFault(disk)
 			s := opened(t, fault)

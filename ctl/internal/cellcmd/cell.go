@@ -30,7 +30,7 @@ When --cell names etcd but no cell, a command on a volume finds the volume's cel
 				return errs.New(errs.InvalidArgument, "list cells", "%s names a single cell, but a fleet is listed in etcd", a.Config.Cell).
 					WithHint("use --cell etcd://HOST:PORT")
 			}
-			list, err := client.Fleet(cmd.Context(), client.Config{Addresses: a.Config.Cell})
+			list, err := client.Fleet(cmd.Context(), a.ClientConfig())
 			if err != nil {
 				return err
 			}

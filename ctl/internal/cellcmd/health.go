@@ -37,7 +37,7 @@ tried and one must pass. For the health of the whole cell, use strake status.`,
 			if len(args) == 0 {
 				args = defaultDaemons
 			}
-			addr, err := askAny(cmd.Context(), args, question)
+			addr, err := askAny(cmd.Context(), network.Policy{Network: a.Program.Network}, args, question)
 			if err != nil {
 				return err
 			}
@@ -50,11 +50,11 @@ tried and one must pass. For the health of the whole cell, use strake status.`,
 
 // askAny asks each daemon; the first that says yes is enough. The error is the
 // last one's.
-func askAny(ctx context.Context, addresses []string, question string) (addr string, err error) {
+func askAny(ctx context.Context, policy network.Policy, addresses []string, question string) (addr string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	for _, addr := range addresses {
-		if err = rpc.CheckHealth(ctx, network.Policy{}, addr, question); err == nil {
+		if err = rpc.CheckHealth(ctx, policy, addr, question); err == nil {
 			return addr, nil
 		}
 	}

@@ -58,7 +58,7 @@ func (a *app) noQuorum(ctx context.Context, err error) error {
 	if errs.KindOf(err) != errs.Unavailable {
 		return nil
 	}
-	lost := client.CheckQuorum(ctx, client.Config{Addresses: a.Config.Cell})
+	lost := client.CheckQuorum(ctx, a.ClientConfig())
 	if lost == nil {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/network"
 )
 
 // Exit codes of the command.
@@ -24,6 +25,7 @@ const (
 type Program struct {
 	Version, Commit string
 	Commands        []func(*App) []*cobra.Command // each returns top-level commands
+	Network         network.Network               // carries the connections to the cell; nil: TCP
 }
 
 // App is what every command shares during one run of the program.

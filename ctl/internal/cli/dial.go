@@ -40,7 +40,7 @@ func (a *App) FindCell(ctx context.Context, volume string) error {
 	if err != nil || !fleet {
 		return err
 	}
-	found, err := client.FindVolume(ctx, client.Config{Addresses: a.Config.Cell}, volume)
+	found, err := client.FindVolume(ctx, a.ClientConfig(), volume)
 	if err == nil {
 		a.Config.Cell = found
 	}
@@ -54,6 +54,11 @@ func (a *App) fleet() (etcd discovery.Address, fleet bool, err error) {
 	}
 	etcd, err = discovery.Parse(a.Config.Cell)
 	return etcd, etcd.Cell == "", err
+}
+
+// ClientConfig returns the configuration of a client of the chosen cell.
+func (a *App) ClientConfig() client.Config {
+	return client.Config{Addresses: a.Config.Cell, Network: a.Program.Network}
 }
 
 // WithCell dials the cell, runs f and closes.
@@ -70,7 +75,9 @@ func (a *App) WithCell(ctx context.Context, f func(context.Context, *client.Cell
 			err = e
 		}
 	}()
-	cell, err := client.Dial(ctx, client.Config{Addresses: a.Config.Cell, Waiting: a.Waiting, Trace: trace, Meter: a.meter})
+	cfg := a.ClientConfig()
+	cfg.Waiting, cfg.Trace, cfg.Meter = a.Waiting, trace, a.meter
+	cell, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return err
 	}

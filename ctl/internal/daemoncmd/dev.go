@@ -18,7 +18,7 @@ import (
 )
 
 func (a *app) devCommand() *cobra.Command {
-	o := devcell.Options{Version: a.Program.Version, Agent: &agent.Config{}}
+	o := devcell.Options{Version: a.Program.Version, Network: a.Program.Network, Agent: &agent.Config{}}
 	var cache agentcmd.CacheFlags
 	c := &cobra.Command{
 		Use: "dev", Short: "run a complete cell in this process, for development and evaluation", Args: cli.ExactArgs(0),

@@ -18,12 +18,14 @@ import (
 	"strake/client/agent"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/internal/telemetry"
 	"strake/internal/vfs"
 	"strake/meta"
 )
 
 const (
+	// MaxServers is the most chunk servers that a cell may have.
 	MaxServers = 32
 	// startTimeout bounds the time until a cell has formed and all its servers are up.
 	startTimeout = 60 * time.Second
@@ -38,6 +40,7 @@ type Options struct {
 	Metrics string
 	Verbose bool
 	Version string
+	Network network.Network // of the servers; nil: TCP
 	// Agent, if not nil, configures an agent. The cell fills in its address and its socket.
 	Agent *agent.Config
 }
@@ -53,23 +56,23 @@ type Cell struct {
 	Metrics *telemetry.Endpoint // nil: none
 }
 
-// Start starts a cell and tells how far it is; it is up when all chunk servers
-// are registered. Their devices lie on one disk, of which each has its share.
-func Start(ctx context.Context, o Options, log *slog.Logger, tell func(format string, args ...any)) (*Cell, error) {
+// Start starts a cell and reports its progress. It returns when all chunk servers
+// are registered. Their devices share one disk in equal parts.
+func Start(ctx context.Context, o Options, log *slog.Logger, progress func(format string, args ...any)) (*Cell, error) {
 	devices, err := devDevices(o)
 	if err != nil {
 		return nil, err
 	}
-	tell("starting a metadata server at %s, data in %s", o.Listen, o.Dir)
-	m, err := meta.Start(ctx, meta.Config{Listen: o.Listen, Dir: filepath.Join(o.Dir, "meta"), Logger: log, Version: o.Version})
+	progress("starting a metadata server at %s, data in %s", o.Listen, o.Dir)
+	m, err := meta.Start(ctx, meta.Config{Listen: o.Listen, Dir: filepath.Join(o.Dir, "meta"), Logger: log, Version: o.Version, Policy: network.Policy{Network: o.Network}})
 	if err != nil {
 		return nil, err
 	}
 	d := &Cell{Meta: m, Address: m.Addr().String()}
-	d.janitor = client.NewJanitor(client.Config{Addresses: d.Address, Logger: log})
+	d.janitor = client.NewJanitor(client.Config{Addresses: d.Address, Network: o.Network, Logger: log})
 	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
-	if err = d.startChunkds(ready, devices, o.Version, log, tell); err == nil {
+	if err = d.startChunkds(ready, devices, o, log, progress); err == nil {
 		d.startAgent(ready, o, log)
 		err = d.serveMetrics(ctx, o.Metrics, log)
 	}
@@ -81,16 +84,17 @@ func Start(ctx context.Context, o Options, log *slog.Logger, tell func(format st
 
 // startChunkds starts a chunk server on each device, one after another: ids are given in
 // the order of registration, and people take the number in a name for the id.
-func (d *Cell) startChunkds(ctx context.Context, devices []string, version string, log *slog.Logger, tell func(format string, args ...any)) error {
-	tell("starting %d chunk servers", len(devices))
+func (d *Cell) startChunkds(ctx context.Context, devices []string, o Options, log *slog.Logger, progress func(format string, args ...any)) error {
+	progress("starting %d chunk servers", len(devices))
 	for i, dir := range devices {
 		s, err := chunkd.Start(ctx, chunkd.Config{Cell: d.Address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
-			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, AllowFormat: true, Recoverer: d.janitor, Logger: log, Version: version, FS: sharedBy(len(devices))})
+			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, AllowFormat: true, Recoverer: d.janitor, Logger: log, Version: o.Version,
+			Policy: network.Policy{Network: o.Network}, FS: sharedBy(len(devices))})
 		if err != nil {
 			return errs.Wrap(err, "chunk server %d", i+1)
 		}
 		d.chunkds = append(d.chunkds, s)
-		tell("%d of %d chunk servers are up", i+1, len(devices))
+		progress("%d of %d chunk servers are up", i+1, len(devices))
 	}
 	return nil
 }
@@ -151,9 +155,9 @@ func devDevices(o Options) (list []string, err error) {
 	return list, nil
 }
 
-// serveMetrics serves the figures of all the cell's servers at one endpoint, those of
+// serveMetrics serves the metrics of all the cell's servers at one endpoint, those of
 // chunk servers with the label server. With one for each, Go's and the machine's
-// figures would count as often as there are servers.
+// metrics would count as often as there are servers.
 func (d *Cell) serveMetrics(ctx context.Context, address string, log *slog.Logger) (err error) {
 	if address == "" {
 		return nil
