@@ -206,5 +206,5 @@ func TestAnExportServesItsReadsWhileItRuns(t *testing.T) {
 			t.Errorf("no native histogram: %v", h)
 		}
 	}
-	refusedAll(t, cell, []refusal{{"volume import v metrics.go --class fast", "invalid-argument", "nightly"}})
+	refusedAll(t, cell, []refusal{{"volume import v program.go --class fast", "invalid-argument", "nightly"}})
 }

@@ -105,12 +105,12 @@ func (n *conn) Cancel(call *transport.Call) {
 	}
 }
 
-func (n *conn) Peer() frame.HelloReply { return frame.HelloReply{Server: n.server} }
-func (n *conn) Err() error             { return n.err }
-func (*conn) Attend(<-chan struct{})   {}
-func (*conn) Rouse()                   {}
-func (*conn) Window() int              { return 1 << 30 }
-func (*conn) Close() error             { return nil }
+func (n *conn) Peer() frame.HelloReply   { return frame.HelloReply{Server: n.server} }
+func (n *conn) Err() error               { return n.err }
+func (*conn) ReadInline(<-chan struct{}) {}
+func (*conn) Wake()                      {}
+func (*conn) Window() int                { return 1 << 30 }
+func (*conn) Close() error               { return nil }
 
 // decodeRequest converts a call to the World's message, which shares no memory with it.
 func decodeRequest(call *transport.Call) (any, error) {

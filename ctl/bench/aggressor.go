@@ -252,7 +252,7 @@ func (a *upkeep) settled(ctx context.Context) error {
 }
 
 // scrub has all servers scrub as fast as they may, as long as ctx lasts. A cycle of
-// their own that is under way would go on at its leisure if it were not told.
+// their own that is in flight would go on at its leisure if it were not told.
 func (a *upkeep) scrub(ctx context.Context) error {
 	for {
 		if _, err := a.i.target.scrub(ctx, true); err != nil {
@@ -264,7 +264,7 @@ func (a *upkeep) scrub(ctx context.Context) error {
 	}
 }
 
-// scrub tells whether any device is scrubbed, with start after asking for a cycle.
+// scrub reports whether any device is scrubbed, with start after asking for a cycle.
 func (t *target) scrub(ctx context.Context, start bool) (running bool, err error) {
 	for _, s := range t.servers {
 		conn, err := t.control.Get(s.Control)

@@ -105,7 +105,7 @@ type series struct {
 	samples []*sample
 }
 
-// finish gives the outcome of all runs.
+// finish returns the outcome of all runs.
 func (s *series) finish(repeat int) report.Outcome {
 	runs := make([]report.Figures, 0, len(s.samples))
 	for _, one := range s.samples {

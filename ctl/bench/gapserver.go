@@ -153,7 +153,7 @@ func (t *gapWorkers) victim(ctx context.Context, name string, i int) (*cluster.P
 	return nil, errs.New(errs.NotFound, "choose a server", "none holds a shard of volume %s", t.volume)
 }
 
-// holders gives the addresses of the servers that hold a shard of the oldest
+// holders returns the addresses of the servers that hold a shard of the oldest
 // segment of a volume that is not sealed: its writer appends there.
 func (b *bench) holders(ctx context.Context, volume string) (map[string]bool, error) {
 	v, err := b.target.cell.Volume(ctx, volume)

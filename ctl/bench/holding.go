@@ -31,7 +31,7 @@ func (h holding) add(segments []*pb.Segment, servers []*pb.ServerAddress) {
 	}
 }
 
-// typical gives the place in addresses of the server whose share of the data is
+// typical returns the place in addresses of the server whose share of the data is
 // nearest to an even one, the first of equals, and its share.
 func (h holding) typical(addresses []string) (place int, share float64) {
 	var all uint64
@@ -47,7 +47,7 @@ func (h holding) typical(addresses []string) (place int, share float64) {
 	return place, share
 }
 
-// typical gives the chunk server to be stopped or slowed down: the one that holds
+// typical returns the chunk server to be stopped or slowed down: the one that holds
 // most nearly an even share of the volume that all read, and that share. Without
 // such a volume any server will do.
 func (b *bench) typical(ctx context.Context) (*cluster.Process, float64, error) {

@@ -32,7 +32,7 @@ func thisMachine() report.Machine {
 	return m
 }
 
-// runInfo tells how this run was made.
+// runInfo returns how this run was made.
 func (b *bench) runInfo() report.RunInfo {
 	r := report.RunInfo{Command: b.Command, Version: b.Version, At: time.Now().UTC().Truncate(time.Second), Seconds: b.Seconds, Repeat: b.Repeat,
 		Seed: b.Seed, WorkingSet: b.Size, WriteSet: b.writeSet(b.Clients), Notes: b.notes}

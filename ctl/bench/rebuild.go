@@ -150,7 +150,7 @@ func (l *loss) lose(ctx context.Context) (uint64, error) {
 	return id, l.target.stopOne(ctx, p)
 }
 
-// rebuild gives the server up and reads the meters around what follows.
+// rebuild returns the server up and reads the meters around what follows.
 func (l *loss) rebuild(ctx context.Context, server uint64, clients ...int) error {
 	meter := l.target.with(clients)
 	before, err := meter.Read()
@@ -177,7 +177,7 @@ func (l *loss) rebuild(ctx context.Context, server uint64, clients ...int) error
 	return nil
 }
 
-// whole waits until all that was lost is made again, and gives its bytes.
+// whole waits until all that was lost is rebuilt, and gives its bytes.
 func (l *loss) whole(ctx context.Context) (uint64, error) {
 	for shards, moved := uint64(0), time.Now(); ; time.Sleep(rebuildPoll) {
 		switch s, err := l.target.cell.Rebuild(ctx); {

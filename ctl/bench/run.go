@@ -54,7 +54,7 @@ type Options struct {
 	Progress func(Event)
 }
 
-// Event tells how far a bench is.
+// Event returns how far a bench is.
 type Event struct {
 	Case    string
 	Run, Of int
@@ -289,7 +289,7 @@ func (b *bench) measure(ctx context.Context, c cases.Case, prefix string) error 
 	return nil
 }
 
-// lone gives the rate of one client, for a case that several are asked for.
+// lone returns the rate of one client, for a case that several are asked for.
 func (b *bench) lone(ctx context.Context, c cases.Case, name string) (float64, error) {
 	if c.Clients > 0 || b.Clients == 1 {
 		return 0, nil

@@ -119,7 +119,7 @@ func (t *target) account(role string, addresses []string, found map[string]int) 
 	}
 }
 
-// with gives the meter of the servers and of so many clients.
+// with returns the meter of the servers and of so many clients.
 func (t *target) with(clients []int) host.Meter {
 	return host.Meter{PIDs: map[string][]int{host.RoleClient: clients, host.RoleChunkd: t.meter.PIDs[host.RoleChunkd], host.RoleMeta: t.meter.PIDs[host.RoleMeta]}}
 }
@@ -208,7 +208,7 @@ func (t *target) served(ctx context.Context) (sum served) {
 	return sum
 }
 
-// devices gives what the devices have written and read so far, in bytes.
+// devices returns what the devices have written and read so far, in bytes.
 func (t *target) devices(ctx context.Context) (written, read uint64) {
 	s := t.served(ctx)
 	return s.written, s.read

@@ -45,7 +45,7 @@ func (b *bench) writeSet(clients int) int64 {
 	return max(smallestWriteSet, b.Size/2/int64(clients)/worker.BodyBytes*worker.BodyBytes)
 }
 
-// volumeFor gives the volume of one client of a case. All read one volume; a
+// volumeFor returns the volume of one client of a case. All read one volume; a
 // volume has one writer, so each has its own. Random writes go to one that is
 // written already, sequential ones to a new one.
 func (b *bench) volumeFor(ctx context.Context, c cases.Case, i int, size int64) (string, error) {
@@ -69,13 +69,13 @@ func (b *bench) volumeName() string {
 	return "bench"
 }
 
-// readVolume gives the volume that all read, written once.
+// readVolume returns the volume that all read, written once.
 func (b *bench) readVolume(ctx context.Context) (string, error) {
 	name := b.volumeName()
 	return name, b.fill(ctx, name, b.Size)
 }
 
-// readTag gives a tag of the volume that all read, made once.
+// readTag returns a tag of the volume that all read, made once.
 func (b *bench) readTag(ctx context.Context) (string, error) {
 	if b.tag != "" {
 		return b.tag, nil

@@ -129,6 +129,11 @@ func openFlags(f *os.File) (flags int) {
 // Shares reports whether what is written to w would end up among the target's data.
 func (t *Target) Shares(w io.Writer) bool { return writesTo(w, t.info) }
 
+// IsPipe reports whether the target is a pipe or a socket, whose reader may leave early.
+func (t *Target) IsPipe() bool {
+	return t.info != nil && t.info.Mode()&(fs.ModeNamedPipe|fs.ModeSocket) != 0
+}
+
 // IsStdout reports whether the target is standard output, under whatever name.
 func (t *Target) IsStdout() bool { return t.borrowed || t.Shares(t.stdout) }
 

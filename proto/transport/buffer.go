@@ -150,7 +150,7 @@ func (r *receiver) room(n int) {
 	r.buf, r.lo, r.hi = larger, 0, n
 }
 
-// release gives the buffer back.
+// release returns the buffer back.
 func (r *receiver) release() {
 	if r.pooled != nil {
 		buffers.Put(r.pooled)

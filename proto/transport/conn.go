@@ -14,11 +14,11 @@ import (
 // conn is a connection over a link.
 //
 // Goroutines: one reader, from start to Close, which shares the reading duty with
-// callers (see duty); and at times one writer (see sender). Whoever reads runs every
+// callers (see duty); and at times one writer (see sender). The goroutine that reads runs every
 // Done but those of Cancel.
 //
 // Locks, in this order: send.mu, recv.mu, mu. Cancel separates a call from its
-// flight only under all three, so whoever holds one of the first two may use
+// flight only under all three, so the holder of one of the first two may use
 // the call's buffers. Each is held for no longer than one system call that does
 // not wait.
 //
@@ -26,11 +26,11 @@ import (
 //
 //	I1  A flight is in the table from Submit until its reply came, even when its
 //	    call was canceled after it was sent.
-//	I2  Done runs exactly once for each call that Submit took: by whoever takes
+//	I2  Done runs exactly once for each call that Submit took: by the goroutine that takes
 //	    the call from its flight.
 //	I3  writing is set while the queue or the batch holds something.
-//	I4  Somebody has the reading duty while a call is under way, but for the moment
-//	    between the Submit and the Attend of a caller that said it would attend.
+//	I4  A goroutine has the reading duty while a call is in flight, but for the moment
+//	    between the Submit and the ReadInline of a caller that promised to read inline.
 type conn struct {
 	yield    *yield.Yielder
 	link     link
@@ -45,15 +45,15 @@ type conn struct {
 
 	mu       sync.Mutex
 	err      error       // why it ended; guarded by mu, as is all to the blank line
-	table    table       // calls under way
+	table    table       // calls in flight
 	queue    []*flight   // not yet written
-	writing  bool        // somebody writes
+	writing  bool        // a writer is active
 	ticket   uint64      // whose turn it is to write
-	outBytes int         // payload under way to the server
+	outBytes int         // payload in flight to the server
 	touched  bool        // was used since the idle timer last looked
 	running  uint64      // id of the call whose Done a reader runs; 0: none
-	duty     duty        // who reads
-	streak   int         // calls in a row that were attended and alone
+	duty     duty        // which goroutine reads
+	streak   int         // calls in a row that were inline and alone
 	ended    *sync.Cond  // running changed
 	timer    *time.Timer // idle timer
 
@@ -190,13 +190,13 @@ func (c *conn) detach(f *flight) {
 	f.call = nil
 }
 
-// Window is how many payload bytes may be under way in each direction.
+// Window is how many payload bytes may be in flight in each direction.
 func (c *conn) Window() int { return c.window }
 
 // Peer is the server's answer to hello.
 func (c *conn) Peer() frame.HelloReply { return c.peer }
 
-// Err tells why the connection ended.
+// Err returns why the connection ended.
 func (c *conn) Err() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

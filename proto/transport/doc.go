@@ -8,6 +8,6 @@
 // The caller fills in a Call and passes it to Submit. From then on the Call and its Meta,
 // Payload and Into belong to the connection. The connection sends waiting calls in one system
 // call, reads each reply's payload straight into Into, sets the results and runs Done. Done
-// runs on the goroutine that reads: the connection's own, or a caller's that waits in Attend.
+// runs on the goroutine that reads: the connection's own, or a caller's that waits in ReadInline.
 // From Done on, everything is the caller's again. Cancel returns the buffers early.
 package transport

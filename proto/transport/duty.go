@@ -2,33 +2,32 @@ package transport
 
 import "time"
 
-// Story of the reading duty. One goroutine at a time reads a connection's replies
-// and runs their Dones. Mostly that is the connection's own. It hands each result
-// over to whoever waits for it, which wakes a second goroutine and, where the
-// process was idle, a second processor: for a small read more than all else that
-// the client does. So once lonely calls in a row were attended and had nothing
-// beside them, the connection's goroutine rests, and the next caller that attends
-// its call reads the reply itself. A caller that leaves while others wait gives the
-// duty back, and so does a Submit that nobody attends. After a while without calls
-// the connection's goroutine reads again, to see when the peer leaves.
+// duty says which goroutine reads a connection's replies and runs their Done functions.
+// Usually that is the connection's own. Handing each result to the waiting caller then wakes a
+// second goroutine, and in an idle process a second processor, which costs a small read more
+// than all other client work. So after several calls in a row that were inline and alone, the
+// connection's goroutine rests and each caller reads its own reply. A caller that leaves while
+// other calls are in flight returns the duty, and so does a Submit that is not inline. After a
+// while without calls the connection's goroutine resumes reading, to notice when the peer
+// closes.
 type duty uint8
 
 const (
 	byReader duty = iota // the connection's goroutine reads, or is about to
 	byCaller
-	byNobody // no call is under way, or its caller is about to attend it
+	byNobody // no call is in flight, or its caller is about to read inline
 )
 
 const (
-	// lonely is after how many calls that were attended and alone callers read.
+	// lonely is after how many calls that were inline and alone callers read.
 	lonely = 4
 	// restTime is how often a goroutine that rests looks whether there are calls.
 	restTime = 200 * time.Millisecond
 )
 
-// Attend reads replies on the caller's goroutine until wake holds something, which
+// ReadInline reads replies on the caller's goroutine until wake holds something, which
 // the call's Done puts there.
-func (c *conn) Attend(wake <-chan struct{}) {
+func (c *conn) ReadInline(wake <-chan struct{}) {
 	c.mu.Lock()
 	free := c.duty == byNobody
 	if free {
@@ -39,7 +38,7 @@ func (c *conn) Attend(wake <-chan struct{}) {
 		return
 	}
 	for len(wake) == 0 {
-		if err := c.readFrame(); err != nil && err != errRoused {
+		if err := c.readFrame(); err != nil && err != errWoken {
 			c.fail(lost(c.addr, err))
 			break
 		}
@@ -52,22 +51,22 @@ func (c *conn) Attend(wake <-chan struct{}) {
 	c.mu.Unlock()
 }
 
-// Rouse makes an Attend look at its wake.
-func (c *conn) Rouse() { c.link.rouse() }
+// Wake makes an ReadInline look at its wake.
+func (c *conn) Wake() { c.link.wake() }
 
-// callReader gives the duty to the connection's goroutine when nobody has it. mu is
+// callReader gives the duty to the connection's goroutine when no goroutine has it. mu is
 // held.
 func (c *conn) callReader() {
 	if c.duty == byNobody {
 		c.duty = byReader
-		c.turn <- struct{}{} // has room: whoever takes the turn out has the duty
+		c.turn <- struct{}{} // has room: its receiver has the duty
 	}
 }
 
 // count keeps the streak of lonely calls. mu is held.
 func (c *conn) count(call *Call) {
 	switch {
-	case !call.Attended:
+	case !call.Inline:
 		c.streak = 0
 		c.callReader()
 	case c.calls.Load() > 0:

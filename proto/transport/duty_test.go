@@ -11,16 +11,16 @@ import (
 	"strake/proto/transport/transporttest"
 )
 
-// attendsItself does one attended read and tells whether its Done ran below Attend.
-func attendsItself(t *testing.T, c transport.Conn) (itself bool) {
+// readsInline does one inline read and reports whether its Done ran below ReadInline.
+func readsInline(t *testing.T, c transport.Conn) (itself bool) {
 	t.Helper()
 	wake := make(chan struct{}, 1)
-	call := &transport.Call{Request: frame.Request{Kind: frame.Read}, Into: [][]byte{make([]byte, 4096)}, Attended: true}
+	call := &transport.Call{Request: frame.Request{Kind: frame.Read}, Into: [][]byte{make([]byte, 4096)}, Inline: true}
 	call.Done = func(*transport.Call) {
 		var at [64]uintptr
 		for frames := runtime.CallersFrames(at[:runtime.Callers(0, at[:])]); ; {
 			f, more := frames.Next()
-			itself = itself || strings.HasSuffix(f.Function, ".Attend")
+			itself = itself || strings.HasSuffix(f.Function, ".ReadInline")
 			if !more {
 				break
 			}
@@ -30,7 +30,7 @@ func attendsItself(t *testing.T, c transport.Conn) (itself bool) {
 	if err := c.Submit(call); err != nil {
 		t.Fatal(err)
 	}
-	c.Attend(wake)
+	c.ReadInline(wake)
 	<-wake
 	if call.Err != nil {
 		t.Fatal(call.Err)
@@ -47,11 +47,11 @@ func TestALoneCallerReadsItsReplies(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	for !attendsItself(t, c) { // the first answers come as to everybody
+	for !readsInline(t, c) { // the first answers come as to everybody
 	}
 	again := 0
 	for range 100 { // more than half: a slow test may fall idle in between
-		if attendsItself(t, c) {
+		if readsInline(t, c) {
 			again++
 		}
 	}
@@ -60,7 +60,7 @@ func TestALoneCallerReadsItsReplies(t *testing.T) {
 	}
 }
 
-func TestAPeerThatLeavesAfterAttendedCallsIsSeen(t *testing.T) {
+func TestAPeerThatLeavesAfterInlineCallsIsSeen(t *testing.T) {
 	l := listen(t)
 	s := transporttest.Serve(l, func(req frame.Request, _, _ []byte, reply transporttest.ReplyFunc) {
 		if req.Kind == frame.Hello {
@@ -74,7 +74,7 @@ func TestAPeerThatLeavesAfterAttendedCallsIsSeen(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close()
-	for !attendsItself(t, c) {
+	for !readsInline(t, c) {
 	}
 	s.Close()
 	for c.Err() == nil {

@@ -18,7 +18,7 @@ const (
 type flight struct {
 	call    *Call  // nil once canceled; changes under all three locks of the connection
 	id      uint64 // guarded by conn.mu
-	out, in int    // payload bytes it has under way; fixed while it flies
+	out, in int    // payload bytes it has in flight; fixed while it flies
 
 	state  atomic.Uint32 // rises under sender.mu
 	header [frame.HeaderLen]byte
@@ -95,10 +95,10 @@ type slot struct {
 	generation uint32
 }
 
-// maxCalls bounds the calls under way on one connection.
+// maxCalls bounds the calls in flight on one connection.
 const maxCalls = 1 << 16
 
-// add gives a flight its id; ok is false when the table is full.
+// add returns a flight its id; ok is false when the table is full.
 func (t *table) add(f *flight) (ok bool) {
 	if len(t.free) == 0 {
 		if len(t.slots) == maxCalls {
@@ -116,7 +116,7 @@ func (t *table) add(f *flight) (ok bool) {
 	return true
 }
 
-// get gives the flight of an id, nil for an unknown one.
+// get returns the flight of an id, nil for an unknown one.
 func (t *table) get(id uint64) *flight {
 	i := uint32(id)
 	if int(i) >= len(t.slots) || t.slots[i].generation != uint32(id>>32) {

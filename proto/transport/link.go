@@ -13,8 +13,8 @@ import (
 // errAgain: the socket has no room, or no bytes, at the moment.
 var errAgain = errors.New("would block")
 
-// errRoused: somebody called rouse while a receive waited, or before.
-var errRoused = errors.New("roused")
+// errWoken ends a receive after a call of wake.
+var errWoken = errors.New("woken")
 
 // link is a byte stream whose transfers never block while they hold a caller's
 // buffer: send and receive do the waiting, outside of every lock, and run a
@@ -25,18 +25,18 @@ type link interface {
 	send(step func() bool) error
 	// writev writes what there is room for, inside a step; errAgain for none.
 	writev(pieces [][]byte) (int, error)
-	// direct tells whether send returns without waiting when step's first run
+	// direct reports whether send returns without waiting when step's first run
 	// returns true.
 	direct() bool
 	// receive runs step until it returns true; after false it waits for bytes.
-	// errRoused ends it early and changes nothing.
+	// errWoken ends it early and changes nothing.
 	receive(step func() bool) error
-	// rouse ends a receive that waits, or the next one.
-	rouse()
+	// wake ends a receive that waits, or the next one.
+	wake()
 	// readv reads what is there, inside a step; errAgain for nothing, io.EOF at
 	// the end.
 	readv(pieces [][]byte) (int, error)
-	// Close ends both directions and wakes whoever waits.
+	// Close ends both directions and wakes waiting goroutines.
 	Close() error
 }
 
@@ -97,7 +97,7 @@ func (s *stream) receive(step func() bool) error {
 	for !step() {
 		n, err := s.conn.Read(s.inBuffer)
 		if n == 0 && err != nil {
-			return unrouse(s.conn, err)
+			return clearWake(s.conn, err)
 		}
 		s.in, s.at = s.inBuffer[:n], 0
 	}
@@ -116,20 +116,20 @@ func (s *stream) readv(pieces [][]byte) (n int, err error) {
 	return n, nil
 }
 
-func (s *stream) rouse() { rouse(s.conn) }
+func (s *stream) wake() { wake(s.conn) }
 
 func (s *stream) Close() error { return s.conn.Close() }
 
-// rouse ends reads by a deadline in the past; unrouse takes that back when a read
+// wake ends reads by a deadline in the past; clearWake takes that back when a read
 // has ended by it.
-func rouse(c net.Conn) { _ = c.SetReadDeadline(time.Unix(1, 0)) } // fails when it is closed
+func wake(c net.Conn) { _ = c.SetReadDeadline(time.Unix(1, 0)) } // fails when it is closed
 
-func unrouse(c net.Conn, err error) error {
+func clearWake(c net.Conn, err error) error {
 	if !errors.Is(err, os.ErrDeadlineExceeded) {
 		return err
 	}
 	if err := c.SetReadDeadline(time.Time{}); err != nil {
 		return err
 	}
-	return errRoused
+	return errWoken
 }

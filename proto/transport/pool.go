@@ -43,11 +43,11 @@ type Pool struct {
 	closed bool              // guarded by mu
 }
 
-// Lane tells the connections to one address apart: those must not share one that
-// would wait for each other's payloads.
+// Lane distinguishes the connections to one address. Calls that must not wait behind each
+// other's payloads use different lanes.
 type Lane uint64
 
-// Shared is the lane of whoever needs none of his own.
+// Shared is the default lane.
 const Shared Lane = 0
 
 // laneKey names a connection.
@@ -59,7 +59,7 @@ type laneKey struct {
 // lane is one place for a connection. Guarded by Pool.mu.
 type lane struct {
 	conn    Conn          // nil before the first success
-	dialing chan struct{} // closed when the attempt under way has ended; nil: none
+	dialing chan struct{} // closed when the attempt in flight has ended; nil: none
 	cancel  func()        // ends the attempt
 	err     error         // of the last attempt
 	pause   time.Duration // after the last attempt
@@ -78,12 +78,12 @@ func NewPool(t Transport, o PoolOptions) *Pool {
 	return &Pool{transport: t, options: o, lanes: map[laneKey]*lane{}}
 }
 
-// Get gives the shared connection of an address.
+// Get returns the shared connection of an address.
 func (p *Pool) Get(ctx context.Context, addr string) (Conn, error) {
 	return p.GetLane(ctx, addr, Shared)
 }
 
-// GetLane gives the connection of an address and lane. Errors: Unavailable (at
+// GetLane returns the connection of an address and lane. Errors: Unavailable (at
 // once while it pauses after a failure, with the cause), Deadline, Canceled,
 // Overloaded when the pool is full of connections in use, Closed, and what
 // hello was refused with. Lanes beside the shared one fill half of the pool at most.
@@ -158,7 +158,7 @@ func (p *Pool) evict() bool {
 	return true
 }
 
-// dial starts an attempt unless one is under way. All who wait for the lane
+// dial starts an attempt unless one is in flight. All callers that wait for the lane
 // share it, so it does not end with any one's context. mu is held.
 func (p *Pool) dial(l *lane, addr string) {
 	if l.dialing != nil {
@@ -205,7 +205,7 @@ func (p *Pool) outcome(l *lane) error {
 	return l.err
 }
 
-// touch keeps an idle connection open for who is about to use it.
+// touch keeps an idle connection open for a caller that is about to use it.
 func touch(c Conn) {
 	if t, ok := c.(interface{ touch() }); ok {
 		t.touch()
@@ -219,7 +219,7 @@ func (p *Pool) Len() int {
 	return len(p.lanes)
 }
 
-// Close closes all connections and waits for attempts under way.
+// Close closes all connections and waits for attempts in flight.
 func (p *Pool) Close() {
 	p.mu.Lock()
 	p.closed = true
@@ -239,7 +239,7 @@ func (p *Pool) Close() {
 	}
 }
 
-// Peek gives the connection of an address and lane if it works now; it never
+// Peek returns the connection of an address and lane if it works now; it never
 // waits and never connects. For the hot path; Get is for the rest.
 func (p *Pool) Peek(addr string, lane Lane) (Conn, bool) {
 	p.mu.Lock()

@@ -20,7 +20,7 @@ const (
 // buffers are shared by all connections, so that an idle one holds none.
 var buffers = sync.Pool{New: func() any { b := make([]byte, readBuffer); return &b }}
 
-// receiver is the reading half of a connection. All but mu belongs to whoever has
+// receiver is the reading half of a connection. All but mu belongs to the goroutine with
 // the reading duty; what it does with a call's buffers it does under mu.
 type receiver struct {
 	mu     sync.Mutex // held across one readv, which never waits: between two, Cancel may take a call away
@@ -47,7 +47,7 @@ func (c *conn) read() {
 	defer close(c.reader)
 	for {
 		c.await()
-		if err := c.readFrame(); err != nil && err != errRoused {
+		if err := c.readFrame(); err != nil && err != errWoken {
 			c.fail(lost(c.addr, err))
 			break
 		}
@@ -56,8 +56,8 @@ func (c *conn) read() {
 	c.sweep()
 }
 
-// readFrame reads one reply and ends its call. After errRoused it goes on where it
-// was, whoever calls it then.
+// readFrame reads one reply and ends its call. After errWoken it goes on where it
+// was, on any goroutine.
 func (c *conn) readFrame() error {
 	r := &c.recv
 	if r.flight == nil {

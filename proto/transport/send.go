@@ -12,12 +12,11 @@ const sendTurn = 8
 
 // sender is the writing half of a connection.
 //
-// Story of the writer. Whoever submits while nobody writes becomes the writer
-// and writes from its own goroutine: a lone call costs no hop. Others leave
-// their calls in the queue; the writer takes all of them at once, so that those
-// that wait share one system call. When the socket is full, or after sendTurn
-// calls for others, the writer hands over to a goroutine that waits for room
-// and ends when the queue is empty.
+// A caller that submits while no write is in progress becomes the writer and writes from its
+// own goroutine, so a lone call costs no hop. Other callers queue their calls, and the writer
+// sends them together in one system call. When the socket is full, or after sendTurn calls for
+// others, the writer hands over to a goroutine that waits for room and ends when the queue is
+// empty.
 type sender struct {
 	mu     sync.Mutex // held across one writev, which never waits: between two, Cancel may take a frame out
 	batch  []*flight  // frames being written, in order; guarded by mu
@@ -54,7 +53,7 @@ func (c *conn) write(ticket uint64) {
 	}
 }
 
-// outcome is what a writer's last attempt came to. After idle somebody else may
+// outcome is what a writer's last attempt came to. After idle another goroutine may
 // be the writer already, so the ticket is looked at first.
 func (c *conn) outcome(ticket uint64) sendState {
 	c.mu.Lock()
@@ -71,7 +70,7 @@ func (c *conn) handOver(ticket uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.err != nil {
-		return // c.writing stays set: nobody writes any more
+		return // c.writing stays set: no writer follows
 	}
 	c.writers.Go(func() {
 		err := c.link.send(c.waitStep)
@@ -138,7 +137,7 @@ func (c *conn) attempt() sendState {
 }
 
 // refill takes over the queue when the batch is written. False: both are empty,
-// and whoever submits next is the writer.
+// and the next submitter is the writer.
 func (c *conn) refill() bool {
 	s := &c.send
 	if len(s.batch) > 0 {

@@ -43,7 +43,7 @@ func (l *narrowLink) receive(func() bool) error {
 	return net.ErrClosed
 }
 
-func (l *narrowLink) rouse() {}
+func (l *narrowLink) wake() {}
 
 func (l *narrowLink) readv([][]byte) (int, error) { return 0, errAgain }
 

@@ -61,12 +61,12 @@ func (l *socket) send(step func() bool) error {
 func (l *socket) receive(step func() bool) error {
 	l.in.step = step
 	if err := l.raw.Read(l.receiveFn); err != nil {
-		return unrouse(l.conn, err)
+		return clearWake(l.conn, err)
 	}
 	return nil
 }
 
-func (l *socket) rouse() { rouse(l.conn) }
+func (l *socket) wake() { wake(l.conn) }
 
 func (l *socket) writev(pieces [][]byte) (int, error) { return l.out.transfer(unix.SYS_WRITEV, pieces) }
 
@@ -83,7 +83,7 @@ func (l *socket) Close() error { return l.conn.Close() }
 // transfer is one system call, which never waits: so the scheduler is not told of
 // it, which would wake its watchdog thread for each small call, and take the
 // processor away from a large one. The table of buffers is cleared after it, so
-// that it keeps nobody's memory alive.
+// that it keeps no buffer alive.
 func (h *half) transfer(trap uintptr, pieces [][]byte) (int, error) {
 	n, left := 0, h.yield.Limit(math.MaxInt)
 	for _, p := range pieces[:min(len(pieces), maxPieces)] {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// DefaultWindow is how many payload bytes a connection has under way in each
+	// DefaultWindow is how many payload bytes a connection has in flight in each
 	// direction: 10 Gbit/s times 13 ms.
 	DefaultWindow = 16 << 20
 	// DefaultIdle is how long a connection without calls stays open, at least.
@@ -21,7 +21,7 @@ const (
 
 // Settings of a TCP transport. The zero value means the defaults.
 type Settings struct {
-	Window int            // payload bytes under way in each direction
+	Window int            // payload bytes in flight in each direction
 	Idle   time.Duration  // a connection closes after one to two times this without calls
 	Yield  *yield.Yielder // is asked when a reply says Quick, and followed by large transfers; may be nil
 	// IgnoreQuick keeps replies from asking Yield: a chunk server goes by its own devices.
@@ -64,7 +64,7 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 	return c, nil
 }
 
-// Counters gives what all connections of this transport did so far.
+// Counters returns what all connections of this transport did so far.
 func (t *TCP) Counters() Counters { return t.counters.read() }
 
 // hello is the first call of every connection.

@@ -25,22 +25,21 @@ type Conn interface {
 	// kind Canceled unless the reply had come) and no buffer of the call is in
 	// use. It may close the connection when a reply is stuck half read.
 	Cancel(call *Call)
-	// Attend lends the connection the caller's goroutine, which may then read replies
-	// and run their Dones itself until wake holds something: an answer that is read by
-	// who waits for it wakes nobody else. Done of the caller's own call must see to
-	// that. It may return at any time before; then wake is waited for as without it.
-	Attend(wake <-chan struct{})
-	// Rouse makes Attend look at wake again: who puts something there from elsewhere
-	// than a Done of this connection calls it after that.
-	Rouse()
-	// Window is how many payload bytes may be under way in each direction: the
+	// ReadInline lets the calling goroutine read replies and run their Done functions until wake holds
+	// a value, which saves a goroutine wake-up. The Done of the caller's own call must send that
+	// value. ReadInline may return earlier; the caller then waits for wake itself.
+	ReadInline(wake <-chan struct{})
+	// Wake makes ReadInline check wake again. Call it after sending to wake from anywhere but a Done
+	// of this connection.
+	Wake()
+	// Window is how many payload bytes may be in flight in each direction: the
 	// receiver's pacing. It may change; read it before planning.
 	Window() int
 	// Peer is what the server said of itself in its hello.
 	Peer() frame.HelloReply
 	// Err is nil while the connection works, else why it ended.
 	Err() error
-	// Close ends the connection: calls under way are Done with kind Unavailable
+	// Close ends the connection: calls in flight are Done with kind Unavailable
 	// before it returns.
 	Close() error
 }
@@ -61,8 +60,8 @@ type Call struct {
 	Into    [][]byte      // the reply's payload goes here; its length must match unless it is an error
 	Done    func(*Call)   // run once, on the goroutine that reads: it must not block
 	User    any           // the caller's own
-	// Attended promises that the submitter calls Attend right after Submit.
-	Attended bool
+	// Inline promises that the submitter calls ReadInline right after Submit.
+	Inline bool
 	// Corked promises that the submitter calls Flush, so the call may wait for that. Set it
 	// only for a Conn that is a Flusher.
 	Corked bool

@@ -21,7 +21,7 @@ func RefToPB(ref frame.ShardRef, device layout.DeviceID) *pb.ShardRef {
 	return &pb.ShardRef{Segment: uint64(ref.Segment), Shard: uint32(ref.Shard), Generation: uint32(ref.Generation), Device: uint64(device)}
 }
 
-// Store is what the janitor needs of a device's store; *store.Store is one.
+// Store is what rebuilds and scrubs need of a device's store; *store.Store implements it.
 type Store interface {
 	Superblock() format.Superblock
 	Create(spec store.ShardSpec) error
@@ -43,7 +43,7 @@ type Store interface {
 
 var _ Store = (*store.Store)(nil)
 
-// Device is one device that the janitor looks after.
+// Device is one of a chunk server's devices.
 type Device struct {
 	ID    layout.DeviceID
 	Store Store
@@ -53,9 +53,9 @@ type Device struct {
 	tenant layout.TenantID // whose turns it takes; 0: the default tenant's
 }
 
-// Read fills buf from a shard, each quantum in a turn of its own, so that others
-// get theirs in between. While quanta are short its halves are read side by side: else
-// the device would be idle from the end of one quantum to the begin of the next.
+// Read fills buf from a shard one quantum at a time, so that other requests are dispatched in
+// between. When quanta are short it reads both halves concurrently, or the device would idle
+// between quanta.
 func (d *Device) Read(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte) error {
 	quantum := d.Sched.Quantum(false)
 	if quantum == sched.Quantum || len(buf) <= quantum {
@@ -83,8 +83,7 @@ func (d *Device) readQuanta(ctx context.Context, ref frame.ShardRef, at layout.S
 	return err
 }
 
-// fillSlots are a device's, as the store sees them, for the bytes of one Fill: one
-// piece after the other.
+// fillSlots dispatches the pieces of one Fill to the device's scheduler, in sequence.
 type fillSlots struct {
 	dev  *Device
 	do   func(tag sched.Tag, work func()) error // waits as long as the task lasts
@@ -108,7 +107,7 @@ func (t *fillSlots) Turn(n int, work func() error) (err error) {
 	return err
 }
 
-// Wait implements store.Turns: nothing is under way.
+// Wait implements store.Turns: nothing is in flight.
 func (t *fillSlots) Wait() error { return nil }
 
 func (d *Device) background(write bool, n int) sched.Tag {

@@ -26,7 +26,7 @@ const (
 type wanted struct {
 	sealed
 	units []([]byte)  // by shard; those in have are right
-	have  layout.Mask // held against the header
+	have  layout.Mask // checked against the header
 	tried layout.Mask
 	done  bool // nothing more is needed
 
@@ -113,7 +113,7 @@ func (t *operation) choose(batch []*wanted, itself layout.ShardIndex) (map[*sour
 	return plan, nil
 }
 
-// holder gives the source that has the wanted unit itself, while it is worth a try.
+// holder returns the source that has the wanted unit itself, while it is worth a try.
 func (t *operation) holder(w *wanted, itself layout.ShardIndex) *source {
 	for _, s := range t.sources {
 		if s.ref.Shard == itself && !s.failed && !w.tried.Has(itself) {
@@ -123,7 +123,7 @@ func (t *operation) holder(w *wanted, itself layout.ShardIndex) *source {
 	return nil
 }
 
-// order gives the sources that can be tried for a stripe: whole ones that answer
+// order returns the sources that can be tried for a stripe: whole ones that answer
 // first, and else as they stand in line.
 func (t *operation) order(w *wanted) (list []*source) {
 	for _, doubtful := range []bool{false, true} {
@@ -224,7 +224,7 @@ func (t *operation) hasFailed(src *source) bool {
 	return src.failed
 }
 
-// keep holds units against their headers.
+// keep checks units against their headers.
 func (t *operation) keep(src *source, list []*wanted, buf []byte) {
 	bad := false
 	for _, w := range list {
@@ -246,7 +246,7 @@ func (t *operation) keep(src *source, list []*wanted, buf []byte) {
 	}
 }
 
-// unitMatches tells whether a unit's blocks have the checksums in the header.
+// unitMatches reports whether a unit's blocks have the checksums in the header.
 func unitMatches(h *stripe.Header, shard layout.ShardIndex, unit []byte) bool {
 	for i, want := range h.UnitCRCs(shard) {
 		if stripe.BlockCRC(blockOf(unit, i)) != want {

@@ -11,7 +11,7 @@ import (
 // burst is how far work may run ahead of its rate.
 const burst = 200 * time.Millisecond
 
-// Limiter holds work to a rate of bytes a second. The zero value has none.
+// Limiter limits work to a rate in bytes a second. The zero value has no limit.
 type Limiter struct {
 	mu   sync.Mutex
 	rate int64     // guarded by mu; 0: no ceiling

@@ -18,9 +18,9 @@ type sealed struct {
 	raw    []byte // the target's copy of the header
 }
 
-// list gives the stripes of the sealed list in which the target takes part, in
+// list returns the stripes of the sealed list in which the target takes part, in
 // order. They come from a parity shard, which holds the whole list, or else from
-// all data shards together; in both cases what comes is held against the seal.
+// all data shards together; in both cases what comes is checked against the seal.
 func (t *operation) list(ctx context.Context) ([]sealed, error) {
 	if t.goal().Count == 0 {
 		return nil, nil
@@ -42,7 +42,7 @@ func (t *operation) list(ctx context.Context) ([]sealed, error) {
 	return nil, errs.Wrap(last, "list the stripes of segment %d", t.spec.Key.Segment)
 }
 
-// listSources gives the sets of sources to list from, the best first: those that
+// listSources returns the sets of sources to list from, the best first: those that
 // hold the target's whole list alone, then the data shards together.
 func (t *operation) listSources() (sets [][]*source) {
 	var data []*source

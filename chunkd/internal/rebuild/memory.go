@@ -16,7 +16,7 @@ type memory struct {
 	held [][]byte // guarded by mu
 }
 
-// bytes gives n bytes that nobody else has, with anything in them.
+// bytes returns a buffer of n bytes with arbitrary content.
 func (m *memory) bytes(n int) []byte {
 	if m.slabs == nil {
 		return make([]byte, n)
@@ -28,7 +28,7 @@ func (m *memory) bytes(n int) []byte {
 	return slab[:n:n]
 }
 
-// release gives all back: nobody uses them any more.
+// release returns all buffers to the pool. They must no longer be in use.
 func (m *memory) release() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -38,7 +38,7 @@ func (m *memory) release() {
 	m.held = nil
 }
 
-// aligned gives n bytes that a device can read into directly: buf's, if it has as many.
+// aligned returns n bytes that a device can read into directly: buf's, if it has as many.
 func aligned(buf []byte, n int) []byte {
 	if n > cap(buf) {
 		return vfs.AlignedBytes(n)

@@ -11,11 +11,11 @@ import (
 	"strake/internal/layout"
 )
 
-// operation is a job under way.
+// operation is the state of one running job.
 type operation struct {
 	*job
 	Work
-	memory memory // of the batch under way
+	memory memory // of the batch in flight
 
 	written uint64
 	stripes uint32
@@ -81,8 +81,8 @@ func (t *operation) onlyHoles(list []sealed) bool {
 	return blocks > 0 && t.missingBlocks() == blocks
 }
 
-// create makes the shard, or finds the one that an earlier try left. Like all that
-// changes records it needs no turn: the store takes its own, and would wait behind that one.
+// create creates the shard, or finds the one that an earlier attempt left. It does not go
+// through the scheduler: the store does that itself, and would wait behind this request.
 func (t *operation) create() error {
 	if t.inPlace {
 		_, err := t.Device.Store.Stat(t.ref())
@@ -91,9 +91,9 @@ func (t *operation) create() error {
 	return t.Device.Store.Create(t.spec)
 }
 
-// discard removes a new shard that was never finalized, so never answered for. A repeat uses
-// nothing of it, and may go to another device: a segment that can't be made whole would in
-// time take room on all of them. If this fails, it is a leftover.
+// discard removes a new shard that was never finalized, and so never reported as rebuilt. A
+// retry may go to another device, so a segment that cannot be rebuilt would otherwise take
+// space on all of them. If the removal fails, a sweep removes the orphan.
 func (t *operation) discard() {
 	if st, err := t.Device.Store.Stat(t.ref()); err == nil && !t.inPlace && st.State == store.StateOpen {
 		_ = t.Device.Store.Discard(t.ref())
@@ -195,7 +195,7 @@ func (t *operation) throttle(ctx context.Context, n int) error {
 	return t.Pace(ctx, int64(n))
 }
 
-// unit gives the target's unit of a stripe; nil when it is right where it is, or
+// unit returns the target's unit of a stripe; nil when it is right where it is, or
 // there is none.
 func (t *operation) unit(ctx context.Context, w *wanted) ([]byte, error) {
 	target := t.spec.Key.Shard

@@ -65,7 +65,7 @@ func (rb *Rebuilder) Close() {
 	rb.peers.pool.Close()
 }
 
-// Claim claims a shard for a task; end gives it back. Errors: Busy, Closed.
+// Claim reserves a shard for one task until end is called. Errors: Busy, Closed.
 func (rb *Rebuilder) Claim(key layout.ShardKey) (end func(), err error) {
 	rb.mu.Lock()
 	defer rb.mu.Unlock()
@@ -91,8 +91,8 @@ const (
 	claimPause = 50 * time.Millisecond
 )
 
-// claimSoon is begin for who may follow on the heels of a task that was recalled, and is
-// still ending.
+// claimSoon retries Claim briefly, because a canceled rebuild of the shard may still be
+// ending.
 func (rb *Rebuilder) claimSoon(ctx context.Context, key layout.ShardKey) (end func(), err error) {
 	for range claimTries {
 		if end, err = rb.Claim(key); errs.KindOf(err) != errs.Busy || task.Real.Sleep(ctx, claimPause) != nil {
@@ -102,7 +102,7 @@ func (rb *Rebuilder) claimSoon(ctx context.Context, key layout.ShardKey) (end fu
 	return end, err
 }
 
-// device gives a device by its id. Error: NotHere.
+// device returns a device by its id. Error: NotHere.
 func (rb *Rebuilder) device(id layout.DeviceID) (*Device, error) {
 	for i := range rb.cfg.Devices {
 		if d := &rb.cfg.Devices[i]; d.ID == id {
@@ -132,7 +132,7 @@ func (rb *Rebuilder) RebuildShards(ctx context.Context, req *pb.RebuildShardsReq
 	return reply, nil
 }
 
-// rebuild makes one shard again, unless another task works on it.
+// rebuild rebuilds one shard, unless another task holds it.
 func (rb *Rebuilder) rebuild(ctx context.Context, r *pb.RebuildShard) *pb.RebuiltShard {
 	refused := func(err error) *pb.RebuiltShard {
 		return &pb.RebuiltShard{Result: &pb.ShardResult{Shard: r.GetTarget().GetShard(), Kind: uint32(errs.KindOf(err)), Message: err.Error()}}
@@ -162,8 +162,8 @@ func (rb *Rebuilder) rebuild(ctx context.Context, r *pb.RebuildShard) *pb.Rebuil
 	return out
 }
 
-// Work is what a janitor's own rebuilds work with. Urgent ones have a flow of their own
-// at the target's device and at the sources'.
+// Work returns the dependencies of a rebuild on d. Urgent rebuilds use a flow of their own, at
+// the target's device and at the sources'.
 func (rb *Rebuilder) Work(d *Device, urgent bool) Work {
 	from := remote{peers: rb.peers}
 	if urgent {

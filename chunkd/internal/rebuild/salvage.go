@@ -47,7 +47,7 @@ func (r *rows) add(shard layout.ShardIndex, row int, blocks []byte) {
 	}
 }
 
-// good gives the shards of which a row has a block.
+// good returns the shards of which a row has a block.
 func (r *rows) good(row int) (m layout.Mask) {
 	for s, b := range r.blocks[row] {
 		if b != nil {

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// verifyRead is the most that is read at once to be held against headers, and
+	// verifyRead is the most that is read at once to be checked against headers, and
 	// verifyPage how many bytes of those are listed at once. Both fit a processor's cache,
 	// and keep it from requests for some tens of microseconds.
 	verifyRead = 256 << 10
 	verifyPage = 32 << 10
 )
 
-// Verify holds every unit of a shard against its header. read reads the shard's
+// Verify checks every unit of a shard against its header. read reads the shard's
 // bytes from an offset on; units that lie next to each other are read together. n is
 // how many bytes were read, at where the first wrong one was found, or where those
 // begin that can't be read. Right bytes count only in a file that a restart would find.
@@ -94,7 +94,7 @@ func (v *verifier) end(st Store, ref frame.ShardRef) (at layout.ShardOffset, err
 	return 0, st.CheckFile(ref)
 }
 
-// check reads what was collected and holds it against the checksums.
+// check reads what was collected and checks it against the checksums.
 func (v *verifier) check() (at layout.ShardOffset, err error) {
 	crcs := v.crcs
 	v.crcs = v.crcs[:0]
@@ -116,10 +116,10 @@ func (v *verifier) check() (at layout.ShardOffset, err error) {
 	return at, nil
 }
 
-// verifyWritten reads the whole shard back, from the device where that can be: a write that was
-// lost, or went elsewhere, told of no error. What counts on this shard from now on, and
-// deletes another for it, needs its bytes. They are held against the sealed list: a shard
-// with doubts gives none of its own until Mend has compared that with the seal.
+// verifyWritten reads the whole shard back from the device, because a lost or misdirected
+// write returns no error, and the leader may delete another copy once this one counts. It
+// checks against the sealed list, since a shard with doubts cannot list itself until Mend has
+// run.
 func (t *operation) verifyWritten(ctx context.Context, list []sealed) (err error) {
 	v := verifier{shard: t.spec.Key.Shard, holes: t.holes, read: func(at layout.ShardOffset, buf []byte) error {
 		return t.Device.Read(ctx, t.ref(), at, buf)
@@ -150,7 +150,7 @@ func (d *Device) VerifySealed(ctx context.Context, ref frame.ShardRef, seal *pb.
 	return err
 }
 
-// sealOfList gives what a seal would say of a shard's list.
+// sealOfList returns what a seal would say of a shard's list.
 func sealOfList(st Store, ref frame.ShardRef) (sum stripe.ShardSeal, err error) {
 	for next := layout.Seq(1); next != 0; {
 		var page []byte

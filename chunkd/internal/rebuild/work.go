@@ -12,8 +12,7 @@ import (
 	"strake/proto/pb"
 )
 
-// Work is what a rebuild works with, beside its job: the seam at which the
-// seeded cluster takes the place of a janitor and its links.
+// Work holds the dependencies of a rebuild. The simulator supplies its own.
 type Work struct {
 	Device   *Device
 	Coders   *erasure.Set
@@ -28,12 +27,12 @@ type Work struct {
 type Remote interface {
 	// Read fills buf with ranges of a shard.
 	Read(ctx context.Context, addr string, ref frame.ShardRef, ranges []frame.ReadRange, buf []byte) error
-	// List gives the encoded headers of a shard's stripes from a seq on, and where
+	// List returns the encoded headers of a shard's stripes from a seq on, and where
 	// the next page begins; 0: this is the last one.
 	List(ctx context.Context, addr string, ref frame.ShardRef, from layout.Seq) (page []byte, next layout.Seq, err error)
 }
 
-// Rebuild makes one shard again, and says how it went.
+// Rebuild rebuilds one shard and returns the outcome.
 func (w Work) Rebuild(ctx context.Context, r *pb.RebuildShard) *pb.RebuiltShard {
 	out := &pb.RebuiltShard{Result: &pb.ShardResult{Shard: r.GetTarget().GetShard()}}
 	if err := w.rebuild(ctx, r, out); err != nil {

@@ -15,9 +15,8 @@ import (
 // placementTimeout bounds the question where a segment's shards are.
 const placementTimeout = 30 * time.Second
 
-// compare reads a whole segment's data, encodes it again and holds the parity
-// against the headers' checksums. The server of a segment's first parity shard
-// does it, so that each segment is compared once.
+// compare checks a segment's parity against its data. Only the server of the first parity
+// shard does so, so that each segment is compared once.
 func (s *deviceScrub) compare(ctx context.Context, ref frame.ShardRef) {
 	st, err := s.dev.Store.Stat(ref)
 	if err != nil || int(ref.Shard) != int(st.Geometry.K) {

@@ -26,7 +26,7 @@ const (
 type finding struct {
 	shard    *pb.ShardRef
 	at       layout.ShardOffset
-	kind     errs.Kind // Internal: nothing can repair it; else the metadata service has it made again
+	kind     errs.Kind // Internal: nothing can repair it; else the metadata service has it rebuilt
 	text     string
 	accepted bool // by the metadata service
 	// unsealed: the shard was not finalized. The leader holds such a report in memory only.
@@ -71,9 +71,9 @@ func (s *deviceScrub) report(ctx context.Context, list ...finding) {
 	}
 }
 
-// resend repeats a report that failed until it is taken. The cycle waits for that, so
-// no more than one check's findings are kept, and none is dropped; without the metadata
-// service nothing is repaired anyway.
+// resend repeats a failed report until the leader accepts it. The cycle waits for that, so it
+// keeps the findings of at most one shard and drops none. Nothing could be repaired without
+// the leader anyway.
 func (s *deviceScrub) resend(ctx context.Context) {
 	for len(s.unreported) > 0 && task.Real.Sleep(ctx, reportRetry) == nil {
 		if s.send(ctx, s.unreported) {

@@ -20,7 +20,7 @@ const (
 	firstScrub = time.Minute
 	// minRate is the least that a cycle reads, in bytes a second.
 	minRate = 1 << 20
-	// lateAfter is the part of a cycle's time after which its pace tells whether it will
+	// lateAfter is the part of a cycle's time after which its pace reports whether it will
 	// end late.
 	lateAfter = 20
 	// keptFindings bounds the findings that are remembered for people.
@@ -44,12 +44,12 @@ type deviceScrub struct {
 	saving     sync.Mutex        // held while the history is written; taken before mu
 
 	mu       sync.Mutex // guards all below
-	forced   bool       // the next cycle, or the one under way, goes as fast as it may
+	forced   bool       // the next cycle, or the one in flight, goes as fast as it may
 	deep     bool       // the same compares parity
 	running  bool
 	began    time.Time
 	due      time.Time      // of the next cycle, if they begin by themselves
-	needed   int64          // bytes a second that the cycle under way needs to end in its time
+	needed   int64          // bytes a second that the cycle in flight needs to end in its time
 	stats    pb.ScrubDevice // figures
 	findings []finding
 }
@@ -86,7 +86,7 @@ func (s *deviceScrub) untilDue() time.Duration {
 	return max(time.Second, time.Until(s.due))
 }
 
-// start asks for a cycle now; one under way hurries up, and the new one follows it.
+// start asks for a cycle now; one in flight hurries up, and the new one follows it.
 func (s *deviceScrub) start(deep bool) {
 	s.mu.Lock()
 	s.forced, s.deep = true, s.deep || deep
@@ -144,8 +144,8 @@ func (s *deviceScrub) finish(ctx context.Context) bool {
 	return true
 }
 
-// firstRound is a round that the cursor follows. It passes the first shard beforehand:
-// the last life may have ended in that one, and so might every other.
+// firstRound is a round that advances the cursor. It passes the first shard beforehand: the
+// server may have crashed while reading it, and might do so on every start.
 func (s *deviceScrub) firstRound(ctx context.Context, list []frame.ShardRef) (again []frame.ShardRef) {
 	if len(list) == 0 || s.dev.Store.Err() != nil {
 		return nil
@@ -178,7 +178,7 @@ func (s *deviceScrub) round(ctx context.Context, list []frame.ShardRef) (again [
 	return again
 }
 
-// begin lists what the cycle will check, sets its pace, and tells whether it was asked for.
+// begin lists what the cycle will check, sets its pace, and reports whether it was asked for.
 func (s *deviceScrub) begin() (list []frame.ShardRef, asked bool) {
 	var bytes int64
 	s.dev.Store.Each(func(st store.Stat) bool {
@@ -207,20 +207,19 @@ func (s *deviceScrub) begin() (list []frame.ShardRef, asked bool) {
 	return list, asked
 }
 
-// Scrubbed tells whether a cycle reads a shard: not one that is known to be bad, nor one that a
+// Scrubbed reports whether a cycle reads a shard: not one that is known to be bad, nor one that a
 // rebuild has not finished. Nothing counts on that, and the next try must not wait for a scrub.
 func Scrubbed(st store.Stat) bool {
 	return st.State == store.StateFinalized || st.State != store.StateIncomplete && st.Ref.Generation == 1
 }
 
-// neededRate is how many bytes a second a cycle reads to end in its time: in three
-// quarters of it, for a device is busy now and then. However large a device is, it is
-// read in that time, as background work; who wants less of that gives the cycle longer.
+// neededRate returns the bytes a second at which a cycle ends in three quarters of its time,
+// which leaves room for busy periods. To lower the load, lengthen the cycle.
 func neededRate(bytes int64, cycle time.Duration) int64 {
 	return max(minRate, bytes/3*4/max(1, int64(cycle/time.Second)))
 }
 
-// check reads one shard and reports what is wrong with it. It tells whether the
+// check reads one shard and reports what is wrong with it. It reports whether the
 // cycle is through with it.
 func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bool) {
 	end, err := s.owner.cfg.Rebuilder.Claim(ref.ShardKey)
@@ -240,7 +239,7 @@ func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bo
 	switch kind := errs.KindOf(err); {
 	case err == nil && deep:
 		s.compare(ctx, ref)
-	case kind == errs.OK, kind == errs.NotHere, kind == errs.StaleGeneration: // it has moved, or it is sound
+	case kind == errs.OK, kind == errs.NotHere, kind == errs.StaleGeneration: // it has moved, or it is healthy
 	case kind == errs.Version: // a newer build wrote it: nothing to repair, and not for this one to judge
 		s.owner.log.Warn("shard not verified", "segment", ref.Segment, "shard", ref.Shard, "err", err)
 		s.skip(1)
@@ -250,14 +249,14 @@ func (s *deviceScrub) check(ctx context.Context, ref frame.ShardRef) (through bo
 	return true
 }
 
-// skip counts shards of which a cycle can't say whether they are sound.
+// skip counts shards of which a cycle can't say whether they are healthy.
 func (s *deviceScrub) skip(shards int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.stats.Skipped += uint64(shards)
 }
 
-// transient tells whether an error says nothing of the shard: the device was busy, or
+// transient reports whether an error says nothing of the shard: the device was busy, or
 // this server shuts down.
 func transient(err error) bool {
 	switch errs.KindOf(err) {
@@ -267,7 +266,7 @@ func transient(err error) bool {
 	return false
 }
 
-// verify holds every durable unit of a shard against its header. One that is finalized
+// verify checks every durable unit of a shard against its header. One that is finalized
 // meanwhile drops what lies beyond its seal, which then reads wrong: it counts as busy.
 func (s *deviceScrub) verify(ctx context.Context, ref frame.ShardRef) (n int64, at layout.ShardOffset, err error) {
 	before := s.state(ref)

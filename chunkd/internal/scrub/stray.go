@@ -8,8 +8,8 @@ import (
 	"strake/proto/pb"
 )
 
-// offer proves a stray that the leader wants, and tells it so. One that is not finalized is
-// a rebuild's, under way or given up, and is passed over.
+// offer verifies a stray shard that the leader wants and offers it. A shard that is not
+// finalized belongs to a running or aborted rebuild, and is skipped.
 func (sc *Scrubber) offer(ctx context.Context, d *rebuild.Device, stray *pb.StrayShard) error {
 	ref := refFromPB(stray.GetShard())
 	if st, err := d.Store.Stat(ref); err != nil || st.State != store.StateFinalized || stray.Seal == nil {

@@ -18,20 +18,20 @@ import (
 )
 
 const (
-	// firstSweep is how long after the start leftovers are looked for first: a
+	// firstSweep is how long after the start orphans are looked for first: a
 	// server that was away may have missed deletes.
 	firstSweep = 5 * time.Second
 	// restoredSweep is how long after the news of a restore.
 	restoredSweep = 250 * time.Millisecond
-	// copySweep is the time between sweeps while a rebuild may need a leftover's blocks.
+	// copySweep is the time between sweeps while a rebuild may need an orphan's blocks.
 	copySweep = time.Minute
 	// sweepPage bounds the shards of one question.
 	sweepPage    = 1024
 	sweepTimeout = 20 * time.Second
 )
 
-// Restored takes the number that tells the cell's last restore from others, 0 for none. After
-// a new one the state may be wrong about any shard, and the devices are swept at once.
+// Restored takes the number of the cell's last restore, 0 for none. After a new restore the
+// metadata may be wrong about any shard, so the devices are swept at once.
 func (sc *Scrubber) Restored(number uint64) {
 	if sc.restored.Swap(number) != number {
 		sc.SweepSoon()
@@ -46,7 +46,7 @@ func (sc *Scrubber) SweepSoon() {
 	}
 }
 
-// sweeps looks for leftovers now and then. After a restore it does so in times that double,
+// sweeps looks for orphans now and then. After a restore it does so in times that double,
 // until all is settled: a stray is wanted only once another server has missed the placed one.
 func (sc *Scrubber) sweeps() {
 	calls := make([]bounded.Call, len(sc.cfg.Devices))
@@ -70,7 +70,7 @@ func (sc *Scrubber) sweeps() {
 }
 
 // sweepAll sweeps one device after the other, since two may claim the same shard; but none
-// waits for ever behind a disk that hangs. It tells whether all of them are settled.
+// waits for ever behind a disk that hangs. It reports whether all of them are settled.
 func (sc *Scrubber) sweepAll(calls []bounded.Call) bool {
 	var settled atomic.Int64
 	for i := range sc.cfg.Devices {
@@ -174,7 +174,7 @@ func (sc *Scrubber) sweepPage(ctx context.Context, d *rebuild.Device, refs []fra
 	return reply, err
 }
 
-// missingFiles gives a report of each shard whose data file is gone. That takes no read, and
+// missingFiles returns a report of each shard whose data file is gone. That takes no read, and
 // need not wait until a scrub comes round.
 func missingFiles(d *rebuild.Device) (reports []*pb.ShardReport) {
 	d.Store.Each(func(st store.Stat) bool {
@@ -198,7 +198,7 @@ func (sc *Scrubber) reportMissing(ctx context.Context, d *rebuild.Device, report
 	}
 }
 
-// Missing gives a report of each shard that a store does not have, or has in another
+// Missing returns a report of each shard that a store does not have, or has in another
 // generation only. It looks after the state named them: what a rebuild has made since
 // the sweep began is there.
 func Missing(s rebuild.Store, list []*pb.ShardRef) (reports []*pb.ShardReport) {

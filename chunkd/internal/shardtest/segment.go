@@ -145,7 +145,7 @@ func (r *Segment) Request(shard layout.ShardIndex, g layout.Generation, from ...
 	return q
 }
 
-// ReadsBack tells whether shard 0 reads back at a generation.
+// ReadsBack reports whether shard 0 reads back at a generation.
 func (r *Segment) ReadsBack(g layout.Generation) bool {
 	for i, want := range r.Units[0] {
 		got := make([]byte, len(want))

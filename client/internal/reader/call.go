@@ -110,7 +110,7 @@ func (f *fetcher) submit(ctx context.Context, c *shardCall, actions int) {
 	conn := f.peers.Peek(c.to.Server, peers.LaneOf(&c.Request))
 	flusher, canCork := conn.(transport.Flusher)
 	alone, cork := actions == 1 && f.inFlight == 1, actions > 1 && canCork
-	c.Attended, c.Corked = alone, cork
+	c.Inline, c.Corked = alone, cork
 	switch {
 	case conn == nil || c.try(conn) != nil:
 		f.submitLater(ctx, c, 0)
@@ -134,7 +134,7 @@ func (f *fetcher) flush() {
 func (f *fetcher) submitLater(ctx context.Context, c *shardCall, delay time.Duration) {
 	s, to := f.Shared, c.to
 	ctx, cancel := context.WithCancel(ctx)
-	c.Attended, c.Corked, c.stop = false, false, cancel
+	c.Inline, c.Corked, c.stop = false, false, cancel
 	started := s.peers.Go(func() {
 		defer cancel()
 		if delay > 0 {

@@ -163,7 +163,7 @@ func (f *fetcher) readInline() {
 	}
 	f.inline = nil
 	f.setReading(conn)
-	conn.Attend(f.wake)
+	conn.ReadInline(f.wake)
 	f.setReading(nil)
 }
 
@@ -179,7 +179,7 @@ func (f *fetcher) interrupt() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.reading != nil {
-		f.reading.Rouse()
+		f.reading.Wake()
 	}
 }
 

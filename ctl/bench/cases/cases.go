@@ -28,7 +28,7 @@ type Case struct {
 	Name     string
 	Block    int64 // bytes of one operation; the largest when Smallest is set
 	Smallest int64 // bytes; sizes are drawn from here to Block in steps of 4 KiB; 0: always Block
-	Depth    int   // operations under way per client
+	Depth    int   // operations in flight per client
 	Write    bool
 	Random   bool
 	Flush    bool // each write is followed by a flush, inside its latency
@@ -131,12 +131,12 @@ func with[T comparable](list []T, one T) []T {
 	return append(list, one)
 }
 
-// Reads tells whether any case reads the shared volume.
+// Reads reports whether any case reads the shared volume.
 func (p Plan) Reads() bool {
 	return slices.ContainsFunc(slices.Concat(p.Healthy, p.Degraded), func(c Case) bool { return !c.Write })
 }
 
-// NeedsCell tells whether anything is measured but ceilings.
+// NeedsCell reports whether anything is measured but ceilings.
 func (p Plan) NeedsCell() bool {
 	return len(p.Healthy)+len(p.Degraded)+len(p.Limping)+len(p.Gaps) > 0
 }

@@ -46,7 +46,7 @@ const (
 	Scrubbing  = "scrub"
 )
 
-// Aggressors gives the names of all, the idle one first.
+// Aggressors returns the names of all, the idle one first.
 func Aggressors() []string {
 	names := []string{Alone}
 	for _, c := range AggressorLoads() {

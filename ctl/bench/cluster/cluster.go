@@ -36,7 +36,7 @@ type Options struct {
 	ChunkdArgs, MetaArgs []string
 	// AdvertiseHost is the name by which chunk servers advertise themselves; "" is 127.0.0.1.
 	AdvertiseHost string
-	// Program gives what runs as a server, with what environment on top of this
+	// Program returns what runs as a server, with what environment on top of this
 	// process's, where it is not the strake command; nil, or an empty binary: it is.
 	Program func(server string) (binary string, env []string)
 }
@@ -206,13 +206,13 @@ func (c *Cluster) WaitComplete(ctx context.Context) error {
 	return c.WaitStatus(ctx, "complete", func(s client.CellStatus) bool { return c.complete(ctx, s) })
 }
 
-// complete tells whether all chunk servers serve. They are asked themselves too: of one
+// complete reports whether all chunk servers serve. They are asked themselves too: of one
 // that was killed and started again the cell says for seconds that it is up.
 func (c *Cluster) complete(ctx context.Context, s client.CellStatus) bool {
 	return int(s.ServersUp) == len(c.Chunkds) && c.serving(ctx)
 }
 
-// serving tells whether every chunk server answers that it is registered and serves.
+// serving reports whether every chunk server answers that it is registered and serves.
 func (c *Cluster) serving(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -257,7 +257,7 @@ func (c *Cluster) status(ctx context.Context) (client.CellStatus, error) {
 	return cell.Status(ctx)
 }
 
-// Leader gives the metadata server that leads.
+// Leader returns the metadata server that leads.
 func (c *Cluster) Leader(ctx context.Context) (*Process, error) {
 	s, err := c.status(ctx)
 	if err != nil {

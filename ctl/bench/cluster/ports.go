@@ -14,7 +14,7 @@ const (
 	portTries = 2000
 )
 
-// freePorts gives n ports that are free on loopback now.
+// freePorts returns n ports that are free on loopback now.
 func freePorts(n int) ([]int, error) {
 	var ports []int
 	taken := map[int]bool{}

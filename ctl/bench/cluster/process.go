@@ -121,7 +121,7 @@ func (p *Process) Stop() error {
 	return err
 }
 
-// unheard tells whether SIGTERM ended the process before it had said anything.
+// unheard reports whether SIGTERM ended the process before it had said anything.
 func (p *Process) unheard() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -200,7 +200,7 @@ func (p *Process) Pid() int {
 	return p.cmd.Process.Pid
 }
 
-// Running tells whether the process runs, paused ones included.
+// Running reports whether the process runs, paused ones included.
 func (p *Process) Running() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -253,7 +253,7 @@ func (p *Process) complaint() string {
 // Log is the path of the process's log.
 func (p *Process) Log() string { return p.log }
 
-// Tail gives the last lines of its log.
+// Tail returns the last lines of its log.
 func (p *Process) Tail(lines int) string {
 	b, _ := os.ReadFile(p.log)
 	all := strings.Split(strings.TrimRight(string(b), "\n"), "\n")

@@ -70,7 +70,7 @@ func (m Meter) ResetPeaks() {
 	}
 }
 
-// Peaks gives the peaks of memory by role, in MiB: the sum, and the largest one.
+// Peaks returns the peaks of memory by role, in MiB: the sum, and the largest one.
 func (m Meter) Peaks() (sum, largest map[string]float64) {
 	sum, largest = map[string]float64{}, map[string]float64{}
 	for role, pids := range m.PIDs {

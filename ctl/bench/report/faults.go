@@ -61,7 +61,7 @@ func (g *Gap) Finish() {
 	g.LongestBack, g.MedianBack = longest(g.Backs)
 }
 
-// longest gives the greatest of some figures, and the middle one.
+// longest returns the greatest of some figures, and the middle one.
 func longest(list []float64) (most, middle float64) {
 	if len(list) == 0 {
 		return 0, 0

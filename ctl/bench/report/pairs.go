@@ -52,7 +52,7 @@ func (f *PairFigures) fields() []*float64 {
 	return []*float64{&f.P50, &f.P99, &f.P999, &f.IOPS, &f.P99Ratio, &f.AggressorRate, &f.Throughput, &f.P50Ratio, &f.Unserved, &f.Cores}
 }
 
-// list gives where pairs of a kind stand.
+// list returns where pairs of a kind stand.
 func (r *Interference) list(off, echo bool) *[]*Pair {
 	switch {
 	case echo:

@@ -8,7 +8,7 @@ import (
 )
 
 // WriteInterference writes DIR/report.html and DIR/bench.json of a matrix
-// and gives the path of the former.
+// and returns the path of the former.
 func WriteInterference(dir string, r *Interference) (string, error) {
 	var table strings.Builder
 	r.Text(&table)
@@ -42,7 +42,7 @@ func (r *Interference) sections() (list []section) {
 	return list
 }
 
-// besides gives a victim's latencies by aggressor.
+// besides returns a victim's latencies by aggressor.
 func besides(list []*Pair, victim string) (curves []curve) {
 	for _, p := range list {
 		if p.Victim == victim {

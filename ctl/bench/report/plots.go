@@ -162,7 +162,7 @@ func overTime(f Fault) string {
 	return d.end()
 }
 
-// rowsOf gives the bars of the cases that want wants.
+// rowsOf returns the bars of the cases that want wants.
 func (r *Result) rowsOf(want func(Outcome) bool, value func(*Figures) float64, withCeiling bool) (rows []bar) {
 	for _, c := range r.Cases {
 		if strings.HasPrefix(c.Name, cases.CeilingPrefix) || !want(c) {
@@ -220,7 +220,7 @@ func (r *Result) latencyPlots() (list []string) {
 	return list
 }
 
-// curvesOf gives the distributions of cases, each with its ceiling's once.
+// curvesOf returns the distributions of cases, each with its ceiling's once.
 func (r *Result) curvesOf(names ...string) (curves []curve) {
 	shown := map[string]bool{}
 	for _, name := range names {

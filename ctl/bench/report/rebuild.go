@@ -20,7 +20,7 @@ type RebuildFigures struct {
 	Bytes   float64 `json:"rebuilt_bytes"`
 	Seconds float64 `json:"seconds"`
 	MiBPerS float64 `json:"mib_per_s"`
-	// OfBound is the rate over the survivors' bandwidth / (k+1): a byte made again is k
+	// OfBound is the rate over the survivors' bandwidth / (k+1): a byte rebuilt is k
 	// read and one written. 0 unless devices are emulated with a rate.
 	OfBound   float64 `json:"ratio_to_bound,omitempty"`
 	CPUPerGiB float64 `json:"cpu_s_per_gib"` // of all servers

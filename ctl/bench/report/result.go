@@ -135,7 +135,7 @@ type figuresOf[F any] interface {
 	fields() []*float64
 }
 
-// Summarize gives the median of each figure, and the least and greatest.
+// Summarize returns the median of each figure, and the least and greatest.
 func Summarize[F any, P figuresOf[F]](runs []F) (median, least, greatest F) {
 	for i := range P(&median).fields() {
 		var values []float64

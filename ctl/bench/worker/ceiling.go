@@ -25,15 +25,15 @@ const (
 
 // Ceiling is the bare exchange that a case is compared with: over up to six TCP
 // connections between two processes, one goroutine at each end of each, one write
-// and one read call per message, no framing. What the case has under way is spread
+// and one read call per message, no framing. What the case has in flight is spread
 // over the connections in messages of at most 1 MiB. Its sockets are set as strake's are.
 type Ceiling struct {
 	Message int   // bytes
-	Windows []int // messages under way, by connection
+	Windows []int // messages in flight, by connection
 	Write   bool  // payload goes to the peer
 }
 
-// CeilingOf gives the exchange of a case with so many clients.
+// CeilingOf returns the exchange of a case with so many clients.
 func CeilingOf(c cases.Case, clients int) Ceiling {
 	if c.Clients > 0 {
 		clients = c.Clients
@@ -154,7 +154,7 @@ func exchange(ctx context.Context, c Ceiling, address string, seconds float64) (
 // ask keeps one connection's window full until the end, and empties it then.
 func ask(ctx context.Context, conn net.Conn, c Ceiling, window int, r *recorder, end time.Time) error {
 	out, in := make([]byte, c.toPeer()), make([]byte, c.fromPeer())
-	began := make([]time.Time, 0, window) // of the messages under way, oldest first
+	began := make([]time.Time, 0, window) // of the messages in flight, oldest first
 	send := func() error {
 		began = append(began, time.Now())
 		_, err := conn.Write(out)

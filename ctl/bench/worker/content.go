@@ -19,7 +19,7 @@ const (
 	genShift = 40
 )
 
-// content gives the bytes that a block of the bench holds:
+// content returns the bytes that a block of the bench holds:
 //
 //	0        8                                          4096
 //	| stamp  | body of (block mod 1024), never changing |

@@ -164,7 +164,7 @@ func (l *load) count() counts {
 	return n
 }
 
-// named gives a handle's counters by their names in JSON, so that a counter that
+// named returns a handle's counters by their names in JSON, so that a counter that
 // a client does not have yet reads as 0.
 func named(stats client.VolumeStats) map[string]uint64 {
 	b, err := json.Marshal(stats)
@@ -193,7 +193,7 @@ func (l *load) slots(ctx context.Context, r *recorder, seconds float64, least in
 	return group.Wait()
 }
 
-// slot gives one slot of the queue depth, which draws places of its own.
+// slot returns one slot of the queue depth, which draws places of its own.
 func (l *load) slot(r *recorder, n int) *slotLoad {
 	return &slotLoad{load: l, buf: l.buffers[n], recorder: r, next: &atomic.Int64{}, random: l.randoms[n]}
 }

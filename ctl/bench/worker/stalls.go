@@ -105,7 +105,7 @@ func (s *Stalls) Stop() error {
 	return s.err
 }
 
-// Within tells how much of a time the machine stood still; with disk, its disk
+// Within returns how much of a time the machine stood still; with disk, its disk
 // counts too.
 func (s *Stalls) Within(t Span, disk bool) time.Duration {
 	sum := func(list []Span) (sum time.Duration) {

@@ -10,7 +10,7 @@ import (
 	"strake/internal/network"
 )
 
-// starts gives the slots of a load the times at which their operations begin: at
+// starts returns the slots of a load the times at which their operations begin: at
 // a rate (an open loop), or each when the one before has ended (a closed one).
 // Safe for concurrent use.
 type starts struct {
@@ -45,7 +45,7 @@ func (s *starts) each(ctx context.Context, r *recorder, operate func(ctx context
 	}
 }
 
-// take gives the next operation when its time has come: zero in a closed loop. A slot
+// take returns the next operation when its time has come: zero in a closed loop. A slot
 // that was idle when the operation was due and woke up late has it due at once: that
 // lateness is the timer's. false: none is left.
 func (s *starts) take() (due time.Time, ok bool) {

@@ -38,7 +38,7 @@ func Fill(p []byte, volume string, s Stamp) {
 	le.PutUint32(p[BlockSize-4:], crc32.Checksum(p[:BlockSize-4], castagnoli))
 }
 
-// Read gives a block's stamp. It is an error when the block is torn, of another
+// Read returns a block's stamp. It is an error when the block is torn, of another
 // volume, or of another place.
 func Read(p []byte, volume string, block uint64) (Stamp, error) {
 	le := binary.LittleEndian

@@ -28,7 +28,7 @@ type Plan struct {
 	FlushEach bool
 }
 
-// Ops gives the operations one after another.
+// Ops returns the operations one after another.
 func (p Plan) Ops() func() Op {
 	random := rand.New(rand.NewPCG(p.Seed, p.First))
 	next := p.First

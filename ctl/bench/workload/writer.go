@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	flights    = 8  // writes under way
+	flights    = 8  // writes in flight
 	flushAbout = 20 // operations between flushes, in the mean, unless the plan flushes each
 )
 

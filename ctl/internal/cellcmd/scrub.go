@@ -127,7 +127,7 @@ func scrubRow(d *client.ScrubInfo) []string {
 	return []string{number(d.Server), number(d.Device), state, progress, eta, timeOr(d.FinishedAt, "-"), next, number(d.Found), number(d.Skipped)}
 }
 
-// timeOr gives a time for people, or a word for the zero time.
+// timeOr returns a time for people, or a word for the zero time.
 func timeOr(t time.Time, none string) string {
 	if t.IsZero() {
 		return none

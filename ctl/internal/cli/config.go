@@ -93,7 +93,7 @@ func (c *config) refuse(unknown, known []string) error {
 	return errs.New(errs.InvalidArgument, "read configuration "+c.file, "unknown keys: %s", strings.Join(unknown, ", ")).WithHint("%s", hint)
 }
 
-// choose gives a global setting.
+// choose returns a global setting.
 func (c *config) choose(flags *pflag.FlagSet, getenv func(string) string, key, inFile, otherwise string) string {
 	value, from := otherwise, "default"
 	if inFile != "" {

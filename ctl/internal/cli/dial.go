@@ -47,7 +47,7 @@ func (a *App) FindCell(ctx context.Context, volume string) error {
 	return err
 }
 
-// fleet tells whether --cell names etcd and no cell in it.
+// fleet reports whether --cell names etcd and no cell in it.
 func (a *App) fleet() (etcd discovery.Address, fleet bool, err error) {
 	if !discovery.IsURL(a.Config.Cell) {
 		return etcd, false, nil

@@ -13,7 +13,7 @@ import (
 // usageError is wrong usage: exit code 2.
 type usageError struct{ error }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (u usageError) Unwrap() error { return u.error }
 
 // Usage marks err as wrong usage.
@@ -33,8 +33,8 @@ func InvalidAsUsage(err error) error {
 	return usageError{err}
 }
 
-// isUsage tells wrong usage from a refusal: it was said so, or it is cobra's own
-// error, from before a verb began.
+// isUsage reports whether an error is wrong usage: it is marked so, or it is cobra's own error
+// from before the command began.
 func (a *App) isUsage(err error) bool {
 	var u usageError
 	var typed *errs.Error
@@ -68,8 +68,8 @@ func TakeOverHint(err error, command string) error {
 		WithHint("%s\nor take it over: strake %s --force", cmp.Or(errs.HintOf(err), "wait"), command)
 }
 
-// Waiting tells on stderr what the verb waits for: a line for people, or one of JSON.
-// It is called on another goroutine than the verb's.
+// Waiting prints on stderr what the command is waiting for, as text or as one line of JSON. It
+// runs on another goroutine than the command.
 func (a *App) Waiting(w client.Waiting) {
 	if a.JSON() {
 		_ = json.NewEncoder(a.Err).Encode(map[string]any{"waiting": map[string]any{"for": w.Op, "seconds": int64(w.For.Seconds()), "reason": w.Reason}})

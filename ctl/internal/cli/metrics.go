@@ -18,7 +18,7 @@ import (
 const LoopbackMetrics = "serve Prometheus metrics at HOST:PORT/metrics while the command runs; loopback only (default: off)"
 
 // WithMetrics gives a verb that reads or writes a volume for long the flag --metrics, and
-// serves the client's figures there while the verb runs.
+// serves the client's metrics there while the verb runs.
 func (a *App) WithMetrics(c *cobra.Command) *cobra.Command {
 	address := c.Flags().String("metrics", "", LoopbackMetrics)
 	run := c.RunE

@@ -9,7 +9,7 @@ import (
 	"text/tabwriter"
 )
 
-// JSON tells whether the output is for machines.
+// JSON reports whether the output format is JSON.
 func (a *App) JSON() bool { return a.Format == "json" }
 
 // Print writes v as JSON, or runs text for people. Error: the output can't be written.

@@ -77,7 +77,7 @@ func (p *Progress) counters() []decor.Decorator {
 	return []decor.Decorator{decor.Name(p.what + " "), decor.CountersKibiByte("% .1f / % .1f")}
 }
 
-// Add tells that n more bytes are done. One goroutine at a time.
+// Add counts n more bytes as done. It is not safe for concurrent use.
 func (p *Progress) Add(n int64) {
 	p.done += n
 	if p.bar != nil {

@@ -8,9 +8,9 @@ import (
 	"strake/internal/errs"
 )
 
-// sink is the command's standard output. It remembers the first write that failed
-// (a full disk, mostly): text is printed without a look at each line's error, and
-// what was not told must not end with success. Safe for concurrent use if to is.
+// sink is the command's standard output. It remembers the first failed write, usually to a
+// full disk, so that commands need not check each line and still do not exit 0 with incomplete
+// output. Safe for concurrent use if to is.
 type sink struct {
 	to io.Writer
 

@@ -29,7 +29,7 @@ type limitedFS struct {
 	limit uint64
 
 	mu   sync.Mutex
-	next *measure // guarded by mu: begins when the one under way has ended; nil: none waits
+	next *measure // guarded by mu: begins when the one in flight has ended; nil: none waits
 	busy sync.Mutex
 }
 

@@ -150,7 +150,7 @@ func (o *classFlags) add(f *pflag.FlagSet) {
 	f.Var(&o.sloSize, "slo-size", "largest request size that the objective applies to; 0: all sizes")
 }
 
-// into changes what was given, and tells whether anything was.
+// into changes what was given, and reports whether anything was.
 func (o *classFlags) into(f *pflag.FlagSet, c *client.Class) (given bool) {
 	set := func(name string, change func()) {
 		if f.Changed(name) {

@@ -92,7 +92,7 @@ func admissionText(w io.Writer, a client.Admission, dry bool) {
 	}
 }
 
-// capacityLines tells how devices were measured.
+// capacityLines returns how devices were measured.
 func capacityLines(w io.Writer, devices []client.DeviceCapacity, unmeasured int) {
 	for i := range devices {
 		fmt.Fprintf(w, "  device %d: %s\n", devices[i].Device, CapacityText(&devices[i]))

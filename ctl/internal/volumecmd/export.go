@@ -107,7 +107,10 @@ func (a *app) exportRange(ctx context.Context, vol exportable, to *hostio.Target
 	defer bar.Finish()
 	job := transfer.Export{Volume: vol, Target: to, Offset: at, Bytes: n, Unreadable: r.gaps.add}
 	job.SHA256, r.unhashed = a.wantsSHA256(o.noSHA256, n-data)
-	if job.Boundary = datasetTarEnd(ctx, vol); job.Boundary > 0 {
+	if to.IsPipe() {
+		job.Boundary = datasetTarEnd(ctx, vol)
+	}
+	if job.Boundary > 0 {
 		defer cli.SurviveBrokenPipe()()
 	}
 	written := int64(0)

@@ -71,7 +71,7 @@ func (a *app) awaitFlat(ctx context.Context, cell *client.Cell, v client.VolumeI
 	return v, nil
 }
 
-// lookAgain gives a volume that is being flattened as it is a little later.
+// lookAgain returns a volume that is being flattened as it is a little later.
 func lookAgain(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (client.VolumeInfo, error) {
 	select {
 	case <-ctx.Done():
@@ -81,7 +81,7 @@ func lookAgain(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (cli
 	}
 }
 
-// toCopyText tells what a flatten has left to do.
+// toCopyText returns what a flatten has left to do.
 func toCopyText(v client.VolumeInfo) string {
 	if v.Inherited == 0 {
 		return "the amount to copy is not known yet"

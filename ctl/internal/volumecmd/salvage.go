@@ -42,7 +42,7 @@ type entire struct {
 	asked string // its name on the command line
 }
 
-// Read gives all bytes or an error.
+// Read returns all bytes or an error.
 func (v entire) Read(ctx context.Context, p []byte, off int64) ([]client.Span, error) {
 	_, err := v.ReadAtContext(ctx, p, off)
 	return nil, salvageHint(err, v.asked)
@@ -55,7 +55,7 @@ func (v entire) Extents(ctx context.Context, off, n int64) iter.Seq2[client.Exte
 	}
 }
 
-// salvageHint tells what to do about shards that can't be read. What is unavailable and
+// salvageHint returns what to do about shards that can't be read. What is unavailable and
 // has advice of its own, as the metadata service has, keeps that.
 func salvageHint(err error, name string) error {
 	kinds := []errs.Kind{errs.Unavailable, errs.Corrupt, errs.NotHere, errs.StaleGeneration, errs.Undecided}

@@ -178,7 +178,7 @@ func (a *app) showSnapshot(ctx context.Context, cell *client.Cell, name string) 
 	})
 }
 
-// freesText tells what the removal of a snapshot gives back, or what must go first.
+// freesText returns what the removal of a snapshot gives back, or what must go first.
 func freesText(s *client.SnapshotInfo) string {
 	switch {
 	case len(s.Clones) > 0:

@@ -202,7 +202,7 @@ func lostLines(w io.Writer, lost, hint string) {
 	}
 }
 
-// liveText tells what is live, as far as the map was written.
+// liveText returns what is live, as far as the map was written.
 func liveText(v client.VolumeInfo) string {
 	if v.MapRoot == 0 {
 		return "" // never counted
@@ -237,7 +237,7 @@ func originText(v client.VolumeInfo) string {
 	return fmt.Sprintf("%s, sharing %s with it", v.Origin, layout.SizeText(v.Inherited))
 }
 
-// snapshotsText tells how many snapshots a volume has, and what only they need.
+// snapshotsText returns how many snapshots a volume has, and what only they need.
 func snapshotsText(v client.VolumeInfo) string {
 	switch {
 	case v.Snapshots == 0 && v.SnapshotBytes == 0:

@@ -139,7 +139,7 @@ func (a *app) removedBefore(ctx context.Context, cell *client.Cell, name string,
 		WithHint("`strake volume ls --removed` lists them; select one with --id")
 }
 
-// lostWith tells what goes with a volume.
+// lostWith returns what goes with a volume.
 func lostWith(v *client.VolumeInfo, now bool) string {
 	with, back := "", "it could be undeleted within 24 h"
 	if v.Snapshots > 0 {

@@ -16,7 +16,7 @@ const (
 	trickMisdirect
 )
 
-// FlipBit flips one bit (0 to 7) of the byte at off, as rot of the medium does:
+// FlipBit flips one bit (0 to 7) of the byte at off, as corruption of the medium does:
 // now, and in what a power cut leaves. It fails with EINVAL past the end.
 func (m *FS) FlipBit(path string, off int64, bit uint) error {
 	return m.onFile("flip", path, func(n *node) error {

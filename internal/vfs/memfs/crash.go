@@ -78,7 +78,7 @@ func (c *crash) directories(journal []dirChange) {
 	}
 }
 
-// entries gives a private copy of a directory's surviving entries.
+// entries returns a private copy of a directory's surviving entries.
 func (c *crash) entries(dir *node) map[string]*node {
 	if c.dirs[dir] == nil {
 		c.dirs[dir] = maps.Clone(dir.synced)
@@ -86,7 +86,7 @@ func (c *crash) entries(dir *node) map[string]*node {
 	return c.dirs[dir]
 }
 
-// survivor gives what is left of a node and all below it.
+// survivor returns what is left of a node and all below it.
 func (c *crash) survivor(old *node) *node {
 	if !old.isDir {
 		return c.file(old)

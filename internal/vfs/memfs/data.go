@@ -60,7 +60,7 @@ func (c *content) own(i int64) *page {
 	return c.replace(i, newPage(old[:]))
 }
 
-// newPage gives a page with these bytes. It is not zeroed first, as what new gives is.
+// newPage returns a page with these bytes. It is not zeroed first, as what new gives is.
 func newPage(b []byte) *page { return (*page)(slices.Clone(b[:pageSize])) }
 
 // replace puts a new page where page i was, and remembers that one's synced state.
@@ -87,7 +87,7 @@ func (c *content) remember(i int64) {
 	}
 }
 
-// fit tells how many of n bytes at off can be written with so many new pages.
+// fit returns how many of n bytes at off can be written with so many new pages.
 func (c *content) fit(off, n, free int64) int64 {
 	for i := off / pageSize; i*pageSize < off+n; i++ {
 		if c.pages[i] != nil {
@@ -211,7 +211,7 @@ func (c *content) forsake() {
 	c.undo, c.pending = nil, nil
 }
 
-// durable gives the content as of the last sync. It shares pages.
+// durable returns the content as of the last sync. It shares pages.
 func (c *content) durable() *content {
 	d := &content{size: c.synced, synced: c.synced, pages: maps.Clone(c.pages)}
 	if d.pages == nil {

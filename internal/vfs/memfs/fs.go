@@ -31,14 +31,14 @@ type FS struct {
 	root    *node
 	journal []dirChange // un-synced directory changes, oldest first
 	used    int64       // pages of files that have a name or a handle
-	others  int64       // pages that somebody else takes
+	others  int64       // pages that Occupy took
 	locked  map[*node]bool
 	spare   [][]byte // of writes that were synced: for the next ones
 }
 
 var _ vfs.FS = (*FS)(nil)
 
-// New gives an empty file system in memory.
+// New returns an empty file system in memory.
 func New(opts Options) *FS {
 	if opts.Capacity == 0 {
 		opts.Capacity = defaultCapacity
@@ -202,7 +202,7 @@ func (m *FS) Usage() (u vfs.Usage, err error) {
 // free is in pages.
 func (m *FS) free() int64 { return max(0, m.capacity/pageSize-m.used-m.others) }
 
-// Occupy takes all free room but so many bytes, as somebody else who fills the
+// Occupy takes all free room but so many bytes, like another program that fills the
 // device does; Occupy(math.MaxInt64) gives all of it back. What a power cut leaves has none of it.
 func (m *FS) Occupy(leave int64) {
 	m.mu.Lock()
@@ -211,7 +211,7 @@ func (m *FS) Occupy(leave int64) {
 	m.others = max(0, m.free()-leave/pageSize)
 }
 
-// release gives a file's pages back when it has neither a name nor a handle.
+// release returns a file's pages back when it has neither a name nor a handle.
 // The node lives on in the journal, for a power cut that brings it back.
 func (m *FS) release(n *node) {
 	if n.links == 0 && n.opens == 0 {

@@ -11,7 +11,7 @@ const (
 	longSpare = 1 << 20 // bytes; a longer one is not kept
 )
 
-// copyOf gives a copy of p, in a spare buffer if one is long enough.
+// copyOf returns a copy of p, in a spare buffer if one is long enough.
 func (m *FS) copyOf(p []byte) []byte {
 	for i, b := range m.spare {
 		if cap(b) >= len(p) {

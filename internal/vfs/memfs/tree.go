@@ -21,7 +21,7 @@ func newDir() *node {
 	return &node{isDir: true, entries: map[string]*node{}, synced: map[string]*node{}}
 }
 
-// find gives the node at a clean path.
+// find returns the node at a clean path.
 func (m *FS) find(name string) (*node, error) {
 	n := m.root
 	if name == "." {
@@ -54,7 +54,7 @@ func (m *FS) findFile(name string) (*node, error) {
 	return n, err
 }
 
-// slot gives the directory of a clean path, its last element, and what is there
+// slot returns the directory of a clean path, its last element, and what is there
 // now (nil for nothing). The root has no slot.
 func (m *FS) slot(name string) (slot, *node, error) {
 	if name == "." {

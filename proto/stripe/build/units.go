@@ -18,10 +18,10 @@ type Units struct {
 	parity  []byte                     // all parity units; nil when there are none
 }
 
-// Of gives one participant's unit in pieces, to be sent one after another.
+// Of returns one participant's unit in pieces, to be sent one after another.
 func (u *Units) Of(s layout.ShardIndex) [][]byte { return u.pieces[s] }
 
-// Release gives the parity buffers back. Nothing may use the units any more.
+// Release returns the parity buffers back. Nothing may use the units any more.
 func (u *Units) Release() {
 	for s := range u.pieces {
 		clear(u.pieces[s])
@@ -128,7 +128,7 @@ type cursor struct{ piece, at int }
 // run is how many bytes follow in one piece.
 func (c *cursor) run(pieces [][]byte) int { return len(pieces[c.piece]) - c.at }
 
-// take gives the next n bytes, at most run.
+// take returns the next n bytes, at most run.
 func (c *cursor) take(pieces [][]byte, n int) []byte {
 	b := pieces[c.piece][c.at : c.at+n]
 	if c.at += n; c.at == len(pieces[c.piece]) {

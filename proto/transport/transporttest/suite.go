@@ -40,10 +40,10 @@ func Run(t *testing.T, start Start) {
 		{"ManyCallersEachAnsweredOnce", manyCallersEachAnsweredOnce},
 		{"RandomCancelsNeverTouchBuffers", randomCancelsNeverTouchBuffers},
 		{"CloseUnderLoadFailsEachOnce", closeUnderLoadFailsEachOnce},
-		{"AttendedCallsAreAnswered", attendedCallsAreAnswered},
-		{"AttendedAndOthersMix", attendedAndOthersMix},
-		{"RouseEndsAttend", rouseEndsAttend},
-		{"CloseEndsAttend", closeEndsAttend},
+		{"InlineCallsAreAnswered", inlineCallsAreAnswered},
+		{"InlineAndOthersMix", inlineAndOthersMix},
+		{"WakeEndsReadInline", wakeEndsReadInline},
+		{"CloseEndsReadInline", closeEndsReadInline},
 	} {
 		t.Run(c.name, func(t *testing.T) { c.test(t, start) })
 	}

@@ -10,7 +10,7 @@ import (
 // The life of a log file: free -> active (batches go there) -> full (waits for
 // the move) -> free.
 
-// OldestFull gives the full file with the lowest LSNs, once all its records are
+// OldestFull returns the full file with the lowest LSNs, once all its records are
 // published.
 func (l *Log) OldestFull() *File {
 	l.mu.Lock()
@@ -59,7 +59,7 @@ func (l *Log) Reuse(f *File) {
 	f.state, f.live, f.end = logFree, nil, 0
 }
 
-// Moved tells those that wait for space how a move went.
+// Moved passes the result of a move to the commits that wait for space.
 func (l *Log) Moved(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -68,7 +68,7 @@ func (l *Log) Moved(err error) {
 	l.freed.Broadcast()
 }
 
-// Halt tells that no more moves will come.
+// Halt fails the commits that wait for space, because no more moves will come.
 func (l *Log) Halt() {
 	l.mu.Lock()
 	defer l.mu.Unlock()

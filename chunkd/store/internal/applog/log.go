@@ -89,10 +89,10 @@ type group struct {
 	err     error
 }
 
-// Commit makes records durable and tells each where it went. Who comes first to
-// a group leads it: it waits for the write before, closes the group and writes
-// it. The others wait for their group alone, not for the next one's write: that
-// may wait for a move, which may wait until they have published their records.
+// Commit makes records durable and sets their File and Pos. The first caller in a group leads
+// it: it waits for the previous write, closes the group and writes it. The others wait only
+// for their own group, because the next write may wait for a move that waits for them to
+// publish their records.
 func (l *Log) Commit(records []*Record) error {
 	if len(records) == 0 {
 		return nil
@@ -138,7 +138,7 @@ func (l *Log) write(records []*Record) error {
 	return nil
 }
 
-// room gives the active file, one with space for a record, and where.
+// room returns the active file, one with space for a record, and where.
 func (l *Log) room(need int64) (*File, int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -247,9 +247,8 @@ func (l *Log) settled(f *File, end int64, records []*Record) {
 	}
 }
 
-// Publish tells that a record's shard knows now where it is. Until then the
-// mover, which asks the shards, must leave the file alone: it would find nothing
-// in it that is needed, and free it under the record.
+// Publish records that a shard now knows where its record is. Until then the mover must skip
+// the file: it asks the shards what is needed, and would free the file under the record.
 func (l *Log) Publish(f *File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -258,7 +257,7 @@ func (l *Log) Publish(f *File) {
 	}
 }
 
-// Accepts tells whether a record may go to the log at all.
+// Accepts reports whether a record may go to the log at all.
 func (l *Log) Accepts(n int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

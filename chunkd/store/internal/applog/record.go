@@ -35,7 +35,7 @@ type Pool struct {
 	classes [4 * 32]sync.Pool
 }
 
-// classOf gives the class that n bytes belong to, and what it holds.
+// classOf returns the class that n bytes belong to, and what it holds.
 func classOf(n int64) (class int, capacity int64) {
 	power := max(bits.Len64(uint64(n-1)), minPower)
 	step := int64(1) << (power - 3)
@@ -45,7 +45,7 @@ func classOf(n int64) (class int, capacity int64) {
 
 const minPower = 9 // no record is shorter than a LogStep
 
-// Get gives a record with n bytes of any content.
+// Get returns a record with n bytes of any content.
 func (p *Pool) Get(n int64) *Record {
 	class, capacity := classOf(n)
 	if r, ok := p.classes[class].Get().(*Record); ok {
@@ -55,7 +55,7 @@ func (p *Pool) Get(n int64) *Record {
 	return &Record{Bytes: make([]byte, n, capacity)}
 }
 
-// Put takes a record back that nobody looks at any more.
+// Put takes back a record that is no longer in use.
 func (p *Pool) Put(r *Record) {
 	*r = Record{Bytes: r.Bytes}
 	class, _ := classOf(int64(cap(r.Bytes)))

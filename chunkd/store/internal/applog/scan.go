@@ -71,7 +71,7 @@ func (l *Log) Scan(freed format.LSN) ([]Found, error) {
 // OtherBuild is what to do about a record of another version.
 const OtherBuild = "start the build that wrote it"
 
-// scanFile gives a file's records above freed, b being its bytes. One of another
+// scanFile returns a file's records above freed, b being its bytes. One of another
 // version is refused with Version: skipped, it would count as a write that never came.
 func (l *Log) scanFile(f *File, b []byte, freed format.LSN) (records []Found, err error) {
 	for pos := int64(0); pos+format.LogHeadLen <= f.size; {
@@ -123,7 +123,7 @@ func (l *Log) Resume(freed, durable, last format.LSN) {
 	l.freedLSN, l.durable, l.next = freed, max(durable, freed), max(last, durable, freed)+1
 }
 
-// Prepare readies the log for batches, once nothing of an earlier life is left in
+// Prepare readies the log for batches, once nothing of an earlier incarnation is left in
 // it: from then on an LSN that is missing below a later batch means damage, and
 // the LSNs of torn records must not count. It makes the files that are missing
 // or have another size; without space for them small appends go to data files.

@@ -46,9 +46,8 @@ func (f *File) unlink() {
 	f.prev, f.next = nil, nil
 }
 
-// Extend gives the file the length that its shard may reach, without space for it.
-// Writes that lengthen a file hold up others, and whoever syncs it writes the new
-// length too. It is done once for each time that the file is opened.
+// Extend gives the file the length that its shard may reach, without allocating space. Writes
+// that lengthen a file block other writes and make syncs slower. It acts once per open.
 func (f *File) Extend(length int64) error {
 	if f.spread.Swap(true) {
 		return nil
@@ -151,7 +150,8 @@ func (h *Cache) trimLocked(most int) {
 	}
 }
 
-// Forget closes a file that was removed, once nobody uses it, and tells how many do.
+// Forget drops a removed file, which closes with its last user. It returns the number of
+// users.
 func (h *Cache) Forget(name Name) (users int) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -169,7 +169,7 @@ func (h *Cache) Forget(name Name) (users int) {
 	return f.refs
 }
 
-// Close closes all files; nobody may use one any more.
+// Close closes all files. None may be in use.
 func (h *Cache) Close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -41,7 +41,7 @@ type Turns interface {
 	// Piece is how many bytes the next piece should have at most.
 	Piece() int
 	// Turn runs work on n bytes when its turn has come, or has it run: it may return
-	// while work of several calls is under way. The error is that of a turn that did
+	// while work of several calls is in flight. The error is that of a turn that did
 	// not come, or of earlier work.
 	Turn(n int, work func() error) error
 	// Wait waits for all work, and gives the first error.

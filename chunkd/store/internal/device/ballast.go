@@ -13,10 +13,9 @@ import (
 	"strake/internal/vfs"
 )
 
-// Ballast is a file of random bytes, which no file system can compress, that is given up when the index finds the disk
-// really full, so that deletes, fences and seals still have room for their
-// records. While it is gone, appends are refused with NoSpace; it is made again
-// once there is room for it twice.
+// Ballast is a file of incompressible bytes. It is removed when the index finds the disk full,
+// so that deletes, fences and seals still have room for their records. While it is gone,
+// appends fail with NoSpace. It is recreated once there is room for it twice.
 type Ballast struct {
 	data   *FS
 	logger *slog.Logger
@@ -56,8 +55,8 @@ func (b *Ballast) Prepare() error {
 	return nil
 }
 
-// release gives the file up; false when it was gone already. It goes round the
-// gate, as it runs inside one of its calls.
+// release removes the file, and returns false if it was already gone. It bypasses the FS,
+// because it runs inside one of its calls.
 func (b *Ballast) release() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -68,7 +67,7 @@ func (b *Ballast) release() bool {
 	return b.data.Below.Remove(ReserveFile) == nil
 }
 
-// Check refuses appends while the reserve is gone and can't be made again.
+// Check refuses appends while the reserve is gone and can't be rebuilt.
 func (b *Ballast) Check() error {
 	if !b.gone.Load() {
 		return nil

@@ -40,7 +40,7 @@ func New() *Device {
 	return &Device{Failed: make(chan struct{}), releaseReserve: func() bool { return false }, CloseIdle: func() {}}
 }
 
-// Fail latches the first error and tells it by closing failed.
+// Fail records the first error and closes Failed.
 func (d *Device) Fail(err error) error {
 	e := &errs.Error{Op: "device", Kind: errs.Unavailable, Message: "failed and is out of service", Cause: err,
 		Hint: "check the drive; `strake device replace` rebuilds its shards elsewhere, and refuses if data would be lost"}

@@ -12,15 +12,14 @@ import (
 	"strake/internal/vfs"
 )
 
-// FS is a vfs.FS that counts, and lets nothing through once the device failed.
+// FS is a vfs.FS that counts traffic and refuses all calls once the device has failed.
 //
-// The index is told less than the truth: a mutation of it that fails latches the
-// device, and it and all later ones seem to succeed and go nowhere. Pebble, told
-// the truth, repeats a flush that fails for ever, and panics, past any recover,
-// where it can't make a log or sync a directory: that would cost the process its
-// other devices. Nobody is misled, as the latch is looked at before anything is
-// acknowledged. Index traffic that finds the disk full gets the reserve and a
-// second try first.
+// Errors are hidden from the index: a failed mutation fails the device, and it and all later
+// ones appear to succeed but write nothing. Pebble would retry a failed flush for ever, and
+// panics unrecoverably when it cannot create a log or sync a directory, which would take down
+// the server's other devices. No client is misled, because the store checks the device before
+// it acknowledges anything. When the index finds the disk full, the ballast is released and
+// the call is retried first.
 type FS struct {
 	Below vfs.FS
 	dev   *Device
@@ -47,7 +46,7 @@ func (g *FS) turn(n int64, work func()) {
 
 var _ vfs.FS = (*FS)(nil)
 
-// dropped tells whether a mutation shall go nowhere, and what to answer.
+// dropped reports whether a mutation shall go nowhere, and what to answer.
 func (g *FS) dropped() (sunk bool, err error) {
 	err = g.dev.Err()
 	if err != nil && g.kind == IndexTraffic {
@@ -56,12 +55,13 @@ func (g *FS) dropped() (sunk bool, err error) {
 	return err != nil, err
 }
 
-// again: the disk is full, it is the index that asks, and the reserve made room.
+// retryWithReserve reports whether the index found the disk full and releasing the ballast
+// made room.
 func (g *FS) retryWithReserve(err error) bool {
 	return g.kind == IndexTraffic && errors.Is(err, syscall.ENOSPC) && g.dev.releaseReserve()
 }
 
-// reported is what the caller is told of a mutation that failed.
+// reported returns the error that the caller of a failed mutation sees.
 func (g *FS) reported(err error) error {
 	if err == nil || g.kind != IndexTraffic || errors.Is(err, fs.ErrExist) {
 		return err

@@ -28,7 +28,7 @@ func CreateSuperblock(fsys vfs.FS, sb format.Superblock) error {
 }
 
 // writeSlots writes and syncs one slot, then the other, so that at any time one
-// is whole, and afterwards both say the same: rot of one loses nothing.
+// is whole, and afterwards both say the same: corruption of one loses nothing.
 func writeSlots(f vfs.File, sb format.Superblock) error {
 	sb.Write++
 	b := sb.AppendTo(nil)

@@ -12,10 +12,10 @@ import (
 // contract, what is committed outlives a power cut included. All methods are
 // safe for concurrent use, except that Close must come last.
 type Engine interface {
-	// Get gives a key's value, which is valid until the closer is closed, or
+	// Get returns a key's value, which is valid until the closer is closed, or
 	// pebble.ErrNotFound.
 	Get(key []byte) ([]byte, io.Closer, error)
-	// NewIter gives a view of the keys in [lower, upper) as they are now.
+	// NewIter returns a view of the keys in [lower, upper) as they are now.
 	NewIter(lower, upper []byte) (Iterator, error)
 	// NewBatch starts a batch of sets, deletes and range deletes.
 	NewBatch() *pebble.Batch
@@ -50,6 +50,6 @@ func (p PebbleEngine) NewIter(lower, upper []byte) (Iterator, error) {
 	return p.Db.NewIter(&pebble.IterOptions{LowerBound: lower, UpperBound: upper})
 }
 
-// Close flushes first: that leaves nothing in Pebble's log for the next life to
+// Close flushes first: that leaves nothing in Pebble's log for the next incarnation to
 // misread.
 func (p PebbleEngine) Close() error { return errors.Join(p.Db.Flush(), p.Db.Close()) }

@@ -19,7 +19,7 @@ import (
 // Index is the store of records, on Pebble. Payloads stay out of it.
 //
 // Pebble's mutations never fail in its eyes (see gate). Where it can't go on for
-// another reason, an index that rots under a compaction, it tries again for ever,
+// another reason, an index that is corrupted under a compaction, it tries again for ever,
 // calls Fatalf, and expects not to come back from that, or panics: each latches
 // the device's failure here, and commit looks at the latch before it says that
 // anything is durable.
@@ -78,7 +78,7 @@ func openPebbles(fsys vfs.FS, dev *device.Device, o *Config, fresh bool) (*pebbl
 	db, err := openPebble(opts, dev)
 	if err == nil && fresh {
 		// A new Pebble begins its log before it raises its format, and without the
-		// sync offsets that tell rot from a torn tail. The second log has them.
+		// sync offsets that tell corruption from a torn tail. The second log has them.
 		if err = db.Close(); err == nil {
 			db, err = openPebble(opts, dev)
 		}
@@ -141,7 +141,7 @@ func indexOptions(fsys vfs.FS, dev *device.Device, logger *slog.Logger) *pebble.
 	}
 }
 
-// Close releases the index. After a failure nobody waits for it.
+// Close releases the index. After a failure it does not wait.
 func (x *Index) Close() error {
 	if x.dev.Err() != nil {
 		go closeQuietly(x.Db)
@@ -193,12 +193,12 @@ func (x *Index) Get(key []byte) (value []byte, ok bool, err error) {
 	return append([]byte(nil), v...), true, closer.Close()
 }
 
-// KeysOf gives an iterator over a shard's keys of a kind. The caller closes it.
+// KeysOf returns an iterator over a shard's keys of a kind. The caller closes it.
 func (x *Index) KeysOf(kind byte, k layout.ShardKey) (Iterator, error) {
 	return x.iter(format.AppendShardKey(nil, kind, k), format.AppendKeysEnd(nil, kind, k))
 }
 
-// KeysOfKind gives an iterator over all keys of a kind.
+// KeysOfKind returns an iterator over all keys of a kind.
 func (x *Index) KeysOfKind(kind byte) (Iterator, error) {
 	return x.iter([]byte{kind}, []byte{kind + 1})
 }

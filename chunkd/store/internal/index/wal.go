@@ -13,11 +13,11 @@ import (
 	"strake/proto/stripe"
 )
 
-// CheckLogs looks for rot in Pebble's write-ahead logs before Pebble reads
+// CheckLogs looks for corruption in Pebble's write-ahead logs before Pebble reads
 // them. Pebble takes a damaged chunk for the torn end of a log unless a chunk in
-// a later 32 KiB block says that its place was synced; so rot in the last block
+// a later 32 KiB block says that its place was synced; so corruption in the last block
 // would silently drop synced batches: stripes, and fences. This check looks at
-// every byte behind the damage. If the very last chunk rots, nothing tells.
+// every byte behind the damage. If the very last chunk is corrupted, nothing tells.
 //
 // A log is a row of chunks that do not cross blocks of 32 KiB. A chunk, of the
 // encodings 9 to 12 (Pebble's record package, frozen by its format version):

@@ -11,7 +11,7 @@ func (r *Row) LengthBytes() layout.ShardOffset {
 	return layout.ShardOffset(r.Length) * layout.BlockSize
 }
 
-// RowOf gives the row of a record; what an open shard stores is counted apart.
+// RowOf returns the row of a record; what an open shard stores is counted apart.
 func RowOf(rec *format.Shard) Row {
 	return Row{
 		Volume: rec.Volume, Epoch: rec.Epoch, Fence: rec.Fence, Segment: rec.Key.Segment, Shard: rec.Key.Shard,

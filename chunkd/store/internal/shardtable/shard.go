@@ -43,7 +43,7 @@ type Entry struct {
 
 func (e *Entry) End() layout.ShardOffset { return e.Offset + layout.ShardOffset(e.Unit) }
 
-// InMemory tells whether the stripe header, and of a small unit the payload, is in
+// InMemory reports whether the stripe header, and of a small unit the payload, is in
 // memory: of all but those that a replay found in the log.
 func (e *Entry) InMemory() bool { return e.State != Logged || e.Record != nil }
 
@@ -55,12 +55,11 @@ func (e *Entry) HeaderBytes() []byte {
 	return e.Large
 }
 
-// Shard is the active form of a shard.
+// Shard is the in-memory state of a shard that is in use.
 //
-// Who may be inside. Appends, syncs and the mover enter (inflight); a fence,
-// finalize or delete enters alone: it sets exclusive, which holds newcomers at
-// the door, and waits until inflight is zero. Then entries change by its hand
-// only, and it does its I/O without holding mu.
+// Appends, syncs and the mover call Enter and run concurrently. A fence, finalize or delete
+// calls EnterExclusive, which blocks new callers and waits until Inflight is zero. It then
+// owns Entries, and does its I/O without holding Mu.
 type Shard struct {
 	Slot Slot
 	Ref  frame.ShardRef
@@ -73,7 +72,7 @@ type Shard struct {
 
 	Mu        sync.Mutex // guards all below; taken before table.mu
 	Changed   sync.Cond  // an entry left writing, inflight fell, exclusive ended
-	Exclusive bool       // somebody wants in alone: newcomers wait, but the mover
+	Exclusive bool       // an exclusive caller is pending: all but the mover wait
 	alone     bool       // and is
 	Inflight  int
 	Gone      bool    // deleted
@@ -91,7 +90,7 @@ func newShard(i Slot, ref frame.ShardRef) *Shard {
 	return sh
 }
 
-// held tells whether the shard has a reason to stay active.
+// held reports whether the shard has a reason to stay active.
 func (sh *Shard) held() bool {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
@@ -150,8 +149,8 @@ func (sh *Shard) Leave() {
 	sh.Changed.Broadcast()
 }
 
-// EnterExclusive lets a caller in once all others left. announce runs as soon as
-// nobody else is at it, before the others have left.
+// EnterExclusive waits until all other callers have left. announce runs as soon as no other
+// exclusive caller is pending, before that wait.
 func (sh *Shard) EnterExclusive(announce func() error) error {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
@@ -179,8 +178,8 @@ func (sh *Shard) LeaveExclusive() {
 	sh.Changed.Broadcast()
 }
 
-// TryEnter is enter for the mover: it does not wait, and passes one who still
-// waits to be alone, as that one may wait for a sync that waits for the move.
+// TryEnter is Enter for the mover. It never waits, and it overtakes a pending exclusive
+// caller, which may be waiting for a sync that waits for the move.
 func (sh *Shard) TryEnter() bool {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
@@ -195,7 +194,7 @@ func GoneError(ref frame.ShardRef) error {
 	return errs.New(errs.NotHere, "", "shard %v was deleted", ref.ShardKey)
 }
 
-// LoggedFrom gives the entries in the log from a seq on.
+// LoggedFrom returns the entries in the log from a seq on.
 func (sh *Shard) LoggedFrom(from layout.Seq) []Entry {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
@@ -211,7 +210,7 @@ func (sh *Shard) LoggedFrom(from layout.Seq) []Entry {
 	return list
 }
 
-// LoggedIn gives the entries that stand in a log file.
+// LoggedIn returns the entries that stand in a log file.
 func (sh *Shard) LoggedIn(f *applog.File) []Entry {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()

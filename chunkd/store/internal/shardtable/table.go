@@ -83,14 +83,14 @@ func (t *Table) Update(i Slot, change func(r *Row)) {
 	t.removed += max(0, was-now)
 }
 
-// Row gives a copy.
+// Row returns a copy.
 func (t *Table) Row(i Slot) Row {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return *t.at(i)
 }
 
-// Find gives a shard's slot and row.
+// Find returns a shard's slot and row.
 func (t *Table) Find(ref frame.ShardRef) (Slot, Row, error) {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
@@ -113,7 +113,7 @@ func (t *Table) locate(ref frame.ShardRef) (Slot, error) {
 	return i, nil
 }
 
-// Pin gives the active form of a shard and keeps it from being dropped.
+// Pin returns the active form of a shard and keeps it from being dropped.
 func (t *Table) Pin(ref frame.ShardRef) (*Shard, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -153,9 +153,8 @@ func (t *Table) Unpin(sh *Shard) {
 // maxActive bounds the shards that stay active without a reason.
 const maxActive = 4096
 
-// shrink drops idle active shards when there are too many. It is called with mu
-// held. Nobody is inside a shard without references, so locking its mu here, in the
-// wrong order, can't wait for anybody.
+// shrink drops idle active shards when there are too many. mu is held. A shard without
+// references is not in use, so taking its lock out of order cannot block.
 func (t *Table) shrink() {
 	if len(t.active) < maxActive {
 		return

@@ -1,10 +1,13 @@
-package ctl
+package exportcmd
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/spf13/cobra"
 
 	"strake/ctl/internal/cli"
 	"strake/internal/network"
@@ -12,6 +15,7 @@ import (
 
 // The refusals come before the kernel or the cell is touched.
 func TestNVMeServeRefusesBadOptions(t *testing.T) {
+	program := cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands}}
 	empty := filepath.Join(t.TempDir(), "hosts")
 	if err := os.WriteFile(empty, nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -33,9 +37,10 @@ func TestNVMeServeRefusesBadOptions(t *testing.T) {
 		{"v --hosts-file " + empty, cli.ExitFailed, "lists no host"},
 		{"v --hosts-file " + empty + ".missing", cli.ExitFailed, "no such file"},
 	} {
-		_, stderr, code := run(append([]string{"nvme", "serve", "--cell", filepath.Join(t.TempDir(), "unused")}, strings.Fields(c.args)...)...)
-		if code != c.code || !strings.Contains(stderr, c.want) {
-			t.Errorf("%s: exit %d with %q, want %d with %q", c.args, code, stderr, c.code, c.want)
+		var stderr strings.Builder
+		code := program.Main(append([]string{"nvme", "serve", "--cell", filepath.Join(t.TempDir(), "unused")}, strings.Fields(c.args)...), io.Discard, &stderr)
+		if code != c.code || !strings.Contains(stderr.String(), c.want) {
+			t.Errorf("%s: exit %d with %q, want %d with %q", c.args, code, &stderr, c.code, c.want)
 		}
 	}
 }

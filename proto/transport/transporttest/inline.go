@@ -11,30 +11,30 @@ import (
 	"strake/proto/transport"
 )
 
-// attended submits a read and attends it until it is done.
-func attended(t testing.TB, c transport.Conn, offset layout.ShardOffset, n int) {
+// inlineRead submits a read and reads inline until it is done.
+func inlineRead(t testing.TB, c transport.Conn, offset layout.ShardOffset, n int) {
 	t.Helper()
 	call, done := readCall(offset, make([]byte, n))
-	call.Attended = true
+	call.Inline = true
 	submit(t, c, call)
-	c.Attend(done)
+	c.ReadInline(done)
 	<-done
 	wantRead(t, call, offset)
 }
 
-func attendedCallsAreAnswered(t *testing.T, start Start) {
+func inlineCallsAreAnswered(t *testing.T, start Start) {
 	c := dial(t, start, store, 0)
 	for i := range 100 {
-		attended(t, c, layout.ShardOffset(i)*4096, 4096+i%7/6<<20)
+		inlineRead(t, c, layout.ShardOffset(i)*4096, 4096+i%7/6<<20)
 		if i%20 == 19 {
-			settle(t, c) // one that nobody attends
+			settle(t, c) // one that is not inline
 		}
 	}
 }
 
-// attendedAndOthersMix has callers that attend beside some that don't, so that the
+// inlineAndOthersMix has callers that read inline beside some that don't, so that the
 // duty to read changes hands all the time.
-func attendedAndOthersMix(t *testing.T, start Start) {
+func inlineAndOthersMix(t *testing.T, start Start) {
 	c := dial(t, start, store, 0)
 	var wg sync.WaitGroup
 	for n := range 6 {
@@ -43,7 +43,7 @@ func attendedAndOthersMix(t *testing.T, start Start) {
 			for range 300 {
 				offset := layout.ShardOffset(r.Intn(1000)) * 4096
 				if r.Intn(4) > 0 {
-					attended(t, c, offset, 4096)
+					inlineRead(t, c, offset, 4096)
 					continue
 				}
 				call, done := readCall(offset, make([]byte, 4096))
@@ -58,9 +58,9 @@ func attendedAndOthersMix(t *testing.T, start Start) {
 	wg.Wait()
 }
 
-// rouseEndsAttend has a caller leave whose call is not answered yet, and another
-// one attend beside it.
-func rouseEndsAttend(t *testing.T, start Start) {
+// wakeEndsReadInline has a caller leave whose call is not answered yet, and another
+// one read inline beside it.
+func wakeEndsReadInline(t *testing.T, start Start) {
 	held := make(chan func(), 1)
 	c := dial(t, start, func(req frame.Request, meta, payload []byte, reply ReplyFunc) {
 		if body, _ := frame.DecodeRead(meta, nil); body.Ranges[0].Offset != 1<<20 {
@@ -70,36 +70,36 @@ func rouseEndsAttend(t *testing.T, start Start) {
 		held <- func() { store(req, meta, payload, reply) }
 	}, 0)
 	for range 20 {
-		attended(t, c, 0, 4096)
+		inlineRead(t, c, 0, 4096)
 		call, done := readCall(1<<20, make([]byte, 4096))
-		call.Attended = true
+		call.Inline = true
 		submit(t, c, call)
 		answer := <-held
 		wake, left := make(chan struct{}, 1), make(chan struct{})
 		go func() {
 			defer close(left)
-			c.Attend(wake)
+			c.ReadInline(wake)
 		}()
 		wake <- struct{}{}
-		c.Rouse()
+		c.Wake()
 		<-left
-		attended(t, c, 4096, 4096)
+		inlineRead(t, c, 4096, 4096)
 		answer()
 		<-done
 		wantRead(t, call, 1<<20)
 	}
 }
 
-func closeEndsAttend(t *testing.T, start Start) {
+func closeEndsReadInline(t *testing.T, start Start) {
 	c := dial(t, start, silent, 0)
 	for range 10 {
-		attended(t, c, 0, 4096)
+		inlineRead(t, c, 0, 4096)
 	}
 	call, done := readCall(4096, make([]byte, 4096))
-	call.Attended = true
+	call.Inline = true
 	submit(t, c, call)
 	go c.Close()
-	c.Attend(done)
+	c.ReadInline(done)
 	<-done
 	wantKind(t, call.Err, errs.Unavailable)
 }
