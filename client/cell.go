@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/client/admin"
+	"strake/client/internal/buffer"
 	"strake/client/internal/extent"
 	"strake/client/internal/gc"
 	"strake/client/internal/peers"
@@ -145,7 +146,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 		t = transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})
 	}
 	c.peers = peers.New(c.session, t, cfg.yield)
-	c.volumes = volume.NewSet(c.peers, volume.Config{MemoryCap: cfg.MemoryCap, MapCap: cfg.MapCap,
+	c.volumes = volume.NewSet(c.peers, volume.Config{Buffers: &buffer.Pool{}, MemoryCap: cfg.MemoryCap, MapCap: cfg.MapCap,
 		MapHeaders: cfg.Tuning.MapHeaders, CloseHeaders: cfg.Tuning.CloseHeaders, GC: gc.Policy{Interval: cfg.Tuning.CleanEvery},
 		Processors: runtime.GOMAXPROCS(0), Meter: cfg.Meter, Trace: cfg.Trace, SharedBuffers: cfg.SharedBuffers, RecoverApart: c.recoverApart})
 	c.Client = admin.New(c.session, c.volumes.Takeover, c.tags(), c.truncate)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/clean"
 	"strake/client/internal/gc"
 	"strake/client/internal/peers"
@@ -23,6 +24,10 @@ const (
 	mapHeaders, closeHeaders = 200, 24
 	mapCap                   = 256 << 20
 )
+
+// buffers serves all simulated clients. A pool frees its memory on the real clock, so one for
+// each client would keep that memory long after the run.
+var buffers buffer.Pool
 
 // Cleaning says when and how far writers clean their volumes.
 type Cleaning = gc.Policy
@@ -78,7 +83,7 @@ func (c *Client) dial(ctx context.Context, cfg session.Config) (*volume.Set, err
 	p := peers.NewWith(s, pool{c, map[string]*conn{}}, c.opts.Coders, nil)
 	p.Builder = c.opts.Builder
 	set := volume.NewSet(p, volume.Config{MemoryCap: c.opts.MemoryCap, MapCap: mapCap, MapHeaders: mapHeaders, CloseHeaders: closeHeaders,
-		GC: c.opts.Clean, Processors: 1, RecoverApart: c.recoverApart, OnAction: c.observeAction, OnRound: c.observeRound})
+		Buffers: &buffers, GC: c.opts.Clean, Processors: 1, RecoverApart: c.recoverApart, OnAction: c.observeAction, OnRound: c.observeRound})
 	set.Takeover.Chunks, set.Takeover.Decided = fencer{p, c}, c.observeDecision
 	return set, nil
 }

@@ -19,7 +19,6 @@ type Volume struct {
 	c       *Client
 	h       *volume.Handle
 	session layout.SessionID // at the start of the open
-	buffers buffer.Pool
 }
 
 func (c *Client) open(open func(context.Context) (*volume.Handle, error)) (*Volume, error) {
@@ -83,7 +82,7 @@ func (v *Volume) Read(buf []byte, first layout.BlockNumber) error {
 
 // Write submits a write. Unless it returns an error, done gets the outcome later.
 func (v *Volume) Write(first layout.BlockNumber, data []byte, durable bool, done func(error)) error {
-	buf := v.buffers.Get(len(data))
+	buf := buffers.Get(len(data))
 	copy(buf.Bytes, data)
 	return v.submit(stripe.Range{Start: first, Count: uint32(len(data) / layout.BlockSize), Kind: stripe.Write}, buf, durable, done)
 }

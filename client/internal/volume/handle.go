@@ -71,7 +71,7 @@ func (h *Handle) readPage(ctx context.Context, dst []byte, where extent.Extent) 
 func (h *Handle) startWriter(g takeover.Grant) {
 	s := h.set
 	cfg := writer.Config{Lease: g.Lease, View: g.View, LastSeq: g.Last, Map: h.Map, Class: h.Class,
-		Peers: s.peers, Shared: s.writing, Buffers: &s.buffers, Stats: &h.Stats, ReadBlocks: h.Reader.ReadBlocks,
+		Peers: s.peers, Shared: s.writing, Buffers: s.cfg.Buffers, Stats: &h.Stats, ReadBlocks: h.Reader.ReadBlocks,
 		MemoryCap: s.cfg.MemoryCap, MapHeaders: s.cfg.MapHeaders, CloseHeaders: s.cfg.CloseHeaders}
 	if s.cfg.OnAction != nil {
 		cfg.Observe = func(isMap bool, a *write.Action) { s.cfg.OnAction(g.Lease, isMap, a) }
@@ -83,7 +83,7 @@ func (h *Handle) startWriter(g takeover.Grant) {
 		policy.Interval = 0
 	}
 	h.GC = gc.Start(gc.Config{Policy: policy, RT: s.Session.RT, Log: s.Session.Log, Volume: h.ID, Geometry: h.Writer.Geometry(),
-		Catalog: s.Log, Map: h.Map, Reader: &h.Reader, Writer: h.Writer, Buffers: &s.buffers, OthersReading: s.peers.OthersReading,
+		Catalog: s.Log, Map: h.Map, Reader: &h.Reader, Writer: h.Writer, Buffers: s.cfg.Buffers, OthersReading: s.peers.OthersReading,
 		RoundDone: func(r gc.Round) {
 			if h.Stats.Cleaned.Add(uint64(r.Emptied)); s.cfg.OnRound != nil {
 				s.cfg.OnRound(r)

@@ -30,6 +30,7 @@ type Config struct {
 	MapHeaders, CloseHeaders int64
 	GC                       gc.Policy
 	Processors               int // that the process may use
+	Buffers                  *buffer.Pool
 	SharedBuffers            bool
 	Meter                    *stats.Meter
 	Trace                    *stats.Trace
@@ -51,7 +52,6 @@ type Set struct {
 	peers   *peers.Peers
 	reading *reader.Shared
 	writing *writer.Shared
-	buffers buffer.Pool
 	maps    volmap.Budget
 	done    chan struct{} // closed when Close or Abandon has finished
 	err     error         // set before done is closed
@@ -67,7 +67,7 @@ type Set struct {
 func NewSet(p *peers.Peers, cfg Config) *Set {
 	s := &Set{Session: p.Session, Log: &volmap.Log{Session: p.Session, Shards: p}, cfg: cfg, peers: p,
 		maps: volmap.Budget{Limit: cfg.MapCap}, done: make(chan struct{}), reserved: map[string]bool{}}
-	s.reading, s.writing = reader.NewShared(p, &s.buffers), writer.NewShared(p.Builder, p.Builder.Yield, cfg.Processors)
+	s.reading, s.writing = reader.NewShared(p, cfg.Buffers), writer.NewShared(p.Builder, p.Builder.Yield, cfg.Processors)
 	s.reading.SharedBuffers = cfg.SharedBuffers
 	s.Takeover = &takeover.Manager{Session: s.Session, Catalog: s.Log, Chunks: p, Builder: p.Builder, Coders: p.Coders, RecoverApart: cfg.RecoverApart,
 		Reserve: func(n layout.VolumeName) (func(), error) { return s.reserve("take the volume over", n, false) }}

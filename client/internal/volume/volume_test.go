@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"strake/client/internal/buffer"
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
 	"strake/internal/errs"
@@ -69,7 +70,7 @@ func (m *emptyVolume) connect(t *testing.T) *Set {
 	if err := s.Open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	set := NewSet(peers.New(s, nil, nil), Config{MemoryCap: 64 << 20, MapCap: 1 << 20, MapHeaders: 100, CloseHeaders: 100, Processors: 1})
+	set := NewSet(peers.New(s, nil, nil), Config{Buffers: &buffer.Pool{}, MemoryCap: 64 << 20, MapCap: 1 << 20, MapHeaders: 100, CloseHeaders: 100, Processors: 1})
 	t.Cleanup(set.Abandon)
 	return set
 }
