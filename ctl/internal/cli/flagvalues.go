@@ -2,6 +2,7 @@ package cli
 
 import (
 	"errors"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -11,6 +12,14 @@ import (
 	"strake/internal/layout"
 	"strake/internal/vfs"
 )
+
+var (
+	integerType = regexp.MustCompile(`^u?int(8|16|32|64)?$`)
+	zeroPadded  = regexp.MustCompile(`^([+-]?)0[0_]*([0-9][0-9_]*)$`)
+)
+
+// trimZeros removes an integer's leading zeros, which would make pflag read it as octal.
+func trimZeros(text string) string { return zeroPadded.ReplaceAllString(text, "$1$2") }
 
 // lenient is a flag's value that accepts more spellings than its own parser does.
 type lenient struct {
@@ -47,7 +56,7 @@ func acceptSpellings(f *pflag.Flag) {
 		canonical = canonicalSeconds
 	case kind == "int64" && strings.HasSuffix(f.Name, "iops"):
 		canonical = canonicalOps
-	case kind == "int", kind == "int64", kind == "uint32", kind == "uint64":
+	case integerType.MatchString(kind):
 		canonical = checkedInteger(kind[0] == 'u')
 	case f.Name == "emulate-device":
 		canonical = checkedShape
@@ -74,6 +83,7 @@ func canonicalRate(text string) (string, error) {
 }
 
 func canonicalOps(text string) (string, error) {
+	text = trimZeros(text)
 	if _, err := strconv.ParseInt(text, 0, 64); err == nil {
 		return text, nil // the command checks its range
 	}
@@ -101,9 +111,10 @@ func canonicalSwitch(on, off string) func(string) (string, error) {
 	}
 }
 
-// checkedInteger replaces strconv's error messages, which name Go functions.
+// checkedInteger reads leading zeros as decimal, and replaces strconv's error messages, which name Go functions.
 func checkedInteger(unsigned bool) func(string) (string, error) {
 	return func(text string) (string, error) {
+		text = trimZeros(text)
 		_, err := strconv.ParseInt(text, 0, 64)
 		want := "a whole number"
 		if unsigned {
