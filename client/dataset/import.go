@@ -98,6 +98,7 @@ type importer struct {
 // Import stores the union of the inputs as the dataset name, which is volume@tag. It creates
 // and grows the volume. If the volume holds an earlier version or an unfinished import, only
 // the differences are written. A failed import creates no tag and affects no existing tag.
+// If it created the volume and stored no file, it removes the volume, unless it was canceled.
 //
 // Errors: ErrExists (the tag), ErrConflict (the volume holds other data, or a file changed
 // while it was read), ErrInvalidArgument and ErrTooLarge (an input or a name in it),
@@ -141,7 +142,12 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 	if err == nil {
 		stop = ctx // sealing may take longer
 	}
-	_ = t.vol.CloseContext(stop) // the tag is durable, and the cell recovers a volume that was not closed
+	// A failure to close is not an error: the tag is durable, and the cell recovers the volume.
+	closed := t.vol.CloseContext(stop) == nil
+	storedNothing := im.progress.Files == 0 || t.written.Load() == 0
+	if err != nil && ctx.Err() == nil && t.created && storedNothing && closed && !errors.Is(err, errs.LeaseLost) {
+		_ = cell.RemoveVolume(stop, t.vol.Name(), true) // err says why the import failed
+	}
 	im.result.Info, im.result.WrittenBytes = infoOf(t.trailer), t.written.Load()
 	return im.result, err
 }

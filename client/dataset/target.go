@@ -23,6 +23,7 @@ type target struct {
 	cell       *client.Cell
 	vol        *client.Volume
 	overcommit bool
+	created    bool // by this import, and nothing else has written to it
 
 	trailer   index.Trailer
 	trailerAt int64
@@ -36,16 +37,17 @@ type target struct {
 func openTarget(ctx context.Context, cell *client.Cell, volume string, o *ImportOptions) (*target, error) {
 	open := client.OpenOptions{Write: true, Force: o.Force, Class: o.Class}
 	vol, err := cell.Open(ctx, volume, open)
+	created := false
 	if errors.Is(err, errs.NotFound) {
 		_, err = cell.CreateVolume(ctx, volume, client.VolumeOptions{Size: minGrowth, K: o.K, M: o.M, Overcommit: o.Overcommit})
-		if err == nil || errors.Is(err, errs.AlreadyExists) {
+		if created = err == nil; created || errors.Is(err, errs.AlreadyExists) {
 			vol, err = cell.Open(ctx, volume, open)
 		}
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &target{cell: cell, vol: vol, overcommit: o.Overcommit}, nil
+	return &target{cell: cell, vol: vol, overcommit: o.Overcommit, created: created}, nil
 }
 
 // inspect loads the trailer, and fails if the volume holds anything but a dataset. The
@@ -64,6 +66,7 @@ func (t *target) inspect(ctx context.Context) error {
 		t.trailer, t.trailerAt = index.Trailer{State: index.Copying}, t.vol.Size()-index.TrailerSize
 		return nil
 	}
+	t.created = false
 	t.trailerAt, t.oldEnd = end-index.TrailerSize, previousEnd
 	trailer, found, err := readTrailer(ctx, t.vol, t.trailerAt)
 	if err != nil {

@@ -86,7 +86,7 @@ strake dataset import ds@v1 src
 func TestCommands(t *testing.T) {
 	setUp(t, nil)
 	shell(t, makeSource+`
-		tar czf s-08.tgz -C src/train cat; tar czf s-09.tgz -C src/train dog
+		tar czf s-08.tgz -C src/train cat; tar czf s-09.tgz -C src/train dog; mkdir tars; cp s-0?.tgz tars
 		strake volume create raw --size 1MiB; strake volume import raw src/weights; strake tag create raw@v1`)
 	for _, c := range []struct {
 		line string
@@ -105,6 +105,7 @@ func TestCommands(t *testing.T) {
 		{"import shards@v1 s-{08..09}.tgz --subdirs", 0, "2 files"},
 		{"ls shards@v1", 0, "s-08/cat/1.jpg\ns-09/dog/1.jpg\n"},
 		{"import shards@v2 s-{08..10}.tgz", 1, "s-10.tgz: no such file"},
+		{"import packed@v1 tars/", 0, "use a new tag and the source tars/*"},
 		{"import ds@v1 src", 1, "the tag exists"},
 		{"import raw@v2 src", 1, "holds data that is not a dataset"},
 		{"import ds@v3 src/weights", 1, "not a tar archive"},
@@ -122,6 +123,19 @@ func TestCommands(t *testing.T) {
 			t.Errorf("strake dataset %s: exit code %d, want %d and %q in:\n%s", c.line, code, c.code, c.want, &out)
 		}
 	}
+}
+
+func TestRefusedFirstImportLeavesNoVolume(t *testing.T) {
+	setUp(t, nil)
+	shell(t, `
+		mkdir -p empty hollow/dir; printf 'PK\3\4zip' > a.zip; printf '\3757zXZ\0xz' > a.xz
+		strake volume create mine --size 1MiB
+		for source in a.zip a.xz empty hollow -; do
+			if strake dataset import new@v1 $source < /dev/null; then exit 1; fi
+			if strake volume show new; then exit 1; fi
+		done
+		if strake dataset import mine@v1 empty; then exit 1; fi
+		strake volume show mine`)
 }
 
 func TestPipesToAndFromTarSucceed(t *testing.T) {

@@ -67,7 +67,7 @@ func (a *app) importCommand() *cobra.Command {
 				return err
 			}
 			return a.WithVolume(cmd.Context(), "create dataset", name, func(ctx context.Context, cell *client.Cell) error {
-				return a.runImport(ctx, cell, name, o, inputs)
+				return a.runImport(ctx, cell, name, o, inputs, args[1:])
 			})
 		},
 	}
@@ -129,7 +129,7 @@ func expandRange(arg string) (paths []string, _ error) {
 	return paths, nil
 }
 
-func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o dataset.ImportOptions, inputs []dataset.Input) error {
+func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o dataset.ImportOptions, inputs []dataset.Input, sources []string) error {
 	begun, progress := time.Now(), &importProgress{app: a}
 	o.Progress = progress.update
 	r, err := dataset.Import(ctx, cell, name, o, inputs...)
@@ -146,6 +146,10 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 	if r.ExternalSymlinks > 0 {
 		notes.Add(fmt.Sprintf("stored %s to paths outside the dataset; --dereference imports their targets from a directory", count(r.ExternalSymlinks, "symbolic link")))
 	}
+	if i := slices.IndexFunc(sources, holdsOnlyTars); i >= 0 {
+		notes.Add(fmt.Sprintf("%s holds only tar files, which were stored as they are; to import their members, use a new tag and the source %s",
+			sources[i], filepath.Join(sources[i], "*")))
+	}
 	result := struct {
 		dataset.ImportResult
 		Seconds float64  `json:"seconds"`
@@ -157,6 +161,33 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 			fmt.Fprintf(w, "wrote %s; %s stayed in place\n", sizeText(r.WrittenBytes), count(r.KeptFiles, "file"))
 		}
 	})
+}
+
+// holdsOnlyTars reports whether a source is a directory of tar files. It ignores hidden files.
+func holdsOnlyTars(source string) (found bool) {
+	if info, err := os.Stat(source); source == "-" || err != nil || !info.IsDir() {
+		return false // opening a FIFO would block
+	}
+	dir, err := os.Open(source)
+	if err != nil {
+		return false
+	}
+	defer dir.Close()
+	for {
+		entries, err := dir.ReadDir(256)
+		if err != nil {
+			return found && errors.Is(err, io.EOF)
+		}
+		for _, e := range entries {
+			if e.Name()[0] == '.' {
+				continue
+			}
+			if e.IsDir() || !tarSuffix.MatchString(e.Name()) {
+				return false
+			}
+			found = true
+		}
+	}
 }
 
 func count(n int64, noun string) string {
