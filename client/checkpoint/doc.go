@@ -19,7 +19,7 @@
 //
 //   - The coordinator holds the manifest volume's lease from Begin until after Commit has
 //     published it. A save that has lost that lease unpublished is dead and stays dead.
-//   - Commit creates @published after all other snapshots, in one step.
+//   - Commit creates @published atomically, after all other snapshots.
 //   - A load opens @manifest and then checks that @published exists. A removal removes
 //     @published and then checks that nobody has @manifest open. At least one of them
 //     sees the other, so a load that has started never loses its data.

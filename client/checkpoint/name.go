@@ -43,7 +43,11 @@ type run struct {
 func parseRun(op, name string) (run, error) {
 	n, err := layout.ParseVolumeName(name)
 	if err != nil {
-		return run{}, &client.Error{Op: op, Kind: client.ErrInvalidArgument, Cause: err}
+		hint := "write [tenant/]run, each 1 to 63 of a-z, 0-9 and, after the first, . _ -"
+		if strings.HasSuffix(name, "/") {
+			hint = "leave out the final slash; a slash separates the tenant from the run"
+		}
+		return run{}, client.NewError(client.ErrInvalidArgument, op, "%q is not the name of a run", name).WithHint("%s", hint)
 	}
 	if n.Snapshot != "" {
 		return run{}, client.NewError(client.ErrInvalidArgument, op, "the name of a run has no @").

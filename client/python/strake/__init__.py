@@ -10,6 +10,7 @@ safetensors and torch are imported on first use.
 """
 
 import importlib
+import sys
 from typing import TYPE_CHECKING
 
 from . import errors
@@ -29,6 +30,10 @@ __all__ = [
     "InvalidArgumentError", "LeaseHeldError", "LeaseLostError", "NoSpaceError", "NotFoundError", "OutOfRangeError",
     "PermissionDeniedError", "ReadOnlyError", "TooLargeError", "UnavailableError", "VersionError", "WrongCellError",
 ]
+
+# fsspec finds an installed package by its entry point. This serves one that is only on the path.
+if _register := getattr(sys.modules.get("fsspec"), "register_implementation", None):
+    _register("strake", "strake.fsspec.StrakeFileSystem", clobber=True)
 
 if TYPE_CHECKING:
     from . import aio as aio, fsspec as fsspec, safetensors as safetensors, torch as torch  # noqa: F401

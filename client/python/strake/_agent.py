@@ -55,8 +55,13 @@ def _start(cell: str | None) -> str:
     except OSError as error:
         raise errors.UnavailableError(f"cannot run {binary}: {error.strerror}", hint) from None
     if done.returncode != 0:
-        raise errors._decode(done.stderr or done.stdout)
-    return str(json.loads(done.stdout)["socket"])
+        if output := done.stderr.strip() or done.stdout.strip():
+            raise errors._decode(output)
+        raise errors.UnavailableError(f"`{binary} agent start` failed with status {done.returncode}", hint)
+    try:
+        return str(json.loads(done.stdout)["socket"])
+    except (ValueError, KeyError, TypeError):
+        raise errors.UnavailableError(f"`{binary} agent start` did not print an agent's socket", hint) from None
 
 
 def main() -> None:

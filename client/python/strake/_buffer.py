@@ -14,6 +14,7 @@ import weakref
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
+from ._values import parse_size
 from .errors import ClosedError, InvalidArgumentError
 
 if TYPE_CHECKING:
@@ -42,7 +43,8 @@ class Buffer(mmap.mmap):
     _pin_lock: threading.Lock
     _numbers: weakref.WeakKeyDictionary[Connection, int]  # what each connection calls it
 
-    def __new__(cls, size: int) -> Buffer:
+    def __new__(cls, size: int | str) -> Buffer:
+        size = parse_size(size)
         if size <= 0:
             raise InvalidArgumentError(f"a buffer cannot have {size} bytes")
         fd = os.memfd_create("strake", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
@@ -58,8 +60,8 @@ class Buffer(mmap.mmap):
         _buffers[self.address] = weakref.ref(self)
         return self
 
-    def __init__(self, size: int) -> None:
-        """Allocate size bytes, filled with zeros."""
+    def __init__(self, size: int | str) -> None:
+        """Allocate size bytes, filled with zeros. size may be text such as "32MiB"."""
 
     def view(self, offset: int = 0, length: int | None = None) -> memoryview:
         """Return a part of the buffer without a copy. Slicing the buffer itself copies."""

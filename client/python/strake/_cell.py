@@ -15,6 +15,7 @@ from typing import Any, TypeVar
 
 from . import _agent, errors
 from ._connection import Connection, Disconnected
+from ._values import StrPath, parse_size
 
 T = TypeVar("T")
 Record = dict[str, Any]
@@ -32,9 +33,9 @@ class Cell:
     describe something return the same fields as the strake command with `-o json`.
     """
 
-    def __init__(self, address: str | None = None, *, agent: str | None = None, job: str | None = None) -> None:
+    def __init__(self, address: str | None = None, *, agent: StrPath | None = None, job: str | None = None) -> None:
         self.address = address or os.environ.get("STRAKE_CELL") or None
-        self.agent = agent or os.environ.get("STRAKE_AGENT") or None
+        self.agent = os.fspath(agent or "") or os.environ.get("STRAKE_AGENT") or None
         self.job = job or os.environ.get("STRAKE_JOB") or os.environ.get("SLURM_JOB_ID") or _program()
         self._current: Connection | None = None
         self._was_connected = False
@@ -63,7 +64,7 @@ class Cell:
         overcommit: bool = False,
     ) -> Record:
         """Create a volume. size is in bytes, or text such as "10GiB", and is rounded up to 4 KiB."""
-        params = {"name": name, "size": _parse_size(size), "class": qos, "k": k, "m": m, "overcommit": overcommit}
+        params = {"name": name, "size": _volume_size(size), "class": qos, "k": k, "m": m, "overcommit": overcommit}
         return self._change("volume.create", params)
 
     def volume(self, name: str) -> Record:
@@ -76,7 +77,7 @@ class Cell:
 
     def resize_volume(self, name: str, size: int | str, *, shrink: bool = False, overcommit: bool = False) -> Record:
         """Change a volume's size. A smaller size loses data, and needs shrink."""
-        params = {"name": name, "size": _parse_size(size), "shrink": shrink, "overcommit": overcommit}
+        params = {"name": name, "size": _volume_size(size), "shrink": shrink, "overcommit": overcommit}
         return self._change("volume.resize", params)
 
     def clone_volume(self, snapshot: str, name: str) -> Record:
@@ -194,12 +195,12 @@ def _reset_locks() -> None:
 os.register_at_fork(after_in_child=_reset_locks)
 
 
-def _shared(address: str | None = None, agent: str | None = None, job: str | None = None) -> Cell:
+def _shared(address: str | None = None, agent: StrPath | None = None, job: str | None = None) -> Cell:
     cell = Cell(address, agent=agent, job=job)
     return _by_settings.setdefault((cell.address, cell.agent, cell.job), cell)
 
 
-def connect(address: str | None = None, *, agent: str | None = None, job: str | None = None) -> Cell:
+def connect(address: str | None = None, *, agent: StrPath | None = None, job: str | None = None) -> Cell:
     """Connect to a cell, and make it the default for the rest of the package. See Cell for the arguments."""
     global _default
     cell = _shared(address, agent, job)
@@ -208,12 +209,19 @@ def connect(address: str | None = None, *, agent: str | None = None, job: str | 
     return cell
 
 
-def resolve(url: str, cell: Cell | None) -> tuple[Cell, str, str]:
+def resolve(url: StrPath, cell: Cell | str | None) -> tuple[Cell, str, str]:
     """Split `[strake://][cell/][tenant/]volume[@snapshot[/path]]` into a cell, a name and a path."""
-    cell = cell or _default or _shared()
-    before, at, after = url.removeprefix("strake://").partition("@")
+    if not isinstance(cell, Cell):
+        default = _default or _shared()
+        cell = _shared(cell, default.agent, default.job) if cell else default
+    url = os.fspath(url)
+    before, at, after = re.sub("^strake://?", "", url).partition("@")  # pathlib drops one of the slashes
     snapshot, _, path = after.partition("/")
     parts = before.split("/")
+    # NAME:TAG differs from HOST:PORT in that nothing follows it, or in that the tag is not a number.
+    if not at and (colon := re.search(r"(?:^|/)[\w.-]+(:)(?:[\w.-]+$|(?!\d+/)[\w.-]+/)", before)):
+        meant = f"{before[:colon.start(1)]}@{before[colon.end(1):]}"
+        raise errors.InvalidArgumentError(f"{url!r} has a colon in its name", f"write NAME@TAG, as in {meant}")
     if len(parts) > 1 and ":" in parts[0]:
         cell = _shared(parts.pop(0), cell.agent, cell.job)
     elif len(parts) == 3 and cell.address and cell.address.startswith("etcd://"):
@@ -226,11 +234,5 @@ def resolve(url: str, cell: Cell | None) -> tuple[Cell, str, str]:
     return cell, "/".join(parts) + at + snapshot, path.strip("/")
 
 
-def _parse_size(size: int | str) -> int:
-    if isinstance(size, str):
-        match = re.fullmatch(r"(\d+(?:\.\d+)?) *(?:([kmgtp])(i?b?)|b?)", size.strip().lower())
-        if not match or re.search("[KMGTP]b", size):  # Gb may mean bits
-            raise errors.InvalidArgumentError(f"{size!r} is not a size", "write it like 4096, 10GiB or 10GB")
-        number, prefix, unit = match.groups()
-        size = int(float(number) * (1000 if unit == "b" else 1024) ** " kmgtp".index(prefix or " "))
-    return -(-operator.index(size) // 4096) * 4096
+def _volume_size(size: int | str) -> int:
+    return -(-parse_size(size) // 4096) * 4096

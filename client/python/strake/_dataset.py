@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import operator
+import os
 import struct
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields
@@ -15,6 +16,7 @@ from ._cell import Cell, Record, resolve
 from ._connection import CONCURRENT, MAX_RANGES, READ_SAMPLES, SCRATCH_BYTES, STALL, Connection
 from ._file import File, find_file
 from ._handle import Handle
+from ._values import StrPath, inner_path
 
 _ITERATION_BATCH = 64
 
@@ -46,7 +48,7 @@ class Dataset:
     """
 
     def __init__(
-        self, name: str, *, qos: str | None = None, timeout: float | None = None, cell: Cell | None = None,
+        self, name: StrPath, *, qos: str | None = None, timeout: float | None = None, cell: Cell | str | None = None,
     ) -> None:
         self.cell, tag, path = resolve(name, cell)
         if path:
@@ -85,6 +87,15 @@ class Dataset:
         for first in range(0, self._length, _ITERATION_BATCH):
             yield from self[first:first + _ITERATION_BATCH]
 
+    def __contains__(self, path: object) -> bool:
+        """Return whether a path names a file, or a link to one."""
+        if not isinstance(path, (str, os.PathLike)):
+            raise TypeError(f"`in` takes the path of a file, not {type(path).__name__}")
+        try:
+            return self.stat(path).type == "file"
+        except (errors.NotFoundError, errors.InvalidArgumentError):
+            return False
+
     def _number(self, index: int) -> int:
         index = operator.index(index)
         if not -self._length <= index < self._length:
@@ -103,24 +114,25 @@ class Dataset:
             yield from page
             start += len(page)
 
-    def stat(self, path: str, *, follow_symlinks: bool = True) -> Entry:
+    def stat(self, path: StrPath, *, follow_symlinks: bool = True) -> Entry:
         """Describe a path. The root is ""."""
-        return _entry(self._handle.call("dataset.lookup", path=path.strip("/"), follow=follow_symlinks))
+        return _entry(self._handle.call("dataset.lookup", path=inner_path(path), follow=follow_symlinks))
 
-    def scandir(self, path: str = "") -> Iterator[Entry]:
+    def scandir(self, path: StrPath = "") -> Iterator[Entry]:
         """Yield a directory's entries: subdirectories and links first, then files."""
         after = ""
         while True:
-            page = self._handle.call("dataset.list", path=path.strip("/"), after=after)
+            page = self._handle.call("dataset.list", path=inner_path(path), after=after)
             yield from map(_entry, page["entries"])
             if not (after := page["next"]):
                 return
 
-    def open(self, path: str) -> File:
+    def open(self, path: StrPath) -> File:
         """Open a file for reading."""
+        path = inner_path(path)
         return File(self._handle, f"{self._handle.name}/{path}", *find_file(self._handle, path), owns_handle=False)
 
-    def read(self, path: str) -> bytes:
+    def read(self, path: StrPath) -> bytes:
         """Return a file's content."""
         return self.open(path).read()
 

@@ -15,13 +15,14 @@ from ._buffer import bytes_of
 from ._cell import Cell, resolve
 from ._connection import FLUSH
 from ._handle import Handle, Range, integer, pack
+from ._values import StrPath
 
 _LINE_CHUNK = 16 << 10
 
 
 def open(
-    name: str, mode: str = "rb", *, size: int | str | None = None, force: bool = False, qos: str | None = None,
-    timeout: float | None = None, cell: Cell | None = None,
+    name: StrPath, mode: str = "rb", *, size: int | str | None = None, force: bool = False, qos: str | None = None,
+    timeout: float | None = None, cell: Cell | str | None = None,
 ) -> File:
     """Open `volume`, `volume@snapshot` or `dataset@tag/path`, with or without `strake://`.
 
@@ -29,9 +30,12 @@ def open(
     is given, a volume that does not exist is created. force fences the volume's current writer.
     qos is the QoS class, and timeout the default deadline of each request in seconds.
     """
-    if mode not in ("r", "rb", "r+", "r+b", "rb+", "w", "wb", "w+b", "wb+"):
-        raise errors.InvalidArgumentError(f"open {name}: mode {mode!r} is not supported", 'use "rb" or "r+b"')
-    write = mode not in ("r", "rb")
+    if mode not in ("rb", "r+b", "rb+", "wb", "w+b", "wb+"):
+        raise errors.InvalidArgumentError(
+            f"open {name}: mode {mode!r} is not supported",
+            'use "rb" or "r+b"; for text, wrap the file in io.TextIOWrapper',
+        )
+    write = mode != "rb"
     cell, volume, path = resolve(name, cell)
     if write and "@" in volume:
         raise errors.ReadOnlyError(f"open {name}: a snapshot cannot be written", "clone it to get a writable volume")

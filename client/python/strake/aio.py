@@ -1,6 +1,6 @@
 """Files and datasets for asyncio.
 
-    async with await strake.aio.open("weights@v3") as f:
+    async with strake.aio.open("weights@v3") as f:
         parts = await asyncio.gather(f.pread(0, 4096), f.pread(1 << 20, 4096))
 
 Requests run on the event loop's default executor, which bounds how many are in flight. The
@@ -13,12 +13,14 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import functools
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Coroutine, Generator, Iterable
 from typing import Any, TypeVar
 
 from . import _dataset, _file
+from ._values import StrPath
 
 T = TypeVar("T")
+Opened = TypeVar("Opened", bound="File | Dataset")
 
 
 async def _run(function: Callable[..., T], *args: Any, **options: Any) -> T:
@@ -32,14 +34,40 @@ async def _run(function: Callable[..., T], *args: Any, **options: Any) -> T:
         raise
 
 
-async def open(name: str, mode: str = "rb", **options: Any) -> File:
-    """Open a file as strake.open does."""
-    return File(await _run(_file.open, name, mode, **options))
+class _Opening(Coroutine[Any, Any, Opened]):
+    """A coroutine that opens something, and that `async with` also accepts."""
+
+    def __init__(self, coroutine: Coroutine[Any, Any, Opened]) -> None:
+        self._coroutine: Coroutine[Any, Any, Opened] = coroutine
+
+    def __await__(self) -> Generator[Any, None, Opened]:
+        return self._coroutine.__await__()
+
+    def send(self, value: Any) -> Any:
+        return self._coroutine.send(value)
+
+    def throw(self, *exception: Any) -> Any:
+        return self._coroutine.throw(*exception)
+
+    def close(self) -> None:
+        self._coroutine.close()
+
+    async def __aenter__(self) -> Opened:
+        self._opened: Opened = await self._coroutine
+        return self._opened
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self._opened.close()
 
 
-async def open_dataset(name: str, **options: Any) -> Dataset:
-    """Open a dataset as strake.Dataset does."""
-    return Dataset(await _run(_dataset.Dataset, name, **options))
+def open(name: StrPath, mode: str = "rb", **options: Any) -> _Opening[File]:
+    """Open a file as strake.open does. Use the result with `await` or `async with`."""
+    return _Opening(_run(lambda: File(_file.open(name, mode, **options))))
+
+
+def open_dataset(name: StrPath, **options: Any) -> _Opening[Dataset]:
+    """Open a dataset as strake.Dataset does. Use the result with `await` or `async with`."""
+    return _Opening(_run(lambda: Dataset(_dataset.Dataset(name, **options))))
 
 
 class File:
@@ -110,7 +138,7 @@ class Dataset:
     async def name(self, index: int) -> str:
         return await _run(self.sync.name, index)
 
-    async def read(self, path: str) -> bytes:
+    async def read(self, path: StrPath) -> bytes:
         return await _run(self.sync.read, path)
 
     async def read_batch(self, indices: Iterable[int], into: Any = None) -> list[Any]:

@@ -20,16 +20,16 @@ _MAX_OPEN_DATASETS = 64
 
 
 class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
-    """cell is the address of the metadata servers, and qos the QoS class.
+    """cell is a strake.Cell or the address of the metadata servers, and qos the QoS class.
 
     Datasets stay open until invalidate_cache is called.
     """
 
     protocol = "strake"
 
-    def __init__(self, cell: str | None = None, qos: str | None = None, **options: Any) -> None:
+    def __init__(self, cell: Cell | str | None = None, qos: str | None = None, **options: Any) -> None:
         super().__init__(**options)
-        self._cell = Cell(cell) if cell else None
+        self._cell = cell
         self._qos = qos
         self._datasets: dict[tuple[Cell, str], Dataset] = {}
 

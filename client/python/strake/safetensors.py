@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 import math
 import operator
+import os
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -16,7 +17,9 @@ import torch
 
 from . import _file, errors
 from ._cell import Cell
+from ._dataset import Dataset
 from ._tensors import Load, Reader, Shape, Stored
+from ._values import StrPath
 
 Selection = Iterable[str] | Mapping[str, Any] | None
 
@@ -29,14 +32,15 @@ _DTYPES = {
 
 
 def load(
-    name: str, tensors: Selection = None, *, device: str | int | torch.device = "cpu", qos: str | None = None,
-    cell: Cell | None = None,
+    name: StrPath, tensors: Selection = None, *, device: str | int | torch.device = "cpu", qos: str | None = None,
+    cell: Cell | str | None = None,
 ) -> dict[str, torch.Tensor]:
     """Load tensors from a safetensors file, or from the shards that an `.index.json` file lists.
 
     tensors is None for all, a list of names, or a dict from names to indexes. An index is what
     goes in brackets: integers, slices with step 1, and `...`. Only the selected parts are read.
     """
+    name = os.fspath(name)
     if not name.endswith(".index.json"):
         with safe_open(name, device=device, qos=qos, cell=cell) as file:
             return file.load(tensors)
@@ -54,16 +58,21 @@ def load(
 
 
 class safe_open:
-    """An open safetensors file, with the interface of safetensors.safe_open. It is for one thread."""
+    """An open file, like safetensors.safe_open, for torch tensors and slices of step 1. For one thread."""
 
     def __init__(
-        self, name: str, framework: str = "pt", device: str | int | torch.device = "cpu", *, qos: str | None = None,
-        cell: Cell | None = None,
+        self, name: StrPath, framework: str = "pt", device: str | int | torch.device = "cpu", *,
+        qos: str | None = None, cell: Cell | str | None = None,
     ) -> None:
         if framework not in ("pt", "torch", "pytorch"):
             raise errors.InvalidArgumentError(f"framework {framework!r} is not supported", 'use "pt"')
         self._file, self._device, self._reader = _file.open(name, qos=qos, cell=cell), device, Reader()
-        self._tensors, self._metadata = _read_header(self._file)
+        try:
+            self._tensors, self._metadata = _read_header(self._file)
+        except errors.Error:
+            with self._file:
+                _refuse_dataset(self._file)
+            raise
 
     def __enter__(self) -> safe_open:
         return self
@@ -112,6 +121,18 @@ class Slice:
 
     def __getitem__(self, index: Any) -> torch.Tensor:
         return self._file.load({self._key: index})[self._key]
+
+
+def _refuse_dataset(file: _file.File) -> None:
+    """Raise an error if the file is a whole dataset."""
+    try:
+        Dataset(file.name, cell=file._handle.cell).close()
+    except errors.Error:
+        return
+    raise errors.InvalidArgumentError(
+        f"{file.name} is a dataset, not a file",
+        f"add the path, as in {file.name}/model.safetensors; `strake dataset ls {file.name}` lists the files",
+    ) from None
 
 
 def _select(name: str, tensors: Selection, known: Mapping[str, object]) -> dict[str, Any]:

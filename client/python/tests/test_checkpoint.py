@@ -135,11 +135,27 @@ def test_bad_input(name, monkeypatch):
             CheckpointWriter(*arguments)
     with pytest.raises(strake.NotFoundError, match="no checkpoints"):
         CheckpointReader(name).read_metadata()
-    with pytest.raises(dcp.CheckpointException, match="InvalidArgumentError"):
-        save("Not A Name", 1)
     save(name, 1)
     with pytest.raises(dcp.CheckpointException, match="no checkpoint of step 2"):
         load(name, 2)
     monkeypatch.setattr("strake.torch._checkpoint._VERSION", 2)
     with pytest.raises(strake.VersionError):
         CheckpointReader(name).read_metadata()
+
+
+@pytest.mark.parametrize("storage", [CheckpointWriter, CheckpointReader])
+@pytest.mark.parametrize("run", ["Llama-7B", "", "run1/", "a/b/c", "run:1", "_run", "x" * 64])
+def test_a_bad_run_name_fails_at_construction(storage, run):
+    with pytest.raises(strake.InvalidArgumentError, match="not the name of a run\n.*a-z"):
+        storage(run, 1)
+
+
+def test_checkpoint_id_never_selects_another_run(cell, name):
+    assert cell.checkpoints(name) == []
+    save(name, 1, checkpoint_id=f"strake://{name}")
+    assert load(name, checkpoint_id=name, cell=cell.address) == 1
+    for other in "step-2", "/tmp/out/step-2":
+        for request in save, load:
+            with pytest.raises(strake.InvalidArgumentError, match="leave out checkpoint_id"):
+                request(name, 2, checkpoint_id=other)
+    assert steps(cell, name) == [1] and steps(cell, "step-2") == []

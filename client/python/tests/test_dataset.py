@@ -1,3 +1,8 @@
+import os
+import subprocess
+import sys
+from pathlib import Path
+
 import fsspec
 import numpy
 import pytest
@@ -89,3 +94,30 @@ def test_cat_ranges_is_one_read_for_each_dataset(pets, blob, data_requests):
     assert fs.cat_ranges([blob, blob], 1, 3) == [DATA[1:3]] * 2
     with pytest.raises(FileNotFoundError):
         fs.cat_ranges(paths, 0, 1, on_error="raise")
+
+
+def test_paths_may_be_objects_and_the_cell_an_address(cell, pets):
+    ds = strake.Dataset(Path(pets), cell=cell.address)
+    assert ds.read(Path("README")) == strake.open(Path(f"strake://{pets}/README"), cell=cell.address).read()
+    assert ds.stat(Path("train")).type == "directory" and list(ds.scandir(Path())) == list(ds.scandir())
+    assert strake.fsspec.StrakeFileSystem(cell).cat(f"{pets}/README") == FILES["README"]
+    assert strake.Cell(agent=Path("sock")).agent == "sock"
+
+
+def test_in_looks_up_a_path(pets):
+    ds = strake.Dataset(pets)
+    assert all(path in ds for path in ("README", "link", Path("train/cat/0.jpg")))
+    assert not any(path in ds for path in ("missing", "train", "README/x", "../x"))
+    with pytest.raises(TypeError):
+        b"1" in ds
+
+
+@pytest.mark.parametrize("typed", ["pets:v1", "pets:1", "team/pets:v1", "pets:v1/train"])
+def test_a_colon_before_the_tag_gets_a_hint(typed):
+    with pytest.raises(strake.InvalidArgumentError, match=f"NAME@TAG, as in {typed.replace(':', '@')}"):
+        strake.Dataset(typed)
+
+
+def test_fsspec_finds_a_package_that_is_not_installed():
+    code = "import fsspec, strake; fsspec.filesystem('strake')"
+    subprocess.run([sys.executable, "-c", code], check=True, cwd=os.path.dirname(strake.__path__[0]))

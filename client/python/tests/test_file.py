@@ -136,6 +136,8 @@ def test_a_fenced_writer_gets_an_error(name):
     (strake.InvalidArgumentError, lambda f: f.readv([(0, -1)])),
     (strake.OutOfRangeError, lambda f: f.readv([(len(DATA) - 1, 2)])),
     (strake.NotFoundError, lambda f: f.pread(0, 1, qos="unknown")),
+    (strake.InvalidArgumentError, lambda f: strake.open("blob", "r")),
+    (strake.InvalidArgumentError, lambda f: strake.Buffer("large")),
     (strake.InvalidArgumentError, lambda f: strake.Buffer(0)),
     (strake.InvalidArgumentError, lambda f: strake.Buffer(8).numpy("int64", (2,))),
     (TypeError, lambda f: f.read(1.5)),
@@ -178,11 +180,24 @@ def test_asyncio(blob, pets, name):
             task.cancel()
             await asyncio.wait([task])
             assert buffer == DATA  # the read ended before the task did
-        async with await strake.aio.open(name, "wb", size=4096) as f:
+        async with strake.aio.open(name, "wb", size=4096) as f:
             await f.write(b"abc")
             await f.seek(1)
             assert await f.read(2) == b"bc"
-        async with await strake.aio.open_dataset(pets) as dataset:
+        assert f.sync.closed
+        await (await asyncio.create_task(strake.aio.open(blob))).close()
+        async with strake.aio.open_dataset(pets) as dataset:
             assert await dataset.read_batch([0]) == [await dataset.read(await dataset.name(0))]
 
     asyncio.run(main())
+
+
+def test_a_buffers_size_may_be_text():
+    assert [len(strake.Buffer(size)) for size in ("2MiB", "1 kB", "100")] == [2 << 20, 1000, 100]
+
+
+@pytest.mark.parametrize("binary", ["/bin/false", "/bin/true"])
+def test_a_binary_that_starts_no_agent_is_named(binary, monkeypatch):
+    monkeypatch.setenv("STRAKE_BIN", binary)
+    with pytest.raises(strake.UnavailableError, match=binary):
+        strake._agent._start(None)

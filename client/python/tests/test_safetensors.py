@@ -1,4 +1,5 @@
 import json
+from pathlib import Path
 
 import pytest
 import safetensors.torch
@@ -94,3 +95,8 @@ def test_indexes_work_as_in_torch(model, monkeypatch, stage, gap):
 def test_damaged_files_are_refused(model, path):
     with pytest.raises(strake.CorruptError, match=path):
         strake.safetensors.load(f"{model}/{path}")
+
+
+def test_a_dataset_without_a_path_is_not_called_corrupt(model):
+    with pytest.raises(strake.InvalidArgumentError, match="is a dataset.*\n.*add the path"):
+        strake.safetensors.load(Path(model))

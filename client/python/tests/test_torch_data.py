@@ -134,3 +134,23 @@ def test_a_buffer_is_pinned_once(monkeypatch):
         buffer.tensor(torch.float32)
         assert buffer.pinned
     assert calls == [("pin", buffer.address, 4096), ("unpin", buffer.address)]
+
+
+@pytest.mark.parametrize("ranks", [1, 2])
+def test_consumed_may_count_the_last_batch_as_full(cell, ranks):
+    sampler = DistributedSampler(range(150), ranks, 0)
+    loader = report_stalls(DataLoader(range(150), 64, sampler=sampler), cell.address)
+    for epoch in range(2):
+        sampler.set_epoch(epoch)
+        with pytest.raises(strake.InvalidArgumentError):
+            sampler.state_dict(consumed=64)
+        positions = [sampler.state_dict(consumed=n * 64)["position"] for n, _ in enumerate(loader, 1)]
+        assert positions == [*range(64 * ranks, 150, 64 * ranks), 150] and len(loader) == len(positions)
+
+
+def test_extensions_in_any_spelling_and_empty_selections(pets):
+    for extension in "jpg", ".JPG", "*.jpg":
+        assert len(Dataset(f"{pets}/train", extensions=[extension])) == 4
+    for extensions in ["gif"], []:
+        with pytest.raises(strake.InvalidArgumentError, match="no samples"):
+            Dataset(pets, extensions=extensions)

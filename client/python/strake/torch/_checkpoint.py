@@ -10,6 +10,7 @@ import io
 import math
 import os
 import pickle
+import re
 import warnings
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple, TypeVar
@@ -30,12 +31,14 @@ from .._cell import Cell, resolve
 from .._connection import Connection
 from .._handle import Handle, integer
 from .._tensors import Load, Reader, Stored, Writer, align
+from .._values import StrPath
 
 T = TypeVar("T")
 
 # The version of the layout of the ranks' data and of Metadata.storage_data.
 _VERSION = 1
 _CLASS = "checkpoint"
+_RUN = re.compile(r"([a-z0-9][a-z0-9._-]{0,62}/)?[a-z0-9][a-z0-9._-]{0,62}")
 
 
 class _Location(NamedTuple):
@@ -50,15 +53,23 @@ class _Location(NamedTuple):
 class _Storage:
     """What the writer and the reader have in common."""
 
-    def __init__(self, name: str, cell: Cell | None) -> None:
+    def __init__(self, name: StrPath, cell: Cell | str | None) -> None:
         self._handle: Handle | None = None
         self.cell, self.name = _resolve_run(name, cell)
 
-    def reset(self, checkpoint_id: str | os.PathLike[str] | None = None) -> None:
-        """Prepare for another save or load. checkpoint_id names another run."""
+    def reset(self, checkpoint_id: StrPath | None = None) -> None:
+        """Prepare for another save or load. checkpoint_id, if given, must name the same run."""
         self.close()
-        if checkpoint_id:
-            self.cell, self.name = _resolve_run(os.fspath(checkpoint_id), self.cell)
+        if not checkpoint_id:
+            return
+        with contextlib.suppress(errors.InvalidArgumentError):
+            cell, name = _resolve_run(checkpoint_id, self.cell)
+            if (cell.address, name) == (self.cell.address, self.name):
+                return
+        raise errors.InvalidArgumentError(
+            f"checkpoint_id is {os.fspath(checkpoint_id)!r}, but this {type(self).__name__} is for the run {self.name}",
+            "leave out checkpoint_id: the run and the step identify a checkpoint",
+        )
 
     def close(self) -> None:
         """Give up a save or load that did not finish. Garbage collection does the same."""
@@ -69,7 +80,7 @@ class _Storage:
             handle.cell.close()  # the handle has a connection of its own
 
     @classmethod
-    def validate_checkpoint_id(cls, checkpoint_id: str | os.PathLike[str]) -> bool:
+    def validate_checkpoint_id(cls, checkpoint_id: StrPath) -> bool:
         return os.fspath(checkpoint_id).startswith("strake://")
 
 
@@ -82,7 +93,7 @@ class CheckpointWriter(_Storage, StorageWriter, AsyncStager):
 
     _synchronize_after_execute = False
 
-    def __init__(self, name: str, step: int, keep: int | None = None, *, cell: Cell | None = None) -> None:
+    def __init__(self, name: StrPath, step: int, keep: int | None = None, *, cell: Cell | str | None = None) -> None:
         super().__init__(name, cell)
         self.step = integer("step", step)
         self.keep = None if keep is None else integer("keep", keep)
@@ -155,7 +166,7 @@ class CheckpointReader(_Storage, StorageReader):
     A checkpoint's metadata is a pickle, so load only checkpoints that you trust.
     """
 
-    def __init__(self, name: str, step: int | None = None, *, cell: Cell | None = None) -> None:
+    def __init__(self, name: StrPath, step: int | None = None, *, cell: Cell | str | None = None) -> None:
         super().__init__(name, cell)
         self.step = None if step is None else integer("step", step)
         self.loaded_step: int | None = None
@@ -234,11 +245,15 @@ class CheckpointReader(_Storage, StorageReader):
             yield Load(source, tuple(item.storage_offsets), target, commit)
 
 
-def _resolve_run(name: str, cell: Cell | None) -> tuple[Cell, str]:
-    cell, run, _ = resolve(name, cell)
-    if "@" in run:
-        raise errors.InvalidArgumentError(f"{name} is not the name of a run", "leave out the @, and pass step")
-    return cell, run
+def _resolve_run(name: StrPath, cell: Cell | str | None) -> tuple[Cell, str]:
+    with contextlib.suppress(errors.InvalidArgumentError):
+        cell, run, _ = resolve(name, cell)
+        if _RUN.fullmatch(run):
+            return cell, run.removeprefix("default/")
+    raise errors.InvalidArgumentError(
+        f"{os.fspath(name)!r} is not the name of a run",
+        "write [tenant/]run, each 1 to 63 of a-z, 0-9 and, after the first, . _ -; pass the step separately",
+    )
 
 
 def _call_with(handle: Handle, buffer: Buffer, method: str, **params: Any) -> None:

@@ -8,13 +8,14 @@ import itertools
 import operator
 import time
 from array import array
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from typing import Any, TypeVar
+from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
+from typing import Any, Generic, TypeVar, cast
 
 import torch.utils.data
 
 from .. import _dataset, errors
 from .._cell import Cell, resolve
+from .._values import StrPath
 
 T = TypeVar("T")
 
@@ -30,13 +31,15 @@ class Dataset(torch.utils.data.Dataset[Any]):
     after the first dot of their name form one sample, as in WebDataset: a dict from extensions
     to bytes, plus "__key__". With labels, each subdirectory is a class, as in ImageFolder, and
     items are (sample, class index). extensions keeps only the files whose names end with one
-    of them. group and extensions read all names once.
+    of them, written as "jpg", ".jpg" or "*.jpg". group and extensions read all names once. A
+    selection without samples is an error.
     """
 
     def __init__(
-        self, name: str, transform: Callable[[Any], Any] | None = None, *, labels: bool = False, group: bool = False,
-        extensions: Iterable[str] | None = None, target_transform: Callable[[int], Any] | None = None,
-        qos: str | None = None, timeout: float | None = None, cell: Cell | None = None,
+        self, name: StrPath, transform: Callable[[Any], Any] | None = None, *, labels: bool = False,
+        group: bool = False, extensions: Iterable[str] | None = None,
+        target_transform: Callable[[int], Any] | None = None, qos: str | None = None, timeout: float | None = None,
+        cell: Cell | str | None = None,
     ) -> None:
         cell, tag, root = resolve(name, cell)
         self.files = _dataset.Dataset(tag, qos=qos, timeout=timeout, cell=cell)
@@ -60,8 +63,13 @@ class Dataset(torch.utils.data.Dataset[Any]):
             self._numbers = range(spans[0].start, spans[-1].stop)
         else:
             self._numbers = array("q", itertools.chain(*spans))
+        if not self._numbers:
+            raise errors.InvalidArgumentError(
+                f"{name} has no samples" + ("" if extensions is None else f" with the extensions {extensions!r}"),
+                f"`strake dataset ls {tag}` lists the files",
+            )
 
-    def _class_folders(self, name: str, root: str) -> list[_dataset.Entry]:
+    def _class_folders(self, name: StrPath, root: str) -> list[_dataset.Entry]:
         entries = itertools.takewhile(lambda entry: entry.type != "file", self.files.scandir(root))
         folders = [entry for entry in entries if entry.type == "directory"]
         if not folders:
@@ -73,7 +81,7 @@ class Dataset(torch.utils.data.Dataset[Any]):
     def _scan(self, spans: list[range], extensions: Iterable[str] | None) -> Iterator[int]:
         """Yield the numbers of the files that belong to samples, and group them."""
         given = [extensions] if isinstance(extensions, str) else extensions
-        endings = "" if given is None else tuple("." + ending.lower().lstrip(".") for ending in given)
+        endings = "" if given is None else tuple("." + ending.lower().lstrip("*.") for ending in given)
         for span in spans:
             for number, path in zip(span, self.files.names(span.start, span.stop)):
                 if path.lower().endswith(endings) and (self._groups is None or self._groups.add(path)):
@@ -168,8 +176,23 @@ def _basename(path: str) -> str:
     return path.rpartition("/")[2]
 
 
-def report_stalls(batches: Iterable[T], cell: Cell | None = None) -> Iterator[T]:
-    """Yield the batches of a DataLoader, and report the time spent waiting for them to the agent."""
+class report_stalls(Generic[T]):
+    """Wraps a DataLoader, and reports the time spent waiting for its batches to the agent.
+
+    It has the loader's length, and each iteration is a new pass over the loader.
+    """
+
+    def __init__(self, batches: Iterable[T], cell: Cell | str | None = None) -> None:
+        self._batches, self._cell = batches, cell
+
+    def __len__(self) -> int:
+        return len(cast(Sized, self._batches))
+
+    def __iter__(self) -> Iterator[T]:
+        return _timed(self._batches, self._cell)
+
+
+def _timed(batches: Iterable[T], cell: Cell | str | None) -> Iterator[T]:
     files = getattr(getattr(batches, "dataset", None), "files", None)
     cell = files.cell if cell is None and isinstance(files, _dataset.Dataset) else resolve("", cell)[0]
     waited = 0.0

@@ -46,7 +46,10 @@ class DistributedSampler(torch.utils.data.Sampler[int]):
             self.epoch, self._start, self._yielded, self._resuming = epoch, 0, 0, False
 
     def __len__(self) -> int:
-        left = self._size - (self._start if self._resuming else 0)
+        return self._pass_length(self._start if self._resuming else 0)
+
+    def _pass_length(self, start: int) -> int:
+        left = self._size - start
         return left // self.num_replicas if self.drop_last else -(-left // self.num_replicas)
 
     def __iter__(self) -> Iterator[int]:
@@ -65,8 +68,11 @@ class DistributedSampler(torch.utils.data.Sampler[int]):
         """Return the state after this rank has trained on consumed samples of the current pass.
 
         The default is all that the sampler has yielded. A DataLoader with workers fetches ahead,
-        so pass consumed there, or the batches in flight are skipped on resuming.
+        so pass consumed there, or the batches in flight are skipped on resuming. consumed may
+        count a partial last batch as a full one.
         """
+        if consumed is not None and self._yielded == self._pass_length(self._start):
+            consumed = min(consumed, self._yielded)
         if consumed is not None and not 0 <= consumed <= self._yielded:
             raise errors.InvalidArgumentError(f"consumed is {consumed}, and this pass has yielded {self._yielded}")
         position = self._start + (self._yielded if consumed is None else consumed) * self.num_replicas
