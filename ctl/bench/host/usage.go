@@ -60,7 +60,9 @@ func Listeners(addresses []string) map[string]int {
 	if err != nil {
 		return nil
 	}
+	//lint:ignore SA1019 netlink is faster with many sockets, and this is read once for a few
 	v4, _ := proc.NetTCP()
+	//lint:ignore SA1019 as above
 	v6, _ := proc.NetTCP6()        // missing without IPv6
 	sockets := map[string]string{} // "socket:[INODE]" to address
 	for _, s := range append(v4, v6...) {
