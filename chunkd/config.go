@@ -53,6 +53,9 @@ type Config struct {
 	DiskTimeout time.Duration
 	// OpenFiles is how many file descriptors the server may use; 0: the process's limit.
 	OpenFiles int
+	// ReserveBytes bounds the file on each device that makes room for deletes when its disk
+	// is full; default 16 MiB. Tests whose disks cannot fill up start faster with less.
+	ReserveBytes int64
 
 	Metrics string // HOST:PORT of the Prometheus endpoint; empty: none
 

@@ -182,7 +182,7 @@ func (d *device) open(id identity, cfg *Config) error {
 	if err := d.prepare(id); err != nil {
 		return err
 	}
-	opts := store.Options{Logger: cfg.Logger, Yield: cfg.yield, Registered: d.registered, OpenFiles: cfg.files.device}
+	opts := store.Options{Logger: cfg.Logger, Yield: cfg.yield, Registered: d.registered, OpenFiles: cfg.files.device, ReserveBytes: cfg.ReserveBytes}
 	if cfg.FIFO {
 		d.sched = sched.NewFIFO(0, 0)
 	} else {

@@ -21,7 +21,7 @@ import (
 // devTest starts a cell in this process and gives its address.
 func devTest(t *testing.T, chunkds int) string {
 	t.Helper()
-	o := devcell.Options{Dir: t.TempDir(), Chunkds: chunkds, Listen: "127.0.0.1:0", Network: testNet}
+	o := devcell.Options{Dir: t.TempDir(), ReserveBytes: 4096, Chunkds: chunkds, Listen: "127.0.0.1:0", Network: testNet}
 	cell, err := devcell.Start(t.Context(), o, slog.New(slog.DiscardHandler), t.Logf)
 	must(t, err)
 	t.Cleanup(func() {

@@ -164,7 +164,7 @@ func labelled(f *dto.MetricFamily, label string) (values []string) {
 
 func TestDevServesAllItsServersAtOneEndpoint(t *testing.T) {
 	t.Parallel()
-	o := devcell.Options{Dir: t.TempDir(), Chunkds: 2, Listen: "127.0.0.1:0", Metrics: "127.0.0.1:0"}
+	o := devcell.Options{Dir: t.TempDir(), ReserveBytes: 4096, Chunkds: 2, Listen: "127.0.0.1:0", Metrics: "127.0.0.1:0"}
 	cell, err := devcell.Start(t.Context(), o, slog.New(slog.DiscardHandler), t.Logf)
 	must(t, err)
 	t.Cleanup(func() { must(t, cell.Stop()) })

@@ -90,7 +90,7 @@ func (c *upkeepCell) join() {
 }
 
 func (c *upkeepCell) up(i int, log *slog.Logger) (err error) {
-	c.chunkds[i], err = chunkd.Start(c.t.Context(), chunkd.Config{Policy: policy(), Cell: c.address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0", Domain: fmt.Sprintf("z/r/h%d", i),
+	c.chunkds[i], err = chunkd.Start(c.t.Context(), chunkd.Config{ReserveBytes: 4096, Policy: policy(), Cell: c.address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0", Domain: fmt.Sprintf("z/r/h%d", i),
 		Devices: []string{c.dirs[i]}, Emulate: c.emulate, FS: c.fs, Recoverer: c.janitor, Logger: log.With("at", i+1), Upkeep: chunkd.Upkeep{SweepEvery: 300 * time.Millisecond}})
 	return err
 }

@@ -91,7 +91,7 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 	s.files = datafile.NewCache(s.data, dataFiles)
 	dev.CloseIdle = s.files.CloseIdle
 	s.log = applog.New(dev.Guard(fsys, device.LogTraffic, nil), dev, opts.Queue, sb.LogKey, s.kick)
-	s.ballast = device.NewBallast(s.data, s.logger, sb.UUID)
+	s.ballast = device.NewBallast(s.data, s.logger, sb.UUID, opts.ReserveBytes)
 	if sb, err = Inspect(fsys); err != nil { // again, now that it can't change
 		s.abandon()
 		return nil, err

@@ -27,6 +27,8 @@ type Options struct {
 	// OpenFiles is how many file descriptors the store should stay within, at least
 	// LeastFiles; 0: MostFiles.
 	OpenFiles int
+	// ReserveBytes bounds the file that is released when the disk is full; default 16 MiB.
+	ReserveBytes int64
 	// Engine opens the index in a folder; nil: Pebble.
 	Engine func(fsys vfs.FS, dir string) (Engine, error)
 	// Clock is a clock for a planted bug to trust; the store itself looks at none.

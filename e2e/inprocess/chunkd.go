@@ -14,8 +14,12 @@ import (
 	"strake/internal/vfs/memfs"
 )
 
-// drain bounds a server's clean stop.
-const drain = time.Second
+const (
+	// drain bounds a server's clean stop.
+	drain = time.Second
+	// smallReserve is for disks that cannot fill up. Writing the default takes half of a start.
+	smallReserve = 4096
+)
 
 // Chunkd is one chunk server with one device, as a rule. Its addresses and disk stay
 // over restarts.
@@ -64,6 +68,9 @@ func (s *Chunkd) start() (err error) {
 	cfg := chunkd.Config{Cell: s.cell.Address, Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
 		Recoverer: s.cell.janitor, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Policy: s.cell.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
+	if s.cell.o.DiskBytes == 0 {
+		cfg.ReserveBytes = smallReserve
+	}
 	if s.Disks != nil {
 		cfg.Devices, cfg.FS = mounted(s.Disks)
 	}

@@ -60,7 +60,7 @@ func process(args ...string) *exec.Cmd {
 
 // startCell starts a cell with the tag data@v1 of 1 MiB, and returns a directory for sockets.
 func startCell(t *testing.T, cfg *agent.Config) (dir string) {
-	o := devcell.Options{Dir: t.TempDir(), Chunkds: 2, Listen: "127.0.0.1:0", Agent: cfg}
+	o := devcell.Options{Dir: t.TempDir(), ReserveBytes: 4096, Chunkds: 2, Listen: "127.0.0.1:0", Agent: cfg}
 	dir, err := os.MkdirTemp("", "agent") // t.TempDir can be too long for a socket
 	must(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })

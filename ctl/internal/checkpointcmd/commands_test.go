@@ -22,7 +22,7 @@ func startCell(t *testing.T) string {
 			t.Fatal(err)
 		}
 	}
-	servers, err := devcell.Start(t.Context(), devcell.Options{Dir: t.TempDir(), Chunkds: 2, Listen: "127.0.0.1:0"}, slog.New(slog.DiscardHandler), t.Logf)
+	servers, err := devcell.Start(t.Context(), devcell.Options{Dir: t.TempDir(), ReserveBytes: 4096, Chunkds: 2, Listen: "127.0.0.1:0"}, slog.New(slog.DiscardHandler), t.Logf)
 	check(err)
 	t.Cleanup(func() { check(servers.Stop()) })
 	cell, err := client.Dial(t.Context(), client.Config{Addresses: servers.Address})

@@ -42,7 +42,7 @@ func must(t testing.TB, err error) {
 
 // setUp starts a cell, puts strake on the PATH, and enters an empty directory.
 func setUp(t testing.TB, node *agent.Config) {
-	o := devcell.Options{Dir: t.TempDir(), Chunkds: 2, Listen: "127.0.0.1:0", Agent: node}
+	o := devcell.Options{Dir: t.TempDir(), ReserveBytes: 4096, Chunkds: 2, Listen: "127.0.0.1:0", Agent: node}
 	work := t.TempDir()
 	dir, err := os.MkdirTemp("", "dataset") // t.TempDir can be too long for a socket
 	must(t, err)

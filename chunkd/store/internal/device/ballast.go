@@ -1,6 +1,7 @@
 package device
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"log/slog"
@@ -31,9 +32,10 @@ const (
 	ballastDivisor = 128 // of the device's size
 )
 
-// NewBallast returns a device's ballast, and lets the device release it.
-func NewBallast(data *FS, logger *slog.Logger, uuid layout.UUID) *Ballast {
-	b := &Ballast{data: data, logger: logger, uuid: uuid}
+// NewBallast returns a device's ballast, and lets the device release it. limit bounds its
+// size; 0 selects the default.
+func NewBallast(data *FS, logger *slog.Logger, uuid layout.UUID, limit int64) *Ballast {
+	b := &Ballast{data: data, logger: logger, uuid: uuid, size: cmp.Or(limit, maxBallast)}
 	data.dev.releaseReserve = b.release
 	return b
 }
@@ -44,7 +46,7 @@ func (b *Ballast) Prepare() error {
 	if err != nil {
 		return err
 	}
-	b.size = min(maxBallast, int64(u.Total/ballastDivisor)) &^ 4095
+	b.size = min(b.size, int64(u.Total/ballastDivisor)) &^ 4095
 	if info, err := b.data.Below.Stat(ReserveFile); err == nil && info.Size() >= b.size {
 		return nil
 	}
