@@ -17,6 +17,9 @@ export CGO_ENABLED = 0
 export GOFLAGS += -trimpath
 # The packages whose tests start strake processes, and wait on real time.
 PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
+# The packages with slow tests and no concurrency, in which the race detector can find nothing.
+SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/model e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
+  $(addprefix client/internal/,extent read recovery write))
 ALL_PACKAGES  = $(shell $(GO) list ./...)
 SECONDS ?= 20
 SEEDS   ?= 1000
@@ -77,7 +80,7 @@ test-crash: ## the store under every kind of power cut and disk error at every d
 	$(GO) test ./chunkd/store -run 'EveryOperation' -timeout 20m -args -exhaustive
 
 race: ## `make test` under the race detector, without its long tests
-	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 30m $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
+	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 30m $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
 
 coverage: ## the statements of client, chunkd and meta that seeds and fake-time cells cover
 	mkdir -p bin
