@@ -88,9 +88,8 @@ func (t *gapWorkers) once(ctx context.Context, g *report.Gap, i int) error {
 	return err
 }
 
-// through runs the loads and makes the fault after a third of the time. It gives
-// how long it took from there until a volume could be opened anew, where a leader
-// was killed.
+// through runs the loads and injects the fault after a third of the time. If the fault
+// kills the leader, back is the time until a volume can be opened again.
 func (t *gapWorkers) through(ctx context.Context, name string, server *cluster.Process) (reports []worker.Reply, back time.Duration, err error) {
 	fault := server.Kill
 	if name == cases.GapStop {

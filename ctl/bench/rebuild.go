@@ -29,8 +29,9 @@ const (
 	readerWindow = 0.5
 )
 
-// Rebuild loses one chunk server of a throwaway cell for ever, a new cell for each run,
-// and measures the rebuild: beside a reader, to which it gives way, or alone. Errors are Run's.
+// Rebuild permanently removes one chunk server from a temporary cell, and measures the
+// rebuild alone or beside a reader that has priority. Each run uses a new cell. Errors are
+// those of Run.
 func Rebuild(ctx context.Context, o Options, alone bool) (*report.Rebuilt, error) {
 	if o.Cell != "" {
 		return nil, errs.New(errs.InvalidArgument, "bench rebuild", "it destroys a server: a cell that is in use can't be measured").WithHint("leave --cell out")

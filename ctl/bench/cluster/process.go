@@ -166,8 +166,8 @@ func (p *Process) waitFor(within time.Duration) error {
 	}
 }
 
-// Pause stops the process from running (SIGSTOP), and waits until all its threads
-// stand still: on a busy machine some run on for a while. Resume lets it go on.
+// Pause sends SIGSTOP and waits until all the process's threads have stopped, which can
+// take a while on a busy machine. Resume continues the process.
 func (p *Process) Pause() error {
 	if err := p.signal(syscall.SIGSTOP); err != nil {
 		return err

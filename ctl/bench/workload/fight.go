@@ -43,8 +43,8 @@ type Fighter struct {
 	r *rand.Rand
 }
 
-// Fight fights until ctx ends. The error tells of a block that is wrong; what is
-// refused, or takes too long, ends a turn.
+// Fight competes for the volume until ctx ends. It returns an error if a block is wrong.
+// A refused or timed-out operation only ends the current attempt.
 func (f *Fighter) Fight(ctx context.Context, seed uint64) error {
 	f.r = rand.New(rand.NewPCG(seed, uint64(f.Number)))
 	for ctx.Err() == nil {

@@ -15,9 +15,9 @@ const (
 	flushAbout = 20 // operations between flushes, in the mean, unless the plan flushes each
 )
 
-// Write carries a plan out until ctx ends or an operation fails, and tells w in
-// lines what it does: `began N` before operation N, `flushed N` when all up to N
-// are durable. It ends without a flush: whoever kills it can do so at any time.
+// Write runs a plan until ctx ends or an operation fails. It reports progress to w in
+// lines: `began N` before operation N, and `flushed N` when all up to N are durable. It
+// does not flush at the end, so a test may kill it at any time.
 func Write(ctx context.Context, vol *client.Volume, p Plan, w io.Writer) error {
 	next := p.Ops()
 	pace := rand.New(rand.NewPCG(p.Seed, ^p.First))

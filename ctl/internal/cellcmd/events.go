@@ -50,7 +50,7 @@ printed until the command is stopped, one per line with -o json.`,
 	return c
 }
 
-// followEvents returns what happens until ctx ends, which is no failure.
+// followEvents prints new events until ctx ends, which is not an error.
 func (a *app) followEvents(ctx context.Context, cell *client.Cell, list []client.Event) error {
 	last := uint64(0)
 	for {
