@@ -14,6 +14,8 @@
 //	    and never runs it.
 //	I3  Without contention Do allocates nothing and wakes nobody; with it, it
 //	    allocates nothing once as many have waited before.
+//	I4  Each submitted Ticket is either canceled or has its Ready called exactly once,
+//	    without the mutex. Tickets and calls of Do share one queue.
 //
 // Concurrency. Everything is under one mutex, which is never held while work runs
 // or anybody waits. Turns that have come are handed out under it; the waiter's

@@ -25,12 +25,14 @@ type FIFO struct {
 	running     int
 	waiting     int
 	first, last *waiter
-	free        *waiter // those that can be used again
+	free        *waiter   // those that can be used again
+	ready       readyList // tickets to notify in unlock
 }
 
 // waiter is one piece of work in the queue. Its fields are guarded by FIFO.mu.
 type waiter struct {
 	ready      chan struct{} // capacity 1: the slot is yours
+	ticket     *Ticket       // instead of ready
 	prev, next *waiter
 	queued     bool
 }
@@ -54,11 +56,67 @@ func (f *FIFO) Do(ctx context.Context, tag Tag, fn func()) error {
 		return err
 	}
 	defer f.leave()
-	if !tag.Deadline.IsZero() && time.Now().After(tag.Deadline) {
-		return errs.New(errs.Deadline, "", "the deadline passed before the device's turn came")
+	if err := overdue(tag); err != nil {
+		return err
 	}
 	fn()
 	return nil
+}
+
+// overdue returns an error if the tag's deadline has passed.
+func overdue(tag Tag) error {
+	if !tag.Deadline.IsZero() && time.Now().After(tag.Deadline) {
+		return errs.New(errs.Deadline, "", "the deadline passed before the device's turn came")
+	}
+	return nil
+}
+
+// Submit implements Scheduler.
+func (f *FIFO) Submit(tickets ...*Ticket) {
+	f.mu.Lock()
+	defer f.unlock()
+	for _, t := range tickets {
+		if f.waiting >= f.depth {
+			f.ready.add(t, f.full())
+			continue
+		}
+		t.waiter.ticket = t
+		f.push(&t.waiter)
+		f.dispatch()
+	}
+}
+
+// Finish implements Scheduler.
+func (f *FIFO) Finish(tickets ...*Ticket) {
+	f.mu.Lock()
+	defer f.unlock()
+	f.running -= len(tickets)
+	f.dispatch()
+	for _, t := range tickets {
+		t.State = State{Load: f.running + f.waiting}
+	}
+}
+
+// Cancel implements Scheduler.
+func (f *FIFO) Cancel(t *Ticket) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	queued := t.waiter.queued
+	if queued {
+		f.remove(&t.waiter)
+	}
+	return queued
+}
+
+// unlock releases mu and then notifies the tickets that were decided under it.
+func (f *FIFO) unlock() {
+	ready := f.ready.take()
+	f.mu.Unlock()
+	ready.notify()
+}
+
+func (f *FIFO) full() error {
+	return errs.New(errs.Overloaded, "", "%d requests wait for the device", f.depth).WithHint("back off and try again")
 }
 
 // TryAdmit implements Scheduler: FIFO admits at once, its caller's memory budget is
@@ -104,9 +162,10 @@ func (f *FIFO) enter(ctx context.Context) error {
 	}
 	if f.waiting >= f.depth {
 		f.mu.Unlock()
-		return errs.New(errs.Overloaded, "", "%d requests wait for the device", f.depth).WithHint("back off and try again")
+		return f.full()
 	}
-	w := f.push()
+	w := f.take()
+	f.push(w)
 	f.mu.Unlock()
 	select {
 	case <-w.ready:
@@ -120,13 +179,28 @@ func (f *FIFO) enter(ctx context.Context) error {
 // leave frees a slot or hands it to the first waiter.
 func (f *FIFO) leave() {
 	f.mu.Lock()
-	defer f.mu.Unlock()
-	if w := f.first; w != nil {
-		f.remove(w)
-		w.ready <- struct{}{}
-		return
-	}
+	defer f.unlock()
 	f.running--
+	f.dispatch()
+}
+
+// dispatch hands the free slots to the first waiters. The caller holds mu and releases it with
+// unlock.
+func (f *FIFO) dispatch() {
+	for f.first != nil && f.running < f.width {
+		w := f.first
+		f.remove(w)
+		if w.ticket == nil {
+			f.running++
+			w.ready <- struct{}{}
+			continue
+		}
+		err := overdue(w.ticket.Tag)
+		if err == nil {
+			f.running++
+		}
+		f.ready.add(w.ticket, err)
+	}
 }
 
 // giveUp ends a wait; a slot that was handed over meanwhile goes on to the next.
@@ -145,14 +219,18 @@ func (f *FIFO) giveUp(w *waiter, cause error) error {
 	return errs.As(cause, errs.KindOf(cause), "wait for the device")
 }
 
-// push appends a waiter to the queue. mu is held.
-func (f *FIFO) push() *waiter {
+// take returns an unused waiter. mu is held.
+func (f *FIFO) take() *waiter {
 	w := f.free
 	if w == nil {
-		w = &waiter{ready: make(chan struct{}, 1)}
-	} else {
-		f.free = w.next
+		return &waiter{ready: make(chan struct{}, 1)}
 	}
+	f.free = w.next
+	return w
+}
+
+// push appends a waiter to the queue. mu is held.
+func (f *FIFO) push(w *waiter) {
 	w.prev, w.next, w.queued = f.last, nil, true
 	if f.last == nil {
 		f.first = w
@@ -161,7 +239,6 @@ func (f *FIFO) push() *waiter {
 	}
 	f.last = w
 	f.waiting++
-	return w
 }
 
 // remove takes a waiter out of the queue. mu is held.

@@ -18,6 +18,7 @@ type QoS struct {
 	mu    sync.Mutex // guards all below; held for one call of the core
 	core  *mclock.Core
 	free  *pending      // those that can be used again
+	ready readyList     // tickets to notify in unlock
 	timer *time.Timer   // nil until the first limit was hit
 	armed time.Duration // when the timer fires; 0: it does not
 }
@@ -85,7 +86,7 @@ func (q *QoS) enter(ctx context.Context, tag Tag) (*pending, time.Duration, erro
 	}
 	q.turn(now, w)
 	granted := w.granted
-	q.mu.Unlock()
+	q.unlock()
 	if !granted {
 		if err := q.wait(ctx, w, tag); err != nil {
 			return nil, 0, err
@@ -101,14 +102,59 @@ func (q *QoS) enter(ctx context.Context, tag Tag) (*pending, time.Duration, erro
 // leave ends a turn that began at a time and gives others theirs.
 func (q *QoS) leave(w *pending, began time.Duration) {
 	q.mu.Lock()
-	defer q.mu.Unlock()
+	defer q.unlock()
 	now := q.now()
 	q.core.Done(now, &w.req, now-began)
 	q.recycle(w)
 	q.turn(now, nil)
 }
 
-// turn gives turns to all who may have one; self needs no message. mu is held.
+// Submit implements Scheduler.
+func (q *QoS) Submit(tickets ...*Ticket) {
+	q.mu.Lock()
+	defer q.unlock()
+	now := q.now()
+	for _, t := range tickets {
+		q.describe(&t.request, t.Tag)
+		t.request.Owner = t
+		if err := q.core.Enqueue(now, &t.request); err != nil {
+			q.ready.add(t, err)
+		}
+		q.turn(now, nil)
+	}
+}
+
+// Finish implements Scheduler.
+func (q *QoS) Finish(tickets ...*Ticket) {
+	q.mu.Lock()
+	defer q.unlock()
+	now := q.now()
+	for _, t := range tickets {
+		q.core.Done(now, &t.request, now-t.request.Dispatched())
+		q.turn(now, nil)
+		t.State = q.state(now, keyOf(&t.request))
+	}
+}
+
+// Cancel implements Scheduler.
+func (q *QoS) Cancel(t *Ticket) bool {
+	q.mu.Lock()
+	defer q.unlock()
+	now := q.now()
+	canceled := q.core.Cancel(now, &t.request)
+	q.turn(now, nil)
+	return canceled
+}
+
+// unlock releases mu and then notifies the tickets that were decided under it.
+func (q *QoS) unlock() {
+	ready := q.ready.take()
+	q.mu.Unlock()
+	ready.notify()
+}
+
+// turn gives turns to all who may have one; self needs no message. The caller holds mu and
+// releases it with unlock.
 func (q *QoS) turn(now time.Duration, self *pending) {
 	for {
 		r, wait := q.core.Next(now)
@@ -116,7 +162,16 @@ func (q *QoS) turn(now time.Duration, self *pending) {
 			q.arm(now, wait)
 			return
 		}
-		q.grant(r.Owner.(*pending), self)
+		switch owner := r.Owner.(type) {
+		case *pending:
+			q.grant(owner, self)
+		case *Ticket:
+			var err error
+			if r.Late {
+				err = tooLate()
+			}
+			q.ready.add(owner, err)
+		}
 	}
 }
 
@@ -144,7 +199,7 @@ func (q *QoS) arm(now, wait time.Duration) {
 // tick runs on the timer's goroutine.
 func (q *QoS) tick() {
 	q.mu.Lock()
-	defer q.mu.Unlock()
+	defer q.unlock()
 	q.armed = 0
 	q.turn(q.now(), nil)
 }
@@ -175,7 +230,7 @@ func (q *QoS) wait(ctx context.Context, w *pending, tag Tag) error {
 // giveUp ends a wait; a turn or an admission that was granted meanwhile goes back.
 func (q *QoS) giveUp(w *pending, cause error) error {
 	q.mu.Lock()
-	defer q.mu.Unlock()
+	defer q.unlock()
 	now, key := q.now(), keyOf(&w.req)
 	switch {
 	case q.core.Cancel(now, &w.req):
@@ -261,8 +316,11 @@ func (q *QoS) Free(tag Tag) bool {
 func (q *QoS) State(tag Tag) State {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	key := mclock.Key{Tenant: tag.Tenant, Class: tag.Class}
-	return State{Load: q.core.Load(), Quick: q.core.Quick(), Restraint: q.core.Restraint(q.now(), key)}
+	return q.state(q.now(), mclock.Key{Tenant: tag.Tenant, Class: tag.Class})
+}
+
+func (q *QoS) state(now time.Duration, key mclock.Key) State {
+	return State{Load: q.core.Load(), Quick: q.core.Quick(), Restraint: q.core.Restraint(now, key)}
 }
 
 // Quantum implements Scheduler.
@@ -305,7 +363,7 @@ func (q *QoS) ResetFlow(k mclock.Key) {
 
 func (q *QoS) change(do func(now time.Duration) error) error {
 	q.mu.Lock()
-	defer q.mu.Unlock()
+	defer q.unlock()
 	now := q.now()
 	err := do(now)
 	q.turn(now, nil)
@@ -322,13 +380,17 @@ func (q *QoS) take(tag Tag) *pending {
 		q.free = w.next
 	}
 	w.next, w.granted, w.gate = nil, false, false
-	r := &w.req
+	q.describe(&w.req, tag)
+	return w
+}
+
+// describe fills in an idle request from a tag.
+func (q *QoS) describe(r *mclock.Request, tag Tag) {
 	r.Class, r.Tenant, r.Write, r.Bytes = tag.Class, tag.Tenant, tag.Write, tag.Bytes
 	r.Part, r.Service, r.Upkeep, r.Deadline, r.Late = tag.Part, tag.Service, tag.Upkeep, 0, false
 	if !tag.Deadline.IsZero() {
 		r.Deadline = max(1, tag.Deadline.Sub(q.start))
 	}
-	return w
 }
 
 // recycle keeps a waiter for the next; its channel is empty. mu is held.

@@ -37,6 +37,13 @@ type Scheduler interface {
 	// fn not run: Deadline when the tag's passed or would pass before the work is
 	// done, Overloaded when too many wait, Canceled when ctx ended.
 	Do(ctx context.Context, tag Tag, fn func()) error
+	// Submit asks for a turn for each ticket and never waits. See Ticket.
+	Submit(tickets ...*Ticket)
+	// Finish ends the turns of tickets whose work is done, and sets their State.
+	Finish(tickets ...*Ticket)
+	// Cancel withdraws a queued ticket, whose Ready is then never called. It returns false
+	// if the ticket is not queued: Ready has been called, or is about to be.
+	Cancel(t *Ticket) bool
 	// TryAdmit admits a write when it need not wait, see Admit.
 	TryAdmit(tag Tag) bool
 	// Admit waits until the payload of a write may be read from its socket: the

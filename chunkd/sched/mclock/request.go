@@ -39,6 +39,9 @@ type Request struct {
 // Queued is how long a request that runs was queued.
 func (r *Request) Queued() time.Duration { return r.dispatched - r.arrived }
 
+// Dispatched is when a running request got its turn.
+func (r *Request) Dispatched() time.Duration { return r.dispatched }
+
 // transfers tells whether Bytes are what the device moves; of a list they are a bound.
 func (r *Request) transfers() bool { return !r.Service || r.Upkeep }
 
