@@ -116,7 +116,7 @@ func (s *Server) build(fs vfs.FS) (err error) {
 		ShardLength: s.cfg.ShardLength, Logger: s.cfg.Logger, Timing: s.cfg.Timing,
 	})
 	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), s.api.Options()...)...)
-	pb.RegisterMetaServer(s.grpc, s.api)
+	s.api.Register(s.grpc)
 	rpc.RegisterHealth(s.grpc, s.ready)
 	return nil
 }

@@ -84,7 +84,8 @@ func New(opts Options) *Server {
 		opts.Dial = func(addr string) (grpc.ClientConnInterface, error) { return opts.Pool.Get(addr) }
 	}
 	opts.Runtime = cmp.Or(opts.Runtime, task.Real)
-	store := &consensus.Store{Replica: opts.Replica, Runtime: opts.Runtime, Log: opts.Logger, View: opts.Machine.View, Since: opts.Since, Peek: opts.Peek, Dial: opts.Dial}
+	store := &consensus.Store{Replica: opts.Replica, Runtime: opts.Runtime, Log: opts.Logger, View: opts.Machine.View, Since: opts.Since, Peek: opts.Peek, Dial: opts.Dial,
+		Updating: task.NewSemaphore(opts.Runtime, 1)}
 	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded})
 	return &Server{opts: opts, store: store, leader: l, status: status.New(l),
 		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1)}

@@ -109,6 +109,7 @@ var kinds = [1 << 8]kind{
 	TypeFlattenVolume:    of[FlattenVolume](),
 	TypeAdoptShards:      of[AdoptShards](),
 	TypeMarkBadParity:    of[MarkBadParity](),
+	TypeUpdateTables:     of[UpdateTables](),
 }
 
 func decodeAs[T Command](b []byte) (Command, error) {

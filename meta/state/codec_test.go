@@ -70,6 +70,7 @@ func samples() []Command {
 		FlattenVolume{ID: 1, Volume: ref, Stop: true},
 		AdoptShards{ID: 1, Segment: 2, Shards: []Stray{stray(3, 4, 5)}},
 		MarkBadParity{ID: 1, Segment: 2},
+		UpdateTables{ID: 1, Seen: 2, Rows: []Row{{Key: []byte("t/k"), Value: []byte{3}}}, Needs: 9, Also: Encode(CloseSession{Session: 4})},
 	}
 }
 
@@ -88,8 +89,8 @@ func TestEveryCommandRoundTrips(t *testing.T) {
 		}
 		seen[want.Type()] = true
 	}
-	if len(seen) != int(TypeMarkBadParity) {
-		t.Errorf("%d types have samples, there are %d", len(seen), TypeMarkBadParity)
+	if len(seen) != int(TypeUpdateTables) {
+		t.Errorf("%d types have samples, there are %d", len(seen), TypeUpdateTables)
 	}
 }
 

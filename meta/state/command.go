@@ -54,6 +54,7 @@ const (
 	TypeFlattenVolume    Type = 45
 	TypeAdoptShards      Type = 46
 	TypeMarkBadParity    Type = 47
+	TypeUpdateTables     Type = 48
 )
 
 // Command is one of the command structs below, by value.

@@ -49,6 +49,7 @@ func (c SetServerState) Type() Type   { return TypeSetServerState }
 func (c UndeleteVolume) Type() Type   { return TypeUndeleteVolume }
 func (c UnpinSnapshot) Type() Type    { return TypeUnpinSnapshot }
 func (c UpdateDevices) Type() Type    { return TypeUpdateDevices }
+func (c UpdateTables) Type() Type     { return TypeUpdateTables }
 
 func (c AcquireLease) CommandID() CommandID     { return c.ID }
 func (c AdoptShards) CommandID() CommandID      { return c.ID }
@@ -97,3 +98,4 @@ func (c SetServerState) CommandID() CommandID   { return c.ID }
 func (c UndeleteVolume) CommandID() CommandID   { return c.ID }
 func (c UnpinSnapshot) CommandID() CommandID    { return c.ID }
 func (c UpdateDevices) CommandID() CommandID    { return c.ID }
+func (c UpdateTables) CommandID() CommandID     { return c.ID }

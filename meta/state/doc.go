@@ -45,6 +45,7 @@
 // This package has the commands, their encoding and what they do. Below it,
 // internal/catalog has the records, their indexes, the queries and the invariants;
 // internal/codec the snapshot format; internal/index the sets that indexes are made of.
+// Package table stores the records of features that need no commands of their own.
 //
 // # Repeats
 //

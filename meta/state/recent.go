@@ -15,6 +15,8 @@ func memorable(c Command) bool {
 		TypeSetClass, TypeRemoveClass, TypeRenewReservation,
 		TypeCreateSnapshots, TypeRemoveSnapshot, TypeCloneVolume, TypeRollbackVolume:
 		return true
+	case TypeUpdateTables:
+		return c.CommandID() != 0
 	}
 	return false
 }

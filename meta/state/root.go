@@ -59,7 +59,7 @@ func (c RecordRoot) apply(t *machine, r *Result) error {
 	t.forgetReplayed(v)
 	if c.Flat && v.Origin != 0 && v.Flat == 0 {
 		v.Flat, v.Flattening = v.Root.Number, false
-		r.emit(VolumeFlattened{v.ID})
+		r.emit(VolumeFlattened{Volume: v.ID})
 	}
 	t.PutVolume(v)
 	r.emit(RootRecorded{Volume: v.ID, Number: v.Root.Number, Covers: v.Root.Covers})

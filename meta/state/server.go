@@ -255,7 +255,7 @@ func (c ChangeDevices) change(d *Device, r *Result) {
 	switch c.Change {
 	case DrainDevice:
 		if d.Wish != WishDrained {
-			r.emit(DrainBegun{d.ID})
+			r.emit(DrainBegun{Device: d.ID})
 		}
 		d.Wish, d.State = WishDrained, drained(d)
 	case UndrainDevice:
@@ -264,7 +264,7 @@ func (c ChangeDevices) change(d *Device, r *Result) {
 		}
 	case RemoveDevice:
 		if d.Wish != WishRemoved {
-			r.emit(DeviceRemoved{d.ID})
+			r.emit(DeviceRemoved{Device: d.ID})
 		}
 		d.Wish, d.State = WishRemoved, DeviceDead
 	case GiveUpDevice:
@@ -300,7 +300,7 @@ func (c RemoveServer) apply(t *machine, r *Result) error {
 	}
 	t.Servers.Delete(s.ID)
 	t.ServerByUUID.Delete(string(s.UUID[:]))
-	r.emit(ServerForgotten{s.ID})
+	r.emit(ServerForgotten{Server: s.ID})
 	return nil
 }
 

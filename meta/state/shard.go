@@ -129,7 +129,7 @@ func (c MarkLost) apply(t *machine, r *Result) error {
 			return false
 		}
 		s.Lost = s.Lost.With(i)
-		r.emit(ShardLost{layout.ShardKey{Segment: s.ID, Shard: i}})
+		r.emit(ShardLost{Shard: layout.ShardKey{Segment: s.ID, Shard: i}})
 		return true
 	})
 	return nil
@@ -141,7 +141,7 @@ func (c MarkSound) apply(t *machine, r *Result) error {
 			return false
 		}
 		s.Lost = s.Lost.Without(i)
-		r.emit(ShardRepaired{layout.ShardKey{Segment: s.ID, Shard: i}})
+		r.emit(ShardRepaired{Shard: layout.ShardKey{Segment: s.ID, Shard: i}})
 		return true
 	})
 	return nil

@@ -6,8 +6,8 @@ import (
 	"strake/meta/state/internal/codec"
 )
 
-// Version counts what a program knows of commands and of the state. Whoever adds a
-// type, a field or a value raises it by one and marks what is new with that number:
+// Version counts what a program knows of commands and of the state. The first type,
+// field or value that is added after a release raises it by one. All that is new is marked with that number:
 //
 //   - a type of command has a method `since() uint32`; so has one with a new value in
 //     an old field, which gives the number when the value is set;
@@ -25,7 +25,7 @@ import (
 // command of a version that the state does not have yet only when all members read it.
 //
 // Version 1 grew until 2 began to be counted: commands of both are under 1.
-const Version = 8
+const Version = 9
 
 // newer is a command that programs of lower versions don't know, by its type or by a
 // value in it.

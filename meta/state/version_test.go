@@ -170,6 +170,9 @@ func (w *walker) values(dir string) {
 	}
 }
 
+// released is the newest version that takes no more additions. A release raises it to Version.
+const released = 8
+
 // TestWhatIsAddedRaisesTheVersion compares what commands and state are made of with
 // what is on record for each version. Two programs that tell the same version read
 // each other's log and snapshots, and only then.
@@ -191,13 +194,14 @@ func TestWhatIsAddedRaisesTheVersion(t *testing.T) {
 		}
 		known[line] = newest
 	}
+	next := uint32(released + 1)
 	var added []string
 	for _, s := range shapes(t) {
 		version, ok := known[s.line]
 		delete(known, s.line)
 		switch {
-		case !ok && s.since != 0 && max(s.since, FirstCounted) != newest+1:
-			t.Errorf("new, and must be marked as of version %d: %s", newest+1, s.line)
+		case !ok && s.since != 0 && max(s.since, FirstCounted) != next:
+			t.Errorf("new, and must be marked as of version %d: %s", next, s.line)
 		case !ok && s.since > codec.FirstVersion && strings.HasPrefix(s.line, "field") && !strings.Contains(s.line, "omitempty"):
 			t.Errorf("new, and must be left out while it is zero: %s", s.line)
 		case !ok:
@@ -212,12 +216,15 @@ func TestWhatIsAddedRaisesTheVersion(t *testing.T) {
 	switch {
 	case len(added) == 0 && Version != newest:
 		t.Errorf("nothing is new, so the version is %d and not %d", newest, Version)
-	case len(added) > 0 && Version != newest+1:
-		t.Errorf("the version must be %d, for this is new:\n%s", newest+1, strings.Join(added, "\n"))
+	case len(added) > 0 && Version != next:
+		t.Errorf("the version must be %d, for this is new:\n%s", next, strings.Join(added, "\n"))
 	case len(added) > 0 && !rewriting():
 		t.Errorf("put on record with -rewrite:\n%s", strings.Join(added, "\n"))
 	case len(added) > 0 && !t.Failed():
-		b = fmt.Appendf(b, "version %d\n%s\n", Version, strings.Join(added, "\n"))
+		if newest < Version {
+			b = fmt.Appendf(b, "version %d\n", Version)
+		}
+		b = fmt.Appendf(b, "%s\n", strings.Join(added, "\n"))
 		if err := os.WriteFile(path, b, 0o644); err != nil {
 			t.Fatal(err)
 		}

@@ -9,9 +9,11 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 
 	"github.com/bufbuild/protocompile"
 	"google.golang.org/protobuf/proto"
@@ -19,7 +21,8 @@ import (
 	"google.golang.org/protobuf/types/pluginpb"
 )
 
-var files = []string{"common.proto", "meta.proto", "chunk.proto"}
+// imported are the files that others may import. A plugin needs them first.
+var imported = []string{"common.proto", "meta.proto"}
 
 func main() {
 	check := flag.Bool("check", false, "fail when a committed file is stale, change nothing")
@@ -52,6 +55,11 @@ func run(dir string, check bool) error {
 
 // compile parses the .proto files into what a protoc plugin reads.
 func compile(dir string) (*pluginpb.CodeGeneratorRequest, error) {
+	all, err := fs.Glob(os.DirFS(dir), "*.proto")
+	if err != nil {
+		return nil, err
+	}
+	files := slices.Concat(imported, slices.DeleteFunc(all, func(name string) bool { return slices.Contains(imported, name) }))
 	compiler := protocompile.Compiler{
 		Resolver:       &protocompile.SourceResolver{ImportPaths: []string{dir}},
 		SourceInfoMode: protocompile.SourceInfoStandard,

@@ -110,6 +110,15 @@ func (m *Meta) Do(ctx context.Context, call func(context.Context, pb.MetaClient)
 
 // DoWithin is Do with another bound for one attempt.
 func (m *Meta) DoWithin(ctx context.Context, attempt time.Duration, call func(context.Context, pb.MetaClient) error) error {
+	return m.do(ctx, attempt, func(ctx context.Context, conn grpc.ClientConnInterface) error {
+		return call(ctx, pb.NewMetaClient(conn))
+	})
+}
+
+// connCall is one attempt at one metadata server.
+type connCall func(context.Context, grpc.ClientConnInterface) error
+
+func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) error {
 	tried, asked := reasons{}, time.Now()
 	addresses, err := m.Addresses(ctx)
 	if err != nil {
@@ -155,14 +164,14 @@ func (m *Meta) DoWithin(ctx context.Context, attempt time.Duration, call func(co
 	}
 }
 
-func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call func(context.Context, pb.MetaClient) error) error {
+func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call connCall) error {
 	conn, err := m.pool.get(target{addr: addr, retried: true})
 	if err != nil {
 		return err
 	}
 	attemptCtx, cancel := context.WithTimeout(ctx, attempt)
 	defer cancel()
-	return pb.FromStatus(call(attemptCtx, pb.NewMetaClient(conn)))
+	return pb.FromStatus(call(attemptCtx, conn))
 }
 
 // over tells whether ctx has ended or is due to. gRPC looks at the clock, and ends a call

@@ -36,6 +36,8 @@ type Store struct {
 	// Peek describes this metadata server, and Dial connects to another.
 	Peek func(*pb.PeekRequest) *pb.PeekReply
 	Dial func(addr string) (grpc.ClientConnInterface, error)
+	// Updating has one slot, which Update holds.
+	Updating *task.Semaphore
 }
 
 // Propose commits a command and returns its result. A refusal by the state machine is an error.

@@ -63,7 +63,7 @@ func (j *Journal) Record(view *state.View, at time.Time, events []state.Event) {
 			state.SegmentRetired, state.SegmentDeleted, state.RootRecorded, state.SessionOpened, state.SessionEnded, state.ReservationRenewed:
 			continue // too frequent to be useful
 		}
-		name := strings.TrimPrefix(fmt.Sprintf("%T", e), "state.")
+		name := strings.TrimPrefix(fmt.Sprintf("%T", e), "event.")
 		j.addAt(view.Applied()*eventsOfEntry+uint64(i), at, splitWords(name, '-'), describe(e, func(id layout.VolumeID) string {
 			v, ok := view.Volume(id)
 			if !ok {

@@ -31,6 +31,9 @@ type Tables struct {
 	Segments  *btree.Map[layout.SegmentID, string] // packed
 	Recent    *btree.Map[CommandID, *Remembered]
 
+	Rows        *btree.Map[string, string] // of package table: encoded values by table and key
+	RowsChanged uint64                     // log index of the last change of Rows
+
 	RecentOrder   *btree.Map[uint64, CommandID] // by log index
 	ServerByUUID  *btree.Map[string, layout.ServerID]
 	DeviceByUUID  *btree.Map[string, layout.DeviceID]
@@ -87,6 +90,7 @@ func New() *Tables {
 		Snapshots:     btree.NewMap[layout.SnapshotID, *Frozen](0),
 		Segments:      btree.NewMap[layout.SegmentID, string](0),
 		Recent:        btree.NewMap[CommandID, *Remembered](0),
+		Rows:          btree.NewMap[string, string](0),
 		RecentOrder:   btree.NewMap[uint64, CommandID](0),
 		ServerByUUID:  btree.NewMap[string, layout.ServerID](0),
 		DeviceByUUID:  btree.NewMap[string, layout.DeviceID](0),
@@ -113,6 +117,7 @@ func (t *Tables) Clone() *Tables {
 	c := *t
 	c.Servers, c.Devices, c.Sessions = t.Servers.Copy(), t.Devices.Copy(), t.Sessions.Copy()
 	c.Volumes, c.Segments = t.Volumes.Copy(), t.Segments.Copy()
+	c.Rows = t.Rows.Copy()
 	c.Recent, c.RecentOrder = t.Recent.Copy(), t.RecentOrder.Copy()
 	c.ServerByUUID, c.DeviceByUUID = t.ServerByUUID.Copy(), t.DeviceByUUID.Copy()
 	c.Names, c.removedNames = t.Names.Copy(), t.removedNames.Copy()

@@ -105,7 +105,7 @@ func (s *restorer) frame() ([]byte, error) {
 
 // rank is a section's place in the order, -1 for none of this version.
 func (s *restorer) rank(section byte) int {
-	if s.version < catalog.FirstCounted && section > SectionEnd {
+	if int(section) >= sectionsOf(s.version) {
 		return -1
 	}
 	return bytes.IndexByte(sectionOrder[:], section)
@@ -146,6 +146,8 @@ func (s *restorer) record(b []byte) (rest []byte, err error) {
 		return s.putSegment(b)
 	case SectionRecent:
 		return restoreAs(b, s.putRecent)
+	case SectionRows:
+		return restoreAs(b, s.putRow)
 	}
 	if s.version < catalog.FirstCounted {
 		return restoreAs(b, s.endOld)
@@ -198,6 +200,7 @@ func (s *restorer) putCell(r *CellRecord) error {
 	}
 	s.t.Cell, s.t.Last, s.t.Applied = r.Cell, r.Last, r.Applied
 	s.t.Classes, s.t.Reservations, s.t.QoSChanged = r.Classes, r.Reservations, r.QoSChanged
+	s.t.RowsChanged = r.RowsChanged
 	return errs.As(catalog.CheckQoS(s.t), errs.Corrupt, "restore snapshot")
 }
 
@@ -290,6 +293,14 @@ func (s *restorer) putRecent(r *catalog.Remembered) error {
 	return nil
 }
 
+func (s *restorer) putRow(r *catalog.Row) error {
+	if last, _, _ := s.t.Rows.Max(); string(r.Key) <= last || len(r.Value) == 0 || r.Check() != nil {
+		return corrupt("row %d is out of order or has an impossible size", s.counts[SectionRows])
+	}
+	s.t.PutRow(*r)
+	return nil
+}
+
 // putFrozen: the volumes that depend on snapshots came before; CheckRecords looks
 // at them when all are in.
 func (s *restorer) putFrozen(r *catalog.Frozen) error {
@@ -307,13 +318,11 @@ func (s *restorer) putFrozen(r *catalog.Frozen) error {
 
 // endOld reads the end of version 1.
 func (s *restorer) endOld(counts *[SectionEnd]uint64) error {
-	all := [sections]uint64{}
-	copy(all[:], counts[:])
-	return s.end(&all)
+	return s.end(new(append(counts[:], 0)))
 }
 
-func (s *restorer) end(counts *[sections]uint64) error {
-	if *counts != s.counts {
+func (s *restorer) end(counts *[]uint64) error {
+	if !slices.Equal(*counts, s.counts[:sectionsOf(s.version)]) {
 		return corrupt("records are missing: %v of %v", s.counts, *counts)
 	}
 	return nil

@@ -31,6 +31,7 @@ import (
 //	9  snapshots of volumes: CBOR records by id
 //	6  segments  by id: u id, u length of the record, the record (see pack)
 //	7  recent    CBOR: remembered commands by log index
+//	10 rows      since version 9: CBOR records by key
 //	8  end       CBOR: how many records each section had, by its number
 //
 // Everything else is derived. There is no compression and no time, so the same
@@ -50,12 +51,24 @@ const (
 	SectionRecent   = 7
 	SectionEnd      = 8
 	SectionFrozen   = 9
-	sections        = 10 // one more than the highest
+	SectionRows     = 10
+	sections        = 11 // one more than the highest
 )
+
+// sectionsOf returns one more than the highest section of a version.
+func sectionsOf(version uint32) int {
+	switch {
+	case version < catalog.FirstCounted:
+		return SectionEnd + 1
+	case version < catalog.RowsVersion:
+		return SectionRows
+	}
+	return sections
+}
 
 // sectionOrder is the order in which sections come.
 var sectionOrder = [...]byte{0, SectionCell, SectionServers, SectionDevices, SectionSessions, SectionVolumes,
-	SectionFrozen, SectionSegments, SectionRecent, SectionEnd}
+	SectionFrozen, SectionSegments, SectionRecent, SectionRows, SectionEnd}
 
 // CellRecord is section 1.
 type CellRecord struct {
@@ -67,13 +80,14 @@ type CellRecord struct {
 	Classes      catalog.ClassTable       `cbor:"4,keyasint,omitempty"`
 	Reservations catalog.ReservationTable `cbor:"5,keyasint,omitempty"`
 	QoSChanged   uint64                   `cbor:"6,keyasint,omitempty"`
+	RowsChanged  uint64                   `cbor:"7,keyasint,omitempty" since:"9"`
 }
 
 // Write writes the tables as a stream.
 func Write(w io.Writer, t *catalog.Tables) (int64, error) {
 	f := &frameWriter{w: w}
 	f.start(t.Version)
-	f.record(SectionCell, CellRecord{t.Cell, t.Last, t.Applied, t.Classes, t.Reservations, t.QoSChanged})
+	f.record(SectionCell, CellRecord{t.Cell, t.Last, t.Applied, t.Classes, t.Reservations, t.QoSChanged, t.RowsChanged})
 	t.Servers.Scan(func(_ layout.ServerID, r *catalog.Server) bool { return f.record(SectionServers, r) })
 	t.Devices.Scan(func(_ layout.DeviceID, r *catalog.Device) bool { return f.record(SectionDevices, r) })
 	t.Sessions.Scan(func(_ layout.SessionID, r *catalog.Session) bool { return f.record(SectionSessions, r) })
@@ -84,7 +98,10 @@ func Write(w io.Writer, t *catalog.Tables) (int64, error) {
 		r, _ := t.Recent.Get(id)
 		return f.record(SectionRecent, r)
 	})
-	f.record(SectionEnd, f.counts)
+	t.Rows.Scan(func(key, value string) bool {
+		return f.record(SectionRows, catalog.Row{Key: []byte(key), Value: []byte(value)})
+	})
+	f.record(SectionEnd, f.counts[:sectionsOf(t.Version)])
 	f.flush()
 	return f.written, f.err
 }

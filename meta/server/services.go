@@ -1,0 +1,13 @@
+package server
+
+import (
+	"google.golang.org/grpc"
+
+	"strake/proto/pb"
+)
+
+// Register adds the services of a metadata server to a gRPC server that was made with
+// [Server.Options]. The interceptors apply to all of them.
+func (s *Server) Register(to grpc.ServiceRegistrar) {
+	pb.RegisterMetaServer(to, s)
+}

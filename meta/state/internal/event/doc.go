@@ -1,0 +1,2 @@
+// Package event defines the events that the commands of package state report.
+package event
