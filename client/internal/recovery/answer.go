@@ -41,6 +41,7 @@ type Shard struct {
 // Segment is an unsealed data segment with its shards' answers.
 type Segment struct {
 	ID       layout.SegmentID
+	Epoch    layout.Epoch
 	Geometry layout.Geometry
 	Shards   []Shard // k+m
 }

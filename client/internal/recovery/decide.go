@@ -34,9 +34,8 @@ type Lost struct {
 	Blocks  uint64     // written by them, as far as a header could be read
 }
 
-// Tail is a standing stripe, not known to be flushed, that some participant
-// doesn't have for sure: decode it from Have and append it again, with the same
-// seq, the new epoch, and Plan.Flushed as its flushed seq.
+// Tail is a standing stripe that no seal holds (R8). The caller decodes it from Have and
+// appends it again, with the same seq and the new epoch. It may be at or below Plan.Flushed.
 type Tail struct {
 	Header  *stripe.Header // of one of those that have it
 	Segment layout.SegmentID

@@ -16,7 +16,7 @@ import (
 // TestHistories runs the scripts in testdata. `decide cut=N covers=N` lists answers:
 //
 //	sealed 4-9[/COUNT]          a sealed segment: of seqs 4 to 9, all or so many
-//	segment 7 2+1               opens a segment; then one line for each shard:
+//	segment 7 2+1 [epoch 3]     opens a segment; then one line for each shard:
 //	shard SERVER listed 1 2n 3x  it has 1 and 2, of 3 it can't tell; 2 is a
 //	                            narrow stripe (data shard seq mod k), 1 a full one
 //	shard SERVER silent|cannot-tell [has..]
@@ -66,6 +66,9 @@ func parse(t *testing.T, d *datadriven.TestData) (in recovery.Input) {
 			s := recovery.Segment{ID: layout.SegmentID(seqOf(t, f[1]))}
 			if _, err := fmt.Sscanf(f[2], "%d+%d", &s.Geometry.K, &s.Geometry.M); err != nil {
 				t.Fatal(err)
+			}
+			if len(f) > 4 {
+				s.Epoch = layout.Epoch(seqOf(t, f[4]))
 			}
 			in.Segments = append(in.Segments, s)
 		case "shard":

@@ -130,10 +130,16 @@ func (l *log) seqStands(seq layout.Seq) (ok bool, blocked []Blocker) {
 // it flushed. That is said of a seq's newest copy: older ones were left behind, as
 // they were.
 func (l *log) whole(c *copyOf) bool {
-	if c.seq <= l.flushed && c == l.newest(c.seq) && !l.in.holds(c.seq) {
+	if c.seq <= l.flushed && c == l.newest(c.seq) && !l.in.holds(c.seq) && !l.abandoned(c) {
 		return true
 	}
 	return c.have == c.header.Participants() && c.seg.shards(func(sh *Shard) bool { return sh.State != Listed }) == 0
+}
+
+// abandoned reports whether a recovery that did not finish made the copy, which may then be
+// incomplete although its seq was flushed. One that finishes seals all older segments.
+func (l *log) abandoned(c *copyOf) bool {
+	return c.seq > l.in.Covers && slices.ContainsFunc(l.in.Segments, func(s Segment) bool { return s.Epoch < c.seg.Epoch })
 }
 
 // newest is the copy of a seq in the segment that was made last, of those that did

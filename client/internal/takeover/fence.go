@@ -35,7 +35,7 @@ func (r *recoverer) fence(ctx context.Context) (superseded error) {
 	byID := map[layout.SegmentID]*recovery.Segment{}
 	asked := map[layout.ServerID][]*pb.ShardRef{}
 	for i, s := range r.unsealed {
-		r.in.Segments[i] = recovery.Segment{ID: s.ID, Geometry: s.Geometry, Shards: make([]recovery.Shard, len(s.Shards))}
+		r.in.Segments[i] = recovery.Segment{ID: s.ID, Epoch: s.Epoch, Geometry: s.Geometry, Shards: make([]recovery.Shard, len(s.Shards))}
 		byID[s.ID] = &r.in.Segments[i]
 		for j, p := range s.Shards {
 			r.in.Segments[i].Shards[j] = recovery.Shard{Server: p.Server, Device: p.Device, Reason: "no answer"}

@@ -122,7 +122,7 @@ func (c *tailCopy) place(plan recovery.Plan) (headers []*stripe.Header) {
 	for _, t := range plan.Tail {
 		h := *t.Header
 		h.Epoch, h.Segment, h.Geometry, h.Offset, h.CRCs = c.lease.Epoch, c.to.ID, c.to.Geometry, at, nil
-		h.Flushed = plan.Flushed
+		h.Flushed = min(plan.Flushed, h.Seq-1) // a header reports only on earlier stripes
 		h.Shape = h.Geometry.ShapeFor(layout.BlockCount(h.Blocks), h.Seq)
 		at = h.End()
 		headers = append(headers, &h)

@@ -162,6 +162,27 @@ func TestACopyOfTheTailThatFailsIsSealedEmpty(t *testing.T) {
 	}
 }
 
+// A flushed stripe is copied too when it follows an incomplete one in its segment. Chunk
+// servers refuse a header that calls its own stripe flushed.
+func TestTheCopyOfAFlushedStripeHasAValidHeader(t *testing.T) {
+	c := &tailCopy{recoverer: &recoverer{lease: session.Lease{Epoch: 2}}, to: &session.Segment{}}
+	c.to.ID, c.to.Geometry = 2, layout.Geometry{K: 1, M: 1}
+	plan := recovery.Plan{Flushed: 8}
+	for seq := layout.Seq(7); seq <= 10; seq++ {
+		plan.Tail = append(plan.Tail, recovery.Tail{Header: &stripe.Header{Volume: 1, Seq: seq, Ranges: []stripe.Range{{Count: 1, Kind: stripe.Discard}}}})
+	}
+	var flushed []layout.Seq
+	for _, h := range c.place(plan) {
+		if _, _, err := stripe.Decode(h.AppendTo(nil)); err != nil {
+			t.Error(err)
+		}
+		flushed = append(flushed, h.Flushed)
+	}
+	if want := []layout.Seq{6, 7, 8, 8}; !slices.Equal(flushed, want) {
+		t.Errorf("flushed seqs %v, want %v", flushed, want)
+	}
+}
+
 func TestATakeoverDoesNotWaitLongForAServerThatItCanDoWithout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cell{fence: func(ctx context.Context, server layout.ServerID) error {
