@@ -133,3 +133,29 @@ func TestARelocationMakesDoWithASegmentThatIsTooSmallForIt(t *testing.T) {
 		t.Errorf("%d of 11 blocks are cut, in %d stripes", sum, len(g.cut))
 	}
 }
+
+// Nothing else may happen to an idle writer, so only a tick can wake a relocation that waits
+// out the backoff.
+func TestARefusedSegmentForRelocationsIsRequestedAgainAfterATick(t *testing.T) {
+	c := write.New(write.Config{Epoch: 1, Geometry: layout.Geometry{K: 2, M: 1}})
+	_, _, _ = c.RelocationReady(0, 8)
+	c.Granted(0, c.Take(nil)[0].Allocation.Request, nil, errs.New(errs.Frozen, "", "too few servers"))
+	if _, _, err := c.RelocationReady(0, 8); !errors.Is(err, errs.Frozen) {
+		t.Fatalf("got %v, want the refusal", err)
+	}
+	if _, ready, err := c.RelocationReady(0, 8); ready || err != nil || len(c.Take(nil)) > 0 {
+		t.Fatalf("ready %v, error %v; want it to wait", ready, err)
+	}
+	at, ok := c.NextTick()
+	if !ok {
+		t.Fatal("no tick is due")
+	}
+	c.Tick(at)
+	if again, ok := c.NextTick(); ok {
+		t.Errorf("another tick is due at %v", again)
+	}
+	_, _, _ = c.RelocationReady(at, 8)
+	if list := c.Take(nil); len(list) != 1 || !list[0].Allocation.Cold {
+		t.Errorf("got %+v, want a request for a segment", list)
+	}
+}

@@ -11,6 +11,7 @@ func (c *Core) Tick(now time.Duration) {
 		c.scan(now)
 	}
 	c.resend(now)
+	c.cold.asking.passed(now) // the caller of RelocationReady asks again
 	c.step(now)
 }
 
@@ -41,6 +42,9 @@ func (c *Core) NextTick() (at time.Duration, ok bool) {
 		want((*c.log.At(0)).cutAt + SyncAfter)
 	}
 	c.placeTick(want)
+	if c.cold.asking.at != 0 {
+		want(c.cold.asking.at)
+	}
 	for _, s := range c.closed {
 		if c.sealable(s) {
 			want(s.asking.at)
