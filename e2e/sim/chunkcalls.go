@@ -61,8 +61,12 @@ func (c *chunkServer) handle(request any) (*simclient.ChunkReply, error) {
 
 // append stores a unit; a durable one is synced before the answer, as the server does.
 func (c *chunkServer) append(q *simclient.Append) error {
-	h, _, _ := stripe.Decode(q.Header)
-	err := c.store.Append(store.Append{Ref: q.Ref, Epoch: q.Epoch, Header: q.Header, Payload: q.Payload})
+	h, _, err := stripe.Decode(q.Header)
+	if err != nil {
+		c.s.Fail("a client appends an invalid header to shard %v: %v", q.Ref.ShardKey, err)
+		return err
+	}
+	err = c.store.Append(store.Append{Ref: q.Ref, Epoch: q.Epoch, Header: q.Header, Payload: q.Payload})
 	if err == nil && q.Durable {
 		err = c.underCut(true, func() error { return c.store.Sync(q.Epoch, c.store.Incarnation(), []frame.ShardRef{q.Ref}) })
 	}

@@ -44,6 +44,9 @@ func (s *Sim) converge() {
 	for _, c := range s.chunks { // one that was slow has work left from then
 		s.Run(max(s.Now, c.busyUntil), func() bool { return false })
 	}
+	// Blocks that were beyond parity can be read once a rebuild has fetched them from the
+	// shards that have come back. If that never happens, the reads below fail.
+	s.Run(s.Now+settleLimit, s.holesFilled)
 	s.readAll()
 	if s.habits.cleanEvery > 0 && s.Err == nil {
 		s.asChecker(s.cleanAll)

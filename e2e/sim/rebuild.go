@@ -71,10 +71,10 @@ func (c *chunkServer) rebuild(q *rebuildShard, done func(*pb.RebuiltShard, error
 			delete(c.busy, key)
 			ref := frame.ShardRef{ShardKey: key, Generation: layout.Generation(r.Target.Shard.Generation)}
 			if out.MissingBlocks > 0 {
-				c.s.incomplete[ref] = true
+				c.s.incomplete[shardCopy{ref, c.device}] = true
 			}
 			if out.Result.Kind == uint32(errs.OK) {
-				delete(c.s.incomplete, ref)
+				delete(c.s.incomplete, shardCopy{ref, c.device})
 				c.s.remade(c, ref)
 				c.letThrough(key)
 			}
@@ -316,7 +316,7 @@ func (c *chunkServer) scrubOne(ref frame.ShardRef) int {
 	if g, ok := c.s.meta.view().Segment(ref.Segment); ok && g.Unsealed() {
 		c.s.Rare("a scrub found a bad shard of an unsealed segment")
 	}
-	if !c.s.Corrupted[c.device] && !c.s.incomplete[ref] {
+	if !c.s.Corrupted[c.device] && !c.s.incomplete[shardCopy{ref, c.device}] {
 		c.s.Fail("P3: server %d, whose medium is sound, has a bad shard %v: %v", c.id, ref.ShardKey, err)
 	}
 	c.ask(&pb.ReportShardsRequest{Reports: []*pb.ShardReport{badShard(ref, c.device, errs.Corrupt)}}, func(any, error) {})

@@ -104,6 +104,24 @@ func (s *Sim) lacking() layout.SegmentID {
 	return 0
 }
 
+// shardCopy is a shard on one device. After a retry, two devices may hold the same generation.
+type shardCopy struct {
+	frame.ShardRef
+	device layout.DeviceID
+}
+
+// holesFilled reports whether no needed segment uses a shard that was rebuilt with holes.
+func (s *Sim) holesFilled() bool {
+	v := s.meta.view()
+	for c := range s.incomplete {
+		g, ok := v.Segment(c.Segment)
+		if ok && v.Needed(&g) && g.Placements[c.Shard] == (state.Placement{Device: c.device, Generation: c.Generation}) {
+			return false
+		}
+	}
+	return true
+}
+
 // short tells of a segment that can't be whole: fewer servers are left than it has
 // shards. What is left over of it stays.
 func (s *Sim) short(id layout.SegmentID) bool {

@@ -18,7 +18,6 @@ import (
 	"strake/internal/layout"
 	"strake/internal/task/fiber"
 	"strake/meta/state"
-	"strake/proto/frame"
 	"strake/proto/stripe/build"
 )
 
@@ -89,7 +88,7 @@ type Sim struct {
 	parity     int // the least m of the volumes
 	habits     habits
 	scale      uint64                     // devices say that they are so many times smaller than they are
-	incomplete map[frame.ShardRef]bool    // shards whose rebuild has reported blocks that it could not decode
+	incomplete map[shardCopy]bool         // shards whose rebuild has reported blocks that it could not decode
 	crashedIn  map[layout.ShardKey]string // who, in a rebuild that has not ended since
 	faulted    int
 	moved      bool                     // a shard was rebuilt elsewhere
@@ -104,7 +103,7 @@ func (b *Bench) newSim(o Options) *Sim {
 		o.Ops = 300
 	}
 	s := &Sim{Oracle: oracle.New(des.NewLoop(o.Seed)), bench: b, opts: o, servers: map[layout.ServerID]*chunkServer{},
-		incomplete: map[frame.ShardRef]bool{}, doomed: map[epochOf]*des.Process{},
+		incomplete: map[shardCopy]bool{}, doomed: map[epochOf]*des.Process{},
 		crashedIn: map[layout.ShardKey]string{}}
 	s.Log.Trace = o.Trace
 	return s
