@@ -39,7 +39,7 @@ var found = []struct {
 	{600, "a rebuild with holes deleted the older generation, whose disk failed only for a while and had the missing blocks"},
 	{798, "the simulated leader offered a rebuild no older generation to fill its holes from"},
 	{100441, "a recovery copied a flushed stripe under a header that chunk servers refuse, so the volume could not be opened"},
-	{100963, "garbage collection waited for ever after a segment for relocations was refused"},
+	{100963, "garbage collection waited for ever after a segment for relocations was refused; the reserve gave none, as it ignored the cell's shard length"},
 	{101189, "the checker read a healed cell before a rebuild had filled a shard's holes from its older generation"},
 	{101537, "the same, while the rebuild waited for a timeout"},
 	{103651, "the checker confused a shard that was rebuilt with holes and a complete one of the same generation on another device"},

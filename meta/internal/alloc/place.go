@@ -42,6 +42,7 @@ func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSe
 	if a.ahead > 0 {
 		held = heldBy(view, v.ID)
 	}
+	shortest := placement.ShardLength(0, view.Cell().ShardLength, a.cmd.ShardLength)
 	var list []state.PlacedSegment
 	for i := range uint64(a.cmd.Count) {
 		if i+a.ahead >= uint64(a.cmd.Count) && !placer.Spares(held) {
@@ -57,10 +58,10 @@ func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSe
 		}
 		devices, geometry, err := placer.PlaceShorter(&req, a.cmd.ShardLength, source)
 		if a.purpose == layout.ForUpkeep && (errs.KindOf(err) == errs.NoSpace || err == nil && geometry.K < v.Geometry.K) {
-			devices, geometry, err = a.fromReserve(placer, &req, source)
+			devices, geometry, err = a.fromReserve(placer, &req, shortest, source)
 		}
 		if a.purpose == layout.ForNeed && errs.KindOf(err) == errs.NoSpace {
-			devices, geometry, err = a.anyway(placer, &req, source)
+			devices, geometry, err = a.anyway(placer, &req, shortest, source)
 		}
 		if err != nil {
 			if len(list) > 0 {
@@ -76,16 +77,16 @@ func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSe
 
 // fromReserve places a segment for relocated blocks in the reserve. It is as short as possible,
 // because the space comes back only when the blocks' old segments are deleted.
-func (a *allocation) fromReserve(placer *placement.Placer, req *placement.Request, source placement.Source) ([]layout.DeviceID, layout.Geometry, error) {
-	req.Purpose, req.ShardLength = a.purpose, max(a.cmd.ShardLength, layout.FirstShardLength)
+func (a *allocation) fromReserve(placer *placement.Placer, req *placement.Request, shortest layout.ShardOffset, source placement.Source) ([]layout.DeviceID, layout.Geometry, error) {
+	req.Purpose, req.ShardLength = a.purpose, shortest
 	return placer.PlaceShorter(req, a.cmd.ShardLength, source)
 }
 
 // anyway places a segment that is needed even though the heartbeats show no space for it. The
 // chunk servers decide.
-func (a *allocation) anyway(placer *placement.Placer, req *placement.Request, source placement.Source) ([]layout.DeviceID, layout.Geometry, error) {
+func (a *allocation) anyway(placer *placement.Placer, req *placement.Request, shortest layout.ShardOffset, source placement.Source) ([]layout.DeviceID, layout.Geometry, error) {
 	if req.Hopeful = true; !a.urgent {
-		req.ShardLength = max(a.cmd.ShardLength, layout.FirstShardLength)
+		req.ShardLength = shortest
 	}
 	return placer.Place(*req, source)
 }
