@@ -75,7 +75,7 @@ func gapsOf(r *report.Result) (names []string) {
 
 // asked tells whether a case runs only when it is asked for, not with all.
 func asked(name string) bool {
-	return strings.HasPrefix(name, "limping-") || strings.HasPrefix(name, "gap-")
+	return slices.ContainsFunc([]string{"limping-", "gap-", "aged-", "large-"}, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
 }
 
 func namesOf(r *report.Result) (names []string) {
@@ -161,12 +161,16 @@ func checkKeys(t *testing.T, r *report.Result) {
 func TestWrongOptionsAreRefused(t *testing.T) {
 	good := bench.Options{Binary: "/nonexistent", Cases: "all", Seconds: 1, Repeat: 1, Clients: 1, Size: 16 << 20, Progress: func(bench.Event) {}}
 	for name, spoil := range map[string]func(*bench.Options){
-		"no time":              func(o *bench.Options) { o.Seconds = 0 },
-		"no run":               func(o *bench.Options) { o.Repeat = 0 },
-		"no client":            func(o *bench.Options) { o.Clients = 0 },
-		"an odd size":          func(o *bench.Options) { o.Size++ },
-		"an unknown case":      func(o *bench.Options) { o.Cases = "seqread-4m,fastread" },
-		"a cell and no volume": func(o *bench.Options) { o.Cell = "127.0.0.1:1" },
+		"no time":                      func(o *bench.Options) { o.Seconds = 0 },
+		"no run":                       func(o *bench.Options) { o.Repeat = 0 },
+		"no client":                    func(o *bench.Options) { o.Clients = 0 },
+		"an odd size":                  func(o *bench.Options) { o.Size++ },
+		"an unknown case":              func(o *bench.Options) { o.Cases = "seqread-4m,fastread" },
+		"an unknown cache mode":        func(o *bench.Options) { o.Cache = "tepid" },
+		"cold reads from memory":       func(o *bench.Options) { o.Cache, o.Dir = bench.Cold, "/dev/shm" },
+		"cold reads of a running cell": func(o *bench.Options) { o.Cache, o.Cell, o.Volume = bench.Cold, "127.0.0.1:1", "v" },
+		"a negative depth":             func(o *bench.Options) { o.Depth = -1 },
+		"a cell and no volume":         func(o *bench.Options) { o.Cell = "127.0.0.1:1" },
 	} {
 		o := good
 		spoil(&o)

@@ -24,6 +24,8 @@
 //
 // B5. The working set, its seed and the order of offsets are the same in each run.
 //
-// B6. Nothing is left behind. Workers and servers are stopped by pid, or by the kernel if this
+// B6. A cold read case fails unless the kernel counted its bytes as read from a block device.
+//
+// B7. Nothing is left behind. Workers and servers are stopped by pid, or by the kernel if this
 // program dies, and a temporary cell's directory is removed.
 package bench

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,72 +12,7 @@ import (
 	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
 	"strake/internal/errs"
-	"strake/internal/vfs"
 )
-
-const (
-	// ceilingShare is a ceiling's time in terms of its case's.
-	ceilingShare = 0.3
-	// shortestCeiling in seconds, unless the case is shorter.
-	shortestCeiling = 0.5
-	maxClients      = 64
-	maxRepeat       = 100
-)
-
-// Options say what to measure and how.
-type Options struct {
-	Binary  string // the strake command
-	Cases   string // names and patterns, comma-separated, or all
-	Seconds float64
-	Least   int // operations that a run has, of all clients together and however long they take; 0: one
-	Repeat  int
-	Clients int
-	Size    int64 // bytes of the working set; multiple of 4 MiB
-	Seed    uint64
-
-	K, M        int    // 0: what the cell gives
-	Chunkds     int    // of a throwaway cell
-	Metas       int    // metadata servers of it; 0: one
-	Dir         string // where a throwaway cell's data goes; empty: the temporary directory
-	Emulate     string // its devices' shape; empty: as they are
-	FIFO        bool   // its chunk servers have no quality of service
-	ShardLength int64  // bytes of its longest shards; 0: the default
-
-	Cell      string // a cell that is there; empty: a throwaway one
-	Volume    string // a volume in it
-	Overwrite bool   // the volume may exist and is overwritten
-
-	Faults   bool   // throughput over time while a server is killed
-	Profile  string // directory of CPU profiles of the clients; empty: none
-	Version  string
-	Commit   string // of the sources; empty: what Go recorded
-	Command  string // for the result, as a shell reads it
-	Progress func(Event)
-}
-
-// Event returns how far a bench is.
-type Event struct {
-	Case    string
-	Run, Of int
-	Figures *report.Figures // of a run that has ended; nil: it begins
-}
-
-// check refuses what can't be measured.
-func (o Options) check() error {
-	const op = "bench"
-	switch {
-	case o.Seconds <= 0 || o.Repeat < 1 || o.Repeat > maxRepeat:
-		return errs.New(errs.InvalidArgument, op, "runs of %g seconds, %d of them: a run takes some time, and there are 1 to %d", o.Seconds, o.Repeat, maxRepeat).WithHint("--seconds 5 --repeat 5")
-	case o.Clients < 1 || o.Clients > maxClients:
-		return errs.New(errs.InvalidArgument, op, "%d clients", o.Clients).WithHint("1 to %d", maxClients)
-	case o.Size < 16*cases.MiB || o.Size%worker.BodyBytes != 0:
-		return errs.New(errs.InvalidArgument, op, "a working set of %d bytes", o.Size).WithHint("--size: a multiple of 4MiB, at least 16MiB")
-	case o.Cell != "" && o.Volume == "":
-		return errs.New(errs.InvalidArgument, op, "no volume named in the cell").WithHint("--volume NAME: the bench writes to it")
-	}
-	_, err := vfs.ParseShape(o.Emulate)
-	return err
-}
 
 // bench is one run of the bench.
 type bench struct {
@@ -88,6 +24,7 @@ type bench struct {
 	gen       uint64
 	filled    map[string]bool // volumes whose working set is written
 	created   []string        // volumes to remove from a cell that was there
+	variant   *readSet        // nil: read cases use the first volume
 	harmed    float64         // share of the read volume's data on the server that is stopped or slow now
 	tag       string          // of the volume that all read; empty: none was made
 	info      client.VolumeInfo
@@ -163,14 +100,18 @@ func (b *bench) all(ctx context.Context) (err error) {
 	if b.far, err = b.launcher.Start(); err != nil {
 		return err
 	}
-	for _, c := range b.plan.Healthy {
-		if err := b.measure(ctx, c, ""); err != nil {
-			return err
-		}
+	if err := b.measureAll(ctx, b.plan.Healthy, ""); err != nil {
+		return err
+	}
+	if err := b.large(ctx); err != nil {
+		return err
+	}
+	if err := b.aged(ctx); err != nil {
+		return err
 	}
 	for _, c := range b.plan.Loose {
 		for range b.Repeat {
-			if _, err := b.ceiling(ctx, c); err != nil {
+			if _, err := b.ceiling(ctx, c.WithDepth(b.Depth)); err != nil {
 				return err
 			}
 		}
@@ -215,10 +156,8 @@ func (b *bench) limping(ctx context.Context) error {
 	}
 	b.harmed = share
 	defer func() { b.harmed = 0 }()
-	for _, c := range b.plan.Limping {
-		if err := b.measure(ctx, c, cases.LimpingPrefix); err != nil {
-			return err
-		}
+	if err := b.measureAll(ctx, b.plan.Limping, cases.LimpingPrefix); err != nil {
+		return err
 	}
 	return b.target.healthy(ctx)
 }
@@ -245,8 +184,13 @@ func (b *bench) degraded(ctx context.Context) error {
 		return err
 	}
 	b.harmed = share
-	for _, c := range b.plan.Degraded {
-		if err := b.measure(ctx, c, cases.DegradedPrefix); err != nil {
+	return b.measureAll(ctx, b.plan.Degraded, cases.DegradedPrefix)
+}
+
+// measureAll measures cases under their names with a prefix.
+func (b *bench) measureAll(ctx context.Context, list []cases.Case, prefix string) error {
+	for _, c := range list {
+		if err := b.measure(ctx, c.WithDepth(b.Depth), prefix); err != nil {
 			return err
 		}
 	}
@@ -257,7 +201,7 @@ func (b *bench) degraded(ctx context.Context) error {
 func (b *bench) measure(ctx context.Context, c cases.Case, prefix string) error {
 	s := &series{outcome: report.Outcome{Name: prefix + c.Name, BlockBytes: c.Block, QueueDepth: c.Depth, Clients: b.clientsOf(c), CeilingCase: cases.CeilingPrefix + c.Name}}
 	if !c.Write {
-		s.outcome.HarmedShare = b.harmed
+		s.outcome.HarmedShare, s.outcome.WorkingSet = b.harmed, b.readSet().size
 	}
 	b.series = append(b.series, s)
 	for i := range b.Repeat {
@@ -329,7 +273,15 @@ func (b *bench) once(ctx context.Context, c cases.Case, name string) (s *sample,
 	if _, err := t.All(ctx, worker.Same(worker.Request{Do: worker.DoWarm})); err != nil {
 		return nil, err
 	}
-	if s, err = b.metered(ctx, c, t); err != nil {
+	stop, err := b.keepCold(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	s, err = b.metered(ctx, c, t)
+	if err = cmp.Or(err, stop()); err != nil {
+		return nil, err
+	}
+	if err := b.verifyCold(c, s.Figures); err != nil {
 		return nil, err
 	}
 	if _, err := t.All(ctx, worker.Same(worker.Request{Do: worker.DoClose})); err != nil {
@@ -342,7 +294,7 @@ func (b *bench) once(ctx context.Context, c cases.Case, name string) (s *sample,
 func (b *bench) metered(ctx context.Context, c cases.Case, t worker.Group) (*sample, error) {
 	meter := b.target.with(t.PIDs())
 	meter.ResetPeaks()
-	begun := b.target.served(ctx)
+	begun, fromDisk := b.target.served(ctx), b.target.deviceBytes()
 	before, err := meter.Read()
 	if err != nil {
 		return nil, err
@@ -366,6 +318,9 @@ func (b *bench) metered(ctx context.Context, c cases.Case, t worker.Group) (*sam
 	s.processors(after.Used(before))
 	s.memory(meter.Peaks())
 	s.OtherCoresBusy = after.OthersBusy(before)
+	if !c.Write {
+		s.FromDisk = report.Ratio(float64(b.target.deviceBytes()-fromDisk), s.Bytes)
+	}
 	if _, err := t.All(ctx, worker.Same(worker.Request{Do: worker.DoSettle})); err != nil {
 		return nil, err
 	}
@@ -375,76 +330,6 @@ func (b *bench) metered(ctx context.Context, c cases.Case, t worker.Group) (*sam
 		s.Verified += float64(r.Blocks)
 	}
 	return s, err
-}
-
-// ceiling runs a case's ceiling once.
-func (b *bench) ceiling(ctx context.Context, c cases.Case) (*sample, error) {
-	clients := b.clientsOf(c)
-	seconds := max(min(b.Seconds, shortestCeiling), b.Seconds*ceilingShare)
-	shape := worker.CeilingOf(c, clients)
-	served, err := b.far.Do(ctx, worker.Request{Do: worker.DoServe, Ceiling: &shape})
-	if err != nil {
-		return nil, err
-	}
-	s, err := b.alone(ctx, b.near, map[string][]int{host.RoleClient: {b.near.PID()}, host.RoleChunkd: {b.far.PID()}},
-		worker.Request{Do: worker.DoExchange, Ceiling: &shape, Address: served.Address, Seconds: seconds})
-	if err != nil {
-		return nil, err
-	}
-	into := b.ceilingSeries(report.Outcome{Name: cases.CeilingPrefix + c.Name, BlockBytes: int64(shape.Message), QueueDepth: c.Depth, Clients: clients})
-	into.samples = append(into.samples, s)
-	return s, nil
-}
-
-// alone has one worker do something and reads the meters around it.
-func (b *bench) alone(ctx context.Context, h *worker.Process, pids map[string][]int, o worker.Request) (*sample, error) {
-	meter := host.Meter{PIDs: pids}
-	meter.ResetPeaks()
-	before, err := meter.Read()
-	if err != nil {
-		return nil, err
-	}
-	r, err := h.Do(ctx, o)
-	if err != nil {
-		return nil, err
-	}
-	after, err := meter.Read()
-	if err != nil {
-		return nil, err
-	}
-	s, err := newSample([]*worker.Measurement{r.Tally})
-	if err != nil {
-		return nil, err
-	}
-	s.processors(after.Used(before))
-	s.memory(meter.Peaks())
-	s.OtherCoresBusy, s.RatioToCeiling = after.OthersBusy(before), 1
-	return s, nil
-}
-
-// ceilingSeries finds or begins the series of a ceiling.
-func (b *bench) ceilingSeries(o report.Outcome) *series {
-	for _, s := range b.ceilings {
-		if s.outcome.Name == o.Name {
-			return s
-		}
-	}
-	o.CeilingCase = o.Name
-	s := &series{outcome: o}
-	b.ceilings = append(b.ceilings, s)
-	return s
-}
-
-// compute runs the ceilings that need no peer.
-func (b *bench) compute(ctx context.Context) error {
-	for _, name := range b.plan.Compute {
-		for range b.Repeat {
-			if _, err := b.computed(ctx, name, min(b.Seconds, shortestCeiling)); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 // geometry is the volume's, else what is asked for, else 4+2.
@@ -470,7 +355,7 @@ func (b *bench) notifyRun(name string, run int, f *report.Figures) {
 func (b *bench) result(before host.Reading, m host.Meter) (*report.Result, error) {
 	r := &report.Result{Faults: b.faults, Gaps: b.gaps, Machine: thisMachine(), Run: b.runInfo()}
 	r.Cell.K, r.Cell.M = b.geometry()
-	r.Cell.Sync, r.Cell.PageCache, r.Cell.Emulated = "fdatasync on flush", "warm", b.Emulate
+	r.Cell.Sync, r.Cell.PageCache, r.Cell.Emulated = "fdatasync on flush", cmp.Or(b.Cache, Warm), b.Emulate
 	if t := b.target; t != nil {
 		r.Cell.ChunkServers, r.Cell.Counted = len(t.servers), t.counted
 		if t.own == nil {

@@ -24,7 +24,7 @@ func (b *bench) jobs(ctx context.Context, c cases.Case) (jobs []*worker.Job, don
 	done = func(context.Context) error { return nil }
 	n := b.clientsOf(c)
 	for i := range n {
-		j := &worker.Job{Cell: b.target.address, Case: c, Size: b.Size, Seed: b.Seed, Client: i, Clients: n, Seconds: b.Seconds, Least: (b.Least + n - 1) / n, Gen: readGen}
+		j := &worker.Job{Cell: b.target.address, Case: c, Size: b.readSet().size, Uncached: b.cold(c), Seed: b.Seed, Client: i, Clients: n, Seconds: b.Seconds, Least: (b.Least + n - 1) / n, Gen: readGen}
 		if c.Write {
 			j.Gen = b.gen + readGen
 			j.Size = b.writeSet(n)
@@ -71,8 +71,8 @@ func (b *bench) volumeName() string {
 
 // readVolume returns the volume that all read, written once.
 func (b *bench) readVolume(ctx context.Context) (string, error) {
-	name := b.volumeName()
-	return name, b.fill(ctx, name, b.Size)
+	set := b.readSet()
+	return set.name, b.fill(ctx, set.name, set.size)
 }
 
 // readTag returns a tag of the volume that all read, made once.
@@ -101,17 +101,23 @@ func (b *bench) fill(ctx context.Context, name string, size int64) error {
 	if err := b.create(ctx, name, size); err != nil {
 		return err
 	}
+	if err := b.prepare(ctx, worker.DoFill, name, size); err != nil {
+		return errs.Wrap(err, "write volume %s", name)
+	}
+	b.filled[name] = true
+	return nil
+}
+
+// prepare has a new worker fill or age a volume.
+func (b *bench) prepare(ctx context.Context, do, volume string, size int64) error {
 	h, err := b.launcher.Start()
 	if err != nil {
 		return err
 	}
 	defer h.Stop()
-	j := worker.Job{Cell: b.target.address, Volume: name, Size: size, Gen: readGen}
-	if _, err := h.Do(ctx, worker.Request{Do: worker.DoFill, Job: &j}); err != nil {
-		return errs.Wrap(err, "write volume %s", name)
-	}
-	b.filled[name] = true
-	return nil
+	j := worker.Job{Cell: b.target.address, Volume: volume, Size: size, Seed: b.Seed, Gen: readGen, Uncached: b.Cache == Cold}
+	_, err = h.Do(ctx, worker.Request{Do: do, Job: &j})
+	return err
 }
 
 // create creates a volume. One that is there is taken only by consent, and is not

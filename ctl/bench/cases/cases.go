@@ -21,6 +21,12 @@ const (
 	CeilingPrefix  = "ceiling-"
 	Hotstart       = "hotstart"
 	hotClients     = 16
+
+	AgedPrefix     = "aged-"      // right after random 4 KiB writes, as many bytes as the volume has
+	AgedIdlePrefix = "aged-idle-" // the same volume after it has been idle
+	LargePrefix    = "large-"     // a working set LargeFactor times as large
+	LargeFactor    = 10
+	DiskPrefix     = CeilingPrefix + "disk-" // a read case on a bare file, with direct I/O
 )
 
 // Case is one kind of load. Its fields cross to the workers as JSON.
@@ -60,13 +66,31 @@ func Healthy() []Case {
 	}
 }
 
+// WithDepth returns the case at another queue depth. A case that has its depth in its name
+// keeps it, and so does every case if depth is 0.
+func (c Case) WithDepth(depth int) Case {
+	if depth > 0 && !strings.Contains(c.Name, "-qd") {
+		c.Depth = depth
+	}
+	return c
+}
+
+// variable reports whether the case also runs on an aged and on a large volume.
+func (c Case) variable() bool {
+	return slices.Contains([]string{"seqread-4m", "randread-128k", "randread-4k-qd32"}, c.Name)
+}
+
+// VariantPrefixes name the cases that repeat a healthy case on another volume.
+func VariantPrefixes() []string { return []string{AgedPrefix, AgedIdlePrefix, LargePrefix} }
+
 // Plan is what one run of the bench does, in order.
 type Plan struct {
-	Healthy, Degraded []Case
-	Limping           []Case
-	Gaps              []string
-	Loose             []Case   // ceilings that are asked for without their case
-	Compute           []string // compute ceilings
+	Healthy, Degraded     []Case
+	Limping               []Case
+	Aged, AgedIdle, Large []Case // each is in Healthy too, for comparison
+	Gaps                  []string
+	Loose                 []Case   // ceilings that are asked for without their case
+	Compute               []string // compute ceilings
 }
 
 // ComputeCeilings are what one core does on bytes in memory.
@@ -109,6 +133,11 @@ func (p *Plan) add(pattern string) (found bool) {
 		if pattern != "all" && matches(CeilingPrefix+c.Name) {
 			p.Loose = with(p.Loose, c)
 		}
+		for prefix, list := range map[string]*[]Case{AgedPrefix: &p.Aged, AgedIdlePrefix: &p.AgedIdle, LargePrefix: &p.Large} {
+			if pattern != "all" && c.variable() && matches(prefix+c.Name) {
+				*list, p.Healthy = with(*list, c), with(p.Healthy, c)
+			}
+		}
 	}
 	for _, name := range gapNames() {
 		if pattern != "all" && matches(name) {
@@ -146,6 +175,13 @@ func Names() (names []string) {
 	for _, prefix := range []string{"", DegradedPrefix, LimpingPrefix, CeilingPrefix} {
 		for _, c := range Healthy() {
 			names = append(names, prefix+c.Name)
+		}
+	}
+	for _, prefix := range VariantPrefixes() {
+		for _, c := range Healthy() {
+			if c.variable() {
+				names = append(names, prefix+c.Name)
+			}
 		}
 	}
 	for _, name := range loneCeilings() {

@@ -56,12 +56,12 @@ func render(p page) ([]byte, error) {
 func (r *Result) facts() [][2]string {
 	return [][2]string{
 		{"geometry", fmt.Sprintf("%d+%d on %d chunk servers", r.Cell.K, r.Cell.M, r.Cell.ChunkServers)},
-		{"durability", r.Cell.Sync + "; page cache " + r.Cell.PageCache},
+		{"durability", r.Cell.Sync + "; cache " + r.Cell.PageCache},
 		{"devices", devicesText(r.Cell.Emulated)},
 		{"working set", fmt.Sprintf("%s, %s for writes, seed %d", BytesText(float64(r.Run.WorkingSet)), BytesText(float64(r.Run.WriteSet)), r.Run.Seed)},
 		{"runs", fmt.Sprintf("%g s each, %d per case", r.Run.Seconds, r.Run.Repeat)},
 		{"machine", fmt.Sprintf("%d cores %s, %d MiB, Linux %s, %s", r.Machine.Cores, r.Machine.Processor, r.Machine.MemoryMiB, r.Machine.Kernel, r.Machine.Go)},
-		{"other load", fmt.Sprintf("%.2f cores kept busy by others while the cases ran", r.Machine.OtherCoresBusy)},
+		{"other load", fmt.Sprintf("%.2f cores used by other processes while the cases ran", r.Machine.OtherCoresBusy)},
 		{"version", strings.TrimSpace(r.Run.Version + " " + r.Run.Commit)},
 		{"at", r.Run.At.Format("2006-01-02 15:04:05 MST")},
 	}

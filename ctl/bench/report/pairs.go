@@ -120,12 +120,12 @@ func (p *Pair) summarize() {
 
 // Text writes the matrix for people.
 func (r *Interference) Text(w io.Writer) {
-	fmt.Fprintf(w, "%d+%d on %d chunk servers, devices %s; %d cores, %.2f of them kept busy by others; %g s a window, %d runs\n",
+	fmt.Fprintf(w, "%d+%d on %d chunk servers, devices %s; %d cores, %.2f used by other processes; %g s per window, %d runs\n",
 		r.Cell.K, r.Cell.M, r.Cell.ChunkServers, devicesText(r.Cell.Emulated), r.Machine.Cores, r.Machine.OtherCoresBusy, r.Run.Seconds, r.Run.Repeat)
 	for _, t := range []struct {
 		title string
 		list  []*Pair
-	}{{"with quality of service", r.Pairs}, {"without", r.Off}, {"control: bare TCP beside the same", r.Control}} {
+	}{{"with quality of service", r.Pairs}, {"without quality of service", r.Off}, {"control: a bare TCP echo under the same loads", r.Control}} {
 		fmt.Fprintf(w, "\n%s\n", t.title)
 		var rows [][]string
 		for _, p := range t.list {
@@ -139,7 +139,7 @@ func (r *Interference) Text(w io.Writer) {
 // devicesText says what devices were measured on.
 func devicesText(shape string) string {
 	if shape == "" {
-		return "as they are"
+		return "not emulated"
 	}
 	return shape
 }

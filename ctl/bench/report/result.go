@@ -69,6 +69,12 @@ type Outcome struct {
 	RateToHealthy float64 `json:"rate_to_healthy,omitempty"`
 	P50ToHealthy  float64 `json:"p50_to_healthy,omitempty"`
 	P99ToHealthy  float64 `json:"p99_to_healthy,omitempty"`
+	// Of an aged-* or large-* case, relative to the same case on the first volume: the rate, and
+	// the CPU time per operation.
+	RateToBase float64 `json:"rate_to_base,omitempty"`
+	CPUToBase  float64 `json:"cpu_to_base,omitempty"`
+	// WorkingSet is how many bytes a read case ranges over.
+	WorkingSet int64 `json:"working_set_bytes,omitempty"`
 	// HarmedShare is the stopped or slow server's share of the data of the volume read.
 	HarmedShare float64 `json:"harmed_data_share,omitempty"`
 
@@ -91,12 +97,13 @@ type Figures struct {
 	P999           float64 `json:"p999_us"`
 	Worst          float64 `json:"max_us"`
 	RatioToCeiling float64 `json:"ratio_to_ceiling"`
-	RatioToDisk    float64 `json:"ratio_to_disk"` // of a sequential write: to what the cell's disk takes of data and parity, past the page cache; 0: not measured
+	RatioToDisk    float64 `json:"ratio_to_disk"` // to direct I/O on the cell's disk, for a cold read or a sequential write (with its parity); 0: not measured
 	CPUPerGiB      float64 `json:"cpu_s_per_gib"`
 	CPUPerOp       float64 `json:"cpu_us_per_op"`
-	Copied         float64 `json:"copied_bytes_per_byte"` // by the client, between socket and caller
-	Device         float64 `json:"device_bytes_per_byte"` // written per byte written, or read per byte read
-	PeakMemory     float64 `json:"peak_rss_mib"`          // all processes
+	Copied         float64 `json:"copied_bytes_per_byte"`    // by the client, between socket and caller
+	Device         float64 `json:"device_bytes_per_byte"`    // written per byte written, or read per byte read
+	FromDisk       float64 `json:"disk_read_bytes_per_byte"` // of a read: what the kernel read from block devices for the chunk servers
+	PeakMemory     float64 `json:"peak_rss_mib"`             // all processes
 	DegradedReads  float64 `json:"degraded_reads"`
 	HedgedReads    float64 `json:"hedged_reads"`
 	ExtraRequests  float64 `json:"extra_requests_per_request"` // for what other shards should have given, over all others
@@ -121,7 +128,7 @@ type Figures struct {
 // fields lists pointers to all figures, in one order.
 func (f *Figures) fields() []*float64 {
 	return []*float64{&f.Bytes, &f.Ops, &f.Seconds, &f.MiBPerS, &f.IOPS, &f.P50, &f.P90, &f.P99, &f.P999, &f.Worst,
-		&f.RatioToCeiling, &f.RatioToDisk, &f.CPUPerGiB, &f.CPUPerOp, &f.Copied, &f.Device, &f.PeakMemory, &f.DegradedReads, &f.HedgedReads, &f.ExtraRequests, &f.ExtraBytes, &f.RatioToOne,
+		&f.RatioToCeiling, &f.RatioToDisk, &f.CPUPerGiB, &f.CPUPerOp, &f.Copied, &f.Device, &f.FromDisk, &f.PeakMemory, &f.DegradedReads, &f.HedgedReads, &f.ExtraRequests, &f.ExtraBytes, &f.RatioToOne,
 		&f.ClientCPU, &f.ChunkdCPU, &f.MetaCPU, &f.ClientMemory, &f.ChunkdMemory, &f.Allocations, &f.SystemCalls, &f.ChunkdAllocs, &f.ChunkdCalls, &f.ChunkdCopied,
 		&f.SlowestToMean, &f.OtherCoresBusy, &f.Verified}
 }
@@ -151,7 +158,7 @@ func Summarize[F any, P figuresOf[F]](runs []F) (median, least, greatest F) {
 	return median, least, greatest
 }
 
-// Compare sets what cases with a server stopped or slow are to those without.
+// Compare relates each degraded, limping, aged and large case to its plain case.
 func (r *Result) Compare() {
 	well := map[string]*Outcome{}
 	for i := range r.Cases {
@@ -163,6 +170,12 @@ func (r *Result) Compare() {
 			name, ok := strings.CutPrefix(c.Name, prefix)
 			if h := well[name]; ok && h != nil {
 				c.RateToHealthy, c.P50ToHealthy, c.P99ToHealthy = Rounded(Ratio(c.MiBPerS, h.MiBPerS)), Rounded(Ratio(c.P50, h.P50)), Rounded(Ratio(c.P99, h.P99))
+			}
+		}
+		for _, prefix := range cases.VariantPrefixes() {
+			name, ok := strings.CutPrefix(c.Name, prefix)
+			if base := well[name]; ok && base != nil {
+				c.RateToBase, c.CPUToBase = Rounded(Ratio(c.MiBPerS, base.MiBPerS)), Rounded(Ratio(c.CPUPerOp, base.CPUPerOp))
 			}
 		}
 	}

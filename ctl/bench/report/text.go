@@ -15,34 +15,32 @@ func (r *Result) Text(w io.Writer) {
 	var rates, costs [][]string
 	for _, c := range r.Cases {
 		rates = append(rates, []string{c.Name, strconv.Itoa(c.Clients), BytesText(c.Bytes), fmt.Sprintf("%.1f", c.MiBPerS), fmt.Sprintf("%.0f", c.IOPS),
-			micros(c.P50), micros(c.P99), micros(c.P999), micros(c.Worst), fmt.Sprintf("%.2f", c.RatioToCeiling),
+			micros(c.P50), micros(c.P99), micros(c.P999), micros(c.Worst), fmt.Sprintf("%.2f", c.RatioToCeiling), ratioText(c.RatioToDisk),
 			fmt.Sprintf("%.2f", c.CPUPerGiB), fmt.Sprintf("%.0f", c.CPUPerOp), fmt.Sprintf("%.2f", c.OtherCoresBusy)})
 		if !strings.HasPrefix(c.Name, cases.CeilingPrefix) {
 			costs = append(costs, []string{c.Name, fmt.Sprintf("%.0f", c.ClientCPU), fmt.Sprintf("%.0f", c.ChunkdCPU), fmt.Sprintf("%.0f", c.MetaCPU),
-				fmt.Sprintf("%.1f", c.Allocations), fmt.Sprintf("%.1f", c.SystemCalls), fmt.Sprintf("%.2f", c.Copied), fmt.Sprintf("%.1f", c.ChunkdAllocs), fmt.Sprintf("%.1f", c.ChunkdCalls), fmt.Sprintf("%.2f", c.ChunkdCopied), fmt.Sprintf("%.2f", c.Device),
+				fmt.Sprintf("%.1f", c.Allocations), fmt.Sprintf("%.1f", c.SystemCalls), fmt.Sprintf("%.2f", c.Copied), fmt.Sprintf("%.1f", c.ChunkdAllocs), fmt.Sprintf("%.1f", c.ChunkdCalls), fmt.Sprintf("%.2f", c.ChunkdCopied), fmt.Sprintf("%.2f", c.Device), ratioText(c.FromDisk),
 				fmt.Sprintf("%.2f", c.degraded()), fmt.Sprintf("%.0f", c.HedgedReads), fmt.Sprintf("%.3f", c.ExtraRequests), fmt.Sprintf("%.3f", c.ExtraBytes), fmt.Sprintf("%.0f", c.ClientMemory),
 				fmt.Sprintf("%.0f", c.ChunkdMemory), fmt.Sprintf("%.0f", c.PeakMemory), fmt.Sprintf("%.2f", c.SlowestToMean)})
 		}
 	}
 	if len(rates) > 0 {
-		columns(w, "CASE,CLIENTS,BYTES,MiB/s,IOPS,p50 us,p99 us,p99.9 us,max us,OF CEILING,CPU s/GiB,CPU us/op,OTHERS BUSY", rates)
+		columns(w, "CASE,CLIENTS,BYTES,MiB/s,IOPS,p50 us,p99 us,p99.9 us,max us,VS TCP,VS DISK,CPU s/GiB,CPU us/op,OTHER LOAD (CORES)", rates)
 	}
 	if len(costs) > 0 {
 		fmt.Fprintln(w)
-		columns(w, "CASE,CLIENT us/op,CHUNKD us/op,META us/op,ALLOCS/op,SYSCALLS/op,COPIED B/B,CHUNKD ALLOCS/op,CHUNKD SYSCALLS/op,CHUNKD COPIED B/B,DEVICE B/B,DEGRADED/op,HEDGED,EXTRA REQ/REQ,EXTRA B/B,CLIENT MiB,CHUNKD MiB,ALL MiB,SLOWEST/MEAN", costs)
+		columns(w, "CASE,CLIENT us/op,CHUNKD us/op,META us/op,ALLOCS/op,SYSCALLS/op,COPIED B/B,CHUNKD ALLOCS/op,CHUNKD SYSCALLS/op,CHUNKD COPIED B/B,DEVICE B/B,DISK READ B/B,DEGRADED/op,HEDGED,EXTRA REQ/REQ,EXTRA B/B,CLIENT MiB,CHUNKD MiB,TOTAL MiB,SLOWEST/MEAN", costs)
 	}
 	r.gapsText(w)
 	for _, c := range r.Cases {
-		if c.RatioToDisk > 0 {
-			fmt.Fprintf(w, "\n%s has %.2f of the rate at which its disk takes data and parity past the page cache (%s%s)\n", c.Name, c.RatioToDisk, cases.CeilingPrefix, cases.DiskWrite)
+		if c.RateToBase > 0 {
+			fmt.Fprintf(w, "\n%s: %.2f of the rate and %.2f times the CPU time per operation of a fresh %s volume\n", c.Name, c.RateToBase, c.CPUToBase, BytesText(float64(r.Run.WorkingSet)))
 		}
-	}
-	for _, c := range r.Cases {
 		if c.HarmedShare > 0 {
 			fmt.Fprintf(w, "\n%s: the server that is stopped or slow holds %.2f of the data; %.2f of the reads were degraded\n", c.Name, c.HarmedShare, c.degraded())
 		}
 		if c.RateToHealthy > 0 {
-			fmt.Fprintf(w, "\n%s has %.2f of the rate, %.1f times the p50 and %.1f times the p99 that it has with all servers well\n", c.Name, c.RateToHealthy, c.P50ToHealthy, c.P99ToHealthy)
+			fmt.Fprintf(w, "\n%s: %.2f of the rate, %.1f times the p50 and %.1f times the p99 of a healthy cell\n", c.Name, c.RateToHealthy, c.P50ToHealthy, c.P99ToHealthy)
 		}
 		if c.RatioToOne > 0 {
 			fmt.Fprintf(w, "\n%s: %d clients together have %.2f of the rate of one, the slowest %.2f of their mean\n", c.Name, c.Clients, c.RatioToOne, c.SlowestToMean)
@@ -53,7 +51,7 @@ func (r *Result) Text(w io.Writer) {
 	}
 }
 
-// gapsText writes what faults cost, each figure beside its bar.
+// gapsText writes what faults cost, each figure beside its target.
 func (r *Result) gapsText(w io.Writer) {
 	if len(r.Gaps) == 0 {
 		return
@@ -73,7 +71,15 @@ func (r *Result) gapsText(w io.Writer) {
 	if len(r.Cases) > 0 {
 		fmt.Fprintln(w)
 	}
-	columns(w, "FAULT,TIMES,LONGEST ms WITHOUT A WRITE,OF IT THE MACHINE,MEDIAN,BAR,LONGEST READ ms,OF IT THE MACHINE,MEDIAN,BAR,ms UNTIL BACK,MEDIAN,BAR", rows)
+	columns(w, "FAULT,RUNS,WORST WRITE STALL ms,HOST STALL,MEDIAN,TARGET,WORST READ ms,HOST STALL,MEDIAN,TARGET,WORST RECOVERY ms,MEDIAN,TARGET", rows)
+}
+
+// ratioText formats a ratio that is 0 where it was not measured.
+func ratioText(v float64) string {
+	if v == 0 {
+		return "-"
+	}
+	return fmt.Sprintf("%.2f", v)
 }
 
 func millis(v float64) string {
@@ -105,15 +111,15 @@ func micros(v float64) string { return fmt.Sprintf("%.0f", v) }
 
 // headline says in one line what was measured, how and beside what.
 func (r *Result) headline() string {
-	devices := "devices as they are"
+	devices := "real devices"
 	if r.Cell.Emulated != "" {
 		devices = "emulated devices " + r.Cell.Emulated
 	}
 	busy := ""
 	if len(r.Cases) > 0 { // else nobody looked
-		busy = fmt.Sprintf(", %.2f of them kept busy by others", r.Machine.OtherCoresBusy)
+		busy = fmt.Sprintf(", %.2f used by other processes", r.Machine.OtherCoresBusy)
 	}
-	return fmt.Sprintf("%d+%d on %d chunk servers, %s, page cache %s, %s; %d cores%s; working set %s, %s for writes, seed %d; %g s a run, %d runs",
+	return fmt.Sprintf("%d+%d on %d chunk servers, %s, cache %s, %s; %d cores%s; working set %s, %s for writes, seed %d; %g s per run, %d runs",
 		r.Cell.K, r.Cell.M, r.Cell.ChunkServers, r.Cell.Sync, r.Cell.PageCache, devices,
 		r.Machine.Cores, busy, BytesText(float64(r.Run.WorkingSet)), BytesText(float64(r.Run.WriteSet)), r.Run.Seed, r.Run.Seconds, r.Run.Repeat)
 }
@@ -140,7 +146,7 @@ func (r *Result) remarks() []string {
 		if n > namedBusy {
 			busy = append(busy[:namedBusy], fmt.Sprintf("%d more", n-namedBusy))
 		}
-		notes = append(notes[:len(notes):len(notes)], "others kept cores busy: rates are too low and latencies too high in "+strings.Join(busy, ", "))
+		notes = append(notes[:len(notes):len(notes)], "other processes used the CPU: rates are too low and latencies too high in "+strings.Join(busy, ", "))
 	}
 	for _, c := range r.Cases {
 		if strings.HasPrefix(c.Name, cases.DegradedPrefix) && !strings.Contains(c.Name, "write") && c.degraded() < hardlyDegraded {

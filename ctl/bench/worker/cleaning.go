@@ -20,7 +20,7 @@ func (l *load) clean(ctx context.Context, r *recorder, seconds float64) error {
 	defer cancel()
 	s := l.slot(r, 0)
 	for ctx.Err() == nil {
-		if err := s.dirty(ctx); err != nil {
+		if err := s.overwrite(ctx, l.job.Size/l.job.Case.Block/dirtied); err != nil {
 			return unlessOver(ctx, err)
 		}
 		began := time.Now()
@@ -33,10 +33,10 @@ func (l *load) clean(ctx context.Context, r *recorder, seconds float64) error {
 	return nil
 }
 
-// dirty overwrites blocks until enough of the working set is garbage.
-func (s *slotLoad) dirty(ctx context.Context) error {
+// overwrite issues n writes at the case's queue depth, and flushes them.
+func (s *slotLoad) overwrite(ctx context.Context, n int64) error {
 	var under []*client.Completion
-	for range s.job.Size / s.job.Case.Block / dirtied {
+	for range n {
 		off, p := s.place()
 		s.content.fill(p, off, s.job.Gen)
 		if under = append(under, s.volume.WriteAsync(p, off)); len(under) <= s.job.Case.Depth {

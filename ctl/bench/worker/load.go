@@ -14,6 +14,7 @@ import (
 	"strake/ctl/bench/cases"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/vfs"
 )
 
 const (
@@ -27,17 +28,18 @@ const (
 
 // Job is a load on a volume, as the workers get it.
 type Job struct {
-	Cell    string
-	Volume  string
-	Case    cases.Case
-	Size    int64 // bytes of the working set, from the volume's begin
-	Seed    uint64
-	Client  int // this worker's number
-	Clients int
-	Seconds float64
-	Least   int    // operations that a run has, however long they take; 0: one
-	Gen     uint64 // of the blocks that are read or written
-	Profile string // path of a CPU profile of the run; empty: none
+	Cell     string
+	Volume   string
+	Case     cases.Case
+	Size     int64 // bytes of the working set, from the volume's begin
+	Seed     uint64
+	Client   int // this worker's number
+	Clients  int
+	Seconds  float64
+	Least    int    // operations that a run has, however long they take; 0: one
+	Gen      uint64 // of the blocks that are read or written
+	Uncached bool   // reads visit every block before they repeat one, and a fill does not warm the caches
+	Profile  string // path of a CPU profile of the run; empty: none
 }
 
 // load makes a job's load. One run at a time.
@@ -50,6 +52,7 @@ type load struct {
 	volume   *client.Volume
 	buffers  [][]byte     // by slot
 	randoms  []*rand.Rand // by slot; they go on from run to run, or each would find the last one's blocks cached
+	next     atomic.Int64 // number of the next operation, where the order is fixed
 	written  []int64      // offsets of the last run's writes, a sample
 }
 
@@ -66,16 +69,23 @@ func newLoad(ctx context.Context, j Job) (*load, error) {
 // newLoadIn is newLoad through a connection that is there.
 func newLoadIn(ctx context.Context, j Job, cell *client.Cell, counters func() client.TransportCounters) (l *load, err error) {
 	l = &load{job: j, content: newContent(), cell: cell, counters: counters}
-	for slot := range j.Case.Depth {
-		buf := make([]byte, j.Case.Block)
-		l.content.fill(buf, 0, 0) // so that the kernel finds its pages before the clock runs
-		l.buffers = append(l.buffers, buf)
-		l.randoms = append(l.randoms, rand.New(rand.NewPCG(j.Seed, uint64(j.Client)<<16|uint64(slot))))
-	}
+	l.allocate()
 	if !j.Case.Cold {
 		err = l.open(ctx)
 	}
 	return l, err
+}
+
+// allocate gives each slot its buffer and its random source.
+func (l *load) allocate() {
+	j := l.job
+	l.next.Store(l.firstOperation())
+	for slot := range j.Case.Depth {
+		buf := vfs.AlignedBytes(int(j.Case.Block))
+		l.content.fill(buf, 0, 0) // so that the kernel finds its pages before the clock runs
+		l.buffers = append(l.buffers, buf)
+		l.randoms = append(l.randoms, rand.New(rand.NewPCG(j.Seed, uint64(j.Client)<<16|uint64(slot))))
+	}
 }
 
 // shared makes a load that goes through this one's connections.
@@ -183,11 +193,11 @@ func (l *load) slots(ctx context.Context, r *recorder, seconds float64, least in
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	due := newStarts(r.begin, seconds, l.job.Case.Rate, least)
-	next := &atomic.Int64{}
-	next.Store(l.firstOperation())
+	if !l.job.Uncached {
+		l.next.Store(l.firstOperation())
+	}
 	for slot := range l.job.Case.Depth {
 		s := l.slot(r, slot)
-		s.next = next
 		group.Go(func() error { return due.each(ctx, r, s.operate) })
 	}
 	return group.Wait()
@@ -195,7 +205,7 @@ func (l *load) slots(ctx context.Context, r *recorder, seconds float64, least in
 
 // slot returns one slot of the queue depth, which draws places of its own.
 func (l *load) slot(r *recorder, n int) *slotLoad {
-	return &slotLoad{load: l, buf: l.buffers[n], recorder: r, next: &atomic.Int64{}, random: l.randoms[n]}
+	return &slotLoad{load: l, buf: l.buffers[n], recorder: r, random: l.randoms[n]}
 }
 
 // firstOperation spreads the clients of a sequential read over the working set;
@@ -212,7 +222,6 @@ type slotLoad struct {
 	*load
 	buf      []byte
 	recorder *recorder
-	next     *atomic.Int64
 	random   *rand.Rand
 	ops      int
 }
@@ -222,6 +231,9 @@ func (s *slotLoad) place() (off int64, p []byte) {
 	c, n := s.job.Case, s.job.Case.Block
 	if c.Smallest > 0 {
 		n = c.Smallest + s.random.Int64N((c.Block-c.Smallest)/layout.BlockSize+1)*layout.BlockSize
+	}
+	if c.Random && s.job.Uncached {
+		return shuffled(s.next.Add(1)-1, s.job.Size/c.Block, s.job.Seed) * c.Block, s.buf[:n]
 	}
 	if c.Random {
 		step := min(c.Block, layout.BlockSize)
@@ -325,8 +337,8 @@ func (l *load) check(ctx context.Context) (blocks int64, err error) {
 	return blocks, nil
 }
 
-// fill writes the whole working set once, makes it durable, and reads it back:
-// large writes pass the page cache by, and reads are measured with a warm one.
+// fill writes the whole working set once and makes it durable. Unless the job is uncached it
+// then reads it back twice: large writes bypass the caches, which keep a block on its second read.
 func fill(ctx context.Context, j Job) (err error) {
 	j.Case = cases.Case{Block: BodyBytes, Depth: 4, Write: true}
 	l, err := newLoad(ctx, j)
@@ -355,7 +367,10 @@ func fill(ctx context.Context, j Job) (err error) {
 			return err
 		}
 	}
-	if err := l.volume.Flush(ctx); err != nil {
+	if err := l.volume.Flush(ctx); err != nil || j.Uncached {
+		return err
+	}
+	if err := l.readBack(ctx); err != nil {
 		return err
 	}
 	return l.readBack(ctx)

@@ -19,6 +19,7 @@ const CloseTimeout = 20 * time.Second
 // Kinds of request, in the order in which a run sends them.
 const (
 	DoFill     = "fill"     // write a volume once
+	DoAge      = "age"      // overwrite it at random
 	DoOpen     = "open"     // take a job
 	DoWarm     = "warm"     // run it unmeasured
 	DoRun      = "run"      // run it
@@ -28,6 +29,7 @@ const (
 	DoServe    = "serve"    // be the far side of a ceiling
 	DoExchange = "exchange" // be its near side
 	DoCompute  = "compute"  // measure what one core does in memory
+	DoReadDisk = "readdisk" // run a job's reads on a bare file
 	DoEcho     = "echo"     // be its near side at a rate, one message at a time
 	DoBeside   = "beside"   // take a second job, that goes through the first one's connections
 	DoBegin    = "begin"    // begin it
@@ -38,13 +40,13 @@ const (
 // Request is one line of JSON to a worker.
 type Request struct {
 	Do      string
-	Job     *Job     `json:",omitempty"` // fill, open, beside, note
+	Job     *Job     `json:",omitempty"` // fill, age, open, readdisk, beside, note
 	Seconds float64  `json:",omitempty"` // run, begin, exchange, echo, compute
 	Gen     uint64   `json:",omitempty"` // run: of the blocks it writes
 	Ceiling *Ceiling `json:",omitempty"` // serve, exchange, echo
 	Address string   `json:",omitempty"` // exchange, echo
 	Name    string   `json:",omitempty"` // compute
-	Dir     string   `json:",omitempty"` // compute: where files may go
+	Dir     string   `json:",omitempty"` // compute, readdisk: where files may go
 	Rate    float64  `json:",omitempty"` // echo: messages a second
 	K, M    int      `json:",omitempty"` // compute
 	Notes   string   `json:",omitempty"` // note: path of the file
@@ -100,6 +102,10 @@ func (w *worker) do(ctx context.Context, o Request) (r Reply, err error) {
 	switch o.Do {
 	case DoFill:
 		err = fill(ctx, *o.Job)
+	case DoAge:
+		err = age(ctx, *o.Job)
+	case DoReadDisk:
+		r.Tally, err = readDisk(ctx, o.Dir, *o.Job)
 	case DoOpen:
 		w.load, err = newLoad(ctx, *o.Job)
 	case DoWarm:

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -21,6 +22,8 @@ const (
 	benchSize = cli.Size(512 << 20) // of the working set
 	benchSeed = 1
 
+	cacheUsage = "where reads come from: cold (the disk, verified) or warm (the servers' caches)"
+
 	// plainInShell are the characters that mean nothing to a shell.
 	plainInShell = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_=+,./:@%"
 )
@@ -35,9 +38,14 @@ servers, each a local process, is started and removed at the end. Each case runs
 after its ceiling, a baseline of bare TCP between two processes: on a busy machine the
 ratio is more reliable than the rate. CPU time is the total of all processes.
 
+With --cache cold, reads bypass the servers' caches, the kernel's counters must confirm that
+they came from the disk, and each case is also compared with direct reads of a bare file.
+
 --list prints the case names. --case takes names and patterns such as 'randread-*'.
-The default, all, runs every case but limping-* and gap-*, which slow down or kill a server.`,
+The default, all, leaves out the slow cases: limping-* and gap-* slow down or kill a server,
+aged-* read a volume after random overwrites, and large-* read ten times --size.`,
 		Example: "  strake bench --case seqread-4m --seconds 5\n  strake bench --case 'randread-*,degraded-randread-*' --repeat 5 -o json\n" +
+			"  strake bench --cache cold --dir /mnt/nvme --size 1GiB --case 'seqread-4m,aged-*seqread-4m'\n" +
 			"  strake bench --case seqread-4m --clients 16\n  strake bench --cell 10.0.0.1:7400 --volume bench --case all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if list {
@@ -52,6 +60,7 @@ The default, all, runs every case but limping-* and gap-*, which slow down or ki
 		},
 	}
 	benchFlags(c, &o)
+	c.Flags().StringVar(&o.Cache, "cache", bench.Warm, cacheUsage)
 	c.Flags().BoolVar(&list, "list", false, "list the cases without running them")
 	c.AddCommand(a.benchReport(), a.benchInterference(), a.benchRebuild(), a.benchTrain(), a.benchCheckpoint(), a.benchWorker())
 	return c
@@ -60,10 +69,12 @@ The default, all, runs every case but limping-* and gap-*, which slow down or ki
 // benchFlags are the flags that the bench and its report share.
 func benchFlags(c *cobra.Command, o *bench.Options) {
 	f := c.Flags()
-	f.StringVar(&o.Cases, "case", "all", "names and patterns, comma-separated (see strake bench --list), or all: every case but limping-* and gap-*")
+	f.StringVar(&o.Cases, "case", "all", "names and patterns, comma-separated (see strake bench --list), or all: every case but limping-*, gap-*, aged-* and large-*")
 	f.Float64Var(&o.Seconds, "seconds", 5, "duration of each run of a case")
 	f.IntVar(&o.Repeat, "repeat", 1, "runs per case; results show the median, minimum and maximum")
 	f.IntVar(&o.Clients, "clients", 1, "number of concurrent client processes")
+	f.IntVar(&o.Depth, "depth", 0, "queue depth of the cases that have none in their name (default: each case's own)")
+	f.DurationVar(&o.Idle, "idle", time.Minute, "how long the aged volume is idle before the aged-idle-* cases")
 	bytes := benchSize
 	f.Var(&bytes, "size", "working set for reads, written once beforehand; writes use half of it")
 	f.Uint64Var(&o.Seed, "seed", benchSeed, "random seed for the order of offsets")
@@ -85,6 +96,7 @@ func (a *app) bench(cmd *cobra.Command, o bench.Options) (*report.Result, error)
 	if err := a.benchOptions(cmd, &o); err != nil {
 		return nil, err
 	}
+	o.Cache = strings.ToLower(strings.TrimSpace(o.Cache))
 	r, err := bench.Run(cmd.Context(), o)
 	return r, cli.InvalidAsUsage(err)
 }

@@ -22,7 +22,10 @@ func (a *app) benchReport() *cobra.Command {
 		Long: `Run all cases, and measure throughput over time while a chunk server is killed and restarted
 (four times --seconds, for two cases). Write a self-contained DIR/report.html and the results
 as DIR/bench.json. With --from, plot earlier results of strake bench or strake bench
-interference instead.`,
+interference instead.
+
+Reads are cold by default. They are warm if --cell names a running cell, or if the data
+directory is in memory.`,
 		Example: "  strake bench report out --seconds 5 --repeat 5\n  strake bench report out --from bench.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, err := a.report(cmd, o, args[0], from)
@@ -33,6 +36,7 @@ interference instead.`,
 		},
 	}
 	benchFlags(c, &o)
+	c.Flags().StringVar(&o.Cache, "cache", bench.Cold, cacheUsage)
 	c.Flags().StringVar(&from, "from", "", "plot this output of strake bench [interference] -o json instead of measuring")
 	return c
 }
@@ -41,6 +45,9 @@ interference instead.`,
 func (a *app) report(cmd *cobra.Command, o bench.Options, dir, from string) (string, error) {
 	if from == "" {
 		o.Faults = !cmd.Flags().Changed("cell")
+		if !cmd.Flags().Changed("cache") && (cmd.Flags().Changed("cell") || bench.InMemory(o.Dir)) {
+			o.Cache = bench.Warm
+		}
 		r, err := a.bench(cmd, o)
 		if err != nil {
 			return "", err

@@ -1,0 +1,140 @@
+package bench
+
+import (
+	"context"
+
+	"strake/ctl/bench/cases"
+	"strake/ctl/bench/host"
+	"strake/ctl/bench/report"
+	"strake/ctl/bench/worker"
+)
+
+const (
+	// ceilingShare is a ceiling's time in terms of its case's.
+	ceilingShare = 0.3
+	// shortestCeiling in seconds, unless the case is shorter.
+	shortestCeiling = 0.5
+)
+
+// ceiling runs a case's ceiling once.
+func (b *bench) ceiling(ctx context.Context, c cases.Case) (*sample, error) {
+	clients := b.clientsOf(c)
+	shape := worker.CeilingOf(c, clients)
+	served, err := b.far.Do(ctx, worker.Request{Do: worker.DoServe, Ceiling: &shape})
+	if err != nil {
+		return nil, err
+	}
+	s, err := b.alone(ctx, b.near, map[string][]int{host.RoleClient: {b.near.PID()}, host.RoleChunkd: {b.far.PID()}},
+		worker.Request{Do: worker.DoExchange, Ceiling: &shape, Address: served.Address, Seconds: b.ceilingSeconds()})
+	if err != nil {
+		return nil, err
+	}
+	into := b.ceilingSeries(report.Outcome{Name: cases.CeilingPrefix + c.Name, BlockBytes: int64(shape.Message), QueueDepth: c.Depth, Clients: clients})
+	into.samples = append(into.samples, s)
+	return s, nil
+}
+
+// ceilingSeconds is how long the ceiling of a case runs.
+func (b *bench) ceilingSeconds() float64 {
+	return max(min(b.Seconds, shortestCeiling), b.Seconds*ceilingShare)
+}
+
+// alone has one worker do something and reads the meters around it.
+func (b *bench) alone(ctx context.Context, h *worker.Process, pids map[string][]int, o worker.Request) (*sample, error) {
+	meter := host.Meter{PIDs: pids}
+	meter.ResetPeaks()
+	before, err := meter.Read()
+	if err != nil {
+		return nil, err
+	}
+	r, err := h.Do(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	after, err := meter.Read()
+	if err != nil {
+		return nil, err
+	}
+	s, err := newSample([]*worker.Measurement{r.Tally})
+	if err != nil {
+		return nil, err
+	}
+	s.processors(after.Used(before))
+	s.memory(meter.Peaks())
+	s.OtherCoresBusy, s.RatioToCeiling = after.OthersBusy(before), 1
+	return s, nil
+}
+
+// ceilingSeries finds or begins the series of a ceiling.
+func (b *bench) ceilingSeries(o report.Outcome) *series {
+	for _, s := range b.ceilings {
+		if s.outcome.Name == o.Name {
+			return s
+		}
+	}
+	o.CeilingCase = o.Name
+	s := &series{outcome: o}
+	b.ceilings = append(b.ceilings, s)
+	return s
+}
+
+// compute runs the ceilings that need no peer.
+func (b *bench) compute(ctx context.Context) error {
+	for _, name := range b.plan.Compute {
+		for range b.Repeat {
+			if _, err := b.computed(ctx, name, min(b.Seconds, shortestCeiling)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// disk runs the ceiling that the disk sets, where the disk is known and bare.
+func (b *bench) disk(ctx context.Context, c cases.Case) (*sample, error) {
+	switch {
+	case b.target.own == nil || b.Emulate != "":
+		return nil, nil
+	case b.cold(c):
+		return b.diskReads(ctx, c)
+	case c.Write && !c.Random:
+		return b.computed(ctx, cases.DiskWrite, b.ceilingSeconds())
+	}
+	return nil, nil
+}
+
+// diskReads runs a case's reads once on a bare file in the cell's directory.
+func (b *bench) diskReads(ctx context.Context, c cases.Case) (*sample, error) {
+	outcome := report.Outcome{Name: cases.DiskPrefix + c.Name, BlockBytes: c.Block, QueueDepth: c.Depth, Clients: b.clientsOf(c)}
+	c.Depth *= outcome.Clients
+	j := worker.Job{Case: c, Size: b.Size, Seed: b.Seed, Uncached: true}
+	request := worker.Request{Do: worker.DoReadDisk, Dir: b.target.dir, Job: &j}
+	if _, err := b.near.Do(ctx, request); err != nil { // writes the file, outside the measurement
+		return nil, err
+	}
+	j.Seconds = b.ceilingSeconds()
+	s, err := b.alone(ctx, b.near, map[string][]int{host.RoleClient: {b.near.PID()}}, request)
+	if err != nil {
+		return nil, err
+	}
+	into := b.ceilingSeries(outcome)
+	into.samples = append(into.samples, s)
+	return s, nil
+}
+
+// computed runs a ceiling that needs no peer once.
+func (b *bench) computed(ctx context.Context, name string, seconds float64) (*sample, error) {
+	k, m := b.geometry()
+	dir := b.Dir
+	if b.target != nil && b.target.own != nil {
+		dir = b.target.dir
+	}
+	s, err := b.alone(ctx, b.near, map[string][]int{host.RoleClient: {b.near.PID()}},
+		worker.Request{Do: worker.DoCompute, Name: name, Dir: dir, K: k, M: m, Seconds: seconds})
+	if err != nil {
+		return nil, err
+	}
+	into := b.ceilingSeries(report.Outcome{Name: cases.CeilingPrefix + name, BlockBytes: cases.MiB, QueueDepth: 1, Clients: 1})
+	into.samples = append(into.samples, s)
+	return s, nil
+}

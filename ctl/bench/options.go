@@ -1,0 +1,81 @@
+package bench
+
+import (
+	"time"
+
+	"strake/ctl/bench/cases"
+	"strake/ctl/bench/report"
+	"strake/ctl/bench/worker"
+	"strake/internal/errs"
+	"strake/internal/vfs"
+)
+
+const (
+	maxClients = 64
+	maxRepeat  = 100
+	maxDepth   = 256
+)
+
+// Options say what to measure and how.
+type Options struct {
+	Binary  string // the strake command
+	Cases   string // names and patterns, comma-separated, or all
+	Seconds float64
+	Least   int // operations that a run has, of all clients together and however long they take; 0: one
+	Repeat  int
+	Clients int
+	Size    int64 // bytes of the working set; multiple of 4 MiB
+	Seed    uint64
+	Cache   string        // Warm or Cold; empty: Warm
+	Depth   int           // queue depth of the cases that have none in their name; 0: their own
+	Idle    time.Duration // how long the aged volume rests before the aged-idle cases
+
+	K, M        int    // 0: what the cell gives
+	Chunkds     int    // of a throwaway cell
+	Metas       int    // metadata servers of it; 0: one
+	Dir         string // where a throwaway cell's data goes; empty: the temporary directory
+	Emulate     string // its devices' shape; empty: as they are
+	FIFO        bool   // its chunk servers have no quality of service
+	ShardLength int64  // bytes of its longest shards; 0: the default
+
+	Cell      string // a cell that is there; empty: a throwaway one
+	Volume    string // a volume in it
+	Overwrite bool   // the volume may exist and is overwritten
+
+	Faults   bool   // throughput over time while a server is killed
+	Profile  string // directory of CPU profiles of the clients; empty: none
+	Version  string
+	Commit   string // of the sources; empty: what Go recorded
+	Command  string // for the result, as a shell reads it
+	Progress func(Event)
+}
+
+// Event returns how far a bench is.
+type Event struct {
+	Case    string
+	Run, Of int
+	Figures *report.Figures // of a run that has ended; nil: it begins
+}
+
+// check refuses what can't be measured.
+func (o Options) check() error {
+	const op = "bench"
+	switch {
+	case o.Seconds <= 0 || o.Repeat < 1 || o.Repeat > maxRepeat:
+		return errs.New(errs.InvalidArgument, op, "runs of %g seconds, %d of them: a run takes some time, and there are 1 to %d", o.Seconds, o.Repeat, maxRepeat).WithHint("--seconds 5 --repeat 5")
+	case o.Clients < 1 || o.Clients > maxClients:
+		return errs.New(errs.InvalidArgument, op, "%d clients", o.Clients).WithHint("1 to %d", maxClients)
+	case o.Size < 16*cases.MiB || o.Size%worker.BodyBytes != 0:
+		return errs.New(errs.InvalidArgument, op, "a working set of %d bytes", o.Size).WithHint("--size: a multiple of 4MiB, at least 16MiB")
+	case o.Depth < 0 || o.Depth > maxDepth:
+		return errs.New(errs.InvalidArgument, op, "a queue depth of %d", o.Depth).WithHint("--depth: 1 to %d", maxDepth)
+	case o.Idle < 0:
+		return errs.New(errs.InvalidArgument, op, "a negative idle time, %v", o.Idle).WithHint("--idle 1m")
+	case o.Cell != "" && o.Volume == "":
+		return errs.New(errs.InvalidArgument, op, "no volume named in the cell").WithHint("--volume NAME: the bench writes to it")
+	}
+	if _, err := vfs.ParseShape(o.Emulate); err != nil {
+		return err
+	}
+	return o.checkCache()
+}
