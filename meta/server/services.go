@@ -3,6 +3,7 @@ package server
 import (
 	"google.golang.org/grpc"
 
+	"strake/meta/internal/annotation"
 	"strake/proto/pb"
 )
 
@@ -10,4 +11,5 @@ import (
 // [Server.Options]. The interceptors apply to all of them.
 func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
+	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
 }

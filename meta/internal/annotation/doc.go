@@ -1,0 +1,7 @@
+// Package annotation stores named strings with volumes, for programs such as the CSI driver.
+// The cell does not interpret them.
+//
+// Annotations survive a rollback, and a removal that is undone before the name is used again.
+// A clone, or a new volume with an old name, has none. Those of purged volumes are invisible
+// at once, and each later change deletes a few of them.
+package annotation
