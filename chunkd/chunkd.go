@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"golang.org/x/net/netutil"
 	"google.golang.org/grpc"
 
 	"strake/chunkd/calibrate"
@@ -19,6 +18,7 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/network"
 	"strake/internal/telemetry"
 	"strake/internal/yield"
 	"strake/proto/pb"
@@ -154,10 +154,9 @@ func (s *Server) listen(ctx context.Context) (err error) {
 	if s.data, err = s.cfg.Policy.ListenForRequests(ctx, s.cfg.Listen); err != nil {
 		return err
 	}
-	if s.control, err = s.cfg.Policy.ListenForRequests(ctx, s.cfg.Control); err != nil {
+	if s.control, err = s.cfg.Policy.ListenFor(ctx, s.cfg.Control, network.Port{Protocol: network.Public, MaxConns: s.cfg.files.control}); err != nil {
 		return err
 	}
-	s.control = netutil.LimitListener(s.control, s.cfg.files.control)
 	if s.dataAddress, err = advertised(s.cfg.Advertise, s.data); err != nil {
 		return err
 	}
@@ -181,7 +180,7 @@ func (s *Server) serve() {
 	}
 	keep.Made, keep.Gone = s.plane.Made, s.plane.Gone
 	s.janitor = janitor.New(keep)
-	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), server.Typed(s.identity.cell)...)...)
+	s.grpc = grpc.NewServer(append(rpc.ServerOptions(s.cfg.Policy), server.Typed(s.identity.cell)...)...)
 	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices, &s.restored})
 	rpc.RegisterHealth(s.grpc, s.ready)
 

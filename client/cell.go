@@ -51,6 +51,12 @@ type Config struct {
 	// SharedBuffers says that other processes can write to the buffers of reads. A block that
 	// fails its checksum there is read again, privately, before its shard is reported as corrupt.
 	SharedBuffers bool
+	// Credentials turn on TLS; see LoadCredentials. Default: those that FindCredentials
+	// returns.
+	Credentials *Credentials
+	// TrustedFabric leaves the payload of data connections unencrypted, if the chunk server
+	// agrees. They are still authenticated.
+	TrustedFabric bool
 	// Network carries the connections. Default: TCP.
 	Network Network
 	// Deprecated: Tuning exists for strake's own tests. Leave it zero.
@@ -72,7 +78,13 @@ type Waiting = session.Waiting
 // Network can replace TCP. The client calls only its Dial method.
 type Network = network.Network
 
-func (c Config) policy() network.Policy { return network.Policy{Network: c.Network} }
+func (c Config) policy() network.Policy {
+	policy := network.Policy{Network: c.Network, TrustedFabric: c.TrustedFabric}
+	if c.Credentials != nil {
+		policy.Credentials, policy.Insecure, policy.PlainLoopback = c.Credentials.Credentials, c.Credentials.Optional, c.Credentials.found
+	}
+	return policy
+}
 
 // Tuning changes how often background work runs. Zero fields select the defaults.
 //

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -16,7 +17,7 @@ import (
 // would make one state of two, and count the stranger's vote. The question comes second, so
 // that a server which started in between is not the one that was connected to.
 func (s *Server) dialPeer(ctx context.Context, addr string) (net.Conn, error) {
-	conn, err := s.cfg.Policy.Dial(ctx, addr)
+	conn, err := s.cfg.Policy.DialServer(ctx, addr, identity.Meta)
 	if err != nil {
 		return nil, err
 	}

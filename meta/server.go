@@ -14,6 +14,7 @@ import (
 
 	"strake/internal/discovery"
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/internal/telemetry"
 	"strake/internal/vfs"
 	"strake/meta/replica"
@@ -75,7 +76,7 @@ func Run(ctx context.Context, cfg Config) error {
 // directory in use, Corrupt for a damaged directory, InvalidArgument,
 // PermissionDenied for an address beyond loopback.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
-	below, err := cfg.Policy.ListenForRequests(ctx, cfg.Listen)
+	below, err := cfg.Policy.ListenFor(ctx, cfg.Listen, network.Port{Protocol: network.Public})
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +91,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, errors.Join(err, below.Close())
 	}
-	s := &Server{cfg: cfg, fs: fs, pool: rpc.NewPool(cfg.Policy), mux: mux.New(below), fatal: make(chan error, 1), closed: make(chan struct{}),
+	s := &Server{cfg: cfg, fs: fs, pool: rpc.NewPool(cfg.Policy), mux: mux.New(below, cfg.Policy), fatal: make(chan error, 1), closed: make(chan struct{}),
 		why: "this server is starting", peers: cfg.Peers}
 	if err := s.build(fs); err != nil {
 		s.mux.Close()
@@ -115,7 +116,7 @@ func (s *Server) build(fs vfs.FS) (err error) {
 		Replica: s.replica, Machine: s.machine, Pool: s.pool, Peek: s.peek, Waiting: s.waiting, Superseded: s.superseded, Since: s.cfg.since,
 		ShardLength: s.cfg.ShardLength, Logger: s.cfg.Logger, Timing: s.cfg.Timing,
 	})
-	s.grpc = grpc.NewServer(append(s.cfg.Policy.ServerOptions(), s.api.Options()...)...)
+	s.grpc = grpc.NewServer(append(rpc.ServerOptions(s.cfg.Policy), s.api.Options()...)...)
 	s.api.Register(s.grpc)
 	rpc.RegisterHealth(s.grpc, s.ready)
 	return nil

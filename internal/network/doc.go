@@ -1,9 +1,13 @@
 // Package network is the one place where strake listens and dials over TCP.
 //
 // Every listener and dialer, for frames, gRPC, Raft, etcd and metrics, comes from the
-// [Policy] in its owner's configuration. The Policy decides transport security. It has
-// one rule: it refuses to listen beyond loopback unless the operator has accepted that
-// anyone can read and destroy the data.
+// [Policy] in its owner's configuration. The Policy decides transport security. With
+// credentials, its connections use mutual TLS 1.3. Without, it refuses to listen beyond
+// loopback unless the operator has accepted that anyone can read and destroy the data.
+//
+// Daemons listen with [Policy.ListenFor], which runs the handshakes and limits what a peer
+// can cost before it is known. Their clients use [Policy.DialServer], which checks the
+// server's role. [Policy.Peer] says who is at the other end.
 //
 // A Policy uses the machine's TCP stack, or the [Network] that it is given. Package memnet
 // is an in-memory Network, on which a whole cell runs under testing/synctest.

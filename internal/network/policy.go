@@ -7,10 +7,8 @@ import (
 	"syscall"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	"strake/internal/errs"
+	"strake/internal/identity"
 )
 
 // InsecureFlag is the command-line flag that lifts the loopback rule.
@@ -18,13 +16,23 @@ const InsecureFlag = "insecure-anyone-can-read-and-destroy-data"
 
 // Policy says how links are secured. The zero value listens on loopback only.
 type Policy struct {
-	// Insecure lets listeners leave loopback without any security.
+	// Credentials turn on mutual TLS.
+	Credentials *identity.Credentials
+	// Insecure lets listeners leave loopback without any security. With Credentials, it is
+	// for a cell that is moving to TLS: listeners accept both kinds of peer, and dialers
+	// fall back to plaintext.
 	Insecure bool
+	// PlainLoopback lets dialers fall back to plaintext on loopback, so that a user who has
+	// logged in to one cell can still use a development cell.
+	PlainLoopback bool
+	// TrustedFabric offers to leave the payload of data connections unencrypted after they
+	// are authenticated. Both ends must set it; see Cleartext.
+	TrustedFabric bool
 	// Network carries the connections. Default: the machine's TCP stack.
 	Network Network
 }
 
-// Listen opens a TCP listener. Errors: PermissionDenied for an address beyond
+// Listen opens a TCP listener without TLS or limits. Errors: PermissionDenied for an address beyond
 // loopback, Busy for a port in use, InvalidArgument for one that can't be parsed.
 func (p Policy) Listen(ctx context.Context, addr string) (net.Listener, error) {
 	if err := p.allow(ctx, addr); err != nil {
@@ -51,7 +59,7 @@ func (p Policy) allow(ctx context.Context, addr string) error {
 		return nil
 	}
 	refused := errs.New(errs.PermissionDenied, "listen on "+addr, "the address is not on loopback and connections are not authenticated or encrypted").
-		WithHint("listen on 127.0.0.1, or pass --%s", InsecureFlag)
+		WithHint("get credentials with `strake ca init` or `strake server join`, listen on 127.0.0.1, or pass --%s", InsecureFlag)
 	if host == "" {
 		return refused
 	}
@@ -67,7 +75,7 @@ func (p Policy) allow(ctx context.Context, addr string) error {
 	return nil
 }
 
-// Dial connects to an address. Errors: Unavailable when the peer refuses or cannot be
+// Dial connects without TLS. Errors: Unavailable when the peer refuses or cannot be
 // reached, Deadline or Canceled when ctx ends first. The message names the address.
 func (p Policy) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	return p.dial(ctx, addr, silence)
@@ -95,15 +103,4 @@ func (p Policy) dial(ctx context.Context, addr string, timeout time.Duration) (n
 		return nil, errs.As(err, kind, "connect to %s", addr)
 	}
 	return nil, errs.As(err, errs.Unavailable, "connect to %s", addr)
-}
-
-// ServerOptions are the gRPC server's credentials and handshake timeout.
-func (p Policy) ServerOptions() []grpc.ServerOption {
-	return []grpc.ServerOption{grpc.ConnectionTimeout(firstByteTimeout)}
-}
-
-// DialOptions are the gRPC client's credentials and dialer. They ignore any proxy that the
-// environment names.
-func (p Policy) DialOptions() []grpc.DialOption {
-	return []grpc.DialOption{grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy(), grpc.WithContextDialer(p.Dial)}
 }

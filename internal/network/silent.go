@@ -18,8 +18,6 @@ const (
 	maxSilent = 1024
 	// firstByteTimeout is how long a connection may stay silent after it was accepted.
 	firstByteTimeout = 10 * time.Second
-	// acceptPause is the wait after a failed accept, usually for lack of descriptors.
-	acceptPause = 10 * time.Millisecond
 )
 
 // ListenForRequests is Listen for protocols in which the client speaks first. Accept

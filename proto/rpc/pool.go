@@ -48,10 +48,7 @@ func (p *Pool) Bind(cell uint64) { p.cell.Store(cell) }
 func (p *Pool) Get(addr string) (*grpc.ClientConn, error) { return p.get(target{addr: addr}) }
 
 func (p *Pool) get(to target) (*grpc.ClientConn, error) {
-	addr, dial := to.addr, p.policy.Dial
-	if to.retried {
-		dial = p.policy.DialControl
-	}
+	addr := to.addr
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -62,8 +59,11 @@ func (p *Pool) get(to target) (*grpc.ClientConn, error) {
 	}
 	options := append(append(p.policy.DialOptions(), pb.CallOptions(p.cell.Load)...),
 		grpc.WithConnectParams(connectParams),
-		grpc.WithContextDialer(dial), // resolves the name anew, and gives up on a silent peer
+		grpc.WithContextDialer(p.policy.RPCDialer(to.retried)), // resolves the name anew, and gives up on a silent peer
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)))
+	if p.policy.Credentials != nil {
+		options = append(options, grpc.WithPerRPCCredentials(newRules()))
+	}
 	c, err := grpc.NewClient("passthrough:///"+addr, options...)
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "connect to %s", addr)

@@ -3,24 +3,36 @@ package mux
 import (
 	"net"
 	"sync"
+
+	"strake/internal/network"
 )
 
 // sortedConn is a connection whose first byte was read ahead.
 type sortedConn struct {
 	net.Conn
-	mux    *Mux
-	first  byte
-	unread bool // first was not given to the reader yet; the reader's alone
+	mux     *Mux
+	first   byte
+	unread  bool // first was not given to the reader yet; the reader's alone
+	toAdmit int  // bytes to read before the peer is admitted; the reader's alone
 }
 
 // Read gives the first byte, then what follows.
 func (c *sortedConn) Read(p []byte) (int, error) {
 	if !c.unread || len(p) == 0 {
-		return c.Conn.Read(p)
+		n, err := c.Conn.Read(p)
+		if c.toAdmit > 0 {
+			if c.toAdmit -= n; c.toAdmit <= 0 {
+				network.Admit(c)
+			}
+		}
+		return n, err
 	}
 	p[0], c.unread = c.first, false
 	return 1, nil
 }
+
+// NetConn returns the connection below, which knows the peer.
+func (c *sortedConn) NetConn() net.Conn { return c.Conn }
 
 // Close closes the connection.
 func (c *sortedConn) Close() error {

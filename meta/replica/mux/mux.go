@@ -4,10 +4,10 @@
 // with the HTTP/2 preface, whose first byte is 'P'. Mux reads that one byte and
 // hands the connection to the listener that understands it; what begins with
 // any other byte is closed. So the address list is all that an operator
-// configures.
+// configures. TLS ends below Mux, which lets only metadata servers speak raft.
 //
 // One goroutine accepts, and one for each connection that has not sent its
-// first byte yet; network.Policy.ListenForRequests limits those. Close ends them all
+// first byte yet; network.Policy.ListenFor limits those. Close ends them all
 // and closes every raft connection that was handed out: raft's transport does
 // not end its readers by itself.
 package mux
@@ -16,11 +16,17 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"strake/internal/identity"
+	"strake/internal/network"
 )
 
 const (
 	// lastRaftByte is the highest RPC number of raft's network transport.
 	lastRaftByte = 4
+	// raftHeaderBytes is less than any raft request. A peer without TLS is admitted when it
+	// has sent as much.
+	raftHeaderBytes = 64
 	// prefaceByte begins the HTTP/2 preface.
 	prefaceByte = 'P'
 	// acceptPause is the wait after an accept that failed for want of descriptors.
@@ -30,6 +36,7 @@ const (
 // Mux sorts the connections of one listener.
 type Mux struct {
 	below      net.Listener
+	policy     network.Policy
 	raft, grpc *half
 	closed     chan struct{}
 	wg         sync.WaitGroup
@@ -40,8 +47,8 @@ type Mux struct {
 }
 
 // New starts sorting the connections of a listener, which it owns from now on.
-func New(below net.Listener) *Mux {
-	m := &Mux{below: below, closed: make(chan struct{}), conns: map[net.Conn]struct{}{}}
+func New(below net.Listener, policy network.Policy) *Mux {
+	m := &Mux{below: below, policy: policy, closed: make(chan struct{}), conns: map[net.Conn]struct{}{}}
 	m.raft, m.grpc = newHalf(m), newHalf(m)
 	m.wg.Add(1)
 	go m.accept()
@@ -117,8 +124,10 @@ func (m *Mux) sort(conn net.Conn) {
 	var first [1]byte
 	_, err := conn.Read(first[:])
 	sorted := &sortedConn{Conn: conn, mux: m, first: first[0], unread: true}
+	peer, _ := m.policy.Peer(conn) // one that is refused has no role
 	switch {
-	case err == nil && first[0] <= lastRaftByte:
+	case err == nil && first[0] <= lastRaftByte && peer.Is(identity.Meta):
+		sorted.toAdmit = raftHeaderBytes
 		m.raft.offer(sorted)
 	case err == nil && first[0] == prefaceByte:
 		m.forget(conn)

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
+
+	"strake/internal/network"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -17,7 +19,7 @@ func start(t *testing.T) *Mux {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := New(l)
+	m := New(l, network.Policy{})
 	t.Cleanup(func() { m.Close() })
 	return m
 }

@@ -1,0 +1,173 @@
+package identity
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"strake/internal/errs"
+)
+
+// reloadEvery is how often handshakes look for changed files.
+const reloadEvery = time.Second
+
+// Credentials prove a process's identity and verify its peers. They are safe for concurrent
+// use.
+type Credentials struct {
+	dir     string // empty: they live in memory
+	current atomic.Pointer[loaded]
+	learned atomic.Pointer[[]string] // revocations from the metadata service, sorted
+
+	reloading sync.Mutex // held while files are read or written
+	looked    time.Time  // guarded by reloading
+
+	mu      sync.Mutex
+	watches map[*watch]struct{} // guarded by mu
+}
+
+// loaded is one version of the files. It is immutable.
+type loaded struct {
+	files   Files
+	id      Identity
+	pair    tls.Certificate
+	cas     []*x509.Certificate
+	roots   *x509.CertPool
+	revoked []string
+}
+
+// New returns credentials that live in memory. Error: InvalidArgument.
+func New(f Files) (*Credentials, error) {
+	c := &Credentials{watches: map[*watch]struct{}{}}
+	c.learned.Store(new([]string))
+	l, err := parse(f)
+	if err != nil {
+		return nil, err
+	}
+	c.current.Store(l)
+	return c, nil
+}
+
+// Load returns the credentials in a directory, and follows later changes to its files.
+// An expired certificate loads; peers refuse it. Errors: those of ReadFiles.
+func Load(dir string) (c *Credentials, err error) {
+	f, err := ReadFiles(dir)
+	if err == nil {
+		c, err = New(f)
+	}
+	if err != nil {
+		return nil, errs.Wrap(err, "load the credentials in %s", dir)
+	}
+	c.dir = dir
+	return c, nil
+}
+
+func parse(f Files) (l *loaded, err error) {
+	l = &loaded{files: f, roots: x509.NewCertPool(), revoked: strings.Fields(string(f.Revoked))}
+	if l.pair, err = tls.X509KeyPair(f.Cert, f.Key); err != nil {
+		return nil, errs.As(err, errs.InvalidArgument, "%s and %s", CertFile, KeyFile)
+	}
+	if l.id, err = Of(l.pair.Leaf); err != nil {
+		return nil, errs.Wrap(err, CertFile)
+	}
+	if l.cas, err = ParseCertificates(f.CA); err != nil {
+		return nil, errs.Wrap(err, CAFile)
+	}
+	for _, ca := range l.cas {
+		l.roots.AddCert(ca)
+	}
+	slices.Sort(l.revoked)
+	return l, nil
+}
+
+// Dir returns the directory that the credentials follow; empty if they live in memory.
+func (c *Credentials) Dir() string { return c.dir }
+
+// Identity returns the identity in the process's own certificate.
+func (c *Credentials) Identity() Identity { return c.current.Load().id }
+
+// Leaf returns the process's own certificate.
+func (c *Credentials) Leaf() *x509.Certificate { return c.current.Load().pair.Leaf }
+
+// CAs returns the trusted CAs. The caller must not change the slice.
+func (c *Credentials) CAs() []*x509.Certificate { return c.current.Load().cas }
+
+// Certificate returns the certificate and key for a handshake. It first picks up files that
+// have changed, unless another goroutine is at it: a hung disk must not stop handshakes.
+func (c *Credentials) Certificate() *tls.Certificate {
+	if c.dir != "" && c.reloading.TryLock() {
+		if time.Since(c.looked) >= reloadEvery {
+			_ = c.reload() // the periodic Reload reports it
+		}
+		c.reloading.Unlock()
+	}
+	return &c.current.Load().pair
+}
+
+// Reload picks up files that have changed. After an error the old ones stay in use.
+func (c *Credentials) Reload() error {
+	if c.dir == "" {
+		return nil
+	}
+	c.reloading.Lock()
+	defer c.reloading.Unlock()
+	return errs.Wrap(c.reload(), "reload the credentials in %s", c.dir)
+}
+
+func (c *Credentials) reload() error {
+	c.looked = time.Now()
+	f, err := ReadFiles(c.dir)
+	if err != nil || f.equal(c.current.Load().files) {
+		return err
+	}
+	l, err := parse(f)
+	if err == nil {
+		c.current.Store(l)
+		c.recheck()
+	}
+	return err
+}
+
+// Update replaces the files that are not nil in change, first on disk and then in use.
+func (c *Credentials) Update(change Files) error {
+	c.reloading.Lock()
+	defer c.reloading.Unlock()
+	f := c.current.Load().files
+	for to, from := range map[*[]byte][]byte{&f.CA: change.CA, &f.Cert: change.Cert, &f.Key: change.Key, &f.Revoked: change.Revoked} {
+		if from != nil {
+			*to = from
+		}
+	}
+	l, err := parse(f)
+	if err == nil && c.dir != "" {
+		err = change.Write(c.dir)
+	}
+	if err != nil {
+		return errs.Wrap(err, "update the credentials in %s", c.dir)
+	}
+	c.current.Store(l)
+	c.recheck()
+	return nil
+}
+
+// SetRevoked replaces the revocations, which are key IDs and ROLE/NAME, and ends the
+// connections that they cover. They take effect even if the error says that they could not
+// be saved for the next start.
+func (c *Credentials) SetRevoked(list []string) error {
+	list = slices.Sorted(slices.Values(list))
+	c.learned.Store(&list)
+	c.recheck()
+	if slices.Equal(list, c.current.Load().revoked) {
+		return nil
+	}
+	return c.Update(Files{Revoked: []byte(strings.Join(list, "\n") + "\n")})
+}
+
+func (c *Credentials) isRevoked(subject string) bool {
+	_, learned := slices.BinarySearch(*c.learned.Load(), subject)
+	_, saved := slices.BinarySearch(c.current.Load().revoked, subject)
+	return learned || saved
+}

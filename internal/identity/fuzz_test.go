@@ -1,0 +1,24 @@
+package identity_test
+
+import (
+	"reflect"
+	"testing"
+
+	"strake/internal/identity"
+	"strake/internal/identity/identitytest"
+)
+
+func FuzzParse(f *testing.F) {
+	f.Add("spiffe://prod/node/gpu7/a/b")
+	f.Add(string(identitytest.New(f, nil).Bundle()))
+	f.Fuzz(func(t *testing.T, text string) {
+		if id, err := identity.Parse(text); err == nil {
+			if again, err := identity.Parse(id.URI().String()); err != nil || !reflect.DeepEqual(id, again) {
+				t.Errorf("%q is %+v, and then %+v, %v", text, id, again, err)
+			}
+		}
+		if list, err := identity.ParseCertificates([]byte(text)); err == nil && len(list) == 0 {
+			t.Error("no certificate and no error")
+		}
+	})
+}

@@ -1,0 +1,130 @@
+package identity
+
+import (
+	"crypto/x509"
+	"errors"
+	"slices"
+	"time"
+
+	"strake/internal/errs"
+)
+
+// Peer is a verified certificate.
+type Peer struct {
+	Identity
+	// Chains lead from the certificate to a trusted CA. A peer without TLS has none.
+	Chains [][]*x509.Certificate
+}
+
+// Leaf returns the peer's certificate, or nil.
+func (p Peer) Leaf() *x509.Certificate {
+	if len(p.Chains) == 0 {
+		return nil
+	}
+	return p.Chains[0][0]
+}
+
+// Verify checks the certificates that a peer presented, its own first. The caller must know
+// that the peer holds the key. Error: Unauthenticated.
+func (c *Credentials) Verify(presented []*x509.Certificate, usage x509.ExtKeyUsage) (Peer, error) {
+	return c.VerifyAt(presented, usage, time.Now())
+}
+
+// VerifyAt is Verify with the validity periods judged at another time.
+func (c *Credentials) VerifyAt(presented []*x509.Certificate, usage x509.ExtKeyUsage, now time.Time) (Peer, error) {
+	if len(presented) == 0 {
+		return Peer{}, errs.New(errs.Unauthenticated, "", "the cell requires a certificate, and the caller presented none").WithHint(hintLogin)
+	}
+	l, leaf := c.current.Load(), presented[0]
+	id, err := Of(leaf)
+	if err != nil {
+		return Peer{}, errs.As(err, errs.Unauthenticated, "")
+	}
+	options := x509.VerifyOptions{CurrentTime: now, Roots: l.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
+	for _, cert := range presented[1:] {
+		options.Intermediates.AddCert(cert)
+	}
+	chains, err := leaf.Verify(options)
+	if err != nil {
+		return Peer{}, explain(id, leaf, now, err)
+	}
+	if id.Domain != l.id.Domain {
+		return Peer{}, refuse(id, "belongs to the trust domain %s, not %s", id.Domain, l.id.Domain).WithHint(hintCell)
+	}
+	peer := Peer{id, chains}
+	if err := c.stillTrusted(peer); err != nil {
+		return Peer{}, err
+	}
+	return peer, nil
+}
+
+const (
+	hintLogin = "get credentials with `strake login` or `strake server join`, or name their directory with --credentials"
+	hintCell  = "check that --cell and --credentials belong to the same cell"
+)
+
+func refuse(id Identity, format string, args ...any) *errs.Error {
+	return errs.New(errs.Unauthenticated, "", "the certificate of "+id.String()+" "+format, args...)
+}
+
+// explain says why a chain was refused.
+func explain(id Identity, leaf *x509.Certificate, now time.Time, err error) error {
+	stamp := func(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+	switch {
+	case now.After(leaf.NotAfter):
+		return refuse(id, "expired at %s, and it is now %s", stamp(leaf.NotAfter), stamp(now)).
+			WithHint("check the clocks; renew it with `strake ca renew`, or log in again")
+	case now.Before(leaf.NotBefore):
+		return refuse(id, "is not valid until %s, and it is now %s", stamp(leaf.NotBefore), stamp(now)).WithHint("check the clocks")
+	case errors.As(err, &x509.UnknownAuthorityError{}):
+		return refuse(id, "is not signed by a trusted CA").WithHint(hintCell)
+	}
+	return refuse(id, "is invalid: %v", err)
+}
+
+// stillTrusted makes the checks whose result can change while a connection is open.
+func (c *Credentials) stillTrusted(p Peer) error {
+	if c.isRevoked(p.String()) || c.isRevoked(KeyID(p.Leaf())) {
+		return refuse(p.Identity, "is revoked").WithHint("ask an administrator for a new token")
+	}
+	for _, chain := range p.Chains {
+		if slices.ContainsFunc(c.CAs(), chain[len(chain)-1].Equal) {
+			return nil
+		}
+	}
+	return refuse(p.Identity, "is signed by a CA that is no longer trusted")
+}
+
+// watch is an open connection.
+type watch struct {
+	peer Peer
+	end  func()
+}
+
+// Watch calls end when the peer is revoked or its CA is no longer trusted, unless stop was
+// called before. end must not block.
+func (c *Credentials) Watch(p Peer, end func()) (stop func()) {
+	w := &watch{p, end}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.watches[w] = struct{}{}
+	if c.stillTrusted(p) != nil { // since it was verified
+		end()
+	}
+	return func() {
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		delete(c.watches, w)
+	}
+}
+
+func (c *Credentials) recheck() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for w := range c.watches {
+		if c.stillTrusted(w.peer) != nil {
+			delete(c.watches, w)
+			w.end()
+		}
+	}
+}

@@ -1,0 +1,65 @@
+package rpc
+
+import (
+	"context"
+	"path"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/tap"
+
+	"strake/internal/errs"
+	"strake/internal/identity"
+	"strake/internal/network"
+	"strake/proto/pb"
+)
+
+// rules is the access table by method.
+type rules map[string]rule
+
+func newRules() rules {
+	r := rules{}
+	for _, row := range access {
+		for _, method := range row.methods {
+			r[method] = row
+		}
+	}
+	return r
+}
+
+// ServerOptions authorize each call by the caller's role, before its request is read, and
+// put the caller into the handler's context for identity.FromContext.
+func ServerOptions(policy network.Policy) []grpc.ServerOption {
+	return append(policy.ServerOptions(), grpc.InTapHandle(newRules().authorize))
+}
+
+func (r rules) authorize(ctx context.Context, call *tap.Info) (context.Context, error) {
+	caller := network.Caller(ctx)
+	row, known := r[call.FullMethodName]
+	switch allowed := caller.CountCall(); {
+	case caller.Peer.Is(row.callers), row.callers == anyone && allowed:
+		return identity.NewContext(ctx, caller.Peer.Identity), nil
+	case caller.Refusal != nil:
+		return nil, pb.ToStatus(caller.Refusal)
+	case !known: // as gRPC words it, so that a newer client recognizes an older server
+		return nil, status.Errorf(codes.Unimplemented, "unknown method %.100s", call.FullMethodName)
+	}
+	return nil, pb.ToStatus(errs.New(errs.PermissionDenied, "", "%s may not call %s", caller.Peer, path.Base(call.FullMethodName)).
+		WithHint("use credentials with the role %s", row.callers))
+}
+
+// GetRequestMetadata implements credentials.PerRPCCredentials. It adds nothing, but stops a
+// call before it is sent to a server of the wrong role.
+func (r rules) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
+	call, _ := credentials.RequestInfoFromContext(ctx)
+	server, _ := call.AuthInfo.(network.AuthInfo)
+	if want := r[call.Method].server; !server.Peer.Is(want) {
+		return nil, pb.ToStatus(errs.New(errs.Unauthenticated, "", "the server is %s, and its role should be %s", server.Peer, want))
+	}
+	return nil, nil
+}
+
+// RequireTransportSecurity implements credentials.PerRPCCredentials.
+func (rules) RequireTransportSecurity() bool { return false }
