@@ -182,6 +182,9 @@ func (s *Server) serve() {
 	s.janitor = janitor.New(keep)
 	s.grpc = grpc.NewServer(append(rpc.ServerOptions(s.cfg.Policy), server.Typed(s.identity.cell)...)...)
 	pb.RegisterChunkServer(s.grpc, &control{server.NewControl(s.plane, s.cfg.Recoverer), s.janitor, s.calibrations, s.meta, s.devices, &s.restored})
+	if jobs, ok := s.cfg.Recoverer.(pb.ArchiveJobsServer); ok {
+		pb.RegisterArchiveJobsServer(s.grpc, jobs)
+	}
 	rpc.RegisterHealth(s.grpc, s.ready)
 
 	ctx, cancel := context.WithCancel(context.Background())

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/ctl/internal/agentcmd"
+	"strake/ctl/internal/archivecmd"
 	"strake/ctl/internal/benchcmd"
 	"strake/ctl/internal/cellcmd"
 	"strake/ctl/internal/checkpointcmd"
@@ -27,6 +28,7 @@ func Tree() *cobra.Command { return program().Tree() }
 func program() cli.Program {
 	return cli.Program{Version: Version, Commit: Commit, Commands: []func(*cli.App) []*cobra.Command{
 		agentcmd.Commands,
+		archivecmd.Commands,
 		benchcmd.Commands,
 		cellcmd.Commands,
 		checkpointcmd.Commands,

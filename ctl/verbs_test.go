@@ -195,6 +195,7 @@ var verbs = []string{
 	"dataset import", "dataset ls", "dataset show", "dataset cat", "dataset verify", "mount",
 	"class ls", "class show", "class set", "class add", "class rm",
 	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
+	"archive create", "archive ls", "archive verify", "archive restore", "archive cat", "archive rm", "stage", "policy set", "policy ls", "policy rm",
 	"checkpoint ls", "checkpoint rm",
 	"top", "slo", "explain class",
 	"bench", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint",

@@ -33,6 +33,9 @@ type SnapshotInfo struct {
 	DigestV1 string   `json:"digest_v1,omitempty"`
 	Content  int64    `json:"content_bytes,omitempty"` // bytes in a tag's blocks that are not zero
 	Holds    []string `json:"holds,omitempty"`         // holders that keep a tag from being removed
+	// Evicted is set while a tag's data is in an archive and not on flash. EvictionEpoch is for EvictTag.
+	Evicted       *Eviction `json:"evicted,omitempty"`
+	EvictionEpoch uint64    `json:"-"`
 
 	// The remaining fields are set only by Client.Snapshot.
 	Clones []string `json:"clones,omitempty"` // volumes cloned from it
@@ -56,6 +59,9 @@ func snapshotInfo(s *pb.Snapshot) SnapshotInfo {
 	}
 	if len(s.DigestV2) > 0 {
 		info.Digest, info.DigestVersion, info.Content = hex.EncodeToString(s.DigestV2), 2, layout.BlockCount(s.BlocksV2).Bytes()
+	}
+	if info.EvictionEpoch = s.EvictionEpoch; s.EvictedUrl != "" {
+		info.Evicted = &Eviction{URL: s.EvictedUrl, Digest: hex.EncodeToString(s.EvictedDigest)}
 	}
 	if s.AtUnix != 0 {
 		info.CreatedAt = time.Unix(int64(s.AtUnix), 0).UTC()

@@ -95,6 +95,11 @@ func (c *Checkpoint) ReadMetadata(ctx context.Context, p []byte) error {
 	return client.WrapError(err, "%s", op)
 }
 
+// MetadataLocation returns the snapshot that holds the metadata, and its offset there.
+func (c *Checkpoint) MetadataLocation() (snapshot string, offset int64) {
+	return c.ID + manifestSuffix, c.metadataAt
+}
+
 // Close ends the load.
 func (c *Checkpoint) Close() error { return c.volume.Close() }
 

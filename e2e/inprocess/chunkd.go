@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"strake/chunkd"
+	"strake/client/archive/jobs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
@@ -66,7 +67,7 @@ func (s *Chunkd) ID() layout.ServerID { return s.server.ID() }
 
 func (s *Chunkd) start() (err error) {
 	cfg := chunkd.Config{Cell: s.cell.Address, Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
-		Recoverer: s.cell.janitor, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
+		Recoverer: jobs.Server{Janitor: s.cell.janitor}, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Policy: s.cell.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	if s.cell.o.DiskBytes == 0 {
 		cfg.ReserveBytes = smallReserve

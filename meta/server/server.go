@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,6 +17,7 @@ import (
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/leader"
 	"strake/meta/internal/status"
+	"strake/meta/internal/tiering"
 	"strake/meta/replica"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -72,6 +74,7 @@ type Server struct {
 	leader    *leader.Leader
 	status    *status.Reporter
 	admission *admission.Checker
+	tiering   *tiering.Controller
 	changing  *task.Semaphore // held while a change of devices is checked and committed
 }
 
@@ -87,7 +90,7 @@ func New(opts Options) *Server {
 	store := &consensus.Store{Replica: opts.Replica, Runtime: opts.Runtime, Log: opts.Logger, View: opts.Machine.View, Since: opts.Since, Peek: opts.Peek, Dial: opts.Dial,
 		Updating: task.NewSemaphore(opts.Runtime, 1)}
 	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded})
-	return &Server{opts: opts, store: store, leader: l, status: status.New(l),
+	return &Server{opts: opts, store: store, leader: l, status: status.New(l), tiering: tiering.New(l),
 		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1)}
 }
 
@@ -102,6 +105,11 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 	if s.opts.Pool != nil {
 		s.opts.Pool.Bind(uint64(s.store.View().Cell().ID))
 	}
+	if s.opts.Runtime == task.Real { // the simulator has no object store
+		var tiering sync.WaitGroup
+		defer tiering.Wait()
+		tiering.Go(func() { s.tiering.Run(ctx) })
+	}
 	s.leader.Lead(ctx, term)
 }
 
@@ -109,7 +117,11 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 func (s *Server) Happened(at time.Time, events []state.Event) { s.leader.Applied(at, events) }
 
 // Figures returns the server's metrics.
-func (s *Server) Figures() prometheus.Collector { return s.status.Metrics() }
+func (s *Server) Figures() prometheus.Collector {
+	all := prometheus.NewRegistry()
+	all.MustRegister(s.status.Metrics(), s.tiering.Metrics())
+	return all
+}
 
 // Options returns the options for the gRPC server. They convert errors to statuses, refuse calls
 // that this program must not serve, and send all but Peek and health checks to the leader.

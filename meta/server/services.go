@@ -12,4 +12,5 @@ import (
 func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
+	pb.RegisterArchivesServer(to, s.tiering)
 }

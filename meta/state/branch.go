@@ -34,7 +34,7 @@ func (c CloneVolume) check() error {
 }
 
 func (c CloneVolume) apply(t *machine, r *Result) error {
-	f, err := t.ResolveSnapshot("clone volume", c.Volume, c.Snapshot)
+	f, err := t.ResolveOnFlash("clone volume", c.Volume, c.Snapshot)
 	if err != nil {
 		return err
 	}
@@ -57,7 +57,7 @@ func (c RollbackVolume) check() error {
 // apply lets a branch from the snapshot take the volume's name. What the volume
 // was stays as an automatic snapshot of its old branch.
 func (c RollbackVolume) apply(t *machine, r *Result) error {
-	f, err := t.ResolveSnapshot("roll back volume", c.Volume, c.Snapshot)
+	f, err := t.ResolveOnFlash("roll back volume", c.Volume, c.Snapshot)
 	if err != nil {
 		return err
 	}
@@ -115,6 +115,9 @@ func (c PinSnapshot) apply(t *machine, r *Result) error {
 	}
 	if f == nil || f.Removed {
 		return errs.New(errs.NotFound, op, "there is no snapshot %d", c.Snapshot).WithHint("it has been removed; `strake snapshot ls` lists the remaining snapshots")
+	}
+	if err := t.OnFlash(op, f); err != nil {
+		return err
 	}
 	s, ok := t.Sessions.Get(c.Session)
 	if !ok {

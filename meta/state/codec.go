@@ -110,6 +110,9 @@ var kinds = [1 << 8]kind{
 	TypeAdoptShards:      of[AdoptShards](),
 	TypeMarkBadParity:    of[MarkBadParity](),
 	TypeUpdateTables:     of[UpdateTables](),
+	TypeEvictTag:         of[EvictTag](),
+	TypeCancelEviction:   of[CancelEviction](),
+	TypeAdoptSnapshot:    of[AdoptSnapshot](),
 }
 
 func decodeAs[T Command](b []byte) (Command, error) {

@@ -70,6 +70,9 @@ func samples() []Command {
 		FlattenVolume{ID: 1, Volume: ref, Stop: true},
 		AdoptShards{ID: 1, Segment: 2, Shards: []Stray{stray(3, 4, 5)}},
 		MarkBadParity{ID: 1, Segment: 2},
+		EvictTag{Tag: 1, Epoch: 2, Archive: Eviction{URL: "s3://b/", Digest: bytes.Repeat([]byte{7}, DigestBytes)}},
+		CancelEviction{Tag: 1, Epoch: 2},
+		AdoptSnapshot{Snapshot: 1, Volume: "v", Name: "s", Stage: true},
 		UpdateTables{ID: 1, Seen: 2, Rows: []Row{{Key: []byte("t/k"), Value: []byte{3}}}, Needs: 9, Also: Encode(CloseSession{Session: 4})},
 	}
 }
@@ -89,8 +92,8 @@ func TestEveryCommandRoundTrips(t *testing.T) {
 		}
 		seen[want.Type()] = true
 	}
-	if len(seen) != int(TypeUpdateTables) {
-		t.Errorf("%d types have samples, there are %d", len(seen), TypeUpdateTables)
+	if len(seen) != int(TypeAdoptSnapshot) {
+		t.Errorf("%d types have samples, there are %d", len(seen), TypeAdoptSnapshot)
 	}
 }
 

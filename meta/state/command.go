@@ -55,6 +55,9 @@ const (
 	TypeAdoptShards      Type = 46
 	TypeMarkBadParity    Type = 47
 	TypeUpdateTables     Type = 48
+	TypeEvictTag         Type = 49
+	TypeCancelEviction   Type = 50
+	TypeAdoptSnapshot    Type = 51
 )
 
 // Command is one of the command structs below, by value.

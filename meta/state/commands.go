@@ -4,7 +4,9 @@ package state
 
 func (c AcquireLease) Type() Type     { return TypeAcquireLease }
 func (c AdoptShards) Type() Type      { return TypeAdoptShards }
+func (c AdoptSnapshot) Type() Type    { return TypeAdoptSnapshot }
 func (c AllocateSegments) Type() Type { return TypeAllocateSegments }
+func (c CancelEviction) Type() Type   { return TypeCancelEviction }
 func (c ChangeDevices) Type() Type    { return TypeChangeDevices }
 func (c CloneVolume) Type() Type      { return TypeCloneVolume }
 func (c CloseEpoch) Type() Type       { return TypeCloseEpoch }
@@ -13,6 +15,7 @@ func (c CreateSnapshots) Type() Type  { return TypeCreateSnapshots }
 func (c CreateVolume) Type() Type     { return TypeCreateVolume }
 func (c DropSegments) Type() Type     { return TypeDropSegments }
 func (c EndReservation) Type() Type   { return TypeEndReservation }
+func (c EvictTag) Type() Type         { return TypeEvictTag }
 func (c ExpireSession) Type() Type    { return TypeExpireSession }
 func (c FlattenVolume) Type() Type    { return TypeFlattenVolume }
 func (c FormCell) Type() Type         { return TypeFormCell }
@@ -53,7 +56,9 @@ func (c UpdateTables) Type() Type     { return TypeUpdateTables }
 
 func (c AcquireLease) CommandID() CommandID     { return c.ID }
 func (c AdoptShards) CommandID() CommandID      { return c.ID }
+func (c AdoptSnapshot) CommandID() CommandID    { return 0 }
 func (c AllocateSegments) CommandID() CommandID { return c.ID }
+func (c CancelEviction) CommandID() CommandID   { return 0 }
 func (c ChangeDevices) CommandID() CommandID    { return c.ID }
 func (c CloneVolume) CommandID() CommandID      { return c.ID }
 func (c CloseEpoch) CommandID() CommandID       { return c.ID }
@@ -62,6 +67,7 @@ func (c CreateSnapshots) CommandID() CommandID  { return c.ID }
 func (c CreateVolume) CommandID() CommandID     { return c.ID }
 func (c DropSegments) CommandID() CommandID     { return c.ID }
 func (c EndReservation) CommandID() CommandID   { return c.ID }
+func (c EvictTag) CommandID() CommandID         { return 0 }
 func (c ExpireSession) CommandID() CommandID    { return c.ID }
 func (c FlattenVolume) CommandID() CommandID    { return c.ID }
 func (c FormCell) CommandID() CommandID         { return c.ID }

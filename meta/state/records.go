@@ -9,6 +9,7 @@ import (
 // The records of the state, and the results of a View. Package catalog documents them.
 type (
 	Row           = catalog.Row
+	Eviction      = catalog.Eviction
 	Stray         = catalog.Stray
 	ClassRecord   = catalog.ClassRecord
 	ReservationID = catalog.ReservationID

@@ -4049,6 +4049,9 @@ type Snapshot struct {
 	CleanableBytes uint64                 `protobuf:"varint,19,opt,name=cleanable_bytes,json=cleanableBytes,proto3" json:"cleanable_bytes,omitempty"` // about what cleaning could give back then; the same
 	DigestV2       []byte                 `protobuf:"bytes,20,opt,name=digest_v2,json=digestV2,proto3" json:"digest_v2,omitempty"`                    // of a tag that is ready, unless an older server computed or recorded its digest
 	BlocksV2       uint64                 `protobuf:"varint,21,opt,name=blocks_v2,json=blocksV2,proto3" json:"blocks_v2,omitempty"`                   // with digest_v2: blocks whose bytes are not all zero
+	EvictedUrl     string                 `protobuf:"bytes,30,opt,name=evicted_url,json=evictedUrl,proto3" json:"evicted_url,omitempty"`              // of a tag whose data is not on flash: the store that has it
+	EvictedDigest  []byte                 `protobuf:"bytes,31,opt,name=evicted_digest,json=evictedDigest,proto3" json:"evicted_digest,omitempty"`     // with evicted_url: the archive's version 2 digest
+	EvictionEpoch  uint64                 `protobuf:"varint,32,opt,name=eviction_epoch,json=evictionEpoch,proto3" json:"eviction_epoch,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4226,6 +4229,27 @@ func (x *Snapshot) GetDigestV2() []byte {
 func (x *Snapshot) GetBlocksV2() uint64 {
 	if x != nil {
 		return x.BlocksV2
+	}
+	return 0
+}
+
+func (x *Snapshot) GetEvictedUrl() string {
+	if x != nil {
+		return x.EvictedUrl
+	}
+	return ""
+}
+
+func (x *Snapshot) GetEvictedDigest() []byte {
+	if x != nil {
+		return x.EvictedDigest
+	}
+	return nil
+}
+
+func (x *Snapshot) GetEvictionEpoch() uint64 {
+	if x != nil {
+		return x.EvictionEpoch
 	}
 	return 0
 }
@@ -10461,7 +10485,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02id\x18\x04 \x01(\x04R\x02id\"@\n" +
 	"\x13UndeleteVolumeReply\x12)\n" +
-	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"\xa2\x04\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"\x91\x05\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x16\n" +
@@ -10488,7 +10512,11 @@ const file_meta_proto_rawDesc = "" +
 	"freesBytes\x12'\n" +
 	"\x0fcleanable_bytes\x18\x13 \x01(\x04R\x0ecleanableBytes\x12\x1b\n" +
 	"\tdigest_v2\x18\x14 \x01(\fR\bdigestV2\x12\x1b\n" +
-	"\tblocks_v2\x18\x15 \x01(\x04R\bblocksV2\"\xce\x01\n" +
+	"\tblocks_v2\x18\x15 \x01(\x04R\bblocksV2\x12\x1f\n" +
+	"\vevicted_url\x18\x1e \x01(\tR\n" +
+	"evictedUrl\x12%\n" +
+	"\x0eevicted_digest\x18\x1f \x01(\fR\revictedDigest\x12%\n" +
+	"\x0eeviction_epoch\x18  \x01(\x04R\revictionEpoch\"\xce\x01\n" +
 	"\x16CreateSnapshotsRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12<\n" +
 	"\x05items\x18\x02 \x03(\v2&.strake.v1.CreateSnapshotsRequest.ItemR\x05items\x12\x10\n" +

@@ -59,11 +59,17 @@ var access = []rule{
 		pb.Meta_Reserve_FullMethodName, pb.Meta_RenewReservation_FullMethodName, pb.Meta_EndReservation_FullMethodName,
 		pb.Meta_ListReservations_FullMethodName, pb.Meta_ExplainVolume_FullMethodName,
 	}},
+	{identity.Meta, users, []string{
+		pb.Archives_EvictTag_FullMethodName, pb.Archives_CancelEviction_FullMethodName, pb.Archives_AdoptSnapshot_FullMethodName,
+		pb.Archives_RequestStaging_FullMethodName, pb.Archives_GetStaging_FullMethodName,
+	}},
+	{identity.Meta, admins, []string{pb.Archives_SetPolicy_FullMethodName, pb.Archives_RemovePolicy_FullMethodName}},
+	{identity.Meta, admins | identity.Chunk, []string{pb.Archives_ListPolicies_FullMethodName}},
 
 	{identity.Chunk, identity.Meta, []string{
 		pb.Chunk_CreateShards_FullMethodName, pb.Chunk_Finalize_FullMethodName, pb.Chunk_DeleteShards_FullMethodName,
 		pb.Chunk_RecoverVolume_FullMethodName, pb.Chunk_DigestTag_FullMethodName, pb.Chunk_CleanVolume_FullMethodName,
-		pb.Chunk_RebuildShards_FullMethodName,
+		pb.Chunk_RebuildShards_FullMethodName, pb.ArchiveJobs_RunArchiveJob_FullMethodName,
 	}},
 	{identity.Chunk, admins | identity.Meta, []string{
 		pb.Chunk_StatShards_FullMethodName, pb.Chunk_Scrub_FullMethodName, pb.Chunk_Calibrate_FullMethodName,

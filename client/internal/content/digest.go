@@ -52,19 +52,37 @@ func (d *DigestV2) Add(block layout.BlockNumber, data []byte) {
 // Sum returns the digest and how many blocks are not zero. Nothing may be added afterwards.
 func (d *DigestV2) Sum() (digest [sha256.Size]byte, blocks uint64) { return d.tree.sum(leafV2) }
 
+// EndLeaf ends the current leaf, and returns its hash and how many of its blocks are not zero.
+// Blocks of later leaves may follow.
+func (d *DigestV2) EndLeaf() (leaf [sha256.Size]byte, blocks uint64) {
+	if t := &d.tree; t.leaf != nil {
+		t.closeLeaf()
+		return [sha256.Size]byte(t.leaves[len(t.leaves)-sha256.Size:]), t.blocks - t.before
+	}
+	return leaf, 0
+}
+
+// AddLeaf takes a result of EndLeaf in place of the leaf's blocks.
+func (d *DigestV2) AddLeaf(leaf [sha256.Size]byte, blocks uint64) {
+	if d.tree.closeLeaf(); blocks > 0 {
+		d.tree.leaves, d.tree.blocks = append(d.tree.leaves, leaf[:]...), d.tree.blocks+blocks
+	}
+}
+
 // tree is the hash tree that both versions share.
 type tree struct {
 	leaves []byte             // hashes of the finished leaves
 	leaf   hash.Hash          // the current leaf; nil before the first block
 	first  layout.BlockNumber // of the current leaf
 	blocks uint64
+	before uint64  // blocks before the current leaf
 	number [8]byte // scratch space
 }
 
 func (t *tree) add(prefix byte, block layout.BlockNumber, value []byte) {
 	if first := block / LeafBlocks * LeafBlocks; t.leaf == nil || first != t.first {
 		t.closeLeaf()
-		t.first, t.leaf = first, sha256.New()
+		t.first, t.leaf, t.before = first, sha256.New(), t.blocks
 		t.leaf.Write(binary.LittleEndian.AppendUint64([]byte{prefix}, uint64(first)))
 	}
 	t.leaf.Write(binary.LittleEndian.AppendUint64(t.number[:0], uint64(block)))

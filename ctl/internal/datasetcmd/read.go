@@ -76,6 +76,12 @@ func (a *app) catCommand() *cobra.Command {
 	}
 }
 
+// Cat writes a file of a dataset to standard output, as the command of that name does.
+func Cat(ctx context.Context, shared *cli.App, d *dataset.Dataset, path string) error {
+	a := &app{shared}
+	return a.WithTarget(ctx, "-", false, a.NewNotes(), func(to *hostio.Target) error { return a.cat(ctx, d, path, to) })
+}
+
 func (a *app) cat(ctx context.Context, d *dataset.Dataset, path string, to *hostio.Target) error {
 	e, err := d.Resolve(ctx, path)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"strake/chunkd"
 	"strake/client"
 	"strake/client/agent"
+	"strake/client/archive/jobs"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
 	"strake/internal/network"
@@ -90,7 +91,7 @@ func (d *Cell) startChunkds(ctx context.Context, devices []string, o Options, lo
 	progress("starting %d chunk servers", len(devices))
 	for i, dir := range devices {
 		s, err := chunkd.Start(ctx, chunkd.Config{ReserveBytes: o.ReserveBytes, Cell: d.Address, Listen: "127.0.0.1:0", Control: "127.0.0.1:0",
-			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, AllowFormat: true, Recoverer: d.janitor, Logger: log, Version: o.Version,
+			Domain: fmt.Sprintf("dev/dev/server-%d", i+1), Devices: []string{dir}, AllowFormat: true, Recoverer: jobs.Server{Janitor: d.janitor}, Logger: log, Version: o.Version,
 			Policy: network.Policy{Network: o.Network}, FS: sharedBy(len(devices))})
 		if err != nil {
 			return errs.Wrap(err, "chunk server %d", i+1)

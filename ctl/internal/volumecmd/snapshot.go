@@ -144,6 +144,8 @@ func readiness(s client.SnapshotInfo) string {
 		return ""
 	case !s.Ready:
 		return "not ready"
+	case s.Evicted != nil:
+		return s.Digest[:12] + " (evicted)"
 	case s.DigestVersion == 1:
 		return s.Digest[:12] + " (v1)"
 	}
@@ -168,12 +170,16 @@ func (a *app) showSnapshot(ctx context.Context, cell *client.Cell, name string) 
 		return err
 	}
 	return a.Print(s, func(w io.Writer) {
+		var evictedTo string
+		if s.Evicted != nil {
+			evictedTo = s.Evicted.URL
+		}
 		cli.Pairs(w, [][2]string{
 			{"name", s.Name}, {"id", strconv.FormatUint(s.ID, 10)}, {"kind", s.Kind},
 			{"size", fmt.Sprintf("%s (%d bytes)", layout.SizeText(uint64(s.Size)), s.Size)},
 			{"created", s.CreatedAt.Format("2006-01-02 15:04:05 UTC")},
 			{"digest", digestText(s.Digest, s.DigestVersion)}, {"held by", strings.Join(s.Holds, ", ")}, {"clones", strings.Join(s.Clones, ", ")},
-			{"removal frees", freesText(&s)},
+			{"evicted to", evictedTo}, {"removal frees", freesText(&s)},
 		})
 	})
 }

@@ -263,6 +263,8 @@ func (f *Frozen) Check() error {
 		return broken("I12: snapshot %d at seq %d: root %d covers %d", f.ID, f.Seq, f.Root.Number, f.Root.Covers)
 	case len(f.Cuts) > MaxCuts || len(f.Holds) > MaxHolds || f.Kind != TagSnapshot && (len(f.Holds) > 0 || f.Digest != nil):
 		return broken("I12: snapshot %d has %d cuts and %d holds", f.ID, len(f.Cuts), len(f.Holds))
+	case f.Evicted.URL != "" && (f.Evicted.Check() != nil || f.Digest == nil || f.Seq != 0):
+		return broken("I12: snapshot %d is evicted, and has data or no digest", f.ID)
 	case f.DigestV2 != nil && (len(f.DigestV2) != DigestBytes || f.Digest == nil):
 		return broken("I12: snapshot %d has a version 2 digest of %d bytes, or no version 1 digest", f.ID, len(f.DigestV2))
 	case f.Digest != nil && len(f.Digest) != DigestBytes || f.Removed && len(f.Holds) > 0:

@@ -58,6 +58,10 @@ type Frozen struct {
 	// recorded together with Digest or never, so a tag's digest does not change once shown.
 	DigestV2 []byte `cbor:"18,keyasint,omitempty" since:"8"`
 	BlocksV2 uint64 `cbor:"19,keyasint,omitempty" since:"8"`
+	// Evicted says where the data is while it is not on flash. EvictionEpoch rises whenever the
+	// cell stops relying on the archives that were made for an eviction.
+	Evicted       Eviction `cbor:"30,keyasint,omitempty" since:"9"`
+	EvictionEpoch uint64   `cbor:"31,keyasint,omitempty" since:"9"`
 }
 
 // snapshotTree files the snapshots of branches in two orders: by seq, for what data

@@ -1,0 +1,163 @@
+package admin
+
+import (
+	"context"
+	"encoding/hex"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"strake/client/internal/session"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// callArchives sends a request to the leader's Archives service.
+func callArchives[Q, R any](ctx context.Context, c *Client, op string,
+	method func(pb.ArchivesClient, context.Context, Q, ...grpc.CallOption) (R, error), request Q) (R, error) {
+	reply, err := method(pb.NewArchivesClient(c.session.Conn.Leader()), ctx, request)
+	return reply, errs.Wrap(err, "%s", op)
+}
+
+// Eviction says where the data of an evicted tag is.
+type Eviction struct {
+	URL    string `json:"url"`    // of the store
+	Digest string `json:"digest"` // the version 2 digest of the archive
+}
+
+// EvictTag frees the data of a tag as Snapshot described it. It trusts that the archive exists:
+// applications use archive.Store.Evict. Errors: ErrBusy, ErrConflict, ErrNotFound.
+func (c *Client) EvictTag(ctx context.Context, tag SnapshotInfo, to Eviction) error {
+	n, err := session.ParseSnapshot("evict tag", tag.Name)
+	if err != nil {
+		return err
+	}
+	digest, _ := hex.DecodeString(to.Digest) // the server checks it
+	_, err = callArchives(ctx, c, "", pb.ArchivesClient.EvictTag, &pb.EvictTagRequest{Tenant: n.Tenant, Tag: tag.ID, Epoch: tag.EvictionEpoch, Url: to.URL, Digest: digest})
+	return err
+}
+
+// CancelEviction makes sure that a tag is not evicted in an epoch, now or later. It is for
+// package archive. Error: ErrBusy if it is.
+func (c *Client) CancelEviction(ctx context.Context, tenant string, tag, epoch uint64) error {
+	_, err := callArchives(ctx, c, "", pb.ArchivesClient.CancelEviction, &pb.CancelEvictionRequest{Tenant: tenant, Tag: tag, Epoch: epoch})
+	return err
+}
+
+// AdoptSnapshot gives the snapshot of a restore's scratch volume its final name. If stage is set,
+// that is the name of an evicted tag. It is for package archive. Errors: ErrExists, ErrNotFound,
+// ErrBusy, ErrCorrupt.
+func (c *Client) AdoptSnapshot(ctx context.Context, id uint64, name string, stage bool) error {
+	n, err := session.ParseSnapshot("adopt snapshot", name)
+	if err == nil {
+		_, err = callArchives(ctx, c, "", pb.ArchivesClient.AdoptSnapshot, &pb.AdoptSnapshotRequest{Tenant: n.Tenant, Snapshot: id, Volume: n.Volume, Name: n.Snapshot, Stage: stage})
+	}
+	return err
+}
+
+// StagingStatus says how the cell's copy of an evicted tag stands.
+type StagingStatus struct {
+	Ready   bool   // the tag is on flash
+	Queued  bool   // the cell is copying it, or will
+	Problem string // why the last attempt failed
+}
+
+// RequestStaging asks the cell to copy an evicted tag back. If the result is neither ready nor
+// queued, no policy names the tag's store. Applications use archive.Stage.
+func (c *Client) RequestStaging(ctx context.Context, name string) (StagingStatus, error) {
+	return c.staging(ctx, name, pb.ArchivesClient.RequestStaging)
+}
+
+// Staging reports on a request. If the cell has given it up, it returns that error.
+func (c *Client) Staging(ctx context.Context, name string) (StagingStatus, error) {
+	return c.staging(ctx, name, pb.ArchivesClient.GetStaging)
+}
+
+func (c *Client) staging(ctx context.Context, name string,
+	method func(pb.ArchivesClient, context.Context, *pb.StagingRequest, ...grpc.CallOption) (*pb.StagingReply, error)) (StagingStatus, error) {
+	n, err := session.ParseSnapshot("stage", name)
+	if err != nil {
+		return StagingStatus{}, err
+	}
+	r, err := callArchives(ctx, c, "", method, &pb.StagingRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot})
+	return StagingStatus{r.GetReady(), r.GetQueued(), r.GetProblem()}, err
+}
+
+// Policy says what the cell does with a volume by itself.
+type Policy struct {
+	Volume string        `json:"volume"`   // [tenant/]volume
+	Every  time.Duration `json:"every_ns"` // between snapshots; 0: none
+	Keep   int           `json:"keep"`     // snapshots
+
+	// URL is the store that each snapshot is archived to, s3://BUCKET/PREFIX/; empty: none.
+	URL             string        `json:"url,omitempty"`
+	Endpoint        string        `json:"endpoint,omitempty"`
+	Region          string        `json:"region,omitempty"`
+	Profile         string        `json:"profile,omitempty"`
+	CredentialsFile string        `json:"credentials_file,omitempty"` // an absolute path on every chunk server
+	KeepArchives    int           `json:"keep_archives,omitempty"`    // 0: as Keep
+	EvictAfter      time.Duration `json:"evict_after_ns,omitempty"`   // evict tags that were not opened for so long; 0: never
+
+	// The remaining fields are set by the cell.
+	ArchivedAt time.Time `json:"archived_at,omitzero"` // when the newest archived snapshot was taken
+	Problem    string    `json:"problem,omitempty"`    // why the last run failed
+	IdleTags   []string  `json:"idle_tags,omitempty"`  // due for eviction; set only by Client.Policy
+}
+
+// SetPolicy creates or replaces a volume's policy. Errors: ErrInvalidArgument, ErrNotFound, ErrTooLarge.
+func (c *Client) SetPolicy(ctx context.Context, p Policy) error {
+	op := "set the policy of " + p.Volume
+	n, err := session.ParseVolume(op, p.Volume)
+	if err != nil {
+		return err
+	}
+	count := func(n int) uint32 { return uint32(min(uint64(n), 1<<32-1)) } // a negative one is too large
+	_, err = callArchives(ctx, c, op, pb.ArchivesClient.SetPolicy, &pb.SetPolicyRequest{Policy: &pb.Policy{Tenant: n.Tenant, Volume: n.Volume,
+		EveryNs: int64(p.Every), Keep: count(p.Keep), Url: p.URL, Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile,
+		CredentialsFile: p.CredentialsFile, KeepArchives: count(p.KeepArchives), EvictAfterNs: int64(p.EvictAfter)}})
+	return err
+}
+
+// RemovePolicy removes a volume's policy. Its snapshots and archives stay. Error: ErrNotFound.
+func (c *Client) RemovePolicy(ctx context.Context, volume string) error {
+	op := "remove the policy of " + volume
+	n, err := session.ParseVolume(op, volume)
+	if err == nil {
+		_, err = callArchives(ctx, c, op, pb.ArchivesClient.RemovePolicy, &pb.RemovePolicyRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume})
+	}
+	return err
+}
+
+// Policy describes a volume's policy. Error: ErrNotFound.
+func (c *Client) Policy(ctx context.Context, volume string) (Policy, error) {
+	op := "look up the policy of " + volume
+	n, err := session.ParseVolume(op, volume)
+	if err != nil {
+		return Policy{}, err
+	}
+	r, err := callArchives(ctx, c, op, pb.ArchivesClient.ListPolicies, &pb.ListPoliciesRequest{Tenant: n.Tenant, Volume: n.Volume})
+	if err != nil {
+		return Policy{}, err
+	}
+	return policyInfo(r.Policies[0]), nil
+}
+
+// Policies lists all policies in order of names.
+func (c *Client) Policies(ctx context.Context) (list []Policy, _ error) {
+	r, err := callArchives(ctx, c, "list policies", pb.ArchivesClient.ListPolicies, &pb.ListPoliciesRequest{})
+	for _, p := range r.GetPolicies() {
+		list = append(list, policyInfo(p))
+	}
+	return list, err
+}
+
+func policyInfo(p *pb.Policy) Policy {
+	info := Policy{Volume: layout.VolumeName{Tenant: p.Tenant, Volume: p.Volume}.String(), Every: time.Duration(p.EveryNs), Keep: int(p.Keep),
+		URL: p.Url, Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile, CredentialsFile: p.CredentialsFile,
+		KeepArchives: int(p.KeepArchives), EvictAfter: time.Duration(p.EvictAfterNs), Problem: p.Problem, IdleTags: p.IdleTags}
+	if p.ArchivedUnix != 0 {
+		info.ArchivedAt = time.Unix(int64(p.ArchivedUnix), 0).UTC()
+	}
+	return info
+}

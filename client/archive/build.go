@@ -1,0 +1,199 @@
+package archive
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"strake/client"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/client/internal/content"
+	"strake/client/internal/pipeline"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// builder turns one snapshot into an image. Workers read, hash and upload chunks. Everything
+// else happens on the caller's goroutine, in order of offsets.
+type builder struct {
+	repo  repo.Repo
+	draft *repo.Draft // nil: nothing is uploaded
+	vol   *client.Volume
+	cell  string
+	base  format.Image
+	meter *meter
+
+	basePage   *format.Page // at basePageAt; nil before the first
+	basePageAt int64
+
+	digest content.DigestV2
+	page   format.Page // the finished leaves that are in no stored page yet
+	image  format.Image
+}
+
+func (b *builder) build(ctx context.Context) (format.Image, error) {
+	b.image.Size = b.vol.Size()
+	err := pipeline.Run(ctx, workers, int(min(format.ChunkBytes, b.image.Size)), func(p *pipeline.Pipeline) error {
+		var next int64 // the first leaf that has not been started
+		for e, err := range b.vol.Extents(ctx, 0, b.image.Size) {
+			for next = max(next, e.Offset-e.Offset%format.LeafBytes); err == nil && next < e.End(); next += format.LeafBytes {
+				err = b.startLeaf(ctx, p, next)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err == nil {
+		err = b.storePage(ctx)
+	}
+	digest, blocks := b.digest.Sum()
+	b.image.Digest, b.image.Content = digest, layout.BlockCount(blocks).Bytes()
+	return b.image, err
+}
+
+// startLeaf starts the jobs of a leaf. It needs none if the cell stores the leaf's blocks where
+// it stored the base's.
+func (b *builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset int64) error {
+	locations, err := b.vol.Locate(ctx, offset, min(format.LeafBytes, b.image.Size-offset), nil)
+	if err != nil {
+		return err
+	}
+	old, err := b.baseLeaf(ctx, offset)
+	if err != nil {
+		return err
+	}
+	leaf := format.Leaf{Offset: offset, Location: hashLocations(b.cell, locations)}
+	if leaf.Location == old.Location {
+		return p.Then(func() error {
+			b.digest.AddLeaf(old.Digest, uint64(old.Blocks))
+			b.meter.add(old.Blocks * format.BlockBytes)
+			return b.addLeaf(ctx, old)
+		})
+	}
+	for _, span := range chunkSpans(locations) {
+		chunk := format.Chunk{Offset: span.Offset - span.Offset%format.ChunkBytes}
+		from, to := span.Offset-chunk.Offset, span.End()-chunk.Offset
+		err := p.Go(func(ctx context.Context, buf []byte) (err error) {
+			if _, err = b.vol.ReadAtContext(ctx, buf[from:to], span.Offset); err == nil && b.draft != nil {
+				chunk.Layers, err = b.storeChunk(ctx, old.Layers(chunk.Offset), buf, from, to)
+			}
+			return err
+		}, func(buf []byte) error {
+			b.meter.add(addBlocks(&b.digest, span.Offset, buf[from:to]))
+			if len(chunk.Layers) > 0 {
+				leaf.Chunks = append(leaf.Chunks, chunk)
+			}
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return p.Then(func() error {
+		digest, blocks := b.digest.EndLeaf()
+		leaf.Digest, leaf.Blocks = digest, int64(blocks)
+		return b.addLeaf(ctx, leaf)
+	})
+}
+
+// baseLeaf returns the base's leaf at an offset. Where the base is damaged it has none, and the
+// data is uploaded again.
+func (b *builder) baseLeaf(ctx context.Context, offset int64) (_ format.Leaf, err error) {
+	if at := offset - offset%format.PageBytes; b.basePage == nil || b.basePageAt != at {
+		b.basePageAt = at
+		if b.basePage, err = b.repo.Page(ctx, b.base, at); errors.Is(err, errs.Corrupt) {
+			b.basePage = &format.Page{}
+			b.base.Pages = slices.DeleteFunc(slices.Clone(b.base.Pages), func(p format.PageRef) bool { return p.Offset == at })
+		} else if err != nil {
+			return format.Leaf{}, err
+		}
+	}
+	return b.basePage.Leaf(offset), nil
+}
+
+// hashLocations identifies the content of a leaf, because a cell never stores other data at a location.
+func hashLocations(cell string, locations []client.Location) format.Hash {
+	p := []byte(cell)
+	for _, l := range locations {
+		for _, n := range [...]uint64{uint64(l.Offset), uint64(l.Length), l.Segment, uint64(l.Address)} {
+			p = binary.LittleEndian.AppendUint64(p, n)
+		}
+	}
+	return sha256.Sum256(p)
+}
+
+// chunkSpans returns, for each chunk with data, the range from its first to its last allocated byte.
+func chunkSpans(locations []client.Location) (spans []client.Extent) {
+	for _, l := range locations {
+		for at, end := l.Offset, l.Offset+l.Length; at < end; {
+			chunk := at - at%format.ChunkBytes
+			if len(spans) == 0 || spans[len(spans)-1].Offset < chunk {
+				spans = append(spans, client.Extent{Offset: at})
+			}
+			at = min(end, chunk+format.ChunkBytes)
+			spans[len(spans)-1].Length = at - spans[len(spans)-1].Offset
+		}
+	}
+	return spans
+}
+
+// storeChunk uploads the blocks that differ from the old layers. The chunk is buf[from:to], and
+// zeros elsewhere.
+func (b *builder) storeChunk(ctx context.Context, old []format.Layer, buf []byte, from, to int64) ([]format.Layer, error) {
+	var hashes [format.ChunkBlocks]format.Hash
+	for at := from; at < to; at += format.BlockBytes {
+		hashes[at/format.BlockBytes] = format.HashBlock(buf[at:][:format.BlockBytes])
+	}
+	overlay, err := b.repo.Overlay(ctx, old)
+	if errors.Is(err, errs.Corrupt) {
+		overlay = &format.Overlay{}
+	} else if err != nil {
+		return nil, err
+	}
+	layers, entries := overlay.Delta(&hashes)
+	if len(entries) == 0 {
+		return layers, nil
+	}
+	top, err := b.draft.PutLayer(ctx, entries, buf)
+	return append(layers, top), err
+}
+
+// addBlocks adds data to a digest, and returns how many of its bytes are in blocks that are not zero.
+func addBlocks(digest *content.DigestV2, offset int64, p []byte) (nonZero int64) {
+	for block := layout.BlockNumber(offset / format.BlockBytes); len(p) > 0; block, p = block+1, p[format.BlockBytes:] {
+		if !format.IsZero(p[:format.BlockBytes]) {
+			digest.Add(block, p[:format.BlockBytes])
+			nonZero += format.BlockBytes
+		}
+	}
+	return nonZero
+}
+
+func (b *builder) addLeaf(ctx context.Context, leaf format.Leaf) error {
+	if len(leaf.Chunks) == 0 {
+		return nil
+	}
+	if len(b.page.Leaves) > 0 && b.page.Leaves[0].Offset/format.PageBytes != leaf.Offset/format.PageBytes {
+		if err := b.storePage(ctx); err != nil {
+			return err
+		}
+	}
+	b.page.Leaves = append(b.page.Leaves, leaf)
+	return nil
+}
+
+func (b *builder) storePage(ctx context.Context) error {
+	page := b.page
+	if b.page = (format.Page{}); len(page.Leaves) == 0 || b.draft == nil {
+		return nil
+	}
+	ref, err := b.draft.PutPage(ctx, &page, b.base.Pages)
+	first := page.Leaves[0].Offset
+	b.image.Pages = append(b.image.Pages, format.PageRef{Offset: first - first%format.PageBytes, Ref: ref})
+	return err
+}

@@ -1,0 +1,89 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"strake/client"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/client/checkpoint"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// CreateCheckpoint archives all ranks and the metadata of a step of a run, or of
+// checkpoint.Latest. The archive's name is RUN@step-N. Errors are those of Create.
+func (s *Store) CreateCheckpoint(ctx context.Context, cell *client.Cell, run string, step int64, o CreateOptions) (Result, error) {
+	c, err := checkpoint.Open(ctx, cell, run, step) // it is not pruned while it is open
+	if err != nil {
+		return Result{}, err
+	}
+	defer c.Close()
+	metadata, offset := c.MetadataLocation()
+	about := &format.Checkpoint{Step: c.Step, MetadataOffset: offset, MetadataBytes: c.MetadataBytes}
+	src := &source{cell: cell, snapshots: []string{metadata}, manifest: format.Manifest{Kind: format.KindCheckpoint, TakenAt: c.CreatedAt, Checkpoint: about}}
+	for _, rank := range c.Ranks {
+		src.snapshots, about.RankBytes = append(src.snapshots, rank.Snapshot), append(about.RankBytes, rank.Bytes)
+		src.bytes += rank.Bytes
+	}
+	var result Result
+	if src.name, err = parseName(c.Run + "@" + stepName(c.Step)); err == nil {
+		_, result, err = s.create(ctx, src, o)
+	}
+	return result, errs.Wrap(err, "archive checkpoint %s step %d", c.Run, c.Step)
+}
+
+func stepName(step int64) string { return fmt.Sprintf("step-%d", step) }
+
+// restoreCheckpoint saves a checkpoint as a training run would. If it fails, the run's next save
+// frees what it wrote.
+func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cell *client.Cell, to layout.VolumeName, o RestoreOptions) (err error) {
+	run, about := headOf(to), m.Checkpoint
+	if to.Snapshot != stepName(about.Step) || o.K != 0 || about.MetadataBytes > checkpoint.MaxMetadataBytes {
+		return errs.New(errs.InvalidArgument, "", "a checkpoint keeps its step, and has the cell's default geometry").WithHint("give only the run, as in --as %s", run)
+	}
+	if existing, err := checkpoint.Open(ctx, cell, run, about.Step); err == nil {
+		_ = existing.Close() // it was only read
+		return errs.New(errs.AlreadyExists, "", "the run %s has a checkpoint of step %d", run, about.Step).WithHint("restore it into another run with --as")
+	} else if !errors.Is(err, errs.NotFound) {
+		return err
+	}
+	metadata := make([]byte, about.MetadataBytes)
+	if err := (&Reader{repo: r, image: m.Images[0]}).ReadBatch(ctx, []client.Range{{Offset: about.MetadataOffset, Buf: metadata}}); err != nil {
+		return err
+	}
+	save, err := checkpoint.Begin(ctx, cell, run, about.Step)
+	if err != nil {
+		return err
+	}
+	meter := &meter{report: o.Progress, phase: "restoring", total: contentOf(m.Images[1:])}
+	for rank := 0; err == nil && rank < len(about.RankBytes); rank++ {
+		if about.RankBytes[rank] > 0 {
+			err = restoreRank(ctx, r, m.Images[rank+1], cell, save.ID(), rank, o.Class, meter)
+		}
+	}
+	if err == nil {
+		_, err = save.Commit(ctx, about.RankBytes, metadata)
+	}
+	if err != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+		defer cancel()
+		_ = save.Close(ctx) // err says why the restore failed
+		_, _ = checkpoint.Prune(ctx, cell, run, 0)
+	}
+	return err
+}
+
+func restoreRank(ctx context.Context, r repo.Repo, image format.Image, cell *client.Cell, id string, rank int, class string, meter *meter) error {
+	name, err := checkpoint.CreateRankVolume(ctx, cell, id, rank, image.Size)
+	if err != nil {
+		return err
+	}
+	vol, err := cell.Open(ctx, name, client.OpenOptions{Write: true, Class: class})
+	if err != nil {
+		return err
+	}
+	return closeVolume(ctx, vol, download(ctx, r, image, vol, meter))
+}

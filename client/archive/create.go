@@ -1,0 +1,196 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"strake/client"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+const backgroundClass = "background"
+
+// CreateOptions configure Create, CreateCheckpoint and Evict. The zero value works.
+type CreateOptions struct {
+	// Full uploads all data, and shares none with the volume's other archives.
+	Full bool
+	// Class is the QoS class of the reads; "" is background.
+	Class    string
+	Progress Progress
+}
+
+// source is what an archive is made of.
+type source struct {
+	cell      *client.Cell
+	name      layout.VolumeName
+	manifest  format.Manifest // without images
+	snapshots []string        // by image; "" is an empty one
+	digest    string          // of a tag, if the cell has it
+	size      int64           // of that tag
+	bytes     int64           // of data, if known
+}
+
+// Create archives a snapshot or a tag. It uploads only the blocks that differ from the volume's
+// newest archive. If the store has the same data under this name, it does nothing.
+//
+// Errors: ErrExists (the name has other data), ErrNotFound, ErrConflict (the archive was removed
+// meanwhile), and those of package s3.
+func (s *Store) Create(ctx context.Context, cell *client.Cell, name string, o CreateOptions) (Result, error) {
+	src, err := snapshotSource(ctx, cell, name)
+	if err != nil {
+		return Result{}, errs.Wrap(err, "archive %s", name)
+	}
+	_, result, err := s.create(ctx, src, o)
+	return result, errs.Wrap(err, "archive %s", name)
+}
+
+func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*source, error) {
+	if _, err := parseName(name); err != nil {
+		return nil, err
+	}
+	info, err := cell.Snapshot(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	src := &source{cell: cell, snapshots: []string{info.Name}, bytes: info.Content,
+		manifest: format.Manifest{Kind: format.KindSnapshot, TakenAt: info.CreatedAt}}
+	if info.Kind == format.KindTag {
+		src.manifest.Kind = format.KindTag
+	}
+	if info.DigestVersion == 2 {
+		src.digest, src.size = info.Digest, info.Size
+	}
+	src.name, err = parseName(info.Name) // a digest has become the tag's name
+	return src, err
+}
+
+func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.Record, Result, error) {
+	r := s.repo(src.name)
+	if existing, err := s.find(ctx, src.name, ""); err == nil {
+		return s.reuse(ctx, src, existing, o)
+	} else if !errors.Is(err, errNoArchive) {
+		return repo.Record{}, Result{}, err
+	}
+	plan := repo.Plan{Resume: true}
+	var err error
+	if !o.Full {
+		plan.Base, err = newest(ctx, r)
+	}
+	if err != nil {
+		return repo.Record{}, Result{}, err
+	}
+	draft, err := r.Begin(ctx, src.name.Snapshot, plan)
+	if err != nil {
+		return repo.Record{}, Result{}, err
+	}
+	m := src.manifest
+	if m.Images, err = src.images(ctx, r, draft, draft.Base, o); err != nil {
+		return repo.Record{}, Result{}, err // the draft stays, for the next attempt to resume
+	}
+	m.Name, m.CreatedAt = src.name.String(), time.Now().UTC().Truncate(time.Second)
+	record, err := draft.Commit(ctx, &m)
+	if errors.Is(err, repo.ErrAborted) {
+		return s.concede(ctx, src.name, draft, m.Images, err)
+	} else if err != nil {
+		return repo.Record{}, Result{}, err
+	}
+	_ = endAttempts(ctx, r, src.name.Snapshot) // the archive is complete, and a removal frees what this leaves
+	return record, Result{Info: infoOf(src.name, record), Transferred: draft.Uploaded.Load()}, nil
+}
+
+// newest returns a volume's newest complete archive, or nil.
+func newest(ctx context.Context, r repo.Repo) (*repo.Record, error) {
+	roots, err := r.Roots(ctx)
+	for _, root := range slices.Backward(roots) {
+		if root.Draft || root.IsHold() { // a hold repeats an archive that may be old
+			continue
+		}
+		if records, err := r.Load(ctx, []repo.Root{root}); err != nil {
+			return nil, err
+		} else if len(records) == 1 && isComplete(records[0]) {
+			return &records[0], nil
+		}
+	}
+	return nil, err
+}
+
+// reuse returns the archive that has the source's name, if it has the same data.
+func (s *Store) reuse(ctx context.Context, src *source, existing repo.Record, o CreateOptions) (repo.Record, Result, error) {
+	info := infoOf(src.name, existing)
+	same := src.digest == info.Digest && src.size == info.Size
+	if src.digest == "" {
+		images, err := src.images(ctx, s.repo(src.name), nil, existing.Manifest.Images, o)
+		if err != nil {
+			return repo.Record{}, Result{}, err
+		}
+		same = sameData(images, existing.Manifest.Images)
+	}
+	if !same {
+		return repo.Record{}, Result{}, errs.New(errs.AlreadyExists, "", "%s has an archive of this name with other data, from %s", s.URL(), info.TakenAt.Format(time.DateTime)).
+			WithHint("use another snapshot name or prefix, or remove it with `strake archive rm`")
+	}
+	return existing, Result{Info: info, Existed: true}, nil
+}
+
+func sameData(a, b []format.Image) bool {
+	return slices.EqualFunc(a, b, func(a, b format.Image) bool { return a.Digest == b.Digest && a.Size == b.Size })
+}
+
+// concede cleans up after a draft that another process has aborted, and returns that process's
+// archive if it has the same data.
+func (s *Store) concede(ctx context.Context, n layout.VolumeName, draft *repo.Draft, images []format.Image, aborted error) (repo.Record, Result, error) {
+	if draft.Discard(ctx) == nil {
+		_, _ = s.repo(n).Sweep(ctx) // the next removal sweeps again
+	}
+	winner, err := s.find(ctx, n, "")
+	if err != nil || !sameData(images, winner.Manifest.Images) {
+		return repo.Record{}, Result{}, aborted
+	}
+	return winner, Result{Info: infoOf(n, winner), Transferred: draft.Uploaded.Load(), Existed: true}, nil
+}
+
+// endAttempts aborts the other attempts to create an archive that is now complete.
+func endAttempts(ctx context.Context, r repo.Repo, snapshot string) error {
+	roots, err := r.Roots(ctx)
+	roots = slices.DeleteFunc(roots, func(root repo.Root) bool { return !root.Draft || root.Snapshot != snapshot || root.IsHold() })
+	for _, root := range roots {
+		err = cmp.Or(err, r.Abort(ctx, root))
+	}
+	if err == nil && len(roots) > 0 {
+		_, err = r.Sweep(ctx)
+	}
+	return err
+}
+
+// images reads the source and stores it in the draft. Without a draft it computes only the digests.
+func (src *source) images(ctx context.Context, r repo.Repo, draft *repo.Draft, base []format.Image, o CreateOptions) ([]format.Image, error) {
+	images, meter := make([]format.Image, len(src.snapshots)), &meter{report: o.Progress, phase: "archiving", total: src.bytes}
+	for i, name := range src.snapshots {
+		if name == "" {
+			continue
+		}
+		vol, err := src.cell.Open(ctx, name, client.OpenOptions{Class: cmp.Or(o.Class, backgroundClass)})
+		if err != nil {
+			return nil, err
+		}
+		b := &builder{repo: r, draft: draft, vol: vol, cell: src.cell.ID(), meter: meter}
+		if i < len(base) {
+			b.base = base[i]
+		}
+		images[i], err = b.build(ctx)
+		if err = cmp.Or(err, vol.CloseContext(ctx)); err != nil {
+			return nil, err
+		}
+	}
+	if src.digest != "" && src.digest != images[0].Digest.String() {
+		return nil, errs.New(errs.Corrupt, "", "the data has the digest %s, but the tag records %s", images[0].Digest, src.digest).
+			WithHint("check the tag with `strake tag verify`, then archive it with --full")
+	}
+	return images, nil
+}

@@ -1,0 +1,19 @@
+// Package archive copies snapshots, tags and checkpoints to an S3 store and back, and moves tags
+// between flash and the store. docs/archives.md is its manual.
+//
+//	store, err := archive.Open("s3://bucket/prefix", s3.Config{})
+//	result, err := store.Create(ctx, cell, "train@monday", archive.CreateOptions{})
+//	result, err = store.Restore(ctx, other, "train@monday", archive.RestoreOptions{})
+//
+// Any call may be interrupted or killed. The same call then continues, and what was complete
+// before is intact. Any number of processes may use a store at once; package internal/repo has
+// the protocol.
+//
+// # Invariants
+//
+//   - An archive is listed only after all its objects are stored.
+//   - A restore writes to a volume of its own, which gets its name only after its digest matched.
+//   - A tag is evicted only after a hold was written to the store, and the held archive was read
+//     back and has the tag's digest.
+//   - A hold is removed only after the cell has promised never to evict the tag under it.
+package archive

@@ -1,0 +1,72 @@
+package archive
+
+import (
+	"context"
+
+	"strake/client"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+)
+
+// download writes an image to a volume of its size, checks its digest, and flushes it. The
+// volume is empty, or holds part of the same image.
+func download(ctx context.Context, r repo.Repo, image format.Image, vol *client.Volume, meter *meter) error {
+	err := scan(ctx, r, image, meter, func(ctx context.Context, chunk format.Chunk, buf []byte) error {
+		data := buf[:min(format.ChunkBytes, image.Size-chunk.Offset)]
+		if done, err := resumeChunk(ctx, r, chunk, vol, data); done || err != nil {
+			return err
+		}
+		if err := r.ReadChunk(ctx, chunk.Layers, buf); err != nil {
+			return err
+		}
+		return writeThin(ctx, vol, data, chunk.Offset)
+	})
+	if err != nil {
+		return err
+	}
+	return vol.Flush(ctx)
+}
+
+// resumeChunk reports whether the volume already has a chunk, and then leaves it in data.
+// Otherwise it leaves the chunk's range empty.
+func resumeChunk(ctx context.Context, r repo.Repo, chunk format.Chunk, vol *client.Volume, data []byte) (done bool, _ error) {
+	if written, err := hasData(ctx, vol, chunk.Offset, int64(len(data))); !written {
+		return false, err
+	}
+	overlay, err := r.Overlay(ctx, chunk.Layers)
+	if err == nil {
+		_, err = vol.ReadAtContext(ctx, data, chunk.Offset)
+	}
+	for i := 0; err == nil && i < len(data)/format.BlockBytes; i++ {
+		if format.HashBlock(data[i*format.BlockBytes:][:format.BlockBytes]) != overlay.Blocks[i].Hash {
+			return false, vol.Discard(ctx, chunk.Offset, int64(len(data)))
+		}
+	}
+	return err == nil, err
+}
+
+func hasData(ctx context.Context, vol *client.Volume, offset, n int64) (bool, error) {
+	for _, err := range vol.Extents(ctx, offset, n) {
+		return err == nil, err
+	}
+	return false, nil
+}
+
+// writeThin writes the blocks of data that are not zero.
+func writeThin(ctx context.Context, vol *client.Volume, data []byte, offset int64) error {
+	var writes []*client.Completion
+	for from, to := 0, 0; from < len(data); from = to + format.BlockBytes {
+		for to = from; to < len(data) && !format.IsZero(data[to:][:format.BlockBytes]); {
+			to += format.BlockBytes
+		}
+		if to > from {
+			writes = append(writes, vol.WriteAsync(data[from:to], offset+int64(from)))
+		}
+	}
+	for _, write := range writes {
+		if err := write.Wait(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
+}

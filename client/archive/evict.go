@@ -1,0 +1,168 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"strake/client"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/client/dataset"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+// Eviction is the result of Evict.
+type Eviction struct {
+	Result
+	// HeadEmptied reports that the volume was an idle dataset with this tag's data, and is now empty.
+	HeadEmptied bool `json:"head_emptied"`
+	// HeadBytes is the data that the volume itself still has on flash. The tag may have shared it.
+	HeadBytes int64 `json:"head_bytes"`
+}
+
+// Evict archives a tag, verifies the archive, and frees the tag's flash. The tag keeps its name
+// and digest, and cannot be read until [Stage] brings it back.
+//
+// Errors: ErrBusy (the tag is held, open or cloned), ErrInvalidArgument (it is not a tag), and
+// those of Create and Verify.
+func (s *Store) Evict(ctx context.Context, cell *client.Cell, name string, o CreateOptions) (Eviction, error) {
+	e, err := s.evict(ctx, cell, name, o, func() error { return nil })
+	return e, errs.Wrap(err, "evict %s", name)
+}
+
+// evict calls confirm after the long steps, for a last chance to keep the tag.
+func (s *Store) evict(ctx context.Context, cell *client.Cell, name string, o CreateOptions, confirm func() error) (e Eviction, _ error) {
+	tag, err := awaitEvictable(ctx, cell, name)
+	if err != nil {
+		return e, err
+	}
+	src, err := snapshotSource(ctx, cell, tag.Name)
+	if err != nil {
+		return e, err
+	}
+	if tag.Evicted != nil {
+		record, err := s.find(ctx, src.name, tag.Evicted.Digest)
+		if err != nil {
+			return e, errs.Wrap(err, "it is already evicted to %s", tag.Evicted.URL)
+		}
+		e.Result = Result{Info: infoOf(src.name, record), Existed: true}
+		return e, e.measureHead(ctx, cell, src.name)
+	}
+	var record repo.Record
+	if record, e.Result, err = s.create(ctx, src, o); err != nil {
+		return e, err
+	}
+	if record, err = hold(ctx, s.repo(src.name), record, format.Hold{Cell: cell.ID(), Tag: tag.ID, Epoch: tag.EvictionEpoch}); err != nil {
+		return e, err
+	}
+	if err := verify(ctx, s.repo(src.name), record.Manifest, o.Progress); err != nil {
+		return e, err
+	}
+	if _, err := awaitEvictable(ctx, cell, tag.Name); err != nil {
+		return e, err
+	}
+	if err := confirm(); err != nil {
+		return e, err
+	}
+	if e.HeadEmptied, err = emptyDatasetHead(ctx, cell, src.name); err != nil {
+		return e, err
+	}
+	if err := cell.EvictTag(ctx, tag, client.Eviction{URL: s.URL(), Digest: e.Digest}); err != nil {
+		return e, err
+	}
+	return e, e.measureHead(ctx, cell, src.name)
+}
+
+// digestCloses is how many polls the server that has just computed a tag's digest gets to close it.
+const digestCloses = 5
+
+// awaitEvictable waits for a tag's digest, and refuses early what the cell would refuse in the end.
+func awaitEvictable(ctx context.Context, cell *client.Cell, name string) (client.SnapshotInfo, error) {
+	for open := 0; ; {
+		tag, err := cell.Snapshot(ctx, name)
+		switch {
+		case err != nil || tag.Evicted != nil:
+			return tag, err
+		case tag.Kind != format.KindTag:
+			return tag, errs.New(errs.InvalidArgument, "", "only tags can be evicted").WithHint("archive it without --evict, then remove it with `strake snapshot rm`")
+		case len(tag.Holds) > 0:
+			return tag, errs.New(errs.Busy, "", "it is held by %s", tag.Holds[0]).WithHint("release the hold with `strake tag release`")
+		case len(tag.Clones) > 0:
+			return tag, errs.New(errs.Busy, "", "the volume %s is a clone of it", tag.Clones[0]).WithHint("remove the clone, or run `strake volume flatten`")
+		case tag.Ready && !tag.Open:
+			return tag, nil
+		case tag.Ready:
+			if open++; open > digestCloses {
+				return tag, errs.New(errs.Busy, "", "it is open").WithHint("stop its readers and unmount it")
+			}
+		}
+		if err := task.Real.Sleep(ctx, pollInterval); err != nil {
+			return tag, errs.Wrap(err, "wait for the tag's digest")
+		}
+	}
+}
+
+// hold writes a second manifest of an archive, which Remove deletes only with the cell's consent.
+func hold(ctx context.Context, r repo.Repo, archive repo.Record, h format.Hold) (repo.Record, error) {
+	if old := archive.Manifest.Hold; old != nil && *old == h {
+		return archive, nil
+	}
+	draft, err := r.Begin(ctx, archive.Snapshot, repo.Plan{Base: &archive, Hold: true})
+	if err != nil {
+		return repo.Record{}, err
+	}
+	if draft.Base == nil {
+		return repo.Record{}, cmp.Or(draft.Discard(ctx), errs.As(repo.ErrAborted, errs.Conflict, ""))
+	}
+	m := *archive.Manifest
+	m.Hold = &h
+	return draft.Commit(ctx, &m)
+}
+
+var errDiffers = errors.New("the volume differs from the tag")
+
+// emptyDatasetHead discards the volume's own data if it is a dataset that equals the tag and has
+// no writer. The tag still has that data, and the lease keeps other writers out.
+func emptyDatasetHead(ctx context.Context, cell *client.Cell, tag layout.VolumeName) (emptied bool, err error) {
+	if is, err := isDataset(ctx, cell, tag.String()); !is {
+		return false, err
+	}
+	head, err := cell.Open(ctx, headOf(tag), client.OpenOptions{Write: true, Class: backgroundClass})
+	if errors.Is(err, errs.LeaseHeld) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	defer func() { err = closeVolume(ctx, head, err) }()
+	if err := cell.Diff(ctx, tag.String(), head.Name(), func(_, _ int64) error { return errDiffers }); err == errDiffers {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	return true, head.Discard(ctx, 0, head.Size())
+}
+
+func isDataset(ctx context.Context, cell *client.Cell, name string) (bool, error) {
+	vol, err := cell.OpenSnapshot(ctx, name)
+	if err != nil {
+		return false, err
+	}
+	_, err = dataset.Open(ctx, vol, dataset.Options{})
+	return err == nil, vol.CloseContext(ctx)
+}
+
+func (e *Eviction) measureHead(ctx context.Context, cell *client.Cell, tag layout.VolumeName) error {
+	head, err := cell.Open(ctx, headOf(tag), client.OpenOptions{Class: backgroundClass})
+	if err != nil {
+		return errs.Wrap(err, "it is evicted, but the volume cannot be measured")
+	}
+	for extent, err := range head.Extents(ctx, 0, head.Size()) {
+		if e.HeadBytes += extent.Length; err != nil {
+			return closeVolume(ctx, head, err)
+		}
+	}
+	return head.CloseContext(ctx)
+}

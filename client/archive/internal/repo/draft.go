@@ -1,0 +1,191 @@
+package repo
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"sync/atomic"
+
+	"strake/client/archive/internal/format"
+	"strake/client/s3"
+	"strake/internal/errs"
+)
+
+// maxResumed limits the earlier attempts in which a draft looks for each object.
+const maxResumed = 4
+
+// ErrAborted is the cause of a failed Commit if another process has aborted the draft.
+var ErrAborted = errors.New("another process has completed or removed this archive")
+
+// Draft is an archive that this process is creating. Its Put methods are safe for concurrent use.
+type Draft struct {
+	// Base holds the images whose objects the draft may refer to. It may be empty.
+	Base []format.Image
+	// Uploaded counts the bytes of the pages and layers that were sent.
+	Uploaded atomic.Int64
+
+	repo    Repo
+	root    Root
+	resumes []string
+}
+
+// Plan says what a draft may reuse.
+type Plan struct {
+	Base   *Record // a complete archive, or nil
+	Resume bool    // the uploads of the snapshot's other drafts
+	Hold   bool    // the result protects an evicted tag
+}
+
+// Begin starts an archive of a snapshot. If the base has been removed meanwhile, the draft has none.
+func (r Repo) Begin(ctx context.Context, snapshot string, plan Plan) (*Draft, error) {
+	roots, err := r.Roots(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if plan.Base != nil {
+		roots = append(roots, plan.Base.Root)
+	}
+	d := &Draft{repo: r, root: Root{newID(roots, plan.Hold), snapshot, true}}
+	for _, root := range slices.Backward(roots) {
+		if plan.Resume && root.Draft && root.Snapshot == snapshot && len(d.resumes) < maxResumed {
+			d.resumes = append(d.resumes, root.ID)
+		}
+	}
+	if plan.Base != nil {
+		d.Base = plan.Base.Manifest.Images
+	}
+	encoded, err := (&format.Manifest{ID: d.root.ID, Images: d.Base, Resumes: d.resumes}).Encode()
+	if err == nil {
+		err = r.Objects.Put(ctx, r.rootKey(d.root), encoded)
+	}
+	if err == nil {
+		roots, err = r.Roots(ctx) // I3
+	}
+	if err != nil {
+		return nil, err
+	}
+	if plan.Base != nil && !slices.Contains(roots, plan.Base.Root) {
+		d.Base = nil
+	}
+	d.resumes = slices.DeleteFunc(d.resumes, func(id string) bool { return !slices.Contains(roots, Root{id, snapshot, true}) })
+	return d, nil
+}
+
+// newID returns an ID that sorts after those of the roots (I4).
+func newID(roots []Root, hold bool) string {
+	var newest int64
+	for _, root := range roots {
+		generation, _ := strconv.ParseInt(root.ID[:10], 10, 64) // the key has matched the pattern
+		newest = max(newest, generation)
+	}
+	var random [8]byte
+	_, _ = rand.Read(random[:]) // never fails
+	id := fmt.Sprintf("%010d-%x", newest+1, random)
+	if hold {
+		id += holdSuffix
+	}
+	return id
+}
+
+// PutLayer stores the listed blocks of a chunk.
+func (d *Draft) PutLayer(ctx context.Context, entries []format.Entry, chunk []byte) (format.Layer, error) {
+	parts := [][]byte{format.EncodeHeader(entries)}
+	for rest := entries; len(rest) > 0; {
+		run := adjacent(rest)
+		if rest = rest[len(run):]; !run[0].IsHole() {
+			parts = append(parts, blocksOf(chunk, run))
+		}
+	}
+	ref, err := d.put(ctx, parts)
+	return format.Layer{Ref: ref, Entries: len(entries)}, err
+}
+
+// PutPage stores a page, unless one of the old ones is the same.
+func (d *Draft) PutPage(ctx context.Context, page *format.Page, old []format.PageRef) (format.Ref, error) {
+	encoded := page.Encode()
+	hash := format.Hash(sha256.Sum256(encoded))
+	if i := slices.IndexFunc(old, func(p format.PageRef) bool { return p.SHA256 == hash }); i >= 0 {
+		return old[i].Ref, nil
+	}
+	return d.put(ctx, [][]byte{encoded})
+}
+
+// put stores an object under the hash of its first part, unless an earlier attempt has.
+func (d *Draft) put(ctx context.Context, parts [][]byte) (format.Ref, error) {
+	ref := format.Ref{SHA256: sha256.Sum256(parts[0])}
+	var size int64
+	for _, p := range parts {
+		size += int64(len(p))
+	}
+	for _, ref.Upload = range d.resumes {
+		o, err := d.repo.Objects.Stat(ctx, d.repo.dataKey(ref))
+		if err == nil && o.Size == size || err != nil && !s3.IsMissing(err) {
+			return ref, err
+		}
+	}
+	ref.Upload = d.root.ID
+	d.Uploaded.Add(size)
+	return ref, d.repo.Objects.Put(ctx, d.repo.dataKey(ref), parts...)
+}
+
+// Commit writes the manifest, which completes the archive, and sets its ID.
+func (d *Draft) Commit(ctx context.Context, m *format.Manifest) (Record, error) {
+	m.ID = d.root.ID
+	root := Root{ID: m.ID, Snapshot: d.root.Snapshot}
+	if err := d.repo.decide(ctx, root, m); err != nil {
+		return Record{}, err
+	}
+	// A removal deletes the draft first. If it came between two attempts of the write, the second
+	// has brought back a manifest whose objects may be gone.
+	if intact, err := d.repo.exists(ctx, d.root); err != nil {
+		return Record{}, err
+	} else if !intact {
+		return Record{}, errors.Join(errs.As(ErrAborted, errs.Conflict, ""), d.repo.Objects.Delete(ctx, d.repo.rootKey(root)))
+	}
+	return Record{Root: root, Manifest: m}, d.Discard(ctx)
+}
+
+// Discard deletes the draft. The process must not commit it afterwards.
+func (d *Draft) Discard(ctx context.Context) error {
+	return d.repo.Objects.Delete(ctx, d.repo.rootKey(d.root))
+}
+
+// decide writes a manifest or an abort mark, and fails with ErrAborted if the other came first (I5).
+func (r Repo) decide(ctx context.Context, root Root, m *format.Manifest) error {
+	encoded, err := m.Encode()
+	if err != nil {
+		return err
+	}
+	if err = r.Objects.PutNew(ctx, r.rootKey(root), encoded); !errors.Is(err, errs.Conflict) {
+		return err
+	}
+	stored, err := r.readManifest(ctx, root)
+	if s3.IsMissing(err) || err == nil && stored.Aborted != m.Aborted {
+		return errs.As(ErrAborted, errs.Conflict, "")
+	}
+	return err
+}
+
+// Abort ends another process's draft, unless that has committed it.
+func (r Repo) Abort(ctx context.Context, draft Root) error {
+	err := r.decide(ctx, Root{ID: draft.ID, Snapshot: draft.Snapshot}, &format.Manifest{ID: draft.ID, Aborted: true})
+	if errors.Is(err, ErrAborted) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return r.Objects.Delete(ctx, r.rootKey(draft))
+}
+
+// Remove deletes a manifest, and the draft that a killed process may have left beside it. The
+// objects stay until the next sweep.
+func (r Repo) Remove(ctx context.Context, root Root) error {
+	if err := r.Objects.Delete(ctx, r.rootKey(Root{root.ID, root.Snapshot, true})); err != nil {
+		return err
+	}
+	return r.Objects.Delete(ctx, r.rootKey(root))
+}

@@ -1,0 +1,130 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"strake/client"
+	"strake/client/archive/internal/format"
+	"strake/client/s3"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// OpenPolicy opens a policy's store with the credentials file that it names.
+func OpenPolicy(p client.Policy) (*Store, error) {
+	if p.CredentialsFile == "" { // the environment of a server is not meant for this
+		return nil, errs.New(errs.InvalidArgument, "open "+p.URL, "the policy names no credentials file")
+	}
+	return Open(p.URL, s3.Config{Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile, CredentialsFile: p.CredentialsFile})
+}
+
+// ApplyPolicy archives a policy's snapshots, removes old snapshots and archives, and evicts idle
+// tags. Chunk servers call it for the metadata leader, which takes the snapshots. It keeps no
+// state, so any server can continue after any step. store is nil if the policy has none.
+//
+// It returns when the newest snapshot that is archived was taken, even after an error.
+func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store *Store) (archived time.Time, err error) {
+	var snapshots []client.SnapshotInfo
+	if p.Every > 0 {
+		if snapshots, err = scheduledSnapshots(ctx, cell, p.Volume); err != nil {
+			return archived, err
+		}
+	}
+	expired := max(len(snapshots)-p.Keep, 0)
+	if store == nil {
+		return archived, removeSnapshots(ctx, cell, snapshots[:expired])
+	}
+	stored, err := store.List(ctx, p.Volume)
+	if err != nil {
+		return archived, err
+	}
+	var failures []error
+	for i, snapshot := range snapshots {
+		var err error
+		// An existing archive is compared with its snapshot before that is removed.
+		if i < expired || !slices.ContainsFunc(stored, func(a Info) bool { return a.Name == snapshot.Name && a.TakenAt.Equal(snapshot.CreatedAt) }) {
+			_, err = store.Create(ctx, cell, snapshot.Name, CreateOptions{})
+		}
+		if err == nil && i < expired {
+			err = removeSnapshots(ctx, cell, snapshots[i:i+1])
+		}
+		switch errs.KindOf(err) {
+		case errs.OK:
+			archived = snapshot.CreatedAt
+		case errs.NotFound, errs.Corrupt, errs.AlreadyExists, errs.Version: // the next snapshot may still succeed
+			failures = append(failures, err)
+		default:
+			return archived, err
+		}
+	}
+	return archived, errors.Join(append(failures, store.prune(ctx, cell, p, snapshots[expired:]), store.evictIdle(ctx, cell, p))...)
+}
+
+// scheduledSnapshots lists the snapshots that a policy has taken, oldest first.
+func scheduledSnapshots(ctx context.Context, cell *client.Cell, volume string) (list []client.SnapshotInfo, _ error) {
+	for after := uint64(0); ; {
+		page, next, err := cell.Snapshots(ctx, volume, after, 0, false)
+		list = append(list, slices.DeleteFunc(page, func(s client.SnapshotInfo) bool { return !isScheduled(s.Name, s.Kind) })...)
+		if after = next; err != nil || next == 0 {
+			return list, err
+		}
+	}
+}
+
+func isScheduled(name, kind string) bool {
+	n, err := layout.ParseVolumeName(name)
+	return err == nil && kind == format.KindSnapshot && layout.IsScheduledSnapshot(n.Snapshot)
+}
+
+func removeSnapshots(ctx context.Context, cell *client.Cell, list []client.SnapshotInfo) error {
+	for _, s := range list {
+		if err := cell.RemoveSnapshot(ctx, s.Name); err != nil && !errors.Is(err, errs.NotFound) {
+			return err
+		}
+	}
+	return nil
+}
+
+// prune removes all but the newest archives of scheduled snapshots. It leaves those whose
+// snapshots are kept, and those that an evicted tag needs.
+func (s *Store) prune(ctx context.Context, cell *client.Cell, p client.Policy, kept []client.SnapshotInfo) error {
+	if p.Every == 0 {
+		return nil
+	}
+	list, err := s.List(ctx, p.Volume)
+	if err != nil {
+		return err
+	}
+	list = slices.DeleteFunc(list, func(a Info) bool { return !isScheduled(a.Name, a.Kind) })
+	for _, old := range list[:max(len(list)-max(p.KeepArchives, p.Keep), 0)] {
+		if slices.ContainsFunc(kept, func(s client.SnapshotInfo) bool { return s.Name == old.Name }) {
+			continue
+		}
+		_, err := s.Remove(ctx, old.Name, InCell(cell))
+		if err != nil && !errors.Is(err, errs.Busy) && !errors.Is(err, errNoArchive) {
+			return err
+		}
+	}
+	return nil
+}
+
+// evictIdle evicts the tags that the cell lists as idle, unless they are read meanwhile.
+func (s *Store) evictIdle(ctx context.Context, cell *client.Cell, p client.Policy) error {
+	var failures []error
+	for _, name := range p.IdleTags {
+		_, err := s.evict(ctx, cell, name, CreateOptions{}, func() error {
+			now, err := cell.Policy(ctx, p.Volume)
+			if err == nil && !slices.Contains(now.IdleTags, name) {
+				return errs.Busy
+			}
+			return err
+		})
+		if !errors.Is(err, errs.Busy) {
+			failures = append(failures, errs.Wrap(err, "evict %s", name))
+		}
+	}
+	return errors.Join(failures...)
+}

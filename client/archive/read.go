@@ -1,0 +1,146 @@
+package archive
+
+import (
+	"context"
+	"sync"
+
+	"strake/client"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/client/internal/content"
+	"strake/client/internal/pipeline"
+	"strake/internal/errs"
+)
+
+// fetchFunc fills buf with a whole chunk. It is called concurrently.
+type fetchFunc func(ctx context.Context, chunk format.Chunk, buf []byte) error
+
+// scan fetches every chunk of an image, and compares the data with the image's digest.
+func scan(ctx context.Context, r repo.Repo, image format.Image, meter *meter, fetch fetchFunc) error {
+	if image.Size == 0 {
+		return nil // a rank without data
+	}
+	var digest content.DigestV2
+	err := pipeline.Run(ctx, workers, format.ChunkBytes, func(p *pipeline.Pipeline) error {
+		for _, ref := range image.Pages {
+			page, err := r.Page(ctx, image, ref.Offset)
+			if err != nil {
+				return err
+			}
+			for chunk := range page.Chunks() {
+				err := p.Go(func(ctx context.Context, buf []byte) error { return fetch(ctx, chunk, buf) }, func(buf []byte) error {
+					meter.add(addBlocks(&digest, chunk.Offset, buf[:min(format.ChunkBytes, image.Size-chunk.Offset)]))
+					return nil
+				})
+				if err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+	if got, _ := digest.Sum(); err == nil && got != image.Digest {
+		return format.Corrupt("the data has the digest %x, but the archive records %s", got, image.Digest)
+	}
+	return err
+}
+
+func contentOf(images []format.Image) (bytes int64) {
+	for _, image := range images {
+		bytes += image.Content
+	}
+	return bytes
+}
+
+// Verify downloads an archive and compares every block with its SHA-256, and the whole with its
+// digest. It needs no cell. Errors: ErrCorrupt, ErrVersion, ErrNotFound, and those of package s3.
+func (s *Store) Verify(ctx context.Context, name string, progress Progress) (Result, error) {
+	n, record, err := s.lookUp(ctx, name)
+	if err == nil {
+		err = verify(ctx, s.repo(n), record.Manifest, progress)
+	}
+	if err != nil {
+		return Result{}, errs.Wrap(err, "verify archive %s", name)
+	}
+	return Result{Info: infoOf(n, record), Transferred: contentOf(record.Manifest.Images)}, nil
+}
+
+func verify(ctx context.Context, r repo.Repo, m *format.Manifest, progress Progress) (err error) {
+	meter := &meter{report: progress, phase: "verifying", total: contentOf(m.Images)}
+	for i := 0; err == nil && i < len(m.Images); i++ {
+		err = scan(ctx, r, m.Images[i], meter, func(ctx context.Context, chunk format.Chunk, buf []byte) error {
+			return r.ReadChunk(ctx, chunk.Layers, buf)
+		})
+	}
+	return err
+}
+
+// Reader reads parts of an archived snapshot, and checks each block against its SHA-256. It is a
+// dataset.Source. It is safe for concurrent use, and serves one call at a time.
+type Reader struct {
+	repo  repo.Repo
+	image format.Image
+
+	mu      sync.Mutex      // held during I/O; it guards the index of the last chunk that was read
+	page    *format.Page    // nil: none
+	overlay *format.Overlay // nil: none
+	chunk   int64
+}
+
+// NewReader opens an archived snapshot or tag. Errors are those of Verify.
+func (s *Store) NewReader(ctx context.Context, name string) (*Reader, error) {
+	n, record, err := s.lookUp(ctx, name)
+	if err == nil && record.Manifest.Checkpoint != nil {
+		err = errs.New(errs.InvalidArgument, "", "it is a checkpoint").WithHint("restore it with `strake archive restore`")
+	}
+	if err != nil {
+		return nil, errs.Wrap(err, "open archive %s", name)
+	}
+	return &Reader{repo: s.repo(n), image: record.Manifest.Images[0]}, nil
+}
+
+// Size is the snapshot's size in bytes.
+func (r *Reader) Size() int64 { return r.image.Size }
+
+// ReadBatch fills the buffers of all ranges. Errors: ErrOutOfRange, and those of Verify.
+func (r *Reader) ReadBatch(ctx context.Context, ranges []client.Range) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, part := range ranges {
+		at, p := part.Offset, part.Buf
+		if at < 0 || int64(len(p)) > r.image.Size-at {
+			return errs.New(errs.OutOfRange, "read archive", "%d bytes at %d are outside its %d bytes", len(p), at, r.image.Size)
+		}
+		for len(p) > 0 {
+			n := min(int64(len(p)), format.ChunkBytes-at%format.ChunkBytes)
+			if err := r.readInChunk(ctx, p[:n], at); err != nil {
+				return err
+			}
+			at, p = at+n, p[n:]
+		}
+	}
+	return nil
+}
+
+func (r *Reader) readInChunk(ctx context.Context, p []byte, at int64) (err error) {
+	chunk, skip := at-at%format.ChunkBytes, at%format.BlockBytes
+	if r.chunk/format.PageBytes != chunk/format.PageBytes {
+		r.page = nil
+	}
+	if r.chunk != chunk {
+		r.chunk, r.overlay = chunk, nil
+	}
+	if r.page == nil {
+		r.page, err = r.repo.Page(ctx, r.image, at)
+	}
+	if err == nil && r.overlay == nil {
+		r.overlay, err = r.repo.Overlay(ctx, r.page.Leaf(at).Layers(at))
+	}
+	if err != nil {
+		return err
+	}
+	blocks := make([]byte, (skip+int64(len(p))+format.BlockBytes-1)/format.BlockBytes*format.BlockBytes)
+	err = r.repo.ReadBlocks(ctx, r.overlay, int((at-chunk)/format.BlockBytes), blocks)
+	copy(p, blocks[skip:])
+	return err
+}

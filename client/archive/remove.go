@@ -1,0 +1,107 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"strake/client"
+	"strake/client/archive/internal/repo"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// RemoveOptions configure Remove. The zero value refuses every archive that a tag was evicted to.
+type RemoveOptions struct {
+	// WithCell runs f with a cell. It is called only if a tag was evicted to the archive, to ask
+	// whether it still is.
+	WithCell func(ctx context.Context, f func(context.Context, *client.Cell) error) error
+	// Force removes the archive without asking. An evicted tag's data is then lost.
+	Force bool
+}
+
+// InCell returns the options that ask a cell that is already connected.
+func InCell(cell *client.Cell) RemoveOptions {
+	return RemoveOptions{WithCell: func(ctx context.Context, f func(context.Context, *client.Cell) error) error { return f(ctx, cell) }}
+}
+
+// Removal is the result of Remove.
+type Removal struct {
+	Name  string `json:"name"`
+	Freed int64  `json:"freed_bytes"` // what no other archive shares
+}
+
+// Remove removes an archive, complete or not, and deletes the objects that no other archive
+// needs. If an earlier call was interrupted, it deletes what that left and returns ErrNotFound.
+//
+// Errors: ErrBusy (an evicted tag needs it), ErrNotFound, and those of package s3.
+func (s *Store) Remove(ctx context.Context, name string, o RemoveOptions) (Removal, error) {
+	n, err := parseName(name)
+	if err == nil {
+		err = s.unlist(ctx, n, o)
+	}
+	removal := Removal{Name: n.String()}
+	if err == nil || errors.Is(err, errNoArchive) {
+		var sweepErr error
+		if removal.Freed, sweepErr = s.repo(n).Sweep(ctx); err == nil && sweepErr != nil {
+			err = &errs.Error{Kind: errs.KindOf(sweepErr), Message: "it is removed, but not all its space is freed", Cause: sweepErr,
+				Hint: "fix the cause or remove the damaged archive; the next removal of an archive of this volume frees the rest"}
+		}
+	}
+	return removal, errs.Wrap(err, "remove archive %s", name)
+}
+
+// unlist deletes the roots of an archive. A hold that appears meanwhile is a root of its own, and
+// keeps the data.
+func (s *Store) unlist(ctx context.Context, n layout.VolumeName, o RemoveOptions) error {
+	r := s.repo(n)
+	records, err := r.Named(ctx, n.Snapshot)
+	if err != nil {
+		return err
+	} else if len(records) == 0 {
+		return s.noArchive()
+	}
+	for _, record := range records {
+		if errors.Is(record.Err, errs.Version) {
+			return record.Err
+		}
+		if record.IsHold() && !record.Draft && !o.Force {
+			if err := release(ctx, n, record, o); err != nil {
+				return err
+			}
+		}
+	}
+	for _, record := range slices.Backward(records) {
+		if record.Draft {
+			err = r.Abort(ctx, record.Root)
+		} else {
+			err = r.Remove(ctx, record.Root)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// release gets the cell's promise that no tag is evicted under a hold, and never will be.
+func release(ctx context.Context, n layout.VolumeName, record repo.Record, o RemoveOptions) error {
+	refusal := &errs.Error{Kind: errs.Busy, Message: "it may hold the only copy of an evicted tag", Cause: record.Err,
+		Hint: "name the tag's cell with --cell; if that cell no longer exists, use --force"}
+	if record.Err != nil || record.Manifest.Hold == nil || o.WithCell == nil {
+		return refusal
+	}
+	hold := record.Manifest.Hold
+	asked := false
+	err := o.WithCell(ctx, func(ctx context.Context, cell *client.Cell) error {
+		if asked = cell.ID() == hold.Cell; !asked {
+			return nil
+		}
+		return cell.CancelEviction(ctx, n.Tenant, hold.Tag, hold.Epoch)
+	})
+	if asked {
+		return err
+	}
+	refusal.Message, refusal.Cause = refusal.Message+" of cell "+hold.Cell, err
+	return refusal
+}

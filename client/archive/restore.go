@@ -1,0 +1,224 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"time"
+
+	"strake/client"
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+)
+
+const (
+	// pollInterval is how often a wait for another process looks again.
+	pollInterval = 200 * time.Millisecond
+	// releaseTimeout bounds the cleanup after a failure.
+	releaseTimeout = 3 * time.Second
+	// completeSuffix names the snapshot of a scratch volume that holds a whole image.
+	completeSuffix = "@complete"
+)
+
+// RestoreOptions configure Restore. The zero value works.
+type RestoreOptions struct {
+	// As is the new name, [tenant/]volume[@snapshot] or a checkpoint's run. Default: the archive's.
+	As string
+	// K and M are the geometry. Default: that of the existing volume, or the cell's.
+	K, M int
+	// Class is the QoS class of the writes; "" is the default of a new volume.
+	Class    string
+	Progress Progress
+}
+
+// Restore copies an archive into a cell. If the volume does not exist, it is created with the
+// snapshot's content. If it does, it gains the snapshot and is otherwise unchanged. A checkpoint
+// is saved under its run and step. The result has the restored name.
+//
+// Errors: ErrExists (the snapshot), ErrNoSpace, and those of Verify.
+func (s *Store) Restore(ctx context.Context, cell *client.Cell, name string, o RestoreOptions) (Result, error) {
+	result, err := s.restore(ctx, cell, name, o)
+	return result, errs.Wrap(err, "restore %s", name)
+}
+
+func (s *Store) restore(ctx context.Context, cell *client.Cell, name string, o RestoreOptions) (Result, error) {
+	to, err := layout.ParseVolumeName(cmp.Or(o.As, name))
+	if err != nil {
+		return Result{}, errs.As(err, errs.InvalidArgument, "")
+	}
+	n, record, err := s.lookUp(ctx, name)
+	if err != nil {
+		return Result{}, err
+	}
+	m := record.Manifest
+	result := Result{Info: infoOf(n, record), Transferred: contentOf(m.Images)}
+	to.Snapshot = cmp.Or(to.Snapshot, n.Snapshot)
+	result.Name = to.String()
+	if m.Checkpoint != nil {
+		return result, restoreCheckpoint(ctx, s.repo(n), m, cell, to, o)
+	}
+	job := &restorer{repo: s.repo(n), manifest: m, cell: cell, to: to, o: o}
+	if result.Existed, err = job.check(ctx); result.Existed || err != nil {
+		result.Transferred = 0
+		return result, err
+	}
+	return result, job.run(ctx)
+}
+
+// restorer fills a scratch volume, and has the cell adopt it. The scratch volume's name follows
+// from the job, so processes with the same job find each other's work. Its lease lets one of
+// them write.
+type restorer struct {
+	repo     repo.Repo
+	manifest *format.Manifest
+	cell     *client.Cell
+	to       layout.VolumeName
+	o        RestoreOptions
+
+	staging bool // the target is an evicted tag
+}
+
+func scratchName(to layout.VolumeName, digest string, size int64) string {
+	job := sha256.Sum256(fmt.Appendf(nil, "%s %s %d", to, digest, size))
+	return layout.VolumeName{Tenant: to.Tenant, Volume: fmt.Sprintf("%s%.40s.%x", layout.ScratchPrefix, to.Volume, job[:6])}.String()
+}
+
+func (j *restorer) scratch() string {
+	return scratchName(j.to, j.manifest.Images[0].Digest.String(), j.manifest.Images[0].Size)
+}
+
+// check reports whether the target has the archive's data, and fails if it may have other data.
+func (j *restorer) check(ctx context.Context) (done bool, _ error) {
+	target, err := j.cell.Snapshot(ctx, j.to.String())
+	if errors.Is(err, errs.NotFound) && !j.staging {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	digest := j.manifest.Images[0].Digest.String()
+	if j.staging = target.Evicted != nil && target.Evicted.Digest == digest; j.staging {
+		return false, nil
+	}
+	if target.DigestVersion != 2 && target.Evicted == nil {
+		b, err := (&source{cell: j.cell, snapshots: []string{target.Name}}).images(ctx, j.repo, nil, nil, CreateOptions{Class: j.o.Class, Progress: j.o.Progress})
+		if err != nil {
+			return false, err
+		}
+		target.Digest = b[0].Digest.String()
+	}
+	if target.Digest != digest || target.Size != j.manifest.Images[0].Size {
+		return false, errs.New(errs.AlreadyExists, "", "%s exists, and has other data", j.to).WithHint("restore under another name with --as")
+	}
+	return true, nil
+}
+
+// errRetry says that another process is at work on the scratch volume.
+var errRetry = errors.New("the scratch volume is in use")
+
+// orRetry replaces the errors that a process with the same job causes.
+func orRetry(err error) error {
+	switch errs.KindOf(err) {
+	case errs.LeaseHeld, errs.Busy, errs.NotFound, errs.AlreadyExists:
+		return errRetry
+	}
+	return err
+}
+
+func (j *restorer) run(ctx context.Context) error {
+	err := j.attempt(ctx)
+	for err == errRetry {
+		var done bool
+		if done, err = j.check(ctx); done || err != nil {
+			break
+		}
+		watchScratch(ctx, j.cell, j.scratch(), j.manifest.Images[0].Content, j.o.Progress)
+		if err = task.Real.Sleep(ctx, pollInterval); err == nil {
+			err = j.attempt(ctx)
+		}
+	}
+	switch errs.KindOf(err) {
+	case errs.OK, errs.NoSpace, errs.Corrupt, errs.AlreadyExists, errs.InvalidArgument: // the next attempt would not get further
+		_ = j.cell.RemoveVolume(ctx, j.scratch(), true) // it is usually gone
+	}
+	return err
+}
+
+func (j *restorer) attempt(ctx context.Context) error {
+	complete, err := j.cell.Snapshot(ctx, j.scratch()+completeSuffix)
+	if errors.Is(err, errs.NotFound) {
+		complete, err = j.fill(ctx)
+	}
+	switch {
+	case err != nil:
+		return err
+	case j.staging && complete.Kind == format.KindTag && !complete.Ready:
+		return errRetry // the cell accepts only data whose digest it has computed itself
+	}
+	return orRetry(j.cell.AdoptSnapshot(ctx, complete.ID, j.to.String(), j.staging))
+}
+
+// watchScratch estimates the progress of another process from its scratch volume.
+func watchScratch(ctx context.Context, cell *client.Cell, scratch string, total int64, progress Progress) {
+	if progress == nil {
+		return
+	}
+	if v, err := cell.Volume(ctx, scratch); err == nil {
+		progress("restoring", min(int64(v.StoredBytes)/int64(v.K+v.M)*int64(v.K), total), total)
+	}
+}
+
+// fill creates or resumes the scratch volume, and returns the snapshot of the whole image.
+func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err error) {
+	image := j.manifest.Images[0]
+	options := client.VolumeOptions{Size: image.Size, K: j.o.K, M: j.o.M, Overcommit: true}
+	if head, err := j.cell.Volume(ctx, headOf(j.to)); err == nil && options.K == 0 {
+		options.K, options.M, options.Class = head.K, head.M, head.Class
+	}
+	if _, err := j.cell.CreateVolume(ctx, j.scratch(), options); err != nil && !errors.Is(err, errs.AlreadyExists) {
+		return complete, err
+	}
+	vol, err := j.cell.Open(ctx, j.scratch(), client.OpenOptions{Write: true, Class: j.o.Class})
+	if err != nil {
+		return complete, orRetry(err)
+	}
+	defer func() { err = closeVolume(ctx, vol, err) }()
+	// Another process may have finished between the last look and the lease.
+	if done, err := j.check(ctx); done || err != nil {
+		return complete, cmp.Or(err, errRetry)
+	}
+	if complete, err = j.cell.Snapshot(ctx, j.scratch()+completeSuffix); !errors.Is(err, errs.NotFound) {
+		return complete, err
+	}
+	if err := download(ctx, j.repo, image, vol, &meter{report: j.o.Progress, phase: "restoring", total: image.Content}); err != nil {
+		return complete, err
+	}
+	freeze := j.cell.CreateSnapshots
+	if j.staging || j.manifest.Kind == format.KindTag {
+		freeze = j.cell.CreateTags
+	}
+	created, err := freeze(ctx, j.scratch()+completeSuffix)
+	if err != nil {
+		return complete, err
+	}
+	return created[0], nil
+}
+
+func headOf(n layout.VolumeName) string {
+	return layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.String()
+}
+
+// closeVolume closes a volume and returns the first error. After a failure or a cancellation it
+// still tries to release the lease, so that the next attempt need not wait.
+func closeVolume(ctx context.Context, vol *client.Volume, failure error) error {
+	if failure != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), releaseTimeout)
+		defer cancel()
+	}
+	return cmp.Or(failure, vol.CloseContext(ctx))
+}

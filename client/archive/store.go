@@ -1,0 +1,229 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
+	"strake/client/s3"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// FormatVersion is the version of the archives that this package writes.
+const FormatVersion = format.Version
+
+// workers is the number of chunks in flight. Each takes format.ChunkBytes of memory.
+const workers = 16
+
+// Store is a prefix of a bucket that holds archives. It is safe for concurrent use.
+type Store struct {
+	objects repo.Objects
+	prefix  string // empty, or ends in a slash
+	close   func()
+}
+
+// Open returns the store at s3://BUCKET[/PREFIX]. It sends no request. Errors are those of s3.Open.
+func Open(url string, cfg s3.Config) (*Store, error) {
+	u, err := s3.ParseURL(url)
+	if err != nil {
+		return nil, err
+	}
+	bucket, err := s3.Open(u.Bucket, cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &Store{objects: bucket, prefix: u.Dir().Key, close: bucket.Close}, nil
+}
+
+// Close releases the store's connections.
+func (s *Store) Close() { s.close() }
+
+// URL returns the store's URL in its canonical form, which ends in a slash.
+func (s *Store) URL() string { return s.objects.URL(s.prefix) }
+
+func (s *Store) repo(n layout.VolumeName) repo.Repo {
+	return repo.Repo{Objects: s.objects, Dir: s.prefix + n.Tenant + "/" + n.Volume + "/"}
+}
+
+// States of an archive.
+const (
+	StateComplete   = "complete"
+	StateUnfinished = "unfinished" // it is being created, or that was interrupted
+	StateUnreadable = "unreadable" // its manifest is corrupt, or of a newer version
+)
+
+// Info describes an archive. Unless it is complete, only Name, State and Problem are set.
+type Info struct {
+	Name      string    `json:"name"` // [tenant/]volume@snapshot, or [tenant/]run@step-N
+	State     string    `json:"state"`
+	Problem   string    `json:"problem,omitempty"`
+	Kind      string    `json:"kind,omitempty"` // snapshot, tag or checkpoint
+	TakenAt   time.Time `json:"taken_at,omitzero"`
+	CreatedAt time.Time `json:"created_at,omitzero"`
+	Size      int64     `json:"size_bytes"`
+	Content   int64     `json:"content_bytes"`    // in blocks that are not zero
+	Digest    string    `json:"digest,omitempty"` // the version 2 content digest; checkpoints have none
+}
+
+func infoOf(volume layout.VolumeName, r repo.Record) Info {
+	volume.Snapshot = r.Snapshot
+	info := Info{Name: volume.String(), State: StateComplete}
+	switch m := r.Manifest; {
+	case r.Draft:
+		info.State = StateUnfinished
+	case r.Err != nil:
+		info.State, info.Problem = StateUnreadable, r.Err.Error()
+	case m.Checkpoint != nil:
+		info.Kind, info.TakenAt, info.CreatedAt = m.Kind, m.TakenAt, m.CreatedAt
+		for rank, size := range m.Checkpoint.RankBytes {
+			info.Size, info.Content = info.Size+size, info.Content+m.Images[rank+1].Content
+		}
+	default:
+		info.Kind, info.TakenAt, info.CreatedAt = m.Kind, m.TakenAt, m.CreatedAt
+		info.Size, info.Content, info.Digest = m.Images[0].Size, m.Images[0].Content, m.Images[0].Digest.String()
+	}
+	return info
+}
+
+// Result describes a transfer of an archive.
+type Result struct {
+	Info
+	// Transferred is the data that was sent to the store, or read from it.
+	Transferred int64 `json:"transferred_bytes"`
+	// Existed reports that there was nothing to do, because the same data was already there.
+	Existed bool `json:"existed,omitempty"`
+}
+
+// Progress is told how many bytes of a phase are done. It is called on the caller's goroutine,
+// and may be nil. A total of 0 is unknown.
+type Progress func(phase string, done, total int64)
+
+// meter counts the bytes of one phase.
+type meter struct {
+	report      Progress
+	phase       string
+	done, total int64
+}
+
+func (m *meter) add(n int64) {
+	if m.done += n; m.report != nil {
+		m.report(m.phase, m.done, m.total)
+	}
+}
+
+func isComplete(r repo.Record) bool { return !r.Draft && r.Err == nil }
+
+// List returns the archives of a volume, or of a tenant if name is "TENANT/", or all of them if
+// it is empty. The archives of each volume are oldest first.
+func (s *Store) List(ctx context.Context, name string) (list []Info, _ error) {
+	volumes, err := s.volumes(ctx, name)
+	for i := 0; err == nil && i < len(volumes); i++ {
+		var more []Info
+		more, err = s.listVolume(ctx, volumes[i])
+		list = append(list, more...)
+	}
+	return list, errs.Wrap(err, "list archives")
+}
+
+// listVolume describes each name once, although holds and concurrent archivers add records.
+func (s *Store) listVolume(ctx context.Context, n layout.VolumeName) (list []Info, _ error) {
+	roots, err := s.repo(n).Roots(ctx)
+	if err != nil {
+		return nil, err
+	}
+	records, err := s.repo(n).Load(ctx, roots)
+	position := map[string]int{}
+	for _, r := range records {
+		switch i, seen := position[r.Snapshot]; {
+		case n.Snapshot != "" && r.Snapshot != n.Snapshot:
+		case !seen:
+			position[r.Snapshot], list = len(list), append(list, infoOf(n, r))
+		case isComplete(r):
+			list[i] = infoOf(n, r)
+		}
+	}
+	return list, err
+}
+
+// volumes returns the volumes that a pattern of List names.
+func (s *Store) volumes(ctx context.Context, name string) (volumes []layout.VolumeName, err error) {
+	tenant, isTenant := strings.CutSuffix(name, "/")
+	tenants := []string{tenant}
+	switch {
+	case name == "":
+		tenants, err = s.directories(ctx, s.prefix)
+	case isTenant:
+		err = errs.As(layout.CheckName("tenant", tenant), errs.InvalidArgument, "")
+	default:
+		n, err := layout.ParseVolumeName(name)
+		return []layout.VolumeName{n}, errs.As(err, errs.InvalidArgument, "")
+	}
+	for i := 0; err == nil && i < len(tenants); i++ {
+		var names []string
+		names, err = s.directories(ctx, s.prefix+tenants[i]+"/")
+		for _, volume := range names {
+			volumes = append(volumes, layout.VolumeName{Tenant: tenants[i], Volume: volume})
+		}
+	}
+	return volumes, err
+}
+
+func (s *Store) directories(ctx context.Context, prefix string) (names []string, _ error) {
+	for o, err := range s.objects.List(ctx, prefix, false) {
+		if err != nil {
+			return nil, err
+		}
+		if name := path.Base(o.Key); strings.HasSuffix(o.Key, "/") && layout.CheckName("", name) == nil {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+func parseName(name string) (layout.VolumeName, error) {
+	n, err := layout.ParseVolumeName(name)
+	if err == nil && n.Snapshot == "" {
+		return n, errs.New(errs.InvalidArgument, "", "%q names a volume, not a snapshot", name).
+			WithHint("write VOLUME@SNAPSHOT; `strake snapshot create` takes a snapshot")
+	}
+	return n, errs.As(err, errs.InvalidArgument, "")
+}
+
+// errNoArchive is the cause of the NotFound error for a name, as opposed to that for a bucket.
+var errNoArchive = errors.New("there is no such archive")
+
+func (s *Store) noArchive() error {
+	return &errs.Error{Op: s.URL(), Kind: errs.NotFound, Cause: errNoArchive, Hint: "list the archives with `strake archive ls " + s.URL() + "`"}
+}
+
+// find returns the newest complete archive with a name and, unless it is empty, a digest.
+func (s *Store) find(ctx context.Context, n layout.VolumeName, digest string) (repo.Record, error) {
+	records, err := s.repo(n).Named(ctx, n.Snapshot)
+	for _, r := range slices.Backward(records) {
+		if isComplete(r) && (digest == "" || infoOf(n, r).Digest == digest) {
+			return r, nil
+		}
+		if !r.Draft {
+			err = cmp.Or(err, r.Err)
+		}
+	}
+	return repo.Record{}, cmp.Or(err, s.noArchive())
+}
+
+// lookUp is find for a name as text.
+func (s *Store) lookUp(ctx context.Context, name string) (layout.VolumeName, repo.Record, error) {
+	n, err := parseName(name)
+	if err != nil {
+		return n, repo.Record{}, err
+	}
+	record, err := s.find(ctx, n, "")
+	return n, record, err
+}

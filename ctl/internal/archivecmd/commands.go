@@ -1,0 +1,81 @@
+package archivecmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"strake/client/archive"
+	"strake/client/s3"
+	"strake/ctl/internal/cli"
+	"strake/internal/layout"
+)
+
+type app struct{ *cli.App }
+
+// Commands returns the package's top-level commands.
+func Commands(shared *cli.App) []*cobra.Command {
+	a := &app{shared}
+	return []*cobra.Command{
+		cli.Group("archive", "copy snapshots, tags and checkpoints to an S3 store and back", a.create(), a.list(), a.verify(), a.restore(), a.cat(), a.remove()),
+		cli.Group("policy", "have the cell snapshot, archive and evict by itself", a.policySet(), a.policyList(), a.policyRemove()),
+		a.stage(),
+	}
+}
+
+// withStore completes a command whose arguments include one S3 URL, in any position. run gets
+// the store and the other arguments.
+func withStore(c *cobra.Command, run func(c *cobra.Command, store *archive.Store, args []string) error) *cobra.Command {
+	var cfg s3.Config
+	cli.S3Flags(c, &cfg)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var urls, rest []string
+		for _, arg := range args {
+			if s3.IsURL(arg) {
+				urls = append(urls, arg)
+			} else {
+				rest = append(rest, arg)
+			}
+		}
+		if len(urls) != 1 {
+			return cli.Usagef("expected one store, written as s3://BUCKET/PREFIX")
+		}
+		store, err := archive.Open(urls[0], cfg)
+		if err != nil {
+			return cli.InvalidAsUsage(err)
+		}
+		defer store.Close()
+		return run(c, store, rest)
+	}
+	return c
+}
+
+// phases shows a progress bar for each phase of a transfer.
+type phases struct {
+	app   *app
+	bar   *cli.Progress
+	phase string
+	done  int64
+}
+
+func (p *phases) update(phase string, done, total int64) {
+	if phase != p.phase {
+		p.finish()
+		p.bar, p.phase, p.done = p.app.NewProgress(phase, total), phase, 0
+	}
+	p.bar.Add(max(done-p.done, 0))
+	p.done = max(done, p.done)
+}
+
+func (p *phases) finish() {
+	if p.bar != nil {
+		p.bar.Finish()
+	}
+}
+
+// withProgress runs a transfer under progress bars.
+func withProgress[R any](a *app, transfer func(archive.Progress) (R, error)) (R, error) {
+	p := &phases{app: a}
+	defer p.finish()
+	return transfer(p.update)
+}
+
+func sizeText(n int64) string { return layout.SizeText(uint64(n)) }

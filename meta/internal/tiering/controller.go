@@ -1,0 +1,237 @@
+package tiering
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/task"
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/leader"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+const (
+	// jobTimeout ends a job that hangs. The next one resumes its work.
+	jobTimeout = 24 * time.Hour
+	// maxSnapshotsAtOnce limits the scheduled snapshots that wait for their writers.
+	maxSnapshotsAtOnce = 64
+)
+
+var retryDelay = task.Backoff{First: time.Second, Max: 5 * time.Minute}
+
+// Controller implements pb.ArchivesServer. It is safe for concurrent use.
+type Controller struct {
+	pb.UnimplementedArchivesServer
+	leader *leader.Leader
+	store  *consensus.Store
+	rt     task.Runtime
+
+	mu     sync.Mutex
+	jobs   map[jobKey]*job            // guarded by mu
+	opened map[layout.SnapshotID]bool // guarded by mu: tags that were opened and may not be recorded yet
+}
+
+// jobKey identifies recurring work.
+type jobKey struct {
+	kind jobKind
+	key  string // of its row
+}
+
+type jobKind int
+
+const (
+	snapshotJob jobKind = iota
+	policyJob
+	stagingJob
+)
+
+// job is what this term knows of recurring work.
+type job struct {
+	running  bool
+	server   layout.ServerID // that runs it; 0: the leader
+	cancel   context.CancelFunc
+	input    string // what the last run started from
+	err      error  // of the last run
+	failures int    // in a row
+	retryAt  time.Time
+	wanted   bool // in this round
+}
+
+// New returns a Controller. It is idle until Run.
+func New(l *leader.Leader) *Controller {
+	return &Controller{leader: l, store: l.Store, rt: l.Store.Runtime, jobs: map[jobKey]*job{}, opened: map[layout.SnapshotID]bool{}}
+}
+
+func (c *Controller) nowUnix() uint64 { return uint64(c.rt.Now().Unix()) }
+
+// Run works for one term, until ctx ends.
+func (c *Controller) Run(ctx context.Context) {
+	running := task.NewGroup(c.rt)
+	for c.rt.Sleep(ctx, c.leader.Timing.Control) == nil {
+		if !c.leader.Leading() {
+			continue
+		}
+		if err := c.recordReads(ctx); err != nil && ctx.Err() == nil {
+			c.store.Log.Warn("cannot record the reads of tags", "err", err)
+		}
+		view := c.store.View()
+		c.startStagings(ctx, running, view)
+		for _, p := range policies.All(view, "") {
+			c.startPolicy(ctx, running, view, p)
+		}
+		c.dropUnwanted(view)
+	}
+	_ = running.Wait() // jobs keep their errors
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.jobs)
+}
+
+// startPolicy takes a snapshot if one is due, and applies the policy if there is something new to do.
+func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view *state.View, p policy) {
+	var newest state.Frozen
+	for f := range snapshotsOf(view, p) {
+		if f.Kind == state.PlainSnapshot && layout.IsScheduledSnapshot(f.Name) {
+			newest = f
+		}
+	}
+	// A snapshot is named after the start of its period, so two leaders cannot take it twice.
+	if due := layout.ScheduledSnapshot(c.rt.Now().Truncate(p.Every)); p.Every > 0 && due != newest.Name {
+		c.start(ctx, running, view, jobKey{snapshotJob, p.key()}, due, func(ctx context.Context, _ layout.ServerID) error {
+			err := c.leader.Barriers.CreateSnapshots(ctx, state.CreateSnapshots{ID: state.CommandID(c.rt.Uint64() | 1), AtUnix: c.nowUnix(),
+				Items: []state.SnapshotItem{{Volume: p.ref(), Name: due}}})
+			if errs.KindOf(err) == errs.AlreadyExists {
+				return nil
+			}
+			return err
+		})
+	}
+	c.start(ctx, running, view, jobKey{policyJob, p.key()}, fmt.Sprint(p.settings(), newest.ID, c.idleTags(view, p)), func(ctx context.Context, server layout.ServerID) error {
+		archived, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name()})
+		return cmp.Or(c.recordOutcome(ctx, p, archived, err), err)
+	})
+}
+
+// recordOutcome stores what a policy's job has achieved, unless the policy has changed.
+func (c *Controller) recordOutcome(ctx context.Context, ran policy, archived uint64, failure error) error {
+	return c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		old, _ := policies.Get(tx, ran.key())
+		p := old
+		if p.ArchivedUnix, p.Problem = max(p.ArchivedUnix, archived), problemText(failure); p != old && old.settings() == ran.settings() {
+			policies.Put(tx, p.key(), p)
+		}
+		return nil
+	})
+}
+
+func problemText(err error) string {
+	if err == nil {
+		return ""
+	}
+	text := err.Error()
+	return strings.ToValidUTF8(text[:min(len(text), maxText)], "")
+}
+
+// problemOf returns why a policy's snapshots or its last job failed.
+func (c *Controller) problemOf(p policy) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if j := c.jobs[jobKey{snapshotJob, p.key()}]; j != nil && j.err != nil {
+		return problemText(j.err)
+	}
+	return p.Problem
+}
+
+// start runs a job unless it is running, has succeeded with this input, or waits after a failure.
+func (c *Controller) start(ctx context.Context, running *task.Group, view *state.View, key jobKey, input string, run func(context.Context, layout.ServerID) error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	j := cmp.Or(c.jobs[key], &job{})
+	c.jobs[key], j.wanted = j, true
+	if j.running || input == j.input && (j.err == nil || c.rt.Now().Before(j.retryAt)) {
+		return
+	}
+	server, ok := c.chooseServer(view, key.kind, j)
+	if !ok {
+		return
+	}
+	ctx, j.cancel = c.rt.WithTimeout(ctx, jobTimeout)
+	j.running, j.server, j.input = true, server, input
+	running.Go(func() error {
+		c.finish(key, j, run(ctx, server))
+		return nil
+	})
+}
+
+func (c *Controller) finish(key jobKey, j *job, err error) {
+	if err != nil && errs.KindOf(err) != errs.Canceled {
+		c.store.Log.Warn("policy or staging job failed", "job", key.key, "server", j.server, "err", err)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	j.cancel()
+	if j.running, j.err, j.failures = false, err, j.failures+1; err == nil {
+		j.failures = 0
+	}
+	j.retryAt = c.rt.Now().Add(retryDelay.Delay(j.failures))
+}
+
+// chooseServer returns a chunk server that runs no job of the kind, which bounds its memory and
+// keeps policies from delaying staging. Each run takes the next server. The caller holds mu.
+func (c *Controller) chooseServer(view *state.View, kind jobKind, j *job) (best layout.ServerID, ok bool) {
+	load := map[layout.ServerID]int{}
+	for key, other := range c.jobs {
+		if other.running && key.kind == kind {
+			load[other.server]++
+		}
+	}
+	if kind == snapshotJob {
+		return 0, load[0] < maxSnapshotsAtOnce
+	}
+	for _, s := range view.Servers() {
+		if s.Up && c.leader.Alive.Up(s.ID) && load[s.ID] == 0 && (best == 0 || best <= j.server && s.ID > j.server) {
+			best = s.ID
+		}
+	}
+	return best, best != 0
+}
+
+// dropUnwanted cancels the jobs whose policy, request or server is gone, and forgets finished ones.
+func (c *Controller) dropUnwanted(view *state.View) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, j := range c.jobs {
+		server, _ := view.Server(j.server)
+		switch {
+		case j.running && j.server != 0 && (!j.wanted || !server.Up):
+			j.cancel()
+		case !j.running && !j.wanted:
+			delete(c.jobs, key)
+		}
+		j.wanted = false
+	}
+}
+
+// call runs a job on a chunk server.
+func (c *Controller) call(ctx context.Context, id layout.ServerID, r *pb.RunArchiveJobRequest) (archivedUnix uint64, _ error) {
+	server, _ := c.store.View().Server(id)
+	conn, err := c.store.Dial(server.ControlAddress)
+	if err != nil {
+		return 0, err
+	}
+	reply, err := pb.NewArchiveJobsClient(conn).RunArchiveJob(ctx, r)
+	if err != nil {
+		return 0, errs.As(pb.FromStatus(err), errs.Unavailable, "chunk server %d", id)
+	}
+	if f := reply.GetFailure(); f != nil {
+		err = &errs.Error{Op: fmt.Sprint("chunk server ", id), Kind: errs.Kind(f.GetKind()), Message: f.GetMessage(), Hint: f.GetHint()}
+	}
+	return reply.GetArchivedUnix(), err
+}

@@ -1,0 +1,99 @@
+package state
+
+import (
+	"cmp"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// EvictTag frees the data of a tag that has a verified archive. The tag keeps its ID, name and digest.
+type EvictTag struct {
+	Tag     layout.SnapshotID `cbor:"1,keyasint,omitempty" since:"9"`
+	Epoch   uint64            `cbor:"2,keyasint,omitempty" since:"9"` // must be the tag's EvictionEpoch
+	Archive Eviction          `cbor:"3,keyasint,omitempty" since:"9"`
+}
+
+// CancelEviction ends a tag's eviction epoch, unless the tag is evicted in it.
+type CancelEviction struct {
+	Tag   layout.SnapshotID `cbor:"1,keyasint,omitempty" since:"9"`
+	Epoch uint64            `cbor:"2,keyasint,omitempty" since:"9"`
+}
+
+// AdoptSnapshot turns the only snapshot of a scratch volume into Volume@Name of the same tenant.
+// If Volume does not exist, the scratch volume takes its name. Otherwise it becomes a hidden
+// branch of Volume. With Stage, Name must be an evicted tag, which gets the snapshot's data.
+type AdoptSnapshot struct {
+	Snapshot layout.SnapshotID `cbor:"1,keyasint,omitempty" since:"9"`
+	Volume   string            `cbor:"2,keyasint,omitempty" since:"9"`
+	Name     string            `cbor:"3,keyasint,omitempty" since:"9"`
+	Stage    bool              `cbor:"4,keyasint,omitempty" since:"9"`
+}
+
+func (EvictTag) since() uint32       { return 9 }
+func (CancelEviction) since() uint32 { return 9 }
+func (AdoptSnapshot) since() uint32  { return 9 }
+
+func (c EvictTag) check() error       { return c.Archive.Check() }
+func (c CancelEviction) check() error { return nil }
+func (c AdoptSnapshot) check() error {
+	return errs.As(cmp.Or(layout.CheckName("volume", c.Volume), layout.CheckName("snapshot", c.Name)), errs.InvalidArgument, "adopt snapshot")
+}
+
+func (c EvictTag) apply(t *machine, r *Result) error {
+	f, head, err := t.Evictable(c.Tag, c.Epoch, c.Archive)
+	if r.Repeat = err == nil && f.Evicted.URL != ""; r.Repeat || err != nil {
+		return err
+	}
+	t.MoveToEmptyBranch(*f, head, c.Archive)
+	v := t.Volume(f.Volume) // the branch that the tag has left
+	t.looseEnds(v)
+	t.PutVolume(v)
+	t.settle(v, r)
+	r.Volume = head.ID
+	r.emit(SnapshotGone{Snapshot: f.ID, Volume: v.ID})
+	return nil
+}
+
+func (c CancelEviction) apply(t *machine, r *Result) error {
+	f := t.SnapshotOf(c.Tag)
+	if r.Repeat = f == nil || f.Removed || f.EvictionEpoch != c.Epoch; r.Repeat {
+		return nil
+	}
+	if f.Evicted.URL != "" {
+		return errs.New(errs.Busy, "", "it holds the only copy of the evicted tag @%s", f.Name).WithHint("first run `strake stage`, or remove the tag with `strake snapshot rm`")
+	}
+	f.EvictionEpoch++
+	t.PutSnapshot(f)
+	return nil
+}
+
+func (c AdoptSnapshot) apply(t *machine, r *Result) error {
+	f, scratch, err := t.Adoptable(c.Snapshot)
+	if err != nil {
+		return err
+	}
+	head, err := t.Resolve("adopt snapshot", VolumeRef{Tenant: scratch.Tenant, Name: c.Volume})
+	switch {
+	case c.Stage:
+		placeholder, err := t.Stage(f, scratch, c.Volume, c.Name)
+		if err != nil {
+			return err
+		}
+		t.removeFrozen(f, r)
+		t.settle(t.Volume(placeholder), r)
+		return nil
+	case err != nil || head.ID == scratch.ID:
+		scratch.Name = c.Volume
+		t.PutVolume(scratch)
+	default:
+		if err := t.nameFree("adopt snapshot", head, c.Name); err != nil {
+			return err
+		}
+		t.MakeBranch(scratch, head)
+	}
+	f.Family, f.Name = scratch.FamilyID(), c.Name
+	t.PutSnapshot(f)
+	r.emit(SnapshotCreated{Snapshot: f.ID, Volume: scratch.ID, Seq: f.Seq})
+	return nil
+}
