@@ -68,6 +68,10 @@ test-kernel: ## ublk, nbd and NVMe over Fabrics on a real kernel in QEMU: [SHORT
 	e2e/guest/build.sh $(or $(GUEST),bin/guest)
 	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run $(RUN)) -args -guest=$(abspath $(or $(GUEST),bin/guest))
 
+.PHONY: test-csi image-csi
+test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing, with real mounts; needs root
+	$(GO) test ./e2e/csi -count=1 -timeout 10m -v -args -csi
+
 test: build ## vet, the tests of each package, whole cells on fake time, and simulation seeds
 	$(GO) vet ./...
 	@$(GO) test -vet=off -timeout 20m $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
@@ -130,6 +134,10 @@ image: build bin/etcd bin/etcdctl ## the container images strake and strake-etcd
 	rm -rf bin/image && mkdir -p bin/image/empty && cp bin/strake bin/etcd bin/etcdctl bin/image
 	docker build -q -t strake:$(IMAGE_TAG) -t strake:latest -f deploy/image/Dockerfile bin/image
 	docker build -q -t strake-etcd:latest -f deploy/etcd/Dockerfile bin/image
+
+image-csi: build ## the container image strake-csi, for the CSI node plugin and launcher
+	rm -rf bin/image-csi && mkdir -p bin/image-csi && cp bin/strake bin/image-csi
+	docker build -q -t strake-csi:$(IMAGE_TAG) -t strake-csi:latest -f deploy/kubernetes/csi/Dockerfile bin/image-csi
 
 bin/etcd: deploy/etcd/go.mod deploy/etcd/go.sum
 	mkdir -p bin && cp "$$(CGO_ENABLED=0 $(GO) -C deploy/etcd tool -n server)" $@

@@ -11,6 +11,7 @@ import (
 	"strake/ctl/internal/cellcmd"
 	"strake/ctl/internal/checkpointcmd"
 	"strake/ctl/internal/cli"
+	"strake/ctl/internal/csicmd"
 	"strake/ctl/internal/daemoncmd"
 	"strake/ctl/internal/datasetcmd"
 	"strake/ctl/internal/exportcmd"
@@ -32,6 +33,7 @@ func program() cli.Program {
 		benchcmd.Commands,
 		cellcmd.Commands,
 		checkpointcmd.Commands,
+		csicmd.Commands,
 		daemoncmd.Commands,
 		datasetcmd.Commands,
 		exportcmd.Commands,

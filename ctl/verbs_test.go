@@ -203,6 +203,7 @@ var verbs = []string{
 	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",
 	"tag create", "tag ls", "tag hold", "tag release", "tag verify",
 	"nvme serve", "nvme cleanup",
+	"csi serve", "csi launcher",
 	"attach", "attach ls", "detach", "nbd serve",
 	"agent serve", "agent start", "prefetch", "cache show", "cache unpin",
 	"config show", "config check", "version", "completion",

@@ -17,7 +17,7 @@ var helpGroups = []struct {
 	{"Monitoring", []string{"status", "health", "events", "explain", "top"}},
 	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub"}},
 	{"Quality of service", []string{"class", "reserve", "slo"}},
-	{"Daemons", []string{"dev", "meta", "chunkd", "agent"}},
+	{"Daemons", []string{"dev", "meta", "chunkd", "agent", "csi"}},
 	{"Tools", []string{"bench", "config", "version", "completion", "help"}},
 }
 

@@ -39,6 +39,9 @@ func load(t *testing.T) manifests {
 		t.Fatalf("files %v, %v", files, err)
 	}
 	for _, f := range files {
+		if filepath.Base(f) == "kustomization.yaml" {
+			continue
+		}
 		b, err := os.ReadFile(f)
 		if err != nil {
 			t.Fatal(err)

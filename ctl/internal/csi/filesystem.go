@@ -1,0 +1,145 @@
+package csi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	mountutils "k8s.io/mount-utils"
+
+	"strake/client"
+	"strake/client/export/attach"
+	"strake/internal/errs"
+)
+
+// mountFileSystem mounts a device, after formatting it if it is empty.
+func (n *node) mountFileSystem(ctx context.Context, device attach.Attachment, dir string, a access) error {
+	mounted, err := n.isMounted(dir)
+	if err != nil {
+		return err
+	}
+	formatted := false
+	if !mounted {
+		if formatted, err = n.formatIfEmpty(ctx, device, a.form); err != nil {
+			return err
+		}
+		if err := n.mount(device, dir, a.form, a.flags); err != nil {
+			return err
+		}
+	}
+	if formatted || device.ReadOnly || slices.Contains(a.flags, "ro") {
+		return nil
+	}
+	return n.growFileSystem(device.Device, dir) // a clone can be larger than its source
+}
+
+// mount leaves repairs to the journal and the operator. It does not use FormatAndMount,
+// which formats whatever blkid does not recognize.
+func (n *node) mount(device attach.Attachment, dir, form string, flags []string) error {
+	flags = slices.Clone(flags)
+	if device.ReadOnly {
+		flags = append(flags, "ro")
+	}
+	if form == formXFS {
+		flags = append(flags, "nouuid") // a clone has the UUID of its source
+	}
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return err
+	}
+	return n.mounter.Mount(device.Device, dir, form, flags)
+}
+
+// replayJournal leaves a file system clean, by mounting and unmounting it.
+func (n *node) replayJournal(device attach.Attachment, dir, form string) error {
+	found, err := n.mounter.GetDiskFormat(device.Device)
+	if err != nil || found != form {
+		return cmp.Or(err, wrongFormat(found, form))
+	}
+	if err := n.mount(device, dir, form, nil); err != nil {
+		return err
+	}
+	return n.unmount(dir)
+}
+
+func wrongFormat(found, form string) error {
+	return errs.New(errs.Conflict, "", "it holds %s, not %s, and is left unchanged", cmp.Or(found, "no known file system"), form).
+		WithHint("set the matching fsType, or use volumeMode Block to examine it")
+}
+
+// formatIfEmpty makes sure that the device has a file system of the form (I4).
+func (n *node) formatIfEmpty(ctx context.Context, device attach.Attachment, form string) (formatted bool, err error) {
+	if _, err := os.Stat(n.formatMarker(device)); err == nil {
+		return true, n.format(ctx, device, form)
+	}
+	found, err := n.mounter.GetDiskFormat(device.Device)
+	if err != nil || found == form {
+		return false, err
+	}
+	if found != "" || device.ReadOnly {
+		return false, wrongFormat(found, form)
+	}
+	if empty, err := n.isEmpty(ctx, device); !empty {
+		return false, cmp.Or(err, wrongFormat(found, form))
+	}
+	return true, n.format(ctx, device, form)
+}
+
+// isEmpty asks the volume's map whether any block holds data. That is exact at any size,
+// while blkid finds only the signatures that it knows.
+func (n *node) isEmpty(ctx context.Context, device attach.Attachment) (bool, error) {
+	f, err := os.Open(device.Device)
+	if err != nil {
+		return false, err
+	}
+	if err := errors.Join(f.Sync(), f.Close()); err != nil { // a reader sees only what is durable
+		return false, err
+	}
+	volume, err := n.cell.Open(ctx, device.Name, client.OpenOptions{})
+	if err != nil {
+		return false, err
+	}
+	defer volume.Close()
+	for _, err := range volume.Extents(ctx, 0, volume.Size()) {
+		return false, err
+	}
+	return true, nil
+}
+
+// formatMarker names a file that exists while a device holds nothing but the output of an
+// unfinished mkfs, which may be overwritten. It is valid for one attachment only: as long
+// as that has the lease, nobody else can have written.
+func (n *node) formatMarker(device attach.Attachment) string {
+	return filepath.Join(filepath.Dir(n.host.RunDir), fmt.Sprintf("csi-format-%s-%d", hashOf(device.Name), device.Since.UnixNano()))
+}
+
+func (n *node) format(ctx context.Context, device attach.Attachment, form string) error {
+	if err := os.WriteFile(n.formatMarker(device), nil, 0o600); err != nil {
+		return err
+	}
+	args := []string{"-q", "-f", device.Device}
+	if form == formExt4 {
+		args = []string{"-q", "-F", "-m", "0", "-b", "4096", device.Device}
+	}
+	if out, err := n.mounter.Exec.CommandContext(ctx, "mkfs."+form, args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("mkfs.%s: %w: %s", form, err, strings.TrimSpace(string(out)))
+	}
+	return n.endFormat(device)
+}
+
+func (n *node) endFormat(device attach.Attachment) error {
+	if err := os.Remove(n.formatMarker(device)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func (n *node) growFileSystem(device, dir string) error {
+	_, err := mountutils.NewResizeFs(n.mounter.Exec).Resize(device, dir)
+	return err
+}

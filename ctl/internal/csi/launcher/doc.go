@@ -1,0 +1,10 @@
+// Package launcher starts the daemons that serve a node's devices and datasets, by running
+// `strake attach` and `strake mount`.
+//
+// Every process of a container ends with it. So that the node plugin can be restarted and
+// upgraded under running pods, it sends its requests over a Unix socket to a launcher in
+// another pod, which is replaced only on a drained node.
+//
+// Commands run without a shell. Each value is one argument, joined to its flag or placed
+// after "--", so that none can be taken for a flag.
+package launcher

@@ -1,0 +1,125 @@
+package launcher
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"log/slog"
+	"os"
+	"os/exec"
+	"slices"
+	"time"
+
+	"strake/client/export/attach"
+	"strake/ctl/internal/cli"
+	"strake/internal/errs"
+)
+
+const (
+	// stopTimeout is how long a command has to clean up after it is interrupted.
+	stopTimeout = 10 * time.Second
+	// resumeInterval is how often Resume looks for paused devices.
+	resumeInterval = time.Second
+)
+
+// The verbs of a Request.
+const (
+	Attach = "attach"
+	Mount  = "mount"
+)
+
+// Request asks for a daemon. A launcher can be older than its node plugin, so fields keep
+// their meaning, and unknown ones are ignored.
+type Request struct {
+	Verb     string `json:"verb"`
+	Name     string `json:"name"`
+	Class    string `json:"class,omitempty"`
+	Driver   string `json:"driver,omitempty"`   // for Attach
+	Dir      string `json:"dir,omitempty"`      // for Mount
+	Prefetch bool   `json:"prefetch,omitempty"` // for Mount: also fill the node cache, in the background
+}
+
+// Launcher starts daemons.
+type Launcher interface {
+	// Launch returns when the device or mount works. The daemon outlives ctx.
+	Launch(ctx context.Context, r Request) error
+}
+
+// Local starts daemons from this process.
+type Local struct {
+	Program string   // the strake binary
+	Flags   []string // given to every command, to select the cell
+	Logger  *slog.Logger
+}
+
+// Launch implements Launcher.
+func (l Local) Launch(ctx context.Context, r Request) error {
+	class := "--class=" + r.Class
+	switch r.Verb {
+	case Attach:
+		return l.run(ctx, "attach", class, "--driver="+r.Driver, "--", r.Name)
+	case Mount:
+		err := l.run(ctx, "mount", class, "--", r.Name, r.Dir)
+		if err == nil && r.Prefetch {
+			go func() { // it ends by itself, and reads work without it
+				if err := l.run(context.WithoutCancel(ctx), "prefetch", class, "--", r.Name); err != nil {
+					l.Logger.Warn("prefetch failed", "dataset", r.Name, "err", err)
+				}
+			}()
+		}
+		return err
+	}
+	return errs.New(errs.InvalidArgument, "launch a daemon", "unknown verb %q", r.Verb)
+}
+
+// run runs a strake command and returns its error with the original kind and hint.
+func (l Local) run(ctx context.Context, verb string, args ...string) error {
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, l.Program, slices.Concat([]string{verb, "--output=json"}, l.Flags, args)...)
+	cmd.Stderr, cmd.WaitDelay = &stderr, stopTimeout
+	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	err := cmd.Run()
+	if err == nil {
+		return nil
+	}
+	for line := range bytes.Lines(stderr.Bytes()) {
+		var reported cli.JSONError
+		if json.Unmarshal(line, &reported) == nil && reported.Error.Message != "" {
+			return errorOf(reported)
+		}
+	}
+	return errs.New(errs.Unavailable, "run strake "+verb, "%v: %s", err, bytes.TrimSpace(stderr.Bytes()))
+}
+
+func errorOf(reported cli.JSONError) error {
+	err := &errs.Error{Kind: errs.Unavailable, Message: reported.Error.Message, Hint: reported.Error.Hint}
+	for kind := errs.InvalidArgument; kind <= errs.OutOfRange; kind++ {
+		if kind.String() == reported.Error.Kind {
+			err.Kind = kind
+		}
+	}
+	return err
+}
+
+// Resume restarts the daemon of every paused device of host, until ctx ends.
+func (l Local) Resume(ctx context.Context, host attach.Host) {
+	for {
+		devices, err := host.List()
+		if err != nil {
+			l.Logger.Warn("listing devices failed", "err", err)
+		}
+		for _, d := range devices {
+			if d.State != attach.Paused {
+				continue
+			}
+			if err := l.Launch(ctx, Request{Verb: Attach, Name: d.Name}); err != nil && ctx.Err() == nil {
+				l.Logger.Warn("resuming a device failed", "volume", d.Name, "device", d.Device, "err", err)
+			}
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(resumeInterval):
+		}
+	}
+}

@@ -1,0 +1,112 @@
+package csi
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// The driver's own snapshots start with ownPrefix. They are not listed, and keep no volume alive.
+const (
+	ownPrefix = "csi."
+	// readersSnapshot is what the nodes of a read-only volume attach.
+	readersSnapshot = ownPrefix + "readers"
+	// clonePrefix starts a snapshot that exists while a volume is being cloned.
+	clonePrefix = ownPrefix + "clone-"
+)
+
+// id identifies a CSI volume or snapshot.
+type id struct{ layout.VolumeName }
+
+// parseID reports an ID that is not a name as NotFound: to the caller, IDs are opaque.
+func parseID(text string) (id, error) {
+	if err := required("ID", text); err != nil {
+		return id{}, err
+	}
+	n, err := layout.ParseVolumeName(text)
+	return id{n}, errs.As(err, errs.NotFound, "look up %q", text)
+}
+
+// volume returns the name without its snapshot.
+func (v id) volume() string { return v.at("").String() }
+
+// at returns the ID of a snapshot of the same volume.
+func (v id) at(snapshot string) id {
+	v.Snapshot = snapshot
+	return v
+}
+
+// frozen returns the snapshot that readers of v attach.
+func (v id) frozen() id {
+	if v.Snapshot != "" {
+		return v
+	}
+	return v.at(readersSnapshot)
+}
+
+// validName maps the name in a request to a volume or snapshot name. A valid name stays as
+// it is. Any other keeps a readable prefix and gets a hash, so that different names stay different.
+func validName(name string) string {
+	if layout.CheckName("", name) == nil && !strings.HasPrefix(name, ownPrefix) {
+		return name
+	}
+	readable := strings.Map(func(r rune) rune {
+		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' {
+			return r
+		}
+		return '-'
+	}, strings.ToLower(name))
+	sum := hashOf(name)
+	return strings.TrimLeft(readable[:min(len(readable), layout.MaxName-len(sum)-1)]+"-"+sum, "-")
+}
+
+func hashOf(s string) string {
+	sum := sha256.Sum256([]byte(s))
+	return fmt.Sprintf("%x", sum[:10])
+}
+
+// nodeID includes the cell's ID, so that the controller can refuse a node of another cell.
+func nodeID(cell, node string) string { return node + "@" + cell }
+
+// Tenants says which tenant's data the pods of a namespace get.
+type Tenants struct {
+	// ByNamespace has the exceptions to the rule that a namespace uses the tenant of its name.
+	ByNamespace map[string]string
+	// Shared are the tenants whose datasets every namespace may mount.
+	Shared []string
+}
+
+func (t Tenants) of(namespace string) string {
+	if tenant, ok := t.ByNamespace[namespace]; ok {
+		return tenant
+	}
+	return namespace
+}
+
+// dataset resolves a name that the author of a pod wrote. It refuses another tenant's
+// dataset without asking the cell, so the error does not reveal whether that exists.
+func (t Tenants) dataset(namespace, text string) (id, error) {
+	if namespace == "" {
+		return id{}, errs.New(errs.PermissionDenied, "", "the pod's namespace is unknown").WithHint("set podInfoOnMount in the CSIDriver")
+	}
+	own := t.of(namespace)
+	name := strings.TrimSuffix(strings.TrimPrefix(text, "strake://"), "/")
+	if volume, _, _ := strings.Cut(name, "@"); !strings.Contains(volume, "/") {
+		name = own + "/" + name
+	}
+	n, err := layout.ParseVolumeName(name)
+	switch {
+	case err != nil:
+		return id{}, invalid("dataset %q: %v", text, err).WithHint("set the attribute dataset to NAME@TAG")
+	case n.Snapshot == "":
+		return id{}, invalid("dataset %q has no tag", text).WithHint("name a version, such as imagenet@v1")
+	case n.Tenant != own && !slices.Contains(t.Shared, n.Tenant):
+		return id{}, errs.New(errs.PermissionDenied, "", "namespace %s uses tenant %s, and may not read datasets of tenant %s", namespace, own, n.Tenant).
+			WithHint("an administrator can share them with --shared-tenant, or create a PersistentVolume")
+	}
+	return id{n}, nil
+}

@@ -1,0 +1,167 @@
+package csi
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+
+	"strake/client"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// The parameters that each kind of object accepts.
+const (
+	attributesClassKeys = "class bandwidth iops"
+	storageClassKeys    = attributesClassKeys + " tenant k m overcommit"
+	staticVolumeKeys    = attributesClassKeys + " prefetch"
+	inlineVolumeKeys    = "dataset class prefetch"
+)
+
+// What Kubernetes adds to the parameters. It overwrites values that a user has set.
+const (
+	claimNamespaceKey = "csi.storage.k8s.io/pvc/namespace"
+	podNamespaceKey   = "csi.storage.k8s.io/pod.namespace"
+	ephemeralKey      = "csi.storage.k8s.io/ephemeral"
+)
+
+// service is a volume's quality of service.
+type service struct {
+	Class string      `json:"class,omitempty"` // "" is the volume's default
+	Rate  client.Rate `json:"rate,omitzero"`   // reserved while the volume is published
+}
+
+// parameters holds what a class or a volume's attributes specify.
+type parameters struct {
+	service
+	tenant, dataset      string
+	k, m                 int
+	overcommit, prefetch bool
+}
+
+// read overrides p with values. It refuses keys that are not in known.
+func (p *parameters) read(values map[string]string, known string) error {
+	for _, written := range slices.Sorted(maps.Keys(values)) {
+		key := strings.ToLower(strings.TrimSpace(written))
+		if strings.HasPrefix(key, "csi.storage.k8s.io/") || strings.HasPrefix(key, "storage.kubernetes.io/") {
+			continue
+		}
+		if !slices.Contains(strings.Fields(known), key) {
+			return invalid("unknown parameter %q", written).WithHint("use %s", strings.ReplaceAll(known, " ", ", "))
+		}
+		if err := p.set(key, strings.TrimSpace(values[written])); err != nil {
+			return invalid("parameter %s: %q is not valid: %v", key, values[written], err)
+		}
+	}
+	return nil
+}
+
+func (p *parameters) set(key, value string) (err error) {
+	lower := strings.ToLower(value)
+	switch key {
+	case "class":
+		p.Class, err = lower, layout.CheckName(key, lower)
+	case "tenant":
+		p.tenant, err = lower, layout.CheckName(key, lower)
+	case "dataset":
+		p.dataset = value
+	case "bandwidth":
+		p.Rate.Bytes, err = layout.ParseRate(value)
+	case "iops":
+		p.Rate.Ops, err = layout.ParseOpsRate(value)
+	case "k":
+		p.k, err = strconv.Atoi(value)
+	case "m":
+		p.m, err = strconv.Atoi(value)
+	case "overcommit":
+		p.overcommit, err = strconv.ParseBool(lower)
+	case "prefetch":
+		p.prefetch, err = strconv.ParseBool(lower)
+	}
+	return err
+}
+
+// The forms in which a pod gets a volume. All but formBlock are values of fsType.
+const (
+	formBlock   = "block"
+	formExt4    = "ext4"
+	formXFS     = "xfs"
+	formDataset = "dataset"
+)
+
+// access is how a volume is used.
+type access struct {
+	form      string
+	flags     []string // mount options
+	readOnly  bool
+	exclusive bool // only one pod may use it
+}
+
+// accessOf checks a capability.
+func accessOf(c *spec.VolumeCapability) (access, error) {
+	a := access{form: formBlock, flags: c.GetMount().GetMountFlags()}
+	if c.GetBlock() == nil {
+		a.form = cmp.Or(strings.ToLower(c.GetMount().GetFsType()), formExt4)
+		if c.GetMount() == nil {
+			return a, invalid("the request has no volume capability")
+		}
+		if !slices.Contains([]string{formExt4, formXFS, formDataset}, a.form) {
+			return a, invalid("file system %q is not supported", a.form).WithHint("use ext4, xfs or dataset")
+		}
+	}
+	switch mode := c.GetAccessMode().GetMode(); mode {
+	case spec.VolumeCapability_AccessMode_SINGLE_NODE_READER_ONLY, spec.VolumeCapability_AccessMode_MULTI_NODE_READER_ONLY:
+		a.readOnly = true
+	case spec.VolumeCapability_AccessMode_SINGLE_NODE_SINGLE_WRITER:
+		a.exclusive = true
+	case spec.VolumeCapability_AccessMode_SINGLE_NODE_WRITER, spec.VolumeCapability_AccessMode_SINGLE_NODE_MULTI_WRITER:
+	default:
+		return a, invalid("access mode %v is not supported: a volume has one writer", mode).WithHint("use ReadWriteOnce, ReadWriteOncePod or ReadOnlyMany")
+	}
+	if a.form == formDataset && !a.readOnly {
+		return a, invalid("a dataset is read-only").WithHint("use ReadOnlyMany")
+	}
+	return a, nil
+}
+
+// combinedAccess checks the capabilities that a volume must offer. The result is read-only
+// if all are, and has the form of the last.
+func combinedAccess(capabilities []*spec.VolumeCapability) (all access, err error) {
+	if len(capabilities) == 0 {
+		return all, invalid("the request has no volume capabilities")
+	}
+	all.readOnly = true
+	for _, c := range capabilities {
+		a, err := accessOf(c)
+		if err != nil {
+			return all, err
+		}
+		all.form, all.readOnly = a.form, all.readOnly && a.readOnly
+	}
+	return all, nil
+}
+
+const (
+	defaultSize = 1 << 30
+	minXFSSize  = 300 << 20 // mkfs.xfs refuses less
+)
+
+// sizeWithin returns the smallest size of whole blocks that is in the range and no less than least.
+func sizeWithin(r *spec.CapacityRange, least int64) (int64, error) {
+	size, limit := max(r.GetRequiredBytes(), least), cmp.Or(r.GetLimitBytes(), layout.MaxVolumeBytes)
+	if r.GetRequiredBytes() < 0 || limit < 0 {
+		return 0, invalid("the capacity is negative")
+	}
+	limit = min(limit, layout.MaxVolumeBytes) / layout.BlockSize * layout.BlockSize
+	if size == 0 {
+		size = max(min(defaultSize, limit), layout.BlockSize)
+	}
+	if size > limit {
+		return 0, errs.New(errs.OutOfRange, "", "the volume needs %d bytes, and the limit is %d in whole blocks of 4 KiB", size, limit)
+	}
+	return layout.Blocks(size).Bytes(), nil
+}

@@ -1,0 +1,186 @@
+package csi
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+
+	"strake/client/export/attach"
+	"strake/ctl/internal/csi/launcher"
+	"strake/internal/errs"
+)
+
+// NodeStageVolume attaches a volume and mounts its file system, or mounts a dataset.
+func (n *node) NodeStageVolume(ctx context.Context, r *spec.NodeStageVolumeRequest) (*spec.NodeStageVolumeResponse, error) {
+	var p parameters
+	a, err := accessOf(r.VolumeCapability)
+	if err := cmp.Or(required("staging path", r.StagingTargetPath), err, p.read(r.VolumeContext, staticVolumeKeys)); err != nil {
+		return nil, err
+	}
+	v, err := parseID(r.VolumeId)
+	if err != nil {
+		return nil, err
+	}
+	unlock, err := n.locks.lock(ctx, r.VolumeId)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	rec, err := n.publication(ctx, v)
+	if err != nil {
+		return nil, err
+	}
+	a.readOnly, p.Class = rec.ReadOnly, rec.Active.Class
+	return &spec.NodeStageVolumeResponse{}, errs.Wrap(n.stage(ctx, v, r.StagingTargetPath, a, p), "stage volume %s", v)
+}
+
+// publication returns the volume's record if it is published to this node.
+func (n *node) publication(ctx context.Context, v id) (record, error) {
+	rec, err := n.records.stored(ctx, v)
+	if err == nil && !slices.Contains(rec.Nodes, n.id) {
+		err = errs.New(errs.Conflict, "", "volume %s is not published to node %s", v, n.id)
+	}
+	return rec, err
+}
+
+func (n *node) stage(ctx context.Context, v id, dir string, a access, p parameters) error {
+	name := v
+	if a.readOnly && v.Snapshot == "" {
+		name = v.frozen()
+		if err := n.freeze(ctx, v, dir, a.form); err != nil {
+			return err
+		}
+	}
+	if a.form == formDataset {
+		return n.mountDataset(ctx, name, dir, p)
+	}
+	device, err := n.attach(ctx, v, name, p.Class)
+	if err != nil {
+		return err
+	}
+	if a.form == formBlock {
+		return n.endFormat(device) // the pod may write anything
+	}
+	return n.mountFileSystem(ctx, device, dir, a)
+}
+
+// freeze takes the snapshot that all readers of a volume attach, unless it exists.
+//
+// A snapshot of a mounted file system has files that exist only in its journal, and a
+// read-only device can't replay that. So the first reader mounts the volume once for
+// writing. It holds the lease until the snapshot exists, so that no other node has the file
+// system mounted at that moment. Their calls fail meanwhile, and are repeated.
+func (n *node) freeze(ctx context.Context, v id, dir, form string) (err error) {
+	frozen := v.frozen().String()
+	if err := n.unstage(ctx, dir, v); err != nil { // an interrupted call can have left it attached
+		return err
+	}
+	if _, err := n.cell.Snapshot(ctx, frozen); !missing(err) {
+		return err
+	}
+	if form == formExt4 || form == formXFS {
+		defer func() { err = errors.Join(err, n.unstage(ctx, dir, v)) }()
+		device, err := n.attach(ctx, v, v, "")
+		if err == nil {
+			err = n.replayJournal(device, dir, form)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	_, err = n.cell.CreateSnapshots(ctx, frozen)
+	return ignore(errs.AlreadyExists, err)
+}
+
+// attach returns a working device for name, which is the volume v or its snapshot.
+func (n *node) attach(ctx context.Context, v, name id, class string) (attach.Attachment, error) {
+	device, err := n.host.Find(name.String())
+	switch {
+	case err == nil && device.State == attach.Attached:
+		return device, nil
+	case device.State == attach.Failed:
+		if err := n.detach(ctx, name); err != nil {
+			return device, errors.Join(deviceFailed(device), err)
+		}
+	}
+	if err := n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Attach, Name: name.String(), Class: class, Driver: n.driver}); err != nil {
+		return device, err
+	}
+	// The controller may have fenced the volume just before the daemon opened it (I3).
+	if _, err := n.publication(ctx, v); err != nil {
+		return device, errors.Join(err, n.detach(context.WithoutCancel(ctx), name))
+	}
+	return n.host.Find(name.String())
+}
+
+func deviceFailed(device attach.Attachment) error {
+	return errs.New(errs.Conflict, "", "%s has failed: %s", device.Device, device.Problem).WithHint("delete the pods on this node that use the volume")
+}
+
+// findDevice returns the device of a staged volume. Error: NotFound.
+func (n *node) findDevice(volumeID string) (attach.Attachment, error) {
+	v, err := parseID(volumeID)
+	if err != nil {
+		return attach.Attachment{}, err
+	}
+	if device, err := n.host.Find(v.frozen().String()); !missing(err) {
+		return device, err
+	}
+	return n.host.Find(v.String())
+}
+
+// mountDataset replaces a mount whose process has ended.
+func (n *node) mountDataset(ctx context.Context, dataset id, dir string, p parameters) error {
+	if daemonGone(dir) {
+		if err := n.unmount(dir); err != nil {
+			return err
+		}
+	}
+	if mounted, err := n.isMounted(dir); mounted || err != nil {
+		return err
+	}
+	if err := recall(ctx, n.cell, dataset); err != nil {
+		return err
+	}
+	return n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Mount, Name: dataset.String(), Class: p.Class, Dir: dir, Prefetch: p.prefetch})
+}
+
+// NodeUnstageVolume flushes and removes a device. It does not read the volume's record, so
+// it also cleans up after a volume that has moved or is deleted.
+func (n *node) NodeUnstageVolume(ctx context.Context, r *spec.NodeUnstageVolumeRequest) (*spec.NodeUnstageVolumeResponse, error) {
+	v, err := parseID(r.VolumeId)
+	if err := cmp.Or(required("staging path", r.StagingTargetPath), err); err != nil {
+		return nil, err
+	}
+	unlock, err := n.locks.lock(ctx, r.VolumeId)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	if err := n.unmount(r.StagingTargetPath); err != nil {
+		return nil, err
+	}
+	return &spec.NodeUnstageVolumeResponse{}, errors.Join(n.detach(ctx, v), n.detach(ctx, v.frozen()))
+}
+
+// unstage unmounts and detaches name if it is attached.
+func (n *node) unstage(ctx context.Context, dir string, name id) error {
+	if _, err := n.host.Find(name.String()); err != nil {
+		return ignore(errs.NotFound, err)
+	}
+	if err := n.unmount(dir); err != nil {
+		return err
+	}
+	return n.detach(ctx, name)
+}
+
+func (n *node) detach(ctx context.Context, name id) error {
+	device, err := n.host.Detach(ctx, name.String(), false)
+	if err != nil {
+		return ignore(errs.NotFound, err)
+	}
+	return n.endFormat(device)
+}

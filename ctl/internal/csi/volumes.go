@@ -1,0 +1,235 @@
+package csi
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	spec "github.com/container-storage-interface/spec/lib/go/csi"
+
+	"strake/client"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// order is a CreateVolume request that has been checked.
+type order struct {
+	parameters
+	name     string
+	id       id
+	source   id // the zero value: an empty volume
+	capacity *spec.CapacityRange
+	size     int64
+}
+
+// CreateVolume writes the record last. A volume without one is what an interrupted call has left.
+func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeRequest) (*spec.CreateVolumeResponse, error) {
+	o, err := c.orderOf(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	unlock, err := c.locks.lock(ctx, o.id.volume())
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	info, err := c.cell.Volume(ctx, o.id.volume())
+	if missing(err) {
+		info, err = c.create(ctx, o)
+	}
+	if err != nil {
+		return nil, err
+	}
+	_, err = c.records.update(ctx, o.id, func(rec *record) error {
+		if err := o.matches(*rec, info); err != nil || rec.Name != "" {
+			return err
+		}
+		rec.Name, rec.Source, rec.Service, rec.Overcommit = o.name, o.source.String(), o.service, o.overcommit
+		return c.finishClone(ctx, o, &info)
+	})
+	volume := volumeOf(o.id, info)
+	volume.ContentSource = r.VolumeContentSource
+	return &spec.CreateVolumeResponse{Volume: volume}, err
+}
+
+func (c *controller) orderOf(ctx context.Context, r *spec.CreateVolumeRequest) (o order, err error) {
+	a, err := combinedAccess(r.VolumeCapabilities)
+	if err := cmp.Or(required("name", r.Name), err, o.read(r.Parameters, storageClassKeys), o.read(r.MutableParameters, attributesClassKeys)); err != nil {
+		return o, err
+	}
+	o.name, o.capacity = r.Name, r.CapacityRange
+	o.id.Tenant, o.id.Volume = cmp.Or(o.tenant, c.tenants.of(r.Parameters[claimNamespaceKey]), layout.DefaultTenant), validName(r.Name)
+	var least int64
+	switch {
+	case r.VolumeContentSource != nil:
+		if o.source, err = sourceOf(r.VolumeContentSource, o.id.Tenant, c.tenants.Shared); err != nil {
+			return o, err
+		}
+		least = layout.BlockSize // the source's size, if that is larger
+	case a.readOnly:
+		return o, invalid("a read-only volume without a data source would stay empty").WithHint("give the claim a snapshot as its dataSource")
+	case a.form == formXFS:
+		least = minXFSSize
+	}
+	if o.size, err = sizeWithin(r.CapacityRange, least); err != nil {
+		return o, err
+	}
+	return o, c.checkClass(ctx, o.Class)
+}
+
+func sourceOf(s *spec.VolumeContentSource, tenant string, shared []string) (id, error) {
+	source, err := parseID(cmp.Or(s.GetSnapshot().GetSnapshotId(), s.GetVolume().GetVolumeId()))
+	switch {
+	case err != nil:
+	case s.GetSnapshot() != nil && source.Snapshot == "":
+		err = errs.New(errs.NotFound, "", "there is no snapshot %s", source)
+	case source.Tenant != tenant && !slices.Contains(shared, source.Tenant):
+		err = invalid("the source belongs to tenant %s, and the new volume to tenant %s", source.Tenant, tenant).WithHint("use a StorageClass of the source's tenant")
+	}
+	return source, err
+}
+
+// checkClass reports an unknown class as invalid: NotFound would refer to the volume.
+func (c *controller) checkClass(ctx context.Context, class string) error {
+	if class == "" {
+		return nil
+	}
+	_, err := c.cell.Class(ctx, class)
+	if missing(err) {
+		return errs.As(err, errs.InvalidArgument, "parameter class")
+	}
+	return err
+}
+
+// origin returns the snapshot that the volume is a clone of, or "". A source volume gets a
+// temporary one.
+func (o order) origin() string {
+	if o.source.Volume != "" && o.source.Snapshot == "" {
+		return o.source.at(clonePrefix + hashOf(o.id.String())).String()
+	}
+	return o.source.String()
+}
+
+func (c *controller) create(ctx context.Context, o order) (info client.VolumeInfo, err error) {
+	if o.origin() == "" {
+		return c.cell.CreateVolume(ctx, o.id.volume(), client.VolumeOptions{Size: o.size, K: o.k, M: o.m, Class: o.Class, Overcommit: o.overcommit})
+	}
+	if _, err := c.records.live(ctx, o.source); err != nil {
+		return info, err
+	}
+	if err := recall(ctx, c.cell, o.source); err != nil {
+		return info, err
+	}
+	if o.source.Snapshot == "" {
+		if _, err := c.cell.CreateSnapshots(ctx, o.origin()); ignore(errs.AlreadyExists, err) != nil {
+			return info, err
+		}
+	}
+	origin, err := c.cell.Snapshot(ctx, o.origin())
+	if err == nil {
+		_, err = sizeWithin(o.capacity, origin.Size)
+	}
+	if err == nil {
+		info, err = c.cell.CloneVolume(ctx, o.origin(), o.id.volume())
+	}
+	if err != nil {
+		_ = c.dropTemporaryOrigin(ctx, o) // what remains is reused by a retry, or goes with the source
+	}
+	return info, err
+}
+
+// finishClone grows a clone to the size that was ordered.
+func (c *controller) finishClone(ctx context.Context, o order, info *client.VolumeInfo) (err error) {
+	if info.Size < o.size {
+		if *info, err = c.cell.ResizeVolumeWith(ctx, o.id.volume(), client.ResizeOptions{Size: o.size, Overcommit: o.overcommit}); err != nil {
+			return err
+		}
+	}
+	return c.dropTemporaryOrigin(ctx, o)
+}
+
+// dropTemporaryOrigin removes the snapshot of a source volume. The cell keeps what the clone needs.
+func (c *controller) dropTemporaryOrigin(ctx context.Context, o order) error {
+	if o.origin() == o.source.String() {
+		return nil
+	}
+	return ignore(errs.NotFound, c.cell.RemoveSnapshot(ctx, o.origin()))
+}
+
+// matches checks that an existing volume is the one that was ordered. Error: AlreadyExists.
+func (o order) matches(r record, info client.VolumeInfo) error {
+	unfinished, empty := r.Name == "", o.origin() == ""
+	var how string
+	switch limit := o.capacity.GetLimitBytes(); {
+	case r.Deleted:
+		how = "as a deleted volume whose snapshots remain"
+	case unfinished && (empty != (info.Origin == "") || info.LiveBytes > info.Inherited || empty && info.Epoch > 0), !unfinished && r.Name != o.name:
+		how = "and was not created for this claim"
+	case !unfinished && r.Source != o.source.String():
+		how = "with another source"
+	case limit > 0 && info.Size > limit, info.Size < o.capacity.GetRequiredBytes() && (empty || !unfinished):
+		how = "with a size of " + layout.SizeText(uint64(info.Size))
+	case empty && o.k != 0 && (o.k != info.K || o.m != info.M):
+		how = "with another geometry"
+	case !unfinished && r.Service != o.service:
+		how = "with another class or reservation"
+	default:
+		return nil
+	}
+	return errs.New(errs.AlreadyExists, "create volume "+o.id.String(), "it exists %s", how)
+}
+
+// DeleteVolume leaves a snapshot that an administrator has provisioned as a volume.
+func (c *controller) DeleteVolume(ctx context.Context, r *spec.DeleteVolumeRequest) (*spec.DeleteVolumeResponse, error) {
+	v, unlock, err := c.locks.volume(ctx, r.VolumeId)
+	if err != nil {
+		return &spec.DeleteVolumeResponse{}, ignore(errs.NotFound, err)
+	}
+	defer unlock()
+	err = c.finishFencing(ctx, v)
+	if err == nil {
+		_, err = c.records.update(ctx, v, func(rec *record) error {
+			if len(rec.Nodes) > 0 {
+				return errs.New(errs.Busy, "delete volume "+v.String(), "it is published to %s", rec.Nodes[0])
+			}
+			*rec = record{Deleted: v.Snapshot == ""}
+			return nil
+		})
+	}
+	if err == nil {
+		err = c.removeIfUnused(ctx, v.at(""))
+	}
+	return &spec.DeleteVolumeResponse{}, ignore(errs.NotFound, err)
+}
+
+// removeIfUnused removes a deleted volume once it has no snapshots (I5).
+func (c *controller) removeIfUnused(ctx context.Context, v id) error {
+	if rec, err := c.records.stored(ctx, v); err != nil || !rec.Deleted {
+		return err
+	}
+	if snapshots, err := c.snapshotsOf(ctx, v); err != nil || len(snapshots) > 0 {
+		return err
+	}
+	return c.cell.RemoveVolume(ctx, v.volume(), true)
+}
+
+func (c *controller) ControllerExpandVolume(ctx context.Context, r *spec.ControllerExpandVolumeRequest) (*spec.ControllerExpandVolumeResponse, error) {
+	if r.CapacityRange == nil {
+		return nil, invalid("the request has no capacity range")
+	}
+	v, unlock, err := c.locks.volume(ctx, r.VolumeId)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	e, info, err := c.describe(ctx, r.VolumeId)
+	if err := cmp.Or(err, checkWritable(v, false)); err != nil {
+		return nil, err
+	}
+	size, err := sizeWithin(r.CapacityRange, info.Size)
+	if err == nil && size > info.Size {
+		_, err = c.cell.ResizeVolumeWith(ctx, v.volume(), client.ResizeOptions{Size: size, Overcommit: e.Overcommit})
+	}
+	// A raw device needs the node's step too: it waits until the kernel has the new size.
+	return &spec.ControllerExpandVolumeResponse{CapacityBytes: size, NodeExpansionRequired: true}, err
+}

@@ -1,0 +1,2 @@
+// Package csicmd has the commands of the CSI driver: csi serve and csi launcher.
+package csicmd

@@ -1,0 +1,55 @@
+# The CSI node plugin. It serves no I/O, so it can be replaced while pods use their volumes.
+apiVersion: apps/v1
+kind: DaemonSet
+metadata:
+  name: strake-csi-node
+  labels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: csi-node}
+spec:
+  selector:
+    matchLabels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: csi-node}
+  template:
+    metadata:
+      labels: {app.kubernetes.io/name: strake, app.kubernetes.io/component: csi-node}
+    spec:
+      priorityClassName: system-node-critical
+      tolerations:
+        - operator: Exists
+      automountServiceAccountToken: false
+      # The nbd driver's netlink interface exists only in the host's network namespace.
+      hostNetwork: true
+      dnsPolicy: ClusterFirstWithHostNet
+      containers:
+        - name: driver
+          image: strake-csi:latest
+          args: [csi, serve, --node, "$(NODE_NAME)", --launcher, /run/strake/launcher.sock, --credentials, /etc/strake/credentials]
+          env:
+            - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+          envFrom:
+            - configMapRef: {name: strake}
+          resources:
+            requests: {cpu: 50m, memory: 64Mi}
+          securityContext: {privileged: true}
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+            - {name: kubelet, mountPath: /var/lib/kubelet, mountPropagation: Bidirectional}
+            - {name: dev, mountPath: /dev}
+            - {name: run, mountPath: /run/strake}
+            - {name: credentials, mountPath: /etc/strake/credentials, readOnly: true}
+        - name: registrar
+          image: registry.k8s.io/sig-storage/csi-node-driver-registrar:v2.15.0
+          args:
+            - --csi-address=/csi/csi.sock
+            - --kubelet-registration-path=/var/lib/kubelet/plugins/strake/csi.sock
+          resources:
+            requests: {cpu: 10m, memory: 32Mi}
+          securityContext: {runAsUser: 0, allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+          volumeMounts:
+            - {name: socket, mountPath: /csi}
+            - {name: registration, mountPath: /registration}
+      volumes:
+        - {name: socket, hostPath: {path: /var/lib/kubelet/plugins/strake, type: DirectoryOrCreate}}
+        - {name: registration, hostPath: {path: /var/lib/kubelet/plugins_registry, type: Directory}}
+        - {name: kubelet, hostPath: {path: /var/lib/kubelet, type: Directory}}
+        - {name: dev, hostPath: {path: /dev, type: Directory}}
+        - {name: run, hostPath: {path: /run/strake-csi, type: DirectoryOrCreate}}
+        - {name: credentials, secret: {secretName: strake-node, defaultMode: 0400}}

@@ -1,0 +1,49 @@
+# A training job in the namespace of its tenant: kubectl apply -n vision -f training.yaml
+# Starting it reserves bandwidth, creates a volume for checkpoints, and mounts and prefetches
+# the tenant's dataset imagenet@v1. The reservation covers all the tenant's I/O in the class,
+# so it includes the reads of the dataset.
+apiVersion: storage.k8s.io/v1
+kind: VolumeAttributesClass
+metadata:
+  name: training-2g
+driverName: strake
+parameters: {class: training, bandwidth: 2GiB/s}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: checkpoints
+spec:
+  storageClassName: strake
+  volumeAttributesClassName: training-2g
+  accessModes: [ReadWriteOnce]
+  resources: {requests: {storage: 20Gi}}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: train
+spec:
+  template:
+    spec:
+      restartPolicy: OnFailure
+      securityContext: {runAsNonRoot: true, runAsUser: 1000, fsGroup: 1000, fsGroupChangePolicy: OnRootMismatch}
+      containers:
+        - name: train
+          image: registry.example.com/vision/train:v1
+          args:
+            - --data=/data
+            - --checkpoints=/checkpoints
+          resources:
+            limits: {nvidia.com/gpu: 8}
+          volumeMounts:
+            - {name: data, mountPath: /data, readOnly: true}
+            - {name: checkpoints, mountPath: /checkpoints}
+      volumes:
+        - name: data
+          csi:
+            driver: strake
+            readOnly: true
+            volumeAttributes: {dataset: imagenet@v1, class: training, prefetch: "true"}
+        - name: checkpoints
+          persistentVolumeClaim: {claimName: checkpoints}

@@ -1,0 +1,16 @@
+# The cell, the CSI driver and the node agent. docs/kubernetes.md shows an overlay that sets
+# the images and etcd's address.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+namespace: strake
+resources:
+  - csi/namespace.yaml
+  - config.yaml
+  - meta.yaml
+  - chunkd.yaml
+  - csi/driver.yaml
+  - csi/rbac.yaml
+  - csi/controller.yaml
+  - csi/node.yaml
+  - csi/launcher.yaml
+  - csi/agent.yaml
