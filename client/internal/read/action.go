@@ -80,7 +80,11 @@ func (r *Request) String() string {
 	}
 	b.WriteString(" into")
 	for _, s := range r.Scatter {
-		fmt.Fprintf(&b, " %d+%d", s.Offset, s.Length)
+		if s.IsGap() {
+			fmt.Fprintf(&b, " gap+%d", s.Length)
+		} else {
+			fmt.Fprintf(&b, " %d+%d", s.Offset, s.Length)
+		}
 	}
 	return b.String()
 }

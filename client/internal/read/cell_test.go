@@ -185,7 +185,7 @@ func (s *shell) reply(t testing.TB, r *Request) {
 	if err == nil && !r.Degraded() {
 		bufs = nil
 		for _, span := range r.Scatter {
-			b := s.buffer[span.Offset : span.Offset+int64(span.Length)]
+			b := s.destination(span)
 			payload = payload[copy(b, payload):]
 			bufs = append(bufs, b)
 		}
@@ -198,6 +198,14 @@ func (s *shell) reply(t testing.TB, r *Request) {
 		s.spoil(r)
 	}
 	s.carry(t, s.op.Replied(r.ID, v))
+}
+
+// destination returns the memory that a span's bytes go to.
+func (s *shell) destination(span Span) []byte {
+	if span.IsGap() {
+		return make([]byte, span.Length)
+	}
+	return s.buffer[span.Offset:][:span.Length]
 }
 
 func (s *shell) carry(t testing.TB, actions []Action) {
@@ -233,7 +241,7 @@ func (s *shell) cancel(t testing.TB, r *Request) {
 		if s.flying[i] == r {
 			s.flying = append(s.flying[:i], s.flying[i+1:]...)
 			for _, span := range r.Scatter {
-				s.r.Read(s.buffer[span.Offset : span.Offset+int64(span.Length)/2])
+				s.r.Read(s.destination(span)[:span.Length/2])
 			}
 			return
 		}

@@ -13,7 +13,7 @@ import (
 // Verdict is what became of a request.
 type Verdict struct {
 	Err     error            // it failed as a whole
-	Bad     []int            // blocks, counted over all ranges, whose bytes are wrong
+	Bad     []int            // blocks, counted over all runs, whose bytes are wrong
 	headers []*stripe.Header // of a degraded request: one for each run
 }
 
@@ -26,6 +26,8 @@ func (r *Request) Check(meta []byte, bufs [][]byte, err error) Verdict {
 		return Verdict{Err: err}
 	case r.Headers:
 		return r.checkPeer(meta, bufs)
+	case r.gaps > 0:
+		return r.checkAroundGaps(meta, bufs)
 	}
 	bad, err := Verify(bufs, meta)
 	return Verdict{Err: err, Bad: bad}
@@ -38,9 +40,22 @@ func Verify(bufs [][]byte, crcs []byte) (bad []int, err error) {
 	for _, b := range bufs {
 		total += len(b)
 	}
-	if total%layout.BlockSize != 0 || len(crcs) != total/layout.BlockSize*4 {
-		return nil, errs.New(errs.Corrupt, "check reply", "%d bytes of checksums for %d bytes", len(crcs), total)
+	if err := checkLength(total, crcs); err != nil {
+		return nil, err
 	}
+	return appendBad(nil, 0, bufs, crcs), nil
+}
+
+// checkLength checks that there is one checksum for each block of a payload.
+func checkLength(payload int, crcs []byte) error {
+	if payload%layout.BlockSize != 0 || len(crcs) != payload/layout.BlockSize*4 {
+		return errs.New(errs.Corrupt, "check reply", "%d bytes of checksums for %d bytes", len(crcs), payload)
+	}
+	return nil
+}
+
+// appendBad appends the blocks that differ from their checksums, numbered from first.
+func appendBad(bad []int, first int, bufs [][]byte, crcs []byte) []int {
 	i, have, crc := 0, 0, uint32(0) // the current block, and its bytes and checksum so far
 	for _, b := range bufs {
 		for len(b) > 0 {
@@ -48,13 +63,13 @@ func Verify(bufs [][]byte, crcs []byte) (bad []int, err error) {
 			crc, have, b = crc32.Update(crc, stripe.Castagnoli, b[:n]), have+n, b[n:]
 			if have == layout.BlockSize {
 				if crc != binary.LittleEndian.Uint32(crcs[4*i:]) {
-					bad = append(bad, i)
+					bad = append(bad, first+i)
 				}
 				i, have, crc = i+1, 0, 0
 			}
 		}
 	}
-	return bad, nil
+	return bad
 }
 
 // checkPeer checks a participant's rows by its own headers.

@@ -8,6 +8,10 @@
 // came with it. When all requests are good the read is Done, and nothing was
 // copied or allocated but what the caller's buffer holds.
 //
+// Gaps. Overwrites leave holes between the runs of a shard. A request reads over
+// the short ones, so that the server makes one device read instead of many. If the
+// server calls such a request corrupt, it is sent again without its gaps.
+//
 // Degraded. The runs of a request that failed, and the blocks of one that came
 // back corrupt, are put into groups of runs with the same participants. A group
 // asks as many other participants as its stripes have data units for the same

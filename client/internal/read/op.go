@@ -193,6 +193,9 @@ func (o *Op) settle(r *Request, v *Verdict) {
 	case hopeless(kind):
 		r.state = failed
 		o.giveUp(v.Err)
+	case kind == errs.Corrupt && r.gaps > 0: // the damage may lie in a gap
+		r.dropGaps()
+		o.ask(r)
 	case kind == errs.TooLarge && r.group != nil && len(r.group.runs) > 1:
 		r.state = failed
 		o.scatter(r.group, r.group.runs)

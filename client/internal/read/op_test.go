@@ -69,6 +69,9 @@ func TestReadsAreRightOrFail(t *testing.T) {
 	for seed := range int64(250) {
 		r := rand.New(rand.NewSource(seed))
 		m := randomMemory(t, r)
+		if seed%2 == 1 { // overwritten blocks leave gaps
+			m.keep(func(i int) bool { return i == 0 || r.Intn(3) > 0 })
+		}
 		gentle := r.Intn(3) > 0
 		m.damage(gentle)
 		s.late = r.Intn(2) == 0
@@ -106,7 +109,7 @@ func checkThrift(t *testing.T, s *shell, seed int64) {
 	asked := 0
 	for _, r := range s.op.requests {
 		if r.group == nil {
-			asked += r.bytes
+			asked += r.bytes - r.gaps
 		}
 	}
 	if asked != len(s.buffer) {

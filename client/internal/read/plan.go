@@ -25,7 +25,7 @@ type Piece struct {
 	Down     layout.Mask // shards known to be unreachable: not asked
 }
 
-// Span is a part of the caller's buffer.
+// Span is a part of the caller's buffer, or a gap (see IsGap).
 type Span struct {
 	Offset int64
 	Length int
@@ -43,7 +43,10 @@ type run struct {
 	offset   layout.ShardOffset
 	length   int
 	into     int64
+	gap      int // unwanted bytes before it that are read too
 }
+
+func (r *run) sameShard(other *run) bool { return r.segment == other.segment && r.shard == other.shard }
 
 // part gives length bytes of a run from byte skip on.
 func (r run) part(skip, length int) run {
@@ -70,17 +73,24 @@ func cut(runs []run, p *Piece) []run {
 
 // sortRuns brings each shard's runs together, ascending.
 func sortRuns(runs []run) {
-	slices.SortStableFunc(runs, func(a, b run) int {
-		return cmp.Or(cmp.Compare(a.segment, b.segment), cmp.Compare(a.shard, b.shard), cmp.Compare(a.offset, b.offset))
+	slices.SortFunc(runs, func(a, b run) int {
+		switch {
+		case a.segment != b.segment:
+			return cmp.Compare(a.segment, b.segment)
+		case a.shard != b.shard:
+			return cmp.Compare(a.shard, b.shard)
+		}
+		return cmp.Or(cmp.Compare(a.offset, b.offset), cmp.Compare(a.into, b.into))
 	})
 }
 
 // plan makes the requests of sorted runs.
 func (o *Op) plan() {
+	markGaps(o.runs)
 	for from := 0; from < len(o.runs); {
 		to, total := from, 0
-		for to < len(o.runs) && o.runs[to].segment == o.runs[from].segment && o.runs[to].shard == o.runs[from].shard {
-			total += o.runs[to].length
+		for to < len(o.runs) && o.runs[to].sameShard(&o.runs[from]) {
+			total += o.runs[to].gap + o.runs[to].length
 			to++
 		}
 		o.planShard(o.runs[from:to], total)
@@ -94,6 +104,13 @@ func (o *Op) planShard(runs []run, total int) {
 	size := (total/layout.BlockSize + n - 1) / n * layout.BlockSize
 	r := o.newRequest(runs[0].segment, runs[0].geometry, runs[0].shard)
 	for i := range runs {
+		switch gap := runs[i].gap; {
+		case gap == 0:
+		case gap >= size-r.bytes || len(r.Ranges) == frame.MaxReadRanges: // no request ends with a gap
+			r = o.newRequest(runs[0].segment, runs[0].geometry, runs[0].shard)
+		default:
+			r.addGap(gap)
+		}
 		for skip := 0; skip < runs[i].length; {
 			room := size - r.bytes
 			if room == 0 || len(r.Ranges) == frame.MaxReadRanges {
@@ -126,6 +143,7 @@ type Request struct {
 
 	runs   []run // in range order
 	bytes  int
+	gaps   int // of bytes
 	cell   layout.CellID
 	state  state
 	resent bool   // after a refresh
@@ -159,7 +177,7 @@ func (r *Request) add(p run) {
 // scatter adds a run's place in the buffer.
 func (r *Request) scatter(p run) {
 	if n := len(r.Scatter); n > 0 {
-		if last := &r.Scatter[n-1]; last.Offset+int64(last.Length) == p.into {
+		if last := &r.Scatter[n-1]; !last.IsGap() && last.Offset+int64(last.Length) == p.into {
 			last.Length += p.length
 			return
 		}

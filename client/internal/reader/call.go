@@ -28,7 +28,7 @@ type shardCall struct {
 	req  *read.Request
 	to   peers.Target
 	own  []byte // receives a degraded request's bytes; a part of room
-	room []byte // kept for reuse
+	room []byte // kept for reuse; receives the gaps of any other request
 	body frame.ReadBody
 
 	// Owned by the reading goroutine.
@@ -83,7 +83,12 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 	}
 	rd.Stats.ShardRequests.Add(1)
 	for _, g := range r.Scatter {
-		c.Into = f.dest.slice(c.Into, int(g.Offset), g.Length)
+		if g.IsGap() { // all gaps overwrite the same memory
+			c.room = slices.Grow(c.room[:0], read.MaxGap)
+			c.Into = append(c.Into, c.room[:g.Length])
+		} else {
+			c.Into = f.dest.slice(c.Into, int(g.Offset), g.Length)
+		}
 	}
 	c.lateAt = c.sentAt.Add(f.peers.Health.Sent(c.to.Server, r.Bytes(), r.Degraded()))
 	f.submit(ctx, c, n)
