@@ -17,7 +17,7 @@ func TestAFullCellRefusesWritesAndKeepsWhatItHas(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		long(t)
 		const disk = 256 * mib
-		c := start(t, Options{Network: slowNetwork(), Chunkds: 2, DiskBytes: disk, Client: unattended}) // else cleaning makes room
+		c := start(t, Options{Chunkds: 2, DiskBytes: disk, Client: unattended}) // else cleaning makes room
 		cell := c.Dial()
 		create(t, cell, "v", 100*mib, 1, 1)
 		create(t, cell, "w", 100*mib, 1, 1)

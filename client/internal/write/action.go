@@ -162,6 +162,7 @@ type Allocation struct {
 	Urgent bool
 
 	failures int
+	unsynced bool // urgent, and asked for while stripes waited for nothing but a sync
 }
 
 // Action is one thing for the shell to do. Which fields are set depends on Kind.

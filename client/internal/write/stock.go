@@ -60,6 +60,7 @@ func (c *Core) stock(now time.Duration) {
 	if c.urgent() {
 		a.Urgent, a.Count, a.Ahead = true, 1, 0
 		a.MinLength = max(c.needLength, min(c.displaced(), mostUrgent))
+		a.unsynced = c.log.Len() > 0 && c.moving.Len() == 0
 	}
 	c.allocations = append(c.allocations, a)
 	c.do(Action{Kind: Allocate, Allocation: a})
@@ -182,7 +183,10 @@ func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
 		c.abort(errs.Wrap(err, "write map pages"))
 	default:
 		c.noRoom = true
-		c.refuse(errs.Wrap(err, "write"), asked.Urgent)
+		if asked.unsynced { // servers count a unit as reserved and as used until it is synced
+			c.selfGoal = c.lastSeq
+		}
+		c.refuse(errs.Wrap(err, "write"), asked.Urgent && !asked.unsynced)
 		if most = retryMost / 20; c.urgent() && !asked.Urgent {
 			c.asking = backoff{}
 			return
