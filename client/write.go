@@ -143,7 +143,8 @@ type CleanReport struct {
 }
 
 // Clean reclaims the space of overwritten and discarded data, until garbage is
-// negligible or below 5% of the space needed. A writer also does this periodically. Data
+// negligible or below 5% of the space needed. It first rewrites, in logical order, the
+// ranges that random writes have scattered. A writer also does this periodically. Data
 // that snapshots need, or that is unreadable, stays. Errors: ErrReadOnly, ErrNoSpace,
 // and those of WriteAtContext.
 func (v *Volume) Clean(ctx context.Context) (CleanReport, error) {

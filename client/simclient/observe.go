@@ -69,6 +69,9 @@ func (c *Client) observeRound(r gc.Round) {
 	if r.Raced {
 		c.watch.Rare("a relocation raced by a write")
 	}
+	if r.Reordered {
+		c.watch.Rare("scattered blocks reordered")
+	}
 	if r.Flat {
 		c.watch.Rare("a clone flattened")
 	}

@@ -30,6 +30,12 @@
 // and a half, not further, so that a young segment full of garbage always comes
 // before an old one with little.
 //
+// # Which blocks are out of order
+//
+// See [Order]. Scattered blocks come from the application's writes, and a window is
+// rewritten only if they are half of it. So reordering writes at most two bytes for
+// each byte that the application wrote.
+//
 // # Invariants
 //
 //   - I1 Choose gives each segment once, none that gains less than a twentieth of

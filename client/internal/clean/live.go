@@ -13,13 +13,18 @@ const batchRanges = 1024
 
 // Live is a run of live blocks that is to be relocated, with their checksums as the
 // sealed header has them. These go with the blocks: bytes that don't match them are
-// never written.
+// never written. Sums is nil for blocks that were found in the map alone, until Sum.
 type Live struct {
 	extent.Extent
 	Sums []uint32
 }
 
-func (l Live) part(i, n layout.BlockCount) Live { return Live{l.Part(i, n), l.Sums[i:][:n]} }
+func (l Live) part(i, n layout.BlockCount) Live {
+	if l.Sums == nil {
+		return Live{Extent: l.Part(i, n)}
+	}
+	return Live{l.Part(i, n), l.Sums[i:][:n]}
+}
 
 // AppendWritten appends what a stripe wrote.
 func AppendWritten(list []Live, h *stripe.Header) []Live {
@@ -82,6 +87,14 @@ func Verify(batch []Live, data []byte) error {
 		}
 	}
 	return nil
+}
+
+// Sum sets the checksums of a batch from its bytes.
+func Sum(batch []Live, data []byte) {
+	sums := stripe.AppendBlockCRCs(nil, data)
+	for i := range batch {
+		batch[i].Sums, sums = sums[:batch[i].Count], sums[batch[i].Count:]
+	}
 }
 
 // Without takes a range out of ranges.

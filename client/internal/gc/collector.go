@@ -41,7 +41,9 @@ type Catalog interface {
 
 // Map is the volume's extent map. See volmap.Map for the methods.
 type Map interface {
+	Size() int64
 	Applied() layout.Seq
+	Lookup(ctx context.Context, r layout.Range) ([]extent.Extent, error)
 	Settle(ctx context.Context) error
 	DataSegments(ctx context.Context) ([]extent.SegmentLive, error)
 	MapSegments(ctx context.Context) ([]extent.SegmentLive, error)
@@ -61,6 +63,7 @@ type Writer interface {
 	ColdGeometry(ctx context.Context) (layout.Geometry, error)
 	Relocate(ctx context.Context, list []clean.Live, data *buffer.Buffer) (moved layout.BlockCount, wait func(context.Context) error, err error)
 	CloseCold()
+	Seal(ctx context.Context, ids []layout.SegmentID) error
 	MovePages(mapSegments []layout.SegmentID, flat bool)
 	Checkpoint(ctx context.Context) error
 }
@@ -93,10 +96,11 @@ type Config struct {
 
 // Round describes a finished round.
 type Round struct {
-	Emptied int  // segments
-	Held    bool // a snapshot still holds one of them
-	Raced   bool // a write replaced a block while it was being relocated
-	Flat    bool // the root declares the clone independent of its ancestors
+	Emptied   int  // segments
+	Held      bool // a snapshot still holds one of them
+	Raced     bool // a write replaced a block while it was being relocated
+	Flat      bool // the root declares the clone independent of its ancestors
+	Reordered bool // it moved blocks to restore their logical order
 }
 
 // Report is the result of a collection. Sizes are in bytes.
@@ -123,7 +127,8 @@ type Collector struct {
 	limiter  limiter
 	writes   activity // the application's
 	skipped  skipList
-	failures int // victims of the current round that could not be read
+	scan     scan // for blocks that are out of order
+	failures int  // victims of the current round that could not be read
 }
 
 // Start returns a Collector, which checks the volume in the background if the policy has an
@@ -157,24 +162,26 @@ func (c *Collector) run() {
 		if idle++; !busy && idle < idleIntervals {
 			continue
 		}
-		_, err := c.collect(c.ctx, busy)
-		last, idle, delay = c.cfg.Map.Applied(), 0, c.cfg.Interval
-		if busy {
-			idle = idleIntervals // check again as soon as the writes stop
+		_, err := c.collect(c.ctx, state{periodic: true, busy: busy})
+		last, idle = c.cfg.Map.Applied(), 0
+		if busy || err != nil {
+			idle = idleIntervals // check again as soon as the writes stop, or the delay is over
 		}
-		if err != nil && c.ctx.Err() == nil {
+		if err == nil {
+			delay = c.cfg.Interval
+		} else if c.ctx.Err() == nil {
 			c.cfg.Log.Warn("cleaning failed", "volume", c.cfg.Volume, "err", err)
-			delay = min(2*delay, maxErrorDelay)
+			delay = max(c.cfg.Interval, min(2*delay, maxErrorDelay))
 		}
 	}
 }
 
-// Collect cleans the volume down to its idle goal, then evacuates its lost segments and
-// flattens it if that was requested.
-func (c *Collector) Collect(ctx context.Context) (Report, error) { return c.collect(ctx, false) }
+// Collect restores the volume's logical order and cleans it down to its idle goal. It then
+// evacuates its lost segments, and flattens it if that was requested.
+func (c *Collector) Collect(ctx context.Context) (Report, error) { return c.collect(ctx, state{}) }
 
-// collect is Collect with the busy goal while the application writes.
-func (c *Collector) collect(ctx context.Context, busy bool) (r Report, err error) {
+// collect is Collect from a given state.
+func (c *Collector) collect(ctx context.Context, s state) (r Report, err error) {
 	if err := c.running.Acquire(ctx); err != nil {
 		return r, errs.Wrap(err, "wait for the cleaning in progress")
 	}
@@ -186,39 +193,56 @@ func (c *Collector) collect(ctx context.Context, busy bool) (r Report, err error
 		cancel()
 	})
 	defer c.cfg.Writer.CloseCold()
-	s, noSpace := state{busy: busy}, 0
-	for least, futile := int64(-1), 0; ; {
-		next, fallback, err := c.plan(ctx, &s, &r)
-		if err != nil {
-			return r, err
+	err = c.runRounds(ctx, &s, &r)
+	return r, err
+}
+
+// runRounds runs rounds until there is nothing left to do, or they free nothing.
+func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
+	least, futile, noSpace := int64(-1), 0, 0
+	for {
+		if !s.busy && !s.reordered {
+			interrupted, err := c.reorder(ctx, r)
+			if err != nil {
+				return err
+			}
+			// The idle goal would move blocks that the rest of the scan moves again.
+			s.busy = interrupted && s.periodic
+			s.reordered, least = !s.busy, -1
 		}
-		if futile++; least < 0 || r.Garbage < least || c.failures > 0 {
+		next, fallback, err := c.plan(ctx, s, r)
+		if err != nil {
+			return err
+		}
+		if least < 0 || r.Garbage < least || c.failures > 0 {
 			least, futile = r.Garbage, 0
 		}
 		if next.isEmpty() || futile >= maxFutileRounds {
 			if fallback == nil {
-				return r, nil
+				return nil
 			}
 			next = *fallback
 		}
 		s.started = true
-		moved, err := c.runRound(ctx, &next, &r)
+		moved, err := c.runRound(ctx, &next, r)
 		s.busy = s.busy && c.wroteWithin(c.cfg.Interval)
 		if noSpace++; err == nil || moved > 0 {
 			noSpace = 0
 		}
 		switch {
 		case err == nil:
+			futile++
 		case errs.KindOf(err) == errs.NoSpace && noSpace < spaceTries:
+			s.retry(&next)
 			_ = c.cfg.RT.Sleep(ctx, spaceDelay) // the next call sees that ctx has ended
 		default:
-			return r, err
+			return err
 		}
 	}
 }
 
-// runRound relocates the victims' live blocks, records a root that no longer refers to the
-// victims, and adds the result to report.
+// runRound relocates the victims' live blocks, finishes the round, and adds the result to
+// report.
 func (c *Collector) runRound(ctx context.Context, r *round, report *Report) (moved int64, err error) {
 	c.failures = 0
 	moved, err = c.relocate(ctx, r)
@@ -227,14 +251,21 @@ func (c *Collector) runRound(ctx context.Context, r *round, report *Report) (mov
 		return moved, err
 	}
 	// A round that ran out of space still gets its root, which may free some.
+	r.Emptied = len(r.victims) + len(r.dead) - c.failures
+	return moved, c.finishRound(ctx, r, report, err)
+}
+
+// finishRound records a root that no longer refers to the segments that a round emptied.
+// moveErr is why not all of its blocks were moved, or nil.
+func (c *Collector) finishRound(ctx context.Context, r *round, report *Report, moveErr error) error {
 	c.cfg.Writer.MovePages(r.mapSegments, r.Flat)
 	c.cfg.Writer.CloseCold() // so that the next round finds it sealed, and counts it
-	if err = cmp.Or(c.cfg.Writer.Checkpoint(ctx), err); err == nil {
-		r.Emptied = len(r.victims) + len(r.dead) - c.failures
-		report.Segments += r.Emptied
-		c.cfg.RoundDone(r.Round)
+	if err := cmp.Or(c.cfg.Writer.Checkpoint(ctx), moveErr); err != nil {
+		return err
 	}
-	return moved, err
+	report.Segments += r.Emptied
+	c.cfg.RoundDone(r.Round)
+	return nil
 }
 
 // writerStopped reports whether the volume's writer has ended.

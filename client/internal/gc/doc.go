@@ -6,11 +6,17 @@
 // the live blocks of each segment, let package clean choose the victims, append their live
 // blocks to the log again, and record a map root that no longer refers to them.
 //
+// Before it cleans an idle volume, it scans the map in block order and relocates the windows
+// that random writes have scattered. That comes first because it empties the same segments:
+// the other way round, their blocks would move twice.
+//
 // # Invariants
 //
 //   - Relocations are ordinary writes in the volume's order, and only a root that covers
 //     them retires their source. So a Collector may stop, crash or lose the lease at any point.
 //   - A block is relocated only if it matches the checksum in its sealed stripe header.
+//     Cleaning lists the headers. Reordering takes blocks from many segments at once, so it
+//     relies on the checksums that the servers send from those headers, as every read does.
 //
 // # Locking
 //

@@ -35,6 +35,8 @@ type model struct {
 	writes  uint64
 	readers bool
 	flat    bool
+	outage  error       // of the metadata service
+	refused []time.Time // when calls met it
 }
 
 func newModel(live ...layout.BlockCount) *model {
@@ -51,7 +53,16 @@ func (m *model) start(interval time.Duration) *Collector {
 		OthersReading: func(time.Time) bool { return m.readers }, RoundDone: func(Round) {}})
 }
 
-func (m *model) Volume(context.Context, layout.VolumeID) (*pb.Volume, error) { return m.info, nil }
+func (m *model) Volume(context.Context, layout.VolumeID) (*pb.Volume, error) {
+	if m.outage != nil {
+		m.refused = append(m.refused, time.Now())
+	}
+	return m.info, m.outage
+}
+
+func (*model) Size() int64                                                   { return 0 }
+func (*model) Lookup(context.Context, layout.Range) ([]extent.Extent, error) { return nil, nil }
+func (*model) Seal(context.Context, []layout.SegmentID) error                { return nil }
 func (*model) Applied() layout.Seq                                           { return 9 }
 func (*model) Settle(context.Context) error                                  { return nil }
 func (*model) MapSegments(context.Context) ([]extent.SegmentLive, error)     { return nil, nil }
@@ -138,11 +149,36 @@ func TestACollectionWaitsForSpaceButNotForEver(t *testing.T) {
 		m := newModel(8)
 		m.noSpace = 1000
 		c := m.start(0)
-		if r := m.wantLeft(t, c, 1); r.Garbage == 0 {
-			t.Errorf("no garbage is reported: %+v", r)
+		if r, err := c.Collect(t.Context()); errs.KindOf(err) != errs.NoSpace || r.Garbage == 0 {
+			t.Errorf("got %+v, %v; want garbage and no space", r, err)
 		}
-		m.noSpace = 1
+		m.noSpace = spaceTries - 1
 		m.wantLeft(t, c)
+	})
+}
+
+func TestAnEvacuationWithoutSpaceIsRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel(segmentBlocks)
+		m.info, m.noSpace = &pb.Volume{LostSegments: []uint64{1}, Evacuate: []uint64{1}}, 1
+		m.wantLeft(t, m.start(0))
+	})
+}
+
+func TestTheDelayAfterFailuresDoubles(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newModel()
+		m.outage = errs.New(errs.Internal, "", "as scripted")
+		c := m.start(5 * time.Second)
+		time.Sleep(4 * time.Minute)
+		c.Stop(t.Context())
+		var got []float64
+		for i := 1; i < len(m.refused); i++ {
+			got = append(got, m.refused[i].Sub(m.refused[i-1]).Seconds())
+		}
+		if want := []float64{10, 20, 40, 60, 60}; !slices.Equal(got, want) {
+			t.Errorf("delays of %v s, want %v", got, want)
+		}
 	})
 }
 

@@ -32,6 +32,8 @@ func (r *round) isEmpty() bool { return len(r.victims)+len(r.dead)+len(r.mapSegm
 
 // state is what one collection carries from round to round.
 type state struct {
+	periodic  bool                      // nobody waits for the result
+	reordered bool                      // reordering has had its turn
 	busy      bool                      // the application writes, so more garbage is tolerated
 	lowSpace  bool                      // the cell's space is short
 	started   bool                      // a round has run: continue down to the goal's Stop
@@ -43,6 +45,13 @@ func (s *state) maxBytes() int64 {
 		return lowSpaceBytes
 	}
 	return roundBytes
+}
+
+// retry lets the collection choose the segments of a round again.
+func (s *state) retry(r *round) {
+	for _, id := range slices.Concat(r.victims, r.dead) {
+		delete(s.evacuated, id)
+	}
 }
 
 // plan measures the volume, updates report and chooses the next cleaning round. fallback is

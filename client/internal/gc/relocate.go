@@ -21,10 +21,17 @@ const maxUnreadable = 8
 // skipBackoff is how long a segment is skipped after its live blocks could not be read.
 var skipBackoff = task.Backoff{First: time.Minute, Max: time.Hour}
 
-// relocate appends the victims' live blocks to the log. It reads each batch while the one
-// before is in flight.
+// relocate appends the victims' live blocks to the log.
 func (c *Collector) relocate(ctx context.Context, r *round) (moved int64, err error) {
 	list, err := c.liveBlocks(ctx, r)
+	if err != nil {
+		return 0, err
+	}
+	return c.move(ctx, r, list)
+}
+
+// move appends blocks to the log. It reads each batch while the one before is in flight.
+func (c *Collector) move(ctx context.Context, r *round, list []clean.Live) (moved int64, err error) {
 	var inFlight func(context.Context) error
 	for len(list) > 0 && err == nil {
 		batch, blocks, rest := clean.Batch(list, layout.BlockCount(c.cfg.Geometry.K)*c.cfg.BatchRows)
@@ -33,7 +40,9 @@ func (c *Collector) relocate(ctx context.Context, r *round) (moved int64, err er
 		}
 		data, readErr := c.read(ctx, batch)
 		if list = rest; readErr != nil {
-			list, err = c.dropUnreadable(ctx, batch, rest, readErr)
+			if err = readErr; !r.Reordered {
+				list, err = c.dropUnreadable(ctx, batch, rest, readErr)
+			}
 			continue
 		}
 		n, wait, writeErr := c.cfg.Writer.Relocate(ctx, batch, data)
@@ -78,7 +87,11 @@ func (c *Collector) read(ctx context.Context, batch []clean.Live) (*buffer.Buffe
 	}
 	buf := c.cfg.Buffers.Get(size)
 	err := c.cfg.Reader.Fetch(ctx, layout.ClassBackground, buffer.Vec{buf.Bytes[:size]}, pieces)
-	if err == nil {
+	switch {
+	case err != nil:
+	case batch[0].Sums == nil:
+		clean.Sum(batch, buf.Bytes[:size])
+	default:
 		err = clean.Verify(batch, buf.Bytes[:size])
 	}
 	if err != nil {
@@ -117,9 +130,7 @@ func (c *Collector) dropUnreadable(ctx context.Context, batch, rest []clean.Live
 // skip leaves a victim that could not be read out of this round and the next ones. It
 // returns cause if that says nothing about the victim, or if too many victims have failed.
 func (c *Collector) skip(ctx context.Context, id layout.SegmentID, cause error) error {
-	switch errs.KindOf(cause) {
-	case errs.Corrupt, errs.Unavailable, errs.NotFound, errs.NotHere, errs.StaleGeneration, errs.Deadline:
-	default:
+	if !unreadable(errs.KindOf(cause)) {
 		return cause
 	}
 	if c.failures++; c.failures > maxUnreadable || ctx.Err() != nil || c.writerStopped() {
@@ -129,6 +140,15 @@ func (c *Collector) skip(ctx context.Context, id layout.SegmentID, cause error) 
 	c.skipped[id] = skipEntry{n, c.cfg.RT.Now().Add(skipBackoff.Delay(n))}
 	c.cfg.Log.Warn("segment not cleaned: its live data is unreadable", "volume", c.cfg.Volume, "segment", id, "err", cause)
 	return nil
+}
+
+// unreadable reports whether a read failed because of the data that it asked for.
+func unreadable(kind errs.Kind) bool {
+	switch kind {
+	case errs.Corrupt, errs.Unavailable, errs.NotFound, errs.NotHere, errs.StaleGeneration, errs.Deadline:
+		return true
+	}
+	return false
 }
 
 // skipList has the segments whose live blocks could not be read. They are tried again

@@ -91,6 +91,7 @@ type segmentCache map[layout.SegmentID]segmentInfo
 type segmentInfo struct {
 	own         bool // of this volume, not of an ancestor
 	sealed      bool
+	isMap       bool
 	first, last layout.Seq
 	stored      int64 // bytes on all shards
 }
@@ -123,7 +124,7 @@ func (c *Collector) updateCache(ctx context.Context, list []extent.SegmentLive) 
 }
 
 func infoOf(volume layout.VolumeID, s *pb.Segment) segmentInfo {
-	info := segmentInfo{own: layout.VolumeID(s.Volume) == volume, sealed: s.Seal != nil,
+	info := segmentInfo{own: layout.VolumeID(s.Volume) == volume, sealed: s.Seal != nil, isMap: s.Map,
 		first: layout.Seq(s.GetSeal().GetFirstSeq()), last: layout.Seq(s.GetSeal().GetLastSeq())}
 	for _, shard := range s.GetSeal().GetShards() {
 		info.stored += int64(shard.Length)

@@ -24,6 +24,11 @@ func (c *Core) Vacate(now time.Duration, ids []layout.SegmentID) {
 	c.step(now)
 }
 
+// Sealing reports whether a segment has ended and its seal is not recorded yet.
+func (c *Core) Sealing(id layout.SegmentID) bool {
+	return slices.ContainsFunc(c.closed, func(s *segment) bool { return s.pub.ID == id })
+}
+
 // sealAll seals closed segments whose current stripes are all flushed: a seal
 // never holds a stripe that isn't. A segment that was left has none by then.
 func (c *Core) sealAll(now time.Duration) {

@@ -2,6 +2,7 @@ package writer
 
 import (
 	"context"
+	"slices"
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/clean"
@@ -94,6 +95,15 @@ func (w *Writer) ColdGeometry(ctx context.Context) (g layout.Geometry, err error
 		return g.K > 0, err
 	}, nil)
 	return g, err
+}
+
+// Seal ends those of the segments that are open, and waits until all are sealed.
+func (w *Writer) Seal(ctx context.Context, ids []layout.SegmentID) error {
+	w.Vacate(ids)
+	if err := w.FlushAll(ctx); err != nil {
+		return err
+	}
+	return w.waitUntil(ctx, "segments to be sealed", func() (bool, error) { return !slices.ContainsFunc(ids, w.core.Sealing), nil }, nil)
 }
 
 // CloseCold seals the segment that relocated blocks go to.

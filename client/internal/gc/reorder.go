@@ -1,0 +1,208 @@
+package gc
+
+import (
+	"context"
+	"slices"
+
+	"strake/client/internal/clean"
+	"strake/client/internal/extent"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+const (
+	// A step ends after stepBytes to move or stepExtents examined. Between steps the
+	// Collector checks again that it may reorder.
+	stepBytes   = lowSpaceBytes
+	stepExtents = 1 << 16
+	// maxSkip is how many windows of a hole one lookup skips at most.
+	maxSkip = 256
+	// A volume is scanned again after one write for every extentsPerWrite extents, so that
+	// scans cost a constant time per write.
+	extentsPerWrite = 8
+)
+
+// scan is a pass over the volume in block order. One that is interrupted continues in a
+// later collection.
+type scan struct {
+	next    layout.BlockNumber
+	done    bool
+	writes  uint64 // the application's count when it began
+	extents uint64 // that it left in place
+	frozen  uint64 // the highest seq that a snapshot held meanwhile
+}
+
+// outdated reports whether a finished scan is worth repeating.
+func (s *scan) outdated(writes, frozen uint64) bool {
+	return s.done && (writes-s.writes > s.extents/extentsPerWrite || frozen < s.frozen)
+}
+
+// mayReorder reports whether the volume has nothing more pressing to do, and the cell has
+// space for a second copy of the blocks until their old segments are freed.
+func mayReorder(info *pb.Volume) bool {
+	return !info.Pressed && !info.Flattening && len(info.LostSegments) == 0
+}
+
+// reorder rewrites the windows whose order is poor, until the scan ends or the application
+// writes. Its error is only such that cleaning would fail too.
+func (c *Collector) reorder(ctx context.Context, report *Report) (interrupted bool, err error) {
+	writes := c.cfg.Writer.Writes()
+	for more := true; more && err == nil; {
+		more, err = c.reorderRound(ctx, writes, report)
+	}
+	if kind := errs.KindOf(err); ctx.Err() == nil && !c.writerStopped() && (kind == errs.NoSpace || unreadable(kind)) {
+		c.cfg.Log.Warn("reordering postponed", "volume", c.cfg.Volume, "err", err)
+		err = nil
+	}
+	return !c.scan.done && c.cfg.Writer.Writes() != writes, err
+}
+
+// reorderRound moves up to roundBytes, and records a root that frees the emptied segments.
+func (c *Collector) reorderRound(ctx context.Context, writes uint64, report *Report) (more bool, err error) {
+	r, moved := round{Round: Round{Reordered: true}}, int64(0)
+	for first := true; err == nil && moved < roundBytes; first = false {
+		var list []clean.Live
+		if list, more, err = c.planStep(ctx, writes, first); !more {
+			break
+		}
+		var n int64
+		n, err = c.move(ctx, &r, list)
+		moved += n
+	}
+	if report.Moved += moved; moved == 0 {
+		return false, err
+	}
+	u, measureErr := c.measure(ctx, layout.Held{})
+	if measureErr != nil {
+		return false, measureErr
+	}
+	for _, s := range u.candidates {
+		if s.Live == 0 {
+			r.Emptied++
+		}
+	}
+	return more, c.finishRound(ctx, &r, report, err)
+}
+
+// planStep advances the scan and returns the blocks to move, in order. ok is false if
+// reordering must stop. With refresh it first looks up the volume's segments.
+func (c *Collector) planStep(ctx context.Context, writes uint64, refresh bool) (list []clean.Live, ok bool, err error) {
+	info, err := c.cfg.Catalog.Volume(ctx, c.cfg.Volume)
+	if err != nil || !mayReorder(info) || c.cfg.Writer.Writes() != writes {
+		return nil, false, err
+	}
+	if c.scan == (scan{}) || c.scan.outdated(writes, info.FrozenSeq) {
+		c.scan = scan{writes: writes}
+	}
+	if c.scan.done {
+		return nil, false, nil
+	}
+	if refresh {
+		if _, err := c.measure(ctx, layout.Held{}); err != nil {
+			return nil, false, err
+		}
+	}
+	next := c.scan
+	if list, err = c.findPoor(ctx, &next, info); err != nil {
+		return nil, false, err
+	}
+	if open := c.segments.unsealed(list); len(open) > 0 {
+		return nil, true, c.seal(ctx, open) // the next step looks at the same windows
+	}
+	if len(list) > 0 { // a cell that lacks servers grants a narrow geometry, which wastes space
+		if g, err := c.cfg.Writer.ColdGeometry(ctx); err != nil || g != c.cfg.Geometry {
+			return nil, false, err
+		}
+	}
+	c.scan = next // also if the blocks turn out to be unreadable
+	return list, true, nil
+}
+
+// seal ends open segments. Only a seal tells whether a snapshot holds a segment, and only a
+// sealed segment can be freed.
+func (c *Collector) seal(ctx context.Context, ids []layout.SegmentID) error {
+	if err := c.cfg.Writer.Seal(ctx, ids); err != nil {
+		return err
+	}
+	if _, err := c.measure(ctx, layout.Held{}); err != nil {
+		return err
+	}
+	for _, id := range ids {
+		if info, exists := c.segments[id]; exists && !info.sealed {
+			return errs.New(errs.Unavailable, "", "segment %d is not sealed yet", id)
+		}
+	}
+	return nil
+}
+
+// findPoor advances a scan by one step, and returns the unshared blocks of its poor windows.
+func (c *Collector) findPoor(ctx context.Context, s *scan, info *pb.Volume) (list []clean.Live, err error) {
+	order, held := clean.NewOrder(c.cfg.Geometry, c.cfg.BatchRows), layout.Held{Newest: layout.Seq(info.FrozenSeq)}
+	end := layout.BlockNumber(layout.Blocks(c.cfg.Map.Size()))
+	if !c.segments.anyUnshared(held) {
+		s.next = end
+	}
+	var blocks layout.BlockCount
+	for seen := 0; s.next < end && blocks.Bytes() < stepBytes && seen < stepExtents; {
+		var window []extent.Extent
+		if window, s.next, err = c.nextWindow(ctx, s.next, end, order.Window); err != nil {
+			return nil, err
+		}
+		n := len(window)
+		window = slices.DeleteFunc(window, func(e extent.Extent) bool { return !c.segments[e.Place.Segment].unshared(held) })
+		if seen += n; !order.Poor(window) {
+			s.extents += uint64(n)
+			continue
+		}
+		for _, e := range window {
+			list, blocks = append(list, clean.Live{Extent: e}), blocks+e.Count
+		}
+	}
+	s.done, s.frozen = s.next >= end, max(s.frozen, info.FrozenSeq)
+	return list, nil
+}
+
+// nextWindow returns the extents with data of the first window from at on that has any, and
+// where that window ends.
+func (c *Collector) nextWindow(ctx context.Context, at, end layout.BlockNumber, window layout.BlockCount) ([]extent.Extent, layout.BlockNumber, error) {
+	for n := layout.BlockCount(1); at < end && ctx.Err() == nil; {
+		r := layout.Range{Start: at, Count: min(n*window, layout.BlockCount(end-at))}
+		list, err := c.cfg.Map.Lookup(ctx, r)
+		list = slices.DeleteFunc(list, func(e extent.Extent) bool { return e.Zero })
+		switch {
+		case err != nil || len(list) > 0 && n == 1:
+			return list, r.End(), err
+		case len(list) > 0:
+			at, n = at+layout.BlockNumber(layout.BlockCount(list[0].Start-at)/window*window), 1
+		default:
+			at, n = r.End(), min(2*n, maxSkip)
+		}
+	}
+	return nil, at, errs.Wrap(ctx.Err(), "scan the extent map")
+}
+
+// unshared reports whether no snapshot, tag or clone needs the segment, as far as is known
+// before its seal. A clone holds a snapshot of its origin.
+func (s segmentInfo) unshared(held layout.Held) bool {
+	return s.own && (!s.sealed || !held.Holds(s.first))
+}
+
+func (c segmentCache) anyUnshared(held layout.Held) bool {
+	for _, s := range c {
+		if s.unshared(held) && !s.isMap {
+			return true
+		}
+	}
+	return false
+}
+
+// unsealed returns the segments of a list's blocks that are not sealed.
+func (c segmentCache) unsealed(list []clean.Live) (ids []layout.SegmentID) {
+	for _, e := range list {
+		if id := e.Place.Segment; !c[id].sealed && !slices.Contains(ids, id) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
