@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"strake/chunkd/readcache"
 	"strake/chunkd/server"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -63,6 +64,7 @@ type Config struct {
 	Recoverer Recoverer // nil: RecoverVolume is refused
 	Limits    server.Limits
 	Upkeep    Upkeep
+	Tuning    Tuning
 	Drain     time.Duration // bound of a clean stop; default 10 s
 	Version   string        // of the program, for people
 	Logger    *slog.Logger  // nil: no log lines
@@ -74,6 +76,7 @@ type Config struct {
 	yield  *yield.Yielder // of all bulk work; made by Start
 	stalls *stalls        // outlives a restart by Run
 	files  fileBudget
+	cache  *readcache.Cache
 }
 
 // Upkeep says how fast shards are made again, checked and cleared away; zero
@@ -124,6 +127,9 @@ func (c *Config) check() error {
 	}
 	if c.stalls == nil {
 		c.stalls = newStalls(c.DiskTimeout)
+	}
+	if err := c.checkTuning(); err != nil {
+		return err
 	}
 	return c.shaped()
 }

@@ -13,7 +13,9 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/internal/bounded"
+	"strake/chunkd/internal/sizing"
 	"strake/chunkd/sched"
+	"strake/chunkd/sched/mclock"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -38,6 +40,12 @@ type device struct {
 	absolute, resolved string // its path, before and after following symbolic links
 	metas              []string
 	restored           uint64
+
+	// Found before the store is opened.
+	capacity int64
+	depth    int
+	engine   *vfs.Engine
+	sizes    sizing.Device
 
 	// From the metadata leader.
 	registered layout.Incarnation // before this start
@@ -170,6 +178,12 @@ func (s *Server) open(ctx context.Context) error {
 	if err := s.step(ctx, (*device).checkSize); err != nil {
 		return err
 	}
+	if err := s.step(ctx, func(d *device) error { return d.survey(&s.cfg) }); err != nil {
+		return err
+	}
+	if err := s.divideMemory(); err != nil {
+		return err
+	}
 	id := s.identity
 	if err := s.step(ctx, func(d *device) error { return d.open(id, &s.cfg) }); err != nil {
 		return errors.Join(err, withdraw(s.devices))
@@ -182,11 +196,11 @@ func (d *device) open(id identity, cfg *Config) error {
 	if err := d.prepare(id); err != nil {
 		return err
 	}
-	opts := store.Options{Logger: cfg.Logger, Yield: cfg.yield, Registered: d.registered, OpenFiles: cfg.files.device, ReserveBytes: cfg.ReserveBytes}
+	opts := d.storeOptions(cfg)
 	if cfg.FIFO {
-		d.sched = sched.NewFIFO(0, 0)
+		d.sched = sched.NewFIFO(d.depth, 0)
 	} else {
-		q := sched.NewOwn()
+		q := sched.NewOwnWith(mclock.Options{MaxWidth: d.depth})
 		d.sched, opts.Queue = q.QoS, q
 	}
 	st, err := store.Open(d.fs, format.Superblock{Cell: id.cell, UUID: d.super.UUID}, opts)

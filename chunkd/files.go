@@ -27,22 +27,22 @@ type fileBudget struct {
 	data, control int // accepted connections
 }
 
-// divideFiles gives half of what exceeds the minimum to the devices, as far as they have a
-// use for it, and the rest to connections.
+// divideFiles gives half of what exceeds the minimum to the devices, and the rest to connections.
+// A device takes less if its drive is small.
 func divideFiles(limit, devices int) (fileBudget, error) {
 	least := ownFiles + leastConnections + devices*store.LeastFiles
 	if limit < least {
 		return fileBudget{}, errs.New(errs.InvalidArgument, "start chunk server", "the open-file limit is %d, and this server needs at least %d", limit, least).
 			WithHint("raise it to %d or more: `ulimit -n`, or LimitNOFILE= in the systemd unit", ampleFiles(devices))
 	}
-	b := fileBudget{device: min(store.LeastFiles+(limit-least)/2/devices, store.MostFiles)}
+	b := fileBudget{device: store.LeastFiles + (limit-least)/2/devices}
 	connections := limit - ownFiles - devices*b.device
 	b.control = connections / 4
 	b.data = connections - b.control - connections/8 // an eighth is left for outgoing connections
 	return b, nil
 }
 
-// ampleFiles is the limit from which on devices keep as many files open as they can use.
+// ampleFiles is the limit from which on devices keep the default number of files open.
 func ampleFiles(devices int) int {
 	return ownFiles + leastConnections + devices*(2*store.MostFiles-store.LeastFiles)
 }

@@ -26,10 +26,16 @@ type figures struct {
 	volQueue  *prometheus.Desc
 	volDevice *prometheus.Desc
 	objective *prometheus.Desc
+
+	reads prometheus.CollectorFunc // may be nil
 }
 
 // Figures gives the server's metrics, for a process that has an endpoint of its own.
-func (s *Server) Figures() prometheus.Collector { return newFigures(s.plane, s.classes.name) }
+func (s *Server) Figures() prometheus.Collector {
+	f := newFigures(s.plane, s.classes.name)
+	f.reads = newReadFigures(s)
+	return f
+}
 
 func newFigures(plane *server.Server, name func(layout.Class) string) *figures {
 	f := &figures{plane: plane, name: name, byClass: map[string]*prometheus.Desc{}, byDevice: map[string]*prometheus.Desc{}}
@@ -77,10 +83,16 @@ func (f *figures) Describe(ch chan<- *prometheus.Desc) {
 	ch <- f.volQueue
 	ch <- f.volDevice
 	ch <- f.objective
+	if f.reads != nil {
+		f.reads.Describe(ch)
+	}
 }
 
 // Collect implements prometheus.Collector.
 func (f *figures) Collect(ch chan<- prometheus.Metric) {
+	if f.reads != nil {
+		f.reads(ch)
+	}
 	for _, d := range f.plane.Stats() {
 		device := strconv.FormatUint(uint64(d.Device), 10)
 		for key, v := range map[string]int{"width": d.Width, "running": d.Running, "waiting": d.Waiting} {
@@ -103,6 +115,30 @@ func (f *figures) Collect(ch chan<- prometheus.Metric) {
 	for _, o := range f.plane.SLOs(time.Now()) {
 		ch <- counter(f.objective, o.All.Judged-o.All.Late, f.name(o.Class), "yes")
 		ch <- counter(f.objective, o.All.Late, f.name(o.Class), "no")
+	}
+}
+
+// newReadFigures returns the metrics of device reads and the read cache.
+func newReadFigures(s *Server) prometheus.CollectorFunc {
+	desc := func(name, help string, labels ...string) *prometheus.Desc {
+		return prometheus.NewDesc("strake_"+name, help, labels, nil)
+	}
+	read := desc("device_read_bytes_total", "Bytes read from the device's files: data, log and index.", "device")
+	hit := desc("read_cache_hit_bytes_total", "Bytes of client reads that the read cache supplied.", "device")
+	miss := desc("read_cache_miss_bytes_total", "Bytes of client reads that the read cache did not have.", "device")
+	engine := desc("device_engine_info", "The kernel interface that reads the device.", "device", "engine")
+	used, capacity := desc("read_cache_bytes", "Data in the read cache."), desc("read_cache_capacity_bytes", "Data that the read cache can hold.")
+	return func(ch chan<- prometheus.Metric) {
+		for _, d := range s.devices {
+			id, c := strconv.FormatUint(uint64(d.store.Superblock().Device), 10), d.store.Counters()
+			ch <- counter(read, c.ReadBytes, id)
+			ch <- counter(hit, c.CacheHitBytes, id)
+			ch <- counter(miss, c.CacheMissBytes, id)
+			ch <- prometheus.MustNewConstMetric(engine, prometheus.GaugeValue, 1, id, string(d.engine.Kind()))
+		}
+		n, most := s.cfg.cache.Size()
+		ch <- prometheus.MustNewConstMetric(used, prometheus.GaugeValue, float64(n))
+		ch <- prometheus.MustNewConstMetric(capacity, prometheus.GaugeValue, float64(most))
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 // TestA4KiBReadAllocatesNothing counts over the whole process: the client of the
 // test allocates nothing either.
 func TestA4KiBReadAllocatesNothing(t *testing.T) {
-	c := start(t, Limits{})
-	shard(t, c.store, ref(9, 0), 4<<20)
-	p := c.connect(t)
+	s := openStore(t, onDisk(t))
+	sealedShard(t, s, ref(9, 0), 1)
+	p := start(t, Limits{}, s).connect(t)
 	request := p.encode(frame.Request{Kind: frame.Read}, readMeta(ref(9, 0), frame.ReadRange{Length: 4096}), nil)
 	reply := make([]byte, frame.HeaderLen+4+4096)
 	if n := testing.AllocsPerRun(2000, func() {

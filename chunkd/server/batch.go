@@ -4,6 +4,7 @@ import (
 	"net"
 
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/proto/frame"
 )
 
@@ -103,6 +104,8 @@ func (b *batch) clear() {
 
 // piece is a part of a payload that does not stand in the slab.
 type piece struct {
-	bytes []byte
-	buf   *buffer // that bytes is in; nil when it is not pooled, or an earlier piece's
+	bytes  []byte
+	buf    *buffer            // that bytes is in; nil when it is not pooled, or an earlier piece's
+	offset layout.ShardOffset // of a read: where in the shard
+	cached bool               // of a read: it came from the cache
 }

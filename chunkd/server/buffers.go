@@ -9,17 +9,21 @@ import (
 )
 
 const (
-	smallestClass = 16 // log2 of the smallest pooled buffer: 64 KiB
-	classes       = 9  // up to 16 MiB, the longest payload
-	smallClasses  = 2  // up to 128 KiB: what each batch of small requests takes
+	smallestClass = 12 // log2 of the smallest pooled buffer: 4 KiB
+	classes       = 13 // up to 16 MiB, the longest payload
+	smallClasses  = 6  // up to 128 KiB: what each batch of small requests takes
 
-	bufferLen = 1 << smallestClass
+	// bufferLen is the least that get gives.
+	bufferLen = 64 << 10
+	// longestBuffer is the length of the largest class.
+	longestBuffer = 1 << (smallestClass + classes - 1)
 )
 
 // A buffer that can't hold a frame's longest payload would not compile.
-const _ = uint(bufferLen<<(classes-1) - frame.MaxPayload)
+const _ = uint(longestBuffer - frame.MaxPayload)
 
-// buffer is a pooled run of bytes; its length is a power of two.
+// buffer is a pooled run of bytes; its length is a power of two, at which Go also aligns it for
+// direct I/O.
 type buffer struct {
 	bytes []byte
 	class int
@@ -31,9 +35,12 @@ type buffers struct {
 	large [classes]spare.List[*buffer] // from smallClasses on
 }
 
-// get gives a buffer of at least n bytes, n at most frame.MaxPayload. Its
+// get is fit for at least bufferLen bytes.
+func (p *buffers) get(n int) *buffer { return p.fit(max(n, bufferLen)) }
+
+// fit gives the smallest buffer that holds n bytes, n at most frame.MaxPayload. Its
 // content is left over from an earlier use.
-func (p *buffers) get(n int) *buffer {
+func (p *buffers) fit(n int) *buffer {
 	class := max(0, bits.Len(uint(max(n, 1)-1))-smallestClass)
 	var b *buffer
 	if class < smallClasses {
@@ -42,7 +49,7 @@ func (p *buffers) get(n int) *buffer {
 		b, _ = p.large[class].Get()
 	}
 	if b == nil {
-		b = &buffer{make([]byte, bufferLen<<class), class}
+		b = &buffer{make([]byte, 1<<(smallestClass+class)), class}
 	}
 	return b
 }

@@ -5,9 +5,11 @@ import (
 	"sync"
 	"time"
 
+	"strake/chunkd/sched"
 	"strake/chunkd/socket"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/vfs"
 	"strake/proto/frame"
 )
 
@@ -22,9 +24,14 @@ type conn struct {
 	current *request
 	grants  []grant // by handle, counted from 1
 
-	slots chan struct{}  // one for each request that has a goroutine of its own
-	jobs  sync.WaitGroup // those goroutines
+	slots chan struct{}  // one for each request that was handed over
+	jobs  sync.WaitGroup // what works on those
 	lane  lane
+	reads reads
+
+	starting []*request      // reads that are prepared, see startReads
+	tickets  []*sched.Ticket // its scratch space, as is ios
+	ios      []*vfs.Read
 
 	// writing is held during writes, so that frames of several goroutines do not
 	// mix; a peer that takes nothing ends it with the write's deadline.
@@ -44,6 +51,7 @@ func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{srv: s, nc: nc, sock: socket.New(nc, &s.Counters.Calls, s.yield), current: s.getRequest(), slots: make(chan struct{}, s.limits.ConnRequests)}
 	c.in = input{nc: nc, sock: c.sock, pool: &s.pool, copied: &s.Counters.CopiedBytes, idle: s.limits.Idle, received: time.Now()}
 	c.out = batch{pool: &s.pool, memory: s.memory}
+	c.reads.conn, c.reads.write = c, c.reads.writeReplies
 	return c
 }
 
@@ -121,8 +129,12 @@ var metaCaps = [...]int{
 	frame.Ping:   0,
 }
 
-// flush writes a batch and gives its buffers back, whether or not it succeeds.
+// flush writes a batch and gives its buffers back, whether or not it succeeds. The connection's
+// goroutine flushes its own batch before it waits for anything, which also starts its reads.
 func (c *conn) flush(b *batch) error {
+	if b == &c.out {
+		c.startReads()
+	}
 	if b.bytes == 0 {
 		return nil
 	}
@@ -154,8 +166,11 @@ func (c *conn) end(err error) {
 		c.flush(&c.out)
 	} else {
 		c.nc.Close()
+		c.startReads()
+		c.reads.abort()
 	}
 	c.jobs.Wait()
+	c.reads.stop()
 	c.nc.Close()
 	c.out.clear()
 	c.in.release()

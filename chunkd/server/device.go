@@ -10,26 +10,42 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/vfs"
 	"strake/internal/yield"
 	"strake/proto/frame"
 )
 
 // Device is one device that a server serves.
 type Device struct {
-	ID    layout.DeviceID
-	Path  string // for people
-	Store Store
-	Sched sched.Scheduler // nil: a QoS, or a FIFO under Config.FIFO, with defaults
+	ID     layout.DeviceID
+	Path   string // for people
+	Store  Store
+	Sched  sched.Scheduler // nil: a QoS, or a FIFO under Config.FIFO, with defaults
+	Engine *vfs.Engine     // for its reads; nil: one of vfs.EngineAuto
 }
 
-// device is a Device and what the server measures of it: whether its work is done
-// where requests are received, or aside.
+// device is a Device and what the server keeps for it.
 type device struct {
 	Device
-	reads, writes pace
-	lastRead      atomic.Int64 // ns since made: a read that is no background work
-	made          time.Time
-	yield         *yield.Yielder // the server's
+	sources  sourceStore // Store, if it is one
+	engine   func() *vfs.Engine
+	plug     plug
+	lookups  lookups
+	writes   pace         // decides whether appends are stored where they are received, or aside
+	lastRead atomic.Int64 // ns since made: a read that is no background work
+	made     time.Time
+	yield    *yield.Yielder // the server's
+}
+
+func newDevice(d Device, y *yield.Yielder) *device {
+	sources, _ := d.Store.(sourceStore)
+	engine := sync.OnceValue(func() *vfs.Engine {
+		if d.Engine == nil {
+			d.Engine, _ = vfs.NewEngine(vfs.EngineAuto) // this kind never fails
+		}
+		return d.Engine
+	})
+	return &device{Device: d, sources: sources, engine: engine, made: time.Now(), yield: y}
 }
 
 // readingFor is how long after a read somebody counts as reading.
@@ -50,13 +66,9 @@ func (d *device) reading(now time.Time) bool {
 	return last != 0 && now.Sub(d.made)-time.Duration(last) < readingFor
 }
 
-const (
-	// inlineRead and inlineWrite are how long a connection's other requests may be
-	// held up by one that is served inline. A hop to another goroutine costs some
-	// ten microseconds; a large write costs its copy into the page cache anyway.
-	inlineRead  = 300 * time.Microsecond
-	inlineWrite = time.Millisecond
-)
+// inlineWrite is how long a connection's other requests may be held up by an append that is stored
+// inline. A hop to another goroutine costs some ten microseconds.
+const inlineWrite = time.Millisecond
 
 // pace is the recent time of one kind of work, in ns for each started 64 KiB.
 type pace struct{ ns atomic.Int64 }
@@ -104,7 +116,7 @@ func newDevices(list []Device, fifo bool, y *yield.Yielder) *devices {
 		default:
 			d.Sched = sched.NewQoS(mclock.Options{})
 		}
-		ds.all = append(ds.all, &device{Device: d, made: time.Now(), yield: y})
+		ds.all = append(ds.all, newDevice(d, y))
 	}
 	if len(ds.all) < 2 {
 		return ds

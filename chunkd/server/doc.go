@@ -1,7 +1,7 @@
 // Package server is what clients and the metadata service talk to in a chunk
 // server: the data plane (Server, frames over TCP) and the control service
 // (Control, gRPC). It owns connections, buffers and the order of replies. It does
-// not own devices: stores are handed in, and it never reads or writes a file.
+// not own devices: stores are handed in, and it opens no file.
 //
 // Invariants:
 //
@@ -19,25 +19,20 @@
 //	I7  Whoever waits for the device's turn, memory or the peer is bounded: by a
 //	    queue's length, or by a deadline.
 //
-// The life of a request. Each connection has one goroutine. It reads as much as
-// the socket gives into one buffer, takes requests out of it one after another,
-// and serves them on the spot: a 4 KiB read goes from the page cache into the
-// batch of replies, right behind its header, without a hop to another goroutine
-// and without an allocation. When no whole request is left in the buffer, the
-// batch goes out in one write.
+// The life of a request. Each connection has one goroutine. It reads as much as the socket gives
+// into one buffer, and takes requests out of it one after another. A read that the cache answers
+// and a small append are served on the spot, without an allocation. When no whole request is left
+// in the buffer, their replies go out in one write, and the other reads go to their devices in one
+// batch.
 //
-// What may take long gets a goroutine of its own, at most Limits.ConnRequests for
-// a connection: Sync, the wait for durability of an Append, List, reads that
-// recover or ask for stripe headers, and all reads while the device is slow
-// (device.reads says so) or busy with others. The request is handed over whole and the connection goes
-// on with another; the reply is written by that goroutine. Replies of one
-// connection are therefore in no order, and conn.writing keeps their bytes apart.
-// Appends to a slow (device.writes) or busy device must stay in order: they go through the
-// connection's lane, a queue with one goroutine, and so do syncs behind them.
+// Everything else is handed over whole, at most Limits.ConnRequests for a connection, and the
+// connection goes on. A read then has no goroutine: see reading. Sync, the wait for durability of an
+// Append, and List each get one, which writes the reply. Appends to a slow (device.writes) or busy
+// device go through the connection's lane, and so do syncs behind them. Replies of one connection
+// are therefore in no order, and conn.writing keeps their bytes apart.
 //
-// The device's turn. All reads and appends run in a turn that the device's
-// scheduler gives by tenant and class (package sched): inline when one is free,
-// which is the rule; else aside as above, so that whoever waits holds up nobody. A
+// The device's turn. All device reads and appends run in a turn that the device's
+// scheduler gives by tenant and class (package sched). Whoever waits holds up nobody. A
 // large read takes a turn for each quantum. An append is admitted before its
 // payload is read: while its tenant has too much waiting, the connection stops
 // reading, and the peer feels it. Syncs take no turn, see syncAside.

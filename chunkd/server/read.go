@@ -3,19 +3,21 @@ package server
 import (
 	"encoding/binary"
 
+	"strake/chunkd/sched"
+	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
 )
 
-// smallRead is the longest read that goes through the slab: copied once from the
-// page cache, sent together with its neighbours.
+// smallRead is the longest read whose reply is copied into the batch's slab, to be sent in one
+// run with its neighbours. It takes nothing of Limits.Memory.
 const smallRead = 32 << 10
 
 const crcLen = 4
 
-// read serves a Read where it was received, or on a goroutine of its own when it
-// would hold up the requests behind it.
+// read starts a Read. It never waits for a device: a read that the cache cannot answer goes on
+// through callbacks, see reading.
 func (c *conn) read(r *request) (err error) {
 	if r.read, err = frame.DecodeRead(r.meta, r.read.Ranges); err != nil {
 		return c.refuse(r, err)
@@ -23,145 +25,122 @@ func (c *conn) read(r *request) (err error) {
 	if r.dev, err = c.srv.devices.find(r.read.Shard); err != nil {
 		return c.refuse(r, err)
 	}
-	n := r.read.Bytes()
+	r.reading.begin(c)
+	prepared := r.takeMemory() && r.tryOpen()
+	if prepared && r.fromCache() {
+		return c.replyToRead(r, &c.out)
+	}
+	if _, err := c.handOver(); err != nil {
+		r.dropRead()
+		return err
+	}
+	c.reads.add(r)
 	switch {
-	case r.Flags&(frame.Recovery|frame.Headers) != 0 || r.dev.reads.expects(n) > inlineRead || !r.free(false, n):
-		return c.spawn((*conn).readAside)
-	case n > smallRead || r.upkeep(): // a place in the slab is not aligned for the device
-		return c.readLarge(r, n)
+	case prepared:
+		c.starting = append(c.starting, r)
+	case len(r.pieces) > 0:
+		r.dev.lookups.add(r)
+	default:
+		go r.awaitMemory()
 	}
-	if err := c.room(smallReply(r, n)); err != nil {
-		return err
-	}
-	c.readSmall(r, n, &c.out)
 	return nil
 }
 
-// readAside serves a read on its own goroutine.
-func (c *conn) readAside(r *request, out *batch) {
+// takeMemory gives the read its buffers, unless it would have to wait for memory.
+func (r *request) takeMemory() bool {
 	n := r.read.Bytes()
-	if n <= smallRead && r.Flags&frame.Headers == 0 && !r.upkeep() {
-		c.readSmall(r, n, out)
-		return
+	if n > smallRead && !r.conn.srv.memory.try(int64(n)) {
+		return false
 	}
-	if err := c.srv.memory.wait(c.srv.ctx, int64(n)); err != nil {
-		c.finish(r, out, nil, err)
-		return
-	}
-	c.readPieces(r, n, out)
+	r.allot()
+	return true
 }
 
-// readLarge serves a large read inline. Replies that wait in the batch are
-// written first when memory is short, because they may be what holds it.
-func (c *conn) readLarge(r *request, n int) error {
-	if !c.srv.memory.try(int64(n)) {
-		if err := c.flush(&c.out); err != nil {
-			return err
-		}
-		if err := c.srv.memory.wait(c.srv.ctx, int64(n)); err != nil {
-			return c.refuse(r, err)
+// awaitMemory continues a read that found the server's memory used up.
+func (r *request) awaitMemory() {
+	srv := r.conn.srv
+	if err := srv.memory.wait(srv.ctx, int64(r.read.Bytes())); err != nil {
+		r.release(err)
+		return
+	}
+	r.allot()
+	r.dev.lookups.add(r)
+}
+
+// allot cuts the ranges into pieces of memory. Short ranges share a buffer, so that the buffers
+// take little more than the memory that was granted.
+func (r *request) allot() {
+	var room []byte
+	wanted := r.read.Bytes()
+	if wanted > smallRead {
+		r.owed = int64(wanted)
+	}
+	for _, g := range r.read.Ranges {
+		for done := 0; done < int(g.Length); {
+			var buf *buffer
+			if len(room) == 0 {
+				buf = r.conn.srv.pool.fit(min(wanted, sched.Quantum))
+				room = buf.bytes
+			}
+			n := min(int(g.Length)-done, len(room))
+			r.pieces = append(r.pieces, piece{bytes: room[:n], buf: buf, offset: g.Offset + layout.ShardOffset(done)})
+			room, done, wanted = room[n:], done+n, wanted-n
 		}
 	}
-	if err := c.room(max(errorLen, frame.HeaderLen+n/layout.BlockSize*crcLen)); err != nil {
-		c.srv.memory.release(int64(n))
+}
+
+// wantsCRCs reports whether the reply carries block checksums.
+func (r *request) wantsCRCs() bool { return r.Flags&(frame.NoCRCs|frame.Headers) == 0 }
+
+// usesSource reports whether the read goes through a store.Source. Recovery reads do not: they
+// are rare, and must see what the device has.
+func (r *request) usesSource() bool {
+	return r.dev.sources != nil && r.Flags&(frame.Recovery|frame.Headers) == 0
+}
+
+// tryOpen does what open does, if that takes no I/O and succeeds.
+func (r *request) tryOpen() bool {
+	return r.usesSource() && r.permitted() == nil && r.dev.sources.TryOpenSource(&r.source, r.read.Shard, r.read.Ranges, r.wantsCRCs())
+}
+
+// open finds the read's data file, and the checksums or headers of its reply. It may wait for
+// the device.
+func (r *request) open() (err error) {
+	if err := r.permitted(); err != nil {
 		return err
 	}
-	c.readPieces(r, n, &c.out)
-	return nil
-}
-
-// smallReply is how much of the slab the reply to a small read may take.
-func smallReply(r *request, n int) int {
-	return max(errorLen, frame.HeaderLen+r.metaLen(n)+n)
-}
-
-// metaLen is the length of the checksums of a reply of n bytes.
-func (r *request) metaLen(n int) int {
-	if r.Flags&frame.NoCRCs != 0 {
-		return 0
-	}
-	return n / layout.BlockSize * crcLen
-}
-
-// readSmall reads into the slab, right behind the reply's header and checksums.
-func (c *conn) readSmall(r *request, n int, out *batch) {
-	meta := r.metaLen(n)
-	at := out.reserve(frame.HeaderLen + meta + n)
-	r.part = r.read
-	err := c.readRun(r, at[frame.HeaderLen+meta:])
-	if err == nil {
-		err = r.checksums(at[frame.HeaderLen : frame.HeaderLen+meta])
-	}
-	r.served()
-	c.judge(r, err)
-	if err != nil {
-		out.addError(&r.reply, err)
-		return
-	}
-	r.reply.Generation, r.reply.Payload = r.read.Shard.Generation, n
-	r.reply.Encode(at, at[frame.HeaderLen:frame.HeaderLen+meta])
-	out.commit(len(at))
-}
-
-// readPieces reads into buffers of a piece each, then adds the reply and n bytes
-// of memory to the batch. Nothing of it is sent before all is read, since a reply
-// can't be taken back.
-func (c *conn) readPieces(r *request, n int, out *batch) {
-	err := c.fillPieces(r, out)
-	out.owed += int64(n)
-	var meta []byte
-	if err == nil {
-		meta, err = r.largeMeta(n, out)
-	}
-	r.served()
-	c.judge(r, err)
-	if err != nil {
-		for _, p := range r.pieces {
-			c.srv.pool.put(p.buf)
-		}
-		out.addError(&r.reply, err)
-	} else {
-		r.reply.Generation = r.read.Shard.Generation
-		out.add(&r.reply, meta, r.pieces)
-	}
-	clear(r.pieces)
-	r.pieces = r.pieces[:0]
-}
-
-// readRun reads r.part into dst when the device's turn comes.
-func (c *conn) readRun(r *request, dst []byte) error {
-	tag := r.tag(false, len(dst))
-	tag.Part = r.began
-	r.dst = dst
-	err := r.turn(c.srv.ctx, tag, r.readWork)
-	r.dst = nil
-	return err
-}
-
-// readPart is the work of a read: it runs in the device's turn.
-func (r *request) readPart() {
-	from := r.started()
-	if r.err = r.permitted(); r.err != nil {
-		return
-	}
-	r.err = r.readInto(r.part.Ranges, r.dst)
-	if took := r.ended(from); !r.upkeep() { // which says nothing of reads from the page cache
-		r.dev.reads.measured(len(r.dst), took)
-	}
-}
-
-// readInto reads ranges of the request's shard. Nobody comes back for what another
-// server's janitor reads, so that passes the page cache by.
-func (r *request) readInto(ranges []frame.ReadRange, dst []byte) error {
-	read := Store.Read
-	if r.upkeep() {
-		read = Store.ReadDirect
-	}
-	n, err := read(r.dev.Store, r.read.Shard, ranges, dst)
-	if err == nil && n != len(dst) {
-		err = errs.New(errs.Internal, "read "+r.read.Shard.String(), "%d bytes, want %d", n, len(dst))
+	switch {
+	case r.usesSource():
+		err = r.dev.sources.OpenSource(&r.source, r.read.Shard, r.read.Ranges, r.wantsCRCs())
+	case r.Flags&frame.Headers != 0:
+		r.headers, err = r.encodeHeaders()
+	case r.wantsCRCs():
+		r.source.CRCs, err = r.dev.Store.CRCs(r.read.Shard, r.read.Ranges, r.source.CRCs[:0])
 	}
 	return err
+}
+
+// lookUp continues a read that tryOpen could not open, on one of the device's lookup goroutines.
+func (r *request) lookUp() {
+	err := r.open()
+	if err == nil && !r.fromCache() {
+		r.dev.Sched.Submit(r.claimParts(make([]*sched.Ticket, 0, maxParts))...)
+	}
+	r.release(err)
+}
+
+// fromCache fills the pieces that the read cache has, and reports whether that completes the read.
+// Hits cost the device nothing, so they wait for the scheduler only if their flow has a limit.
+func (r *request) fromCache() bool {
+	r.state = r.dev.Sched.State(r.tag(false, 0))
+	r.limited = r.state.Restraint != mclock.Unlimited
+	all := true
+	for i := range r.pieces {
+		p := &r.pieces[i]
+		p.cached = r.source.Cached(p.offset, p.bytes)
+		all = all && p.cached
+	}
+	return all && !r.limited
 }
 
 // permitted holds the request's epoch against the shard's fence.
@@ -175,35 +154,8 @@ func (r *request) permitted() error {
 	return nil
 }
 
-// checksums writes the checksums of all ranges to dst.
-func (r *request) checksums(dst []byte) (err error) {
-	if len(dst) == 0 {
-		return nil
-	}
-	if r.crcs, err = r.dev.Store.CRCs(r.read.Shard, r.read.Ranges, r.crcs[:0]); err != nil {
-		return err
-	}
-	if len(r.crcs)*crcLen != len(dst) {
-		return errs.New(errs.Internal, "read "+r.read.Shard.String(), "%d checksums for %d bytes of them", len(r.crcs), len(dst))
-	}
-	for i, v := range r.crcs {
-		binary.LittleEndian.PutUint32(dst[i*crcLen:], v)
-	}
-	return nil
-}
-
-// largeMeta makes the meta of a large read: checksums (where the
-// reply will stand), or whole headers.
-func (r *request) largeMeta(n int, out *batch) ([]byte, error) {
-	if r.Flags&frame.Headers != 0 {
-		return r.headers()
-	}
-	meta := out.reserve(frame.HeaderLen + r.metaLen(n))[frame.HeaderLen:]
-	return meta, r.checksums(meta)
-}
-
-// headers gives the stripe headers that cover the ranges.
-func (r *request) headers() ([]byte, error) {
+// encodeHeaders returns the stripe headers that cover the ranges, as a reply's meta.
+func (r *request) encodeHeaders() ([]byte, error) {
 	list, err := r.dev.Store.Headers(r.read.Shard, r.read.Ranges)
 	if err != nil {
 		return nil, err
@@ -221,4 +173,81 @@ func (r *request) headers() ([]byte, error) {
 		meta = append(meta, h...)
 	}
 	return meta, nil
+}
+
+// replyToRead adds the reply of a finished read to a batch, which it first writes if there is no
+// room. An error is that write's.
+func (c *conn) replyToRead(r *request, out *batch) error {
+	defer r.dropRead()
+	n, meta := r.read.Bytes(), len(r.headers)
+	if r.wantsCRCs() {
+		meta = n / layout.BlockSize * crcLen
+		if r.failure == nil && len(r.source.CRCs)*crcLen != meta {
+			r.failure = errs.New(errs.Internal, "read "+r.read.Shard.String(), "%d checksums for %d bytes", len(r.source.CRCs), n)
+		}
+	}
+	inSlab := frame.HeaderLen + meta
+	if n <= smallRead {
+		inSlab += n
+	}
+	if !out.fits(max(errorLen, inSlab)) || out.full() {
+		if err := c.flush(out); err != nil {
+			return err
+		}
+	}
+	if r.failure != nil {
+		c.finish(r, out, nil, r.failure)
+		return nil
+	}
+	r.servedIn(r.state)
+	c.judge(r, nil)
+	r.offerToCache()
+	r.encodeReply(out, inSlab, meta)
+	return nil
+}
+
+func (r *request) offerToCache() {
+	block := 0
+	for _, p := range r.pieces {
+		if !p.cached {
+			r.source.Offer(p.offset, p.bytes, block)
+		}
+		block += len(p.bytes) / layout.BlockSize
+	}
+}
+
+// encodeReply adds a successful reply, which takes inSlab bytes of the slab and has meta bytes of meta.
+func (r *request) encodeReply(out *batch, inSlab, meta int) {
+	at := out.reserve(inSlab)
+	encoded, payload := at[frame.HeaderLen:][:meta], at[frame.HeaderLen+meta:]
+	copy(encoded, r.headers)
+	if r.wantsCRCs() {
+		for i, crc := range r.source.CRCs {
+			binary.LittleEndian.PutUint32(encoded[i*crcLen:], crc)
+		}
+	}
+	r.reply.Generation = r.read.Shard.Generation
+	if len(payload) == 0 { // the batch takes the buffers over
+		out.add(&r.reply, encoded, r.pieces)
+		clear(r.pieces)
+		out.owed, r.owed = out.owed+r.owed, 0
+		return
+	}
+	r.reply.Payload = len(payload)
+	for _, p := range r.pieces {
+		payload = payload[copy(payload, p.bytes):]
+	}
+	r.reply.Encode(at, encoded)
+	out.commit(inSlab)
+}
+
+// dropRead releases whatever the read still holds.
+func (r *request) dropRead() {
+	for _, p := range r.pieces {
+		r.conn.srv.pool.put(p.buf)
+	}
+	clear(r.pieces)
+	r.conn.srv.memory.release(r.owed)
+	r.source.Close()
+	r.pieces, r.owed, r.headers, r.conn = r.pieces[:0], 0, nil, nil
 }

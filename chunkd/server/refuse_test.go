@@ -146,8 +146,7 @@ func TestDeposedWritersAndRecoverersAreTold(t *testing.T) {
 	})
 }
 
-// TestLateRequestsAreAnsweredDeadline holds the connection's goroutine in one
-// read, so that the next waits past its deadline.
+// TestLateRequestsAreAnsweredDeadline: the second read's deadline passes while the first hangs.
 func TestLateRequestsAreAnsweredDeadline(t *testing.T) {
 	c := start(t, Limits{})
 	shard(t, c.store, ref(9, 0), 4<<20)
@@ -158,21 +157,19 @@ func TestLateRequestsAreAnsweredDeadline(t *testing.T) {
 	both = append(both, p.encode(frame.Request{Kind: frame.Read, Deadline: time.Microsecond}, read, nil)...)
 	p.nc.Write(both)
 	<-c.store.entered
+	if rep, _, _ := p.receive(); rep.Status != errs.Deadline {
+		t.Errorf("second: %v, want deadline", rep.Status)
+	}
 	close(c.store.holdRead)
 	if rep, _, _ := p.receive(); rep.Status != errs.OK {
 		t.Errorf("first: %v", rep.Status)
 	}
-	if rep, _, _ := p.receive(); rep.Status != errs.Deadline {
-		t.Errorf("second: %v, want deadline", rep.Status)
-	}
 }
 
-// TestReadsOfASlowDeviceDoNotQueueBehindEachOther: once the device is known to
-// be slow, reads overtake one another.
+// TestReadsOfASlowDeviceDoNotQueueBehindEachOther, nor does a ping.
 func TestReadsOfASlowDeviceDoNotQueueBehindEachOther(t *testing.T) {
 	c := start(t, Limits{})
 	shard(t, c.store, ref(9, 0), 4<<20)
-	c.devices.all[0].reads.measured(1, time.Minute)
 	c.store.holdRead, c.store.entered = make(chan struct{}), make(chan struct{}, 8)
 	p := c.connect(t)
 	for i := range uint64(3) {

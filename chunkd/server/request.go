@@ -15,16 +15,15 @@ import (
 
 // request is one request from its receipt to its reply. Requests are reused, with
 // all they have allocated. A request belongs to one goroutine at a time: the
-// connection's, or the one it was handed to.
+// connection's, or the one it was handed to. For a Read, see reading.
 type request struct {
 	frame.Request
 	received time.Time
 	meta     []byte // in the connection's input; valid on its goroutine until the next request
 
-	dev         *device
-	read        frame.ReadBody // Ranges is reused
-	part        frame.ReadBody // what work reads: all of a small read, else one quantum
-	one         [1]frame.ReadRange
+	dev  *device
+	read frame.ReadBody // Ranges is reused
+	reading
 	shards      []frame.ShardRef // of a sync
 	incarnation layout.Incarnation
 	admitted    bool    // the scheduler was told of the unit and is to be told of its end
@@ -33,25 +32,22 @@ type request struct {
 	unit        store.Append
 	sums        []uint32 // of the unit's blocks
 	listed      frame.ListBody
-	crcs        []uint32
-	pieces      []piece
-	dst         []byte // where work reads to
 	reply       frame.Reply
 	began       bool // a turn at the device has begun
-	quanta      quanta
-	beside      beside
 	turns       turns
 	err         error // of the work
 
 	// Work for the scheduler, made once so that no call of it allocates.
-	readWork, storeWork func()
-	sumWork             func(p []byte)
+	storeWork func()
+	sumWork   func(p []byte)
 }
 
 func newRequest() *request {
 	r := &request{}
-	r.readWork, r.storeWork, r.sumWork = r.readPart, r.storeUnit, r.sumUp
-	r.beside.work = r.readBeside
+	r.storeWork, r.sumWork = r.storeUnit, r.sumUp
+	for i := range r.parts {
+		r.parts[i].bind(r)
+	}
 	return r
 }
 
@@ -129,18 +125,22 @@ func (r *request) ended(from time.Time) time.Duration {
 // served fills in what a reply says of the device.
 func (r *request) served() {
 	if r.dev != nil {
-		r.reply.Incarnation = r.dev.Store.Incarnation()
-		state := r.dev.Sched.State(r.tag(false, 0))
-		r.reply.Load, r.reply.Quick = uint32(state.Load), state.Quick
-		if r.Kind == frame.Read && r.Class != layout.ClassBackground && !r.service() {
-			r.dev.noteRead(r.received)
-		}
-		r.reply.Reading = r.dev.reading(r.received)
-		if state.Quick {
-			r.dev.yield.Ask()
-		}
-		r.restrained(state.Restraint)
+		r.servedIn(r.dev.Sched.State(r.tag(false, 0)))
 	}
+}
+
+// servedIn is served for a caller that knows the scheduler's state.
+func (r *request) servedIn(state sched.State) {
+	r.reply.Incarnation = r.dev.Store.Incarnation()
+	r.reply.Load, r.reply.Quick = uint32(state.Load), state.Quick
+	if r.Kind == frame.Read && r.Class != layout.ClassBackground && !r.service() {
+		r.dev.noteRead(r.received)
+	}
+	r.reply.Reading = r.dev.reading(r.received)
+	if state.Quick {
+		r.dev.yield.Ask()
+	}
+	r.restrained(state.Restraint)
 }
 
 // restrained fills in what a reply says of its class's limit.

@@ -18,7 +18,7 @@ import (
 // Limits bound what peers can take; zero stands for the default of each.
 type Limits struct {
 	Connections  int           // open at once; default 16384
-	ConnRequests int           // of one connection on goroutines of their own; default 64
+	ConnRequests int           // of one connection in flight; default 64
 	Memory       int64         // bytes of large payloads in memory; default 256 MiB, at least two payloads
 	Idle         time.Duration // a connection without a request for so long is closed; default 60 s
 	Gate         time.Duration // a payload waits in the socket for so long, then it is refused; default 1 s
@@ -36,7 +36,7 @@ func (l Limits) orDefaults() Limits {
 	if l.Memory <= 0 {
 		l.Memory = 256 << 20
 	}
-	l.Memory = max(l.Memory, 2*bufferLen<<(classes-1))
+	l.Memory = max(l.Memory, 2*longestBuffer)
 	if l.Idle <= 0 {
 		l.Idle = time.Minute
 	}
@@ -216,6 +216,7 @@ func (s *Server) cut() {
 	defer s.mu.Unlock()
 	for c := range s.conns {
 		c.nc.Close()
+		c.reads.abort()
 	}
 }
 

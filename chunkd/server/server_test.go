@@ -121,7 +121,8 @@ func TestManyShortRangesTakeNoMoreMemoryThanTheirBytes(t *testing.T) {
 	for i := range 128 {
 		r.read.Ranges = append(r.read.Ranges, frame.ReadRange{Offset: layout.ShardOffset(i * 8192), Length: 4096})
 	}
-	r.allot(&buffers{})
+	r.conn = &conn{srv: &Server{}}
+	r.allot()
 	held := 0
 	for _, p := range r.pieces {
 		if p.buf != nil {

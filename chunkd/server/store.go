@@ -39,4 +39,14 @@ type Store interface {
 	Err() error
 }
 
-var _ Store = (*store.Store)(nil)
+// sourceStore is a Store that lets the server read its data files through a vfs.Engine. Any other
+// Store is read by a blocking call on a goroutine.
+type sourceStore interface {
+	OpenSource(src *store.Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) error
+	TryOpenSource(src *store.Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) bool
+}
+
+var (
+	_ Store       = (*store.Store)(nil)
+	_ sourceStore = (*store.Store)(nil)
+)

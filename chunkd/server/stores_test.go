@@ -8,6 +8,8 @@ import (
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
+	"strake/proto/frame"
+	"strake/proto/stripe"
 )
 
 // openStore gives a device's real store over a file system.
@@ -30,6 +32,40 @@ func openStore(t testing.TB, fsys vfs.FS) *store.Store {
 		}
 	})
 	return s
+}
+
+// onDisk returns a directory of the real file system.
+func onDisk(t testing.TB) vfs.FS {
+	t.Helper()
+	fsys, err := vfs.NewOS(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return fsys
+}
+
+// sealedShard stores a finalized shard of units of 1 MiB, and returns its bytes.
+func sealedShard(t testing.TB, s Store, at frame.ShardRef, units int) (data []byte) {
+	t.Helper()
+	shard(t, s, at, layout.ShardOffset(max(units, 4)<<20))
+	var seal stripe.ShardSeal
+	for i := range units {
+		meta, payload := unit(at, layout.Seq(i+1), layout.ShardOffset(i<<20), 1<<20)
+		body, err := frame.DecodeAppend(meta)
+		if err == nil {
+			err = s.Append(store.Append{Ref: at, Epoch: 1, Header: body.Header, Payload: payload})
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		h, _, _ := stripe.Decode(body.Header) // the store has accepted it
+		seal.Add(h)
+		data = append(data, payload...)
+	}
+	if err := s.Finalize(at, layout.Seq(units), seal); err != nil {
+		t.Fatal(err)
+	}
+	return data
 }
 
 // eachStore runs a test over the fake and over the real store.

@@ -170,11 +170,14 @@ func TestHotPathsAllocateLittle(t *testing.T) {
 	own, _, _, err := s.sumUp(st.a.Ref.ShardKey, st.h.Seq)
 	ok(t, err)
 	ok(t, s.Finalize(st.a.Ref, st.h.Seq, own))
-	atMost(t, "a read of a finalized shard", 0, func() {
-		if _, err := s.Read(st.a.Ref, ranges, dst); err != nil {
-			t.Error(err)
+	var src Source
+	ok(t, s.OpenSource(&src, st.a.Ref, ranges, true))
+	atMost(t, "opening a finalized shard", 0, func() {
+		if src.Close(); !s.TryOpenSource(&src, st.a.Ref, ranges, true) {
+			t.Error("the data file or the checksums are not cached")
 		}
 	})
+	src.Close()
 	atMost(t, "checksums of a finalized shard", 0, func() {
 		if _, err := s.CRCs(st.a.Ref, ranges, crcs); err != nil {
 			t.Error(err)
@@ -192,7 +195,7 @@ func atMost(t *testing.T, what string, most float64, call func()) {
 func TestShardAtRestTakesAtMost128Bytes(t *testing.T) {
 	const shards = 100_000
 	before := heap()
-	table := shardtable.New()
+	table := shardtable.New(0)
 	for i := range shards {
 		rec := format.Shard{Key: layout.ShardKey{Segment: layout.SegmentID(i + 1), Shard: 2}, Generation: 1, State: format.ShardFinalized,
 			Geometry: testGeometry, Length: 1 << 20}

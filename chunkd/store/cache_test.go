@@ -19,9 +19,11 @@ func TestOneLookAtAHeaderCachesTheChecksumsOfItsWholeUnit(t *testing.T) {
 	ok(t, s.Finalize(testRef(1), 2, sealOf(list...)))
 	_, err := s.CRCs(testRef(1), []frame.ReadRange{{Offset: 2 * crccache.SpanBytes, Length: layout.BlockSize}}, nil)
 	ok(t, err)
+	_, row, err := s.table.Find(testRef(1))
+	ok(t, err)
 	for index, want := range []bool{false, true, true, true, true, false} { // it has a part of the first and the last
-		var crcs [crccache.SpanBlocks]uint32
-		if got := s.crcs.Get(testRef(1), uint32(index), &crcs); got != want {
+		span := frame.ReadRange{Offset: layout.ShardOffset(index) * crccache.SpanBytes, Length: crccache.SpanBytes}
+		if crcs, got := s.reader.Checksums.Append(nil, row.Version, span); got != want {
 			t.Errorf("span %d cached: %v, want %v", index, got, want)
 		} else if got && crcs[0] != crcOf(list[1].Payload[index*crccache.SpanBytes-first:]) {
 			t.Errorf("span %d has other blocks' checksums", index)

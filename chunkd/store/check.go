@@ -148,7 +148,7 @@ func checkZeros(file *datafile.File, from, to int64) error {
 		return nil
 	}
 	b := make([]byte, to-from)
-	if _, err := file.ReadAt(b, from); err != nil && err != io.EOF {
+	if _, err := file.ReadDirect(b, from); err != nil && err != io.EOF {
 		return err
 	}
 	if i := slices.IndexFunc(b, func(c byte) bool { return c != 0 }); i >= 0 {

@@ -11,6 +11,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/planted"
+	"strake/internal/vfs"
 	"strake/proto/frame"
 )
 
@@ -160,13 +161,13 @@ func (s *Store) listFenced(sh *shardtable.Shard) (list []Fenced, err error) {
 // readVerified reads a unit into b, grown as needed, and checks it.
 func readVerified(file *datafile.File, v *format.View, b []byte) ([]byte, error) {
 	if cap(b) < int(v.Unit) {
-		b = make([]byte, v.Unit)
+		b = vfs.AlignedBytes(int(v.Unit))
 	}
 	b = b[:v.Unit]
 	if len(b) == 0 {
 		return b, nil
 	}
-	if n, err := file.ReadAt(b, int64(v.Offset)); err != nil && n < len(b) {
+	if n, err := file.ReadDirect(b, int64(v.Offset)); err != nil && n < len(b) {
 		return b, err
 	}
 	return b, v.Verify(b)

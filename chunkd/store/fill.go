@@ -95,6 +95,7 @@ func (s *Store) alone(ref frame.ShardRef, do func(sh *shardtable.Shard) error) e
 	}
 	defer s.kick()
 	defer sh.LeaveExclusive()
+	defer s.table.Renew(sh.Slot)
 	if err := s.ensureFile(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation}); err != nil {
 		return err
 	}
@@ -181,7 +182,6 @@ func (s *Store) putRecords(sh *shardtable.Shard, units []Unit, views []format.Vi
 		if err != nil {
 			return errors.Join(err, b.Close())
 		}
-		s.crcs.Forget(sh.Ref, v)
 	}
 	if !changed {
 		return b.Close()

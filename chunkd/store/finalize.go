@@ -43,6 +43,7 @@ func (s *Store) finalize(ref frame.ShardRef, last layout.Seq, seal stripe.ShardS
 	}
 	defer s.kick()
 	defer sh.LeaveExclusive()
+	defer s.table.Renew(sh.Slot)
 	rec, err := s.loadShard(ref.ShardKey)
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"strake/chunkd/format"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardread"
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -39,11 +40,12 @@ type lister struct {
 }
 
 func (l *lister) run() error {
-	r, file, sh, err := l.store.openRead(l.ref)
+	open, err := l.store.reader.Pin(l.ref)
 	if err != nil {
 		return err
 	}
-	defer l.store.closeRead(file, sh)
+	defer l.store.reader.Unpin(open)
+	r, sh := open.Row, open.Active
 	if r.Flags&format.FlagDoubtful != 0 || r.Doubts {
 		return incomplete("stripes that were durable may be missing from its list")
 	}
@@ -92,7 +94,7 @@ func (l *lister) fromLog(ok bool, v *format.View, it index.Iterator) (stillOK, m
 	}
 	header := e.Large
 	if header == nil {
-		header, err = l.store.loggedHeader(l.sh, e)
+		header, err = shardread.LoggedHeader(l.sh, e)
 	}
 	if err == nil && header == nil {
 		header, err = l.store.indexedHeader(l.ref.ShardKey, e)
@@ -111,7 +113,7 @@ func (s *Store) indexedHeader(key layout.ShardKey, e *shardtable.Entry) ([]byte,
 		return nil, err
 	}
 	if !ok {
-		return nil, doubtful(key, e.Seq)
+		return nil, index.Doubtful(key, e.Seq)
 	}
 	_, err = index.CheckRecord(key, e.Offset, e.Seq, header)
 	return header, err

@@ -152,6 +152,10 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 		return err
 	}
 	defer s.files.Release(file)
+	row := s.table.Row(m.sh.Slot)
+	if err := file.Extend(int64(row.LengthBytes())); err != nil {
+		return err
+	}
 	w := datafile.NewRunWriter(file, s.opts.Queue, s.runBufs)
 	for i := range m.entries {
 		e := &m.entries[i]

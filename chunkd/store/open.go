@@ -11,6 +11,7 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardread"
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -21,6 +22,14 @@ import (
 // LeastBytes is the size of the smallest device that default options fit on: the
 // log, the reserve, the index and some shards.
 const LeastBytes = 80 << 20
+
+const (
+	// BufferBytes is the memory that a store with default options takes besides its caches: small
+	// units in the log or waiting for it, and the index's memtables.
+	BufferBytes = defaultLogBytes*3/2 + index.MemTablesBytes
+	// DataPerChecksumByte is the data that one byte of HeaderCacheBytes covers.
+	DataPerChecksumByte = crccache.DataPerByte
+)
 
 const (
 	defaultLogBytes    = 32 << 20
@@ -45,6 +54,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.HeaderCacheBytes == 0 {
 		o.HeaderCacheBytes = defaultCacheBytes
+	}
+	if o.IndexCacheBytes == 0 {
+		o.IndexCacheBytes = defaultCacheBytes
 	}
 	return o
 }
@@ -84,11 +96,12 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 	s := &Store{
 		opts: opts, logger: opts.Logger.With("device", sb.UUID.String()), dev: dev, lock: lock,
 		data:  dev.Guard(fsys, device.DataTraffic, nil),
-		table: shardtable.New(), crcs: crccache.New(opts.HeaderCacheBytes), runBufs: new(spare.List[[]byte]),
+		table: shardtable.New(opts.Cache.Versions()), runBufs: new(spare.List[[]byte]),
 		wake: make(chan struct{}, 1), removed: make(chan *datafile.File, maxShrinking), stop: make(chan struct{}),
 	}
 	_, dataFiles := divideFiles(opts.OpenFiles)
 	s.files = datafile.NewCache(s.data, dataFiles)
+	s.reader = &shardread.Reader{Device: dev, Table: s.table, Files: s.files, Checksums: crccache.New(opts.HeaderCacheBytes), Cache: opts.Cache}
 	dev.CloseIdle = s.files.CloseIdle
 	s.log = applog.New(dev.Guard(fsys, device.LogTraffic, nil), dev, opts.Queue, sb.LogKey, s.kick)
 	s.ballast = device.NewBallast(s.data, s.logger, sb.UUID, opts.ReserveBytes)
@@ -128,12 +141,13 @@ func (s *Store) start() error {
 		return err
 	}
 	tables, _ := divideFiles(s.opts.OpenFiles)
-	if s.index, err = index.Open(g, s.dev, &index.Config{Engine: s.opts.Engine, Logger: s.opts.Logger, OpenFiles: tables}, fresh); err != nil {
+	if s.index, err = index.Open(g, s.dev, &index.Config{Engine: s.opts.Engine, Logger: s.opts.Logger, OpenFiles: tables, CacheBytes: s.opts.IndexCacheBytes}, fresh); err != nil {
 		if errors.Is(err, fs.ErrNotExist) || errs.KindOf(err) == errs.Internal {
 			err = errs.As(err, errs.Corrupt, "open index")
 		}
 		return err
 	}
+	s.reader.Index = s.index
 	mark, err := s.loadMark(&sb, fresh)
 	if err != nil {
 		return err

@@ -9,10 +9,10 @@ import (
 
 	"strake/chunkd/format"
 	"strake/chunkd/store/internal/applog"
-	"strake/chunkd/store/internal/crccache"
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
 	"strake/chunkd/store/internal/index"
+	"strake/chunkd/store/internal/shardread"
 	"strake/chunkd/store/internal/shardtable"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -32,7 +32,7 @@ type Store struct {
 	log     *applog.Log
 	table   *shardtable.Table
 	files   *datafile.Cache
-	crcs    *crccache.Cache
+	reader  *shardread.Reader
 	pool    applog.Pool
 	runBufs *spare.List[[]byte] // apart, or its timer would keep a closed store alive
 	ballast *device.Ballast
@@ -97,6 +97,7 @@ func (s *Store) Counters() Counters {
 	return Counters{
 		DataBytes: d.Written[device.DataTraffic].Load(), LogBytes: d.Written[device.LogTraffic].Load(),
 		IndexBytes: d.Written[device.IndexTraffic].Load(), ReadBytes: d.Read.Load(), Fsyncs: d.Syncs.Load(), Copies: d.Copies.Load(), CopiedBytes: d.Copied.Load(),
+		CacheHitBytes: s.reader.Counters.Hit.Load(), CacheMissBytes: s.reader.Counters.Missed.Load(),
 	}
 }
 

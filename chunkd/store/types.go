@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"strake/chunkd/readcache"
 	"strake/chunkd/store/internal/applog"
 	"strake/chunkd/store/internal/datafile"
 	"strake/chunkd/store/internal/device"
@@ -16,12 +17,14 @@ import (
 
 // Options are the properties of a store; the zero value takes the defaults.
 type Options struct {
-	Logger           *slog.Logger   // nil: no log lines
-	LogBytes         int64          // bound of the log of small appends; default 32 MiB
-	SmallAppend      int            // payloads up to this many bytes go to the log; default 64 KiB
-	HeaderCacheBytes int64          // bound of the cache of checksums; default 8 MiB
-	Queue            Queue          // the device's scheduler, for the store's own work; nil: it is done at once
-	Yield            *yield.Yielder // while it is asked, files are freed in steps; may be nil
+	Logger           *slog.Logger     // nil: no log lines
+	LogBytes         int64            // bound of the log of small appends; default 32 MiB
+	SmallAppend      int              // payloads up to this many bytes go to the log; default 64 KiB
+	HeaderCacheBytes int64            // bound of the cache of checksums; default 8 MiB
+	IndexCacheBytes  int64            // bound of the index's block cache; default 8 MiB
+	Cache            *readcache.Cache // of hot data, shared by a server's stores; nil: none
+	Queue            Queue            // the device's scheduler, for the store's own work; nil: it is done at once
+	Yield            *yield.Yielder   // while it is asked, files are freed in steps; may be nil
 	// Registered is the incarnation that the cell has on record; Open goes beyond it.
 	Registered layout.Incarnation
 	// OpenFiles is how many file descriptors the store should stay within, at least
@@ -132,6 +135,7 @@ type Counters struct {
 	Fsyncs                          uint64
 	Copies                          uint64 // payloads copied in memory, once into a record each
 	CopiedBytes                     uint64 // of these, and of records copied into batches of the log
+	CacheHitBytes, CacheMissBytes   uint64 // looked up in the read cache
 }
 
 const (
@@ -143,7 +147,7 @@ const (
 
 	// LeastFiles is the fewest file descriptors that a store works with.
 	LeastFiles = fixedFiles + 16
-	// MostFiles is the most that it has a use for.
+	// MostFiles is the default. Descriptors beyond it all go to data files.
 	MostFiles = fixedFiles + mostIndexFiles + 2*datafile.MaxOpen
 )
 
@@ -155,7 +159,7 @@ func divideFiles(limit int) (index, data int) {
 	}
 	spare := min(max(limit, LeastFiles), MostFiles) - fixedFiles
 	index = spare * mostIndexFiles / (MostFiles - fixedFiles)
-	return index, (spare - index) / 2
+	return index, (max(limit, LeastFiles) - fixedFiles - index) / 2
 }
 
 // ShardDir is the directory of a device that holds its shard files.

@@ -2,11 +2,8 @@ package bench
 
 import (
 	"cmp"
-	"context"
 	"os"
-	"time"
 
-	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"strake/ctl/bench/cases"
@@ -24,9 +21,6 @@ const (
 	// leastFromDisk is the share of a cold case's bytes that the kernel must have read from a
 	// block device. The rest allows for read-ahead that started before the measurement.
 	leastFromDisk = 0.9
-	// evictEvery is how often a cold run empties the page cache. A pass over the working set
-	// must take longer.
-	evictEvery = 200 * time.Millisecond
 )
 
 // checkCache refuses a cache mode that the benchmark cannot provide.
@@ -55,25 +49,13 @@ func InMemory(dir string) bool {
 // cold reports whether the case's reads must reach the disk.
 func (b *bench) cold(c cases.Case) bool { return b.Cache == Cold && !c.Write }
 
-// keepCold empties the page cache of a cold case, and keeps doing so until stop is called.
-func (b *bench) keepCold(ctx context.Context, c cases.Case) (stop func() error, err error) {
+// chill empties the page cache before a cold case. That concerns the servers' indexes: their data
+// never enters it, and their own read cache is off.
+func (b *bench) chill(c cases.Case) error {
 	if !b.cold(c) {
-		return func() error { return nil }, nil
-	}
-	if err := b.target.evict(); err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	var evicting errgroup.Group
-	evicting.Go(func() error {
-		for wait(ctx, evictEvery) == nil {
-			if err := b.target.evict(); err != nil {
-				return err
-			}
-		}
 		return nil
-	})
-	return func() error { cancel(); return evicting.Wait() }, nil
+	}
+	return b.target.evict()
 }
 
 // verifyCold fails a cold case whose bytes came from a cache. A hot start is exempt, because

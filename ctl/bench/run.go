@@ -273,12 +273,10 @@ func (b *bench) once(ctx context.Context, c cases.Case, name string) (s *sample,
 	if _, err := t.All(ctx, worker.Same(worker.Request{Do: worker.DoWarm})); err != nil {
 		return nil, err
 	}
-	stop, err := b.keepCold(ctx, c)
-	if err != nil {
+	if err := b.chill(c); err != nil {
 		return nil, err
 	}
-	s, err = b.metered(ctx, c, t)
-	if err = cmp.Or(err, stop()); err != nil {
+	if s, err = b.metered(ctx, c, t); err != nil {
 		return nil, err
 	}
 	if err := b.verifyCold(c, s.Figures); err != nil {

@@ -68,6 +68,9 @@ func (t *target) start(ctx context.Context, o Options) (err error) {
 	if o.ShardLength != 0 {
 		options.MetaArgs = []string{"--shard-length", strconv.FormatInt(o.ShardLength, 10)}
 	}
+	if o.Cache == Cold {
+		options.ChunkdArgs = append(options.ChunkdArgs, "--read-cache=0")
+	}
 	if o.FIFO {
 		options.ChunkdArgs = append(options.ChunkdArgs, "--qos=off")
 	}

@@ -23,6 +23,7 @@ func InTemporaryCell(ctx context.Context, o Options, measure func(train.Cell) er
 	if err := o.check(); err != nil {
 		return err
 	}
+	o.Cache = Cold // no read cache in the servers
 	t, err := newTarget(ctx, o)
 	if err != nil {
 		return err

@@ -3,40 +3,81 @@ package vfs
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"strake/internal/vfs/kio"
 )
 
-// direct is a file's second descriptor, one that passes the page cache by. It is
-// opened with the first direct transfer.
-type direct struct {
-	once   sync.Once
-	file   *osFile // nil: there is none; set by once, as is sector
-	sector int64
-	async  *async       // the file system's
-	length atomic.Int64 // the file has at least so many bytes, as far as this file knows
+// leastSector is the least that Sector returns, in bytes.
+const leastSector = 512
+
+// directIO is what the files of one file system share for their blocking direct transfers.
+type directIO struct {
+	waiter    kio.Waiter
+	scattered func() (*kio.Queue, error) // made on first use
 }
 
-// of gives the descriptor of f's file; nil where the file system has none.
-func (d *direct) of(f *os.File, memory bool) *osFile {
-	d.once.Do(func() {
-		// By descriptor: the name may be another file's by now, or nobody's.
-		access, err := unix.FcntlInt(f.Fd(), unix.F_GETFL, 0)
-		var again *os.File
-		if err == nil {
-			again, err = os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", f.Fd()), access&unix.O_ACCMODE|unix.O_DIRECT, 0)
-		}
-		d.sector = DirectAlign
-		if err == nil {
-			d.file, _ = newOSFile(again, memory, nil)
-			d.sector = sectorOf(again)
-		}
-	})
-	return d.file
+func newDirectIO() *directIO { return &directIO{scattered: sync.OnceValues(kio.NewAIO)} }
+
+// direct is a file's second descriptor, which bypasses the page cache. The first direct transfer
+// opens it.
+type direct struct {
+	io     *directIO
+	length atomic.Int64 // the file has at least this many bytes
+
+	mu    sync.Mutex // held while opening
+	state atomic.Pointer[directState]
+}
+
+// directState is the outcome of opening the second descriptor.
+type directState struct {
+	file   *osFile // nil: the file system has no direct I/O
+	fd     int
+	sector int64
+}
+
+// openDirect returns the second descriptor. Running out of descriptors is an error, and the next
+// call tries again: buffered I/O in its place would mix with the direct I/O of other handles.
+func (o *osFile) openDirect() (*directState, error) {
+	if s := o.direct.state.Load(); s != nil {
+		return s, nil
+	}
+	o.direct.mu.Lock()
+	defer o.direct.mu.Unlock()
+	if s := o.direct.state.Load(); s != nil {
+		return s, nil
+	}
+	s := &directState{sector: DirectAlign}
+	again, err := reopenDirect(o.f)
+	if errors.Is(err, unix.EMFILE) || errors.Is(err, unix.ENFILE) {
+		return s, err
+	}
+	if err == nil {
+		s.file, _ = newOSFile(again, o.memory, nil)
+		s.fd, s.sector = int(again.Fd()), sectorOf(again)
+	}
+	o.direct.state.Store(s)
+	return s, nil
+}
+
+// reopenDirect goes by the descriptor, because the name may be gone or another file's by now.
+func reopenDirect(f *os.File) (*os.File, error) {
+	access, err := unix.FcntlInt(f.Fd(), unix.F_GETFL, 0)
+	if err != nil {
+		return nil, err
+	}
+	fd, err := unix.Open(fmt.Sprintf("/proc/self/fd/%d", f.Fd()), access&unix.O_ACCMODE|unix.O_DIRECT|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, PathError("open", f.Name(), err)
+	}
+	return os.NewFile(uintptr(fd), f.Name()), nil
 }
 
 // sectorOf asks the kernel for the alignment of direct transfers, which is the
@@ -51,61 +92,100 @@ func sectorOf(f *os.File) int64 {
 	return max(n, leastSector)
 }
 
-// leastSector is the least that Sector tells, in bytes.
-const leastSector = 512
-
 // Sector implements File.
 func (o *osFile) Sector() int64 {
-	o.direct.of(o.f, o.memory)
-	return o.direct.sector
+	s, _ := o.openDirect()
+	return s.sector
+}
+
+// DirectFd is for the function of that name.
+func (o *osFile) DirectFd() (int, bool) {
+	s, _ := o.openDirect()
+	return s.fd, s.file != nil && !o.memory
 }
 
 func (d *direct) close() error {
-	d.once.Do(func() {}) // from now on there is none
-	if d.file == nil {
-		return nil
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if s := d.state.Swap(&directState{sector: DirectAlign}); s != nil && s.file != nil {
+		return s.file.Close()
 	}
-	return d.file.Close()
+	return nil
 }
 
-// ReadDirect implements File with O_DIRECT. What that leaves, at the end of the file or
-// where it can't be, is read as ever.
+// covers reports whether n bytes at off can be transferred directly.
+func (s *directState) covers(n int, off int64) bool {
+	return s.file != nil && n > 0 && (off|int64(n))%s.sector == 0
+}
+
+func alignedMemory(p []byte) bool {
+	return uintptr(unsafe.Pointer(unsafe.SliceData(p)))%DirectAlign == 0
+}
+
+func alignedTo(p []byte, off, sector int64) bool {
+	return alignedMemory(p) && (off|int64(len(p)))%sector == 0
+}
+
+// ReadDirect implements File with O_DIRECT.
 func (o *osFile) ReadDirect(p []byte, off int64) (n int, err error) {
-	if o.memory || len(p) == 0 {
+	if o.memory {
 		return o.ReadAt(p, off)
 	}
-	if d := o.direct.of(o.f, o.memory); d != nil && alignedTo(p, off, o.direct.sector) {
-		n, err = o.readDirect(d, p, off)
+	s, err := o.openDirect()
+	if err != nil {
+		return 0, err
 	}
-	if n == len(p) || err != nil && !errors.Is(err, unix.EINVAL) {
-		return n, err
+	if !s.covers(len(p), off) {
+		return o.ReadAt(p, off)
 	}
-	more, err := o.ReadAt(p[n:], off+int64(n))
-	return n + more, err
+	if alignedMemory(p) {
+		n, err = o.readDirect(s, p, off)
+	} else {
+		bounce := AlignedBytes(len(p))
+		n, err = o.readDirect(s, bounce, off)
+		copy(p, bounce[:n])
+	}
+	if errors.Is(err, unix.EINVAL) {
+		return o.ReadAt(p, off)
+	}
+	return n, err
 }
 
-// readDirect reads through d, the second descriptor. Only what the kernel can't begin as a
-// whole without waiting holds a thread, and only there do errors count.
-func (o *osFile) readDirect(d *osFile, p []byte, off int64) (n int, err error) {
-	err = d.call("pread", func(fd int) (err error) {
-		if n, _, _ = o.direct.async.transfer(ioRead, uintptr(fd), p, off, unix.RWF_NOWAIT); n < len(p) {
-			n, err = unix.Pread(fd, p, off)
+// readDirect reads aligned bytes. It holds a thread only if the kernel's queue is full.
+func (o *osFile) readDirect(s *directState, p []byte, off int64) (n int, err error) {
+	for n < len(p) {
+		var more int
+		err = s.file.call("pread", func(fd int) (err error) {
+			var ok bool
+			if more, ok, err = o.direct.io.waiter.Do(kio.Op{Fd: fd, Buf: p[n:], Off: off + int64(n)}, 0); !ok {
+				more, err = unix.Pread(fd, p[n:], off+int64(n))
+			}
+			return err
+		})
+		if err != nil {
+			return n, err
 		}
-		return err
-	})
-	return max(n, 0), err
+		if n += more; more == 0 || int64(more)%s.sector != 0 {
+			return n, io.EOF
+		}
+	}
+	return n, nil
 }
 
 // WriteDirect implements File with O_DIRECT, and O_DSYNC where it shall be
 // durable: one system call, and no copy. Where that can't be, it is a write, and
 // a fdatasync or the begin of one.
 func (o *osFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
-	if d := o.direct.of(o.f, o.memory); d != nil && len(p) > 0 {
-		if alignedTo(p, off, o.direct.sector) {
-			n, err := o.writeDirect(d, p, off, durable)
-			if !errors.Is(err, unix.EINVAL) {
-				return n, err
-			}
+	s, err := o.openDirect()
+	if err != nil {
+		return 0, err
+	}
+	if s.covers(len(p), off) {
+		if !alignedMemory(p) {
+			p = append(AlignedBytes(len(p))[:0], p...)
+		}
+		if n, err := o.writeDirect(s.file, p, off, durable); !errors.Is(err, unix.EINVAL) {
+			return n, err
 		}
 	}
 	n, err := o.WriteAt(p, off)
@@ -119,15 +199,11 @@ func (o *osFile) WriteDirect(p []byte, off int64, durable bool) (int, error) {
 	return n, err
 }
 
-func alignedTo(p []byte, off, sector int64) bool {
-	return uintptr(unsafe.Pointer(unsafe.SliceData(p)))%DirectAlign == 0 && (off|int64(len(p)))%sector == 0
-}
-
 // writeDirect writes through d, the second descriptor. Only what lengthens the file,
 // or finds the kernel's queue full, holds a thread.
 func (o *osFile) writeDirect(d *osFile, p []byte, off int64, durable bool) (n int, err error) {
 	if o.memory {
-		if n, _ = promptly(d.conn, unix.SYS_PWRITEV2, p, off, 0); n == len(p) {
+		if n = promptly(d.conn, unix.SYS_PWRITEV2, p, off); n == len(p) {
 			return n, nil
 		}
 	}
@@ -139,7 +215,7 @@ func (o *osFile) writeDirect(d *osFile, p []byte, off int64, durable bool) (n in
 	err = d.call("pwritev2", func(fd int) (err error) {
 		n, err = vector(func(fd int, iovs [][]byte, off int64) (int, error) {
 			if inside {
-				if n, ok, err := o.direct.async.transfer(ioWrite, uintptr(fd), iovs[0], off, flags); ok {
+				if n, ok, err := o.direct.io.waiter.Do(kio.Op{Fd: fd, Write: true, Buf: iovs[0], Off: off}, flags); ok {
 					return n, err
 				}
 			}
@@ -148,6 +224,42 @@ func (o *osFile) writeDirect(d *osFile, p []byte, off int64, durable bool) (n in
 		return err
 	})
 	return n, err
+}
+
+// WriteScattered is for the function of that name. An extent that the kernel refuses or cuts
+// short is repeated by itself.
+func (o *osFile) WriteScattered(extents []Extent) error {
+	fd, ok := o.DirectFd()
+	if !ok || len(extents) < 2 {
+		return writeEach(o, extents)
+	}
+	queue, err := o.direct.io.scattered()
+	if err != nil {
+		return writeEach(o, extents)
+	}
+	var (
+		pending sync.WaitGroup
+		again   []Extent
+		failed  error
+	)
+	ops := make([]*kio.Op, len(extents))
+	for i, e := range extents {
+		ops[i] = &kio.Op{Fd: fd, Write: true, Buf: e.Buf, Off: e.Off, Done: func(n int, errno syscall.Errno) {
+			if errno == unix.EIO {
+				failed = PathError("write", o.f.Name(), errno)
+			} else if n < len(e.Buf) {
+				again = append(again, e)
+			}
+			pending.Done()
+		}}
+	}
+	pending.Add(len(ops))
+	queue.Submit(ops...)
+	pending.Wait()
+	if failed != nil {
+		return failed
+	}
+	return writeEach(o, again)
 }
 
 // holds tells whether the file reaches to end.

@@ -21,7 +21,7 @@ const (
 type OS struct {
 	root   *os.Root
 	memory bool // see inMemory
-	async  *async
+	direct *directIO
 }
 
 // NewOS gives the file system below root, a directory that must exist: making a
@@ -31,7 +31,7 @@ func NewOS(root string) (FS, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &OS{root: r, memory: inMemory(root), async: &async{}}, nil
+	return &OS{root: r, memory: inMemory(root), direct: newDirectIO()}, nil
 }
 
 // Create implements FS.
@@ -75,7 +75,7 @@ func (o *OS) open(path string, flags int) (*osFile, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newOSFile(f, o.memory, o.async)
+	return newOSFile(f, o.memory, o.direct)
 }
 
 // Remove implements FS.

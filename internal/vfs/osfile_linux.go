@@ -19,23 +19,24 @@ type osFile struct {
 	f      *os.File
 	conn   syscall.RawConn
 	memory bool // it is on a file system that keeps it there
-	cached cached
 	direct direct
 }
 
-func newOSFile(f *os.File, memory bool, a *async) (*osFile, error) {
+func newOSFile(f *os.File, memory bool, shared *directIO) (*osFile, error) {
 	conn, err := f.SyscallConn()
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &osFile{f: f, conn: conn, memory: memory, cached: cached{memory: memory}, direct: direct{async: a}}, nil
+	return &osFile{f: f, conn: conn, memory: memory, direct: direct{io: shared}}, nil
 }
 
-// ReadAt implements File.
-func (o *osFile) ReadAt(p []byte, off int64) (int, error) {
-	n := o.cached.readAt(o.conn, p, off)
-	if n == len(p) && n > 0 {
-		return n, nil
+// ReadAt implements File. Only a file in memory is read without telling the Go scheduler: on a
+// disk even a read with RWF_NOWAIT may wait for the file system's metadata.
+func (o *osFile) ReadAt(p []byte, off int64) (n int, err error) {
+	if o.memory {
+		if n = promptly(o.conn, unix.SYS_PREADV2, p, off); n == len(p) && n > 0 {
+			return n, nil
+		}
 	}
 	more, err := o.f.ReadAt(p[n:], off+int64(n))
 	return n + more, err

@@ -12,16 +12,14 @@ import (
 // as long as it takes to copy them it takes the thread for a running goroutine.
 const promptMost = 256 << 10
 
-// prompt is a transfer that never waits for a device. The scheduler is not told of
+// prompt is a transfer on a file system in memory. The scheduler is not told of
 // it: telling it wakes its watchdog thread for each small one. Kept for reuse, so that
 // none allocates.
 type prompt struct {
 	number uintptr // of the system call: preadv2 or pwritev2
-	flags  uintptr
 	iov    unix.Iovec
 	off    int64
 	n      int
-	errno  syscall.Errno
 	call   func(fd uintptr)
 }
 
@@ -32,26 +30,26 @@ var prompts = sync.Pool{New: func() any {
 }}
 
 func (t *prompt) try(fd uintptr) {
-	n, _, errno := unix.RawSyscall6(t.number, fd, uintptr(unsafe.Pointer(&t.iov)), 1, uintptr(t.off), 0, t.flags)
-	if t.n, t.errno = int(n), errno; errno != 0 {
+	n, _, errno := unix.RawSyscall6(t.number, fd, uintptr(unsafe.Pointer(&t.iov)), 1, uintptr(t.off), 0, 0)
+	if t.n = int(n); errno != 0 {
 		t.n = 0
 	}
 }
 
 // promptly moves as much of p as it can, none when p is empty or too long. Errors, and
 // what is left, are for the transfer proper.
-func promptly(conn syscall.RawConn, number uintptr, p []byte, off int64, flags uintptr) (int, syscall.Errno) {
+func promptly(conn syscall.RawConn, number uintptr, p []byte, off int64) int {
 	if len(p) == 0 || len(p) > promptMost || off < 0 {
-		return 0, 0
+		return 0
 	}
 	t := prompts.Get().(*prompt)
 	defer prompts.Put(t)
-	t.number, t.flags, t.off, t.n, t.errno = number, flags, off, 0, 0
+	t.number, t.off, t.n = number, off, 0
 	t.iov.Base = unsafe.SliceData(p)
 	t.iov.SetLen(len(p))
 	_ = conn.Control(t.call) // fails on a closed file alone
 	t.iov.Base = nil
-	return t.n, t.errno
+	return t.n
 }
 
 // inMemory tells whether a file system keeps its files in memory, so that nothing there

@@ -41,9 +41,8 @@ type FS interface {
 	Usage() (Usage, error)
 }
 
-// DirectAlign is what the memory, offset and length of a WriteDirect are aligned
-// to where it shall pass the page cache by, in bytes. Some devices take less of the
-// latter two: see File.Sector.
+// DirectAlign is the alignment of direct I/O, in bytes. Memory that is not aligned costs a
+// copy. Some devices take smaller offsets and lengths: see File.Sector.
 const DirectAlign = 4096
 
 // AlignedBytes gives n bytes of memory that begin at a multiple of DirectAlign.
@@ -83,7 +82,7 @@ type File interface {
 	ReadDirect(p []byte, off int64) (int, error)
 	// WriteDirect is WriteAt for bytes that nobody is about to read: they go to the
 	// device at once, past the page cache where the platform and the file system
-	// can and p and off are aligned to DirectAlign, else through it. With durable
+	// can and off and len(p) are multiples of Sector, else through it. With durable
 	// they are durable, with the length that they gave the file, when it returns
 	// without an error; after an error that must be taken for a failed Sync.
 	WriteDirect(p []byte, off int64, durable bool) (int, error)

@@ -69,6 +69,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	f.Var((*qosSwitch)(&cfg.FIFO), "qos", "on: schedule by class, reservation, weight and limit; off: first come, first served")
 	f.BoolVar(&cfg.Calibrate, "calibrate", true, "measure each device for a second after the start, for 'strake reserve'")
 	upkeep.add(f)
+	addTuningFlags(f, &cfg)
 	f.BoolVar(&insecure, network.InsecureFlag, false, "listen beyond loopback without any security")
 	_ = c.MarkFlagRequired("device")
 	return a.WithPprof(c)

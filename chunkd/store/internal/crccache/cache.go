@@ -5,6 +5,8 @@ import (
 	"unsafe"
 
 	"strake/chunkd/format"
+	"strake/chunkd/internal/offheap"
+	"strake/chunkd/readcache"
 	"strake/internal/layout"
 	"strake/proto/frame"
 )
@@ -16,17 +18,17 @@ const (
 	SpanBytes  = SpanBlocks * layout.BlockSize
 )
 
-// span holds the checksums of SpanBlocks blocks of a finalized shard. It never
-// goes stale: what it describes is immutable, and a shard that comes back has
-// another generation.
+// span holds the checksums of SpanBlocks blocks. It never goes stale, because a shard whose
+// checksums change gets another version.
 type span struct {
-	segment    layout.SegmentID
-	crcs       [SpanBlocks]uint32
-	index      uint32 // the first block over SpanBlocks
-	generation layout.Generation
-	shard      layout.ShardIndex
-	used       bool // since the hand came by; a free span has generation 0
+	version readcache.Version // 0: the span is free
+	index   uint32            // the first block over SpanBlocks
+	used    bool              // since the hand came by
+	crcs    [SpanBlocks]uint32
 }
+
+// DataPerByte is how many bytes of data one byte of the cache covers.
+const DataPerByte = SpanBytes / int64(unsafe.Sizeof(span{}))
 
 const (
 	spanWays  = 4  // places where a span may stand
@@ -41,63 +43,86 @@ type Cache struct {
 	locks [spanLocks]sync.Mutex
 }
 
+// New returns a cache that takes at most the given memory.
 func New(bytes int64) *Cache {
-	n := max(1, bytes/int64(unsafe.Sizeof([spanWays]span{})))
-	return &Cache{sets: make([][spanWays]span, n), hands: make([]uint8, n)}
+	n := int(max(1, bytes/int64(unsafe.Sizeof([spanWays]span{})+1)))
+	c := &Cache{}
+	c.sets, c.hands = offheap.Make[[spanWays]span](c, n), offheap.Make[uint8](c, n)
+	return c
 }
 
-func (c *Cache) set(ref frame.ShardRef, index uint32) int {
-	h := uint64(ref.Segment)*0x9e3779b97f4a7c15 + uint64(ref.Shard)*0xc2b2ae3d27d4eb4f + uint64(index)*0x165667b19e3779f9
-	h ^= h >> 32
-	return int(h % uint64(len(c.sets)))
+// lock locks the set of a span. A shard's spans have neighbouring sets, so memory is touched in
+// proportion to what is cached.
+func (c *Cache) lock(version readcache.Version, index uint32) (set int, held *sync.Mutex) {
+	set = int((uint64(version)*0x9e3779b97f4a7c15>>24 + uint64(index)) % uint64(len(c.sets)))
+	held = &c.locks[set%spanLocks]
+	held.Lock()
+	return set, held
 }
 
-func (p *span) is(ref frame.ShardRef, index uint32) bool {
-	return p.segment == ref.Segment && p.index == index && p.shard == ref.Shard && p.generation == ref.Generation
+func (c *Cache) find(set int, version readcache.Version, index uint32) *span {
+	for w := range c.sets[set] {
+		if p := &c.sets[set][w]; p.version == version && p.index == index {
+			return p
+		}
+	}
+	return nil
 }
 
-// Get copies a span out.
-func (c *Cache) Get(ref frame.ShardRef, index uint32, crcs *[SpanBlocks]uint32) bool {
-	i := c.set(ref, index)
-	lock := &c.locks[i%spanLocks]
-	lock.Lock()
-	defer lock.Unlock()
-	for w := range c.sets[i] {
-		if p := &c.sets[i][w]; p.is(ref, index) {
+// Append appends the checksums of a range to dst, if all of them are cached.
+func (c *Cache) Append(dst []uint32, version readcache.Version, g frame.ReadRange) (_ []uint32, ok bool) {
+	had, block := len(dst), uint32(g.Offset/layout.BlockSize)
+	for end := block + g.Length/layout.BlockSize; block < end; {
+		n := min(end-block, SpanBlocks-block%SpanBlocks)
+		set, held := c.lock(version, block/SpanBlocks)
+		p := c.find(set, version, block/SpanBlocks)
+		if p != nil {
 			p.used = true
-			*crcs = p.crcs
-			return true
+			dst = append(dst, p.crcs[block%SpanBlocks:][:n]...)
 		}
+		held.Unlock()
+		if p == nil {
+			return dst[:had], false
+		}
+		block += n
 	}
-	return false
+	return dst, true
 }
 
-// Put stores a span in place of one that was not used lately, unless it is there.
-func (c *Cache) Put(ref frame.ShardRef, index uint32, crcs *[SpanBlocks]uint32) {
-	i := c.set(ref, index)
-	lock := &c.locks[i%spanLocks]
-	lock.Lock()
-	defer lock.Unlock()
-	for w := range c.sets[i] {
-		if c.sets[i][w].is(ref, index) {
-			return
-		}
+// Widen returns the smallest range of whole spans that contains g.
+func Widen(g frame.ReadRange) frame.ReadRange {
+	skip := uint32(g.Offset % SpanBytes)
+	return frame.ReadRange{Offset: g.Offset - layout.ShardOffset(skip), Length: (skip + g.Length + SpanBytes - 1) / SpanBytes * SpanBytes}
+}
+
+// Put stores the checksums of whole spans from an offset on.
+func (c *Cache) Put(version readcache.Version, from layout.ShardOffset, crcs []uint32) {
+	for index := uint32(from / SpanBytes); len(crcs) > 0; index, crcs = index+1, crcs[SpanBlocks:] {
+		c.put(span{version: version, index: index, crcs: [SpanBlocks]uint32(crcs)})
 	}
-	hand := c.hands[i]
-	for c.sets[i][hand%spanWays].used {
-		c.sets[i][hand%spanWays].used = false
+}
+
+// put stores a span in place of one that was not used lately, unless it is there.
+func (c *Cache) put(s span) {
+	set, held := c.lock(s.version, s.index)
+	defer held.Unlock()
+	if c.find(set, s.version, s.index) != nil {
+		return
+	}
+	hand := c.hands[set]
+	for c.sets[set][hand%spanWays].used {
+		c.sets[set][hand%spanWays].used = false
 		hand++
 	}
-	c.sets[i][hand%spanWays] = span{segment: ref.Segment, crcs: *crcs, index: index, generation: ref.Generation, shard: ref.Shard}
-	c.hands[i] = (hand + 1) % spanWays
+	c.sets[set][hand%spanWays], c.hands[set] = s, (hand+1)%spanWays
 }
 
 // PutUnit stores the spans that lie wholly in one unit.
-func (c *Cache) PutUnit(ref frame.ShardRef, v *format.View) {
+func (c *Cache) PutUnit(version readcache.Version, v *format.View) {
 	var crcs [SpanBlocks]uint32
 	for index := (v.Offset + SpanBytes - 1) / SpanBytes; index < v.End()/SpanBytes; index++ {
 		CopyCRCs(crcs[:], index*SpanBytes, v)
-		c.Put(ref, uint32(index), &crcs)
+		c.Put(version, index*SpanBytes, crcs[:])
 	}
 }
 
@@ -106,25 +131,5 @@ func CopyCRCs(dst []uint32, from layout.ShardOffset, v *format.View) {
 	end := from + layout.ShardOffset(len(dst))*layout.BlockSize
 	for o := max(from, v.Offset); o < min(end, v.End()); o += layout.BlockSize {
 		dst[(o-from)/layout.BlockSize] = v.BlockCRC(int((o - v.Offset) / layout.BlockSize))
-	}
-}
-
-// Forget drops the checksums of a stripe that were cached while its record was
-// missing.
-func (c *Cache) Forget(ref frame.ShardRef, v *format.View) {
-	for at := v.Offset / SpanBytes; at*SpanBytes < v.End(); at++ {
-		c.forgetSpan(ref, uint32(at))
-	}
-}
-
-func (c *Cache) forgetSpan(ref frame.ShardRef, index uint32) {
-	i := c.set(ref, index)
-	lock := &c.locks[i%spanLocks]
-	lock.Lock()
-	defer lock.Unlock()
-	for w := range c.sets[i] {
-		if p := &c.sets[i][w]; p.is(ref, index) {
-			*p = span{}
-		}
 	}
 }

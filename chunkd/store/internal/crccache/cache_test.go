@@ -3,22 +3,22 @@ package crccache
 import (
 	"testing"
 
+	"strake/internal/layout"
 	"strake/proto/frame"
 )
 
-func TestAFullCacheKeepsWhatIsUsedAndTellsGenerationsApart(t *testing.T) {
-	c, ref := New(1), frame.ShardRef{Generation: 1} // a single set
-	var got [SpanBlocks]uint32
+func TestAFullCacheKeepsWhatIsUsedAndTellsVersionsApart(t *testing.T) {
+	c, first := New(1), frame.ReadRange{Length: layout.BlockSize} // a single set
 	for span := range uint32(3 * spanWays) {
-		c.Put(ref, span, &[SpanBlocks]uint32{span + 100})
-		if !c.Get(ref, 0, &got) || got[0] != 100 {
-			t.Fatalf("after span %d the span in use is gone or wrong: %d", span, got[0])
+		c.Put(1, layout.ShardOffset(span*SpanBytes), (&[SpanBlocks]uint32{span + 100})[:])
+		if got, ok := c.Append(nil, 1, first); !ok || got[0] != 100 {
+			t.Fatalf("after span %d the span in use is gone or wrong: %d", span, got)
 		}
 	}
-	if c.Get(ref, 1, &got) {
-		t.Error("an unused span was never evicted")
+	if got, ok := c.Append(nil, 1, frame.ReadRange{Length: 2 * SpanBytes}); ok || len(got) > 0 {
+		t.Errorf("got %d checksums, %v; want none: the second span is unused and should be evicted", len(got), ok)
 	}
-	if c.Get(frame.ShardRef{Generation: 2}, 0, &got) {
-		t.Error("another generation found the span")
+	if _, ok := c.Append(nil, 2, first); ok {
+		t.Error("another version found the span")
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"strake/internal/vfs"
 )
 
-// MaxOpen bounds the data files that stay open.
+// MaxOpen is the default number of data files that stay open.
 const MaxOpen = 512
 
 // Name names a data file.
@@ -55,7 +55,8 @@ func (f *File) Extend(length int64) error {
 	return f.Truncate(length)
 }
 
-// Cache keeps a bounded number of data files open.
+// Cache keeps a bounded number of data files open. Opening and closing a file may wait for the
+// device, so neither is done under its lock.
 type Cache struct {
 	fs    vfs.FS
 	most  int // files; those in use are never closed
@@ -71,7 +72,7 @@ func NewCache(fsys vfs.FS, most int) *Cache {
 	return h
 }
 
-// Acquire opens a data file, or shares the open one. release must follow.
+// Acquire opens a data file, or shares the open one. Release must follow.
 func (h *Cache) Acquire(name Name) (*File, error) {
 	if f := h.Share(name); f != nil {
 		return f, nil
@@ -80,17 +81,23 @@ func (h *Cache) Acquire(name Name) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	file.Sector() // opens the descriptor for direct I/O, so that sharing the file never waits
 	h.mu.Lock()
-	defer h.mu.Unlock()
-	if f := h.open[name]; f != nil { // another caller was faster
+	f := h.open[name]
+	if f != nil { // another caller was faster
 		h.retainLocked(f)
+		h.mu.Unlock()
 		return f, file.Close()
 	}
-	f := &File{File: file, name: name, refs: 1}
+	f = &File{File: file, name: name, refs: 1}
 	h.open[name] = f
+	surplus := h.trimLocked(h.most)
+	h.mu.Unlock()
+	closeAll(surplus)
 	return f, nil
 }
 
+// Share is Acquire for a file that is open; otherwise it returns nil.
 func (h *Cache) Share(name Name) *File {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -115,58 +122,74 @@ func (h *Cache) retainLocked(f *File) {
 	f.refs++
 }
 
-// Release gives a reference back and closes what is too much. The error of a
-// Close says nothing: what mattered was synced.
-func (h *Cache) Release(f *File) {
+// Release gives a reference back, and closes the files that are no longer wanted.
+func (h *Cache) Release(f *File) { closeAll(h.release(f)) }
+
+// ReleaseAsync is Release for a caller that must not wait for the device.
+func (h *Cache) ReleaseAsync(f *File) {
+	if surplus := h.release(f); len(surplus) > 0 {
+		go closeAll(surplus)
+	}
+}
+
+// release returns the files to close.
+func (h *Cache) release(f *File) []*File {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if f.refs--; f.refs > 0 {
-		return
+		return nil
 	}
 	if f.dead {
-		_ = f.Close()
-		return
+		return []*File{f}
 	}
 	f.link(&h.idle)
 	h.idles++
-	h.trimLocked(h.most)
+	return h.trimLocked(h.most)
+}
+
+// closeAll ignores errors: what mattered was synced.
+func closeAll(files []*File) {
+	for _, f := range files {
+		_ = f.Close()
+	}
 }
 
 // CloseIdle closes all idle files.
 func (h *Cache) CloseIdle() {
 	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.trimLocked(0)
+	idle := h.trimLocked(0)
+	h.mu.Unlock()
+	closeAll(idle)
 }
 
-// trimLocked closes idle files, oldest first, until at most so many files are open.
-func (h *Cache) trimLocked(most int) {
+// trimLocked drops idle files, oldest first, until at most so many files are open. It returns
+// them, to be closed.
+func (h *Cache) trimLocked(most int) (dropped []*File) {
 	for h.idles > 0 && len(h.open) > most {
 		oldest := h.idle.next
 		oldest.unlink()
 		h.idles--
 		delete(h.open, oldest.name)
-		_ = oldest.Close()
+		dropped = append(dropped, oldest)
 	}
+	return dropped
 }
 
 // Forget drops a removed file, which closes with its last user. It returns the number of
 // users.
 func (h *Cache) Forget(name Name) (users int) {
 	h.mu.Lock()
-	defer h.mu.Unlock()
 	f := h.open[name]
 	if f == nil {
+		h.mu.Unlock()
 		return 0
 	}
 	delete(h.open, name)
-	f.dead = true
-	if f.next != nil {
-		f.unlink()
-		h.idles--
-		_ = f.Close()
-	}
-	return f.refs
+	f.dead, users = true, f.refs
+	h.retainLocked(f)
+	h.mu.Unlock()
+	h.Release(f)
+	return users
 }
 
 // Close closes all files. None may be in use.

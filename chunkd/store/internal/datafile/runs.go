@@ -1,28 +1,25 @@
 package datafile
 
 import (
-	"math/bits"
-
 	"strake/chunkd/store/internal/device"
+	"strake/internal/layout"
 	"strake/internal/spare"
 	"strake/internal/vfs"
 )
 
-// directFrom is the size of a write, in bytes, from which it is cheaper to pass
-// the page cache by (docs/decisions.md).
-const directFrom = 64 << 10
-
-// RunWriter writes units to a data file, those that lie one after another in one call.
-// A parity shard of narrow stripes is one long run; in a data shard they leave
-// holes.
+// RunWriter writes small units to a data file, as many in each turn as the queue allows. Units that
+// lie one after another become one write: a parity shard of narrow stripes is one long run, while
+// in a data shard they leave holes.
+//
+// Even a single block is written directly. A dirty page beside another unit's direct write can make
+// the kernel fail the next sync.
 type RunWriter struct {
 	file  *File
 	queue device.Queue
-	bufs  *spare.List[[]byte] // in which long runs are put together
-	at    int64               // where the run begins
-	bytes int
-	units [][]byte
-	dirty int // bytes in the page cache that no sync covers
+	bufs  *spare.List[[]byte]
+	buf   []byte // the runs of the next turn, one after another; nil when there are none
+	room  int    // bytes that the next turn may still take
+	runs  []vfs.Extent
 }
 
 // NewRunWriter returns a writer for file that waits for queue and takes its buffers from bufs.
@@ -30,65 +27,48 @@ func NewRunWriter(file *File, queue device.Queue, bufs *spare.List[[]byte]) RunW
 	return RunWriter{file: file, queue: queue, bufs: bufs}
 }
 
-// Add takes the next unit, in ascending order; its bytes are looked at until the
-// flush.
-func (r *RunWriter) Add(off int64, unit []byte) error {
-	if off != r.at+int64(r.bytes) || r.bytes+len(unit) > device.MaxRun {
-		if err := r.Flush(); err != nil {
-			return err
+// Add takes the next unit, in ascending order.
+func (w *RunWriter) Add(off int64, unit []byte) error {
+	for len(unit) > 0 {
+		if w.room == 0 {
+			if err := w.Flush(); err != nil {
+				return err
+			}
+			w.begin()
 		}
-		r.at = off
-	}
-	if len(unit) > 0 {
-		r.bytes += len(unit)
-		r.units = append(r.units, unit)
+		n := min(len(unit), w.room)
+		w.buf = append(w.buf, unit[:n]...)
+		if last := len(w.runs) - 1; last >= 0 && w.runs[last].Off+int64(len(w.runs[last].Buf)) == off {
+			w.runs[last].Buf = w.buf[len(w.buf)-n-len(w.runs[last].Buf):]
+		} else {
+			w.runs = append(w.runs, vfs.Extent{Buf: w.buf[len(w.buf)-n:], Off: off})
+		}
+		off, unit, w.room = off+int64(n), unit[n:], w.room-n
 	}
 	return nil
 }
 
-// Flush writes what was added.
-func (r *RunWriter) Flush() (err error) {
-	switch {
-	case r.bytes == 0:
-	case r.bytes >= directFrom || r.bytes > r.queue.Piece():
-		buf, _ := r.bufs.Get()
-		if len(buf) < r.bytes {
-			buf = vfs.AlignedBytes(1 << bits.Len(uint(r.bytes-1)))
-		}
-		n := 0
-		for _, u := range r.units {
-			n += copy(buf[n:], u)
-		}
-		err = device.WriteInTurns(r.queue, r.file, buf[:n], r.at)
-		r.bufs.Put(buf)
-	default:
-		err = r.cached()
+// begin prepares the next turn.
+func (w *RunWriter) begin() {
+	w.room = min(max(w.queue.Piece()&^(layout.BlockSize-1), layout.BlockSize), device.MaxRun)
+	if w.buf, _ = w.bufs.Get(); cap(w.buf) < w.room {
+		w.buf = vfs.AlignedBytes(w.room)[:0]
 	}
-	clear(r.units)
-	r.units, r.bytes = r.units[:0], 0
-	return err
 }
 
-// cached writes a short run into the page cache, and syncs before that holds more
-// than a piece: else the sync at the end would be one long burst.
-func (r *RunWriter) cached() (err error) {
-	if r.dirty+r.bytes > r.queue.Piece() {
-		if err := r.Sync(); err != nil {
-			return err
-		}
+// Flush writes what was added.
+func (w *RunWriter) Flush() (err error) {
+	if w.buf == nil {
+		return nil
 	}
-	r.dirty += r.bytes
-	if len(r.units) == 1 {
-		_, err = r.file.WriteAt(r.units[0], r.at)
-	} else {
-		_, err = r.file.WritevAt(r.units, r.at)
-	}
+	w.queue.Turn(len(w.buf), func() { err = vfs.WriteScattered(w.file.File, w.runs) })
+	w.bufs.Put(w.buf[:0])
+	w.buf, w.room, w.runs = nil, 0, w.runs[:0]
 	return err
 }
 
 // Sync makes all that was flushed durable.
-func (r *RunWriter) Sync() (err error) {
-	r.queue.Turn(r.dirty, func() { err = r.file.Sync() })
-	r.dirty = 0
+func (w *RunWriter) Sync() (err error) {
+	w.queue.Turn(0, func() { err = w.file.Sync() })
 	return err
 }

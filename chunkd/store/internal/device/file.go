@@ -14,6 +14,15 @@ type file struct {
 	dirty atomic.Int64 // bytes written that no sync or write-back was asked for
 }
 
+// Unguarded returns the file behind a gate, for a caller that checks the latch and counts its
+// reads itself.
+func Unguarded(f vfs.File) vfs.File {
+	if guarded, ok := f.(*file); ok {
+		return guarded.File
+	}
+	return f
+}
+
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	if err := f.gate.dev.Err(); err != nil {
 		return 0, err
@@ -23,11 +32,11 @@ func (f *file) ReadAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-func (f *file) ReadDirect(p []byte, off int64) (int, error) {
-	if err := f.gate.dev.Err(); err != nil {
-		return 0, err
-	}
-	n, err := f.File.ReadDirect(p, off)
+func (f *file) ReadDirect(p []byte, off int64) (n int, err error) {
+	err = f.gate.query(func() (err error) { // the first direct transfer opens a descriptor
+		n, err = f.File.ReadDirect(p, off)
+		return err
+	})
 	f.gate.dev.Read.Add(uint64(n))
 	return n, err
 }
@@ -70,16 +79,30 @@ func (f *file) WritevAt(bufs [][]byte, off int64) (int, error) {
 	return n, err
 }
 
-func (f *file) WriteDirect(p []byte, off int64, durable bool) (int, error) {
+func (f *file) WriteDirect(p []byte, off int64, durable bool) (n int, err error) {
 	if sunk, err := f.gate.dropped(); sunk {
 		return 0, err
 	}
-	n, err := f.File.WriteDirect(p, off, durable)
+	err = f.gate.withFiles(func() (err error) {
+		n, err = f.File.WriteDirect(p, off, durable)
+		return err
+	})
 	f.gate.dev.Written[f.gate.kind].Add(uint64(n))
 	if durable {
 		err = f.gate.dev.synced(err)
 	}
 	return n, err
+}
+
+// WriteScattered is for vfs.WriteScattered.
+func (f *file) WriteScattered(extents []vfs.Extent) error {
+	if sunk, err := f.gate.dropped(); sunk {
+		return err
+	}
+	for _, e := range extents {
+		f.gate.dev.Written[f.gate.kind].Add(uint64(len(e.Buf)))
+	}
+	return f.gate.withFiles(func() error { return vfs.WriteScattered(f.File, extents) })
 }
 
 func (f *file) Sync() error {

@@ -46,9 +46,9 @@ func (t *Trial) Write(p []byte, off int64, durable bool) error {
 	return err
 }
 
-// Read reads p at off. What was written since it was read last comes from the device.
+// Read reads p at off, past the page cache where that can be.
 func (t *Trial) Read(p []byte, off int64) error {
-	_, err := t.file.ReadAt(p, off)
+	_, err := t.file.ReadDirect(p, off)
 	return err
 }
 

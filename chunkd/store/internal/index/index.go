@@ -38,18 +38,19 @@ const indexFormat = pebble.FormatValueSeparation
 
 const (
 	memTableBytes = 4 << 20
-	// indexCacheBytes leaves 8 MiB for blocks: Pebble counts its memtables against the cache,
-	// the one in use and the one that it keeps for the next.
-	indexCacheBytes = 8<<20 + 2*memTableBytes
+	// MemTablesBytes is the memtable in use and the one that Pebble keeps for the next. It counts
+	// them against its cache.
+	MemTablesBytes = 2 * memTableBytes
 	// indexSyncBytes is how much of a table is written at a time, in one turn.
 	indexSyncBytes = 64 << 10
 )
 
 // Config configures Open.
 type Config struct {
-	Engine    func(fsys vfs.FS, dir string) (Engine, error) // nil: Pebble
-	Logger    *slog.Logger
-	OpenFiles int // limit of open tables
+	Engine     func(fsys vfs.FS, dir string) (Engine, error) // nil: Pebble
+	Logger     *slog.Logger
+	OpenFiles  int   // limit of open tables
+	CacheBytes int64 // for blocks of tables
 }
 
 // Open opens the index in fsys. It creates one only if fresh is set.
@@ -67,7 +68,7 @@ func Open(fsys vfs.FS, dev *device.Device, o *Config, fresh bool) (*Index, error
 
 // openPebbles opens Pebble, a new one twice.
 func openPebbles(fsys vfs.FS, dev *device.Device, o *Config, fresh bool) (*pebble.DB, error) {
-	opts := indexOptions(fsys, dev, o.Logger)
+	opts := indexOptions(fsys, dev, o)
 	opts.MaxOpenFiles = o.OpenFiles
 	opts.ErrorIfNotExists = !fresh
 	defer func() {
@@ -122,13 +123,13 @@ func openPebble(opts *pebble.Options, dev *device.Device) (*pebble.DB, error) {
 	return db, err
 }
 
-func indexOptions(fsys vfs.FS, dev *device.Device, logger *slog.Logger) *pebble.Options {
+func indexOptions(fsys vfs.FS, dev *device.Device, o *Config) *pebble.Options {
 	return &pebble.Options{
 		FS:                    pebblefs.New(fsys, device.IndexDir),
-		Cache:                 pebble.NewCache(indexCacheBytes),
+		Cache:                 pebble.NewCache(o.CacheBytes + MemTablesBytes),
 		MemTableSize:          memTableBytes,
 		FormatMajorVersion:    indexFormat,
-		Logger:                pebbleLogger{dev, logger},
+		Logger:                pebbleLogger{dev, o.Logger},
 		L0CompactionThreshold: 4,
 		BytesPerSync:          indexSyncBytes,
 		// Pebble collects statistics in a goroutine that outlives an Open that fails,
@@ -263,6 +264,28 @@ func (x *Index) StripesOf(k layout.ShardKey, visit func(offset layout.ShardOffse
 		}
 		return visit(offset, seq, value)
 	})
+}
+
+// DoubtsOf visits the stripes that were durable in a shard and are damaged
+// beyond their record.
+func (x *Index) DoubtsOf(key layout.ShardKey, visit func(offset layout.ShardOffset, seq layout.Seq, unit uint32) error) error {
+	it, err := x.KeysOf(format.KindDoubt, key)
+	if err != nil {
+		return err
+	}
+	return Each(it, func(k, value []byte) error {
+		_, offset, seq, ok := format.DecodeStripeKey(k)
+		unit, err := format.DecodeDoubt(value)
+		if !ok || err != nil {
+			return errs.New(errs.Corrupt, "read index", "a damage record of shard %v is corrupt", key)
+		}
+		return visit(offset, seq, unit)
+	})
+}
+
+// Doubtful is the error for a stripe that DoubtsOf visits.
+func Doubtful(key layout.ShardKey, seq layout.Seq) error {
+	return errs.New(errs.Corrupt, "", "stripe %d of shard %v was durable here and is damaged", seq, key)
 }
 
 // pebbleLogger hands Pebble's words on.

@@ -22,7 +22,7 @@ func newIndex(t *testing.T) (*Index, *pebble.DB) {
 	dev := device.New()
 	fsys := dev.Guard(memfs.New(memfs.Options{}), device.IndexTraffic, nil)
 	ok(t, fsys.MkdirAll(device.IndexDir))
-	x, err := Open(fsys, dev, &Config{Logger: slog.New(slog.DiscardHandler), OpenFiles: 256}, true)
+	x, err := Open(fsys, dev, &Config{Logger: slog.New(slog.DiscardHandler), OpenFiles: 256, CacheBytes: 8 << 20}, true)
 	ok(t, err)
 	t.Cleanup(func() { ok(t, x.Close()) })
 	return x, x.Db.(PebbleEngine).Db

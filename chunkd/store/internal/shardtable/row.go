@@ -2,6 +2,7 @@ package shardtable
 
 import (
 	"strake/chunkd/format"
+	"strake/chunkd/readcache"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"
@@ -33,10 +34,11 @@ func (r *Row) Ref() frame.ShardRef {
 	return frame.ShardRef{ShardKey: r.Key(), Generation: r.Generation}
 }
 
-// Row is a shard at rest: 72 bytes without a pointer, so that 100,000 shards
+// Row is a shard at rest: 80 bytes without a pointer, so that 100,000 shards
 // cost a few MiB and the garbage collector nothing. With the map's 20 bytes an
 // entry it stays under 128 bytes a shard.
 type Row struct {
+	Version    readcache.Version // under which its blocks and checksums are cached; the Table sets it
 	Volume     layout.VolumeID
 	Epoch      layout.Epoch // that allocated it
 	Fence      layout.Epoch // refuse lower epochs; may be ahead of the disk

@@ -234,6 +234,18 @@ func (sh *Shard) Look(off layout.ShardOffset, n int) (drops uint64, covered bool
 	return sh.Drops, covered
 }
 
+// Filed reports whether the data file has every unit with bytes in a range.
+func (sh *Shard) Filed(off layout.ShardOffset, n int) bool {
+	sh.Mu.Lock()
+	defer sh.Mu.Unlock()
+	for i := sh.FirstAt(off); i < len(sh.Entries) && sh.Entries[i].Offset < off+layout.ShardOffset(n); i++ {
+		if e := &sh.Entries[i]; e.State == Logged || e.Record != nil {
+			return false
+		}
+	}
+	return true
+}
+
 // FirstAt finds the first entry that ends after off. Called with mu held.
 func (sh *Shard) FirstAt(off layout.ShardOffset) int {
 	return sort.Search(len(sh.Entries), func(i int) bool { return sh.Entries[i].End() > off })

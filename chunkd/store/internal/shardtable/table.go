@@ -5,6 +5,7 @@ import (
 	"maps"
 	"sync"
 
+	"strake/chunkd/readcache"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/planted"
@@ -22,15 +23,17 @@ type Table struct {
 	slots   map[layout.ShardKey]Slot
 	pages   []*[rowsPerPage]Row
 	free    []Slot
-	used    int             // slots ever given out
-	active  map[Slot]*Shard // with appends, or lately used
-	Charged int64           // sum of charge over all rows, and of what is being created
-	Stored  int64           // sum of stored over all rows, bytes
-	removed int64           // bytes by which stored ever fell
+	used    int               // slots ever given out
+	active  map[Slot]*Shard   // with appends, or lately used
+	Charged int64             // sum of charge over all rows, and of what is being created
+	Stored  int64             // sum of stored over all rows, bytes
+	removed int64             // bytes by which stored ever fell
+	version readcache.Version // the last one given out
 }
 
-func New() *Table {
-	return &Table{slots: map[layout.ShardKey]Slot{}, active: map[Slot]*Shard{}}
+// New returns an empty table whose shards get the versions that follow the given one.
+func New(versions readcache.Version) *Table {
+	return &Table{version: versions, slots: map[layout.ShardKey]Slot{}, active: map[Slot]*Shard{}}
 }
 
 func (t *Table) at(i Slot) *Row { return &t.pages[i/rowsPerPage][i%rowsPerPage] }
@@ -49,6 +52,8 @@ func (t *Table) Insert(r Row) {
 		i = Slot(t.used)
 		t.used++
 	}
+	t.version++
+	r.Version = t.version
 	*t.at(i) = r
 	t.slots[r.Key()] = i
 	t.Charged += r.Charge()
@@ -76,11 +81,22 @@ func (t *Table) Update(i Slot, change func(r *Row)) {
 	r := t.at(i)
 	was := int64(r.Stored) * layout.BlockSize
 	t.Charged -= r.Charge()
+	version := r.Version
 	change(r)
+	r.Version = version
 	now := int64(r.Stored) * layout.BlockSize
 	t.Charged += r.Charge()
 	t.Stored += now - was
 	t.removed += max(0, was-now)
+}
+
+// Renew gives a shard a new version, so that no read finds what was cached of it. Call it after
+// changing bytes or checksums that may have been read.
+func (t *Table) Renew(i Slot) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.version++
+	t.at(i).Version = t.version
 }
 
 // Row returns a copy.

@@ -11,7 +11,7 @@ import (
 )
 
 func TestAShardIsChargedItsLengthUntilItIsFinalized(t *testing.T) {
-	table, row := New(), Row{Segment: 1, Generation: 1, Length: 10, Stored: 3, State: format.ShardOpen}
+	table, row := New(0), Row{Segment: 1, Generation: 1, Length: 10, Stored: 3, State: format.ShardOpen}
 	table.Insert(row)
 	slot, _ := table.Lookup(row.Key())
 	for _, step := range []struct {

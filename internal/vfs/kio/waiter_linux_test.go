@@ -1,10 +1,10 @@
-package vfs
+package kio
 
 import "testing"
 
 // The write that was woken to reap may be one that the kernel then refuses.
 func TestWhoeverLeavesWithoutAReaperWakesAnother(t *testing.T) {
-	a := &async{}
+	a := &Waiter{}
 	a.once.Do(a.start)
 	refused, waiting := a.take(), a.take()
 	if waiting == nil {

@@ -1,0 +1,61 @@
+package sizing
+
+import (
+	"fmt"
+	"io/fs"
+	"path"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// The default queue depth stays within these bounds. The scheduler finds the best depth below it.
+const leastDepth, mostDepth = 64, 512
+
+// UsableMemory is what a server takes by default: an eighth of the machine's memory, or half the
+// limit of its control group if that is less. root is the machine's root directory.
+func UsableMemory(root fs.FS) int64 {
+	var usable int64
+	info, _ := fs.ReadFile(root, "proc/meminfo")
+	if _, err := fmt.Sscanf(string(info), "MemTotal: %d kB", &usable); err != nil {
+		return 0
+	}
+	usable = usable << 10 / 8
+	limits := []string{"sys/fs/cgroup/memory/memory.limit_in_bytes"} // version 1, as a container sees it
+	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
+	for line := range strings.Lines(string(groups)) {
+		if group, ok := strings.CutPrefix(strings.TrimSpace(line), "0::/"); ok {
+			for ; group != "" && group != "."; group = path.Dir(group) {
+				limits = append(limits, path.Join("sys/fs/cgroup", group, "memory.max"))
+			}
+			limits = append(limits, "sys/fs/cgroup/memory.max")
+		}
+	}
+	for _, name := range limits {
+		if limit, ok := readNumber(root, name); ok {
+			usable = min(usable, limit/2)
+		}
+	}
+	return usable
+}
+
+// QueueDepth is the default depth for the block device with the given number: what the kernel
+// queues for it.
+func QueueDepth(root fs.FS, device uint64) int {
+	dir := fmt.Sprintf("sys/dev/block/%d:%d", unix.Major(device), unix.Minor(device))
+	depth, ok := readNumber(root, dir+"/queue/nr_requests")
+	if target, err := fs.ReadLink(root, dir); !ok && err == nil { // a partition lies in its disk's directory
+		depth, _ = readNumber(root, path.Join(path.Dir(dir), target, "../queue/nr_requests"))
+	}
+	return int(min(max(depth, leastDepth), mostDepth))
+}
+
+func readNumber(root fs.FS, name string) (int64, bool) {
+	text, err := fs.ReadFile(root, name)
+	if err != nil {
+		return 0, false
+	}
+	n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
+	return n, err == nil
+}

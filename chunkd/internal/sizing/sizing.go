@@ -1,0 +1,78 @@
+package sizing
+
+import (
+	"cmp"
+
+	"strake/chunkd/store"
+	"strake/internal/errs"
+)
+
+const (
+	mib = 1 << 20
+	// heapFactor is what a byte on the Go heap costs, because the heap doubles between collections.
+	heapFactor = 2
+	// leastCache is the smallest default for a checksum or index cache.
+	leastCache = 8 * mib
+	// leastPayloads holds two of the longest payloads; mostPayloads is ample for one drive.
+	leastPayloads, mostPayloads = 32 * mib, 256 * mib
+	// leastDefault is the smallest default for Memory.
+	leastDefault = 512 * mib
+	// dataPerIndexByte is the data for which the index cache gets one byte: enough for the index
+	// blocks of the index's tables, though not for the stripe headers.
+	dataPerIndexByte = 16 << 10
+	// fileBytes is the heap that an open data file takes. A drive is expected to hold a file for
+	// every dataPerFile bytes.
+	fileBytes, dataPerFile = 1 << 10, 16 * mib
+	// fileDescriptors is what an open data file takes.
+	fileDescriptors = 2
+)
+
+// Settings are the operator's choices, in bytes. Zero stands for a default.
+type Settings struct {
+	Memory        int64
+	Payloads      int64
+	ReadCache     int64 // negative: none
+	ChecksumCache int64 // for each device
+	IndexCache    int64 // for each device
+}
+
+// Plan is how the memory is divided, in bytes.
+type Plan struct {
+	Memory    int64 // the whole
+	Payloads  int64
+	ReadCache int64
+	Devices   []Device
+}
+
+// Device is one device's part of a Plan.
+type Device struct {
+	ChecksumCache, IndexCache int64
+	OpenFiles                 int // descriptors that it has a use and the memory for
+}
+
+// Divide makes the plan for drives of the given capacities. usable is what the server may take by
+// default, see UsableMemory. Error: InvalidArgument if the parts exceed Settings.Memory.
+func Divide(s Settings, usable int64, capacities []int64) (Plan, error) {
+	p := Plan{Memory: cmp.Or(s.Memory, max(usable, leastDefault))}
+	drives := int64(len(capacities))
+	p.Payloads = cmp.Or(s.Payloads, max(leastPayloads, min(p.Memory/8, drives*mostPayloads)))
+	taken, share := heapFactor*p.Payloads, p.Memory/max(drives, 1)
+	for _, capacity := range capacities {
+		files := min(capacity/dataPerFile, share/64/fileBytes)
+		d := Device{
+			ChecksumCache: cmp.Or(s.ChecksumCache, max(leastCache, min(capacity/store.DataPerChecksumByte*5/4, share/4))),
+			IndexCache:    cmp.Or(s.IndexCache, max(leastCache, min(capacity/dataPerIndexByte, share/32))),
+			OpenFiles:     store.MostFiles + fileDescriptors*int(files),
+		}
+		taken += d.ChecksumCache + heapFactor*(d.IndexCache+files*fileBytes+store.BufferBytes)
+		p.Devices = append(p.Devices, d)
+	}
+	p.ReadCache = max(0, cmp.Or(s.ReadCache, p.Memory-taken))
+	if need := taken + p.ReadCache; s.Memory == 0 {
+		p.Memory = max(p.Memory, need)
+	} else if need > s.Memory {
+		return Plan{}, errs.New(errs.InvalidArgument, "divide memory", "the buffers and caches for %d devices need %d MiB, and the limit is %d MiB", drives, (need+mib-1)/mib, s.Memory/mib).
+			WithHint("raise --memory, or lower --read-cache, --checksum-cache or --index-cache")
+	}
+	return p, nil
+}

@@ -1,0 +1,216 @@
+package server
+
+import (
+	"cmp"
+	"sync"
+	"time"
+
+	"strake/chunkd/sched"
+	"strake/chunkd/store"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/vfs"
+	"strake/proto/frame"
+)
+
+const (
+	// maxParts bounds the parts of one read that are queued or at the device.
+	maxParts = 8
+	// fewParts is the bound while quanta are short or the device's queue is longer than
+	// longQueue. With a single part the device would idle between one and the next.
+	fewParts  = 2
+	longQueue = 256
+)
+
+// reading is the state of a Read, which has no goroutine of its own:
+//
+//  1. The connection's goroutine opens its source and copies what the cache has. If opening takes
+//     I/O, one of the device's lookup goroutines does this.
+//  2. The rest is cut into parts of at most a quantum. Each part waits for the scheduler as a
+//     ticket, and its turn submits it to the device's engine.
+//  3. The engine completes a part, which then goes on with the next quantum.
+//  4. When the last part is done, the connection's reads reply.
+type reading struct {
+	conn    *conn
+	source  store.Source
+	headers []byte // the reply's meta, if the request asked for stripe headers
+	pieces  []piece
+	owed    int64 // taken of the server's memory
+	limited bool  // pieces from the cache take turns too
+	parts   [maxParts]part
+	place   int // in conn.reads.active, and guarded by its lock
+
+	mu sync.Mutex // guards all below, and the times of the reply
+	// holds counts the parts in use, and whoever else works on the read. At zero it is finished.
+	holds     int
+	failure   error // the first; no part is begun after it
+	piece, at int   // where the next part begins
+	claimed   bool  // a part has been begun
+	running   int   // parts that have their turn
+	since     time.Time
+	state     sched.State // the latest
+}
+
+// begin starts anew, with one hold for the caller.
+func (g *reading) begin(c *conn) {
+	g.conn, g.holds, g.failure, g.piece, g.at, g.claimed = c, 1, nil, 0, 0, false
+}
+
+// part is one quantum of a read.
+type part struct {
+	r        *request
+	ticket   sched.Ticket
+	tickets  [1]*sched.Ticket // ticket as an argument list, which would otherwise be allocated
+	io       vfs.Read         // its Buf and Off say what the part covers
+	cached   bool             // Buf is filled already
+	one      [1]frame.ReadRange
+	blocking func() // readBlocking
+}
+
+// bind makes the part's callbacks once, so that a read allocates nothing.
+func (p *part) bind(r *request) {
+	p.r, p.ticket.Ready, p.io.Done, p.blocking = r, p.ready, p.completed, p.readBlocking
+	p.tickets[0] = &p.ticket
+}
+
+// claimParts begins the read's first parts, and appends their tickets for the caller to submit.
+func (r *request) claimParts(tickets []*sched.Ticket) []*sched.Ticket {
+	quantum, window := r.quantum(), maxParts
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if quantum < sched.Quantum || r.state.Load > longQueue {
+		window = fewParts
+	}
+	for i := 0; i < window && r.claim(&r.parts[i], quantum); i++ {
+		r.holds++
+		tickets = append(tickets, &r.parts[i].ticket)
+	}
+	return tickets
+}
+
+// quantum is the longest that a part may be now.
+func (r *request) quantum() int {
+	if r.read.Bytes() <= smallRead {
+		return sched.Quantum // not worth cutting
+	}
+	return r.dev.Sched.QuantumOf(r.Class)
+}
+
+// claim gives p the read's next quantum, and reports whether there is one. mu is held.
+func (r *request) claim(p *part, quantum int) bool {
+	for r.piece < len(r.pieces) && r.pieces[r.piece].cached && !r.limited {
+		r.piece++
+	}
+	if r.failure != nil || r.piece == len(r.pieces) {
+		return false
+	}
+	from := &r.pieces[r.piece]
+	n := min(quantum, len(from.bytes)-r.at)
+	p.io.Buf, p.io.Off, p.cached = from.bytes[r.at:][:n], int64(from.offset)+int64(r.at), from.cached
+	p.ticket.Tag = r.tag(false, n)
+	p.ticket.Tag.Part, r.claimed = r.claimed, true
+	if r.at += n; r.at == len(from.bytes) {
+		r.piece, r.at = r.piece+1, 0
+	}
+	return true
+}
+
+// ready is called by the scheduler when the part's turn has come, or never will.
+func (p *part) ready(err error) {
+	r := p.r
+	if err != nil {
+		p.io.Buf = nil
+		r.release(errs.Wrap(err, "%v", r.Kind))
+		return
+	}
+	r.mu.Lock()
+	if r.running++; r.running == 1 {
+		r.since = r.started()
+	}
+	r.mu.Unlock()
+	switch err, file := r.permitted(), r.source.File(); {
+	case err != nil || p.cached:
+		p.finish(err)
+	case file == nil:
+		go p.blocking()
+	default:
+		p.io.File = file
+		r.dev.submit(&p.io)
+	}
+}
+
+// completed is called by the device's engine.
+func (p *part) completed(n int, err error) { p.finish(p.r.source.Check(p.io.Buf, n, err)) }
+
+// readBlocking reads a part that is not simply in a data file.
+func (p *part) readBlocking() {
+	r, read := p.r, Store.Read
+	if r.upkeep() {
+		read = Store.ReadDirect
+	}
+	p.one[0] = frame.ReadRange{Offset: layout.ShardOffset(p.io.Off), Length: uint32(len(p.io.Buf))}
+	n, err := read(r.dev.Store, r.read.Shard, p.one[:], p.io.Buf)
+	if err == nil && n != len(p.io.Buf) {
+		err = errs.New(errs.Internal, "read "+r.read.Shard.String(), "%d bytes, want %d", n, len(p.io.Buf))
+	}
+	p.finish(err)
+}
+
+// finish ends the part's turn, and reuses the part for the read's next quantum.
+func (p *part) finish(err error) {
+	r := p.r
+	p.io.Buf, p.io.File = nil, nil
+	r.dev.Sched.Finish(p.tickets[:]...)
+	r.mu.Lock()
+	if r.running--; r.running == 0 {
+		r.ended(r.since)
+	}
+	r.state, r.failure = p.ticket.State, cmp.Or(r.failure, err)
+	more := r.piece < len(r.pieces)
+	r.mu.Unlock()
+	if more && p.next() {
+		r.dev.Sched.Submit(p.tickets[:]...)
+		return
+	}
+	r.release(nil)
+}
+
+func (p *part) next() bool {
+	quantum := p.r.quantum()
+	p.r.mu.Lock()
+	defer p.r.mu.Unlock()
+	return p.r.claim(p, quantum)
+}
+
+// hold keeps a read from finishing until release. It returns false if it has finished.
+func (r *request) hold() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.holds == 0 {
+		return false
+	}
+	r.holds++
+	return true
+}
+
+// release gives up a hold, with the holder's error. The caller must not use r afterwards.
+func (r *request) release(err error) {
+	r.mu.Lock()
+	r.holds--
+	r.failure = cmp.Or(r.failure, err)
+	finished := r.holds == 0
+	r.mu.Unlock()
+	if finished {
+		r.conn.reads.finished(r)
+	}
+}
+
+// withdraw takes the parts that wait for the scheduler out of its queue. If there are any, the read
+// fails with why. The caller has a hold.
+func (r *request) withdraw(why error) {
+	for i := range r.parts {
+		if p := &r.parts[i]; r.dev.Sched.Cancel(&p.ticket) {
+			p.ready(why)
+		}
+	}
+}

@@ -1,0 +1,137 @@
+package shardread
+
+import (
+	"cmp"
+	"sync/atomic"
+
+	"strake/chunkd/format"
+	"strake/chunkd/store/internal/datafile"
+	"strake/chunkd/store/internal/device"
+	"strake/chunkd/store/internal/shardtable"
+	"strake/internal/layout"
+	"strake/internal/vfs"
+	"strake/proto/frame"
+	"strake/proto/stripe"
+)
+
+// zeroCRC is the checksum of a block of zeros.
+const zeroCRC = 0x98f94189
+
+// Source is a shard that is open for one request. No method waits for the device, and all but
+// Close are safe for concurrent use. A Source may be reused after Close.
+type Source struct {
+	// CRCs has the checksum of each block of the request's ranges, if they were asked for. It
+	// stays valid after Close.
+	CRCs []uint32
+
+	reader *Reader
+	row    shardtable.Row
+	file   *datafile.File // nil: closed, or the data file does not have all the bytes
+	cached bool           // the read cache may be used
+}
+
+// CacheCounters count the bytes that were looked up in the read cache.
+type CacheCounters struct{ Hit, Missed atomic.Uint64 }
+
+// Open opens src, and may wait for the device.
+func (r *Reader) Open(src *Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) error {
+	sh, err := r.Pin(ref)
+	if err != nil {
+		return err
+	}
+	defer r.Unpin(sh)
+	src.CRCs = src.CRCs[:0]
+	filed := true
+	for _, g := range ranges {
+		if err := r.check(&sh.Row, g); err != nil {
+			return err
+		}
+		filed = filed && (sh.Active == nil || sh.Active.Filed(g.Offset, int(g.Length)))
+		if checksums {
+			if src.CRCs, err = r.rangeCRCs(&sh, g, src.CRCs); err != nil {
+				return err
+			}
+		}
+	}
+	if filed {
+		r.Files.Retain(sh.file)
+		src.reader, src.row, src.file, src.cached = r, sh.Row, sh.file, checksums
+	}
+	return nil
+}
+
+// TryOpen opens src if the data file is open and the checksums are cached. Checksums are cached
+// only for stripes in the index, so the data file has their bytes.
+func (r *Reader) TryOpen(src *Source, ref frame.ShardRef, ranges []frame.ReadRange, checksums bool) bool {
+	_, row, err := r.Table.Find(ref)
+	if cmp.Or(err, r.Device.Err()) != nil || row.Doubts || !checksums && row.State != format.ShardFinalized {
+		return false
+	}
+	src.CRCs = src.CRCs[:0]
+	for _, g := range ranges {
+		ok := row.CheckRange(g) == nil
+		if ok && checksums {
+			src.CRCs, ok = r.Checksums.Append(src.CRCs, row.Version, g)
+		}
+		if !ok {
+			return false
+		}
+	}
+	src.reader, src.row, src.cached = r, row, checksums
+	src.file = r.Files.Share(datafile.Name{Key: row.Key(), Generation: row.Generation})
+	return src.file != nil
+}
+
+// File returns the data file, to be read with direct I/O. It is nil if some of the request's bytes
+// are still in memory or in the append log; the caller then uses the store's Read.
+func (s *Source) File() vfs.File {
+	if s.file == nil {
+		return nil
+	}
+	return device.Unguarded(s.file.File)
+}
+
+// Check takes the result of a read of File into p. It zeroes what lies past the end of the file,
+// and returns the store's error for the read.
+func (s *Source) Check(p []byte, n int, err error) error {
+	s.reader.Device.Read.Add(uint64(n))
+	if err = cmp.Or(s.reader.Device.Err(), zeroPastEnd(p, n, err)); err != nil {
+		return device.WrapRead(err, "read shard %v", s.row.Key())
+	}
+	return nil
+}
+
+// Cached fills dst from the read cache, and reports whether all of it was there.
+func (s *Source) Cached(off layout.ShardOffset, dst []byte) bool {
+	if s.file == nil || !s.cached {
+		return false
+	}
+	if !s.reader.Cache.Get(s.row.Version, off, dst) {
+		s.reader.Counters.Missed.Add(uint64(len(dst)))
+		return false
+	}
+	s.reader.Counters.Hit.Add(uint64(len(dst)))
+	return true
+}
+
+// Offer presents bytes that were read from File to the read cache. first is the index in CRCs of
+// their first block. Only blocks that match their checksums are kept, so the cache preserves
+// neither a bad read nor a place that is yet to be written.
+func (s *Source) Offer(off layout.ShardOffset, data []byte, first int) {
+	if s.file == nil || !s.cached {
+		return
+	}
+	s.reader.Cache.Offer(s.row.Version, off, data, func(i int) bool {
+		got, want := stripe.BlockCRC(data[i*layout.BlockSize:][:layout.BlockSize]), s.CRCs[first+i]
+		hole := want == 0 && got == zeroCRC && s.row.State == format.ShardFinalized
+		return got == want || hole
+	})
+}
+
+// Close releases the data file.
+func (s *Source) Close() {
+	if s.file != nil {
+		s.reader.Files.ReleaseAsync(s.file)
+	}
+	s.reader, s.file = nil, nil
+}

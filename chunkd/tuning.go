@@ -1,0 +1,111 @@
+package chunkd
+
+import (
+	"cmp"
+	"os"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"strake/chunkd/internal/sizing"
+	"strake/chunkd/readcache"
+	"strake/chunkd/sched"
+	"strake/chunkd/store"
+	"strake/internal/errs"
+	"strake/internal/vfs"
+)
+
+// maxQueueDepth bounds Tuning.QueueDepth.
+const maxQueueDepth = 4096
+
+// Tuning fits a server to its machine and drives. Sizes are bytes. A zero field takes a default
+// that follows the machine's memory and the drives' capacity.
+type Tuning struct {
+	// Memory bounds all caches and buffers together.
+	Memory int64
+	// ReadCache is the part for hot data; negative: none. By default it is what the rest leaves,
+	// and serves only the devices whose reads bypass the page cache and are not emulated.
+	ReadCache int64
+	// ChecksumCache and IndexCache are the parts for each device.
+	ChecksumCache, IndexCache int64
+	// QueueDepth bounds the I/Os in flight at each device.
+	QueueDepth int
+	// Engine is the kernel interface for reads: auto (the default), io_uring, aio or threads.
+	Engine string
+}
+
+// checkTuning refuses what cannot work on any drive, before one is touched.
+func (c *Config) checkTuning() error {
+	t := c.Tuning
+	if min(t.Memory, t.ChecksumCache, t.IndexCache) < 0 {
+		return errs.New(errs.InvalidArgument, "start chunk server", "a memory size is negative").WithHint("use 0 for the default")
+	}
+	if t.QueueDepth < 0 || t.QueueDepth > maxQueueDepth {
+		return errs.New(errs.InvalidArgument, "start chunk server", "a queue depth of %d", t.QueueDepth).
+			WithHint("use 1 to %d, or 0 for the drive's own", maxQueueDepth)
+	}
+	_, err := c.plan(make([]int64, len(c.Devices)))
+	return err
+}
+
+func (c *Config) plan(capacities []int64) (sizing.Plan, error) {
+	t := c.Tuning
+	settings := sizing.Settings{Memory: t.Memory, Payloads: max(c.Limits.Memory, 0), ReadCache: t.ReadCache, ChecksumCache: t.ChecksumCache, IndexCache: t.IndexCache}
+	return sizing.Divide(settings, sizing.UsableMemory(os.DirFS("/")), capacities)
+}
+
+// survey finds a device's capacity and queue depth, and starts its engine.
+func (d *device) survey(cfg *Config) (err error) {
+	if u, err := d.fs.Usage(); err == nil { // else it gets the smallest caches
+		d.capacity = int64(u.Total)
+	}
+	d.depth = cfg.Tuning.QueueDepth
+	if st := (unix.Stat_t{}); d.depth == 0 && cfg.Emulate == "" && unix.Stat(d.dir, &st) == nil {
+		d.depth = sizing.QueueDepth(os.DirFS("/"), st.Dev)
+	}
+	d.depth = cmp.Or(d.depth, sched.DefaultWidth)
+	d.engine, err = vfs.NewEngine(vfs.EngineKind(strings.ToLower(strings.TrimSpace(cfg.Tuning.Engine))))
+	return err
+}
+
+// divideMemory gives the surveyed devices their caches.
+func (s *Server) divideMemory() error {
+	var capacities []int64
+	for _, d := range s.devices {
+		capacities = append(capacities, d.capacity)
+	}
+	plan, err := s.cfg.plan(capacities)
+	if err != nil {
+		return err
+	}
+	s.cfg.cache, s.cfg.Limits.Memory = readcache.New(plan.ReadCache), plan.Payloads
+	s.log.Info("memory divided", "memory", plan.Memory, "read_cache", plan.ReadCache, "payloads", plan.Payloads)
+	for i, d := range s.devices {
+		d.sizes = plan.Devices[i]
+		d.sizes.OpenFiles = min(d.sizes.OpenFiles, s.cfg.files.device)
+		s.log.Info("device sized", "path", d.dir, "engine", d.engine.Kind(), "queue_depth", d.depth,
+			"checksum_cache", d.sizes.ChecksumCache, "index_cache", d.sizes.IndexCache, "open_files", d.sizes.OpenFiles)
+	}
+	return nil
+}
+
+// storeOptions returns the options of a formatted device's store, without its scheduler.
+func (d *device) storeOptions(cfg *Config) store.Options {
+	opts := store.Options{Logger: cfg.Logger, Yield: cfg.yield, Registered: d.registered, ReserveBytes: cfg.ReserveBytes,
+		OpenFiles: d.sizes.OpenFiles, HeaderCacheBytes: d.sizes.ChecksumCache, IndexCacheBytes: d.sizes.IndexCache}
+	if cfg.Tuning.ReadCache > 0 || d.readsDirectly() {
+		opts.Cache = cfg.cache
+	}
+	return opts
+}
+
+// readsDirectly reports whether the device's reads go straight to a drive.
+func (d *device) readsDirectly() bool {
+	f, err := d.fs.OpenRead(lockFile)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, ok := vfs.DirectFd(f)
+	return ok
+}

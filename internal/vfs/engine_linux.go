@@ -1,0 +1,152 @@
+package vfs
+
+import (
+	"runtime"
+	"sync"
+	"syscall"
+
+	"strake/internal/errs"
+	"strake/internal/vfs/kio"
+)
+
+// EngineKind names the kernel interface of an Engine.
+type EngineKind string
+
+// The kinds of Engine. The empty kind is EngineAuto.
+const (
+	// EngineAuto is io_uring, or Linux AIO where that is refused, or else EngineThreads.
+	EngineAuto  EngineKind = "auto"
+	EngineUring EngineKind = "io_uring"
+	EngineAIO   EngineKind = "aio"
+	// EngineThreads is a blocking call for each read.
+	EngineThreads EngineKind = "threads"
+)
+
+const (
+	// maxQueues bounds an Engine's kernel queues. Each is served by one thread.
+	maxQueues = 8
+	// spillLoad is the number of reads in a queue from which the next queue is preferred.
+	spillLoad = 32
+)
+
+// Read is one ReadDirect for an Engine. The caller sets the exported fields, and leaves the Read
+// alone and its file open until Done. A Read may be reused.
+type Read struct {
+	File File
+	Buf  []byte
+	Off  int64
+	// Done gets what ReadDirect would return. It runs on another goroutine and must not block.
+	Done func(n int, err error)
+
+	op       kio.Op
+	blocking func() // block, bound once so that a read allocates nothing
+}
+
+// Engine does the direct reads of one device without a thread or goroutine for each. That holds for
+// files of OS. A read of any other file, such as one in memory or behind Fault, is a ReadDirect on
+// its own goroutine. An Engine needs no Close, and is safe for concurrent use.
+type Engine struct {
+	kind   EngineKind
+	queues []func() *kio.Queue // each is made on first use; nil if that fails
+}
+
+// NewEngine returns an Engine of a kind. It fails if the kernel refuses a kind other than EngineAuto.
+func NewEngine(kind EngineKind) (*Engine, error) {
+	switch kind {
+	case "", EngineAuto:
+		for _, kind := range []EngineKind{EngineUring, EngineAIO} {
+			if e, err := NewEngine(kind); err == nil {
+				return e, nil
+			}
+		}
+		return NewEngine(EngineThreads)
+	case EngineUring:
+		return newEngine(kind, kio.NewUring)
+	case EngineAIO:
+		return newEngine(kind, kio.NewAIO)
+	case EngineThreads:
+		return &Engine{kind: kind}, nil
+	}
+	return nil, errs.New(errs.InvalidArgument, "choose the I/O engine", "%q is unknown", kind).WithHint("use auto, io_uring, aio or threads")
+}
+
+func newEngine(kind EngineKind, newQueue func() (*kio.Queue, error)) (*Engine, error) {
+	first, err := newQueue()
+	if err != nil {
+		return nil, errs.New(errs.InvalidArgument, "start the "+string(kind)+" engine", "%v", err).
+			WithHint("use the engine `auto`, which falls back to what the kernel and the container's seccomp profile allow")
+	}
+	e := &Engine{kind: kind, queues: []func() *kio.Queue{func() *kio.Queue { return first }}}
+	for len(e.queues) < min(runtime.GOMAXPROCS(0)/2, maxQueues) {
+		e.queues = append(e.queues, sync.OnceValue(func() *kio.Queue {
+			q, _ := newQueue() // the first queue takes its share
+			return q
+		}))
+	}
+	return e, nil
+}
+
+// Kind is the kernel interface in use, never EngineAuto.
+func (e *Engine) Kind() EngineKind { return e.kind }
+
+// Submit starts reads as one batch. It never waits for a device.
+func (e *Engine) Submit(reads ...*Read) {
+	var room [64]*kio.Op
+	ops := room[:0]
+	for _, r := range reads {
+		if r.blocking == nil {
+			r.blocking, r.op.Done = r.block, r.completed
+		}
+		fd, ok := DirectFd(r.File)
+		if !ok || len(e.queues) == 0 || !alignedTo(r.Buf, r.Off, r.File.Sector()) {
+			go r.blocking()
+			continue
+		}
+		r.op.Fd, r.op.Buf, r.op.Off = fd, r.Buf, r.Off
+		ops = append(ops, &r.op)
+	}
+	if len(ops) > 0 {
+		e.pick().Submit(ops...)
+	}
+}
+
+// pick returns the first queue with little load, or else the least loaded. A light load thus
+// stays on one queue, where it forms the longest batches.
+func (e *Engine) pick() *kio.Queue {
+	best := e.queues[0]()
+	for _, next := range e.queues[1:] {
+		if best.Load() < spillLoad {
+			break
+		}
+		if q := next(); q != nil && q.Load() < best.Load() {
+			best = q
+		}
+	}
+	return best
+}
+
+// completed takes the kernel's result. Anything but a full read is rare, and is repeated as a
+// blocking call, which tells the end of the file from an error and a refusal from a failure.
+func (r *Read) completed(n int, errno syscall.Errno) {
+	r.op.Buf = nil
+	switch {
+	case errno == syscall.EIO: // the drive has already retried
+		r.Done(0, errno)
+	case n < len(r.Buf):
+		go r.blocking()
+	default:
+		r.Done(n, nil)
+	}
+}
+
+func (r *Read) block() { r.Done(r.File.ReadDirect(r.Buf, r.Off)) }
+
+// DirectFd returns the descriptor through which f does direct I/O, if it has one and nothing
+// between f and the kernel needs to see its reads. The first call for a file opens the descriptor,
+// and may block.
+func DirectFd(f File) (fd int, ok bool) {
+	if d, ok := f.(interface{ DirectFd() (int, bool) }); ok {
+		return d.DirectFd()
+	}
+	return 0, false
+}
