@@ -35,16 +35,17 @@ type Recoverer interface {
 
 // Config is what a chunk server runs with.
 type Config struct {
-	Cell             string   // metadata addresses, comma-separated
-	Listen           string   // address to listen on for data
-	Control          string   // control plane's; empty: the data plane's host, its port + 1000 (any port for port 0)
-	Advertise        string   // data address to advertise to clients; empty: the one listened on
-	AdvertiseControl string   // the same for the control plane
-	Domain           string   // failure domain, zone/rack/host, outermost first; empty: the host's name
-	Devices          []string // directories
-	Emulate          string   // a vfs.Shape's spec for each device; empty: none
-	FIFO             bool     // no quality of service: devices serve in the order of arrival
-	Calibrate        bool     // measure what each device can do, within a second, once it serves
+	Cell             string      // metadata addresses, comma-separated
+	Listen           string      // address to listen on for data
+	Control          string      // control plane's; empty: the data plane's host, its port + 1000 (any port for port 0)
+	Advertise        string      // data address to advertise to clients; empty: the one listened on
+	AdvertiseControl string      // the same for the control plane
+	Domain           string      // failure domain, zone/rack/host, outermost first; empty: the host's name
+	Devices          []string    // directories
+	Tier             layout.Tier // of all its devices
+	Emulate          string      // a vfs.Shape's spec for each device; empty: none
+	FIFO             bool        // no quality of service: devices serve in the order of arrival
+	Calibrate        bool        // measure what each device can do, within a second, once it serves
 
 	// AllowFormat has empty directories formatted even where the cell misses a device.
 	AllowFormat bool

@@ -141,7 +141,7 @@ func (s *Server) report() []*pb.Device {
 			state = "down"
 		}
 		list = append(list, &pb.Device{Id: uint64(super.Device), Uuid: super.UUID[:], TotalBytes: usage.Total, UsedBytes: usage.Stored,
-			ReservedBytes: usage.Reserved - min(usage.Reserved, usage.Stored), OtherBytes: usage.Other, Incarnation: uint64(super.Incarnation), Path: d.dir, State: state,
+			ReservedBytes: usage.Reserved - min(usage.Reserved, usage.Stored), OtherBytes: usage.Other, Incarnation: uint64(super.Incarnation), Path: d.dir, State: state, Tier: uint32(s.cfg.Tier),
 			FileSystem: d.condition.fileSystem.Load(), Fault: d.fault(state)})
 	}
 	return list

@@ -29,6 +29,7 @@ type (
 	Finding         = admin.Finding
 	Loss            = admin.Loss
 	MemberStatus    = admin.MemberStatus
+	MoveOptions     = admin.MoveOptions
 	Rate            = admin.Rate
 	RebalanceChange = admin.RebalanceChange
 	RebalanceInfo   = admin.RebalanceInfo
@@ -42,6 +43,7 @@ type (
 	ServerInfo      = admin.ServerInfo
 	SnapshotInfo    = admin.SnapshotInfo
 	VolumeFigures   = admin.VolumeFigures
+	TierStatus      = admin.TierStatus
 	VolumeInfo      = admin.VolumeInfo
 	VolumeOptions   = admin.VolumeOptions
 )

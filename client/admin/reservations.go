@@ -6,6 +6,7 @@ import (
 
 	"strake/client/internal/session"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/proto/pb"
 )
 
@@ -20,6 +21,7 @@ type Reservation struct {
 	TTL    time.Duration `json:"ttl_ns"`
 	Left   time.Duration `json:"left_ns"` // until it expires
 	Served Rate          `json:"served"`  // the tenant's current cell-wide rate in the class
+	Tier   string        `json:"tier"`    // whose capacity it is admitted against; "" is hot
 }
 
 // Admission reports whether a reservation fits, and why.
@@ -38,7 +40,8 @@ type Admission struct {
 
 // Capacity is the rate available for reservations, and the measurements behind it.
 type Capacity struct {
-	Total      Rate             `json:"total"` // excluding the largest server
+	Total      Rate             `json:"total"`         // of the hot tier, excluding its largest server
+	Warm       Rate             `json:"warm,omitzero"` // the same of the warm tier
 	Devices    []DeviceCapacity `json:"devices"`
 	Unmeasured int              `json:"unmeasured"`
 }
@@ -74,8 +77,12 @@ func (c *Client) Reserve(ctx context.Context, r Reservation, dry bool) (Admissio
 	if r.TTL < 0 {
 		return Admission{}, errs.New(errs.InvalidArgument, op, "invalid TTL %v, want a positive duration", r.TTL)
 	}
+	tier, err := layout.ParseTier(r.Tier)
+	if err != nil {
+		return Admission{}, errs.Wrap(err, "%s", op)
+	}
 	request := &pb.ReserveRequest{Command: c.session.NewCommand(), DryRun: dry,
-		Reservation: &pb.Reservation{Job: r.Job, Class: r.Class, Tenant: r.Tenant, Rate: rateToPB(r.Rate), TtlMs: uint64(r.TTL.Milliseconds())}}
+		Reservation: &pb.Reservation{Job: r.Job, Class: r.Class, Tenant: r.Tenant, Tier: uint32(tier), Rate: rateToPB(r.Rate), TtlMs: uint64(r.TTL.Milliseconds())}}
 	a, err := session.Call(ctx, c.session, op, pb.MetaClient.Reserve, request)
 	return Admission{Reservation: reservationOf(a.GetReservation()), Fits: a.GetFits(), Capacity: rateFromPB(a.GetCapacity()),
 		Reserved: rateFromPB(a.GetReserved()), Short: rateFromPB(a.GetShort()), Expected: time.Duration(a.GetExpectedMs()) * time.Millisecond,
@@ -108,10 +115,10 @@ func (c *Client) Reservations(ctx context.Context, job string) ([]Reservation, C
 	for _, p := range r.GetReservations() {
 		list = append(list, reservationOf(p))
 	}
-	return list, Capacity{Total: rateFromPB(r.GetCapacity()), Devices: capacitiesFromPB(r.GetDevices()), Unmeasured: int(r.GetUnmeasured())}, err
+	return list, Capacity{Total: rateFromPB(r.GetCapacity()), Warm: rateFromPB(r.GetWarmCapacity()), Devices: capacitiesFromPB(r.GetDevices()), Unmeasured: int(r.GetUnmeasured())}, err
 }
 
 func reservationOf(p *pb.Reservation) Reservation {
 	return Reservation{ID: p.GetId(), Job: p.GetJob(), Class: p.GetClass(), Tenant: p.GetTenant(), Rate: rateFromPB(p.GetRate()), TTL: time.Duration(p.GetTtlMs()) * time.Millisecond,
-		Left: time.Duration(p.GetLeftMs()) * time.Millisecond, Served: rateFromPB(p.GetServed())}
+		Left: time.Duration(p.GetLeftMs()) * time.Millisecond, Served: rateFromPB(p.GetServed()), Tier: layout.Tier(p.GetTier()).String()}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"strake/client/internal/session"
+	"strake/internal/layout"
 	"strake/proto/pb"
 )
 
@@ -23,9 +24,10 @@ type CellStatus struct {
 	TotalBytes       uint64         `json:"total_bytes"`
 	UsedBytes        uint64         `json:"used_bytes"`
 	ReservedBytes    uint64         `json:"reserved_bytes"`
-	OtherBytes       uint64         `json:"other_bytes"` // logs, indexes, other programs' files
-	Problems         []string       `json:"problems"`    // each makes the cell unhealthy; advice follows after a newline
-	Warnings         []string       `json:"warnings"`    // the same form; they do not affect Health
+	OtherBytes       uint64         `json:"other_bytes"`     // logs, indexes, other programs' files
+	Problems         []string       `json:"problems"`        // each makes the cell unhealthy; advice follows after a newline
+	Warnings         []string       `json:"warnings"`        // the same form; they do not affect Health
+	Tiers            []TierStatus   `json:"tiers,omitempty"` // empty while all devices are hot
 }
 
 // MemberStatus is one metadata server.
@@ -64,6 +66,7 @@ type DeviceInfo struct {
 	Note          string `json:"note,omitempty"` // anomalies: a running copy of it, why it is slow, what blocks its drain
 	// Capacity is its measured performance, or nil if it has not been measured.
 	Capacity *DeviceCapacity `json:"capacity,omitempty"`
+	Tier     string          `json:"tier"`
 }
 
 // Status returns the state of the cell.
@@ -76,7 +79,7 @@ func (c *Client) Status(ctx context.Context) (CellStatus, error) {
 		Cell: fmt.Sprintf("%016x", r.Cell), Health: "healthy", ServersUp: r.ServersUp, ServersDown: r.ServersDown,
 		Volumes: r.Volumes, Segments: r.Segments, SegmentsDegraded: r.SegmentsDegraded, SegmentsAtRisk: r.SegmentsAtRisk,
 		SegmentsLost: r.SegmentsLost, TotalBytes: r.TotalBytes, UsedBytes: r.UsedBytes, ReservedBytes: r.ReservedBytes, OtherBytes: r.OtherBytes,
-		Problems: append([]string{}, r.Problems...), Warnings: append([]string{}, r.Warnings...),
+		Problems: append([]string{}, r.Problems...), Warnings: append([]string{}, r.Warnings...), Tiers: tiersFromPB(r.Tiers),
 	}
 	for _, m := range r.Members {
 		s.Members = append(s.Members, MemberStatus{m.Address, m.Leader, m.Voter, m.Reachable, m.Lag})
@@ -102,7 +105,7 @@ func (c *Client) Servers(ctx context.Context) ([]ServerInfo, error) {
 			State: s.State, Drained: s.Drained, SilentMs: s.SilentMs, Version: s.Version}
 		for _, d := range s.Devices {
 			info.Devices = append(info.Devices, DeviceInfo{d.Id, uuidText(d.Uuid), d.Path, d.State,
-				d.TotalBytes, d.UsedBytes, d.ReservedBytes, d.OtherBytes, d.Incarnation, d.Note, capacityFromPB(d.Capacity)})
+				d.TotalBytes, d.UsedBytes, d.ReservedBytes, d.OtherBytes, d.Incarnation, d.Note, capacityFromPB(d.Capacity), layout.Tier(d.Tier).String()})
 		}
 		list = append(list, info)
 	}

@@ -25,6 +25,8 @@ type VolumeOptions struct {
 	// Overcommit allows a size beyond the cell's capacity. Volumes are thin: writes
 	// fail with ErrNoSpace once the cell is full.
 	Overcommit bool
+	// Tier is "hot" or "warm"; "" is hot.
+	Tier string
 }
 
 // VolumeInfo describes a volume.
@@ -58,6 +60,8 @@ type VolumeInfo struct {
 	Origin        string    `json:"origin,omitempty"`     // the volume@snapshot that it was cloned from and still depends on
 	FormerIDs     []uint64  `json:"former_ids,omitempty"` // its IDs before rollbacks, under which chunk servers store older data
 	Warnings      []string  `json:"warnings,omitempty"`   // risks to the new volume; set by CreateVolume only
+	Tier          string    `json:"tier"`
+	OffTierBytes  uint64    `json:"off_tier_bytes,omitempty"` // sealed data, with parity, that has yet to move to Tier; set only by Client.Volume and MoveVolume
 }
 
 // Loss records a data loss that an operator accepted during recovery.
@@ -87,7 +91,11 @@ func (c *Client) CreateVolume(ctx context.Context, name string, o VolumeOptions)
 	if o.Size < 0 {
 		return VolumeInfo{}, errs.New(errs.InvalidArgument, op, "size %d is negative", o.Size)
 	}
-	request := &pb.CreateVolumeRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Name: n.Volume,
+	tier, err := layout.ParseTier(o.Tier)
+	if err != nil {
+		return VolumeInfo{}, errs.Wrap(err, "%s", op)
+	}
+	request := &pb.CreateVolumeRequest{Command: c.session.NewCommand(), Tier: uint32(tier), Tenant: n.Tenant, Name: n.Volume,
 		SizeBytes: uint64(o.Size), Geometry: &pb.Geometry{K: uint32(o.K), M: uint32(o.M)}, Class: uint32(class), Overcommit: o.Overcommit}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.CreateVolume, request)
 	info := volumeInfo(r.GetVolume())
@@ -265,7 +273,7 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 		K: int(v.GetGeometry().GetK()), M: int(v.GetGeometry().GetM()), Class: session.VolumeClass(v),
 		State: v.State, Holder: v.Holder, Epoch: v.Epoch, Segments: v.Segments, Unsealed: v.Unsealed,
 		StoredBytes: v.StoredBytes, ReservedBytes: v.ReservedBytes, MapRoot: v.RootNumber, Undecided: v.Undecided, Blocked: v.Blocked,
-		Lost: v.Lost, LostHint: v.LostHint,
+		Lost: v.Lost, LostHint: v.LostHint, Tier: layout.Tier(v.Tier).String(), OffTierBytes: v.OffTierBytes,
 	}
 	for _, l := range v.Losses {
 		info.Losses = append(info.Losses, Loss{l.Epoch, l.Cut, l.By, time.Unix(int64(l.AtUnix), 0).UTC()})

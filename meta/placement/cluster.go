@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"slices"
 	"strings"
 
 	"strake/internal/layout"
@@ -20,6 +21,7 @@ type Device struct {
 	Busy            uint16 // load in thousandths, 0 to 1000
 	State           state.DeviceState
 	Up              bool // its server serves
+	Tier            layout.Tier
 }
 
 // takes tells whether the device may get shards at all: one that limps only where
@@ -81,7 +83,7 @@ func Of(view *state.View, up func(layout.ServerID) bool, figures func(layout.Dev
 		}
 		s := byID[d.Server]
 		out := Device{ID: d.ID, Server: d.Server, Domain: s.Domain, Total: d.Total, Used: d.Used, Reserved: d.Reserved,
-			State: d.State, Up: s.Up && up(s.ID)}
+			State: d.State, Tier: d.Tier, Up: s.Up && up(s.ID)}
 		if figures != nil {
 			if f, ok := figures(d.ID); ok {
 				out.Used, out.Reserved, out.Other, out.Busy = f.Used, f.Reserved, f.Other, f.Busy
@@ -89,6 +91,12 @@ func Of(view *state.View, up func(layout.ServerID) bool, figures func(layout.Dev
 		}
 		c.Devices = append(c.Devices, out)
 	}
+	return c
+}
+
+// In returns the part of the cluster that is in a tier.
+func (c Cluster) In(tier layout.Tier) Cluster {
+	c.Devices = slices.DeleteFunc(slices.Clone(c.Devices), func(d Device) bool { return d.Tier != tier })
 	return c
 }
 

@@ -14,6 +14,10 @@ type Substitution struct {
 	// AvoidServers and AvoidDevices don't get it, whatever follows.
 	AvoidServers []layout.ServerID
 	AvoidDevices []layout.DeviceID
+	// Tier is the only one whose devices get it.
+	Tier layout.Tier
+	// KeepReserve refuses a device on which it would take space that is kept for rebuilds.
+	KeepReserve bool
 	// Keep is where the shard is, when it only moves: the others stay apart from it
 	// at the widest level at which they are now. 0: it is lost.
 	Keep layout.DeviceID
@@ -28,11 +32,14 @@ type Substitution struct {
 // only where no other can. The error is Frozen or NoSpace.
 func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, error) {
 	usable := make([]int, 0, len(p.c.Devices))
-	full := 0
+	full, purpose := 0, layout.ForUpkeep
+	if req.KeepReserve {
+		purpose = layout.ForData
+	}
 	for i := range p.c.Devices {
 		switch d := &p.c.Devices[i]; {
-		case !d.takes() || slices.Contains(req.AvoidServers, d.Server) || slices.Contains(req.AvoidDevices, d.ID) || slices.Contains(req.Others, d.ID):
-		case d.free(layout.ForUpkeep) < uint64(req.Length):
+		case !d.takes() || d.Tier != req.Tier || slices.Contains(req.AvoidServers, d.Server) || slices.Contains(req.AvoidDevices, d.ID) || slices.Contains(req.Others, d.ID):
+		case d.free(purpose) < uint64(req.Length):
 			full++
 		default:
 			usable = append(usable, i)

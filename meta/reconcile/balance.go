@@ -55,6 +55,7 @@ func (p *Planner) Moving() (bytes uint64) {
 type Fill struct {
 	Device layout.DeviceID
 	Server layout.ServerID
+	Tier   layout.Tier
 	Total  uint64 // bytes, above 0
 	Holds  int64  // bytes stored, as if all moves under way were done
 }
@@ -69,7 +70,7 @@ func (p *Planner) Fills(view *state.View) (list []Fill) {
 		server, _ := view.Server(d.Server)
 		holds, known := p.balance.holds[d.ID]
 		if known && d.State == state.DeviceUp && server.Up && d.Total > 0 {
-			list = append(list, Fill{Device: d.ID, Server: d.Server, Total: d.Total, Holds: max(0, int64(holds)+p.balance.moving[d.ID])})
+			list = append(list, Fill{Device: d.ID, Server: d.Server, Tier: d.Tier, Total: d.Total, Holds: max(0, int64(holds)+p.balance.moving[d.ID])})
 		}
 	}
 	slices.SortStableFunc(list, func(a, b Fill) int { return cmp.Compare(b.share(), a.share()) })
@@ -83,8 +84,25 @@ type Balance struct {
 	Bytes  uint64 // that must move at least
 }
 
-// BalanceOf judges how even devices are, given the fullest first.
+// BalanceOf judges how even devices are, given the fullest first. Each tier is balanced by
+// itself; the spread and the mean are those of the least even one.
 func BalanceOf(fills []Fill) (b Balance) {
+	var bytes uint64
+	for _, tier := range layout.Tiers {
+		of := balanceOfTier(fillsIn(fills, tier))
+		if bytes += of.Bytes; tier == layout.Hot || of.Spread > b.Spread {
+			b = of
+		}
+	}
+	b.Bytes = bytes
+	return b
+}
+
+func fillsIn(fills []Fill, tier layout.Tier) []Fill {
+	return slices.DeleteFunc(slices.Clone(fills), func(f Fill) bool { return f.Tier != tier })
+}
+
+func balanceOfTier(fills []Fill) (b Balance) {
 	if len(fills) == 0 {
 		return b
 	}
@@ -123,19 +141,22 @@ func (pl *plan) rebalance() {
 	if len(fills) < 2 || pl.awaitsDevice() {
 		return
 	}
-	goal := BalanceOf(fills)
-	if goal.Spread <= BalanceGoal {
+	if BalanceOf(fills).Spread <= BalanceGoal {
 		if len(b.leaves) == 0 {
 			pl.add(EndRebalance{Began: began, Why: "devices are even"})
 		}
 		return
 	}
-	mover := &mover{builder: builder{pl: pl}, fills: fills, goal: goal, scan: pl.p.limits.Scan}
+	mover := &mover{builder: builder{pl: pl}, scan: pl.p.limits.Scan}
 	open := false
-	for _, from := range fills {
-		if from.share() > goal.Mean && !b.vain[from.Device] {
-			mover.empty(from)
-			open = open || !b.vain[from.Device]
+	for _, tier := range layout.Tiers {
+		own := fillsIn(fills, tier)
+		mover.goal = balanceOfTier(own)
+		for _, from := range own {
+			if mover.goal.Spread > BalanceGoal && from.share() > mover.goal.Mean && !b.vain[from.Device] {
+				mover.empty(from)
+				open = open || !b.vain[from.Device]
+			}
 		}
 	}
 	if !open && len(b.leaves) == 0 {
@@ -156,10 +177,9 @@ func (pl *plan) awaitsDevice() bool {
 // mover makes the moves of one plan.
 type mover struct {
 	builder
-	fills []Fill // by the plan's begin
-	goal  Balance
-	scan  int  // records that may be read yet
-	waits bool // a segment waits after a failed move
+	goal  Balance // of the tier whose devices are being emptied
+	scan  int     // records that may be read yet
+	waits bool    // a segment waits after a failed move
 }
 
 // empty hands out moves from a device, going on in its segments where the last
@@ -229,7 +249,7 @@ func (m *mover) target(s *state.Segment, t *Rebuild) (layout.DeviceID, bool) {
 		below -= BalanceGoal / 2 // this device is full enough to give, but only to those that lack much
 	}
 	req := m.substitution(s, t)
-	req.Keep = t.Old.Device
+	req.Keep, req.Tier = t.Old.Device, from.Tier
 	for _, f := range fills {
 		filled := f
 		filled.Holds += t.Bytes

@@ -188,3 +188,12 @@ func TestARebalanceWaitsForAServerThatIsAwayAMoment(t *testing.T) {
 		})
 	}
 }
+
+func TestARebalanceLeavesTheOtherTierAlone(t *testing.T) {
+	w := uneven(t, 4, 45)
+	w.must(state.RegisterServer{UUID: layout.UUID{5}, Devices: []state.DeviceReport{{UUID: layout.UUID{1, 5}, Total: 100_000_000, Incarnation: 1, Tier: layout.Warm}}})
+	w.must(state.Rebalance{ID: w.next(), On: true})
+	if moves, why := w.rounds(nil); moves == 0 || why != "devices are even" || !w.state.View().Empty(5) {
+		t.Errorf("%d moves, ended because %s; fills %+v", moves, why, w.planner.Fills(w.state.View()))
+	}
+}

@@ -35,6 +35,7 @@ type Planner struct {
 	losses   map[layout.VolumeID]Loss
 
 	spreading spreading
+	tiering   tiering
 
 	// Where the next plan goes on in each listing.
 	allocatedAfter   layout.SegmentID
@@ -157,6 +158,7 @@ func (p *Planner) Plan(view *state.View, now time.Duration) []Task {
 	pl.finalizes()
 	pl.rebuild()
 	pl.spread()
+	pl.moveToTiers()
 	pl.rebalance()
 	pl.frees()
 	pl.digests()

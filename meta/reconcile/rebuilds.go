@@ -220,15 +220,23 @@ func (b *builder) place(t *Rebuild, s *state.Segment, j *judgement) bool {
 }
 
 // elsewhere chooses another device. The draw follows from what it is for, so
-// that equal histories give equal plans; a failure draws anew.
+// that equal histories give equal plans; a failure draws anew. Redundancy comes before
+// the tier: if the volume's has no place, the other is used until it has.
 func (b *builder) elsewhere(t *Rebuild, s *state.Segment, failures int) (layout.DeviceID, bool) {
-	device, err := b.placerNow().Substitute(b.substitution(s, t), rand.NewPCG(uint64(t.Segment), uint64(t.Shard)<<32+uint64(failures)))
-	return device, err == nil
+	req := b.substitution(s, t)
+	for range layout.Tiers {
+		if device, err := b.placerNow().Substitute(req, rand.NewPCG(uint64(t.Segment), uint64(t.Shard)<<32+uint64(failures))); err == nil {
+			return device, true
+		}
+		req.Tier = (req.Tier + 1) % layout.Tier(len(layout.Tiers))
+	}
+	return 0, false
 }
 
 // substitution asks for another device for the task's shard.
 func (b *builder) substitution(s *state.Segment, t *Rebuild) placement.Substitution {
-	req := placement.Substitution{Length: s.Seal.Shards[s.Geometry.K].Length, AvoidDevices: []layout.DeviceID{t.Old.Device},
+	volume, _ := b.pl.view.Volume(s.Volume)
+	req := placement.Substitution{Tier: volume.Tier, Length: s.Seal.Shards[s.Geometry.K].Length, AvoidDevices: []layout.DeviceID{t.Old.Device},
 		Load: func(id layout.ServerID) int { return b.pl.p.targets[id] }}
 	single := len(b.pl.view.Servers()) == 1
 	for i, p := range s.Placements {

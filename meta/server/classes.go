@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/meta/internal/share"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
@@ -82,8 +83,13 @@ func (s *Server) ListReservations(ctx context.Context, r *pb.ListReservationsReq
 	if err != nil {
 		return nil, err
 	}
-	capacity, devices, unmeasured := s.leader.Shares.Capacity(view, s.leader.Alive.Up)
+	capacity, devices, unmeasured := s.leader.Shares.Capacity(view, layout.Hot, s.leader.Alive.Up)
 	reply := &pb.ListReservationsReply{Capacity: wire.RateOut(capacity), Devices: devices, Unmeasured: uint32(unmeasured)}
+	if view.Tiered() {
+		capacity, devices, unmeasured = s.leader.Shares.Capacity(view, layout.Warm, s.leader.Alive.Up)
+		reply.WarmCapacity, reply.Devices = wire.RateOut(capacity), append(reply.Devices, devices...)
+		reply.Unmeasured += uint32(unmeasured)
+	}
 	if job := r.GetJob(); job != "" {
 		one, err := view.Reservation(job)
 		if err != nil {

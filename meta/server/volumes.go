@@ -30,12 +30,16 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	tier, err := wire.TierIn(r.GetTier())
+	if err != nil {
+		return nil, err
+	}
 	if err := s.status.CheckNewVolume(r, geometry); err != nil {
 		return nil, err
 	}
 	result, err := s.store.Propose(ctx, state.CreateVolume{
 		ID: state.CommandID(r.GetCommand()), Tenant: r.GetTenant(), Name: r.GetName(), SizeBytes: r.GetSizeBytes(),
-		Geometry: geometry, Class: class, Overcommit: r.GetOvercommit(),
+		Geometry: geometry, Class: class, Tier: tier, Overcommit: r.GetOvercommit(),
 	})
 	if err != nil {
 		return nil, err

@@ -92,7 +92,7 @@ func (c SetClass) admit(t *machine, op string, had qos.Rate) error {
 	if capacity.IsZero() || want.Bytes <= had.Bytes && want.Ops <= had.Ops {
 		return nil
 	}
-	others := t.Reserved()
+	others := t.ReservedIn(layout.Hot)
 	others = qos.Rate{Bytes: others.Bytes - had.Bytes, Ops: others.Ops - had.Ops}
 	return admitted(op, want, capacity, others)
 }

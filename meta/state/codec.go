@@ -109,6 +109,7 @@ var kinds = [1 << 8]kind{
 	TypeFlattenVolume:    of[FlattenVolume](),
 	TypeAdoptShards:      of[AdoptShards](),
 	TypeMarkBadParity:    of[MarkBadParity](),
+	TypeMoveVolume:       of[MoveVolume](),
 	TypeUpdateTables:     of[UpdateTables](),
 	TypeEvictTag:         of[EvictTag](),
 	TypeCancelEviction:   of[CancelEviction](),

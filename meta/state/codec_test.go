@@ -28,7 +28,7 @@ func samples() []Command {
 		OpenSession{ID: 1, Owner: "me", Janitor: true},
 		CloseSession{ID: 1, Session: 2},
 		ExpireSession{ID: 1, Session: 2},
-		CreateVolume{ID: 1, Tenant: "t", Name: "v", SizeBytes: 4096, Geometry: g, Class: 3, Overcommit: true},
+		CreateVolume{ID: 1, Tenant: "t", Name: "v", SizeBytes: 4096, Geometry: g, Class: 3, Overcommit: true, Tier: layout.Warm},
 		ResizeVolume{ID: 1, Volume: ref, SizeBytes: 8192, Shrink: true, Session: 2, Epoch: 4, Overcommit: true},
 		RemoveVolume{ID: 1, Volume: ref, Now: true, AtUnix: 77},
 		UndeleteVolume{ID: 1, Volume: ref},
@@ -73,6 +73,7 @@ func samples() []Command {
 		EvictTag{Tag: 1, Epoch: 2, Archive: Eviction{URL: "s3://b/", Digest: bytes.Repeat([]byte{7}, DigestBytes)}},
 		CancelEviction{Tag: 1, Epoch: 2},
 		AdoptSnapshot{Snapshot: 1, Volume: "v", Name: "s", Stage: true},
+		MoveVolume{Volume: ref, Tier: layout.Warm, Overcommit: true},
 		UpdateTables{ID: 1, Seen: 2, Rows: []Row{{Key: []byte("t/k"), Value: []byte{3}}}, Needs: 9, Also: Encode(CloseSession{Session: 4})},
 	}
 }
@@ -92,8 +93,8 @@ func TestEveryCommandRoundTrips(t *testing.T) {
 		}
 		seen[want.Type()] = true
 	}
-	if len(seen) != int(TypeAdoptSnapshot) {
-		t.Errorf("%d types have samples, there are %d", len(seen), TypeAdoptSnapshot)
+	if len(seen) != int(TypeMoveVolume) {
+		t.Errorf("%d types have samples, there are %d", len(seen), TypeMoveVolume)
 	}
 }
 

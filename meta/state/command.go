@@ -58,6 +58,7 @@ const (
 	TypeEvictTag         Type = 49
 	TypeCancelEviction   Type = 50
 	TypeAdoptSnapshot    Type = 51
+	TypeMoveVolume       Type = 52
 )
 
 // Command is one of the command structs below, by value.
@@ -88,6 +89,7 @@ type DeviceReport struct {
 	Reserved    uint64             `cbor:"5,keyasint,omitempty"`
 	Incarnation layout.Incarnation `cbor:"6,keyasint"`
 	State       DeviceState        `cbor:"7,keyasint,omitempty"`
+	Tier        layout.Tier        `cbor:"8,keyasint,omitempty" since:"9"`
 }
 
 // RegisterServer is a chunk server's first call of each start. The same UUID
@@ -164,7 +166,8 @@ type CreateVolume struct {
 	Geometry  layout.Geometry `cbor:"5,keyasint"`
 	Class     layout.Class    `cbor:"6,keyasint,omitempty"`
 	// Overcommit allows a size beyond the cell's capacity.
-	Overcommit bool `cbor:"7,keyasint,omitempty" since:"8"`
+	Overcommit bool        `cbor:"7,keyasint,omitempty" since:"8"`
+	Tier       layout.Tier `cbor:"20,keyasint,omitempty" since:"9"`
 }
 
 // ResizeVolume changes a volume's size. Growing is allowed at any time;

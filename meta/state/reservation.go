@@ -86,7 +86,7 @@ func (c Reserve) repeats(t *catalog.Tables) (bool, error) {
 func (c Reserve) admit(t *machine, op string) error {
 	capacity, want := qos.Rate{Bytes: c.CapacityBytes, Ops: c.CapacityOps}, c.Reservation.Rate()
 	if c.Joint {
-		return admitted(op, want, capacity, t.Reserved())
+		return admitted(op, want, capacity, t.ReservedIn(c.Reservation.Tier))
 	}
 	sum := t.Reservations.Sum()
 	if want.Bytes > 0 && sum.Bytes+want.Bytes > capacity.Bytes || want.Ops > 0 && sum.Ops+want.Ops > capacity.Ops {

@@ -26,7 +26,7 @@ func (c RegisterServer) check() error {
 		if d.UUID == (layout.UUID{}) || seen[d.UUID] {
 			return bad("device uuid %v is zero or listed twice", d.UUID)
 		}
-		if d.Incarnation == 0 || len(d.Path) > MaxText || d.State > DeviceDead {
+		if d.Incarnation == 0 || len(d.Path) > MaxText || d.State > DeviceDead || !d.Tier.Valid() {
 			return bad("device %v: incarnation %d, path of %d bytes, state %d", d.UUID, d.Incarnation, len(d.Path), d.State)
 		}
 		seen[d.UUID] = true
@@ -111,7 +111,7 @@ func (t *machine) registerDevice(server layout.ServerID, report DeviceReport, r 
 		t.Last.Device++
 		d.ID = t.Last.Device
 	}
-	d.Server, d.Path, d.Incarnation = server, report.Path, report.Incarnation
+	d.Server, d.Path, d.Incarnation, d.Tier = server, report.Path, report.Incarnation, report.Tier
 	d.Total, d.Used, d.Reserved = report.Total, report.Used, report.Reserved
 	if state := catalog.Wished(&d, report.State); d.State != state {
 		r.emit(DeviceStateChanged{Device: d.ID, Old: d.State, New: state})

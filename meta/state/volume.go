@@ -1,6 +1,8 @@
 package state
 
 import (
+	"cmp"
+
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state/internal/catalog"
@@ -16,7 +18,7 @@ func (c CreateVolume) check() error {
 			return errs.As(err, errs.InvalidArgument, "create volume")
 		}
 	}
-	if err := catalog.CheckSize(op, c.SizeBytes); err != nil {
+	if err := cmp.Or(catalog.CheckSize(op, c.SizeBytes), catalog.CheckTier(op, c.Tier)); err != nil {
 		return err
 	}
 	g := c.Geometry
@@ -42,15 +44,15 @@ func (c CreateVolume) apply(t *machine, r *Result) error {
 	if err := t.CheckClass(op, c.Class); err != nil {
 		return err
 	}
-	g, err := t.GeometryFor(op, c.Geometry)
+	g, err := t.GeometryFor(op, c.Geometry, c.Tier)
 	if err != nil {
 		return err
 	}
-	if err := t.CheckCapacity(op, c.SizeBytes, g); err != nil && !c.Overcommit {
+	if err := t.CheckCapacity(op, c.SizeBytes, g, c.Tier); err != nil && !c.Overcommit {
 		return err
 	}
 	t.Last.Volume++
-	v := &Volume{ID: t.Last.Volume, Tenant: c.Tenant, Name: c.Name, SizeBytes: c.SizeBytes, Geometry: g, Class: c.Class, Closed: true}
+	v := &Volume{ID: t.Last.Volume, Tenant: c.Tenant, Name: c.Name, SizeBytes: c.SizeBytes, Geometry: g, Class: c.Class, Tier: c.Tier, Closed: true}
 	t.PutVolume(v)
 	r.Volume = v.ID
 	r.emit(VolumeCreated{Volume: v.ID})
@@ -81,7 +83,7 @@ func (c ResizeVolume) apply(t *machine, r *Result) error {
 		case c.Session != v.Holder:
 			return t.leaseHeld(op, v)
 		}
-	} else if err := t.CheckCapacity(op, c.SizeBytes, v.Geometry); err != nil && !c.Overcommit {
+	} else if err := t.CheckCapacity(op, c.SizeBytes, v.Geometry, v.Tier); err != nil && !c.Overcommit {
 		return err
 	}
 	old := v.SizeBytes

@@ -74,7 +74,7 @@ func (x SessionEvent_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SessionEvent_Kind.Descriptor instead.
 func (SessionEvent_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33, 0}
+	return file_meta_proto_rawDescGZIP(), []int{34, 0}
 }
 
 type RebalanceRequest_Change int32
@@ -123,7 +123,7 @@ func (x RebalanceRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RebalanceRequest_Change.Descriptor instead.
 func (RebalanceRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{119, 0}
+	return file_meta_proto_rawDescGZIP(), []int{120, 0}
 }
 
 type ChangeDevicesRequest_Change int32
@@ -175,7 +175,7 @@ func (x ChangeDevicesRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeDevicesRequest_Change.Descriptor instead.
 func (ChangeDevicesRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{122, 0}
+	return file_meta_proto_rawDescGZIP(), []int{123, 0}
 }
 
 type PeekRequest struct {
@@ -414,6 +414,98 @@ func (*StatusRequest) Descriptor() ([]byte, []int) {
 	return file_meta_proto_rawDescGZIP(), []int{2}
 }
 
+type TierStatus struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tier          uint32                 `protobuf:"varint,1,opt,name=tier,proto3" json:"tier,omitempty"`
+	Devices       uint32                 `protobuf:"varint,2,opt,name=devices,proto3" json:"devices,omitempty"`
+	Volumes       uint64                 `protobuf:"varint,3,opt,name=volumes,proto3" json:"volumes,omitempty"`
+	TotalBytes    uint64                 `protobuf:"varint,4,opt,name=total_bytes,json=totalBytes,proto3" json:"total_bytes,omitempty"`
+	UsedBytes     uint64                 `protobuf:"varint,5,opt,name=used_bytes,json=usedBytes,proto3" json:"used_bytes,omitempty"`
+	ReservedBytes uint64                 `protobuf:"varint,6,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"`
+	OtherBytes    uint64                 `protobuf:"varint,7,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TierStatus) Reset() {
+	*x = TierStatus{}
+	mi := &file_meta_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TierStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TierStatus) ProtoMessage() {}
+
+func (x *TierStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TierStatus.ProtoReflect.Descriptor instead.
+func (*TierStatus) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TierStatus) GetTier() uint32 {
+	if x != nil {
+		return x.Tier
+	}
+	return 0
+}
+
+func (x *TierStatus) GetDevices() uint32 {
+	if x != nil {
+		return x.Devices
+	}
+	return 0
+}
+
+func (x *TierStatus) GetVolumes() uint64 {
+	if x != nil {
+		return x.Volumes
+	}
+	return 0
+}
+
+func (x *TierStatus) GetTotalBytes() uint64 {
+	if x != nil {
+		return x.TotalBytes
+	}
+	return 0
+}
+
+func (x *TierStatus) GetUsedBytes() uint64 {
+	if x != nil {
+		return x.UsedBytes
+	}
+	return 0
+}
+
+func (x *TierStatus) GetReservedBytes() uint64 {
+	if x != nil {
+		return x.ReservedBytes
+	}
+	return 0
+}
+
+func (x *TierStatus) GetOtherBytes() uint64 {
+	if x != nil {
+		return x.OtherBytes
+	}
+	return 0
+}
+
 type StatusReply struct {
 	state                 protoimpl.MessageState `protogen:"open.v1"`
 	Cell                  uint64                 `protobuf:"varint,1,opt,name=cell,proto3" json:"cell,omitempty"`
@@ -434,13 +526,14 @@ type StatusReply struct {
 	AppliedIndex          uint64                 `protobuf:"varint,16,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
 	OtherBytes            uint64                 `protobuf:"varint,17,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"` // neither stored nor promised: logs, indexes, others' files
 	Warnings              []string               `protobuf:"bytes,18,rep,name=warnings,proto3" json:"warnings,omitempty"`                        // one sentence each; they do not make the cell unhealthy
+	Tiers                 []*TierStatus          `protobuf:"bytes,50,rep,name=tiers,proto3" json:"tiers,omitempty"`                              // empty while all devices are hot
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
 
 func (x *StatusReply) Reset() {
 	*x = StatusReply{}
-	mi := &file_meta_proto_msgTypes[3]
+	mi := &file_meta_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -452,7 +545,7 @@ func (x *StatusReply) String() string {
 func (*StatusReply) ProtoMessage() {}
 
 func (x *StatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[3]
+	mi := &file_meta_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -465,7 +558,7 @@ func (x *StatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusReply.ProtoReflect.Descriptor instead.
 func (*StatusReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{3}
+	return file_meta_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StatusReply) GetCell() uint64 {
@@ -594,6 +687,13 @@ func (x *StatusReply) GetWarnings() []string {
 	return nil
 }
 
+func (x *StatusReply) GetTiers() []*TierStatus {
+	if x != nil {
+		return x.Tiers
+	}
+	return nil
+}
+
 type Member struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Address       string                 `protobuf:"bytes,1,opt,name=address,proto3" json:"address,omitempty"`
@@ -607,7 +707,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_meta_proto_msgTypes[4]
+	mi := &file_meta_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -619,7 +719,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[4]
+	mi := &file_meta_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -632,7 +732,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{4}
+	return file_meta_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Member) GetAddress() string {
@@ -679,7 +779,7 @@ type AddMemberRequest struct {
 
 func (x *AddMemberRequest) Reset() {
 	*x = AddMemberRequest{}
-	mi := &file_meta_proto_msgTypes[5]
+	mi := &file_meta_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -691,7 +791,7 @@ func (x *AddMemberRequest) String() string {
 func (*AddMemberRequest) ProtoMessage() {}
 
 func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[5]
+	mi := &file_meta_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -704,7 +804,7 @@ func (x *AddMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberRequest.ProtoReflect.Descriptor instead.
 func (*AddMemberRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{5}
+	return file_meta_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *AddMemberRequest) GetAddress() string {
@@ -722,7 +822,7 @@ type AddMemberReply struct {
 
 func (x *AddMemberReply) Reset() {
 	*x = AddMemberReply{}
-	mi := &file_meta_proto_msgTypes[6]
+	mi := &file_meta_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -734,7 +834,7 @@ func (x *AddMemberReply) String() string {
 func (*AddMemberReply) ProtoMessage() {}
 
 func (x *AddMemberReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[6]
+	mi := &file_meta_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -747,7 +847,7 @@ func (x *AddMemberReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMemberReply.ProtoReflect.Descriptor instead.
 func (*AddMemberReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{6}
+	return file_meta_proto_rawDescGZIP(), []int{7}
 }
 
 type RemoveMemberRequest struct {
@@ -759,7 +859,7 @@ type RemoveMemberRequest struct {
 
 func (x *RemoveMemberRequest) Reset() {
 	*x = RemoveMemberRequest{}
-	mi := &file_meta_proto_msgTypes[7]
+	mi := &file_meta_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -771,7 +871,7 @@ func (x *RemoveMemberRequest) String() string {
 func (*RemoveMemberRequest) ProtoMessage() {}
 
 func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[7]
+	mi := &file_meta_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -784,7 +884,7 @@ func (x *RemoveMemberRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMemberRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{7}
+	return file_meta_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RemoveMemberRequest) GetAddress() string {
@@ -802,7 +902,7 @@ type RemoveMemberReply struct {
 
 func (x *RemoveMemberReply) Reset() {
 	*x = RemoveMemberReply{}
-	mi := &file_meta_proto_msgTypes[8]
+	mi := &file_meta_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -814,7 +914,7 @@ func (x *RemoveMemberReply) String() string {
 func (*RemoveMemberReply) ProtoMessage() {}
 
 func (x *RemoveMemberReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[8]
+	mi := &file_meta_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -827,7 +927,7 @@ func (x *RemoveMemberReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMemberReply.ProtoReflect.Descriptor instead.
 func (*RemoveMemberReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{8}
+	return file_meta_proto_rawDescGZIP(), []int{9}
 }
 
 type Device struct {
@@ -845,13 +945,14 @@ type Device struct {
 	Capacity      *DeviceCapacity        `protobuf:"bytes,11,opt,name=capacity,proto3" json:"capacity,omitempty"`                        // what it was measured to do; ListServers alone tells
 	FileSystem    *FileSystem            `protobuf:"bytes,12,opt,name=file_system,json=fileSystem,proto3" json:"file_system,omitempty"`  // in heartbeats; absent when unknown
 	Fault         string                 `protobuf:"bytes,13,opt,name=fault,proto3" json:"fault,omitempty"`                              // in heartbeats: why it is down or, while it is up, why it cannot create shards
+	Tier          uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`                               // 0 hot, 1 warm
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Device) Reset() {
 	*x = Device{}
-	mi := &file_meta_proto_msgTypes[9]
+	mi := &file_meta_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -863,7 +964,7 @@ func (x *Device) String() string {
 func (*Device) ProtoMessage() {}
 
 func (x *Device) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[9]
+	mi := &file_meta_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -876,7 +977,7 @@ func (x *Device) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Device.ProtoReflect.Descriptor instead.
 func (*Device) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{9}
+	return file_meta_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Device) GetId() uint64 {
@@ -970,6 +1071,13 @@ func (x *Device) GetFault() string {
 	return ""
 }
 
+func (x *Device) GetTier() uint32 {
+	if x != nil {
+		return x.Tier
+	}
+	return 0
+}
+
 // FileSystem is the file system that holds a device's directory.
 type FileSystem struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -983,7 +1091,7 @@ type FileSystem struct {
 
 func (x *FileSystem) Reset() {
 	*x = FileSystem{}
-	mi := &file_meta_proto_msgTypes[10]
+	mi := &file_meta_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1103,7 @@ func (x *FileSystem) String() string {
 func (*FileSystem) ProtoMessage() {}
 
 func (x *FileSystem) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[10]
+	mi := &file_meta_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1116,7 @@ func (x *FileSystem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FileSystem.ProtoReflect.Descriptor instead.
 func (*FileSystem) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{10}
+	return file_meta_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *FileSystem) GetId() string {
@@ -1051,7 +1159,7 @@ type UnusedDevice struct {
 
 func (x *UnusedDevice) Reset() {
 	*x = UnusedDevice{}
-	mi := &file_meta_proto_msgTypes[11]
+	mi := &file_meta_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1063,7 +1171,7 @@ func (x *UnusedDevice) String() string {
 func (*UnusedDevice) ProtoMessage() {}
 
 func (x *UnusedDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[11]
+	mi := &file_meta_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1076,7 +1184,7 @@ func (x *UnusedDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnusedDevice.ProtoReflect.Descriptor instead.
 func (*UnusedDevice) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{11}
+	return file_meta_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *UnusedDevice) GetPath() string {
@@ -1118,7 +1226,7 @@ type Server struct {
 
 func (x *Server) Reset() {
 	*x = Server{}
-	mi := &file_meta_proto_msgTypes[12]
+	mi := &file_meta_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1130,7 +1238,7 @@ func (x *Server) String() string {
 func (*Server) ProtoMessage() {}
 
 func (x *Server) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[12]
+	mi := &file_meta_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1143,7 +1251,7 @@ func (x *Server) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Server.ProtoReflect.Descriptor instead.
 func (*Server) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{12}
+	return file_meta_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Server) GetId() uint64 {
@@ -1229,7 +1337,7 @@ type CheckDevicesRequest struct {
 
 func (x *CheckDevicesRequest) Reset() {
 	*x = CheckDevicesRequest{}
-	mi := &file_meta_proto_msgTypes[13]
+	mi := &file_meta_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1241,7 +1349,7 @@ func (x *CheckDevicesRequest) String() string {
 func (*CheckDevicesRequest) ProtoMessage() {}
 
 func (x *CheckDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[13]
+	mi := &file_meta_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1254,7 +1362,7 @@ func (x *CheckDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckDevicesRequest.ProtoReflect.Descriptor instead.
 func (*CheckDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{13}
+	return file_meta_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CheckDevicesRequest) GetDataAddress() string {
@@ -1308,7 +1416,7 @@ type FoundDevice struct {
 
 func (x *FoundDevice) Reset() {
 	*x = FoundDevice{}
-	mi := &file_meta_proto_msgTypes[14]
+	mi := &file_meta_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1428,7 @@ func (x *FoundDevice) String() string {
 func (*FoundDevice) ProtoMessage() {}
 
 func (x *FoundDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[14]
+	mi := &file_meta_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1441,7 @@ func (x *FoundDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FoundDevice.ProtoReflect.Descriptor instead.
 func (*FoundDevice) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{14}
+	return file_meta_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *FoundDevice) GetPath() string {
@@ -1396,7 +1504,7 @@ type CheckDevicesReply struct {
 
 func (x *CheckDevicesReply) Reset() {
 	*x = CheckDevicesReply{}
-	mi := &file_meta_proto_msgTypes[15]
+	mi := &file_meta_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1516,7 @@ func (x *CheckDevicesReply) String() string {
 func (*CheckDevicesReply) ProtoMessage() {}
 
 func (x *CheckDevicesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[15]
+	mi := &file_meta_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1529,7 @@ func (x *CheckDevicesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckDevicesReply.ProtoReflect.Descriptor instead.
 func (*CheckDevicesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{15}
+	return file_meta_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *CheckDevicesReply) GetServerUuid() []byte {
@@ -1455,7 +1563,7 @@ type DeviceVerdict struct {
 
 func (x *DeviceVerdict) Reset() {
 	*x = DeviceVerdict{}
-	mi := &file_meta_proto_msgTypes[16]
+	mi := &file_meta_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1575,7 @@ func (x *DeviceVerdict) String() string {
 func (*DeviceVerdict) ProtoMessage() {}
 
 func (x *DeviceVerdict) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[16]
+	mi := &file_meta_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1588,7 @@ func (x *DeviceVerdict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceVerdict.ProtoReflect.Descriptor instead.
 func (*DeviceVerdict) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{16}
+	return file_meta_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeviceVerdict) GetRefusal() *ErrorDetail {
@@ -1513,7 +1621,7 @@ type RegisterServerRequest struct {
 
 func (x *RegisterServerRequest) Reset() {
 	*x = RegisterServerRequest{}
-	mi := &file_meta_proto_msgTypes[17]
+	mi := &file_meta_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +1633,7 @@ func (x *RegisterServerRequest) String() string {
 func (*RegisterServerRequest) ProtoMessage() {}
 
 func (x *RegisterServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[17]
+	mi := &file_meta_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +1646,7 @@ func (x *RegisterServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterServerRequest.ProtoReflect.Descriptor instead.
 func (*RegisterServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{17}
+	return file_meta_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RegisterServerRequest) GetCell() uint64 {
@@ -1608,7 +1716,7 @@ type RegisterServerReply struct {
 
 func (x *RegisterServerReply) Reset() {
 	*x = RegisterServerReply{}
-	mi := &file_meta_proto_msgTypes[18]
+	mi := &file_meta_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1620,7 +1728,7 @@ func (x *RegisterServerReply) String() string {
 func (*RegisterServerReply) ProtoMessage() {}
 
 func (x *RegisterServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[18]
+	mi := &file_meta_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1633,7 +1741,7 @@ func (x *RegisterServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RegisterServerReply.ProtoReflect.Descriptor instead.
 func (*RegisterServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{18}
+	return file_meta_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RegisterServerReply) GetCell() uint64 {
@@ -1674,7 +1782,7 @@ type HeartbeatRequest struct {
 
 func (x *HeartbeatRequest) Reset() {
 	*x = HeartbeatRequest{}
-	mi := &file_meta_proto_msgTypes[19]
+	mi := &file_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1794,7 @@ func (x *HeartbeatRequest) String() string {
 func (*HeartbeatRequest) ProtoMessage() {}
 
 func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[19]
+	mi := &file_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1807,7 @@ func (x *HeartbeatRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatRequest.ProtoReflect.Descriptor instead.
 func (*HeartbeatRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{19}
+	return file_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *HeartbeatRequest) GetServer() uint64 {
@@ -1779,7 +1887,7 @@ type DeviceLatency struct {
 
 func (x *DeviceLatency) Reset() {
 	*x = DeviceLatency{}
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +1899,7 @@ func (x *DeviceLatency) String() string {
 func (*DeviceLatency) ProtoMessage() {}
 
 func (x *DeviceLatency) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +1912,7 @@ func (x *DeviceLatency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceLatency.ProtoReflect.Descriptor instead.
 func (*DeviceLatency) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{20}
+	return file_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *DeviceLatency) GetDevice() uint64 {
@@ -1851,7 +1959,7 @@ type HeartbeatReply struct {
 
 func (x *HeartbeatReply) Reset() {
 	*x = HeartbeatReply{}
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1863,7 +1971,7 @@ func (x *HeartbeatReply) String() string {
 func (*HeartbeatReply) ProtoMessage() {}
 
 func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1876,7 +1984,7 @@ func (x *HeartbeatReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatReply.ProtoReflect.Descriptor instead.
 func (*HeartbeatReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{21}
+	return file_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *HeartbeatReply) GetIntervalMs() uint32 {
@@ -1947,7 +2055,7 @@ type RefusedDevice struct {
 
 func (x *RefusedDevice) Reset() {
 	*x = RefusedDevice{}
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1959,7 +2067,7 @@ func (x *RefusedDevice) String() string {
 func (*RefusedDevice) ProtoMessage() {}
 
 func (x *RefusedDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1972,7 +2080,7 @@ func (x *RefusedDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedDevice.ProtoReflect.Descriptor instead.
 func (*RefusedDevice) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{22}
+	return file_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RefusedDevice) GetDevice() uint64 {
@@ -2014,7 +2122,7 @@ type Rate struct {
 
 func (x *Rate) Reset() {
 	*x = Rate{}
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2026,7 +2134,7 @@ func (x *Rate) String() string {
 func (*Rate) ProtoMessage() {}
 
 func (x *Rate) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2039,7 +2147,7 @@ func (x *Rate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rate.ProtoReflect.Descriptor instead.
 func (*Rate) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{23}
+	return file_meta_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Rate) GetBytes() int64 {
@@ -2072,7 +2180,7 @@ type ClassDemand struct {
 
 func (x *ClassDemand) Reset() {
 	*x = ClassDemand{}
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2084,7 +2192,7 @@ func (x *ClassDemand) String() string {
 func (*ClassDemand) ProtoMessage() {}
 
 func (x *ClassDemand) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2097,7 +2205,7 @@ func (x *ClassDemand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassDemand.ProtoReflect.Descriptor instead.
 func (*ClassDemand) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{24}
+	return file_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ClassDemand) GetDevice() uint64 {
@@ -2150,7 +2258,7 @@ type ClassShare struct {
 
 func (x *ClassShare) Reset() {
 	*x = ClassShare{}
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2162,7 +2270,7 @@ func (x *ClassShare) String() string {
 func (*ClassShare) ProtoMessage() {}
 
 func (x *ClassShare) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2175,7 +2283,7 @@ func (x *ClassShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClassShare.ProtoReflect.Descriptor instead.
 func (*ClassShare) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25}
+	return file_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ClassShare) GetDevice() uint64 {
@@ -2226,7 +2334,7 @@ type DeviceCapacity struct {
 
 func (x *DeviceCapacity) Reset() {
 	*x = DeviceCapacity{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2346,7 @@ func (x *DeviceCapacity) String() string {
 func (*DeviceCapacity) ProtoMessage() {}
 
 func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2359,7 @@ func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCapacity.ProtoReflect.Descriptor instead.
 func (*DeviceCapacity) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DeviceCapacity) GetDevice() uint64 {
@@ -2300,7 +2408,7 @@ type QosClass struct {
 
 func (x *QosClass) Reset() {
 	*x = QosClass{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2312,7 +2420,7 @@ func (x *QosClass) String() string {
 func (*QosClass) ProtoMessage() {}
 
 func (x *QosClass) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2325,7 +2433,7 @@ func (x *QosClass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QosClass.ProtoReflect.Descriptor instead.
 func (*QosClass) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *QosClass) GetNumber() uint32 {
@@ -2406,7 +2514,7 @@ type ListServersRequest struct {
 
 func (x *ListServersRequest) Reset() {
 	*x = ListServersRequest{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2418,7 +2526,7 @@ func (x *ListServersRequest) String() string {
 func (*ListServersRequest) ProtoMessage() {}
 
 func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2431,7 +2539,7 @@ func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersRequest.ProtoReflect.Descriptor instead.
 func (*ListServersRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 type ListServersReply struct {
@@ -2443,7 +2551,7 @@ type ListServersReply struct {
 
 func (x *ListServersReply) Reset() {
 	*x = ListServersReply{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2455,7 +2563,7 @@ func (x *ListServersReply) String() string {
 func (*ListServersReply) ProtoMessage() {}
 
 func (x *ListServersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2468,7 +2576,7 @@ func (x *ListServersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersReply.ProtoReflect.Descriptor instead.
 func (*ListServersReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListServersReply) GetServers() []*Server {
@@ -2489,7 +2597,7 @@ type OpenSessionRequest struct {
 
 func (x *OpenSessionRequest) Reset() {
 	*x = OpenSessionRequest{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2501,7 +2609,7 @@ func (x *OpenSessionRequest) String() string {
 func (*OpenSessionRequest) ProtoMessage() {}
 
 func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2514,7 +2622,7 @@ func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionRequest.ProtoReflect.Descriptor instead.
 func (*OpenSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *OpenSessionRequest) GetCommand() uint64 {
@@ -2549,7 +2657,7 @@ type OpenSessionReply struct {
 
 func (x *OpenSessionReply) Reset() {
 	*x = OpenSessionReply{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2561,7 +2669,7 @@ func (x *OpenSessionReply) String() string {
 func (*OpenSessionReply) ProtoMessage() {}
 
 func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2574,7 +2682,7 @@ func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionReply.ProtoReflect.Descriptor instead.
 func (*OpenSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *OpenSessionReply) GetSession() uint64 {
@@ -2609,7 +2717,7 @@ type KeepSessionRequest struct {
 
 func (x *KeepSessionRequest) Reset() {
 	*x = KeepSessionRequest{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2621,7 +2729,7 @@ func (x *KeepSessionRequest) String() string {
 func (*KeepSessionRequest) ProtoMessage() {}
 
 func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2634,7 +2742,7 @@ func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionRequest.ProtoReflect.Descriptor instead.
 func (*KeepSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *KeepSessionRequest) GetSession() uint64 {
@@ -2672,7 +2780,7 @@ type SessionEvent struct {
 
 func (x *SessionEvent) Reset() {
 	*x = SessionEvent{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2684,7 +2792,7 @@ func (x *SessionEvent) String() string {
 func (*SessionEvent) ProtoMessage() {}
 
 func (x *SessionEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2697,7 +2805,7 @@ func (x *SessionEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvent.ProtoReflect.Descriptor instead.
 func (*SessionEvent) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SessionEvent) GetId() uint64 {
@@ -2753,7 +2861,7 @@ type KeepSessionReply struct {
 
 func (x *KeepSessionReply) Reset() {
 	*x = KeepSessionReply{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +2873,7 @@ func (x *KeepSessionReply) String() string {
 func (*KeepSessionReply) ProtoMessage() {}
 
 func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +2886,7 @@ func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionReply.ProtoReflect.Descriptor instead.
 func (*KeepSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *KeepSessionReply) GetEvents() []*SessionEvent {
@@ -2811,7 +2919,7 @@ type CloseSessionRequest struct {
 
 func (x *CloseSessionRequest) Reset() {
 	*x = CloseSessionRequest{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2931,7 @@ func (x *CloseSessionRequest) String() string {
 func (*CloseSessionRequest) ProtoMessage() {}
 
 func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +2944,7 @@ func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionRequest.ProtoReflect.Descriptor instead.
 func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CloseSessionRequest) GetSession() uint64 {
@@ -2854,7 +2962,7 @@ type CloseSessionReply struct {
 
 func (x *CloseSessionReply) Reset() {
 	*x = CloseSessionReply{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2866,7 +2974,7 @@ func (x *CloseSessionReply) String() string {
 func (*CloseSessionReply) ProtoMessage() {}
 
 func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2879,7 +2987,7 @@ func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionReply.ProtoReflect.Descriptor instead.
 func (*CloseSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 type Volume struct {
@@ -2921,13 +3029,15 @@ type Volume struct {
 	LostHint       string                 `protobuf:"bytes,36,opt,name=lost_hint,json=lostHint,proto3" json:"lost_hint,omitempty"`                     // what to do about them
 	LostSegments   []uint64               `protobuf:"varint,40,rep,packed,name=lost_segments,json=lostSegments,proto3" json:"lost_segments,omitempty"` // some of its own lost segments, for its cleaner; GetVolume alone tells
 	Evacuate       []uint64               `protobuf:"varint,41,rep,packed,name=evacuate,proto3" json:"evacuate,omitempty"`                             // of these, those that wait for no server
+	Tier           uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`
+	OffTierBytes   uint64                 `protobuf:"varint,51,opt,name=off_tier_bytes,json=offTierBytes,proto3" json:"off_tier_bytes,omitempty"` // sealed, with parity, that have yet to move to it; only from GetVolume by name and MoveVolume
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2939,7 +3049,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2952,7 +3062,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Volume) GetId() uint64 {
@@ -3214,6 +3324,20 @@ func (x *Volume) GetEvacuate() []uint64 {
 	return nil
 }
 
+func (x *Volume) GetTier() uint32 {
+	if x != nil {
+		return x.Tier
+	}
+	return 0
+}
+
+func (x *Volume) GetOffTierBytes() uint64 {
+	if x != nil {
+		return x.OffTierBytes
+	}
+	return 0
+}
+
 type Loss struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -3227,7 +3351,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3239,7 +3363,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3252,7 +3376,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Loss) GetEpoch() uint64 {
@@ -3299,13 +3423,14 @@ type CreateVolumeRequest struct {
 	Geometry      *Geometry              `protobuf:"bytes,5,opt,name=geometry,proto3" json:"geometry,omitempty"` // zero: the widest of 4+2, 2+2, 2+1, 1+1 that the cell holds
 	Class         uint32                 `protobuf:"varint,6,opt,name=class,proto3" json:"class,omitempty"`
 	Overcommit    bool                   `protobuf:"varint,7,opt,name=overcommit,proto3" json:"overcommit,omitempty"` // allow a size beyond the cell's capacity
+	Tier          uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3317,7 +3442,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3330,7 +3455,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CreateVolumeRequest) GetCommand() uint64 {
@@ -3382,6 +3507,13 @@ func (x *CreateVolumeRequest) GetOvercommit() bool {
 	return false
 }
 
+func (x *CreateVolumeRequest) GetTier() uint32 {
+	if x != nil {
+		return x.Tier
+	}
+	return 0
+}
+
 type CreateVolumeReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
@@ -3392,7 +3524,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3404,7 +3536,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3417,7 +3549,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CreateVolumeReply) GetVolume() *Volume {
@@ -3445,7 +3577,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3457,7 +3589,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3470,7 +3602,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetVolumeRequest) GetTenant() string {
@@ -3503,7 +3635,7 @@ type GetVolumeReply struct {
 
 func (x *GetVolumeReply) Reset() {
 	*x = GetVolumeReply{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3515,7 +3647,7 @@ func (x *GetVolumeReply) String() string {
 func (*GetVolumeReply) ProtoMessage() {}
 
 func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3528,7 +3660,7 @@ func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeReply.ProtoReflect.Descriptor instead.
 func (*GetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetVolumeReply) GetVolume() *Volume {
@@ -3550,7 +3682,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3562,7 +3694,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3575,7 +3707,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListVolumesRequest) GetTenant() string {
@@ -3616,7 +3748,7 @@ type ListVolumesReply struct {
 
 func (x *ListVolumesReply) Reset() {
 	*x = ListVolumesReply{}
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3628,7 +3760,7 @@ func (x *ListVolumesReply) String() string {
 func (*ListVolumesReply) ProtoMessage() {}
 
 func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3641,7 +3773,7 @@ func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesReply.ProtoReflect.Descriptor instead.
 func (*ListVolumesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44}
+	return file_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ListVolumesReply) GetVolumes() []*Volume {
@@ -3674,7 +3806,7 @@ type ResizeVolumeRequest struct {
 
 func (x *ResizeVolumeRequest) Reset() {
 	*x = ResizeVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3686,7 +3818,7 @@ func (x *ResizeVolumeRequest) String() string {
 func (*ResizeVolumeRequest) ProtoMessage() {}
 
 func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3699,7 +3831,7 @@ func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45}
+	return file_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ResizeVolumeRequest) GetCommand() uint64 {
@@ -3767,7 +3899,7 @@ type ResizeVolumeReply struct {
 
 func (x *ResizeVolumeReply) Reset() {
 	*x = ResizeVolumeReply{}
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3779,7 +3911,7 @@ func (x *ResizeVolumeReply) String() string {
 func (*ResizeVolumeReply) ProtoMessage() {}
 
 func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3792,7 +3924,7 @@ func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeReply.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46}
+	return file_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ResizeVolumeReply) GetVolume() *Volume {
@@ -3815,7 +3947,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3827,7 +3959,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3840,7 +3972,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47}
+	return file_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RemoveVolumeRequest) GetCommand() uint64 {
@@ -3886,7 +4018,7 @@ type RemoveVolumeReply struct {
 
 func (x *RemoveVolumeReply) Reset() {
 	*x = RemoveVolumeReply{}
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3898,7 +4030,7 @@ func (x *RemoveVolumeReply) String() string {
 func (*RemoveVolumeReply) ProtoMessage() {}
 
 func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3911,7 +4043,7 @@ func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeReply.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48}
+	return file_meta_proto_rawDescGZIP(), []int{49}
 }
 
 type UndeleteVolumeRequest struct {
@@ -3926,7 +4058,7 @@ type UndeleteVolumeRequest struct {
 
 func (x *UndeleteVolumeRequest) Reset() {
 	*x = UndeleteVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3938,7 +4070,7 @@ func (x *UndeleteVolumeRequest) String() string {
 func (*UndeleteVolumeRequest) ProtoMessage() {}
 
 func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3951,7 +4083,7 @@ func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{49}
+	return file_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *UndeleteVolumeRequest) GetCommand() uint64 {
@@ -3991,7 +4123,7 @@ type UndeleteVolumeReply struct {
 
 func (x *UndeleteVolumeReply) Reset() {
 	*x = UndeleteVolumeReply{}
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4003,7 +4135,7 @@ func (x *UndeleteVolumeReply) String() string {
 func (*UndeleteVolumeReply) ProtoMessage() {}
 
 func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4016,7 +4148,7 @@ func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeReply.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{50}
+	return file_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *UndeleteVolumeReply) GetVolume() *Volume {
@@ -4058,7 +4190,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4070,7 +4202,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4083,7 +4215,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{51}
+	return file_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Snapshot) GetId() uint64 {
@@ -4265,7 +4397,7 @@ type CreateSnapshotsRequest struct {
 
 func (x *CreateSnapshotsRequest) Reset() {
 	*x = CreateSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4277,7 +4409,7 @@ func (x *CreateSnapshotsRequest) String() string {
 func (*CreateSnapshotsRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4290,7 +4422,7 @@ func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52}
+	return file_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *CreateSnapshotsRequest) GetCommand() uint64 {
@@ -4323,7 +4455,7 @@ type CreateSnapshotsReply struct {
 
 func (x *CreateSnapshotsReply) Reset() {
 	*x = CreateSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4335,7 +4467,7 @@ func (x *CreateSnapshotsReply) String() string {
 func (*CreateSnapshotsReply) ProtoMessage() {}
 
 func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4348,7 +4480,7 @@ func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53}
+	return file_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CreateSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -4371,7 +4503,7 @@ type AnswerBarrierRequest struct {
 
 func (x *AnswerBarrierRequest) Reset() {
 	*x = AnswerBarrierRequest{}
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4383,7 +4515,7 @@ func (x *AnswerBarrierRequest) String() string {
 func (*AnswerBarrierRequest) ProtoMessage() {}
 
 func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4396,7 +4528,7 @@ func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierRequest.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{54}
+	return file_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *AnswerBarrierRequest) GetSession() uint64 {
@@ -4442,7 +4574,7 @@ type AnswerBarrierReply struct {
 
 func (x *AnswerBarrierReply) Reset() {
 	*x = AnswerBarrierReply{}
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4454,7 +4586,7 @@ func (x *AnswerBarrierReply) String() string {
 func (*AnswerBarrierReply) ProtoMessage() {}
 
 func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4467,7 +4599,7 @@ func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierReply.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{55}
+	return file_meta_proto_rawDescGZIP(), []int{56}
 }
 
 type ListSnapshotsRequest struct {
@@ -4483,7 +4615,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4495,7 +4627,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4508,7 +4640,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListSnapshotsRequest) GetTenant() string {
@@ -4557,7 +4689,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4569,7 +4701,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4582,7 +4714,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -4618,7 +4750,7 @@ type GetSnapshotRequest struct {
 
 func (x *GetSnapshotRequest) Reset() {
 	*x = GetSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4630,7 +4762,7 @@ func (x *GetSnapshotRequest) String() string {
 func (*GetSnapshotRequest) ProtoMessage() {}
 
 func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4643,7 +4775,7 @@ func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*GetSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GetSnapshotRequest) GetTenant() string {
@@ -4685,7 +4817,7 @@ type GetSnapshotReply struct {
 
 func (x *GetSnapshotReply) Reset() {
 	*x = GetSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4697,7 +4829,7 @@ func (x *GetSnapshotReply) String() string {
 func (*GetSnapshotReply) ProtoMessage() {}
 
 func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4710,7 +4842,7 @@ func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotReply.ProtoReflect.Descriptor instead.
 func (*GetSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *GetSnapshotReply) GetSnapshot() *Snapshot {
@@ -4739,7 +4871,7 @@ type RemoveSnapshotRequest struct {
 
 func (x *RemoveSnapshotRequest) Reset() {
 	*x = RemoveSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4751,7 +4883,7 @@ func (x *RemoveSnapshotRequest) String() string {
 func (*RemoveSnapshotRequest) ProtoMessage() {}
 
 func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4764,7 +4896,7 @@ func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RemoveSnapshotRequest) GetCommand() uint64 {
@@ -4803,7 +4935,7 @@ type RemoveSnapshotReply struct {
 
 func (x *RemoveSnapshotReply) Reset() {
 	*x = RemoveSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4815,7 +4947,7 @@ func (x *RemoveSnapshotReply) String() string {
 func (*RemoveSnapshotReply) ProtoMessage() {}
 
 func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4828,7 +4960,7 @@ func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotReply.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 type OpenSnapshotRequest struct {
@@ -4844,7 +4976,7 @@ type OpenSnapshotRequest struct {
 
 func (x *OpenSnapshotRequest) Reset() {
 	*x = OpenSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4856,7 +4988,7 @@ func (x *OpenSnapshotRequest) String() string {
 func (*OpenSnapshotRequest) ProtoMessage() {}
 
 func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4869,7 +5001,7 @@ func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *OpenSnapshotRequest) GetSession() uint64 {
@@ -4917,7 +5049,7 @@ type OpenSnapshotReply struct {
 
 func (x *OpenSnapshotReply) Reset() {
 	*x = OpenSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4929,7 +5061,7 @@ func (x *OpenSnapshotReply) String() string {
 func (*OpenSnapshotReply) ProtoMessage() {}
 
 func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4942,7 +5074,7 @@ func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotReply.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *OpenSnapshotReply) GetOpen() *OpenVolumeReply {
@@ -4969,7 +5101,7 @@ type CloseSnapshotRequest struct {
 
 func (x *CloseSnapshotRequest) Reset() {
 	*x = CloseSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4981,7 +5113,7 @@ func (x *CloseSnapshotRequest) String() string {
 func (*CloseSnapshotRequest) ProtoMessage() {}
 
 func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4994,7 +5126,7 @@ func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CloseSnapshotRequest) GetSession() uint64 {
@@ -5019,7 +5151,7 @@ type CloseSnapshotReply struct {
 
 func (x *CloseSnapshotReply) Reset() {
 	*x = CloseSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5031,7 +5163,7 @@ func (x *CloseSnapshotReply) String() string {
 func (*CloseSnapshotReply) ProtoMessage() {}
 
 func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5044,7 +5176,7 @@ func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotReply.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 type CloneVolumeRequest struct {
@@ -5061,7 +5193,7 @@ type CloneVolumeRequest struct {
 
 func (x *CloneVolumeRequest) Reset() {
 	*x = CloneVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5073,7 +5205,7 @@ func (x *CloneVolumeRequest) String() string {
 func (*CloneVolumeRequest) ProtoMessage() {}
 
 func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5086,7 +5218,7 @@ func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CloneVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *CloneVolumeRequest) GetCommand() uint64 {
@@ -5140,7 +5272,7 @@ type CloneVolumeReply struct {
 
 func (x *CloneVolumeReply) Reset() {
 	*x = CloneVolumeReply{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5152,7 +5284,7 @@ func (x *CloneVolumeReply) String() string {
 func (*CloneVolumeReply) ProtoMessage() {}
 
 func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5165,7 +5297,7 @@ func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeReply.ProtoReflect.Descriptor instead.
 func (*CloneVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *CloneVolumeReply) GetVolume() *Volume {
@@ -5187,7 +5319,7 @@ type RollbackVolumeRequest struct {
 
 func (x *RollbackVolumeRequest) Reset() {
 	*x = RollbackVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5199,7 +5331,7 @@ func (x *RollbackVolumeRequest) String() string {
 func (*RollbackVolumeRequest) ProtoMessage() {}
 
 func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5212,7 +5344,7 @@ func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *RollbackVolumeRequest) GetCommand() uint64 {
@@ -5253,7 +5385,7 @@ type RollbackVolumeReply struct {
 
 func (x *RollbackVolumeReply) Reset() {
 	*x = RollbackVolumeReply{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5265,7 +5397,7 @@ func (x *RollbackVolumeReply) String() string {
 func (*RollbackVolumeReply) ProtoMessage() {}
 
 func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5278,7 +5410,7 @@ func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeReply.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RollbackVolumeReply) GetVolume() *Volume {
@@ -5308,7 +5440,7 @@ type HoldTagRequest struct {
 
 func (x *HoldTagRequest) Reset() {
 	*x = HoldTagRequest{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5320,7 +5452,7 @@ func (x *HoldTagRequest) String() string {
 func (*HoldTagRequest) ProtoMessage() {}
 
 func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5333,7 +5465,7 @@ func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagRequest.ProtoReflect.Descriptor instead.
 func (*HoldTagRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *HoldTagRequest) GetTenant() string {
@@ -5380,7 +5512,7 @@ type HoldTagReply struct {
 
 func (x *HoldTagReply) Reset() {
 	*x = HoldTagReply{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5392,7 +5524,7 @@ func (x *HoldTagReply) String() string {
 func (*HoldTagReply) ProtoMessage() {}
 
 func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5405,7 +5537,7 @@ func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagReply.ProtoReflect.Descriptor instead.
 func (*HoldTagReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *HoldTagReply) GetSnapshot() *Snapshot {
@@ -5428,7 +5560,7 @@ type MarkTagReadyRequest struct {
 
 func (x *MarkTagReadyRequest) Reset() {
 	*x = MarkTagReadyRequest{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5440,7 +5572,7 @@ func (x *MarkTagReadyRequest) String() string {
 func (*MarkTagReadyRequest) ProtoMessage() {}
 
 func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5453,7 +5585,7 @@ func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyRequest.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *MarkTagReadyRequest) GetSnapshot() uint64 {
@@ -5499,7 +5631,7 @@ type MarkTagReadyReply struct {
 
 func (x *MarkTagReadyReply) Reset() {
 	*x = MarkTagReadyReply{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5511,7 +5643,7 @@ func (x *MarkTagReadyReply) String() string {
 func (*MarkTagReadyReply) ProtoMessage() {}
 
 func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5524,7 +5656,7 @@ func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyReply.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 type Placement struct {
@@ -5538,7 +5670,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5550,7 +5682,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5563,7 +5695,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Placement) GetDevice() uint64 {
@@ -5605,7 +5737,7 @@ type Segment struct {
 
 func (x *Segment) Reset() {
 	*x = Segment{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5617,7 +5749,7 @@ func (x *Segment) String() string {
 func (*Segment) ProtoMessage() {}
 
 func (x *Segment) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5630,7 +5762,7 @@ func (x *Segment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Segment.ProtoReflect.Descriptor instead.
 func (*Segment) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Segment) GetId() uint64 {
@@ -5716,7 +5848,7 @@ type ServerAddress struct {
 
 func (x *ServerAddress) Reset() {
 	*x = ServerAddress{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5728,7 +5860,7 @@ func (x *ServerAddress) String() string {
 func (*ServerAddress) ProtoMessage() {}
 
 func (x *ServerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5741,7 +5873,7 @@ func (x *ServerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerAddress.ProtoReflect.Descriptor instead.
 func (*ServerAddress) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ServerAddress) GetServer() uint64 {
@@ -5786,7 +5918,7 @@ type Root struct {
 
 func (x *Root) Reset() {
 	*x = Root{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5798,7 +5930,7 @@ func (x *Root) String() string {
 func (*Root) ProtoMessage() {}
 
 func (x *Root) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5811,7 +5943,7 @@ func (x *Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Root.ProtoReflect.Descriptor instead.
 func (*Root) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Root) GetNumber() uint64 {
@@ -5867,7 +5999,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5879,7 +6011,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5892,7 +6024,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Cut) GetBeforeEpoch() uint64 {
@@ -5920,7 +6052,7 @@ type OpenVolumeRequest struct {
 
 func (x *OpenVolumeRequest) Reset() {
 	*x = OpenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5932,7 +6064,7 @@ func (x *OpenVolumeRequest) String() string {
 func (*OpenVolumeRequest) ProtoMessage() {}
 
 func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5945,7 +6077,7 @@ func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*OpenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *OpenVolumeRequest) GetSession() uint64 {
@@ -5983,7 +6115,7 @@ type OpenVolumeReply struct {
 
 func (x *OpenVolumeReply) Reset() {
 	*x = OpenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5995,7 +6127,7 @@ func (x *OpenVolumeReply) String() string {
 func (*OpenVolumeReply) ProtoMessage() {}
 
 func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6008,7 +6140,7 @@ func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeReply.ProtoReflect.Descriptor instead.
 func (*OpenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *OpenVolumeReply) GetVolume() *Volume {
@@ -6066,7 +6198,7 @@ type Ancestor struct {
 
 func (x *Ancestor) Reset() {
 	*x = Ancestor{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6078,7 +6210,7 @@ func (x *Ancestor) String() string {
 func (*Ancestor) ProtoMessage() {}
 
 func (x *Ancestor) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6091,7 +6223,7 @@ func (x *Ancestor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
 func (*Ancestor) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Ancestor) GetVolume() uint64 {
@@ -6132,7 +6264,7 @@ type AcquireLeaseRequest struct {
 
 func (x *AcquireLeaseRequest) Reset() {
 	*x = AcquireLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6144,7 +6276,7 @@ func (x *AcquireLeaseRequest) String() string {
 func (*AcquireLeaseRequest) ProtoMessage() {}
 
 func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6157,7 +6289,7 @@ func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseRequest.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *AcquireLeaseRequest) GetCommand() uint64 {
@@ -6237,7 +6369,7 @@ type AcquireLeaseReply struct {
 
 func (x *AcquireLeaseReply) Reset() {
 	*x = AcquireLeaseReply{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6249,7 +6381,7 @@ func (x *AcquireLeaseReply) String() string {
 func (*AcquireLeaseReply) ProtoMessage() {}
 
 func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6262,7 +6394,7 @@ func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseReply.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *AcquireLeaseReply) GetEpoch() uint64 {
@@ -6321,7 +6453,7 @@ type ReleaseLeaseRequest struct {
 
 func (x *ReleaseLeaseRequest) Reset() {
 	*x = ReleaseLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6333,7 +6465,7 @@ func (x *ReleaseLeaseRequest) String() string {
 func (*ReleaseLeaseRequest) ProtoMessage() {}
 
 func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6346,7 +6478,7 @@ func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ReleaseLeaseRequest) GetCommand() uint64 {
@@ -6399,7 +6531,7 @@ type ReleaseLeaseReply struct {
 
 func (x *ReleaseLeaseReply) Reset() {
 	*x = ReleaseLeaseReply{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6411,7 +6543,7 @@ func (x *ReleaseLeaseReply) String() string {
 func (*ReleaseLeaseReply) ProtoMessage() {}
 
 func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6424,7 +6556,7 @@ func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseReply.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 type AllocateSegmentsRequest struct {
@@ -6446,7 +6578,7 @@ type AllocateSegmentsRequest struct {
 
 func (x *AllocateSegmentsRequest) Reset() {
 	*x = AllocateSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6458,7 +6590,7 @@ func (x *AllocateSegmentsRequest) String() string {
 func (*AllocateSegmentsRequest) ProtoMessage() {}
 
 func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6471,7 +6603,7 @@ func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *AllocateSegmentsRequest) GetCommand() uint64 {
@@ -6561,7 +6693,7 @@ type AllocateSegmentsReply struct {
 
 func (x *AllocateSegmentsReply) Reset() {
 	*x = AllocateSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6573,7 +6705,7 @@ func (x *AllocateSegmentsReply) String() string {
 func (*AllocateSegmentsReply) ProtoMessage() {}
 
 func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6586,7 +6718,7 @@ func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsReply.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AllocateSegmentsReply) GetSegments() []*Segment {
@@ -6615,7 +6747,7 @@ type SealSegmentsRequest struct {
 
 func (x *SealSegmentsRequest) Reset() {
 	*x = SealSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6627,7 +6759,7 @@ func (x *SealSegmentsRequest) String() string {
 func (*SealSegmentsRequest) ProtoMessage() {}
 
 func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6640,7 +6772,7 @@ func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*SealSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{88}
+	return file_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SealSegmentsRequest) GetCommand() uint64 {
@@ -6679,7 +6811,7 @@ type SealSegmentsReply struct {
 
 func (x *SealSegmentsReply) Reset() {
 	*x = SealSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6691,7 +6823,7 @@ func (x *SealSegmentsReply) String() string {
 func (*SealSegmentsReply) ProtoMessage() {}
 
 func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6704,7 +6836,7 @@ func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsReply.ProtoReflect.Descriptor instead.
 func (*SealSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{89}
+	return file_meta_proto_rawDescGZIP(), []int{90}
 }
 
 type CloseEpochRequest struct {
@@ -6723,7 +6855,7 @@ type CloseEpochRequest struct {
 
 func (x *CloseEpochRequest) Reset() {
 	*x = CloseEpochRequest{}
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6735,7 +6867,7 @@ func (x *CloseEpochRequest) String() string {
 func (*CloseEpochRequest) ProtoMessage() {}
 
 func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6748,7 +6880,7 @@ func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochRequest.ProtoReflect.Descriptor instead.
 func (*CloseEpochRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{90}
+	return file_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CloseEpochRequest) GetCommand() uint64 {
@@ -6815,7 +6947,7 @@ type CloseEpochReply struct {
 
 func (x *CloseEpochReply) Reset() {
 	*x = CloseEpochReply{}
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6827,7 +6959,7 @@ func (x *CloseEpochReply) String() string {
 func (*CloseEpochReply) ProtoMessage() {}
 
 func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6840,7 +6972,7 @@ func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochReply.ProtoReflect.Descriptor instead.
 func (*CloseEpochReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{91}
+	return file_meta_proto_rawDescGZIP(), []int{92}
 }
 
 type RecordRootRequest struct {
@@ -6860,7 +6992,7 @@ type RecordRootRequest struct {
 
 func (x *RecordRootRequest) Reset() {
 	*x = RecordRootRequest{}
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6872,7 +7004,7 @@ func (x *RecordRootRequest) String() string {
 func (*RecordRootRequest) ProtoMessage() {}
 
 func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6885,7 +7017,7 @@ func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootRequest.ProtoReflect.Descriptor instead.
 func (*RecordRootRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{92}
+	return file_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RecordRootRequest) GetCommand() uint64 {
@@ -6953,7 +7085,7 @@ type RecordRootReply struct {
 
 func (x *RecordRootReply) Reset() {
 	*x = RecordRootReply{}
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6965,7 +7097,7 @@ func (x *RecordRootReply) String() string {
 func (*RecordRootReply) ProtoMessage() {}
 
 func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6978,7 +7110,7 @@ func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootReply.ProtoReflect.Descriptor instead.
 func (*RecordRootReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{93}
+	return file_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RecordRootReply) GetRetired() []uint64 {
@@ -7000,7 +7132,7 @@ type RequestMoveRequest struct {
 
 func (x *RequestMoveRequest) Reset() {
 	*x = RequestMoveRequest{}
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7012,7 +7144,7 @@ func (x *RequestMoveRequest) String() string {
 func (*RequestMoveRequest) ProtoMessage() {}
 
 func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7025,7 +7157,7 @@ func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveRequest.ProtoReflect.Descriptor instead.
 func (*RequestMoveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{94}
+	return file_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *RequestMoveRequest) GetSession() uint64 {
@@ -7066,7 +7198,7 @@ type RequestMoveReply struct {
 
 func (x *RequestMoveReply) Reset() {
 	*x = RequestMoveReply{}
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7078,7 +7210,7 @@ func (x *RequestMoveReply) String() string {
 func (*RequestMoveReply) ProtoMessage() {}
 
 func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7091,7 +7223,7 @@ func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveReply.ProtoReflect.Descriptor instead.
 func (*RequestMoveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{95}
+	return file_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *RequestMoveReply) GetGranted() bool {
@@ -7117,7 +7249,7 @@ type GetSegmentsRequest struct {
 
 func (x *GetSegmentsRequest) Reset() {
 	*x = GetSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7129,7 +7261,7 @@ func (x *GetSegmentsRequest) String() string {
 func (*GetSegmentsRequest) ProtoMessage() {}
 
 func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7142,7 +7274,7 @@ func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*GetSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{96}
+	return file_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *GetSegmentsRequest) GetIds() []uint64 {
@@ -7162,7 +7294,7 @@ type GetSegmentsReply struct {
 
 func (x *GetSegmentsReply) Reset() {
 	*x = GetSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7174,7 +7306,7 @@ func (x *GetSegmentsReply) String() string {
 func (*GetSegmentsReply) ProtoMessage() {}
 
 func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7187,7 +7319,7 @@ func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsReply.ProtoReflect.Descriptor instead.
 func (*GetSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{97}
+	return file_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *GetSegmentsReply) GetSegments() []*Segment {
@@ -7215,7 +7347,7 @@ type ListSegmentsRequest struct {
 
 func (x *ListSegmentsRequest) Reset() {
 	*x = ListSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7227,7 +7359,7 @@ func (x *ListSegmentsRequest) String() string {
 func (*ListSegmentsRequest) ProtoMessage() {}
 
 func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7240,7 +7372,7 @@ func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{98}
+	return file_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ListSegmentsRequest) GetVolume() uint64 {
@@ -7275,7 +7407,7 @@ type ListSegmentsReply struct {
 
 func (x *ListSegmentsReply) Reset() {
 	*x = ListSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7287,7 +7419,7 @@ func (x *ListSegmentsReply) String() string {
 func (*ListSegmentsReply) ProtoMessage() {}
 
 func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7300,7 +7432,7 @@ func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsReply.ProtoReflect.Descriptor instead.
 func (*ListSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{99}
+	return file_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *ListSegmentsReply) GetSegments() []*Segment {
@@ -7336,7 +7468,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7348,7 +7480,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7361,7 +7493,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{100}
+	return file_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *ShardReport) GetShard() *ShardRef {
@@ -7406,7 +7538,7 @@ type DeviceReport struct {
 
 func (x *DeviceReport) Reset() {
 	*x = DeviceReport{}
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7418,7 +7550,7 @@ func (x *DeviceReport) String() string {
 func (*DeviceReport) ProtoMessage() {}
 
 func (x *DeviceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7431,7 +7563,7 @@ func (x *DeviceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceReport.ProtoReflect.Descriptor instead.
 func (*DeviceReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{101}
+	return file_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *DeviceReport) GetDevice() uint64 {
@@ -7473,7 +7605,7 @@ type ReportShardsRequest struct {
 
 func (x *ReportShardsRequest) Reset() {
 	*x = ReportShardsRequest{}
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7485,7 +7617,7 @@ func (x *ReportShardsRequest) String() string {
 func (*ReportShardsRequest) ProtoMessage() {}
 
 func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7498,7 +7630,7 @@ func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsRequest.ProtoReflect.Descriptor instead.
 func (*ReportShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{102}
+	return file_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ReportShardsRequest) GetSession() uint64 {
@@ -7530,7 +7662,7 @@ type ReportShardsReply struct {
 
 func (x *ReportShardsReply) Reset() {
 	*x = ReportShardsReply{}
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7542,7 +7674,7 @@ func (x *ReportShardsReply) String() string {
 func (*ReportShardsReply) ProtoMessage() {}
 
 func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7555,7 +7687,7 @@ func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsReply.ProtoReflect.Descriptor instead.
 func (*ReportShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{103}
+	return file_meta_proto_rawDescGZIP(), []int{104}
 }
 
 type CheckShardsRequest struct {
@@ -7571,7 +7703,7 @@ type CheckShardsRequest struct {
 
 func (x *CheckShardsRequest) Reset() {
 	*x = CheckShardsRequest{}
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7583,7 +7715,7 @@ func (x *CheckShardsRequest) String() string {
 func (*CheckShardsRequest) ProtoMessage() {}
 
 func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7596,7 +7728,7 @@ func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsRequest.ProtoReflect.Descriptor instead.
 func (*CheckShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{104}
+	return file_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *CheckShardsRequest) GetServer() uint64 {
@@ -7647,7 +7779,7 @@ type CheckShardsReply struct {
 
 func (x *CheckShardsReply) Reset() {
 	*x = CheckShardsReply{}
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7659,7 +7791,7 @@ func (x *CheckShardsReply) String() string {
 func (*CheckShardsReply) ProtoMessage() {}
 
 func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7672,7 +7804,7 @@ func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsReply.ProtoReflect.Descriptor instead.
 func (*CheckShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{105}
+	return file_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *CheckShardsReply) GetLeftovers() []*ShardRef {
@@ -7721,7 +7853,7 @@ type StrayShard struct {
 
 func (x *StrayShard) Reset() {
 	*x = StrayShard{}
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7733,7 +7865,7 @@ func (x *StrayShard) String() string {
 func (*StrayShard) ProtoMessage() {}
 
 func (x *StrayShard) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7746,7 +7878,7 @@ func (x *StrayShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrayShard.ProtoReflect.Descriptor instead.
 func (*StrayShard) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{106}
+	return file_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *StrayShard) GetShard() *ShardRef {
@@ -7773,7 +7905,7 @@ type OfferShardRequest struct {
 
 func (x *OfferShardRequest) Reset() {
 	*x = OfferShardRequest{}
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7785,7 +7917,7 @@ func (x *OfferShardRequest) String() string {
 func (*OfferShardRequest) ProtoMessage() {}
 
 func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7798,7 +7930,7 @@ func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardRequest.ProtoReflect.Descriptor instead.
 func (*OfferShardRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{107}
+	return file_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *OfferShardRequest) GetServer() uint64 {
@@ -7823,7 +7955,7 @@ type OfferShardReply struct {
 
 func (x *OfferShardReply) Reset() {
 	*x = OfferShardReply{}
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7835,7 +7967,7 @@ func (x *OfferShardReply) String() string {
 func (*OfferShardReply) ProtoMessage() {}
 
 func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7848,7 +7980,7 @@ func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardReply.ProtoReflect.Descriptor instead.
 func (*OfferShardReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{108}
+	return file_meta_proto_rawDescGZIP(), []int{109}
 }
 
 type ExplainVolumeRequest struct {
@@ -7861,7 +7993,7 @@ type ExplainVolumeRequest struct {
 
 func (x *ExplainVolumeRequest) Reset() {
 	*x = ExplainVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7873,7 +8005,7 @@ func (x *ExplainVolumeRequest) String() string {
 func (*ExplainVolumeRequest) ProtoMessage() {}
 
 func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7886,7 +8018,7 @@ func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{109}
+	return file_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *ExplainVolumeRequest) GetTenant() string {
@@ -7915,7 +8047,7 @@ type ExplainVolumeReply struct {
 
 func (x *ExplainVolumeReply) Reset() {
 	*x = ExplainVolumeReply{}
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7927,7 +8059,7 @@ func (x *ExplainVolumeReply) String() string {
 func (*ExplainVolumeReply) ProtoMessage() {}
 
 func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7940,7 +8072,7 @@ func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeReply.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{110}
+	return file_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *ExplainVolumeReply) GetVolume() *Volume {
@@ -7983,7 +8115,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7995,7 +8127,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8008,7 +8140,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{111}
+	return file_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *Finding) GetBad() bool {
@@ -8051,7 +8183,7 @@ type Blocked struct {
 
 func (x *Blocked) Reset() {
 	*x = Blocked{}
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8063,7 +8195,7 @@ func (x *Blocked) String() string {
 func (*Blocked) ProtoMessage() {}
 
 func (x *Blocked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8076,7 +8208,7 @@ func (x *Blocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
 func (*Blocked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{112}
+	return file_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *Blocked) GetServer() uint64 {
@@ -8121,7 +8253,7 @@ type ReportBlockedRequest struct {
 
 func (x *ReportBlockedRequest) Reset() {
 	*x = ReportBlockedRequest{}
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8133,7 +8265,7 @@ func (x *ReportBlockedRequest) String() string {
 func (*ReportBlockedRequest) ProtoMessage() {}
 
 func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8146,7 +8278,7 @@ func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedRequest.ProtoReflect.Descriptor instead.
 func (*ReportBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{113}
+	return file_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ReportBlockedRequest) GetSession() uint64 {
@@ -8199,7 +8331,7 @@ type ReportBlockedReply struct {
 
 func (x *ReportBlockedReply) Reset() {
 	*x = ReportBlockedReply{}
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8211,7 +8343,7 @@ func (x *ReportBlockedReply) String() string {
 func (*ReportBlockedReply) ProtoMessage() {}
 
 func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8224,7 +8356,7 @@ func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedReply.ProtoReflect.Descriptor instead.
 func (*ReportBlockedReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{114}
+	return file_meta_proto_rawDescGZIP(), []int{115}
 }
 
 type BackupRequest struct {
@@ -8235,7 +8367,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8247,7 +8379,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8260,7 +8392,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{115}
+	return file_meta_proto_rawDescGZIP(), []int{116}
 }
 
 type BackupPart struct {
@@ -8272,7 +8404,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8284,7 +8416,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8297,7 +8429,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{116}
+	return file_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -8315,7 +8447,7 @@ type RebuildStatusRequest struct {
 
 func (x *RebuildStatusRequest) Reset() {
 	*x = RebuildStatusRequest{}
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8327,7 +8459,7 @@ func (x *RebuildStatusRequest) String() string {
 func (*RebuildStatusRequest) ProtoMessage() {}
 
 func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8340,7 +8472,7 @@ func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebuildStatusRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{117}
+	return file_meta_proto_rawDescGZIP(), []int{118}
 }
 
 type RebuildStatusReply struct {
@@ -8369,7 +8501,7 @@ type RebuildStatusReply struct {
 
 func (x *RebuildStatusReply) Reset() {
 	*x = RebuildStatusReply{}
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8381,7 +8513,7 @@ func (x *RebuildStatusReply) String() string {
 func (*RebuildStatusReply) ProtoMessage() {}
 
 func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8394,7 +8526,7 @@ func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusReply.ProtoReflect.Descriptor instead.
 func (*RebuildStatusReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{118}
+	return file_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *RebuildStatusReply) GetLostShards() uint64 {
@@ -8533,7 +8665,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8545,7 +8677,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8558,7 +8690,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{119}
+	return file_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *RebalanceRequest) GetCommand() uint64 {
@@ -8593,7 +8725,7 @@ type RebalanceReply struct {
 
 func (x *RebalanceReply) Reset() {
 	*x = RebalanceReply{}
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8605,7 +8737,7 @@ func (x *RebalanceReply) String() string {
 func (*RebalanceReply) ProtoMessage() {}
 
 func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8618,7 +8750,7 @@ func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceReply.ProtoReflect.Descriptor instead.
 func (*RebalanceReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{120}
+	return file_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *RebalanceReply) GetRunning() bool {
@@ -8703,7 +8835,7 @@ type DeviceFill struct {
 
 func (x *DeviceFill) Reset() {
 	*x = DeviceFill{}
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8715,7 +8847,7 @@ func (x *DeviceFill) String() string {
 func (*DeviceFill) ProtoMessage() {}
 
 func (x *DeviceFill) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8728,7 +8860,7 @@ func (x *DeviceFill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceFill.ProtoReflect.Descriptor instead.
 func (*DeviceFill) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{121}
+	return file_meta_proto_rawDescGZIP(), []int{122}
 }
 
 func (x *DeviceFill) GetDevice() uint64 {
@@ -8772,7 +8904,7 @@ type ChangeDevicesRequest struct {
 
 func (x *ChangeDevicesRequest) Reset() {
 	*x = ChangeDevicesRequest{}
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8784,7 +8916,7 @@ func (x *ChangeDevicesRequest) String() string {
 func (*ChangeDevicesRequest) ProtoMessage() {}
 
 func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8797,7 +8929,7 @@ func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{122}
+	return file_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *ChangeDevicesRequest) GetCommand() uint64 {
@@ -8844,7 +8976,7 @@ type ChangeDevicesReply struct {
 
 func (x *ChangeDevicesReply) Reset() {
 	*x = ChangeDevicesReply{}
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8856,7 +8988,7 @@ func (x *ChangeDevicesReply) String() string {
 func (*ChangeDevicesReply) ProtoMessage() {}
 
 func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8869,7 +9001,7 @@ func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesReply.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{123}
+	return file_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *ChangeDevicesReply) GetDevices() []uint64 {
@@ -8888,7 +9020,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8900,7 +9032,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8913,7 +9045,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{124}
+	return file_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RemoveServerRequest) GetServer() uint64 {
@@ -8931,7 +9063,7 @@ type RemoveServerReply struct {
 
 func (x *RemoveServerReply) Reset() {
 	*x = RemoveServerReply{}
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8943,7 +9075,7 @@ func (x *RemoveServerReply) String() string {
 func (*RemoveServerReply) ProtoMessage() {}
 
 func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8956,7 +9088,7 @@ func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerReply.ProtoReflect.Descriptor instead.
 func (*RemoveServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{125}
+	return file_meta_proto_rawDescGZIP(), []int{126}
 }
 
 type ListEventsRequest struct {
@@ -8969,7 +9101,7 @@ type ListEventsRequest struct {
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8981,7 +9113,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8994,7 +9126,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{126}
+	return file_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ListEventsRequest) GetAfter() uint64 {
@@ -9020,7 +9152,7 @@ type ListEventsReply struct {
 
 func (x *ListEventsReply) Reset() {
 	*x = ListEventsReply{}
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9032,7 +9164,7 @@ func (x *ListEventsReply) String() string {
 func (*ListEventsReply) ProtoMessage() {}
 
 func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9045,7 +9177,7 @@ func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsReply.ProtoReflect.Descriptor instead.
 func (*ListEventsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{127}
+	return file_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ListEventsReply) GetEvents() []*Event {
@@ -9067,7 +9199,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9079,7 +9211,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9092,7 +9224,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{128}
+	return file_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *Event) GetId() uint64 {
@@ -9131,7 +9263,7 @@ type ListClassesRequest struct {
 
 func (x *ListClassesRequest) Reset() {
 	*x = ListClassesRequest{}
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9143,7 +9275,7 @@ func (x *ListClassesRequest) String() string {
 func (*ListClassesRequest) ProtoMessage() {}
 
 func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9156,7 +9288,7 @@ func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesRequest.ProtoReflect.Descriptor instead.
 func (*ListClassesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{129}
+	return file_meta_proto_rawDescGZIP(), []int{130}
 }
 
 type ListClassesReply struct {
@@ -9169,7 +9301,7 @@ type ListClassesReply struct {
 
 func (x *ListClassesReply) Reset() {
 	*x = ListClassesReply{}
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9181,7 +9313,7 @@ func (x *ListClassesReply) String() string {
 func (*ListClassesReply) ProtoMessage() {}
 
 func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9194,7 +9326,7 @@ func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesReply.ProtoReflect.Descriptor instead.
 func (*ListClassesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{130}
+	return file_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListClassesReply) GetClasses() []*QosClass {
@@ -9222,7 +9354,7 @@ type SetClassRequest struct {
 
 func (x *SetClassRequest) Reset() {
 	*x = SetClassRequest{}
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9234,7 +9366,7 @@ func (x *SetClassRequest) String() string {
 func (*SetClassRequest) ProtoMessage() {}
 
 func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9247,7 +9379,7 @@ func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
 func (*SetClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{131}
+	return file_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *SetClassRequest) GetCommand() uint64 {
@@ -9280,7 +9412,7 @@ type SetClassReply struct {
 
 func (x *SetClassReply) Reset() {
 	*x = SetClassReply{}
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9292,7 +9424,7 @@ func (x *SetClassReply) String() string {
 func (*SetClassReply) ProtoMessage() {}
 
 func (x *SetClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9305,7 +9437,7 @@ func (x *SetClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassReply.ProtoReflect.Descriptor instead.
 func (*SetClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{132}
+	return file_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *SetClassReply) GetClass() *QosClass {
@@ -9325,7 +9457,7 @@ type RemoveClassRequest struct {
 
 func (x *RemoveClassRequest) Reset() {
 	*x = RemoveClassRequest{}
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9337,7 +9469,7 @@ func (x *RemoveClassRequest) String() string {
 func (*RemoveClassRequest) ProtoMessage() {}
 
 func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9350,7 +9482,7 @@ func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassRequest.ProtoReflect.Descriptor instead.
 func (*RemoveClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{133}
+	return file_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *RemoveClassRequest) GetCommand() uint64 {
@@ -9375,7 +9507,7 @@ type RemoveClassReply struct {
 
 func (x *RemoveClassReply) Reset() {
 	*x = RemoveClassReply{}
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9387,7 +9519,7 @@ func (x *RemoveClassReply) String() string {
 func (*RemoveClassReply) ProtoMessage() {}
 
 func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9400,7 +9532,7 @@ func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassReply.ProtoReflect.Descriptor instead.
 func (*RemoveClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{134}
+	return file_meta_proto_rawDescGZIP(), []int{135}
 }
 
 type Reservation struct {
@@ -9413,13 +9545,14 @@ type Reservation struct {
 	LeftMs        uint64                 `protobuf:"varint,6,opt,name=left_ms,json=leftMs,proto3" json:"left_ms,omitempty"` // until it ends unless it is renewed, as the leader counts
 	Served        *Rate                  `protobuf:"bytes,7,opt,name=served,proto3" json:"served,omitempty"`                // what its tenant's work in the class gets now, cell-wide
 	Tenant        string                 `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`                // whose work it is for; empty: the tenant default
+	Tier          uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`                  // whose capacity it is admitted against
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9431,7 +9564,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9444,7 +9577,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{135}
+	return file_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *Reservation) GetId() uint64 {
@@ -9503,6 +9636,13 @@ func (x *Reservation) GetTenant() string {
 	return ""
 }
 
+func (x *Reservation) GetTier() uint32 {
+	if x != nil {
+		return x.Tier
+	}
+	return 0
+}
+
 type ReserveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Command       uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
@@ -9514,7 +9654,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9526,7 +9666,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9539,7 +9679,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{136}
+	return file_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ReserveRequest) GetCommand() uint64 {
@@ -9579,7 +9719,7 @@ type ReserveReply struct {
 
 func (x *ReserveReply) Reset() {
 	*x = ReserveReply{}
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9591,7 +9731,7 @@ func (x *ReserveReply) String() string {
 func (*ReserveReply) ProtoMessage() {}
 
 func (x *ReserveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9604,7 +9744,7 @@ func (x *ReserveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveReply.ProtoReflect.Descriptor instead.
 func (*ReserveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{137}
+	return file_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *ReserveReply) GetReservation() *Reservation {
@@ -9674,7 +9814,7 @@ type RenewReservationRequest struct {
 
 func (x *RenewReservationRequest) Reset() {
 	*x = RenewReservationRequest{}
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9686,7 +9826,7 @@ func (x *RenewReservationRequest) String() string {
 func (*RenewReservationRequest) ProtoMessage() {}
 
 func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9699,7 +9839,7 @@ func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationRequest.ProtoReflect.Descriptor instead.
 func (*RenewReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{138}
+	return file_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *RenewReservationRequest) GetCommand() uint64 {
@@ -9732,7 +9872,7 @@ type RenewReservationReply struct {
 
 func (x *RenewReservationReply) Reset() {
 	*x = RenewReservationReply{}
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9744,7 +9884,7 @@ func (x *RenewReservationReply) String() string {
 func (*RenewReservationReply) ProtoMessage() {}
 
 func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9757,7 +9897,7 @@ func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationReply.ProtoReflect.Descriptor instead.
 func (*RenewReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{139}
+	return file_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RenewReservationReply) GetReservation() *Reservation {
@@ -9777,7 +9917,7 @@ type EndReservationRequest struct {
 
 func (x *EndReservationRequest) Reset() {
 	*x = EndReservationRequest{}
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9789,7 +9929,7 @@ func (x *EndReservationRequest) String() string {
 func (*EndReservationRequest) ProtoMessage() {}
 
 func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9802,7 +9942,7 @@ func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationRequest.ProtoReflect.Descriptor instead.
 func (*EndReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{140}
+	return file_meta_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *EndReservationRequest) GetCommand() uint64 {
@@ -9827,7 +9967,7 @@ type EndReservationReply struct {
 
 func (x *EndReservationReply) Reset() {
 	*x = EndReservationReply{}
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9839,7 +9979,7 @@ func (x *EndReservationReply) String() string {
 func (*EndReservationReply) ProtoMessage() {}
 
 func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9852,7 +9992,7 @@ func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationReply.ProtoReflect.Descriptor instead.
 func (*EndReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{141}
+	return file_meta_proto_rawDescGZIP(), []int{142}
 }
 
 type ListReservationsRequest struct {
@@ -9864,7 +10004,7 @@ type ListReservationsRequest struct {
 
 func (x *ListReservationsRequest) Reset() {
 	*x = ListReservationsRequest{}
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9876,7 +10016,7 @@ func (x *ListReservationsRequest) String() string {
 func (*ListReservationsRequest) ProtoMessage() {}
 
 func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9889,7 +10029,7 @@ func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
 func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{142}
+	return file_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ListReservationsRequest) GetJob() string {
@@ -9902,16 +10042,17 @@ func (x *ListReservationsRequest) GetJob() string {
 type ListReservationsReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reservations  []*Reservation         `protobuf:"bytes,1,rep,name=reservations,proto3" json:"reservations,omitempty"`
-	Capacity      *Rate                  `protobuf:"bytes,2,opt,name=capacity,proto3" json:"capacity,omitempty"`
+	Capacity      *Rate                  `protobuf:"bytes,2,opt,name=capacity,proto3" json:"capacity,omitempty"` // of the hot tier
 	Devices       []*DeviceCapacity      `protobuf:"bytes,3,rep,name=devices,proto3" json:"devices,omitempty"`
 	Unmeasured    uint32                 `protobuf:"varint,4,opt,name=unmeasured,proto3" json:"unmeasured,omitempty"`
+	WarmCapacity  *Rate                  `protobuf:"bytes,50,opt,name=warm_capacity,json=warmCapacity,proto3" json:"warm_capacity,omitempty"` // absent without warm devices
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListReservationsReply) Reset() {
 	*x = ListReservationsReply{}
-	mi := &file_meta_proto_msgTypes[143]
+	mi := &file_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9923,7 +10064,7 @@ func (x *ListReservationsReply) String() string {
 func (*ListReservationsReply) ProtoMessage() {}
 
 func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[143]
+	mi := &file_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9936,7 +10077,7 @@ func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsReply.ProtoReflect.Descriptor instead.
 func (*ListReservationsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{143}
+	return file_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ListReservationsReply) GetReservations() []*Reservation {
@@ -9967,6 +10108,13 @@ func (x *ListReservationsReply) GetUnmeasured() uint32 {
 	return 0
 }
 
+func (x *ListReservationsReply) GetWarmCapacity() *Rate {
+	if x != nil {
+		return x.WarmCapacity
+	}
+	return nil
+}
+
 type FlattenVolumeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
@@ -9978,7 +10126,7 @@ type FlattenVolumeRequest struct {
 
 func (x *FlattenVolumeRequest) Reset() {
 	*x = FlattenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[144]
+	mi := &file_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9990,7 +10138,7 @@ func (x *FlattenVolumeRequest) String() string {
 func (*FlattenVolumeRequest) ProtoMessage() {}
 
 func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[144]
+	mi := &file_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10003,7 +10151,7 @@ func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{144}
+	return file_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *FlattenVolumeRequest) GetTenant() string {
@@ -10036,7 +10184,7 @@ type FlattenVolumeReply struct {
 
 func (x *FlattenVolumeReply) Reset() {
 	*x = FlattenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[145]
+	mi := &file_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10048,7 +10196,7 @@ func (x *FlattenVolumeReply) String() string {
 func (*FlattenVolumeReply) ProtoMessage() {}
 
 func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[145]
+	mi := &file_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10061,7 +10209,7 @@ func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeReply.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{145}
+	return file_meta_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *FlattenVolumeReply) GetVolume() *Volume {
@@ -10082,7 +10230,7 @@ type CreateSnapshotsRequest_Item struct {
 
 func (x *CreateSnapshotsRequest_Item) Reset() {
 	*x = CreateSnapshotsRequest_Item{}
-	mi := &file_meta_proto_msgTypes[146]
+	mi := &file_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10094,7 +10242,7 @@ func (x *CreateSnapshotsRequest_Item) String() string {
 func (*CreateSnapshotsRequest_Item) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[146]
+	mi := &file_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10107,7 +10255,7 @@ func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest_Item.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest_Item) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52, 0}
+	return file_meta_proto_rawDescGZIP(), []int{53, 0}
 }
 
 func (x *CreateSnapshotsRequest_Item) GetTenant() string {
@@ -10157,7 +10305,19 @@ const file_meta_proto_rawDesc = "" +
 	"\x05reads\x18\r \x01(\rR\x05reads\x12#\n" +
 	"\rapplied_index\x18\x0e \x01(\x04R\fappliedIndex\x12\x1a\n" +
 	"\brestored\x18\x0f \x01(\x04R\brestored\"\x0f\n" +
-	"\rStatusRequest\"\x82\x05\n" +
+	"\rStatusRequest\"\xdc\x01\n" +
+	"\n" +
+	"TierStatus\x12\x12\n" +
+	"\x04tier\x18\x01 \x01(\rR\x04tier\x12\x18\n" +
+	"\adevices\x18\x02 \x01(\rR\adevices\x12\x18\n" +
+	"\avolumes\x18\x03 \x01(\x04R\avolumes\x12\x1f\n" +
+	"\vtotal_bytes\x18\x04 \x01(\x04R\n" +
+	"totalBytes\x12\x1d\n" +
+	"\n" +
+	"used_bytes\x18\x05 \x01(\x04R\tusedBytes\x12%\n" +
+	"\x0ereserved_bytes\x18\x06 \x01(\x04R\rreservedBytes\x12\x1f\n" +
+	"\vother_bytes\x18\a \x01(\x04R\n" +
+	"otherBytes\"\xaf\x05\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.strake.v1.MemberR\amembers\x12\x1d\n" +
@@ -10181,7 +10341,8 @@ const file_meta_proto_rawDesc = "" +
 	"\rapplied_index\x18\x10 \x01(\x04R\fappliedIndex\x12\x1f\n" +
 	"\vother_bytes\x18\x11 \x01(\x04R\n" +
 	"otherBytes\x12\x1a\n" +
-	"\bwarnings\x18\x12 \x03(\tR\bwarnings\"\x80\x01\n" +
+	"\bwarnings\x18\x12 \x03(\tR\bwarnings\x12+\n" +
+	"\x05tiers\x182 \x03(\v2\x15.strake.v1.TierStatusR\x05tiers\"\x80\x01\n" +
 	"\x06Member\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\bR\x06leader\x12\x14\n" +
@@ -10193,7 +10354,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x0eAddMemberReply\"/\n" +
 	"\x13RemoveMemberRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"\x13\n" +
-	"\x11RemoveMemberReply\"\x99\x03\n" +
+	"\x11RemoveMemberReply\"\xad\x03\n" +
 	"\x06Device\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12\x1f\n" +
@@ -10212,7 +10373,8 @@ const file_meta_proto_rawDesc = "" +
 	"\bcapacity\x18\v \x01(\v2\x19.strake.v1.DeviceCapacityR\bcapacity\x126\n" +
 	"\vfile_system\x18\f \x01(\v2\x15.strake.v1.FileSystemR\n" +
 	"fileSystem\x12\x14\n" +
-	"\x05fault\x18\r \x01(\tR\x05fault\"p\n" +
+	"\x05fault\x18\r \x01(\tR\x05fault\x12\x12\n" +
+	"\x04tier\x182 \x01(\rR\x04tier\"p\n" +
 	"\n" +
 	"FileSystem\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -10375,7 +10537,7 @@ const file_meta_proto_rawDesc = "" +
 	"\amembers\x18\x03 \x03(\tR\amembers\"/\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\"\x13\n" +
-	"\x11CloseSessionReply\"\xf0\b\n" +
+	"\x11CloseSessionReply\"\xaa\t\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -10423,13 +10585,15 @@ const file_meta_proto_rawDesc = "" +
 	"\x04lost\x18# \x01(\tR\x04lost\x12\x1b\n" +
 	"\tlost_hint\x18$ \x01(\tR\blostHint\x12#\n" +
 	"\rlost_segments\x18( \x03(\x04R\flostSegments\x12\x1a\n" +
-	"\bevacuate\x18) \x03(\x04R\bevacuate\"m\n" +
+	"\bevacuate\x18) \x03(\x04R\bevacuate\x12\x12\n" +
+	"\x04tier\x182 \x01(\rR\x04tier\x12$\n" +
+	"\x0eoff_tier_bytes\x183 \x01(\x04R\foffTierBytes\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x0e\n" +
 	"\x02by\x18\x04 \x01(\tR\x02by\x12\x17\n" +
-	"\aat_unix\x18\x05 \x01(\x04R\x06atUnix\"\xe1\x01\n" +
+	"\aat_unix\x18\x05 \x01(\x04R\x06atUnix\"\xf5\x01\n" +
 	"\x13CreateVolumeRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -10440,7 +10604,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x05class\x18\x06 \x01(\rR\x05class\x12\x1e\n" +
 	"\n" +
 	"overcommit\x18\a \x01(\bR\n" +
-	"overcommit\"Z\n" +
+	"overcommit\x12\x12\n" +
+	"\x04tier\x182 \x01(\rR\x04tier\"Z\n" +
 	"\x11CreateVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"N\n" +
@@ -10910,7 +11075,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x12RemoveClassRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x12\n" +
-	"\x10RemoveClassReply\"\xdb\x01\n" +
+	"\x10RemoveClassReply\"\xef\x01\n" +
 	"\vReservation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x14\n" +
@@ -10919,7 +11084,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x06ttl_ms\x18\x05 \x01(\x04R\x05ttlMs\x12\x17\n" +
 	"\aleft_ms\x18\x06 \x01(\x04R\x06leftMs\x12'\n" +
 	"\x06served\x18\a \x01(\v2\x0f.strake.v1.RateR\x06served\x12\x16\n" +
-	"\x06tenant\x18\b \x01(\tR\x06tenant\"}\n" +
+	"\x06tenant\x18\b \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04tier\x182 \x01(\rR\x04tier\"}\n" +
 	"\x0eReserveRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x128\n" +
 	"\vreservation\x18\x02 \x01(\v2\x16.strake.v1.ReservationR\vreservation\x12\x17\n" +
@@ -10947,14 +11113,15 @@ const file_meta_proto_rawDesc = "" +
 	"\x03job\x18\x02 \x01(\tR\x03job\"\x15\n" +
 	"\x13EndReservationReply\"+\n" +
 	"\x17ListReservationsRequest\x12\x10\n" +
-	"\x03job\x18\x01 \x01(\tR\x03job\"\xd5\x01\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\"\x8b\x02\n" +
 	"\x15ListReservationsReply\x12:\n" +
 	"\freservations\x18\x01 \x03(\v2\x16.strake.v1.ReservationR\freservations\x12+\n" +
 	"\bcapacity\x18\x02 \x01(\v2\x0f.strake.v1.RateR\bcapacity\x123\n" +
 	"\adevices\x18\x03 \x03(\v2\x19.strake.v1.DeviceCapacityR\adevices\x12\x1e\n" +
 	"\n" +
 	"unmeasured\x18\x04 \x01(\rR\n" +
-	"unmeasured\"V\n" +
+	"unmeasured\x124\n" +
+	"\rwarm_capacity\x182 \x01(\v2\x0f.strake.v1.RateR\fwarmCapacity\"V\n" +
 	"\x14FlattenVolumeRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -11040,7 +11207,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 147)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 148)
 var file_meta_proto_goTypes = []any{
 	(SessionEvent_Kind)(0),              // 0: strake.v1.SessionEvent.Kind
 	(RebalanceRequest_Change)(0),        // 1: strake.v1.RebalanceRequest.Change
@@ -11048,381 +11215,384 @@ var file_meta_proto_goTypes = []any{
 	(*PeekRequest)(nil),                 // 3: strake.v1.PeekRequest
 	(*PeekReply)(nil),                   // 4: strake.v1.PeekReply
 	(*StatusRequest)(nil),               // 5: strake.v1.StatusRequest
-	(*StatusReply)(nil),                 // 6: strake.v1.StatusReply
-	(*Member)(nil),                      // 7: strake.v1.Member
-	(*AddMemberRequest)(nil),            // 8: strake.v1.AddMemberRequest
-	(*AddMemberReply)(nil),              // 9: strake.v1.AddMemberReply
-	(*RemoveMemberRequest)(nil),         // 10: strake.v1.RemoveMemberRequest
-	(*RemoveMemberReply)(nil),           // 11: strake.v1.RemoveMemberReply
-	(*Device)(nil),                      // 12: strake.v1.Device
-	(*FileSystem)(nil),                  // 13: strake.v1.FileSystem
-	(*UnusedDevice)(nil),                // 14: strake.v1.UnusedDevice
-	(*Server)(nil),                      // 15: strake.v1.Server
-	(*CheckDevicesRequest)(nil),         // 16: strake.v1.CheckDevicesRequest
-	(*FoundDevice)(nil),                 // 17: strake.v1.FoundDevice
-	(*CheckDevicesReply)(nil),           // 18: strake.v1.CheckDevicesReply
-	(*DeviceVerdict)(nil),               // 19: strake.v1.DeviceVerdict
-	(*RegisterServerRequest)(nil),       // 20: strake.v1.RegisterServerRequest
-	(*RegisterServerReply)(nil),         // 21: strake.v1.RegisterServerReply
-	(*HeartbeatRequest)(nil),            // 22: strake.v1.HeartbeatRequest
-	(*DeviceLatency)(nil),               // 23: strake.v1.DeviceLatency
-	(*HeartbeatReply)(nil),              // 24: strake.v1.HeartbeatReply
-	(*RefusedDevice)(nil),               // 25: strake.v1.RefusedDevice
-	(*Rate)(nil),                        // 26: strake.v1.Rate
-	(*ClassDemand)(nil),                 // 27: strake.v1.ClassDemand
-	(*ClassShare)(nil),                  // 28: strake.v1.ClassShare
-	(*DeviceCapacity)(nil),              // 29: strake.v1.DeviceCapacity
-	(*QosClass)(nil),                    // 30: strake.v1.QosClass
-	(*ListServersRequest)(nil),          // 31: strake.v1.ListServersRequest
-	(*ListServersReply)(nil),            // 32: strake.v1.ListServersReply
-	(*OpenSessionRequest)(nil),          // 33: strake.v1.OpenSessionRequest
-	(*OpenSessionReply)(nil),            // 34: strake.v1.OpenSessionReply
-	(*KeepSessionRequest)(nil),          // 35: strake.v1.KeepSessionRequest
-	(*SessionEvent)(nil),                // 36: strake.v1.SessionEvent
-	(*KeepSessionReply)(nil),            // 37: strake.v1.KeepSessionReply
-	(*CloseSessionRequest)(nil),         // 38: strake.v1.CloseSessionRequest
-	(*CloseSessionReply)(nil),           // 39: strake.v1.CloseSessionReply
-	(*Volume)(nil),                      // 40: strake.v1.Volume
-	(*Loss)(nil),                        // 41: strake.v1.Loss
-	(*CreateVolumeRequest)(nil),         // 42: strake.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),           // 43: strake.v1.CreateVolumeReply
-	(*GetVolumeRequest)(nil),            // 44: strake.v1.GetVolumeRequest
-	(*GetVolumeReply)(nil),              // 45: strake.v1.GetVolumeReply
-	(*ListVolumesRequest)(nil),          // 46: strake.v1.ListVolumesRequest
-	(*ListVolumesReply)(nil),            // 47: strake.v1.ListVolumesReply
-	(*ResizeVolumeRequest)(nil),         // 48: strake.v1.ResizeVolumeRequest
-	(*ResizeVolumeReply)(nil),           // 49: strake.v1.ResizeVolumeReply
-	(*RemoveVolumeRequest)(nil),         // 50: strake.v1.RemoveVolumeRequest
-	(*RemoveVolumeReply)(nil),           // 51: strake.v1.RemoveVolumeReply
-	(*UndeleteVolumeRequest)(nil),       // 52: strake.v1.UndeleteVolumeRequest
-	(*UndeleteVolumeReply)(nil),         // 53: strake.v1.UndeleteVolumeReply
-	(*Snapshot)(nil),                    // 54: strake.v1.Snapshot
-	(*CreateSnapshotsRequest)(nil),      // 55: strake.v1.CreateSnapshotsRequest
-	(*CreateSnapshotsReply)(nil),        // 56: strake.v1.CreateSnapshotsReply
-	(*AnswerBarrierRequest)(nil),        // 57: strake.v1.AnswerBarrierRequest
-	(*AnswerBarrierReply)(nil),          // 58: strake.v1.AnswerBarrierReply
-	(*ListSnapshotsRequest)(nil),        // 59: strake.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),          // 60: strake.v1.ListSnapshotsReply
-	(*GetSnapshotRequest)(nil),          // 61: strake.v1.GetSnapshotRequest
-	(*GetSnapshotReply)(nil),            // 62: strake.v1.GetSnapshotReply
-	(*RemoveSnapshotRequest)(nil),       // 63: strake.v1.RemoveSnapshotRequest
-	(*RemoveSnapshotReply)(nil),         // 64: strake.v1.RemoveSnapshotReply
-	(*OpenSnapshotRequest)(nil),         // 65: strake.v1.OpenSnapshotRequest
-	(*OpenSnapshotReply)(nil),           // 66: strake.v1.OpenSnapshotReply
-	(*CloseSnapshotRequest)(nil),        // 67: strake.v1.CloseSnapshotRequest
-	(*CloseSnapshotReply)(nil),          // 68: strake.v1.CloseSnapshotReply
-	(*CloneVolumeRequest)(nil),          // 69: strake.v1.CloneVolumeRequest
-	(*CloneVolumeReply)(nil),            // 70: strake.v1.CloneVolumeReply
-	(*RollbackVolumeRequest)(nil),       // 71: strake.v1.RollbackVolumeRequest
-	(*RollbackVolumeReply)(nil),         // 72: strake.v1.RollbackVolumeReply
-	(*HoldTagRequest)(nil),              // 73: strake.v1.HoldTagRequest
-	(*HoldTagReply)(nil),                // 74: strake.v1.HoldTagReply
-	(*MarkTagReadyRequest)(nil),         // 75: strake.v1.MarkTagReadyRequest
-	(*MarkTagReadyReply)(nil),           // 76: strake.v1.MarkTagReadyReply
-	(*Placement)(nil),                   // 77: strake.v1.Placement
-	(*Segment)(nil),                     // 78: strake.v1.Segment
-	(*ServerAddress)(nil),               // 79: strake.v1.ServerAddress
-	(*Root)(nil),                        // 80: strake.v1.Root
-	(*Cut)(nil),                         // 81: strake.v1.Cut
-	(*OpenVolumeRequest)(nil),           // 82: strake.v1.OpenVolumeRequest
-	(*OpenVolumeReply)(nil),             // 83: strake.v1.OpenVolumeReply
-	(*Ancestor)(nil),                    // 84: strake.v1.Ancestor
-	(*AcquireLeaseRequest)(nil),         // 85: strake.v1.AcquireLeaseRequest
-	(*AcquireLeaseReply)(nil),           // 86: strake.v1.AcquireLeaseReply
-	(*ReleaseLeaseRequest)(nil),         // 87: strake.v1.ReleaseLeaseRequest
-	(*ReleaseLeaseReply)(nil),           // 88: strake.v1.ReleaseLeaseReply
-	(*AllocateSegmentsRequest)(nil),     // 89: strake.v1.AllocateSegmentsRequest
-	(*AllocateSegmentsReply)(nil),       // 90: strake.v1.AllocateSegmentsReply
-	(*SealSegmentsRequest)(nil),         // 91: strake.v1.SealSegmentsRequest
-	(*SealSegmentsReply)(nil),           // 92: strake.v1.SealSegmentsReply
-	(*CloseEpochRequest)(nil),           // 93: strake.v1.CloseEpochRequest
-	(*CloseEpochReply)(nil),             // 94: strake.v1.CloseEpochReply
-	(*RecordRootRequest)(nil),           // 95: strake.v1.RecordRootRequest
-	(*RecordRootReply)(nil),             // 96: strake.v1.RecordRootReply
-	(*RequestMoveRequest)(nil),          // 97: strake.v1.RequestMoveRequest
-	(*RequestMoveReply)(nil),            // 98: strake.v1.RequestMoveReply
-	(*GetSegmentsRequest)(nil),          // 99: strake.v1.GetSegmentsRequest
-	(*GetSegmentsReply)(nil),            // 100: strake.v1.GetSegmentsReply
-	(*ListSegmentsRequest)(nil),         // 101: strake.v1.ListSegmentsRequest
-	(*ListSegmentsReply)(nil),           // 102: strake.v1.ListSegmentsReply
-	(*ShardReport)(nil),                 // 103: strake.v1.ShardReport
-	(*DeviceReport)(nil),                // 104: strake.v1.DeviceReport
-	(*ReportShardsRequest)(nil),         // 105: strake.v1.ReportShardsRequest
-	(*ReportShardsReply)(nil),           // 106: strake.v1.ReportShardsReply
-	(*CheckShardsRequest)(nil),          // 107: strake.v1.CheckShardsRequest
-	(*CheckShardsReply)(nil),            // 108: strake.v1.CheckShardsReply
-	(*StrayShard)(nil),                  // 109: strake.v1.StrayShard
-	(*OfferShardRequest)(nil),           // 110: strake.v1.OfferShardRequest
-	(*OfferShardReply)(nil),             // 111: strake.v1.OfferShardReply
-	(*ExplainVolumeRequest)(nil),        // 112: strake.v1.ExplainVolumeRequest
-	(*ExplainVolumeReply)(nil),          // 113: strake.v1.ExplainVolumeReply
-	(*Finding)(nil),                     // 114: strake.v1.Finding
-	(*Blocked)(nil),                     // 115: strake.v1.Blocked
-	(*ReportBlockedRequest)(nil),        // 116: strake.v1.ReportBlockedRequest
-	(*ReportBlockedReply)(nil),          // 117: strake.v1.ReportBlockedReply
-	(*BackupRequest)(nil),               // 118: strake.v1.BackupRequest
-	(*BackupPart)(nil),                  // 119: strake.v1.BackupPart
-	(*RebuildStatusRequest)(nil),        // 120: strake.v1.RebuildStatusRequest
-	(*RebuildStatusReply)(nil),          // 121: strake.v1.RebuildStatusReply
-	(*RebalanceRequest)(nil),            // 122: strake.v1.RebalanceRequest
-	(*RebalanceReply)(nil),              // 123: strake.v1.RebalanceReply
-	(*DeviceFill)(nil),                  // 124: strake.v1.DeviceFill
-	(*ChangeDevicesRequest)(nil),        // 125: strake.v1.ChangeDevicesRequest
-	(*ChangeDevicesReply)(nil),          // 126: strake.v1.ChangeDevicesReply
-	(*RemoveServerRequest)(nil),         // 127: strake.v1.RemoveServerRequest
-	(*RemoveServerReply)(nil),           // 128: strake.v1.RemoveServerReply
-	(*ListEventsRequest)(nil),           // 129: strake.v1.ListEventsRequest
-	(*ListEventsReply)(nil),             // 130: strake.v1.ListEventsReply
-	(*Event)(nil),                       // 131: strake.v1.Event
-	(*ListClassesRequest)(nil),          // 132: strake.v1.ListClassesRequest
-	(*ListClassesReply)(nil),            // 133: strake.v1.ListClassesReply
-	(*SetClassRequest)(nil),             // 134: strake.v1.SetClassRequest
-	(*SetClassReply)(nil),               // 135: strake.v1.SetClassReply
-	(*RemoveClassRequest)(nil),          // 136: strake.v1.RemoveClassRequest
-	(*RemoveClassReply)(nil),            // 137: strake.v1.RemoveClassReply
-	(*Reservation)(nil),                 // 138: strake.v1.Reservation
-	(*ReserveRequest)(nil),              // 139: strake.v1.ReserveRequest
-	(*ReserveReply)(nil),                // 140: strake.v1.ReserveReply
-	(*RenewReservationRequest)(nil),     // 141: strake.v1.RenewReservationRequest
-	(*RenewReservationReply)(nil),       // 142: strake.v1.RenewReservationReply
-	(*EndReservationRequest)(nil),       // 143: strake.v1.EndReservationRequest
-	(*EndReservationReply)(nil),         // 144: strake.v1.EndReservationReply
-	(*ListReservationsRequest)(nil),     // 145: strake.v1.ListReservationsRequest
-	(*ListReservationsReply)(nil),       // 146: strake.v1.ListReservationsReply
-	(*FlattenVolumeRequest)(nil),        // 147: strake.v1.FlattenVolumeRequest
-	(*FlattenVolumeReply)(nil),          // 148: strake.v1.FlattenVolumeReply
-	(*CreateSnapshotsRequest_Item)(nil), // 149: strake.v1.CreateSnapshotsRequest.Item
-	(*ErrorDetail)(nil),                 // 150: strake.v1.ErrorDetail
-	(*Geometry)(nil),                    // 151: strake.v1.Geometry
-	(*Seal)(nil),                        // 152: strake.v1.Seal
-	(*ShardRef)(nil),                    // 153: strake.v1.ShardRef
-	(*ShardSeal)(nil),                   // 154: strake.v1.ShardSeal
+	(*TierStatus)(nil),                  // 6: strake.v1.TierStatus
+	(*StatusReply)(nil),                 // 7: strake.v1.StatusReply
+	(*Member)(nil),                      // 8: strake.v1.Member
+	(*AddMemberRequest)(nil),            // 9: strake.v1.AddMemberRequest
+	(*AddMemberReply)(nil),              // 10: strake.v1.AddMemberReply
+	(*RemoveMemberRequest)(nil),         // 11: strake.v1.RemoveMemberRequest
+	(*RemoveMemberReply)(nil),           // 12: strake.v1.RemoveMemberReply
+	(*Device)(nil),                      // 13: strake.v1.Device
+	(*FileSystem)(nil),                  // 14: strake.v1.FileSystem
+	(*UnusedDevice)(nil),                // 15: strake.v1.UnusedDevice
+	(*Server)(nil),                      // 16: strake.v1.Server
+	(*CheckDevicesRequest)(nil),         // 17: strake.v1.CheckDevicesRequest
+	(*FoundDevice)(nil),                 // 18: strake.v1.FoundDevice
+	(*CheckDevicesReply)(nil),           // 19: strake.v1.CheckDevicesReply
+	(*DeviceVerdict)(nil),               // 20: strake.v1.DeviceVerdict
+	(*RegisterServerRequest)(nil),       // 21: strake.v1.RegisterServerRequest
+	(*RegisterServerReply)(nil),         // 22: strake.v1.RegisterServerReply
+	(*HeartbeatRequest)(nil),            // 23: strake.v1.HeartbeatRequest
+	(*DeviceLatency)(nil),               // 24: strake.v1.DeviceLatency
+	(*HeartbeatReply)(nil),              // 25: strake.v1.HeartbeatReply
+	(*RefusedDevice)(nil),               // 26: strake.v1.RefusedDevice
+	(*Rate)(nil),                        // 27: strake.v1.Rate
+	(*ClassDemand)(nil),                 // 28: strake.v1.ClassDemand
+	(*ClassShare)(nil),                  // 29: strake.v1.ClassShare
+	(*DeviceCapacity)(nil),              // 30: strake.v1.DeviceCapacity
+	(*QosClass)(nil),                    // 31: strake.v1.QosClass
+	(*ListServersRequest)(nil),          // 32: strake.v1.ListServersRequest
+	(*ListServersReply)(nil),            // 33: strake.v1.ListServersReply
+	(*OpenSessionRequest)(nil),          // 34: strake.v1.OpenSessionRequest
+	(*OpenSessionReply)(nil),            // 35: strake.v1.OpenSessionReply
+	(*KeepSessionRequest)(nil),          // 36: strake.v1.KeepSessionRequest
+	(*SessionEvent)(nil),                // 37: strake.v1.SessionEvent
+	(*KeepSessionReply)(nil),            // 38: strake.v1.KeepSessionReply
+	(*CloseSessionRequest)(nil),         // 39: strake.v1.CloseSessionRequest
+	(*CloseSessionReply)(nil),           // 40: strake.v1.CloseSessionReply
+	(*Volume)(nil),                      // 41: strake.v1.Volume
+	(*Loss)(nil),                        // 42: strake.v1.Loss
+	(*CreateVolumeRequest)(nil),         // 43: strake.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),           // 44: strake.v1.CreateVolumeReply
+	(*GetVolumeRequest)(nil),            // 45: strake.v1.GetVolumeRequest
+	(*GetVolumeReply)(nil),              // 46: strake.v1.GetVolumeReply
+	(*ListVolumesRequest)(nil),          // 47: strake.v1.ListVolumesRequest
+	(*ListVolumesReply)(nil),            // 48: strake.v1.ListVolumesReply
+	(*ResizeVolumeRequest)(nil),         // 49: strake.v1.ResizeVolumeRequest
+	(*ResizeVolumeReply)(nil),           // 50: strake.v1.ResizeVolumeReply
+	(*RemoveVolumeRequest)(nil),         // 51: strake.v1.RemoveVolumeRequest
+	(*RemoveVolumeReply)(nil),           // 52: strake.v1.RemoveVolumeReply
+	(*UndeleteVolumeRequest)(nil),       // 53: strake.v1.UndeleteVolumeRequest
+	(*UndeleteVolumeReply)(nil),         // 54: strake.v1.UndeleteVolumeReply
+	(*Snapshot)(nil),                    // 55: strake.v1.Snapshot
+	(*CreateSnapshotsRequest)(nil),      // 56: strake.v1.CreateSnapshotsRequest
+	(*CreateSnapshotsReply)(nil),        // 57: strake.v1.CreateSnapshotsReply
+	(*AnswerBarrierRequest)(nil),        // 58: strake.v1.AnswerBarrierRequest
+	(*AnswerBarrierReply)(nil),          // 59: strake.v1.AnswerBarrierReply
+	(*ListSnapshotsRequest)(nil),        // 60: strake.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),          // 61: strake.v1.ListSnapshotsReply
+	(*GetSnapshotRequest)(nil),          // 62: strake.v1.GetSnapshotRequest
+	(*GetSnapshotReply)(nil),            // 63: strake.v1.GetSnapshotReply
+	(*RemoveSnapshotRequest)(nil),       // 64: strake.v1.RemoveSnapshotRequest
+	(*RemoveSnapshotReply)(nil),         // 65: strake.v1.RemoveSnapshotReply
+	(*OpenSnapshotRequest)(nil),         // 66: strake.v1.OpenSnapshotRequest
+	(*OpenSnapshotReply)(nil),           // 67: strake.v1.OpenSnapshotReply
+	(*CloseSnapshotRequest)(nil),        // 68: strake.v1.CloseSnapshotRequest
+	(*CloseSnapshotReply)(nil),          // 69: strake.v1.CloseSnapshotReply
+	(*CloneVolumeRequest)(nil),          // 70: strake.v1.CloneVolumeRequest
+	(*CloneVolumeReply)(nil),            // 71: strake.v1.CloneVolumeReply
+	(*RollbackVolumeRequest)(nil),       // 72: strake.v1.RollbackVolumeRequest
+	(*RollbackVolumeReply)(nil),         // 73: strake.v1.RollbackVolumeReply
+	(*HoldTagRequest)(nil),              // 74: strake.v1.HoldTagRequest
+	(*HoldTagReply)(nil),                // 75: strake.v1.HoldTagReply
+	(*MarkTagReadyRequest)(nil),         // 76: strake.v1.MarkTagReadyRequest
+	(*MarkTagReadyReply)(nil),           // 77: strake.v1.MarkTagReadyReply
+	(*Placement)(nil),                   // 78: strake.v1.Placement
+	(*Segment)(nil),                     // 79: strake.v1.Segment
+	(*ServerAddress)(nil),               // 80: strake.v1.ServerAddress
+	(*Root)(nil),                        // 81: strake.v1.Root
+	(*Cut)(nil),                         // 82: strake.v1.Cut
+	(*OpenVolumeRequest)(nil),           // 83: strake.v1.OpenVolumeRequest
+	(*OpenVolumeReply)(nil),             // 84: strake.v1.OpenVolumeReply
+	(*Ancestor)(nil),                    // 85: strake.v1.Ancestor
+	(*AcquireLeaseRequest)(nil),         // 86: strake.v1.AcquireLeaseRequest
+	(*AcquireLeaseReply)(nil),           // 87: strake.v1.AcquireLeaseReply
+	(*ReleaseLeaseRequest)(nil),         // 88: strake.v1.ReleaseLeaseRequest
+	(*ReleaseLeaseReply)(nil),           // 89: strake.v1.ReleaseLeaseReply
+	(*AllocateSegmentsRequest)(nil),     // 90: strake.v1.AllocateSegmentsRequest
+	(*AllocateSegmentsReply)(nil),       // 91: strake.v1.AllocateSegmentsReply
+	(*SealSegmentsRequest)(nil),         // 92: strake.v1.SealSegmentsRequest
+	(*SealSegmentsReply)(nil),           // 93: strake.v1.SealSegmentsReply
+	(*CloseEpochRequest)(nil),           // 94: strake.v1.CloseEpochRequest
+	(*CloseEpochReply)(nil),             // 95: strake.v1.CloseEpochReply
+	(*RecordRootRequest)(nil),           // 96: strake.v1.RecordRootRequest
+	(*RecordRootReply)(nil),             // 97: strake.v1.RecordRootReply
+	(*RequestMoveRequest)(nil),          // 98: strake.v1.RequestMoveRequest
+	(*RequestMoveReply)(nil),            // 99: strake.v1.RequestMoveReply
+	(*GetSegmentsRequest)(nil),          // 100: strake.v1.GetSegmentsRequest
+	(*GetSegmentsReply)(nil),            // 101: strake.v1.GetSegmentsReply
+	(*ListSegmentsRequest)(nil),         // 102: strake.v1.ListSegmentsRequest
+	(*ListSegmentsReply)(nil),           // 103: strake.v1.ListSegmentsReply
+	(*ShardReport)(nil),                 // 104: strake.v1.ShardReport
+	(*DeviceReport)(nil),                // 105: strake.v1.DeviceReport
+	(*ReportShardsRequest)(nil),         // 106: strake.v1.ReportShardsRequest
+	(*ReportShardsReply)(nil),           // 107: strake.v1.ReportShardsReply
+	(*CheckShardsRequest)(nil),          // 108: strake.v1.CheckShardsRequest
+	(*CheckShardsReply)(nil),            // 109: strake.v1.CheckShardsReply
+	(*StrayShard)(nil),                  // 110: strake.v1.StrayShard
+	(*OfferShardRequest)(nil),           // 111: strake.v1.OfferShardRequest
+	(*OfferShardReply)(nil),             // 112: strake.v1.OfferShardReply
+	(*ExplainVolumeRequest)(nil),        // 113: strake.v1.ExplainVolumeRequest
+	(*ExplainVolumeReply)(nil),          // 114: strake.v1.ExplainVolumeReply
+	(*Finding)(nil),                     // 115: strake.v1.Finding
+	(*Blocked)(nil),                     // 116: strake.v1.Blocked
+	(*ReportBlockedRequest)(nil),        // 117: strake.v1.ReportBlockedRequest
+	(*ReportBlockedReply)(nil),          // 118: strake.v1.ReportBlockedReply
+	(*BackupRequest)(nil),               // 119: strake.v1.BackupRequest
+	(*BackupPart)(nil),                  // 120: strake.v1.BackupPart
+	(*RebuildStatusRequest)(nil),        // 121: strake.v1.RebuildStatusRequest
+	(*RebuildStatusReply)(nil),          // 122: strake.v1.RebuildStatusReply
+	(*RebalanceRequest)(nil),            // 123: strake.v1.RebalanceRequest
+	(*RebalanceReply)(nil),              // 124: strake.v1.RebalanceReply
+	(*DeviceFill)(nil),                  // 125: strake.v1.DeviceFill
+	(*ChangeDevicesRequest)(nil),        // 126: strake.v1.ChangeDevicesRequest
+	(*ChangeDevicesReply)(nil),          // 127: strake.v1.ChangeDevicesReply
+	(*RemoveServerRequest)(nil),         // 128: strake.v1.RemoveServerRequest
+	(*RemoveServerReply)(nil),           // 129: strake.v1.RemoveServerReply
+	(*ListEventsRequest)(nil),           // 130: strake.v1.ListEventsRequest
+	(*ListEventsReply)(nil),             // 131: strake.v1.ListEventsReply
+	(*Event)(nil),                       // 132: strake.v1.Event
+	(*ListClassesRequest)(nil),          // 133: strake.v1.ListClassesRequest
+	(*ListClassesReply)(nil),            // 134: strake.v1.ListClassesReply
+	(*SetClassRequest)(nil),             // 135: strake.v1.SetClassRequest
+	(*SetClassReply)(nil),               // 136: strake.v1.SetClassReply
+	(*RemoveClassRequest)(nil),          // 137: strake.v1.RemoveClassRequest
+	(*RemoveClassReply)(nil),            // 138: strake.v1.RemoveClassReply
+	(*Reservation)(nil),                 // 139: strake.v1.Reservation
+	(*ReserveRequest)(nil),              // 140: strake.v1.ReserveRequest
+	(*ReserveReply)(nil),                // 141: strake.v1.ReserveReply
+	(*RenewReservationRequest)(nil),     // 142: strake.v1.RenewReservationRequest
+	(*RenewReservationReply)(nil),       // 143: strake.v1.RenewReservationReply
+	(*EndReservationRequest)(nil),       // 144: strake.v1.EndReservationRequest
+	(*EndReservationReply)(nil),         // 145: strake.v1.EndReservationReply
+	(*ListReservationsRequest)(nil),     // 146: strake.v1.ListReservationsRequest
+	(*ListReservationsReply)(nil),       // 147: strake.v1.ListReservationsReply
+	(*FlattenVolumeRequest)(nil),        // 148: strake.v1.FlattenVolumeRequest
+	(*FlattenVolumeReply)(nil),          // 149: strake.v1.FlattenVolumeReply
+	(*CreateSnapshotsRequest_Item)(nil), // 150: strake.v1.CreateSnapshotsRequest.Item
+	(*ErrorDetail)(nil),                 // 151: strake.v1.ErrorDetail
+	(*Geometry)(nil),                    // 152: strake.v1.Geometry
+	(*Seal)(nil),                        // 153: strake.v1.Seal
+	(*ShardRef)(nil),                    // 154: strake.v1.ShardRef
+	(*ShardSeal)(nil),                   // 155: strake.v1.ShardSeal
 }
 var file_meta_proto_depIdxs = []int32{
-	7,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
-	29,  // 1: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
-	13,  // 2: strake.v1.Device.file_system:type_name -> strake.v1.FileSystem
-	12,  // 3: strake.v1.Server.devices:type_name -> strake.v1.Device
-	17,  // 4: strake.v1.CheckDevicesRequest.devices:type_name -> strake.v1.FoundDevice
-	19,  // 5: strake.v1.CheckDevicesReply.devices:type_name -> strake.v1.DeviceVerdict
-	150, // 6: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
-	12,  // 7: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
-	12,  // 8: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
-	12,  // 9: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
-	27,  // 10: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
-	29,  // 11: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
-	23,  // 12: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
-	14,  // 13: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
-	30,  // 14: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
-	28,  // 15: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
-	25,  // 16: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
-	26,  // 17: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
-	26,  // 18: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
-	26,  // 19: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
-	26,  // 20: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
-	26,  // 21: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
-	26,  // 22: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
-	26,  // 23: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
-	15,  // 24: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
-	0,   // 25: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
-	36,  // 26: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
-	151, // 27: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
-	41,  // 28: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	151, // 29: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
-	40,  // 30: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
-	40,  // 31: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
-	40,  // 32: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
-	40,  // 33: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
-	40,  // 34: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	149, // 35: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
-	54,  // 36: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	54,  // 37: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	54,  // 38: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	54,  // 39: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
-	83,  // 40: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	54,  // 41: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	40,  // 42: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	40,  // 43: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	54,  // 44: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	54,  // 45: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	151, // 46: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	77,  // 47: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	152, // 48: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	40,  // 49: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	80,  // 50: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	81,  // 51: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	78,  // 52: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	79,  // 53: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	84,  // 54: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	78,  // 55: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	83,  // 56: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	78,  // 57: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	79,  // 58: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	152, // 59: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	152, // 60: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	80,  // 61: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	152, // 62: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	78,  // 63: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	79,  // 64: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	78,  // 65: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	79,  // 66: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	153, // 67: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	103, // 68: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	104, // 69: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	153, // 70: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	153, // 71: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	153, // 72: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	153, // 73: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	109, // 74: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	153, // 75: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	154, // 76: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	109, // 77: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	40,  // 78: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	114, // 79: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	115, // 80: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 81: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	124, // 82: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 83: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	131, // 84: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	30,  // 85: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	30,  // 86: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	30,  // 87: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	26,  // 88: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	26,  // 89: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	138, // 90: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	138, // 91: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	26,  // 92: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	26,  // 93: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	26,  // 94: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	29,  // 95: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	138, // 96: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	138, // 97: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	26,  // 98: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	29,  // 99: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	40,  // 100: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 101: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 102: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	8,   // 103: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	10,  // 104: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	16,  // 105: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	20,  // 106: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	22,  // 107: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	31,  // 108: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	33,  // 109: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	35,  // 110: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	38,  // 111: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	42,  // 112: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	44,  // 113: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	46,  // 114: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	48,  // 115: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	50,  // 116: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	52,  // 117: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	55,  // 118: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	57,  // 119: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	59,  // 120: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	61,  // 121: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	63,  // 122: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	65,  // 123: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	67,  // 124: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	69,  // 125: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	71,  // 126: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	147, // 127: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	73,  // 128: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	75,  // 129: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	82,  // 130: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	85,  // 131: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	87,  // 132: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	89,  // 133: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	91,  // 134: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	93,  // 135: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	95,  // 136: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	97,  // 137: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	99,  // 138: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	101, // 139: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	105, // 140: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	107, // 141: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	110, // 142: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	120, // 143: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	122, // 144: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	125, // 145: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	127, // 146: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	125, // 147: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	127, // 148: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	129, // 149: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	132, // 150: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	134, // 151: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	136, // 152: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	139, // 153: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	141, // 154: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	143, // 155: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	145, // 156: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	112, // 157: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	116, // 158: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	118, // 159: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 160: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	6,   // 161: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	9,   // 162: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	11,  // 163: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	18,  // 164: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	21,  // 165: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	24,  // 166: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	32,  // 167: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	34,  // 168: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	37,  // 169: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	39,  // 170: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	43,  // 171: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	45,  // 172: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	47,  // 173: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	49,  // 174: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	51,  // 175: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	53,  // 176: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	56,  // 177: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	58,  // 178: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	60,  // 179: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	62,  // 180: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	64,  // 181: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	66,  // 182: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	68,  // 183: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	70,  // 184: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	72,  // 185: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	148, // 186: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	74,  // 187: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	76,  // 188: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	83,  // 189: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	86,  // 190: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	88,  // 191: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	90,  // 192: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	92,  // 193: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	94,  // 194: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	96,  // 195: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	98,  // 196: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	100, // 197: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	102, // 198: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	106, // 199: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	108, // 200: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	111, // 201: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	121, // 202: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	123, // 203: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	126, // 204: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	128, // 205: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	126, // 206: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	128, // 207: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	130, // 208: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	133, // 209: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	135, // 210: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	137, // 211: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	140, // 212: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	142, // 213: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	144, // 214: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	146, // 215: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	113, // 216: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	117, // 217: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	119, // 218: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	160, // [160:219] is the sub-list for method output_type
-	101, // [101:160] is the sub-list for method input_type
-	101, // [101:101] is the sub-list for extension type_name
-	101, // [101:101] is the sub-list for extension extendee
-	0,   // [0:101] is the sub-list for field type_name
+	8,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
+	6,   // 1: strake.v1.StatusReply.tiers:type_name -> strake.v1.TierStatus
+	30,  // 2: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
+	14,  // 3: strake.v1.Device.file_system:type_name -> strake.v1.FileSystem
+	13,  // 4: strake.v1.Server.devices:type_name -> strake.v1.Device
+	18,  // 5: strake.v1.CheckDevicesRequest.devices:type_name -> strake.v1.FoundDevice
+	20,  // 6: strake.v1.CheckDevicesReply.devices:type_name -> strake.v1.DeviceVerdict
+	151, // 7: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
+	13,  // 8: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
+	13,  // 9: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
+	13,  // 10: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
+	28,  // 11: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
+	30,  // 12: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
+	24,  // 13: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
+	15,  // 14: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
+	31,  // 15: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
+	29,  // 16: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
+	26,  // 17: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
+	27,  // 18: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
+	27,  // 19: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
+	27,  // 20: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
+	27,  // 21: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
+	27,  // 22: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
+	27,  // 23: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
+	27,  // 24: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
+	16,  // 25: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
+	0,   // 26: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
+	37,  // 27: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
+	152, // 28: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
+	42,  // 29: strake.v1.Volume.losses:type_name -> strake.v1.Loss
+	152, // 30: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	41,  // 31: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
+	41,  // 32: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
+	41,  // 33: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
+	41,  // 34: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
+	41,  // 35: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
+	150, // 36: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	55,  // 37: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	55,  // 38: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	55,  // 39: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	55,  // 40: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
+	84,  // 41: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	55,  // 42: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	41,  // 43: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	41,  // 44: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	55,  // 45: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	55,  // 46: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	152, // 47: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	78,  // 48: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	153, // 49: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	41,  // 50: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	81,  // 51: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	82,  // 52: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	79,  // 53: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	80,  // 54: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	85,  // 55: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	79,  // 56: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	84,  // 57: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	79,  // 58: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	80,  // 59: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	153, // 60: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	153, // 61: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	81,  // 62: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	153, // 63: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	79,  // 64: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	80,  // 65: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	79,  // 66: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	80,  // 67: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	154, // 68: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	104, // 69: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	105, // 70: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	154, // 71: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	154, // 72: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	154, // 73: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	154, // 74: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	110, // 75: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	154, // 76: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	155, // 77: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	110, // 78: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	41,  // 79: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	115, // 80: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	116, // 81: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 82: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	125, // 83: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 84: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	132, // 85: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	31,  // 86: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	31,  // 87: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	31,  // 88: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	27,  // 89: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	27,  // 90: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	139, // 91: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	139, // 92: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	27,  // 93: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	27,  // 94: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	27,  // 95: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	30,  // 96: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	139, // 97: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	139, // 98: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	27,  // 99: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	30,  // 100: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	27,  // 101: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
+	41,  // 102: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 103: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 104: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	9,   // 105: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	11,  // 106: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	17,  // 107: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	21,  // 108: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	23,  // 109: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	32,  // 110: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	34,  // 111: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	36,  // 112: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	39,  // 113: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	43,  // 114: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	45,  // 115: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	47,  // 116: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	49,  // 117: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	51,  // 118: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	53,  // 119: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	56,  // 120: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	58,  // 121: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	60,  // 122: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	62,  // 123: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	64,  // 124: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	66,  // 125: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	68,  // 126: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	70,  // 127: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	72,  // 128: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	148, // 129: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	74,  // 130: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	76,  // 131: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	83,  // 132: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	86,  // 133: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	88,  // 134: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	90,  // 135: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	92,  // 136: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	94,  // 137: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	96,  // 138: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	98,  // 139: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	100, // 140: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	102, // 141: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	106, // 142: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	108, // 143: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	111, // 144: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	121, // 145: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	123, // 146: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	126, // 147: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	128, // 148: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	126, // 149: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	128, // 150: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	130, // 151: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	133, // 152: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	135, // 153: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	137, // 154: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	140, // 155: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	142, // 156: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	144, // 157: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	146, // 158: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	113, // 159: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	117, // 160: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	119, // 161: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 162: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	7,   // 163: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	10,  // 164: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	12,  // 165: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	19,  // 166: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	22,  // 167: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	25,  // 168: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	33,  // 169: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	35,  // 170: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	38,  // 171: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	40,  // 172: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	44,  // 173: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	46,  // 174: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	48,  // 175: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	50,  // 176: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	52,  // 177: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	54,  // 178: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	57,  // 179: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	59,  // 180: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	61,  // 181: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	63,  // 182: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	65,  // 183: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	67,  // 184: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	69,  // 185: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	71,  // 186: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	73,  // 187: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	149, // 188: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	75,  // 189: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	77,  // 190: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	84,  // 191: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	87,  // 192: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	89,  // 193: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	91,  // 194: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	93,  // 195: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	95,  // 196: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	97,  // 197: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	99,  // 198: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	101, // 199: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	103, // 200: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	107, // 201: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	109, // 202: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	112, // 203: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	122, // 204: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	124, // 205: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	127, // 206: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	129, // 207: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	127, // 208: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	129, // 209: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	131, // 210: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	134, // 211: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	136, // 212: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	138, // 213: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	141, // 214: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	143, // 215: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	145, // 216: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	147, // 217: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	114, // 218: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	118, // 219: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	120, // 220: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	162, // [162:221] is the sub-list for method output_type
+	103, // [103:162] is the sub-list for method input_type
+	103, // [103:103] is the sub-list for extension type_name
+	103, // [103:103] is the sub-list for extension extendee
+	0,   // [0:103] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -11437,7 +11607,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   147,
+			NumMessages:   148,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

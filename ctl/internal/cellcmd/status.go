@@ -73,6 +73,7 @@ func statusText(w io.Writer, s client.CellStatus) {
 		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d lost", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
 		{"space", fmt.Sprintf("%s used, %s reserved and %s other of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.OtherBytes), layout.SizeText(s.TotalBytes))},
 	})
+	tierTable(w, s.Tiers)
 	var rows [][]string
 	for _, m := range s.Members {
 		role := "follower"
@@ -95,6 +96,19 @@ func statusText(w io.Writer, s client.CellStatus) {
 		cli.Hanging(w, "! ", p)
 	}
 	cli.PrintWarnings(w, s.Warnings)
+}
+
+func tierTable(w io.Writer, tiers []client.TierStatus) {
+	if len(tiers) == 0 {
+		return
+	}
+	var rows [][]string
+	for _, t := range tiers {
+		rows = append(rows, []string{t.Tier, fmt.Sprint(t.Devices), fmt.Sprint(t.Volumes),
+			layout.SizeText(t.UsedBytes), layout.SizeText(t.ReservedBytes), layout.SizeText(t.OtherBytes), layout.SizeText(t.TotalBytes)})
+	}
+	fmt.Fprintln(w)
+	cli.Table(w, []string{"TIER", "DEVICES", "VOLUMES", "USED", "RESERVED", "OTHER", "TOTAL"}, rows)
 }
 
 func (a *app) serverCommand() *cobra.Command {
@@ -125,6 +139,9 @@ func serverTable(w io.Writer, list []client.ServerInfo) {
 	for _, s := range list {
 		for i, d := range s.Devices {
 			row := []string{"", "", "", "", strconv.FormatUint(d.ID, 10), d.State, layout.SizeText(d.UsedBytes), layout.SizeText(d.ReservedBytes), layout.SizeText(d.TotalBytes), qoscmd.CapacityText(d.Capacity), d.Path}
+			if d.Tier == layout.Warm.String() {
+				row[4] += " (warm)"
+			}
 			if i == 0 {
 				copy(row, []string{strconv.FormatUint(s.ID, 10), s.Address, s.Domain, s.State})
 			}

@@ -62,6 +62,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	f.StringVar(&cfg.Control, "control", "", "address to listen on for control calls (default: the data port + 1000)")
 	f.StringVar(&cfg.Advertise, "advertise", "", "data address to advertise to clients (default: --listen)")
 	f.StringVar(&cfg.AdvertiseControl, "advertise-control", "", "control address to advertise (default: --control)")
+	f.Var((*cli.Tier)(&cfg.Tier), "tier", "tier of all its devices: hot or warm")
 	f.StringVar(&cfg.Domain, "domain", "", "failure domain, zone/rack/host (default: the host's name)")
 	f.StringVar(&cfg.Emulate, "emulate-device", "", "throttle each device: read=60MiB,write=60MiB,iops=4000,latency=100us")
 	f.Var(&capacity, "capacity", "maximum size of each device (default 0: its whole file system)")

@@ -24,6 +24,7 @@ func (a *app) reserveCommand() *cobra.Command {
 func (a *app) reserveCreate() *cobra.Command {
 	r := client.Reservation{}
 	var bandwidth cli.Size
+	var tier cli.Tier
 	var dry bool
 	c := &cobra.Command{
 		Use: "create JOB --bandwidth BYTES", Short: "reserve bandwidth for a job, if the cell has the capacity", Args: cli.ExactArgs(1),
@@ -33,7 +34,7 @@ capacity, minus one server and existing reservations. Rates are measured at the 
 writes include parity. Repeating the same request for the same job succeeds.`,
 		Example: "  strake reserve create job-4711 --class training --bandwidth 8GiB --ttl 2h\n  strake reserve create job-4711 --class inference --iops 20000 --ttl 24h --dry-run",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r.Job, r.Rate.Bytes = args[0], int64(bandwidth)
+			r.Job, r.Rate.Bytes, r.Tier = args[0], int64(bandwidth), tier.String()
 			if err := cmp.Or(checkRate(qos.Rate(r.Rate)), checkTTL(r.TTL)); err != nil {
 				return err
 			}
@@ -52,6 +53,7 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 	f := c.Flags()
 	f.StringVar(&r.Tenant, "tenant", layout.DefaultTenant, "tenant whose volumes it covers; other tenants' I/O in the class does not count against it")
 	f.StringVar(&r.Class, "class", "training", "class of the job's reads and writes")
+	f.Var(&tier, "tier", "tier of the job's volumes, whose devices must have the capacity: hot or warm")
 	f.Var(&bandwidth, "bandwidth", "bytes per second")
 	f.Int64Var(&r.Rate.Ops, "iops", 0, "operations per second")
 	f.DurationVar(&r.TTL, "ttl", time.Hour, "time until the reservation expires unless it is renewed")
@@ -132,6 +134,9 @@ func reservationTable(w io.Writer, list []client.Reservation, c client.Capacity)
 	}
 	cli.Table(w, []string{"JOB", "TENANT", "CLASS", "RESERVED", "LEFT", "CURRENT RATE"}, rows)
 	fmt.Fprintf(w, "\ncapacity minus one server: %s\n", RateText(c.Total))
+	if c.Warm != (client.Rate{}) {
+		fmt.Fprintf(w, "of the warm tier: %s\n", RateText(c.Warm))
+	}
 	capacityLines(w, c.Devices, c.Unmeasured)
 }
 

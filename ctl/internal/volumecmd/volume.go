@@ -19,13 +19,14 @@ import (
 func (a *app) volumeCommand() *cobra.Command {
 	return cli.Group("volume", "create, list, resize, import and export volumes",
 		a.volumeCreate(), a.volumeList(), a.volumeShow(), a.volumeResize(), a.volumeRemove(), a.volumeUndelete(),
-		a.volumeImport(), a.volumeExport(), a.volumeClone(), a.volumeFlatten(), a.volumeRecover())
+		a.volumeImport(), a.volumeExport(), a.volumeClone(), a.volumeFlatten(), a.volumeMove(), a.volumeRecover())
 }
 
 func (a *app) volumeCreate() *cobra.Command {
 	var bytes cli.Size
 	var class string
 	var k, m int
+	var tier cli.Tier
 	var overcommit bool
 	c := &cobra.Command{
 		Use: "create NAME --size SIZE", Short: "create a volume", Args: cli.ExactArgs(1),
@@ -39,7 +40,7 @@ func (a *app) volumeCreate() *cobra.Command {
 			if err := checkVolume(op, bytes.WholeBlocks(), k, m, geometryGiven); err != nil {
 				return err
 			}
-			options := client.VolumeOptions{Size: bytes.WholeBlocks(), K: k, M: m, Class: cmp.Or(class, a.Config.Class), Overcommit: overcommit}
+			options := client.VolumeOptions{Size: bytes.WholeBlocks(), K: k, M: m, Class: cmp.Or(class, a.Config.Class), Overcommit: overcommit, Tier: tier.String()}
 			return a.WithVolume(cmd.Context(), op, args[0], func(ctx context.Context, cell *client.Cell) error {
 				v, err := cell.CreateVolume(ctx, args[0], options)
 				if err != nil {
@@ -56,6 +57,7 @@ func (a *app) volumeCreate() *cobra.Command {
 	c.Flags().IntVar(&k, "k", 0, "data shards, 1 to 16 (default: the widest of 4+2, 2+2, 2+1, 1+1 that fits the cell)")
 	c.Flags().IntVar(&m, "m", 0, "parity shards, 1 to 4: how many servers may be lost")
 	c.Flags().StringVar(&class, "class", "", "default class: inference, training, checkpoint or background")
+	c.Flags().Var(&tier, "tier", "devices to store it on: hot or warm")
 	c.Flags().BoolVar(&overcommit, "overcommit", false, overcommitHelp)
 	_ = c.MarkFlagRequired("size")
 	return c
@@ -181,7 +183,7 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 		{"name", v.Name}, {"id", strconv.FormatUint(v.ID, 10)},
 		{"size", fmt.Sprintf("%s (%d bytes)", layout.SizeText(uint64(v.Size)), v.Size)},
 		{"geometry", fmt.Sprintf("%d+%d: up to %d of a segment's %d servers may be lost", v.K, v.M, v.M, v.K+v.M)},
-		{"class", v.Class}, {"state", v.State}, {"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
+		{"class", v.Class}, {"tier", tierText(v)}, {"state", v.State}, {"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
 		{"epoch", strconv.FormatUint(v.Epoch, 10)},
 		{"segments", fmt.Sprintf("%d (%d unsealed)", v.Segments, v.Unsealed)},
 		{"live", liveText(v)},

@@ -23,7 +23,7 @@ func (a *allocation) chooseWhenHeard(ctx context.Context, v *state.Volume) (list
 
 // choose places the segments on devices that are up and have space by their newest heartbeats.
 func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSegment, error) {
-	placer := placement.New(placement.Of(view, a.alive.Up, a.alive.Usage))
+	placer := placement.New(placement.Of(view, a.alive.Up, a.alive.Usage).In(v.Tier))
 	req := placement.Request{Geometry: v.Geometry, Purpose: a.purpose}
 	if a.purpose == layout.ForUpkeep {
 		req.Purpose = layout.ForData // not from the reserve where there is other room
@@ -66,6 +66,9 @@ func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSe
 		if err != nil {
 			if len(list) > 0 {
 				break // fewer than asked for are better than none
+			}
+			if v.Tier != layout.Hot || view.Tiered() {
+				err = errs.Wrap(err, "%v tier", v.Tier)
 			}
 			return nil, err
 		}

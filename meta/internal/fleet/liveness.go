@@ -162,11 +162,11 @@ func (l *Liveness) Usage(id layout.DeviceID) (placement.Figures, bool) {
 	return stats.Usage(), ok
 }
 
-// ShortOfSpace reports whether less than a sixth of the cell's space is free, counting the
+// ShortOfSpace reports whether less than a sixth of a tier's space is free, counting the
 // reserve as free. Garbage collection is urgent then.
-func (l *Liveness) ShortOfSpace(view *state.View) bool {
+func (l *Liveness) ShortOfSpace(view *state.View, tier layout.Tier) bool {
 	var total, free uint64
-	cluster := placement.Of(view, l.Up, l.Usage)
+	cluster := placement.Of(view, l.Up, l.Usage).In(tier)
 	for i := range cluster.Devices {
 		total, free = total+cluster.Devices[i].Total, free+cluster.Devices[i].Free()
 	}

@@ -30,9 +30,13 @@ func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest) (*pb.R
 	if err != nil {
 		return nil, err
 	}
-	capacity, devices, unmeasured := ctl.Capacity(view, ctl.alive.Up)
+	tier, err := wire.TierIn(want.GetTier())
+	if err != nil {
+		return nil, err
+	}
+	capacity, devices, unmeasured := ctl.Capacity(view, tier, ctl.alive.Up)
 	cmd := state.Reserve{ID: state.CommandID(r.GetCommand()), CapacityBytes: capacity.Bytes, CapacityOps: capacity.Ops, Joint: true,
-		Reservation: state.Reservation{Job: want.GetJob(), Class: class.Number, Bytes: want.GetRate().GetBytes(), Ops: want.GetRate().GetOps(), TTLNs: int64(ttl), Tenant: want.GetTenant()}}
+		Reservation: state.Reservation{Job: want.GetJob(), Class: class.Number, Bytes: want.GetRate().GetBytes(), Ops: want.GetRate().GetOps(), TTLNs: int64(ttl), Tenant: want.GetTenant(), Tier: tier}}
 	if cmd.Reservation.Tenant == layout.DefaultTenant {
 		cmd.Reservation.Tenant = "" // one spelling, so that retries are equal
 	}
@@ -46,7 +50,7 @@ func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest) (*pb.R
 	if err != nil {
 		return nil, err
 	}
-	reply := ctl.fit(view, want.GetJob(), cmd.Reservation.Rate(), capacity)
+	reply := ctl.fit(view, tier, want.GetJob(), cmd.Reservation.Rate(), capacity)
 	if r.GetDryRun() {
 		reply.Reservation, reply.Devices, reply.Unmeasured = want, devices, uint32(unmeasured)
 		reply.Fits = reply.Fits || repeat
@@ -63,7 +67,7 @@ func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest) (*pb.R
 	if err != nil {
 		return nil, err
 	}
-	reply = ctl.fit(view, "", qos.Rate{}, capacity)
+	reply = ctl.fit(view, tier, "", qos.Rate{}, capacity)
 	reply.Reservation, reply.Fits = ctl.ReservationOut(view, got), true
 	return reply, nil
 }
@@ -105,8 +109,8 @@ func (ctl *Controller) AdmitClass(ctx context.Context, c *state.SetClass) error 
 	if want.Bytes <= had.Bytes && want.Ops <= had.Ops || c.Class.Class().Params.Check() != nil {
 		return nil // nothing to admit, or the state machine refuses it
 	}
-	capacity, _, unmeasured := ctl.Capacity(view, ctl.alive.Up)
-	if reply := ctl.fitBeside(view, "", want, capacity, less(view.Reserved(), had)); !reply.Fits {
+	capacity, _, unmeasured := ctl.Capacity(view, layout.Hot, ctl.alive.Up)
+	if reply := ctl.fitBeside(view, layout.Hot, "", want, capacity, less(view.Reserved(), had)); !reply.Fits {
 		return shortOf("reserve for class "+c.Class.Name, want, reply, unmeasured)
 	}
 	c.CapacityBytes, c.CapacityOps = capacity.Bytes, capacity.Ops
@@ -123,22 +127,22 @@ func TTLIn(ms uint64) (time.Duration, error) {
 
 // fit compares a request with the free capacity, and estimates when enough will be free if no
 // reservation is renewed. What the job already has is not counted twice.
-func (ctl *Controller) fit(view *state.View, job string, want, capacity qos.Rate) *pb.ReserveReply {
+func (ctl *Controller) fit(view *state.View, tier layout.Tier, job string, want, capacity qos.Rate) *pb.ReserveReply {
 	var own qos.Rate
-	if has, err := view.Reservation(job); err == nil {
+	if has, err := view.Reservation(job); err == nil && has.Tier == tier {
 		own = has.Rate()
 	}
-	return ctl.fitBeside(view, job, want, capacity, less(view.Reserved(), own))
+	return ctl.fitBeside(view, tier, job, want, capacity, less(view.ReservedIn(tier), own))
 }
 
 // fitBeside is fit with a given sum of other reservations.
-func (ctl *Controller) fitBeside(view *state.View, job string, want, capacity, reserved qos.Rate) *pb.ReserveReply {
+func (ctl *Controller) fitBeside(view *state.View, tier layout.Tier, job string, want, capacity, reserved qos.Rate) *pb.ReserveReply {
 	short := qos.Short(want, capacity, reserved)
 	reply := &pb.ReserveReply{Fits: short.IsZero(), Capacity: wire.RateOut(capacity), Reserved: wire.RateOut(reserved), Short: wire.RateOut(short)}
 	if reply.Fits {
 		return reply
 	}
-	list := slices.DeleteFunc(view.Reservations(), func(r state.Reservation) bool { return r.Job == job })
+	list := slices.DeleteFunc(view.Reservations(), func(r state.Reservation) bool { return r.Job == job || r.Tier != tier })
 	left := map[state.ReservationID]time.Duration{}
 	for _, r := range list {
 		left[r.ID] = max(0, ctl.left(r))
@@ -176,5 +180,5 @@ func (ctl *Controller) ReservationOut(view *state.View, r state.Reservation) *pb
 	class, _ := view.ClassByNumber(r.Class)
 	return &pb.Reservation{Id: uint64(r.ID), Job: r.Job, Class: class.Name, Rate: &pb.Rate{Bytes: r.Bytes, Ops: r.Ops},
 		TtlMs: uint64(time.Duration(r.TTLNs).Milliseconds()), LeftMs: uint64(max(0, ctl.left(r).Milliseconds())), Served: wire.RateOut(ctl.Served(r.Class, layout.TenantOf(r.Tenant))),
-		Tenant: cmp.Or(r.Tenant, layout.DefaultTenant)}
+		Tenant: cmp.Or(r.Tenant, layout.DefaultTenant), Tier: uint32(r.Tier)}
 }

@@ -194,9 +194,9 @@ func (s *Table) left(r state.Reservation) time.Duration {
 	return time.Duration(r.TTLNs) - s.rt.Now().Sub(was.at)
 }
 
-// Capacity returns the measured capacity of the cell without its largest server. Slow and draining
+// Capacity returns the measured capacity of a tier without its largest server. Slow and draining
 // devices do not count.
-func (s *Table) Capacity(view *state.View, up func(layout.ServerID) bool) (total qos.Rate, devices []*pb.DeviceCapacity, unmeasured int) {
+func (s *Table) Capacity(view *state.View, tier layout.Tier, up func(layout.ServerID) bool) (total qos.Rate, devices []*pb.DeviceCapacity, unmeasured int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var largest qos.Rate
@@ -204,7 +204,7 @@ func (s *Table) Capacity(view *state.View, up func(layout.ServerID) bool) (total
 		var sum qos.Rate
 		for _, id := range srv.Devices {
 			d, _ := view.Device(id)
-			if d.State != state.DeviceUp || !up(srv.ID) {
+			if d.State != state.DeviceUp || d.Tier != tier || !up(srv.ID) {
 				continue
 			}
 			c, ok := s.capacities[id]

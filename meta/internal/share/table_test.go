@@ -107,7 +107,7 @@ func TestNothingIsPromisedOfADeviceThatLimpsOrIsDrained(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	if total, devices, _ := s.Capacity(cell.View(), func(layout.ServerID) bool { return true }); total.Bytes != 1000 || len(devices) != 2 {
+	if total, devices, _ := s.Capacity(cell.View(), layout.Hot, func(layout.ServerID) bool { return true }); total.Bytes != 1000 || len(devices) != 2 {
 		t.Errorf("%d bytes/s of %d devices, want 1000 of 2, less one server", total.Bytes, len(devices))
 	}
 }

@@ -26,7 +26,7 @@ func (rp *Reporter) Warnings(id layout.VolumeID) []string {
 	view, c := rp.Store.View(), &conditions{}
 	if v, ok := view.Volume(id); ok {
 		rp.checkHostsOf(view, &v, c)
-		rp.checkRoom(view, []layout.Geometry{v.Geometry}, c)
+		rp.checkRoom(view, v.Tier, []layout.Geometry{v.Geometry}, c)
 	}
 	rp.checkPlacement(view, c)
 	return summarize(append(c.problems, c.warnings...))
@@ -97,12 +97,15 @@ func (rp *Reporter) checkCrowded(c *conditions) {
 }
 
 // checkRoom names the geometries for which no new segment can be placed.
-func (rp *Reporter) checkRoom(view *state.View, geometries []layout.Geometry, c *conditions) {
-	placer := placement.New(placement.Of(view, rp.Alive.Present, rp.Alive.Usage))
+func (rp *Reporter) checkRoom(view *state.View, tier layout.Tier, geometries []layout.Geometry, c *conditions) {
+	placer, where := placement.New(placement.Of(view, rp.Alive.Present, rp.Alive.Usage).In(tier)), ""
+	if tier != layout.Hot || view.Tiered() {
+		where = " in the " + tier.String() + " tier"
+	}
 	for _, g := range geometries {
 		if n, need := placer.Room(layout.ForData), int(g.M)+1; n < need {
-			c.problem(kindNoSpace, "no room for a new %v segment: %d of %s can take a shard, %d are needed; writes are refused\n"+
-				"start servers that are down, delete data or add devices", g, n, layout.CountText(placer.Servers(), "server", "servers"), need)
+			c.problem(kindNoSpace, "no room for a new %v segment%s: %d of %s can take a shard, %d are needed; writes are refused\n"+
+				"start servers that are down, delete data or add devices", g, where, n, layout.CountText(placer.Servers(), "server", "servers"), need)
 		}
 	}
 }
@@ -127,9 +130,9 @@ func (rp *Reporter) checkFill(view *state.View, c *conditions) {
 func percent(part, of uint64) uint64 { return part * 100 / max(1, of) }
 
 // geometries are those of the cell's volumes.
-func geometries(view *state.View) (list []layout.Geometry) {
+func geometries(view *state.View, tier layout.Tier) (list []layout.Geometry) {
 	view.EachVolume(func(v *state.Volume) {
-		if !slices.Contains(list, v.Geometry) {
+		if v.Tier == tier && !slices.Contains(list, v.Geometry) {
 			list = append(list, v.Geometry)
 		}
 	})

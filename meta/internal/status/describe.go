@@ -17,7 +17,7 @@ import (
 // a scan of all the volume's segments.
 func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Volume {
 	out := wire.VolumeOut(view, v)
-	out.Pressed, out.OutlivedSeq = rp.Alive.ShortOfSpace(view), uint64(rp.Planner.Held(view, v.ID).Outlived)
+	out.Pressed, out.OutlivedSeq = rp.Alive.ShortOfSpace(view, v.Tier), uint64(rp.Planner.Held(view, v.ID).Outlived)
 	if w, waits := rp.Blocked.Of(v.ID, time.Now()); waits {
 		out.Blocked = w.Text(view)
 	}
@@ -26,7 +26,7 @@ func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Vol
 		out.LostSegments, out.Evacuate = wire.SegmentIDsOut(loss.Segments), wire.SegmentIDsOut(loss.Evacuate)
 	})
 	if full {
-		out.SnapshotBytes = view.HeldBySnapshots(v)
+		out.SnapshotBytes, out.OffTierBytes = view.HeldBySnapshots(v), view.BytesOffTier(v)
 		rp.addLoss(view, view.Lost(rp.Alive.Present), v, out)
 	}
 	return out

@@ -29,9 +29,9 @@ func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeR
 	e.segments(reply.Volume)
 	own, cell := &conditions{}, &conditions{}
 	rp.checkHostsOf(view, &v, own)
-	accepting := placement.New(placement.Of(view, rp.Alive.Up, nil)).Accepting(rp.Prober.RefusingDevices(view))
+	accepting := placement.New(placement.Of(view, rp.Alive.Up, nil).In(v.Tier)).Accepting(rp.Prober.RefusingDevices(view))
 	if e.servers(accepting) {
-		rp.checkRoom(view, []layout.Geometry{v.Geometry}, own)
+		rp.checkRoom(view, v.Tier, []layout.Geometry{v.Geometry}, own)
 	}
 	rp.checkPlacement(view, cell)
 	e.conditions(own, cell)

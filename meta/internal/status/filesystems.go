@@ -38,11 +38,11 @@ func (f *fileSystem) usage() usage {
 	return u
 }
 
-// fileSystems groups the devices that are not dead by file system, with their newest usage.
-func (rp *Reporter) fileSystems(view *state.View) (list []*fileSystem) {
+// fileSystems groups the live devices of some tiers by file system, with their newest usage.
+func (rp *Reporter) fileSystems(view *state.View, tiers ...layout.Tier) (list []*fileSystem) {
 	byID := map[string]*fileSystem{}
 	for _, d := range view.Devices() {
-		if d.State == state.DeviceDead {
+		if d.State == state.DeviceDead || !slices.Contains(tiers, d.Tier) {
 			continue
 		}
 		stats, ok := rp.Alive.Stats(d.ID)
@@ -61,15 +61,33 @@ func (rp *Reporter) fileSystems(view *state.View) (list []*fileSystem) {
 	return list
 }
 
-// space is the usage of the whole cell. shared reports that it is less than the sum of
+// space is the usage of some tiers. shared reports that it is less than the sum of
 // its devices.
-func (rp *Reporter) space(view *state.View) (sum usage, shared bool) {
-	for _, f := range rp.fileSystems(view) {
+func (rp *Reporter) space(view *state.View, tiers ...layout.Tier) (sum usage, shared bool) {
+	for _, f := range rp.fileSystems(view, tiers...) {
 		u := f.usage()
 		sum.add(u)
 		shared = shared || u.total < f.claimed.total
 	}
 	return sum, shared
+}
+
+// tiers describes each tier, unless all devices are hot.
+func (rp *Reporter) tiers(view *state.View) (list []*pb.TierStatus) {
+	if !view.Tiered() {
+		return nil
+	}
+	for _, tier := range layout.Tiers {
+		u, _ := rp.space(view, tier)
+		list = append(list, &pb.TierStatus{Tier: uint32(tier), TotalBytes: u.total, UsedBytes: u.used, ReservedBytes: u.reserved, OtherBytes: u.other})
+	}
+	for _, d := range view.Devices() {
+		if d.State != state.DeviceDead {
+			list[d.Tier].Devices++
+		}
+	}
+	view.EachVolume(func(v *state.Volume) { list[v.Tier].Volumes++ })
+	return list
 }
 
 // CheckNewVolume refuses a volume that fits the cell only if a shared file system is
@@ -79,7 +97,7 @@ func (rp *Reporter) CheckNewVolume(r *pb.CreateVolumeRequest, g layout.Geometry)
 	if _, err := view.Resolve(wire.RefIn(r.GetTenant(), r.GetName(), 0)); err == nil || r.GetOvercommit() {
 		return nil // an existing name is a retry or another error
 	}
-	return rp.checkSize(view, "create volume "+r.GetName(), r.GetSizeBytes(), g)
+	return rp.checkSize(view, "create volume "+r.GetName(), r.GetSizeBytes(), g, layout.Tier(r.GetTier()))
 }
 
 // CheckNewSize is checkNewVolume for a volume that grows.
@@ -89,15 +107,15 @@ func (rp *Reporter) CheckNewSize(r *pb.ResizeVolumeRequest) error {
 	if err != nil || r.GetOvercommit() || r.GetSizeBytes() <= v.SizeBytes {
 		return nil
 	}
-	return rp.checkSize(view, "resize volume "+r.GetName(), r.GetSizeBytes(), v.Geometry)
+	return rp.checkSize(view, "resize volume "+r.GetName(), r.GetSizeBytes(), v.Geometry, v.Tier)
 }
 
-func (rp *Reporter) checkSize(view *state.View, op string, size uint64, g layout.Geometry) error {
-	sum, shared := rp.space(view)
+func (rp *Reporter) checkSize(view *state.View, op string, size uint64, g layout.Geometry, tier layout.Tier) error {
+	sum, shared := rp.space(view, tier)
 	if !shared || size > layout.MaxVolumeBytes || size%layout.BlockSize != 0 {
 		return nil
 	}
-	err := view.CheckSize(op, size, g, sum.total)
+	err := view.CheckSize(op, size, g, tier, sum.total)
 	if refusal, ok := errors.AsType[*errs.Error](err); ok {
 		refusal.Message += " (devices that share a file system count once)"
 	}
@@ -121,7 +139,7 @@ func unfit(kind string) string {
 func (rp *Reporter) checkFileSystems(view *state.View, c *conditions) {
 	var kinds []string
 	byKind := map[string][]string{}
-	for _, f := range rp.fileSystems(view) {
+	for _, f := range rp.fileSystems(view, layout.Tiers[:]...) {
 		if len(f.devices) > 1 {
 			c.warning(kindSharedFileSystem, "%s share one file system of %s: its space counts once, and they fail together\n"+
 				"for production, give each device a drive of its own", listed("device", f.devices), layout.SizeText(f.reported.GetTotalBytes()))

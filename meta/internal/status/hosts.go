@@ -87,6 +87,12 @@ func (rp *Reporter) hostsOf(view *state.View) placement.Hosts {
 	return cluster.Hosts()
 }
 
+// hostsIn groups a tier's devices by host.
+func (rp *Reporter) hostsIn(view *state.View, tier layout.Tier) placement.Hosts {
+	cluster := placement.Of(view, rp.Alive.Present, nil).In(tier)
+	return cluster.Hosts()
+}
+
 // checkHosts reports the volumes that the loss of one host would make unreadable.
 func (rp *Reporter) checkHosts(view *state.View, c *conditions) {
 	hosts := rp.hostsOf(view)
@@ -95,10 +101,25 @@ func (rp *Reporter) checkHosts(view *state.View, c *conditions) {
 		return
 	}
 	found := rp.surveyor.exposure(view, hosts)
-	var geometries []layout.Geometry
 	var misplaced []string
+	for _, tier := range layout.Tiers {
+		misplaced = append(misplaced, rp.checkHostsIn(view, tier, found, c)...)
+	}
+	if len(misplaced) > 0 {
+		c.problem(kindHostLoss, "%s", misplacedText(names(misplaced), found))
+	}
+}
+
+// checkHostsIn reports a tier's volumes that are too wide for its hosts, and returns the others
+// that have exposed segments.
+func (rp *Reporter) checkHostsIn(view *state.View, tier layout.Tier, found exposure, c *conditions) (misplaced []string) {
+	hosts := rp.hostsIn(view, tier)
+	var geometries []layout.Geometry
 	tooWide := map[layout.Geometry][]string{}
 	view.EachVolume(func(v *state.Volume) {
+		if v.Tier != tier {
+			return
+		}
 		if _, ok := hosts.Protect(v.Geometry); !ok {
 			if tooWide[v.Geometry] == nil {
 				geometries = append(geometries, v.Geometry)
@@ -111,19 +132,17 @@ func (rp *Reporter) checkHosts(view *state.View, c *conditions) {
 	for _, g := range geometries {
 		c.problem(kindHostLoss, "%s", tooWideText(names(tooWide[g]), g, hosts))
 	}
-	if len(misplaced) > 0 {
-		c.problem(kindHostLoss, "%s", misplacedText(names(misplaced), found))
-	}
+	return misplaced
 }
 
 // checkHostsOf is checkHosts for one volume.
 func (rp *Reporter) checkHostsOf(view *state.View, v *state.Volume, c *conditions) {
-	hosts := rp.hostsOf(view)
-	switch _, ok := hosts.Protect(v.Geometry); {
+	hosts, own := rp.hostsOf(view), rp.hostsIn(view, v.Tier)
+	switch _, ok := own.Protect(v.Geometry); {
 	case len(hosts.Names) < 2:
 		warnOfOneHost(hosts, c)
 	case !ok:
-		c.problem(kindHostLoss, "%s", tooWideText("volume "+v.FullName(), v.Geometry, hosts))
+		c.problem(kindHostLoss, "%s", tooWideText("volume "+v.FullName(), v.Geometry, own))
 	case v.Segments > 0 || v.Origin != 0:
 		if found := rp.surveyor.exposure(view, hosts); found.volumes[v.ID] > 0 {
 			c.problem(kindHostLoss, "%s", misplacedText("volume "+v.FullName(), found))

@@ -82,7 +82,7 @@ func (f *metrics) leader(view *state.View, gauge func(d *prometheus.Desc, v floa
 		gauge(d, float64(r.Bytes), append(labels[:len(labels):len(labels)], "bytes")...)
 		gauge(d, float64(r.Ops), append(labels[:len(labels):len(labels)], "operations")...)
 	}
-	capacity, _, unmeasured := f.s.Shares.Capacity(view, f.s.Alive.Up)
+	capacity, _, unmeasured := f.s.Shares.Capacity(view, layout.Hot, f.s.Alive.Up)
 	both(f.capacity, capacity)
 	both(f.reservations, view.Reserved())
 	gauge(f.reservable, float64(unmeasured))

@@ -36,13 +36,14 @@ func (rp *Reporter) Cell(view *state.View) *pb.StatusReply {
 // status describes the cell, for Cell and for the metrics.
 func (rp *Reporter) status(view *state.View) (*pb.StatusReply, *conditions) {
 	counts, health := view.Counts(), view.Health(rp.Alive.Present)
-	space, _ := rp.space(view)
+	space, _ := rp.space(view, layout.Tiers[:]...)
 	r := &pb.StatusReply{
 		Cell: uint64(view.Cell().ID), ShardLength: uint64(view.Cell().ShardLength), AppliedIndex: view.Applied(),
 		Volumes: uint64(counts.Volumes), Segments: uint64(counts.Segments),
 		SegmentsDegraded: uint64(health.Degraded), SegmentsAtRisk: uint64(health.AtRisk), SegmentsLost: uint64(health.Lost),
 		UnsealedWithoutWriter: uint64(counts.UnsealedWithoutWriter),
 		TotalBytes:            space.total, UsedBytes: space.used, ReservedBytes: space.reserved, OtherBytes: space.other,
+		Tiers: rp.tiers(view),
 	}
 	for _, m := range rp.Store.Replica.Members() {
 		r.Members = append(r.Members, &pb.Member{Address: m.Address, Leader: m.Leader, Voter: m.Voter, Reachable: m.Reachable, Lag: m.Lag})
@@ -71,7 +72,9 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	if n := rp.unplaceable(); n > 0 && r.SegmentsDegraded > 0 { // the planner's count is from its last round
 		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; add servers or devices", layout.CountText(n, "segment", "segments"))
 	}
-	rp.checkRoom(view, geometries(view), c)
+	for _, tier := range layout.Tiers {
+		rp.checkRoom(view, tier, geometries(view, tier), c)
+	}
 	rp.checkFill(view, c)
 	checkRecoveries(view, c)
 	checkMembers(r.Members, c)

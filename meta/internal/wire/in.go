@@ -109,9 +109,13 @@ func RegisterIn(r *pb.RegisterServerRequest) (state.RegisterServer, error) {
 		if err != nil {
 			return state.RegisterServer{}, err
 		}
+		tier, err := TierIn(d.GetTier())
+		if err != nil {
+			return state.RegisterServer{}, err
+		}
 		c.Devices = append(c.Devices, state.DeviceReport{
 			UUID: uuid, Path: d.GetPath(), Total: d.GetTotalBytes(), Used: d.GetUsedBytes(), Reserved: d.GetReservedBytes(),
-			Incarnation: layout.Incarnation(d.GetIncarnation()), State: st,
+			Incarnation: layout.Incarnation(d.GetIncarnation()), State: st, Tier: tier,
 		})
 	}
 	return c, nil
@@ -155,4 +159,12 @@ func CallerHost(ctx context.Context) string {
 		return ""
 	}
 	return host
+}
+
+// TierIn converts a tier.
+func TierIn(tier uint32) (layout.Tier, error) {
+	if tier >= uint32(len(layout.Tiers)) {
+		return 0, errs.New(errs.InvalidArgument, "", "unknown tier %d", tier)
+	}
+	return layout.Tier(tier), nil
 }

@@ -37,7 +37,7 @@ func VolumeOut(view *state.View, v *state.Volume) *pb.Volume {
 		GarbageBytes: v.Garbage(), FrozenSeq: uint64(view.FrozenSeq(v.ID)), Flattening: v.Flattening,
 		RootNumber: uint64(v.Root.Number), Covers: uint64(v.Root.Covers), Unsealed: v.Unsealed,
 		State: volumeState(v), Undecided: v.Undecided, RemovedAtUnix: v.RemovedAtUnix,
-		Snapshots: uint64(view.CountSnapshots(v.FamilyID())), Origin: uint64(v.Origin),
+		Snapshots: uint64(view.CountSnapshots(v.FamilyID())), Origin: uint64(v.Origin), Tier: uint32(v.Tier),
 	}
 	if origin, ok := view.SnapshotByID(v.Origin); ok {
 		of, _ := view.Volume(origin.Volume)
@@ -97,7 +97,7 @@ func RootOut(r *state.Root) *pb.Root {
 func DeviceOut(d *state.Device) *pb.Device {
 	return &pb.Device{
 		Id: uint64(d.ID), Uuid: slices.Clone(d.UUID[:]), TotalBytes: d.Total, UsedBytes: d.Used, ReservedBytes: d.Reserved,
-		Incarnation: uint64(d.Incarnation), Path: d.Path, State: d.State.String(),
+		Incarnation: uint64(d.Incarnation), Path: d.Path, State: d.State.String(), Tier: uint32(d.Tier),
 	}
 }
 

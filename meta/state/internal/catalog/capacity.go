@@ -25,39 +25,38 @@ func CheckShardLength(op string, n layout.ShardOffset) error {
 
 // CheckSize refuses a volume that a cell of total bytes could not hold. A geometry of
 // zero stands for the default; one that the cell cannot hold is not its concern.
-func (v *View) CheckSize(op string, size uint64, want layout.Geometry, total uint64) error {
-	if g, err := v.t.GeometryFor(op, want); err == nil && g.Valid() {
-		return checkFits(op, size, g, total)
+func (v *View) CheckSize(op string, size uint64, want layout.Geometry, tier layout.Tier, total uint64) error {
+	if g, err := v.t.GeometryFor(op, want, tier); err == nil && g.Valid() {
+		return checkFits(op, v.t.tierName(tier), size, g, total)
 	}
 	return nil
 }
 
-// width is how many shards of a segment the cell can keep apart: by server, or
+// width is how many shards of a segment a tier can keep apart: by server, or
 // by device in a cell of one server (a development cell).
-func (t *Tables) width() (n int, what string) {
-	devices, servers := 0, 0
+func (t *Tables) width(tier layout.Tier) (n int, what string) {
+	devices, servers, all := 0, 0, 0
 	t.Servers.Scan(func(_ layout.ServerID, s *Server) bool {
-		usable := 0
+		usable, alive := 0, 0
 		for _, id := range s.Devices {
 			if d, _ := t.Devices.Get(id); d.State != DeviceDead {
-				usable++
+				if alive++; d.Tier == tier {
+					usable++
+				}
 			}
 		}
-		if usable > 0 {
-			servers++
-		}
-		devices += usable
+		devices, servers, all = devices+usable, servers+min(usable, 1), all+min(alive, 1)
 		return true
 	})
-	if servers == 1 {
+	if all == 1 {
 		return devices, "devices"
 	}
 	return servers, "servers"
 }
 
-// GeometryFor fits a wanted geometry to the cell; zero takes the widest usual one.
-func (t *Tables) GeometryFor(op string, want layout.Geometry) (layout.Geometry, error) {
-	width, what := t.width()
+// GeometryFor fits a wanted geometry to a tier; zero takes the widest usual one.
+func (t *Tables) GeometryFor(op string, want layout.Geometry, tier layout.Tier) (layout.Geometry, error) {
+	width, what := t.width(tier)
 	if want == (layout.Geometry{}) {
 		for _, g := range []layout.Geometry{{K: 4, M: 2}, {K: 2, M: 2}, {K: 2, M: 1}, {K: 1, M: 1}} {
 			if g.Shards() <= width {
@@ -67,7 +66,10 @@ func (t *Tables) GeometryFor(op string, want layout.Geometry) (layout.Geometry, 
 		want = layout.Geometry{K: 1, M: 1}
 	}
 	if want.Shards() > width {
-		refused := errs.New(errs.InvalidArgument, op, "geometry %v needs %d %s, the cell has %d", want, want.Shards(), what, width)
+		refused := errs.New(errs.InvalidArgument, op, "geometry %v needs %d %s, %s has %d", want, want.Shards(), what, t.tierName(tier), width)
+		if tier != layout.Hot || t.tiered() {
+			return want, refused.WithHint("choose another tier or geometry, or add servers: strake chunkd serve --tier %v", tier)
+		}
 		if want == (layout.Geometry{K: 1, M: 1}) {
 			return want, refused.WithHint("it is the smallest geometry: add %s", what)
 		}
@@ -76,27 +78,27 @@ func (t *Tables) GeometryFor(op string, want layout.Geometry) (layout.Geometry, 
 	return want, nil
 }
 
-// CheckCapacity refuses a volume that the whole cell, empty, could not hold.
-func (t *Tables) CheckCapacity(op string, size uint64, g layout.Geometry) error {
+// CheckCapacity refuses a volume that its whole tier, empty, could not hold.
+func (t *Tables) CheckCapacity(op string, size uint64, g layout.Geometry, tier layout.Tier) error {
 	var total uint64
 	t.Devices.Scan(func(_ layout.DeviceID, d *Device) bool {
-		if d.State != DeviceDead {
+		if d.State != DeviceDead && d.Tier == tier {
 			total += d.Total
 		}
 		return true
 	})
-	return checkFits(op, size, g, total)
+	return checkFits(op, t.tierName(tier), size, g, total)
 }
 
-func checkFits(op string, size uint64, g layout.Geometry, total uint64) error {
+func checkFits(op, where string, size uint64, g layout.Geometry, total uint64) error {
 	// size * (k+m) > total * k, in 128 bits.
 	needHi, needLo := bits.Mul64(size, uint64(g.Shards()))
 	haveHi, haveLo := bits.Mul64(total, uint64(g.K))
 	if needHi > haveHi || needHi == haveHi && needLo > haveLo {
 		hi, lo := haveHi, haveLo
 		most, _ := bits.Div64(hi, lo, uint64(g.Shards()))
-		return errs.New(errs.NoSpace, op, "%s is beyond the cell's capacity: its devices have %s, which hold %s at %v",
-			layout.SizeText(size), layout.SizeText(total), layout.SizeText(most), g).
+		return errs.New(errs.NoSpace, op, "%s is beyond %s's capacity: its devices have %s, which hold %s at %v",
+			layout.SizeText(size), where, layout.SizeText(total), layout.SizeText(most), g).
 			WithHint("choose a smaller size or add devices")
 	}
 	return nil

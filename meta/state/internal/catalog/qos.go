@@ -186,8 +186,9 @@ type Reservation struct {
 	Ops   int64         `cbor:"5,keyasint,omitempty"`
 	TTLNs int64         `cbor:"6,keyasint"`
 	// Renewed is the log index of the last renewal, or of the reservation itself.
-	Renewed uint64 `cbor:"7,keyasint,omitempty"`
-	Tenant  string `cbor:"8,keyasint,omitempty" since:"4"` // empty: the tenant "default"
+	Renewed uint64      `cbor:"7,keyasint,omitempty"`
+	Tenant  string      `cbor:"8,keyasint,omitempty" since:"4"`  // empty: the tenant "default"
+	Tier    layout.Tier `cbor:"20,keyasint,omitempty" since:"9"` // whose capacity it is admitted against
 }
 
 // Rate is what is reserved.
@@ -197,6 +198,9 @@ func (r Reservation) Rate() qos.Rate { return qos.Rate{Bytes: r.Bytes, Ops: r.Op
 func CheckRequested(r Reservation) error {
 	op := "reserve for job " + r.Job
 	if err := CheckJob(r.Job); err != nil {
+		return err
+	}
+	if err := CheckTier(op, r.Tier); err != nil {
 		return err
 	}
 	params := qos.Params{Reservation: r.Rate()}
@@ -275,8 +279,18 @@ func (list ReservationTable) Sum() (s qos.Rate) {
 	return s
 }
 
-// Reserved is what jobs and classes hold.
-func (t *Tables) Reserved() qos.Rate { return t.Reservations.Sum().Plus(t.Classes.reserved()) }
+// ReservedIn is what jobs and classes hold of a tier. Classes reserve in the hot tier.
+func (t *Tables) ReservedIn(tier layout.Tier) (sum qos.Rate) {
+	if tier == layout.Hot {
+		sum = t.Classes.reserved()
+	}
+	for _, r := range t.Reservations {
+		if r.Tier == tier {
+			sum = sum.Plus(r.Rate())
+		}
+	}
+	return sum
+}
 
 func (t *Tables) SetReservations(list ReservationTable) {
 	slices.SortFunc(list, func(a, b Reservation) int { return cmp.Compare(a.ID, b.ID) })
@@ -324,4 +338,7 @@ func (v *View) Reservation(job string) (Reservation, error) {
 }
 
 // Reserved is what all reservations, of jobs and of classes, hold together.
-func (v *View) Reserved() qos.Rate { return v.t.Reserved() }
+func (v *View) Reserved() qos.Rate { return v.t.ReservedIn(layout.Hot) }
+
+// ReservedIn is what jobs and classes hold of a tier.
+func (v *View) ReservedIn(tier layout.Tier) qos.Rate { return v.t.ReservedIn(tier) }

@@ -111,7 +111,8 @@ type Device struct {
 	State       DeviceState        `cbor:"9,keyasint,omitempty"`
 	// Wish is what the administrator wants of it. It outlives the device's
 	// absences, which State does not.
-	Wish DeviceWish `cbor:"10,keyasint,omitempty"`
+	Wish DeviceWish  `cbor:"10,keyasint,omitempty"`
+	Tier layout.Tier `cbor:"11,keyasint,omitempty" since:"9"`
 }
 
 // DeviceWish is what the administrator wants of a device. The numbers are stored, and never change.
@@ -198,7 +199,8 @@ type Volume struct {
 	// BadParity are its segments in which a deep scrub found wrong parity; some may be gone.
 	BadParity []layout.SegmentID `cbor:"31,keyasint,omitempty" since:"8"`
 
-	Writer Resumable `cbor:"30,keyasint,omitempty" since:"8"`
+	Writer Resumable   `cbor:"30,keyasint,omitempty" since:"8"`
+	Tier   layout.Tier `cbor:"50,keyasint,omitempty" since:"9"` // where its shards belong
 
 	Segments      uint64 `cbor:"-"` // that hold or may hold data: not given back, not deleted
 	Unsealed      uint64 `cbor:"-"` // of these, allocated or open
