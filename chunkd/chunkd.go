@@ -23,6 +23,7 @@ import (
 	"strake/internal/yield"
 	"strake/proto/pb"
 	"strake/proto/rpc"
+	"strake/proto/transport"
 )
 
 // Server is a running chunk server.
@@ -151,7 +152,7 @@ func (s *Server) start(ctx context.Context) (err error) {
 
 // listen opens both listeners; nobody is answered yet.
 func (s *Server) listen(ctx context.Context) (err error) {
-	if s.data, err = s.cfg.Policy.ListenForRequests(ctx, s.cfg.Listen); err != nil {
+	if s.data, err = s.cfg.Policy.ListenFor(ctx, s.cfg.Listen, network.Port{Protocol: network.Private}); err != nil {
 		return err
 	}
 	if s.control, err = s.cfg.Policy.ListenFor(ctx, s.cfg.Control, network.Port{Protocol: network.Public, MaxConns: s.cfg.files.control}); err != nil {
@@ -166,8 +167,8 @@ func (s *Server) listen(ctx context.Context) (err error) {
 
 // serve starts all goroutines.
 func (s *Server) serve() {
-	cfg := server.Config{Cell: s.identity.cell, Server: s.id, Limits: s.cfg.Limits, Logger: s.log, Yield: s.cfg.yield}
-	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: s.cfg.Policy.Dial, Logger: s.log, Yield: s.cfg.yield,
+	cfg := server.Config{Cell: s.identity.cell, Server: s.id, Limits: s.cfg.Limits, Policy: s.cfg.Policy, Logger: s.log, Yield: s.cfg.yield}
+	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), Logger: s.log, Yield: s.cfg.yield,
 		RebuildRate: s.cfg.Upkeep.RebuildRate, ScrubRate: s.cfg.Upkeep.ScrubRate, ScrubCycle: s.cfg.Upkeep.ScrubCycle, SweepEvery: s.cfg.Upkeep.SweepEvery}
 	for _, d := range s.devices {
 		cfg.Devices = append(cfg.Devices, server.Device{ID: d.store.Superblock().Device, Path: d.dir, Store: d.store, Sched: d.sched})

@@ -21,7 +21,7 @@ func (v *Volume) ReadAtContext(ctx context.Context, p []byte, off int64) (int, e
 // pages still load in the handle's class. Errors: ErrInvalidArgument for an unknown
 // class, and those of ReadAtContext.
 func (v *Volume) ReadIn(ctx context.Context, class string, p []byte, off int64) (int, error) {
-	number, err := v.cell.session.ReadClass(ctx, v.h.Reader.Name, class)
+	number, err := v.h.ReadClass(ctx, class)
 	if err != nil {
 		return 0, err
 	}
@@ -59,7 +59,7 @@ func (v *Volume) ReadBatchIn(ctx context.Context, class string, ranges []Range) 
 	if class == "" {
 		return v.ReadBatch(ctx, ranges)
 	}
-	number, err := v.cell.session.ReadClass(ctx, v.h.Reader.Name, class)
+	number, err := v.h.ReadClass(ctx, class)
 	if err != nil {
 		return err
 	}

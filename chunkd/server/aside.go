@@ -65,6 +65,9 @@ func (c *conn) listAside(r *request, out *batch) {
 		}
 		r.ended(from)
 	})
+	if err == nil {
+		headers, err = r.grant.TrimList(r.dev.Store, l.Shard, headers, &answer)
+	}
 	if err != nil {
 		c.finish(r, out, nil, err)
 		return

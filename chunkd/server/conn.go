@@ -5,12 +5,14 @@ import (
 	"sync"
 	"time"
 
+	"strake/chunkd/internal/access"
 	"strake/chunkd/sched"
 	"strake/chunkd/socket"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/proto/frame"
+	"strake/proto/tlsconn"
 )
 
 // conn is one connection. All fields but those under writing belong to the
@@ -22,7 +24,7 @@ type conn struct {
 	in      input
 	out     batch // replies made on this goroutine, not yet written
 	current *request
-	grants  []grant // by handle, counted from 1
+	access  access.Conn
 
 	slots chan struct{}  // one for each request that was handed over
 	jobs  sync.WaitGroup // what works on those
@@ -39,16 +41,8 @@ type conn struct {
 	deadline time.Time // guarded by writing
 }
 
-// grant is what a token allows; its handle is its place in the list.
-type grant struct {
-	volume layout.VolumeID
-}
-
-// maxGrants bounds the tokens that one connection can say.
-const maxGrants = 1024
-
 func newConn(s *Server, nc net.Conn) *conn {
-	c := &conn{srv: s, nc: nc, sock: socket.New(nc, &s.Counters.Calls, s.yield), current: s.getRequest(), slots: make(chan struct{}, s.limits.ConnRequests)}
+	c := &conn{srv: s, nc: nc, sock: s.socketOf(nc), access: s.accessOf(nc), current: s.getRequest(), slots: make(chan struct{}, s.limits.ConnRequests)}
 	c.in = input{nc: nc, sock: c.sock, pool: &s.pool, copied: &s.Counters.CopiedBytes, idle: s.limits.Idle, received: time.Now()}
 	c.out = batch{pool: &s.pool, memory: s.memory}
 	c.reads.conn, c.reads.write = c, c.reads.writeReplies
@@ -59,6 +53,9 @@ func newConn(s *Server, nc net.Conn) *conn {
 // drains. It returns once no goroutine of the connection is left.
 func (c *conn) serve() (err error) {
 	defer func() { c.end(err) }()
+	if err := tlsconn.ConfirmCleartext(c.nc); err != nil {
+		return err
+	}
 	for {
 		if !c.in.complete() || c.out.full() {
 			if err := c.flush(&c.out); err != nil {
@@ -107,7 +104,7 @@ func (c *conn) receive() error {
 func (c *conn) checkLengths(h *frame.Request) error {
 	meta, payload := metaCaps[h.Kind], 0
 	switch {
-	case len(c.grants) == 0:
+	case !c.access.Greeted():
 		meta = min(meta, metaCaps[frame.Hello])
 	case h.Kind == frame.Append:
 		payload = frame.MaxPayload

@@ -7,6 +7,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
 
+	"strake/chunkd/internal/access"
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -26,6 +27,10 @@ func (c *Control) Fence(req *pb.FenceRequest, stream grpc.ServerStreamingServer[
 	if err := bounded(len(req.Shards)); err != nil {
 		return err
 	}
+	grant, err := c.srv.writeGrant(stream.Context(), layout.Epoch(req.Epoch))
+	if err != nil {
+		return errs.Wrap(err, "fence")
+	}
 	var sending sync.Mutex // a stream takes one message at a time; held over one shard's whole list
 	group, ctx := errgroup.WithContext(stream.Context())
 	group.SetLimit(shardsAtOnce)
@@ -34,7 +39,7 @@ func (c *Control) Fence(req *pb.FenceRequest, stream grpc.ServerStreamingServer[
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			answer := c.fence(s, layout.Epoch(req.Epoch))
+			answer := c.fence(grant, s, layout.Epoch(req.Epoch))
 			sending.Lock()
 			defer sending.Unlock()
 			return answer.send(stream)
@@ -52,7 +57,7 @@ type fenced struct {
 	err         error
 }
 
-func (c *Control) fence(s *pb.ShardRef, epoch layout.Epoch) (answer fenced) {
+func (c *Control) fence(grant *access.Grant, s *pb.ShardRef, epoch layout.Epoch) (answer fenced) {
 	answer.shard = s
 	if c.srv.devices.byID(layout.DeviceID(s.GetDevice())) == nil {
 		// A device that was formatted again has another id: what the shard held is gone.
@@ -60,7 +65,9 @@ func (c *Control) fence(s *pb.ShardRef, epoch layout.Epoch) (answer fenced) {
 	}
 	answer.err = c.with(s, func(d *device, ref frame.ShardRef) (err error) {
 		answer.incarnation = d.Store.Incarnation()
-		answer.stripes, err = d.Store.Fence(ref, epoch)
+		if err = grant.CheckShard(d.Store, ref); err == nil {
+			answer.stripes, err = d.Store.Fence(ref, epoch)
+		}
 		return err
 	})
 	return answer

@@ -2,7 +2,7 @@ package server
 
 import (
 	"strake/internal/errs"
-	"strake/internal/layout"
+	"strake/internal/network"
 	"strake/proto/frame"
 )
 
@@ -30,36 +30,36 @@ func (c *conn) dispatch(r *request) error {
 	return c.answer(r, nil) // Ping
 }
 
-// allowed refuses requests without a valid token, out of time, or with a flag whose
-// meaning this program would leave out.
+// allowed refuses a request that its token does not allow, that is late, or that has an unknown
+// flag. It sets the request's tenant, so it comes before any use of the scheduler.
 func (c *conn) allowed(r *request) error {
 	if more := r.Flags &^ frame.KnownFlags; more != 0 {
 		return errs.New(errs.Version, r.Kind.String(), "flags %#x are not known here", more).
 			WithHint("upgrade the chunk server, or use the older program")
 	}
-	if r.Token == 0 || int(r.Token) > len(c.grants) {
-		return errs.New(errs.Unauthenticated, r.Kind.String(), "token handle %d was not given on this connection", r.Token).
-			WithHint("say hello first")
+	var err error
+	if r.grant, err = c.access.Check(&r.Request, r.meta, r.received); err != nil {
+		return errs.Wrap(err, "%v", r.Kind)
 	}
 	return r.late()
 }
 
 // hello opens the connection to requests under a token.
 func (c *conn) hello(r *request) error {
+	body := frame.HelloReply{Server: c.srv.id}
 	h, err := frame.DecodeHello(r.meta)
 	switch {
 	case err != nil:
 	case h.Cell != c.srv.cell:
 		err = errs.New(errs.WrongCell, "hello", "this server belongs to cell %x, the request to cell %x", c.srv.cell, h.Cell).
 			WithHint("check the addresses given to --cell")
-	case len(c.grants) >= maxGrants:
-		err = errs.New(errs.Overloaded, "hello", "%d tokens were said on this connection", maxGrants).WithHint("open another connection")
+	default:
+		body.Handle, err = c.access.Hello(h.Token)
 	}
 	if err != nil {
 		return c.refuse(r, err)
 	}
-	c.grants = append(c.grants, grant{h.Volume})
-	body := frame.HelloReply{Server: c.srv.id, Handle: layout.TokenHandle(len(c.grants))}
+	network.Admit(c.nc)
 	return c.answer(r, body.AppendTo(nil))
 }
 

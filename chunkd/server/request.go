@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"strake/chunkd/internal/access"
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/chunkd/store"
@@ -19,7 +20,8 @@ import (
 type request struct {
 	frame.Request
 	received time.Time
-	meta     []byte // in the connection's input; valid on its goroutine until the next request
+	grant    *access.Grant // of its token; nil: the peer needs none
+	meta     []byte        // in the connection's input; valid on its goroutine until the next request
 
 	dev  *device
 	read frame.ReadBody // Ranges is reused

@@ -10,8 +10,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"strake/chunkd/internal/access"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/network"
 	"strake/internal/yield"
 )
 
@@ -56,7 +58,8 @@ type Config struct {
 	Devices []Device
 	FIFO    bool // no quality of service: devices serve in the order of arrival
 	Limits  Limits
-	Logger  *slog.Logger // nil: no log lines
+	Policy  network.Policy // of the listeners; clients need block tokens if it requires TLS
+	Logger  *slog.Logger   // nil: no log lines
 	// Yield is asked while a class with a latency target uses one of the devices; may be nil.
 	Yield *yield.Yielder
 }
@@ -76,6 +79,8 @@ type Server struct {
 	id       layout.ServerID
 	devices  *devices
 	limits   Limits
+	policy   network.Policy
+	tokens   access.Verifier
 	log      *slog.Logger
 	Counters Counters
 
@@ -105,6 +110,7 @@ func New(cfg Config) *Server {
 	if s.log == nil {
 		s.log = slog.New(slog.DiscardHandler)
 	}
+	s.policy, s.tokens.Cell, s.tokens.Credentials = cfg.Policy, cfg.Cell, cfg.Policy.Credentials
 	s.memory = newBudget(s.limits.Memory)
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s

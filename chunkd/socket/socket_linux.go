@@ -121,6 +121,9 @@ func (s *Socket) tryWrite(fd uintptr) bool {
 
 // Writev writes all pieces, and uses their list up.
 func (s *Socket) Writev(pieces net.Buffers) error {
+	if batching, ok := s.nc.(interface{ Writev(net.Buffers) error }); ok {
+		return batching.Writev(pieces)
+	}
 	if s.raw == nil {
 		_, err := pieces.WriteTo(s.nc)
 		return err

@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
+	"strake/internal/identity"
+	"strake/internal/identity/ca"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
 	"strake/internal/porttest"
@@ -43,6 +45,10 @@ type Options struct {
 	// Network is the in-memory network that the cell runs on, which testing/synctest
 	// requires. Default: TCP on loopback.
 	Network *memnet.Network
+	// TLS gives every server a certificate. Dial then connects as an administrator.
+	TLS bool
+	// TrustedFabric is Policy.TrustedFabric for all servers and clients.
+	TrustedFabric bool
 
 	Chunkds     int   // 6
 	Metas       int   // 1
@@ -94,7 +100,8 @@ type Cell struct {
 	Metas   []*Meta
 	Chunkds []*Chunkd
 	Address string         // the metadata servers', as client.Config takes them
-	Policy  network.Policy // dials and listens on the cell's network
+	Policy  network.Policy // dials and listens on the cell's network; with TLS, as an administrator
+	CA      *ca.Authority  // nil without TLS
 
 	t       T
 	o       Options
@@ -125,11 +132,18 @@ func Start(t T, o Options) *Cell {
 	return c
 }
 
-func (c *Cell) start() error {
+func (c *Cell) start() (err error) {
+	if c.o.TLS {
+		if c.CA, err = ca.New("test"); err != nil {
+			return err
+		}
+		c.Policy.TrustedFabric = c.o.TrustedFabric
+		c.Policy = c.PolicyOf(identity.Admin, "admin")
+	}
 	if err := c.startMetas(); err != nil {
 		return err
 	}
-	c.janitor = client.NewJanitor(c.Config(client.Config{Owner: "janitor", Logger: c.logger("janitor")}))
+	c.janitor = client.NewJanitor(c.configAs(c.PolicyOf(identity.Chunk, "janitor"), client.Config{Owner: "janitor", Logger: c.logger("janitor")}))
 	var group errgroup.Group
 	for i := range c.o.Chunkds {
 		s, err := newChunkd(c, i)
@@ -151,7 +165,7 @@ func (c *Cell) startMetas() (err error) {
 		}
 	}
 	for i, a := range addresses {
-		m := &Meta{cell: c, address: a, peers: addresses, disk: memfs.New(memfs.Options{})}
+		m := &Meta{Policy: c.PolicyOf(identity.Meta, fmt.Sprint("meta-", i)), cell: c, address: a, peers: addresses, disk: memfs.New(memfs.Options{})}
 		if c.o.MetaDisk != nil {
 			if m.disk, err = c.o.MetaDisk(i); err != nil {
 				return err
@@ -190,19 +204,22 @@ func (c *Cell) reserve() (string, error) {
 	return porttest.Reserve(c.t)
 }
 
-// Config adds the cell's addresses and network to a client's configuration.
-func (c *Cell) Config(cfg client.Config) client.Config {
-	cfg.Addresses, cfg.Network = c.Address, c.Policy.Network
-	return cfg
-}
+// Config adds the cell's addresses, network and credentials to a client's configuration.
+func (c *Cell) Config(cfg client.Config) client.Config { return c.configAs(c.Policy, cfg) }
 
 // Dial connects to the cell. The connection is closed when the test ends, if it
 // was not before.
 func (c *Cell) Dial() *client.Cell {
 	c.t.Helper()
+	return c.DialAs(c.Policy)
+}
+
+// DialAs is Dial with a policy from PolicyOf.
+func (c *Cell) DialAs(policy network.Policy) *client.Cell {
+	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	cfg := c.Config(c.o.Client)
+	cfg := c.configAs(policy, c.o.Client)
 	if cfg.Logger == nil {
 		cfg.Logger = c.logger("client")
 	}

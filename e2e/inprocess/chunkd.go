@@ -10,7 +10,9 @@ import (
 
 	"strake/chunkd"
 	"strake/client/archive/jobs"
+	"strake/internal/identity"
 	"strake/internal/layout"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
 )
@@ -27,7 +29,8 @@ const (
 type Chunkd struct {
 	Disk *memfs.FS // its device; another one after a cut of the power
 	// Disks are its devices in place of Disk, from its next start on. No crash touches them.
-	Disks []vfs.FS
+	Disks  []vfs.FS
+	Policy network.Policy // of its next start
 
 	cell          *Cell
 	number        int
@@ -38,6 +41,7 @@ type Chunkd struct {
 
 func newChunkd(c *Cell, i int) (s *Chunkd, err error) {
 	s = &Chunkd{Disk: memfs.New(memfs.Options{Capacity: c.o.DiskBytes}), cell: c, number: i, rng: rand.New(rand.NewPCG(c.o.Seed, uint64(i)))}
+	s.Policy = c.PolicyOf(identity.Chunk, fmt.Sprint("chunk-", i))
 	return s, s.newGates()
 }
 
@@ -68,7 +72,7 @@ func (s *Chunkd) ID() layout.ServerID { return s.server.ID() }
 func (s *Chunkd) start() (err error) {
 	cfg := chunkd.Config{Cell: s.cell.Address, Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
 		Recoverer: jobs.Server{Janitor: s.cell.janitor}, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
-		Policy: s.cell.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
+		Policy: s.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	if s.cell.o.DiskBytes == 0 {
 		cfg.ReserveBytes = smallReserve
 	}

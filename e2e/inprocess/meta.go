@@ -2,9 +2,12 @@ package inprocess
 
 import (
 	"context"
+	"fmt"
 	"sync"
 
 	"strake/client"
+	"strake/internal/identity"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
 	"strake/meta"
@@ -12,6 +15,8 @@ import (
 
 // Meta is one metadata server. Its address and disk stay over restarts.
 type Meta struct {
+	Policy network.Policy // of its next start
+
 	cell    *Cell
 	address string
 	peers   []string
@@ -25,7 +30,7 @@ type Meta struct {
 // stays as it is.
 func (c *Cell) AddMeta(by *client.Cell) *Meta {
 	c.t.Helper()
-	m := &Meta{cell: c, peers: c.Metas[0].peers, disk: memfs.New(memfs.Options{})}
+	m := &Meta{Policy: c.PolicyOf(identity.Meta, fmt.Sprint("meta-", len(c.Metas))), cell: c, peers: c.Metas[0].peers, disk: memfs.New(memfs.Options{})}
 	var err error
 	if m.address, err = c.reserve(); err == nil {
 		err = m.start()
@@ -62,7 +67,7 @@ func (m *Meta) Start() {
 
 func (m *Meta) start() error {
 	cfg := meta.Config{
-		Policy: m.cell.Policy, Listen: m.address, FS: m.disk, ShardLength: m.cell.o.ShardLength,
+		Policy: m.Policy, Listen: m.address, FS: m.disk, ShardLength: m.cell.o.ShardLength,
 		Timing: m.cell.o.Timing, Raft: quickRaft, Logger: m.cell.logger("meta " + m.address),
 	}
 	if len(m.peers) > 1 || m.peers[0] != m.address {

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -83,6 +84,10 @@ func Raw(c net.Conn) net.Conn {
 	return conn.socket.Conn
 }
 
+// Redirect makes an encrypted connection move its ciphertext through wire, which uses Raw. No
+// other goroutine may be reading or writing.
+func Redirect(c net.Conn, wire io.ReadWriter) { ConnOf(c).socket.wire = wire }
+
 // Admit lifts the limits on an accepted connection. A server calls it once the peer has
 // completed the protocol's own handshake. It does nothing for an anonymous peer.
 func Admit(c net.Conn) {
@@ -122,11 +127,22 @@ const unlimited = -1
 // socket counts what a peer sends before it is admitted.
 type socket struct {
 	net.Conn
-	budget atomic.Int64 // bytes that may still be read
-	ahead  []byte       // what peek had to consume; the reader's alone
+	budget atomic.Int64  // bytes that may still be read
+	ahead  []byte        // what peek had to consume; the reader's alone
+	wire   io.ReadWriter // see Redirect; may be nil
+}
+
+func (s *socket) Write(p []byte) (int, error) {
+	if s.wire != nil {
+		return s.wire.Write(p)
+	}
+	return s.Conn.Write(p)
 }
 
 func (s *socket) Read(p []byte) (int, error) {
+	if s.wire != nil {
+		return s.wire.Read(p)
+	}
 	if len(s.ahead) > 0 {
 		n := copy(p, s.ahead)
 		s.ahead = s.ahead[n:]

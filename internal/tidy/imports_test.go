@@ -28,7 +28,9 @@ var mayImport = map[string][]string{
 	// The contract.
 	"proto/stripe":       {"internal/errs", "internal/layout"},
 	"proto/stripe/build": {"internal/errs", "internal/layout", "internal/erasure", "internal/spare", "internal/yield", "proto/stripe"},
-	"proto/transport":    {"internal/errs", "internal/identity", "internal/layout", "internal/network/", "internal/yield", "proto/frame", "proto/transport/"},
+	"proto/transport":    {"internal/errs", "internal/identity", "internal/layout", "internal/network/", "internal/yield", "proto/frame", "proto/tlsconn", "proto/transport/"},
+	"proto/tlsconn":      {"internal/network"},
+	"proto/token":        {"internal/errs", "internal/identity", "internal/layout", "proto/frame", "proto/pb"},
 	"proto/frame":        {"internal/errs", "internal/layout", "proto/stripe"},
 	"proto/pb":           {"internal/errs"},
 	"proto/agent":        {"internal/errs"},

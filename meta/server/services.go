@@ -4,6 +4,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/meta/internal/annotation"
+	"strake/meta/internal/tokens"
 	"strake/proto/pb"
 )
 
@@ -13,4 +14,9 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, s.tiering)
+	issuer := &tokens.Issuer{Store: s.store}
+	if s.opts.Pool != nil {
+		issuer.Credentials = s.opts.Pool.Policy().Credentials
+	}
+	pb.RegisterTokensServer(to, issuer)
 }

@@ -35,7 +35,9 @@ const (
 	// MaxSyncShards bounds the shards of one Sync.
 	MaxSyncShards = 1024
 	// MaxToken bounds a token, in bytes.
-	MaxToken = 4096
+	MaxToken = 16 << 10
+	// MaxHandles is how many of a connection's newest token handles are valid.
+	MaxHandles = 1024
 
 	shardRefLen = 16
 )
@@ -46,17 +48,17 @@ type ShardRef struct {
 	Generation layout.Generation
 }
 
-// HelloBody opens a connection.
+// HelloBody opens a connection, or presents a block token on an open one.
 type HelloBody struct {
 	Cell   layout.CellID
-	Volume layout.VolumeID // 0: not bound to one volume
-	Token  []byte          // empty in a cell without security
+	Volume layout.VolumeID // unused: the token names the volume
+	Token  []byte          // empty in the first hello
 }
 
 // HelloReply answers it.
 type HelloReply struct {
 	Server layout.ServerID
-	Handle layout.TokenHandle
+	Handle layout.TokenHandle // 0: the server requires tokens, and the hello had none
 }
 
 // AppendBody stores one unit.

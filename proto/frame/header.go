@@ -26,7 +26,7 @@ type Kind uint8
 
 // Frame kinds. Numbers are frozen.
 const (
-	Hello  Kind = 1 // who I am; the first frame of a connection
+	Hello  Kind = 1 // open the connection, or present a token
 	Append Kind = 2 // store one unit and its stripe header
 	Read   Kind = 3 // ranges of one shard
 	Sync   Kind = 4 // make shards durable

@@ -57,12 +57,19 @@ func FromStatus(err error) error {
 	case codes.ResourceExhausted:
 		return errs.New(errs.TooLarge, "", "%s", st.Message())
 	case codes.Unimplemented:
-		if strings.HasPrefix(st.Message(), "unknown method") { // an older server of the right kind
+		if strings.HasPrefix(st.Message(), "unknown method") || lacksNewService(st.Message()) { // an older server of the right kind
 			return errs.New(errs.Version, "", "%s", st.Message())
 		}
 		return errs.New(errs.Unavailable, "", "something else answers there: %s", st.Message())
 	}
 	return errs.New(errs.Unavailable, "", "%s", plain(st.Message()))
+}
+
+// lacksNewService reports whether gRPC has refused a service that was added after the two
+// that tell a metadata server from a chunk server.
+func lacksNewService(message string) bool {
+	name, ok := strings.CutPrefix(message, "unknown service strake.v1.")
+	return ok && name != "Meta" && name != "Chunk"
 }
 
 // plain takes gRPC's words off a failure to connect: what the socket said stays.

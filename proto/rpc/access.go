@@ -75,5 +75,6 @@ var access = []rule{
 		pb.Chunk_StatShards_FullMethodName, pb.Chunk_Scrub_FullMethodName, pb.Chunk_Calibrate_FullMethodName,
 		pb.Chunk_ChunkStatus_FullMethodName,
 	}},
-	{identity.Chunk, users, []string{pb.Chunk_Fence_FullMethodName}},
+	{identity.Chunk, users, []string{pb.Chunk_Fence_FullMethodName}}, // the handler checks the block token
+	{identity.Meta, users, []string{pb.Tokens_GetTokens_FullMethodName}},
 }

@@ -40,8 +40,9 @@ type conn struct {
 	counters *counters
 	peer     frame.HelloReply // set before Dial returns
 
-	send sender
-	recv receiver
+	send      sender
+	recv      receiver
+	presented presented
 
 	mu       sync.Mutex
 	err      error       // why it ended; guarded by mu, as is all to the blank line

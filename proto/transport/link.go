@@ -2,16 +2,19 @@ package transport
 
 import (
 	"errors"
+	"io"
 	"net"
 	"os"
 	"syscall"
 	"time"
 
+	"strake/internal/network"
 	"strake/internal/yield"
 )
 
-// errAgain: the socket has no room, or no bytes, at the moment.
-var errAgain = errors.New("would block")
+// errAgain: the socket has no room, or no bytes, at the moment. It is a temporary net.Error,
+// so crypto/tls can be called again after it.
+var errAgain error = syscall.EAGAIN
 
 // errWoken ends a receive after a call of wake.
 var errWoken = errors.New("woken")
@@ -25,6 +28,8 @@ type link interface {
 	send(step func() bool) error
 	// writev writes what there is room for, inside a step; errAgain for none.
 	writev(pieces [][]byte) (int, error)
+	// pending reports whether writev has taken bytes that another writev must pass on.
+	pending() bool
 	// direct reports whether send returns without waiting when step's first run
 	// returns true.
 	direct() bool
@@ -40,15 +45,19 @@ type link interface {
 	Close() error
 }
 
-// newLink takes the direct way for sockets; other streams (TLS) go through
-// buffers.
+// newLink takes the direct way for sockets; other streams go through buffers.
 func newLink(c net.Conn, y *yield.Yielder) link {
-	if s, ok := c.(syscall.Conn); ok {
-		if l, err := newSocket(c, s, y); err == nil {
-			return l
+	raw := network.Raw(c)
+	var l link = &stream{conn: raw, closer: c}
+	if s, ok := raw.(syscall.Conn); ok {
+		if direct, err := newSocket(c, s, y); err == nil {
+			l = direct
 		}
 	}
-	return &stream{conn: c}
+	if network.Encrypted(c) && !network.Cleartext(c) {
+		return newTLSLink(l, c)
+	}
+	return l
 }
 
 // streamBuffer is how much a stream moves at once, in bytes.
@@ -58,13 +67,15 @@ const streamBuffer = 64 << 10
 // buffers and copies between these and the caller's.
 type stream struct {
 	conn     net.Conn
-	out      []byte // written by send
-	in       []byte // read by receive; in[at:] is unread
+	closer   io.Closer // what conn lies beneath
+	out      []byte    // written by send
+	in       []byte    // read by receive; in[at:] is unread
 	at       int
 	inBuffer []byte
 }
 
-func (s *stream) direct() bool { return false }
+func (s *stream) direct() bool  { return false }
+func (s *stream) pending() bool { return false }
 
 // send empties the buffer after each step but the last, which left nothing in
 // it: from then on another goroutine may send.
@@ -118,7 +129,7 @@ func (s *stream) readv(pieces [][]byte) (n int, err error) {
 
 func (s *stream) wake() { wake(s.conn) }
 
-func (s *stream) Close() error { return s.conn.Close() }
+func (s *stream) Close() error { return s.closer.Close() }
 
 // wake ends reads by a deadline in the past; clearWake takes that back when a read
 // has ended by it.

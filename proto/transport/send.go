@@ -113,7 +113,7 @@ func (c *conn) attempt() sendState {
 	s := &c.send
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !c.refill() {
+	if !c.link.pending() && !c.refill() {
 		return sendIdle
 	}
 	s.pieces = s.pieces[:0]

@@ -15,7 +15,8 @@ type narrowLink struct {
 	writes chan int // pieces
 }
 
-func (l *narrowLink) direct() bool { return true }
+func (l *narrowLink) direct() bool  { return true }
+func (l *narrowLink) pending() bool { return false }
 
 func (l *narrowLink) send(step func() bool) error {
 	for !step() {

@@ -51,7 +51,8 @@ func (h *half) run(fd uintptr) bool {
 	return h.step()
 }
 
-func (l *socket) direct() bool { return true }
+func (l *socket) direct() bool  { return true }
+func (l *socket) pending() bool { return false }
 
 func (l *socket) send(step func() bool) error {
 	l.out.step = step

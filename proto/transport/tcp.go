@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/network"
 	"strake/internal/yield"
 	"strake/proto/frame"
+	"strake/proto/tlsconn"
 )
 
 const (
@@ -37,7 +39,14 @@ type TCP struct {
 }
 
 // NewTCP makes a TCP transport.
-func NewTCP(policy network.Policy, s Settings) *TCP { return NewTCPOver(policy.Dial, s) }
+func NewTCP(policy network.Policy, s Settings) *TCP { return NewTCPOver(Dialer(policy), s) }
+
+// Dialer returns the function that connects to chunk servers' data addresses.
+func Dialer(policy network.Policy) func(ctx context.Context, addr string) (net.Conn, error) {
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		return policy.DialServer(ctx, addr, identity.Chunk)
+	}
+}
 
 // NewTCPOver makes a TCP transport whose connections come from dial.
 func NewTCPOver(dial func(ctx context.Context, addr string) (net.Conn, error), s Settings) *TCP {
@@ -55,6 +64,10 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 	raw, err := t.dial(ctx, addr)
 	if err != nil {
 		return nil, err
+	}
+	if err := tlsconn.AwaitCleartext(ctx, raw); err != nil {
+		raw.Close()
+		return nil, errs.As(err, errs.Unavailable, "handshake with %s", addr)
 	}
 	c := newConn(t.link(raw), addr, t.settings, &t.counters)
 	if err := c.hello(ctx, hello); err != nil {

@@ -30,7 +30,7 @@ func startTCP(t testing.TB, h transporttest.Handler, window int) (transport.Tran
 
 func TestTCP(t *testing.T) { transporttest.Run(t, startTCP) }
 
-// TestStream runs the suite over a connection that is no socket, as TLS is not.
+// TestStream runs the suite over a connection that is no socket.
 func TestStream(t *testing.T) {
 	transporttest.Run(t, func(t testing.TB, h transporttest.Handler, window int) (transport.Transport, string) {
 		s := transporttest.Serve(listen(t), h)

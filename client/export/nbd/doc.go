@@ -1,9 +1,9 @@
 // Package nbd serves disks over the Network Block Device protocol, to any client
 // (Server) or to this machine's kernel (Driver).
 //
-// It implements fixed newstyle negotiation, structured replies and the base:allocation
-// context. All connections to an export share one Disk, so a flush on any of them
-// covers the writes that completed on all of them, as NBD_FLAG_CAN_MULTI_CONN promises.
+// It implements fixed newstyle negotiation, STARTTLS (see Guard), structured replies and the
+// base:allocation context. All connections to an export share one Disk, so a flush on any of
+// them covers the writes that completed on all of them, as NBD_FLAG_CAN_MULTI_CONN promises.
 //
 // One goroutine reads a connection's requests and passes each to a worker. A worker
 // that has a reply sends it, together with those that queued up meanwhile. A payload

@@ -27,6 +27,7 @@ type handshake struct {
 	selected export.Disk // that base:allocation was selected for
 	option   uint32      // that is being answered
 	out      []byte      // replies that are not sent yet
+	secure   bool        // TLS has been started
 	done     bool
 }
 
@@ -92,6 +93,12 @@ func (h *handshake) skip(length uint32) error {
 
 func (h *handshake) answer(ctx context.Context, data []byte) error {
 	switch {
+	case h.lacksTLS() && h.option == optExportName: // it has no error reply
+		return errors.New("the client chose an export without starting TLS")
+	case h.lacksTLS():
+		h.refuse(repNeedsTLS, "this server requires TLS and a client certificate")
+	case h.option == optStartTLS:
+		return h.startTLS(ctx, data)
 	case h.option == optExportName:
 		return h.exportName(ctx, string(data))
 	case h.option == optAbort:
@@ -110,16 +117,38 @@ func (h *handshake) answer(ctx context.Context, data []byte) error {
 		h.reply(repAck, nil)
 	default:
 		for _, d := range h.server.disks {
-			h.reply(repServer, append(wire.AppendUint32(nil, uint32(len(d.Name()))), d.Name()...))
+			if h.server.Guard.Allows(h.conn, d.Name()) {
+				h.reply(repServer, append(wire.AppendUint32(nil, uint32(len(d.Name()))), d.Name()...))
+			}
 		}
 		h.reply(repAck, nil)
 	}
 	return nil
 }
 
+// lookUp returns the disk with an export name, or nil. A disk that the client may not use
+// does not exist for it.
+func (h *handshake) lookUp(name string) export.Disk {
+	if d := h.server.byName[shortName(name)]; d != nil && h.server.Guard.Allows(h.conn, d.Name()) {
+		return d
+	}
+	return nil
+}
+
+// find is lookUp, and updates the disk's size if the cell answers.
+func (h *handshake) find(ctx context.Context, name string) export.Disk {
+	d := h.lookUp(name)
+	if r, ok := d.(interface{ Refresh(context.Context) error }); ok {
+		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
+		defer cancel()
+		_ = r.Refresh(ctx) // the known size still works, since volumes only grow
+	}
+	return d
+}
+
 // exportName answers the oldest way to choose an export.
 func (h *handshake) exportName(ctx context.Context, name string) error {
-	if h.disk = h.server.find(ctx, name); h.disk == nil {
+	if h.disk = h.find(ctx, name); h.disk == nil {
 		return fmt.Errorf("no export is named %.64q", name)
 	}
 	h.out = h.appendExport(h.out, h.disk)
@@ -141,7 +170,7 @@ func (h *handshake) info(ctx context.Context, f fields) {
 	if !h.valid(&f, name) {
 		return
 	}
-	d := h.server.find(ctx, name)
+	d := h.find(ctx, name)
 	h.reply(repInfo, h.appendExport(wire.AppendUint16(nil, infoExport), d))
 	h.reply(repInfo, append(wire.AppendUint16(nil, infoName), d.Name()...))
 	sizes := wire.AppendUint16(nil, infoBlockSize)
@@ -175,7 +204,7 @@ func (h *handshake) contexts(f fields) {
 	}
 	switch exact := slices.Contains(queries, allocationName); {
 	case set && exact:
-		h.selected = h.server.byName[shortName(name)]
+		h.selected = h.lookUp(name)
 		h.reply(repContext, append(wire.AppendUint32(nil, allocationID), allocationName...))
 	case !set && (exact || len(queries) == 0 || slices.Contains(queries, "base:")):
 		h.reply(repContext, append(wire.AppendUint32(nil, 0), allocationName...))
@@ -190,7 +219,7 @@ func (h *handshake) valid(f *fields, name string) bool {
 		h.refuse(repInvalid, "the fields of option %d do not match its length", h.option)
 	case len(name) > maxString:
 		h.refuse(repTooBig, "the export name has %d bytes; the limit is %d", len(name), maxString)
-	case h.server.byName[shortName(name)] == nil:
+	case h.lookUp(name) == nil:
 		h.refuse(repUnknown, "no export is named %.64q", name)
 	default:
 		return true
@@ -211,6 +240,9 @@ func (h *handshake) reply(kind uint32, data []byte) {
 }
 
 func (h *handshake) send() error {
+	if len(h.out) == 0 {
+		return nil
+	}
 	_, err := h.conn.Write(h.out)
 	h.out = h.out[:0]
 	return err

@@ -30,6 +30,7 @@ const (
 	optExportName  = 1
 	optAbort       = 2
 	optList        = 3
+	optStartTLS    = 5
 	optInfo        = 6
 	optGo          = 7
 	optStructured  = 8
@@ -45,6 +46,7 @@ const (
 	repContext     = 4
 	repUnsupported = 1<<31 + 1
 	repInvalid     = 1<<31 + 3
+	repNeedsTLS    = 1<<31 + 5
 	repUnknown     = 1<<31 + 6
 	repTooBig      = 1<<31 + 9
 )

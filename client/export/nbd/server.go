@@ -15,7 +15,7 @@ import (
 
 const (
 	// handshakeTimeout bounds negotiation, so that silent connections do not pile up.
-	handshakeTimeout = 30 * time.Second
+	handshakeTimeout = 10 * time.Second
 	// acceptPause is the wait after a failed accept, for example at the open-file limit.
 	acceptPause = 100 * time.Millisecond
 	// refreshTimeout bounds the lookup of a disk's size for a new connection.
@@ -24,6 +24,9 @@ const (
 
 // Server serves a fixed set of disks. Safe for concurrent use.
 type Server struct {
+	// Guard may be replaced before the first connection. The default serves anyone.
+	Guard Guard
+
 	disks   []export.Disk
 	byName  map[string]export.Disk
 	log     *slog.Logger
@@ -36,7 +39,7 @@ func NewServer(disks []export.Disk, log *slog.Logger) *Server {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{disks: disks, byName: map[string]export.Disk{}, log: log}
+	s := &Server{Guard: unguarded{}, disks: disks, byName: map[string]export.Disk{}, log: log}
 	for _, d := range disks {
 		s.byName[shortName(d.Name())] = d
 	}
@@ -86,21 +89,10 @@ func (s *Server) ServeConn(ctx context.Context, c net.Conn) error {
 	stop()
 	if err == nil && h.disk != nil {
 		c.SetDeadline(time.Time{})
-		err = s.transmit(ctx, c, h.agreement)
+		err = s.transmit(ctx, s.Guard.Admit(h.conn), h.agreement)
 	}
 	if errors.Is(err, io.EOF) {
 		return nil
 	}
 	return err
-}
-
-// find returns the disk with an export name, with its current size if the cell answers.
-func (s *Server) find(ctx context.Context, name string) export.Disk {
-	d := s.byName[shortName(name)]
-	if r, ok := d.(interface{ Refresh(context.Context) error }); ok {
-		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
-		defer cancel()
-		_ = r.Refresh(ctx) // the known size still works, since volumes only grow
-	}
-	return d
 }

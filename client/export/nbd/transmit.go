@@ -157,8 +157,7 @@ func (t *transmission) sendBatch() {
 			t.vector = append(t.vector, r.payload)
 		}
 	}
-	t.unsent = t.vector // WriteTo consumes its receiver
-	if _, err := t.unsent.WriteTo(t.conn); err != nil {
+	if t.writev() != nil {
 		t.conn.Close() // which ends receive
 	}
 	for _, r := range t.batch {
@@ -168,4 +167,13 @@ func (t *transmission) sendBatch() {
 		t.budget.Release(r.held)
 	}
 	clear(t.batch)
+}
+
+func (t *transmission) writev() error {
+	if c, ok := t.conn.(interface{ Writev(net.Buffers) error }); ok {
+		return c.Writev(t.vector)
+	}
+	t.unsent = t.vector // WriteTo consumes its receiver
+	_, err := t.unsent.WriteTo(t.conn)
+	return err
 }

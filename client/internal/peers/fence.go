@@ -4,14 +4,29 @@ import (
 	"context"
 	"io"
 
+	"google.golang.org/grpc/metadata"
+
+	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
+	"strake/proto/token"
 )
 
 // Fence sends a fence request over a server's control connection. It passes each reply to
 // each, until that returns an error.
 func (s *Peers) Fence(ctx context.Context, server layout.ServerID, request *pb.FenceRequest, each func(*pb.FenceReply) error) error {
+	err := s.fence(ctx, server, request, each)
+	if errs.KindOf(err) != errs.Unauthenticated || s.Session.Tokens == nil || len(request.Shards) == 0 {
+		return err
+	}
+	// Only its refusal tells that a server requires tokens. It comes before any reply.
+	return s.withToken(ctx, layout.SegmentID(request.Shards[0].Segment), layout.Epoch(request.Epoch), func(tok *session.Token) error {
+		return s.fence(metadata.AppendToOutgoingContext(ctx, token.MetadataKey, string(tok.Hello.Token)), server, request, each)
+	})
+}
+
+func (s *Peers) fence(ctx context.Context, server layout.ServerID, request *pb.FenceRequest, each func(*pb.FenceReply) error) error {
 	address, ok := s.Session.Places.Address(server)
 	if !ok {
 		return errs.New(errs.Unavailable, "", "no address known for server %d", server)

@@ -163,7 +163,7 @@ func (s *Peers) ping(ctx context.Context, flow Flow) (frame.Reply, error) {
 	done := make(chan struct{})
 	call := &transport.Call{Request: frame.Request{Kind: frame.Ping, Class: flow.Class, Tenant: flow.Tenant}}
 	call.Done = func(*transport.Call) { close(done) }
-	if err = Send(conn, call); err == nil {
+	if err = s.Send(conn, 0, call); err == nil {
 		err = s.await(ctx, flow.Server, conn, call, done)
 	}
 	return call.Reply, err

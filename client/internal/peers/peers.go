@@ -80,17 +80,11 @@ func (s *Peers) OthersReading(now time.Time) bool {
 	return now.UnixNano()-s.readAt.Load() < int64(readersFor)
 }
 
-// Send submits a call with the token from the connection's handshake.
-func Send(conn transport.Conn, call *transport.Call) error {
-	call.Request.Token = conn.Peer().Handle
-	return conn.Submit(call)
-}
-
 // Submit sends a call to a server without blocking. call.Done runs exactly once, even if
 // the server is unreachable, and may run before Submit returns. If there is no connection
 // or no room in its window, a background task waits for it until ctx ends.
 func (s *Peers) Submit(ctx context.Context, t Target, call *transport.Call) {
-	if conn := s.Peek(t.Server, LaneOf(&call.Request)); conn != nil && Send(conn, call) == nil {
+	if conn := s.Peek(t.Server, LaneOf(&call.Request)); conn != nil && s.Send(conn, t.Segment, call) == nil {
 		return
 	}
 	fail := func(err error) {
@@ -98,7 +92,7 @@ func (s *Peers) Submit(ctx context.Context, t Target, call *transport.Call) {
 		call.Done(call)
 	}
 	if !s.Go(func() {
-		if err := s.Deliver(ctx, t, LaneOf(&call.Request), func(conn transport.Conn) error { return Send(conn, call) }); err != nil {
+		if err := s.Deliver(ctx, t, LaneOf(&call.Request), func(conn transport.Conn) error { return s.Send(conn, t.Segment, call) }); err != nil {
 			fail(err)
 		}
 	}) {
@@ -106,7 +100,7 @@ func (s *Peers) Submit(ctx context.Context, t Target, call *transport.Call) {
 	}
 }
 
-// Deliver waits for a connection and for room in its window, and calls submit.
+// Deliver waits for a connection, its block token and room in its window, and calls submit.
 func (s *Peers) Deliver(ctx context.Context, t Target, lane transport.Lane, submit func(transport.Conn) error) error {
 	conn, err := s.connect(ctx, t, lane)
 	if err != nil {
@@ -114,6 +108,11 @@ func (s *Peers) Deliver(ctx context.Context, t Target, lane transport.Lane, subm
 	}
 	for {
 		err := submit(conn)
+		if missing, ok := err.(errNotPresented); ok {
+			if err = s.present(ctx, conn, t.Segment, missing.write); err == nil {
+				continue
+			}
+		}
 		if errs.KindOf(err) != errs.Overloaded {
 			return err
 		}
@@ -174,6 +173,9 @@ func (s *Peers) dial(ctx context.Context, server layout.ServerID, lane transport
 	if errs.KindOf(err) == errs.WrongCell {
 		return nil, errs.New(errs.Unavailable, "", "a server of another cell answers at %s", a.Data)
 	}
+	if errs.KindOf(err) == errs.Unauthenticated { // its certificate is bad; other servers may do
+		return nil, errs.As(err, errs.Unavailable, "")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +193,7 @@ func (s *Peers) Do(ctx context.Context, t Target, call *transport.Call) error {
 	var conn transport.Conn
 	err := s.Deliver(ctx, t, LaneOf(&call.Request), func(c transport.Conn) error {
 		conn = c
-		return Send(c, call)
+		return s.Send(c, t.Segment, call)
 	})
 	if err != nil {
 		return err

@@ -173,7 +173,7 @@ func (c *shardCall) try(conn transport.Conn) error {
 	if c.canceled {
 		return errs.New(errs.Canceled, "", "no longer needed")
 	}
-	if err := peers.Send(conn, &c.Call); err != nil {
+	if err := c.f.peers.Send(conn, c.to.Segment, &c.Call); err != nil {
 		return err
 	}
 	c.conn = conn

@@ -5,9 +5,11 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/task"
+	"strake/proto/pb"
 	"strake/proto/rpc"
 )
 
@@ -30,6 +32,9 @@ func Dial(ctx context.Context, addresses string, policy network.Policy, cell lay
 	conn.Bind(uint64(cell))
 	s := New(task.Real, conn, cfg)
 	s.Conn = conn
+	if c := policy.Credentials; c != nil && !c.Identity().Is(identity.Servers) {
+		s.Tokens = newTokens(s, pb.NewTokensClient(conn.Leader()))
+	}
 	if err := s.openAfterElection(ctx); err != nil {
 		s.Abandon()
 		return nil, err

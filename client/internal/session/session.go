@@ -55,6 +55,7 @@ type Session struct {
 	Meta   Meta
 	Conn   *rpc.Meta // the connections behind Meta; nil unless the Session came from Dial
 	Places *Placements
+	Tokens *Tokens // nil if the client needs none
 
 	cell   layout.CellID
 	id     atomic.Uint64
@@ -103,10 +104,13 @@ func (s *Session) open(ctx context.Context) (*pb.OpenSessionReply, error) {
 	return r, err
 }
 
-// Start starts the tasks that renew the session and report blocked calls.
+// Start starts the tasks that renew the session and its tokens, and report blocked calls.
 func (s *Session) Start() {
 	s.tasks.Go(s.run)
 	s.tasks.Go(s.watchWaits)
+	if s.Tokens != nil {
+		s.tasks.Go(s.Tokens.run)
+	}
 }
 
 // ID returns the current session's ID. It changes when an expired session is replaced.

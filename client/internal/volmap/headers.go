@@ -50,7 +50,7 @@ func (l *Log) headerLists(ctx context.Context, covers layout.Seq, segments []*pb
 		s := session.SegmentFromPB(segments[i])
 		switch {
 		case s.IsMap || s.Sealed && s.Last <= covers:
-		case s.Sealed:
+		case s.Sealed && !l.Session.Tokens.Hides(s.Volume, s.Last): // a partial list cannot match the seal
 			lists[i].flushed = s.Last
 			lists[i].durable, err = l.sealedHeaders(ctx, s, session.SealFromPB(segments[i].Seal))
 		default:

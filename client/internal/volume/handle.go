@@ -54,6 +54,37 @@ func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, class layout.Class)
 	return h
 }
 
+// load gets the handle's block tokens, checks the class that the caller asked for, and calls
+// loadMap. If all succeeds, the tokens are renewed until unload.
+func (h *Handle) load(ctx context.Context, asked layout.Class, loadMap func() error) error {
+	tokens := h.set.Session.Tokens
+	if err := tokens.Hold(ctx, h.ID); err != nil {
+		return err
+	}
+	err := tokens.CheckClass(h.ID, asked)
+	if err == nil {
+		err = loadMap()
+	}
+	if err != nil {
+		tokens.Release(h.ID)
+	}
+	return err
+}
+
+func (h *Handle) unload() {
+	h.Map.Close()
+	h.set.Session.Tokens.Release(h.ID)
+}
+
+// ReadClass returns the number of a class that a single read asks for.
+func (h *Handle) ReadClass(ctx context.Context, name string) (layout.Class, error) {
+	class, err := h.set.Session.ReadClass(ctx, h.Name, name)
+	if err == nil {
+		err = h.set.Session.Tokens.CheckClass(h.ID, class)
+	}
+	return class, err
+}
+
 // Fetch reads an extent from the chunk servers, in the handle's class.
 func (h *Handle) Fetch(ctx context.Context, dst []byte, e extent.Extent) error {
 	return h.Reader.Fetch(ctx, h.Class, buffer.Vec{dst}, []reader.Piece{{Extent: e}})
@@ -117,7 +148,7 @@ func (h *Handle) Close(ctx context.Context) error {
 	if h.Writer != nil {
 		h.err = errs.Wrap(h.closeWriter(ctx), "close %s", h.Name)
 	}
-	h.Map.Close()
+	h.unload()
 	close(h.done)
 	return h.err
 }
@@ -143,6 +174,6 @@ func (h *Handle) abandon() {
 	h.err = errs.New(errs.Closed, "write "+h.Name, "the volume was abandoned")
 	h.Reader.Close()
 	h.stopWriter(h.err)
-	h.Map.Close()
+	h.unload()
 	close(h.done)
 }

@@ -22,7 +22,7 @@ func (s *Set) OpenReader(ctx context.Context, n layout.VolumeName, class layout.
 		return nil, err
 	}
 	h := s.newHandle(view.Volume, nil, class)
-	return h, h.Map.Follow(ctx, view)
+	return h, h.load(ctx, class, func() error { return h.Map.Follow(ctx, view) })
 }
 
 // OpenDamaged is OpenReader for a volume whose log may be unreadable or undecidable. In that
@@ -33,16 +33,20 @@ func (s *Set) OpenDamaged(ctx context.Context, n layout.VolumeName, class layout
 		return nil, nil, err
 	}
 	h = s.newHandle(view.Volume, nil, class)
-	stuck := errs.KindOf(err) == errs.Undecided
-	if err == nil {
-		err = h.Map.Follow(ctx, view)
-		stuck = errs.KindOf(err) == errs.Deadline && ctx.Err() == nil // a server timed out, not the caller
-	}
-	if stuck || salvage.BeyondParity(err) {
-		if err = h.Map.LoadPrefix(ctx, view); err == nil {
-			cut = new(uint64(h.Map.Applied()))
+	viewErr := err
+	err = h.load(ctx, class, func() error {
+		err, stuck := viewErr, errs.KindOf(viewErr) == errs.Undecided
+		if err == nil {
+			err = h.Map.Follow(ctx, view)
+			stuck = errs.KindOf(err) == errs.Deadline && ctx.Err() == nil // a server timed out, not the caller
 		}
-	}
+		if stuck || salvage.BeyondParity(err) {
+			if err = h.Map.LoadPrefix(ctx, view); err == nil {
+				cut = new(uint64(h.Map.Applied()))
+			}
+		}
+		return err
+	})
 	return h, cut, err
 }
 
@@ -55,7 +59,8 @@ func (s *Set) OpenSnapshot(ctx context.Context, request *pb.OpenSnapshotRequest,
 			return nil, err
 		}
 		h := s.newHandle(r.Open.Volume, r.Snapshot, class)
-		if err = h.Map.LoadSnapshot(ctx, r.Open, layout.Seq(r.Snapshot.Seq)); err == nil {
+		err = h.load(ctx, class, func() error { return h.Map.LoadSnapshot(ctx, r.Open, layout.Seq(r.Snapshot.Seq)) })
+		if err == nil {
 			return h, nil
 		}
 		s.Session.Unpin(ctx, r.Snapshot.Id)
@@ -95,7 +100,7 @@ func (s *Set) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, c
 		return nil, err
 	}
 	h := s.newHandle(g.View.Volume, nil, class)
-	if err := h.Map.LoadForWriting(ctx, g.View, g.Last); err != nil {
+	if err := h.load(ctx, class, func() error { return h.Map.LoadForWriting(ctx, g.View, g.Last) }); err != nil {
 		g.Return(ctx)
 		return nil, err
 	}
@@ -103,7 +108,7 @@ func (s *Set) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, c
 	old, err := s.register(h)
 	if err != nil {
 		h.stopWriter(err)
-		h.Map.Close()
+		h.unload()
 		g.Return(ctx)
 		return nil, err
 	}

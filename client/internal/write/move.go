@@ -25,7 +25,7 @@ func faultOf(err error) fault {
 		return none
 	}
 	switch errs.KindOf(err) {
-	case errs.StaleEpoch, errs.LeaseLost, errs.Conflict, errs.InvalidArgument:
+	case errs.StaleEpoch, errs.LeaseLost, errs.Conflict, errs.InvalidArgument, errs.PermissionDenied:
 		return ends
 	case errs.Overloaded, errs.Deadline, errs.Busy:
 		return later

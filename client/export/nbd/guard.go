@@ -1,0 +1,55 @@
+package nbd
+
+import (
+	"context"
+	"errors"
+	"net"
+)
+
+// Guard authenticates a Server's clients and decides which exports they get.
+type Guard interface {
+	// TLS reports whether clients may start TLS, and whether they must.
+	TLS() (offered, required bool)
+	// StartTLS runs the server's handshake, and returns the connection to use from then on.
+	StartTLS(ctx context.Context, c net.Conn) (net.Conn, error)
+	// Allows reports whether the client on c may see and use the disk with this name.
+	Allows(c net.Conn, name string) bool
+	// Admit is called when negotiation has succeeded. It returns the connection that carries
+	// the requests, which may have a method Writev(net.Buffers) error.
+	Admit(c net.Conn) net.Conn
+}
+
+// unguarded serves every disk to anyone, without TLS.
+type unguarded struct{}
+
+func (unguarded) TLS() (offered, required bool) { return false, false }
+func (unguarded) Allows(net.Conn, string) bool  { return true }
+func (unguarded) Admit(c net.Conn) net.Conn     { return c }
+
+func (unguarded) StartTLS(context.Context, net.Conn) (net.Conn, error) {
+	return nil, errors.ErrUnsupported
+}
+
+// startTLS answers NBD_OPT_STARTTLS.
+func (h *handshake) startTLS(ctx context.Context, data []byte) (err error) {
+	switch offered, _ := h.server.Guard.TLS(); {
+	case !offered:
+		h.refuse(repUnsupported, "this server has no credentials for TLS")
+	case h.secure || len(data) > 0:
+		h.refuse(repInvalid, "TLS can be started once, and the option takes no data")
+	default:
+		h.reply(repAck, nil)
+		if err := h.send(); err != nil {
+			return err
+		}
+		h.agreement, h.selected, h.secure = agreement{}, nil, true // anyone could have sent the earlier options
+		h.conn, err = h.server.Guard.StartTLS(ctx, h.conn)
+	}
+	return err
+}
+
+// lacksTLS reports whether the client must start TLS before it sends the current option.
+func (h *handshake) lacksTLS() bool {
+	_, required := h.server.Guard.TLS()
+	return required && !h.secure && h.option != optStartTLS && h.option != optAbort
+}
