@@ -31,6 +31,7 @@ type Chunkd struct {
 	// Disks are its devices in place of Disk, from its next start on. No crash touches them.
 	Disks  []vfs.FS
 	Policy network.Policy // of its next start
+	Tier   layout.Tier    // of its devices, likewise
 
 	cell          *Cell
 	number        int
@@ -53,10 +54,14 @@ func (s *Chunkd) newGates() (err error) {
 }
 
 // AddChunkd starts one more chunk server.
-func (c *Cell) AddChunkd() *Chunkd {
+func (c *Cell) AddChunkd() *Chunkd { return c.AddChunkdIn(layout.Hot) }
+
+// AddChunkdIn starts one more chunk server in a tier.
+func (c *Cell) AddChunkdIn(tier layout.Tier) *Chunkd {
 	c.t.Helper()
 	s, err := newChunkd(c, len(c.Chunkds))
 	if err == nil {
+		s.Tier = tier
 		c.Chunkds = append(c.Chunkds, s)
 		err = s.start()
 	}
@@ -72,7 +77,7 @@ func (s *Chunkd) ID() layout.ServerID { return s.server.ID() }
 func (s *Chunkd) start() (err error) {
 	cfg := chunkd.Config{Cell: s.cell.Address, Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
 		Recoverer: jobs.Server{Janitor: s.cell.janitor}, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
-		Policy: s.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
+		Tier: s.Tier, Policy: s.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	if s.cell.o.DiskBytes == 0 {
 		cfg.ReserveBytes = smallReserve
 	}

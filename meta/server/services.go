@@ -12,6 +12,7 @@ import (
 // [Server.Options]. The interceptors apply to all of them.
 func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
+	pb.RegisterTiersServer(to, tiers{s: s})
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, s.tiering)
 	issuer := &tokens.Issuer{Store: s.store}

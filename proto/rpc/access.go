@@ -52,6 +52,7 @@ var access = []rule{
 		pb.Meta_GetSnapshot_FullMethodName, pb.Meta_RemoveSnapshot_FullMethodName, pb.Meta_OpenSnapshot_FullMethodName,
 		pb.Meta_CloseSnapshot_FullMethodName, pb.Meta_CloneVolume_FullMethodName, pb.Meta_RollbackVolume_FullMethodName,
 		pb.Meta_FlattenVolume_FullMethodName, pb.Meta_HoldTag_FullMethodName, pb.Meta_MarkTagReady_FullMethodName,
+		pb.Tiers_MoveVolume_FullMethodName,
 		pb.Meta_OpenVolume_FullMethodName, pb.Meta_AcquireLease_FullMethodName, pb.Meta_ReleaseLease_FullMethodName,
 		pb.Meta_AllocateSegments_FullMethodName, pb.Meta_SealSegments_FullMethodName, pb.Meta_CloseEpoch_FullMethodName,
 		pb.Meta_RecordRoot_FullMethodName, pb.Meta_RequestMove_FullMethodName, pb.Meta_GetSegments_FullMethodName,
