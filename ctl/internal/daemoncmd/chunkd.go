@@ -9,6 +9,7 @@ import (
 	"strake/chunkd"
 	"strake/chunkd/janitor"
 	"strake/client"
+	"strake/client/archive/jobs"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
 	"strake/internal/network"
@@ -50,7 +51,7 @@ func (a *app) chunkdServe() *cobra.Command {
 			}
 			recoverer := client.NewJanitor(client.Config{Addresses: cfg.Cell, Logger: cfg.Logger})
 			defer recoverer.Close()
-			cfg.Recoverer = recoverer
+			cfg.Recoverer = jobs.Server{Janitor: recoverer}
 			return chunkd.Run(cmd.Context(), cfg)
 		},
 	}
