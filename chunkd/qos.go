@@ -1,6 +1,7 @@
 package chunkd
 
 import (
+	"cmp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -146,7 +147,7 @@ func (c *classes) learn(r *pb.HeartbeatReply) error {
 		c.version = r.QosVersion
 		c.renamed()
 	}
-	want, own := map[workOn]qos.Params{}, map[workOn]qos.Rate{}
+	want, own := map[workOn]qos.Params{}, map[workOn]*pb.ClassShare{}
 	for _, d := range c.plane.Stats() {
 		for number, class := range c.known {
 			p := class.Params
@@ -157,7 +158,7 @@ func (c *classes) learn(r *pb.HeartbeatReply) error {
 	for _, s := range r.Shares {
 		k := workOn{layout.DeviceID(s.Device), layout.Class(s.Class), layout.TenantID(s.Tenant)}
 		if k.tenant != 0 {
-			own[k] = rateIn(s.Reservation)
+			own[k] = s
 			continue
 		}
 		p := paramsOf(want, k)
@@ -183,7 +184,7 @@ func urgent(can qos.Rate) qos.Params {
 // share gives tenants their parts: each with work in a class an even one of what the
 // class has on the device, besides what its jobs reserved. A tenant that comes has all
 // of the class's until the next heartbeat.
-func (c *classes) share(want map[workOn]qos.Params, own map[workOn]qos.Rate) {
+func (c *classes) share(want map[workOn]qos.Params, own map[workOn]*pb.ClassShare) {
 	users := map[workOn]int64{}
 	for k, yes := range c.active {
 		if yes {
@@ -201,9 +202,26 @@ func (c *classes) share(want map[workOn]qos.Params, own map[workOn]qos.Rate) {
 			continue
 		}
 		n := max(1, users[all])
-		p.Reservation = qos.Rate{Bytes: evenPart(p.Reservation.Bytes, n), Ops: evenPart(p.Reservation.Ops, n)}.Plus(own[k])
-		want[k] = limitAbove(p)
+		p.Reservation = qos.Rate{Bytes: evenPart(p.Reservation.Bytes, n), Ops: evenPart(p.Reservation.Ops, n)}.Plus(rateIn(own[k].GetReservation()))
+		want[k] = withinTenantLimit(limitAbove(p), rateIn(own[k].GetLimit()))
 	}
+}
+
+// withinTenantLimit applies a device's part of a tenant's own limit. It also caps the reservation,
+// which is served before a limit is looked at and has no bound in a unit that it leaves out.
+func withinTenantLimit(p qos.Params, limit qos.Rate) qos.Params {
+	reserved := !p.Reservation.IsZero()
+	apply := func(reservation, classLimit *int64, most int64) {
+		if most == 0 {
+			return
+		}
+		if *classLimit = min(cmp.Or(*classLimit, most), most); reserved {
+			*reservation = min(cmp.Or(*reservation, most), *classLimit)
+		}
+	}
+	apply(&p.Reservation.Bytes, &p.Limit.Bytes, limit.Bytes)
+	apply(&p.Reservation.Ops, &p.Limit.Ops, limit.Ops)
+	return p
 }
 
 // evenPart is one of n parts of a reserved figure. It is not rounded down to 0, with

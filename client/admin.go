@@ -13,6 +13,8 @@ import (
 // [strake/client/admin] documents them.
 type (
 	Admission       = admin.Admission
+	AuditEntry      = admin.AuditEntry
+	AuditQuery      = admin.AuditQuery
 	BlockedOn       = admin.BlockedOn
 	Calibration     = admin.Calibration
 	Capacity        = admin.Capacity
@@ -41,6 +43,9 @@ type (
 	ScrubInfo       = admin.ScrubInfo
 	ServerFigures   = admin.ServerFigures
 	ServerInfo      = admin.ServerInfo
+	SharedTag       = admin.SharedTag
+	TenantChange    = admin.TenantChange
+	TenantInfo      = admin.TenantInfo
 	SnapshotInfo    = admin.SnapshotInfo
 	VolumeFigures   = admin.VolumeFigures
 	TierStatus      = admin.TierStatus

@@ -31,6 +31,9 @@ type Config struct {
 	Addresses string
 	// Owner identifies this client in messages. Default: program, host and PID.
 	Owner string
+	// Tenant confines the connection to one of the tenants that its certificate may act for.
+	// Default: the certificate's first tenant, if it names any. See Cell.Tenant.
+	Tenant string
 	// MemoryCap bounds the payload that one volume keeps until it is flushed, in
 	// bytes; WriteAt blocks at the cap. Default 256 MiB, at least 64 MiB.
 	MemoryCap int64
@@ -149,7 +152,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	c := &Cell{cfg: cfg}
 	var err error
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
-		session.Config{Owner: cfg.Owner, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting})
+		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting})
 	if err != nil {
 		return nil, err
 	}
@@ -164,6 +167,10 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	c.Client = admin.New(c.session, c.volumes.Takeover, c.tags(), c.truncate)
 	return c, nil
 }
+
+// Tenant returns the tenant that the connection is confined to, or "" if it sees all tenants.
+// A name without a tenant belongs to this one, or to "default" if there is none.
+func (c *Cell) Tenant() string { return c.session.Tenant }
 
 // config returns the configuration for another session with the same cell, at its current
 // addresses.

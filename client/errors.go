@@ -34,7 +34,7 @@ const (
 	ErrLeaseHeld        Kind = errs.LeaseHeld        // another client is writing the volume; the message names it
 	ErrLeaseLost        Kind = errs.LeaseLost        // the session expired: reopen the volume
 	ErrUnavailable      Kind = errs.Unavailable      // a server is unreachable: retry later
-	ErrNoSpace          Kind = errs.NoSpace          // the cell is full, or a reservation does not fit
+	ErrNoSpace          Kind = errs.NoSpace          // the cell is full, a quota is used up, or a reservation does not fit
 	ErrCorrupt          Kind = errs.Corrupt          // data is corrupt beyond what parity can repair
 	ErrDeadline         Kind = errs.Deadline         // the operation timed out
 	ErrCanceled         Kind = errs.Canceled         // the caller canceled the context

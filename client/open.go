@@ -39,7 +39,7 @@ type OpenOptions struct {
 // lease that it acquired.
 func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, error) {
 	op := "open volume " + name
-	n, err := layout.ParseVolumeName(name)
+	n, err := layout.ParseVolumeNameIn(c.Tenant(), name)
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "%s", op)
 	}

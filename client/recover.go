@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 
-	"strake/client/internal/session"
 	"strake/client/internal/takeover"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -48,7 +47,7 @@ type Recovered struct {
 // accepted; ErrUnavailable if the log is intact but sealed segments are lost.
 func (c *Cell) RecoverVolume(ctx context.Context, name string, o RecoverOptions) (Recovered, error) {
 	op := "recover volume " + name
-	n, err := session.ParseVolume(op, name)
+	n, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return Recovered{}, err
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 // OpenDigest opens one of a tenant's tags for reading, by its content digest of either
-// version (64 hexadecimal digits). An empty tenant means "default". Tags with one digest
+// version (64 hexadecimal digits). An empty tenant means the caller's own. Tags with one digest
 // hold the same data, but their sizes may differ by trailing zeros; see Volume.Size.
 //
 // A version 1 digest covers only checksums. If several tags have it, their data may have

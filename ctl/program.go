@@ -16,6 +16,7 @@ import (
 	"strake/ctl/internal/datasetcmd"
 	"strake/ctl/internal/exportcmd"
 	"strake/ctl/internal/qoscmd"
+	"strake/ctl/internal/tenantcmd"
 	"strake/ctl/internal/volumecmd"
 )
 
@@ -38,6 +39,7 @@ func program() cli.Program {
 		datasetcmd.Commands,
 		exportcmd.Commands,
 		qoscmd.Commands,
+		tenantcmd.Commands,
 		volumecmd.Commands,
 		versionCommands,
 	}}

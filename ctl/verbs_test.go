@@ -202,6 +202,7 @@ var verbs = []string{
 	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",
 	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",
 	"tag create", "tag ls", "tag hold", "tag release", "tag verify",
+	"tag share", "tag unshare", "tag shares", "tenant create", "tenant ls", "tenant show", "tenant set", "tenant rm", "audit",
 	"nvme serve", "nvme cleanup",
 	"csi serve", "csi launcher",
 	"attach", "attach ls", "detach", "nbd serve",

@@ -116,7 +116,7 @@ func (s *Server) build(fs vfs.FS) (err error) {
 		Replica: s.replica, Machine: s.machine, Pool: s.pool, Peek: s.peek, Waiting: s.waiting, Superseded: s.superseded, Since: s.cfg.since,
 		ShardLength: s.cfg.ShardLength, Logger: s.cfg.Logger, Timing: s.cfg.Timing,
 	})
-	s.grpc = grpc.NewServer(append(rpc.ServerOptions(s.cfg.Policy), s.api.Options()...)...)
+	s.grpc = grpc.NewServer(append(rpc.ServerOptions(s.cfg.Policy, s.api.Refused), s.api.Options()...)...)
 	s.api.Register(s.grpc)
 	rpc.RegisterHealth(s.grpc, s.ready)
 	return nil
@@ -128,6 +128,7 @@ func (s *Server) run() error {
 	s.cancel = cancel
 	s.setAsking(s.replica.HasState()) // before anybody can ask this one
 	s.wg.Go(func() { s.grpc.Serve(s.mux.GRPC()) })
+	s.wg.Go(func() { s.api.WriteRefusals(ctx) })
 	if s.cfg.Metrics != "" {
 		var err error
 		if s.metrics, err = telemetry.Listen(ctx, s.cfg.Policy, s.cfg.Metrics, s.cfg.Logger, s.api.Figures()); err != nil {

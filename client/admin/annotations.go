@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 
-	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -26,7 +25,7 @@ func (c *Client) annotations() pb.AnnotationsClient {
 // for the volume.
 func (c *Client) Annotation(ctx context.Context, volume, name string) (string, error) {
 	op := "read annotation " + name + " of " + volume
-	n, err := session.ParseVolume(op, volume)
+	n, err := c.session.ParseVolume(op, volume)
 	if err != nil {
 		return "", err
 	}
@@ -53,7 +52,7 @@ func (c *Client) Annotations(ctx context.Context, prefix string) (list []Annotat
 // is not set. Errors: ErrConflict if its value is not old, ErrNotFound, ErrTooLarge.
 func (c *Client) SetAnnotation(ctx context.Context, volume, name, old, value string) error {
 	op := "set annotation " + name + " of " + volume
-	n, err := session.ParseVolume(op, volume)
+	n, err := c.session.ParseVolume(op, volume)
 	if err != nil {
 		return err
 	}

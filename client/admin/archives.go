@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/grpc"
 
-	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -29,7 +28,7 @@ type Eviction struct {
 // EvictTag frees the data of a tag as Snapshot described it. It trusts that the archive exists:
 // applications use archive.Store.Evict. Errors: ErrBusy, ErrConflict, ErrNotFound.
 func (c *Client) EvictTag(ctx context.Context, tag SnapshotInfo, to Eviction) error {
-	n, err := session.ParseSnapshot("evict tag", tag.Name)
+	n, err := c.session.ParseSnapshot("evict tag", tag.Name)
 	if err != nil {
 		return err
 	}
@@ -49,7 +48,7 @@ func (c *Client) CancelEviction(ctx context.Context, tenant string, tag, epoch u
 // that is the name of an evicted tag. It is for package archive. Errors: ErrExists, ErrNotFound,
 // ErrBusy, ErrCorrupt.
 func (c *Client) AdoptSnapshot(ctx context.Context, id uint64, name string, stage bool) error {
-	n, err := session.ParseSnapshot("adopt snapshot", name)
+	n, err := c.session.ParseSnapshot("adopt snapshot", name)
 	if err == nil {
 		_, err = callArchives(ctx, c, "", pb.ArchivesClient.AdoptSnapshot, &pb.AdoptSnapshotRequest{Tenant: n.Tenant, Snapshot: id, Volume: n.Volume, Name: n.Snapshot, Stage: stage})
 	}
@@ -76,7 +75,7 @@ func (c *Client) Staging(ctx context.Context, name string) (StagingStatus, error
 
 func (c *Client) staging(ctx context.Context, name string,
 	method func(pb.ArchivesClient, context.Context, *pb.StagingRequest, ...grpc.CallOption) (*pb.StagingReply, error)) (StagingStatus, error) {
-	n, err := session.ParseSnapshot("stage", name)
+	n, err := c.session.ParseSnapshot("stage", name)
 	if err != nil {
 		return StagingStatus{}, err
 	}
@@ -108,7 +107,7 @@ type Policy struct {
 // SetPolicy creates or replaces a volume's policy. Errors: ErrInvalidArgument, ErrNotFound, ErrTooLarge.
 func (c *Client) SetPolicy(ctx context.Context, p Policy) error {
 	op := "set the policy of " + p.Volume
-	n, err := session.ParseVolume(op, p.Volume)
+	n, err := c.session.ParseVolume(op, p.Volume)
 	if err != nil {
 		return err
 	}
@@ -122,7 +121,7 @@ func (c *Client) SetPolicy(ctx context.Context, p Policy) error {
 // RemovePolicy removes a volume's policy. Its snapshots and archives stay. Error: ErrNotFound.
 func (c *Client) RemovePolicy(ctx context.Context, volume string) error {
 	op := "remove the policy of " + volume
-	n, err := session.ParseVolume(op, volume)
+	n, err := c.session.ParseVolume(op, volume)
 	if err == nil {
 		_, err = callArchives(ctx, c, op, pb.ArchivesClient.RemovePolicy, &pb.RemovePolicyRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume})
 	}
@@ -132,7 +131,7 @@ func (c *Client) RemovePolicy(ctx context.Context, volume string) error {
 // Policy describes a volume's policy. Error: ErrNotFound.
 func (c *Client) Policy(ctx context.Context, volume string) (Policy, error) {
 	op := "look up the policy of " + volume
-	n, err := session.ParseVolume(op, volume)
+	n, err := c.session.ParseVolume(op, volume)
 	if err != nil {
 		return Policy{}, err
 	}

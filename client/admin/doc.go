@@ -1,5 +1,5 @@
 // Package admin administers a cell: volumes, snapshots and tags, QoS classes and
-// reservations, servers and devices, rebuild, scrub and backup.
+// reservations, tenants and the audit log, servers and devices, rebuild, scrub and backup.
 //
 // A client.Cell embeds a [Client], so every method is available on the result of
 // client.Dial, and package client has an alias for every type:

@@ -58,7 +58,7 @@ type Explanation struct {
 // ExplainVolume reports a volume's health, including what blocks it and why.
 func (c *Client) ExplainVolume(ctx context.Context, name string) (Explanation, error) {
 	op := "explain volume " + name
-	n, err := session.ParseVolume(op, name)
+	n, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return Explanation{}, err
 	}

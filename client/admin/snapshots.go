@@ -46,11 +46,11 @@ type SnapshotInfo struct {
 	CleanableBytes uint64 `json:"cleanable_bytes"`
 }
 
-func snapshotInfo(s *pb.Snapshot) SnapshotInfo {
+func (c *Client) snapshotInfo(s *pb.Snapshot) SnapshotInfo {
 	if s == nil {
 		return SnapshotInfo{}
 	}
-	info := SnapshotInfo{ID: s.Id, Name: layout.VolumeName{Tenant: s.Tenant, Volume: s.VolumeName, Snapshot: s.Name}.String(),
+	info := SnapshotInfo{ID: s.Id, Name: layout.VolumeName{Tenant: s.Tenant, Volume: s.VolumeName, Snapshot: s.Name}.In(c.session.Tenant),
 		Kind: s.Kind, Size: int64(s.SizeBytes), Seq: s.Seq, Epoch: s.Epoch, MapRoot: s.RootNumber,
 		Ready: len(s.Digest) > 0, Digest: hex.EncodeToString(s.Digest), Content: layout.BlockCount(s.Blocks).Bytes(),
 		Holds: s.Holds, Clones: s.Clones, Open: s.Open, FreesBytes: s.FreesBytes, CleanableBytes: s.CleanableBytes}
@@ -93,7 +93,7 @@ func (c *Client) createSnapshots(ctx context.Context, tag bool, names []string) 
 	request := &pb.CreateSnapshotsRequest{Command: c.session.NewCommand(), Tag: tag}
 	var volumes []layout.VolumeName
 	for _, name := range names {
-		n, err := session.ParseSnapshot(op, name)
+		n, err := c.session.ParseSnapshot(op, name)
 		if err != nil {
 			return nil, err
 		}
@@ -110,7 +110,7 @@ func (c *Client) createSnapshots(ctx context.Context, tag bool, names []string) 
 	}
 	var list []SnapshotInfo
 	for _, s := range r.GetSnapshots() {
-		list = append(list, snapshotInfo(s))
+		list = append(list, c.snapshotInfo(s))
 	}
 	return list, nil
 }
@@ -119,7 +119,7 @@ func (c *Client) createSnapshots(ctx context.Context, tag bool, names []string) 
 // it would free. Errors: ErrNotFound, ErrConflict (see client.Cell.OpenDigest).
 func (c *Client) Snapshot(ctx context.Context, name string) (SnapshotInfo, error) {
 	s, err := c.tags.LookUp(ctx, name)
-	return snapshotInfo(s), err
+	return c.snapshotInfo(s), err
 }
 
 // Snapshots returns one page of a volume's snapshots, oldest first. The page starts after
@@ -128,13 +128,13 @@ func (c *Client) Snapshot(ctx context.Context, name string) (SnapshotInfo, error
 // is set, only tags are returned, and any page may be short.
 func (c *Client) Snapshots(ctx context.Context, volume string, after uint64, most int, tags bool) (list []SnapshotInfo, next uint64, err error) {
 	op := "list snapshots of " + volume
-	n, err := session.ParseVolume(op, volume)
+	n, err := c.session.ParseVolume(op, volume)
 	if err != nil {
 		return nil, 0, err
 	}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.ListSnapshots, &pb.ListSnapshotsRequest{Tenant: n.Tenant, Volume: n.Volume, After: after, Most: uint32(max(most, 0)), Tags: tags})
 	for _, s := range r.GetSnapshots() {
-		list = append(list, snapshotInfo(s))
+		list = append(list, c.snapshotInfo(s))
 	}
 	if r.GetMore() {
 		next = r.Last
@@ -164,7 +164,7 @@ func (c *Client) CloneVolume(ctx context.Context, snapshot, name string) (Volume
 	if err != nil {
 		return VolumeInfo{}, err
 	}
-	to, err := session.ParseVolume(op, name)
+	to, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
 	}
@@ -190,7 +190,7 @@ func (c *Client) RollbackVolume(ctx context.Context, snapshot string, force bool
 		r, err = session.Call(ctx, c.session, op, pb.MetaClient.RollbackVolume, request)
 		return err
 	})
-	return volumeInfo(r.GetVolume()), snapshotInfo(r.GetKept()), err
+	return volumeInfo(r.GetVolume()), c.snapshotInfo(r.GetKept()), err
 }
 
 // HoldTag keeps a tag from being removed until ReleaseTag is called with the same holder.
@@ -211,7 +211,7 @@ func (c *Client) holdTag(ctx context.Context, op, name, by string, release bool)
 		return SnapshotInfo{}, err
 	}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.HoldTag, &pb.HoldTagRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot, By: by, Release: release})
-	return snapshotInfo(r.GetSnapshot()), err
+	return c.snapshotInfo(r.GetSnapshot()), err
 }
 
 // FlattenVolume starts making a clone independent of its origin. The volume's writer, or
@@ -221,7 +221,7 @@ func (c *Client) holdTag(ctx context.Context, op, name, by string, release bool)
 // flattening stops and copied data stays. Errors: ErrNotFound.
 func (c *Client) FlattenVolume(ctx context.Context, name string, stop bool) (VolumeInfo, error) {
 	op := "flatten volume " + name
-	n, err := session.ParseVolume(op, name)
+	n, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
 	}

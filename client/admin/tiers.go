@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 
-	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -40,7 +39,7 @@ type MoveOptions struct {
 // ErrNoSpace.
 func (c *Client) MoveVolume(ctx context.Context, name string, o MoveOptions) (VolumeInfo, error) {
 	op := "move volume " + name
-	n, err := session.ParseVolume(op, name)
+	n, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
 	}

@@ -76,7 +76,7 @@ type Loss struct {
 // ErrExists, ErrNoSpace.
 func (c *Client) CreateVolume(ctx context.Context, name string, o VolumeOptions) (VolumeInfo, error) {
 	op := "create volume " + name
-	n, err := session.ParseVolume(op, name)
+	n, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
 	}
@@ -106,7 +106,7 @@ func (c *Client) CreateVolume(ctx context.Context, name string, o VolumeOptions)
 // Volume describes a volume. Error: ErrNotFound.
 func (c *Client) Volume(ctx context.Context, name string) (VolumeInfo, error) {
 	op := "look up volume " + name
-	n, err := session.ParseVolume(op, name)
+	n, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
 	}
@@ -150,7 +150,7 @@ type ResizeOptions struct {
 // ResizeVolumeWith is ResizeVolume with options.
 func (c *Client) ResizeVolumeWith(ctx context.Context, name string, o ResizeOptions) (VolumeInfo, error) {
 	op, size, shrink := "resize volume "+name, o.Size, o.Shrink
-	n, err := session.ParseVolume(op, name)
+	n, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
 	}
@@ -182,7 +182,7 @@ func (c *Client) resizeVolume(ctx context.Context, op string, request *pb.Resize
 // unless now is set. Errors: ErrNotFound, ErrLeaseHeld.
 func (c *Client) RemoveVolume(ctx context.Context, name string, now bool) error {
 	op := "remove volume " + name
-	n, err := session.ParseVolume(op, name)
+	n, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (c *Client) RemoveVolume(ctx context.Context, name string, now bool) error 
 // ErrInvalidArgument if the name is ambiguous, ErrExists if it is in use again.
 func (c *Client) UndeleteVolume(ctx context.Context, name string, id uint64) (VolumeInfo, error) {
 	op := "undelete volume " + name
-	n, err := session.ParseVolume(op, name)
+	n, err := c.session.ParseVolume(op, name)
 	if err == nil && id != 0 {
 		_, err = c.removedVolume(ctx, op, n, id)
 	}
@@ -214,7 +214,7 @@ func (c *Client) UndeleteVolume(ctx context.Context, name string, id uint64) (Vo
 // UndeleteVolume.
 func (c *Client) PurgeVolume(ctx context.Context, name string, id uint64) (VolumeInfo, error) {
 	op := "purge removed volume " + name
-	n, err := session.ParseVolume(op, name)
+	n, err := c.session.ParseVolume(op, name)
 	if err != nil {
 		return VolumeInfo{}, err
 	}
@@ -229,7 +229,7 @@ func (c *Client) PurgeVolume(ctx context.Context, name string, id uint64) (Volum
 
 // RemovedVolumes lists the removed volumes with this name that can be restored.
 func (c *Client) RemovedVolumes(ctx context.Context, name string) (list []VolumeInfo, err error) {
-	n, err := session.ParseVolume("list removed volumes", name)
+	n, err := c.session.ParseVolume("list removed volumes", name)
 	if err != nil {
 		return nil, err
 	}

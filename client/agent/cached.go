@@ -19,7 +19,8 @@ const hitParallelism = 16
 type cachedSnapshot struct {
 	*client.Volume
 	store  *cache.Cache
-	cell   uint64
+	cell   uint64 // see partition
+	tenant string
 	reader uint64 // identifies the snapshot to the eviction policy
 
 	stored atomic.Int64 // its bytes of data, once reserve has found room for them

@@ -3,7 +3,7 @@
 // over a Unix socket and share memory with it. docs/agent.md describes how to run it, and
 // docs/agent-protocol.md the protocol.
 //
-// A Server owns one connection to one cell, the node cache and the socket. A session owns
+// A Server owns its connections to one cell, the node cache and the socket. A session owns
 // everything that one application connection holds, and releases it when the connection
 // ends. Conn and Shared are the client side.
 //
@@ -13,8 +13,8 @@
 //	    mapping, and unmaps it only after the last request that uses it.
 //	A2  Nothing that the cache stores has passed through an application's memory, and no
 //	    shard is reported as corrupt because of what that memory holds.
-//	A3  The cache is reached only through the extent map of an open snapshot, so a hit
-//	    needs the same rights as a read from the cell.
+//	A3  The cache is reached only through the extent map of an open snapshot, and each
+//	    tenant hits only what was read from the cell with its own rights.
 //	A4  Whatever a session holds counts against its own, its user's and the agent's limits.
 //
 // Concurrency: each session has one goroutine, which reads a request, runs it and writes

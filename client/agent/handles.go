@@ -123,12 +123,12 @@ func (v *volume) describe(number uint32) wire.Handle {
 
 // newVolume wraps an open volume. The ID of a snapshot names its last write, so two
 // snapshots have the same ID only if they have the same content.
-func (s *Server) newVolume(vol *client.Volume, writable bool) *volume {
+func (c *session) newVolume(vol *client.Volume, writable bool) *volume {
 	at := vol.Position()
-	v := &volume{Volume: vol, reader: vol, writable: writable, id: fmt.Sprintf("%s-%d", s.cell.ID(), at.Volume)}
+	v := &volume{Volume: vol, reader: vol, writable: writable, id: fmt.Sprintf("%s-%d", c.cell.ID(), at.Volume)}
 	if isSnapshot(vol.Name()) {
 		v.id += fmt.Sprintf("-%d-%d", at.Seq, vol.Size())
-		v.reader = s.cache.wrap(vol, v.id)
+		v.reader = c.server.cache.wrap(c.cell.Tenant(), vol, v.id)
 	}
 	return v
 }
@@ -142,14 +142,14 @@ func openHandle(ctx context.Context, c *session, p wire.Open) (wire.Handle, erro
 	if err != nil {
 		return wire.Handle{}, err
 	}
-	v := c.server.newVolume(vol, p.Write)
+	v := c.newVolume(vol, p.Write)
 	if p.ExpectID != "" && p.ExpectID != v.id {
 		err = errs.New(errs.Conflict, op, "the name now refers to other data").WithHint("it was removed and created again; open it anew")
 		return wire.Handle{}, errors.Join(err, vol.CloseContext(ctx))
 	}
 	v.class = class
 	if p.Dataset {
-		if err := c.server.datasets.attach(ctx, v); err != nil {
+		if err := c.server.datasets.attach(ctx, c.cell.Tenant(), v); err != nil {
 			return wire.Handle{}, err
 		}
 	}

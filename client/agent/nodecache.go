@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"strake/client"
 	"strake/client/agent/internal/cache"
@@ -91,13 +92,13 @@ func (n *nodeCache) close() error {
 }
 
 // wrap returns a reader of a snapshot that uses the cache, if there is one.
-func (n *nodeCache) wrap(snapshot *client.Volume, id string) batchReader {
+func (n *nodeCache) wrap(tenant string, snapshot *client.Volume, id string) batchReader {
 	if n.store == nil {
 		return snapshot
 	}
 	h := fnv.New64a()
 	h.Write([]byte(id))
-	return &cachedSnapshot{Volume: snapshot, store: n.store, cell: n.cell, reader: h.Sum64()}
+	return &cachedSnapshot{Volume: snapshot, store: n.store, cell: partition(n.cell, tenant), tenant: tenant, reader: h.Sum64()}
 }
 
 // missing explains why there is no cache.
@@ -122,7 +123,9 @@ func showCache(_ context.Context, c *session, _ none) (wire.CacheStatus, error) 
 	if n.store != nil {
 		s = n.store.Stats()
 		for _, p := range n.store.Pins() {
-			status.Pins = append(status.Pins, wire.CachePin{Name: p.Name, Bytes: p.Bytes(), CachedBytes: n.store.CachedBytes(p)})
+			if name, own := strings.CutPrefix(p.Name, pinPrefix(c.cell.Tenant())); own {
+				status.Pins = append(status.Pins, wire.CachePin{Name: name, Bytes: p.Bytes(), CachedBytes: n.store.CachedBytes(p)})
+			}
 		}
 	}
 	if s.Problem != nil {
@@ -160,12 +163,16 @@ func prefetch(ctx context.Context, c *session, p wire.Prefetch) (wire.Prefetched
 
 // unpin works by name alone, because the snapshot may have been removed from the cell.
 func unpin(_ context.Context, c *session, p nameParams) (none, error) {
-	name, err := layout.ParseVolumeName(p.Name)
+	tenant, pin := c.cell.Tenant(), p.Name
+	if other, rest, ok := strings.Cut(pin, ":"); ok && tenant == "" { // a tenant's pin, as showCache lists it
+		tenant, pin = other, rest
+	}
+	name, err := layout.ParseVolumeNameIn(tenant, pin)
 	if err != nil {
 		return none{}, errs.As(err, errs.InvalidArgument, "unpin")
 	}
 	if !c.server.cache.enabled() {
 		return none{}, c.server.cache.missing()
 	}
-	return none{}, c.server.cache.store.Unpin(name.String())
+	return none{}, c.server.cache.store.Unpin(pinPrefix(tenant) + name.In(tenant))
 }

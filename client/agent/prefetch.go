@@ -68,7 +68,7 @@ func (s *cachedSnapshot) reserve(ctx context.Context, pin bool) error {
 	if pin {
 		reserve = s.store.Pin
 	}
-	if err = reserve(cache.NewPin(s.Name(), keys)); err == nil {
+	if err = reserve(cache.NewPin(pinPrefix(s.tenant)+s.Name(), keys)); err == nil {
 		s.stored.Store(stored)
 	}
 	return err

@@ -29,6 +29,9 @@ type Config struct {
 	Replace bool
 	// Access says who may connect besides root and the agent's own user.
 	Access Access
+	// Tenants confines users to tenants. If it is not empty, only the users that it matches may
+	// connect, besides root and the agent's own user.
+	Tenants []TenantUsers
 	// CacheDir and CacheBytes configure the node cache. Without CacheDir there is none.
 	CacheDir   string
 	CacheBytes int64
@@ -44,6 +47,7 @@ type Server struct {
 	cfg      Config
 	log      *slog.Logger
 	cell     *client.Cell
+	tenants  tenantCells
 	cache    *nodeCache
 	listener *listener
 	methods  methods
@@ -68,6 +72,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 		idle: make(chan struct{}), sessions: map[*session]struct{}{}}
 	s.cfg.Client.Meter, s.cfg.Client.SharedBuffers = cmp.Or(cfg.Client.Meter, &client.Meter{}), true
 	var err error
+	if s.tenants, err = newTenantCells(cfg.Tenants); err != nil {
+		return nil, err
+	}
 	if s.cell, err = client.Dial(ctx, s.cfg.Client); err != nil {
 		return nil, err
 	}
@@ -94,7 +101,7 @@ func (s *Server) shutDown() error {
 	s.listener.close()
 	s.stop()
 	s.running.Wait()
-	return errors.Join(s.cache.close(), s.cell.Close())
+	return errors.Join(s.cache.close(), s.tenants.close(), s.cell.Close())
 }
 
 func (s *Server) accept(ctx context.Context) {

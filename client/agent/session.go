@@ -33,15 +33,16 @@ const (
 // session is the agent's state for one connection.
 type session struct {
 	server *Server
-	cell   *client.Cell
 	socket *socket
 	in     *bufio.Reader
 	cancel context.CancelFunc // ends the session
 	busy   atomic.Bool        // its goroutine is not reading from the socket
 	peer   peer
+	tenant string // that its user is mapped to, if any
 	quota  quota
 
 	// hello sets these before any other request runs.
+	cell  *client.Cell
 	job   *job
 	class string
 
@@ -70,7 +71,7 @@ type request struct {
 }
 
 func newSession(s *Server, conn *net.UnixConn, cancel context.CancelFunc) *session {
-	c := &session{server: s, cell: s.cell, socket: &socket{UnixConn: conn}, cancel: cancel, slots: make(chan struct{}, maxConcurrent),
+	c := &session{server: s, socket: &socket{UnixConn: conn}, cancel: cancel, slots: make(chan struct{}, maxConcurrent),
 		handles: map[uint32]io.Closer{}, buffers: map[uint32]*mapping{}, classes: wire.Classes()}
 	c.in = bufio.NewReaderSize(c.socket, readBufferSize)
 	return c
@@ -81,7 +82,7 @@ func (c *session) admit() (err error) {
 	if c.peer, err = peerOf(c.socket.UnixConn); err != nil {
 		return errs.As(err, errs.Unauthenticated, "read the peer's credentials")
 	}
-	if err := c.server.cfg.Access.check(c.peer); err != nil {
+	if c.tenant, err = c.server.cfg.tenantOf(c.peer); err != nil {
 		return err
 	}
 	c.quota = quota{all: &c.server.quotas, user: c.peer.user}

@@ -47,7 +47,7 @@ func (s *Store) Restore(ctx context.Context, cell *client.Cell, name string, o R
 }
 
 func (s *Store) restore(ctx context.Context, cell *client.Cell, name string, o RestoreOptions) (Result, error) {
-	to, err := layout.ParseVolumeName(cmp.Or(o.As, name))
+	to, err := layout.ParseVolumeNameIn(cell.Tenant(), cmp.Or(o.As, name))
 	if err != nil {
 		return Result{}, errs.As(err, errs.InvalidArgument, "")
 	}

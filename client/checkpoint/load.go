@@ -29,7 +29,7 @@ type Checkpoint struct {
 // ErrCorrupt, ErrVersion.
 func Open(ctx context.Context, cell *client.Cell, name string, step int64) (*Checkpoint, error) {
 	op := "open checkpoint " + name
-	r, err := parseRun(op, name)
+	r, err := parseRun(op, cell.Tenant(), name)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +109,7 @@ func List(ctx context.Context, cell *client.Cell, name string) ([]Info, error) {
 	const op = "list checkpoints"
 	var tenant, prefix string
 	if name != "" {
-		r, err := parseRun(op, name)
+		r, err := parseRun(op, cell.Tenant(), name)
 		if err != nil {
 			return nil, err
 		}

@@ -76,7 +76,7 @@ func TestDerivedNamesAreValidAndDistinct(t *testing.T) {
 	long := strings.Repeat("a", 62)
 	seen := map[string]string{}
 	for _, name := range []string{"a", "a.s1.00000000", "a.s1.00000000.r1", "team/a", long[:23], long[:24], long + "b", long + "c", long + "t/" + long + "b"} {
-		r, err := parseRun("test", name)
+		r, err := parseRun("test", "", name)
 		if err != nil {
 			t.Fatal(err)
 		}

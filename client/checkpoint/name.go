@@ -38,10 +38,11 @@ var volumePattern = regexp.MustCompile(`^(((?:[^/]+/)?ckpt\..+)\.s([0-9]{1,15})\
 // run is the parsed name of a training run.
 type run struct {
 	layout.VolumeName
+	caller string // the tenant that the connection is confined to
 }
 
-func parseRun(op, name string) (run, error) {
-	n, err := layout.ParseVolumeName(name)
+func parseRun(op, tenant, name string) (run, error) {
+	n, err := layout.ParseVolumeNameIn(tenant, name)
 	if err != nil {
 		hint := "write [tenant/]run, each 1 to 63 of a-z, 0-9 and, after the first, . _ -"
 		if strings.HasSuffix(name, "/") {
@@ -53,7 +54,7 @@ func parseRun(op, name string) (run, error) {
 		return run{}, client.NewError(client.ErrInvalidArgument, op, "the name of a run has no @").
 			WithHint("name the run as [tenant/]run, and give the step separately")
 	}
-	return run{n}, nil
+	return run{n, tenant}, nil
 }
 
 // prefix is the start of the names of the run's volumes, tenant included.
@@ -63,7 +64,7 @@ func (r run) prefix() string {
 		sum := sha256.Sum256([]byte(key))
 		key = fmt.Sprintf("%s-%x", key[:keyLength-11], sum[:5])
 	}
-	return layout.VolumeName{Tenant: r.Tenant, Volume: "ckpt." + key}.String()
+	return layout.VolumeName{Tenant: r.Tenant, Volume: "ckpt." + key}.In(r.caller)
 }
 
 func (r run) newID(step int64) string {

@@ -26,7 +26,7 @@ var errLoading = errors.New("it is being loaded")
 // steps of the checkpoints that it removed, oldest first.
 func Prune(ctx context.Context, cell *client.Cell, name string, keep int) (steps []int64, err error) {
 	op := "prune checkpoints of " + name
-	r, err := parseRun(op, name)
+	r, err := parseRun(op, cell.Tenant(), name)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func Prune(ctx context.Context, cell *client.Cell, name string, keep int) (steps
 // Errors: ErrNotFound, ErrBusy if a checkpoint is being loaded.
 func Remove(ctx context.Context, cell *client.Cell, name string, step int64) (steps []int64, err error) {
 	op := "remove checkpoint " + name
-	r, err := parseRun(op, name)
+	r, err := parseRun(op, cell.Tenant(), name)
 	if err != nil {
 		return nil, err
 	}

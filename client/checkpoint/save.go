@@ -31,7 +31,7 @@ type Save struct {
 // those of client.Cell.Open.
 func Begin(ctx context.Context, cell *client.Cell, name string, step int64) (*Save, error) {
 	op := fmt.Sprintf("save checkpoint %s step %d", name, step)
-	r, err := parseRun(op, name)
+	r, err := parseRun(op, cell.Tenant(), name)
 	if err != nil {
 		return nil, err
 	}

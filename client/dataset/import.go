@@ -123,7 +123,7 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 	if err != nil {
 		return ImportResult{}, err
 	}
-	t, err := openTarget(ctx, cell, layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.String(), o)
+	t, err := openTarget(ctx, cell, layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.In(cell.Tenant()), o)
 	if err != nil {
 		return ImportResult{}, err
 	}
@@ -154,7 +154,7 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 
 // checkImport refuses what it can before a volume is created.
 func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportOptions, inputs []Input) (n layout.VolumeName, err error) {
-	if n, err = layout.ParseVolumeName(name); err != nil {
+	if n, err = layout.ParseVolumeNameIn(cell.Tenant(), name); err != nil {
 		return n, errs.As(err, errs.InvalidArgument, "")
 	}
 	switch o.Workers = cmp.Or(o.Workers, defaultWorkers); {

@@ -1,6 +1,7 @@
 package layout
 
 import (
+	"cmp"
 	"fmt"
 	"hash/fnv"
 	"strings"
@@ -16,9 +17,13 @@ type VolumeName struct {
 }
 
 // String gives the canonical form; the tenant "default" is left out.
-func (n VolumeName) String() string {
+func (n VolumeName) String() string { return n.In("") }
+
+// In is String for a caller who is confined to the tenant own. Such a caller's names without a
+// tenant are its own, so "default" is spelled out for it.
+func (n VolumeName) In(own string) string {
 	s := n.Volume
-	if n.Tenant != "" && n.Tenant != DefaultTenant {
+	if n.Tenant != "" && (n.Tenant != DefaultTenant || own != "" && own != DefaultTenant) {
 		s = n.Tenant + "/" + s
 	}
 	if n.Snapshot != "" {
@@ -60,8 +65,11 @@ func IsDigest(s string) bool {
 
 // ParseVolumeName parses `[tenant/]volume[@snapshot]`; in place of a snapshot's name
 // may stand a tag's content digest. The error says which part was refused and why.
-func ParseVolumeName(s string) (VolumeName, error) {
-	n := VolumeName{Tenant: DefaultTenant}
+func ParseVolumeName(s string) (VolumeName, error) { return ParseVolumeNameIn("", s) }
+
+// ParseVolumeNameIn is ParseVolumeName for a caller who is confined to the tenant own, if that is not empty.
+func ParseVolumeNameIn(own, s string) (VolumeName, error) {
+	n := VolumeName{Tenant: cmp.Or(own, DefaultTenant)}
 	rest, snapshot, hasSnapshot := strings.Cut(s, "@")
 	tenant, volume, hasTenant := strings.Cut(rest, "/")
 	if !hasTenant {

@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"strake/internal/errs"
+	"strake/meta/internal/tenancy"
 	"strake/proto/pb"
 )
 
@@ -23,8 +24,8 @@ func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRep
 }
 
 // ListEvents implements pb.MetaServer.
-func (s *Server) ListEvents(_ context.Context, r *pb.ListEventsRequest) (*pb.ListEventsReply, error) {
-	return &pb.ListEventsReply{Events: s.leader.Journal.After(r.GetAfter(), pageOf(r.GetMost()))}, nil
+func (s *Server) ListEvents(ctx context.Context, r *pb.ListEventsRequest) (*pb.ListEventsReply, error) {
+	return &pb.ListEventsReply{Events: s.leader.Journal.OfTenant(tenancy.Of(ctx), r.GetAfter(), pageOf(r.GetMost()))}, nil
 }
 
 // AddMember implements pb.MetaServer.

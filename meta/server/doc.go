@@ -7,7 +7,8 @@
 // Raft.
 //
 // Every call passes through the interceptors in server.go, which check the caller's
-// version and cell, and that this server leads.
+// version and cell, and that this server leads. They then confine the call to the caller's tenant
+// and record it in the audit log (guard.go).
 //
 // # Invariants
 //

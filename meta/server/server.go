@@ -14,9 +14,11 @@ import (
 	"strake/internal/errs"
 	"strake/internal/task"
 	"strake/meta/internal/admission"
+	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/leader"
 	"strake/meta/internal/status"
+	"strake/meta/internal/tenancy"
 	"strake/meta/internal/tiering"
 	"strake/meta/replica"
 	"strake/meta/state"
@@ -75,6 +77,7 @@ type Server struct {
 	status    *status.Reporter
 	admission *admission.Checker
 	tiering   *tiering.Controller
+	audit     *audit.Log
 	changing  *task.Semaphore // held while a change of devices is checked and committed
 }
 
@@ -90,7 +93,7 @@ func New(opts Options) *Server {
 	store := &consensus.Store{Replica: opts.Replica, Runtime: opts.Runtime, Log: opts.Logger, View: opts.Machine.View, Since: opts.Since, Peek: opts.Peek, Dial: opts.Dial,
 		Updating: task.NewSemaphore(opts.Runtime, 1)}
 	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded})
-	return &Server{opts: opts, store: store, leader: l, status: status.New(l), tiering: tiering.New(l),
+	return &Server{opts: opts, store: store, leader: l, status: status.New(l), tiering: tiering.New(l), audit: audit.New(store),
 		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1)}
 }
 
@@ -101,6 +104,7 @@ func (s *Server) Lead(ctx context.Context, term uint64) {
 			s.opts.Logger.Error("forming the cell failed", "err", err)
 			return
 		}
+		s.audit.Enable() // a new cell has no older release to roll back to
 	}
 	if s.opts.Pool != nil {
 		s.opts.Pool.Bind(uint64(s.store.View().Cell().ID))
@@ -142,6 +146,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 			s.leader.Rejections.Record(ctx, req, err)
 			return nil, pb.ToStatus(err)
 		}
+		handle = s.guarded(info.FullMethod, handle)
 	}
 	reply, err := handle(ctx, req)
 	s.leader.Rejections.Record(ctx, req, err)
@@ -155,7 +160,11 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	err := s.admit(stream.Context())
 	if err == nil {
-		err = handle(srv, &pb.CheckedStream{ServerStream: stream, Method: info.FullMethod})
+		ctx := stream.Context()
+		if err = tenancy.CheckUnconfined(ctx); err == nil {
+			err = handle(srv, &pb.CheckedStream{ServerStream: stream, Method: info.FullMethod})
+		}
+		err = s.audit.Record(ctx, tenancy.Of(ctx), info.FullMethod, nil, err)
 	}
 	if err != nil {
 		return pb.ToStatus(err)

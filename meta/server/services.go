@@ -4,6 +4,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/meta/internal/annotation"
+	"strake/meta/internal/tenancy"
 	"strake/meta/internal/tokens"
 	"strake/proto/pb"
 )
@@ -13,6 +14,7 @@ import (
 func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
 	pb.RegisterTiersServer(to, tiers{s: s})
+	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit))
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, s.tiering)
 	issuer := &tokens.Issuer{Store: s.store}

@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/meta/internal/session"
+	"strake/meta/internal/tenancy"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -13,13 +14,14 @@ import (
 
 // OpenSession implements pb.MetaServer.
 func (s *Server) OpenSession(ctx context.Context, r *pb.OpenSessionRequest) (*pb.OpenSessionReply, error) {
-	result, err := s.store.Propose(ctx, state.OpenSession{ID: state.CommandID(r.GetCommand()), Owner: r.GetOwner(), Janitor: r.GetJanitor()})
+	result, err := s.store.Propose(ctx, state.OpenSession{ID: state.CommandID(r.GetCommand()), Owner: r.GetOwner(), Janitor: r.GetJanitor(),
+		Tenant: tenancy.Of(ctx)})
 	if err != nil {
 		return nil, err
 	}
 	return &pb.OpenSessionReply{
 		Session: uint64(result.Session), TtlMs: uint32(s.leader.Timing.SessionTTL.Milliseconds()),
-		Cell: uint64(s.store.View().Cell().ID),
+		Cell: uint64(s.store.View().Cell().ID), Tenant: tenancy.Of(ctx),
 	}, nil
 }
 

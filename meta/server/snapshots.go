@@ -127,7 +127,7 @@ func (s *Server) FlattenVolume(ctx context.Context, r *pb.FlattenVolumeRequest) 
 // CloneVolume implements pb.MetaServer.
 func (s *Server) CloneVolume(ctx context.Context, r *pb.CloneVolumeRequest) (*pb.CloneVolumeReply, error) {
 	result, err := s.store.Propose(ctx, state.CloneVolume{ID: state.CommandID(r.GetCommand()), Volume: wire.RefIn(r.GetTenant(), r.GetVolume(), 0),
-		Snapshot: r.GetSnapshot(), Tenant: r.GetToTenant(), Name: r.GetToName()})
+		Snapshot: r.GetSnapshot(), Tenant: r.GetToTenant(), Name: r.GetToName(), Origin: layout.SnapshotID(r.GetOrigin())})
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state/internal/catalog"
+	"strake/meta/state/tenant"
 )
 
 // branch makes the record of a branch from a snapshot; the caller names it.
@@ -18,7 +19,7 @@ func (t *machine) branch(f *Frozen, epoch layout.Epoch) *Volume {
 		Epoch: epoch, Closed: true, LastSeq: f.Seq, Root: f.Root, Cuts: f.Cuts, Origin: f.ID}
 	v.Root.Own, v.Root.Pages = 0, 0 // all of it is its ancestors'
 	if f.Seq > 0 {
-		addCut(v, Cut{Before: epoch + 1, Seq: f.Seq})
+		catalog.AddCut(v, Cut{Before: epoch + 1, Seq: f.Seq})
 	}
 	return v
 }
@@ -38,9 +39,15 @@ func (c CloneVolume) apply(t *machine, r *Result) error {
 	if err != nil {
 		return err
 	}
+	if c.Origin != 0 && c.Origin != f.ID {
+		return errs.New(errs.NotFound, "clone volume", "there is no snapshot %d", c.Origin)
+	}
 	c.Tenant = cmp.Or(c.Tenant, layout.DefaultTenant)
 	if id, taken := t.Names.Get(catalog.NameKey(c.Tenant, c.Name)); taken {
 		return errs.New(errs.AlreadyExists, "clone volume to "+catalog.PathOf(c.Tenant, c.Name), "the name belongs to volume %d", id).WithHint("choose another name")
+	}
+	if err := tenant.Admit(t.View(), "clone volume to "+catalog.PathOf(c.Tenant, c.Name), c.Tenant, 1, f.SizeBytes); err != nil {
+		return err
 	}
 	v := t.branch(f, f.Epoch)
 	v.Tenant, v.Name = c.Tenant, c.Name
@@ -77,10 +84,13 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 	case err != nil:
 		return err
 	}
+	if err := tenant.AdmitResize(t.View(), op, old, f.SizeBytes); err != nil {
+		return err
+	}
 	// Last what the caller can help: whoever shuts a writer out must not find that in vain.
 	switch {
 	case old.Holder != 0:
-		return t.leaseHeld(op, old)
+		return t.LeaseHeld(op, old)
 	case old.Unsealed > 0:
 		return errs.New(errs.Busy, op, "its writer has exited and it is not recovered yet").WithHint("retry later")
 	}

@@ -105,7 +105,7 @@ func (t *machine) skipEpochs(id layout.VolumeID, atUnixMs uint64, r *Result) {
 	v.Closed = t.endUnsealed(v, r, false) == 0
 	if v.Closed {
 		v.Undecided = ""
-		addCut(v, Cut{Before: v.Epoch, Seq: t.Vouched(v)})
+		catalog.AddCut(v, Cut{Before: v.Epoch, Seq: t.Vouched(v)})
 	}
 	t.PutVolume(v)
 }

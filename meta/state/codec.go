@@ -114,6 +114,7 @@ var kinds = [1 << 8]kind{
 	TypeEvictTag:         of[EvictTag](),
 	TypeCancelEviction:   of[CancelEviction](),
 	TypeAdoptSnapshot:    of[AdoptSnapshot](),
+	TypeRetireTenant:     of[RetireTenant](),
 }
 
 func decodeAs[T Command](b []byte) (Command, error) {

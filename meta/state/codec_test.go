@@ -25,7 +25,7 @@ func samples() []Command {
 		RegisterServer{ID: 1, Cell: 2, UUID: layout.UUID{1}, DataAddress: "a", ControlAddress: "b", Domain: "z/r/h", Version: "1", Devices: []DeviceReport{report}, Moves: true},
 		UpdateDevices{ID: 1, Devices: []DeviceUpdate{{Device: 1, Total: 9, Used: 8, Reserved: 7, State: DeviceDraining}}},
 		SetServerState{ID: 1, Server: 2, Up: true, Registered: 3},
-		OpenSession{ID: 1, Owner: "me", Janitor: true},
+		OpenSession{ID: 1, Owner: "me", Janitor: true, Tenant: "t"},
 		CloseSession{ID: 1, Session: 2},
 		ExpireSession{ID: 1, Session: 2},
 		CreateVolume{ID: 1, Tenant: "t", Name: "v", SizeBytes: 4096, Geometry: g, Class: 3, Overcommit: true, Tier: layout.Warm},
@@ -59,7 +59,7 @@ func samples() []Command {
 		RecordMember{ID: 1, Member: Member{Address: "a:1", Directory: 2, Life: 3}},
 		CreateSnapshots{ID: 1, Items: []SnapshotItem{{Volume: ref, Name: "s", Epoch: 2, Seq: 3}}, Tag: true, AtUnix: 77},
 		RemoveSnapshot{ID: 1, Volume: ref, Name: "s"},
-		CloneVolume{ID: 1, Volume: ref, Snapshot: "s", Tenant: "t", Name: "w"},
+		CloneVolume{ID: 1, Volume: ref, Snapshot: "s", Tenant: "t", Name: "w", Origin: 4},
 		RollbackVolume{ID: 1, Volume: ref, Snapshot: "s", AtUnix: 77},
 		PinSnapshot{ID: 1, Session: 2, Volume: ref, Name: "s", Snapshot: 4},
 		UnpinSnapshot{ID: 1, Session: 2, Snapshot: 4},
@@ -74,6 +74,7 @@ func samples() []Command {
 		CancelEviction{Tag: 1, Epoch: 2},
 		AdoptSnapshot{Snapshot: 1, Volume: "v", Name: "s", Stage: true},
 		MoveVolume{Volume: ref, Tier: layout.Warm, Overcommit: true},
+		RetireTenant{Tenant: "t"},
 		UpdateTables{ID: 1, Seen: 2, Rows: []Row{{Key: []byte("t/k"), Value: []byte{3}}}, Needs: 9, Also: Encode(CloseSession{Session: 4})},
 	}
 }
@@ -93,8 +94,10 @@ func TestEveryCommandRoundTrips(t *testing.T) {
 		}
 		seen[want.Type()] = true
 	}
-	if len(seen) != int(TypeMoveVolume) {
-		t.Errorf("%d types have samples, there are %d", len(seen), TypeMoveVolume)
+	for typ, k := range kinds {
+		if k.zero != nil && !seen[Type(typ)] {
+			t.Errorf("%T has no sample", k.zero)
+		}
 	}
 }
 

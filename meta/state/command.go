@@ -59,6 +59,7 @@ const (
 	TypeCancelEviction   Type = 50
 	TypeAdoptSnapshot    Type = 51
 	TypeMoveVolume       Type = 52
+	TypeRetireTenant     Type = 53
 )
 
 // Command is one of the command structs below, by value.
@@ -141,6 +142,8 @@ type OpenSession struct {
 	// Janitor marks a session that recovers or cleans volumes by order of the
 	// leader: any other session takes its leases without force.
 	Janitor bool `cbor:"3,keyasint,omitempty"`
+	// Tenant is the tenant that the client is confined to, if any.
+	Tenant string `cbor:"4,keyasint,omitempty" since:"9"`
 }
 
 // CloseSession ends a session by its own wish; its leases end as by ExpireSession.
@@ -426,6 +429,8 @@ type CloneVolume struct {
 	Snapshot string    `cbor:"3,keyasint"`
 	Tenant   string    `cbor:"4,keyasint,omitempty"`
 	Name     string    `cbor:"5,keyasint"`
+	// Origin, if set, is the ID that the snapshot must have.
+	Origin layout.SnapshotID `cbor:"6,keyasint,omitempty" since:"9"`
 }
 
 // RollbackVolume makes a volume what a snapshot of it is. Nobody may be writing it.

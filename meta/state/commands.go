@@ -45,6 +45,7 @@ func (c ReplaceShard) Type() Type     { return TypeReplaceShard }
 func (c Reserve) Type() Type          { return TypeReserve }
 func (c ResizeVolume) Type() Type     { return TypeResizeVolume }
 func (c RestoreCell) Type() Type      { return TypeRestoreCell }
+func (c RetireTenant) Type() Type     { return TypeRetireTenant }
 func (c RollbackVolume) Type() Type   { return TypeRollbackVolume }
 func (c SealSegments) Type() Type     { return TypeSealSegments }
 func (c SetClass) Type() Type         { return TypeSetClass }
@@ -97,6 +98,7 @@ func (c ReplaceShard) CommandID() CommandID     { return c.ID }
 func (c Reserve) CommandID() CommandID          { return c.ID }
 func (c ResizeVolume) CommandID() CommandID     { return c.ID }
 func (c RestoreCell) CommandID() CommandID      { return c.ID }
+func (c RetireTenant) CommandID() CommandID     { return 0 }
 func (c RollbackVolume) CommandID() CommandID   { return c.ID }
 func (c SealSegments) CommandID() CommandID     { return c.ID }
 func (c SetClass) CommandID() CommandID         { return c.ID }

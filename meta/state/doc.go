@@ -45,7 +45,8 @@
 // This package has the commands, their encoding and what they do. Below it,
 // internal/catalog has the records, their indexes, the queries and the invariants;
 // internal/codec the snapshot format; internal/index the sets that indexes are made of.
-// Package table stores the records of features that need no commands of their own.
+// Package table stores the records of features that need no commands of their own,
+// and package tenant those of tenants, with the quota rule.
 //
 // # Repeats
 //

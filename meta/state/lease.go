@@ -32,8 +32,8 @@ func (c AcquireLease) apply(t *machine, r *Result) error {
 	if err := admitResume(v.Writer, op, c); err != nil {
 		return err
 	}
-	if v.Holder != 0 && v.Holder != c.Session && !c.Force && !c.Resume && !t.yields(v.Holder, session) {
-		return t.leaseHeld(op, v)
+	if v.Holder != 0 && v.Holder != c.Session && !c.Force && !c.Resume && !t.Yields(v.Holder, session) {
+		return t.LeaseHeld(op, v)
 	}
 	old := v.Holder
 	if old == c.Session {
@@ -48,19 +48,12 @@ func (c AcquireLease) apply(t *machine, r *Result) error {
 	if v.Closed {
 		v.Undecided = ""
 		if v.Epoch > 1 {
-			addCut(v, Cut{Before: v.Epoch, Seq: t.Vouched(v)})
+			catalog.AddCut(v, Cut{Before: v.Epoch, Seq: t.Vouched(v)})
 		}
 	}
 	t.PutVolume(v)
 	r.Volume, r.Epoch, r.Open = v.ID, v.Epoch, t.Open(v)
 	return nil
-}
-
-// yields tells whether the holder gives way without force: a janitor does, to
-// all but janitors.
-func (t *machine) yields(holder layout.SessionID, to *Session) bool {
-	h, _ := t.Sessions.Get(holder)
-	return h.Janitor && !to.Janitor
 }
 
 // endUnsealed ends the unsealed segments that need no recovery, and with
@@ -81,20 +74,6 @@ func (t *machine) endUnsealed(v *Volume, r *Result, givenBack bool) (left int) {
 	return left
 }
 
-// addCut appends a cut. One with the same seq says no more than the newer. Past
-// the bound the oldest goes: every sealed segment of its epochs ends at or
-// before it (I5), so it only repeats what the seals say.
-func addCut(v *Volume, c Cut) {
-	cuts := append([]Cut(nil), v.Cuts...)
-	if n := len(cuts); n > 0 && cuts[n-1].Seq == c.Seq {
-		cuts = cuts[:n-1]
-	}
-	cuts = append(cuts, c)
-	v.Cuts = cuts[max(0, len(cuts)-MaxCuts):]
-	v.LastSeq = max(v.LastSeq, c.Seq)
-	cutResumable(&v.Writer, c)
-}
-
 // repeatedLease completes a remembered AcquireLease. The epoch is the first
 // result's; the segments are as they are now, which is what a writer that
 // never saw the first answer needs.
@@ -109,7 +88,7 @@ func (t *machine) repeatedLease(r Result) Result {
 }
 
 func (c ReleaseLease) apply(t *machine, r *Result) error {
-	v, err := t.current("release lease", c.Volume, c.Epoch)
+	v, err := t.Current("release lease", c.Volume, c.Epoch)
 	if err != nil {
 		return err
 	}
@@ -135,7 +114,7 @@ func (c ReleaseLease) apply(t *machine, r *Result) error {
 	}
 	t.endUnsealed(v, r, true)
 	v.Holder = 0
-	addCut(v, Cut{Before: v.Epoch + 1, Seq: c.LastSeq})
+	catalog.AddCut(v, Cut{Before: v.Epoch + 1, Seq: c.LastSeq})
 	t.PutVolume(v)
 	r.emit(LeaseReleased{Volume: v.ID, Epoch: v.Epoch})
 	return nil
@@ -158,39 +137,6 @@ func (t *machine) letGo(v *Volume, r *Result) {
 	v.Holder = 0
 	t.PutVolume(v)
 	r.emit(LeaseExpired{Volume: v.ID, Epoch: v.Epoch, Session: session, Unsealed: v.Unsealed})
-}
-
-// current gives a copy of a volume's record to a command of its writer, and
-// refuses one of another epoch.
-func (t *machine) current(op string, id layout.VolumeID, e layout.Epoch) (*Volume, error) {
-	v := t.Volume(id)
-	switch {
-	case v == nil || v.Purged:
-		return nil, errs.New(errs.NotFound, op, "there is no volume %d", id)
-	case e < v.Epoch:
-		return nil, errs.New(errs.StaleEpoch, op, "epoch %d of volume %s has ended: epoch %d belongs to %s", e, v.FullName(), v.Epoch, t.writer(v)).
-			WithHint("stop writing; reopen the volume to take it back")
-	case e > v.Epoch || e == 0:
-		return nil, errs.New(errs.InvalidArgument, op, "volume %s is at epoch %d, not %d", v.FullName(), v.Epoch, e)
-	}
-	return v, nil
-}
-
-func (t *machine) writer(v *Volume) string {
-	if v.Holder == 0 {
-		return "no current writer"
-	}
-	return t.owner(v.Holder)
-}
-
-// leaseHeld advises no force: only the caller knows whether it has any.
-func (t *machine) leaseHeld(op string, v *Volume) error {
-	owner := t.owner(v.Holder)
-	err := errs.New(errs.LeaseHeld, op, "it is open for writing by %s (session %d, epoch %d)", owner, v.Holder, v.Epoch)
-	if layout.IsJob(owner) {
-		return err.WithHint("leave the chunk server running, and retry later")
-	}
-	return err.WithHint("close it there; the lease of a killed writer expires automatically")
 }
 
 // admitResume checks that a writer that asks to resume finds the volume as it left it. While
@@ -218,13 +164,6 @@ func grantResumable(w *Resumable, c AcquireLease, e layout.Epoch, maintenance bo
 	}
 }
 
-// cutResumable notes where the writer's log ended, at the first cut after its epoch.
-func cutResumable(w *Resumable, c Cut) {
-	if w.Epoch != 0 && c.Before > w.Epoch {
-		w.Epoch, w.Cut = 0, c.Seq
-	}
-}
-
 func (c OpenSession) check() error {
 	if len(c.Owner) > MaxText {
 		return errs.New(errs.InvalidArgument, "open session", "owner of %d bytes, at most %d", len(c.Owner), MaxText)
@@ -234,7 +173,7 @@ func (c OpenSession) check() error {
 
 func (c OpenSession) apply(t *machine, r *Result) error {
 	t.Last.Session++
-	s := &Session{ID: t.Last.Session, Owner: c.Owner, Janitor: c.Janitor}
+	s := &Session{ID: t.Last.Session, Owner: c.Owner, Janitor: c.Janitor, Tenant: c.Tenant}
 	t.PutSession(s)
 	r.Cell, r.Session = t.Cell.ID, s.ID
 	r.emit(SessionOpened{Session: s.ID, Owner: s.Owner})
@@ -269,12 +208,4 @@ func (t *machine) endSession(id layout.SessionID, expired bool, r *Result) error
 	t.dropSession(session, r)
 	r.emit(SessionEnded{Session: id, Expired: expired})
 	return nil
-}
-
-// owner gives a session's text for people.
-func (t *machine) owner(id layout.SessionID) string {
-	if s, ok := t.Sessions.Get(id); ok && s.Owner != "" {
-		return s.Owner
-	}
-	return "a session without a name"
 }

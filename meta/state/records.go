@@ -10,6 +10,7 @@ import (
 type (
 	Row           = catalog.Row
 	Eviction      = catalog.Eviction
+	Usage         = catalog.Usage
 	Stray         = catalog.Stray
 	ClassRecord   = catalog.ClassRecord
 	ReservationID = catalog.ReservationID

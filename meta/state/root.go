@@ -5,6 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/state/internal/catalog"
 )
 
 func (c RecordRoot) check() error {
@@ -16,12 +17,12 @@ func (c RecordRoot) check() error {
 		return errs.New(errs.TooLarge, op, "%d data and %d map segments retired, at most %d each", len(c.Retired), len(c.RetiredMap), MaxSegmentList).
 			WithHint("retire the rest with the next root")
 	}
-	return checkSeals(op, c.MapLists)
+	return catalog.CheckSeals(op, c.MapLists)
 }
 
 func (c RecordRoot) apply(t *machine, r *Result) error {
 	op := "record root"
-	v, err := t.current(op, c.Volume, c.Epoch)
+	v, err := t.Current(op, c.Volume, c.Epoch)
 	if err != nil {
 		return err
 	}
@@ -86,7 +87,7 @@ func (c RecordRoot) checkRoot(v *Volume) error {
 // grow, because a page that a root names must stay readable. Lists of segments
 // that were sealed meanwhile must be their seals; empty ones say nothing.
 func (c RecordRoot) judgeLists(t *machine, v *Volume) ([]Seal, error) {
-	lists, err := t.judgeSeals("record root", v, c.MapLists, func(s *Segment, _ *Seal) error {
+	lists, err := t.JudgeSeals("record root", v, c.MapLists, func(s *Segment, _ *Seal) error {
 		if !s.Map || s.State != Open {
 			return errs.New(errs.InvalidArgument, "record root", "segment %d is %v, not an open map segment", s.ID, s.State)
 		}
@@ -109,7 +110,7 @@ func (c RecordRoot) judgeLists(t *machine, v *Volume) ([]Seal, error) {
 func (c RecordRoot) judgeRetired(t *machine, v *Volume) ([]*Segment, error) {
 	var out []*Segment
 	for i, id := range append(append([]layout.SegmentID(nil), c.Retired...), c.RetiredMap...) {
-		s, err := t.named("record root", id)
+		s, err := t.Named("record root", id)
 		if err != nil {
 			return nil, err
 		}

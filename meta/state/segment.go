@@ -26,7 +26,7 @@ func (c AllocateSegments) check() error {
 }
 
 func (c AllocateSegments) apply(t *machine, r *Result) error {
-	v, err := t.current("allocate segments", c.Volume, c.Epoch)
+	v, err := t.Current("allocate segments", c.Volume, c.Epoch)
 	if err != nil {
 		return err
 	}
@@ -114,15 +114,6 @@ func checkSegmentList(op string, ids []layout.SegmentID) error {
 	return nil
 }
 
-// named gives a segment that a command names. A segment that left the state
-// gives nil; an id that was never handed out is refused.
-func (t *machine) named(op string, id layout.SegmentID) (*Segment, error) {
-	if id == 0 || id > t.Last.Segment {
-		return nil, errs.New(errs.NotFound, op, "segment %d never existed", id)
-	}
-	return t.Segment(id), nil
-}
-
 func (c OpenSegments) check() error { return checkSegmentList("open segments", c.Segments) }
 
 func (c DropSegments) check() error { return checkSegmentList("drop segments", c.Segments) }
@@ -136,7 +127,7 @@ func (c MarkDeleted) check() error { return checkSegmentList("mark deleted", c.S
 func (t *machine) judge(op string, ids []layout.SegmentID, ok func(s *Segment) (bool, error)) (todo []layout.SegmentID, err error) {
 	seen := make(map[layout.SegmentID]bool, len(ids))
 	for _, id := range ids {
-		s, err := t.named(op, id)
+		s, err := t.Named(op, id)
 		if err != nil {
 			return nil, err
 		}

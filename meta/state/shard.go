@@ -37,7 +37,7 @@ func (c ReplaceShard) check() error {
 // only after this succeeded.
 func (c ReplaceShard) apply(t *machine, r *Result) error {
 	op := "replace shard " + layout.ShardKey{Segment: c.Segment, Shard: c.Shard}.String()
-	s, err := t.named(op, c.Segment)
+	s, err := t.Named(op, c.Segment)
 	if err != nil {
 		return err
 	}

@@ -68,9 +68,9 @@ func (i SnapshotItem) judge(t *machine) (*Volume, error) {
 	case v.Holder == 0 && v.Unsealed > 0:
 		return nil, errs.New(errs.Busy, op, "its writer is gone and recovery has not finished").WithHint("retry shortly")
 	case v.Holder != 0 && !v.Closed:
-		return nil, errs.New(errs.Busy, op, "%s is recovering it", t.owner(v.Holder)).WithHint("retry shortly")
+		return nil, errs.New(errs.Busy, op, "%s is recovering it", t.Owner(v.Holder)).WithHint("retry shortly")
 	case v.Holder != 0 && i.Epoch != v.Epoch:
-		return nil, errs.New(errs.StaleEpoch, op, "%s writes it under epoch %d, not %d", t.owner(v.Holder), v.Epoch, i.Epoch).WithHint("ask its writer for a barrier")
+		return nil, errs.New(errs.StaleEpoch, op, "%s writes it under epoch %d, not %d", t.Owner(v.Holder), v.Epoch, i.Epoch).WithHint("ask its writer for a barrier")
 	case v.Holder != 0 && i.Seq < v.Root.Covers:
 		return nil, errs.New(errs.StaleEpoch, op, "seq %d, but a newer map root covers seq %d", i.Seq, v.Root.Covers).WithHint("ask its writer for another barrier")
 	}

@@ -53,3 +53,21 @@ func (c UpdateTables) apply(t *machine, r *Result) error {
 	t.RowsChanged = t.Applied
 	return nil
 }
+
+// RetireTenant changes nothing, and is refused while the tenant has volumes, even removed
+// ones. As the Also of the update that removes a tenant, it excludes a concurrent create.
+type RetireTenant struct {
+	Tenant string `cbor:"1,keyasint,omitempty" since:"9"`
+}
+
+func (c RetireTenant) since() uint32 { return catalog.RowsVersion }
+func (c RetireTenant) check() error  { return nil }
+
+func (c RetireTenant) apply(t *machine, _ *Result) error {
+	view := t.View()
+	if u := view.Usage(c.Tenant); u.Volumes+u.Removed > 0 {
+		return errs.New(errs.Busy, "", "the tenant still has volumes: %d in use, %d removed but not yet purged", u.Volumes, u.Removed).
+			WithHint("list them with `strake volume ls --tenant %s [--removed]`, and delete them with `strake volume rm --now`", c.Tenant)
+	}
+	return nil
+}

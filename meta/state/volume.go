@@ -6,6 +6,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/state/internal/catalog"
+	"strake/meta/state/tenant"
 )
 
 func (c CreateVolume) check() error {
@@ -51,6 +52,9 @@ func (c CreateVolume) apply(t *machine, r *Result) error {
 	if err := t.CheckCapacity(op, c.SizeBytes, g, c.Tier); err != nil && !c.Overcommit {
 		return err
 	}
+	if err := tenant.Admit(t.View(), op, c.Tenant, 1, c.SizeBytes); err != nil {
+		return err
+	}
 	t.Last.Volume++
 	v := &Volume{ID: t.Last.Volume, Tenant: c.Tenant, Name: c.Name, SizeBytes: c.SizeBytes, Geometry: g, Class: c.Class, Tier: c.Tier, Closed: true}
 	t.PutVolume(v)
@@ -81,9 +85,12 @@ func (c ResizeVolume) apply(t *machine, r *Result) error {
 		case v.Holder == 0 || c.Session == v.Holder && c.Epoch != v.Epoch:
 			return errs.New(errs.LeaseLost, op, "shrinking requires the volume's lease").WithHint("open the volume for writing, and first discard the data beyond the new size")
 		case c.Session != v.Holder:
-			return t.leaseHeld(op, v)
+			return t.LeaseHeld(op, v)
 		}
 	} else if err := t.CheckCapacity(op, c.SizeBytes, v.Geometry, v.Tier); err != nil && !c.Overcommit {
+		return err
+	}
+	if err := tenant.AdmitResize(t.View(), op, v, c.SizeBytes); err != nil {
 		return err
 	}
 	old := v.SizeBytes
@@ -108,7 +115,7 @@ func (c RemoveVolume) apply(t *machine, r *Result) error {
 		return err
 	}
 	if v.Holder != 0 {
-		return t.leaseHeld("remove volume "+v.FullName(), v)
+		return t.LeaseHeld("remove volume "+v.FullName(), v)
 	}
 	if err := t.mayGo("remove volume "+v.FullName(), v, c.Now); err != nil {
 		return err
@@ -134,6 +141,9 @@ func (c UndeleteVolume) apply(t *machine, r *Result) error {
 	if id, taken := t.Names.Get(catalog.NameKey(v.Tenant, v.Name)); taken {
 		return errs.New(errs.AlreadyExists, op, "the name is now used by volume %d", id).WithHint("remove that volume first")
 	}
+	if err := tenant.Admit(t.View(), op, v.Tenant, 1, v.SizeBytes); err != nil {
+		return err
+	}
 	v.Removed, v.RemovedAtUnix = false, 0
 	t.PutVolume(v)
 	r.Volume = v.ID
@@ -155,7 +165,7 @@ func (c PurgeVolume) apply(t *machine, r *Result) error {
 		return errs.New(errs.Conflict, "purge volume "+v.FullName(), "it is not removed").WithHint("remove it first")
 	}
 	if v.Holder != 0 {
-		return t.leaseHeld("purge volume "+v.FullName(), v)
+		return t.LeaseHeld("purge volume "+v.FullName(), v)
 	}
 	if err := t.mayGo("purge volume "+v.FullName(), v, true); err != nil {
 		return err

@@ -2244,7 +2244,7 @@ func (x *ClassDemand) GetTenant() uint32 {
 }
 
 // ClassShare is a device's part of a class's cell-wide figures; with a tenant, of what
-// that tenant's jobs reserved in it.
+// that tenant's jobs reserved in it, and of the tenant's own limit.
 type ClassShare struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Device        uint64                 `protobuf:"varint,1,opt,name=device,proto3" json:"device,omitempty"`
@@ -2651,6 +2651,7 @@ type OpenSessionReply struct {
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	TtlMs         uint32                 `protobuf:"varint,2,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
 	Cell          uint64                 `protobuf:"varint,3,opt,name=cell,proto3" json:"cell,omitempty"`
+	Tenant        string                 `protobuf:"bytes,4,opt,name=tenant,proto3" json:"tenant,omitempty"` // that the caller is confined to; empty: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2704,6 +2705,13 @@ func (x *OpenSessionReply) GetCell() uint64 {
 		return x.Cell
 	}
 	return 0
+}
+
+func (x *OpenSessionReply) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
 }
 
 type KeepSessionRequest struct {
@@ -5187,6 +5195,7 @@ type CloneVolumeRequest struct {
 	Snapshot      string                 `protobuf:"bytes,4,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
 	ToTenant      string                 `protobuf:"bytes,5,opt,name=to_tenant,json=toTenant,proto3" json:"to_tenant,omitempty"`
 	ToName        string                 `protobuf:"bytes,6,opt,name=to_name,json=toName,proto3" json:"to_name,omitempty"`
+	Origin        uint64                 `protobuf:"varint,7,opt,name=origin,proto3" json:"origin,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5261,6 +5270,13 @@ func (x *CloneVolumeRequest) GetToName() string {
 		return x.ToName
 	}
 	return ""
+}
+
+func (x *CloneVolumeRequest) GetOrigin() uint64 {
+	if x != nil {
+		return x.Origin
+	}
+	return 0
 }
 
 type CloneVolumeReply struct {
@@ -9193,6 +9209,7 @@ type Event struct {
 	AtUnixMs      uint64                 `protobuf:"varint,2,opt,name=at_unix_ms,json=atUnixMs,proto3" json:"at_unix_ms,omitempty"` // for display only
 	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`                            // server-went-down, shard-replaced, ...
 	Text          string                 `protobuf:"bytes,4,opt,name=text,proto3" json:"text,omitempty"`
+	Tenant        string                 `protobuf:"bytes,5,opt,name=tenant,proto3" json:"tenant,omitempty"` // of its volume; empty: it concerns the cell
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9251,6 +9268,13 @@ func (x *Event) GetName() string {
 func (x *Event) GetText() string {
 	if x != nil {
 		return x.Text
+	}
+	return ""
+}
+
+func (x *Event) GetTenant() string {
+	if x != nil {
+		return x.Tenant
 	}
 	return ""
 }
@@ -10508,11 +10532,12 @@ const file_meta_proto_rawDesc = "" +
 	"\x12OpenSessionRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x14\n" +
 	"\x05owner\x18\x02 \x01(\tR\x05owner\x12\x18\n" +
-	"\ajanitor\x18\x03 \x01(\bR\ajanitor\"W\n" +
+	"\ajanitor\x18\x03 \x01(\bR\ajanitor\"o\n" +
 	"\x10OpenSessionReply\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rR\x05ttlMs\x12\x12\n" +
-	"\x04cell\x18\x03 \x01(\x04R\x04cell\"f\n" +
+	"\x04cell\x18\x03 \x01(\x04R\x04cell\x12\x16\n" +
+	"\x06tenant\x18\x04 \x01(\tR\x06tenant\"f\n" +
 	"\x12KeepSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x17\n" +
 	"\await_ms\x18\x02 \x01(\rR\x06waitMs\x12\x1d\n" +
@@ -10735,14 +10760,15 @@ const file_meta_proto_rawDesc = "" +
 	"\x14CloseSnapshotRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x1a\n" +
 	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\"\x14\n" +
-	"\x12CloseSnapshotReply\"\xb0\x01\n" +
+	"\x12CloseSnapshotReply\"\xc8\x01\n" +
 	"\x12CloneVolumeRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x1a\n" +
 	"\bsnapshot\x18\x04 \x01(\tR\bsnapshot\x12\x1b\n" +
 	"\tto_tenant\x18\x05 \x01(\tR\btoTenant\x12\x17\n" +
-	"\ato_name\x18\x06 \x01(\tR\x06toName\"=\n" +
+	"\ato_name\x18\x06 \x01(\tR\x06toName\x12\x16\n" +
+	"\x06origin\x18\a \x01(\x04R\x06origin\"=\n" +
 	"\x10CloneVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"}\n" +
 	"\x15RollbackVolumeRequest\x12\x18\n" +
@@ -11055,13 +11081,14 @@ const file_meta_proto_rawDesc = "" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x12\n" +
 	"\x04most\x18\x02 \x01(\rR\x04most\";\n" +
 	"\x0fListEventsReply\x12(\n" +
-	"\x06events\x18\x01 \x03(\v2\x10.strake.v1.EventR\x06events\"]\n" +
+	"\x06events\x18\x01 \x03(\v2\x10.strake.v1.EventR\x06events\"u\n" +
 	"\x05Event\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x1c\n" +
 	"\n" +
 	"at_unix_ms\x18\x02 \x01(\x04R\batUnixMs\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x12\n" +
-	"\x04text\x18\x04 \x01(\tR\x04text\"\x14\n" +
+	"\x04text\x18\x04 \x01(\tR\x04text\x12\x16\n" +
+	"\x06tenant\x18\x05 \x01(\tR\x06tenant\"\x14\n" +
 	"\x12ListClassesRequest\"[\n" +
 	"\x10ListClassesReply\x12-\n" +
 	"\aclasses\x18\x01 \x03(\v2\x13.strake.v1.QosClassR\aclasses\x12\x18\n" +

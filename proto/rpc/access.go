@@ -30,11 +30,16 @@ type rule struct {
 var access = []rule{
 	{identity.Servers, anyone, []string{grpc_health_v1.Health_Check_FullMethodName}},
 
-	{identity.Meta, members, []string{pb.Meta_Peek_FullMethodName}},
-	{identity.Meta, admins | identity.Meta | identity.Monitor, []string{pb.Meta_Status_FullMethodName}},
+	{identity.Meta, members, []string{pb.Meta_Peek_FullMethodName, pb.Meta_Status_FullMethodName}},
+	{identity.Meta, admins, []string{pb.Tenants_CreateTenant_FullMethodName, pb.Tenants_SetTenant_FullMethodName, pb.Tenants_RemoveTenant_FullMethodName}},
+	{identity.Meta, admins | identity.Client, []string{pb.Tenants_ListAudit_FullMethodName, pb.Meta_ListEvents_FullMethodName}},
+	{identity.Meta, admins | identity.Client | identity.Node, []string{
+		pb.Tenants_GetTenant_FullMethodName, pb.Tenants_ListTenants_FullMethodName,
+		pb.Tenants_ShareTag_FullMethodName, pb.Tenants_ListSharedTags_FullMethodName,
+	}},
 	{identity.Meta, admins, []string{
 		pb.Meta_AddMember_FullMethodName, pb.Meta_RemoveMember_FullMethodName, pb.Meta_Backup_FullMethodName,
-		pb.Meta_RebuildStatus_FullMethodName, pb.Meta_Rebalance_FullMethodName, pb.Meta_ListEvents_FullMethodName,
+		pb.Meta_RebuildStatus_FullMethodName, pb.Meta_Rebalance_FullMethodName,
 		pb.Meta_ChangeDevices_FullMethodName, pb.Meta_MayChangeDevices_FullMethodName,
 		pb.Meta_RemoveServer_FullMethodName, pb.Meta_MayRemoveServer_FullMethodName,
 		pb.Meta_SetClass_FullMethodName, pb.Meta_RemoveClass_FullMethodName,

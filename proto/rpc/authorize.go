@@ -30,9 +30,19 @@ func newRules() rules {
 }
 
 // ServerOptions authorize each call by the caller's role, before its request is read, and
-// put the caller into the handler's context for identity.FromContext.
-func ServerOptions(policy network.Policy) []grpc.ServerOption {
-	return append(policy.ServerOptions(), grpc.InTapHandle(newRules().authorize))
+// put the caller into the handler's context for identity.FromContext. Each refusal is passed
+// to the functions refused, which must not block.
+func ServerOptions(policy network.Policy, refused ...func(ctx context.Context, method string, err error)) []grpc.ServerOption {
+	r := newRules()
+	return append(policy.ServerOptions(), grpc.InTapHandle(func(ctx context.Context, call *tap.Info) (context.Context, error) {
+		admitted, err := r.authorize(ctx, call)
+		if err != nil {
+			for _, report := range refused {
+				report(identity.NewContext(ctx, network.Caller(ctx).Peer.Identity), call.FullMethodName, pb.FromStatus(err))
+			}
+		}
+		return admitted, err
+	}))
 }
 
 func (r rules) authorize(ctx context.Context, call *tap.Info) (context.Context, error) {

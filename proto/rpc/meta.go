@@ -35,6 +35,9 @@ var connectParams = grpc.ConnectParams{
 
 // Meta calls the metadata leader. Safe for concurrent use.
 type Meta struct {
+	// Tenant, if it is set before the first call, confines all calls to that tenant.
+	Tenant string
+
 	pool     *Pool
 	static   []string            // the addresses as given, or
 	follower *discovery.Follower // who knows them
@@ -171,7 +174,7 @@ func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call
 	}
 	attemptCtx, cancel := context.WithTimeout(ctx, attempt)
 	defer cancel()
-	return pb.FromStatus(call(attemptCtx, conn))
+	return pb.FromStatus(call(pb.AsTenant(attemptCtx, m.Tenant), conn))
 }
 
 // over tells whether ctx has ended or is due to. gRPC looks at the clock, and ends a call

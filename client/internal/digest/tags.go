@@ -139,7 +139,7 @@ func (t Tags) proveEqual(ctx context.Context, tag *pb.Snapshot, others []*pb.Sna
 
 // Resolve parses volume@name. For volume@digest it returns the name of the tag.
 func (t Tags) Resolve(ctx context.Context, op, name string) (layout.VolumeName, error) {
-	n, err := session.ParseSnapshot(op, name)
+	n, err := t.Session.ParseSnapshot(op, name)
 	if err != nil || !layout.IsDigest(n.Snapshot) {
 		return n, err
 	}

@@ -25,11 +25,15 @@ const (
 // not 0, only that cell may answer. Dial fails after DialTimeout if no server answers,
 // and waits longer for an election.
 func Dial(ctx context.Context, addresses string, policy network.Policy, cell layout.CellID, cfg Config) (*Session, error) {
+	if err := layout.CheckName("tenant", cfg.Tenant); err != nil && cfg.Tenant != "" {
+		return nil, errs.As(err, errs.InvalidArgument, "connect to the cell")
+	}
 	conn, err := rpc.NewMeta(addresses, policy)
 	if err != nil {
 		return nil, err
 	}
 	conn.Bind(uint64(cell))
+	conn.Tenant = cfg.Tenant
 	s := New(task.Real, conn, cfg)
 	s.Conn = conn
 	if c := policy.Credentials; c != nil && !c.Identity().Is(identity.Servers) {

@@ -6,8 +6,8 @@ import (
 )
 
 // ParseVolume parses a volume's name; it rejects the name of a snapshot.
-func ParseVolume(op, name string) (layout.VolumeName, error) {
-	n, err := layout.ParseVolumeName(name)
+func (s *Session) ParseVolume(op, name string) (layout.VolumeName, error) {
+	n, err := layout.ParseVolumeNameIn(s.Tenant, name)
 	if err != nil {
 		return n, errs.As(err, errs.InvalidArgument, "%s", op)
 	}
@@ -18,8 +18,8 @@ func ParseVolume(op, name string) (layout.VolumeName, error) {
 }
 
 // ParseSnapshot parses `[tenant/]volume@snapshot`.
-func ParseSnapshot(op, name string) (layout.VolumeName, error) {
-	n, err := layout.ParseVolumeName(name)
+func (s *Session) ParseSnapshot(op, name string) (layout.VolumeName, error) {
+	n, err := layout.ParseVolumeNameIn(s.Tenant, name)
 	if err != nil {
 		return n, errs.As(err, errs.InvalidArgument, "%s", op)
 	}

@@ -42,6 +42,7 @@ type Writer interface {
 // Config configures a Session. Every field is optional.
 type Config struct {
 	Owner   string          // names the client in messages
+	Tenant  string          // confines the session; Open replaces it by the tenant that the cell confines it to
 	Janitor bool            // other clients may take this session's leases without force
 	Log     *slog.Logger    // receives operational events
 	Waiting func(Waiting)   // receives reports of blocked calls
@@ -88,10 +89,14 @@ func New(rt task.Runtime, meta Meta, cfg Config) *Session {
 // Open opens the first session.
 func (s *Session) Open(ctx context.Context) error {
 	r, err := s.open(ctx)
-	if err == nil {
-		s.cell = layout.CellID(r.Cell)
+	if err != nil {
+		return err
 	}
-	return err
+	if s.Tenant != "" && r.Tenant != s.Tenant {
+		return errs.New(errs.Version, "act as tenant "+s.Tenant, "the metadata servers do not support tenants").WithHint("upgrade them")
+	}
+	s.cell, s.Tenant = layout.CellID(r.Cell), r.Tenant
+	return nil
 }
 
 func (s *Session) open(ctx context.Context) (*pb.OpenSessionReply, error) {

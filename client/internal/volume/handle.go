@@ -46,11 +46,11 @@ func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, class layout.Class)
 	if snapshot != nil {
 		n = layout.VolumeName{Tenant: snapshot.Tenant, Volume: snapshot.VolumeName, Snapshot: snapshot.Name}
 	}
-	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.String(), Class: cmp.Or(class, layout.Class(v.Class)), Snapshot: snapshot, set: s, done: make(chan struct{})}
+	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.In(s.Session.Tenant), Class: cmp.Or(class, layout.Class(v.Class)), Snapshot: snapshot, set: s, done: make(chan struct{})}
 	h.Stats = stats.Recorder{Meter: s.cfg.Meter, Trace: s.cfg.Trace, ID: h.ID, Name: h.Name, ClassName: s.Session.ClassName}
 	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage}, v)
 	h.Reader = reader.Reader{Shared: s.reading, Stats: &h.Stats, Map: h.Map, ID: h.ID, Name: h.Name, Class: h.Class,
-		Tenant: layout.TenantOf(v.Tenant), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil}
+		Tenant: layout.TenantOf(cmp.Or(s.Session.Tenant, v.Tenant)), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil}
 	return h
 }
 

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -21,6 +22,7 @@ import (
 	"strake/client/agent"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/telemetry"
 )
@@ -56,10 +58,11 @@ func (c *CacheFlags) Apply(cfg *agent.Config) (err error) {
 }
 
 type serveOptions struct {
-	socket, metrics    string
-	users, groups      []string
-	everyone, insecure bool
-	cache              CacheFlags
+	socket, metrics           string
+	users, groups             []string
+	tenantUsers, tenantGroups []string
+	everyone, insecure        bool
+	cache                     CacheFlags
 }
 
 func (a *app) serveCommand() *cobra.Command {
@@ -67,7 +70,8 @@ func (a *app) serveCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "serve", Short: "run an agent", Args: cli.ExactArgs(0),
 		Long: `Run the agent, which reads and writes for Python and C programs on this node, and keeps the
-node's cache. Root and the agent's own user may connect; the --allow flags add others.
+node's cache. Root and the agent's own user may connect; the --allow flags add others,
+with the agent's own rights. The --map flags instead add users that are confined to a tenant.
 
 Run as root or by the systemd unit, it listens on ` + agent.NodeSocket + `.
 Run by another user, it becomes that user's own agent for the cell. Programs find either.`,
@@ -80,6 +84,8 @@ Run by another user, it becomes that user's own agent for the cell. Programs fin
 	f.StringSliceVar(&o.users, "allow-user", nil, "user who may connect, by name or id; may be repeated")
 	f.StringSliceVar(&o.groups, "allow-group", nil, "group whose members may connect, by name or id; may be repeated")
 	f.BoolVar(&o.everyone, "allow-everyone", false, "let every user of this node connect")
+	f.StringSliceVar(&o.tenantUsers, "map-user", nil, "USER=TENANT: let a user connect, confined to a tenant; may be repeated")
+	f.StringSliceVar(&o.tenantGroups, "map-group", nil, "GROUP=TENANT: the same for a group's members; --map-user and earlier groups take precedence")
 	o.cache.Add(f)
 	f.StringVar(&o.metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
 	f.BoolVar(&o.insecure, network.InsecureFlag, false, "serve metrics beyond loopback without any security")
@@ -128,18 +134,45 @@ func (o serveOptions) apply(cfg *agent.Config) (err error) {
 	if cfg.Access.Groups, err = resolveIDs("--allow-group", o.groups, groupID); err != nil {
 		return err
 	}
+	if cfg.Tenants, err = o.tenants(); err != nil {
+		return err
+	}
 	switch {
 	case o.socket != "":
 		cfg.Socket = o.socket
 	case os.Geteuid() == 0 || unix.Access(filepath.Dir(agent.NodeSocket), unix.W_OK) == nil:
 		cfg.Socket = agent.NodeSocket
-	case o.everyone || len(o.users)+len(o.groups) > 0:
+	case o.everyone || len(o.users)+len(o.groups)+len(cfg.Tenants) > 0:
 		return cli.Usagef("other users cannot reach your own agent's socket: give --socket, or run the agent as root")
 	default:
 		cfg.Replace = true // new programs should get this agent, not one that a library started
 		cfg.Socket, err = agent.PrivateSocket(cfg.Client.Addresses)
 	}
 	return err
+}
+
+// tenants parses --map-user and --map-group.
+func (o serveOptions) tenants() (list []agent.TenantUsers, err error) {
+	for i, pair := range slices.Concat(o.tenantUsers, o.tenantGroups) {
+		who, tenant, _ := strings.Cut(pair, "=")
+		m := agent.TenantUsers{Tenant: strings.TrimSpace(tenant)}
+		if err := layout.CheckName("tenant", m.Tenant); err != nil {
+			return nil, cli.Usagef("%q: expected USER=TENANT or GROUP=TENANT: %v", pair, err)
+		}
+		if i < len(o.tenantUsers) {
+			m.Users, err = resolveIDs("--map-user", []string{who}, userID)
+		} else {
+			m.Groups, err = resolveIDs("--map-group", []string{who}, groupID)
+		}
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, m)
+	}
+	if len(list) > 0 && (o.everyone || len(o.users)+len(o.groups) > 0) {
+		return nil, cli.Usagef("--map-user and --map-group cannot be combined with the --allow flags, whose users would not be confined")
+	}
+	return list, nil
 }
 
 // resolveIDs turns names and numbers of users or groups into numbers.

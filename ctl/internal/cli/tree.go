@@ -16,6 +16,7 @@ var helpGroups = []struct {
 	{"Datasets and the node cache", []string{"dataset", "mount", "prefetch", "cache"}},
 	{"Monitoring", []string{"status", "health", "events", "explain", "top"}},
 	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub"}},
+	{"Tenants", []string{"tenant", "audit"}},
 	{"Quality of service", []string{"class", "reserve", "slo"}},
 	{"Daemons", []string{"dev", "meta", "chunkd", "agent", "csi"}},
 	{"Tools", []string{"bench", "config", "version", "completion", "help"}},

@@ -39,6 +39,9 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 				return err
 			}
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
+				if !cmd.Flags().Changed("tenant") {
+					r.Tenant = cmp.Or(cell.Tenant(), r.Tenant)
+				}
 				got, err := cell.Reserve(ctx, r, dry)
 				if err != nil {
 					return err
@@ -51,7 +54,7 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&r.Tenant, "tenant", layout.DefaultTenant, "tenant whose volumes it covers; other tenants' I/O in the class does not count against it")
+	f.StringVar(&r.Tenant, "tenant", layout.DefaultTenant, "tenant whose volumes it covers, your own if your certificate names one; other tenants' I/O in the class does not count against it")
 	f.StringVar(&r.Class, "class", "training", "class of the job's reads and writes")
 	f.Var(&tier, "tier", "tier of the job's volumes, whose devices must have the capacity: hot or warm")
 	f.Var(&bandwidth, "bandwidth", "bytes per second")

@@ -67,7 +67,7 @@ const overcommitHelp = "allow a size beyond the cell's capacity; writes fail onc
 
 // overcommitHint adds advice to the refusal of a size beyond the cell's capacity.
 func overcommitHint(err error, overcommit bool) error {
-	if errs.KindOf(err) != errs.NoSpace {
+	if errs.KindOf(err) != errs.NoSpace || strings.Contains(errs.HintOf(err), "--quota-") { // nothing overcommits a quota
 		return err
 	}
 	hint := "choose a smaller size, add devices, or add --overcommit (only written data takes space)"

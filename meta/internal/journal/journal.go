@@ -3,6 +3,7 @@ package journal
 import (
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -28,24 +29,30 @@ type Journal struct {
 const eventsOfEntry = 1 << 12
 
 // Add appends an event that has no command.
-func (j *Journal) Add(name, text string) { j.addAt(0, time.Now(), name, text) }
+func (j *Journal) Add(name, text string) { j.addAt(0, time.Now(), name, text, "") }
 
 // addAt appends an event with an id of at least from.
-func (j *Journal) addAt(from uint64, at time.Time, name, text string) {
+func (j *Journal) addAt(from uint64, at time.Time, name, text, tenant string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.last = max(j.last+1, from)
-	j.events = append(j.events, &pb.Event{Id: j.last, AtUnixMs: uint64(at.UnixMilli()), Name: name, Text: text})
+	j.events = append(j.events, &pb.Event{Id: j.last, AtUnixMs: uint64(at.UnixMilli()), Name: name, Text: text, Tenant: tenant})
 	if len(j.events) > 2*keptEvents {
 		j.events = append([]*pb.Event(nil), j.events[len(j.events)-keptEvents:]...)
 	}
 }
 
 // After returns up to most events after id. With id 0 it returns the newest.
-func (j *Journal) After(id uint64, most int) []*pb.Event {
+func (j *Journal) After(id uint64, most int) []*pb.Event { return j.OfTenant("", id, most) }
+
+// OfTenant is After for the events of one tenant's volumes. An empty tenant means all events.
+func (j *Journal) OfTenant(tenant string, id uint64, most int) []*pb.Event {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	list := j.events
+	if tenant != "" {
+		list = slices.DeleteFunc(slices.Clone(list), func(e *pb.Event) bool { return e.Tenant != tenant })
+	}
 	for len(list) > 0 && list[0].Id <= id {
 		list = list[1:]
 	}
@@ -64,13 +71,16 @@ func (j *Journal) Record(view *state.View, at time.Time, events []state.Event) {
 			continue // too frequent to be useful
 		}
 		name := strings.TrimPrefix(fmt.Sprintf("%T", e), "event.")
-		j.addAt(view.Applied()*eventsOfEntry+uint64(i), at, splitWords(name, '-'), describe(e, func(id layout.VolumeID) string {
+		var tenant string
+		text := describe(e, func(id layout.VolumeID) string {
 			v, ok := view.Volume(id)
 			if !ok {
 				return ""
 			}
+			tenant = v.Tenant // the volumes of one event belong to one tenant
 			return v.FullName()
-		}))
+		})
+		j.addAt(view.Applied()*eventsOfEntry+uint64(i), at, splitWords(name, '-'), text, tenant)
 	}
 }
 

@@ -55,7 +55,7 @@ func (ctl *Controller) dividable(view *state.View, only layout.ServerID) (list [
 
 // divideShares divides all claims by demand.
 func (ctl *Controller) divideShares(view *state.View) {
-	ctl.divide(claims(view), ctl.dividable(view, 0))
+	ctl.divide(ctl.withTenantLimits(view, claims(view)), ctl.dividable(view, 0))
 }
 
 // Tick divides the claims, and ends the reservations that have expired.

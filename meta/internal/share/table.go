@@ -11,6 +11,7 @@ import (
 	"strake/internal/task"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
+	"strake/meta/state/tenant"
 	"strake/proto/pb"
 )
 
@@ -59,8 +60,8 @@ func (s *Table) Begin() {
 }
 
 // maxDemands bounds the demands of one heartbeat: every class, and every tenant with
-// a reservation, on every device.
-const maxDemands = (qos.MaxClasses + state.MaxReservations) * state.MaxServerDevices
+// a reservation or a limit, on every device.
+const maxDemands = (qos.MaxClasses + state.MaxReservations + tenant.MaxLimited*qos.MaxClasses) * state.MaxServerDevices
 
 // heard records the demand and the capacity of a server's own devices.
 func (s *Table) heard(own []layout.DeviceID, r *pb.HeartbeatRequest) {

@@ -16,6 +16,7 @@ import (
 type metrics struct {
 	s                                                    *Reporter
 	cell                                                 *cellMetrics
+	tenants                                              tenantMetrics
 	applied, leading, volumes, segments, servers         *prometheus.Desc
 	reserved, served, capacity, reservations, reservable *prometheus.Desc
 	space, cleaned, blocked                              *prometheus.Desc
@@ -26,7 +27,7 @@ func (rp *Reporter) Metrics() prometheus.Collector {
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc("strake_"+name, help, labels, nil)
 	}
-	return &metrics{s: rp, cell: newCellMetrics(rp),
+	return &metrics{s: rp, cell: newCellMetrics(rp), tenants: newTenantMetrics(desc),
 		applied:      desc("meta_applied_index", "Log index of the last applied command."),
 		leading:      desc("meta_leading", "1 if this server is the leader, else 0."),
 		volumes:      desc("volumes", "Number of volumes, excluding removed ones."),
@@ -49,7 +50,7 @@ func (f *metrics) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{f.applied, f.leading, f.volumes, f.segments, f.servers, f.reserved, f.served, f.capacity, f.reservations, f.reservable, f.space, f.cleaned, f.blocked} {
 		ch <- d
 	}
-	for _, d := range f.cell.all {
+	for _, d := range append(f.tenants.all(), f.cell.all...) {
 		ch <- d
 	}
 }
@@ -74,6 +75,7 @@ func (f *metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(f.leading, 1)
 	f.leader(view, gauge)
+	f.tenants.collect(view, gauge)
 }
 
 // leader exports what only the leader knows.

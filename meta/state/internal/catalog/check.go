@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"maps"
+
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -184,6 +186,9 @@ func checkDerived(t *Tables) (err error) {
 	})
 	if err != nil {
 		return err
+	}
+	if !maps.Equal(maps.Collect(w.usage.Scan), maps.Collect(t.usage.Scan)) {
+		return broken("I10: the usage of tenants does not match their volumes")
 	}
 	if w.SnapshotNames.Len() != t.SnapshotNames.Len() || w.byDigest.Len() != t.byDigest.Len() || w.SnapshotTree.BySeq.Len() != t.SnapshotTree.BySeq.Len() || w.SnapshotTree.ByRoot.Len() != t.SnapshotTree.ByRoot.Len() {
 		return broken("I10: %d names and %d places of snapshots; there are %d and %d", t.SnapshotNames.Len(), t.SnapshotTree.BySeq.Len(), w.SnapshotNames.Len(), w.SnapshotTree.BySeq.Len())

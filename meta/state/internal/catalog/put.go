@@ -42,6 +42,7 @@ func (t *Tables) unfileVolume(v *Volume) {
 	if v == nil {
 		return
 	}
+	t.countUsage(v, ^uint64(0))
 	switch {
 	case v.Purged:
 		t.purged.Remove(all, uint64(v.ID))
@@ -61,6 +62,7 @@ func (t *Tables) unfileVolume(v *Volume) {
 }
 
 func (t *Tables) fileVolume(v *Volume) {
+	t.countUsage(v, 1)
 	switch {
 	case v.Purged:
 		t.purged.Add(all, uint64(v.ID))

@@ -133,6 +133,8 @@ type Session struct {
 	Janitor bool `cbor:"3,keyasint,omitempty"`
 	// Pins are the snapshots that it reads, in order.
 	Pins []layout.SnapshotID `cbor:"4,keyasint,omitempty"`
+	// Tenant is the tenant that the client is confined to, if any.
+	Tenant string `cbor:"5,keyasint,omitempty" since:"9"`
 }
 
 // Root is the entry point of a map checkpoint. Number 0 means that there is none.

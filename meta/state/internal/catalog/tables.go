@@ -41,6 +41,7 @@ type Tables struct {
 	removedNames  *btree.Map[string, layout.VolumeID]   // removedKey, removed ones until purged
 	SnapshotNames *btree.Map[string, layout.SnapshotID] // frozenKey, those not removed
 	byDigest      *btree.Map[string, layout.SnapshotID] // digestKey, those not removed
+	usage         *btree.Map[string, Usage]             // by tenant
 	SnapshotTree  snapshotTree
 	dropped       int // segments in state Dropped
 
@@ -98,6 +99,7 @@ func New() *Tables {
 		removedNames:  btree.NewMap[string, layout.VolumeID](0),
 		SnapshotNames: btree.NewMap[string, layout.SnapshotID](0),
 		byDigest:      btree.NewMap[string, layout.SnapshotID](0),
+		usage:         btree.NewMap[string, Usage](0),
 		SnapshotTree:  newSnapshotTree(),
 	}
 	for _, x := range t.indexes() {
@@ -117,7 +119,7 @@ func (t *Tables) Clone() *Tables {
 	c := *t
 	c.Servers, c.Devices, c.Sessions = t.Servers.Copy(), t.Devices.Copy(), t.Sessions.Copy()
 	c.Volumes, c.Segments = t.Volumes.Copy(), t.Segments.Copy()
-	c.Rows = t.Rows.Copy()
+	c.Rows, c.usage = t.Rows.Copy(), t.usage.Copy()
 	c.Recent, c.RecentOrder = t.Recent.Copy(), t.RecentOrder.Copy()
 	c.ServerByUUID, c.DeviceByUUID = t.ServerByUUID.Copy(), t.DeviceByUUID.Copy()
 	c.Names, c.removedNames = t.Names.Copy(), t.removedNames.Copy()

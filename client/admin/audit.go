@@ -1,0 +1,47 @@
+package admin
+
+import (
+	"context"
+	"time"
+
+	"strake/internal/errs"
+	"strake/proto/pb"
+)
+
+// AuditEntry is an administrative call, or a call that was refused.
+type AuditEntry struct {
+	ID        uint64    `json:"id"` // grows
+	At        time.Time `json:"at"`
+	Caller    string    `json:"caller"`           // ROLE/NAME from its certificate
+	Tenant    string    `json:"tenant,omitempty"` // that it was confined to
+	From      string    `json:"from"`             // its host
+	Call      string    `json:"call"`
+	Arguments string    `json:"arguments"`
+	Result    string    `json:"result"` // "ok", or the kind of the error
+	Error     string    `json:"error,omitempty"`
+	Skipped   uint64    `json:"skipped,omitempty"` // earlier failed calls of this tenant or role that were not recorded
+}
+
+// AuditQuery selects entries of the audit log.
+type AuditQuery struct {
+	Tenant string // only calls made as this tenant
+	Failed bool   // only calls that failed or were refused
+	After  uint64 // the entries after this ID; 0: the newest
+	Most   uint32 // at most 1000, which is the default
+}
+
+// Audit returns entries of the audit log, oldest first. A caller that is confined to a tenant
+// sees only that tenant's calls. Error: ErrVersion if an upgraded cell does not record calls yet.
+func (c *Client) Audit(ctx context.Context, q AuditQuery) (list []AuditEntry, err error) {
+	const op = "read the audit log"
+	r, err := callTenants(ctx, c, op, pb.TenantsClient.ListAudit, &pb.ListAuditRequest{Tenant: q.Tenant, Failed: q.Failed, After: q.After, Most: q.Most})
+	if r.GetOff() {
+		return nil, errs.New(errs.Version, op, "the cell does not record calls yet, so that its upgrade can still be rolled back").
+			WithHint("it starts with the move to TLS, or with `strake tenant create default`")
+	}
+	for _, e := range r.GetEntries() {
+		list = append(list, AuditEntry{ID: e.Id, At: time.UnixMilli(int64(e.AtUnixMs)).UTC(), Caller: e.Caller, Tenant: e.Tenant, From: e.From,
+			Call: e.Call, Arguments: e.Arguments, Result: e.Result, Error: e.Error, Skipped: e.Skipped})
+	}
+	return list, err
+}

@@ -1,0 +1,133 @@
+package admin
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"strake/internal/errs"
+	"strake/internal/identity"
+	"strake/proto/pb"
+)
+
+// AllTenants in the recipients of a shared tag stands for every tenant.
+const AllTenants = identity.AllTenants
+
+// TenantInfo has a tenant's settings, in which zero means no limit, and its usage.
+type TenantInfo struct {
+	Name         string   `json:"name"`
+	QuotaBytes   uint64   `json:"quota_bytes"` // on Bytes
+	QuotaVolumes uint64   `json:"quota_volumes"`
+	Limit        Rate     `json:"limit"`   // over all devices and classes, including parity
+	Classes      []string `json:"classes"` // that it may use, its default first; empty: all
+
+	Volumes        uint64 `json:"volumes"`
+	Bytes          uint64 `json:"bytes"` // the sum of the volumes' sizes
+	RemovedVolumes uint64 `json:"removed_volumes"`
+	StoredBytes    uint64 `json:"stored_bytes"` // including parity, snapshots and removed volumes
+}
+
+// TenantChange sets the settings that are not nil. Zero, or an empty list, removes a limit.
+type TenantChange struct {
+	QuotaBytes, QuotaVolumes *uint64
+	LimitBytes, LimitOps     *int64 // per second
+	Classes                  *[]string
+}
+
+// callTenants sends a request to the metadata leader's Tenants service.
+func callTenants[Q, R any](ctx context.Context, c *Client, op string,
+	method func(pb.TenantsClient, context.Context, Q, ...grpc.CallOption) (R, error), request Q) (R, error) {
+	defer c.session.BeginWait(op, "the metadata leader has not answered yet")()
+	reply, err := method(pb.NewTenantsClient(c.session.Conn.Leader()), ctx, request)
+	return reply, errs.Wrap(err, "%s", op)
+}
+
+func (c *Client) changeRequest(name string, change TenantChange) *pb.SetTenantRequest {
+	r := &pb.SetTenantRequest{Command: c.session.NewCommand(), Tenant: name, QuotaBytes: change.QuotaBytes, QuotaVolumes: change.QuotaVolumes,
+		LimitBytes: change.LimitBytes, LimitOps: change.LimitOps}
+	if change.Classes != nil {
+		r.Classes = &pb.ClassNames{Names: *change.Classes}
+	}
+	return r
+}
+
+// CreateTenant creates a tenant, or adopts one that so far exists only in the names of volumes.
+// Errors: ErrInvalidArgument, ErrExists, ErrNotFound for a class.
+func (c *Client) CreateTenant(ctx context.Context, name string, settings TenantChange) (TenantInfo, error) {
+	r, err := callTenants(ctx, c, "create tenant "+name, pb.TenantsClient.CreateTenant, c.changeRequest(name, settings))
+	return tenantInfo(r), err
+}
+
+// SetTenant changes a tenant's settings. A quota below the usage keeps the volumes, and refuses
+// growth. Errors: ErrInvalidArgument, ErrNotFound.
+func (c *Client) SetTenant(ctx context.Context, name string, change TenantChange) (TenantInfo, error) {
+	r, err := callTenants(ctx, c, "set tenant "+name, pb.TenantsClient.SetTenant, c.changeRequest(name, change))
+	return tenantInfo(r), err
+}
+
+// LookUpTenant describes a tenant. Error: ErrNotFound.
+func (c *Client) LookUpTenant(ctx context.Context, name string) (TenantInfo, error) {
+	r, err := callTenants(ctx, c, "look up tenant "+name, pb.TenantsClient.GetTenant, &pb.GetTenantRequest{Tenant: name})
+	return tenantInfo(r), err
+}
+
+// Tenants lists the tenants by name. A caller that is confined to a tenant sees only that one.
+func (c *Client) Tenants(ctx context.Context) (list []TenantInfo, err error) {
+	r, err := callTenants(ctx, c, "list tenants", pb.TenantsClient.ListTenants, &pb.ListTenantsRequest{})
+	for _, t := range r.GetTenants() {
+		list = append(list, tenantInfo(t))
+	}
+	return list, err
+}
+
+// RemoveTenant removes a tenant. Its certificates are refused from then on.
+// Errors: ErrNotFound, ErrBusy while it has volumes, even removed ones.
+func (c *Client) RemoveTenant(ctx context.Context, name string) error {
+	_, err := callTenants(ctx, c, "remove tenant "+name, pb.TenantsClient.RemoveTenant, &pb.RemoveTenantRequest{Command: c.session.NewCommand(), Tenant: name})
+	return err
+}
+
+func tenantInfo(t *pb.Tenant) TenantInfo {
+	return TenantInfo{Name: t.GetName(), QuotaBytes: t.GetQuotaBytes(), QuotaVolumes: t.GetQuotaVolumes(), Limit: rateFromPB(t.GetLimit()),
+		Classes: append([]string{}, t.GetClasses()...), Volumes: t.GetVolumes(), Bytes: t.GetBytes(), RemovedVolumes: t.GetRemovedVolumes(), StoredBytes: t.GetStoredBytes()}
+}
+
+// SharedTag is a tag that other tenants may read and clone.
+type SharedTag struct {
+	Tag  SnapshotInfo `json:"tag"`
+	With []string     `json:"with"` // a recipient sees only itself
+}
+
+// ShareTag lets tenants read and clone a tag. Errors: ErrNotFound, ErrInvalidArgument, ErrTooLarge.
+func (c *Client) ShareTag(ctx context.Context, name string, tenants ...string) (SharedTag, error) {
+	return c.share(ctx, "share tag "+name, name, tenants, false)
+}
+
+// UnshareTag takes a tag back from some tenants, or from all if none is given. Their clones and
+// open handles keep working. Errors: ErrNotFound, ErrConflict if it is shared with AllTenants.
+func (c *Client) UnshareTag(ctx context.Context, name string, tenants ...string) (SharedTag, error) {
+	return c.share(ctx, "unshare tag "+name, name, tenants, true)
+}
+
+func (c *Client) share(ctx context.Context, op, name string, tenants []string, unshare bool) (SharedTag, error) {
+	n, err := c.tags.Resolve(ctx, op, name)
+	if err != nil {
+		return SharedTag{}, err
+	}
+	request := &pb.ShareTagRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot, With: tenants, Unshare: unshare}
+	r, err := callTenants(ctx, c, op, pb.TenantsClient.ShareTag, request)
+	return c.sharedTag(r), err
+}
+
+// SharedTags lists the tags that the caller shares, and those that are shared with it.
+func (c *Client) SharedTags(ctx context.Context) (list []SharedTag, err error) {
+	r, err := callTenants(ctx, c, "list shared tags", pb.TenantsClient.ListSharedTags, &pb.ListSharedTagsRequest{})
+	for _, t := range r.GetTags() {
+		list = append(list, c.sharedTag(t))
+	}
+	return list, err
+}
+
+func (c *Client) sharedTag(t *pb.SharedTag) SharedTag {
+	return SharedTag{Tag: c.snapshotInfo(t.GetTag()), With: append([]string{}, t.GetWith()...)}
+}

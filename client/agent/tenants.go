@@ -1,0 +1,104 @@
+package agent
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"strake/client"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// TenantUsers names local users who act as a tenant. The agent's certificate must allow that tenant.
+type TenantUsers struct {
+	Tenant string
+	Users  []uint32
+	Groups []uint32 // primary or supplementary
+}
+
+// tenantOf returns the tenant that a peer is confined to, or "" if it has the agent's own rights.
+// A match by user comes before one by group, and otherwise the first match counts.
+func (cfg *Config) tenantOf(p peer) (string, error) {
+	if len(cfg.Tenants) == 0 {
+		return "", cfg.Access.check(p)
+	}
+	if i := slices.IndexFunc(cfg.Tenants, func(m TenantUsers) bool { return slices.Contains(m.Users, p.user) }); i >= 0 {
+		return cfg.Tenants[i].Tenant, nil
+	}
+	if (Access{}).check(p) == nil {
+		return "", nil
+	}
+	for _, m := range cfg.Tenants {
+		if (Access{Groups: m.Groups}).check(p) == nil {
+			return m.Tenant, nil
+		}
+	}
+	return "", errs.New(errs.PermissionDenied, "", "this agent maps user %d to no tenant", p.user).
+		WithHint("ask the operator to add you with --map-user or --map-group")
+}
+
+// tenantCells has a connection to the cell for each tenant, opened on first use. Each channel
+// holds the connection, or nil, except while a session dials. The map is immutable.
+type tenantCells map[string]chan *client.Cell
+
+func newTenantCells(list []TenantUsers) (tenantCells, error) {
+	cells := tenantCells{}
+	for _, m := range list {
+		if err := layout.CheckName("tenant", m.Tenant); err != nil {
+			return nil, errs.As(err, errs.InvalidArgument, "map users to a tenant")
+		}
+		cells[m.Tenant] = make(chan *client.Cell, 1)
+		cells[m.Tenant] <- nil
+	}
+	return cells, nil
+}
+
+// cellOf returns the connection that is confined to a tenant, so the cell checks every call.
+func (s *Server) cellOf(ctx context.Context, tenant string) (cell *client.Cell, err error) {
+	if tenant == "" {
+		return s.cell, nil
+	}
+	select {
+	case cell = <-s.tenants[tenant]:
+	case <-ctx.Done():
+		return nil, errs.Wrap(ctx.Err(), "connect as tenant %s", tenant)
+	}
+	if cell == nil {
+		cfg := s.cfg.Client
+		cfg.Tenant = tenant
+		cell, err = client.Dial(ctx, cfg)
+	}
+	s.tenants[tenant] <- cell
+	return cell, err
+}
+
+// close must run after all sessions have ended.
+func (t tenantCells) close() (err error) {
+	for _, slot := range t {
+		if cell := <-slot; cell != nil {
+			err = errors.Join(err, cell.Close())
+		}
+	}
+	return err
+}
+
+// partition returns the cell part of a tenant's cache keys. Tenants share no cached data: a
+// tenant writes its own extent maps, so a map that names a segment proves no right to read it.
+func partition(cell uint64, tenant string) uint64 {
+	if tenant == "" {
+		return cell
+	}
+	sum := sha256.Sum256(append(binary.LittleEndian.AppendUint64(nil, cell), tenant...))
+	return binary.LittleEndian.Uint64(sum[:])
+}
+
+// pinPrefix starts the names of a tenant's pins.
+func pinPrefix(tenant string) string {
+	if tenant == "" {
+		return ""
+	}
+	return tenant + ":"
+}

@@ -1,0 +1,2 @@
+// Package tenantcmd has the commands `tenant` and `audit`.
+package tenantcmd

@@ -1,0 +1,103 @@
+package audit
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"strake/internal/errs"
+	"strake/proto/pb"
+)
+
+// maxText bounds the arguments and the error of an entry, in bytes each.
+const maxText = 400
+
+var (
+	// routine matches the calls that only read, or that programs make all the time.
+	routine = regexp.MustCompile(`^(Get|List|May|Check|Report|Explain)|^(Peek|Status|RebuildStatus|Heartbeat|OfferShard|` +
+		`(Open|Keep|Close)Session|(Open|Close)Snapshot|OpenVolume|ReleaseLease|AllocateSegments|SealSegments|RecordRoot|` +
+		`RequestMove|AnswerBarrier|MarkTagReady|RenewReservation)$`)
+	secretField = regexp.MustCompile(`token|secret|key|password|credential`)
+	// urlSecret matches the user information and the query of a URL.
+	urlSecret = regexp.MustCompile(`(://)[^/\s]*@|(://[^\s?]*)\?\S*`)
+)
+
+// worthRecording reports whether a finished call goes into the log.
+func worthRecording(call string, request any, result errs.Kind) bool {
+	if result == errs.PermissionDenied || result == errs.Unauthenticated {
+		return true
+	}
+	switch r := request.(type) {
+	case *pb.AcquireLeaseRequest:
+		return r.GetForce()
+	case *pb.CloseEpochRequest:
+		return r.GetAcceptLoss()
+	case *pb.RebalanceRequest:
+		return r.GetChange() != pb.RebalanceRequest_NONE
+	}
+	return !routine.MatchString(call)
+}
+
+// arguments formats the fields of a request as NAME=VALUE.
+type arguments struct {
+	strings.Builder
+	secrets []string // the values of the string fields that were left out
+}
+
+// add leaves out the command ID, all fields of type bytes, and those whose names suggest a secret.
+func (a *arguments) add(m protoreflect.Message) {
+	for i, fields := 0, m.Descriptor().Fields(); i < fields.Len(); i++ {
+		f := fields.Get(i)
+		switch {
+		case !m.Has(f) || f.Name() == "command" || f.Kind() == protoreflect.BytesKind || f.IsMap():
+		case f.IsList():
+			for j, list := 0, m.Get(f).List(); j < list.Len() && a.Len() < maxText; j++ {
+				a.addValue(f, list.Get(j))
+			}
+		default:
+			a.addValue(f, m.Get(f))
+		}
+	}
+}
+
+func (a *arguments) addValue(f protoreflect.FieldDescriptor, v protoreflect.Value) {
+	switch {
+	case secretField.MatchString(string(f.Name())):
+		if f.Kind() == protoreflect.StringKind && v.String() != "" {
+			a.secrets = append(a.secrets, v.String())
+		}
+	case f.Message() != nil:
+		a.add(v.Message())
+	case f.Enum() != nil && f.Enum().Values().ByNumber(v.Enum()) != nil:
+		fmt.Fprintf(a, "%s=%s ", f.Name(), f.Enum().Values().ByNumber(v.Enum()).Name())
+	case strings.ContainsAny(v.String(), ` ="`):
+		fmt.Fprintf(a, "%s=%q ", f.Name(), v.String())
+	default:
+		fmt.Fprintf(a, "%s=%s ", f.Name(), v.String())
+	}
+}
+
+// errorText returns the message of the call's error.
+func (a *arguments) errorText(err error) string {
+	if slices.ContainsFunc(a.secrets, func(s string) bool { return strings.Contains(err.Error(), s) }) {
+		return "(withheld, because it quotes a secret)"
+	}
+	return clean(err.Error())
+}
+
+// clean makes a text that a caller may have chosen safe to store and to print.
+func clean(text string) string {
+	for range 2 { // a URL may have both parts
+		text = urlSecret.ReplaceAllString(text, "$1$2")
+	}
+	return strings.Map(func(r rune) rune {
+		if strconv.IsPrint(r) {
+			return r
+		}
+		return '?'
+	}, strings.TrimSpace(strings.ToValidUTF8(text[:min(len(text), maxText)], "")))
+}

@@ -1,0 +1,246 @@
+package audit
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"strake/internal/errs"
+	"strake/internal/identity"
+	"strake/internal/task"
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/wire"
+	"strake/meta/state"
+	"strake/meta/state/table"
+	"strake/proto/pb"
+)
+
+const (
+	tenantRing = 1000   // entries in each ring of a tenant
+	roleRing   = 10_000 // the same for a role
+	maxBatch   = 256    // entries in one Raft entry
+
+	// Failed calls are recorded at this rate for each tenant or role, after a burst.
+	failureInterval = time.Second
+	failureBurst    = 100
+
+	// writeTimeout is below the time that a client allows for one attempt.
+	writeTimeout = time.Second
+	// firstVersion is the first version of the state that can hold the log.
+	firstVersion = 9
+)
+
+const (
+	entries table.Table[entry]  = "audit"        // by ring and slot
+	counts  table.Table[uint64] = "audit-counts" // entries ever written, by ring; "": to all rings
+)
+
+// entry is the stored form of a pb.AuditEntry.
+type entry struct {
+	ID        uint64    `cbor:"1,keyasint,omitempty"`
+	AtUnixMs  uint64    `cbor:"2,keyasint,omitempty"`
+	Caller    string    `cbor:"3,keyasint,omitempty"`
+	Tenant    string    `cbor:"4,keyasint,omitempty"`
+	From      string    `cbor:"5,keyasint,omitempty"`
+	Call      string    `cbor:"6,keyasint,omitempty"`
+	Arguments string    `cbor:"7,keyasint,omitempty"`
+	Result    errs.Kind `cbor:"8,keyasint,omitempty"`
+	Error     string    `cbor:"9,keyasint,omitempty"`
+	Skipped   uint64    `cbor:"10,keyasint,omitempty"`
+
+	ring string
+}
+
+// Log is the audit log. It is safe for concurrent use.
+type Log struct {
+	store     *consensus.Store
+	writing   *task.Semaphore // held while a batch is written
+	enabled   atomic.Bool
+	unwritten chan *batch // from Refused to Run
+
+	mu       sync.Mutex
+	open     *batch               // guarded by mu: takes new entries
+	failures map[string]*throttle // guarded by mu: by ring
+}
+
+// batch is the entries of one Raft entry. Log.writing guards written and err.
+type batch struct {
+	entries []entry
+	written bool
+	err     error
+}
+
+// throttle limits the entries of one ring.
+type throttle struct {
+	paidUntil time.Time
+	skipped   uint64
+}
+
+// New returns a Log.
+func New(store *consensus.Store) *Log {
+	return &Log{store: store, writing: task.NewSemaphore(store.Runtime, 1), unwritten: make(chan *batch, maxBatch), failures: map[string]*throttle{}}
+}
+
+// Enable records calls even if that raises the version of the state. Otherwise the log waits
+// for a caller with a certificate or for another feature, so that an upgrade can be rolled back.
+func (l *Log) Enable() { l.enabled.Store(true) }
+
+func (l *Log) on() bool { return l.enabled.Load() || l.store.View().Version() >= firstVersion }
+
+// Record logs a finished call if it is administrative or was refused. tenant is the one that
+// the caller is confined to. Record returns the error that the caller should get.
+func (l *Log) Record(ctx context.Context, tenant, method string, request any, failure error) error {
+	b := l.add(ctx, tenant, method, request, failure)
+	if b == nil {
+		return failure
+	}
+	err := l.write(context.WithoutCancel(ctx), b)
+	if err == nil || failure != nil {
+		return failure
+	}
+	view := l.store.View()
+	if c, ok := request.(interface{ GetCommand() uint64 }); ok && view.Version() >= firstVersion && view.Remembers(state.CommandID(c.GetCommand())) {
+		return errs.New(errs.Unavailable, "record the call in the audit log", "%v", err) // the retry has no other effect
+	}
+	return nil
+}
+
+// Refused logs a call that was refused before its request was read. It does not block: Run
+// writes the entry.
+func (l *Log) Refused(ctx context.Context, tenant, method string, failure error) {
+	if b := l.add(ctx, tenant, method, nil, failure); b != nil {
+		select {
+		case l.unwritten <- b:
+		default: // the log is stuck, and the server's own log has the entry
+		}
+	}
+}
+
+// Run writes the entries of Refused until ctx ends.
+func (l *Log) Run(ctx context.Context) {
+	for {
+		select {
+		case b := <-l.unwritten:
+			_ = l.write(ctx, b) // it logs its error
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// add returns the batch that has the call's entry, or nil if the call gets none.
+func (l *Log) add(ctx context.Context, tenant, method string, request any, failure error) *batch {
+	id, call, result := identity.FromContext(ctx), path.Base(method), errs.KindOf(failure)
+	if result == errs.NotLeader || !worthRecording(call, request, result) || id.Name == "" && !l.on() {
+		return nil
+	}
+	var args arguments
+	if m, ok := request.(proto.Message); ok {
+		args.add(m.ProtoReflect())
+	}
+	now, scope := l.store.Runtime.Now(), cmp.Or(tenant, "_"+id.Role.String())
+	e := entry{AtUnixMs: uint64(now.UnixMilli()), Caller: id.String(), Tenant: tenant, From: wire.CallerHost(ctx),
+		Call: clean(call), Arguments: clean(args.String()), Result: result, ring: scope + "/ok"}
+	if failure != nil {
+		e.Error, e.ring = args.errorText(failure), scope+"/failed"
+	}
+	b := l.enqueue(e, now)
+	if b != nil {
+		l.store.Log.Info("audit", "caller", e.Caller, "tenant", e.Tenant, "peer", e.From, "call", e.Call, "arguments", e.Arguments, "result", result.String())
+	}
+	return b
+}
+
+// enqueue adds an entry to the open batch, or returns nil if it is throttled.
+func (l *Log) enqueue(e entry, now time.Time) *batch {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if e.Result != errs.OK {
+		t := cmp.Or(l.failures[e.ring], &throttle{})
+		l.failures[e.ring] = t
+		debt := max(0, t.paidUntil.Sub(now))
+		if debt > (failureBurst-1)*failureInterval {
+			t.skipped++
+			return nil
+		}
+		e.Skipped, *t = t.skipped, throttle{paidUntil: now.Add(debt + failureInterval)}
+	}
+	if l.open == nil || len(l.open.entries) == maxBatch {
+		l.open = &batch{}
+	}
+	l.open.entries = append(l.open.entries, e)
+	return l.open
+}
+
+// write commits a batch, unless another of its callers already has.
+func (l *Log) write(ctx context.Context, b *batch) error {
+	ctx, cancel := l.store.Runtime.WithTimeout(ctx, writeTimeout)
+	defer cancel()
+	if err := l.writing.Acquire(ctx); err != nil {
+		return err
+	}
+	defer l.writing.Release()
+	l.mu.Lock()
+	if l.open == b {
+		l.open = nil
+	}
+	l.mu.Unlock()
+	if !b.written {
+		if b.written, b.err = true, l.store.Update(ctx, 0, b.put); b.err != nil {
+			l.store.Log.Warn("audit entries are only in this log", "entries", len(b.entries), "err", b.err)
+		}
+	}
+	return b.err
+}
+
+func (b *batch) put(tx *consensus.Tx) error {
+	written := map[string]uint64{}
+	next := func(ring string) uint64 {
+		if written[ring] == 0 {
+			written[ring], _ = counts.Get(tx, ring)
+		}
+		written[ring]++
+		counts.Put(tx, ring, written[ring])
+		return written[ring]
+	}
+	for _, e := range b.entries {
+		size := uint64(tenantRing)
+		if e.Tenant == "" {
+			size = roleRing
+		}
+		e.ID = next("")
+		entries.Put(tx, fmt.Sprintf("%s/%d", e.ring, next(e.ring)%size), e)
+	}
+	return nil
+}
+
+// List returns a page of entries.
+func (l *Log) List(ctx context.Context, r *pb.ListAuditRequest) (*pb.ListAuditReply, error) {
+	view, err := l.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	prefix, most := "", int(min(cmp.Or(r.GetMost(), state.MaxPage), state.MaxPage))
+	if r.GetTenant() != "" {
+		prefix = r.GetTenant() + "/"
+	}
+	var list []*pb.AuditEntry
+	for _, e := range entries.All(view, prefix) {
+		if e.ID > r.GetAfter() && (e.Result != errs.OK || !r.GetFailed()) {
+			list = append(list, &pb.AuditEntry{Id: e.ID, AtUnixMs: e.AtUnixMs, Caller: e.Caller, Tenant: e.Tenant, From: e.From,
+				Call: e.Call, Arguments: e.Arguments, Result: e.Result.String(), Error: e.Error, Skipped: e.Skipped})
+		}
+	}
+	slices.SortFunc(list, func(a, b *pb.AuditEntry) int { return cmp.Compare(a.Id, b.Id) })
+	if r.GetAfter() == 0 {
+		list = list[max(0, len(list)-most):]
+	}
+	return &pb.ListAuditReply{Entries: list[:min(most, len(list))], Off: !l.on()}, nil
+}

@@ -1,0 +1,201 @@
+package tenancy
+
+import (
+	"context"
+	"slices"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/qos"
+	"strake/meta/internal/audit"
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/wire"
+	"strake/meta/state"
+	"strake/meta/state/tenant"
+	"strake/proto/pb"
+)
+
+// Service implements pb.TenantsServer.
+type Service struct {
+	pb.UnimplementedTenantsServer
+	store *consensus.Store
+	audit *audit.Log
+}
+
+// NewService returns a Service.
+func NewService(store *consensus.Store, log *audit.Log) *Service {
+	return &Service{store: store, audit: log}
+}
+
+func errNoTenant(name string) error {
+	return errs.New(errs.NotFound, "", "there is no tenant %.63s", name).WithHint("`strake tenant ls` lists them")
+}
+
+// exists reports whether a tenant was created, or has volumes.
+func exists(view *state.View, name string) bool {
+	if record, ok := tenant.Records.Get(view, name); ok {
+		return !record.Removed
+	}
+	return name == layout.DefaultTenant || view.Usage(name) != state.Usage{}
+}
+
+// All describes the tenants that exist, by name.
+func All(view *state.View) (list []*pb.Tenant) {
+	names := []string{layout.DefaultTenant}
+	for name := range tenant.Records.All(view, "") {
+		names = append(names, name)
+	}
+	for name := range view.Usages() {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	for _, name := range slices.Compact(names) {
+		if exists(view, name) {
+			list = append(list, describe(view, name))
+		}
+	}
+	return list
+}
+
+func describe(view *state.View, name string) *pb.Tenant {
+	r, _ := tenant.Records.Get(view, name)
+	u := view.Usage(name)
+	return &pb.Tenant{Name: name, QuotaBytes: r.QuotaBytes, QuotaVolumes: r.QuotaVolumes, Limit: wire.RateOut(r.Limit()), Classes: r.Classes,
+		Volumes: u.Volumes, Bytes: u.Bytes, RemovedVolumes: u.Removed, StoredBytes: u.StoredBytes}
+}
+
+// GetTenant implements pb.TenantsServer.
+func (s *Service) GetTenant(ctx context.Context, r *pb.GetTenantRequest) (*pb.Tenant, error) {
+	view, err := s.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if Of(ctx) == "" && !exists(view, r.GetTenant()) {
+		return nil, errNoTenant(r.GetTenant())
+	}
+	return describe(view, r.GetTenant()), nil
+}
+
+// ListTenants implements pb.TenantsServer.
+func (s *Service) ListTenants(ctx context.Context, _ *pb.ListTenantsRequest) (*pb.ListTenantsReply, error) {
+	view, err := s.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if name := Of(ctx); name != "" {
+		return &pb.ListTenantsReply{Tenants: []*pb.Tenant{describe(view, name)}}, nil
+	}
+	return &pb.ListTenantsReply{Tenants: All(view)}, nil
+}
+
+// CreateTenant implements pb.TenantsServer.
+func (s *Service) CreateTenant(ctx context.Context, r *pb.SetTenantRequest) (*pb.Tenant, error) {
+	return s.set(ctx, r, func(view *state.View) error {
+		if record, ok := tenant.Records.Get(view, r.GetTenant()); ok && !record.Removed {
+			return errs.New(errs.AlreadyExists, "", "it already exists").WithHint("change it with `strake tenant set %s`", r.GetTenant())
+		}
+		return nil
+	})
+}
+
+// SetTenant implements pb.TenantsServer.
+func (s *Service) SetTenant(ctx context.Context, r *pb.SetTenantRequest) (*pb.Tenant, error) {
+	return s.set(ctx, r, func(view *state.View) error {
+		if !exists(view, r.GetTenant()) {
+			return errNoTenant(r.GetTenant())
+		}
+		return nil
+	})
+}
+
+func (s *Service) set(ctx context.Context, r *pb.SetTenantRequest, check func(*state.View) error) (*pb.Tenant, error) {
+	name := r.GetTenant()
+	if err := checkName(name); err != nil {
+		return nil, err
+	}
+	err := s.store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {
+		if err := check(tx.View); err != nil {
+			return err
+		}
+		record, _ := tenant.Records.Get(tx, name)
+		if err := change(tx.View, &record, r); err != nil {
+			return err
+		}
+		tenant.Records.Put(tx, name, record)
+		return checkRoom(tx.View, name, record)
+	})
+	if err != nil {
+		return nil, err
+	}
+	return describe(s.store.View(), name), nil
+}
+
+// change applies the fields that a request has.
+func change(view *state.View, record *tenant.Record, r *pb.SetTenantRequest) error {
+	record.Removed = false
+	assign(&record.QuotaBytes, r.QuotaBytes)
+	assign(&record.QuotaVolumes, r.QuotaVolumes)
+	assign(&record.LimitBytes, r.LimitBytes)
+	assign(&record.LimitOps, r.LimitOps)
+	if r.Classes != nil {
+		record.Classes = nil
+	}
+	for _, name := range r.GetClasses().GetNames() {
+		if _, err := view.ClassByName(name); err != nil {
+			return err
+		}
+		if !slices.Contains(record.Classes, name) {
+			record.Classes = append(record.Classes, name)
+		}
+	}
+	params := qos.Params{Weight: qos.DefaultWeight, Limit: record.Limit()}
+	if err := params.Check(); err != nil {
+		return err
+	}
+	return params.CheckLimit()
+}
+
+func assign[T any](to, from *T) {
+	if from != nil {
+		*to = *from
+	}
+}
+
+// checkRoom refuses a record that does not fit beside those of the other tenants.
+func checkRoom(view *state.View, name string, record tenant.Record) error {
+	var others, limited int
+	for other, r := range tenant.Records.All(view, "") {
+		if other == name {
+			continue
+		}
+		if others++; !r.Limit().IsZero() {
+			limited++
+		}
+		if !r.Removed && layout.TenantOf(other) == layout.TenantOf(name) {
+			return errs.New(errs.Conflict, "", "its name hashes to the same number as %s, so they would share rate limits", other).WithHint("choose another name")
+		}
+	}
+	if others >= tenant.MaxRecords || limited >= tenant.MaxLimited && !record.Limit().IsZero() {
+		return errs.New(errs.TooLarge, "", "a cell can have %d tenants, %d of them with rate limits", tenant.MaxRecords, tenant.MaxLimited)
+	}
+	return nil
+}
+
+// RemoveTenant implements pb.TenantsServer.
+func (s *Service) RemoveTenant(ctx context.Context, r *pb.RemoveTenantRequest) (*pb.RemoveTenantReply, error) {
+	name := r.GetTenant()
+	return &pb.RemoveTenantReply{}, s.store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {
+		if !exists(tx.View, name) {
+			return errNoTenant(name)
+		}
+		tx.Also = state.RetireTenant{Tenant: name}
+		tenant.Records.Put(tx, name, tenant.Record{Removed: true})
+		pruneShares(tx, name)
+		return nil
+	})
+}
+
+// ListAudit implements pb.TenantsServer.
+func (s *Service) ListAudit(ctx context.Context, r *pb.ListAuditRequest) (*pb.ListAuditReply, error) {
+	return s.audit.List(ctx, r)
+}

@@ -1,0 +1,29 @@
+package server
+
+import (
+	"context"
+
+	"google.golang.org/grpc"
+
+	"strake/internal/errs"
+	"strake/meta/internal/tenancy"
+)
+
+// guarded confines a handler to the caller's tenant, and records its calls in the audit log.
+func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHandler {
+	return func(ctx context.Context, req any) (any, error) {
+		reply, err := tenancy.Guard(ctx, s.store, method, req, handle)
+		return reply, s.audit.Record(ctx, tenancy.Of(ctx), method, req, err)
+	}
+}
+
+// Refused records a call that the caller's role or certificate does not allow. It does not
+// block. Only the leader records; clients find it before they make other calls.
+func (s *Server) Refused(ctx context.Context, method string, err error) {
+	if kind := errs.KindOf(err); s.leader.Leading() && (kind == errs.PermissionDenied || kind == errs.Unauthenticated) {
+		s.audit.Refused(ctx, tenancy.Of(ctx), method, err)
+	}
+}
+
+// WriteRefusals writes the calls that Refused has taken to the audit log, until ctx ends.
+func (s *Server) WriteRefusals(ctx context.Context) { s.audit.Run(ctx) }

@@ -1,0 +1,65 @@
+package tenant
+
+import (
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/qos"
+	"strake/meta/state/internal/catalog"
+	"strake/meta/state/table"
+)
+
+const (
+	// MaxRecords bounds the records of tenants, including removed ones.
+	MaxRecords = 1 << 14
+	// MaxLimited bounds the tenants with a rate limit. Each takes a flow per class in every
+	// device's scheduler.
+	MaxLimited = 256
+)
+
+// Records holds the tenants by name.
+const Records table.Table[Record] = "tenants"
+
+// Record is what an administrator has set for a tenant. Zero means no limit.
+type Record struct {
+	QuotaBytes   uint64   `cbor:"1,keyasint,omitempty"` // on the sum of the sizes of its volumes
+	QuotaVolumes uint64   `cbor:"2,keyasint,omitempty"`
+	LimitBytes   int64    `cbor:"3,keyasint,omitempty"` // per second, over all devices and classes
+	LimitOps     int64    `cbor:"4,keyasint,omitempty"`
+	Classes      []string `cbor:"5,keyasint,omitempty"` // that it may use; the first is its default
+	// Removed keeps the certificates of a removed tenant from working as those of a tenant without limits.
+	Removed bool `cbor:"6,keyasint,omitempty"`
+}
+
+// Limit returns the tenant's rate limit.
+func (r Record) Limit() qos.Rate { return qos.Rate{Bytes: r.LimitBytes, Ops: r.LimitOps} }
+
+// ErrRemoved is the error for any use of a removed tenant.
+func ErrRemoved(op, name string) error {
+	return errs.New(errs.PermissionDenied, op, "tenant %s was removed", name).
+		WithHint("an administrator can create it again: strake tenant create %s", name)
+}
+
+// Admit refuses more volumes and bytes than a tenant's quotas leave. Errors: NoSpace,
+// PermissionDenied if the tenant was removed.
+func Admit(view catalog.View, op, name string, volumes, bytes uint64) error {
+	r, _ := Records.Get(&view, name)
+	u := view.Usage(name)
+	exceeds := func(quota, used, more uint64) bool { return quota > 0 && more > quota-min(quota, used) }
+	switch {
+	case r.Removed:
+		return ErrRemoved(op, name)
+	case exceeds(r.QuotaVolumes, u.Volumes, volumes):
+		return errs.New(errs.NoSpace, op, "tenant %s has %s, and its quota is %d", name, layout.CountText(u.Volumes, "volume", "volumes"), r.QuotaVolumes).
+			WithHint("remove a volume, or have the quota raised: strake tenant set %s --quota-volumes N", name)
+	case exceeds(r.QuotaBytes, u.Bytes, bytes):
+		return errs.New(errs.NoSpace, op, "it needs %s more, and tenant %s has used %s of its quota of %s",
+			layout.SizeText(bytes), name, layout.SizeText(u.Bytes), layout.SizeText(r.QuotaBytes)).
+			WithHint("remove or shrink volumes, or have the quota raised: strake tenant set %s --quota-bytes SIZE", name)
+	}
+	return nil
+}
+
+// AdmitResize is Admit for a volume that gets another size. Shrinking is always admitted.
+func AdmitResize(view catalog.View, op string, v *catalog.Volume, size uint64) error {
+	return Admit(view, op, v.Tenant, 0, size-min(size, v.SizeBytes))
+}
