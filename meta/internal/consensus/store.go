@@ -40,12 +40,22 @@ type Store struct {
 	Updating *task.Semaphore
 }
 
+// alwaysDecodes is the size up to which a command cannot exceed the limits of the decoder, in bytes.
+const alwaysDecodes = 1 << 16
+
 // Propose commits a command and returns its result. A refusal by the state machine is an error.
 func (s *Store) Propose(ctx context.Context, cmd state.Command) (state.Result, error) {
 	if err := s.CheckVersion(ctx, cmd); err != nil {
 		return state.Result{}, err
 	}
-	answer, err := s.Replica.Propose(ctx, state.Encode(cmd))
+	encoded := state.Encode(cmd)
+	if len(encoded) > alwaysDecodes {
+		// An entry that cannot be decoded would stop every metadata server, at every start.
+		if _, err := state.Decode(encoded); err != nil {
+			return state.Result{}, errs.New(errs.TooLarge, "", "the request is too large for one command: %v", err)
+		}
+	}
+	answer, err := s.Replica.Propose(ctx, encoded)
 	if err != nil {
 		return state.Result{}, err
 	}
