@@ -2,6 +2,7 @@ package reader
 
 import (
 	"context"
+	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -18,6 +19,10 @@ import (
 // overloadBackoff spaces the retries of a request that a server refuses as overloaded.
 // After the last one, the read uses other shards.
 var overloadBackoff = task.Backoff{First: 2 * time.Millisecond, Tries: 5}
+
+// crowd is the number of concurrent reads from which their requests share system calls. Only
+// reads of one class count, so that a lone inference read never waits for training reads.
+const crowd = 8
 
 // shardCall is one request of a fetcher. Each time it is sent, it is handed back exactly
 // once: by its connection, or by whoever failed to submit it.
@@ -109,12 +114,13 @@ func (f *fetcher) newCall(r *read.Request) *shardCall {
 }
 
 // submit sends a call now if its connection is open and has room, and otherwise in the
-// background. If it is one of several actions, it waits for flush, so that all requests
-// to one server share a system call.
+// background. If it is one of several actions or of many reads, it waits for flush, so that
+// requests to one server share a system call.
 func (f *fetcher) submit(ctx context.Context, c *shardCall, actions int) {
 	conn := f.peers.Peek(c.to.Server, peers.LaneOf(&c.Request))
 	flusher, canCork := conn.(transport.Flusher)
-	alone, cork := actions == 1 && f.inFlight == 1, actions > 1 && canCork
+	cork := canCork && (actions > 1 || f.crowded)
+	alone := !cork && actions == 1 && f.inFlight == 1
 	c.Inline, c.Corked = alone, cork
 	switch {
 	case conn == nil || c.try(conn) != nil:
@@ -126,8 +132,12 @@ func (f *fetcher) submit(ctx context.Context, c *shardCall, actions int) {
 	}
 }
 
-// flush writes the requests that submit has queued.
+// flush writes the requests that submit has queued. Replies arrive in batches, and each
+// starts another read. So in a crowd it first lets the other runnable goroutines queue theirs.
 func (f *fetcher) flush() {
+	if f.crowded && len(f.corked) == 1 {
+		runtime.Gosched()
+	}
 	for _, conn := range f.corked {
 		conn.Flush()
 	}

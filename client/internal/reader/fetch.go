@@ -20,11 +20,12 @@ import (
 // under mu. Fetchers are pooled, so that a small read allocates nothing.
 type fetcher struct {
 	*Shared
-	reader *Reader
-	class  layout.Class
-	dest   *dest
-	flat   *buffer.Buffer     // for decoding when dest is in several buffers; nil until needed
-	ids    []layout.SegmentID // scratch space
+	reader  *Reader
+	class   layout.Class
+	dest    *dest
+	flat    *buffer.Buffer     // for decoding when dest is in several buffers; nil until needed
+	ids     []layout.SegmentID // scratch space
+	crowded bool               // many reads of its class were in progress when it began
 
 	// The current attempt.
 	op       read.Op

@@ -35,7 +35,7 @@ func (rd *Reader) fetch(ctx context.Context, class layout.Class, into *dest, pie
 	}
 	f := rd.Shared.fetchers.Get().(*fetcher)
 	f.reader, f.class, f.dest, f.end = rd, class, into, ctx.Done()
-	f.watch.add(f)
+	f.crowded = f.watch.add(f) >= crowd
 	err := f.run(ctx, pieces, true)
 	if errs.KindOf(err) == errs.Unavailable {
 		err = f.retry(ctx, pieces, err)

@@ -2,6 +2,7 @@ package reader
 
 import (
 	"context"
+	"math"
 	"sync"
 	"time"
 
@@ -24,8 +25,9 @@ type watch struct {
 	wake   chan struct{} // buffer of one
 
 	mu     sync.Mutex
-	reads  []*fetcher // guarded by mu
-	asleep bool       // guarded by mu
+	reads  []*fetcher             // guarded by mu
+	counts [math.MaxUint8 + 1]int // guarded by mu: reads by class
+	asleep bool                   // guarded by mu
 }
 
 func (w *watch) start(rt task.Runtime) {
@@ -52,7 +54,8 @@ func (w *watch) stop() {
 // at converts a time to the form of fetcher.lateAt.
 func (w *watch) at(t time.Time) int64 { return max(int64(t.Sub(w.began)), 1) }
 
-func (w *watch) add(f *fetcher) {
+// add registers a read, and returns how many of its class are in progress.
+func (w *watch) add(f *fetcher) int {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	f.index = len(w.reads)
@@ -61,6 +64,8 @@ func (w *watch) add(f *fetcher) {
 		w.asleep = false
 		task.Notify(w.wake)
 	}
+	w.counts[f.class]++
+	return w.counts[f.class]
 }
 
 func (w *watch) remove(f *fetcher) {
@@ -71,6 +76,7 @@ func (w *watch) remove(f *fetcher) {
 	w.reads[f.index].index = f.index
 	w.reads[last] = nil
 	w.reads = w.reads[:last]
+	w.counts[f.class]--
 }
 
 // check interrupts the reads that have a late call or whose context has ended. It counts
