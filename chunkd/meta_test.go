@@ -34,6 +34,9 @@ type fakeMeta struct {
 	refuses  bool              // guarded by mu: registrations are refused
 	probes   bool              // guarded by mu: all devices are to be probed
 	restored uint64            // guarded by mu
+
+	classes    []*pb.QosClass // guarded by mu
+	qosVersion uint64         // guarded by mu
 }
 
 // startMeta serves a metadata server on an in-memory network until the test ends. Call it in
@@ -94,7 +97,7 @@ func (m *fakeMeta) Heartbeat(ctx context.Context, r *pb.HeartbeatRequest) (*pb.H
 	m.mu.Lock()
 	forget, later := m.forget, m.later
 	m.forget = false
-	plain := &pb.HeartbeatReply{IntervalMs: 10, Restored: m.restored}
+	plain := &pb.HeartbeatReply{IntervalMs: 10, Restored: m.restored, Classes: m.classes, QosVersion: m.qosVersion}
 	for _, d := range r.Devices {
 		if m.probes {
 			plain.Probe = append(plain.Probe, d.Id)

@@ -257,6 +257,7 @@ func (c *classes) renamed() {
 	for n := range 256 {
 		class, known := c.known[layout.Class(n)]
 		c.plane.SetSLO(layout.Class(n), class.SLO)
+		c.plane.SetDSCP(layout.Class(n), uint8(class.DSCP))
 		if known {
 			names[layout.Class(n)] = class.Name
 			all = append(all, layout.Class(n))
@@ -312,6 +313,6 @@ func (c *classes) give(k workOn, p qos.Params) error {
 func rateIn(r *pb.Rate) mclock.Rate { return mclock.Rate{Bytes: r.GetBytes(), Ops: r.GetOps()} }
 
 func classIn(p *pb.QosClass) qos.Class {
-	return qos.Class{Number: layout.Class(p.Number), Name: p.Name, SLO: qos.SLO{P99: time.Duration(p.SloNs), Bytes: p.SloBytes},
+	return qos.Class{Number: layout.Class(p.Number), Name: p.Name, DSCP: int64(p.Dscp), SLO: qos.SLO{P99: time.Duration(p.SloNs), Bytes: p.SloBytes},
 		Params: qos.Params{Reservation: rateIn(p.Reservation), Limit: rateIn(p.Limit), Weight: int(p.Weight), Target: time.Duration(p.TargetNs)}}
 }

@@ -10,6 +10,7 @@ import (
 	"strake/chunkd/socket"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/network"
 	"strake/internal/vfs"
 	"strake/proto/frame"
 	"strake/proto/tlsconn"
@@ -21,6 +22,7 @@ type conn struct {
 	srv     *Server
 	nc      net.Conn
 	sock    *socket.Socket // over nc
+	marker  network.Marker
 	in      input
 	out     batch // replies made on this goroutine, not yet written
 	current *request
@@ -43,6 +45,7 @@ type conn struct {
 
 func newConn(s *Server, nc net.Conn) *conn {
 	c := &conn{srv: s, nc: nc, sock: s.socketOf(nc), access: s.accessOf(nc), current: s.getRequest(), slots: make(chan struct{}, s.limits.ConnRequests)}
+	c.marker = network.NewMarker(nc)
 	c.in = input{nc: nc, sock: c.sock, pool: &s.pool, copied: &s.Counters.CopiedBytes, idle: s.limits.Idle, received: time.Now()}
 	c.out = batch{pool: &s.pool, memory: s.memory}
 	c.reads.conn, c.reads.write = c, c.reads.writeReplies
@@ -94,6 +97,7 @@ func (c *conn) receive() error {
 	}
 	h.Class = c.srv.classOf(h.Class)
 	c.current.begin(h, c.in.received)
+	c.mark(c.current)
 	c.current.meta = b[frame.HeaderLen:n]
 	c.in.consume(n)
 	return nil

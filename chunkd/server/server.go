@@ -91,6 +91,7 @@ type Server struct {
 	batches  sync.Pool // of *batch
 	volumes  volumes
 	slos     slos
+	dscp     [256]atomic.Uint32        // by class
 	known    atomic.Pointer[[256]bool] // the cell's classes; nil: nobody said
 
 	ctx    context.Context // ends when connections must not wait any longer

@@ -29,6 +29,7 @@ type Class struct {
 	SLO         time.Duration `json:"slo_p99_ns"`
 	SLOBytes    int64         `json:"slo_bytes"` // the objective is for requests of at most that; 0: any
 	Changed     uint64        `json:"changed"`   // the version of these settings; 0 for the built-in ones
+	DSCP        uint32        `json:"dscp"`      // marks the packets of its data connections, 0 to 63; 0: unmarked
 }
 
 // Classes lists the cell's classes, ordered by number.
@@ -74,7 +75,7 @@ func (c *Client) AddClass(ctx context.Context, class Class) (Class, error) {
 func (c *Client) setClass(ctx context.Context, op string, class Class, add bool) (Class, error) {
 	request := &pb.SetClassRequest{Command: c.session.NewCommand(), Add: add, Class: &pb.QosClass{Number: class.Number, Name: class.Name,
 		Reservation: rateToPB(class.Reservation), Limit: rateToPB(class.Limit), Weight: class.Weight, TargetNs: int64(class.Target),
-		SloNs: int64(class.SLO), SloBytes: class.SLOBytes, Changed: class.Changed}}
+		SloNs: int64(class.SLO), SloBytes: class.SLOBytes, Dscp: class.DSCP, Changed: class.Changed}}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.SetClass, request)
 	return classOf(r.GetClass()), err
 }
@@ -89,7 +90,8 @@ func (c *Client) RemoveClass(ctx context.Context, name string) error {
 
 func classOf(p *pb.QosClass) Class {
 	return Class{Number: p.GetNumber(), Name: p.GetName(), Builtin: p.GetBuiltin(), Weight: p.GetWeight(), Reservation: rateFromPB(p.GetReservation()),
-		Limit: rateFromPB(p.GetLimit()), Target: time.Duration(p.GetTargetNs()), SLO: time.Duration(p.GetSloNs()), SLOBytes: p.GetSloBytes(), Changed: p.GetChanged()}
+		Limit: rateFromPB(p.GetLimit()), Target: time.Duration(p.GetTargetNs()), SLO: time.Duration(p.GetSloNs()), SLOBytes: p.GetSloBytes(), Changed: p.GetChanged(),
+		DSCP: p.GetDscp()}
 }
 
 func rateToPB(r Rate) *pb.Rate { return &pb.Rate{Bytes: r.Bytes, Ops: r.Ops} }

@@ -10,6 +10,9 @@ import (
 // MaxClasses bounds the classes of a cell, the built-in ones included.
 const MaxClasses = 64
 
+// MaxDSCP is the largest differentiated services code point, which has six bits.
+const MaxDSCP = 63
+
 // Bounds of service level objectives.
 const (
 	MinSLO      = 10 * time.Microsecond
@@ -71,6 +74,7 @@ type Class struct {
 	Name   string
 	Params Params
 	SLO    SLO
+	DSCP   int64 // marks the packets of the class's data connections; 0: unmarked
 }
 
 // Check refuses a class that can't be meant. Errors: InvalidArgument.
@@ -83,6 +87,9 @@ func (c Class) Check() error {
 	}
 	if err := c.Params.Check(); err != nil {
 		return err
+	}
+	if c.DSCP < 0 || c.DSCP > MaxDSCP {
+		return refuse("DSCP %d, want 0 to %d", c.DSCP, MaxDSCP).WithHint("give the six-bit code point, not the whole type-of-service byte")
 	}
 	return c.SLO.Check()
 }

@@ -10,7 +10,7 @@
 //	 3  1  kind; bit 7 set in replies
 //	 4  4  length of meta, at most MaxMeta
 //	 8  4  length of payload, at most MaxPayload
-//	12  1  class        13  1  flags        14  2  status (an errs.Kind; replies only)
+//	12  1  class (DSCP in replies)  13  1  flags      14  2  status (an errs.Kind; replies only)
 //	16  8  request id
 //	       in requests                       in replies
 //	24  8  epoch of the writer, else 0       incarnation of the device

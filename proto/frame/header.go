@@ -104,6 +104,7 @@ type Reply struct {
 	Reading     bool   // somebody read at the device in the last second, not in the background
 	Limited     bool   // the request's class has a limit, for which its work may wait here
 	Throttled   bool   // and it does, or did in the last second
+	DSCP        uint8  // how the server marks the connection's packets, and the client should too
 	Quick       bool   // a class with a latency target uses the device
 	Meta        int
 	Payload     int
@@ -132,7 +133,7 @@ func (r *Reply) Encode(b, meta []byte) {
 	le := binary.LittleEndian
 	r.Meta = len(meta)
 	putCommon(b, byte(r.Kind)|replyBit, r.Meta, r.Payload, r.ID)
-	b[12], b[13] = 0, 0
+	b[12], b[13] = r.DSCP, 0
 	if r.Reading {
 		b[13] = readingFlag
 	}
@@ -188,7 +189,7 @@ func DecodeReply(b []byte) (Reply, error) {
 	}
 	le := binary.LittleEndian
 	return Reply{
-		Kind: k, Status: errs.Kind(le.Uint16(b[14:])), ID: le.Uint64(b[16:]),
+		Kind: k, DSCP: b[12], Status: errs.Kind(le.Uint16(b[14:])), ID: le.Uint64(b[16:]),
 		Incarnation: layout.Incarnation(le.Uint64(b[24:])),
 		Queue:       time.Duration(le.Uint32(b[32:])) * time.Microsecond,
 		Service:     time.Duration(le.Uint32(b[36:])) * time.Microsecond,

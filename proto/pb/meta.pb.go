@@ -2402,6 +2402,7 @@ type QosClass struct {
 	SloBytes      int64                  `protobuf:"varint,8,opt,name=slo_bytes,json=sloBytes,proto3" json:"slo_bytes,omitempty"` // 0: of any size
 	Changed       uint64                 `protobuf:"varint,9,opt,name=changed,proto3" json:"changed,omitempty"`                   // log index of the last change; a change is refused when it is another
 	Builtin       bool                   `protobuf:"varint,10,opt,name=builtin,proto3" json:"builtin,omitempty"`
+	Dscp          uint32                 `protobuf:"varint,11,opt,name=dscp,proto3" json:"dscp,omitempty"` // marks the packets of the class's data connections; 0: unmarked
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2504,6 +2505,13 @@ func (x *QosClass) GetBuiltin() bool {
 		return x.Builtin
 	}
 	return false
+}
+
+func (x *QosClass) GetDscp() uint32 {
+	if x != nil {
+		return x.Dscp
+	}
+	return 0
 }
 
 type ListServersRequest struct {
@@ -10513,7 +10521,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12#\n" +
 	"\x04rate\x18\x02 \x01(\v2\x0f.strake.v1.RateR\x04rate\x12\x13\n" +
 	"\x05age_s\x18\x03 \x01(\x04R\x04ageS\x12\x10\n" +
-	"\x03how\x18\x04 \x01(\tR\x03how\"\xad\x02\n" +
+	"\x03how\x18\x04 \x01(\tR\x03how\"\xc1\x02\n" +
 	"\bQosClass\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x121\n" +
@@ -10525,7 +10533,8 @@ const file_meta_proto_rawDesc = "" +
 	"\tslo_bytes\x18\b \x01(\x03R\bsloBytes\x12\x18\n" +
 	"\achanged\x18\t \x01(\x04R\achanged\x12\x18\n" +
 	"\abuiltin\x18\n" +
-	" \x01(\bR\abuiltin\"\x14\n" +
+	" \x01(\bR\abuiltin\x12\x12\n" +
+	"\x04dscp\x18\v \x01(\rR\x04dscp\"\x14\n" +
 	"\x12ListServersRequest\"?\n" +
 	"\x10ListServersReply\x12+\n" +
 	"\aservers\x18\x01 \x03(\v2\x11.strake.v1.ServerR\aservers\"^\n" +

@@ -4,6 +4,7 @@ import (
 	"sync"
 
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/proto/frame"
 )
 
@@ -28,6 +29,7 @@ type receiver struct {
 	buf    []byte     // buf[lo:hi] is unread; nil while idle
 	lo, hi int
 	pieces [][]byte // scratch
+	marker network.Marker
 
 	// The payload being read; flight is nil between frames. left counts its bytes not
 	// yet read, piece and at where the next one goes. A canceled call's bytes are
@@ -92,6 +94,7 @@ func (c *conn) readHead() error {
 	if err := frame.Verify(header, meta); err != nil {
 		return err
 	}
+	r.marker.Mark(reply.DSCP)
 	if reply.Quick {
 		c.yield.Ask()
 	}

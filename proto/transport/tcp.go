@@ -70,6 +70,7 @@ func (t *TCP) Dial(ctx context.Context, addr string, hello frame.HelloBody) (Con
 		return nil, errs.As(err, errs.Unavailable, "handshake with %s", addr)
 	}
 	c := newConn(t.link(raw), addr, t.settings, &t.counters)
+	c.recv.marker = network.NewMarker(raw)
 	if err := c.hello(ctx, hello); err != nil {
 		c.Close()
 		return nil, err

@@ -68,9 +68,9 @@ func classTable(w io.Writer, list []BookedClass) {
 	var rows [][]string
 	for _, c := range list {
 		rows = append(rows, []string{c.Name, strconv.FormatInt(c.Weight, 10), RateText(c.Reservation), strconv.Itoa(c.Jobs), RateText(c.ByJobs),
-			RateText(c.Limit), latencyText(c.Target), sloText(c.Class)})
+			RateText(c.Limit), latencyText(c.Target), sloText(c.Class), dscpText(c.Class)})
 	}
-	cli.Table(w, []string{"CLASS", "WEIGHT", "RESERVATION", "JOBS", "RESERVED BY JOBS", "LIMIT", "DEVICE TARGET", "OBJECTIVE"}, rows)
+	cli.Table(w, []string{"CLASS", "WEIGHT", "RESERVATION", "JOBS", "RESERVED BY JOBS", "LIMIT", "DEVICE TARGET", "OBJECTIVE", "DSCP"}, rows)
 }
 
 // RateText writes a rate as people read it.
@@ -89,6 +89,13 @@ func latencyText(d time.Duration) string {
 		return "-"
 	}
 	return d.String()
+}
+
+func dscpText(c client.Class) string {
+	if c.DSCP == 0 {
+		return "-"
+	}
+	return strconv.Itoa(int(c.DSCP))
 }
 
 func sloText(c client.Class) string {
@@ -127,7 +134,8 @@ func classText(w io.Writer, c client.Class, more ...[2]string) {
 		kind = "built in"
 	}
 	cli.Pairs(w, append([][2]string{{"class", fmt.Sprintf("%s (%d, %s)", c.Name, c.Number, kind)}, {"weight", strconv.FormatInt(c.Weight, 10)},
-		{"reservation", RateText(c.Reservation)}, {"limit", RateText(c.Limit)}, {"device target", latencyText(c.Target)}, {"objective", sloText(c)}}, more...))
+		{"reservation", RateText(c.Reservation)}, {"limit", RateText(c.Limit)}, {"device target", latencyText(c.Target)}, {"objective", sloText(c)},
+		{"dscp", dscpText(c)}}, more...))
 }
 
 // classFlags are the figures that class set and class add take. Only those that
@@ -136,6 +144,7 @@ type classFlags struct {
 	weight, reserveOps, limitOps int64
 	reserve, limit, sloSize      cli.Size
 	target, slo                  time.Duration
+	dscp                         dscpValue
 }
 
 func (o *classFlags) add(f *pflag.FlagSet) {
@@ -148,6 +157,7 @@ func (o *classFlags) add(f *pflag.FlagSet) {
 	f.DurationVar(&o.target, "target", 0, "target device latency per request while the class is active; 0: none")
 	f.DurationVar(&o.slo, "slo", 0, "latency objective (SLO) for 99% of requests; 0: none")
 	f.Var(&o.sloSize, "slo-size", "largest request size that the objective applies to; 0: all sizes")
+	f.Var(&o.dscp, "dscp", "mark the class's packets with this code point: 0 to 63, or a name such as EF, AF21 or CS1; 0: unmarked")
 }
 
 // into changes what was given, and reports whether anything was.
@@ -166,6 +176,7 @@ func (o *classFlags) into(f *pflag.FlagSet, c *client.Class) (given bool) {
 	set("target", func() { c.Target = o.target })
 	set("slo", func() { c.SLO = o.slo })
 	set("slo-size", func() { c.SLOBytes = int64(o.sloSize) })
+	set("dscp", func() { c.DSCP = uint32(o.dscp) })
 	return given
 }
 
@@ -183,7 +194,7 @@ func (a *app) classSet() *cobra.Command {
 	c := &cobra.Command{
 		Use: "set CLASS", Short: "change a class; chunk servers apply it within a second", Args: cli.ExactArgs(1),
 		Long:    "Change the given settings and keep the others. Chunk servers apply them within a second.",
-		Example: "  strake class set inference --slo 2ms --slo-size 64KiB\n  strake class set checkpoint --limit 2GiB --weight 40",
+		Example: "  strake class set inference --slo 2ms --slo-size 64KiB\n  strake class set checkpoint --limit 2GiB --weight 40\n  strake class set inference --dscp AF41",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := o.check(cmd.Flags(), "set class "+args[0]); err != nil {
 				return err

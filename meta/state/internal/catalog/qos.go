@@ -28,13 +28,14 @@ type ClassRecord struct {
 	SLONs         int64        `cbor:"9,keyasint,omitempty"`
 	SLOBytes      int64        `cbor:"10,keyasint,omitempty"`
 	Changed       uint64       `cbor:"11,keyasint,omitempty"` // log index of its last change; 0: as built in
+	DSCP          int64        `cbor:"12,keyasint,omitempty" since:"9"`
 }
 
 // RecordOf returns a class's record; Changed stays 0.
 func RecordOf(c qos.Class) ClassRecord {
 	return ClassRecord{Number: c.Number, Name: c.Name, ReservedBytes: c.Params.Reservation.Bytes, ReservedOps: c.Params.Reservation.Ops,
 		LimitBytes: c.Params.Limit.Bytes, LimitOps: c.Params.Limit.Ops, Weight: int64(c.Params.Weight), TargetNs: int64(c.Params.Target),
-		SLONs: int64(c.SLO.P99), SLOBytes: c.SLO.Bytes}
+		SLONs: int64(c.SLO.P99), SLOBytes: c.SLO.Bytes, DSCP: c.DSCP}
 }
 
 // Reserved is what the class keeps for itself, beside what jobs reserve in it.
@@ -43,7 +44,7 @@ func (r ClassRecord) Reserved() qos.Rate { return qos.Rate{Bytes: r.ReservedByte
 // Class returns the class of a record.
 func (r ClassRecord) Class() qos.Class {
 	weight := int(min(max(r.Weight, math.MinInt32), math.MaxInt32)) // what does not fit an int is out of bounds too
-	return qos.Class{Number: r.Number, Name: r.Name, SLO: qos.SLO{P99: time.Duration(r.SLONs), Bytes: r.SLOBytes},
+	return qos.Class{Number: r.Number, Name: r.Name, DSCP: r.DSCP, SLO: qos.SLO{P99: time.Duration(r.SLONs), Bytes: r.SLOBytes},
 		Params: qos.Params{Reservation: qos.Rate{Bytes: r.ReservedBytes, Ops: r.ReservedOps}, Limit: qos.Rate{Bytes: r.LimitBytes, Ops: r.LimitOps},
 			Weight: weight, Target: time.Duration(r.TargetNs)}}
 }
