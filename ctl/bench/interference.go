@@ -193,7 +193,7 @@ func (i *interference) window(ctx context.Context, hands worker.Group, a aggress
 	}()
 	time.Sleep(leadIn)
 	orders := []worker.Request{{Do: worker.DoRun, Seconds: i.Seconds}, i.echo}
-	meter := i.target.with(append(a.pids(), hands.PIDs()...))
+	meter := i.target.with(append(a.pids(), hands[0].PID())) // not the control, which runs in only one of the cells
 	before, err := meter.Read()
 	if err != nil {
 		return nil, err

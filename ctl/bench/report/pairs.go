@@ -45,11 +45,14 @@ type PairFigures struct {
 	P50Ratio      float64 `json:"victim_p50_ratio"`
 	Unserved      float64 `json:"victim_unserved"` // operations that were due and did not begin in the window
 	Cores         float64 `json:"cores"`           // kept busy by the cell and its clients
+	// CPURatio is the CPU time per byte of the aggressor, relative to the same pair without
+	// quality of service; 0 when there is no aggressor.
+	CPURatio float64 `json:"cpu_per_byte_ratio"`
 }
 
 // fields lists pointers to all figures, in one order.
 func (f *PairFigures) fields() []*float64 {
-	return []*float64{&f.P50, &f.P99, &f.P999, &f.IOPS, &f.P99Ratio, &f.AggressorRate, &f.Throughput, &f.P50Ratio, &f.Unserved, &f.Cores}
+	return []*float64{&f.P50, &f.P99, &f.P999, &f.IOPS, &f.P99Ratio, &f.AggressorRate, &f.Throughput, &f.P50Ratio, &f.Unserved, &f.Cores, &f.CPURatio}
 }
 
 // list returns where pairs of a kind stand.
@@ -96,6 +99,7 @@ func (r *Interference) Finish() {
 			p.runs[n].Throughput = 1
 			if off != nil && n < len(off.runs) && off.runs[n].AggressorRate > 0 {
 				p.runs[n].Throughput = Ratio(p.runs[n].AggressorRate, off.runs[n].AggressorRate)
+				p.runs[n].CPURatio = Ratio(Ratio(p.runs[n].Cores, off.runs[n].Cores), p.runs[n].Throughput)
 			}
 		}
 		p.summarize()
@@ -130,9 +134,9 @@ func (r *Interference) Text(w io.Writer) {
 		var rows [][]string
 		for _, p := range t.list {
 			rows = append(rows, []string{p.Victim, p.Aggressor, micros(p.P50), micros(p.P99), micros(p.P999), fmt.Sprintf("%.0f", p.IOPS),
-				fmt.Sprintf("%.2f", p.P99Ratio), fmt.Sprintf("%.0f", p.Unserved), fmt.Sprintf("%.1f", p.AggressorRate), fmt.Sprintf("%.2f", p.Throughput), fmt.Sprintf("%.2f", p.Cores)})
+				fmt.Sprintf("%.2f", p.P99Ratio), fmt.Sprintf("%.0f", p.Unserved), fmt.Sprintf("%.1f", p.AggressorRate), fmt.Sprintf("%.2f", p.Throughput), fmt.Sprintf("%.2f", p.Cores), ratioText(p.CPURatio)})
 		}
-		columns(w, "VICTIM,AGGRESSOR,p50 us,p99 us,p99.9 us,IOPS,p99 TO ALONE,UNSERVED,AGGRESSOR MiB/s,TO QOS OFF,CORES", rows)
+		columns(w, "VICTIM,AGGRESSOR,p50 us,p99 us,p99.9 us,IOPS,p99 VS ALONE,NOT STARTED,AGGRESSOR MiB/s,VS QOS OFF,CORES,CPU/BYTE VS QOS OFF", rows)
 	}
 }
 

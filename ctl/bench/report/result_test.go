@@ -30,13 +30,16 @@ func TestRatiosComeFromTheSameRun(t *testing.T) {
 				rate, p99 = 50, 900
 			}
 			r.Add(&Pair{Victim: "v", Aggressor: cases.Alone, PairFigures: PairFigures{P99: 100 * slow}}, off, false, run)
-			r.Add(&Pair{Victim: "v", Aggressor: "a", PairFigures: PairFigures{P99: p99 * slow, AggressorRate: rate / slow}}, off, false, run)
+			r.Add(&Pair{Victim: "v", Aggressor: "a", PairFigures: PairFigures{P99: p99 * slow, AggressorRate: rate / slow, Cores: 0.5}}, off, false, run)
 		}
 	}
 	r.Finish()
 	on, off := findPair(r.Pairs, "v", "a"), findPair(r.Off, "v", "a")
 	if on.P99Ratio != 1.5 || off.P99Ratio != 9 || on.Throughput != 0.8 || off.Throughput != 1 {
 		t.Errorf("p99 ratios %g and %g, throughput %g and %g; want 1.5, 9, 0.8, 1", on.P99Ratio, off.P99Ratio, on.Throughput, off.Throughput)
+	}
+	if on.CPURatio != 1.25 || off.CPURatio != 1 {
+		t.Errorf("CPU per byte %g and %g; want 1.25 for the same cores at 0.8 of the rate, and 1", on.CPURatio, off.CPURatio)
 	}
 	if on.Min == nil || on.Min.P99 != 150 || on.Max.P99 != 1500 {
 		t.Errorf("least %+v, greatest %+v", on.Min, on.Max)
