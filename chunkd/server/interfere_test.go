@@ -21,18 +21,18 @@ func TestInferenceStaysQuickBesideBulk(t *testing.T) {
 		name      string
 		every     time.Duration // a read
 		aggressor func(*bench)
-		times     float64 // of alone, at most
 		better    float64 // than FIFO, at least
 	}{
-		{"1 MiB reads", 29 * time.Millisecond, (*bench).trainingReads, 2.5, 10},
-		{"4 MiB writes", 211 * time.Millisecond, (*bench).checkpointWrites, 2.5, 10},
+		{"1 MiB reads", 29 * time.Millisecond, (*bench).trainingReads, 10},
+		{"4 MiB writes", 211 * time.Millisecond, (*bench).checkpointWrites, 10},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			qos, fifo := interfere(t, false, c.every, c.aggressor), interfere(t, true, c.every, c.aggressor)
 			t.Logf("QoS:  p50 %v p99 %v, aggressor %.1f MiB/s, width %d, quanta %v, cost %+v", qos.p50, qos.p99, qos.rate, qos.stats.Width, qos.stats.Quantum, qos.stats.Cost)
 			t.Logf("FIFO: p50 %v p99 %v, aggressor %.1f MiB/s", fifo.p50, fifo.p99, fifo.rate)
-			if got := float64(qos.p99) / float64(alone.p99); got > c.times {
-				t.Errorf("p99 is %.1f times that alone, want %.1f at most", got, c.times)
+			const onePiece = 4200 * time.Microsecond // 64 KiB on this device, the most that the target allows
+			if qos.p99 > alone.p99+onePiece {
+				t.Errorf("p99 is %v and %v alone: it waited for more than one piece", qos.p99, alone.p99)
 			}
 			if got := float64(fifo.p99) / float64(qos.p99); got < c.better {
 				t.Errorf("p99 is %.1f times better than without, want %.1f at least", got, c.better)

@@ -135,7 +135,23 @@ func (c *Core) retarget(now time.Duration) {
 // than the target with nothing beside it, or at best.
 func (c *Core) tooLong(kind, n int) bool {
 	l := &c.latencies[kind][sizeOf(n)]
-	return c.costs.of(kind == 1, n) > c.target/2 || max(l.alone, l.best) > c.target || c.untried(kind, n)
+	target := c.pieceTarget(n)
+	return c.costs.of(kind == 1, n) > target/2 || max(l.alone, l.best) > target || c.untried(kind, n)
+}
+
+// Every piece costs a wake-up, whatever its size. Below cheapQuantum that is more CPU time than
+// moving the bytes takes, so such a piece is split only if it misses the target by far.
+const (
+	cheapQuantum = 128 << 10
+	farMiss      = 16
+)
+
+// pieceTarget is how long a piece of n bytes may take before it is split.
+func (c *Core) pieceTarget(n int) time.Duration {
+	if n <= cheapQuantum {
+		return farMiss * c.target
+	}
+	return c.target
 }
 
 // untried tells whether no piece of n bytes was seen yet, and the longest that was would
@@ -144,7 +160,7 @@ func (c *Core) tooLong(kind, n int) bool {
 func (c *Core) untried(kind, n int) bool {
 	for size := sizeOf(n); size >= 0; size-- {
 		if l := &c.latencies[kind][size]; l.seen > 0 {
-			return size < sizeOf(n) && l.best<<(sizeOf(n)-size) > c.target
+			return size < sizeOf(n) && l.best<<(sizeOf(n)-size) > c.pieceTarget(n)
 		}
 	}
 	return false
@@ -158,7 +174,7 @@ const reprieveAfter = time.Second
 func (c *Core) reprieve(now time.Duration, r *Request, lat *latency) {
 	lat.at = now
 	kind := kindOf(r.Write)
-	if r.Bytes != c.quanta[kind] || r.Bytes >= MaxQuantum || 2*max(lat.alone, lat.best) > c.target {
+	if r.Bytes != c.quanta[kind] || r.Bytes >= MaxQuantum || 2*max(lat.alone, lat.best) > c.pieceTarget(2*r.Bytes) {
 		return
 	}
 	if longer := &c.latencies[kind][sizeOf(2*r.Bytes)]; now-longer.at >= reprieveAfter {

@@ -243,7 +243,7 @@ func (c *Core) measure(now time.Duration, r *Request, took time.Duration) {
 	}
 	c.width.done(r, took, lat.allowed(c.target, c.quick), lat)
 	c.reprieve(now, r, lat)
-	broke := lat.alone > c.target && r.Bytes == c.quanta[kindOf(r.Write)] && r.Bytes > MinQuantum
+	broke := lat.alone > c.pieceTarget(r.Bytes) && r.Bytes == c.quanta[kindOf(r.Write)] && r.Bytes > MinQuantum
 	if c.quick && (broke || lat.seen == 1) {
 		c.retarget(now)
 	}

@@ -409,8 +409,11 @@ func TestQuantaGetShortOnlyWhereThatHelps(t *testing.T) {
 	if n := settle(600*time.Microsecond, time.Millisecond); n != 128<<10 {
 		t.Errorf("600 us an operation, 1 GB/s: quanta of %d bytes, want 128 KiB", n)
 	}
-	if n := settle(100*time.Microsecond, 16*time.Millisecond); n != MinQuantum {
-		t.Errorf("once it has slowed down to 60 MiB/s: quanta of %d bytes, want the shortest", n)
+	if n := settle(100*time.Microsecond, 16*time.Millisecond); n != cheapQuantum {
+		t.Errorf("at 60 MiB/s: quanta of %d bytes, want 128 KiB", n)
+	}
+	if n := settle(100*time.Microsecond, 320*time.Millisecond); n != MinQuantum {
+		t.Errorf("once it has slowed down to 3 MiB/s: quanta of %d bytes, want the shortest", n)
 	}
 }
 

@@ -38,8 +38,9 @@
 // the smallest latency target among the classes in use, less when they are not,
 // and never less than the device needs to be busy, which is told from how long a
 // request takes alone. The longest piece of work (Quantum) follows the same
-// target, so that on a slow device nobody stands behind a quarter MiB, as far as
-// shorter pieces are any quicker. Where that is not enough, because processors or a bus
+// target, as far as shorter pieces are any quicker. It goes below 128 KiB only on a device
+// that misses the target by far, because short pieces cost CPU time (pieceTarget).
+// Where that is not enough, because processors or a bus
 // are short, rebuilds and scrubs are slowed down (Rest). A few requests of a class with
 // a target may run beside the width (urgent).
 //

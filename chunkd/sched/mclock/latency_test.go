@@ -7,9 +7,11 @@ import (
 	"strake/internal/layout"
 )
 
-// TestSmallReadsStayQuickBesideAnyAggressor: at most 2.5 times as slow as alone (2.2 as
-// they are: up to two pieces are at the device, each takes as long as the read), and
-// the aggressor keeps nine tenths of the device. An aggressor asks for pieces of
+// onePiece is how long the fake disk is busy with cheapQuantum bytes.
+const onePiece = cheapQuantum * time.Second / (60 * mib)
+
+// TestSmallReadsStayQuickBesideAnyAggressor: a read waits for at most one large piece or two
+// small ones, and the aggressor keeps nine tenths of the device. An aggressor asks for pieces of
 // the core's quantum, as the shell does.
 func TestSmallReadsStayQuickBesideAnyAggressor(t *testing.T) {
 	victim := func() *load {
@@ -30,7 +32,11 @@ func TestSmallReadsStayQuickBesideAnyAggressor(t *testing.T) {
 			d.warmed(3*time.Second, 20*time.Second)
 			t.Logf("p99 %v, alone %v; aggressor %.1f MiB/s, %d ops/s in pieces of %d; width %d", l.quantile(.99), alone.quantile(.99),
 				float64(aggressor.got)/20/mib, aggressor.ops/20, d.core.Quantum(aggressor.write), d.core.Stats().Width)
-			if l.quantile(.99) > 5*alone.quantile(.99)/2 {
+			most := 5 * alone.quantile(.99) / 2
+			if aggressor.pieces {
+				most = alone.quantile(.99) + onePiece
+			}
+			if l.quantile(.99) > most {
 				t.Errorf("p99 %v, alone %v", l.quantile(.99), alone.quantile(.99))
 			}
 			if aggressor.busy < (20*time.Second-l.busy)*9/10 {
@@ -103,13 +109,26 @@ func TestQuantumFollowsTheTarget(t *testing.T) {
 	d.run(5 * time.Second)
 	before := d.core.Quantum(false)
 	d.run(4 * time.Second)
-	if during := d.core.Quantum(false); during != MinQuantum || before <= during {
+	if during := d.core.Quantum(false); during != cheapQuantum || before <= during {
 		t.Errorf("%d before inference, %d beside it", before, during)
 	}
 	d.run(inUse + 5*time.Second)
 	if after := d.core.Quantum(false); after != before {
 		t.Errorf("%d after inference, %d before", after, before)
 	}
+}
+
+// TestATightTargetBuysLatencyWithSmallPieces: whoever can spare the CPU time lowers the target.
+func TestATightTargetBuysLatencyWithSmallPieces(t *testing.T) {
+	bulk := &load{Key: flowOf(layout.ClassTraining, 1), bytes: 256 << 10, pieces: true, depth: 64}
+	small := &load{Key: flowOf(layout.ClassInference, 1), bytes: 4096, every: 7919 * time.Microsecond}
+	d := newDisk(t, Options{}, bulk, small)
+	d.set(layout.ClassInference, Params{Weight: 400, Target: 100 * time.Microsecond})
+	d.warmed(3*time.Second, 10*time.Second)
+	if n, p99 := d.core.Quantum(false), small.quantile(.99); n != 32<<10 || p99 > ms {
+		t.Errorf("pieces of %d and a p99 of %v, want 32 KiB and at most 1 ms", n, p99)
+	}
+	t.Logf("p99 %v; the bulk reads get %.1f MiB/s", small.quantile(.99), float64(bulk.got)/10/mib)
 }
 
 // TestAStuckWriteHoldsUpNoSmallRead: one write that takes seconds fills a width of
@@ -182,10 +201,10 @@ func TestQuantaGetShortBesideOneLoneReader(t *testing.T) {
 	d.run(500 * ms)
 	d.reset()
 	d.run(5 * time.Second)
-	if n := d.core.Quantum(false); n != MinQuantum {
+	if n := d.core.Quantum(false); n != cheapQuantum {
 		t.Errorf("quanta of %d on a disk of 60 MiB/s", n)
 	}
-	if p := quick.quantile(0.99); p > 1200*time.Microsecond {
+	if p := quick.quantile(0.99); p > onePiece+d.op+d.latency {
 		t.Errorf("p99 %v beside the scrub", p)
 	}
 }
@@ -210,7 +229,7 @@ func TestServiceRequestsBringNoTargetIntoForce(t *testing.T) {
 		t.Errorf("pieces of %d after a list of headers", c.Quantum(true))
 	}
 	serve(&Request{Class: layout.ClassInference, Bytes: 4096})
-	if c.Quantum(true) != MinQuantum {
+	if c.Quantum(true) != cheapQuantum {
 		t.Errorf("pieces of %d after a read", c.Quantum(true))
 	}
 }

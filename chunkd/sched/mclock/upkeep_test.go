@@ -135,7 +135,7 @@ func TestARestIsBounded(t *testing.T) {
 
 func TestQuantaAreShortUntilLongOnesProveQuick(t *testing.T) {
 	slow := newSingle(t)
-	slow.infer(350 * time.Microsecond)
+	slow.infer(2 * ms)
 	slow.serve(Request{Class: layout.ClassBackground, Service: true, Bytes: 64 << 10}, 20*time.Microsecond) // a list
 	if n := slow.Quantum(false); n != MinQuantum {
 		t.Errorf("quanta of %d on a slow device that has seen small reads alone", n)
