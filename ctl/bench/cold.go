@@ -49,9 +49,9 @@ func InMemory(dir string) bool {
 // cold reports whether the case's reads must reach the disk.
 func (b *bench) cold(c cases.Case) bool { return b.Cache == Cold && !c.Write }
 
-// chill empties the page cache before a cold case. That concerns the servers' indexes: their data
+// evictIfCold empties the page cache before a cold case. That concerns the servers' indexes: their data
 // never enters it, and their own read cache is off.
-func (b *bench) chill(c cases.Case) error {
+func (b *bench) evictIfCold(c cases.Case) error {
 	if !b.cold(c) {
 		return nil
 	}

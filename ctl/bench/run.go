@@ -273,7 +273,7 @@ func (b *bench) once(ctx context.Context, c cases.Case, name string) (s *sample,
 	if _, err := t.All(ctx, worker.Same(worker.Request{Do: worker.DoWarm})); err != nil {
 		return nil, err
 	}
-	if err := b.chill(c); err != nil {
+	if err := b.evictIfCold(c); err != nil {
 		return nil, err
 	}
 	if s, err = b.metered(ctx, c, t); err != nil {

@@ -7,8 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"strake/internal/errs"
 	"strake/internal/vfs"
 )
@@ -22,29 +20,57 @@ func readDisk(ctx context.Context, dir string, j Job) (*Measurement, error) {
 		return nil, errs.As(err, errs.Unavailable, "write a file for the disk's ceiling")
 	}
 	defer f.Close()
+	engine, err := vfs.NewEngine(vfs.EngineAuto)
+	if err != nil {
+		return nil, err
+	}
 	l := &load{job: j, content: newContent()}
 	l.allocate()
 	r := NewRecorder(j.Seconds)
 	r.Start()
-	group, ctx := errgroup.WithContext(ctx)
-	due := newStarts(r.begin, j.Seconds, 0, 0)
+	due, ended := newStarts(r.begin, j.Seconds, 0, 0), make(chan error, j.Case.Depth)
 	for n := range j.Case.Depth {
-		s := l.slot(r, n)
-		group.Go(func() error {
-			return due.each(ctx, r, func(ctx context.Context, _ time.Time) error {
-				off, p := s.place()
-				began := time.Now()
-				_, err := f.ReadDirect(p, off)
-				r.Add(began, len(p))
-				return errors.Join(err, ctx.Err())
-			})
-		})
+		s := &diskSlot{slotLoad: l.slot(r, n), engine: engine, due: due, ended: ended}
+		s.read.File, s.read.Done = f, s.done
+		s.submit()
 	}
-	if err := group.Wait(); err != nil {
+	for range j.Case.Depth {
+		err = errors.Join(err, <-ended)
+	}
+	if err != nil {
 		return nil, errs.As(err, errs.Unavailable, "read the disk for a ceiling")
 	}
 	t, err := r.Measurement()
 	return &t, err
+}
+
+// diskSlot keeps one read in flight. Each completion submits the next, so it needs no goroutine.
+type diskSlot struct {
+	*slotLoad
+	engine *vfs.Engine
+	due    *starts
+	ended  chan<- error
+	read   vfs.Read
+	began  time.Time
+}
+
+func (s *diskSlot) submit() {
+	if _, ok := s.due.take(); !ok {
+		s.ended <- nil
+		return
+	}
+	s.read.Off, s.read.Buf = s.place()
+	s.began = time.Now()
+	s.engine.Submit(&s.read)
+}
+
+func (s *diskSlot) done(n int, err error) {
+	if err != nil {
+		s.ended <- err
+		return
+	}
+	s.recorder.Add(s.began, n)
+	s.submit()
 }
 
 // ceilingFile opens the file of that size in dir, and writes it first if it does not exist.
