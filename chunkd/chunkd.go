@@ -123,6 +123,7 @@ func (s *Server) start(ctx context.Context) (err error) {
 	if err = s.listen(ctx); err != nil {
 		return err
 	}
+	s.renewIfExpired(ctx)
 	if err = s.inspect(ctx); err != nil {
 		return err
 	}
@@ -199,6 +200,7 @@ func (s *Server) serve() {
 		s.done.Go(func() { p.run(ctx) })
 	}
 	s.done.Go(func() { s.heartbeats(ctx) })
+	s.done.Go(func() { s.keepCredentials(ctx) })
 	if s.cfg.Calibrate {
 		s.done.Go(func() { s.join(ctx) })
 	}

@@ -68,6 +68,7 @@ const (
 // and none knows a leader. In every other case it returns nil, including when no server
 // answers, because the addresses may be wrong.
 func CheckQuorum(ctx context.Context, cfg Config) error {
+	cfg, _ = cfg.withCredentials() // without them, no server answers
 	return session.CheckQuorum(ctx, cfg.Addresses, cfg.policy())
 }
 

@@ -54,9 +54,9 @@ type Config struct {
 	// SharedBuffers says that other processes can write to the buffers of reads. A block that
 	// fails its checksum there is read again, privately, before its shard is reported as corrupt.
 	SharedBuffers bool
-	// Credentials turn on TLS; see LoadCredentials. Default: those that FindCredentials
-	// returns.
-	Credentials *Credentials
+	// Credentials are for a cell that uses TLS. Default: LoadCredentials(CredentialsDir).
+	Credentials    *Credentials
+	CredentialsDir string
 	// TrustedFabric leaves the payload of data connections unencrypted, if the chunk server
 	// agrees. They are still authenticated.
 	TrustedFabric bool
@@ -80,14 +80,6 @@ type Waiting = session.Waiting
 
 // Network can replace TCP. The client calls only its Dial method.
 type Network = network.Network
-
-func (c Config) policy() network.Policy {
-	policy := network.Policy{Network: c.Network, TrustedFabric: c.TrustedFabric}
-	if c.Credentials != nil {
-		policy.Credentials, policy.Insecure, policy.PlainLoopback = c.Credentials.Credentials, c.Credentials.Optional, c.Credentials.found
-	}
-	return policy
-}
 
 // Tuning changes how often background work runs. Zero fields select the defaults.
 //
@@ -145,17 +137,20 @@ type Cell struct {
 // Dial connects to a cell and opens a session there. It fails within 5 s when no
 // metadata server answers; the error names the address tried and the reason.
 func Dial(ctx context.Context, cfg Config) (*Cell, error) {
-	cfg = cfg.withDefaults()
+	cfg, err := cfg.withDefaults().withCredentials()
+	if err != nil {
+		return nil, err
+	}
 	if cfg.yield == nil {
 		cfg.yield = yield.New()
 	}
 	c := &Cell{cfg: cfg}
-	var err error
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
 		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting})
 	if err != nil {
 		return nil, err
 	}
+	c.keepCredentials(ctx)
 	t := cfg.transport
 	if t == nil {
 		t = transport.NewTCP(cfg.policy(), transport.Settings{Yield: cfg.yield})

@@ -8,6 +8,7 @@ import (
 	"strake/ctl/internal/agentcmd"
 	"strake/ctl/internal/archivecmd"
 	"strake/ctl/internal/benchcmd"
+	"strake/ctl/internal/cacmd"
 	"strake/ctl/internal/cellcmd"
 	"strake/ctl/internal/checkpointcmd"
 	"strake/ctl/internal/cli"
@@ -32,6 +33,7 @@ func program() cli.Program {
 		agentcmd.Commands,
 		archivecmd.Commands,
 		benchcmd.Commands,
+		cacmd.Commands,
 		cellcmd.Commands,
 		checkpointcmd.Commands,
 		csicmd.Commands,

@@ -43,6 +43,9 @@ type Config struct {
 	// Metrics is the HOST:PORT of the Prometheus endpoint; empty: none.
 	Metrics string
 
+	// RenewExpired has the server renew certificates that have expired, to revive a cell.
+	RenewExpired bool
+
 	Policy      network.Policy
 	Logger      *slog.Logger
 	Version     string        // of the program, for people

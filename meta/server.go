@@ -113,6 +113,7 @@ func (s *Server) build(fs vfs.FS) (err error) {
 		return err
 	}
 	s.api = server.New(server.Options{
+		Policy: s.cfg.Policy, RenewExpired: s.cfg.RenewExpired,
 		Replica: s.replica, Machine: s.machine, Pool: s.pool, Peek: s.peek, Waiting: s.waiting, Superseded: s.superseded, Since: s.cfg.since,
 		ShardLength: s.cfg.ShardLength, Logger: s.cfg.Logger, Timing: s.cfg.Timing,
 	})
@@ -129,6 +130,7 @@ func (s *Server) run() error {
 	s.setAsking(s.replica.HasState()) // before anybody can ask this one
 	s.wg.Go(func() { s.grpc.Serve(s.mux.GRPC()) })
 	s.wg.Go(func() { s.api.WriteRefusals(ctx) })
+	s.wg.Go(func() { s.api.KeepCredentials(ctx) })
 	if s.cfg.Metrics != "" {
 		var err error
 		if s.metrics, err = telemetry.Listen(ctx, s.cfg.Policy, s.cfg.Metrics, s.cfg.Logger, s.api.Figures()); err != nil {

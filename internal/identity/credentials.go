@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"strake/internal/errs"
 )
 
@@ -20,7 +22,7 @@ const reloadEvery = time.Second
 type Credentials struct {
 	dir     string // empty: they live in memory
 	current atomic.Pointer[loaded]
-	learned atomic.Pointer[[]string] // revocations from the metadata service, sorted
+	learned atomic.Pointer[[]string] // revocations from the metadata service, sorted; stored under mu
 
 	reloading sync.Mutex // held while files are read or written
 	looked    time.Time  // guarded by reloading
@@ -92,6 +94,17 @@ func (c *Credentials) Identity() Identity { return c.current.Load().id }
 // Leaf returns the process's own certificate.
 func (c *Credentials) Leaf() *x509.Certificate { return c.current.Load().pair.Leaf }
 
+// Chain returns the process's own certificate and its intermediates, as PEM text.
+func (c *Credentials) Chain() []byte {
+	chain, _ := ParseCertificates(c.current.Load().files.Cert) // without a key that shares the file
+	return EncodeCertificates(chain...)
+}
+
+// Trusts reports whether one of the CAs has a key ID.
+func (c *Credentials) Trusts(keyID string) bool {
+	return slices.ContainsFunc(c.CAs(), func(ca *x509.Certificate) bool { return KeyID(ca) == keyID })
+}
+
 // CAs returns the trusted CAs. The caller must not change the slice.
 func (c *Credentials) CAs() []*x509.Certificate { return c.current.Load().cas }
 
@@ -153,20 +166,32 @@ func (c *Credentials) Update(change Files) error {
 	return nil
 }
 
-// SetRevoked replaces the revocations, which are key IDs and ROLE/NAME, and ends the
-// connections that they cover. They take effect even if the error says that they could not
-// be saved for the next start.
-func (c *Credentials) SetRevoked(list []string) error {
-	list = slices.Sorted(slices.Values(list))
-	c.learned.Store(&list)
-	c.recheck()
-	if slices.Equal(list, c.current.Load().revoked) {
+// Writable returns an error if Update cannot write to the directory.
+func (c *Credentials) Writable() error {
+	if c.dir == "" {
 		return nil
 	}
-	return c.Update(Files{Revoked: []byte(strings.Join(list, "\n") + "\n")})
+	return errs.As(unix.Access(c.dir, unix.W_OK), errs.PermissionDenied, "write to %s", c.dir)
 }
 
-func (c *Credentials) isRevoked(subject string) bool {
+// Revoke adds revocations, which are key IDs and ROLE/NAME, and ends the connections that
+// they cover. If the directory is writable, they are also saved for the next start.
+func (c *Credentials) Revoke(subjects []string) {
+	if !slices.ContainsFunc(subjects, func(s string) bool { return !c.IsRevoked(s) }) {
+		return
+	}
+	c.mu.Lock()
+	all := slices.Concat(*c.learned.Load(), c.current.Load().revoked, subjects)
+	slices.Sort(all)
+	all = slices.Compact(all)
+	c.learned.Store(&all)
+	c.mu.Unlock()
+	c.recheck()
+	_ = c.Update(Files{Revoked: []byte(strings.Join(all, "\n") + "\n")}) // else the cell sends them again
+}
+
+// IsRevoked reports whether a key ID or ROLE/NAME is revoked.
+func (c *Credentials) IsRevoked(subject string) bool {
 	_, learned := slices.BinarySearch(*c.learned.Load(), subject)
 	_, saved := slices.BinarySearch(c.current.Load().revoked, subject)
 	return learned || saved

@@ -32,14 +32,42 @@ const (
 
 var roleNames = []string{"meta", "chunk", "admin", "client", "node", "monitor", "insecure"}
 
+// RoleNames returns the roles that a certificate can have.
+func RoleNames() []string { return slices.Clone(roleNames[:len(roleNames)-1]) }
+
 // ParseRole parses a role that a certificate can have. Error: InvalidArgument.
 func ParseRole(s string) (Role, error) {
-	known := roleNames[:len(roleNames)-1]
+	known := RoleNames()
 	i := slices.Index(known, strings.ToLower(strings.TrimSpace(s)))
 	if i < 0 {
 		return 0, errs.New(errs.InvalidArgument, "", "unknown role %q", s).WithHint("the roles are %s", strings.Join(known, ", "))
 	}
 	return 1 << i, nil
+}
+
+// ParseRoles parses a set of at least one role. Error: InvalidArgument.
+func ParseRoles(names []string) (set Role, err error) {
+	if len(names) == 0 {
+		return ParseRole("")
+	}
+	for _, name := range names {
+		role, err := ParseRole(name)
+		if err != nil {
+			return 0, err
+		}
+		set |= role
+	}
+	return set, nil
+}
+
+// Each returns the roles of a set.
+func (r Role) Each() (list []Role) {
+	for i := range roleNames {
+		if r&(1<<i) != 0 {
+			list = append(list, 1<<i)
+		}
+	}
+	return list
 }
 
 // String returns the role's name, or the names of a set.
@@ -61,6 +89,10 @@ const (
 	AllTenants = "_all"
 	// MaxTenants bounds the tenants in one certificate, so that a handshake stays small.
 	MaxTenants = 64
+
+	// AnyHost among a certificate's DNS names makes it valid at every address. Outside clients,
+	// which insist on a name, can ask for this one.
+	AnyHost = "any.strake.invalid"
 
 	scheme = "spiffe"
 )

@@ -35,12 +35,39 @@ func (c *Credentials) VerifyAt(presented []*x509.Certificate, usage x509.ExtKeyU
 	if len(presented) == 0 {
 		return Peer{}, errs.New(errs.Unauthenticated, "", "the cell requires a certificate, and the caller presented none").WithHint(hintLogin)
 	}
-	l, leaf := c.current.Load(), presented[0]
+	l := c.current.Load()
+	peer, err := verify(presented, l.roots, usage, now)
+	if err != nil {
+		return Peer{}, err
+	}
+	if peer.Domain != l.id.Domain {
+		return Peer{}, refuse(peer.Identity, "belongs to the trust domain %s, not %s", peer.Domain, l.id.Domain).WithHint(hintCell)
+	}
+	if err := c.stillTrusted(peer); err != nil {
+		return Peer{}, err
+	}
+	return peer, nil
+}
+
+// VerifyPinned checks a server's certificates against the one among them that has a key ID.
+// It is for a peer that has only a join token. Error: Unauthenticated.
+func VerifyPinned(presented []*x509.Certificate, keyID string) (Peer, error) {
+	i := slices.IndexFunc(presented, func(cert *x509.Certificate) bool { return KeyID(cert) == keyID })
+	if i < 0 {
+		return Peer{}, errs.New(errs.Unauthenticated, "", "the server does not have the CA that the token names").WithHint("the token is for another cell, or older than the CA")
+	}
+	roots := x509.NewCertPool()
+	roots.AddCert(presented[i])
+	return verify(presented, roots, x509.ExtKeyUsageServerAuth, time.Now())
+}
+
+func verify(presented []*x509.Certificate, roots *x509.CertPool, usage x509.ExtKeyUsage, now time.Time) (Peer, error) {
+	leaf := presented[0]
 	id, err := Of(leaf)
 	if err != nil {
 		return Peer{}, errs.As(err, errs.Unauthenticated, "")
 	}
-	options := x509.VerifyOptions{CurrentTime: now, Roots: l.roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
+	options := x509.VerifyOptions{CurrentTime: now, Roots: roots, Intermediates: x509.NewCertPool(), KeyUsages: []x509.ExtKeyUsage{usage}}
 	for _, cert := range presented[1:] {
 		options.Intermediates.AddCert(cert)
 	}
@@ -48,14 +75,7 @@ func (c *Credentials) VerifyAt(presented []*x509.Certificate, usage x509.ExtKeyU
 	if err != nil {
 		return Peer{}, explain(id, leaf, now, err)
 	}
-	if id.Domain != l.id.Domain {
-		return Peer{}, refuse(id, "belongs to the trust domain %s, not %s", id.Domain, l.id.Domain).WithHint(hintCell)
-	}
-	peer := Peer{id, chains}
-	if err := c.stillTrusted(peer); err != nil {
-		return Peer{}, err
-	}
-	return peer, nil
+	return Peer{id, chains}, nil
 }
 
 const (
@@ -84,7 +104,7 @@ func explain(id Identity, leaf *x509.Certificate, now time.Time, err error) erro
 
 // stillTrusted makes the checks whose result can change while a connection is open.
 func (c *Credentials) stillTrusted(p Peer) error {
-	if c.isRevoked(p.String()) || c.isRevoked(KeyID(p.Leaf())) {
+	if c.IsRevoked(p.String()) || c.IsRevoked(KeyID(p.Leaf())) {
 		return refuse(p.Identity, "is revoked").WithHint("ask an administrator for a new token")
 	}
 	for _, chain := range p.Chains {

@@ -62,12 +62,15 @@ func Caller(ctx context.Context) (info AuthInfo) {
 	return info
 }
 
-// CountCall admits the connection, or reports false if an anonymous peer has used up its
-// calls.
+// CountCall notes a call that is about to be served. It admits the connection, or closes it
+// and reports false if an anonymous peer has used up its calls.
 func (a AuthInfo) CountCall() bool {
 	Admit(a.conn)
-	c := ConnOf(a.conn)
-	return c == nil || a.Refusal == nil || c.calls.Add(1) <= guestCalls
+	if c := ConnOf(a.conn); c != nil && a.Refusal != nil && c.calls.Add(1) > guestCalls {
+		c.Close()
+		return false
+	}
+	return true
 }
 
 // transport tells gRPC the result of a handshake that the listener or dialer has run.

@@ -25,6 +25,9 @@ type Policy struct {
 	// PlainLoopback lets dialers fall back to plaintext on loopback, so that a user who has
 	// logged in to one cell can still use a development cell.
 	PlainLoopback bool
+	// Pin is for a peer that has a join token in place of Credentials. Dialers then use TLS
+	// without a certificate, and trust the CA with this key ID.
+	Pin string
 	// TrustedFabric offers to leave the payload of data connections unencrypted after they
 	// are authenticated. Both ends must set it; see Cleartext.
 	TrustedFabric bool

@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"slices"
 	"syscall"
 
 	"strake/internal/errs"
@@ -16,6 +17,9 @@ import (
 
 // handshakeByte begins a TLS connection, and none of strake's own protocols.
 const handshakeByte = 0x16
+
+// joinProtocol is the ALPN name by which a peer with a join token asks for the CAs.
+const joinProtocol = "strake-join"
 
 // cleartextProtocol is the ALPN name by which both ends agree to Policy.TrustedFabric.
 const cleartextProtocol = "strake-cleartext"
@@ -37,6 +41,9 @@ func (p Policy) protocols(data bool) []string {
 // RequiresTLS reports whether the policy refuses peers without a certificate.
 func (p Policy) RequiresTLS() bool { return p.Credentials != nil && !p.Insecure }
 
+// DialsTLS reports whether DialServer begins with a TLS handshake.
+func (p Policy) DialsTLS() bool { return p.Credentials != nil || p.Pin != "" }
+
 // DialServer connects to a server that has one of the roles. Without credentials it is Dial.
 // Errors: those of Dial, and Unauthenticated if the server's certificate is refused or it
 // does not use TLS.
@@ -48,12 +55,15 @@ type dialFunc = func(context.Context, string) (net.Conn, error)
 
 func (p Policy) dialServer(ctx context.Context, addr string, roles identity.Role, dial dialFunc) (net.Conn, error) {
 	raw, err := dial(ctx, addr)
-	if err != nil || p.Credentials == nil {
+	if err != nil || !p.DialsTLS() {
 		return raw, err
 	}
-	c, own := newConn(raw), p.Credentials.Certificate()
+	c, own, protocols := newConn(raw), &tls.Certificate{}, []string{"h2", joinProtocol}
+	if p.Credentials != nil {
+		own, protocols = p.Credentials.Certificate(), p.protocols(roles == identity.Chunk)
+	}
 	secured := tls.Client(c.socket, &tls.Config{
-		MinVersion: tls.VersionTLS13, DynamicRecordSizingDisabled: true, NextProtos: p.protocols(roles == identity.Chunk),
+		MinVersion: tls.VersionTLS13, DynamicRecordSizingDisabled: true, NextProtos: protocols,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return own, nil },
 		InsecureSkipVerify:   true, // VerifyConnection does it, against the CAs of this moment
 		VerifyConnection: func(s tls.ConnectionState) (err error) {
@@ -62,8 +72,9 @@ func (p Policy) dialServer(ctx context.Context, addr string, roles identity.Role
 		},
 	})
 	if err = secured.HandshakeContext(ctx); err == nil {
-		c.Conn = secured
-		c.watch(p.Credentials)
+		if c.Conn = secured; p.Credentials != nil {
+			c.watch(p.Credentials)
+		}
 		return c, nil
 	}
 	raw.Close()
@@ -88,8 +99,12 @@ func declined(err error) bool {
 
 // verifyServer also checks the host, if the certificate names any. Loopback is exempt, so
 // that a health check on the server's own machine works.
-func (p Policy) verifyServer(presented []*x509.Certificate, addr string, roles identity.Role) (identity.Peer, error) {
-	peer, err := p.Credentials.Verify(presented, x509.ExtKeyUsageServerAuth)
+func (p Policy) verifyServer(presented []*x509.Certificate, addr string, roles identity.Role) (peer identity.Peer, err error) {
+	if p.Credentials != nil {
+		peer, err = p.Credentials.Verify(presented, x509.ExtKeyUsageServerAuth)
+	} else {
+		peer, err = identity.VerifyPinned(presented, p.Pin)
+	}
 	if err != nil {
 		return peer, err
 	}
@@ -97,7 +112,9 @@ func (p Policy) verifyServer(presented []*x509.Certificate, addr string, roles i
 		return peer, errs.New(errs.Unauthenticated, "", "the server is %s, and its role should be %s", peer, roles)
 	}
 	host, _, _ := net.SplitHostPort(addr)
-	if leaf := peer.Leaf(); len(leaf.DNSNames)+len(leaf.IPAddresses) > 0 && !isLoopback(addr) && leaf.VerifyHostname(host) != nil {
+	leaf := peer.Leaf()
+	anywhere := len(leaf.DNSNames)+len(leaf.IPAddresses) == 0 || slices.Contains(leaf.DNSNames, identity.AnyHost)
+	if !anywhere && !isLoopback(addr) && leaf.VerifyHostname(host) != nil {
 		return peer, errs.New(errs.Unauthenticated, "", "the certificate of %s is not valid for the host %s", peer, host).
 			WithHint("connect by a name in the certificate, or issue one with --host %s", host)
 	}
@@ -121,6 +138,17 @@ func (p Policy) StartTLS(ctx context.Context, c net.Conn) (net.Conn, error) {
 	return conn, p.serveTLS(ctx, conn, ServerFirst)
 }
 
+// serverCertificate adds the CAs for a peer that knows only the key ID of one.
+func (p Policy) serverCertificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	own := *p.Credentials.Certificate()
+	if slices.Contains(hello.SupportedProtos, joinProtocol) {
+		for _, ca := range p.Credentials.CAs() {
+			own.Certificate = append(slices.Clip(own.Certificate), ca.Raw)
+		}
+	}
+	return &own, nil
+}
+
 // serveTLS runs the server's handshake. On a Public port, a peer without a valid certificate
 // completes it and stays anonymous, so that it can join or be told why it is refused.
 func (p Policy) serveTLS(ctx context.Context, c *Conn, protocol Protocol) error {
@@ -128,7 +156,7 @@ func (p Policy) serveTLS(ctx context.Context, c *Conn, protocol Protocol) error 
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS13, DynamicRecordSizingDisabled: true, NextProtos: p.protocols(protocol == Private),
 		SessionTicketsDisabled: true, // every connection proves its key
-		Certificates:           []tls.Certificate{*p.Credentials.Certificate()},
+		GetCertificate:         p.serverCertificate,
 		ClientAuth:             tls.RequireAnyClientCert, // VerifyConnection checks it
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if c.peer, c.refusal = p.Credentials.Verify(s.PeerCertificates, x509.ExtKeyUsageClientAuth); guests {

@@ -12,34 +12,34 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/network"
 )
 
 const (
-	headerTimeout = 5 * time.Second
 	scrapeTimeout = 10 * time.Second
-	idleTimeout   = 2 * time.Minute // between two scrapes on one connection
-	maxScrapes    = 4               // at once
+	maxScrapes    = 4 // at once
 )
 
 // Endpoint serves /metrics. Close it.
 type Endpoint struct {
 	listener net.Listener
 	server   *http.Server
+	scheme   string
 	done     chan struct{}
 }
 
 // Listen serves the figures of roles, Go's and the process's at HOST:PORT/metrics.
-// It follows the policy of every listener: beyond loopback only when that is
-// allowed. Errors: InvalidArgument, Unavailable, and those of the policy.
+// It follows the policy of every listener: beyond loopback it needs TLS, or the
+// insecure flag. Errors: InvalidArgument, Unavailable, and those of the policy.
 func Listen(ctx context.Context, policy network.Policy, addr string, log *slog.Logger, roles ...prometheus.Collector) (*Endpoint, error) {
-	l, err := policy.ListenForRequests(ctx, addr)
+	l, scheme, err := policy.ListenForHTTP(ctx, addr)
 	if err != nil {
 		return nil, errs.Wrap(err, "serve metrics")
 	}
 	registry := prometheus.NewRegistry()
 	roles = append(roles, collectors.NewGoCollector(collectors.WithGoCollectorRuntimeMetrics(collectors.MetricsGC, collectors.MetricsScheduler)),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), networkCollector{})
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), networkCollector{}, certificateCollector{policy.Credentials})
 	for _, r := range roles {
 		if err := registry.Register(r); err != nil {
 			l.Close()
@@ -48,7 +48,7 @@ func Listen(ctx context.Context, policy network.Policy, addr string, log *slog.L
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, Timeout: scrapeTimeout}))
-	e := &Endpoint{listener: l, done: make(chan struct{}), server: &http.Server{Handler: mux, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout}}
+	e := &Endpoint{listener: l, done: make(chan struct{}), server: network.HTTPServer(identity.Admin|identity.Monitor, mux), scheme: scheme}
 	go func() {
 		defer close(e.done)
 		if err := e.server.Serve(l); err != nil && err != http.ErrServerClosed {
@@ -66,7 +66,7 @@ func (e *Endpoint) URL() string {
 	if e == nil {
 		return ""
 	}
-	return "http://" + e.Address() + "/metrics"
+	return e.scheme + "://" + e.Address() + "/metrics"
 }
 
 // Close ends scrapes under way and waits for the endpoint's goroutine; a nil

@@ -35,6 +35,7 @@ var mayImport = map[string][]string{
 	"proto/pb":           {"internal/errs"},
 	"proto/agent":        {"internal/errs"},
 	"proto/rpc":          {"internal/discovery", "internal/errs", "internal/identity", "internal/network", "proto/pb"},
+	"proto/trust":        {"internal/errs", "internal/identity/", "internal/network", "proto/pb", "proto/rpc"},
 	"proto/generate":     {},
 	"proto":              {},
 	// The roles: beside each other, known to each other by proto alone.

@@ -12,10 +12,12 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/internal/task"
 	"strake/meta/internal/admission"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/issuer"
 	"strake/meta/internal/leader"
 	"strake/meta/internal/status"
 	"strake/meta/internal/tenancy"
@@ -61,6 +63,9 @@ type Options struct {
 	ShardLength int64
 	Logger      *slog.Logger
 	Timing      Timing
+	// Policy has the server's credentials. With RenewExpired, it renews expired certificates.
+	Policy       network.Policy
+	RenewExpired bool
 
 	// The simulator sets the rest.
 	Runtime    task.Runtime                                        // nil: task.Real
@@ -78,6 +83,7 @@ type Server struct {
 	admission *admission.Checker
 	tiering   *tiering.Controller
 	audit     *audit.Log
+	issuer    *issuer.Service
 	changing  *task.Semaphore // held while a change of devices is checked and committed
 }
 
@@ -93,9 +99,14 @@ func New(opts Options) *Server {
 	store := &consensus.Store{Replica: opts.Replica, Runtime: opts.Runtime, Log: opts.Logger, View: opts.Machine.View, Since: opts.Since, Peek: opts.Peek, Dial: opts.Dial,
 		Updating: task.NewSemaphore(opts.Runtime, 1)}
 	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded})
-	return &Server{opts: opts, store: store, leader: l, status: status.New(l), tiering: tiering.New(l), audit: audit.New(store),
+	s := &Server{opts: opts, store: store, leader: l, status: status.New(l), tiering: tiering.New(l), audit: audit.New(store),
 		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1)}
+	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, RenewExpired: opts.RenewExpired}
+	return s
 }
+
+// KeepCredentials applies revocations and renews the server's certificate, until ctx ends.
+func (s *Server) KeepCredentials(ctx context.Context) { s.issuer.Run(ctx) }
 
 // Lead runs the controllers until ctx ends. The first leader of a cell forms it.
 func (s *Server) Lead(ctx context.Context, term uint64) {
@@ -141,7 +152,7 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 	if err := pb.CheckCall(ctx, info.FullMethod, req); err != nil {
 		return nil, pb.ToStatus(err)
 	}
-	if !strings.HasSuffix(info.FullMethod, "/Peek") && !strings.HasPrefix(info.FullMethod, "/grpc.health.") {
+	if s.needsLeader(info.FullMethod) {
 		if err := s.admit(ctx); err != nil {
 			s.leader.Rejections.Record(ctx, req, err)
 			return nil, pb.ToStatus(err)
@@ -154,6 +165,15 @@ func (s *Server) intercept(ctx context.Context, req any, info *grpc.UnaryServerI
 		return nil, pb.ToStatus(err)
 	}
 	return reply, nil
+}
+
+// needsLeader reports whether a call is refused by followers, confined to the caller's tenant
+// and audited.
+func (s *Server) needsLeader(method string) bool {
+	if method == pb.Issuer_CreateJoinToken_FullMethodName { // its handler decides, but the leader audits it
+		return s.leading() == nil
+	}
+	return method != pb.Meta_Peek_FullMethodName && !strings.HasPrefix(method, "/grpc.health.") && !strings.HasPrefix(method, "/strake.v1.Issuer/")
 }
 
 // interceptStream is intercept for calls that stream.

@@ -15,6 +15,8 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
 	pb.RegisterTiersServer(to, tiers{s: s})
 	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit))
+	pb.RegisterTrustServer(to, s.issuer)
+	pb.RegisterIssuerServer(to, s.issuer)
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
 	pb.RegisterArchivesServer(to, s.tiering)
 	issuer := &tokens.Issuer{Store: s.store}

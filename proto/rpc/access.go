@@ -30,7 +30,14 @@ type rule struct {
 var access = []rule{
 	{identity.Servers, anyone, []string{grpc_health_v1.Health_Check_FullMethodName}},
 
-	{identity.Meta, members, []string{pb.Meta_Peek_FullMethodName, pb.Meta_Status_FullMethodName}},
+	// The token, or the certificate in the request, authenticates these.
+	{identity.Meta, anyone, []string{pb.Issuer_Join_FullMethodName, pb.Issuer_RenewCertificate_FullMethodName}},
+	{identity.Meta, admins, []string{
+		pb.Issuer_CreateJoinToken_FullMethodName, pb.Trust_RevokeCertificates_FullMethodName, pb.Trust_RotateCA_FullMethodName,
+	}},
+	{identity.Meta, identity.Meta, []string{pb.Issuer_InstallCA_FullMethodName}},
+
+	{identity.Meta, members, []string{pb.Meta_Peek_FullMethodName, pb.Meta_Status_FullMethodName, pb.Trust_GetTrust_FullMethodName}},
 	{identity.Meta, admins, []string{pb.Tenants_CreateTenant_FullMethodName, pb.Tenants_SetTenant_FullMethodName, pb.Tenants_RemoveTenant_FullMethodName}},
 	{identity.Meta, admins | identity.Client, []string{pb.Tenants_ListAudit_FullMethodName, pb.Meta_ListEvents_FullMethodName}},
 	{identity.Meta, admins | identity.Client | identity.Node, []string{
@@ -44,6 +51,8 @@ var access = []rule{
 		pb.Meta_RemoveServer_FullMethodName, pb.Meta_MayRemoveServer_FullMethodName,
 		pb.Meta_SetClass_FullMethodName, pb.Meta_RemoveClass_FullMethodName,
 	}},
+	{identity.Meta, users, []string{pb.Annotations_GetAnnotation_FullMethodName}},
+	{identity.Meta, admins, []string{pb.Annotations_ListAnnotations_FullMethodName, pb.Annotations_SetAnnotation_FullMethodName}},
 	{identity.Meta, identity.Chunk, []string{
 		pb.Meta_CheckDevices_FullMethodName, pb.Meta_RegisterServer_FullMethodName, pb.Meta_Heartbeat_FullMethodName,
 		pb.Meta_CheckShards_FullMethodName, pb.Meta_OfferShard_FullMethodName,

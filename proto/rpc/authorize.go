@@ -48,8 +48,11 @@ func ServerOptions(policy network.Policy, refused ...func(ctx context.Context, m
 func (r rules) authorize(ctx context.Context, call *tap.Info) (context.Context, error) {
 	caller := network.Caller(ctx)
 	row, known := r[call.FullMethodName]
-	switch allowed := caller.CountCall(); {
-	case caller.Peer.Is(row.callers), row.callers == anyone && allowed:
+	switch {
+	case caller.Peer.Is(row.callers), row.callers == anyone:
+		if !caller.CountCall() {
+			return nil, status.Error(codes.Unavailable, "too many calls without a certificate")
+		}
 		return identity.NewContext(ctx, caller.Peer.Identity), nil
 	case caller.Refusal != nil:
 		return nil, pb.ToStatus(caller.Refusal)

@@ -142,7 +142,7 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 		case kind == errs.Deadline && !errors.Is(ctx.Err(), context.Canceled):
 			m.hung(addr, after(addresses, addr))
 			err = errs.New(errs.Unavailable, "", "no answer within %v", time.Since(begun).Round(100*time.Millisecond))
-		case kind == errs.WrongCell:
+		case kind == errs.WrongCell || kind == errs.Unauthenticated: // final if every server says so
 			if foreign = union(foreign, []string{addr}); len(union(foreign, addresses)) == len(foreign) {
 				return err
 			}
@@ -168,13 +168,14 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 }
 
 func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call connCall) error {
-	conn, err := m.pool.get(target{addr: addr, retried: true})
+	to := target{addr: addr, retried: true}
+	conn, err := m.pool.get(to)
 	if err != nil {
 		return err
 	}
 	attemptCtx, cancel := context.WithTimeout(ctx, attempt)
 	defer cancel()
-	return pb.FromStatus(call(pb.AsTenant(attemptCtx, m.Tenant), conn))
+	return m.pool.explain(to, pb.FromStatus(call(pb.AsTenant(attemptCtx, m.Tenant), conn)))
 }
 
 // over tells whether ctx has ended or is due to. gRPC looks at the clock, and ends a call

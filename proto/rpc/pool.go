@@ -1,6 +1,9 @@
 package rpc
 
 import (
+	"cmp"
+	"context"
+	"net"
 	"sync"
 	"sync/atomic"
 
@@ -22,6 +25,9 @@ type Pool struct {
 	mu     sync.Mutex
 	conns  map[target]*grpc.ClientConn // guarded by mu
 	closed bool                        // guarded by mu
+
+	refusals sync.Mutex       // not mu, which Close holds while it waits for dialers
+	refused  map[target]error // guarded by refusals: why the last dial refused a server's certificate
 }
 
 // target is a peer, and how soon its connection times out.
@@ -32,7 +38,7 @@ type target struct {
 
 // NewPool makes an empty pool.
 func NewPool(policy network.Policy) *Pool {
-	return &Pool{policy: policy, conns: map[target]*grpc.ClientConn{}}
+	return &Pool{policy: policy, conns: map[target]*grpc.ClientConn{}, refused: map[target]error{}}
 }
 
 // Policy returns the policy that the pool dials with.
@@ -59,9 +65,9 @@ func (p *Pool) get(to target) (*grpc.ClientConn, error) {
 	}
 	options := append(append(p.policy.DialOptions(), pb.CallOptions(p.cell.Load)...),
 		grpc.WithConnectParams(connectParams),
-		grpc.WithContextDialer(p.policy.RPCDialer(to.retried)), // resolves the name anew, and gives up on a silent peer
+		grpc.WithContextDialer(p.dialer(to)), // resolves the name anew, and gives up on a silent peer
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)))
-	if p.policy.Credentials != nil {
+	if p.policy.DialsTLS() {
 		options = append(options, grpc.WithPerRPCCredentials(newRules()))
 	}
 	c, err := grpc.NewClient("passthrough:///"+addr, options...)
@@ -70,6 +76,30 @@ func (p *Pool) get(to target) (*grpc.ClientConn, error) {
 	}
 	p.conns[to] = c
 	return c, nil
+}
+
+// dialer keeps the typed error of a refused certificate, which gRPC reduces to text.
+func (p *Pool) dialer(to target) func(context.Context, string) (net.Conn, error) {
+	dial := p.policy.RPCDialer(to.retried)
+	return func(ctx context.Context, addr string) (net.Conn, error) {
+		c, err := dial(ctx, addr)
+		p.refusals.Lock()
+		defer p.refusals.Unlock()
+		if delete(p.refused, to); errs.KindOf(err) == errs.Unauthenticated {
+			p.refused[to] = err
+		}
+		return c, err
+	}
+}
+
+// explain replaces Unavailable if the cause is a refused certificate.
+func (p *Pool) explain(to target, err error) error {
+	if errs.KindOf(err) != errs.Unavailable {
+		return err
+	}
+	p.refusals.Lock()
+	defer p.refusals.Unlock()
+	return cmp.Or(p.refused[to], err)
 }
 
 // Close closes every connection.

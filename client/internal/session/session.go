@@ -217,6 +217,9 @@ func (s *Session) superseded(l Lease) bool {
 	return err == nil && layout.Epoch(r.GetVolume().GetEpoch()) > l.Epoch
 }
 
+// Go runs a background task, whose context ends with the session.
+func (s *Session) Go(f func(context.Context)) { s.tasks.Go(func() { f(s.ctx) }) }
+
 // Cancel ends the session's context without waiting for its tasks.
 func (s *Session) Cancel() { s.cancel() }
 

@@ -18,10 +18,10 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
-	"strake/client"
 	"strake/client/agent"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/internal/telemetry"
@@ -93,10 +93,16 @@ Run by another user, it becomes that user's own agent for the cell. Programs fin
 }
 
 func (a *app) agentConfig(log *slog.Logger) agent.Config {
-	return agent.Config{Client: client.Config{Addresses: a.Config.Cell, Logger: log}, Release: a.Program.Version}
+	cfg := agent.Config{Client: a.ClientConfig(), Release: a.Program.Version}
+	cfg.Client.Logger = log
+	return cfg
 }
 
 func (a *app) serve(ctx context.Context, o serveOptions) (err error) {
+	policy, err := a.ServerPolicy(identity.Node, o.insecure)
+	if err != nil {
+		return err
+	}
 	log := a.Logger()
 	cfg := a.agentConfig(log)
 	if err := o.apply(&cfg); err != nil {
@@ -109,7 +115,7 @@ func (a *app) serve(ctx context.Context, o serveOptions) (err error) {
 	defer func() { err = errors.Join(err, server.Close()) }()
 	var metrics *telemetry.Endpoint
 	if o.metrics != "" {
-		if metrics, err = telemetry.Listen(ctx, network.Policy{Insecure: o.insecure}, o.metrics, log, server.Collectors()...); err != nil {
+		if metrics, err = telemetry.Listen(ctx, policy, o.metrics, log, server.Collectors()...); err != nil {
 			return err
 		}
 		defer metrics.Close()

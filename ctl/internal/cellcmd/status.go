@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/internal/cacmd"
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/qoscmd"
 	"strake/internal/errs"
@@ -112,7 +113,7 @@ func tierTable(w io.Writer, tiers []client.TierStatus) {
 }
 
 func (a *app) serverCommand() *cobra.Command {
-	return cli.Group("server", "chunk servers", a.serverList(), a.serverDrain(), a.serverUndrain(), a.serverRemove(), qoscmd.CalibrateCommand(a.App))
+	return cli.Group("server", "chunk servers", a.serverList(), cacmd.JoinCommand(a.App), a.serverDrain(), a.serverUndrain(), a.serverRemove(), qoscmd.CalibrateCommand(a.App))
 }
 
 func (a *app) serverList() *cobra.Command {

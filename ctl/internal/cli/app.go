@@ -12,6 +12,7 @@ import (
 
 	"strake/client"
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/network"
 )
 
@@ -36,9 +37,10 @@ type App struct {
 	trace    string        // --trace: where reads and writes are recorded; empty: nowhere
 	meter    *client.Meter // --metrics: where they are counted; nil: nowhere
 	Config   config
-	began    bool // a verb runs: from here on, an error is no wrong usage
-	Exit     int  // set by a verb that ends with something else than 0 (status)
-	bars     bars // on the terminal
+	own      *client.Credentials // of the daemon; nil: a client finds its own
+	began    bool                // a verb runs: from here on, an error is no wrong usage
+	Exit     int                 // set by a verb that ends with something else than 0 (status)
+	bars     bars                // on the terminal
 
 	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0: no limit
 }
@@ -110,6 +112,8 @@ Import a directory:                   tar c DIR | strake volume import demo -`,
 	flags := root.PersistentFlags()
 	flags.StringVarP(&a.Format, "output", "o", "text", "output format: text or json")
 	flags.String("cell", "", "metadata servers, HOST:PORT[,HOST:PORT...], or etcd://HOST:PORT[,HOST:PORT...]/CELL (default "+DefaultCell+"; STRAKE_CELL)")
+	flags.String("credentials", "", "directory with the certificate for TLS, or none (default ~/.config/strake/credentials, then "+identity.SystemDir+"; "+identity.Variable+")")
+	flags.Bool("trusted-fabric", false, "with TLS, leave the payload of data connections unencrypted if both ends agree (STRAKE_TRUSTED_FABRIC)")
 	flags.String("config", "", "configuration file (default "+defaultConfig+"; STRAKE_CONFIG)")
 	flags.StringVar(&a.trace, "trace", "", "record this command's volume reads and writes in a file")
 	root.AddCommand(a.configCommand())

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"strake/internal/errs"
+	"strake/internal/identity"
 )
 
 const (
@@ -25,8 +27,10 @@ var daemonSections = []string{"meta", "chunkd", "agent", "dev"}
 // config is what a flag, a variable or the configuration file decides, in this
 // order.
 type config struct {
-	Cell  string
-	Class string
+	Cell          string
+	Class         string
+	Credentials   string // an absolute path, identity.None or empty
+	TrustedFabric bool
 
 	file string            // the file that was read, empty when there is none
 	from map[string]string // setting -> flag, variable, file or "default"
@@ -44,6 +48,9 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	}
 	c.Cell = c.choose(cmd.Flags(), getenv, "cell", strings.Join(texts(values.Cell), ","), DefaultCell)
 	c.Class = c.choose(cmd.Flags(), getenv, "class", strings.TrimSpace(values.Class), "")
+	if err := c.chooseSecurity(cmd.Flags(), getenv, values); err != nil {
+		return c, err
+	}
 	for _, section := range daemonSections {
 		daemon := daemonOf(cmd.Root(), section)
 		if daemon == nil {
@@ -77,7 +84,7 @@ func (c *config) read(flags *pflag.FlagSet, getenv func(string) string) (fileVal
 		return values, errs.As(err, errs.InvalidArgument, "read configuration %s", path)
 	}
 	c.file = path
-	return values, c.refuse(unknown, append([]string{"cell", "class"}, daemonSections...))
+	return values, c.refuse(unknown, append([]string{"cell", "class", "credentials", "trusted-fabric"}, daemonSections...))
 }
 
 // refuse rejects a file with unknown keys, so that a misspelled setting is not ignored.
@@ -86,7 +93,7 @@ func (c *config) refuse(unknown, known []string) error {
 		return nil
 	}
 	slices.Sort(unknown)
-	hint := fmt.Sprintf("the keys are cell and class, at the top of the file, and each daemon's flags under [%s]", strings.Join(daemonSections, "], ["))
+	hint := fmt.Sprintf("the keys are cell, class, credentials and trusted-fabric, at the top of the file, and each daemon's flags under [%s]", strings.Join(daemonSections, "], ["))
 	if similar := closest(unknown[0], known); len(similar) > 0 {
 		hint = didYouMean(similar) + "\n" + hint
 	}
@@ -99,7 +106,7 @@ func (c *config) choose(flags *pflag.FlagSet, getenv func(string) string, key, i
 	if inFile != "" {
 		value, from = inFile, c.file
 	}
-	if variable := "STRAKE_" + strings.ToUpper(key); getenv(variable) != "" {
+	if variable := VariableOf(key); getenv(variable) != "" {
 		value, from = getenv(variable), variable
 	}
 	if f := flags.Lookup(key); f != nil && f.Changed {
@@ -107,6 +114,23 @@ func (c *config) choose(flags *pflag.FlagSet, getenv func(string) string, key, i
 	}
 	c.all[key], c.from[key] = value, from
 	return value
+}
+
+// chooseSecurity settles the settings for TLS.
+func (c *config) chooseSecurity(flags *pflag.FlagSet, getenv func(string) string, file fileValues) (err error) {
+	c.Credentials = strings.TrimSpace(c.choose(flags, getenv, "credentials", file.Credentials, ""))
+	if rest, ok := strings.CutPrefix(c.Credentials, "~/"); ok {
+		c.Credentials = filepath.Join(getenv("HOME"), rest)
+	}
+	if c.Credentials != "" && !strings.EqualFold(c.Credentials, identity.None) {
+		if c.Credentials, err = filepath.Abs(c.Credentials); err != nil { // background daemons leave the working directory
+			return errs.As(err, errs.InvalidArgument, "find the credentials")
+		}
+	}
+	fabric := c.choose(flags, getenv, "trusted-fabric", strings.Join(texts(file.TrustedFabric), ","), "false")
+	fabric, err = canonicalSwitch("true", "false")(fabric)
+	c.TrustedFabric = fabric == "true"
+	return errs.As(err, errs.InvalidArgument, "read trusted-fabric from %s", c.from["trusted-fabric"])
 }
 
 // CellChosen reports whether a flag, a variable or the configuration file names the cell.

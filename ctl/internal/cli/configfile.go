@@ -15,12 +15,14 @@ import (
 
 // fileValues are a configuration file: the global keys, and one table per daemon.
 type fileValues struct {
-	Cell   any            `toml:"cell"` // a string or a list of addresses
-	Class  string         `toml:"class"`
-	Meta   map[string]any `toml:"meta"`
-	Chunkd map[string]any `toml:"chunkd"`
-	Agent  map[string]any `toml:"agent"`
-	Dev    map[string]any `toml:"dev"`
+	Cell          any            `toml:"cell"` // a string or a list of addresses
+	Class         string         `toml:"class"`
+	Credentials   string         `toml:"credentials"`
+	TrustedFabric any            `toml:"trusted-fabric"`
+	Meta          map[string]any `toml:"meta"`
+	Chunkd        map[string]any `toml:"chunkd"`
+	Agent         map[string]any `toml:"agent"`
+	Dev           map[string]any `toml:"dev"`
 }
 
 func (f fileValues) section(name string) map[string]any {

@@ -5,11 +5,11 @@ import (
 	"errors"
 	"net/http"
 	"net/http/pprof"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/network"
 )
 
@@ -35,7 +35,7 @@ func (a *App) WithPprof(c *cobra.Command) *cobra.Command {
 // nothing of the reader, so an address beyond loopback is refused
 // (PermissionDenied). Other errors are those of network.Policy.Listen.
 func (a *App) serveProfiles(ctx context.Context, address string) (stop func() error, err error) {
-	l, err := network.Policy{}.Listen(ctx, address)
+	l, _, err := network.Policy{}.ListenForHTTP(ctx, address)
 	if err != nil {
 		return nil, errs.Wrap(err, "serve profiles")
 	}
@@ -44,7 +44,7 @@ func (a *App) serveProfiles(ctx context.Context, address string) (stop func() er
 	mux.HandleFunc("/debug/pprof/profile", pprof.Profile)
 	mux.HandleFunc("/debug/pprof/symbol", pprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", pprof.Trace)
-	s := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
+	s := network.HTTPServer(identity.Admin, mux)
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()
 	a.Logger().Info("serving pprof profiles", "address", l.Addr().String())

@@ -18,6 +18,7 @@ var helpGroups = []struct {
 	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub"}},
 	{"Tenants", []string{"tenant", "audit"}},
 	{"Quality of service", []string{"class", "reserve", "slo"}},
+	{"Security", []string{"ca", "login", "tenant", "audit"}},
 	{"Daemons", []string{"dev", "meta", "chunkd", "agent", "csi"}},
 	{"Tools", []string{"bench", "config", "version", "completion", "help"}},
 }

@@ -12,6 +12,7 @@ import (
 	"strake/client/archive/jobs"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/network"
 )
 
@@ -32,9 +33,11 @@ func (a *app) chunkdServe() *cobra.Command {
 		Use: "serve --device DIR", Short: "run a chunk server", Args: cli.ExactArgs(0),
 		Example: "  strake chunkd serve --device /mnt/nvme0 --device /mnt/nvme1 --cell a:7400,b:7400,c:7400 --domain zone1/rack7/host3\n" +
 			"  strake chunkd serve --device /tmp/d0 --emulate-device read=60MiB,write=60MiB,iops=4000,latency=100us",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			cfg.Cell = a.Config.Cell
-			cfg.Policy = network.Policy{Insecure: insecure}
+			if cfg.Policy, err = a.ServerPolicy(identity.Chunk, insecure); err != nil {
+				return err
+			}
 			cfg.Logger, cfg.Version = a.Logger(), a.Program.Version
 			if capacity > 0 && capacity < minCapacity {
 				return cli.Usage(errs.New(errs.InvalidArgument, "serve chunks", "a capacity of %s: too small for the log and the reserve", capacity.String()).
@@ -49,7 +52,9 @@ func (a *app) chunkdServe() *cobra.Command {
 			if err := upkeep.into(&cfg.Upkeep); err != nil {
 				return cli.Usage(err)
 			}
-			recoverer := client.NewJanitor(client.Config{Addresses: cfg.Cell, Logger: cfg.Logger})
+			asClient := a.ClientConfig()
+			asClient.Logger = cfg.Logger
+			recoverer := client.NewJanitor(asClient)
 			defer recoverer.Close()
 			cfg.Recoverer = jobs.Server{Janitor: recoverer}
 			return chunkd.Run(cmd.Context(), cfg)
@@ -72,7 +77,7 @@ func (a *app) chunkdServe() *cobra.Command {
 	f.BoolVar(&cfg.Calibrate, "calibrate", true, "measure each device for a second after the start, for 'strake reserve'")
 	upkeep.add(f)
 	addTuningFlags(f, &cfg)
-	f.BoolVar(&insecure, network.InsecureFlag, false, "listen beyond loopback without any security")
+	f.BoolVar(&insecure, network.InsecureFlag, false, "serve peers without TLS, also beyond loopback; they have every right")
 	_ = c.MarkFlagRequired("device")
 	return a.WithPprof(c)
 }

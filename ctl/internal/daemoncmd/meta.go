@@ -13,6 +13,7 @@ import (
 	"strake/ctl/internal/cli"
 	"strake/internal/discovery"
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/meta"
@@ -48,7 +49,7 @@ form the cell.`,
 			"  strake meta serve --dir /var/lib/strake/meta --listen a:7400 --peers a:7400,b:7400,c:7400\n" +
 			"  strake meta serve --dir /var/lib/strake/meta --listen d:7400 --peers a:7400\n" +
 			"  strake meta serve --dir /var/lib/strake/meta --listen a:7400 --cell etcd://e1,e2,e3/prod --bootstrap 3",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
 			if cfg.RebuildAfter < minRebuildAfter {
 				return cli.Usage(errs.New(errs.InvalidArgument, "serve metadata", "a rebuild delay of %v is too short: a restarting server would be marked lost", cfg.RebuildAfter).
 					WithHint("set --rebuild-after to at least %v", minRebuildAfter))
@@ -61,7 +62,9 @@ form the cell.`,
 			if discovery.IsURL(a.Config.Cell) {
 				cfg.Directory = a.Config.Cell
 			}
-			cfg.Policy = network.Policy{Insecure: insecure}
+			if cfg.Policy, err = a.ServerPolicy(identity.Meta, insecure); err != nil {
+				return err
+			}
 			cfg.Logger, cfg.Version = a.Logger(), a.Program.Version
 			return meta.Run(cmd.Context(), cfg)
 		},
@@ -75,7 +78,8 @@ form the cell.`,
 	f.IntVar(&cfg.Bootstrap, "bootstrap", 3, "number of initial members, when using etcd instead of --peers")
 	f.Var(&shardLength, "shard-length", "maximum shard size, a power of two from 4MiB to 1GiB; applied when the cell forms")
 	f.DurationVar(&cfg.RebuildAfter, "rebuild-after", 10*time.Minute, "how long a chunk server may be down before its shards are rebuilt; use the same value on every server")
-	f.BoolVar(&insecure, network.InsecureFlag, false, "allow listening beyond loopback, without authentication or encryption")
+	f.BoolVar(&cfg.RenewExpired, "renew-expired", false, "also renew certificates that have expired, to revive a cell; remove it afterwards")
+	f.BoolVar(&insecure, network.InsecureFlag, false, "serve peers without TLS, also beyond loopback; they have every right")
 	_ = c.MarkFlagRequired("dir")
 	return a.WithPprof(c)
 }

@@ -15,6 +15,7 @@ import (
 	"strake/ctl/hostio"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/meta"
 	"strake/meta/backup"
@@ -135,6 +136,10 @@ func (a *app) restoring(do func(context.Context, meta.Config, meta.Restoration) 
 	var r meta.Restoration
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := checkNewDirectory(cfg.Dir); err != nil {
+			return err
+		}
+		var err error
+		if cfg.Policy, err = a.ServerPolicy(identity.Meta, true); err != nil { // it only dials, to ask whether the cell still runs
 			return err
 		}
 		cfg.Logger = a.devLogger(false)

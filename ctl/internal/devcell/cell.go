@@ -72,7 +72,7 @@ func Start(ctx context.Context, o Options, log *slog.Logger, progress func(forma
 		return nil, err
 	}
 	d := &Cell{Meta: m, Address: m.Addr().String()}
-	d.janitor = client.NewJanitor(client.Config{Addresses: d.Address, Network: o.Network, Logger: log})
+	d.janitor = client.NewJanitor(client.Config{Addresses: d.Address, Network: o.Network, Logger: log, Credentials: &client.Credentials{}})
 	ready, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	if err = d.startChunkds(ready, devices, o, log, progress); err == nil {
@@ -109,7 +109,7 @@ func (d *Cell) startAgent(ctx context.Context, o Options, log *slog.Logger) {
 		return
 	}
 	cfg := *o.Agent
-	cfg.Client, cfg.Replace, cfg.Release = client.Config{Addresses: d.Address, Logger: log}, true, o.Version
+	cfg.Client, cfg.Replace, cfg.Release = client.Config{Addresses: d.Address, Logger: log, Credentials: &client.Credentials{}}, true, o.Version
 	var err error
 	if cfg.Socket, err = agent.PrivateSocket(d.Address); err == nil {
 		d.agent, err = agent.Start(ctx, cfg)

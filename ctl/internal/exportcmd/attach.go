@@ -86,7 +86,9 @@ func (a *app) serveDevice(ctx context.Context, o attach.Options) error {
 	}
 	host := attach.Local(a.Logger())
 	prepareBlockDaemon()
-	cell, err := client.Dial(ctx, client.Config{Addresses: a.Config.Cell, Waiting: a.Waiting})
+	cfg := a.ClientConfig()
+	cfg.Waiting = a.Waiting
+	cell, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return err
 	}

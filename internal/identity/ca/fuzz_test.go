@@ -1,6 +1,9 @@
 package ca
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func FuzzParse(f *testing.F) {
 	a, err := New("test")
@@ -16,6 +19,17 @@ func FuzzParse(f *testing.F) {
 		if a, err := Parse(text); err == nil {
 			if again, err := Parse(a.Encode()); err != nil || string(again.Encode()) != string(a.Encode()) {
 				t.Errorf("the authority changes when it is saved and loaded: %v", err)
+			}
+		}
+	})
+}
+
+func FuzzParseToken(f *testing.F) {
+	f.Add(Token{Roles: 3, Pin: strings.Repeat("ab", pinLen), Addresses: "a:7400"}.Encode())
+	f.Fuzz(func(t *testing.T, text string) {
+		if token, err := ParseToken(text); err == nil {
+			if again, err := ParseToken(token.Encode()); err != nil || again != token {
+				t.Errorf("%+v became %+v, %v", token, again, err)
 			}
 		}
 	})

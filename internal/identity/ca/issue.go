@@ -30,6 +30,19 @@ type Request struct {
 	Lifetime time.Duration // 0: DefaultLifetime
 }
 
+// Requests returns r for each of a set of roles. The tenants go to the roles that have any.
+func Requests(roles identity.Role, r Request) (list []Request) {
+	const tenanted = identity.Client | identity.Node
+	for _, role := range roles.Each() {
+		one := r
+		if one.Role = role; roles&tenanted != 0 && role&tenanted == 0 {
+			one.Tenants = nil
+		}
+		list = append(list, one)
+	}
+	return list
+}
+
 // Check refuses a request that Sign would refuse. Error: InvalidArgument.
 func (a *Authority) Check(r Request) error {
 	r.Domain = a.Domain()
@@ -59,6 +72,9 @@ func (a *Authority) Sign(r Request, key crypto.PublicKey) ([]byte, error) {
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(cmp.Or(r.Lifetime, DefaultLifetime)),
 		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
+	}
+	if len(r.Hosts) == 0 {
+		r.Hosts = []string{identity.AnyHost}
 	}
 	for _, host := range r.Hosts {
 		if ip := net.ParseIP(host); ip != nil {
@@ -96,12 +112,16 @@ func (a *Authority) Renew(old *x509.Certificate) ([]byte, error) {
 	if id.Domain != a.Domain() {
 		return nil, errs.New(errs.InvalidArgument, "", "the certificate belongs to the trust domain %s, the CA to %s", id.Domain, a.Domain())
 	}
-	r := Request{Identity: id, Hosts: Hosts(old), Lifetime: min(lifetimeOf(old), lifetime)}
+	r := Request{Identity: id, Hosts: hostsOf(old), Lifetime: min(lifetimeOf(old), lifetime)}
 	return a.Sign(r, old.PublicKey)
 }
 
-// Hosts returns the names and addresses that a certificate is valid for.
-func Hosts(cert *x509.Certificate) []string {
+// Signed reports whether the authority issued a certificate, now or before its rotation.
+func (a *Authority) Signed(cert *x509.Certificate) bool {
+	return cert.CheckSignatureFrom(a.cert) == nil || a.Rotating() && cert.CheckSignatureFrom(a.previous) == nil
+}
+
+func hostsOf(cert *x509.Certificate) []string {
 	hosts := append([]string{}, cert.DNSNames...)
 	for _, ip := range cert.IPAddresses {
 		hosts = append(hosts, ip.String())
@@ -114,7 +134,7 @@ func lifetimeOf(cert *x509.Certificate) time.Duration {
 }
 
 // Due reports whether a certificate should be renewed: a third of its lifetime has passed,
-// or the signer is not the CA that issued it.
+// or the signer, if it is known, is not the CA that issued it.
 func Due(cert, signer *x509.Certificate) bool {
-	return time.Until(cert.NotAfter) < lifetimeOf(cert)/3*2 || cert.CheckSignatureFrom(signer) != nil
+	return time.Until(cert.NotAfter) < lifetimeOf(cert)/3*2 || signer != nil && cert.CheckSignatureFrom(signer) != nil
 }

@@ -14,6 +14,7 @@ var rules = map[string]rule{
 	pb.Meta_Status_FullMethodName:      unchecked, // see filter
 	pb.Meta_ListEvents_FullMethodName:  unchecked, // its handler calls Of
 	pb.Meta_ListClasses_FullMethodName: unchecked,
+	pb.Trust_GetTrust_FullMethodName:   unchecked,
 	pb.Tokens_GetTokens_FullMethodName: unchecked, // its handler decides for each volume
 
 	pb.Meta_OpenSession_FullMethodName:   unchecked, // its handler calls Of

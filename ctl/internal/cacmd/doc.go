@@ -1,0 +1,2 @@
+// Package cacmd has the commands for certificates: ca, login and server join.
+package cacmd

@@ -1,0 +1,100 @@
+package cacmd
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"strake/internal/errs"
+	"strake/internal/identity"
+	"strake/internal/identity/ca"
+)
+
+// serviceUser runs the daemons under systemd.
+const serviceUser = "strake"
+
+// prepare creates the directory for a role's credentials and checks that it can be written.
+// In the system's directory, a daemon's credentials belong to the service user.
+func (a *app) prepare(role identity.Role) (string, error) {
+	root := a.root()
+	if strings.EqualFold(root, identity.None) {
+		return "", errs.New(errs.InvalidArgument, "", "credentials are turned off").WithHint("name a directory with --credentials")
+	}
+	dir := filepath.Join(root, role.String())
+	if identity.Present(root) { // Find would not look further
+		return "", errs.New(errs.AlreadyExists, "", "%s holds a single certificate, not one directory per role", root).WithHint("name another directory with --credentials")
+	}
+	err := os.MkdirAll(root, 0o755)
+	if err == nil {
+		err = os.Mkdir(dir, 0o700)
+	}
+	if err == nil && root == identity.SystemDir && role&(identity.Servers|identity.Node) != 0 {
+		err = giveToService(dir)
+	}
+	if err == nil || errors.Is(err, fs.ErrExist) {
+		err = unix.Access(dir, unix.W_OK)
+	}
+	return dir, errs.As(err, errs.PermissionDenied, "write to %s", dir)
+}
+
+func giveToService(dir string) error {
+	u, err := user.Lookup(serviceUser)
+	if err != nil {
+		return nil // the daemons run as root
+	}
+	uid, _ := strconv.Atoi(u.Uid) // numeric on Linux
+	gid, _ := strconv.Atoi(u.Gid)
+	return os.Chown(dir, uid, gid)
+}
+
+// existing returns the directories that hold credentials: the arguments, or else this user's.
+func (a *app) existing(args []string) (dirs []string, err error) {
+	if len(args) == 0 {
+		args = []string{a.root()}
+	}
+	for _, root := range args {
+		before := len(dirs)
+		for _, name := range append([]string{""}, identity.RoleNames()...) {
+			if dir := filepath.Join(root, name); identity.Present(dir) {
+				dirs = append(dirs, dir)
+			}
+		}
+		if len(dirs) == before {
+			return nil, errs.New(errs.NotFound, "", "no credentials in %s", root).WithHint("get some with `strake login`, or name their directory")
+		}
+	}
+	return dirs, nil
+}
+
+// authority loads the CA from dir or dir/meta; with an empty dir, from this user's credentials.
+func (a *app) authority(dir string) (*ca.Authority, error) {
+	if dir == "" {
+		dir = a.root()
+	}
+	if !hasCA(dir) {
+		dir = filepath.Join(dir, identity.Meta.String())
+	}
+	authority, err := ca.Load(dir)
+	if errors.Is(err, errs.NotFound) {
+		err = errs.New(errs.NotFound, "", "no CA in %s", dir).WithHint("run this on a metadata server, name the CA's directory with --ca, or use `strake ca token`")
+	}
+	return authority, err
+}
+
+// issue writes new credentials into dir. A metadata server also gets the CA.
+func issue(authority *ca.Authority, r ca.Request, dir string) error {
+	files, err := authority.Issue(r)
+	if err == nil && r.Role == identity.Meta {
+		err = authority.Save(dir)
+	}
+	if err != nil {
+		return err
+	}
+	return files.Write(dir)
+}

@@ -1,0 +1,223 @@
+package issuer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/identity"
+	"strake/internal/identity/ca"
+	"strake/meta/internal/consensus"
+	"strake/meta/state/table"
+	"strake/proto/pb"
+)
+
+// grants are keyed by the hash of the token's secret.
+const grants table.Table[grant] = "join-tokens"
+
+const (
+	maxGrants   = 4096
+	maxValidity = 7 * 24 * time.Hour
+)
+
+// grant is what a token is good for.
+type grant struct {
+	Roles      uint32   `cbor:"1,keyasint,omitempty"`
+	Name       string   `cbor:"2,keyasint,omitempty"` // empty: the joiner chooses
+	Tenants    []string `cbor:"3,keyasint,omitempty"`
+	Hosts      []string `cbor:"4,keyasint,omitempty"`
+	LifetimeMS uint64   `cbor:"5,keyasint,omitempty"`
+	Expires    int64    `cbor:"6,keyasint,omitempty"` // Unix time
+	UsedBy     string   `cbor:"7,keyasint,omitempty"` // the hash of the request that used it
+}
+
+func (g grant) expired() bool { return time.Now().Unix() >= g.Expires }
+
+// requests describes the certificates of a grant, one for each role.
+func (g grant) requests(name string) (list []ca.Request) {
+	return ca.Requests(identity.Role(g.Roles), ca.Request{Identity: identity.Identity{Name: cmp.Or(g.Name, name), Tenants: g.Tenants},
+		Hosts: g.Hosts, Lifetime: milliseconds(g.LifetimeMS)})
+}
+
+// milliseconds saturates at about 280 years.
+func milliseconds(n uint64) time.Duration { return time.Duration(min(n, 1<<43)) * time.Millisecond }
+
+func hash(parts ...[]byte) string {
+	sum := sha256.Sum256(bytes.Join(parts, nil))
+	return hex.EncodeToString(sum[:])
+}
+
+// CreateJoinToken implements pb.IssuerServer.
+func (s *Service) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequest) (*pb.CreateJoinTokenReply, error) {
+	if err := certified(ctx); err != nil {
+		return nil, err
+	}
+	authority, err := s.authority()
+	if err != nil {
+		return nil, err
+	}
+	g, err := s.newGrant(authority, r)
+	if err != nil {
+		return nil, err
+	}
+	token := ca.Token{Roles: identity.Role(g.Roles), Pin: identity.KeyID(authority.Certificate())}
+	rand.Read(token.Secret[:])
+	if self := s.Store.Peek(nil); !self.GetFormed() {
+		token.Addresses, err = self.GetId(), s.keepFounding(hash(token.Secret[:]), g)
+	} else if err = s.Leading(); err == nil {
+		token.Addresses, err = strings.Join(s.members(), ","), s.keep(ctx, hash(token.Secret[:]), g)
+	}
+	if err != nil {
+		return nil, err
+	}
+	s.Store.Log.Info("join token created", "by", identity.FromContext(ctx).String(), "roles", token.Roles.Each(), "name", g.Name)
+	return &pb.CreateJoinTokenReply{Token: token.Encode(), ExpiresUnix: uint64(g.Expires)}, nil
+}
+
+func (s *Service) newGrant(authority *ca.Authority, r *pb.CreateJoinTokenRequest) (grant, error) {
+	roles, err := identity.ParseRoles(r.GetRoles())
+	if err != nil {
+		return grant{}, err
+	}
+	validity := milliseconds(r.GetExpiresInMs())
+	if validity < time.Second || validity > maxValidity {
+		return grant{}, errs.New(errs.InvalidArgument, "", "a token is valid for 1 second to 7 days, not %v", validity)
+	}
+	if r.GetName() == "" && roles&(identity.Servers|identity.Node) == 0 {
+		return grant{}, errs.New(errs.InvalidArgument, "", "a token for a user needs a name").WithHint("add --name")
+	}
+	g := grant{Roles: uint32(roles), Name: r.GetName(), Tenants: r.GetTenants(), Hosts: r.GetHosts(),
+		LifetimeMS: r.GetLifetimeMs(), Expires: time.Now().Add(validity).Unix()}
+	return g, s.check(authority, g.requests("any"))
+}
+
+func (s *Service) check(authority *ca.Authority, requests []ca.Request) error {
+	for _, r := range requests {
+		if err := authority.Check(r); err != nil {
+			return err
+		}
+		if s.Policy.Credentials.IsRevoked(r.Identity.String()) {
+			return errs.New(errs.InvalidArgument, "", "%s is revoked", r.Identity).WithHint("choose another name with --name")
+		}
+	}
+	return nil
+}
+
+func tooManyTokens() error {
+	return errs.New(errs.TooLarge, "", "the cell has %d tokens that have not expired, which is the limit", maxGrants)
+}
+
+func (s *Service) keep(ctx context.Context, key string, g grant) error {
+	return s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		live := 0
+		for key, old := range grants.All(tx, "") {
+			if old.expired() {
+				grants.Delete(tx, key)
+			} else if live++; live >= maxGrants {
+				return tooManyTokens()
+			}
+		}
+		grants.Put(tx, key, g)
+		return nil
+	})
+}
+
+func (s *Service) keepFounding(key string, g grant) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.founding, func(_ string, g grant) bool { return g.expired() })
+	if len(s.founding) >= maxGrants {
+		return tooManyTokens()
+	}
+	if s.founding == nil {
+		s.founding = map[string]grant{}
+	}
+	s.founding[key] = g
+	return nil
+}
+
+// Join implements pb.IssuerServer. The token is used up only if the certificates were signed.
+func (s *Service) Join(ctx context.Context, r *pb.JoinRequest) (reply *pb.JoinReply, err error) {
+	authority, err := s.authority()
+	if err != nil {
+		return nil, err
+	}
+	err = s.redeem(ctx, hash(r.GetSecret()), func(g *grant) (err error) {
+		user := hash(append(slices.Clone(r.GetPublicKeys()), []byte(r.GetName()))...)
+		if g.expired() || cmp.Or(g.UsedBy, user) != user {
+			return badToken()
+		}
+		if reply, err = s.sign(authority, *g, r); err == nil {
+			g.UsedBy = user
+			s.Store.Log.Info("join token used", "roles", identity.Role(g.Roles).Each(), "name", cmp.Or(g.Name, r.GetName()))
+		}
+		return err
+	})
+	return reply, err
+}
+
+func badToken() error {
+	return errs.New(errs.PermissionDenied, "", "the token is unknown, expired or already used").WithHint("ask an administrator for a new one: strake ca token")
+}
+
+// redeem lets use change a grant, and stores the result.
+func (s *Service) redeem(ctx context.Context, key string, use func(*grant) error) error {
+	s.mu.Lock()
+	if g, ok := s.founding[key]; ok {
+		defer s.mu.Unlock()
+		err := use(&g)
+		s.founding[key] = g
+		return err
+	}
+	s.mu.Unlock()
+	if !s.Store.Peek(nil).GetFormed() {
+		return badToken()
+	}
+	if err := s.Leading(); err != nil {
+		return err
+	}
+	if _, ok := grants.Get(s.Store.View(), key); !ok { // a guess must not queue behind real updates
+		return badToken()
+	}
+	return s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		g, _ := grants.Get(tx, key) // one that is gone counts as expired
+		err := use(&g)
+		grants.Put(tx, key, g)
+		return err
+	})
+}
+
+func (s *Service) sign(authority *ca.Authority, g grant, r *pb.JoinRequest) (*pb.JoinReply, error) {
+	requests := g.requests(r.GetName())
+	if len(r.GetPublicKeys()) != len(requests) {
+		return nil, errs.New(errs.InvalidArgument, "", "the request has %d keys for %d roles", len(r.GetPublicKeys()), len(requests))
+	}
+	if err := s.check(authority, requests); err != nil {
+		return nil, err
+	}
+	reply := &pb.JoinReply{Cas: identity.EncodeCertificates(s.Policy.Credentials.CAs()...)}
+	for i, request := range requests {
+		key, err := x509.ParsePKIXPublicKey(r.GetPublicKeys()[i])
+		if err != nil {
+			return nil, errs.As(err, errs.InvalidArgument, "read the public key")
+		}
+		cert, err := authority.Sign(request, key)
+		if err != nil {
+			return nil, err
+		}
+		reply.Certificates = append(reply.Certificates, cert)
+	}
+	if identity.Role(g.Roles)&identity.Meta != 0 {
+		reply.CaKey = authority.Encode()
+	}
+	return reply, nil
+}
