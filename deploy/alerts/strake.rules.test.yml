@@ -145,3 +145,15 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: a1}
             exp_annotations: {summary: "reservations are 2 times the cell's capacity without its largest server", action: "strake reserve ls"}
+  - interval: 1m
+    input_series:
+      - {series: 'strake_certificate_expiry_timestamp_seconds{instance="a1",certificate="own"}', values: '864000x90'}
+      - {series: 'strake_certificate_expiry_timestamp_seconds{instance="b1",certificate="own"}', values: '5184000x90'}
+    alert_rule_test:
+      - alertname: StrakeCertificateExpires
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: a1, certificate: own}
+            exp_annotations:
+              summary: "a1: its own certificate expires in 10 days"
+              action: "strake ca renew, and see its log for why renewal fails; for the CA: strake ca rotate"

@@ -112,6 +112,13 @@ groups:
         annotations:
           summary: "{{ $value }} devices were never measured and add no capacity for reservations"
           action: "strake server calibrate"
+      - alert: StrakeCertificateExpires
+        expr: (strake_certificate_expiry_timestamp_seconds - time()) / 86400 < 21
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: '{{ $labels.instance }}: its {{ $labels.certificate }} certificate expires in {{ printf "%.0f" $value }} days'
+          action: "strake ca renew, and see its log for why renewal fails; for the CA: strake ca rotate"
   - name: strake-devices
     rules:
       - alert: StrakeRefuses

@@ -1,9 +1,12 @@
 # strake's image: the static binary and nothing else. Its context is made by
-# `make image`: the binary, and an empty folder that gives volumes mounted at
-# /var/lib/strake their owner.
+# `make image`: the binary, and an empty folder that gives volumes mounted for
+# data and credentials their owner.
 FROM scratch
 COPY strake /strake
 COPY --chown=65532:65532 empty /var/lib/strake
+COPY --chown=65532:65532 empty /etc/strake/credentials/meta
+COPY --chown=65532:65532 empty /etc/strake/credentials/chunk
+COPY --chown=65532:65532 empty /etc/strake/credentials/admin
 USER 65532:65532
 WORKDIR /var/lib/strake
 # Alive, not ready: who waits for a cell asks with --ready.

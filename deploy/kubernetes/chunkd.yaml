@@ -54,7 +54,7 @@ spec:
       containers:
         - name: chunkd
           image: strake:latest
-          args: [chunkd, serve, --device, /var/lib/strake/device, --listen, "0.0.0.0:7410", --metrics, "0.0.0.0:9410", --insecure-anyone-can-read-and-destroy-data]
+          args: [chunkd, serve, --device, /var/lib/strake/device, --listen, "0.0.0.0:7410", --metrics, "0.0.0.0:9410"]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -80,6 +80,9 @@ spec:
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: device, mountPath: /var/lib/strake/device}
+            - {name: credentials, mountPath: /etc/strake/credentials/chunk, readOnly: true}
+      volumes:
+        - {name: credentials, secret: {secretName: strake-chunk, defaultMode: 0400}}
   volumeClaimTemplates:
     - metadata: {name: device}
       spec:

@@ -1,5 +1,5 @@
 # Three metadata servers. The first three to register in etcd form the cell.
-# The ConfigMap strake has etcd's address.
+# The ConfigMap strake has etcd's address, and secrets.sh makes the Secrets.
 apiVersion: v1
 kind: Service
 metadata:
@@ -53,7 +53,7 @@ spec:
       containers:
         - name: meta
           image: strake:latest
-          args: [meta, serve, --dir, /var/lib/strake/meta, --listen, "0.0.0.0:7400", --bootstrap, "3", --metrics, "0.0.0.0:9400", --insecure-anyone-can-read-and-destroy-data]
+          args: [meta, serve, --dir, /var/lib/strake/meta, --listen, "0.0.0.0:7400", --bootstrap, "3", --metrics, "0.0.0.0:9400"]
           env:
             - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
             - {name: POD_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
@@ -80,6 +80,12 @@ spec:
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:
             - {name: data, mountPath: /var/lib/strake}
+            - {name: credentials, mountPath: /etc/strake/credentials/meta, readOnly: true}
+            # For `kubectl exec`. This pod has the CA's key, so it gains nothing.
+            - {name: admin, mountPath: /etc/strake/credentials/admin, readOnly: true}
+      volumes:
+        - {name: credentials, secret: {secretName: strake-meta, defaultMode: 0400}}
+        - {name: admin, secret: {secretName: strake-admin, defaultMode: 0400}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec:

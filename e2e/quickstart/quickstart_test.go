@@ -145,17 +145,31 @@ for unit; do
   get() { sed -n "s/^$1=//p" "$file"; }
   case $verb in
   start)
+    [ ! -e /var/log/$unit.pid ] || continue
     for d in $(get StateDirectory); do install -d -m "$(get StateDirectoryMode)" -o "$(get User)" -g "$(get Group)" "/var/lib/$d"; done
     setsid setpriv --reuid "$(get User)" --regid "$(get Group)" --clear-groups $(get ExecStart) </dev/null >>/var/log/$unit.log 2>&1 &
     echo $! >/var/log/$unit.pid ;;
   stop)
-    pid=$(cat /var/log/$unit.pid); kill $pid
+    pid=$(cat /var/log/$unit.pid); kill $pid; rm /var/log/$unit.pid
     while grep -qs '^State:.[^Z]' /proc/$pid/status; do sleep 0.1; done ;;
   *) echo "systemctl $verb?" >&2; exit 1 ;;
   esac
 done
 END
 chmod +x /usr/local/sbin/systemctl
+`
+
+// ssh stands in for ssh and its server. Commands and exit codes pass through named pipes in
+// $shared, a directory that all machines see.
+const ssh = `cat > /usr/local/sbin/ssh <<END
+#!/bin/bash
+at=$shared/\$1; shift
+cat >\$at.input; echo "\$*" >\$at.command
+read -r code <\$at.exit; cat \$at.output; exit \$code
+END
+chmod +x /usr/local/sbin/ssh
+at=$shared/$self; mkfifo $at.command $at.exit
+(set +e; while read -r line <$at.command; do bash -c "$line" <$at.input >$at.output 2>&1; echo $? >$at.exit; done) </dev/null >/dev/null 2>&1 &
 `
 
 // TestTheDocumentsOwnCommands types docs/quickstart.md on three machines.
@@ -174,6 +188,7 @@ func TestTheDocumentsOwnCommands(t *testing.T) {
 	connect(t, machines)
 	for _, m := range machines {
 		m.must(t, systemctl)
+		m.must(t, "shared="+source+" self="+m.address+"\n"+ssh)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -187,6 +187,9 @@ func TestContainersFit(t *testing.T) {
 		for _, v := range set.Spec.VolumeClaimTemplates {
 			claims[v.Name] = true
 		}
+		for _, v := range pod.Volumes {
+			claims[v.Name] = true
+		}
 		for _, v := range c.VolumeMounts {
 			if !claims[v.Name] {
 				t.Errorf("%s: nothing is called %s", name, v.Name)
