@@ -21,6 +21,7 @@ func must(t testing.TB, err error) {
 
 func TestMain(m *testing.M) {
 	os.Unsetenv("STRAKE_CONFIG")
+	os.Setenv("STRAKE_CREDENTIALS", "none")
 	// The runtime makes its channels for signals at the first Notify, which must not be in a bubble.
 	cli.SurviveBrokenPipe()()
 	os.Exit(m.Run())

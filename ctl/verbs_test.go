@@ -196,6 +196,7 @@ var verbs = []string{
 	"class ls", "class show", "class set", "class add", "class rm",
 	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
 	"archive create", "archive ls", "archive verify", "archive restore", "archive cat", "archive rm", "stage", "policy set", "policy ls", "policy rm",
+	"ca init", "ca issue", "ca renew", "ca show", "ca token", "ca revoke", "ca revoked", "ca rotate", "login", "server join",
 	"checkpoint ls", "checkpoint rm",
 	"top", "slo", "explain class",
 	"bench", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint",

@@ -1,12 +1,20 @@
 package rpc
 
 import (
+	"testing/synctest"
+	"errors"
 	"fmt"
 	"testing"
 
+	"google.golang.org/grpc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"strake/internal/network/memnet"
+	"strake/internal/network"
+	"strake/internal/identity/identitytest"
+	"strake/internal/identity"
+	"strake/internal/errs"
 	"strake/proto/pb"
 )
 
@@ -39,4 +47,71 @@ func TestEveryMethodHasOneRule(t *testing.T) {
 			t.Errorf("%s has %d rows in access.go, want 1", method, rows[method])
 		}
 	}
+}
+
+// call makes a call with an empty request.
+func call(t *testing.T, client network.Policy, addr, method string) error {
+	pool := NewPool(client)
+	defer pool.Close()
+	conn, err := pool.Get(addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pb.FromStatus(conn.Invoke(t.Context(), method, &pb.PeekRequest{}, &pb.PeekReply{}))
+}
+
+// serveAll serves every method, known or not, with an empty reply.
+func serveAll(t *testing.T, policy network.Policy) string {
+	l, err := policy.ListenFor(t.Context(), "127.0.0.1:0", network.Port{Protocol: network.Public})
+	if err != nil {
+		t.Fatal(err)
+	}
+	g := grpc.NewServer(append(ServerOptions(policy), grpc.UnknownServiceHandler(func(_ any, s grpc.ServerStream) error { return s.SendMsg(&pb.PeekReply{}) }))...)
+	go g.Serve(l)
+	t.Cleanup(g.Stop)
+	return l.Addr().String()
+}
+
+func TestCallsAreAuthorizedByRole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := memnet.New()
+		cell := identitytest.New(t, n)
+		meta, chunk, client := cell.Policy(identity.Meta, "m"), cell.Policy(identity.Chunk, "c"), cell.Policy(identity.Client, "a", "acme")
+		at := map[identity.Role]string{identity.Meta: serveAll(t, meta), identity.Chunk: serveAll(t, chunk)}
+		rules := newRules()
+		for _, method := range methods() {
+			open := method == pb.Issuer_Join_FullMethodName || method == pb.Issuer_RenewCertificate_FullMethodName
+			if err := call(t, network.Policy{Network: n}, at[rules[method].server], method); !open && !errors.Is(err, errs.Unauthenticated) {
+				t.Errorf("%s without a certificate: %v", method, err)
+			}
+		}
+		for _, c := range []struct {
+			from   network.Policy
+			to     identity.Role
+			method string
+			want   errs.Kind
+		}{
+			{client, identity.Meta, pb.Meta_OpenVolume_FullMethodName, errs.OK},
+			{client, identity.Meta, pb.Meta_Backup_FullMethodName, errs.PermissionDenied},
+			{client, identity.Meta, pb.Meta_RegisterServer_FullMethodName, errs.PermissionDenied},
+			{client, identity.Chunk, pb.Chunk_DeleteShards_FullMethodName, errs.PermissionDenied},
+			{chunk, identity.Chunk, pb.Chunk_DeleteShards_FullMethodName, errs.PermissionDenied},
+			{meta, identity.Chunk, pb.Chunk_DeleteShards_FullMethodName, errs.OK},
+			{chunk, identity.Meta, pb.Issuer_CreateJoinToken_FullMethodName, errs.PermissionDenied},
+			{cell.Policy(identity.Monitor, "p"), identity.Meta, pb.Meta_OpenVolume_FullMethodName, errs.PermissionDenied},
+			{client, identity.Chunk, pb.Meta_OpenVolume_FullMethodName, errs.Unauthenticated}, // a chunk server poses as a metadata server
+		} {
+			if err := call(t, c.from, at[c.to], c.method); errs.KindOf(err) != c.want {
+				t.Errorf("%s calls %s: %v, want %v", c.from.Credentials.Identity(), c.method, err, c.want)
+			}
+		}
+		conn, err := grpc.NewClient("passthrough:///"+at[identity.Meta], meta.DialOptions()...)
+		if err == nil {
+			defer conn.Close()
+			err = pb.FromStatus(conn.Invoke(t.Context(), "/strake.v1.Meta/Unlisted", &pb.PeekRequest{}, &pb.PeekReply{}))
+		}
+		if !errors.Is(err, errs.Version) {
+			t.Errorf("a method without a rule: %v", err)
+		}
+	})
 }

@@ -41,7 +41,7 @@ func JoinCommand(shared *cli.App) *cobra.Command {
 	return (&app{shared}).joining(&cobra.Command{
 		Use: "join", Short: "get this machine's credentials with a token",
 		Long:    "Get a server's or GPU node's credentials with a token from strake ca token.\n" + joinHelp,
-		Example: "  strake ca token --role chunk | ssh host7 strake server join\n  strake server join --token-file /run/strake-token",
+		Example: "  strake server join\n  strake server join --token-file /run/strake-token",
 	})
 }
 

@@ -71,8 +71,9 @@ func (s *Service) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequ
 	}
 	token := ca.Token{Roles: identity.Role(g.Roles), Pin: identity.KeyID(authority.Certificate())}
 	rand.Read(token.Secret[:])
-	if self := s.Store.Peek(nil); !self.GetFormed() {
-		token.Addresses, err = self.GetId(), s.keepFounding(hash(token.Secret[:]), g)
+	// While a cell moves to TLS, its leader may not have the CA yet.
+	if self := s.Store.Peek(nil); !self.GetFormed() || s.Policy.Insecure {
+		token.Addresses, err = self.GetId(), s.keepLocally(hash(token.Secret[:]), g)
 	} else if err = s.Leading(); err == nil {
 		token.Addresses, err = strings.Join(s.members(), ","), s.keep(ctx, hash(token.Secret[:]), g)
 	}
@@ -131,17 +132,17 @@ func (s *Service) keep(ctx context.Context, key string, g grant) error {
 	})
 }
 
-func (s *Service) keepFounding(key string, g grant) error {
+func (s *Service) keepLocally(key string, g grant) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.founding, func(_ string, g grant) bool { return g.expired() })
-	if len(s.founding) >= maxGrants {
+	maps.DeleteFunc(s.local, func(_ string, g grant) bool { return g.expired() })
+	if len(s.local) >= maxGrants {
 		return tooManyTokens()
 	}
-	if s.founding == nil {
-		s.founding = map[string]grant{}
+	if s.local == nil {
+		s.local = map[string]grant{}
 	}
-	s.founding[key] = g
+	s.local[key] = g
 	return nil
 }
 
@@ -172,10 +173,10 @@ func badToken() error {
 // redeem lets use change a grant, and stores the result.
 func (s *Service) redeem(ctx context.Context, key string, use func(*grant) error) error {
 	s.mu.Lock()
-	if g, ok := s.founding[key]; ok {
+	if g, ok := s.local[key]; ok {
 		defer s.mu.Unlock()
 		err := use(&g)
-		s.founding[key] = g
+		s.local[key] = g
 		return err
 	}
 	s.mu.Unlock()

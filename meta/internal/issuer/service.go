@@ -47,7 +47,7 @@ type Service struct {
 	rotating sync.Mutex // held during RotateCA
 
 	mu       sync.Mutex
-	founding map[string]grant // guarded by mu: tokens from before the cell formed
+	local map[string]grant // guarded by mu: tokens from before the cell had formed and used TLS
 }
 
 // Run applies revocations and keeps the server's own credentials current, until ctx ends.
