@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
+	"strake/internal/identity"
 	"strake/internal/network"
 )
 
@@ -39,6 +40,8 @@ type Options struct {
 	Chunkds int  // chunk servers, default 8
 	Etcd    bool // they find each other there; else by a list of addresses
 	Secure  bool // etcd wants certificates and a password
+	// Credentials gives each server an empty volume for them.
+	Credentials bool
 	// Dirs are folders of the host that stand in for the volumes of some nodes.
 	Dirs map[string]string
 }
@@ -50,6 +53,7 @@ type Cell struct {
 	Address        string     // as --cell takes it, inside the network
 	Seed           uint64     // of Rand
 	Rand           *rand.Rand // for choices of the test
+	RunFlags       []string   // added to the commands of Run
 
 	t       testing.TB // the one that waits now
 	owner   testing.TB // the one that the cell ends with
@@ -127,7 +131,16 @@ func (c *Cell) define() {
 }
 
 func (c *Cell) server(name string, args []string) *Node {
-	return &Node{Name: name, cell: c, image: c.opts.Images.Strake, args: args, mounts: append(c.volume(name, data), c.keys...), env: []string{"STRAKE_CELL=" + c.Address}}
+	mounts := append(c.volume(name, data), c.keys...)
+	if c.opts.Credentials {
+		mounts = append(mounts, c.volume(name+"-credentials", identity.SystemDir)...)
+	}
+	return &Node{Name: name, cell: c, image: c.opts.Images.Strake, args: args, mounts: mounts, env: []string{"STRAKE_CELL=" + c.Address}}
+}
+
+// ShareCredentials gives later workloads the credentials of a server's machine.
+func (c *Cell) ShareCredentials(n *Node) {
+	c.keys = append(slices.Clip(c.keys), "-v", n.Container()+"-credentials:"+identity.SystemDir)
 }
 
 // volume gives the options that mount a node's data.
@@ -198,7 +211,7 @@ func (c *Cell) LoadOf(ctx context.Context, image, name string, args ...string) *
 // Run runs the strake command inside the first metadata server that runs. The cell
 // is named by its addresses: etcd may be what was harmed.
 func (c *Cell) Run(ctx context.Context, args ...string) (string, error) {
-	args = append(args, "--cell", c.metas)
+	args = slices.Concat(args, []string{"--cell", c.metas}, c.RunFlags)
 	for _, m := range c.Metas {
 		if m.Running(ctx) {
 			return m.Exec(ctx, args...)

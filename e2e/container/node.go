@@ -3,9 +3,12 @@ package container
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
+
+	"strake/internal/network"
 )
 
 // stopWithin is how long a process may take to end that was asked to.
@@ -87,6 +90,11 @@ func (n *Node) Replace(ctx context.Context, image string) error {
 	}
 	n.image = image
 	return n.run(ctx)
+}
+
+// RequireTLS removes the insecure flag, from the next Replace on.
+func (n *Node) RequireTLS() {
+	n.args = slices.DeleteFunc(n.args, func(arg string) bool { return arg == "--"+network.InsecureFlag })
 }
 
 // Pause stops it from running, its connections open; Resume lets it go on.

@@ -125,7 +125,9 @@ func TestChangedFilesApplyWithoutARestart(t *testing.T) {
 		must(t, err)
 		next, err := identity.ReadFiles(cell.Dir(identity.Admin, "new"))
 		must(t, err)
-		asSavedOnWindows := func(b []byte) []byte { return append([]byte("\ufeff"), bytes.ReplaceAll(b, []byte("\n"), []byte("\r\n"))...) }
+		asSavedOnWindows := func(b []byte) []byte {
+			return append([]byte("\ufeff"), bytes.ReplaceAll(b, []byte("\n"), []byte("\r\n"))...)
+		}
 
 		must(t, identity.Files{Key: asSavedOnWindows(next.Key)}.Write(dir))
 		if err := c.Reload(); err == nil || c.Identity().Name != "old" {

@@ -1,20 +1,20 @@
 package rpc
 
 import (
-	"testing/synctest"
 	"errors"
 	"fmt"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
-	"strake/internal/network/memnet"
-	"strake/internal/network"
-	"strake/internal/identity/identitytest"
-	"strake/internal/identity"
 	"strake/internal/errs"
+	"strake/internal/identity"
+	"strake/internal/identity/identitytest"
+	"strake/internal/network"
+	"strake/internal/network/memnet"
 	"strake/proto/pb"
 )
 

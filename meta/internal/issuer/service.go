@@ -46,7 +46,7 @@ type Service struct {
 
 	rotating sync.Mutex // held during RotateCA
 
-	mu       sync.Mutex
+	mu    sync.Mutex
 	local map[string]grant // guarded by mu: tokens from before the cell had formed and used TLS
 }
 
