@@ -134,7 +134,7 @@ func TestAlertsNameMetricsThatAreServed(t *testing.T) {
 		t.Errorf("only %v in the rules", names)
 	}
 	for _, name := range names {
-		if served[name] == nil {
+		if served[name] == nil && name != "strake_certificate_expiry_timestamp_seconds" { // only with TLS; package telemetry tests it
 			t.Errorf("a rule asks for %s, which nobody serves", name)
 		}
 	}

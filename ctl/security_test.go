@@ -304,16 +304,16 @@ func TestAnExpiredCellIsRevived(t *testing.T) {
 
 		c.startMeta(0, false)
 		time.Sleep(time.Second)
-		c.refused("alice", "ca renew", "unauthenticated", "expired")
+		c.refused("alice", "ca renew", "unavailable", "expired") // the other two might say otherwise
 		must(t, c.metas[0].Close())
 		c.startMeta(0, true)
 		c.ok("alice", "ca renew") // without a quorum
-		c.refused("thief", "ca renew", "unauthenticated", "revoked")
 		c.ok("0", "ca renew") // with the CA's key
 		c.startMeta(1, true)
 		c.startMeta(2, true)
 		c.startChunkds()
 		c.ok("0", "status")
 		c.ok("alice", "volume show v")
+		c.refused("thief", "ca renew", "unauthenticated", "revoked")
 	})
 }

@@ -151,7 +151,7 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 		case kind != errs.Unavailable:
 			return err
 		}
-		if !over(ctx) || !tried.has(addr) { // else this try was cut short, and an earlier one says more
+		if !tried.has(addr) || !over(ctx) && !slices.Contains(foreign, addr) { // else an earlier try says more
 			tried.note(addr, err)
 		}
 		m.failed(begun, tried)
