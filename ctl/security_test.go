@@ -308,7 +308,7 @@ func TestAnExpiredCellIsRevived(t *testing.T) {
 		must(t, c.metas[0].Close())
 		c.startMeta(0, true)
 		c.ok("alice", "ca renew") // without a quorum
-		c.ok("0", "ca renew") // with the CA's key
+		c.ok("0", "ca renew")     // with the CA's key
 		c.startMeta(1, true)
 		c.startMeta(2, true)
 		c.startChunkds()
