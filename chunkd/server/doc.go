@@ -18,6 +18,8 @@
 //	I6  A quiet connection holds no pooled buffer.
 //	I7  Whoever waits for the device's turn, memory or the peer is bounded: by a
 //	    queue's length, or by a deadline.
+//	I8  Nothing is read, written or scheduled for a request before conn.allowed has
+//	    checked it against its block token (package access).
 //
 // The life of a request. Each connection has one goroutine. It reads as much as the socket gives
 // into one buffer, and takes requests out of it one after another. A read that the cache answers

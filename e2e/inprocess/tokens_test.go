@@ -11,7 +11,9 @@ import (
 	"strake/internal/identity/ca"
 	"strake/internal/network"
 	"strake/meta/server"
+	"strake/proto/frame"
 	"strake/proto/token"
+	"strake/proto/transport"
 )
 
 // patient are the times of a cell whose tests let many minutes pass.
@@ -103,6 +105,7 @@ func TestTokensOutlastAMetadataOutage(t *testing.T) {
 }
 
 func TestReadsWaitForANewTokenAfterALongerOutage(t *testing.T) {
+	long(t)
 	bubble(t, func(t *testing.T) {
 		c := start(t, Options{TLS: true, Chunkds: 3, Timing: patient})
 		_, _, v := tenantVolume(t, c, "a")
@@ -165,5 +168,34 @@ func TestTheSigningKeyRotatesUnderLoad(t *testing.T) {
 		if err := <-failed; err != nil {
 			t.Fatal(err)
 		}
+	})
+}
+
+func TestAnOpenVolumeWorksWhileServersBeginToRequireTokens(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{TLS: true, Chunkds: 4})
+		restart := func(s *Chunkd, insecure bool) {
+			s.Kill()
+			s.Policy.Insecure = insecure
+			s.Restart()
+			time.Sleep(5 * time.Second)
+		}
+		for _, s := range c.Chunkds {
+			restart(s, true)
+		}
+		policy, _, v := tenantVolume(t, c, "a")
+		write(t, v, pattern(0, block), 0)
+		flush(t, v)
+		policy.Credentials = nil
+		old := firstShard(t, c, "a", policy)
+		fails(t, "a client without TLS", old.dial().readFirst(), nil)
+		for i, s := range c.Chunkds {
+			restart(s, false)
+			holds(t, v, pattern(uint64(i), block), 0)
+			write(t, v, pattern(uint64(i+1), block), 0)
+			flush(t, v)
+		}
+		_, err := transport.NewTCP(policy, transport.Settings{}).Dial(t.Context(), old.server.DataAddress, frame.HelloBody{Cell: old.cellID})
+		fails(t, "a client without TLS at the end", err, client.ErrUnavailable)
 	})
 }

@@ -8,6 +8,7 @@ import (
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/tenancy"
 	"strake/meta/state"
 	"strake/proto/pb"
 	"strake/proto/token"
@@ -37,7 +38,7 @@ func (i *Issuer) GetTokens(ctx context.Context, r *pb.GetTokensRequest) (*pb.Get
 		return nil, err
 	}
 	signer, expires := i.Credentials.Certificate(), time.Now().Add(token.Lifetime)
-	for _, c := range allClaims(view, caller, r) {
+	for _, c := range allClaims(view, tenancy.Of(ctx), r) {
 		c.Cell, c.Holder, c.Expires = view.Cell().ID, token.Holder(caller), expires
 		signed, err := token.Sign(c, signer)
 		if err != nil {
@@ -48,17 +49,25 @@ func (i *Issuer) GetTokens(ctx context.Context, r *pb.GetTokensRequest) (*pb.Get
 	return reply, nil
 }
 
-// allClaims returns what the caller may do with the requested volumes and their ancestors.
-func allClaims(view *state.View, caller identity.Identity, r *pb.GetTokensRequest) (list []token.Claims) {
+// allClaims returns what a tenant may do with the requested volumes and their ancestors. An
+// empty tenant is a caller that is not confined.
+func allClaims(view *state.View, tenant string, r *pb.GetTokensRequest) (list []token.Claims) {
 	seen := map[layout.VolumeID]bool{}
 	for _, id := range r.GetVolumes() {
 		for v, ok := view.Volume(layout.VolumeID(id)); ok && !seen[v.ID]; v, ok = parent(view, &v) {
 			seen[v.ID] = true
-			c, allowed := claims(view, caller, &v)
+			rights, allowed := tenancy.Access(view, tenant, v.ID)
 			if !allowed {
 				break
 			}
-			if v.Holder != 0 && v.Holder == layout.SessionID(r.GetSession()) && caller.ActsFor(v.Tenant) {
+			c := token.Claims{Volume: v.ID, Classes: rights.Classes}
+			if tenant != "" {
+				c.Tenant = layout.TenantOf(tenant)
+			}
+			if f := rights.Upto; f != nil {
+				c.Limit = token.Limit{Snapshot: f.ID, Seq: f.Seq, Segment: f.Last}
+			}
+			if rights.Write && v.Holder != 0 && v.Holder == layout.SessionID(r.GetSession()) {
 				c.WriteEpoch = v.Epoch
 			}
 			list = append(list, c)
@@ -73,13 +82,4 @@ func parent(view *state.View, v *state.Volume) (state.Volume, bool) {
 		return state.Volume{}, false
 	}
 	return view.Volume(origin.Volume)
-}
-
-// claims returns what the caller may read of a volume. Of a node's several tenants it picks
-// the one that sees the most.
-func claims(view *state.View, caller identity.Identity, v *state.Volume) (best token.Claims, allowed bool) {
-	if caller.ActsForAll() {
-		return token.Claims{Volume: v.ID}, true
-	}
-	return token.Claims{Volume: v.ID, Tenant: layout.TenantOf(v.Tenant)}, caller.ActsFor(v.Tenant)
 }
