@@ -10,7 +10,6 @@ import (
 	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
 	"strake/internal/errs"
-	"strake/internal/network"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -146,7 +145,7 @@ const (
 )
 
 func (i *interference) newUpkeep(name string) (*upkeep, error) {
-	m, err := rpc.NewMeta(i.target.address, network.Policy{})
+	m, err := rpc.NewMeta(i.target.address, i.target.control.Policy())
 	return &upkeep{i: i, name: name, meta: m}, err
 }
 

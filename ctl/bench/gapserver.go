@@ -13,7 +13,6 @@ import (
 	"strake/ctl/bench/worker"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/network"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -159,7 +158,7 @@ func (b *bench) holders(ctx context.Context, volume string) (map[string]bool, er
 	if err != nil {
 		return nil, err
 	}
-	meta, err := rpc.NewMeta(b.target.address, network.Policy{})
+	meta, err := rpc.NewMeta(b.target.address, b.target.control.Policy())
 	if err != nil {
 		return nil, err
 	}

@@ -6,7 +6,6 @@ import (
 
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/report"
-	"strake/internal/network"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -73,7 +72,7 @@ func (b *bench) holding(ctx context.Context, volume string) (holding, error) {
 	if err != nil {
 		return nil, err
 	}
-	meta, err := rpc.NewMeta(b.target.address, network.Policy{})
+	meta, err := rpc.NewMeta(b.target.address, b.target.control.Policy())
 	if err != nil {
 		return nil, err
 	}

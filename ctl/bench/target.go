@@ -36,7 +36,11 @@ type target struct {
 
 // newTarget starts a throwaway cell, or connects to the one that is given.
 func newTarget(ctx context.Context, o Options) (*target, error) {
-	t := &target{address: o.Cell, control: rpc.NewPool(network.Policy{})}
+	own, err := client.LoadCredentials("")
+	if err != nil {
+		return nil, err
+	}
+	t := &target{address: o.Cell, control: rpc.NewPool(network.Policy{Credentials: own.Credentials, PlainLoopback: own.OptionalOnLoopback})}
 	if err := t.open(ctx, o); err != nil {
 		_ = t.close() // what began already; the first error tells more
 		return nil, err

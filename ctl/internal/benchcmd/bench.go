@@ -16,6 +16,7 @@ import (
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/devcell"
 	"strake/internal/errs"
+	"strake/internal/identity"
 )
 
 const (
@@ -113,8 +114,12 @@ func (a *app) benchOptions(cmd *cobra.Command, o *bench.Options) error {
 	if o.Chunkds < 2 || o.Chunkds > devcell.MaxServers {
 		return cli.Usagef("--chunkds %d: must be from 2 to %d", o.Chunkds, devcell.MaxServers)
 	}
+	credentials := identity.None // a throwaway cell has no TLS
 	if cmd.Flags().Changed("cell") {
-		o.Cell = a.Config.Cell
+		o.Cell, credentials = a.Config.Cell, a.Config.Credentials
+	}
+	if err := os.Setenv(identity.Variable, credentials); err != nil { // also for the worker processes
+		return errs.As(err, errs.InvalidArgument, "pass on the credentials")
 	}
 	o.Binary, o.Version, o.Commit, o.Progress = binary, a.Program.Version, a.Program.Commit, a.benchProgress()
 	o.Command = "strake " + shellWords(os.Args[1:])
