@@ -87,7 +87,7 @@ type world struct {
 	socket  string // the controller's
 }
 
-func newWorld(t testing.TB, chunkdArgs ...string) *world {
+func newWorld(t testing.TB) *world {
 	t.Helper()
 	w := &world{t: t}
 	var err error
@@ -96,7 +96,7 @@ func newWorld(t testing.TB, chunkdArgs ...string) *world {
 	w.dir, err = os.MkdirTemp("", "csi-")
 	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(w.dir) })
-	w.cluster = cluster.New(t, cluster.Options{Binary: w.strake, Chunkds: 3, ChunkdArgs: chunkdArgs})
+	w.cluster = cluster.New(t, cluster.Options{Binary: w.strake, Chunkds: 3})
 	w.cell, err = w.cluster.Dial(t.Context())
 	check(t, err)
 	t.Cleanup(w.cell.Abandon)
@@ -158,7 +158,7 @@ func (w *world) newNode(name string, pluginArgs ...string) *node {
 	const private = `for d in "$@"; do mkdir -p "$d" && mount -t tmpfs node "$d" || exit; done; touch "$0"; exec sleep infinity`
 	var err error
 	n.namespace, err = w.cluster.Spawn("node-"+name, cluster.Program{Binary: "unshare",
-		Args: []string{"--mount", "sh", "-c", private, base + ".ready", n.dir, "/run/strake", "/dev/strake"}})
+		Args: []string{"--mount", "sh", "-c", private, base + ".ready", n.dir, "/run/strake", "/run/strake-agent", "/dev/strake"}})
 	check(w.t, err)
 	w.t.Cleanup(func() { n.namespace.Kill() })
 	w.await("the node's namespace exists", func() bool { _, err := os.Stat(base + ".ready"); return err == nil })
@@ -183,7 +183,7 @@ func (n *node) enter(args ...string) []string {
 func (n *node) container(name string, args ...string) *cluster.Process {
 	p, err := n.cluster.Spawn(name, cluster.Program{Binary: "nsenter",
 		Args: n.enter(slices.Concat([]string{"unshare", "--pid", "--kill-child", n.strake, "--cell", n.cluster.Cell}, args)...),
-		Env:  []string{"PATH=" + n.bin + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=" + n.dir, "STRAKE_AGENT=" + os.Getenv("STRAKE_AGENT")}})
+		Env:  []string{"PATH=" + n.bin + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=" + n.world.dir}})
 	check(n.t, err)
 	n.t.Cleanup(func() { p.Kill() })
 	return p

@@ -1,6 +1,7 @@
 package csi
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -17,12 +18,15 @@ import (
 	"strake/client"
 )
 
-const mib = 1 << 20
+const (
+	mib         = 1 << 20
+	sampleBytes = 4 * mib
+)
 
-// importDataset creates a dataset with one file, "sample", that holds its name.
+// importDataset creates a dataset with one file, "sample", that starts with its name.
 func (w *world) importDataset(name string) {
 	dir := w.t.TempDir()
-	check(w.t, os.WriteFile(filepath.Join(dir, "sample"), []byte(name), 0o644))
+	check(w.t, os.WriteFile(filepath.Join(dir, "sample"), []byte(name+strings.Repeat("x", sampleBytes)), 0o644))
 	_, err := w.cluster.Run(w.t.Context(), "dataset", "import", name, dir)
 	check(w.t, err)
 }
@@ -274,6 +278,37 @@ func TestAnInlineVolumeReachesOnlyItsTenantsDatasets(t *testing.T) {
 	} {
 		wantCode(t, n.publish(c.volume, n.target(c.volume), false), c.code, "")
 	}
+}
+
+func TestStartingAPodWarmsTheNodeCache(t *testing.T) {
+	w, n := newWorldWithNode(t)
+	w.importDataset("vision/images@v1")
+	n.container("agent", "agent", "serve", "--cache-dir", t.TempDir(), "--cache-size", "16MiB")
+	cached := func() (int64, error) {
+		var cache struct {
+			Used int64 `json:"used_bytes"`
+		}
+		out, err := n.run(n.strake, "cache", "show", "-o", "json")
+		return cache.Used, errors.Join(err, json.Unmarshal([]byte(out), &cache))
+	}
+	w.await("the agent answers", func() bool { _, err := cached(); return err == nil })
+	v := inline("vision", "dataset", "images@v1", "prefetch", "True")
+	check(t, n.publish(v, n.target(v), true))
+	w.await("the sample is cached without being read", func() bool { used, _ := cached(); return used >= sampleBytes })
+}
+
+func TestADatasetIsMountedAgainAfterItsDaemonDied(t *testing.T) {
+	w, n := newWorldWithNode(t)
+	w.importDataset("images@v1")
+	v := volume{id: "images@v1", capability: capability("dataset", readMany)}
+	n.startPod(v)
+	check(t, n.launcher.Kill())
+	w.await("the node reports the failure", func() bool { return n.problem(v) == "MountFailed" })
+	check(t, n.unpublish(v, n.target(v)))
+	wantCode(t, n.stage(v), codes.Unavailable, "launcher")
+	check(t, n.launcher.Restart())
+	w.await("staging succeeds", func() bool { return n.stage(v) == nil })
+	w.expect(n.startPod(v)+"/sample", "images@v1")
 }
 
 // BenchmarkCreateAndPublish takes 100 claims at once through the four calls that precede a pod's start.

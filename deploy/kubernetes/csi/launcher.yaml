@@ -26,6 +26,8 @@ spec:
         - name: launcher
           image: strake-csi:latest
           args: [csi, launcher, --socket, /run/strake/launcher.sock, --credentials, /etc/strake/credentials]
+          env:
+            - {name: XDG_CACHE_HOME, value: /run} # puts mount.log into /run/strake
           envFrom:
             - configMapRef: {name: strake}
           resources:
