@@ -225,9 +225,13 @@ func (n *node) drain() {
 	if _, err := n.run("umount", "--recursive", n.dir); err != nil {
 		n.t.Error(err)
 	}
+	var detaching sync.WaitGroup
 	for _, d := range n.devices() {
-		if _, err := n.run(n.strake, "detach", "--force", d.Name); err != nil {
-			n.t.Error(err)
-		}
+		detaching.Go(func() {
+			if _, err := n.run(n.strake, "detach", "--force", d.Name); err != nil {
+				n.t.Error(err)
+			}
+		})
 	}
+	detaching.Wait()
 }
