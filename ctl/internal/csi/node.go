@@ -141,8 +141,8 @@ func (n *node) bind(source, target string, a access) error {
 	if err := createTarget(target, a.form); err != nil {
 		return err
 	}
-	if err := n.mounter.Mount(source, target, "", []string{"bind"}); err != nil {
-		return err
+	if err := unix.Mount(source, target, "", unix.MS_BIND, ""); err != nil { // the mounter would run mount twice
+		return errs.Wrap(err, "bind %s to %s", source, target)
 	}
 	return n.checkBound(source, target, a)
 }
