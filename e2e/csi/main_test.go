@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc"
@@ -85,9 +86,10 @@ type world struct {
 	strake  string
 	dir     string // short, for sockets
 	socket  string // the controller's
+	ca      string // holds a directory of credentials for each role; "" without TLS
 }
 
-func newWorld(t testing.TB) *world {
+func newWorld(t testing.TB, withTLS bool) *world {
 	t.Helper()
 	w := &world{t: t}
 	var err error
@@ -97,19 +99,63 @@ func newWorld(t testing.TB) *world {
 	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(w.dir) })
 	w.cluster = cluster.New(t, cluster.Options{Binary: w.strake, Chunkds: 3})
-	w.cell, err = w.cluster.Dial(t.Context())
+	if withTLS {
+		w.requireTLS()
+	}
+	w.cell, err = client.Dial(t.Context(), client.Config{Addresses: w.cluster.Cell, CredentialsDir: w.credentials("admin")})
 	check(t, err)
 	t.Cleanup(w.cell.Abandon)
 	w.socket = filepath.Join(w.dir, "controller.sock")
-	_, err = w.cluster.Spawn("controller", cluster.Program{Args: []string{"csi", "serve", "--controller", "--endpoint", "unix://" + w.socket}})
+	_, err = w.cluster.Spawn("controller", cluster.Program{Args: []string{"csi", "serve", "--controller", "--endpoint", "unix://" + w.socket,
+		"--credentials", w.credentials("admin")}})
 	check(t, err)
 	w.ControllerClient = spec.NewControllerClient(w.dial(w.socket))
 	return w
 }
 
+// requireTLS issues the credentials that deploy/kubernetes/secrets.sh does, and restarts the servers with theirs.
+func (w *world) requireTLS() {
+	w.ca = filepath.Join(w.dir, "ca")
+	w.command("ca", "init", "--credentials", w.ca)
+	w.command("ca", "issue", "--ca", w.ca, "--out", w.credentials("node"), "--name", "kubernetes", "--role", "node", "--tenant", "_all")
+	for _, p := range w.cluster.Servers() {
+		check(w.t, p.Stop())
+	}
+	check(w.t, w.cluster.Metas[0].Restart("--credentials", w.credentials("meta")))
+	for _, p := range w.cluster.Chunkds {
+		check(w.t, p.Restart("--credentials", w.credentials("chunk")))
+	}
+	for _, p := range w.cluster.Chunkds {
+		w.await(p.Name+" is ready", func() bool {
+			_, err := w.cluster.Run(w.t.Context(), "health", "--ready", p.Control, "--credentials", w.credentials("admin"))
+			return err == nil
+		})
+	}
+}
+
+func (w *world) credentials(role string) string {
+	if w.ca == "" {
+		return "none"
+	}
+	return filepath.Join(w.ca, role)
+}
+
+func (w *world) command(args ...string) {
+	w.t.Helper()
+	r, err := w.cluster.Run(w.t.Context(), args...)
+	if err != nil {
+		w.t.Fatalf("%v\n%s", err, r.Stderr)
+	}
+}
+
+// await polls. Its limit only turns a hang into a message.
 func (w *world) await(what string, ok func() bool) {
 	w.t.Helper()
-	check(w.t, w.cluster.WaitStatus(context.Background(), what, func(client.CellStatus) bool { return ok() }))
+	for deadline := time.Now().Add(3 * time.Minute); !ok(); time.Sleep(20 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			w.t.Fatalf("gave up waiting until %s", what)
+		}
+	}
 }
 
 func listening(socket string) bool {
@@ -138,15 +184,20 @@ type node struct {
 	launcher, plugin *cluster.Process
 }
 
-// newWorldWithNode skips the test unless it may attach and mount.
-func newWorldWithNode(t testing.TB, pluginArgs ...string) (*world, *node) {
+// needDevices skips the test unless it may attach and mount.
+func needDevices(t testing.TB) {
 	t.Helper()
 	if !*enabled {
 		t.Skip("run it with `make test-csi`")
 	}
 	_, err := attach.Local(nil).Driver("loop")
 	skip(t, err)
-	w := newWorld(t)
+}
+
+func newWorldWithNode(t testing.TB, pluginArgs ...string) (*world, *node) {
+	t.Helper()
+	needDevices(t)
+	w := newWorld(t, false)
 	return w, w.newNode("a", pluginArgs...)
 }
 
@@ -182,7 +233,7 @@ func (n *node) enter(args ...string) []string {
 // container runs strake as the first process of a PID namespace on the node.
 func (n *node) container(name string, args ...string) *cluster.Process {
 	p, err := n.cluster.Spawn(name, cluster.Program{Binary: "nsenter",
-		Args: n.enter(slices.Concat([]string{"unshare", "--pid", "--kill-child", n.strake, "--cell", n.cluster.Cell}, args)...),
+		Args: n.enter(slices.Concat([]string{"unshare", "--pid", "--kill-child", n.strake, "--cell", n.cluster.Cell, "--credentials", n.credentials("node")}, args)...),
 		Env:  []string{"PATH=" + n.bin + ":" + os.Getenv("PATH"), "XDG_CACHE_HOME=" + n.world.dir}})
 	check(n.t, err)
 	n.t.Cleanup(func() { p.Kill() })

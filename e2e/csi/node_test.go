@@ -27,8 +27,7 @@ const (
 func (w *world) importDataset(name string) {
 	dir := w.t.TempDir()
 	check(w.t, os.WriteFile(filepath.Join(dir, "sample"), []byte(name+strings.Repeat("x", sampleBytes)), 0o644))
-	_, err := w.cluster.Run(w.t.Context(), "dataset", "import", name, dir)
-	check(w.t, err)
+	w.command("dataset", "import", name, dir, "--credentials", w.credentials("admin"))
 }
 
 func TestPodsKeepTheirVolumesWhileTheNodePluginRestarts(t *testing.T) {
@@ -280,21 +279,52 @@ func TestAnInlineVolumeReachesOnlyItsTenantsDatasets(t *testing.T) {
 	}
 }
 
-func TestStartingAPodWarmsTheNodeCache(t *testing.T) {
-	w, n := newWorldWithNode(t)
+func TestANodesCredentialsSufficeInACellWithTLS(t *testing.T) {
+	needDevices(t)
+	w := newWorld(t, true)
+	n := w.newNode("a")
 	w.importDataset("vision/images@v1")
-	n.container("agent", "agent", "serve", "--cache-dir", t.TempDir(), "--cache-size", "16MiB")
-	cached := func() (int64, error) {
+	v := w.create("disk", 64*mib, capability("ext4", writeOnce), nil)
+	dir := n.startPod(v)
+	check(t, writeDurably(dir+"/file", "kept"))
+	shared := w.create("shared", 64*mib, capability("ext4", readMany), w.snapshot(v, "monday"))
+	w.expect(n.startPod(shared)+"/file", "kept")
+	check(t, n.revoke(v))
+	if err := writeDurably(dir+"/file", "too late"); err == nil {
+		t.Error("the node is not fenced")
+	}
+	n.startAgent()
+	dataset := inline("vision", "dataset", "images@v1")
+	check(t, n.publish(dataset, n.target(dataset), true))
+	w.expect(n.path(n.target(dataset), "sample"), "vision/images@v1")
+	if r, err := n.NodeGetStorageHealth(t.Context(), &spec.NodeGetStorageHealthRequest{}); err != nil || len(r.BackendHealth) > 0 {
+		t.Errorf("the cell's health: %v, %v", r, err)
+	}
+}
+
+// startAgent returns a function that reports the bytes in the agent's cache.
+func (n *node) startAgent() (cached func() int64) {
+	n.container("agent", "agent", "serve", "--cache-dir", n.t.TempDir(), "--cache-size", "16MiB")
+	cached = func() int64 {
 		var cache struct {
 			Used int64 `json:"used_bytes"`
 		}
-		out, err := n.run(n.strake, "cache", "show", "-o", "json")
-		return cache.Used, errors.Join(err, json.Unmarshal([]byte(out), &cache))
+		if out, err := n.run(n.strake, "cache", "show", "-o", "json"); err != nil || json.Unmarshal([]byte(out), &cache) != nil {
+			return -1
+		}
+		return cache.Used
 	}
-	w.await("the agent answers", func() bool { _, err := cached(); return err == nil })
+	n.await("the agent answers", func() bool { return cached() >= 0 })
+	return cached
+}
+
+func TestStartingAPodWarmsTheNodeCache(t *testing.T) {
+	w, n := newWorldWithNode(t)
+	w.importDataset("vision/images@v1")
+	cached := n.startAgent()
 	v := inline("vision", "dataset", "images@v1", "prefetch", "True")
 	check(t, n.publish(v, n.target(v), true))
-	w.await("the sample is cached without being read", func() bool { used, _ := cached(); return used >= sampleBytes })
+	w.await("the sample is cached without being read", func() bool { return cached() >= sampleBytes })
 }
 
 func TestADatasetIsMountedAgainAfterItsDaemonDied(t *testing.T) {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"strake/client"
+	"strake/client/admin"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
 	"strake/internal/network/memnet"
@@ -258,6 +259,19 @@ func TestRefusedRequestsChangeNothing(t *testing.T) {
 		f.refused(f.publish("theirs@s", "a", writeOnce), codes.InvalidArgument, "read-only")
 		f.refused(f.delete("theirs"), codes.FailedPrecondition, "published")
 		f.holds("theirs:1 theirs@s")
+	})
+}
+
+func TestAnEvictedTagIsNotPublishedOrCloned(t *testing.T) {
+	run(t, func(f fixture) {
+		f.ok(errors.Join(f.create("v", mib, "", nil), second(f.cell.CreateTags(f.ctx, "v@old"))))
+		f.cluster.Eventually("the tag is evicted", func() error {
+			tag, err := f.cell.Snapshot(f.ctx, "v@old")
+			return errors.Join(err, f.cell.EvictTag(f.ctx, tag, admin.Eviction{URL: "s3://bucket/prefix/", Digest: tag.Digest}))
+		})
+		f.refused(f.publish("v@old", "a", readMany), codes.Unavailable, "no policy")
+		f.refused(f.create("restored", mib, "v@old", nil), codes.Unavailable, "no policy")
+		f.holds("v:1 v@old")
 	})
 }
 
