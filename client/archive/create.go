@@ -91,7 +91,10 @@ func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.
 	}
 	m := src.manifest
 	if m.Images, err = src.images(ctx, r, draft, draft.Base, o); err != nil {
-		return repo.Record{}, Result{}, err // the draft stays, for the next attempt to resume
+		if draft.Uploaded.Load() == 0 { // otherwise the next attempt resumes it
+			_ = draft.Discard(ctx)
+		}
+		return repo.Record{}, Result{}, err
 	}
 	m.Name, m.CreatedAt = src.name.String(), time.Now().UTC().Truncate(time.Second)
 	record, err := draft.Commit(ctx, &m)

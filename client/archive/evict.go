@@ -142,7 +142,11 @@ func emptyDatasetHead(ctx context.Context, cell *client.Cell, tag layout.VolumeN
 	} else if err != nil {
 		return false, err
 	}
-	return true, head.Discard(ctx, 0, head.Size())
+	if err := head.Discard(ctx, 0, head.Size()); err != nil {
+		return false, err
+	}
+	_, err = head.Clean(ctx) // the segments then go with the last snapshot that needs them
+	return true, err
 }
 
 func isDataset(ctx context.Context, cell *client.Cell, name string) (bool, error) {

@@ -51,6 +51,9 @@ func (s *Store) restore(ctx context.Context, cell *client.Cell, name string, o R
 	if err != nil {
 		return Result{}, errs.As(err, errs.InvalidArgument, "")
 	}
+	if n, err := layout.ParseVolumeNameIn(cell.Tenant(), name); err == nil {
+		name = n.String() // as Create has named it
+	}
 	n, record, err := s.lookUp(ctx, name)
 	if err != nil {
 		return Result{}, err

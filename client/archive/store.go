@@ -121,7 +121,7 @@ func (m *meter) add(n int64) {
 func isComplete(r repo.Record) bool { return !r.Draft && r.Err == nil }
 
 // List returns the archives of a volume, or of a tenant if name is "TENANT/", or all of them if
-// it is empty. The archives of each volume are oldest first.
+// it is empty. The archives of each volume are in the order in which their snapshots were taken.
 func (s *Store) List(ctx context.Context, name string) (list []Info, _ error) {
 	volumes, err := s.volumes(ctx, name)
 	for i := 0; err == nil && i < len(volumes); i++ {
@@ -149,6 +149,7 @@ func (s *Store) listVolume(ctx context.Context, n layout.VolumeName) (list []Inf
 			list[i] = infoOf(n, r)
 		}
 	}
+	slices.SortStableFunc(list, func(a, b Info) int { return a.TakenAt.Compare(b.TakenAt) })
 	return list, err
 }
 

@@ -3,6 +3,8 @@ package dataset
 import (
 	"context"
 	"io"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // batchSize is the most bytes in a batch. Batches end at multiples of it, so that
@@ -36,6 +38,7 @@ type batch struct {
 	offset       int64
 	buf, scratch []byte
 	reads        []func(context.Context) error // fill parts of buf
+	remote       bool                          // some of them wait for a network
 	// filesEnd, if not 0, is the end of the last appended member whose header ends in this batch.
 	filesEnd int64
 	done     chan error
@@ -81,6 +84,7 @@ func (c *copier) putData(ctx context.Context, l lane, offset int64, it item) err
 			_, err = io.ReadFull(it.stream, part)
 		} else {
 			b.reads = append(b.reads, func(ctx context.Context) error { return read(ctx, part, at) })
+			b.remote = b.remote || it.remote
 		}
 		return err
 	})
@@ -101,7 +105,7 @@ func (c *copier) batchAt(ctx context.Context, l lane, offset int64) (*batch, err
 		b = &batch{buf: make([]byte, batchSize), done: make(chan error, 1)}
 	}
 	clear(b.reads)
-	b.offset, b.buf, b.reads, b.filesEnd = offset, b.buf[:0], b.reads[:0], 0
+	b.offset, b.buf, b.reads, b.remote, b.filesEnd = offset, b.buf[:0], b.reads[:0], false, 0
 	c.open[l] = b
 	return b, nil
 }
@@ -124,18 +128,33 @@ func (c *copier) start(ctx context.Context, l lane) error {
 }
 
 func (c *copier) run(ctx context.Context, b *batch) error {
-	for _, read := range b.reads {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if err := read(ctx); err != nil {
-			return err
-		}
+	if err := b.fill(ctx); err != nil {
+		return err
 	}
 	if b.scratch == nil && b.offset < c.target.oldEnd {
 		b.scratch = make([]byte, batchSize)
 	}
 	return c.target.update(ctx, b.offset, b.buf, b.scratch)
+}
+
+// fill runs the batch's reads.
+func (b *batch) fill(ctx context.Context) error {
+	readers := 1
+	if b.remote {
+		readers = min(remoteReads, len(b.reads))
+	}
+	group, ctx := errgroup.WithContext(ctx)
+	for first := range readers {
+		group.Go(func() (err error) {
+			for i := first; i < len(b.reads) && err == nil; i += readers {
+				if err = ctx.Err(); err == nil {
+					err = b.reads[i](ctx)
+				}
+			}
+			return err
+		})
+	}
+	return group.Wait()
 }
 
 func (c *copier) retire(ctx context.Context) error {

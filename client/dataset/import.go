@@ -235,7 +235,13 @@ func (im *importer) copyInputs(ctx context.Context, inputs []Input) error {
 		}
 		return errs.New(errs.InvalidArgument, "", "the sources contain no regular files").WithHint("%s", hint)
 	}
-	return im.copier.drain(ctx)
+	err := im.copier.drain(ctx)
+	for _, in := range inputs {
+		if err == nil && in.remote != nil {
+			err = errs.Wrap(in.remote.CheckUnchanged(ctx), "%s", in.label)
+		}
+	}
+	return err
 }
 
 // retired accounts for a completed batch, and takes a checkpoint when one is due.

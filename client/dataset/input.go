@@ -13,9 +13,13 @@ import (
 
 // Input is a source of files for Import.
 type Input struct {
-	label  string
-	stream io.Reader // nil: label is a path
-	under  string
+	label string
+	under string
+
+	// If none of these is set, label is a path.
+	stream io.Reader
+	open   func(context.Context) io.ReadCloser
+	remote Remote
 }
 
 // Path returns the input for a directory, whose contents are imported, or for a file or
@@ -43,11 +47,14 @@ type item struct {
 	// stays valid and is safe for concurrent use.
 	stream io.Reader
 	readAt func(ctx context.Context, p []byte, offset int64) error
+
+	remote  bool                 // readAt has the latency of a network
+	matches func(io.Reader) bool // see RemoteFile.Matches
 }
 
 // check reports a path that does not exist.
 func (in Input) check() error {
-	if in.stream != nil {
+	if in.stream != nil || in.open != nil || in.remote != nil {
 		return nil
 	}
 	_, err := os.Stat(in.label)
@@ -56,8 +63,15 @@ func (in Input) check() error {
 
 // each calls add for every member of the input, in order.
 func (in Input) each(ctx context.Context, o *ImportOptions, add func(item) error) error {
-	if in.stream != nil {
+	switch {
+	case in.stream != nil:
 		return readArchive(in.stream, add)
+	case in.open != nil:
+		stream := in.open(ctx)
+		defer stream.Close()
+		return readArchive(stream, add)
+	case in.remote != nil:
+		return eachRemote(ctx, in.remote, add)
 	}
 	f, err := os.Open(in.label)
 	if err != nil {

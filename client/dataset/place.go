@@ -91,6 +91,9 @@ func (im *importer) copyFile(ctx context.Context, it item) (offset int64, _ erro
 	l, offset := inPlace, old.Offset
 	if found && old.Size == it.Size {
 		im.result.KeptFiles++
+		if im.result.Resumed && it.matches != nil {
+			it = im.preferStored(it, offset)
+		}
 	} else {
 		l, offset = appending, im.end+int64(len(im.header))
 		im.end = offset + tarfmt.Round(it.Size)

@@ -33,14 +33,6 @@ type Bucket struct {
 	reached        atomic.Bool // a request has succeeded
 }
 
-// Object describes one version of an object.
-type Object struct {
-	Key     string
-	Size    int64
-	ETag    string
-	ModTime time.Time
-}
-
 // Open returns a bucket. It reads the credentials, and sends no request. Errors:
 // ErrUnauthenticated, ErrInvalidArgument.
 func Open(bucket string, cfg Config) (*Bucket, error) {
@@ -95,7 +87,7 @@ func (b *Bucket) Get(ctx context.Context, key string, off, n int64, read func(io
 	return b.get(ctx, Object{Key: key}, off, n, read)
 }
 
-// get is Get for the version that has o.ETag, unless that is empty.
+// get is Get for the version that o describes, if it has more than a key.
 func (b *Bucket) get(ctx context.Context, o Object, off, n int64, read func(io.Reader) error) error {
 	var result error
 	err := b.retry(ctx, "read", o.Key, func(ctx context.Context) error {
@@ -111,7 +103,8 @@ func (b *Bucket) get(ctx context.Context, o Object, off, n int64, read func(io.R
 			return err
 		}
 		defer stream.Close()
-		if o.ETag != "" && info.ETag != o.ETag { // the store ignored the condition
+		// The store may ignore the condition, or have no ETag.
+		if o.ETag != "" && info.ETag != o.ETag || o.ETag == "" && !o.ModTime.IsZero() && info.LastModified.Unix() != o.ModTime.Unix() {
 			return minio.ErrorResponse{Code: codeChanged}
 		}
 		if off > 0 && header.Get("Content-Range") == "" {

@@ -28,10 +28,11 @@ const (
 	codeChanged = "PreconditionFailed"
 )
 
-var errMissing = errors.New("there is no such object")
+// ErrMissing is the cause of the ErrNotFound for an object, as opposed to that for a bucket.
+var ErrMissing = errors.New("there is no such object")
 
 // IsMissing reports whether an error says that an object does not exist.
-func IsMissing(err error) bool { return errors.Is(err, errMissing) }
+func IsMissing(err error) bool { return errors.Is(err, ErrMissing) }
 
 // retry repeats a request with randomized exponential delays while its failure may pass.
 func (b *Bucket) retry(ctx context.Context, verb, key string, request func(context.Context) error) error {
@@ -75,7 +76,7 @@ func (b *Bucket) explain(err error) *errs.Error {
 	}
 	switch r.Code {
 	case "NoSuchKey":
-		return &errs.Error{Kind: errs.NotFound, Cause: errMissing}
+		return &errs.Error{Kind: errs.NotFound, Cause: ErrMissing}
 	case "NoSuchBucket":
 		return errs.New(errs.NotFound, "", "%s has no bucket %s", b.endpoint, b.name).WithHint("create the bucket, or check its name and the endpoint")
 	case codeChanged:

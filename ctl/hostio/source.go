@@ -27,6 +27,8 @@ type Source struct {
 	reader io.Reader
 	sized  *sizedFile // the reader, if it is a regular file or a block device
 	closer io.Closer  // nil for standard input
+
+	omitted int64 // bytes at the current position that the reader does not have
 }
 
 // SourceOptions configure OpenSource.
@@ -132,7 +134,9 @@ func claimed(f *os.File) bool {
 // returns how many. It returns 0 if data or the end comes next.
 func (s *Source) SkipHole(limit int64) int64 {
 	if s.sized == nil {
-		return 0
+		n := min(s.omitted, limit)
+		s.omitted -= n
+		return n
 	}
 	return s.sized.skipHole(limit)
 }

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"strake/chunkd"
 	"strake/client"
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
@@ -64,6 +65,8 @@ type Options struct {
 	Disk func(server int) (vfs.FS, error)
 	// MetaDisk gives a metadata server's disk, likewise.
 	MetaDisk func(server int) (vfs.FS, error)
+	// Recoverer extends what chunk servers do for the leader, as package client/archive/jobs does.
+	Recoverer func(*client.Janitor) chunkd.Recoverer
 	// Timing replaces the quick times of the metadata service.
 	Timing server.Timing
 	// SweepEvery is how often chunk servers look for leftovers and for what they miss;
@@ -72,6 +75,9 @@ type Options struct {
 }
 
 func (o Options) withDefaults() Options {
+	if o.Recoverer == nil {
+		o.Recoverer = func(j *client.Janitor) chunkd.Recoverer { return j }
+	}
 	if o.Chunkds == 0 {
 		o.Chunkds = 6
 	}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"strake/chunkd"
-	"strake/client/archive/jobs"
 	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -76,7 +75,7 @@ func (s *Chunkd) ID() layout.ServerID { return s.server.ID() }
 
 func (s *Chunkd) start() (err error) {
 	cfg := chunkd.Config{Cell: s.cell.Address, Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
-		Recoverer: jobs.Server{Janitor: s.cell.janitor}, Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
+		Recoverer: s.cell.o.Recoverer(s.cell.janitor), Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Tier: s.Tier, Policy: s.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
 	if s.cell.o.DiskBytes == 0 {
 		cfg.ReserveBytes = smallReserve

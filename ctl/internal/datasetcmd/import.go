@@ -16,6 +16,8 @@ import (
 
 	"strake/client"
 	"strake/client/dataset"
+	"strake/client/dataset/s3input"
+	"strake/client/s3"
 	"strake/ctl/hostio"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
@@ -26,7 +28,8 @@ const maxShards = 1 << 20
 
 const importHelp = `Store the union of the sources as one version of a dataset. A source is a directory, whose
 contents are imported; a tar file, plain or compressed with gzip, zstd or bzip2; or - for a tar on
-standard input. A range in braces, such as train-{000..127}.tar, names several files.
+standard input. s3://BUCKET/KEY is a tar if an object has that key, and otherwise the objects below
+it. A range in braces, such as train-{000..127}.tar, names several files.
 
 The volume is created and grown as needed; one that holds other data is refused. If it holds an
 earlier version, only the differences are written, and files that the sources lack are removed from
@@ -34,10 +37,11 @@ the new version. To resume an import that was interrupted, run the same command 
 
 func (a *app) importCommand() *cobra.Command {
 	var o dataset.ImportOptions
-	var subdirs bool
+	var from sources
 	c := &cobra.Command{
-		Use: "import NAME@TAG SOURCE...", Short: "create a version of a dataset from directories, tar files or standard input", Long: importHelp,
+		Use: "import NAME@TAG SOURCE...", Short: "create a version of a dataset from directories, tar files, S3 or standard input", Long: importHelp,
 		Example: "  strake dataset import imagenet@v1 /data/imagenet\n  strake dataset import laion@v1 shards/*.tar\n" +
+			"  strake dataset import coco@v1 s3://datasets/coco\n" +
 			"  xz -dc corpus.tar.xz | strake dataset import corpus@v1 -",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) < 2 {
@@ -62,7 +66,7 @@ func (a *app) importCommand() *cobra.Command {
 				defer source.Close()
 				stdin = source.Reader(cmd.Context())
 			}
-			inputs, err := parseSources(args[1:], stdin, subdirs)
+			inputs, err := from.parse(cmd.Context(), args[1:], stdin)
 			if err != nil {
 				return err
 			}
@@ -73,13 +77,14 @@ func (a *app) importCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.BoolVarP(&o.Dereference, "dereference", "L", false, "import what the symbolic links in a directory point to, instead of the links")
-	f.BoolVar(&subdirs, "subdirs", false, "put each source in a directory named after it, without a tar suffix")
+	f.BoolVar(&from.subdirs, "subdirs", false, "put each source in a directory named after it, without a tar suffix")
 	f.IntVar(&o.Workers, "workers", 16, "number of parallel file reads and volume writes")
 	f.IntVar(&o.K, "k", 0, "data shards of a new volume (default: as for volume create)")
 	f.IntVar(&o.M, "m", 0, "parity shards of a new volume")
 	f.StringVar(&o.Class, "class", "", "class of its reads and writes (default: the volume's)")
 	f.BoolVar(&o.Overcommit, "overcommit", false, "let the volume's size exceed the capacity of the cell")
 	f.BoolVar(&o.Force, "force", false, "take the volume over from a live writer, which is fenced")
+	cli.S3Flags(c, &from.store)
 	return a.WithMetrics(c)
 }
 
@@ -88,10 +93,17 @@ var (
 	tarSuffix  = regexp.MustCompile(`(?i)\.(tar(\.(gz|zst|zstd|bz2))?|tgz|tzst|tbz2)$`)
 )
 
-func parseSources(args []string, stdin io.Reader, subdirs bool) (inputs []dataset.Input, _ error) {
+// sources turns arguments into inputs.
+type sources struct {
+	subdirs bool
+	store   s3.Config
+	buckets map[string]*s3.Bucket // by name, so that shards share connections
+}
+
+func (s *sources) parse(ctx context.Context, args []string, stdin io.Reader) (inputs []dataset.Input, _ error) {
 	for i, arg := range args {
 		if arg == "-" {
-			if subdirs || slices.Index(args, "-") != i {
+			if s.subdirs || slices.Index(args, "-") != i {
 				return nil, cli.Usagef("standard input can be a source only once, and not with --subdirs")
 			}
 			inputs = append(inputs, dataset.Tar("standard input", stdin))
@@ -102,14 +114,34 @@ func parseSources(args []string, stdin io.Reader, subdirs bool) (inputs []datase
 			return nil, err
 		}
 		for _, path := range paths {
-			in := dataset.Path(path)
-			if abs, err := filepath.Abs(path); subdirs && err == nil {
+			in, err := s.input(ctx, path)
+			if err != nil {
+				return nil, err
+			}
+			if abs, err := filepath.Abs(path); s.subdirs && err == nil {
 				in = in.Under(tarSuffix.ReplaceAllString(filepath.Base(abs), ""))
 			}
 			inputs = append(inputs, in)
 		}
 	}
 	return inputs, nil
+}
+
+func (s *sources) input(ctx context.Context, path string) (dataset.Input, error) {
+	if !s3.IsURL(path) {
+		return dataset.Path(path), nil
+	}
+	u, err := s3.ParseURL(path)
+	if s.buckets == nil {
+		s.buckets = map[string]*s3.Bucket{}
+	}
+	if err == nil && s.buckets[u.Bucket] == nil {
+		s.buckets[u.Bucket], err = s3.Open(u.Bucket, s.store)
+	}
+	if err != nil {
+		return dataset.Input{}, cli.InvalidAsUsage(err)
+	}
+	return s3input.New(ctx, s.buckets[u.Bucket], u.Key)
 }
 
 // expandRange expands WebDataset's notation for shards, unless a file has that very name.

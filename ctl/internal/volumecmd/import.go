@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/client/s3"
 	"strake/ctl/hostio"
 	"strake/ctl/internal/cli"
 	"strake/ctl/transfer"
@@ -24,12 +25,13 @@ type importOptions struct {
 	force, noSHA256          bool
 	class                    string
 	stopTimeout              time.Duration
+	object                   objectOptions
 	creation
 }
 
-const importHelp = `Copy a file, a block device, a pipe, standard input (-) or a directory into a volume. A
-directory is stored as the stream that "tar c" would write. A qcow2, VMDK or compressed file is
-copied as it is, not converted.
+const importHelp = `Copy a file, a block device, a pipe, standard input (-), an object (s3://BUCKET/KEY) or a directory
+into a volume. A directory is stored as the stream that "tar c" would write. A qcow2, VMDK or
+compressed file is copied as it is, not converted.
 
 Holes and zero blocks take no space, and still replace the volume's old content. --create creates
 the volume at the size needed. Text output omits the SHA-256 when holes exceed 16 GiB; -o json
@@ -67,6 +69,7 @@ func (a *app) volumeImport() *cobra.Command {
 	c.Flags().StringVar(&o.class, "class", "", "class of its writes (default: the volume's)")
 	c.Flags().DurationVar(&o.stopTimeout, "stop-timeout", cli.DefaultStopTimeout, "how long to wait for the last flush after a signal")
 	o.creation.addFlags(c)
+	o.object.addFlags(c)
 	return a.WithMetrics(c)
 }
 
@@ -84,7 +87,11 @@ type importJob struct {
 }
 
 func (j *importJob) run(ctx context.Context, stdin io.Reader) (err error) {
-	j.source, err = hostio.OpenSource(ctx, j.path, hostio.SourceOptions{Stdin: stdin, Note: j.notes.Add, Archive: true})
+	if s3.IsURL(j.path) {
+		j.source, err = j.openObject(ctx)
+	} else {
+		j.source, err = hostio.OpenSource(ctx, j.path, hostio.SourceOptions{Stdin: stdin, Note: j.notes.Add, Archive: true})
+	}
 	if err != nil {
 		return errs.Wrap(err, "import into %s", j.name)
 	}
@@ -223,7 +230,7 @@ func (j *importJob) resumeCommand(r CopyResult) string {
 	if skip > 0 && !j.source.Archive {
 		command += fmt.Sprintf(" --skip %d", skip)
 	}
-	return command
+	return command + j.object.resumeFlags(skip > 0)
 }
 
 // flushed reports to a program how many bytes are durable.

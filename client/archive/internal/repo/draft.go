@@ -15,8 +15,8 @@ import (
 	"strake/internal/errs"
 )
 
-// maxResumed limits the earlier attempts in which a draft looks for each object.
-const maxResumed = 4
+// maxResumed limits the objects of earlier attempts that a draft remembers, to 8 TiB of full chunks.
+const maxResumed = 1 << 20
 
 // ErrAborted is the cause of a failed Commit if another process has aborted the draft.
 var ErrAborted = errors.New("another process has completed or removed this archive")
@@ -25,13 +25,17 @@ var ErrAborted = errors.New("another process has completed or removed this archi
 type Draft struct {
 	// Base holds the images whose objects the draft may refer to. It may be empty.
 	Base []format.Image
-	// Uploaded counts the bytes of the pages and layers that were sent.
+	// Uploaded counts the bytes of the pages and layers that were stored.
 	Uploaded atomic.Int64
 
 	repo    Repo
 	root    Root
-	resumes []string
+	resumes []string                 // the IDs of earlier attempts
+	resumed map[format.Hash]leftover // their objects
 }
+
+// leftover is an object of an earlier attempt.
+type leftover struct{ attempt, size int32 }
 
 // Plan says what a draft may reuse.
 type Plan struct {
@@ -51,7 +55,7 @@ func (r Repo) Begin(ctx context.Context, snapshot string, plan Plan) (*Draft, er
 	}
 	d := &Draft{repo: r, root: Root{newID(roots, plan.Hold), snapshot, true}}
 	for _, root := range slices.Backward(roots) {
-		if plan.Resume && root.Draft && root.Snapshot == snapshot && len(d.resumes) < maxResumed {
+		if plan.Resume && root.Draft && root.Snapshot == snapshot {
 			d.resumes = append(d.resumes, root.ID)
 		}
 	}
@@ -72,7 +76,22 @@ func (r Repo) Begin(ctx context.Context, snapshot string, plan Plan) (*Draft, er
 		d.Base = nil
 	}
 	d.resumes = slices.DeleteFunc(d.resumes, func(id string) bool { return !slices.Contains(roots, Root{id, snapshot, true}) })
-	return d, nil
+	return d, d.listLeftovers(ctx)
+}
+
+func (d *Draft) listLeftovers(ctx context.Context) error {
+	d.resumed = map[format.Hash]leftover{}
+	for attempt, id := range d.resumes {
+		err := d.repo.eachObject(ctx, id, func(ref format.Ref, size int64) {
+			if len(d.resumed) < maxResumed {
+				d.resumed[ref.SHA256] = leftover{int32(attempt), int32(size)}
+			}
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // newID returns an ID that sorts after those of the roots (I4).
@@ -121,15 +140,16 @@ func (d *Draft) put(ctx context.Context, parts [][]byte) (format.Ref, error) {
 	for _, p := range parts {
 		size += int64(len(p))
 	}
-	for _, ref.Upload = range d.resumes {
-		o, err := d.repo.Objects.Stat(ctx, d.repo.dataKey(ref))
-		if err == nil && o.Size == size || err != nil && !s3.IsMissing(err) {
-			return ref, err
-		}
+	if old, ok := d.resumed[ref.SHA256]; ok && int64(old.size) == size {
+		ref.Upload = d.resumes[old.attempt]
+		return ref, nil
 	}
 	ref.Upload = d.root.ID
-	d.Uploaded.Add(size)
-	return ref, d.repo.Objects.Put(ctx, d.repo.dataKey(ref), parts...)
+	err := d.repo.Objects.Put(ctx, d.repo.dataKey(ref), parts...)
+	if err == nil {
+		d.Uploaded.Add(size)
+	}
+	return ref, err
 }
 
 // Commit writes the manifest, which completes the archive, and sets its ID.

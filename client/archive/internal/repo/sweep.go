@@ -1,6 +1,7 @@
 package repo
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"hash/fnv"
@@ -43,22 +44,31 @@ func (r Repo) Sweep(ctx context.Context) (freed int64, _ error) {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(smallRequests)
 	for _, upload := range slices.DeleteFunc(uploads, func(id string) bool { return m.uploads[id] }) {
-		for o, err := range r.Objects.List(ctx, r.Dir+"data/"+upload+"/", true) {
-			if err != nil {
-				group.Go(func() error { return err })
-				return freed, group.Wait()
-			}
-			ref := format.Ref{Upload: upload}
-			if ref.SHA256.UnmarshalText([]byte(path.Base(o.Key))) != nil || r.dataKey(ref) != o.Key || !format.IsID(upload) {
-				continue // not an object of an archive
-			}
+		err := r.eachObject(ctx, upload, func(ref format.Ref, size int64) {
 			if _, needed := m.objects[fingerprint(ref)]; !needed {
-				freed += o.Size
-				group.Go(func() error { return r.Objects.Delete(ctx, o.Key) })
+				freed += size
+				group.Go(func() error { return r.Objects.Delete(ctx, r.dataKey(ref)) })
 			}
+		})
+		if err != nil {
+			return freed, cmp.Or(group.Wait(), err)
 		}
 	}
 	return freed, group.Wait()
+}
+
+// eachObject lists the pages and layers of an upload. It ignores keys of any other form.
+func (r Repo) eachObject(ctx context.Context, upload string, visit func(ref format.Ref, size int64)) error {
+	for o, err := range r.Objects.List(ctx, r.Dir+"data/"+upload+"/", true) {
+		if err != nil {
+			return err
+		}
+		ref := format.Ref{Upload: upload}
+		if ref.SHA256.UnmarshalText([]byte(path.Base(o.Key))) == nil && r.dataKey(ref) == o.Key && format.IsID(upload) {
+			visit(ref, o.Size)
+		}
+	}
+	return nil
 }
 
 // mark reads the roots until a listing has no new one. A root that is deleted before it is read

@@ -1,0 +1,104 @@
+package archive_test
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"strake/client"
+	"strake/client/archive"
+	"strake/e2e/inprocess"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+func (w *world) scheduled() (names []string) {
+	list, err := archive.ScheduledSnapshots(w.Context(), w.cell, "v")
+	w.must(err)
+	for _, s := range list {
+		names = append(names, s.Name)
+	}
+	return names
+}
+
+func TestScheduleSurvivesTheLossOfEachLeader(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.newCell(inprocess.Options{Metas: 3})
+		w.tag("v@mine", block, writes{0: random(1, block)})
+		w.must(w.cell.SetPolicy(w.Context(), client.Policy{Volume: "v", Every: 2 * time.Second, Keep: 2}))
+		for _, m := range w.servers.Metas {
+			before := w.scheduled()
+			w.must(m.Stop())
+			w.servers.Eventually("two new snapshots have replaced the old ones", func() error {
+				if now := w.scheduled(); len(now) != 2 || slices.Contains(before, now[0]) {
+					return fmt.Errorf("there are %v", now)
+				}
+				return nil
+			})
+			m.Start()
+		}
+		w.ready("v@mine")
+	})
+}
+
+func TestRetentionWaitsForArchivesAndLeavesOthers(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.tag("v@auto-20200101-000000", block, writes{0: random(1, block)}) // a tag, whatever its name
+		w.must(w.evict("v@auto-20200101-000000"))
+		var names []string
+		for day := 2; day <= 6; day++ {
+			names = append(names, fmt.Sprintf("v@auto-2020010%d-000000", day))
+			w.must(second(w.cell.CreateSnapshots(w.Context(), names[day-2])))
+		}
+		p := client.Policy{Volume: "v", Every: time.Hour, Keep: 2, KeepArchives: 3}
+		for n, err := 0, error(errKilled); err != nil; n += 1 + n/2 {
+			_, err = archive.ApplyPolicy(w.Context(), w.cell, p, w.killedAt(n))
+			if err != nil && !errors.Is(err, errKilled) {
+				w.Fatal(err)
+			}
+			for _, name := range names[2:] {
+				if !slices.Contains(w.scheduled(), name) && !slices.Contains(w.intact(), name) {
+					w.Fatalf("%s is neither on flash nor archived after a kill at request %d", name, n)
+				}
+			}
+		}
+		if got := w.intact(); !slices.Equal(w.scheduled(), names[3:]) || !slices.Equal(got[1:], names[2:]) || got[0] != "v@auto-20200101-000000" {
+			w.Errorf("got the snapshots %v and the archives %v", w.scheduled(), got)
+		}
+	})
+}
+
+func TestOnlyUnreadTagsBecomeIdle(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for _, name := range []string{"v@idle", "v@read", "v@open", "v@held"} {
+			w.tag(name, block, writes{0: random(1, block)})
+		}
+		w.must(second(w.cell.HoldTag(w.Context(), "v@held", "job")))
+		w.must(second(w.cell.OpenSnapshot(w.Context(), "v@open")))
+		// The chunk servers' own jobs fail on the missing file, before they send anything.
+		p := client.Policy{Volume: "v", URL: w.store.URL(), Endpoint: "http://127.0.0.1:1", CredentialsFile: w.TempDir() + "/missing", EvictAfter: 4 * time.Second}
+		w.must(w.cell.SetPolicy(w.Context(), p))
+		time.Sleep(3 * time.Second) // fake time
+		vol, err := w.cell.OpenSnapshot(w.Context(), "v@read")
+		w.must(err)
+		w.must(vol.Close())
+		time.Sleep(2500 * time.Millisecond)
+		if p, err = w.cell.Policy(w.Context(), "v"); err != nil || !slices.Equal(p.IdleTags, []string{"v@idle"}) || p.Problem == "" {
+			w.Fatalf("got %+v, %v; want one idle tag, and a problem", p, err)
+		}
+		job, err := client.Dial(w.Context(), w.servers.Config(client.Config{Owner: layout.JobOwner("archiving", "test")}))
+		w.must(err)
+		defer job.Close()
+		w.must(second(archive.ApplyPolicy(w.Context(), job, p, w.store)))
+		if !w.isEvicted("v@idle") || w.isEvicted("v@read") {
+			w.Error("the wrong tags are evicted")
+		}
+		w.wantError(second(archive.Stage(w.Context(), w.cell, "v@idle", archive.StageOptions{Wait: true})), errs.Unauthenticated, "/missing")
+
+		w.tag("other/v@1", block, writes{0: random(2, block)})
+		w.must(w.evict("other/v@1"))
+		w.wantError(second(archive.Stage(w.Context(), w.cell, "other/v@1", archive.StageOptions{})), errs.Unavailable, "no policy")
+	})
+}

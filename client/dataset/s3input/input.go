@@ -1,0 +1,67 @@
+package s3input
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"strings"
+
+	"strake/client/dataset"
+	"strake/client/s3"
+	"strake/internal/errs"
+)
+
+// New returns the input for a key. If an object has that key, it is read as a tar archive.
+// Otherwise the objects below KEY/ are the files. The import fails with ErrConflict if they change
+// while it runs. Errors: ErrNotFound, and those of package s3.
+func New(ctx context.Context, bucket *s3.Bucket, key string) (dataset.Input, error) {
+	object, err := bucket.Find(ctx, key)
+	if errors.Is(err, s3.ErrDirectory) {
+		return dataset.Tree(bucket.URL(key), &tree{bucket: bucket, prefix: s3.URL{Key: key}.Dir().Key}), nil
+	}
+	return dataset.OpenTar(bucket.URL(key), func(ctx context.Context) io.ReadCloser { return bucket.Stream(ctx, object, 0) }), err
+}
+
+// tree implements dataset.Remote.
+type tree struct {
+	bucket *s3.Bucket
+	prefix string
+	listed [sha256.Size]byte // a hash of the last complete listing
+}
+
+// Files implements dataset.Remote.
+func (t *tree) Files(ctx context.Context) iter.Seq2[dataset.RemoteFile, error] {
+	return func(yield func(dataset.RemoteFile, error) bool) {
+		listing := sha256.New()
+		for o, err := range t.bucket.List(ctx, t.prefix, true) {
+			fmt.Fprintf(listing, "%q %d %q %d\n", o.Key, o.Size, o.ETag, o.ModTime.Unix())
+			if err == nil && o.Size > 0 && strings.HasSuffix(o.Key, "/") {
+				err = errs.New(errs.InvalidArgument, "", "the object %q has data, and the name of a directory", o.Key).WithHint("rename it")
+			}
+			f := dataset.RemoteFile{Name: "/" + strings.TrimPrefix(o.Key, t.prefix), Size: o.Size, ModTime: o.ModTime, Matches: o.Matches,
+				ReadAt: func(ctx context.Context, p []byte, offset int64) error { return t.bucket.ReadAt(ctx, o, p, offset) }}
+			if !yield(f, err) {
+				return
+			}
+		}
+		listing.Sum(t.listed[:0])
+	}
+}
+
+// CheckUnchanged implements dataset.Remote.
+func (t *tree) CheckUnchanged(ctx context.Context) error {
+	before := t.listed
+	for _, err := range t.Files(ctx) {
+		if err != nil {
+			return err
+		}
+	}
+	if t.listed != before {
+		return errs.New(errs.Conflict, "", "objects were added, removed or replaced during the import").
+			WithHint("stop the program that writes them, then run the same import again")
+	}
+	return nil
+}

@@ -1,0 +1,79 @@
+package s3
+
+import (
+	"context"
+	"crypto/md5"
+	"encoding/hex"
+	"errors"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"strake/internal/errs"
+)
+
+// Object describes one version of an object.
+type Object struct {
+	Key     string
+	Size    int64
+	ETag    string // some stores have none for files that were put there directly
+	ModTime time.Time
+}
+
+// ErrDirectory is the cause of an error of Find for a key that only has objects below it.
+var ErrDirectory = errors.New("it is a directory of objects")
+
+// Find is Stat for a key that a user has typed. Its error tells a missing object from a directory,
+// a missing bucket and wrong credentials, which takes another request.
+func (b *Bucket) Find(ctx context.Context, key string) (Object, error) {
+	dir := URL{Key: key}.Dir().Key
+	var failure error
+	if key != dir {
+		o, err := b.Stat(ctx, key)
+		if failure = err; !errors.Is(err, errs.NotFound) && !errors.Is(err, errs.PermissionDenied) {
+			return o, err
+		}
+	}
+	for _, err := range b.List(ctx, dir, true) {
+		if err != nil {
+			return Object{}, err
+		}
+		return Object{}, errs.As(ErrDirectory, errs.InvalidArgument, "read %s", b.URL(key))
+	}
+	if errors.Is(failure, errs.PermissionDenied) {
+		return Object{}, failure
+	}
+	return Object{}, errs.New(errs.NotFound, "read "+b.URL(key), "there is no object with this key, and none below it").WithHint("check the key; letter case matters")
+}
+
+// Matches reports whether the object's ETag proves that it holds the given data. It is false for
+// ETags that are no MD5, as of encrypted objects, and if the part size of an upload is unusual.
+func (o Object) Matches(data io.Reader) bool {
+	want, count, inParts := strings.Cut(o.ETag, "-")
+	parts, err := strconv.ParseInt(count, 10, 32)
+	if len(want) != 2*md5.Size || inParts && (err != nil || parts < 1) {
+		return false
+	}
+	sum := md5.New()
+	if !inParts {
+		_, err = io.Copy(sum, data)
+	}
+	for i := int64(0); i < parts && err == nil; i++ {
+		part := md5.New()
+		_, err = io.Copy(part, io.LimitReader(data, guessPartSize(o.Size, parts)))
+		sum.Write(part.Sum(nil))
+	}
+	return err == nil && hex.EncodeToString(sum.Sum(nil)) == want
+}
+
+// guessPartSize returns a part size that common tools use and that yields the number of parts.
+func guessPartSize(size, parts int64) int64 {
+	const mib = 1 << 20
+	for _, part := range []int64{8 * mib, 16 * mib, 5 * mib, 64 * mib} {
+		if (size+part-1)/part == parts {
+			return part
+		}
+	}
+	return (size + parts*mib - 1) / (parts * mib) * mib
+}
