@@ -79,6 +79,14 @@ test: build ## vet, the tests of each package, whole cells on fake time, and sim
 test-processes: ## cells of real processes on loopback, the quick start and `strake bench`: [RACE=1]
 	@$(if $(RACE),CGO_ENABLED=1) $(GO) test -vet=off -timeout 30m $(if $(RACE),-race -short) $(filter $(PROCESS_TESTS),$(ALL_PACKAGES))
 
+.PHONY: test-archive bench-archive
+test-archive: build ## imports, archives, staging and policies against a real S3 server on loopback
+	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
+	$(GO) test ./e2e/archive -count=1 -timeout 10m -args -archive -strake=$(abspath bin/strake)
+
+bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
+	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 30m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
+
 .PHONY: test-crash
 test-crash: ## the store under every kind of power cut and disk error at every disk operation
 	$(GO) test ./chunkd/store -run 'EveryOperation' -timeout 20m -args -exhaustive

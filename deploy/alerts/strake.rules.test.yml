@@ -3,6 +3,18 @@ rule_files: [strake.rules.yml]
 tests:
   - interval: 1m
     input_series:
+      - {series: 'strake_archive_age_seconds{volume="late"}', values: '7200x10'}
+      - {series: 'strake_archive_interval_seconds{volume="late"}', values: '1800x10'}
+      - {series: 'strake_archive_age_seconds{volume="daily"}', values: '7200x10'}
+      - {series: 'strake_archive_interval_seconds{volume="daily"}', values: '86400x10'}
+    alert_rule_test:
+      - alertname: StrakeArchiveOld
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {severity: page, volume: late}
+            exp_annotations: {summary: "the newest archive of late is 2h 0m 0s old", action: "strake policy ls"}
+  - interval: 1m
+    input_series:
       - {series: 'strake_cell_segments{cell="a",state="lost"}', values: '0 0 2x70'}
       - {series: 'strake_cell_segments{cell="b",state="lost"}', values: '0x72'}
     alert_rule_test:

@@ -119,6 +119,22 @@ groups:
         annotations:
           summary: '{{ $labels.instance }}: its {{ $labels.certificate }} certificate expires in {{ printf "%.0f" $value }} days'
           action: "strake ca renew, and see its log for why renewal fails; for the CA: strake ca rotate"
+  - name: strake-archives
+    rules:
+      - alert: StrakeArchiveOld
+        expr: strake_archive_age_seconds > 3 * strake_archive_interval_seconds + 900
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "the newest archive of {{ $labels.volume }} is {{ $value | humanizeDuration }} old"
+          action: "strake policy ls"
+      - alert: StrakePolicyFailing
+        expr: strake_policy_failing == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "the policy of {{ $labels.volume }} keeps failing"
+          action: "strake policy ls"
   - name: strake-devices
     rules:
       - alert: StrakeRefuses
