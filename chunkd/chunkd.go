@@ -13,6 +13,7 @@ import (
 
 	"strake/chunkd/calibrate"
 	"strake/chunkd/internal/bounded"
+	"strake/chunkd/internal/steady"
 	"strake/chunkd/janitor"
 	"strake/chunkd/server"
 	"strake/chunkd/store"
@@ -172,7 +173,7 @@ func (s *Server) serve() {
 	keep := janitor.Config{Cell: s.identity.cell, Server: s.id, Meta: s.meta, Dial: transport.Dialer(s.cfg.Policy), Logger: s.log, Yield: s.cfg.yield,
 		RebuildRate: s.cfg.Upkeep.RebuildRate, ScrubRate: s.cfg.Upkeep.ScrubRate, ScrubCycle: s.cfg.Upkeep.ScrubCycle, SweepEvery: s.cfg.Upkeep.SweepEvery}
 	for _, d := range s.devices {
-		cfg.Devices = append(cfg.Devices, server.Device{ID: d.store.Superblock().Device, Path: d.dir, Store: d.store, Sched: d.sched})
+		cfg.Devices = append(cfg.Devices, server.Device{ID: d.store.Superblock().Device, Path: d.dir, Store: d.store, Sched: d.sched, Engine: d.engine})
 	}
 	s.plane = server.New(cfg)
 	s.calibrations = newCalibrations(s.measurables)
@@ -201,6 +202,9 @@ func (s *Server) serve() {
 	}
 	s.done.Go(func() { s.heartbeats(ctx) })
 	s.done.Go(func() { s.keepCredentials(ctx) })
+	if s.cfg.Tuning.OwnProcess {
+		s.done.Go(func() { steady.Run(ctx, len(s.devices), s.blocksMoved) })
+	}
 	if s.cfg.Calibrate {
 		s.done.Go(func() { s.join(ctx) })
 	}

@@ -12,6 +12,7 @@ import (
 	"strake/chunkd/sched"
 	"strake/chunkd/store"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/vfs"
 )
 
@@ -32,6 +33,9 @@ type Tuning struct {
 	QueueDepth int
 	// Engine is the kernel interface for reads: auto (the default), io_uring, aio or threads.
 	Engine string
+	// OwnProcess says that the process runs nothing but this server, which may then raise
+	// GOMAXPROCS for the threads that wait for its drives.
+	OwnProcess bool
 }
 
 // checkTuning refuses what cannot work on any drive, before one is touched.
@@ -108,4 +112,13 @@ func (d *device) readsDirectly() bool {
 	defer f.Close()
 	_, ok := vfs.DirectFd(f)
 	return ok
+}
+
+// blocksMoved counts the blocks that the devices have read and written.
+func (s *Server) blocksMoved() (n uint64) {
+	for _, d := range s.devices {
+		c := d.store.Counters()
+		n += (c.ReadBytes + c.DataBytes + c.LogBytes) / layout.BlockSize
+	}
+	return n
 }

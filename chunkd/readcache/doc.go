@@ -13,7 +13,8 @@
 //
 // A block is admitted on its second miss. Once the cache is full, the second miss counts only if
 // it comes before a cache's worth of other misses. A scan, or an epoch over a data set larger than
-// the cache, therefore costs no copy and evicts nothing. Eviction is CLOCK.
+// the cache, therefore costs no copy and evicts nothing. Eviction is CLOCK, with a small count of
+// hits for each block.
 //
 // # Concurrency
 //

@@ -9,6 +9,9 @@ import (
 
 type block [layout.BlockSize]byte
 
+// maxHits is how many rounds of the hand a block can survive without a hit.
+const maxHits = 3
+
 // link is a slot's index plus one; 0 ends a chain.
 type link uint32
 
@@ -17,7 +20,7 @@ type entry struct {
 	version Version
 	block   uint32
 	next    link          // in the bucket's chain
-	hit     atomic.Uint32 // 1: read since the hand last passed
+	hits    atomic.Uint32 // up to maxHits; the hand takes one away each time it passes
 }
 
 // partition is a hash table of blocks. Slots are filled in order, so blocks that were read together
@@ -59,8 +62,8 @@ func (p *partition) get(r run, dst []byte) bool {
 		if slot == 0 {
 			return false
 		}
-		if hit := &p.entries[slot-1].hit; hit.Load() == 0 {
-			hit.Store(1)
+		if hits := &p.entries[slot-1].hits; hits.Load() < maxHits {
+			hits.Add(1)
 		}
 		copy(dst[i*layout.BlockSize:], p.data[slot-1][:])
 	}
@@ -92,7 +95,7 @@ func (p *partition) put(r run, data []byte, which uint64) {
 	}
 }
 
-// freeSlot returns an unused slot, or evicts a block that had no hit since the hand last passed.
+// freeSlot returns an unused slot, or evicts the first block that has no hits left.
 func (p *partition) freeSlot() int {
 	for {
 		slot := p.hand
@@ -101,9 +104,12 @@ func (p *partition) freeSlot() int {
 			p.used.Add(1)
 			return slot
 		}
-		if e := &p.entries[slot]; e.hit.Swap(0) == 0 {
-			*p.find(e.version, regionHash(e.version, e.block), e.block) = e.next
-			return slot
+		e := &p.entries[slot]
+		if hits := e.hits.Load(); hits > 0 {
+			e.hits.Store(hits - 1)
+			continue
 		}
+		*p.find(e.version, regionHash(e.version, e.block), e.block) = e.next
+		return slot
 	}
 }

@@ -10,9 +10,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// append stores one unit. Appends of a connection are stored in the order in
-// which they came: by the connection's goroutine, or, while the device is slow, by
-// its lane. Only the wait for durability happens aside.
+// append stores one unit. The connection's goroutine does so if the unit is small and the
+// device is fast, and otherwise its lane. The wait for durability always happens aside.
 func (c *conn) append(r *request) error {
 	body, err := c.admit(r)
 	if err != nil {
@@ -21,7 +20,7 @@ func (c *conn) append(r *request) error {
 		}
 		return c.refuse(r, err)
 	}
-	slow := c.lane.active() || r.dev.writes.expects(r.Payload) > inlineWrite || !r.free(true, r.Payload)
+	slow := r.Payload > smallAppend || c.lane.active() || r.dev.writes.expects(r.Payload) > inlineWrite || !r.free(true, r.Payload)
 	r.unit.Ref, r.unit.Epoch, r.unit.Header = body.Shard, r.Epoch, body.Header
 	if slow {
 		r.header = append(r.header[:0], body.Header...)

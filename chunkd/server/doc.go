@@ -10,8 +10,8 @@
 //	I2  No length from a peer is used for memory before it was held against its
 //	    cap, which is next to nothing before the peer has said hello.
 //	I3  A malformed frame ends its own connection and nothing else.
-//	I4  Appends of one connection reach the store in the order of receipt, and
-//	    before any later Sync of that connection.
+//	I4  An append is answered or synced, and a Sync begins, only after the store has
+//	    every earlier append of that connection. Large appends may reach it in any order.
 //	I5  Large payloads in memory stay within Limits.Memory over all connections.
 //	    Whoever waits for memory keeps none from coming free: a connection writes
 //	    its replies before it waits.
@@ -29,9 +29,9 @@
 //
 // Everything else is handed over whole, at most Limits.ConnRequests for a connection, and the
 // connection goes on. A read then has no goroutine: see reading. Sync, the wait for durability of an
-// Append, and List each get one, which writes the reply. Appends to a slow (device.writes) or busy
-// device go through the connection's lane, and so do syncs behind them. Replies of one connection
-// are therefore in no order, and conn.writing keeps their bytes apart.
+// Append, and List each get one, which writes the reply. Large appends, and those to a slow
+// (device.writes) or busy device, go through the connection's lane, and so do syncs behind them.
+// Replies of one connection are therefore in no order, and conn.writing keeps their bytes apart.
 //
 // The device's turn. All device reads and appends run in a turn that the device's
 // scheduler gives by tenant and class (package sched). Whoever waits holds up nobody. A

@@ -6,15 +6,30 @@ import (
 	"strake/proto/frame"
 )
 
-// lane is where a connection's appends go while their device is slow, so that
-// they stay in order and hold up nothing else. Syncs that come after them go
-// through it too. The connection's goroutine puts requests in; one goroutine,
-// which lives while there are any, takes them out. Each holds one of the
-// connection's slots, which bounds the queue.
+const (
+	// laneWidth is how many large appends of one connection may be in flight at once.
+	laneWidth = 8
+	// smallAppend is the longest payload that the store keeps in memory rather than writing it at once.
+	smallAppend = 64 << 10
+)
+
+// lane is where a connection's appends go if they are large or their device is slow, so that they
+// hold up nothing else. Syncs that come after them go through it too. The connection's goroutine
+// puts requests in; one goroutine, which lives while there are any, takes them out. Each holds one
+// of the connection's slots, which bounds the queue.
+//
+// Large appends overlap, each on a goroutine, because a write to a sparse file may block while it
+// allocates. Everything else waits for all that came before it, and so does the reply or the sync
+// of a large append.
 type lane struct {
 	mu    sync.Mutex
 	queue []*request // guarded by mu
 	busy  bool       // guarded by mu: the goroutine lives
+	large int        // guarded by mu: large appends that have left the queue and are not yet stored
+
+	// These belong to the goroutine.
+	window [laneWidth]chan struct{} // of the last large appends; closed once it and all before it are stored
+	newest int                      // index in window
 }
 
 // active tells whether a request is in the lane. Only the connection's goroutine
@@ -22,7 +37,7 @@ type lane struct {
 func (l *lane) active() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.busy
+	return l.busy || l.large > 0
 }
 
 // push appends a request; start tells the caller to start the goroutine.
@@ -62,16 +77,56 @@ func (c *conn) enlist() error {
 
 // runLane serves the lane until it is empty.
 func (c *conn) runLane() {
-	for r := c.lane.pop(); r != nil; r = c.lane.pop() {
-		if r.Kind == frame.Sync {
-			c.aside(r, (*conn).syncAside)
+	l := &c.lane
+	for r := l.pop(); r != nil; r = l.pop() {
+		if r.Payload > smallAppend {
+			c.storeLarge(r)
 			continue
 		}
-		switch err := c.store(r); {
-		case err == nil && r.Flags&frame.Durable != 0:
+		await(l.window[l.newest])
+		if r.Kind == frame.Sync {
 			c.aside(r, (*conn).syncAside)
-		default:
-			c.complete(r, func(c *conn, r *request, out *batch) { c.finish(r, out, nil, err) })
+		} else {
+			c.stored(r, c.store(r))
 		}
 	}
+}
+
+// storeLarge starts a large append, once fewer than laneWidth are in flight.
+func (c *conn) storeLarge(r *request) {
+	l := &c.lane
+	previous, done := l.window[l.newest], make(chan struct{})
+	l.newest = (l.newest + 1) % laneWidth
+	await(l.window[l.newest])
+	l.window[l.newest] = done
+	l.countLarge(1)
+	c.jobs.Go(func() {
+		err := c.store(r)
+		await(previous)
+		close(done)
+		l.countLarge(-1)
+		c.stored(r, err)
+	})
+}
+
+func (l *lane) countLarge(delta int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.large += delta
+}
+
+// await waits for a channel of the window, if there is one.
+func await(done chan struct{}) {
+	if done != nil {
+		<-done
+	}
+}
+
+// stored answers an append of the lane, or starts its sync.
+func (c *conn) stored(r *request, err error) {
+	if err == nil && r.Flags&frame.Durable != 0 {
+		c.aside(r, (*conn).syncAside)
+		return
+	}
+	c.complete(r, func(c *conn, r *request, out *batch) { c.finish(r, out, nil, err) })
 }

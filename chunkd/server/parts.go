@@ -35,10 +35,10 @@ type reading struct {
 	source  store.Source
 	headers []byte // the reply's meta, if the request asked for stripe headers
 	pieces  []piece
-	owed    int64 // taken of the server's memory
-	limited bool  // pieces from the cache take turns too
-	parts   [maxParts]part
-	place   int // in conn.reads.active, and guarded by its lock
+	owed    int64           // taken of the server's memory
+	limited bool            // pieces from the cache take turns too
+	parts   *[maxParts]part // see makeParts
+	place   int             // in conn.reads.active, and guarded by its lock
 
 	mu sync.Mutex // guards all below, and the times of the reply
 	// holds counts the parts in use, and whoever else works on the read. At zero it is finished.
@@ -67,10 +67,18 @@ type part struct {
 	blocking func() // readBlocking
 }
 
-// bind makes the part's callbacks once, so that a read allocates nothing.
-func (p *part) bind(r *request) {
-	p.r, p.ticket.Ready, p.io.Done, p.blocking = r, p.ready, p.completed, p.readBlocking
-	p.tickets[0] = &p.ticket
+// makeParts gives a request its parts with its first miss, so that an idle connection has none. Their
+// callbacks are made once, so that later reads allocate nothing.
+func (r *request) makeParts() {
+	if r.parts != nil {
+		return
+	}
+	r.parts = new([maxParts]part)
+	for i := range r.parts {
+		p := &r.parts[i]
+		p.r, p.tickets[0] = r, &p.ticket
+		p.ticket.Ready, p.io.Done, p.blocking = p.ready, p.completed, p.readBlocking
+	}
 }
 
 // claimParts begins the read's first parts, and appends their tickets for the caller to submit.
@@ -130,7 +138,7 @@ func (p *part) ready(err error) {
 	r.mu.Unlock()
 	switch err, file := r.permitted(), r.source.File(); {
 	case err != nil || p.cached:
-		p.finish(err)
+		spawn(p.finish(err))
 	case file == nil:
 		go p.blocking()
 	default:
@@ -140,7 +148,9 @@ func (p *part) ready(err error) {
 }
 
 // completed is called by the device's engine.
-func (p *part) completed(n int, err error) { p.finish(p.r.source.Check(p.io.Buf, n, err)) }
+func (p *part) completed(n int, err error) (reply func()) {
+	return p.finish(p.r.source.Check(p.io.Buf, n, err))
+}
 
 // readBlocking reads a part that is not simply in a data file.
 func (p *part) readBlocking() {
@@ -153,11 +163,14 @@ func (p *part) readBlocking() {
 	if err == nil && n != len(p.io.Buf) {
 		err = errs.New(errs.Internal, "read "+r.read.Shard.String(), "%d bytes, want %d", n, len(p.io.Buf))
 	}
-	p.finish(err)
+	if reply := p.finish(err); reply != nil {
+		reply()
+	}
 }
 
-// finish ends the part's turn, and reuses the part for the read's next quantum.
-func (p *part) finish(err error) {
+// finish ends the part's turn, and reuses the part for the read's next quantum. Its result is
+// that of letGo.
+func (p *part) finish(err error) (reply func()) {
 	r := p.r
 	p.io.Buf, p.io.File = nil, nil
 	r.dev.Sched.Finish(p.tickets[:]...)
@@ -170,9 +183,9 @@ func (p *part) finish(err error) {
 	r.mu.Unlock()
 	if more && p.next() {
 		r.dev.Sched.Submit(p.tickets[:]...)
-		return
+		return nil
 	}
-	r.release(nil)
+	return r.letGo(nil)
 }
 
 func (p *part) next() bool {
@@ -194,15 +207,27 @@ func (r *request) hold() bool {
 }
 
 // release gives up a hold, with the holder's error. The caller must not use r afterwards.
-func (r *request) release(err error) {
+func (r *request) release(err error) { spawn(r.letGo(err)) }
+
+// spawn runs work on a goroutine, unless it is nil.
+func spawn(work func()) {
+	if work != nil {
+		go work()
+	}
+}
+
+// letGo is release, except that it leaves it to the caller to run the connection's writer of replies,
+// if one has to be started.
+func (r *request) letGo(err error) (reply func()) {
 	r.mu.Lock()
 	r.holds--
 	r.failure = cmp.Or(r.failure, err)
 	finished := r.holds == 0
 	r.mu.Unlock()
-	if finished {
-		r.conn.reads.finished(r)
+	if !finished {
+		return nil
 	}
+	return r.conn.reads.finished(r)
 }
 
 // withdraw takes the parts that wait for the scheduler out of its queue. If there are any, the read

@@ -34,6 +34,7 @@ func (c *conn) read(r *request) (err error) {
 		r.dropRead()
 		return err
 	}
+	r.makeParts()
 	c.reads.add(r)
 	switch {
 	case prepared:

@@ -99,8 +99,9 @@ func (s *reads) stop() {
 	}
 }
 
-// finished queues a read for its reply.
-func (s *reads) finished(r *request) {
+// finished queues a read for its reply. If no goroutine is writing replies, it returns the function
+// that the caller must have one run.
+func (s *reads) finished(r *request) (write func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	n := len(s.active) - 1
@@ -108,11 +109,12 @@ func (s *reads) finished(r *request) {
 	s.active[r.place], last.place = last, r.place
 	s.active[n], s.active = nil, s.active[:n]
 	s.done = append(s.done, r)
-	if !s.writing {
-		s.writing = true
-		s.conn.jobs.Add(1)
-		go s.write()
+	if s.writing {
+		return nil
 	}
+	s.writing = true
+	s.conn.jobs.Add(1)
+	return s.write
 }
 
 // take returns the finished reads. None ends the goroutine.

@@ -47,9 +47,6 @@ type request struct {
 func newRequest() *request {
 	r := &request{}
 	r.storeWork, r.sumWork = r.storeUnit, r.sumUp
-	for i := range r.parts {
-		r.parts[i].bind(r)
-	}
 	return r
 }
 

@@ -278,7 +278,7 @@ func TestSlowAppendsStayInOrderAndHoldNobodyUp(t *testing.T) {
 			t.Errorf("reply %d: %v", rep.ID, rep.Status)
 		}
 	}
-	if got := c.store.shards[ref(9, 0).ShardKey].seqs; !slices.IsSorted(got) || len(got) != 6 || c.store.syncs.Load() != 4 {
+	if got := c.store.shards[ref(9, 0).ShardKey].seqs; len(got) != 6 || !slices.Equal(got[:4], []layout.Seq{1, 2, 3, 4}) || c.store.syncs.Load() != 4 {
 		t.Errorf("stored %v, %d syncs", got, c.store.syncs.Load())
 	}
 	waitFor(t, func() bool { return c.memory.try(c.limits.Memory) })

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"strake/chunkd/format"
+	"strake/chunkd/readcache"
 	"strake/chunkd/store"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -15,11 +16,19 @@ import (
 // openStore gives a device's real store over a file system.
 func openStore(t testing.TB, fsys vfs.FS) *store.Store {
 	t.Helper()
+	return openStoreWith(t, fsys, store.Options{})
+}
+
+// cached returns the options of a store with a read cache.
+func cached() store.Options { return store.Options{Cache: readcache.New(8 << 20)} }
+
+func openStoreWith(t testing.TB, fsys vfs.FS, opts store.Options) *store.Store {
+	t.Helper()
 	id := format.Superblock{Cell: testCell, Server: layout.UUID{1}, UUID: layout.UUID{2}}
 	if err := store.Format(fsys, id); err != nil {
 		t.Fatal(err)
 	}
-	s, err := store.Open(fsys, id, store.Options{})
+	s, err := store.Open(fsys, id, opts)
 	if err != nil {
 		t.Fatal(err)
 	}

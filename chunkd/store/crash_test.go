@@ -14,7 +14,8 @@ import (
 
 // workload touches every path: creates, small and large appends, discards, syncs
 // of one and several shards, enough small appends to move log files and to pass
-// them by, a fence, a finalize that drops a tail, a delete, two lives.
+// them by, a fence, a finalize that drops a tail, a delete, reads through the engine and
+// the cache, two lives.
 func workload(m *model, fsys vfs.FS) {
 	if Format(fsys, testID) != nil {
 		return
@@ -27,6 +28,7 @@ func workload(m *model, fsys vfs.FS) {
 		r.append(1, 4096, false)
 		r.append(2, 4096, true)
 		r.append(1, 32<<10, false)
+		r.read(1)
 		r.sync(1, 2)
 		r.append(2, 0, false)
 		r.append(2, 16<<10, false)
@@ -40,6 +42,8 @@ func workload(m *model, fsys vfs.FS) {
 		r.append(1, 20<<10, false)
 		r.append(3, 4096, false)
 		r.finalize(1, 3)
+		r.read(1)
+		r.read(2)
 		r.delete(3)
 		r.append(4, 4096, false)
 	})

@@ -6,7 +6,7 @@
 // verify what it reads for a client (the client does), nor repair.
 //
 // This package holds the operations. Its parts are under internal: device (access to the
-// disk), index, applog (the log of small appends), datafile, crccache and shardtable.
+// disk), index, applog (the log of small appends), datafile, crccache, shardtable and shardread.
 //
 // # Where a unit is
 //
@@ -26,7 +26,7 @@
 //
 // # Invariants
 //
-// Check verifies them and names the one that is broken.
+// Check verifies those of the stored state, and names the one that is broken.
 //
 //	I1  A stripe record is in the index only if its unit is durable in the data
 //	    file. So a stripe without a record was never durable (or is in the log,
@@ -51,6 +51,8 @@
 //	    superblock before Open returns. An index behind the superblock is refused.
 //	I10 After the first error of an fsync, of a log write or of the index nothing
 //	    is answered but Unavailable.
+//	I11 A data file gets direct I/O only, where its file system has that. Linux can
+//	    fail the sync of a healthy device if buffered and direct writes are mixed.
 //
 // # Concurrency
 //

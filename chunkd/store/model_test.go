@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"strake/chunkd/format"
+	"strake/chunkd/readcache"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/vfs"
@@ -18,6 +19,7 @@ type model struct {
 	formatted   bool
 	incarnation layout.Incarnation
 	shards      map[layout.SegmentID]*modelShard
+	misread     []*modelUnit // units for which a read returned wrong bytes or checksums
 }
 
 type modelShard struct {
@@ -129,6 +131,7 @@ func (r *run) delete(id layout.SegmentID) {
 // life opens a store, runs a script, and closes it. Units that were not synced
 // before are not expected any more.
 func (m *model) life(fsys vfs.FS, opts Options, script func(*run)) {
+	opts.Cache = readcache.New(512 << 10)
 	s, err := Open(fsys, format.Superblock{}, opts)
 	if err != nil {
 		return
@@ -155,6 +158,9 @@ func (m *model) forgetUnsynced() {
 // verify opens what is left and compares it with what was promised.
 func (m *model) verify(t *testing.T, fsys vfs.FS) {
 	t.Helper()
+	for _, u := range m.misread {
+		t.Errorf("stripe %d of shard %v was read wrongly", u.seq, u.Ref.ShardKey)
+	}
 	s, err := Open(fsys, format.Superblock{}, testOptions)
 	if !m.formatted {
 		if err == nil {

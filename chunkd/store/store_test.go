@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"slices"
 	"testing"
 
 	"strake/internal/errs"
@@ -25,6 +26,10 @@ func checkUnitReads(t *testing.T, s *Store, a Append, offset layout.ShardOffset)
 		if want := crcOf(a.Payload[i*layout.BlockSize:]); c != want {
 			t.Fatalf("checksum of block %d is %x, want %x", i, c, want)
 		}
+	}
+	served, servedCRCs, err := readAsServer(s, a.Ref, offset, len(got))
+	if ok(t, err); !bytes.Equal(served, got) || !slices.Equal(servedCRCs, crcs) {
+		t.Fatalf("unit at %d of shard %v reads differently through a source", offset, a.Ref.ShardKey)
 	}
 	headers, err := s.Headers(a.Ref, ranges)
 	ok(t, err)

@@ -75,7 +75,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
           resources:
-            # No memory limit: it would also cap the page cache, which is the only read cache.
+            # The caches take an eighth of the node's memory, or half of a limit set here; see --memory.
             requests: {cpu: "1", memory: 2Gi}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
           volumeMounts:

@@ -244,13 +244,14 @@ func (o *osFile) WriteScattered(extents []Extent) error {
 	)
 	ops := make([]*kio.Op, len(extents))
 	for i, e := range extents {
-		ops[i] = &kio.Op{Fd: fd, Write: true, Buf: e.Buf, Off: e.Off, Done: func(n int, errno syscall.Errno) {
+		ops[i] = &kio.Op{Fd: fd, Write: true, Buf: e.Buf, Off: e.Off, Done: func(n int, errno syscall.Errno) func() {
 			if errno == unix.EIO {
 				failed = PathError("write", o.f.Name(), errno)
 			} else if n < len(e.Buf) {
 				again = append(again, e)
 			}
 			pending.Done()
+			return nil
 		}}
 	}
 	pending.Add(len(ops))

@@ -36,7 +36,9 @@ type Read struct {
 	Buf  []byte
 	Off  int64
 	// Done gets what ReadDirect would return. It runs on another goroutine and must not block.
-	Done func(n int, err error)
+	// It may return work that does, which the Engine starts once the reads that completed together
+	// with this one are done.
+	Done func(n int, err error) (then func())
 
 	op       kio.Op
 	blocking func() // block, bound once so that a read allocates nothing
@@ -127,19 +129,22 @@ func (e *Engine) pick() *kio.Queue {
 
 // completed takes the kernel's result. Anything but a full read is rare, and is repeated as a
 // blocking call, which tells the end of the file from an error and a refusal from a failure.
-func (r *Read) completed(n int, errno syscall.Errno) {
+func (r *Read) completed(n int, errno syscall.Errno) (then func()) {
 	r.op.Buf = nil
 	switch {
 	case errno == syscall.EIO: // the drive has already retried
-		r.Done(0, errno)
+		return r.Done(0, errno)
 	case n < len(r.Buf):
-		go r.blocking()
-	default:
-		r.Done(n, nil)
+		return r.blocking
 	}
+	return r.Done(n, nil)
 }
 
-func (r *Read) block() { r.Done(r.File.ReadDirect(r.Buf, r.Off)) }
+func (r *Read) block() {
+	if then := r.Done(r.File.ReadDirect(r.Buf, r.Off)); then != nil {
+		then()
+	}
+}
 
 // DirectFd returns the descriptor through which f does direct I/O, if it has one and nothing
 // between f and the kernel needs to see its reads. The first call for a file opens the descriptor,

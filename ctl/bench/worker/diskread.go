@@ -64,13 +64,14 @@ func (s *diskSlot) submit() {
 	s.engine.Submit(&s.read)
 }
 
-func (s *diskSlot) done(n int, err error) {
+func (s *diskSlot) done(n int, err error) (then func()) {
 	if err != nil {
 		s.ended <- err
-		return
+		return nil
 	}
 	s.recorder.Add(s.began, n)
 	s.submit()
+	return nil
 }
 
 // ceilingFile opens the file of that size in dir, and writes it first if it does not exist.

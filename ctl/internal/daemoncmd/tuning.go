@@ -12,6 +12,7 @@ import (
 // addTuningFlags adds the flags that fit a chunk server to its machine and drives.
 func addTuningFlags(f *pflag.FlagSet, cfg *chunkd.Config) {
 	t := &cfg.Tuning
+	t.OwnProcess = true
 	f.Var((*cli.Size)(&t.Memory), "memory", "memory for all caches and buffers (default 0: an eighth of the machine's, at most half the container's, at least 512MiB)")
 	f.Var((*readCacheSize)(&t.ReadCache), "read-cache", "the part of --memory that caches hot data; auto: what the rest leaves; 0: no cache")
 	f.Var((*cli.Size)(&t.ChecksumCache), "checksum-cache", "the part of --memory for each device's block checksums (default 0: by its capacity)")

@@ -18,8 +18,9 @@ type Op struct {
 	Buf   []byte
 	Off   int64
 	// Done gets the kernel's result, which may be a short count. It runs on the Queue's
-	// goroutine and must not block.
-	Done func(n int, errno syscall.Errno)
+	// goroutine and must not block. It may return work that does, which is started once the
+	// whole batch of completions is done.
+	Done func(n int, errno syscall.Errno) (then func())
 }
 
 // slot identifies an operation while it is in the kernel.
@@ -63,6 +64,7 @@ type Queue struct {
 	free  []slot
 	batch []slot
 	done  []completion
+	then  []func() // what the Done calls have returned
 }
 
 func newQueue(b backend, pinned bool) *Queue {
@@ -94,17 +96,43 @@ func (q *Queue) Submit(ops ...*Op) {
 	}
 }
 
+// run serves the Queue until it is idle. The goroutine then goes on with the work that the last
+// completion returned, which at low load saves waking another thread for every operation.
 func (q *Queue) run() {
+	if then := q.serve(); then != nil {
+		then()
+	}
+}
+
+func (q *Queue) serve() (last func()) {
 	if q.pinned {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 	}
 	for q.takeBatch() {
+		if last != nil {
+			go last()
+		}
 		q.submitBatch()
-		if !q.reap() && q.maySleep() {
+		reaped := q.reap()
+		if last = q.startAllButLast(); last == nil && !reaped && q.maySleep() {
 			q.backend.wait()
 		}
 	}
+	return last
+}
+
+// startAllButLast starts the work that the completions returned, but for one piece.
+func (q *Queue) startAllButLast() (last func()) {
+	for _, then := range q.then {
+		if last != nil {
+			go last()
+		}
+		last = then
+	}
+	clear(q.then)
+	q.then = q.then[:0]
+	return last
 }
 
 // takeBatch gives free slots to pending operations. It returns false when the Queue is idle.
@@ -148,7 +176,9 @@ func (q *Queue) complete(c completion) {
 	op := q.ops[c.slot]
 	q.ops[c.slot], q.free = nil, append(q.free, c.slot)
 	q.load.Add(-1)
-	op.Done(max(c.result, 0), syscall.Errno(max(-c.result, 0)))
+	if then := op.Done(max(c.result, 0), syscall.Errno(max(-c.result, 0))); then != nil {
+		q.then = append(q.then, then)
+	}
 }
 
 // maySleep reports whether there is nothing to do but wait for the kernel. If so, the next Submit

@@ -1,0 +1,96 @@
+package sizing
+
+import (
+	"errors"
+	"io/fs"
+	"slices"
+	"testing"
+	"testing/fstest"
+
+	"golang.org/x/sys/unix"
+
+	"strake/chunkd/store"
+	"strake/internal/errs"
+)
+
+const (
+	gib = 1 << 30
+	tb  = 1_000_000_000_000
+)
+
+func TestCachesFollowTheDriveWithinTheMemory(t *testing.T) {
+	p, err := Divide(Settings{Memory: 128 * gib}, 0, []int64{15 * tb, 1 * gib})
+	if err != nil {
+		t.Fatal(err)
+	}
+	large, small := p.Devices[0], p.Devices[1]
+	if large.ChecksumCache != 16*gib || large.IndexCache < 512*mib || large.OpenFiles < 2*15*tb/(64*mib) {
+		t.Errorf("the large drive gets %+v", large)
+	}
+	if small.ChecksumCache != leastCache || small.IndexCache != leastCache {
+		t.Errorf("the small drive gets %+v", small)
+	}
+	if p.ReadCache < p.Memory/2 {
+		t.Errorf("%d bytes are left for the read cache", p.ReadCache)
+	}
+}
+
+func TestThePartsNeverExceedTheMemory(t *testing.T) {
+	for _, drives := range []int{1, 8, 64} {
+		for _, s := range []Settings{{}, {Memory: 32 * gib}, {ReadCache: 100 * gib}, {Memory: 32 * gib, ReadCache: -1, IndexCache: 64 * mib}} {
+			p, err := Divide(s, gib, slices.Repeat([]int64{15 * tb}, drives))
+			if err != nil {
+				t.Fatalf("%d drives, %+v: %v", drives, s, err)
+			}
+			sum := p.ReadCache + heapFactor*p.Payloads
+			for _, d := range p.Devices {
+				sum += d.ChecksumCache + heapFactor*(d.IndexCache+store.BufferBytes)
+			}
+			if sum > p.Memory || s.Memory > 0 && p.Memory != s.Memory || s.ReadCache != 0 && p.ReadCache != max(s.ReadCache, 0) {
+				t.Errorf("%d drives, %+v: the parts take %d of %d, the read cache %d", drives, s, sum, p.Memory, p.ReadCache)
+			}
+		}
+	}
+}
+
+func TestTooLittleMemoryIsRefused(t *testing.T) {
+	for _, s := range []Settings{{Memory: 100 * mib}, {Memory: gib, ReadCache: gib}, {Memory: gib, ChecksumCache: gib}} {
+		if _, err := Divide(s, 0, []int64{tb}); !errors.Is(err, errs.InvalidArgument) {
+			t.Errorf("%+v: got %v, want an invalid argument", s, err)
+		}
+	}
+}
+
+func text(s string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(s)} }
+
+func TestUsableMemoryFollowsTheMachineAndTheControlGroup(t *testing.T) {
+	root := fstest.MapFS{
+		"proc/meminfo":                 text("MemTotal:       67108864 kB\nMemFree: 1 kB\n"),
+		"proc/self/cgroup":             text("0::/a/b\n"),
+		"sys/fs/cgroup/a/b/memory.max": text("max\n"),
+	}
+	if got := UsableMemory(root); got != 8*gib {
+		t.Errorf("without a limit: %d, want an eighth of 64 GiB", got)
+	}
+	root["sys/fs/cgroup/a/memory.max"] = text("4294967296\n")
+	if got := UsableMemory(root); got != 2*gib {
+		t.Errorf("with a parent's limit: %d, want half of 4 GiB", got)
+	}
+}
+
+func TestQueueDepthFollowsTheDrive(t *testing.T) {
+	link := func(to string) *fstest.MapFile { return &fstest.MapFile{Mode: fs.ModeSymlink, Data: []byte(to)} }
+	root := fstest.MapFS{
+		"sys/devices/a/queue/nr_requests": text("256\n"),
+		"sys/devices/a/a1/partition":      text("1\n"),
+		"sys/devices/b/queue/nr_requests": text("1023\n"),
+		"sys/dev/block/8:0":               link("../../devices/a"),
+		"sys/dev/block/8:1":               link("../../devices/a/a1"),
+		"sys/dev/block/8:2":               link("../../devices/b"),
+	}
+	for minor, want := range []int{256, 256, mostDepth, leastDepth} {
+		if got := QueueDepth(root, unix.Mkdev(8, uint32(minor))); got != want {
+			t.Errorf("device 8:%d: depth %d, want %d", minor, got, want)
+		}
+	}
+}
