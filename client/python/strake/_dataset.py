@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, fields
 from typing import Any, overload
 
-from . import errors
+from . import _heap, errors
 from ._buffer import Buffer, bytes_of, locate
 from ._cell import Cell, Record, resolve
 from ._connection import CONCURRENT, MAX_RANGES, READ_SAMPLES, SCRATCH_BYTES, STALL, Connection
@@ -176,6 +176,7 @@ class Dataset:
             scratch = connection.take_scratch()
             try:
                 lengths = self._request(connection, handle, numbers, scratch, 0, SCRATCH_BYTES, flags)
+                _heap.expect(sum(lengths))
                 return [scratch[end - length:end] for end, length in zip(itertools.accumulate(lengths), lengths)]
             finally:
                 connection.return_scratch(scratch)

@@ -9,7 +9,7 @@ import struct
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, TypeVar
 
-from . import errors
+from . import _heap, errors
 from ._buffer import Buffer, locate
 from ._cell import Cell, Record
 from ._connection import (
@@ -118,6 +118,7 @@ class Handle:
         return self.run(request)
 
     def read_ranges(self, ranges: Sequence[Range], qos: str | None = None, timeout: float | None = None) -> list[bytes]:
+        _heap.expect(sum(length for _, length in ranges))
         parts: list[list[bytes]] = [[] for _ in ranges]
         # A range's "position" identifies it: its index is in the bits above any length.
         for batch in _batches([(*r, i << 64) for i, r in enumerate(ranges)], SCRATCH_BYTES):

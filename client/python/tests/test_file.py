@@ -4,6 +4,9 @@ import gc
 import io
 import os
 import pickle
+import platform
+import subprocess
+import sys
 import tarfile
 
 import numpy
@@ -201,3 +204,17 @@ def test_a_binary_that_starts_no_agent_is_named(binary, monkeypatch):
     monkeypatch.setenv("STRAKE_BIN", binary)
     with pytest.raises(strake.UnavailableError, match=binary):
         strake._agent._start(None)
+
+
+@pytest.mark.skipif(platform.libc_ver()[0] != "glibc", reason="other allocators have their own rules")
+def test_batches_of_bytes_reuse_their_memory(blob):
+    script = f"""
+import resource, strake
+with strake.open({blob!r}) as f:
+    for _ in range(4):
+        before = resource.getrusage(resource.RUSAGE_SELF).ru_minflt
+        f.readv([(0, 100_000)] * 200)
+print(resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before)
+"""
+    faults = int(subprocess.check_output([sys.executable, "-c", script]))  # in a process with a fresh heap
+    assert faults < 500  # a batch has 4,900 pages
