@@ -145,7 +145,7 @@ var mustReach = []string{
 	"a clock jumped ahead", "a clock fell behind", "a writer told to vacate a segment",
 	"a rebuild resumed after a crash of the leader", "a rebuild resumed after a crash of a source", "a rebuild recalled",
 	"a scrub found a bad shard of an unsealed segment", "a writer told to vacate a corrupt shard",
-	"a shard reported before its finalization marked lost",
+	"a shard reported before its finalization marked lost", "scattered blocks reordered",
 }
 
 // It is the same on a bench that has run others, too: a batch's seed can be replayed alone.
