@@ -9,15 +9,18 @@ import (
 
 func checkpointMethods() methods {
 	return methods{
-		"checkpoint.begin":       method(beginCheckpoint),
-		"checkpoint.create_rank": method(createCheckpointRank),
-		"checkpoint.commit":      method(commitCheckpoint),
-		"checkpoint.open":        method(openCheckpoint),
-		"checkpoint.metadata":    method(readCheckpointMetadata),
-		"checkpoint.rank":        method(findCheckpointRank),
-		"checkpoint.list":        method(listCheckpoints),
-		"checkpoint.prune":       method(pruneCheckpoints),
-		"checkpoint.remove":      method(removeCheckpoint),
+		"checkpoint.begin":           method(beginCheckpoint),
+		"checkpoint.create_rank":     method(createCheckpointRank),
+		"checkpoint.commit":          method(commitCheckpoint),
+		"checkpoint.buffer_rank":     method(bufferCheckpointRank),
+		"checkpoint.commit_buffered": method(commitBufferedCheckpoint),
+		"checkpoint.state":           method(checkpointState),
+		"checkpoint.open":            method(openCheckpoint),
+		"checkpoint.metadata":        method(readCheckpointMetadata),
+		"checkpoint.rank":            method(findCheckpointRank),
+		"checkpoint.list":            method(listCheckpoints),
+		"checkpoint.prune":           method(pruneCheckpoints),
+		"checkpoint.remove":          method(removeCheckpoint),
 	}
 }
 
@@ -65,15 +68,21 @@ func createCheckpointRank(ctx context.Context, c *session, p struct {
 	return nameParams{name}, err
 }
 
-func commitCheckpoint(ctx context.Context, c *session, p struct {
+type commitParams struct {
 	Handle, Buffer uint32
 	RankBytes      []int64 `json:"rank_bytes"`
-}) (checkpoint.Info, error) {
-	save, err := held[runningSave](c, p.Handle)
-	if err != nil {
-		return checkpoint.Info{}, err
+}
+
+// resolve returns the save and the metadata, which the caller must release.
+func (p commitParams) resolve(c *session) (save runningSave, metadata *mapping, err error) {
+	if save, err = held[runningSave](c, p.Handle); err == nil {
+		metadata, err = c.useBuffer(p.Buffer)
 	}
-	metadata, err := c.useBuffer(p.Buffer)
+	return save, metadata, err
+}
+
+func commitCheckpoint(ctx context.Context, c *session, p commitParams) (checkpoint.Info, error) {
+	save, metadata, err := p.resolve(c)
 	if err != nil {
 		return checkpoint.Info{}, err
 	}

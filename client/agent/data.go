@@ -47,7 +47,7 @@ func (c *session) read(ctx context.Context, r *request) error {
 		return err
 	}
 	defer t.buffer.release()
-	total, err := t.decodeBatch(r)
+	total, err := decodeBatch(r, t.buffer, t.volume.Name(), t.volume.Size())
 	if err == nil {
 		err = checkDisjoint(r.ranges)
 	}
@@ -61,12 +61,15 @@ func (c *session) read(ctx context.Context, r *request) error {
 }
 
 func (c *session) write(ctx context.Context, r *request) error {
+	if part, ok := c.bufferedPart(r.Handle); ok {
+		return c.writeBuffered(r, part)
+	}
 	t, err := c.targetOf(r)
 	if err != nil {
 		return err
 	}
 	defer t.buffer.release()
-	total, err := t.decodeBatch(r)
+	total, err := decodeBatch(r, t.buffer, t.volume.Name(), t.volume.Size())
 	if err == nil {
 		err = t.volume.checkWriteClass(t.class)
 	}
@@ -100,19 +103,19 @@ func (v *volume) checkWriteClass(class string) error {
 
 // decodeBatch fills r.ranges and r.batch from the body, and returns the bytes that they
 // cover. It checks all ranges before any is used, so a bad write changes nothing.
-func (t target) decodeBatch(r *request) (total uint64, err error) {
+func decodeBatch(r *request, buffer *mapping, name string, volumeSize int64) (total uint64, err error) {
 	if r.ranges, err = wire.DecodeRanges(r.body, r.ranges[:0]); err != nil {
 		return 0, err
 	}
 	r.batch = r.batch[:0]
-	size := uint64(t.volume.Size())
+	size := uint64(volumeSize)
 	for _, x := range r.ranges {
-		buf, err := t.buffer.slice(x.At, x.Length)
+		buf, err := buffer.slice(x.At, x.Length)
 		if err != nil {
 			return 0, err
 		}
 		if x.Offset > size || x.Length > size-x.Offset {
-			return 0, errs.New(errs.OutOfRange, "", "%d bytes at %d are outside the %d bytes of %s", x.Length, x.Offset, size, t.volume.Name())
+			return 0, errs.New(errs.OutOfRange, "", "%d bytes at %d are outside the %d bytes of %s", x.Length, x.Offset, size, name)
 		}
 		if total += x.Length; x.Length > 0 {
 			r.batch = append(r.batch, client.Range{Offset: int64(x.Offset), Buf: buf})

@@ -96,11 +96,12 @@ type batchReader interface {
 // volume is a handle that READ and WRITE accept.
 type volume struct {
 	*client.Volume
-	reader   batchReader
-	id       string
-	class    string // as requested; empty for the volume's default
-	writable bool
-	dataset  *sharedDataset // nil unless it was opened as a dataset
+	reader     batchReader
+	id         string
+	class      string // as requested; empty for the volume's default
+	writable   bool
+	dataset    *sharedDataset              // nil unless it was opened as a dataset
+	afterClose func(context.Context) error // may be nil
 }
 
 // Close implements io.Closer.
@@ -110,7 +111,10 @@ func (v *volume) close(ctx context.Context) error {
 	if v.dataset != nil {
 		return v.dataset.release(ctx)
 	}
-	return v.CloseContext(ctx)
+	if err := v.CloseContext(ctx); err != nil || v.afterClose == nil {
+		return err
+	}
+	return v.afterClose(ctx)
 }
 
 func (v *volume) describe(number uint32) wire.Handle {

@@ -31,6 +31,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	ch <- gauge("strake_agent_connections", "Connected applications.", held[connections])
 	ch <- gauge("strake_agent_handles", "Handles that applications have open.", held[handles])
 	ch <- gauge("strake_agent_buffer_bytes", "Shared memory that applications have registered.", held[mappedBytes])
+	if b := c.server.burst; b != nil {
+		ch <- gauge("strake_agent_undrained_bytes", "Checkpoint data in the burst buffer that waits to be drained.", b.Pending())
+	}
 	if n := c.server.cache; n.enabled() {
 		collectCache(ch, n.store.Stats())
 	} else if n.problem != nil {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/agent/internal/burst"
 )
 
 const (
@@ -35,6 +36,10 @@ type Config struct {
 	// CacheDir and CacheBytes configure the node cache. Without CacheDir there is none.
 	CacheDir   string
 	CacheBytes int64
+	// BufferDir and BufferBytes configure the burst buffer for checkpoints. Without BufferDir
+	// there is none.
+	BufferDir   string
+	BufferBytes int64
 	// IdleTimeout, if positive, makes the agent stop listening and close the Idle channel
 	// once it has had no connection for that long.
 	IdleTimeout time.Duration
@@ -49,6 +54,7 @@ type Server struct {
 	cell     *client.Cell
 	tenants  tenantCells
 	cache    *nodeCache
+	burst    *burst.Buffer // may be nil
 	listener *listener
 	methods  methods
 	quotas   quotas
@@ -81,8 +87,11 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if s.cache, err = openNodeCache(cfg, s.cell, s.log); err != nil {
 		return nil, errors.Join(err, s.cell.Close())
 	}
-	if s.listener, err = listen(cfg.Socket, cfg.Replace); err != nil {
-		return nil, errors.Join(err, s.cache.close(), s.cell.Close())
+	if err = s.openBurstBuffer(); err == nil {
+		s.listener, err = listen(cfg.Socket, cfg.Replace)
+	}
+	if err != nil {
+		return nil, errors.Join(err, s.release())
 	}
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.idleSince, s.closing = time.Now(), sync.OnceValue(s.shutDown)
@@ -101,7 +110,11 @@ func (s *Server) shutDown() error {
 	s.listener.close()
 	s.stop()
 	s.running.Wait()
-	return errors.Join(s.cache.close(), s.tenants.close(), s.cell.Close())
+	return s.release()
+}
+
+func (s *Server) release() error {
+	return errors.Join(s.closeBurstBuffer(), s.cache.close(), s.tenants.close(), s.cell.Close())
 }
 
 func (s *Server) accept(ctx context.Context) {

@@ -61,6 +61,9 @@ func (s *Server) cellOf(ctx context.Context, tenant string) (cell *client.Cell, 
 	if tenant == "" {
 		return s.cell, nil
 	}
+	if s.tenants[tenant] == nil { // the burst buffer may hold data from an earlier configuration
+		return nil, errs.New(errs.PermissionDenied, "connect as tenant "+tenant, "the agent maps no user to this tenant")
+	}
 	select {
 	case cell = <-s.tenants[tenant]:
 	case <-ctx.Done():

@@ -6,6 +6,9 @@
 // have succeeded, the coordinator calls [Save.Commit] and then [Prune]. Any number of
 // ranks read the result through [Open].
 //
+// In a buffered save, the ranks write their volumes later, from a local copy. The coordinator
+// calls [Save.CommitBuffered] at once, and the last [FinishRank] publishes the checkpoint.
+//
 // # Volumes and snapshots
 //
 // A save consists of a manifest volume and one volume for each rank that has data:
@@ -13,12 +16,16 @@
 //	ckpt.RUN.sSTEP.NONCE             the manifest volume; its name is the save's ID
 //	ckpt.RUN.sSTEP.NONCE@published   exists while the checkpoint is listed
 //	ckpt.RUN.sSTEP.NONCE@manifest    the manifest; every load keeps it open
+//	ckpt.RUN.sSTEP.NONCE@buffered    exists while a buffered save may be published
 //	ckpt.RUN.sSTEP.NONCE.rN@data     the data of rank N
 //
 // # Invariants
 //
 //   - The coordinator holds the manifest volume's lease from Begin until after Commit has
-//     published it. A save that has lost that lease unpublished is dead and stays dead.
+//     published it. A save that has lost that lease neither published nor buffered is dead and
+//     stays dead.
+//   - Publishing a buffered save creates @published and then checks that @buffered exists. A
+//     removal removes @buffered first, so it never frees the data of a save that stays published.
 //   - Commit creates @published atomically, after all other snapshots.
 //   - A load opens @manifest and then checks that @published exists. A removal removes
 //     @published and then checks that nobody has @manifest open. At least one of them

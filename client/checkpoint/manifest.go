@@ -32,7 +32,8 @@ type Manifest struct {
 	ID            string    `json:"id"`
 	CreatedAt     time.Time `json:"created_at"`
 	MetadataBytes int64     `json:"metadata_bytes"`
-	Ranks         []Rank    `json:"ranks"` // indexed by rank
+	Ranks         []Rank    `json:"ranks"`          // indexed by rank
+	Keep          int       `json:"keep,omitempty"` // how many checkpoints remain once a buffered save is published; 0: all
 }
 
 // Rank is the data that one rank saved.

@@ -25,6 +25,7 @@ const Class = "checkpoint"
 const (
 	publishedSuffix = "@published"
 	manifestSuffix  = "@manifest"
+	bufferedSuffix  = "@buffered"
 	dataSuffix      = "@data"
 
 	// keyLength is the length of a shortened run name. Shorter names are used as they are.

@@ -44,13 +44,13 @@ func Prune(ctx context.Context, cell *client.Cell, name string, keep int) (steps
 		}
 		return s.listed && (keep == 0 || kept <= keep)
 	})
-	steps, failures := removeAll(ctx, cell, saves)
+	steps, failures := removeAll(ctx, cell, saves, abandonIfOld)
 	failures = slices.DeleteFunc(failures, func(err error) bool { return errors.Is(err, errLoading) })
 	return steps, client.WrapError(errors.Join(failures...), "%s", op)
 }
 
-// Remove permanently removes one step of a run, or All of them, along with their dead
-// saves. Saves in progress stay. It returns the steps that it removed, oldest first.
+// Remove permanently removes one step of a run, or All of them, along with their dead and
+// buffered saves. Saves that are being written stay. It returns the steps that it removed, oldest first.
 // Errors: ErrNotFound, ErrBusy if a checkpoint is being loaded.
 func Remove(ctx context.Context, cell *client.Cell, name string, step int64) (steps []int64, err error) {
 	op := "remove checkpoint " + name
@@ -66,19 +66,22 @@ func Remove(ctx context.Context, cell *client.Cell, name string, step int64) (st
 	if len(saves) == 0 {
 		return nil, notFound(op, name, step)
 	}
-	steps, failures := removeAll(ctx, cell, saves)
+	steps, failures := removeAll(ctx, cell, saves, Abandon)
 	return steps, client.WrapError(errors.Join(failures...), "%s", op)
 }
 
+// abandonFunc decides whether an unpublished save that is buffered is given up, and does so.
+type abandonFunc func(ctx context.Context, cell *client.Cell, id string) error
+
 // removeAll removes saves, oldest first, and goes on after a failure.
-func removeAll(ctx context.Context, cell *client.Cell, saves []*storedSave) (steps []int64, failures []error) {
+func removeAll(ctx context.Context, cell *client.Cell, saves []*storedSave, abandon abandonFunc) (steps []int64, failures []error) {
 	steps = []int64{}
 	blocked := map[int64]bool{} // steps whose replaced save would be listed again if the newer one went
 	for _, s := range slices.Backward(saves) {
 		if blocked[s.step] && s.published {
 			continue
 		}
-		switch err := s.remove(ctx, cell); {
+		switch err := s.remove(ctx, cell, abandon); {
 		case err != nil:
 			failures = append(failures, err)
 			blocked[s.step] = blocked[s.step] || s.published
@@ -90,16 +93,21 @@ func removeAll(ctx context.Context, cell *client.Cell, saves []*storedSave) (ste
 }
 
 // remove frees a save. It leaves alone one that was unpublished at the scan and is not dead.
-func (s *storedSave) remove(ctx context.Context, cell *client.Cell) error {
+func (s *storedSave) remove(ctx context.Context, cell *client.Cell, abandon abandonFunc) error {
 	if s.published {
 		// Checking first keeps the checkpoint listed for the other ranks of a load.
 		if err := s.checkNotLoading(ctx, cell); err != nil {
 			return err
 		}
+		if err := Abandon(ctx, cell, s.id); err != nil { // or a late rank would publish it again
+			return err
+		}
 		if err := unpublish(ctx, cell, s.id); err != nil {
 			return err
 		}
-	} else if dead, err := isDead(ctx, cell, s.id); !dead {
+	} else if err := abandon(ctx, cell, s.id); err != nil {
+		return err
+	} else if state, err := StateOf(ctx, cell, s.id); state != Gone || err != nil { // the scan is not atomic
 		return err
 	}
 	if err := s.checkNotLoading(ctx, cell); err != nil {
@@ -130,21 +138,6 @@ func (s *storedSave) checkNotLoading(ctx context.Context, cell *client.Cell) err
 
 func unpublish(ctx context.Context, cell *client.Cell, id string) error {
 	return ignoreNotFound(cell.RemoveSnapshot(ctx, id+publishedSuffix))
-}
-
-// isDead reports whether a save is unpublished and will stay so. It does not rely on the
-// scan, which is not atomic, and it looks at the lease before the snapshot because Commit
-// changes them in the opposite order.
-func isDead(ctx context.Context, cell *client.Cell, id string) (bool, error) {
-	v, err := cell.Volume(ctx, id)
-	if err != nil {
-		return errors.Is(err, client.ErrNotFound), ignoreNotFound(err)
-	}
-	if v.Holder != "" || v.Epoch == 0 { // in epoch 0, Begin has yet to take the lease
-		return false, nil
-	}
-	published, err := isPublished(ctx, cell, id)
-	return err == nil && !published, err
 }
 
 // purge frees a rank's volume. It fences a rank that still writes to its dead save, or

@@ -80,18 +80,12 @@ func CreateRankVolume(ctx context.Context, cell *client.Cell, id string, rank in
 // Errors: ErrInvalidArgument, ErrTooLarge, ErrNotFound (a rank has no volume),
 // ErrLeaseLost (the save was given up for dead).
 func (s *Save) Commit(ctx context.Context, rankBytes []int64, metadata []byte) (Info, error) {
-	op := fmt.Sprintf("commit checkpoint %s step %d", s.manifest.Run, s.manifest.Step)
-	if len(metadata) > MaxMetadataBytes {
-		return Info{}, client.NewError(client.ErrTooLarge, op, "%d bytes of metadata, at most %d are allowed", len(metadata), MaxMetadataBytes)
+	m, op, err := s.newManifest(rankBytes, metadata)
+	if err != nil {
+		return Info{}, err
 	}
-	if len(rankBytes) == 0 || len(rankBytes) > MaxRanks || slices.Min(rankBytes) < 0 {
-		return Info{}, client.NewError(client.ErrInvalidArgument, op, "expected the sizes of 1 to %d ranks, none negative", MaxRanks)
-	}
-	m := s.manifest
-	m.CreatedAt, m.MetadataBytes = time.Now().UTC().Truncate(time.Second), int64(len(metadata))
-	var err error
-	if m.Ranks, err = s.snapshotRanks(ctx, rankBytes); err == nil {
-		err = s.publish(ctx, &m, metadata)
+	if err = s.snapshotRanks(ctx, m.Ranks); err == nil {
+		err = s.store(ctx, &m, metadata, publishedSuffix)
 	}
 	if err != nil {
 		return Info{}, client.WrapError(err, "%s", op)
@@ -99,33 +93,53 @@ func (s *Save) Commit(ctx context.Context, rankBytes []int64, metadata []byte) (
 	return m.Info(), nil
 }
 
-// snapshotRanks makes the ranks' data immutable. The groups need not be atomic together,
-// because nothing refers to them before the manifest is published.
-func (s *Save) snapshotRanks(ctx context.Context, rankBytes []int64) ([]Rank, error) {
-	ranks := make([]Rank, len(rankBytes))
-	var names []string
-	var sizes []int64
+// newManifest checks the arguments of a commit, and names the operation for errors.
+func (s *Save) newManifest(rankBytes []int64, metadata []byte) (m Manifest, op string, err error) {
+	op = fmt.Sprintf("commit checkpoint %s step %d", s.manifest.Run, s.manifest.Step)
+	if len(metadata) > MaxMetadataBytes {
+		return m, op, client.NewError(client.ErrTooLarge, op, "%d bytes of metadata, at most %d are allowed", len(metadata), MaxMetadataBytes)
+	}
+	if len(rankBytes) == 0 || len(rankBytes) > MaxRanks || slices.Min(rankBytes) < 0 {
+		return m, op, client.NewError(client.ErrInvalidArgument, op, "expected the sizes of 1 to %d ranks, none negative", MaxRanks)
+	}
+	m = s.manifest
+	m.CreatedAt, m.MetadataBytes, m.Ranks = time.Now().UTC().Truncate(time.Second), int64(len(metadata)), make([]Rank, len(rankBytes))
 	for i, n := range rankBytes {
 		if n > 0 {
-			ranks[i] = Rank{Snapshot: rankVolume(s.ID(), i) + dataSuffix, Bytes: n}
-			names, sizes = append(names, ranks[i].Snapshot), append(sizes, n)
+			m.Ranks[i] = Rank{Snapshot: rankVolume(m.ID, i) + dataSuffix, Bytes: n}
 		}
 	}
-	for first := 0; first < len(names); first += groupSize {
-		created, err := s.cell.CreateSnapshots(ctx, names[first:min(first+groupSize, len(names))]...)
-		if err != nil {
-			return nil, err
-		}
-		for i, snapshot := range created {
-			if want := sizes[first+i]; snapshot.Size < want {
-				return nil, client.NewError(client.ErrInvalidArgument, snapshot.Name, "it holds %d bytes, not %d", snapshot.Size, want)
-			}
-		}
-	}
-	return ranks, nil
+	return m, op, nil
 }
 
-func (s *Save) publish(ctx context.Context, m *Manifest, metadata []byte) error {
+// snapshotRanks makes the ranks' data immutable. The groups need not be atomic together,
+// because nothing refers to them before the manifest is published.
+func (s *Save) snapshotRanks(ctx context.Context, ranks []Rank) error {
+	for group := range slices.Chunk(slices.DeleteFunc(slices.Clone(ranks), func(r Rank) bool { return r.Bytes == 0 }), groupSize) {
+		var names []string
+		for _, r := range group {
+			names = append(names, r.Snapshot)
+		}
+		created, err := s.cell.CreateSnapshots(ctx, names...)
+		for i := 0; i < len(created) && err == nil; i++ {
+			err = checkSize(created[i], group[i].Bytes)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkSize(snapshot client.SnapshotInfo, want int64) error {
+	if snapshot.Size < want {
+		return client.NewError(client.ErrInvalidArgument, snapshot.Name, "it holds %d bytes, not %d", snapshot.Size, want)
+	}
+	return nil
+}
+
+// store writes the manifest, marks the save as published or buffered, and ends the lease.
+func (s *Save) store(ctx context.Context, m *Manifest, metadata []byte, mark string) error {
 	encoded, err := m.encode()
 	if err != nil {
 		return err
@@ -139,14 +153,14 @@ func (s *Save) publish(ctx context.Context, m *Manifest, metadata []byte) error 
 	if err := s.volume.Flush(ctx); err != nil {
 		return err
 	}
-	if _, err := s.cell.CreateSnapshots(ctx, m.ID+manifestSuffix, m.ID+publishedSuffix); err != nil {
+	if _, err := s.cell.CreateSnapshots(ctx, m.ID+manifestSuffix, m.ID+mark); err != nil {
 		return err
 	}
 	// Closing proves that the lease lasted. Otherwise a Prune may have found the save dead
 	// just before it was published, and may be removing it.
 	err = s.volume.CloseContext(ctx)
 	if errors.Is(err, client.ErrLeaseLost) || errors.Is(err, client.ErrStaleEpoch) {
-		return errors.Join(err, unpublish(ctx, s.cell, m.ID))
+		return errors.Join(err, Abandon(ctx, s.cell, m.ID), unpublish(ctx, s.cell, m.ID))
 	}
 	return err
 }

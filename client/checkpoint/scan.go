@@ -56,7 +56,11 @@ func scan(ctx context.Context, cell *client.Cell, tenant, prefix string) ([]*sto
 }
 
 func isPublished(ctx context.Context, cell *client.Cell, id string) (bool, error) {
-	_, err := cell.Snapshot(ctx, id+publishedSuffix)
+	return exists(ctx, cell, id+publishedSuffix)
+}
+
+func exists(ctx context.Context, cell *client.Cell, snapshot string) (bool, error) {
+	_, err := cell.Snapshot(ctx, snapshot)
 	return err == nil, ignoreNotFound(err)
 }
 

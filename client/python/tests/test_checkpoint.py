@@ -1,3 +1,4 @@
+import os
 import signal
 import threading
 
@@ -6,7 +7,7 @@ import torch
 import torch.distributed.checkpoint as dcp
 
 import strake
-from local_cell import command
+from local_cell import command, daemon, wait_until
 from strake.torch import CheckpointReader, CheckpointWriter
 
 
@@ -159,3 +160,22 @@ def test_checkpoint_id_never_selects_another_run(cell, name):
             with pytest.raises(strake.InvalidArgumentError, match="leave out checkpoint_id"):
                 request(name, 2, checkpoint_id=other)
     assert steps(cell, name) == [1] and steps(cell, "step-2") == []
+
+
+def test_a_buffered_save_becomes_durable(cell, name, tmp_path):
+    socket = str(tmp_path / "s")
+    with daemon("agent", "serve", "--socket", socket, "--buffer-dir", str(tmp_path), "--buffer-size", "64MiB"):
+        wait_until(lambda: os.path.exists(socket), "the agent is up")
+        with strake.Cell(agent=socket) as node:
+            for step, through in enumerate([node, node, cell]):  # the last agent has no buffer
+                saved, loaded = make_state(step), make_state(9)
+                writer = CheckpointWriter(name, step=step, keep=2, buffered=True, cell=through)
+                dcp.save(saved, storage_writer=writer)
+                writer.wait()
+                dcp.load(loaded, storage_reader=CheckpointReader(name, step=step))
+                torch.testing.assert_close(loaded["model"], saved["model"])
+    assert steps(cell, name) == [1, 2]
+    command("checkpoint", "rm", name, "--yes")
+    assert writer.state() == "gone"
+    with pytest.raises(strake.NotFoundError):
+        writer.wait()

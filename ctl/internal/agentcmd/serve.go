@@ -63,6 +63,8 @@ type serveOptions struct {
 	tenantUsers, tenantGroups []string
 	everyone, insecure        bool
 	cache                     CacheFlags
+	bufferDir                 string
+	bufferSize                cli.Size
 }
 
 func (a *app) serveCommand() *cobra.Command {
@@ -87,6 +89,8 @@ Run by another user, it becomes that user's own agent for the cell. Programs fin
 	f.StringSliceVar(&o.tenantUsers, "map-user", nil, "USER=TENANT: let a user connect, confined to a tenant; may be repeated")
 	f.StringSliceVar(&o.tenantGroups, "map-group", nil, "GROUP=TENANT: the same for a group's members; --map-user and earlier groups take precedence")
 	o.cache.Add(f)
+	f.StringVar(&o.bufferDir, "buffer-dir", "", "directory on a local drive for the burst buffer of checkpoints (default: no buffer)")
+	f.Var(&o.bufferSize, "buffer-size", "size of the burst buffer; required with --buffer-dir")
 	f.StringVar(&o.metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
 	f.BoolVar(&o.insecure, network.InsecureFlag, false, "serve metrics beyond loopback without any security")
 	return a.WithPprof(c)
@@ -133,7 +137,10 @@ func (o serveOptions) apply(cfg *agent.Config) (err error) {
 	if err := o.cache.Apply(cfg); err != nil {
 		return err
 	}
-	cfg.Access.Everyone = o.everyone
+	if (o.bufferDir == "") != (o.bufferSize == 0) {
+		return cli.Usagef("--buffer-dir and --buffer-size must be given together")
+	}
+	cfg.BufferDir, cfg.BufferBytes, cfg.Access.Everyone = o.bufferDir, int64(o.bufferSize), o.everyone
 	if cfg.Access.Users, err = resolveIDs("--allow-user", o.users, userID); err != nil {
 		return err
 	}

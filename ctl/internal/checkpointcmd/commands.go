@@ -71,7 +71,8 @@ func (a *app) remove() *cobra.Command {
 		Use: "rm RUN", Short: "remove checkpoints", Args: cli.ExactArgs(1),
 		Long: `Remove all checkpoints of a run, one step, or all but the most recent ones, along with what
 failed saves have left. The space is freed at once, and the removal cannot be undone.
-Saves in progress and checkpoints that are being loaded are never removed.`,
+Saves that are being written and checkpoints that are being loaded are never removed.
+A save that still waits in a burst buffer is given up, except with --keep.`,
 		Example: "  strake checkpoint rm run1 --step 1000 --yes\n  strake checkpoint rm run1 --keep 2 --yes\n  strake checkpoint rm run1 --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.run = args[0]

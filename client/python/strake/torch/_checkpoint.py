@@ -11,6 +11,7 @@ import math
 import os
 import pickle
 import re
+import time
 import warnings
 from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple, TypeVar
@@ -38,6 +39,7 @@ T = TypeVar("T")
 # The version of the layout of the ranks' data and of Metadata.storage_data.
 _VERSION = 1
 _CLASS = "checkpoint"
+_POLL_SECONDS = 0.25
 _RUN = re.compile(r"([a-z0-9][a-z0-9._-]{0,62}/)?[a-z0-9][a-z0-9._-]{0,62}")
 
 
@@ -89,16 +91,41 @@ class CheckpointWriter(_Storage, StorageWriter, AsyncStager):
 
     The checkpoint appears atomically when all ranks have written, and replaces an earlier one of
     the same step. With keep, only that many of the run's most recent checkpoints remain.
+
+    With buffered, each rank writes to its node's burst buffer, and the save returns before the
+    cell has the data. state and wait then tell when the checkpoint is durable.
     """
 
     _synchronize_after_execute = False
 
-    def __init__(self, name: StrPath, step: int, keep: int | None = None, *, cell: Cell | str | None = None) -> None:
+    def __init__(
+        self, name: StrPath, step: int, keep: int | None = None, *, buffered: bool = False,
+        cell: Cell | str | None = None,
+    ) -> None:
         super().__init__(name, cell)
+        self.buffered = buffered
+        self._save: str | None = None
         self.step = integer("step", step)
         self.keep = None if keep is None else integer("keep", keep)
         if keep == 0:
             raise errors.InvalidArgumentError("keep is 0", "keep at least 1 checkpoint, or None for all")
+
+    def state(self) -> str:
+        """Return the state of the last save: "writing", "buffered", "durable" or "gone"."""
+        if self._save is None:
+            raise errors.ClosedError(f"no save of {self.name} step {self.step} has begun", "call dcp.save first")
+        return str(self.cell._query("checkpoint.state", {"id": self._save})["state"])
+
+    def wait(self, timeout: float | None = None) -> None:
+        """Wait until the last save is durable. Raises NotFoundError if it failed or was removed."""
+        deadline = math.inf if timeout is None else time.monotonic() + timeout
+        while (state := self.state()) != "durable":
+            what = f"checkpoint {self.name} step {self.step}"
+            if state == "gone":
+                raise errors.NotFoundError(f"{what} has failed or was removed", "see the logs of the ranks' agents")
+            if time.monotonic() >= deadline:
+                raise errors.DeadlineError(f"{what} is still {state}", "check that the ranks' agents are running")
+            time.sleep(_POLL_SECONDS)
 
     def stage(self, state_dict: dict[str, Any]) -> dict[str, Any]:
         """Copy the state to host memory, so that training may change it during an asynchronous save."""
@@ -122,6 +149,7 @@ class CheckpointWriter(_Storage, StorageWriter, AsyncStager):
         return [dataclasses.replace(plan, storage_data=(save, rank)) for rank, plan in enumerate(plans)]
 
     def write_data(self, plan: SavePlan, planner: SavePlanner) -> Future[list[WriteResult]]:
+        self._save = plan.storage_data[0]
         try:
             return _completed(self._write(plan, planner) if plan.items else [])
         except BaseException:
@@ -133,15 +161,21 @@ class CheckpointWriter(_Storage, StorageWriter, AsyncStager):
         # Other objects are serialized first, because the plan does not know their sizes.
         objects = {i.index: _resolve(planner, i) for i in plan.items if i.type == WriteItemType.BYTE_IO}
         size = sum(align(_planned_bytes(i) if i.index not in objects else len(objects[i.index])) for i in plan.items)
-        volume = self.cell._change("checkpoint.create_rank", {"id": save, "rank": rank, "size": max(size, 1)})["name"]
         results = []
-        with _file.open(volume, "r+b", qos=_CLASS, cell=self.cell) as file, Writer(file) as writer:
+        with self._open_rank(save, rank, max(size, 1)) as file, Writer(file) as writer:
             for item in plan.items:
                 tensor = objects.pop(item.index) if item.index in objects else _resolve(planner, item)
                 dtype = str(tensor.dtype).removeprefix("torch.")
                 location = _Location(rank, writer.append(tensor), dtype, tuple(tensor.shape))
                 results.append(WriteResult(item.index, tensor.nbytes, tuple(location)))
         return results
+
+    def _open_rank(self, save: str, rank: int, size: int) -> _file.File:
+        if self.buffered:
+            params = {"name": save, "rank": rank, "size": size}
+            return _file.File(Handle(self.cell, params, method="checkpoint.buffer_rank", exclusive=True), save, 0, size)
+        volume = self.cell._change("checkpoint.create_rank", {"id": save, "rank": rank, "size": size})["name"]
+        return _file.open(volume, "r+b", qos=_CLASS, cell=self.cell)
 
     def finish(self, metadata: Metadata, results: list[list[WriteResult]]) -> None:
         handle = self._handle
@@ -152,6 +186,9 @@ class CheckpointWriter(_Storage, StorageWriter, AsyncStager):
         data = pickle.dumps((_VERSION, metadata), protocol=4)
         with contextlib.closing(self), Buffer(len(data)) as buffer:
             buffer.write(data)
+            if self.buffered:
+                _call_with(handle, buffer, "checkpoint.commit_buffered", rank_bytes=sizes, keep=self.keep or 0)
+                return
             _call_with(handle, buffer, "checkpoint.commit", rank_bytes=sizes)
         try:
             self.cell._query("checkpoint.prune", {"name": self.name, "keep": self.keep})

@@ -1,0 +1,128 @@
+package burst
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"os"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"strake/internal/errs"
+)
+
+// Part is one rank's data. Its methods are safe for concurrent use.
+type Part struct {
+	buffer   *Buffer
+	path     string // without the extension
+	reserved int64  // of the buffer's space
+
+	writing sync.RWMutex // held by writes for reading, and by Close
+	file    *os.File     // nil once it is closed
+
+	mu     sync.Mutex
+	record       // Extents is guarded by mu until Close
+	failed error // guarded by mu: of the first write that the drive refused
+}
+
+func (p *Part) op() string { return fmt.Sprintf("buffer rank %d of checkpoint %s", p.Rank, p.Save) }
+
+// WriteAt writes a range, which must lie within the part and not overlap an earlier one.
+func (p *Part) WriteAt(data []byte, offset int64) error {
+	p.writing.RLock()
+	defer p.writing.RUnlock()
+	if p.file == nil {
+		return errs.New(errs.Closed, p.op(), "it is closed")
+	}
+	for piece := range slices.Chunk(data, maxExtentBytes) {
+		x := extent{offset, int64(len(piece)), crc32.Checksum(piece, castagnoli)}
+		if err := p.add(x); err != nil {
+			return err
+		}
+		if _, err := p.file.WriteAt(piece, offset); err != nil {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.failed = cmp.Or(p.failed, driveError(err, p.op()))
+			return p.failed
+		}
+		// The drive works while the next piece is copied. Close reports its errors.
+		_ = unix.SyncFileRange(int(p.file.Fd()), offset, x.Length, unix.SYNC_FILE_RANGE_WRITE)
+		offset += x.Length
+	}
+	return nil
+}
+
+func (p *Part) add(x extent) error {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	list := p.Extents
+	i, _ := slices.BinarySearchFunc(list, x.Offset, func(e extent, offset int64) int { return cmp.Compare(e.Offset, offset) })
+	switch {
+	case i > 0 && list[i-1].Offset+list[i-1].Length > x.Offset, i < len(list) && x.Offset+x.Length > list[i].Offset:
+		return errs.New(errs.InvalidArgument, p.op(), "%d bytes at %d overlap an earlier write", x.Length, x.Offset).WithHint("write each byte once")
+	case len(list) == maxExtents:
+		return errs.New(errs.TooLarge, p.op(), "it has %d ranges, the maximum", maxExtents).WithHint("use larger writes")
+	}
+	p.Extents = slices.Insert(list, i, x)
+	return nil
+}
+
+// Close makes the part durable on the local drive and starts its drain. After an error the
+// part is deleted.
+func (p *Part) Close() error {
+	p.writing.Lock()
+	defer p.writing.Unlock()
+	if p.file == nil {
+		return nil
+	}
+	err := errors.Join(p.file.Sync(), p.file.Close())
+	if p.file = nil; err == nil && p.failed == nil {
+		err = p.writeRecord()
+	}
+	if err := cmp.Or(p.failed, driveError(err, p.op())); err != nil {
+		p.remove()
+		return err
+	}
+	p.buffer.enqueue(p)
+	return nil
+}
+
+func (p *Part) writeRecord() error {
+	text, err := p.encode()
+	if err != nil {
+		return err
+	}
+	f, err := os.OpenFile(p.path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(text)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), p.path+".json"); err != nil {
+		return err
+	}
+	return p.buffer.dir.Sync()
+}
+
+func (p *Part) readRecord() error {
+	text, err := os.ReadFile(p.path + ".json")
+	if err == nil {
+		p.record, err = decodeRecord(text)
+	}
+	return err
+}
+
+// remove deletes the part's files, the data last, and frees its space.
+func (p *Part) remove() {
+	for _, extension := range []string{".json", ".new", ".data"} {
+		if err := os.Remove(p.path + extension); err != nil && !errors.Is(err, os.ErrNotExist) {
+			p.buffer.cfg.Log.Warn("cannot delete a file of the burst buffer", "err", err)
+		}
+	}
+	p.buffer.space.Release(p.reserved)
+}

@@ -1,0 +1,42 @@
+package burst
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+
+	"strake/internal/errs"
+)
+
+// sample is a record of version 1, which every later release must read.
+const sample = `{"crc32c":2298539056,"record":{"version":1,"tenant":"acme","save":"ckpt.run.s7.0a1b2c3d","rank":3,"size":100,"extents":[{"offset":0,"length":10,"crc32c":7},{"offset":64,"length":36,"crc32c":9}]}}`
+
+func TestAStoredRecordIsRead(t *testing.T) {
+	want := record{1, ID{"acme", "ckpt.run.s7.0a1b2c3d", 3}, 100, []extent{{0, 10, 7}, {64, 36, 9}}}
+	if got, err := decodeRecord([]byte(sample)); err != nil || !reflect.DeepEqual(got, want) {
+		text, _ := want.encode()
+		t.Errorf("got %+v, %v from a sample that should be %s", got, err, text)
+	}
+	for i := range len(sample) {
+		if _, err := decodeRecord([]byte(sample[:i])); !errors.Is(err, errs.Corrupt) {
+			t.Errorf("the first %d bytes: %v", i, err)
+		}
+	}
+	want.Version++
+	text, _ := want.encode()
+	if _, err := decodeRecord(text); !errors.Is(err, errs.Version) {
+		t.Errorf("a newer version: %v", err)
+	}
+}
+
+func FuzzDecodeRecord(f *testing.F) {
+	f.Add([]byte(sample))
+	f.Fuzz(func(t *testing.T, text []byte) {
+		r, err := decodeRecord(text)
+		for _, x := range r.Extents {
+			if err == nil && (x.Offset < 0 || x.Offset+x.Length > r.Size) {
+				t.Errorf("accepted %+v in %d bytes", x, r.Size)
+			}
+		}
+	})
+}
