@@ -11,7 +11,7 @@ import (
 // Arrows point down only (CONTRIBUTING.md).
 var mayImport = map[string][]string{
 	// The ground: what more than one role needs.
-	"internal/layout":    {},
+	"internal/layout":    {"internal/errs"},
 	"internal/planted":   {},
 	"internal/spare":     {},
 	"internal/yield":     {},
