@@ -209,6 +209,9 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 	})
 	if err == nil {
 		interval = time.Duration(reply.IntervalMs) * time.Millisecond
+		if reply.NowUnixMs != 0 {
+			s.plane.SetTime(time.UnixMilli(reply.NowUnixMs))
+		}
 		s.learnMetas(reply.Members)
 		s.obey(reply.Refused)
 		s.probe(reply.Probe)

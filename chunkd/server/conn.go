@@ -95,7 +95,7 @@ func (c *conn) receive() error {
 	if err := frame.Verify(b, b[frame.HeaderLen:n]); err != nil {
 		return err
 	}
-	h.Class = c.srv.classOf(h.Class)
+	c.current.named, h.Class = h.Class, c.srv.classOf(h.Class)
 	c.current.begin(h, c.in.received)
 	c.mark(c.current)
 	c.current.meta = b[frame.HeaderLen:n]

@@ -38,7 +38,7 @@ func (c *conn) allowed(r *request) error {
 			WithHint("upgrade the chunk server, or use the older program")
 	}
 	var err error
-	if r.grant, err = c.access.Check(&r.Request, r.meta, r.received); err != nil {
+	if r.grant, err = c.access.Check(&r.Request, r.named, r.meta, r.received); err != nil {
 		return errs.Wrap(err, "%v", r.Kind)
 	}
 	return r.late()

@@ -19,6 +19,7 @@ import (
 // connection's, or the one it was handed to. For a Read, see reading.
 type request struct {
 	frame.Request
+	named    layout.Class // the class in the frame; Class differs if this server does not know it
 	received time.Time
 	grant    *access.Grant // of its token; nil: the peer needs none
 	meta     []byte        // in the connection's input; valid on its goroutine until the next request

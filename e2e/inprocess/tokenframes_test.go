@@ -221,6 +221,17 @@ func TestATokenCountsOnlyForItsHolderConnectionAndLifetime(t *testing.T) {
 	})
 }
 
+// A class may be newer than the server's last heartbeat, or removed after the token was issued.
+func TestATokensClassNeedNotBeKnownToTheServer(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		_, _, s := twoTenants(t)
+		time.Sleep(time.Second) // until the first heartbeat has brought the classes
+		conn := s.with(s.sign(func(c *token.Claims) { c.Classes = []layout.Class{77} }))
+		conn.class = 77
+		fails(t, "read", conn.readFirst(), nil)
+	})
+}
+
 func TestIOIsAccountedToTheTokensTenant(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, _, s := twoTenants(t)

@@ -1947,12 +1947,13 @@ type HeartbeatReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	IntervalMs    uint32                 `protobuf:"varint,1,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
 	QosVersion    uint64                 `protobuf:"varint,2,opt,name=qos_version,json=qosVersion,proto3" json:"qos_version,omitempty"`
-	Classes       []*QosClass            `protobuf:"bytes,3,rep,name=classes,proto3" json:"classes,omitempty"`     // all of them, when the server's version is another
-	Shares        []*ClassShare          `protobuf:"bytes,4,rep,name=shares,proto3" json:"shares,omitempty"`       // of this server's devices in what is reserved or limited
-	Refused       []*RefusedDevice       `protobuf:"bytes,5,rep,name=refused,proto3" json:"refused,omitempty"`     // a later incarnation registered: these must stop answering
-	Probe         []uint64               `protobuf:"varint,6,rep,packed,name=probe,proto3" json:"probe,omitempty"` // devices that limp: measure them before the next heartbeat
-	Members       []string               `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`     // addresses of the metadata servers, where there are several
-	Restored      uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"`  // a higher number after each restore, 0 before the first
+	Classes       []*QosClass            `protobuf:"bytes,3,rep,name=classes,proto3" json:"classes,omitempty"`                          // all of them, when the server's version is another
+	Shares        []*ClassShare          `protobuf:"bytes,4,rep,name=shares,proto3" json:"shares,omitempty"`                            // of this server's devices in what is reserved or limited
+	Refused       []*RefusedDevice       `protobuf:"bytes,5,rep,name=refused,proto3" json:"refused,omitempty"`                          // a later incarnation registered: these must stop answering
+	Probe         []uint64               `protobuf:"varint,6,rep,packed,name=probe,proto3" json:"probe,omitempty"`                      // devices that limp: measure them before the next heartbeat
+	Members       []string               `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`                          // addresses of the metadata servers, where there are several
+	Restored      uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"`                       // a higher number after each restore, 0 before the first
+	NowUnixMs     int64                  `protobuf:"varint,30,opt,name=now_unix_ms,json=nowUnixMs,proto3" json:"now_unix_ms,omitempty"` // the leader's clock, by which block tokens expire
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2039,6 +2040,13 @@ func (x *HeartbeatReply) GetMembers() []string {
 func (x *HeartbeatReply) GetRestored() uint64 {
 	if x != nil {
 		return x.Restored
+	}
+	return 0
+}
+
+func (x *HeartbeatReply) GetNowUnixMs() int64 {
+	if x != nil {
+		return x.NowUnixMs
 	}
 	return 0
 }
@@ -10484,7 +10492,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\aread_ns\x18\x02 \x01(\x04R\x06readNs\x12\x19\n" +
 	"\bwrite_ns\x18\x03 \x01(\x04R\awriteNs\x12\x1e\n" +
-	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\xb0\x02\n" +
+	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\xd0\x02\n" +
 	"\x0eHeartbeatReply\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\rR\n" +
 	"intervalMs\x12\x1f\n" +
@@ -10495,7 +10503,8 @@ const file_meta_proto_rawDesc = "" +
 	"\arefused\x18\x05 \x03(\v2\x18.strake.v1.RefusedDeviceR\arefused\x12\x14\n" +
 	"\x05probe\x18\x06 \x03(\x04R\x05probe\x12\x18\n" +
 	"\amembers\x18\a \x03(\tR\amembers\x12\x1a\n" +
-	"\brestored\x18\b \x01(\x04R\brestored\"i\n" +
+	"\brestored\x18\b \x01(\x04R\brestored\x12\x1e\n" +
+	"\vnow_unix_ms\x18\x1e \x01(\x03R\tnowUnixMs\"i\n" +
 	"\rRefusedDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +

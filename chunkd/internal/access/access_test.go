@@ -27,7 +27,7 @@ func setUp(t *testing.T, off time.Duration) (*Conn, []byte) {
 // check checks a request that names no shard.
 func check(c *Conn, r frame.Request) error {
 	r.Kind = frame.Sync
-	_, err := c.Check(&r, (&frame.SyncBody{}).AppendTo(nil), time.Now())
+	_, err := c.Check(&r, r.Class, (&frame.SyncBody{}).AppendTo(nil), time.Now())
 	return err
 }
 

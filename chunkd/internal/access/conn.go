@@ -58,9 +58,9 @@ func (c *Conn) Hello(token []byte) (layout.TokenHandle, error) {
 	return c.last, nil
 }
 
-// Check authorizes a request that was received at now, and sets its tenant. It returns the
-// request's grant, which is nil if the peer needs no tokens.
-func (c *Conn) Check(r *frame.Request, meta []byte, now time.Time) (*Grant, error) {
+// Check authorizes a request that named a class and was received at now, and sets its tenant.
+// It returns the request's grant, which is nil if the peer needs no tokens.
+func (c *Conn) Check(r *frame.Request, class layout.Class, meta []byte, now time.Time) (*Grant, error) {
 	g := c.grants[r.Token]
 	switch {
 	case !c.Peer.NeedsTokens() && r.Token != 0 && r.Token <= c.last:
@@ -71,7 +71,7 @@ func (c *Conn) Check(r *frame.Request, meta []byte, now time.Time) (*Grant, erro
 	case g == nil:
 		return nil, errs.New(errs.Unauthenticated, "", "token handle %d was not given on this connection", r.Token).WithHint("say hello first")
 	}
-	if err := g.admit(r, now); err != nil {
+	if err := g.admit(r, class, now); err != nil {
 		return nil, err
 	}
 	return g, c.checkBody(g, r.Kind, meta)

@@ -25,12 +25,12 @@ type Grant struct {
 }
 
 // admit checks what does not depend on the shard, and sets the request's tenant.
-func (g *Grant) admit(r *frame.Request, now time.Time) error {
+func (g *Grant) admit(r *frame.Request, class layout.Class, now time.Time) error {
 	switch {
 	case now.After(g.expires):
 		return errs.New(errs.Unauthenticated, "", "the block token has expired").WithHint("get a new token")
-	case !g.claims.AllowsClass(r.Class):
-		return errs.New(errs.PermissionDenied, "", "the block token does not allow class %v", r.Class).WithHint("`strake tenant show` lists the allowed classes")
+	case !g.claims.AllowsClass(class):
+		return errs.New(errs.PermissionDenied, "", "the block token does not allow class %v", class).WithHint("`strake tenant show` lists the allowed classes")
 	case r.Kind == frame.Append || r.Kind == frame.Sync:
 		if err := g.CheckWrite(r.Epoch); err != nil {
 			return err

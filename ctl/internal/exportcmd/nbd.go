@@ -21,6 +21,7 @@ import (
 	"strake/client/export/nbd"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/internal/network"
 )
@@ -34,14 +35,17 @@ func (a *app) nbdCommand() *cobra.Command {
 
 func (a *app) nbdServeCommand() *cobra.Command {
 	var listen string
-	var policy network.Policy
+	var insecure bool
 	options := export.Options{Reconnect: true}
 	c := &cobra.Command{
 		Use:   "serve VOLUME[@SNAPSHOT]...",
 		Short: "serve volumes to NBD clients until stopped",
 		Long: `Serves volumes to NBD clients such as QEMU, nbdcopy and nbd-client. Each export has its
 volume's name, and a single export is also the default one. Snapshots and tags are read-only.
-The server is the writer of every other volume for as long as it runs.`,
+The server is the writer of every other volume for as long as it runs.
+
+With credentials, TCP clients must use TLS and a certificate of the cell, and each gets only
+its own tenant's exports. A Unix socket serves whoever may open it.`,
 		Example: `  strake nbd serve train weights@v3 --listen 127.0.0.1:10809
   strake nbd serve vm1 --listen unix:/run/vm1.sock`,
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -55,19 +59,23 @@ The server is the writer of every other volume for as long as it runs.`,
 			if err != nil {
 				return err
 			}
+			policy, err := a.ServerPolicy(identity.Node, insecure)
+			if err != nil {
+				return err
+			}
 			l, err := listenNBD(cmd.Context(), policy, listen)
 			if err != nil {
 				return err
 			}
 			defer l.Close()
 			return a.WithVolume(cmd.Context(), "serve", names[0], func(ctx context.Context, cell *client.Cell) error {
-				return a.serveNBD(ctx, cell, l, names, options)
+				return a.serveNBD(ctx, cell, policy, l, names, options)
 			})
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&listen, "listen", "127.0.0.1:10809", "HOST:PORT, or unix:PATH")
-	f.BoolVar(&policy.Insecure, network.InsecureFlag, false, "listen beyond loopback without any security")
+	f.BoolVar(&insecure, network.InsecureFlag, false, "serve clients without TLS, also beyond loopback")
 	f.BoolVar(&options.WriteThrough, "write-through", false, "acknowledge a write only when it is durable")
 	diskFlags(c, &options)
 	return c
@@ -102,7 +110,7 @@ func listenNBD(ctx context.Context, policy network.Policy, address string) (net.
 		if _, _, err := net.SplitHostPort(address); err != nil {
 			return nil, cli.Usagef("--listen %q is neither HOST:PORT nor unix:PATH", address)
 		}
-		return policy.Listen(ctx, address)
+		return policy.ListenFor(ctx, address, network.Port{Protocol: network.ServerFirst})
 	}
 	if strings.HasPrefix(path, "///") { // unix:///run/x
 		path = path[2:]
@@ -135,7 +143,7 @@ func staleSocket(path string) bool {
 	return errors.Is(err, syscall.ECONNREFUSED)
 }
 
-func (a *app) serveNBD(ctx context.Context, cell *client.Cell, l net.Listener, names []string, o export.Options) (err error) {
+func (a *app) serveNBD(ctx context.Context, cell *client.Cell, policy network.Policy, l net.Listener, names []string, o export.Options) (err error) {
 	o.Logger = a.Logger()
 	volumes := make([]*export.Volume, len(names))
 	defer func() { err = errors.Join(err, closeExports(ctx, volumes)) }()
@@ -152,10 +160,14 @@ func (a *app) serveNBD(ctx context.Context, cell *client.Cell, l net.Listener, n
 	if err := opening.Wait(); err != nil {
 		return err
 	}
-	if err := a.printExports(l.Addr(), disks); err != nil {
+	if err := a.printExports(l.Addr(), policy.RequiresTLS(), disks); err != nil {
 		return err
 	}
-	nbd.NewServer(disks, o.Logger).Serve(ctx, l)
+	server := nbd.NewServer(disks, o.Logger)
+	if l.Addr().Network() != "unix" {
+		server.Guard = nbdGuard{policy}
+	}
+	server.Serve(ctx, l)
 	return nil
 }
 
@@ -189,15 +201,18 @@ type nbdExport struct {
 	ReadOnly bool   `json:"read_only"`
 }
 
-func (a *app) printExports(at net.Addr, disks []export.Disk) error {
-	listen := at.String()
+func (a *app) printExports(at net.Addr, secure bool, disks []export.Disk) error {
+	listen, scheme := at.String(), "nbd"
+	if secure {
+		scheme = "nbds"
+	}
 	if at.Network() == "unix" {
 		listen = "unix:" + listen
 	}
 	var exports []nbdExport
 	var rows [][]string
 	for _, d := range disks {
-		uri := fmt.Sprintf("nbd://%s/%s", at, d.Name())
+		uri := fmt.Sprintf("%s://%s/%s", scheme, at, d.Name())
 		if at.Network() == "unix" {
 			uri = fmt.Sprintf("nbd+unix:///%s?socket=%s", d.Name(), (&url.URL{Path: at.String()}).EscapedPath())
 		}

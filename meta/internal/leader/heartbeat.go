@@ -63,7 +63,7 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 		l.Wake()
 	}
 	reply.Probe, reply.Members = l.Slow.Measured(&srv, r.GetLatencies()), l.Store.MemberAddresses()
-	reply.Restored = view.Restoration()
+	reply.Restored, reply.NowUnixMs = view.Restoration(), l.Store.Runtime.Now().UnixMilli()
 	l.Shares.Heartbeat(view, &srv, r, reply)
 	return reply, nil
 }
