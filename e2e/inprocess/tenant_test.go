@@ -12,6 +12,7 @@ import (
 
 	"strake/client"
 	"strake/client/checkpoint"
+	"strake/internal/identity"
 )
 
 // dialTenant returns a client that is confined to a tenant.
@@ -209,7 +210,7 @@ func TestCheckpointsAndReservationsBelongToTheCallersTenant(t *testing.T) {
 
 func TestATenantsRateLimitCoversAllItsClassesAndNobodyElse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		const limit, piece, seconds = 2 * mib, 64 << 10, 10
+		const limit, piece, seconds = 2 * mib, 16 << 10, 10
 		c, ctx := start(t, Options{Chunkds: 3, Direct: true}), t.Context()
 		admin, acme, data := c.Dial(), dialTenant(t, c, "acme"), pattern(1, 8*mib)
 		createTagged(t, acme, "v", "t", data)
@@ -218,7 +219,7 @@ func TestATenantsRateLimitCoversAllItsClassesAndNobodyElse(t *testing.T) {
 		var read atomic.Int64
 		var group sync.WaitGroup
 		end := time.Now().Add(seconds * time.Second)
-		for i, class := range []string{"training", "training", "inference", "inference", "checkpoint", "checkpoint"} {
+		for i, class := range slices.Repeat([]string{"training", "inference", "checkpoint"}, 8) {
 			v := open(t, acme, "v@t", client.OpenOptions{Class: class})
 			group.Go(func() {
 				for n := i; time.Now().Before(end) && read.Load() < 2*limit*seconds; n += 37 {
@@ -239,6 +240,62 @@ func TestATenantsRateLimitCoversAllItsClassesAndNobodyElse(t *testing.T) {
 		share := float64(read.Load()) / (limit * seconds)
 		if t.Logf("the tenant got %.2f of its limit", share); share < 0.7 || share > 1.15 {
 			t.Fail()
+		}
+	})
+}
+
+func TestACertificateDecidesTheTenantAndRefusalsAreAudited(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, ctx := start(t, Options{Chunkds: 3, TLS: true}), t.Context()
+		policy := c.PolicyOf(identity.Client, "bob", "acme")
+		admin, bob := c.Dial(), c.DialAs(policy)
+		createTagged(t, admin, "v", "t", pattern(1, block))
+		createTagged(t, bob, "v", "t", pattern(2, block))
+		holds(t, open(t, admin, "acme/v@t", client.OpenOptions{}), pattern(2, block), 0)
+		fails(t, "open another tenant's volume", errOf(bob.Open(ctx, "default/v", client.OpenOptions{})), client.ErrNotFound)
+		cfg := c.Config(client.Config{Tenant: "default"})
+		cfg.Credentials = &client.Credentials{Credentials: policy.Credentials}
+		fails(t, "claim another tenant", errOf(client.Dial(ctx, cfg)), client.ErrPermissionDenied)
+		fails(t, "remove a tenant", bob.RemoveTenant(ctx, "default"), client.ErrPermissionDenied)
+
+		c.Eventually("the tenant's log has its calls and no others", func() error {
+			var seen []string
+			for _, e := range got[[]client.AuditEntry](t)(bob.Audit(ctx, client.AuditQuery{})) {
+				seen = append(seen, e.Caller+" "+e.Call+" "+e.Result)
+			}
+			if !slices.Equal(seen, []string{"client/bob CreateVolume ok", "client/bob CreateSnapshots ok",
+				"client/bob OpenSession permission-denied", "client/bob RemoveTenant permission-denied"}) {
+				return fmt.Errorf("it has %q", seen)
+			}
+			return nil
+		})
+	})
+}
+
+func TestOneTenantCannotFlushTheAuditLogOrFillRaft(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		const calls, ring, burst = 1100, 1000, 100
+		c, ctx := start(t, Options{Chunkds: 3}), t.Context()
+		admin, acme := c.Dial(), dialTenant(t, c, "acme")
+		createTagged(t, admin, "acme/v", "t", pattern(1, block))
+		for range calls {
+			succeeds(t, errOf(acme.UnshareTag(ctx, "v@t")))
+			fails(t, "list servers", errOf(acme.Servers(ctx)), client.ErrPermissionDenied)
+		}
+		time.Sleep(time.Second) // allows one more entry
+		_, _ = acme.Servers(ctx)
+
+		var all []client.AuditEntry
+		for page := []client.AuditEntry{{ID: 1}}; len(page) > 0; all = append(all, page...) {
+			page = got[[]client.AuditEntry](t)(admin.Audit(ctx, client.AuditQuery{After: page[len(page)-1].ID}))
+		}
+		kept, skipped := map[string]int{}, 0
+		for _, e := range all {
+			kept[e.Call]++
+			skipped += int(e.Skipped)
+		}
+		if kept["CreateSnapshots"] != 1 || kept["ShareTag"] != ring || kept["ListServers"] > burst+5 || kept["ListServers"]+skipped != calls+1 {
+			t.Errorf("the log kept %v and skipped %d", kept, skipped)
 		}
 	})
 }

@@ -128,7 +128,7 @@ func (h Host) Find(name string) (Attachment, error) {
 		return Attachment{}, err
 	}
 	for _, a := range list {
-		if a.Name == shortName(name) || a.Link == name || a.Device == name && h.ownsDevice(a) {
+		if shortName(a.Name) == shortName(name) || a.Link == name || a.Device == name && h.ownsDevice(a) {
 			return a, nil
 		}
 	}

@@ -28,7 +28,9 @@ type Options struct {
 // Start attaches a volume, or resumes its paused device, and returns when the device
 // works. The caller must then call Run, and keep cell open until that returns.
 func (h Host) Start(ctx context.Context, cell *client.Cell, o Options) (*Daemon, error) {
-	o.Name = shortName(o.Name)
+	if own := cell.Tenant(); own == "" || own == "default" { // to other tenants, the short name means their own volume
+		o.Name = shortName(o.Name)
+	}
 	d := &Daemon{host: h, cell: cell, dir: h.dirOf(o.Name), detached: make(chan struct{})}
 	var err error
 	if d.lock, err = d.dir.lock(); err != nil {
