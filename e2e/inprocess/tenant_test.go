@@ -210,7 +210,7 @@ func TestCheckpointsAndReservationsBelongToTheCallersTenant(t *testing.T) {
 
 func TestATenantsRateLimitCoversAllItsClassesAndNobodyElse(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		const limit, piece, seconds = 2 * mib, 16 << 10, 10
+		const limit, piece, seconds = 2 * mib, 16 << 10, 15
 		c, ctx := start(t, Options{Chunkds: 3, Direct: true}), t.Context()
 		admin, acme, data := c.Dial(), dialTenant(t, c, "acme"), pattern(1, 8*mib)
 		createTagged(t, acme, "v", "t", data)
@@ -236,9 +236,11 @@ func TestATenantsRateLimitCoversAllItsClassesAndNobodyElse(t *testing.T) {
 		if time.Until(end) < (seconds-1)*time.Second {
 			t.Error("the reader of a shared tag was held to its owner's limit")
 		}
+		time.Sleep(time.Until(end) - 8*time.Second) // by then the limit has followed the demand
+		before := read.Load()
 		group.Wait()
-		share := float64(read.Load()) / (limit * seconds)
-		if t.Logf("the tenant got %.2f of its limit", share); share < 0.7 || share > 1.15 {
+		share := float64(read.Load()-before) / (limit * 8)
+		if t.Logf("the tenant got %.2f of its limit", share); share < 0.85 || share > 1.1 || read.Load() > limit*seconds {
 			t.Fail()
 		}
 	})
