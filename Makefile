@@ -68,9 +68,12 @@ test-kernel: ## ublk, nbd and NVMe over Fabrics on a real kernel in QEMU: [SHORT
 	e2e/guest/build.sh $(or $(GUEST),bin/guest)
 	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run $(RUN)) -args -guest=$(abspath $(or $(GUEST),bin/guest))
 
-.PHONY: test-csi image-csi
+.PHONY: test-csi test-kubernetes image-csi
 test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing, with real mounts; needs root
 	$(GO) test ./e2e/csi -count=1 -timeout 10m -v -args -csi
+
+test-kubernetes: ## the manifests, a claim and a snapshot on a real kube-apiserver, which it builds; needs kubectl
+	$(GO) test ./e2e/csi -count=1 -timeout 90m -v -run TestKubernetes -args -kubernetes
 
 test: build ## vet, the tests of each package, whole cells on fake time, and simulation seeds
 	$(GO) vet ./...
