@@ -1,6 +1,9 @@
 package archivecmd
 
 import (
+	"os"
+	"runtime/debug"
+
 	"github.com/spf13/cobra"
 
 	"strake/client/archive"
@@ -8,6 +11,9 @@ import (
 	"strake/ctl/internal/cli"
 	"strake/internal/layout"
 )
+
+// memoryLimit keeps the garbage of a long transfer from doubling the memory of its buffers.
+const memoryLimit = 420 << 20
 
 type app struct{ *cli.App }
 
@@ -71,10 +77,13 @@ func (p *phases) finish() {
 	}
 }
 
-// withProgress runs a transfer under progress bars.
+// withProgress runs a transfer under progress bars, and within memoryLimit.
 func withProgress[R any](a *app, transfer func(archive.Progress) (R, error)) (R, error) {
 	p := &phases{app: a}
 	defer p.finish()
+	if os.Getenv("GOMEMLIMIT") == "" {
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(memoryLimit))
+	}
 	return transfer(p.update)
 }
 
