@@ -1,6 +1,7 @@
 package yield
 
 import (
+	"runtime"
 	"sync/atomic"
 	"time"
 )
@@ -16,20 +17,28 @@ const (
 	lostAfter = time.Millisecond
 	lostShare = 5
 	lostBurst = 50 * time.Millisecond
+	// One offer in rescheduleEvery goes to other goroutines too. That also sets an idle thread to
+	// watch the sockets: the one that did may be this one, and requests would then go unseen for up
+	// to 10 ms. Waking that thread costs as much as a step of work, so not every offer does it.
+	rescheduleEvery = 16
 )
 
 // Yielder is shared by all bulk work of a client or a server. A nil one never yields.
 // Safe for concurrent use.
 type Yielder struct {
-	start time.Time // times count from here, in nanoseconds
-	offer func()
+	start      time.Time // times count from here, in nanoseconds
+	offer      func()
+	reschedule func()
 
 	until  atomic.Int64 // when the last Ask ends; 0: it was seen to have ended
 	repaid atomic.Int64 // when lost offers are within their share again; a lost update does no harm
+	offers atomic.Uint32
 }
 
 // New makes a Yielder that was not asked yet.
-func New() *Yielder { return &Yielder{start: time.Now(), offer: offerProcessor} }
+func New() *Yielder {
+	return &Yielder{start: time.Now(), offer: offerProcessor, reschedule: runtime.Gosched}
+}
 
 func (y *Yielder) now() int64 { return int64(time.Since(y.start)) }
 
@@ -69,6 +78,9 @@ func (y *Yielder) After(n int) {
 	case now > until:
 		y.until.CompareAndSwap(until, 0)
 	case y.repaid.Load()-now < int64(lostShare*lostBurst):
+		if y.offers.Add(1)%rescheduleEvery == 0 {
+			y.reschedule()
+		}
 		y.offer()
 		if away := y.now() - now; away >= int64(lostAfter) {
 			y.repaid.Store(max(now, y.repaid.Load()) + lostShare*min(away, int64(lostBurst)))

@@ -47,3 +47,17 @@ func TestAThreadThatNeverSleepsIsGivenABoundedShare(t *testing.T) {
 		}
 	})
 }
+
+func TestFewOffersWakeAnotherThread(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		y, offers, reschedules := New(), 0, 0
+		y.offer, y.reschedule = func() { offers++ }, func() { reschedules++ }
+		y.Ask()
+		for range 64 {
+			y.After(Step)
+		}
+		if offers != 64 || reschedules != 4 {
+			t.Errorf("%d offers to threads and %d to goroutines in 64 steps, want 64 and 4", offers, reschedules)
+		}
+	})
+}

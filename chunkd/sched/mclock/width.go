@@ -11,8 +11,8 @@ const (
 	congested = 2
 	// patience is how many targets longer than alone a request may take while a
 	// class has a target. It tells for long pieces, of which one keeps the device
-	// as busy as two.
-	patience = 3
+	// as busy as two: a second would double the wait of a small read.
+	patience = 1
 	// roundMin is the fewest completions that the width is judged by.
 	roundMin = 8
 	// probeEvery is how often, while saturated, a few requests run alone to see
