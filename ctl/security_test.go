@@ -259,8 +259,10 @@ func TestRevocationEndsOpenConnections(t *testing.T) {
 		c.refused("0", "ca revoke alice --yes", "invalid-argument", "ROLE/NAME")
 
 		key := identity.KeyID(c.credentials("2", identity.Admin).Leaf())
+		leftBehind := c.ok("2", "ca token --role admin --name spare")
 		c.ok("0", "ca revoke --yes "+key)
 		time.Sleep(3 * time.Second)
+		c.refused("spare", "login --token "+leftBehind, "permission-denied", "the token is")
 		c.refused("2", "status", "unauthenticated", "revoked")
 		if !strings.Contains(c.ok("0", "ca revoked"), key) || !c.credentials("1", identity.Chunk).IsRevoked(key) {
 			t.Error("the revocation is not listed, or a chunk server has not saved it")

@@ -15,12 +15,12 @@ import (
 
 // Conn is a connection whose peer is known. Close the Conn, not what Raw returns.
 type Conn struct {
-	net.Conn // the TLS connection, or else socket
-	socket   *socket
-	peer     identity.Peer
-	refusal  error        // why the peer is anonymous
-	calls    atomic.Int32 // of an anonymous peer
-	listener *listener    // nil: it was dialed
+	net.Conn  // the TLS connection, or else socket
+	socket    *socket
+	peer      identity.Peer
+	refusal   error           // why the peer is anonymous
+	guestCall <-chan struct{} // closed when an anonymous peer's last call has ended
+	listener  *listener       // nil: it was dialed
 
 	mu      sync.Mutex
 	unwatch func() // guarded by mu; nil: no certificate is watched
@@ -153,7 +153,7 @@ func (s *socket) Read(p []byte) (int, error) {
 		return s.Conn.Read(p)
 	}
 	if budget == 0 {
-		return 0, errs.New(errs.Unauthenticated, "", "the peer sent %d bytes without authenticating", pendingBytes)
+		return 0, errs.New(errs.Unauthenticated, "", "the peer sent too much without authenticating")
 	}
 	n, err := s.Conn.Read(p[:min(int64(len(p)), budget)])
 	s.budget.CompareAndSwap(budget, budget-int64(n)) // unless it was admitted meanwhile

@@ -13,8 +13,11 @@ import (
 )
 
 const (
-	// guestCalls bounds the calls on one anonymous connection. Each costs a goroutine.
-	guestCalls = 4
+	// guestBytes is what an anonymous peer may send after the handshake. gRPC needs many times
+	// as much memory for small frames.
+	guestBytes = 4 << 10
+	// maxHeaders replaces gRPC's 16 MiB, which a few compressed bytes could fill.
+	maxHeaders = 24 << 10
 	// rpcBuffer replaces gRPC's 32 KiB for each direction of each connection.
 	rpcBuffer = 4 << 10
 )
@@ -23,7 +26,7 @@ const (
 // use rpc.ServerOptions.
 func (p Policy) ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{grpc.ConnectionTimeout(pendingTimeout), grpc.Creds(p.transport()),
-		grpc.ReadBufferSize(rpcBuffer), grpc.WriteBufferSize(rpcBuffer)}
+		grpc.MaxHeaderListSize(maxHeaders), grpc.ReadBufferSize(rpcBuffer), grpc.WriteBufferSize(rpcBuffer)}
 }
 
 // DialOptions are the gRPC client's credentials and dialer. They ignore any proxy that the
@@ -62,14 +65,22 @@ func Caller(ctx context.Context) (info AuthInfo) {
 	return info
 }
 
-// CountCall notes a call that is about to be served. It admits the connection, or closes it
-// and reports false if an anonymous peer has used up its calls.
-func (a AuthInfo) CountCall() bool {
+// Begin admits the connection of a call that is about to be served. It reports false if the
+// peer is anonymous and its previous call has not ended. gRPC begins one call at a time.
+func (a AuthInfo) Begin(call context.Context) bool {
 	Admit(a.conn)
-	if c := ConnOf(a.conn); c != nil && a.Refusal != nil && c.calls.Add(1) > guestCalls {
-		c.Close()
-		return false
+	c := ConnOf(a.conn)
+	if c == nil || a.Refusal == nil {
+		return true
 	}
+	if c.guestCall != nil {
+		select {
+		case <-c.guestCall:
+		default:
+			return false
+		}
+	}
+	c.guestCall = call.Done()
 	return true
 }
 
@@ -85,6 +96,9 @@ func (t transport) Clone() credentials.TransportCredentials { return t }
 
 func (t transport) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	peer, refusal := t.policy.Peer(c)
+	if conn := ConnOf(c); conn != nil && refusal != nil {
+		conn.socket.budget.Store(min(conn.socket.budget.Load(), guestBytes))
+	}
 	return c, AuthInfo{peer, refusal, c}, nil
 }
 

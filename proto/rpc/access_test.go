@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
@@ -112,6 +114,39 @@ func TestCallsAreAuthorizedByRole(t *testing.T) {
 		}
 		if !errors.Is(err, errs.Version) {
 			t.Errorf("a method without a rule: %v", err)
+		}
+	})
+}
+
+func TestAnAnonymousPeerHasOneCallAtATime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := memnet.New()
+		server := identitytest.New(t, n).Policy(identity.Meta, "m")
+		l, err := server.ListenFor(t.Context(), "127.0.0.1:0", network.Port{Protocol: network.Public})
+		if err != nil {
+			t.Fatal(err)
+		}
+		g := grpc.NewServer(ServerOptions(server)...)
+		RegisterHealth(g, func() error { time.Sleep(time.Second); return nil })
+		go g.Serve(l)
+		defer g.Stop()
+		pool := NewPool(network.Policy{Network: n})
+		defer pool.Close()
+		conn, err := pool.Get(l.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		results := make(chan error, 3)
+		check := func() {
+			_, err := grpc_health_v1.NewHealthClient(conn).Check(t.Context(), &grpc_health_v1.HealthCheckRequest{Service: Ready})
+			results <- err
+		}
+		go check()
+		synctest.Wait()
+		check()
+		second, first := <-results, <-results
+		if check(); first != nil || second == nil || <-results != nil {
+			t.Errorf("the first call: %v; one beside it: %v; or the next one failed", first, second)
 		}
 	})
 }

@@ -50,8 +50,8 @@ func (r rules) authorize(ctx context.Context, call *tap.Info) (context.Context, 
 	row, known := r[call.FullMethodName]
 	switch {
 	case caller.Peer.Is(row.callers), row.callers == anyone:
-		if !caller.CountCall() {
-			return nil, status.Error(codes.Unavailable, "too many calls without a certificate")
+		if !caller.Begin(ctx) {
+			return nil, status.Error(codes.Unavailable, "one call at a time without a certificate")
 		}
 		return identity.NewContext(ctx, caller.Peer.Identity), nil
 	case caller.Refusal != nil:

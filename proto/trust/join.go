@@ -49,7 +49,7 @@ func Join(ctx context.Context, n network.Network, token ca.Token, name string) (
 	}
 	j.Files = map[identity.Role]identity.Files{}
 	for i, role := range roles {
-		j.Files[role] = identity.Files{CA: reply.GetCas(), Cert: reply.GetCertificates()[i], Key: keys[i]}
+		j.Files[role] = identity.Files{CA: reply.GetCas(), Cert: reply.GetCertificates()[i], Key: keys[i], Revoked: []byte{}} // not another cell's
 	}
 	if token.Roles&identity.Meta != 0 {
 		j.Authority, err = ca.Parse(reply.GetCaKey())

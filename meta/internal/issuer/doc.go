@@ -5,6 +5,6 @@
 // replicated state, so backups do not hold it, and servers renew certificates without a
 // quorum. Revocations and the hashes of join tokens are replicated.
 //
-// A peer without TLS may do everything else in a cell that still accepts it, but it gets no
-// certificate and changes no trust: that would outlast the move to TLS.
+// In a cell that still accepts peers without TLS, these services refuse to give them a token
+// or to change trust for them, because that would outlast the move to TLS.
 package issuer

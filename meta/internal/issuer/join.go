@@ -16,6 +16,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
+	"strake/internal/network"
 	"strake/meta/internal/consensus"
 	"strake/meta/state/table"
 	"strake/proto/pb"
@@ -38,6 +39,9 @@ type grant struct {
 	LifetimeMS uint64   `cbor:"5,keyasint,omitempty"`
 	Expires    int64    `cbor:"6,keyasint,omitempty"` // Unix time
 	UsedBy     string   `cbor:"7,keyasint,omitempty"` // the hash of the request that used it
+	// A token ends when the CA that it pins is retired, or its creator is revoked.
+	CA      string   `cbor:"8,keyasint,omitempty"`
+	Creator []string `cbor:"9,keyasint,omitempty"` // ROLE/NAME and key ID
 }
 
 func (g grant) expired() bool { return time.Now().Unix() >= g.Expires }
@@ -69,7 +73,9 @@ func (s *Service) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequ
 	if err != nil {
 		return nil, err
 	}
-	token := ca.Token{Roles: identity.Role(g.Roles), Pin: identity.KeyID(authority.Certificate())}
+	creator := network.Caller(ctx).Peer
+	g.CA, g.Creator = identity.KeyID(authority.Certificate()), []string{creator.String(), identity.KeyID(creator.Leaf())}
+	token := ca.Token{Roles: identity.Role(g.Roles), Pin: g.CA}
 	rand.Read(token.Secret[:])
 	// While a cell moves to TLS, its leader may not have the CA yet.
 	if self := s.Store.Peek(nil); !self.GetFormed() || s.Policy.Insecure {
@@ -80,7 +86,7 @@ func (s *Service) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequ
 	if err != nil {
 		return nil, err
 	}
-	s.Store.Log.Info("join token created", "by", identity.FromContext(ctx).String(), "roles", token.Roles.Each(), "name", g.Name)
+	s.Store.Log.Info("join token created", "by", creator.String(), "roles", token.Roles.Each(), "name", g.Name)
 	return &pb.CreateJoinTokenReply{Token: token.Encode(), ExpiresUnix: uint64(g.Expires)}, nil
 }
 
@@ -154,7 +160,8 @@ func (s *Service) Join(ctx context.Context, r *pb.JoinRequest) (reply *pb.JoinRe
 	}
 	err = s.redeem(ctx, hash(r.GetSecret()), func(g *grant) (err error) {
 		user := hash(append(slices.Clone(r.GetPublicKeys()), []byte(r.GetName()))...)
-		if g.expired() || cmp.Or(g.UsedBy, user) != user {
+		own := s.Policy.Credentials
+		if g.expired() || cmp.Or(g.UsedBy, user) != user || !own.Trusts(g.CA) || slices.ContainsFunc(g.Creator, own.IsRevoked) {
 			return badToken()
 		}
 		if reply, err = s.sign(authority, *g, r); err == nil {
