@@ -76,6 +76,12 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		if f.test && (strings.HasPrefix(f.path, f.dir+"/example") || strings.HasPrefix(f.dir, "client/dataset") || f.dir == "client/agent" || f.dir == "client/archive" || f.dir == "client/checkpoint" || f.dir == "ctl/internal/csi") {
 			allowed = append(allowed, "e2e/inprocess") // examples, and tests of datasets, checkpoints and the agent, run against a real cell
 		}
+		if f.test {
+			allowed = append(allowed, "internal/identity/", "internal/network/memnet") // certificates and a network for tests
+		}
+		if f.test && f.dir == "client/archive" {
+			allowed = append(allowed, "chunkd") // the interface through which chunk servers run its jobs
+		}
 		f.imports(func(p string, s *ast.ImportSpec) {
 			to, mine := strings.CutPrefix(p, module)
 			switch {

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"cmp"
-	"math"
 	"slices"
 	"strings"
 	"time"
@@ -10,107 +9,14 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
+	"strake/meta/state/internal/classes"
 )
 
-// FirstAdded is the lowest number of an added class.
-const FirstAdded layout.Class = 16
-
-// ClassRecord is a class in the form that commands and snapshots carry.
-type ClassRecord struct {
-	Number        layout.Class `cbor:"1,keyasint,omitempty"`
-	Name          string       `cbor:"2,keyasint"`
-	ReservedBytes int64        `cbor:"3,keyasint,omitempty"` // a second, cell-wide
-	ReservedOps   int64        `cbor:"4,keyasint,omitempty"`
-	LimitBytes    int64        `cbor:"5,keyasint,omitempty"`
-	LimitOps      int64        `cbor:"6,keyasint,omitempty"`
-	Weight        int64        `cbor:"7,keyasint,omitempty"`
-	TargetNs      int64        `cbor:"8,keyasint,omitempty"`
-	SLONs         int64        `cbor:"9,keyasint,omitempty"`
-	SLOBytes      int64        `cbor:"10,keyasint,omitempty"`
-	Changed       uint64       `cbor:"11,keyasint,omitempty"` // log index of its last change; 0: as built in
-	DSCP          int64        `cbor:"12,keyasint,omitempty" since:"9"`
-}
-
-// RecordOf returns a class's record; Changed stays 0.
-func RecordOf(c qos.Class) ClassRecord {
-	return ClassRecord{Number: c.Number, Name: c.Name, ReservedBytes: c.Params.Reservation.Bytes, ReservedOps: c.Params.Reservation.Ops,
-		LimitBytes: c.Params.Limit.Bytes, LimitOps: c.Params.Limit.Ops, Weight: int64(c.Params.Weight), TargetNs: int64(c.Params.Target),
-		SLONs: int64(c.SLO.P99), SLOBytes: c.SLO.Bytes, DSCP: c.DSCP}
-}
-
-// Reserved is what the class keeps for itself, beside what jobs reserve in it.
-func (r ClassRecord) Reserved() qos.Rate { return qos.Rate{Bytes: r.ReservedBytes, Ops: r.ReservedOps} }
-
-// Class returns the class of a record.
-func (r ClassRecord) Class() qos.Class {
-	weight := int(min(max(r.Weight, math.MinInt32), math.MaxInt32)) // what does not fit an int is out of bounds too
-	return qos.Class{Number: r.Number, Name: r.Name, DSCP: r.DSCP, SLO: qos.SLO{P99: time.Duration(r.SLONs), Bytes: r.SLOBytes},
-		Params: qos.Params{Reservation: qos.Rate{Bytes: r.ReservedBytes, Ops: r.ReservedOps}, Limit: qos.Rate{Bytes: r.LimitBytes, Ops: r.LimitOps},
-			Weight: weight, Target: time.Duration(r.TargetNs)}}
-}
-
-func UnknownClass(op, name string) error {
-	return errs.New(errs.NotFound, op, "there is no class of that name (%s)", name).WithHint("`strake class ls` lists them")
-}
-
-// ClassTable are the classes that differ from what is built in, by number. It is
-// replaced, never changed in place: views share it.
-type ClassTable []ClassRecord
-
-// all returns every class, those as built in too, by number.
-func (list ClassTable) all() []ClassRecord {
-	out := slices.Clone(list)
-	for _, b := range qos.Builtin() {
-		if _, changed := list.byNumber(b.Number); !changed {
-			out = append(out, RecordOf(b))
-		}
-	}
-	slices.SortFunc(out, func(a, b ClassRecord) int { return int(a.Number) - int(b.Number) })
-	return out
-}
-
-func (list ClassTable) byNumber(n layout.Class) (ClassRecord, bool) {
-	i := slices.IndexFunc(list, func(c ClassRecord) bool { return c.Number == n })
-	if i < 0 {
-		return ClassRecord{}, false
-	}
-	return list[i], true
-}
-
-// ByName finds a class, built in or not.
-func (list ClassTable) ByName(name string) (ClassRecord, bool) {
-	all := list.all()
-	i := slices.IndexFunc(all, func(c ClassRecord) bool { return c.Name == name })
-	if i < 0 {
-		return ClassRecord{}, false
-	}
-	return all[i], true
-}
-
-// reserved is what classes keep for themselves; none that is built in does unless it
-// was changed.
-func (list ClassTable) reserved() (sum qos.Rate) {
-	for _, c := range list {
-		sum = sum.Plus(c.Reserved())
-	}
-	return sum
-}
-
-// FreeNumber returns the next free number after the last that was given, round and round:
-// handles and caches that still have a removed class's number must not meet another
-// class by it soon.
-func (list ClassTable) FreeNumber(last layout.Class) (layout.Class, error) {
-	all := list.all()
-	if len(all) >= qos.MaxClasses {
-		return 0, errs.New(errs.Overloaded, "add class", "there are %d classes", len(all)).WithHint("remove an unused one")
-	}
-	next := func(n layout.Class) layout.Class { return max(n+1, FirstAdded) } // after 255 comes 0
-	n := next(last)
-	for slices.ContainsFunc(all, func(c ClassRecord) bool { return c.Number == n }) {
-		n = next(n)
-	}
-	return n, nil
-}
+// The records of classes.
+type (
+	ClassRecord = classes.ClassRecord
+	ClassTable  = classes.Table
+)
 
 // SetClass puts a class's record.
 func (t *Tables) SetClass(c ClassRecord) {
@@ -128,34 +34,14 @@ func (t *Tables) CheckClass(op string, n layout.Class) error {
 	return errs.New(errs.NotFound, op, "there is no class %d", n).WithHint("`strake class ls` lists them")
 }
 
-// check refuses a table that no commands make.
-func (list ClassTable) check() error {
-	names := map[string]bool{}
-	last := layout.Class(0)
-	for _, c := range list {
-		if c.Class().Check() != nil || c.Number <= last || c.Changed == 0 || !qos.IsBuiltin(c.Number) && c.Number < FirstAdded ||
-			qos.IsBuiltin(c.Number) && c.Name != c.Number.String() {
-			return errs.New(errs.Internal, "check classes", "I11: class %d %q after %d, changed at %d", c.Number, c.Name, last, c.Changed)
-		}
-		last = c.Number
-	}
-	for _, c := range list.all() {
-		if names[c.Name] {
-			return errs.New(errs.Internal, "check classes", "I11: two classes are called %s", c.Name)
-		}
-		names[c.Name] = true
-	}
-	return nil
-}
-
 // Classes returns every class by number.
-func (v *View) Classes() []ClassRecord { return v.t.Classes.all() }
+func (v *View) Classes() []ClassRecord { return v.t.Classes.All() }
 
 // ClassByName finds a class. Error: NotFound.
 func (v *View) ClassByName(name string) (ClassRecord, error) {
 	c, ok := v.t.Classes.ByName(strings.TrimSpace(name))
 	if !ok {
-		return c, UnknownClass("look up class "+name, name)
+		return c, classes.Unknown("look up class "+name, name)
 	}
 	return c, nil
 }
@@ -165,10 +51,10 @@ func (v *View) ClassByNumber(n layout.Class) (ClassRecord, bool) { return v.t.Cl
 
 // Class finds a class, built in or not.
 func (t *Tables) Class(n layout.Class) (ClassRecord, bool) {
-	if c, ok := t.Classes.byNumber(n); ok || !qos.IsBuiltin(n) {
+	if c, ok := t.Classes.ByNumber(n); ok || !qos.IsBuiltin(n) {
 		return c, ok
 	}
-	return RecordOf(qos.Class{Number: n, Name: n.String(), Params: qos.Defaults(n)}), true
+	return classes.RecordOf(qos.Class{Number: n, Name: n.String(), Params: qos.Defaults(n)}), true
 }
 
 // QoSChanged is the log index of the last change of a class or reservation.
@@ -283,7 +169,7 @@ func (list ReservationTable) Sum() (s qos.Rate) {
 // ReservedIn is what jobs and classes hold of a tier. Classes reserve in the hot tier.
 func (t *Tables) ReservedIn(tier layout.Tier) (sum qos.Rate) {
 	if tier == layout.Hot {
-		sum = t.Classes.reserved()
+		sum = t.Classes.Reserved()
 	}
 	for _, r := range t.Reservations {
 		if r.Tier == tier {
@@ -320,7 +206,7 @@ func (list ReservationTable) check(t *Tables) error {
 }
 
 func CheckQoS(t *Tables) error {
-	if err := t.Classes.check(); err != nil {
+	if err := t.Classes.Check(); err != nil {
 		return err
 	}
 	return t.Reservations.check(t)

@@ -1,0 +1,2 @@
+// Package classes is the table of QoS classes in the metadata state. Like package state it is pure.
+package classes
