@@ -15,7 +15,7 @@ import (
 const (
 	// guestBytes is what an anonymous peer may send after the handshake. gRPC needs many times
 	// as much memory for small frames.
-	guestBytes = 4 << 10
+	guestBytes = 2560
 	// maxHeaders replaces gRPC's 16 MiB, which a few compressed bytes could fill.
 	maxHeaders = 24 << 10
 	// rpcBuffer replaces gRPC's 32 KiB for each direction of each connection.
