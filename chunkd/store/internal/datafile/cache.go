@@ -28,7 +28,7 @@ type File struct {
 	vfs.File
 	name   Name
 	spread atomic.Bool // the file was given its full length
-	// Guarded by handles.mu:
+	// Guarded by its partition's lock:
 	refs       int
 	dead       bool  // the file was removed: close with the last reference
 	prev, next *File // in the ring of idle handles while refs is 0, else nil
@@ -58,7 +58,15 @@ func (f *File) Extend(length int64) error {
 // Cache keeps a bounded number of data files open. Opening and closing a file may wait for the
 // device, so neither is done under its lock.
 type Cache struct {
-	fs    vfs.FS
+	fs         vfs.FS
+	partitions []partition
+}
+
+// A large Cache has a partition for each partitionFiles files, so that reads do not all take one lock.
+const partitionFiles, maxPartitions = 512, 32
+
+// partition holds the files whose names hash to it.
+type partition struct {
 	most  int // files; those in use are never closed
 	mu    sync.Mutex
 	open  map[Name]*File
@@ -67,21 +75,30 @@ type Cache struct {
 }
 
 func NewCache(fsys vfs.FS, most int) *Cache {
-	h := &Cache{fs: fsys, most: most, open: map[Name]*File{}}
-	h.idle.prev, h.idle.next = &h.idle, &h.idle
-	return h
+	c := &Cache{fs: fsys, partitions: make([]partition, min(max(most/partitionFiles, 1), maxPartitions))}
+	for i := range c.partitions {
+		h := &c.partitions[i]
+		h.most, h.open = most/len(c.partitions), map[Name]*File{}
+		h.idle.prev, h.idle.next = &h.idle, &h.idle
+	}
+	return c
+}
+
+func (c *Cache) partitionOf(name Name) *partition {
+	return &c.partitions[uint64(name.Key.Segment)*0x9e3779b97f4a7c15>>32%uint64(len(c.partitions))]
 }
 
 // Acquire opens a data file, or shares the open one. Release must follow.
-func (h *Cache) Acquire(name Name) (*File, error) {
-	if f := h.Share(name); f != nil {
+func (c *Cache) Acquire(name Name) (*File, error) {
+	if f := c.Share(name); f != nil {
 		return f, nil
 	}
-	file, err := h.fs.Open(name.Path())
+	file, err := c.fs.Open(name.Path())
 	if err != nil {
 		return nil, err
 	}
 	file.Sector() // opens the descriptor for direct I/O, so that sharing the file never waits
+	h := c.partitionOf(name)
 	h.mu.Lock()
 	f := h.open[name]
 	if f != nil { // another caller was faster
@@ -98,7 +115,8 @@ func (h *Cache) Acquire(name Name) (*File, error) {
 }
 
 // Share is Acquire for a file that is open; otherwise it returns nil.
-func (h *Cache) Share(name Name) *File {
+func (c *Cache) Share(name Name) *File {
+	h := c.partitionOf(name)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	f := h.open[name]
@@ -108,13 +126,14 @@ func (h *Cache) Share(name Name) *File {
 	return f
 }
 
-func (h *Cache) Retain(f *File) {
+func (c *Cache) Retain(f *File) {
+	h := c.partitionOf(f.name)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.retainLocked(f)
 }
 
-func (h *Cache) retainLocked(f *File) {
+func (h *partition) retainLocked(f *File) {
 	if f.next != nil {
 		f.unlink()
 		h.idles--
@@ -123,17 +142,18 @@ func (h *Cache) retainLocked(f *File) {
 }
 
 // Release gives a reference back, and closes the files that are no longer wanted.
-func (h *Cache) Release(f *File) { closeAll(h.release(f)) }
+func (c *Cache) Release(f *File) { closeAll(c.release(f)) }
 
 // ReleaseAsync is Release for a caller that must not wait for the device.
-func (h *Cache) ReleaseAsync(f *File) {
-	if surplus := h.release(f); len(surplus) > 0 {
+func (c *Cache) ReleaseAsync(f *File) {
+	if surplus := c.release(f); len(surplus) > 0 {
 		go closeAll(surplus)
 	}
 }
 
 // release returns the files to close.
-func (h *Cache) release(f *File) []*File {
+func (c *Cache) release(f *File) []*File {
+	h := c.partitionOf(f.name)
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if f.refs--; f.refs > 0 {
@@ -155,16 +175,19 @@ func closeAll(files []*File) {
 }
 
 // CloseIdle closes all idle files.
-func (h *Cache) CloseIdle() {
-	h.mu.Lock()
-	idle := h.trimLocked(0)
-	h.mu.Unlock()
-	closeAll(idle)
+func (c *Cache) CloseIdle() {
+	for i := range c.partitions {
+		h := &c.partitions[i]
+		h.mu.Lock()
+		idle := h.trimLocked(0)
+		h.mu.Unlock()
+		closeAll(idle)
+	}
 }
 
 // trimLocked drops idle files, oldest first, until at most so many files are open. It returns
 // them, to be closed.
-func (h *Cache) trimLocked(most int) (dropped []*File) {
+func (h *partition) trimLocked(most int) (dropped []*File) {
 	for h.idles > 0 && len(h.open) > most {
 		oldest := h.idle.next
 		oldest.unlink()
@@ -177,7 +200,8 @@ func (h *Cache) trimLocked(most int) (dropped []*File) {
 
 // Forget drops a removed file, which closes with its last user. It returns the number of
 // users.
-func (h *Cache) Forget(name Name) (users int) {
+func (c *Cache) Forget(name Name) (users int) {
+	h := c.partitionOf(name)
 	h.mu.Lock()
 	f := h.open[name]
 	if f == nil {
@@ -188,24 +212,31 @@ func (h *Cache) Forget(name Name) (users int) {
 	f.dead, users = true, f.refs
 	h.retainLocked(f)
 	h.mu.Unlock()
-	h.Release(f)
+	c.Release(f)
 	return users
 }
 
 // Close closes all files. None may be in use.
-func (h *Cache) Close() {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for _, f := range h.open {
-		_ = f.Close()
+func (c *Cache) Close() {
+	for i := range c.partitions {
+		h := &c.partitions[i]
+		h.mu.Lock()
+		for _, f := range h.open {
+			_ = f.Close()
+		}
+		clear(h.open)
+		h.idle.prev, h.idle.next, h.idles = &h.idle, &h.idle, 0
+		h.mu.Unlock()
 	}
-	clear(h.open)
-	h.idle.prev, h.idle.next, h.idles = &h.idle, &h.idle, 0
 }
 
 // Len returns how many files are open.
-func (h *Cache) Len() int {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return len(h.open)
+func (c *Cache) Len() (n int) {
+	for i := range c.partitions {
+		h := &c.partitions[i]
+		h.mu.Lock()
+		n += len(h.open)
+		h.mu.Unlock()
+	}
+	return n
 }
