@@ -109,7 +109,7 @@ func (c *conn) checkLengths(h *frame.Request) error {
 	meta, payload := metaCaps[h.Kind], 0
 	switch {
 	case !c.access.Greeted():
-		meta = min(meta, metaCaps[frame.Hello])
+		meta = min(meta, firstMeta)
 	case h.Kind == frame.Append:
 		payload = frame.MaxPayload
 	}
@@ -119,6 +119,9 @@ func (c *conn) checkLengths(h *frame.Request) error {
 	}
 	return nil
 }
+
+// firstMeta bounds meta before the first hello, which needs no token.
+const firstMeta = 20 + 4096
 
 // metaCaps bound meta by kind.
 var metaCaps = [...]int{
