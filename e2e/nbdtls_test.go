@@ -45,7 +45,7 @@ func serveNBDOverTLS(t *testing.T) (*ca.Authority, string) {
 		}
 	}
 	server := exec.Command(program, "nbd", "serve", "a/v", "b/v", "-o", "json", "--listen", "127.0.0.1:0",
-		"--cell", c.Address, "--credentials", issue(t, c.CA, identity.Node, "a", "b"))
+		"--cell", c.Address, "--credentials", issue(t, c.CA, identity.Node, identity.AllTenants))
 	server.Stderr = t.Output()
 	out, err := server.StdoutPipe()
 	if err == nil {
