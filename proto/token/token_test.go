@@ -56,9 +56,7 @@ func TestEveryKindOfKeySigns(t *testing.T) {
 func TestOnlyTheCellsMetadataServersSign(t *testing.T) {
 	authority := identitytest.New(t, nil)
 	trusted, revoked := credentials(authority, identity.Chunk), authority.Policy(identity.Meta, "stolen").Credentials
-	if err := trusted.SetRevoked([]string{"meta/stolen"}); err != nil {
-		t.Fatal(err)
-	}
+	trusted.Revoke([]string{"meta/stolen"})
 	for why, signer := range map[string]*identity.Credentials{
 		"client/x is not a metadata server": credentials(authority, identity.Client, "a"),
 		"admin/x is not a metadata server":  credentials(authority, identity.Admin),
