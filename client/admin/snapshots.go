@@ -36,6 +36,8 @@ type SnapshotInfo struct {
 	// Evicted is set while a tag's data is in an archive and not on flash. EvictionEpoch is for EvictTag.
 	Evicted       *Eviction `json:"evicted,omitempty"`
 	EvictionEpoch uint64    `json:"-"`
+	// VolumeID is the ID that its volume had when it was taken, or that of the restore that made it.
+	VolumeID uint64 `json:"-"`
 
 	// The remaining fields are set only by Client.Snapshot.
 	Clones []string `json:"clones,omitempty"` // volumes cloned from it
@@ -50,7 +52,7 @@ func (c *Client) snapshotInfo(s *pb.Snapshot) SnapshotInfo {
 	if s == nil {
 		return SnapshotInfo{}
 	}
-	info := SnapshotInfo{ID: s.Id, Name: layout.VolumeName{Tenant: s.Tenant, Volume: s.VolumeName, Snapshot: s.Name}.In(c.session.Tenant),
+	info := SnapshotInfo{ID: s.Id, VolumeID: s.Volume, Name: layout.VolumeName{Tenant: s.Tenant, Volume: s.VolumeName, Snapshot: s.Name}.In(c.session.Tenant),
 		Kind: s.Kind, Size: int64(s.SizeBytes), Seq: s.Seq, Epoch: s.Epoch, MapRoot: s.RootNumber,
 		Ready: len(s.Digest) > 0, Digest: hex.EncodeToString(s.Digest), Content: layout.BlockCount(s.Blocks).Bytes(),
 		Holds: s.Holds, Clones: s.Clones, Open: s.Open, FreesBytes: s.FreesBytes, CleanableBytes: s.CleanableBytes}

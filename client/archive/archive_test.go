@@ -214,6 +214,7 @@ func TestInterruptedArchiveResumes(t *testing.T) {
 		if list, err := w.store.List(w.Context(), "default/"); err != nil || len(list) != 1 || list[0].State != archive.StateUnfinished {
 			w.Errorf("got %+v, %v", list, err)
 		}
+		w.wantError(second(w.store.Verify(w.Context(), "v@1", nil)), errs.NotFound, "unfinished")
 		if r, err := w.store.Create(w.Context(), w.cell, "v@1", archive.CreateOptions{}); err != nil || r.Transferred != 0 {
 			w.Errorf("got %+v, %v; want nothing uploaded again", r, err)
 		}
@@ -336,7 +337,9 @@ func TestCheckpointComesBackWhole(t *testing.T) {
 		w.intact()
 		w.newCell(inprocess.Options{})
 		w.must(second(w.store.Restore(w.Context(), w.cell, "run@step-7", archive.RestoreOptions{})))
-		w.wantError(second(w.store.Restore(w.Context(), w.cell, "run@step-7", archive.RestoreOptions{})), errs.AlreadyExists, "step 7")
+		if r, err := w.store.Restore(w.Context(), w.cell, "run@step-7", archive.RestoreOptions{}); err != nil || !r.Existed {
+			w.Errorf("a second restore: %+v, %v", r, err)
+		}
 		c, err := checkpoint.Open(w.Context(), w.cell, "run", 7)
 		w.must(err)
 		metadata := make([]byte, c.MetadataBytes)

@@ -101,8 +101,8 @@ func (b *builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset in
 	})
 }
 
-// baseLeaf returns the base's leaf at an offset. Where the base is damaged it has none, and the
-// data is uploaded again.
+// baseLeaf returns the base's leaf at an offset. It leaves out the chunks with missing or
+// truncated objects, so that their data is uploaded again.
 func (b *builder) baseLeaf(ctx context.Context, offset int64) (_ format.Leaf, err error) {
 	if at := offset - offset%format.PageBytes; b.basePage == nil || b.basePageAt != at {
 		b.basePageAt = at
@@ -113,7 +113,11 @@ func (b *builder) baseLeaf(ctx context.Context, offset int64) (_ format.Leaf, er
 			return format.Leaf{}, err
 		}
 	}
-	return b.basePage.Leaf(offset), nil
+	leaf := b.basePage.Leaf(offset)
+	if b.draft != nil && slices.ContainsFunc(leaf.Chunks, b.draft.Stored.Lacks) {
+		leaf = format.Leaf{Chunks: slices.DeleteFunc(slices.Clone(leaf.Chunks), b.draft.Stored.Lacks)}
+	}
+	return leaf, nil
 }
 
 // hashLocations identifies the content of a leaf, because a cell never stores other data at a location.

@@ -1,9 +1,11 @@
 package archive
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"strake/client"
 	"strake/client/archive/internal/format"
@@ -22,8 +24,12 @@ func (s *Store) CreateCheckpoint(ctx context.Context, cell *client.Cell, run str
 	}
 	defer c.Close()
 	metadata, offset := c.MetadataLocation()
+	snapshot, err := cell.Snapshot(ctx, metadata)
+	if err != nil {
+		return Result{}, err
+	}
 	about := &format.Checkpoint{Step: c.Step, MetadataOffset: offset, MetadataBytes: c.MetadataBytes}
-	src := &source{cell: cell, snapshots: []string{metadata}, manifest: format.Manifest{Kind: format.KindCheckpoint, TakenAt: c.CreatedAt, Checkpoint: about}}
+	src := &source{cell: cell, snapshots: []string{metadata}, manifest: format.Manifest{Kind: format.KindCheckpoint, TakenAt: c.CreatedAt, Origin: originOf(cell, snapshot), Checkpoint: about}}
 	for _, rank := range c.Ranks {
 		src.snapshots, about.RankBytes = append(src.snapshots, rank.Snapshot), append(about.RankBytes, rank.Bytes)
 		src.bytes += rank.Bytes
@@ -39,20 +45,27 @@ func stepName(step int64) string { return fmt.Sprintf("step-%d", step) }
 
 // restoreCheckpoint saves a checkpoint as a training run would. If it fails, the run's next save
 // frees what it wrote.
-func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cell *client.Cell, to layout.VolumeName, o RestoreOptions) (err error) {
+func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cell *client.Cell, to layout.VolumeName, o RestoreOptions, result *Result) (err error) {
 	run, about := headOf(to), m.Checkpoint
-	if to.Snapshot != stepName(about.Step) || o.K != 0 || about.MetadataBytes > checkpoint.MaxMetadataBytes {
-		return errs.New(errs.InvalidArgument, "", "a checkpoint keeps its step, and has the cell's default geometry").WithHint("give only the run, as in --as %s", run)
-	}
-	if existing, err := checkpoint.Open(ctx, cell, run, about.Step); err == nil {
-		_ = existing.Close() // it was only read
-		return errs.New(errs.AlreadyExists, "", "the run %s has a checkpoint of step %d", run, about.Step).WithHint("restore it into another run with --as")
-	} else if !errors.Is(err, errs.NotFound) {
-		return err
+	if to.Snapshot != stepName(about.Step) || o.K != 0 || o.Tier != "" && o.Tier != layout.Tier(0).String() || about.MetadataBytes > checkpoint.MaxMetadataBytes {
+		return errs.New(errs.InvalidArgument, "", "a checkpoint keeps its step, and has the cell's default geometry and tier").WithHint("give only the run, as in --as %s", run)
 	}
 	metadata := make([]byte, about.MetadataBytes)
 	if err := (&Reader{repo: r, image: m.Images[0]}).ReadBatch(ctx, []client.Range{{Offset: about.MetadataOffset, Buf: metadata}}); err != nil {
 		return err
+	}
+	if existing, err := checkpoint.Open(ctx, cell, run, about.Step); err == nil {
+		defer existing.Close()
+		result.Existed, result.Transferred = true, 0
+		return compareCheckpoint(ctx, r, m, metadata, cell, existing, o)
+	} else if !errors.Is(err, errs.NotFound) {
+		return err
+	}
+	if latest, err := checkpoint.Open(ctx, cell, run, checkpoint.Latest); err == nil {
+		if _ = latest.Close(); latest.Step > about.Step { // it was only read
+			result.Warning = fmt.Sprintf("step %d is now the most recent checkpoint of %s, in place of step %d: a job resumes from it, and --keep frees the others first; "+
+				"to undo that, remove it and restore it into another run with --as", about.Step, run, latest.Step)
+		}
 	}
 	save, err := checkpoint.Begin(ctx, cell, run, about.Step)
 	if err != nil {
@@ -72,6 +85,29 @@ func restoreCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, cel
 		defer cancel()
 		_ = save.Close(ctx) // err says why the restore failed
 		_, _ = checkpoint.Prune(ctx, cell, run, 0)
+	}
+	return err
+}
+
+// compareCheckpoint fails unless a checkpoint in the cell has an archive's data and metadata.
+func compareCheckpoint(ctx context.Context, r repo.Repo, m *format.Manifest, metadata []byte, cell *client.Cell, c *checkpoint.Checkpoint, o RestoreOptions) error {
+	differs := errs.New(errs.AlreadyExists, "", "the run %s has a checkpoint of step %d with other data", c.Run, c.Step).WithHint("restore it into another run with --as")
+	stored := make([]byte, c.MetadataBytes)
+	if err := c.ReadMetadata(ctx, stored); err != nil {
+		return err
+	}
+	src, sizes := &source{cell: cell}, []int64{}
+	for _, rank := range c.Ranks {
+		src.snapshots, sizes = append(src.snapshots, rank.Snapshot), append(sizes, rank.Bytes)
+	}
+	if !bytes.Equal(stored, metadata) || !slices.Equal(sizes, m.Checkpoint.RankBytes) {
+		return differs
+	}
+	images, err := src.images(ctx, r, nil, nil, CreateOptions{Class: o.Class, Progress: o.Progress})
+	for rank, image := range images {
+		if sizes[rank] > 0 && image.Digest != m.Images[rank+1].Digest {
+			return differs
+		}
 	}
 	return err
 }

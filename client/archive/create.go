@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"strake/client"
@@ -18,7 +19,8 @@ const backgroundClass = "background"
 
 // CreateOptions configure Create, CreateCheckpoint and Evict. The zero value works.
 type CreateOptions struct {
-	// Full uploads all data, and shares none with the volume's other archives.
+	// Full uploads all data, and shares none with the volume's other archives. It replaces an
+	// archive of the same name and data, which repairs it.
 	Full bool
 	// Class is the QoS class of the reads; "" is background.
 	Class    string
@@ -37,7 +39,8 @@ type source struct {
 }
 
 // Create archives a snapshot or a tag. It uploads only the blocks that differ from the volume's
-// newest archive. If the store has the same data under this name, it does nothing.
+// newest archive. If the store has the same data under this name, it does nothing, unless objects
+// of that archive are missing: then it uploads them again.
 //
 // Errors: ErrExists (the name has other data), ErrNotFound, ErrConflict (the archive was removed
 // meanwhile), and those of package s3.
@@ -59,7 +62,10 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 		return nil, err
 	}
 	src := &source{cell: cell, snapshots: []string{info.Name}, bytes: info.Content,
-		manifest: format.Manifest{Kind: format.KindSnapshot, TakenAt: info.CreatedAt}}
+		manifest: format.Manifest{Kind: format.KindSnapshot, TakenAt: info.CreatedAt, Origin: originOf(cell, info)}}
+	if v, err := cell.Volume(ctx, strings.Split(info.Name, "@")[0]); err == nil { // without it, retention only keeps more
+		src.manifest.Origin.Oldest = slices.Min(append(v.FormerIDs, v.ID))
+	}
 	if info.Kind == format.KindTag {
 		src.manifest.Kind = format.KindTag
 	}
@@ -70,13 +76,46 @@ func snapshotSource(ctx context.Context, cell *client.Cell, name string) (*sourc
 	return src, err
 }
 
+func originOf(cell *client.Cell, snapshot client.SnapshotInfo) format.Origin {
+	return format.Origin{Cell: cell.ID(), Volume: snapshot.VolumeID, Snapshot: snapshot.ID}
+}
+
 func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.Record, Result, error) {
 	r := s.repo(src.name)
-	if existing, err := s.find(ctx, src.name, ""); err == nil {
-		return s.reuse(ctx, src, existing, o)
-	} else if !errors.Is(err, errNoArchive) {
+	existing, err := s.find(ctx, src.name, "")
+	switch {
+	case errors.Is(err, errNoArchive) || errors.Is(err, errUnfinished):
+		return s.upload(ctx, src, o)
+	case err == nil:
+		if keep, err := s.canKeep(ctx, src, existing, o); keep || err != nil {
+			return existing, Result{Info: infoOf(src.name, existing), Existed: keep}, err
+		}
+		src.manifest.TakenAt, src.manifest.Origin = existing.Manifest.TakenAt, existing.Manifest.Origin // it keeps its place
+	case !o.Full || !errors.Is(err, errs.Corrupt):
 		return repo.Record{}, Result{}, err
 	}
+	record, result, err := s.upload(ctx, src, o)
+	if err == nil {
+		err = removeReplaced(ctx, r, record)
+	}
+	return record, result, err
+}
+
+// removeReplaced removes the older archives of a record's name, except for holds.
+func removeReplaced(ctx context.Context, r repo.Repo, by repo.Record) error {
+	records, err := r.Named(ctx, by.Snapshot)
+	for _, old := range records {
+		if old.ID < by.ID && !old.Draft && !old.IsHold() && !errors.Is(old.Err, errs.Version) {
+			err = cmp.Or(err, r.Remove(ctx, old.Root))
+		}
+	}
+	_, _ = r.Sweep(ctx) // the next removal sweeps again
+	return err
+}
+
+// upload creates an archive, whether or not its name exists.
+func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.Record, Result, error) {
+	r := s.repo(src.name)
 	plan := repo.Plan{Resume: true}
 	var err error
 	if !o.Full {
@@ -123,22 +162,26 @@ func newest(ctx context.Context, r repo.Repo) (*repo.Record, error) {
 	return nil, err
 }
 
-// reuse returns the archive that has the source's name, if it has the same data.
-func (s *Store) reuse(ctx context.Context, src *source, existing repo.Record, o CreateOptions) (repo.Record, Result, error) {
+// canKeep reports whether the archive that has the source's name needs no repair. It fails if
+// that has other data.
+func (s *Store) canKeep(ctx context.Context, src *source, existing repo.Record, o CreateOptions) (bool, error) {
 	info := infoOf(src.name, existing)
 	same := src.digest == info.Digest && src.size == info.Size
 	if src.digest == "" {
 		images, err := src.images(ctx, s.repo(src.name), nil, existing.Manifest.Images, o)
 		if err != nil {
-			return repo.Record{}, Result{}, err
+			return false, err
 		}
 		same = sameData(images, existing.Manifest.Images)
 	}
 	if !same {
-		return repo.Record{}, Result{}, errs.New(errs.AlreadyExists, "", "%s has an archive of this name with other data, from %s", s.URL(), info.TakenAt.Format(time.DateTime)).
+		return false, errs.New(errs.AlreadyExists, "", "%s has an archive of this name with other data, from %s", s.URL(), info.TakenAt.Format(time.DateTime)).
 			WithHint("use another snapshot name or prefix, or remove it with `strake archive rm`")
 	}
-	return existing, Result{Info: info, Existed: true}, nil
+	if o.Full {
+		return false, nil
+	}
+	return s.repo(src.name).IsWhole(ctx, existing.Manifest)
 }
 
 func sameData(a, b []format.Image) bool {

@@ -91,7 +91,7 @@ func awaitEvictable(ctx context.Context, cell *client.Cell, name string) (client
 		case len(tag.Holds) > 0:
 			return tag, errs.New(errs.Busy, "", "it is held by %s", tag.Holds[0]).WithHint("release the hold with `strake tag release`")
 		case len(tag.Clones) > 0:
-			return tag, errs.New(errs.Busy, "", "the volume %s is a clone of it", tag.Clones[0]).WithHint("remove the clone, or run `strake volume flatten`")
+			return tag, refuseCloned(ctx, cell, tag.Clones[0])
 		case tag.Ready && !tag.Open:
 			return tag, nil
 		case tag.Ready:
@@ -103,6 +103,13 @@ func awaitEvictable(ctx context.Context, cell *client.Cell, name string) (client
 			return tag, errs.Wrap(err, "wait for the tag's digest")
 		}
 	}
+}
+
+func refuseCloned(ctx context.Context, cell *client.Cell, clone string) error {
+	if v, err := cell.Volume(ctx, clone); errors.Is(err, errs.NotFound) || !v.RemovedAt.IsZero() {
+		return errs.New(errs.Busy, "", "its clone %s is removed, but can still be undeleted", clone).WithHint("run `strake volume rm %s --now --yes`", clone)
+	}
+	return errs.New(errs.Busy, "", "the volume %s is a clone of it", clone).WithHint("remove the clone with `strake volume rm --now`, or run `strake volume flatten`")
 }
 
 // hold writes a second manifest of an archive, which Remove deletes only with the cell's consent.

@@ -51,7 +51,7 @@ func TestEvictedDatasetFreesItsFlashAndComesBack(t *testing.T) {
 			})
 			w.wantError(second(w.cell.OpenSnapshot(w.Context(), "lab/d@v1")), errs.Conflict, "strake stage lab/d@v1")
 			w.wantError(second(w.cell.CloneVolume(w.Context(), "lab/d@v1", "lab/clone")), errs.Conflict, "strake stage")
-			w.wantError(second(w.store.Remove(w.Context(), "lab/d@v1", archive.InCell(w.cell))), errs.Busy, "only copy")
+			w.wantError(second(w.store.Remove(w.Context(), "lab/d@v1", archive.InCell(w.cell))), errs.Busy, "only copy of the evicted tag lab/d@v1")
 			w.wantError(second(w.store.Remove(w.Context(), "lab/d@v1", archive.RemoveOptions{})), errs.Busy, "only copy")
 			if _, err := archive.Stage(w.Context(), w.cell, "lab/d@v1", archive.StageOptions{}); !errors.Is(err, archive.ErrNoPolicy) {
 				w.Fatalf("got %v, want ErrNoPolicy", err)
@@ -92,6 +92,9 @@ func TestEvictionRefusesTagsInUse(t *testing.T) {
 		w.must(vol.Close())
 		w.must(second(w.cell.CloneVolume(w.Context(), "v@1", "clone")))
 		refused("clone")
+		w.must(w.cell.RemoveVolume(w.Context(), "clone", false))
+		w.wantError(w.evict("v@1"), errs.Busy, "volume rm clone --now")
+		w.must(second(w.cell.UndeleteVolume(w.Context(), "clone", 0)))
 		w.must(w.cell.RemoveVolume(w.Context(), "clone", true))
 		other := tag
 		other.Name = "intruder/v@1"
@@ -108,10 +111,11 @@ func TestDamagedArchiveFreesNoFlash(t *testing.T) {
 		w.create("d@v1")
 		for key, data := range w.bucket.snapshot() {
 			if strings.HasPrefix(string(data), "STRKLAYR") {
-				w.bucket.set(key, data[:len(data)-1])
+				data[len(data)-1] ^= 1
+				w.bucket.set(key, data)
 			}
 		}
-		w.wantError(w.evict("d@v1"), errs.Corrupt, "truncated")
+		w.wantError(w.evict("d@v1"), errs.Corrupt, "SHA-256")
 		w.wantData("d@v1", tag.Digest)
 		w.wantData(w.tag("d@head", block, nil).Name, tag.Digest)
 		w.must(second(w.store.Remove(w.Context(), "d@v1", archive.InCell(w.cell))))

@@ -1,9 +1,11 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"strake/client"
@@ -27,12 +29,17 @@ func OpenPolicy(p client.Policy) (*Store, error) {
 //
 // It returns when the newest snapshot that is archived was taken, even after an error.
 func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store *Store) (archived time.Time, err error) {
+	volume, err := cell.Volume(ctx, p.Volume)
+	if err != nil {
+		return archived, err
+	}
 	var snapshots []client.SnapshotInfo
 	if p.Every > 0 {
 		if snapshots, err = scheduledSnapshots(ctx, cell, p.Volume); err != nil {
 			return archived, err
 		}
 	}
+	snapshots = slices.DeleteFunc(snapshots, func(s client.SnapshotInfo) bool { return isRestored(s, volume, p.Every) })
 	expired := max(len(snapshots)-p.Keep, 0)
 	if store == nil {
 		return archived, removeSnapshots(ctx, cell, snapshots[:expired])
@@ -60,10 +67,10 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 			return archived, err
 		}
 	}
-	return archived, errors.Join(append(failures, store.prune(ctx, cell, p, snapshots[expired:]), store.evictIdle(ctx, cell, p))...)
+	return archived, errors.Join(append(failures, store.prune(ctx, cell, p, volume, snapshots[expired:]), store.evictIdle(ctx, cell, p))...)
 }
 
-// scheduledSnapshots lists the snapshots that a policy has taken, oldest first.
+// scheduledSnapshots lists the snapshots that are named like those of a policy, oldest first.
 func scheduledSnapshots(ctx context.Context, cell *client.Cell, volume string) (list []client.SnapshotInfo, _ error) {
 	for after := uint64(0); ; {
 		page, next, err := cell.Snapshots(ctx, volume, after, 0, false)
@@ -79,6 +86,29 @@ func isScheduled(name, kind string) bool {
 	return err == nil && kind == format.KindSnapshot && layout.IsScheduledSnapshot(n.Snapshot)
 }
 
+// isRestored reports whether a snapshot came from an archive: it is not of the volume's current
+// branch, and appeared after the period that it is named for.
+func isRestored(s client.SnapshotInfo, volume client.VolumeInfo, every time.Duration) bool {
+	_, name, _ := strings.Cut(s.Name, "@")
+	return s.VolumeID != volume.ID && name <= layout.ScheduledSnapshot(s.CreatedAt.Add(-every))
+}
+
+// archivesOf leaves out the archives of other volumes that had the name, in this cell or another.
+// A rollback changes a volume's ID, so it follows the IDs back from the newest archive.
+func archivesOf(list []Info, cell string, volume client.VolumeInfo) (own []Info) {
+	ids := map[uint64]bool{volume.ID: true}
+	for _, id := range volume.FormerIDs {
+		ids[id] = true
+	}
+	for _, a := range slices.Backward(list) {
+		if o := a.origin; o.Cell == cell && (ids[o.Volume] || ids[o.Oldest]) {
+			ids[o.Volume], ids[cmp.Or(o.Oldest, o.Volume)], own = true, true, append(own, a)
+		}
+	}
+	slices.Reverse(own)
+	return own
+}
+
 func removeSnapshots(ctx context.Context, cell *client.Cell, list []client.SnapshotInfo) error {
 	for _, s := range list {
 		if err := cell.RemoveSnapshot(ctx, s.Name); err != nil && !errors.Is(err, errs.NotFound) {
@@ -88,9 +118,9 @@ func removeSnapshots(ctx context.Context, cell *client.Cell, list []client.Snaps
 	return nil
 }
 
-// prune removes all but the newest archives of scheduled snapshots. It leaves those whose
-// snapshots are kept, and those that an evicted tag needs.
-func (s *Store) prune(ctx context.Context, cell *client.Cell, p client.Policy, kept []client.SnapshotInfo) error {
+// prune removes all but the newest archives of the volume's scheduled snapshots. It leaves those
+// whose snapshots are kept, and those that an evicted tag needs.
+func (s *Store) prune(ctx context.Context, cell *client.Cell, p client.Policy, volume client.VolumeInfo, kept []client.SnapshotInfo) error {
 	if p.Every == 0 {
 		return nil
 	}
@@ -98,7 +128,7 @@ func (s *Store) prune(ctx context.Context, cell *client.Cell, p client.Policy, k
 	if err != nil {
 		return err
 	}
-	list = slices.DeleteFunc(list, func(a Info) bool { return !isScheduled(a.Name, a.Kind) })
+	list = slices.DeleteFunc(archivesOf(list, cell.ID(), volume), func(a Info) bool { return !isScheduled(a.Name, a.Kind) })
 	for _, old := range list[:max(len(list)-max(p.KeepArchives, p.Keep), 0)] {
 		if slices.ContainsFunc(kept, func(s client.SnapshotInfo) bool { return s.Name == old.Name }) {
 			continue

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -100,5 +101,91 @@ func TestOnlyUnreadTagsBecomeIdle(t *testing.T) {
 		w.tag("other/v@1", block, writes{0: random(2, block)})
 		w.must(w.evict("other/v@1"))
 		w.wantError(second(archive.Stage(w.Context(), w.cell, "other/v@1", archive.StageOptions{})), errs.Unavailable, "no policy")
+	})
+}
+
+// runPeriods takes a snapshot in each of n periods, and applies a policy that keeps one, and two archives.
+func (w *world) runPeriods(n int) (names []string) {
+	w.Helper()
+	const every = 2 * time.Second
+	for range n {
+		names = append(names, "v@"+layout.ScheduledSnapshot(time.Now()))
+		w.must(second(w.cell.CreateSnapshots(w.Context(), names[len(names)-1])))
+		w.must(second(archive.ApplyPolicy(w.Context(), w.cell, client.Policy{Volume: "v", Every: every, Keep: 1, KeepArchives: 2}, w.store)))
+		time.Sleep(every) // fake time
+	}
+	return names
+}
+
+func TestRetentionLeavesRestoredSnapshotsAndOtherVolumes(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.tag("v@mine", block, writes{0: random(1, block)})
+		restored := w.runPeriods(2)[0]
+		w.must(second(w.store.Restore(w.Context(), w.cell, restored, archive.RestoreOptions{})))
+		w.runPeriods(1)
+		_, _, err := w.cell.RollbackVolume(w.Context(), restored, false)
+		w.must(err)
+		old := w.runPeriods(2)
+		if !slices.Equal(w.scheduled(), []string{restored, old[1]}) {
+			w.Errorf("got the snapshots %v", w.scheduled())
+		}
+		w.must(w.cell.RemoveVolume(w.Context(), "v", true))
+		w.tag("v@new", block, nil)
+		if want := append(old, w.runPeriods(3)[1:]...); !slices.Equal(w.intact(), want) {
+			w.Errorf("got the archives %v, want %v", w.intact(), want)
+		}
+	})
+}
+
+func TestPolicyStopsWhenItsVolumeIsReplaced(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.tag("v@old", block, nil)
+		p := client.Policy{Volume: "v", Every: time.Second, Keep: 1}
+		w.must(errors.Join(w.cell.SetPolicy(w.Context(), p), w.cell.RemoveVolume(w.Context(), "v", false)))
+		w.tag("v@new", block, nil)
+		time.Sleep(3 * time.Second) // fake time
+		if got, err := w.cell.Policy(w.Context(), "v"); err != nil || !strings.Contains(got.Problem, "another has its name") || len(w.scheduled()) > 0 {
+			w.Fatalf("got %+v, %v and the snapshots %v", got, err, w.scheduled())
+		}
+		w.must(w.cell.SetPolicy(w.Context(), p))
+		if time.Sleep(3 * time.Second); len(w.scheduled()) == 0 {
+			w.Error("the new policy takes no snapshots")
+		}
+	})
+}
+
+func TestJobsWorkWithAChunkServersCertificate(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.newCell(inprocess.Options{TLS: true})
+		tag := w.importDataset("v@1", random(1, block))
+		w.must(w.cell.SetPolicy(w.Context(), client.Policy{Volume: "v", Every: time.Second, Keep: 1}))
+		time.Sleep(5 * time.Second) // fake time
+		if p, err := w.cell.Policy(w.Context(), "v"); err != nil || p.Problem != "" || len(w.scheduled()) > 2 {
+			w.Fatalf("got %+v, %v and the snapshots %v", p, err, w.scheduled())
+		}
+		w.must(w.cell.RemovePolicy(w.Context(), "v"))
+		job, err := w.janitor.Dial(w.Context(), "archiving")
+		w.must(err)
+		defer job.Close()
+		w.must(second(archive.ApplyPolicy(w.Context(), job, client.Policy{Volume: "v", Every: time.Hour, Keep: 5}, w.store)))
+		w.must(second(w.store.Evict(w.Context(), job, "v@1", archive.CreateOptions{})))
+		w.must(w.store.Stage(w.Context(), job, "v@1", nil))
+		w.wantData("v@1", tag.Digest)
+		w.must(second(w.store.Remove(w.Context(), "v@1", archive.InCell(job))))
+	})
+}
+
+func TestStagingReadsOnlyTheTagsOwnTenant(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.tag("a/v@1", block, writes{0: random(1, block)})
+		w.create("a/v@1")
+		w.must(w.cell.SetPolicy(w.Context(), client.Policy{Volume: "a/v", URL: w.store.URL(), Endpoint: "http://127.0.0.1:1", CredentialsFile: w.TempDir() + "/missing"}))
+		for i, url := range []string{w.store.URL(), w.store.URL() + "a/", w.store.URL() + "b/../a/"} {
+			tag := w.tag(fmt.Sprint("b/v@", i+1), block, writes{0: random(1, block)})
+			w.must(w.cell.EvictTag(w.Context(), tag, client.Eviction{URL: url, Digest: tag.Digest}))
+			w.wantError(second(archive.Stage(w.Context(), w.cell, tag.Name, archive.StageOptions{})), errs.Unavailable, "no policy")
+		}
+		// A job with access to the same store looks only below b/.
+		w.wantError(w.store.Stage(w.Context(), w.cell, "b/v@1", nil), errs.NotFound, "no such archive")
 	})
 }

@@ -99,7 +99,10 @@ func release(ctx context.Context, n layout.VolumeName, record repo.Record, o Rem
 		}
 		return cell.CancelEviction(ctx, n.Tenant, hold.Tag, hold.Epoch)
 	})
-	if asked {
+	if asked && errors.Is(err, errs.Busy) {
+		return errs.New(errs.Busy, "", "it holds the only copy of the evicted tag %s", n).
+			WithHint("first run `strake stage %s --wait`, or remove the tag with `strake snapshot rm`", n)
+	} else if asked {
 		return err
 	}
 	refusal.Message, refusal.Cause = refusal.Message+" of cell "+hold.Cell, err

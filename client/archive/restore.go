@@ -31,6 +31,8 @@ type RestoreOptions struct {
 	As string
 	// K and M are the geometry. Default: that of the existing volume, or the cell's.
 	K, M int
+	// Tier is that of a new volume, as in client.VolumeOptions. An existing volume's own tier is used.
+	Tier string
 	// Class is the QoS class of the writes; "" is the default of a new volume.
 	Class    string
 	Progress Progress
@@ -38,7 +40,7 @@ type RestoreOptions struct {
 
 // Restore copies an archive into a cell. If the volume does not exist, it is created with the
 // snapshot's content. If it does, it gains the snapshot and is otherwise unchanged. A checkpoint
-// is saved under its run and step. The result has the restored name.
+// is saved under its run and step, and becomes the run's most recent. The result has the restored name.
 //
 // Errors: ErrExists (the snapshot), ErrNoSpace, and those of Verify.
 func (s *Store) Restore(ctx context.Context, cell *client.Cell, name string, o RestoreOptions) (Result, error) {
@@ -63,7 +65,8 @@ func (s *Store) restore(ctx context.Context, cell *client.Cell, name string, o R
 	to.Snapshot = cmp.Or(to.Snapshot, n.Snapshot)
 	result.Name = to.String()
 	if m.Checkpoint != nil {
-		return result, restoreCheckpoint(ctx, s.repo(n), m, cell, to, o)
+		err := restoreCheckpoint(ctx, s.repo(n), m, cell, to, o, &result)
+		return result, err
 	}
 	job := &restorer{repo: s.repo(n), manifest: m, cell: cell, to: to, o: o}
 	if result.Existed, err = job.check(ctx); result.Existed || err != nil {
@@ -178,9 +181,11 @@ func watchScratch(ctx context.Context, cell *client.Cell, scratch string, total 
 // fill creates or resumes the scratch volume, and returns the snapshot of the whole image.
 func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err error) {
 	image := j.manifest.Images[0]
-	options := client.VolumeOptions{Size: image.Size, K: j.o.K, M: j.o.M, Overcommit: true}
-	if head, err := j.cell.Volume(ctx, headOf(j.to)); err == nil && options.K == 0 {
-		options.K, options.M, options.Class = head.K, head.M, head.Class
+	options := client.VolumeOptions{Size: image.Size, K: j.o.K, M: j.o.M, Tier: j.o.Tier, Overcommit: true}
+	if head, err := j.cell.Volume(ctx, headOf(j.to)); err == nil {
+		if options.Tier = head.Tier; options.K == 0 {
+			options.K, options.M, options.Class = head.K, head.M, head.Class
+		}
 	}
 	if _, err := j.cell.CreateVolume(ctx, j.scratch(), options); err != nil && !errors.Is(err, errs.AlreadyExists) {
 		return complete, err

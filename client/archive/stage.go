@@ -75,6 +75,15 @@ func stage(ctx context.Context, cell *client.Cell, name string, o StageOptions) 
 // Stage copies an evicted tag from this store, or waits for the process that does. Errors are
 // those of Restore.
 func (s *Store) Stage(ctx context.Context, cell *client.Cell, name string, progress Progress) error {
+	err := s.stage(ctx, cell, name, progress)
+	if errors.Is(err, errs.Corrupt) {
+		return &errs.Error{Kind: errs.Corrupt, Cause: err,
+			Hint: "keep the archive, which is the tag's only copy; recover the object from the bucket's versions or a replica, and stage the tag again"}
+	}
+	return err
+}
+
+func (s *Store) stage(ctx context.Context, cell *client.Cell, name string, progress Progress) error {
 	tag, err := cell.Snapshot(ctx, name)
 	if err != nil || tag.Evicted == nil {
 		return err

@@ -70,11 +70,16 @@ type Info struct {
 	Size      int64     `json:"size_bytes"`
 	Content   int64     `json:"content_bytes"`    // in blocks that are not zero
 	Digest    string    `json:"digest,omitempty"` // the version 2 content digest; checkpoints have none
+
+	origin format.Origin
 }
 
 func infoOf(volume layout.VolumeName, r repo.Record) Info {
 	volume.Snapshot = r.Snapshot
 	info := Info{Name: volume.String(), State: StateComplete}
+	if r.Manifest != nil {
+		info.origin = r.Manifest.Origin
+	}
 	switch m := r.Manifest; {
 	case r.Draft:
 		info.State = StateUnfinished
@@ -99,6 +104,8 @@ type Result struct {
 	Transferred int64 `json:"transferred_bytes"`
 	// Existed reports that there was nothing to do, because the same data was already there.
 	Existed bool `json:"existed,omitempty"`
+	// Warning describes an effect that the caller may not expect.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Progress is told how many bytes of a phase are done. It is called on the caller's goroutine,
@@ -149,7 +156,9 @@ func (s *Store) listVolume(ctx context.Context, n layout.VolumeName) (list []Inf
 			list[i] = infoOf(n, r)
 		}
 	}
-	slices.SortStableFunc(list, func(a, b Info) int { return a.TakenAt.Compare(b.TakenAt) })
+	slices.SortStableFunc(list, func(a, b Info) int {
+		return cmp.Or(a.TakenAt.Compare(b.TakenAt), cmp.Compare(a.origin.Snapshot, b.origin.Snapshot))
+	})
 	return list, err
 }
 
@@ -201,6 +210,9 @@ func parseName(name string) (layout.VolumeName, error) {
 // errNoArchive is the cause of the NotFound error for a name, as opposed to that for a bucket.
 var errNoArchive = errors.New("there is no such archive")
 
+// errUnfinished is the cause of the NotFound error for a name that has only drafts.
+var errUnfinished = errors.New("the archive is unfinished: it is being created, or that was interrupted")
+
 func (s *Store) noArchive() error {
 	return &errs.Error{Op: s.URL(), Kind: errs.NotFound, Cause: errNoArchive, Hint: "list the archives with `strake archive ls " + s.URL() + "`"}
 }
@@ -215,6 +227,9 @@ func (s *Store) find(ctx context.Context, n layout.VolumeName, digest string) (r
 		if !r.Draft {
 			err = cmp.Or(err, r.Err)
 		}
+	}
+	if err == nil && slices.ContainsFunc(records, func(r repo.Record) bool { return r.Draft }) {
+		err = &errs.Error{Op: s.URL(), Kind: errs.NotFound, Cause: errUnfinished, Hint: "finish it with `strake archive create`, or use another archive"}
 	}
 	return repo.Record{}, cmp.Or(err, s.noArchive())
 }

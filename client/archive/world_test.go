@@ -170,6 +170,7 @@ type world struct {
 	*testing.T
 	servers *inprocess.Cell
 	cell    *client.Cell
+	janitor *client.Janitor // of the chunk servers
 	bucket  *bucket
 	store   *archive.Store
 }
@@ -187,7 +188,10 @@ func inWorld(t *testing.T, test func(w *world)) {
 func (w *world) newCell(o inprocess.Options) {
 	o.Network, o.Chunkds, o.Direct = memnet.New(), 3, true
 	o.Network.Latency = 50 * time.Microsecond
-	o.Recoverer = func(j *client.Janitor) chunkd.Recoverer { return jobs.Server{Janitor: j} }
+	o.Recoverer = func(j *client.Janitor) chunkd.Recoverer {
+		w.janitor = j
+		return jobs.Server{Janitor: j}
+	}
 	w.servers = inprocess.Start(w.T, o)
 	w.cell = w.servers.Dial()
 }

@@ -30,6 +30,7 @@ const (
 // ImportOptions configure Import. The zero value works.
 type ImportOptions struct {
 	K, M       int    // geometry of a new volume, as in client.VolumeOptions
+	Tier       string // of a new volume, as in client.VolumeOptions
 	Class      string // QoS class of the import's I/O; "" is the volume's
 	Overcommit bool   // let the volume's size exceed the cell's capacity
 	Force      bool   // take the volume's lease from another writer

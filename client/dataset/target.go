@@ -39,7 +39,7 @@ func openTarget(ctx context.Context, cell *client.Cell, volume string, o *Import
 	vol, err := cell.Open(ctx, volume, open)
 	created := false
 	if errors.Is(err, errs.NotFound) {
-		_, err = cell.CreateVolume(ctx, volume, client.VolumeOptions{Size: minGrowth, K: o.K, M: o.M, Overcommit: o.Overcommit})
+		_, err = cell.CreateVolume(ctx, volume, client.VolumeOptions{Size: minGrowth, K: o.K, M: o.M, Tier: o.Tier, Overcommit: o.Overcommit})
 		if created = err == nil; created || errors.Is(err, errs.AlreadyExists) {
 			vol, err = cell.Open(ctx, volume, open)
 		}

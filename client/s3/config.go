@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -46,6 +48,8 @@ const (
 	accessKey    = "aws_access_key_id"
 	secretKey    = "aws_secret_access_key"
 	sessionToken = "aws_session_token"
+	// otherProfiles lists the profiles that exist, if the default one does not. No file can set it.
+	otherProfiles = "=profiles"
 )
 
 func (c Config) resolve(getenv func(string) string) (settings, error) {
@@ -71,7 +75,9 @@ func (c Config) resolve(getenv func(string) string) (settings, error) {
 	case s[accessKey] == "" || s[secretKey] == "":
 		hint := "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use --profile, --s3-credentials or --anonymous; " +
 			"instance roles, SSO and credential_process are not supported"
-		if c.CredentialsFile != "" {
+		if s[otherProfiles] != "" {
+			hint = "there is no profile [default]; choose one with --profile: " + s[otherProfiles]
+		} else if c.CredentialsFile != "" {
 			hint = "put " + accessKey + " and " + secretKey + " into " + c.CredentialsFile
 		}
 		return nil, errs.New(errs.Unauthenticated, "find S3 credentials", "the access key or the secret key is missing").WithHint("%s", hint)
@@ -89,6 +95,7 @@ func (c Config) loadProfile(env func(string) string) (settings, error) {
 		return filepath.Join(env("HOME"), ".aws", name)
 	}
 	s, found := settings{}, false
+	var all []string // the files' profiles
 	for _, path := range []string{cmp.Or(env("AWS_CONFIG_FILE"), inHome("config")),
 		cmp.Or(c.CredentialsFile, env("AWS_SHARED_CREDENTIALS_FILE"), inHome("credentials"))} {
 		if path == "" {
@@ -101,10 +108,14 @@ func (c Config) loadProfile(env func(string) string) (settings, error) {
 			return nil, errs.As(err, errs.Unauthenticated, "read S3 credentials")
 		}
 		found = parseProfile(text, cmp.Or(named, "default"), s) || found
+		all = append(all, profileNames(text)...)
 	}
 	if named != "" && !found {
 		return nil, errs.New(errs.Unauthenticated, "find S3 credentials", "there is no profile %q", named).
 			WithHint("check the sections of %s", cmp.Or(c.CredentialsFile, "~/.aws/credentials and ~/.aws/config"))
+	}
+	if !found && len(all) > 0 {
+		s[otherProfiles] = strings.Join(slices.Compact(slices.Sorted(slices.Values(all))), ", ")
 	}
 	return s, nil
 }
@@ -124,15 +135,32 @@ func parseProfile(text []byte, profile string, s settings) (found bool) {
 	section := "default"
 	for line := range strings.Lines(strings.TrimPrefix(string(text), "\ufeff")) {
 		line = strings.TrimSpace(line)
-		if header, ok := strings.CutPrefix(line, "["); ok {
-			header, _, _ = strings.Cut(header, "]")
-			section = strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(header), "profile "))
+		if name, ok := sectionName(line); ok {
+			section = name
 			found = found || section == profile
 		} else if key, value, ok := strings.Cut(line, "="); ok && section == profile { // a comment yields a key that nothing reads
-			s[strings.ToLower(strings.TrimSpace(key))] = strings.Trim(value, " \t\"'")
+			s[strings.ToLower(strings.TrimSpace(key))] = strings.Trim(inlineComment.ReplaceAllString(value, ""), " \t\"'")
 		}
 	}
 	return found
+}
+
+// inlineComment needs white space before it, because a key may contain # or ;.
+var inlineComment = regexp.MustCompile(`\s[#;].*`)
+
+func sectionName(line string) (string, bool) {
+	header, ok := strings.CutPrefix(strings.Trim(line, "\ufeff \t"), "[")
+	header, _, _ = strings.Cut(header, "]")
+	return strings.TrimSpace(strings.TrimPrefix(strings.TrimSpace(header), "profile ")), ok
+}
+
+func profileNames(text []byte) (names []string) {
+	for line := range strings.Lines(string(text)) {
+		if name, ok := sectionName(line); ok {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // ParseEndpoint parses http[s]://HOST[:PORT]. The scheme defaults to https.

@@ -56,6 +56,19 @@ func TestSettingsFollowTheAWSOrder(t *testing.T) {
 	}
 }
 
+func TestFileWithOneNamedProfileAndComments(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "credentials")
+	if err := os.WriteFile(path, []byte("[prod] # ours\naws_access_key_id = id # new\naws_secret_access_key = a#b;c\t; old\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := (Config{CredentialsFile: path}).resolve(nil); !strings.Contains(errs.HintOf(err), "--profile: prod") {
+		t.Errorf("got %v with the hint %q", err, errs.HintOf(err))
+	}
+	if s, err := (Config{CredentialsFile: path, Profile: "prod"}).resolve(nil); err != nil || s[accessKey] != "id" || s[secretKey] != "a#b;c" {
+		t.Errorf("got %v, %v", s, err)
+	}
+}
+
 func TestURLsAsPeopleTypeThem(t *testing.T) {
 	for _, text := range []string{"s3://bucket/a/b", " S3://bucket/a/b/ ", "s3://bucket//a/b//"} {
 		if u, err := ParseURL(text); err != nil || u.Dir().String() != "s3://bucket/a/b/" {

@@ -65,7 +65,9 @@ strake archive create lab/weights@v1 s3://backup/cell1 --evict`)
 	}
 	c := start(t, small)
 	store.Attach(t.Context(), c)
-	t.Log(shell(t, c, runbookBlock(t, "Restore a lost cell")))
+	for range 2 { // the second run skips everything
+		t.Log(shell(t, c, runbookBlock(t, "Restore a lost cell")))
+	}
 	if after := shell(t, c, content); after != before {
 		t.Errorf("the new cell has\n%sthe lost one had\n%s", after, before)
 	}

@@ -61,7 +61,7 @@ func (a *app) create() *cobra.Command {
 	c.Flags().BoolVar(&evict, "evict", false, "verify the archive, then free the tag's flash")
 	c.Flags().BoolVar(&isRun, "checkpoint", false, "the name is a training run: archive its newest checkpoint as RUN@step-N")
 	c.Flags().Int64Var(&step, "step", 0, "with --checkpoint: archive this step")
-	c.Flags().BoolVar(&o.Full, "full", false, "upload all data, and share none with other archives")
+	c.Flags().BoolVar(&o.Full, "full", false, "upload all data, and share none with other archives; repairs an existing archive")
 	c.Flags().StringVar(&o.Class, "class", "", "class of its reads (default: background)")
 	return a.WithMetrics(c)
 }

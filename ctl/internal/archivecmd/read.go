@@ -14,6 +14,7 @@ import (
 	"strake/client/dataset"
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/datasetcmd"
+	"strake/internal/errs"
 )
 
 func (a *app) list() *cobra.Command {
@@ -67,13 +68,15 @@ func (a *app) verify() *cobra.Command {
 
 const restoreHelp = `Copy an archive into a cell. If the volume does not exist, it is created with the snapshot and its
 content. If it exists, it gains the snapshot and is otherwise unchanged; "strake snapshot rollback" or
-"strake volume clone" then makes that writable. A checkpoint is saved under its run and step.
+"strake volume clone" then makes that writable. A checkpoint is saved under its run and step,
+and becomes the run's most recent, even if the run has higher steps.
 
 Nothing appears under the name until all data has matched its SHA-256. To resume after an
-interruption, run the same command again.`
+interruption, run the same command again; a checkpoint starts over.`
 
 func (a *app) restore() *cobra.Command {
 	var o archive.RestoreOptions
+	var tier cli.Tier
 	c := withStore(&cobra.Command{
 		Use: "restore NAME@SNAPSHOT s3://BUCKET/PREFIX", Short: "copy an archive into a cell", Long: restoreHelp, Args: cli.ExactArgs(2),
 		Example: "  strake archive restore train@monday s3://backup/cell1\n  strake archive restore train@monday s3://backup/cell1 --as copy",
@@ -81,6 +84,7 @@ func (a *app) restore() *cobra.Command {
 		if (o.K == 0) != (o.M == 0) {
 			return cli.Usagef("--k and --m must be given together, e.g. --k 4 --m 2")
 		}
+		o.Tier = tier.String()
 		return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
 			r, err := withProgress(a, func(p archive.Progress) (archive.Result, error) {
 				o.Progress = p
@@ -95,12 +99,16 @@ func (a *app) restore() *cobra.Command {
 				} else {
 					fmt.Fprintf(w, "restored %s: %s of data\n", r.Name, sizeText(r.Content))
 				}
+				if r.Warning != "" {
+					cli.PrintWarnings(w, []string{r.Warning})
+				}
 			})
 		})
 	})
 	c.Flags().StringVar(&o.As, "as", "", "name in the cell, VOLUME[@SNAPSHOT] or a run (default: the archive's)")
 	c.Flags().IntVar(&o.K, "k", 0, "data shards (default: those of the existing volume, or as for volume create)")
 	c.Flags().IntVar(&o.M, "m", 0, "parity shards")
+	c.Flags().Var(&tier, "tier", "devices to store a new volume on: hot or warm; an existing volume keeps its tier")
 	c.Flags().StringVar(&o.Class, "class", "", "class of its writes (default: the volume's)")
 	return a.WithMetrics(c)
 }
@@ -119,6 +127,10 @@ func (a *app) cat() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return datasetcmd.Cat(c.Context(), a.App, d, args[1])
+		err = datasetcmd.Cat(c.Context(), a.App, d, args[1])
+		if strings.Contains(errs.HintOf(err), "dataset ls") { // that needs the tag on flash
+			return &errs.Error{Kind: errs.KindOf(err), Cause: err, Hint: "check the path; to list the files, stage or restore the tag, then run `strake dataset ls`"}
+		}
+		return err
 	})
 }

@@ -38,6 +38,7 @@ the new version. To resume an import that was interrupted, run the same command 
 func (a *app) importCommand() *cobra.Command {
 	var o dataset.ImportOptions
 	var from sources
+	var tier cli.Tier
 	c := &cobra.Command{
 		Use: "import NAME@TAG SOURCE...", Short: "create a version of a dataset from directories, tar files, S3 or standard input", Long: importHelp,
 		Example: "  strake dataset import imagenet@v1 /data/imagenet\n  strake dataset import laion@v1 shards/*.tar\n" +
@@ -57,6 +58,7 @@ func (a *app) importCommand() *cobra.Command {
 			if o.Workers < 1 || o.Workers > dataset.MaxWorkers {
 				return cli.Usagef("--workers must be 1 to %d", dataset.MaxWorkers)
 			}
+			o.Tier = tier.String()
 			var stdin io.Reader
 			if slices.Contains(args[1:], "-") {
 				source, err := hostio.OpenSource(cmd.Context(), "-", hostio.SourceOptions{Stdin: cmd.InOrStdin(), Note: a.NewNotes().Add})
@@ -81,6 +83,7 @@ func (a *app) importCommand() *cobra.Command {
 	f.IntVar(&o.Workers, "workers", 16, "number of parallel file reads and volume writes")
 	f.IntVar(&o.K, "k", 0, "data shards of a new volume (default: as for volume create)")
 	f.IntVar(&o.M, "m", 0, "parity shards of a new volume")
+	f.Var(&tier, "tier", "devices to store a new volume on: hot or warm")
 	f.StringVar(&o.Class, "class", "", "class of its reads and writes (default: the volume's)")
 	f.BoolVar(&o.Overcommit, "overcommit", false, "let the volume's size exceed the capacity of the cell")
 	f.BoolVar(&o.Force, "force", false, "take the volume over from a live writer, which is fenced")

@@ -96,6 +96,9 @@ func (c *Controller) Run(ctx context.Context) {
 
 // startPolicy takes a snapshot if one is due, and applies the policy if there is something new to do.
 func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view *state.View, p policy) {
+	if _, err := p.volume(view); err != nil {
+		return // problemOf reports it
+	}
 	var newest state.Frozen
 	for f := range snapshotsOf(view, p) {
 		if f.Kind == state.PlainSnapshot && layout.IsScheduledSnapshot(f.Name) {
@@ -139,8 +142,11 @@ func problemText(err error) string {
 	return strings.ToValidUTF8(text[:min(len(text), maxText)], "")
 }
 
-// problemOf returns why a policy's snapshots or its last job failed.
+// problemOf returns why a policy cannot run, or why its snapshots or its last job failed.
 func (c *Controller) problemOf(p policy) string {
+	if _, err := p.volume(c.store.View()); err != nil {
+		return problemText(err)
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if j := c.jobs[jobKey{snapshotJob, p.key()}]; j != nil && j.err != nil {

@@ -43,6 +43,8 @@ type policy struct {
 	SetUnix      uint64 `cbor:"12,keyasint,omitempty"` // no tag counts as idle from before
 	ArchivedUnix uint64 `cbor:"13,keyasint,omitempty"` // when the newest archived snapshot was taken
 	Problem      string `cbor:"14,keyasint,omitempty"` // of the last job
+
+	Family layout.VolumeID `cbor:"15,keyasint,omitempty"` // of the volume that it was set for; 0: any
 }
 
 func policyKey(tenant, volume string) string {
@@ -52,6 +54,18 @@ func policyKey(tenant, volume string) string {
 func (p policy) key() string          { return policyKey(p.Tenant, p.Volume) }
 func (p policy) ref() state.VolumeRef { return state.VolumeRef{Tenant: p.Tenant, Name: p.Volume} }
 func (p policy) name() string         { return layout.VolumeName{Tenant: p.Tenant, Volume: p.Volume}.String() }
+
+// volume returns the volume that the policy was set for, if that still has its name.
+func (p policy) volume(view *state.View) (state.Volume, error) {
+	v, err := view.Resolve(p.ref())
+	switch {
+	case err != nil:
+		return v, errs.New(errs.NotFound, "", "its volume is removed; undelete it, or run `strake policy rm %s`", p.name())
+	case p.Family != 0 && p.Family != v.FamilyID():
+		return v, errs.New(errs.Conflict, "", "its volume was removed, and another has its name; run `strake policy set` for the new one, or `strake policy rm %s`", p.name())
+	}
+	return v, nil
+}
 
 // settings returns the policy without its results.
 func (p policy) settings() policy {
@@ -97,14 +111,16 @@ func (c *Controller) SetPolicy(ctx context.Context, r *pb.SetPolicyRequest) (*pb
 		return nil, err
 	}
 	err := c.store.Update(ctx, 0, func(tx *consensus.Tx) error {
-		if _, err := tx.Resolve(p.ref()); err != nil {
+		v, err := tx.Resolve(p.ref())
+		if err != nil {
 			return err
 		}
+		p.Family = v.FamilyID()
 		old, exists := policies.Get(tx, p.key())
 		if !exists && policies.Count(tx, "") >= maxPolicies {
 			return errs.New(errs.TooLarge, "set the policy of "+p.name(), "a cell has at most %d policies", maxPolicies).WithHint("remove some with `strake policy rm`")
 		}
-		if old.URL == p.URL && old.Endpoint == p.Endpoint {
+		if old.URL == p.URL && old.Endpoint == p.Endpoint && old.Family == p.Family {
 			p.ArchivedUnix = old.ArchivedUnix
 		}
 		policies.Put(tx, p.key(), p)

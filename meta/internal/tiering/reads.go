@@ -25,7 +25,7 @@ func tagKey(id layout.SnapshotID) string { return strconv.FormatUint(uint64(id),
 // snapshotsOf returns the snapshots of a policy's volume, oldest first.
 func snapshotsOf(view *state.View, p policy) iter.Seq[state.Frozen] {
 	return func(yield func(state.Frozen) bool) {
-		v, err := view.Resolve(p.ref())
+		v, err := p.volume(view)
 		for after, more := layout.SnapshotID(0), err == nil; more; {
 			var page []state.Frozen
 			page, more = view.Snapshots(v.FamilyID(), after, 0)

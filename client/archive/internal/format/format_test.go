@@ -67,7 +67,7 @@ func FuzzManifest(f *testing.F) {
 }
 
 func FuzzPage(f *testing.F) {
-	f.Add((&Page{[]Leaf{{Chunks: []Chunk{{Layers: []Layer{{Ref{Upload: testID}, 1}}}}}}}).Encode())
+	f.Add((&Page{[]Leaf{{Chunks: []Chunk{{Layers: []Layer{{Ref: Ref{Upload: testID}, Entries: 1}}}}}}}).Encode())
 	f.Fuzz(func(t *testing.T, data []byte) {
 		page, err := DecodePage(data, PageRef{Ref: Ref{SHA256: sha256.Sum256(data)}}, LeafBytes+ChunkBytes)
 		if err != nil {
@@ -86,7 +86,7 @@ func FuzzPage(f *testing.F) {
 func FuzzHeader(f *testing.F) {
 	f.Add(EncodeHeader([]Entry{{Block: 1}, {2047, Hash{1}}}))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		l := Layer{Ref{SHA256: sha256.Sum256(p)}, len(p) / entryBytes}
+		l := Layer{Ref: Ref{SHA256: sha256.Sum256(p)}, Entries: len(p) / entryBytes}
 		entries, err := DecodeHeader(p, l)
 		if err != nil {
 			return
@@ -110,7 +110,7 @@ func TestDeltasKeepTheContent(t *testing.T) {
 			}
 			layers, entries := overlay.Delta(&want)
 			if len(entries) > 0 {
-				top := Layer{Ref{SHA256: sha256.Sum256(EncodeHeader(entries))}, len(entries)}
+				top := Layer{Ref: Ref{SHA256: sha256.Sum256(EncodeHeader(entries))}, Entries: len(entries)}
 				stored[top.SHA256], layers = entries, append(layers, top)
 			}
 			overlay = &Overlay{}

@@ -37,6 +37,14 @@ func (e Entry) IsHole() bool { return e.Hash == Hash{} }
 // HeaderBytes is the length of the layer's header.
 func (l Layer) HeaderBytes() int64 { return int64(len(layerMagic) + l.Entries*entryBytes) }
 
+// HasSize reports whether the layer's object can have a size.
+func (l Layer) HasSize(size int64) bool {
+	if l.Bytes != 0 {
+		return size == l.Bytes
+	}
+	return size >= l.HeaderBytes() && (size-l.HeaderBytes())%BlockBytes == 0
+}
+
 // EncodeHeader returns the header of a layer.
 func EncodeHeader(entries []Entry) []byte {
 	p := append(make([]byte, 0, Layer{Entries: len(entries)}.HeaderBytes()), layerMagic...)

@@ -73,11 +73,21 @@ type Manifest struct {
 	Kind       string      `json:"kind,omitempty"`
 	TakenAt    time.Time   `json:"taken_at,omitzero"` // of the snapshot
 	CreatedAt  time.Time   `json:"created_at,omitzero"`
+	Origin     Origin      `json:"origin,omitzero"`
 	Images     []Image     `json:"images,omitempty"`
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
 	Hold       *Hold       `json:"hold,omitempty"`
 	Resumes    []string    `json:"resumes,omitempty"` // in a draft: the uploads that it may take over
 	Aborted    bool        `json:"aborted,omitempty"` // this is no archive, and keeps its draft from becoming one
+}
+
+// Origin identifies the snapshot that an archive was made of, because names can be used again.
+type Origin struct {
+	Cell     string `json:"cell"`
+	Volume   uint64 `json:"volume"`
+	Snapshot uint64 `json:"snapshot"`
+	// Oldest is the lowest ID that the volume still had. It links the IDs before and after a rollback.
+	Oldest uint64 `json:"oldest_volume,omitempty"`
 }
 
 // Image is the content of one snapshot.
@@ -194,5 +204,5 @@ func (a *ascending) next(offset int64) bool {
 // Corrupt returns the error for a damaged archive.
 func Corrupt(format string, args ...any) error {
 	return errs.New(errs.Corrupt, "", format, args...).
-		WithHint("use another archive; if the snapshot still exists, remove this archive and create it again with --full")
+		WithHint("if the snapshot is still on flash, repair the archive with `strake archive create --full`; otherwise use another archive")
 }

@@ -32,7 +32,8 @@ type Chunk struct {
 // Layer names an object with some blocks of a chunk. Its hash is that of the object's header.
 type Layer struct {
 	Ref
-	Entries int `json:"entries"`
+	Entries int   `json:"entries"`
+	Bytes   int64 `json:"bytes,omitempty"` // of the object; 0: not recorded
 }
 
 // Encode returns the page's object.

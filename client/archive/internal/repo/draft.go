@@ -25,6 +25,8 @@ var ErrAborted = errors.New("another process has completed or removed this archi
 type Draft struct {
 	// Base holds the images whose objects the draft may refer to. It may be empty.
 	Base []format.Image
+	// Stored has the objects that existed once the draft protected its base. A hold has none.
+	Stored Inventory
 	// Uploaded counts the bytes of the pages and layers that were stored.
 	Uploaded atomic.Int64
 
@@ -75,6 +77,11 @@ func (r Repo) Begin(ctx context.Context, snapshot string, plan Plan) (*Draft, er
 	if plan.Base != nil && !slices.Contains(roots, plan.Base.Root) {
 		d.Base = nil
 	}
+	if d.Base != nil && !plan.Hold {
+		if d.Stored, err = r.Inventory(ctx); err != nil {
+			return nil, err
+		}
+	}
 	d.resumes = slices.DeleteFunc(d.resumes, func(id string) bool { return !slices.Contains(roots, Root{id, snapshot, true}) })
 	return d, d.listLeftovers(ctx)
 }
@@ -120,7 +127,7 @@ func (d *Draft) PutLayer(ctx context.Context, entries []format.Entry, chunk []by
 		}
 	}
 	ref, err := d.put(ctx, parts)
-	return format.Layer{Ref: ref, Entries: len(entries)}, err
+	return format.Layer{Ref: ref, Entries: len(entries), Bytes: sizeOf(parts)}, err
 }
 
 // PutPage stores a page, unless one of the old ones is the same.
@@ -136,10 +143,7 @@ func (d *Draft) PutPage(ctx context.Context, page *format.Page, old []format.Pag
 // put stores an object under the hash of its first part, unless an earlier attempt has.
 func (d *Draft) put(ctx context.Context, parts [][]byte) (format.Ref, error) {
 	ref := format.Ref{SHA256: sha256.Sum256(parts[0])}
-	var size int64
-	for _, p := range parts {
-		size += int64(len(p))
-	}
+	size := sizeOf(parts)
 	if old, ok := d.resumed[ref.SHA256]; ok && int64(old.size) == size {
 		ref.Upload = d.resumes[old.attempt]
 		return ref, nil
@@ -150,6 +154,13 @@ func (d *Draft) put(ctx context.Context, parts [][]byte) (format.Ref, error) {
 		d.Uploaded.Add(size)
 	}
 	return ref, err
+}
+
+func sizeOf(parts [][]byte) (size int64) {
+	for _, p := range parts {
+		size += int64(len(p))
+	}
+	return size
 }
 
 // Commit writes the manifest, which completes the archive, and sets its ID.
