@@ -14,12 +14,27 @@ import (
 // Credentials are a certificate, its key and the CAs of a cell that uses TLS. The zero value
 // means no TLS.
 type Credentials struct {
-	*identity.Credentials
+	// Files is set by LoadCredentials, unless it finds none.
+	Files CredentialFiles
 	// Optional also permits servers without TLS. It is for a cell that is moving to TLS.
 	Optional bool
 	// OptionalOnLoopback permits them on loopback, so that `strake dev` works for a user who
 	// has logged in to another cell.
 	OptionalOnLoopback bool
+}
+
+// CredentialFiles are loaded credentials. Only strake implements the interface.
+type CredentialFiles interface {
+	// Dir returns the directory that they came from.
+	Dir() string
+	// Reload picks up files that have changed. After an error the old ones stay in use.
+	Reload() error
+}
+
+// loaded returns nil for a client without TLS.
+func (c *Credentials) loaded() *identity.Credentials {
+	own, _ := c.Files.(*identity.Credentials)
+	return own
 }
 
 // LoadCredentials reads the credentials that `strake login` or `strake ca issue` wrote into
@@ -32,7 +47,11 @@ func LoadCredentials(dir string) (*Credentials, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Credentials{Credentials: c, OptionalOnLoopback: dir == ""}, nil
+	own := &Credentials{OptionalOnLoopback: dir == ""}
+	if c != nil {
+		own.Files = c
+	}
+	return own, nil
 }
 
 // withCredentials returns the configuration with its credentials loaded.
@@ -46,7 +65,7 @@ func (c Config) withCredentials() (_ Config, err error) {
 func (c Config) policy() network.Policy {
 	policy := network.Policy{Network: c.Network, TrustedFabric: c.TrustedFabric}
 	if own := c.Credentials; own != nil {
-		policy.Credentials, policy.Insecure, policy.PlainLoopback = own.Credentials, own.Optional, own.OptionalOnLoopback
+		policy.Credentials, policy.Insecure, policy.PlainLoopback = own.loaded(), own.Optional, own.OptionalOnLoopback
 	}
 	return policy
 }
@@ -54,10 +73,10 @@ func (c Config) policy() network.Policy {
 // keepCredentials renews the certificate now if it is due, so that short commands do it too,
 // and then for as long as the session lasts.
 func (c *Cell) keepCredentials(ctx context.Context) {
-	if c.cfg.Credentials.Credentials == nil {
+	if c.cfg.Credentials.loaded() == nil {
 		return
 	}
-	keeper := &trust.Keeper{Credentials: c.cfg.Credentials.Credentials, Leader: c.session.Conn.Leader(), Log: c.cfg.Logger}
+	keeper := &trust.Keeper{Credentials: c.cfg.Credentials.loaded(), Leader: c.session.Conn.Leader(), Log: c.cfg.Logger}
 	keeper.Refresh(ctx)
 	c.session.Go(func(ctx context.Context) { keeper.Run(ctx, trust.ClientInterval) })
 }

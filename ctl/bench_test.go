@@ -13,7 +13,7 @@ import (
 // not hold it.
 func TestBenchHelpsItself(t *testing.T) {
 	out, bad, code := run("bench", "--help")
-	if code != 0 || bad != "" || !strings.Contains(out, "Examples:\n  strake bench") || strings.Contains(out, "degraded-randread-4k-qd32") || !strings.Contains(out, "but limping-* and gap-*") {
+	if code != 0 || bad != "" || !strings.Contains(out, "Examples:\n  strake bench") || strings.Contains(out, "degraded-randread-4k-qd32") || !strings.Contains(out, "but limping-*, gap-*") {
 		t.Errorf("exit %d, stderr %q, stdout %q", code, bad, out)
 	}
 	if strings.Contains(out, "worker") {

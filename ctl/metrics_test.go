@@ -133,8 +133,10 @@ func TestAlertsNameMetricsThatAreServed(t *testing.T) {
 	if len(names) < 8 {
 		t.Errorf("only %v in the rules", names)
 	}
+	// These exist only with TLS or with a policy.
+	conditional := []string{"strake_certificate_expiry_timestamp_seconds", "strake_archive_age_seconds", "strake_archive_interval_seconds", "strake_policy_failing"}
 	for _, name := range names {
-		if served[name] == nil && name != "strake_certificate_expiry_timestamp_seconds" { // only with TLS; package telemetry tests it
+		if served[name] == nil && !slices.Contains(conditional, name) {
 			t.Errorf("a rule asks for %s, which nobody serves", name)
 		}
 	}

@@ -76,7 +76,11 @@ func (c *conn) serve() (err error) {
 
 // receive takes the next request's header and meta. A payload stays where it is.
 func (c *conn) receive() error {
-	if err := c.in.need(frame.HeaderLen); err != nil {
+	err := c.in.need(frame.HeaderLen)
+	for err == errIdle && len(c.slots) > 0 { // the peer is waiting for a reply
+		err = c.in.need(frame.HeaderLen)
+	}
+	if err != nil {
 		return err
 	}
 	h, err := frame.DecodeRequest(c.in.buffered())

@@ -4,12 +4,15 @@ import (
 	"testing"
 	"time"
 
+	"strake/client/internal/digest"
+	"strake/client/internal/session"
 	"strake/internal/errs"
 )
 
-// The Client has no session, so a request that gets past validation panics.
+// The Client's session has no connection, so a request that gets past validation panics.
 func TestInvalidArgumentsAreRefusedLocally(t *testing.T) {
-	c, ctx := &Client{}, t.Context()
+	s := &session.Session{}
+	c, ctx := &Client{session: s, tags: digest.Tags{Session: s}}, t.Context()
 	create := func(name string, o VolumeOptions) error { _, err := c.CreateVolume(ctx, name, o); return err }
 	resize := func(size int64) error { _, err := c.ResizeVolume(ctx, "v", size, true); return err }
 	_, reserve := c.Reserve(ctx, Reservation{Job: "j", TTL: -time.Second}, false)

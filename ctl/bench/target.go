@@ -12,6 +12,7 @@ import (
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/host"
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/network"
 	"strake/proto/pb"
 	"strake/proto/rpc"
@@ -40,7 +41,8 @@ func newTarget(ctx context.Context, o Options) (*target, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &target{address: o.Cell, control: rpc.NewPool(network.Policy{Credentials: own.Credentials, PlainLoopback: own.OptionalOnLoopback})}
+	files, _ := own.Files.(*identity.Credentials)
+	t := &target{address: o.Cell, control: rpc.NewPool(network.Policy{Credentials: files, PlainLoopback: own.OptionalOnLoopback})}
 	if err := t.open(ctx, o); err != nil {
 		_ = t.close() // what began already; the first error tells more
 		return nil, err

@@ -67,6 +67,8 @@ type Options struct {
 	MetaDisk func(server int) (vfs.FS, error)
 	// Recoverer extends what chunk servers do for the leader, as package client/archive/jobs does.
 	Recoverer func(*client.Janitor) chunkd.Recoverer
+	// BeforeChunkds is called once the metadata servers have started.
+	BeforeChunkds func(*Cell)
 	// Timing replaces the quick times of the metadata service.
 	Timing server.Timing
 	// SweepEvery is how often chunk servers look for leftovers and for what they miss;
@@ -150,6 +152,9 @@ func (c *Cell) start() (err error) {
 		return err
 	}
 	c.janitor = client.NewJanitor(c.configAs(c.PolicyOf(identity.Chunk, "janitor"), client.Config{Owner: "janitor", Logger: c.logger("janitor")}))
+	if c.o.BeforeChunkds != nil {
+		c.o.BeforeChunkds(c)
+	}
 	var group errgroup.Group
 	for i := range c.o.Chunkds {
 		s, err := newChunkd(c, i)

@@ -124,10 +124,13 @@ func TestTheDigestOfAThinVolumeReadsOnlyItsData(t *testing.T) {
 // metadata server is unknown, as in a rolling upgrade.
 func TestVersion1DigestsOpenTheirTagsUnlessAmbiguous(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c := start(t, Options{Chunkds: 3, Metas: 3})
-		if err := c.Metas[2].Stop(); err != nil {
-			t.Fatal(err)
-		}
+		// The leader cannot raise the state's version while a member is down.
+		c := start(t, Options{Chunkds: 3, Metas: 3, BeforeChunkds: func(c *Cell) {
+			c.Dial() // which waits until the cell has formed
+			if err := c.Metas[2].Stop(); err != nil {
+				t.Fatal(err)
+			}
+		}})
 		cell, v := volume(t, c, mib, 2, 1)
 		data := selfChecked(1, 8)
 		write(t, v, data, 0)

@@ -256,7 +256,7 @@ func TestACertificateDecidesTheTenantAndRefusalsAreAudited(t *testing.T) {
 		holds(t, open(t, admin, "acme/v@t", client.OpenOptions{}), pattern(2, block), 0)
 		fails(t, "open another tenant's volume", errOf(bob.Open(ctx, "default/v", client.OpenOptions{})), client.ErrNotFound)
 		cfg := c.Config(client.Config{Tenant: "default"})
-		cfg.Credentials = &client.Credentials{Credentials: policy.Credentials}
+		cfg.Credentials = &client.Credentials{Files: policy.Credentials}
 		fails(t, "claim another tenant", errOf(client.Dial(ctx, cfg)), client.ErrPermissionDenied)
 		fails(t, "remove a tenant", bob.RemoveTenant(ctx, "default"), client.ErrPermissionDenied)
 

@@ -29,7 +29,7 @@ func (c *Cell) PolicyOf(role identity.Role, name string, tenants ...string) netw
 func (c *Cell) configAs(policy network.Policy, cfg client.Config) client.Config {
 	cfg.Addresses, cfg.Network = c.Address, policy.Network
 	if policy.Credentials != nil {
-		cfg.Credentials, cfg.TrustedFabric = &client.Credentials{Credentials: policy.Credentials, Optional: policy.Insecure}, policy.TrustedFabric
+		cfg.Credentials, cfg.TrustedFabric = &client.Credentials{Files: policy.Credentials, Optional: policy.Insecure}, policy.TrustedFabric
 	}
 	return cfg
 }

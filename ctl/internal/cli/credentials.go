@@ -29,7 +29,7 @@ func (a *App) ServerPolicy(role identity.Role, insecure bool) (network.Policy, e
 	if own != nil && !slices.Contains(roles, own.Identity().Role) {
 		return network.Policy{}, wrongRole(own, role)
 	}
-	a.own = &client.Credentials{Credentials: own, Optional: insecure && role != identity.Node, OptionalOnLoopback: a.Config.Credentials == "" && role == identity.Node}
+	a.own = &client.Credentials{Files: own, Optional: insecure && role != identity.Node, OptionalOnLoopback: a.Config.Credentials == "" && role == identity.Node}
 	return network.Policy{Network: a.Program.Network, Credentials: own, Insecure: insecure, TrustedFabric: a.Config.TrustedFabric}, nil
 }
 
