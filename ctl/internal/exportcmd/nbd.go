@@ -165,7 +165,7 @@ func (a *app) serveNBD(ctx context.Context, cell *client.Cell, policy network.Po
 	}
 	server := nbd.NewServer(disks, o.Logger)
 	if l.Addr().Network() != "unix" {
-		server.Guard = nbdGuard{policy}
+		server.Guard = nbdGuard{policy, cell.Tenant()}
 	}
 	server.Serve(ctx, l)
 	return nil
