@@ -6,6 +6,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
+	"strake/meta/internal/audit"
 	"strake/meta/internal/tenancy"
 )
 
@@ -27,3 +28,8 @@ func (s *Server) Refused(ctx context.Context, method string, err error) {
 
 // WriteRefusals writes the calls that Refused has taken to the audit log, until ctx ends.
 func (s *Server) WriteRefusals(ctx context.Context) { s.audit.Run(ctx) }
+
+// recordIssue records a join or a renewal. Any server may serve those.
+func (s *Server) recordIssue(ctx context.Context, issue audit.Issue, err error) {
+	s.audit.RecordIssue(ctx, tenancy.Of(ctx), s.leader.Leading(), issue, err)
+}

@@ -1,10 +1,12 @@
 package cacmd
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"log/slog"
+	"slices"
 	"strings"
 	"time"
 
@@ -12,6 +14,7 @@ import (
 
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 	"strake/proto/trust"
@@ -39,6 +42,7 @@ can join. It forgets those if it restarts.`,
 				if err != nil {
 					return errs.Wrap(err, "create a token")
 				}
+				a.warnOfUnknownTenants(ctx, meta, r.Tenants)
 				return a.Print(map[string]any{"token": reply.GetToken(), "expires": time.Unix(int64(reply.GetExpiresUnix()), 0).UTC()},
 					func(w io.Writer) { fmt.Fprintln(w, reply.GetToken()) })
 			})
@@ -49,8 +53,24 @@ can join. It forgets those if it restarts.`,
 	return c
 }
 
+// warnOfUnknownTenants only warns, because a tenant works without having been created.
+func (a *app) warnOfUnknownTenants(ctx context.Context, meta *rpc.Meta, names []string) {
+	if len(names) == 0 || slices.Contains(names, identity.AllTenants) {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the cell may not have formed
+	defer cancel()
+	for _, name := range names {
+		if _, err := pb.NewTenantsClient(meta.Leader()).GetTenant(ctx, &pb.GetTenantRequest{Tenant: name}); errs.KindOf(err) == errs.NotFound {
+			a.Infof("warning: there is no tenant %s; check the name, or run: strake tenant create %[1]s", name)
+		}
+	}
+}
+
 // milliseconds returns at least 1, which the cell refuses, because 0 would select a default.
 func milliseconds(d time.Duration) uint64 { return uint64(max(d.Milliseconds(), 1)) }
+
+const chunkWarning = "the shards of a revoked chunk server are unavailable until they are rebuilt, or it joins again under a new name"
 
 func (a *app) revokeCommand() *cobra.Command {
 	var yes bool
@@ -58,10 +78,20 @@ func (a *app) revokeCommand() *cobra.Command {
 		Use: "revoke ROLE/NAME|KEY-ID", Short: "revoke certificates, permanently", Args: cli.ExactArgs(1),
 		Long: `Revoke all certificates with a role and name, or with one key. Servers end the holder's
 connections within seconds. A revoked name cannot be used again; a machine whose key was
-revoked can join again under its name.`,
+revoked can join again under its name.
+
+The cell keeps no list of certificates, so it accepts a name that it never issued.
+Drain a chunk server first if you can: revoking it makes its shards unavailable.`,
 		Example: "  strake ca revoke client/alice --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			subject := strings.ToLower(strings.TrimSpace(args[0]))
+			if cli.HideTokens(subject) != subject {
+				return errs.New(errs.InvalidArgument, "revoke", "that is a join token, not ROLE/NAME or a key ID").
+					WithHint("to cancel a token, use it up with `strake login --credentials DIR` and delete DIR")
+			}
+			if strings.HasPrefix(subject, identity.Chunk.String()+"/") {
+				a.Infof("warning: %s", chunkWarning)
+			}
 			if !yes {
 				return errs.New(errs.InvalidArgument, "revoke "+subject, "its holders would lose access at once and for good, with any writes that they have not flushed").WithHint("repeat with --yes")
 			}
@@ -69,6 +99,7 @@ revoked can join again under its name.`,
 				if _, err := pb.NewTrustClient(meta.LeaderWithin(callTimeout)).RevokeCertificates(ctx, &pb.RevokeCertificatesRequest{Subject: subject}); err != nil {
 					return errs.Wrap(err, "revoke %s", subject)
 				}
+				a.Infof("check the spelling: the cell cannot tell whether such a certificate exists")
 				return a.Print(map[string]any{"revoked": subject}, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", subject) })
 			})
 		},
@@ -119,8 +150,15 @@ Both steps can be repeated.`,
 }
 
 func (a *app) rotate(ctx context.Context, finish bool) error {
+	var wasRotating bool
 	rotate := func(ctx context.Context, meta *rpc.Meta) error {
-		_, err := pb.NewTrustClient(meta.LeaderWithin(callTimeout)).RotateCA(ctx, &pb.RotateCARequest{Finish: finish})
+		before, err := pb.NewTrustClient(meta.Leader()).GetTrust(ctx, &pb.GetTrustRequest{})
+		if err != nil {
+			return err
+		}
+		// Even if the leader has finished, the call is needed for servers that an earlier one missed.
+		wasRotating = !bytes.Equal(before.GetCas(), before.GetSigner())
+		_, err = pb.NewTrustClient(meta.LeaderWithin(callTimeout)).RotateCA(ctx, &pb.RotateCARequest{Finish: finish})
 		return err
 	}
 	renewOwn := func(ctx context.Context, meta *rpc.Meta) error {
@@ -135,9 +173,12 @@ func (a *app) rotate(ctx context.Context, finish bool) error {
 		}
 	}
 	return a.Print(map[string]any{"rotating": !finish}, func(w io.Writer) {
-		if finish {
+		switch {
+		case finish && wasRotating:
 			fmt.Fprintln(w, "the cell trusts only the new CA")
-		} else {
+		case finish:
+			fmt.Fprintln(w, "no rotation is under way; the cell keeps its CA")
+		default:
 			fmt.Fprintln(w, "the cell trusts both CAs; when all clients have renewed: strake ca rotate --finish")
 		}
 	})

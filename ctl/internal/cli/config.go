@@ -29,6 +29,7 @@ var daemonSections = []string{"meta", "chunkd", "agent", "dev"}
 type config struct {
 	Cell          string
 	Class         string
+	Tenant        string // that clients act for; empty: the certificate decides
 	Credentials   string // an absolute path, identity.None or empty
 	TrustedFabric bool
 
@@ -48,6 +49,8 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	}
 	c.Cell = c.choose(cmd.Flags(), getenv, "cell", strings.Join(texts(values.Cell), ","), DefaultCell)
 	c.Class = c.choose(cmd.Flags(), getenv, "class", strings.TrimSpace(values.Class), "")
+	// The --tenant flags of some commands have other meanings.
+	c.Tenant = c.choose(&pflag.FlagSet{}, getenv, "tenant", strings.TrimSpace(values.Tenant), "")
 	if err := c.chooseSecurity(cmd.Flags(), getenv, values); err != nil {
 		return c, err
 	}
@@ -84,7 +87,7 @@ func (c *config) read(flags *pflag.FlagSet, getenv func(string) string) (fileVal
 		return values, errs.As(err, errs.InvalidArgument, "read configuration %s", path)
 	}
 	c.file = path
-	return values, c.refuse(unknown, append([]string{"cell", "class", "credentials", "trusted-fabric"}, daemonSections...))
+	return values, c.refuse(unknown, append([]string{"cell", "class", "tenant", "credentials", "trusted-fabric"}, daemonSections...))
 }
 
 // refuse rejects a file with unknown keys, so that a misspelled setting is not ignored.
@@ -93,7 +96,7 @@ func (c *config) refuse(unknown, known []string) error {
 		return nil
 	}
 	slices.Sort(unknown)
-	hint := fmt.Sprintf("the keys are cell, class, credentials and trusted-fabric, at the top of the file, and each daemon's flags under [%s]", strings.Join(daemonSections, "], ["))
+	hint := fmt.Sprintf("the keys are cell, class, tenant, credentials and trusted-fabric, at the top of the file, and each daemon's flags under [%s]", strings.Join(daemonSections, "], ["))
 	if similar := closest(unknown[0], known); len(similar) > 0 {
 		hint = didYouMean(similar) + "\n" + hint
 	}

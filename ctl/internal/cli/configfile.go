@@ -17,6 +17,7 @@ import (
 type fileValues struct {
 	Cell          any            `toml:"cell"` // a string or a list of addresses
 	Class         string         `toml:"class"`
+	Tenant        string         `toml:"tenant"`
 	Credentials   string         `toml:"credentials"`
 	TrustedFabric any            `toml:"trusted-fabric"`
 	Meta          map[string]any `toml:"meta"`

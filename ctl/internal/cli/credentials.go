@@ -21,6 +21,8 @@ func (a *App) ServerPolicy(role identity.Role, insecure bool) (network.Policy, e
 	roles := []identity.Role{role}
 	if role == identity.Node {
 		roles = append(roles, identity.ClientRoles()...)
+	} else {
+		a.Config.Tenant = "" // a server works for all tenants, even if it shares its configuration with clients
 	}
 	own, err := identity.Find(a.Config.Credentials, roles...)
 	if err != nil {

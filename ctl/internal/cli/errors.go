@@ -80,14 +80,14 @@ func (a *App) Waiting(w client.Waiting) {
 
 // PrintError writes an error to stderr: for people, or as one line of JSON.
 func (a *App) PrintError(err error, asJSON bool) {
-	kind, hint := errs.KindOf(err), errs.HintOf(err)
+	kind, message, hint := errs.KindOf(err), HideTokens(err.Error()), HideTokens(errs.HintOf(err))
 	if asJSON {
 		var f JSONError
-		f.Error.Kind, f.Error.Message, f.Error.Hint = kind.String(), err.Error(), hint
+		f.Error.Kind, f.Error.Message, f.Error.Hint = kind.String(), message, hint
 		_ = json.NewEncoder(a.Err).Encode(f)
 		return
 	}
-	fmt.Fprintf(a.Err, "strake: %v\n", err)
+	fmt.Fprintf(a.Err, "strake: %s\n", message)
 	if hint != "" {
 		Hanging(a.Err, "  try: ", hint)
 	}

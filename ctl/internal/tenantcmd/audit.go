@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -26,6 +27,9 @@ each tenant, and ten times as many of each role. To archive the log, poll it wit
 			if q.Most < 1 || q.Most > state.MaxPage {
 				return cli.Usagef("--most %d: must be from 1 to %d", q.Most, state.MaxPage)
 			}
+			if q.After == 0 && cmd.Flags().Changed("after") {
+				q.After = math.MaxUint64 // selects the oldest; to the cell, 0 means the newest
+			}
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				list, err := cell.Audit(ctx, q)
 				if err != nil {
@@ -38,7 +42,7 @@ each tenant, and ten times as many of each role. To archive the log, poll it wit
 	f := c.Flags()
 	f.StringVar(&q.Tenant, "tenant", "", "show only calls made as this tenant")
 	f.BoolVar(&q.Failed, "failed", false, "show only calls that failed or were refused")
-	f.Uint64Var(&q.After, "after", 0, "show the entries after this ID instead of the newest")
+	f.Uint64Var(&q.After, "after", 0, "show the entries after this ID instead of the newest; 0 starts at the oldest")
 	f.Uint32Var(&q.Most, "most", 50, "number of entries to show")
 	return c
 }

@@ -41,6 +41,7 @@ func TestTheLifeOfATenant(t *testing.T) {
 		{"tag create acme/v@t", 0, "created"},
 		{"tag share acme/v@t", 2, "--all"},
 		{"tag share acme/v@t old,new", 0, "shared with new, old"},
+		{"tag unshare acme/v@t new odl", 1, "not shared with odl"},
 		{"tag unshare acme/v@t new", 0, "shared with old"},
 		{"tag share acme/v@t --all", 0, "all tenants"},
 		{"tag unshare acme/v@t old", 1, "shared with all tenants"},
@@ -52,6 +53,8 @@ func TestTheLifeOfATenant(t *testing.T) {
 		{"tenant show acme", 1, "no tenant acme"},
 		{"audit --failed", 0, "no-space"},
 		{"audit --most 1 -o json", 0, `"call": "RemoveTenant"`},
+		{"audit --after 0 --most 1 -o json", 0, `"id": 1,`},
+		{"tenant rm default --yes", 1, "cannot be removed"},
 	} {
 		var out bytes.Buffer
 		exit := program.Main(append(strings.Fields(step.args), "--cell", servers.Address), &out, &out)

@@ -24,6 +24,8 @@ var (
 	secretField = regexp.MustCompile(`token|secret|key|password|credential`)
 	// urlSecret matches the user information and the query of a URL.
 	urlSecret = regexp.MustCompile(`(://)[^/\s]*@|(://[^\s?]*)\?\S*`)
+	// joinToken matches a join token that was given in place of something else.
+	joinToken = regexp.MustCompile(`(?i)(strake1_)[\w-]+`)
 )
 
 // worthRecording reports whether a finished call goes into the log.
@@ -74,11 +76,16 @@ func (a *arguments) addValue(f protoreflect.FieldDescriptor, v protoreflect.Valu
 		a.add(v.Message())
 	case f.Enum() != nil && f.Enum().Values().ByNumber(v.Enum()) != nil:
 		fmt.Fprintf(a, "%s=%s ", f.Name(), f.Enum().Values().ByNumber(v.Enum()).Name())
-	case strings.ContainsAny(v.String(), ` ="`):
-		fmt.Fprintf(a, "%s=%q ", f.Name(), v.String())
 	default:
-		fmt.Fprintf(a, "%s=%s ", f.Name(), v.String())
+		a.addText(string(f.Name()), v.String())
 	}
+}
+
+func (a *arguments) addText(name, value string) {
+	if strings.ContainsAny(value, ` ="`) {
+		value = strconv.Quote(value)
+	}
+	fmt.Fprintf(a, "%s=%s ", name, value)
 }
 
 // errorText returns the message of the call's error.
@@ -91,6 +98,7 @@ func (a *arguments) errorText(err error) string {
 
 // clean makes a text that a caller may have chosen safe to store and to print.
 func clean(text string) string {
+	text = joinToken.ReplaceAllString(text, "${1}***")
 	for range 2 { // a URL may have both parts
 		text = urlSecret.ReplaceAllString(text, "$1$2")
 	}

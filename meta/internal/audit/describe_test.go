@@ -15,6 +15,7 @@ func TestArgumentsAreBoundedPrintableAndFreeOfSecrets(t *testing.T) {
 		`name=v force=true`:                        &pb.AcquireLeaseRequest{Command: 7, Name: "v", Force: true, Token: 42},
 		`url=s3://bucket/prefix`:                   &pb.EvictTagRequest{Url: "s3://user:password@bucket/prefix?signature", Digest: []byte("bytes")},
 		`name="a result=ok" size_bytes=1`:          &pb.CreateVolumeRequest{Name: "a result=ok", SizeBytes: 1},
+		`name=strake1_***`:                         &pb.RemoveClassRequest{Name: "strake1_TQ78-a_b"},
 		`name=??[2J`:                               &pb.RemoveClassRequest{Name: "\n\x1b[2J"},
 		`devices=1 devices=2 change=DRAIN`:         &pb.ChangeDevicesRequest{Devices: []uint64{1, 2}, Change: pb.ChangeDevicesRequest_DRAIN},
 		"name=" + strings.Repeat("é", maxText/2-3): &pb.RemoveClassRequest{Name: strings.Repeat("é", maxText)},

@@ -63,7 +63,7 @@ type Log struct {
 	store     *consensus.Store
 	writing   *task.Semaphore // held while a batch is written
 	enabled   atomic.Bool
-	unwritten chan *batch // from Refused to Run
+	unwritten chan *batch // from writeLater to Run
 
 	mu       sync.Mutex
 	open     *batch               // guarded by mu: takes new entries
@@ -115,7 +115,12 @@ func (l *Log) Record(ctx context.Context, tenant, method string, request any, fa
 // Refused logs a call that was refused before its request was read. It does not block: Run
 // writes the entry.
 func (l *Log) Refused(ctx context.Context, tenant, method string, failure error) {
-	if b := l.add(ctx, tenant, method, nil, failure); b != nil {
+	l.writeLater(l.add(ctx, tenant, method, nil, failure))
+}
+
+// writeLater passes a batch, which may be nil, to Run.
+func (l *Log) writeLater(b *batch) {
+	if b != nil {
 		select {
 		case l.unwritten <- b:
 		default: // the log is stuck, and the server's own log has the entry
@@ -123,7 +128,7 @@ func (l *Log) Refused(ctx context.Context, tenant, method string, failure error)
 	}
 }
 
-// Run writes the entries of Refused until ctx ends.
+// Run writes the entries of Refused and RecordIssue until ctx ends.
 func (l *Log) Run(ctx context.Context) {
 	for {
 		select {
@@ -145,33 +150,53 @@ func (l *Log) add(ctx context.Context, tenant, method string, request any, failu
 	if m, ok := request.(proto.Message); ok {
 		args.add(m.ProtoReflect())
 	}
+	e := l.newEntry(ctx, tenant, call, "ok", &args, failure)
+	if !l.announce(&e) {
+		return nil
+	}
+	return l.enqueue(e)
+}
+
+// newEntry describes a call. ring names the caller's ring that takes it if it succeeded.
+func (l *Log) newEntry(ctx context.Context, tenant, call, ring string, args *arguments, failure error) entry {
+	id := identity.FromContext(ctx)
 	now, scope := l.store.Runtime.Now(), cmp.Or(tenant, "_"+id.Role.String())
 	e := entry{AtUnixMs: uint64(now.UnixMilli()), Caller: id.String(), Tenant: tenant, From: wire.CallerHost(ctx),
-		Call: clean(call), Arguments: clean(args.String()), Result: result, ring: scope + "/ok"}
+		Call: clean(call), Arguments: clean(args.String()), Result: errs.KindOf(failure), ring: scope + "/" + ring}
 	if failure != nil {
 		e.Error, e.ring = args.errorText(failure), scope+"/failed"
 	}
-	b := l.enqueue(e, now)
-	if b != nil {
-		l.store.Log.Info("audit", "caller", e.Caller, "tenant", e.Tenant, "peer", e.From, "call", e.Call, "arguments", e.Arguments, "result", result.String())
-	}
-	return b
+	return e
 }
 
-// enqueue adds an entry to the open batch, or returns nil if it is throttled.
-func (l *Log) enqueue(e entry, now time.Time) *batch {
+// announce writes an entry to the server's own log. It reports false if the entry is throttled.
+func (l *Log) announce(e *entry) bool {
+	if e.Result != errs.OK && !l.allowFailure(e) {
+		return false
+	}
+	l.store.Log.Info("audit", "caller", e.Caller, "tenant", e.Tenant, "peer", e.From, "call", e.Call, "arguments", e.Arguments, "result", e.Result.String())
+	return true
+}
+
+// allowFailure applies the rate limit of an entry's ring, and sets e.Skipped.
+func (l *Log) allowFailure(e *entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if e.Result != errs.OK {
-		t := cmp.Or(l.failures[e.ring], &throttle{})
-		l.failures[e.ring] = t
-		debt := max(0, t.paidUntil.Sub(now))
-		if debt > (failureBurst-1)*failureInterval {
-			t.skipped++
-			return nil
-		}
-		e.Skipped, *t = t.skipped, throttle{paidUntil: now.Add(debt + failureInterval)}
+	now, t := l.store.Runtime.Now(), cmp.Or(l.failures[e.ring], &throttle{})
+	l.failures[e.ring] = t
+	debt := max(0, t.paidUntil.Sub(now))
+	if debt > (failureBurst-1)*failureInterval {
+		t.skipped++
+		return false
 	}
+	e.Skipped, *t = t.skipped, throttle{paidUntil: now.Add(debt + failureInterval)}
+	return true
+}
+
+// enqueue adds an entry to the open batch.
+func (l *Log) enqueue(e entry) *batch {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	if l.open == nil || len(l.open.entries) == maxBatch {
 		l.open = &batch{}
 	}
@@ -221,7 +246,8 @@ func (b *batch) put(tx *consensus.Tx) error {
 	return nil
 }
 
-// List returns a page of entries.
+// List returns a page of entries. After 0 selects the newest, and the largest uint64, which is
+// -1 in two's complement, the oldest.
 func (l *Log) List(ctx context.Context, r *pb.ListAuditRequest) (*pb.ListAuditReply, error) {
 	view, err := l.store.Read(ctx)
 	if err != nil {
@@ -233,7 +259,7 @@ func (l *Log) List(ctx context.Context, r *pb.ListAuditRequest) (*pb.ListAuditRe
 	}
 	var list []*pb.AuditEntry
 	for _, e := range entries.All(view, prefix) {
-		if e.ID > r.GetAfter() && (e.Result != errs.OK || !r.GetFailed()) {
+		if e.ID >= r.GetAfter()+1 && (e.Result != errs.OK || !r.GetFailed()) {
 			list = append(list, &pb.AuditEntry{Id: e.ID, AtUnixMs: e.AtUnixMs, Caller: e.Caller, Tenant: e.Tenant, From: e.From,
 				Call: e.Call, Arguments: e.Arguments, Result: e.Result.String(), Error: e.Error, Skipped: e.Skipped})
 		}

@@ -8,6 +8,7 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/network"
+	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
 	"strake/meta/state/table"
 	"strake/proto/pb"
@@ -86,7 +88,7 @@ func (s *Service) CreateJoinToken(ctx context.Context, r *pb.CreateJoinTokenRequ
 	if err != nil {
 		return nil, err
 	}
-	s.Store.Log.Info("join token created", "by", creator.String(), "roles", token.Roles.Each(), "name", g.Name)
+	s.Store.Log.Info("join token created", "by", creator.String(), "roles", fmt.Sprint(token.Roles.Each()), "name", g.Name)
 	return &pb.CreateJoinTokenReply{Token: token.Encode(), ExpiresUnix: uint64(g.Expires)}, nil
 }
 
@@ -154,11 +156,20 @@ func (s *Service) keepLocally(key string, g grant) error {
 
 // Join implements pb.IssuerServer. The token is used up only if the certificates were signed.
 func (s *Service) Join(ctx context.Context, r *pb.JoinRequest) (reply *pb.JoinReply, err error) {
+	issue := audit.Issue{Call: "Join", Name: r.GetName()}
+	for _, key := range r.GetPublicKeys() {
+		issue.KeyIDs = append(issue.KeyIDs, identity.KeyID(&x509.Certificate{RawSubjectPublicKeyInfo: key}))
+	}
+	defer func() { s.Record(ctx, issue, err) }()
 	authority, err := s.authority()
 	if err != nil {
 		return nil, err
 	}
 	err = s.redeem(ctx, hash(r.GetSecret()), func(g *grant) (err error) {
+		issue.Roles, issue.Name, issue.Tenants = identity.Role(g.Roles), cmp.Or(g.Name, r.GetName()), g.Tenants
+		if len(g.Creator) > 0 {
+			issue.Creator = g.Creator[0]
+		}
 		user := hash(append(slices.Clone(r.GetPublicKeys()), []byte(r.GetName()))...)
 		own := s.Policy.Credentials
 		if g.expired() || cmp.Or(g.UsedBy, user) != user || !own.Trusts(g.CA) || slices.ContainsFunc(g.Creator, own.IsRevoked) {
@@ -166,7 +177,6 @@ func (s *Service) Join(ctx context.Context, r *pb.JoinRequest) (reply *pb.JoinRe
 		}
 		if reply, err = s.sign(authority, *g, r); err == nil {
 			g.UsedBy = user
-			s.Store.Log.Info("join token used", "roles", identity.Role(g.Roles).Each(), "name", cmp.Or(g.Name, r.GetName()))
 		}
 		return err
 	})

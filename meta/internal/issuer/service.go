@@ -15,6 +15,7 @@ import (
 	"strake/internal/identity/ca"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
 	"strake/meta/state/table"
 	"strake/proto/pb"
@@ -41,6 +42,8 @@ type Service struct {
 	Store   *consensus.Store
 	Policy  network.Policy
 	Leading func() error // nil if this server is the leader
+	// Record takes each join and renewal, with its result. It must not block.
+	Record func(context.Context, audit.Issue, error)
 	// RenewExpired also renews certificates that have expired, to revive a cell.
 	RenewExpired bool
 
@@ -151,7 +154,7 @@ func (s *Service) RevokeCertificates(ctx context.Context, r *pb.RevokeCertificat
 func (s *Service) checkRevocable(ctx context.Context, subject string) error {
 	role, name, _ := strings.Cut(subject, "/")
 	if parsed, err := identity.ParseRole(role); !layout.IsDigest(subject) && (err != nil || parsed.String() != role || layout.CheckName("", name) != nil) {
-		return errs.New(errs.InvalidArgument, "", "%.100q is neither ROLE/NAME nor a key ID", subject).WithHint("`strake ca show` prints both")
+		return errs.New(errs.InvalidArgument, "", "it is neither ROLE/NAME nor a key ID").WithHint("`strake ca show` prints both")
 	}
 	covers := func(p identity.Peer) bool { return p.String() == subject || identity.KeyID(p.Leaf()) == subject }
 	if covers(network.Caller(ctx).Peer) {
@@ -177,8 +180,9 @@ func (s *Service) members() (list []string) {
 // RenewCertificate implements pb.IssuerServer. The request has the certificate, because that
 // of the connection may be an older one. The holder of an expired certificate is anonymous,
 // but only the holder of its key can use the new one.
-func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRequest) (*pb.RenewCertificateReply, error) {
-	caller := network.Caller(ctx)
+func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRequest) (_ *pb.RenewCertificateReply, err error) {
+	caller, issue := network.Caller(ctx), audit.Issue{Call: "RenewCertificate"}
+	defer func() { s.Record(ctx, issue, err) }()
 	if !s.RenewExpired {
 		if err := cmp.Or(caller.Refusal, certified(ctx)); err != nil {
 			return nil, err
@@ -192,6 +196,7 @@ func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRe
 	if err != nil {
 		return nil, err
 	}
+	issue.KeyIDs = []string{identity.KeyID(chain[0])}
 	at := time.Now()
 	reviving := s.RenewExpired && at.After(chain[0].NotAfter)
 	if reviving {
@@ -201,6 +206,7 @@ func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRe
 	if err != nil {
 		return nil, err
 	}
+	issue.Roles, issue.Name, issue.Tenants = holder.Role, holder.Name, holder.Tenants
 	if !reviving && caller.Peer.String() != holder.String() {
 		return nil, errs.New(errs.PermissionDenied, "", "%s may not renew the certificate of %s", caller.Peer, holder)
 	}

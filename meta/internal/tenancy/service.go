@@ -185,6 +185,9 @@ func checkRoom(view *state.View, name string, record tenant.Record) error {
 func (s *Service) RemoveTenant(ctx context.Context, r *pb.RemoveTenantRequest) (*pb.RemoveTenantReply, error) {
 	name := r.GetTenant()
 	return &pb.RemoveTenantReply{}, s.store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {
+		if name == layout.DefaultTenant {
+			return errs.New(errs.InvalidArgument, "", "volume names without a tenant belong to it, so it cannot be removed")
+		}
 		if !exists(tx.View, name) {
 			return errNoTenant(name)
 		}

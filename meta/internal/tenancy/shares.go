@@ -108,6 +108,11 @@ func changeShare(tx *consensus.Tx, f *state.Frozen, r *pb.ShareTagRequest) error
 	was, _ := shares.Get(tx, key)
 	with := slices.Compact(slices.Sorted(slices.Values(slices.Concat(was.With, r.GetWith()))))
 	if r.GetUnshare() {
+		for _, name := range r.GetWith() {
+			if !was.includes(name) {
+				return errs.New(errs.NotFound, "", "the tag is not shared with %s", name).WithHint("`strake tag shares` lists its recipients")
+			}
+		}
 		with = slices.DeleteFunc(with, func(name string) bool { return len(r.GetWith()) == 0 || slices.Contains(r.GetWith(), name) })
 	}
 	switch live := pruneShares(tx, ownerOf(tx.View, f)); {

@@ -1,0 +1,44 @@
+package audit
+
+import (
+	"context"
+	"strings"
+
+	"strake/internal/errs"
+	"strake/internal/identity"
+)
+
+// Issue is a request for certificates: a join, a login or a renewal. A refused one has only
+// the fields that were known by then.
+type Issue struct {
+	Call    string
+	Roles   identity.Role
+	Name    string
+	KeyIDs  []string
+	Creator string // of the join token
+	Tenants []string
+}
+
+// RecordIssue logs a request for certificates. It does not block, because renewals need no
+// quorum. A server that is not the leader writes only to its own log.
+func (l *Log) RecordIssue(ctx context.Context, tenant string, leader bool, issue Issue, failure error) {
+	if errs.KindOf(failure) == errs.NotLeader {
+		return
+	}
+	var roles []string
+	for _, role := range issue.Roles.Each() {
+		roles = append(roles, role.String())
+	}
+	var args arguments
+	for _, field := range [][2]string{{"roles", strings.Join(roles, ",")}, {"name", issue.Name}, {"key_ids", strings.Join(issue.KeyIDs, ",")},
+		{"token_by", issue.Creator}, {"tenants", strings.Join(issue.Tenants, ",")}} {
+		if field[1] != "" {
+			args.addText(field[0], field[1])
+		}
+	}
+	// Each call has its own ring, so that renewals push out neither joins nor other calls.
+	e := l.newEntry(ctx, tenant, issue.Call, issue.Call, &args, failure)
+	if l.announce(&e) && leader && l.on() {
+		l.writeLater(l.enqueue(e))
+	}
+}
