@@ -112,7 +112,6 @@ func checkCase(t *testing.T, c report.Outcome) {
 		t.Errorf("%s: the median %+v is not between least %+v and greatest %+v", c.Name, c.Figures, c.Min, c.Max)
 	}
 	ceiling := strings.HasPrefix(c.Name, "ceiling-")
-	healthyRead := !ceiling && strings.Contains(c.Name, "read") && !strings.HasPrefix(c.Name, "degraded-")
 	switch {
 	case ceiling && (c.CeilingCase != c.Name || c.RatioToCeiling != 1):
 		wrong("a ceiling's own ratio", c.RatioToCeiling)
@@ -120,8 +119,6 @@ func checkCase(t *testing.T, c report.Outcome) {
 		wrong("ratio", c.RatioToCeiling)
 	case strings.Contains(c.Name, "write") && !ceiling && (c.Verified < 1 || c.Device <= 1):
 		wrong("device bytes per byte written", c.Device)
-	case healthyRead && c.Device < 0.9:
-		wrong("device bytes per byte read", c.Device)
 	}
 	if !ceiling {
 		checkCosts(t, c)

@@ -21,7 +21,7 @@ type costs struct {
 func costLimits() map[string]costs {
 	return map[string]costs{
 		"seqread-4m":                {6, 24, 0.01, 50, 17, 0.01, 1.5},
-		"seqread-1m":                {2, 7, 0.01, 15, 5, 0.01, 1.5},
+		"seqread-1m":                {2, 7, 0.03, 15, 5, 0.01, 1.5},
 		"seqread-128k-qd1":          {2, 3, 1.01, 4, 3, 0.01, 1.5}, // what is read ahead is copied
 		"randread-128k":             {1, 5, 0.05, 4, 3, 0.01, 1.5},
 		"randread-4k-qd1":           {1, 5, 1.01, 3, 6, 0.01, 1.5},

@@ -10,7 +10,7 @@ import (
 
 // Server is a chunk server's Recoverer that also implements pb.ArchiveJobsServer.
 type Server struct {
-	*client.Janitor //lint:ignore SA1019 it is deprecated for applications only
+	*client.Janitor
 	pb.UnimplementedArchiveJobsServer
 }
 

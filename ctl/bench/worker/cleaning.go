@@ -14,12 +14,11 @@ const dirtied = 5
 
 // clean is a cleaner's load: it overwrites a part of the working set in places drawn
 // at random, cleans the volume as long as anything is worth it, and begins again. What
-// counts is the live data that was moved.
+// counts is the live data that was moved. The first round runs to its end, however short the run.
 func (l *load) clean(ctx context.Context, r *recorder, seconds float64) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds*float64(time.Second)))
+	timed, cancel := context.WithTimeout(ctx, time.Duration(seconds*float64(time.Second)))
 	defer cancel()
-	s := l.slot(r, 0)
-	for ctx.Err() == nil {
+	for s := l.slot(r, 0); ctx.Err() == nil; ctx = timed {
 		if err := s.overwrite(ctx, l.job.Size/l.job.Case.Block/dirtied); err != nil {
 			return unlessOver(ctx, err)
 		}

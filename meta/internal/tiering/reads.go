@@ -13,12 +13,11 @@ import (
 	"strake/meta/state/table"
 )
 
+const readSlack = 16
+
 // reads has, for tags under a policy that evicts, a Unix time that is not before the last read.
 // It is set ahead by 1/readSlack of the policy's period, so that few reads change it.
-const (
-	reads     table.Table[uint64] = "tag-reads"
-	readSlack                     = 16
-)
+const reads table.Table[uint64] = "tag-reads"
 
 func tagKey(id layout.SnapshotID) string { return strconv.FormatUint(uint64(id), 10) }
 
