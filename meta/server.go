@@ -91,7 +91,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, errors.Join(err, below.Close())
 	}
-	s := &Server{cfg: cfg, fs: fs, pool: rpc.NewPool(cfg.Policy), mux: mux.New(below, cfg.Policy), fatal: make(chan error, 1), closed: make(chan struct{}),
+	s := &Server{cfg: cfg, fs: fs, pool: rpc.NewPool(cfg.Policy), mux: mux.NewWithPolicy(below, cfg.Policy), fatal: make(chan error, 1), closed: make(chan struct{}),
 		why: "this server is starting", peers: cfg.Peers}
 	if err := s.build(fs); err != nil {
 		s.mux.Close()

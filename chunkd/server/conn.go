@@ -129,7 +129,7 @@ const firstMeta = 20 + 4096
 
 // metaCaps bound meta by kind.
 var metaCaps = [...]int{
-	frame.Hello:  20 + frame.MaxToken,
+	frame.Hello:  20 + frame.MaxTokenBytes,
 	frame.Append: frame.MaxMeta,
 	frame.Read:   20 + 12*frame.MaxReadRanges,
 	frame.Sync:   20 + 16*frame.MaxSyncShards,

@@ -164,7 +164,7 @@ func TestJobsWorkWithAChunkServersCertificate(t *testing.T) {
 			w.Fatalf("got %+v, %v and the snapshots %v", p, err, w.scheduled())
 		}
 		w.must(w.cell.RemovePolicy(w.Context(), "v"))
-		job, err := w.janitor.Dial(w.Context(), "archiving")
+		job, err := w.janitor.Load().Dial(w.Context(), "archiving")
 		w.must(err)
 		defer job.Close()
 		w.must(second(archive.ApplyPolicy(w.Context(), job, client.Policy{Volume: "v", Every: time.Hour, Keep: 5}, w.store)))

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -170,7 +171,7 @@ type world struct {
 	*testing.T
 	servers *inprocess.Cell
 	cell    *client.Cell
-	janitor *client.Janitor // of the chunk servers
+	janitor atomic.Pointer[client.Janitor] // of the chunk servers
 	bucket  *bucket
 	store   *archive.Store
 }
@@ -189,7 +190,7 @@ func (w *world) newCell(o inprocess.Options) {
 	o.Network, o.Chunkds, o.Direct = memnet.New(), 3, true
 	o.Network.Latency = 50 * time.Microsecond
 	o.Recoverer = func(j *client.Janitor) chunkd.Recoverer {
-		w.janitor = j
+		w.janitor.Store(j)
 		return jobs.Server{Janitor: j}
 	}
 	w.servers = inprocess.Start(w.T, o)

@@ -34,8 +34,12 @@ const (
 	MaxReadRanges = 1024
 	// MaxSyncShards bounds the shards of one Sync.
 	MaxSyncShards = 1024
-	// MaxToken bounds a token, in bytes.
-	MaxToken = 16 << 10
+	// MaxTokenBytes bounds a token, with its signer's certificates.
+	MaxTokenBytes = 16 << 10
+	// MaxToken was that bound while tokens had no certificates.
+	//
+	// Deprecated: Use MaxTokenBytes.
+	MaxToken = 4096
 	// MaxHandles is how many of a connection's newest token handles are valid.
 	MaxHandles = 1024
 
@@ -120,7 +124,7 @@ func (h *HelloBody) AppendTo(b []byte) []byte {
 // DecodeHello reads a Hello's meta.
 func DecodeHello(b []byte) (HelloBody, error) {
 	le := binary.LittleEndian
-	if len(b) < 20 || int(le.Uint32(b[16:])) != len(b)-20 || len(b)-20 > MaxToken {
+	if len(b) < 20 || int(le.Uint32(b[16:])) != len(b)-20 || len(b)-20 > MaxTokenBytes {
 		return HelloBody{}, malformed(Hello, len(b))
 	}
 	return HelloBody{layout.CellID(le.Uint64(b)), layout.VolumeID(le.Uint64(b[8:])), b[20:]}, nil

@@ -41,8 +41,8 @@ func Sign(c Claims, signer *tls.Certificate) ([]byte, error) {
 	if t.Signature, err = crypto.SignMessage(key, rand.Reader, signed(t), options); err != nil {
 		return nil, errs.As(err, errs.Internal, op)
 	}
-	if n := proto.Size(t); n > frame.MaxToken {
-		return nil, errs.New(errs.TooLarge, op, "it has %d bytes, at most %d are allowed", n, frame.MaxToken).
+	if n := proto.Size(t); n > frame.MaxTokenBytes {
+		return nil, errs.New(errs.TooLarge, op, "it has %d bytes, at most %d are allowed", n, frame.MaxTokenBytes).
 			WithHint("give the metadata servers a shorter certificate chain")
 	}
 	return proto.Marshal(t)
@@ -100,7 +100,7 @@ func Parse(b []byte) (Claims, error) {
 
 func decode(b []byte) (*pb.BlockToken, Claims, error) {
 	t, c := &pb.BlockToken{}, &pb.TokenClaims{}
-	if len(b) > frame.MaxToken || proto.Unmarshal(b, t) != nil || proto.Unmarshal(t.Claims, c) != nil || len(t.Chain) == 0 {
+	if len(b) > frame.MaxTokenBytes || proto.Unmarshal(b, t) != nil || proto.Unmarshal(t.Claims, c) != nil || len(t.Chain) == 0 {
 		return nil, Claims{}, errMalformed()
 	}
 	if len(c.ProtoReflect().GetUnknown()) > 0 { // it may be a restriction

@@ -46,8 +46,11 @@ type Mux struct {
 	done  bool                  // guarded by mu
 }
 
-// New starts sorting the connections of a listener, which it owns from now on.
-func New(below net.Listener, policy network.Policy) *Mux {
+// New is NewWithPolicy for a listener without TLS.
+func New(below net.Listener) *Mux { return NewWithPolicy(below, network.Policy{}) }
+
+// NewWithPolicy starts sorting the connections of a listener, which it owns from now on.
+func NewWithPolicy(below net.Listener, policy network.Policy) *Mux {
 	m := &Mux{below: below, policy: policy, closed: make(chan struct{}), conns: map[net.Conn]struct{}{}}
 	m.raft, m.grpc = newHalf(m), newHalf(m)
 	m.wg.Add(1)

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"go.uber.org/goleak"
-
-	"strake/internal/network"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -19,7 +17,7 @@ func start(t *testing.T) *Mux {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := New(l, network.Policy{})
+	m := New(l)
 	t.Cleanup(func() { m.Close() })
 	return m
 }
