@@ -108,6 +108,7 @@ func TestSharedBlocksAreNotReordered(t *testing.T) {
 }
 
 func TestNothingIsReorderedWhenSpaceIsShort(t *testing.T) {
+	long(t) // it also counts on the usual heartbeat interval, which race builds stretch
 	bubble(t, func(t *testing.T) {
 		const size, disk = 4 * mib, 128 * mib
 		c := start(t, Options{Direct: true, Chunkds: 2, DiskBytes: disk, Client: unattended})

@@ -209,6 +209,7 @@ func TestCheckpointsAndReservationsBelongToTheCallersTenant(t *testing.T) {
 }
 
 func TestATenantsRateLimitCoversAllItsClassesAndNobodyElse(t *testing.T) {
+	long(t) // it also counts on the usual heartbeat interval, which race builds stretch
 	bubble(t, func(t *testing.T) {
 		const limit, piece, seconds = 2 * mib, 16 << 10, 15
 		c, ctx := start(t, Options{Chunkds: 3, Direct: true}), t.Context()
