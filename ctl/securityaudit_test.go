@@ -61,7 +61,7 @@ func TestCACommandsWarnOfMistakes(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c := startSecureCell(t, "90d")
 		c.says("0", "ca token --role node --tenant default,visoin", "warning: there is no tenant visoin")
-		c.says("0", "ca rotate --finish --yes", "no rotation is under way")
+		c.says("0", "ca rotate --finish --yes", "no rotation is in progress")
 		c.says("0", "ca revoke client/alcie --yes", "check the spelling")
 		c.says("0", "ca revoke chunk/2 --yes", "shards")
 	})

@@ -177,7 +177,7 @@ func (a *app) rotate(ctx context.Context, finish bool) error {
 		case finish && wasRotating:
 			fmt.Fprintln(w, "the cell trusts only the new CA")
 		case finish:
-			fmt.Fprintln(w, "no rotation is under way; the cell keeps its CA")
+			fmt.Fprintln(w, "no rotation is in progress; the cell keeps its CA")
 		default:
 			fmt.Fprintln(w, "the cell trusts both CAs; when all clients have renewed: strake ca rotate --finish")
 		}

@@ -19,5 +19,5 @@ func recall(ctx context.Context, cell *client.Cell, v id) error {
 	if err != nil || s.Ready {
 		return err
 	}
-	return errs.New(errs.Unavailable, "", "%s is being staged from its archive: %s", v, cmp.Or(s.Problem, "the copy is under way"))
+	return errs.New(errs.Unavailable, "", "%s is being staged from its archive: %s", v, cmp.Or(s.Problem, "the copy is in progress"))
 }
