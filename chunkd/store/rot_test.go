@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 
 	"strake/chunkd/format"
 	"strake/chunkd/store/internal/datafile"
@@ -315,18 +316,23 @@ func TestAnotherCellsDeviceIsRefused(t *testing.T) {
 
 // TestRotOfIndexIsNeverTakenForAbsence flips a bit at many places of the index,
 // in its write-ahead log too: what was durable is either still there, or the
-// device or the shard can't tell. The last batch is excepted (see indexlog.go).
+// device or the shard can't tell. The last batch is excepted (see index.CheckLogs).
 func TestRotOfIndexIsNeverTakenForAbsence(t *testing.T) {
 	const units = 6
-	made := newMem()
-	s := opened(t, formatted(t, made))
-	ok(t, s.Create(testSpec(1)))
-	for i := range units {
-		a := unitOf(1, 5, layout.Seq(i+1), layout.ShardOffset(i)*16384, 16384)
-		a.Durable = true
-		ok(t, s.Append(a))
-	}
-	left := made.Crash(nil, 0)
+	var left *memfs.FS
+	synctest.Test(t, func(t *testing.T) {
+		made := newMem()
+		s := opened(t, formatted(t, made))
+		defer s.Close()
+		ok(t, s.Create(testSpec(1)))
+		for i := range units {
+			synctest.Wait() // Pebble notes a sync only after it has reported it
+			a := unitOf(1, 5, layout.Seq(i+1), layout.ShardOffset(i)*16384, 16384)
+			a.Durable = true
+			ok(t, s.Append(a))
+		}
+		left = made.CrashClone(nil, 0)
+	})
 	logs, err := left.List(device.IndexDir)
 	ok(t, err)
 	for _, name := range logs {
@@ -334,7 +340,7 @@ func TestRotOfIndexIsNeverTakenForAbsence(t *testing.T) {
 		info, err := left.Stat(path)
 		ok(t, err)
 		for off := int64(0); off < info.Size(); off += 1 + info.Size()/40 {
-			mem := made.Crash(nil, 0)
+			mem := left.CrashClone(nil, 0)
 			if mem.FlipBit(path, off, 2) != nil {
 				continue
 			}

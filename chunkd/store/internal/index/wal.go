@@ -18,6 +18,8 @@ import (
 // a later 32 KiB block says that its place was synced; so corruption in the last block
 // would silently drop synced batches: stripes, and fences. This check looks at
 // every byte behind the damage. If the very last chunk is corrupted, nothing tells.
+// The same holds for the batch before it if the last one followed at once: Pebble
+// reports a sync before it updates the offset that it writes into new chunks.
 //
 // A log is a row of chunks that do not cross blocks of 32 KiB. A chunk, of the
 // encodings 9 to 12 (Pebble's record package, frozen by its format version):
