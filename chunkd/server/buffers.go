@@ -49,7 +49,7 @@ func (p *buffers) fit(n int) *buffer {
 		b, _ = p.large[class].Get()
 	}
 	if b == nil {
-		b = &buffer{make([]byte, 1<<(smallestClass+class)), class}
+		b = &buffer{spare.Make(1 << (smallestClass + class)), class}
 	}
 	return b
 }

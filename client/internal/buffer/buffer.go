@@ -45,7 +45,7 @@ func (p *Pool) Get(n int) *Buffer {
 		b, _ = p.large[class].Get()
 	}
 	if b == nil {
-		b = &Buffer{Bytes: make([]byte, smallestBuffer<<class), home: p, class: class}
+		b = &Buffer{Bytes: spare.Make(smallestBuffer << class), home: p, class: class}
 	}
 	b.refs.Store(1)
 	return b

@@ -6,6 +6,7 @@ import (
 	"strake/internal/erasure"
 	"strake/internal/layout"
 	"strake/internal/planted"
+	"strake/internal/spare"
 	"strake/proto/stripe"
 )
 
@@ -70,7 +71,7 @@ func (u *Units) addParity(h *stripe.Header) {
 	if unit == 0 {
 		return
 	}
-	u.parity = u.builder.parity.Get(unit*int(h.Geometry.M), func(n int) []byte { return make([]byte, n) })
+	u.parity = u.builder.parity.Get(unit*int(h.Geometry.M), spare.Make)
 	for m := range int(h.Geometry.M) {
 		s := int(h.Geometry.K) + m
 		u.pieces[s] = append(u.pieces[s][:0], u.parity[m*unit:(m+1)*unit])
