@@ -98,6 +98,17 @@ func TestAnOutsideCAWithAnIntermediate(t *testing.T) {
 	}
 }
 
+func TestTheHintForARevokedCertificateSaysWhetherItsNameCanStay(t *testing.T) {
+	c := identitytest.New(t, nil).Policy(identity.Admin, "a").Credentials
+	for _, step := range [][2]string{{identity.KeyID(c.Leaf()), "under the same or a new name"}, {"admin/a", "under a new name"}} {
+		must(t, c.Update(identity.Files{Revoked: []byte(step[0])}))
+		_, err := c.Verify([]*x509.Certificate{c.Leaf()}, x509.ExtKeyUsageClientAuth)
+		if !strings.Contains(errs.HintOf(err), step[1]) {
+			t.Errorf("%s revoked: %v, with the hint %q", step[0], err, errs.HintOf(err))
+		}
+	}
+}
+
 func TestANewCertificateWorksWithAClockAnHourOff(t *testing.T) {
 	c := identitytest.New(t, nil).Policy(identity.Admin, "a").Credentials
 	for _, off := range []time.Duration{-time.Hour, time.Hour} {

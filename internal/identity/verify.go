@@ -104,8 +104,11 @@ func explain(id Identity, leaf *x509.Certificate, now time.Time, err error) erro
 
 // stillTrusted makes the checks whose result can change while a connection is open.
 func (c *Credentials) stillTrusted(p Peer) error {
-	if c.IsRevoked(p.String()) || c.IsRevoked(KeyID(p.Leaf())) {
-		return refuse(p.Identity, "is revoked").WithHint("ask an administrator for a new token")
+	if c.IsRevoked(p.String()) {
+		return refuse(p.Identity, "is revoked").WithHint("a revoked name cannot be used again: ask an administrator to issue a token or certificate under a new name")
+	}
+	if c.IsRevoked(KeyID(p.Leaf())) {
+		return refuse(p.Identity, "is revoked").WithHint("only its key is revoked: ask an administrator to issue a token or certificate under the same or a new name")
 	}
 	for _, chain := range p.Chains {
 		if slices.ContainsFunc(c.CAs(), chain[len(chain)-1].Equal) {
