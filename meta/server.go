@@ -189,6 +189,7 @@ func (s *Server) peek(r *pb.PeekRequest) *pb.PeekReply {
 		Id: s.cfg.Advertise, Empty: s.replica.Empty(), Wiped: s.replica.Wiped() && !s.replica.Formed(),
 		Cell: cell, Formed: cell != 0 || s.replica.Formed(), Leader: s.replica.Leader(), Peers: s.founders(), Version: s.cfg.Version,
 		Reads: s.cfg.reads(), AppliedIndex: s.machine.View().Applied(), Restored: s.machine.View().Restoration(),
+		NowUnixMs: time.Now().UnixMilli(),
 	}
 }
 

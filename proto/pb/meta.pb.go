@@ -239,6 +239,7 @@ type PeekReply struct {
 	Reads          uint32                 `protobuf:"varint,13,opt,name=reads,proto3" json:"reads,omitempty"`                                   // the version of commands and state that it reads, see meta/state; 0: from before they were counted
 	AppliedIndex   uint64                 `protobuf:"varint,14,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"` // log index of the last command that its state holds
 	Restored       uint64                 `protobuf:"varint,15,opt,name=restored,proto3" json:"restored,omitempty"`                             // the latest restore in its state, see HeartbeatReply
+	NowUnixMs      int64                  `protobuf:"varint,16,opt,name=now_unix_ms,json=nowUnixMs,proto3" json:"now_unix_ms,omitempty"`        // its clock; 0: a release that does not report it
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -374,6 +375,13 @@ func (x *PeekReply) GetAppliedIndex() uint64 {
 func (x *PeekReply) GetRestored() uint64 {
 	if x != nil {
 		return x.Restored
+	}
+	return 0
+}
+
+func (x *PeekReply) GetNowUnixMs() int64 {
+	if x != nil {
+		return x.NowUnixMs
 	}
 	return 0
 }
@@ -10326,7 +10334,7 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"meta.proto\x12\tstrake.v1\x1a\fcommon.proto\"%\n" +
 	"\vPeekRequest\x12\x16\n" +
-	"\x06member\x18\x01 \x01(\tR\x06member\"\x8c\x03\n" +
+	"\x06member\x18\x01 \x01(\tR\x06member\"\xac\x03\n" +
 	"\tPeekReply\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05empty\x18\x02 \x01(\bR\x05empty\x12\x14\n" +
@@ -10344,7 +10352,8 @@ const file_meta_proto_rawDesc = "" +
 	"known_life\x18\f \x01(\x04R\tknownLife\x12\x14\n" +
 	"\x05reads\x18\r \x01(\rR\x05reads\x12#\n" +
 	"\rapplied_index\x18\x0e \x01(\x04R\fappliedIndex\x12\x1a\n" +
-	"\brestored\x18\x0f \x01(\x04R\brestored\"\x0f\n" +
+	"\brestored\x18\x0f \x01(\x04R\brestored\x12\x1e\n" +
+	"\vnow_unix_ms\x18\x10 \x01(\x03R\tnowUnixMs\"\x0f\n" +
 	"\rStatusRequest\"\xdc\x01\n" +
 	"\n" +
 	"TierStatus\x12\x12\n" +
