@@ -10,8 +10,8 @@ import (
 	"strake/proto/pb"
 )
 
-// Reservation is bandwidth and IOPS reserved for a job. It applies to the job's tenant
-// in one class.
+// Reservation is bandwidth and IOPS reserved for a job. It applies to the I/O in one tenant and class
+// that names the job. The tenant's other I/O in the class gets what the job leaves unused.
 type Reservation struct {
 	ID     uint64        `json:"id"`
 	Job    string        `json:"job"`
@@ -22,6 +22,14 @@ type Reservation struct {
 	Left   time.Duration `json:"left_ns"` // until it expires
 	Served Rate          `json:"served"`  // the tenant's current cell-wide rate in the class
 	Tier   string        `json:"tier"`    // whose capacity it is admitted against; "" is hot
+
+	// Bound reports whether I/O has named the job in about the last ten seconds, and Delivered
+	// is the current rate of that I/O at the devices.
+	Bound     bool `json:"bound"`
+	Delivered Rate `json:"delivered"`
+	// Stall is how long the job's processes have reported waiting for data. It restarts from
+	// zero when the metadata leader changes.
+	Stall time.Duration `json:"stall_ns"`
 }
 
 // Admission reports whether a reservation fits, and why.
@@ -120,5 +128,6 @@ func (c *Client) Reservations(ctx context.Context, job string) ([]Reservation, C
 
 func reservationOf(p *pb.Reservation) Reservation {
 	return Reservation{ID: p.GetId(), Job: p.GetJob(), Class: p.GetClass(), Tenant: p.GetTenant(), Rate: rateFromPB(p.GetRate()), TTL: time.Duration(p.GetTtlMs()) * time.Millisecond,
-		Left: time.Duration(p.GetLeftMs()) * time.Millisecond, Served: rateFromPB(p.GetServed()), Tier: layout.Tier(p.GetTier()).String()}
+		Left: time.Duration(p.GetLeftMs()) * time.Millisecond, Served: rateFromPB(p.GetServed()), Tier: layout.Tier(p.GetTier()).String(),
+		Bound: p.GetBound(), Delivered: rateFromPB(p.GetDelivered()), Stall: time.Duration(p.GetStallNs())}
 }

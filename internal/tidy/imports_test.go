@@ -31,7 +31,7 @@ var mayImport = map[string][]string{
 	"proto/transport":    {"internal/errs", "internal/identity", "internal/layout", "internal/network/", "internal/yield", "proto/frame", "proto/tlsconn", "proto/transport/"},
 	"proto/tlsconn":      {"internal/network"},
 	"proto/token":        {"internal/errs", "internal/identity", "internal/layout", "proto/frame", "proto/pb"},
-	"proto/frame":        {"internal/errs", "internal/layout", "proto/stripe"},
+	"proto/frame":        {"internal/errs", "internal/layout", "internal/qos", "proto/stripe"},
 	"proto/pb":           {"internal/errs"},
 	"proto/agent":        {"internal/errs"},
 	"proto/rpc":          {"internal/discovery", "internal/errs", "internal/identity", "internal/network", "proto/pb"},

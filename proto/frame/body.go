@@ -1,15 +1,17 @@
 package frame
 
 import (
+	"cmp"
 	"encoding/binary"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // What stands in meta, by kind (little-endian, frozen with the version):
 //
-//	Hello   request: cell (8), volume (8), token length (4), token
+//	Hello   request: cell (8), job or volume (8; a job has the top bit), token length (4), token
 //	        reply:   server (8), handle (4)
 //	Append  request: segment (8), shard (1), zero (3), generation (4), the stripe
 //	                 header; payload: the unit
@@ -57,6 +59,7 @@ type HelloBody struct {
 	Cell   layout.CellID
 	Volume layout.VolumeID // unused: the token names the volume
 	Token  []byte          // empty in the first hello
+	Job    qos.JobID       // of all the connection's requests; only the first hello's counts
 }
 
 // HelloReply answers it.
@@ -116,7 +119,7 @@ type ListReply struct {
 func (h *HelloBody) AppendTo(b []byte) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint64(b, uint64(h.Cell))
-	b = le.AppendUint64(b, uint64(h.Volume))
+	b = le.AppendUint64(b, cmp.Or(uint64(h.Job), uint64(h.Volume)))
 	b = le.AppendUint32(b, uint32(len(h.Token)))
 	return append(b, h.Token...)
 }
@@ -127,7 +130,13 @@ func DecodeHello(b []byte) (HelloBody, error) {
 	if len(b) < 20 || int(le.Uint32(b[16:])) != len(b)-20 || len(b)-20 > MaxTokenBytes {
 		return HelloBody{}, malformed(Hello, len(b))
 	}
-	return HelloBody{layout.CellID(le.Uint64(b)), layout.VolumeID(le.Uint64(b[8:])), b[20:]}, nil
+	h := HelloBody{Cell: layout.CellID(le.Uint64(b)), Token: b[20:]}
+	if id := le.Uint64(b[8:]); id&qos.JobBit != 0 {
+		h.Job = qos.JobID(id)
+	} else {
+		h.Volume = layout.VolumeID(id)
+	}
+	return h, nil
 }
 
 // AppendTo appends the encoded body to b.

@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/proto/stripe"
 )
 
@@ -85,6 +86,7 @@ type Request struct {
 	Acked    layout.Seq
 	Flushed  layout.Seq
 	Tenant   layout.TenantID
+	Job      qos.JobID // not in the header: it selects the connection, whose hello has it
 	Token    layout.TokenHandle
 	Deadline time.Duration // from receipt; 0: none; kept in whole µs, at most 71 minutes
 	Meta     int           // bytes that follow the header

@@ -74,7 +74,7 @@ func (x SessionEvent_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SessionEvent_Kind.Descriptor instead.
 func (SessionEvent_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34, 0}
+	return file_meta_proto_rawDescGZIP(), []int{38, 0}
 }
 
 type RebalanceRequest_Change int32
@@ -123,7 +123,7 @@ func (x RebalanceRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RebalanceRequest_Change.Descriptor instead.
 func (RebalanceRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{120, 0}
+	return file_meta_proto_rawDescGZIP(), []int{124, 0}
 }
 
 type ChangeDevicesRequest_Change int32
@@ -175,7 +175,7 @@ func (x ChangeDevicesRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeDevicesRequest_Change.Descriptor instead.
 func (ChangeDevicesRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{123, 0}
+	return file_meta_proto_rawDescGZIP(), []int{127, 0}
 }
 
 type PeekRequest struct {
@@ -1783,7 +1783,8 @@ type HeartbeatRequest struct {
 	DataAddress   string                 `protobuf:"bytes,6,opt,name=data_address,json=dataAddress,proto3" json:"data_address,omitempty"` // the sender's, for messages
 	Latencies     []*DeviceLatency       `protobuf:"bytes,7,rep,name=latencies,proto3" json:"latencies,omitempty"`                        // of devices that were measured since the last one
 	Unused        []*UnusedDevice        `protobuf:"bytes,8,rep,name=unused,proto3" json:"unused,omitempty"`
-	Restored      uint64                 `protobuf:"varint,9,opt,name=restored,proto3" json:"restored,omitempty"` // the latest restore that the server knows of, see HeartbeatReply
+	Restored      uint64                 `protobuf:"varint,9,opt,name=restored,proto3" json:"restored,omitempty"`                       // the latest restore that the server knows of, see HeartbeatReply
+	JobDemands    []*JobDemand           `protobuf:"bytes,31,rep,name=job_demands,json=jobDemands,proto3" json:"job_demands,omitempty"` // of the reserved jobs that had work
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1881,6 +1882,13 @@ func (x *HeartbeatRequest) GetRestored() uint64 {
 	return 0
 }
 
+func (x *HeartbeatRequest) GetJobDemands() []*JobDemand {
+	if x != nil {
+		return x.JobDemands
+	}
+	return nil
+}
+
 // DeviceLatency is how long a small read and a small durable write took, by its
 // server's own measurement (0: none was made), and what the device moved meanwhile.
 type DeviceLatency struct {
@@ -1962,6 +1970,8 @@ type HeartbeatReply struct {
 	Members       []string               `protobuf:"bytes,7,rep,name=members,proto3" json:"members,omitempty"`                          // addresses of the metadata servers, where there are several
 	Restored      uint64                 `protobuf:"varint,8,opt,name=restored,proto3" json:"restored,omitempty"`                       // a higher number after each restore, 0 before the first
 	NowUnixMs     int64                  `protobuf:"varint,30,opt,name=now_unix_ms,json=nowUnixMs,proto3" json:"now_unix_ms,omitempty"` // the leader's clock, by which block tokens expire
+	Jobs          []*JobKey              `protobuf:"bytes,31,rep,name=jobs,proto3" json:"jobs,omitempty"`                               // all that have a reservation; sent together with classes
+	JobShares     []*JobShare            `protobuf:"bytes,32,rep,name=job_shares,json=jobShares,proto3" json:"job_shares,omitempty"`    // of this server's devices, where a job has had work lately
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2057,6 +2067,20 @@ func (x *HeartbeatReply) GetNowUnixMs() int64 {
 		return x.NowUnixMs
 	}
 	return 0
+}
+
+func (x *HeartbeatReply) GetJobs() []*JobKey {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *HeartbeatReply) GetJobShares() []*JobShare {
+	if x != nil {
+		return x.JobShares
+	}
+	return nil
 }
 
 type RefusedDevice struct {
@@ -2337,6 +2361,197 @@ func (x *ClassShare) GetTenant() uint32 {
 	return 0
 }
 
+// JobKey names a job's work in a class. id is a qos.JobID.
+type JobKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Class         uint32                 `protobuf:"varint,1,opt,name=class,proto3" json:"class,omitempty"`
+	Tenant        uint32                 `protobuf:"varint,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Id            uint64                 `protobuf:"fixed64,3,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobKey) Reset() {
+	*x = JobKey{}
+	mi := &file_meta_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobKey) ProtoMessage() {}
+
+func (x *JobKey) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobKey.ProtoReflect.Descriptor instead.
+func (*JobKey) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *JobKey) GetClass() uint32 {
+	if x != nil {
+		return x.Class
+	}
+	return 0
+}
+
+func (x *JobKey) GetTenant() uint32 {
+	if x != nil {
+		return x.Tenant
+	}
+	return 0
+}
+
+func (x *JobKey) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+// JobDemand is the part of a tenant's ClassDemand that named a job.
+type JobDemand struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Device        uint64                 `protobuf:"varint,1,opt,name=device,proto3" json:"device,omitempty"`
+	Key           *JobKey                `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Wanted        *Rate                  `protobuf:"bytes,3,opt,name=wanted,proto3" json:"wanted,omitempty"`
+	Served        *Rate                  `protobuf:"bytes,4,opt,name=served,proto3" json:"served,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobDemand) Reset() {
+	*x = JobDemand{}
+	mi := &file_meta_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobDemand) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobDemand) ProtoMessage() {}
+
+func (x *JobDemand) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobDemand.ProtoReflect.Descriptor instead.
+func (*JobDemand) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *JobDemand) GetDevice() uint64 {
+	if x != nil {
+		return x.Device
+	}
+	return 0
+}
+
+func (x *JobDemand) GetKey() *JobKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *JobDemand) GetWanted() *Rate {
+	if x != nil {
+		return x.Wanted
+	}
+	return nil
+}
+
+func (x *JobDemand) GetServed() *Rate {
+	if x != nil {
+		return x.Served
+	}
+	return nil
+}
+
+// JobShare is a device's part of a job's reservation.
+type JobShare struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Device        uint64                 `protobuf:"varint,1,opt,name=device,proto3" json:"device,omitempty"`
+	Key           *JobKey                `protobuf:"bytes,2,opt,name=key,proto3" json:"key,omitempty"`
+	Reservation   *Rate                  `protobuf:"bytes,3,opt,name=reservation,proto3" json:"reservation,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobShare) Reset() {
+	*x = JobShare{}
+	mi := &file_meta_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobShare) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobShare) ProtoMessage() {}
+
+func (x *JobShare) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobShare.ProtoReflect.Descriptor instead.
+func (*JobShare) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *JobShare) GetDevice() uint64 {
+	if x != nil {
+		return x.Device
+	}
+	return 0
+}
+
+func (x *JobShare) GetKey() *JobKey {
+	if x != nil {
+		return x.Key
+	}
+	return nil
+}
+
+func (x *JobShare) GetReservation() *Rate {
+	if x != nil {
+		return x.Reservation
+	}
+	return nil
+}
+
 // DeviceCapacity is what a device was measured to do.
 type DeviceCapacity struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -2350,7 +2565,7 @@ type DeviceCapacity struct {
 
 func (x *DeviceCapacity) Reset() {
 	*x = DeviceCapacity{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2362,7 +2577,7 @@ func (x *DeviceCapacity) String() string {
 func (*DeviceCapacity) ProtoMessage() {}
 
 func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2375,7 +2590,7 @@ func (x *DeviceCapacity) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceCapacity.ProtoReflect.Descriptor instead.
 func (*DeviceCapacity) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DeviceCapacity) GetDevice() uint64 {
@@ -2425,7 +2640,7 @@ type QosClass struct {
 
 func (x *QosClass) Reset() {
 	*x = QosClass{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2437,7 +2652,7 @@ func (x *QosClass) String() string {
 func (*QosClass) ProtoMessage() {}
 
 func (x *QosClass) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2450,7 +2665,7 @@ func (x *QosClass) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QosClass.ProtoReflect.Descriptor instead.
 func (*QosClass) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *QosClass) GetNumber() uint32 {
@@ -2538,7 +2753,7 @@ type ListServersRequest struct {
 
 func (x *ListServersRequest) Reset() {
 	*x = ListServersRequest{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2550,7 +2765,7 @@ func (x *ListServersRequest) String() string {
 func (*ListServersRequest) ProtoMessage() {}
 
 func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2563,7 +2778,7 @@ func (x *ListServersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersRequest.ProtoReflect.Descriptor instead.
 func (*ListServersRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 type ListServersReply struct {
@@ -2575,7 +2790,7 @@ type ListServersReply struct {
 
 func (x *ListServersReply) Reset() {
 	*x = ListServersReply{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2587,7 +2802,7 @@ func (x *ListServersReply) String() string {
 func (*ListServersReply) ProtoMessage() {}
 
 func (x *ListServersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2600,7 +2815,7 @@ func (x *ListServersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListServersReply.ProtoReflect.Descriptor instead.
 func (*ListServersReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListServersReply) GetServers() []*Server {
@@ -2621,7 +2836,7 @@ type OpenSessionRequest struct {
 
 func (x *OpenSessionRequest) Reset() {
 	*x = OpenSessionRequest{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2633,7 +2848,7 @@ func (x *OpenSessionRequest) String() string {
 func (*OpenSessionRequest) ProtoMessage() {}
 
 func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2646,7 +2861,7 @@ func (x *OpenSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionRequest.ProtoReflect.Descriptor instead.
 func (*OpenSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *OpenSessionRequest) GetCommand() uint64 {
@@ -2682,7 +2897,7 @@ type OpenSessionReply struct {
 
 func (x *OpenSessionReply) Reset() {
 	*x = OpenSessionReply{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2694,7 +2909,7 @@ func (x *OpenSessionReply) String() string {
 func (*OpenSessionReply) ProtoMessage() {}
 
 func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2707,7 +2922,7 @@ func (x *OpenSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSessionReply.ProtoReflect.Descriptor instead.
 func (*OpenSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *OpenSessionReply) GetSession() uint64 {
@@ -2743,13 +2958,14 @@ type KeepSessionRequest struct {
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
 	WaitMs        uint32                 `protobuf:"varint,2,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	SeenEvent     uint64                 `protobuf:"varint,3,opt,name=seen_event,json=seenEvent,proto3" json:"seen_event,omitempty"` // the last event that the client has dealt with
+	Stalls        []*JobStall            `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *KeepSessionRequest) Reset() {
 	*x = KeepSessionRequest{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2977,7 @@ func (x *KeepSessionRequest) String() string {
 func (*KeepSessionRequest) ProtoMessage() {}
 
 func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2990,7 @@ func (x *KeepSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionRequest.ProtoReflect.Descriptor instead.
 func (*KeepSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *KeepSessionRequest) GetSession() uint64 {
@@ -2798,6 +3014,66 @@ func (x *KeepSessionRequest) GetSeenEvent() uint64 {
 	return 0
 }
 
+func (x *KeepSessionRequest) GetStalls() []*JobStall {
+	if x != nil {
+		return x.Stalls
+	}
+	return nil
+}
+
+// JobStall is how long a job has waited for data since the session's last report.
+type JobStall struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	StallNs       uint64                 `protobuf:"varint,2,opt,name=stall_ns,json=stallNs,proto3" json:"stall_ns,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobStall) Reset() {
+	*x = JobStall{}
+	mi := &file_meta_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobStall) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobStall) ProtoMessage() {}
+
+func (x *JobStall) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobStall.ProtoReflect.Descriptor instead.
+func (*JobStall) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *JobStall) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *JobStall) GetStallNs() uint64 {
+	if x != nil {
+		return x.StallNs
+	}
+	return 0
+}
+
 type SessionEvent struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
@@ -2812,7 +3088,7 @@ type SessionEvent struct {
 
 func (x *SessionEvent) Reset() {
 	*x = SessionEvent{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2824,7 +3100,7 @@ func (x *SessionEvent) String() string {
 func (*SessionEvent) ProtoMessage() {}
 
 func (x *SessionEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2837,7 +3113,7 @@ func (x *SessionEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionEvent.ProtoReflect.Descriptor instead.
 func (*SessionEvent) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SessionEvent) GetId() uint64 {
@@ -2893,7 +3169,7 @@ type KeepSessionReply struct {
 
 func (x *KeepSessionReply) Reset() {
 	*x = KeepSessionReply{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2905,7 +3181,7 @@ func (x *KeepSessionReply) String() string {
 func (*KeepSessionReply) ProtoMessage() {}
 
 func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2918,7 +3194,7 @@ func (x *KeepSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeepSessionReply.ProtoReflect.Descriptor instead.
 func (*KeepSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *KeepSessionReply) GetEvents() []*SessionEvent {
@@ -2945,13 +3221,14 @@ func (x *KeepSessionReply) GetMembers() []string {
 type CloseSessionRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       uint64                 `protobuf:"varint,1,opt,name=session,proto3" json:"session,omitempty"`
+	Stalls        []*JobStall            `protobuf:"bytes,30,rep,name=stalls,proto3" json:"stalls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CloseSessionRequest) Reset() {
 	*x = CloseSessionRequest{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2963,7 +3240,7 @@ func (x *CloseSessionRequest) String() string {
 func (*CloseSessionRequest) ProtoMessage() {}
 
 func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2976,7 +3253,7 @@ func (x *CloseSessionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionRequest.ProtoReflect.Descriptor instead.
 func (*CloseSessionRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CloseSessionRequest) GetSession() uint64 {
@@ -2984,6 +3261,13 @@ func (x *CloseSessionRequest) GetSession() uint64 {
 		return x.Session
 	}
 	return 0
+}
+
+func (x *CloseSessionRequest) GetStalls() []*JobStall {
+	if x != nil {
+		return x.Stalls
+	}
+	return nil
 }
 
 type CloseSessionReply struct {
@@ -2994,7 +3278,7 @@ type CloseSessionReply struct {
 
 func (x *CloseSessionReply) Reset() {
 	*x = CloseSessionReply{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3006,7 +3290,7 @@ func (x *CloseSessionReply) String() string {
 func (*CloseSessionReply) ProtoMessage() {}
 
 func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3019,7 +3303,7 @@ func (x *CloseSessionReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSessionReply.ProtoReflect.Descriptor instead.
 func (*CloseSessionReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 type Volume struct {
@@ -3069,7 +3353,7 @@ type Volume struct {
 
 func (x *Volume) Reset() {
 	*x = Volume{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3081,7 +3365,7 @@ func (x *Volume) String() string {
 func (*Volume) ProtoMessage() {}
 
 func (x *Volume) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3094,7 +3378,7 @@ func (x *Volume) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Volume.ProtoReflect.Descriptor instead.
 func (*Volume) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Volume) GetId() uint64 {
@@ -3383,7 +3667,7 @@ type Loss struct {
 
 func (x *Loss) Reset() {
 	*x = Loss{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3395,7 +3679,7 @@ func (x *Loss) String() string {
 func (*Loss) ProtoMessage() {}
 
 func (x *Loss) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3408,7 +3692,7 @@ func (x *Loss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Loss.ProtoReflect.Descriptor instead.
 func (*Loss) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Loss) GetEpoch() uint64 {
@@ -3462,7 +3746,7 @@ type CreateVolumeRequest struct {
 
 func (x *CreateVolumeRequest) Reset() {
 	*x = CreateVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3474,7 +3758,7 @@ func (x *CreateVolumeRequest) String() string {
 func (*CreateVolumeRequest) ProtoMessage() {}
 
 func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3487,7 +3771,7 @@ func (x *CreateVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CreateVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CreateVolumeRequest) GetCommand() uint64 {
@@ -3556,7 +3840,7 @@ type CreateVolumeReply struct {
 
 func (x *CreateVolumeReply) Reset() {
 	*x = CreateVolumeReply{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3568,7 +3852,7 @@ func (x *CreateVolumeReply) String() string {
 func (*CreateVolumeReply) ProtoMessage() {}
 
 func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3581,7 +3865,7 @@ func (x *CreateVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateVolumeReply.ProtoReflect.Descriptor instead.
 func (*CreateVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CreateVolumeReply) GetVolume() *Volume {
@@ -3609,7 +3893,7 @@ type GetVolumeRequest struct {
 
 func (x *GetVolumeRequest) Reset() {
 	*x = GetVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +3905,7 @@ func (x *GetVolumeRequest) String() string {
 func (*GetVolumeRequest) ProtoMessage() {}
 
 func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +3918,7 @@ func (x *GetVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeRequest.ProtoReflect.Descriptor instead.
 func (*GetVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetVolumeRequest) GetTenant() string {
@@ -3667,7 +3951,7 @@ type GetVolumeReply struct {
 
 func (x *GetVolumeReply) Reset() {
 	*x = GetVolumeReply{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3679,7 +3963,7 @@ func (x *GetVolumeReply) String() string {
 func (*GetVolumeReply) ProtoMessage() {}
 
 func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3692,7 +3976,7 @@ func (x *GetVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVolumeReply.ProtoReflect.Descriptor instead.
 func (*GetVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetVolumeReply) GetVolume() *Volume {
@@ -3714,7 +3998,7 @@ type ListVolumesRequest struct {
 
 func (x *ListVolumesRequest) Reset() {
 	*x = ListVolumesRequest{}
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3726,7 +4010,7 @@ func (x *ListVolumesRequest) String() string {
 func (*ListVolumesRequest) ProtoMessage() {}
 
 func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3739,7 +4023,7 @@ func (x *ListVolumesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesRequest.ProtoReflect.Descriptor instead.
 func (*ListVolumesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44}
+	return file_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListVolumesRequest) GetTenant() string {
@@ -3780,7 +4064,7 @@ type ListVolumesReply struct {
 
 func (x *ListVolumesReply) Reset() {
 	*x = ListVolumesReply{}
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3792,7 +4076,7 @@ func (x *ListVolumesReply) String() string {
 func (*ListVolumesReply) ProtoMessage() {}
 
 func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3805,7 +4089,7 @@ func (x *ListVolumesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVolumesReply.ProtoReflect.Descriptor instead.
 func (*ListVolumesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45}
+	return file_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListVolumesReply) GetVolumes() []*Volume {
@@ -3838,7 +4122,7 @@ type ResizeVolumeRequest struct {
 
 func (x *ResizeVolumeRequest) Reset() {
 	*x = ResizeVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3850,7 +4134,7 @@ func (x *ResizeVolumeRequest) String() string {
 func (*ResizeVolumeRequest) ProtoMessage() {}
 
 func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3863,7 +4147,7 @@ func (x *ResizeVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46}
+	return file_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ResizeVolumeRequest) GetCommand() uint64 {
@@ -3931,7 +4215,7 @@ type ResizeVolumeReply struct {
 
 func (x *ResizeVolumeReply) Reset() {
 	*x = ResizeVolumeReply{}
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3943,7 +4227,7 @@ func (x *ResizeVolumeReply) String() string {
 func (*ResizeVolumeReply) ProtoMessage() {}
 
 func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3956,7 +4240,7 @@ func (x *ResizeVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResizeVolumeReply.ProtoReflect.Descriptor instead.
 func (*ResizeVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47}
+	return file_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ResizeVolumeReply) GetVolume() *Volume {
@@ -3979,7 +4263,7 @@ type RemoveVolumeRequest struct {
 
 func (x *RemoveVolumeRequest) Reset() {
 	*x = RemoveVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3991,7 +4275,7 @@ func (x *RemoveVolumeRequest) String() string {
 func (*RemoveVolumeRequest) ProtoMessage() {}
 
 func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4004,7 +4288,7 @@ func (x *RemoveVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48}
+	return file_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RemoveVolumeRequest) GetCommand() uint64 {
@@ -4050,7 +4334,7 @@ type RemoveVolumeReply struct {
 
 func (x *RemoveVolumeReply) Reset() {
 	*x = RemoveVolumeReply{}
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4062,7 +4346,7 @@ func (x *RemoveVolumeReply) String() string {
 func (*RemoveVolumeReply) ProtoMessage() {}
 
 func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4075,7 +4359,7 @@ func (x *RemoveVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveVolumeReply.ProtoReflect.Descriptor instead.
 func (*RemoveVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{49}
+	return file_meta_proto_rawDescGZIP(), []int{53}
 }
 
 type UndeleteVolumeRequest struct {
@@ -4090,7 +4374,7 @@ type UndeleteVolumeRequest struct {
 
 func (x *UndeleteVolumeRequest) Reset() {
 	*x = UndeleteVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4102,7 +4386,7 @@ func (x *UndeleteVolumeRequest) String() string {
 func (*UndeleteVolumeRequest) ProtoMessage() {}
 
 func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4115,7 +4399,7 @@ func (x *UndeleteVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeRequest.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{50}
+	return file_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *UndeleteVolumeRequest) GetCommand() uint64 {
@@ -4155,7 +4439,7 @@ type UndeleteVolumeReply struct {
 
 func (x *UndeleteVolumeReply) Reset() {
 	*x = UndeleteVolumeReply{}
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4167,7 +4451,7 @@ func (x *UndeleteVolumeReply) String() string {
 func (*UndeleteVolumeReply) ProtoMessage() {}
 
 func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4180,7 +4464,7 @@ func (x *UndeleteVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndeleteVolumeReply.ProtoReflect.Descriptor instead.
 func (*UndeleteVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{51}
+	return file_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *UndeleteVolumeReply) GetVolume() *Volume {
@@ -4222,7 +4506,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4234,7 +4518,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4247,7 +4531,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52}
+	return file_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Snapshot) GetId() uint64 {
@@ -4429,7 +4713,7 @@ type CreateSnapshotsRequest struct {
 
 func (x *CreateSnapshotsRequest) Reset() {
 	*x = CreateSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4441,7 +4725,7 @@ func (x *CreateSnapshotsRequest) String() string {
 func (*CreateSnapshotsRequest) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4454,7 +4738,7 @@ func (x *CreateSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CreateSnapshotsRequest) GetCommand() uint64 {
@@ -4487,7 +4771,7 @@ type CreateSnapshotsReply struct {
 
 func (x *CreateSnapshotsReply) Reset() {
 	*x = CreateSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4499,7 +4783,7 @@ func (x *CreateSnapshotsReply) String() string {
 func (*CreateSnapshotsReply) ProtoMessage() {}
 
 func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4512,7 +4796,7 @@ func (x *CreateSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{54}
+	return file_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CreateSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -4535,7 +4819,7 @@ type AnswerBarrierRequest struct {
 
 func (x *AnswerBarrierRequest) Reset() {
 	*x = AnswerBarrierRequest{}
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4547,7 +4831,7 @@ func (x *AnswerBarrierRequest) String() string {
 func (*AnswerBarrierRequest) ProtoMessage() {}
 
 func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4560,7 +4844,7 @@ func (x *AnswerBarrierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierRequest.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{55}
+	return file_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *AnswerBarrierRequest) GetSession() uint64 {
@@ -4606,7 +4890,7 @@ type AnswerBarrierReply struct {
 
 func (x *AnswerBarrierReply) Reset() {
 	*x = AnswerBarrierReply{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4618,7 +4902,7 @@ func (x *AnswerBarrierReply) String() string {
 func (*AnswerBarrierReply) ProtoMessage() {}
 
 func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4631,7 +4915,7 @@ func (x *AnswerBarrierReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnswerBarrierReply.ProtoReflect.Descriptor instead.
 func (*AnswerBarrierReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 type ListSnapshotsRequest struct {
@@ -4647,7 +4931,7 @@ type ListSnapshotsRequest struct {
 
 func (x *ListSnapshotsRequest) Reset() {
 	*x = ListSnapshotsRequest{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4659,7 +4943,7 @@ func (x *ListSnapshotsRequest) String() string {
 func (*ListSnapshotsRequest) ProtoMessage() {}
 
 func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4672,7 +4956,7 @@ func (x *ListSnapshotsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsRequest.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListSnapshotsRequest) GetTenant() string {
@@ -4721,7 +5005,7 @@ type ListSnapshotsReply struct {
 
 func (x *ListSnapshotsReply) Reset() {
 	*x = ListSnapshotsReply{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4733,7 +5017,7 @@ func (x *ListSnapshotsReply) String() string {
 func (*ListSnapshotsReply) ProtoMessage() {}
 
 func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4746,7 +5030,7 @@ func (x *ListSnapshotsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSnapshotsReply.ProtoReflect.Descriptor instead.
 func (*ListSnapshotsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ListSnapshotsReply) GetSnapshots() []*Snapshot {
@@ -4782,7 +5066,7 @@ type GetSnapshotRequest struct {
 
 func (x *GetSnapshotRequest) Reset() {
 	*x = GetSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4794,7 +5078,7 @@ func (x *GetSnapshotRequest) String() string {
 func (*GetSnapshotRequest) ProtoMessage() {}
 
 func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4807,7 +5091,7 @@ func (x *GetSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*GetSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *GetSnapshotRequest) GetTenant() string {
@@ -4849,7 +5133,7 @@ type GetSnapshotReply struct {
 
 func (x *GetSnapshotReply) Reset() {
 	*x = GetSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4861,7 +5145,7 @@ func (x *GetSnapshotReply) String() string {
 func (*GetSnapshotReply) ProtoMessage() {}
 
 func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4874,7 +5158,7 @@ func (x *GetSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSnapshotReply.ProtoReflect.Descriptor instead.
 func (*GetSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetSnapshotReply) GetSnapshot() *Snapshot {
@@ -4903,7 +5187,7 @@ type RemoveSnapshotRequest struct {
 
 func (x *RemoveSnapshotRequest) Reset() {
 	*x = RemoveSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4915,7 +5199,7 @@ func (x *RemoveSnapshotRequest) String() string {
 func (*RemoveSnapshotRequest) ProtoMessage() {}
 
 func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4928,7 +5212,7 @@ func (x *RemoveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RemoveSnapshotRequest) GetCommand() uint64 {
@@ -4967,7 +5251,7 @@ type RemoveSnapshotReply struct {
 
 func (x *RemoveSnapshotReply) Reset() {
 	*x = RemoveSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4979,7 +5263,7 @@ func (x *RemoveSnapshotReply) String() string {
 func (*RemoveSnapshotReply) ProtoMessage() {}
 
 func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4992,7 +5276,7 @@ func (x *RemoveSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSnapshotReply.ProtoReflect.Descriptor instead.
 func (*RemoveSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 type OpenSnapshotRequest struct {
@@ -5008,7 +5292,7 @@ type OpenSnapshotRequest struct {
 
 func (x *OpenSnapshotRequest) Reset() {
 	*x = OpenSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5020,7 +5304,7 @@ func (x *OpenSnapshotRequest) String() string {
 func (*OpenSnapshotRequest) ProtoMessage() {}
 
 func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5033,7 +5317,7 @@ func (x *OpenSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *OpenSnapshotRequest) GetSession() uint64 {
@@ -5081,7 +5365,7 @@ type OpenSnapshotReply struct {
 
 func (x *OpenSnapshotReply) Reset() {
 	*x = OpenSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5093,7 +5377,7 @@ func (x *OpenSnapshotReply) String() string {
 func (*OpenSnapshotReply) ProtoMessage() {}
 
 func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5106,7 +5390,7 @@ func (x *OpenSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenSnapshotReply.ProtoReflect.Descriptor instead.
 func (*OpenSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *OpenSnapshotReply) GetOpen() *OpenVolumeReply {
@@ -5133,7 +5417,7 @@ type CloseSnapshotRequest struct {
 
 func (x *CloseSnapshotRequest) Reset() {
 	*x = CloseSnapshotRequest{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5145,7 +5429,7 @@ func (x *CloseSnapshotRequest) String() string {
 func (*CloseSnapshotRequest) ProtoMessage() {}
 
 func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5158,7 +5442,7 @@ func (x *CloseSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *CloseSnapshotRequest) GetSession() uint64 {
@@ -5183,7 +5467,7 @@ type CloseSnapshotReply struct {
 
 func (x *CloseSnapshotReply) Reset() {
 	*x = CloseSnapshotReply{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5195,7 +5479,7 @@ func (x *CloseSnapshotReply) String() string {
 func (*CloseSnapshotReply) ProtoMessage() {}
 
 func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5208,7 +5492,7 @@ func (x *CloseSnapshotReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSnapshotReply.ProtoReflect.Descriptor instead.
 func (*CloseSnapshotReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 type CloneVolumeRequest struct {
@@ -5226,7 +5510,7 @@ type CloneVolumeRequest struct {
 
 func (x *CloneVolumeRequest) Reset() {
 	*x = CloneVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5238,7 +5522,7 @@ func (x *CloneVolumeRequest) String() string {
 func (*CloneVolumeRequest) ProtoMessage() {}
 
 func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5251,7 +5535,7 @@ func (x *CloneVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeRequest.ProtoReflect.Descriptor instead.
 func (*CloneVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *CloneVolumeRequest) GetCommand() uint64 {
@@ -5312,7 +5596,7 @@ type CloneVolumeReply struct {
 
 func (x *CloneVolumeReply) Reset() {
 	*x = CloneVolumeReply{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5324,7 +5608,7 @@ func (x *CloneVolumeReply) String() string {
 func (*CloneVolumeReply) ProtoMessage() {}
 
 func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5337,7 +5621,7 @@ func (x *CloneVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneVolumeReply.ProtoReflect.Descriptor instead.
 func (*CloneVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *CloneVolumeReply) GetVolume() *Volume {
@@ -5359,7 +5643,7 @@ type RollbackVolumeRequest struct {
 
 func (x *RollbackVolumeRequest) Reset() {
 	*x = RollbackVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5371,7 +5655,7 @@ func (x *RollbackVolumeRequest) String() string {
 func (*RollbackVolumeRequest) ProtoMessage() {}
 
 func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5384,7 +5668,7 @@ func (x *RollbackVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeRequest.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RollbackVolumeRequest) GetCommand() uint64 {
@@ -5425,7 +5709,7 @@ type RollbackVolumeReply struct {
 
 func (x *RollbackVolumeReply) Reset() {
 	*x = RollbackVolumeReply{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5437,7 +5721,7 @@ func (x *RollbackVolumeReply) String() string {
 func (*RollbackVolumeReply) ProtoMessage() {}
 
 func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5450,7 +5734,7 @@ func (x *RollbackVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RollbackVolumeReply.ProtoReflect.Descriptor instead.
 func (*RollbackVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RollbackVolumeReply) GetVolume() *Volume {
@@ -5480,7 +5764,7 @@ type HoldTagRequest struct {
 
 func (x *HoldTagRequest) Reset() {
 	*x = HoldTagRequest{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5492,7 +5776,7 @@ func (x *HoldTagRequest) String() string {
 func (*HoldTagRequest) ProtoMessage() {}
 
 func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5505,7 +5789,7 @@ func (x *HoldTagRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagRequest.ProtoReflect.Descriptor instead.
 func (*HoldTagRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *HoldTagRequest) GetTenant() string {
@@ -5552,7 +5836,7 @@ type HoldTagReply struct {
 
 func (x *HoldTagReply) Reset() {
 	*x = HoldTagReply{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5564,7 +5848,7 @@ func (x *HoldTagReply) String() string {
 func (*HoldTagReply) ProtoMessage() {}
 
 func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5577,7 +5861,7 @@ func (x *HoldTagReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTagReply.ProtoReflect.Descriptor instead.
 func (*HoldTagReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *HoldTagReply) GetSnapshot() *Snapshot {
@@ -5600,7 +5884,7 @@ type MarkTagReadyRequest struct {
 
 func (x *MarkTagReadyRequest) Reset() {
 	*x = MarkTagReadyRequest{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5612,7 +5896,7 @@ func (x *MarkTagReadyRequest) String() string {
 func (*MarkTagReadyRequest) ProtoMessage() {}
 
 func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5625,7 +5909,7 @@ func (x *MarkTagReadyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyRequest.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *MarkTagReadyRequest) GetSnapshot() uint64 {
@@ -5671,7 +5955,7 @@ type MarkTagReadyReply struct {
 
 func (x *MarkTagReadyReply) Reset() {
 	*x = MarkTagReadyReply{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5683,7 +5967,7 @@ func (x *MarkTagReadyReply) String() string {
 func (*MarkTagReadyReply) ProtoMessage() {}
 
 func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5696,7 +5980,7 @@ func (x *MarkTagReadyReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkTagReadyReply.ProtoReflect.Descriptor instead.
 func (*MarkTagReadyReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 type Placement struct {
@@ -5710,7 +5994,7 @@ type Placement struct {
 
 func (x *Placement) Reset() {
 	*x = Placement{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5722,7 +6006,7 @@ func (x *Placement) String() string {
 func (*Placement) ProtoMessage() {}
 
 func (x *Placement) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5735,7 +6019,7 @@ func (x *Placement) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Placement.ProtoReflect.Descriptor instead.
 func (*Placement) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Placement) GetDevice() uint64 {
@@ -5777,7 +6061,7 @@ type Segment struct {
 
 func (x *Segment) Reset() {
 	*x = Segment{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5789,7 +6073,7 @@ func (x *Segment) String() string {
 func (*Segment) ProtoMessage() {}
 
 func (x *Segment) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5802,7 +6086,7 @@ func (x *Segment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Segment.ProtoReflect.Descriptor instead.
 func (*Segment) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Segment) GetId() uint64 {
@@ -5888,7 +6172,7 @@ type ServerAddress struct {
 
 func (x *ServerAddress) Reset() {
 	*x = ServerAddress{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5900,7 +6184,7 @@ func (x *ServerAddress) String() string {
 func (*ServerAddress) ProtoMessage() {}
 
 func (x *ServerAddress) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5913,7 +6197,7 @@ func (x *ServerAddress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ServerAddress.ProtoReflect.Descriptor instead.
 func (*ServerAddress) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ServerAddress) GetServer() uint64 {
@@ -5958,7 +6242,7 @@ type Root struct {
 
 func (x *Root) Reset() {
 	*x = Root{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5970,7 +6254,7 @@ func (x *Root) String() string {
 func (*Root) ProtoMessage() {}
 
 func (x *Root) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5983,7 +6267,7 @@ func (x *Root) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Root.ProtoReflect.Descriptor instead.
 func (*Root) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Root) GetNumber() uint64 {
@@ -6039,7 +6323,7 @@ type Cut struct {
 
 func (x *Cut) Reset() {
 	*x = Cut{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6051,7 +6335,7 @@ func (x *Cut) String() string {
 func (*Cut) ProtoMessage() {}
 
 func (x *Cut) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6064,7 +6348,7 @@ func (x *Cut) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cut.ProtoReflect.Descriptor instead.
 func (*Cut) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Cut) GetBeforeEpoch() uint64 {
@@ -6092,7 +6376,7 @@ type OpenVolumeRequest struct {
 
 func (x *OpenVolumeRequest) Reset() {
 	*x = OpenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6104,7 +6388,7 @@ func (x *OpenVolumeRequest) String() string {
 func (*OpenVolumeRequest) ProtoMessage() {}
 
 func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6117,7 +6401,7 @@ func (x *OpenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*OpenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *OpenVolumeRequest) GetSession() uint64 {
@@ -6155,7 +6439,7 @@ type OpenVolumeReply struct {
 
 func (x *OpenVolumeReply) Reset() {
 	*x = OpenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6167,7 +6451,7 @@ func (x *OpenVolumeReply) String() string {
 func (*OpenVolumeReply) ProtoMessage() {}
 
 func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6180,7 +6464,7 @@ func (x *OpenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenVolumeReply.ProtoReflect.Descriptor instead.
 func (*OpenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *OpenVolumeReply) GetVolume() *Volume {
@@ -6238,7 +6522,7 @@ type Ancestor struct {
 
 func (x *Ancestor) Reset() {
 	*x = Ancestor{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6250,7 +6534,7 @@ func (x *Ancestor) String() string {
 func (*Ancestor) ProtoMessage() {}
 
 func (x *Ancestor) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6263,7 +6547,7 @@ func (x *Ancestor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ancestor.ProtoReflect.Descriptor instead.
 func (*Ancestor) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Ancestor) GetVolume() uint64 {
@@ -6304,7 +6588,7 @@ type AcquireLeaseRequest struct {
 
 func (x *AcquireLeaseRequest) Reset() {
 	*x = AcquireLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6316,7 +6600,7 @@ func (x *AcquireLeaseRequest) String() string {
 func (*AcquireLeaseRequest) ProtoMessage() {}
 
 func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6329,7 +6613,7 @@ func (x *AcquireLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseRequest.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *AcquireLeaseRequest) GetCommand() uint64 {
@@ -6409,7 +6693,7 @@ type AcquireLeaseReply struct {
 
 func (x *AcquireLeaseReply) Reset() {
 	*x = AcquireLeaseReply{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6421,7 +6705,7 @@ func (x *AcquireLeaseReply) String() string {
 func (*AcquireLeaseReply) ProtoMessage() {}
 
 func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6434,7 +6718,7 @@ func (x *AcquireLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquireLeaseReply.ProtoReflect.Descriptor instead.
 func (*AcquireLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *AcquireLeaseReply) GetEpoch() uint64 {
@@ -6493,7 +6777,7 @@ type ReleaseLeaseRequest struct {
 
 func (x *ReleaseLeaseRequest) Reset() {
 	*x = ReleaseLeaseRequest{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6505,7 +6789,7 @@ func (x *ReleaseLeaseRequest) String() string {
 func (*ReleaseLeaseRequest) ProtoMessage() {}
 
 func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6518,7 +6802,7 @@ func (x *ReleaseLeaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ReleaseLeaseRequest) GetCommand() uint64 {
@@ -6571,7 +6855,7 @@ type ReleaseLeaseReply struct {
 
 func (x *ReleaseLeaseReply) Reset() {
 	*x = ReleaseLeaseReply{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6583,7 +6867,7 @@ func (x *ReleaseLeaseReply) String() string {
 func (*ReleaseLeaseReply) ProtoMessage() {}
 
 func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6596,7 +6880,7 @@ func (x *ReleaseLeaseReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseLeaseReply.ProtoReflect.Descriptor instead.
 func (*ReleaseLeaseReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{90}
 }
 
 type AllocateSegmentsRequest struct {
@@ -6618,7 +6902,7 @@ type AllocateSegmentsRequest struct {
 
 func (x *AllocateSegmentsRequest) Reset() {
 	*x = AllocateSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6630,7 +6914,7 @@ func (x *AllocateSegmentsRequest) String() string {
 func (*AllocateSegmentsRequest) ProtoMessage() {}
 
 func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6643,7 +6927,7 @@ func (x *AllocateSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *AllocateSegmentsRequest) GetCommand() uint64 {
@@ -6733,7 +7017,7 @@ type AllocateSegmentsReply struct {
 
 func (x *AllocateSegmentsReply) Reset() {
 	*x = AllocateSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6745,7 +7029,7 @@ func (x *AllocateSegmentsReply) String() string {
 func (*AllocateSegmentsReply) ProtoMessage() {}
 
 func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6758,7 +7042,7 @@ func (x *AllocateSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllocateSegmentsReply.ProtoReflect.Descriptor instead.
 func (*AllocateSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{88}
+	return file_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AllocateSegmentsReply) GetSegments() []*Segment {
@@ -6787,7 +7071,7 @@ type SealSegmentsRequest struct {
 
 func (x *SealSegmentsRequest) Reset() {
 	*x = SealSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6799,7 +7083,7 @@ func (x *SealSegmentsRequest) String() string {
 func (*SealSegmentsRequest) ProtoMessage() {}
 
 func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6812,7 +7096,7 @@ func (x *SealSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*SealSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{89}
+	return file_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SealSegmentsRequest) GetCommand() uint64 {
@@ -6851,7 +7135,7 @@ type SealSegmentsReply struct {
 
 func (x *SealSegmentsReply) Reset() {
 	*x = SealSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6863,7 +7147,7 @@ func (x *SealSegmentsReply) String() string {
 func (*SealSegmentsReply) ProtoMessage() {}
 
 func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6876,7 +7160,7 @@ func (x *SealSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SealSegmentsReply.ProtoReflect.Descriptor instead.
 func (*SealSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{90}
+	return file_meta_proto_rawDescGZIP(), []int{94}
 }
 
 type CloseEpochRequest struct {
@@ -6895,7 +7179,7 @@ type CloseEpochRequest struct {
 
 func (x *CloseEpochRequest) Reset() {
 	*x = CloseEpochRequest{}
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6907,7 +7191,7 @@ func (x *CloseEpochRequest) String() string {
 func (*CloseEpochRequest) ProtoMessage() {}
 
 func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6920,7 +7204,7 @@ func (x *CloseEpochRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochRequest.ProtoReflect.Descriptor instead.
 func (*CloseEpochRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{91}
+	return file_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *CloseEpochRequest) GetCommand() uint64 {
@@ -6987,7 +7271,7 @@ type CloseEpochReply struct {
 
 func (x *CloseEpochReply) Reset() {
 	*x = CloseEpochReply{}
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6999,7 +7283,7 @@ func (x *CloseEpochReply) String() string {
 func (*CloseEpochReply) ProtoMessage() {}
 
 func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7012,7 +7296,7 @@ func (x *CloseEpochReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseEpochReply.ProtoReflect.Descriptor instead.
 func (*CloseEpochReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{92}
+	return file_meta_proto_rawDescGZIP(), []int{96}
 }
 
 type RecordRootRequest struct {
@@ -7032,7 +7316,7 @@ type RecordRootRequest struct {
 
 func (x *RecordRootRequest) Reset() {
 	*x = RecordRootRequest{}
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7044,7 +7328,7 @@ func (x *RecordRootRequest) String() string {
 func (*RecordRootRequest) ProtoMessage() {}
 
 func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7057,7 +7341,7 @@ func (x *RecordRootRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootRequest.ProtoReflect.Descriptor instead.
 func (*RecordRootRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{93}
+	return file_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *RecordRootRequest) GetCommand() uint64 {
@@ -7125,7 +7409,7 @@ type RecordRootReply struct {
 
 func (x *RecordRootReply) Reset() {
 	*x = RecordRootReply{}
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7137,7 +7421,7 @@ func (x *RecordRootReply) String() string {
 func (*RecordRootReply) ProtoMessage() {}
 
 func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7150,7 +7434,7 @@ func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootReply.ProtoReflect.Descriptor instead.
 func (*RecordRootReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{94}
+	return file_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *RecordRootReply) GetRetired() []uint64 {
@@ -7172,7 +7456,7 @@ type RequestMoveRequest struct {
 
 func (x *RequestMoveRequest) Reset() {
 	*x = RequestMoveRequest{}
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7184,7 +7468,7 @@ func (x *RequestMoveRequest) String() string {
 func (*RequestMoveRequest) ProtoMessage() {}
 
 func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7197,7 +7481,7 @@ func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveRequest.ProtoReflect.Descriptor instead.
 func (*RequestMoveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{95}
+	return file_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *RequestMoveRequest) GetSession() uint64 {
@@ -7238,7 +7522,7 @@ type RequestMoveReply struct {
 
 func (x *RequestMoveReply) Reset() {
 	*x = RequestMoveReply{}
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7250,7 +7534,7 @@ func (x *RequestMoveReply) String() string {
 func (*RequestMoveReply) ProtoMessage() {}
 
 func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7263,7 +7547,7 @@ func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveReply.ProtoReflect.Descriptor instead.
 func (*RequestMoveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{96}
+	return file_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *RequestMoveReply) GetGranted() bool {
@@ -7289,7 +7573,7 @@ type GetSegmentsRequest struct {
 
 func (x *GetSegmentsRequest) Reset() {
 	*x = GetSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7301,7 +7585,7 @@ func (x *GetSegmentsRequest) String() string {
 func (*GetSegmentsRequest) ProtoMessage() {}
 
 func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[97]
+	mi := &file_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7314,7 +7598,7 @@ func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*GetSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{97}
+	return file_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *GetSegmentsRequest) GetIds() []uint64 {
@@ -7334,7 +7618,7 @@ type GetSegmentsReply struct {
 
 func (x *GetSegmentsReply) Reset() {
 	*x = GetSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7346,7 +7630,7 @@ func (x *GetSegmentsReply) String() string {
 func (*GetSegmentsReply) ProtoMessage() {}
 
 func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7359,7 +7643,7 @@ func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsReply.ProtoReflect.Descriptor instead.
 func (*GetSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{98}
+	return file_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *GetSegmentsReply) GetSegments() []*Segment {
@@ -7387,7 +7671,7 @@ type ListSegmentsRequest struct {
 
 func (x *ListSegmentsRequest) Reset() {
 	*x = ListSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7399,7 +7683,7 @@ func (x *ListSegmentsRequest) String() string {
 func (*ListSegmentsRequest) ProtoMessage() {}
 
 func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7412,7 +7696,7 @@ func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{99}
+	return file_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *ListSegmentsRequest) GetVolume() uint64 {
@@ -7447,7 +7731,7 @@ type ListSegmentsReply struct {
 
 func (x *ListSegmentsReply) Reset() {
 	*x = ListSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7459,7 +7743,7 @@ func (x *ListSegmentsReply) String() string {
 func (*ListSegmentsReply) ProtoMessage() {}
 
 func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7472,7 +7756,7 @@ func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsReply.ProtoReflect.Descriptor instead.
 func (*ListSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{100}
+	return file_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *ListSegmentsReply) GetSegments() []*Segment {
@@ -7508,7 +7792,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7520,7 +7804,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7533,7 +7817,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{101}
+	return file_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ShardReport) GetShard() *ShardRef {
@@ -7578,7 +7862,7 @@ type DeviceReport struct {
 
 func (x *DeviceReport) Reset() {
 	*x = DeviceReport{}
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7590,7 +7874,7 @@ func (x *DeviceReport) String() string {
 func (*DeviceReport) ProtoMessage() {}
 
 func (x *DeviceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7603,7 +7887,7 @@ func (x *DeviceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceReport.ProtoReflect.Descriptor instead.
 func (*DeviceReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{102}
+	return file_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *DeviceReport) GetDevice() uint64 {
@@ -7645,7 +7929,7 @@ type ReportShardsRequest struct {
 
 func (x *ReportShardsRequest) Reset() {
 	*x = ReportShardsRequest{}
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7657,7 +7941,7 @@ func (x *ReportShardsRequest) String() string {
 func (*ReportShardsRequest) ProtoMessage() {}
 
 func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7670,7 +7954,7 @@ func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsRequest.ProtoReflect.Descriptor instead.
 func (*ReportShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{103}
+	return file_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ReportShardsRequest) GetSession() uint64 {
@@ -7702,7 +7986,7 @@ type ReportShardsReply struct {
 
 func (x *ReportShardsReply) Reset() {
 	*x = ReportShardsReply{}
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7714,7 +7998,7 @@ func (x *ReportShardsReply) String() string {
 func (*ReportShardsReply) ProtoMessage() {}
 
 func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7727,7 +8011,7 @@ func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsReply.ProtoReflect.Descriptor instead.
 func (*ReportShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{104}
+	return file_meta_proto_rawDescGZIP(), []int{108}
 }
 
 type CheckShardsRequest struct {
@@ -7743,7 +8027,7 @@ type CheckShardsRequest struct {
 
 func (x *CheckShardsRequest) Reset() {
 	*x = CheckShardsRequest{}
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7755,7 +8039,7 @@ func (x *CheckShardsRequest) String() string {
 func (*CheckShardsRequest) ProtoMessage() {}
 
 func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7768,7 +8052,7 @@ func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsRequest.ProtoReflect.Descriptor instead.
 func (*CheckShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{105}
+	return file_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *CheckShardsRequest) GetServer() uint64 {
@@ -7819,7 +8103,7 @@ type CheckShardsReply struct {
 
 func (x *CheckShardsReply) Reset() {
 	*x = CheckShardsReply{}
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7831,7 +8115,7 @@ func (x *CheckShardsReply) String() string {
 func (*CheckShardsReply) ProtoMessage() {}
 
 func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7844,7 +8128,7 @@ func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsReply.ProtoReflect.Descriptor instead.
 func (*CheckShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{106}
+	return file_meta_proto_rawDescGZIP(), []int{110}
 }
 
 func (x *CheckShardsReply) GetLeftovers() []*ShardRef {
@@ -7893,7 +8177,7 @@ type StrayShard struct {
 
 func (x *StrayShard) Reset() {
 	*x = StrayShard{}
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7905,7 +8189,7 @@ func (x *StrayShard) String() string {
 func (*StrayShard) ProtoMessage() {}
 
 func (x *StrayShard) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7918,7 +8202,7 @@ func (x *StrayShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrayShard.ProtoReflect.Descriptor instead.
 func (*StrayShard) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{107}
+	return file_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *StrayShard) GetShard() *ShardRef {
@@ -7945,7 +8229,7 @@ type OfferShardRequest struct {
 
 func (x *OfferShardRequest) Reset() {
 	*x = OfferShardRequest{}
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7957,7 +8241,7 @@ func (x *OfferShardRequest) String() string {
 func (*OfferShardRequest) ProtoMessage() {}
 
 func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7970,7 +8254,7 @@ func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardRequest.ProtoReflect.Descriptor instead.
 func (*OfferShardRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{108}
+	return file_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *OfferShardRequest) GetServer() uint64 {
@@ -7995,7 +8279,7 @@ type OfferShardReply struct {
 
 func (x *OfferShardReply) Reset() {
 	*x = OfferShardReply{}
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8007,7 +8291,7 @@ func (x *OfferShardReply) String() string {
 func (*OfferShardReply) ProtoMessage() {}
 
 func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8020,7 +8304,7 @@ func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardReply.ProtoReflect.Descriptor instead.
 func (*OfferShardReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{109}
+	return file_meta_proto_rawDescGZIP(), []int{113}
 }
 
 type ExplainVolumeRequest struct {
@@ -8033,7 +8317,7 @@ type ExplainVolumeRequest struct {
 
 func (x *ExplainVolumeRequest) Reset() {
 	*x = ExplainVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8045,7 +8329,7 @@ func (x *ExplainVolumeRequest) String() string {
 func (*ExplainVolumeRequest) ProtoMessage() {}
 
 func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8058,7 +8342,7 @@ func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{110}
+	return file_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *ExplainVolumeRequest) GetTenant() string {
@@ -8087,7 +8371,7 @@ type ExplainVolumeReply struct {
 
 func (x *ExplainVolumeReply) Reset() {
 	*x = ExplainVolumeReply{}
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8099,7 +8383,7 @@ func (x *ExplainVolumeReply) String() string {
 func (*ExplainVolumeReply) ProtoMessage() {}
 
 func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8112,7 +8396,7 @@ func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeReply.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{111}
+	return file_meta_proto_rawDescGZIP(), []int{115}
 }
 
 func (x *ExplainVolumeReply) GetVolume() *Volume {
@@ -8155,7 +8439,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8167,7 +8451,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8180,7 +8464,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{112}
+	return file_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *Finding) GetBad() bool {
@@ -8223,7 +8507,7 @@ type Blocked struct {
 
 func (x *Blocked) Reset() {
 	*x = Blocked{}
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8235,7 +8519,7 @@ func (x *Blocked) String() string {
 func (*Blocked) ProtoMessage() {}
 
 func (x *Blocked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8248,7 +8532,7 @@ func (x *Blocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
 func (*Blocked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{113}
+	return file_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *Blocked) GetServer() uint64 {
@@ -8293,7 +8577,7 @@ type ReportBlockedRequest struct {
 
 func (x *ReportBlockedRequest) Reset() {
 	*x = ReportBlockedRequest{}
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8305,7 +8589,7 @@ func (x *ReportBlockedRequest) String() string {
 func (*ReportBlockedRequest) ProtoMessage() {}
 
 func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8318,7 +8602,7 @@ func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedRequest.ProtoReflect.Descriptor instead.
 func (*ReportBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{114}
+	return file_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *ReportBlockedRequest) GetSession() uint64 {
@@ -8371,7 +8655,7 @@ type ReportBlockedReply struct {
 
 func (x *ReportBlockedReply) Reset() {
 	*x = ReportBlockedReply{}
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8383,7 +8667,7 @@ func (x *ReportBlockedReply) String() string {
 func (*ReportBlockedReply) ProtoMessage() {}
 
 func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8396,7 +8680,7 @@ func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedReply.ProtoReflect.Descriptor instead.
 func (*ReportBlockedReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{115}
+	return file_meta_proto_rawDescGZIP(), []int{119}
 }
 
 type BackupRequest struct {
@@ -8407,7 +8691,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8419,7 +8703,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8432,7 +8716,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{116}
+	return file_meta_proto_rawDescGZIP(), []int{120}
 }
 
 type BackupPart struct {
@@ -8444,7 +8728,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8456,7 +8740,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8469,7 +8753,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{117}
+	return file_meta_proto_rawDescGZIP(), []int{121}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -8487,7 +8771,7 @@ type RebuildStatusRequest struct {
 
 func (x *RebuildStatusRequest) Reset() {
 	*x = RebuildStatusRequest{}
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8499,7 +8783,7 @@ func (x *RebuildStatusRequest) String() string {
 func (*RebuildStatusRequest) ProtoMessage() {}
 
 func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8512,7 +8796,7 @@ func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebuildStatusRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{118}
+	return file_meta_proto_rawDescGZIP(), []int{122}
 }
 
 type RebuildStatusReply struct {
@@ -8541,7 +8825,7 @@ type RebuildStatusReply struct {
 
 func (x *RebuildStatusReply) Reset() {
 	*x = RebuildStatusReply{}
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8553,7 +8837,7 @@ func (x *RebuildStatusReply) String() string {
 func (*RebuildStatusReply) ProtoMessage() {}
 
 func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8566,7 +8850,7 @@ func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusReply.ProtoReflect.Descriptor instead.
 func (*RebuildStatusReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{119}
+	return file_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *RebuildStatusReply) GetLostShards() uint64 {
@@ -8705,7 +8989,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8717,7 +9001,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8730,7 +9014,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{120}
+	return file_meta_proto_rawDescGZIP(), []int{124}
 }
 
 func (x *RebalanceRequest) GetCommand() uint64 {
@@ -8765,7 +9049,7 @@ type RebalanceReply struct {
 
 func (x *RebalanceReply) Reset() {
 	*x = RebalanceReply{}
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8777,7 +9061,7 @@ func (x *RebalanceReply) String() string {
 func (*RebalanceReply) ProtoMessage() {}
 
 func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8790,7 +9074,7 @@ func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceReply.ProtoReflect.Descriptor instead.
 func (*RebalanceReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{121}
+	return file_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RebalanceReply) GetRunning() bool {
@@ -8875,7 +9159,7 @@ type DeviceFill struct {
 
 func (x *DeviceFill) Reset() {
 	*x = DeviceFill{}
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8887,7 +9171,7 @@ func (x *DeviceFill) String() string {
 func (*DeviceFill) ProtoMessage() {}
 
 func (x *DeviceFill) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8900,7 +9184,7 @@ func (x *DeviceFill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceFill.ProtoReflect.Descriptor instead.
 func (*DeviceFill) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{122}
+	return file_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *DeviceFill) GetDevice() uint64 {
@@ -8944,7 +9228,7 @@ type ChangeDevicesRequest struct {
 
 func (x *ChangeDevicesRequest) Reset() {
 	*x = ChangeDevicesRequest{}
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8956,7 +9240,7 @@ func (x *ChangeDevicesRequest) String() string {
 func (*ChangeDevicesRequest) ProtoMessage() {}
 
 func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8969,7 +9253,7 @@ func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{123}
+	return file_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *ChangeDevicesRequest) GetCommand() uint64 {
@@ -9016,7 +9300,7 @@ type ChangeDevicesReply struct {
 
 func (x *ChangeDevicesReply) Reset() {
 	*x = ChangeDevicesReply{}
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9028,7 +9312,7 @@ func (x *ChangeDevicesReply) String() string {
 func (*ChangeDevicesReply) ProtoMessage() {}
 
 func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9041,7 +9325,7 @@ func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesReply.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{124}
+	return file_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *ChangeDevicesReply) GetDevices() []uint64 {
@@ -9060,7 +9344,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9072,7 +9356,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9085,7 +9369,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{125}
+	return file_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *RemoveServerRequest) GetServer() uint64 {
@@ -9103,7 +9387,7 @@ type RemoveServerReply struct {
 
 func (x *RemoveServerReply) Reset() {
 	*x = RemoveServerReply{}
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9115,7 +9399,7 @@ func (x *RemoveServerReply) String() string {
 func (*RemoveServerReply) ProtoMessage() {}
 
 func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9128,7 +9412,7 @@ func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerReply.ProtoReflect.Descriptor instead.
 func (*RemoveServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{126}
+	return file_meta_proto_rawDescGZIP(), []int{130}
 }
 
 type ListEventsRequest struct {
@@ -9141,7 +9425,7 @@ type ListEventsRequest struct {
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9153,7 +9437,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9166,7 +9450,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{127}
+	return file_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *ListEventsRequest) GetAfter() uint64 {
@@ -9192,7 +9476,7 @@ type ListEventsReply struct {
 
 func (x *ListEventsReply) Reset() {
 	*x = ListEventsReply{}
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9204,7 +9488,7 @@ func (x *ListEventsReply) String() string {
 func (*ListEventsReply) ProtoMessage() {}
 
 func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9217,7 +9501,7 @@ func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsReply.ProtoReflect.Descriptor instead.
 func (*ListEventsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{128}
+	return file_meta_proto_rawDescGZIP(), []int{132}
 }
 
 func (x *ListEventsReply) GetEvents() []*Event {
@@ -9240,7 +9524,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9252,7 +9536,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9265,7 +9549,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{129}
+	return file_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *Event) GetId() uint64 {
@@ -9311,7 +9595,7 @@ type ListClassesRequest struct {
 
 func (x *ListClassesRequest) Reset() {
 	*x = ListClassesRequest{}
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9323,7 +9607,7 @@ func (x *ListClassesRequest) String() string {
 func (*ListClassesRequest) ProtoMessage() {}
 
 func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9336,7 +9620,7 @@ func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesRequest.ProtoReflect.Descriptor instead.
 func (*ListClassesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{130}
+	return file_meta_proto_rawDescGZIP(), []int{134}
 }
 
 type ListClassesReply struct {
@@ -9349,7 +9633,7 @@ type ListClassesReply struct {
 
 func (x *ListClassesReply) Reset() {
 	*x = ListClassesReply{}
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9361,7 +9645,7 @@ func (x *ListClassesReply) String() string {
 func (*ListClassesReply) ProtoMessage() {}
 
 func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9374,7 +9658,7 @@ func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesReply.ProtoReflect.Descriptor instead.
 func (*ListClassesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{131}
+	return file_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *ListClassesReply) GetClasses() []*QosClass {
@@ -9396,13 +9680,14 @@ type SetClassRequest struct {
 	Command       uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
 	Class         *QosClass              `protobuf:"bytes,2,opt,name=class,proto3" json:"class,omitempty"`
 	Add           bool                   `protobuf:"varint,3,opt,name=add,proto3" json:"add,omitempty"`
+	KnowsDscp     bool                   `protobuf:"varint,30,opt,name=knows_dscp,json=knowsDscp,proto3" json:"knows_dscp,omitempty"` // false: a DSCP of 0 keeps the class's mark
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetClassRequest) Reset() {
 	*x = SetClassRequest{}
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9414,7 +9699,7 @@ func (x *SetClassRequest) String() string {
 func (*SetClassRequest) ProtoMessage() {}
 
 func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9427,7 +9712,7 @@ func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
 func (*SetClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{132}
+	return file_meta_proto_rawDescGZIP(), []int{136}
 }
 
 func (x *SetClassRequest) GetCommand() uint64 {
@@ -9451,6 +9736,13 @@ func (x *SetClassRequest) GetAdd() bool {
 	return false
 }
 
+func (x *SetClassRequest) GetKnowsDscp() bool {
+	if x != nil {
+		return x.KnowsDscp
+	}
+	return false
+}
+
 type SetClassReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Class         *QosClass              `protobuf:"bytes,1,opt,name=class,proto3" json:"class,omitempty"`
@@ -9460,7 +9752,7 @@ type SetClassReply struct {
 
 func (x *SetClassReply) Reset() {
 	*x = SetClassReply{}
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9472,7 +9764,7 @@ func (x *SetClassReply) String() string {
 func (*SetClassReply) ProtoMessage() {}
 
 func (x *SetClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9485,7 +9777,7 @@ func (x *SetClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassReply.ProtoReflect.Descriptor instead.
 func (*SetClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{133}
+	return file_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *SetClassReply) GetClass() *QosClass {
@@ -9505,7 +9797,7 @@ type RemoveClassRequest struct {
 
 func (x *RemoveClassRequest) Reset() {
 	*x = RemoveClassRequest{}
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9517,7 +9809,7 @@ func (x *RemoveClassRequest) String() string {
 func (*RemoveClassRequest) ProtoMessage() {}
 
 func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9530,7 +9822,7 @@ func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassRequest.ProtoReflect.Descriptor instead.
 func (*RemoveClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{134}
+	return file_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *RemoveClassRequest) GetCommand() uint64 {
@@ -9555,7 +9847,7 @@ type RemoveClassReply struct {
 
 func (x *RemoveClassReply) Reset() {
 	*x = RemoveClassReply{}
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9567,7 +9859,7 @@ func (x *RemoveClassReply) String() string {
 func (*RemoveClassReply) ProtoMessage() {}
 
 func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9580,7 +9872,7 @@ func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassReply.ProtoReflect.Descriptor instead.
 func (*RemoveClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{135}
+	return file_meta_proto_rawDescGZIP(), []int{139}
 }
 
 type Reservation struct {
@@ -9590,17 +9882,20 @@ type Reservation struct {
 	Class         string                 `protobuf:"bytes,3,opt,name=class,proto3" json:"class,omitempty"`
 	Rate          *Rate                  `protobuf:"bytes,4,opt,name=rate,proto3" json:"rate,omitempty"` // cell-wide
 	TtlMs         uint64                 `protobuf:"varint,5,opt,name=ttl_ms,json=ttlMs,proto3" json:"ttl_ms,omitempty"`
-	LeftMs        uint64                 `protobuf:"varint,6,opt,name=left_ms,json=leftMs,proto3" json:"left_ms,omitempty"` // until it ends unless it is renewed, as the leader counts
-	Served        *Rate                  `protobuf:"bytes,7,opt,name=served,proto3" json:"served,omitempty"`                // what its tenant's work in the class gets now, cell-wide
-	Tenant        string                 `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`                // whose work it is for; empty: the tenant default
-	Tier          uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`                  // whose capacity it is admitted against
+	LeftMs        uint64                 `protobuf:"varint,6,opt,name=left_ms,json=leftMs,proto3" json:"left_ms,omitempty"`     // until it ends unless it is renewed, as the leader counts
+	Served        *Rate                  `protobuf:"bytes,7,opt,name=served,proto3" json:"served,omitempty"`                    // what its tenant's work in the class gets now, cell-wide
+	Tenant        string                 `protobuf:"bytes,8,opt,name=tenant,proto3" json:"tenant,omitempty"`                    // whose work it is for; empty: the tenant default
+	Delivered     *Rate                  `protobuf:"bytes,30,opt,name=delivered,proto3" json:"delivered,omitempty"`             // the part of served that names the job
+	StallNs       uint64                 `protobuf:"varint,31,opt,name=stall_ns,json=stallNs,proto3" json:"stall_ns,omitempty"` // reported by the job's processes to this leader
+	Bound         bool                   `protobuf:"varint,32,opt,name=bound,proto3" json:"bound,omitempty"`                    // I/O has named the job lately
+	Tier          uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`                      // whose capacity it is admitted against
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9612,7 +9907,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9625,7 +9920,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{136}
+	return file_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *Reservation) GetId() uint64 {
@@ -9684,6 +9979,27 @@ func (x *Reservation) GetTenant() string {
 	return ""
 }
 
+func (x *Reservation) GetDelivered() *Rate {
+	if x != nil {
+		return x.Delivered
+	}
+	return nil
+}
+
+func (x *Reservation) GetStallNs() uint64 {
+	if x != nil {
+		return x.StallNs
+	}
+	return 0
+}
+
+func (x *Reservation) GetBound() bool {
+	if x != nil {
+		return x.Bound
+	}
+	return false
+}
+
 func (x *Reservation) GetTier() uint32 {
 	if x != nil {
 		return x.Tier
@@ -9702,7 +10018,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9714,7 +10030,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9727,7 +10043,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{137}
+	return file_meta_proto_rawDescGZIP(), []int{141}
 }
 
 func (x *ReserveRequest) GetCommand() uint64 {
@@ -9767,7 +10083,7 @@ type ReserveReply struct {
 
 func (x *ReserveReply) Reset() {
 	*x = ReserveReply{}
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9779,7 +10095,7 @@ func (x *ReserveReply) String() string {
 func (*ReserveReply) ProtoMessage() {}
 
 func (x *ReserveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9792,7 +10108,7 @@ func (x *ReserveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveReply.ProtoReflect.Descriptor instead.
 func (*ReserveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{138}
+	return file_meta_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *ReserveReply) GetReservation() *Reservation {
@@ -9862,7 +10178,7 @@ type RenewReservationRequest struct {
 
 func (x *RenewReservationRequest) Reset() {
 	*x = RenewReservationRequest{}
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9874,7 +10190,7 @@ func (x *RenewReservationRequest) String() string {
 func (*RenewReservationRequest) ProtoMessage() {}
 
 func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9887,7 +10203,7 @@ func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationRequest.ProtoReflect.Descriptor instead.
 func (*RenewReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{139}
+	return file_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *RenewReservationRequest) GetCommand() uint64 {
@@ -9920,7 +10236,7 @@ type RenewReservationReply struct {
 
 func (x *RenewReservationReply) Reset() {
 	*x = RenewReservationReply{}
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9932,7 +10248,7 @@ func (x *RenewReservationReply) String() string {
 func (*RenewReservationReply) ProtoMessage() {}
 
 func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9945,7 +10261,7 @@ func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationReply.ProtoReflect.Descriptor instead.
 func (*RenewReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{140}
+	return file_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *RenewReservationReply) GetReservation() *Reservation {
@@ -9965,7 +10281,7 @@ type EndReservationRequest struct {
 
 func (x *EndReservationRequest) Reset() {
 	*x = EndReservationRequest{}
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9977,7 +10293,7 @@ func (x *EndReservationRequest) String() string {
 func (*EndReservationRequest) ProtoMessage() {}
 
 func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9990,7 +10306,7 @@ func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationRequest.ProtoReflect.Descriptor instead.
 func (*EndReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{141}
+	return file_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *EndReservationRequest) GetCommand() uint64 {
@@ -10015,7 +10331,7 @@ type EndReservationReply struct {
 
 func (x *EndReservationReply) Reset() {
 	*x = EndReservationReply{}
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10027,7 +10343,7 @@ func (x *EndReservationReply) String() string {
 func (*EndReservationReply) ProtoMessage() {}
 
 func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10040,7 +10356,7 @@ func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationReply.ProtoReflect.Descriptor instead.
 func (*EndReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{142}
+	return file_meta_proto_rawDescGZIP(), []int{146}
 }
 
 type ListReservationsRequest struct {
@@ -10052,7 +10368,7 @@ type ListReservationsRequest struct {
 
 func (x *ListReservationsRequest) Reset() {
 	*x = ListReservationsRequest{}
-	mi := &file_meta_proto_msgTypes[143]
+	mi := &file_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10064,7 +10380,7 @@ func (x *ListReservationsRequest) String() string {
 func (*ListReservationsRequest) ProtoMessage() {}
 
 func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[143]
+	mi := &file_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10077,7 +10393,7 @@ func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
 func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{143}
+	return file_meta_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *ListReservationsRequest) GetJob() string {
@@ -10100,7 +10416,7 @@ type ListReservationsReply struct {
 
 func (x *ListReservationsReply) Reset() {
 	*x = ListReservationsReply{}
-	mi := &file_meta_proto_msgTypes[144]
+	mi := &file_meta_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10112,7 +10428,7 @@ func (x *ListReservationsReply) String() string {
 func (*ListReservationsReply) ProtoMessage() {}
 
 func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[144]
+	mi := &file_meta_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10125,7 +10441,7 @@ func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsReply.ProtoReflect.Descriptor instead.
 func (*ListReservationsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{144}
+	return file_meta_proto_rawDescGZIP(), []int{148}
 }
 
 func (x *ListReservationsReply) GetReservations() []*Reservation {
@@ -10174,7 +10490,7 @@ type FlattenVolumeRequest struct {
 
 func (x *FlattenVolumeRequest) Reset() {
 	*x = FlattenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[145]
+	mi := &file_meta_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10186,7 +10502,7 @@ func (x *FlattenVolumeRequest) String() string {
 func (*FlattenVolumeRequest) ProtoMessage() {}
 
 func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[145]
+	mi := &file_meta_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10199,7 +10515,7 @@ func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{145}
+	return file_meta_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *FlattenVolumeRequest) GetTenant() string {
@@ -10232,7 +10548,7 @@ type FlattenVolumeReply struct {
 
 func (x *FlattenVolumeReply) Reset() {
 	*x = FlattenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[146]
+	mi := &file_meta_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10244,7 +10560,7 @@ func (x *FlattenVolumeReply) String() string {
 func (*FlattenVolumeReply) ProtoMessage() {}
 
 func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[146]
+	mi := &file_meta_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10257,7 +10573,7 @@ func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeReply.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{146}
+	return file_meta_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *FlattenVolumeReply) GetVolume() *Volume {
@@ -10278,7 +10594,7 @@ type CreateSnapshotsRequest_Item struct {
 
 func (x *CreateSnapshotsRequest_Item) Reset() {
 	*x = CreateSnapshotsRequest_Item{}
-	mi := &file_meta_proto_msgTypes[147]
+	mi := &file_meta_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10290,7 +10606,7 @@ func (x *CreateSnapshotsRequest_Item) String() string {
 func (*CreateSnapshotsRequest_Item) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[147]
+	mi := &file_meta_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10303,7 +10619,7 @@ func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateSnapshotsRequest_Item.ProtoReflect.Descriptor instead.
 func (*CreateSnapshotsRequest_Item) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53, 0}
+	return file_meta_proto_rawDescGZIP(), []int{57, 0}
 }
 
 func (x *CreateSnapshotsRequest_Item) GetTenant() string {
@@ -10483,7 +10799,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x13RegisterServerReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12\x16\n" +
 	"\x06server\x18\x02 \x01(\x04R\x06server\x12+\n" +
-	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\"\x8d\x03\n" +
+	"\adevices\x18\x03 \x03(\v2\x11.strake.v1.DeviceR\adevices\"\xc4\x03\n" +
 	"\x10HeartbeatRequest\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\x04R\x06server\x12+\n" +
 	"\adevices\x18\x02 \x03(\v2\x11.strake.v1.DeviceR\adevices\x12\x1f\n" +
@@ -10496,12 +10812,14 @@ const file_meta_proto_rawDesc = "" +
 	"\fdata_address\x18\x06 \x01(\tR\vdataAddress\x126\n" +
 	"\tlatencies\x18\a \x03(\v2\x18.strake.v1.DeviceLatencyR\tlatencies\x12/\n" +
 	"\x06unused\x18\b \x03(\v2\x17.strake.v1.UnusedDeviceR\x06unused\x12\x1a\n" +
-	"\brestored\x18\t \x01(\x04R\brestored\"{\n" +
+	"\brestored\x18\t \x01(\x04R\brestored\x125\n" +
+	"\vjob_demands\x18\x1f \x03(\v2\x14.strake.v1.JobDemandR\n" +
+	"jobDemands\"{\n" +
 	"\rDeviceLatency\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x17\n" +
 	"\aread_ns\x18\x02 \x01(\x04R\x06readNs\x12\x19\n" +
 	"\bwrite_ns\x18\x03 \x01(\x04R\awriteNs\x12\x1e\n" +
-	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\xd0\x02\n" +
+	"\vbytes_per_s\x18\x04 \x01(\x04R\tbytesPerS\"\xab\x03\n" +
 	"\x0eHeartbeatReply\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\rR\n" +
 	"intervalMs\x12\x1f\n" +
@@ -10513,7 +10831,10 @@ const file_meta_proto_rawDesc = "" +
 	"\x05probe\x18\x06 \x03(\x04R\x05probe\x12\x18\n" +
 	"\amembers\x18\a \x03(\tR\amembers\x12\x1a\n" +
 	"\brestored\x18\b \x01(\x04R\brestored\x12\x1e\n" +
-	"\vnow_unix_ms\x18\x1e \x01(\x03R\tnowUnixMs\"i\n" +
+	"\vnow_unix_ms\x18\x1e \x01(\x03R\tnowUnixMs\x12%\n" +
+	"\x04jobs\x18\x1f \x03(\v2\x11.strake.v1.JobKeyR\x04jobs\x122\n" +
+	"\n" +
+	"job_shares\x18  \x03(\v2\x13.strake.v1.JobShareR\tjobShares\"i\n" +
 	"\rRefusedDevice\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x18\n" +
@@ -10534,7 +10855,20 @@ const file_meta_proto_rawDesc = "" +
 	"\x05class\x18\x02 \x01(\rR\x05class\x121\n" +
 	"\vreservation\x18\x03 \x01(\v2\x0f.strake.v1.RateR\vreservation\x12%\n" +
 	"\x05limit\x18\x04 \x01(\v2\x0f.strake.v1.RateR\x05limit\x12\x16\n" +
-	"\x06tenant\x18\x05 \x01(\rR\x06tenant\"t\n" +
+	"\x06tenant\x18\x05 \x01(\rR\x06tenant\"F\n" +
+	"\x06JobKey\x12\x14\n" +
+	"\x05class\x18\x01 \x01(\rR\x05class\x12\x16\n" +
+	"\x06tenant\x18\x02 \x01(\rR\x06tenant\x12\x0e\n" +
+	"\x02id\x18\x03 \x01(\x06R\x02id\"\x9a\x01\n" +
+	"\tJobDemand\x12\x16\n" +
+	"\x06device\x18\x01 \x01(\x04R\x06device\x12#\n" +
+	"\x03key\x18\x02 \x01(\v2\x11.strake.v1.JobKeyR\x03key\x12'\n" +
+	"\x06wanted\x18\x03 \x01(\v2\x0f.strake.v1.RateR\x06wanted\x12'\n" +
+	"\x06served\x18\x04 \x01(\v2\x0f.strake.v1.RateR\x06served\"z\n" +
+	"\bJobShare\x12\x16\n" +
+	"\x06device\x18\x01 \x01(\x04R\x06device\x12#\n" +
+	"\x03key\x18\x02 \x01(\v2\x11.strake.v1.JobKeyR\x03key\x121\n" +
+	"\vreservation\x18\x03 \x01(\v2\x0f.strake.v1.RateR\vreservation\"t\n" +
 	"\x0eDeviceCapacity\x12\x16\n" +
 	"\x06device\x18\x01 \x01(\x04R\x06device\x12#\n" +
 	"\x04rate\x18\x02 \x01(\v2\x0f.strake.v1.RateR\x04rate\x12\x13\n" +
@@ -10564,12 +10898,16 @@ const file_meta_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x15\n" +
 	"\x06ttl_ms\x18\x02 \x01(\rR\x05ttlMs\x12\x12\n" +
 	"\x04cell\x18\x03 \x01(\x04R\x04cell\x12\x16\n" +
-	"\x06tenant\x18\x04 \x01(\tR\x06tenant\"f\n" +
+	"\x06tenant\x18\x04 \x01(\tR\x06tenant\"\x93\x01\n" +
 	"\x12KeepSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x17\n" +
 	"\await_ms\x18\x02 \x01(\rR\x06waitMs\x12\x1d\n" +
 	"\n" +
-	"seen_event\x18\x03 \x01(\x04R\tseenEvent\"\xee\x01\n" +
+	"seen_event\x18\x03 \x01(\x04R\tseenEvent\x12+\n" +
+	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"7\n" +
+	"\bJobStall\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12\x19\n" +
+	"\bstall_ns\x18\x02 \x01(\x04R\astallNs\"\xee\x01\n" +
 	"\fSessionEvent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x120\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1c.strake.v1.SessionEvent.KindR\x04kind\x12\x16\n" +
@@ -10586,9 +10924,10 @@ const file_meta_proto_rawDesc = "" +
 	"\x10KeepSessionReply\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.strake.v1.SessionEventR\x06events\x12\x16\n" +
 	"\x06vacate\x18\x02 \x03(\x04R\x06vacate\x12\x18\n" +
-	"\amembers\x18\x03 \x03(\tR\amembers\"/\n" +
+	"\amembers\x18\x03 \x03(\tR\amembers\"\\\n" +
 	"\x13CloseSessionRequest\x12\x18\n" +
-	"\asession\x18\x01 \x01(\x04R\asession\"\x13\n" +
+	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
+	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
 	"\x11CloseSessionReply\"\xaa\t\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -11119,17 +11458,19 @@ const file_meta_proto_rawDesc = "" +
 	"\x12ListClassesRequest\"[\n" +
 	"\x10ListClassesReply\x12-\n" +
 	"\aclasses\x18\x01 \x03(\v2\x13.strake.v1.QosClassR\aclasses\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"h\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\x87\x01\n" +
 	"\x0fSetClassRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12)\n" +
 	"\x05class\x18\x02 \x01(\v2\x13.strake.v1.QosClassR\x05class\x12\x10\n" +
-	"\x03add\x18\x03 \x01(\bR\x03add\":\n" +
+	"\x03add\x18\x03 \x01(\bR\x03add\x12\x1d\n" +
+	"\n" +
+	"knows_dscp\x18\x1e \x01(\bR\tknowsDscp\":\n" +
 	"\rSetClassReply\x12)\n" +
 	"\x05class\x18\x01 \x01(\v2\x13.strake.v1.QosClassR\x05class\"B\n" +
 	"\x12RemoveClassRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x12\n" +
-	"\x10RemoveClassReply\"\xef\x01\n" +
+	"\x10RemoveClassReply\"\xcf\x02\n" +
 	"\vReservation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x14\n" +
@@ -11138,7 +11479,10 @@ const file_meta_proto_rawDesc = "" +
 	"\x06ttl_ms\x18\x05 \x01(\x04R\x05ttlMs\x12\x17\n" +
 	"\aleft_ms\x18\x06 \x01(\x04R\x06leftMs\x12'\n" +
 	"\x06served\x18\a \x01(\v2\x0f.strake.v1.RateR\x06served\x12\x16\n" +
-	"\x06tenant\x18\b \x01(\tR\x06tenant\x12\x12\n" +
+	"\x06tenant\x18\b \x01(\tR\x06tenant\x12-\n" +
+	"\tdelivered\x18\x1e \x01(\v2\x0f.strake.v1.RateR\tdelivered\x12\x19\n" +
+	"\bstall_ns\x18\x1f \x01(\x04R\astallNs\x12\x14\n" +
+	"\x05bound\x18  \x01(\bR\x05bound\x12\x12\n" +
 	"\x04tier\x182 \x01(\rR\x04tier\"}\n" +
 	"\x0eReserveRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x128\n" +
@@ -11261,7 +11605,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 148)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 152)
 var file_meta_proto_goTypes = []any{
 	(SessionEvent_Kind)(0),              // 0: strake.v1.SessionEvent.Kind
 	(RebalanceRequest_Change)(0),        // 1: strake.v1.RebalanceRequest.Change
@@ -11293,360 +11637,375 @@ var file_meta_proto_goTypes = []any{
 	(*Rate)(nil),                        // 27: strake.v1.Rate
 	(*ClassDemand)(nil),                 // 28: strake.v1.ClassDemand
 	(*ClassShare)(nil),                  // 29: strake.v1.ClassShare
-	(*DeviceCapacity)(nil),              // 30: strake.v1.DeviceCapacity
-	(*QosClass)(nil),                    // 31: strake.v1.QosClass
-	(*ListServersRequest)(nil),          // 32: strake.v1.ListServersRequest
-	(*ListServersReply)(nil),            // 33: strake.v1.ListServersReply
-	(*OpenSessionRequest)(nil),          // 34: strake.v1.OpenSessionRequest
-	(*OpenSessionReply)(nil),            // 35: strake.v1.OpenSessionReply
-	(*KeepSessionRequest)(nil),          // 36: strake.v1.KeepSessionRequest
-	(*SessionEvent)(nil),                // 37: strake.v1.SessionEvent
-	(*KeepSessionReply)(nil),            // 38: strake.v1.KeepSessionReply
-	(*CloseSessionRequest)(nil),         // 39: strake.v1.CloseSessionRequest
-	(*CloseSessionReply)(nil),           // 40: strake.v1.CloseSessionReply
-	(*Volume)(nil),                      // 41: strake.v1.Volume
-	(*Loss)(nil),                        // 42: strake.v1.Loss
-	(*CreateVolumeRequest)(nil),         // 43: strake.v1.CreateVolumeRequest
-	(*CreateVolumeReply)(nil),           // 44: strake.v1.CreateVolumeReply
-	(*GetVolumeRequest)(nil),            // 45: strake.v1.GetVolumeRequest
-	(*GetVolumeReply)(nil),              // 46: strake.v1.GetVolumeReply
-	(*ListVolumesRequest)(nil),          // 47: strake.v1.ListVolumesRequest
-	(*ListVolumesReply)(nil),            // 48: strake.v1.ListVolumesReply
-	(*ResizeVolumeRequest)(nil),         // 49: strake.v1.ResizeVolumeRequest
-	(*ResizeVolumeReply)(nil),           // 50: strake.v1.ResizeVolumeReply
-	(*RemoveVolumeRequest)(nil),         // 51: strake.v1.RemoveVolumeRequest
-	(*RemoveVolumeReply)(nil),           // 52: strake.v1.RemoveVolumeReply
-	(*UndeleteVolumeRequest)(nil),       // 53: strake.v1.UndeleteVolumeRequest
-	(*UndeleteVolumeReply)(nil),         // 54: strake.v1.UndeleteVolumeReply
-	(*Snapshot)(nil),                    // 55: strake.v1.Snapshot
-	(*CreateSnapshotsRequest)(nil),      // 56: strake.v1.CreateSnapshotsRequest
-	(*CreateSnapshotsReply)(nil),        // 57: strake.v1.CreateSnapshotsReply
-	(*AnswerBarrierRequest)(nil),        // 58: strake.v1.AnswerBarrierRequest
-	(*AnswerBarrierReply)(nil),          // 59: strake.v1.AnswerBarrierReply
-	(*ListSnapshotsRequest)(nil),        // 60: strake.v1.ListSnapshotsRequest
-	(*ListSnapshotsReply)(nil),          // 61: strake.v1.ListSnapshotsReply
-	(*GetSnapshotRequest)(nil),          // 62: strake.v1.GetSnapshotRequest
-	(*GetSnapshotReply)(nil),            // 63: strake.v1.GetSnapshotReply
-	(*RemoveSnapshotRequest)(nil),       // 64: strake.v1.RemoveSnapshotRequest
-	(*RemoveSnapshotReply)(nil),         // 65: strake.v1.RemoveSnapshotReply
-	(*OpenSnapshotRequest)(nil),         // 66: strake.v1.OpenSnapshotRequest
-	(*OpenSnapshotReply)(nil),           // 67: strake.v1.OpenSnapshotReply
-	(*CloseSnapshotRequest)(nil),        // 68: strake.v1.CloseSnapshotRequest
-	(*CloseSnapshotReply)(nil),          // 69: strake.v1.CloseSnapshotReply
-	(*CloneVolumeRequest)(nil),          // 70: strake.v1.CloneVolumeRequest
-	(*CloneVolumeReply)(nil),            // 71: strake.v1.CloneVolumeReply
-	(*RollbackVolumeRequest)(nil),       // 72: strake.v1.RollbackVolumeRequest
-	(*RollbackVolumeReply)(nil),         // 73: strake.v1.RollbackVolumeReply
-	(*HoldTagRequest)(nil),              // 74: strake.v1.HoldTagRequest
-	(*HoldTagReply)(nil),                // 75: strake.v1.HoldTagReply
-	(*MarkTagReadyRequest)(nil),         // 76: strake.v1.MarkTagReadyRequest
-	(*MarkTagReadyReply)(nil),           // 77: strake.v1.MarkTagReadyReply
-	(*Placement)(nil),                   // 78: strake.v1.Placement
-	(*Segment)(nil),                     // 79: strake.v1.Segment
-	(*ServerAddress)(nil),               // 80: strake.v1.ServerAddress
-	(*Root)(nil),                        // 81: strake.v1.Root
-	(*Cut)(nil),                         // 82: strake.v1.Cut
-	(*OpenVolumeRequest)(nil),           // 83: strake.v1.OpenVolumeRequest
-	(*OpenVolumeReply)(nil),             // 84: strake.v1.OpenVolumeReply
-	(*Ancestor)(nil),                    // 85: strake.v1.Ancestor
-	(*AcquireLeaseRequest)(nil),         // 86: strake.v1.AcquireLeaseRequest
-	(*AcquireLeaseReply)(nil),           // 87: strake.v1.AcquireLeaseReply
-	(*ReleaseLeaseRequest)(nil),         // 88: strake.v1.ReleaseLeaseRequest
-	(*ReleaseLeaseReply)(nil),           // 89: strake.v1.ReleaseLeaseReply
-	(*AllocateSegmentsRequest)(nil),     // 90: strake.v1.AllocateSegmentsRequest
-	(*AllocateSegmentsReply)(nil),       // 91: strake.v1.AllocateSegmentsReply
-	(*SealSegmentsRequest)(nil),         // 92: strake.v1.SealSegmentsRequest
-	(*SealSegmentsReply)(nil),           // 93: strake.v1.SealSegmentsReply
-	(*CloseEpochRequest)(nil),           // 94: strake.v1.CloseEpochRequest
-	(*CloseEpochReply)(nil),             // 95: strake.v1.CloseEpochReply
-	(*RecordRootRequest)(nil),           // 96: strake.v1.RecordRootRequest
-	(*RecordRootReply)(nil),             // 97: strake.v1.RecordRootReply
-	(*RequestMoveRequest)(nil),          // 98: strake.v1.RequestMoveRequest
-	(*RequestMoveReply)(nil),            // 99: strake.v1.RequestMoveReply
-	(*GetSegmentsRequest)(nil),          // 100: strake.v1.GetSegmentsRequest
-	(*GetSegmentsReply)(nil),            // 101: strake.v1.GetSegmentsReply
-	(*ListSegmentsRequest)(nil),         // 102: strake.v1.ListSegmentsRequest
-	(*ListSegmentsReply)(nil),           // 103: strake.v1.ListSegmentsReply
-	(*ShardReport)(nil),                 // 104: strake.v1.ShardReport
-	(*DeviceReport)(nil),                // 105: strake.v1.DeviceReport
-	(*ReportShardsRequest)(nil),         // 106: strake.v1.ReportShardsRequest
-	(*ReportShardsReply)(nil),           // 107: strake.v1.ReportShardsReply
-	(*CheckShardsRequest)(nil),          // 108: strake.v1.CheckShardsRequest
-	(*CheckShardsReply)(nil),            // 109: strake.v1.CheckShardsReply
-	(*StrayShard)(nil),                  // 110: strake.v1.StrayShard
-	(*OfferShardRequest)(nil),           // 111: strake.v1.OfferShardRequest
-	(*OfferShardReply)(nil),             // 112: strake.v1.OfferShardReply
-	(*ExplainVolumeRequest)(nil),        // 113: strake.v1.ExplainVolumeRequest
-	(*ExplainVolumeReply)(nil),          // 114: strake.v1.ExplainVolumeReply
-	(*Finding)(nil),                     // 115: strake.v1.Finding
-	(*Blocked)(nil),                     // 116: strake.v1.Blocked
-	(*ReportBlockedRequest)(nil),        // 117: strake.v1.ReportBlockedRequest
-	(*ReportBlockedReply)(nil),          // 118: strake.v1.ReportBlockedReply
-	(*BackupRequest)(nil),               // 119: strake.v1.BackupRequest
-	(*BackupPart)(nil),                  // 120: strake.v1.BackupPart
-	(*RebuildStatusRequest)(nil),        // 121: strake.v1.RebuildStatusRequest
-	(*RebuildStatusReply)(nil),          // 122: strake.v1.RebuildStatusReply
-	(*RebalanceRequest)(nil),            // 123: strake.v1.RebalanceRequest
-	(*RebalanceReply)(nil),              // 124: strake.v1.RebalanceReply
-	(*DeviceFill)(nil),                  // 125: strake.v1.DeviceFill
-	(*ChangeDevicesRequest)(nil),        // 126: strake.v1.ChangeDevicesRequest
-	(*ChangeDevicesReply)(nil),          // 127: strake.v1.ChangeDevicesReply
-	(*RemoveServerRequest)(nil),         // 128: strake.v1.RemoveServerRequest
-	(*RemoveServerReply)(nil),           // 129: strake.v1.RemoveServerReply
-	(*ListEventsRequest)(nil),           // 130: strake.v1.ListEventsRequest
-	(*ListEventsReply)(nil),             // 131: strake.v1.ListEventsReply
-	(*Event)(nil),                       // 132: strake.v1.Event
-	(*ListClassesRequest)(nil),          // 133: strake.v1.ListClassesRequest
-	(*ListClassesReply)(nil),            // 134: strake.v1.ListClassesReply
-	(*SetClassRequest)(nil),             // 135: strake.v1.SetClassRequest
-	(*SetClassReply)(nil),               // 136: strake.v1.SetClassReply
-	(*RemoveClassRequest)(nil),          // 137: strake.v1.RemoveClassRequest
-	(*RemoveClassReply)(nil),            // 138: strake.v1.RemoveClassReply
-	(*Reservation)(nil),                 // 139: strake.v1.Reservation
-	(*ReserveRequest)(nil),              // 140: strake.v1.ReserveRequest
-	(*ReserveReply)(nil),                // 141: strake.v1.ReserveReply
-	(*RenewReservationRequest)(nil),     // 142: strake.v1.RenewReservationRequest
-	(*RenewReservationReply)(nil),       // 143: strake.v1.RenewReservationReply
-	(*EndReservationRequest)(nil),       // 144: strake.v1.EndReservationRequest
-	(*EndReservationReply)(nil),         // 145: strake.v1.EndReservationReply
-	(*ListReservationsRequest)(nil),     // 146: strake.v1.ListReservationsRequest
-	(*ListReservationsReply)(nil),       // 147: strake.v1.ListReservationsReply
-	(*FlattenVolumeRequest)(nil),        // 148: strake.v1.FlattenVolumeRequest
-	(*FlattenVolumeReply)(nil),          // 149: strake.v1.FlattenVolumeReply
-	(*CreateSnapshotsRequest_Item)(nil), // 150: strake.v1.CreateSnapshotsRequest.Item
-	(*ErrorDetail)(nil),                 // 151: strake.v1.ErrorDetail
-	(*Geometry)(nil),                    // 152: strake.v1.Geometry
-	(*Seal)(nil),                        // 153: strake.v1.Seal
-	(*ShardRef)(nil),                    // 154: strake.v1.ShardRef
-	(*ShardSeal)(nil),                   // 155: strake.v1.ShardSeal
+	(*JobKey)(nil),                      // 30: strake.v1.JobKey
+	(*JobDemand)(nil),                   // 31: strake.v1.JobDemand
+	(*JobShare)(nil),                    // 32: strake.v1.JobShare
+	(*DeviceCapacity)(nil),              // 33: strake.v1.DeviceCapacity
+	(*QosClass)(nil),                    // 34: strake.v1.QosClass
+	(*ListServersRequest)(nil),          // 35: strake.v1.ListServersRequest
+	(*ListServersReply)(nil),            // 36: strake.v1.ListServersReply
+	(*OpenSessionRequest)(nil),          // 37: strake.v1.OpenSessionRequest
+	(*OpenSessionReply)(nil),            // 38: strake.v1.OpenSessionReply
+	(*KeepSessionRequest)(nil),          // 39: strake.v1.KeepSessionRequest
+	(*JobStall)(nil),                    // 40: strake.v1.JobStall
+	(*SessionEvent)(nil),                // 41: strake.v1.SessionEvent
+	(*KeepSessionReply)(nil),            // 42: strake.v1.KeepSessionReply
+	(*CloseSessionRequest)(nil),         // 43: strake.v1.CloseSessionRequest
+	(*CloseSessionReply)(nil),           // 44: strake.v1.CloseSessionReply
+	(*Volume)(nil),                      // 45: strake.v1.Volume
+	(*Loss)(nil),                        // 46: strake.v1.Loss
+	(*CreateVolumeRequest)(nil),         // 47: strake.v1.CreateVolumeRequest
+	(*CreateVolumeReply)(nil),           // 48: strake.v1.CreateVolumeReply
+	(*GetVolumeRequest)(nil),            // 49: strake.v1.GetVolumeRequest
+	(*GetVolumeReply)(nil),              // 50: strake.v1.GetVolumeReply
+	(*ListVolumesRequest)(nil),          // 51: strake.v1.ListVolumesRequest
+	(*ListVolumesReply)(nil),            // 52: strake.v1.ListVolumesReply
+	(*ResizeVolumeRequest)(nil),         // 53: strake.v1.ResizeVolumeRequest
+	(*ResizeVolumeReply)(nil),           // 54: strake.v1.ResizeVolumeReply
+	(*RemoveVolumeRequest)(nil),         // 55: strake.v1.RemoveVolumeRequest
+	(*RemoveVolumeReply)(nil),           // 56: strake.v1.RemoveVolumeReply
+	(*UndeleteVolumeRequest)(nil),       // 57: strake.v1.UndeleteVolumeRequest
+	(*UndeleteVolumeReply)(nil),         // 58: strake.v1.UndeleteVolumeReply
+	(*Snapshot)(nil),                    // 59: strake.v1.Snapshot
+	(*CreateSnapshotsRequest)(nil),      // 60: strake.v1.CreateSnapshotsRequest
+	(*CreateSnapshotsReply)(nil),        // 61: strake.v1.CreateSnapshotsReply
+	(*AnswerBarrierRequest)(nil),        // 62: strake.v1.AnswerBarrierRequest
+	(*AnswerBarrierReply)(nil),          // 63: strake.v1.AnswerBarrierReply
+	(*ListSnapshotsRequest)(nil),        // 64: strake.v1.ListSnapshotsRequest
+	(*ListSnapshotsReply)(nil),          // 65: strake.v1.ListSnapshotsReply
+	(*GetSnapshotRequest)(nil),          // 66: strake.v1.GetSnapshotRequest
+	(*GetSnapshotReply)(nil),            // 67: strake.v1.GetSnapshotReply
+	(*RemoveSnapshotRequest)(nil),       // 68: strake.v1.RemoveSnapshotRequest
+	(*RemoveSnapshotReply)(nil),         // 69: strake.v1.RemoveSnapshotReply
+	(*OpenSnapshotRequest)(nil),         // 70: strake.v1.OpenSnapshotRequest
+	(*OpenSnapshotReply)(nil),           // 71: strake.v1.OpenSnapshotReply
+	(*CloseSnapshotRequest)(nil),        // 72: strake.v1.CloseSnapshotRequest
+	(*CloseSnapshotReply)(nil),          // 73: strake.v1.CloseSnapshotReply
+	(*CloneVolumeRequest)(nil),          // 74: strake.v1.CloneVolumeRequest
+	(*CloneVolumeReply)(nil),            // 75: strake.v1.CloneVolumeReply
+	(*RollbackVolumeRequest)(nil),       // 76: strake.v1.RollbackVolumeRequest
+	(*RollbackVolumeReply)(nil),         // 77: strake.v1.RollbackVolumeReply
+	(*HoldTagRequest)(nil),              // 78: strake.v1.HoldTagRequest
+	(*HoldTagReply)(nil),                // 79: strake.v1.HoldTagReply
+	(*MarkTagReadyRequest)(nil),         // 80: strake.v1.MarkTagReadyRequest
+	(*MarkTagReadyReply)(nil),           // 81: strake.v1.MarkTagReadyReply
+	(*Placement)(nil),                   // 82: strake.v1.Placement
+	(*Segment)(nil),                     // 83: strake.v1.Segment
+	(*ServerAddress)(nil),               // 84: strake.v1.ServerAddress
+	(*Root)(nil),                        // 85: strake.v1.Root
+	(*Cut)(nil),                         // 86: strake.v1.Cut
+	(*OpenVolumeRequest)(nil),           // 87: strake.v1.OpenVolumeRequest
+	(*OpenVolumeReply)(nil),             // 88: strake.v1.OpenVolumeReply
+	(*Ancestor)(nil),                    // 89: strake.v1.Ancestor
+	(*AcquireLeaseRequest)(nil),         // 90: strake.v1.AcquireLeaseRequest
+	(*AcquireLeaseReply)(nil),           // 91: strake.v1.AcquireLeaseReply
+	(*ReleaseLeaseRequest)(nil),         // 92: strake.v1.ReleaseLeaseRequest
+	(*ReleaseLeaseReply)(nil),           // 93: strake.v1.ReleaseLeaseReply
+	(*AllocateSegmentsRequest)(nil),     // 94: strake.v1.AllocateSegmentsRequest
+	(*AllocateSegmentsReply)(nil),       // 95: strake.v1.AllocateSegmentsReply
+	(*SealSegmentsRequest)(nil),         // 96: strake.v1.SealSegmentsRequest
+	(*SealSegmentsReply)(nil),           // 97: strake.v1.SealSegmentsReply
+	(*CloseEpochRequest)(nil),           // 98: strake.v1.CloseEpochRequest
+	(*CloseEpochReply)(nil),             // 99: strake.v1.CloseEpochReply
+	(*RecordRootRequest)(nil),           // 100: strake.v1.RecordRootRequest
+	(*RecordRootReply)(nil),             // 101: strake.v1.RecordRootReply
+	(*RequestMoveRequest)(nil),          // 102: strake.v1.RequestMoveRequest
+	(*RequestMoveReply)(nil),            // 103: strake.v1.RequestMoveReply
+	(*GetSegmentsRequest)(nil),          // 104: strake.v1.GetSegmentsRequest
+	(*GetSegmentsReply)(nil),            // 105: strake.v1.GetSegmentsReply
+	(*ListSegmentsRequest)(nil),         // 106: strake.v1.ListSegmentsRequest
+	(*ListSegmentsReply)(nil),           // 107: strake.v1.ListSegmentsReply
+	(*ShardReport)(nil),                 // 108: strake.v1.ShardReport
+	(*DeviceReport)(nil),                // 109: strake.v1.DeviceReport
+	(*ReportShardsRequest)(nil),         // 110: strake.v1.ReportShardsRequest
+	(*ReportShardsReply)(nil),           // 111: strake.v1.ReportShardsReply
+	(*CheckShardsRequest)(nil),          // 112: strake.v1.CheckShardsRequest
+	(*CheckShardsReply)(nil),            // 113: strake.v1.CheckShardsReply
+	(*StrayShard)(nil),                  // 114: strake.v1.StrayShard
+	(*OfferShardRequest)(nil),           // 115: strake.v1.OfferShardRequest
+	(*OfferShardReply)(nil),             // 116: strake.v1.OfferShardReply
+	(*ExplainVolumeRequest)(nil),        // 117: strake.v1.ExplainVolumeRequest
+	(*ExplainVolumeReply)(nil),          // 118: strake.v1.ExplainVolumeReply
+	(*Finding)(nil),                     // 119: strake.v1.Finding
+	(*Blocked)(nil),                     // 120: strake.v1.Blocked
+	(*ReportBlockedRequest)(nil),        // 121: strake.v1.ReportBlockedRequest
+	(*ReportBlockedReply)(nil),          // 122: strake.v1.ReportBlockedReply
+	(*BackupRequest)(nil),               // 123: strake.v1.BackupRequest
+	(*BackupPart)(nil),                  // 124: strake.v1.BackupPart
+	(*RebuildStatusRequest)(nil),        // 125: strake.v1.RebuildStatusRequest
+	(*RebuildStatusReply)(nil),          // 126: strake.v1.RebuildStatusReply
+	(*RebalanceRequest)(nil),            // 127: strake.v1.RebalanceRequest
+	(*RebalanceReply)(nil),              // 128: strake.v1.RebalanceReply
+	(*DeviceFill)(nil),                  // 129: strake.v1.DeviceFill
+	(*ChangeDevicesRequest)(nil),        // 130: strake.v1.ChangeDevicesRequest
+	(*ChangeDevicesReply)(nil),          // 131: strake.v1.ChangeDevicesReply
+	(*RemoveServerRequest)(nil),         // 132: strake.v1.RemoveServerRequest
+	(*RemoveServerReply)(nil),           // 133: strake.v1.RemoveServerReply
+	(*ListEventsRequest)(nil),           // 134: strake.v1.ListEventsRequest
+	(*ListEventsReply)(nil),             // 135: strake.v1.ListEventsReply
+	(*Event)(nil),                       // 136: strake.v1.Event
+	(*ListClassesRequest)(nil),          // 137: strake.v1.ListClassesRequest
+	(*ListClassesReply)(nil),            // 138: strake.v1.ListClassesReply
+	(*SetClassRequest)(nil),             // 139: strake.v1.SetClassRequest
+	(*SetClassReply)(nil),               // 140: strake.v1.SetClassReply
+	(*RemoveClassRequest)(nil),          // 141: strake.v1.RemoveClassRequest
+	(*RemoveClassReply)(nil),            // 142: strake.v1.RemoveClassReply
+	(*Reservation)(nil),                 // 143: strake.v1.Reservation
+	(*ReserveRequest)(nil),              // 144: strake.v1.ReserveRequest
+	(*ReserveReply)(nil),                // 145: strake.v1.ReserveReply
+	(*RenewReservationRequest)(nil),     // 146: strake.v1.RenewReservationRequest
+	(*RenewReservationReply)(nil),       // 147: strake.v1.RenewReservationReply
+	(*EndReservationRequest)(nil),       // 148: strake.v1.EndReservationRequest
+	(*EndReservationReply)(nil),         // 149: strake.v1.EndReservationReply
+	(*ListReservationsRequest)(nil),     // 150: strake.v1.ListReservationsRequest
+	(*ListReservationsReply)(nil),       // 151: strake.v1.ListReservationsReply
+	(*FlattenVolumeRequest)(nil),        // 152: strake.v1.FlattenVolumeRequest
+	(*FlattenVolumeReply)(nil),          // 153: strake.v1.FlattenVolumeReply
+	(*CreateSnapshotsRequest_Item)(nil), // 154: strake.v1.CreateSnapshotsRequest.Item
+	(*ErrorDetail)(nil),                 // 155: strake.v1.ErrorDetail
+	(*Geometry)(nil),                    // 156: strake.v1.Geometry
+	(*Seal)(nil),                        // 157: strake.v1.Seal
+	(*ShardRef)(nil),                    // 158: strake.v1.ShardRef
+	(*ShardSeal)(nil),                   // 159: strake.v1.ShardSeal
 }
 var file_meta_proto_depIdxs = []int32{
 	8,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
 	6,   // 1: strake.v1.StatusReply.tiers:type_name -> strake.v1.TierStatus
-	30,  // 2: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
+	33,  // 2: strake.v1.Device.capacity:type_name -> strake.v1.DeviceCapacity
 	14,  // 3: strake.v1.Device.file_system:type_name -> strake.v1.FileSystem
 	13,  // 4: strake.v1.Server.devices:type_name -> strake.v1.Device
 	18,  // 5: strake.v1.CheckDevicesRequest.devices:type_name -> strake.v1.FoundDevice
 	20,  // 6: strake.v1.CheckDevicesReply.devices:type_name -> strake.v1.DeviceVerdict
-	151, // 7: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
+	155, // 7: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
 	13,  // 8: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
 	13,  // 9: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
 	13,  // 10: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
 	28,  // 11: strake.v1.HeartbeatRequest.demands:type_name -> strake.v1.ClassDemand
-	30,  // 12: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
+	33,  // 12: strake.v1.HeartbeatRequest.capacities:type_name -> strake.v1.DeviceCapacity
 	24,  // 13: strake.v1.HeartbeatRequest.latencies:type_name -> strake.v1.DeviceLatency
 	15,  // 14: strake.v1.HeartbeatRequest.unused:type_name -> strake.v1.UnusedDevice
-	31,  // 15: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
-	29,  // 16: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
-	26,  // 17: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
-	27,  // 18: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
-	27,  // 19: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
-	27,  // 20: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
-	27,  // 21: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
-	27,  // 22: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
-	27,  // 23: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
-	27,  // 24: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
-	16,  // 25: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
-	0,   // 26: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
-	37,  // 27: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
-	152, // 28: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
-	42,  // 29: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	152, // 30: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
-	41,  // 31: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
-	41,  // 32: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
-	41,  // 33: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
-	41,  // 34: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
-	41,  // 35: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	150, // 36: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
-	55,  // 37: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	55,  // 38: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
-	55,  // 39: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	55,  // 40: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
-	84,  // 41: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
-	55,  // 42: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
-	41,  // 43: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
-	41,  // 44: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
-	55,  // 45: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
-	55,  // 46: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	152, // 47: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
-	78,  // 48: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	153, // 49: strake.v1.Segment.seal:type_name -> strake.v1.Seal
-	41,  // 50: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
-	81,  // 51: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
-	82,  // 52: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
-	79,  // 53: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
-	80,  // 54: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
-	85,  // 55: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
-	79,  // 56: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
-	84,  // 57: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
-	79,  // 58: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
-	80,  // 59: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	153, // 60: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	153, // 61: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
-	81,  // 62: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	153, // 63: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	79,  // 64: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	80,  // 65: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	79,  // 66: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	80,  // 67: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	154, // 68: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	104, // 69: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	105, // 70: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	154, // 71: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	154, // 72: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	154, // 73: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	154, // 74: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	110, // 75: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	154, // 76: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	155, // 77: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	110, // 78: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	41,  // 79: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	115, // 80: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	116, // 81: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 82: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	125, // 83: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 84: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	132, // 85: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	31,  // 86: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	31,  // 87: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	31,  // 88: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	27,  // 89: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	27,  // 90: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	139, // 91: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	139, // 92: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	27,  // 93: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	27,  // 94: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	27,  // 95: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	30,  // 96: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	139, // 97: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	139, // 98: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	27,  // 99: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	30,  // 100: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	27,  // 101: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
-	41,  // 102: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 103: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 104: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	9,   // 105: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	11,  // 106: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	17,  // 107: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	21,  // 108: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	23,  // 109: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	32,  // 110: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	34,  // 111: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	36,  // 112: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	39,  // 113: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	43,  // 114: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	45,  // 115: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	47,  // 116: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	49,  // 117: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	51,  // 118: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	53,  // 119: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	56,  // 120: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	58,  // 121: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	60,  // 122: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	62,  // 123: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	64,  // 124: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	66,  // 125: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	68,  // 126: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	70,  // 127: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	72,  // 128: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	148, // 129: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	74,  // 130: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	76,  // 131: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	83,  // 132: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	86,  // 133: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	88,  // 134: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	90,  // 135: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	92,  // 136: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	94,  // 137: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	96,  // 138: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	98,  // 139: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	100, // 140: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	102, // 141: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	106, // 142: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	108, // 143: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	111, // 144: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	121, // 145: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	123, // 146: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	126, // 147: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	128, // 148: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	126, // 149: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	128, // 150: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	130, // 151: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	133, // 152: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	135, // 153: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	137, // 154: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	140, // 155: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	142, // 156: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	144, // 157: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	146, // 158: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	113, // 159: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	117, // 160: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	119, // 161: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 162: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	7,   // 163: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	10,  // 164: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	12,  // 165: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	19,  // 166: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	22,  // 167: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	25,  // 168: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	33,  // 169: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	35,  // 170: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	38,  // 171: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	40,  // 172: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	44,  // 173: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	46,  // 174: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	48,  // 175: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	50,  // 176: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	52,  // 177: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	54,  // 178: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	57,  // 179: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	59,  // 180: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	61,  // 181: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	63,  // 182: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	65,  // 183: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	67,  // 184: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	69,  // 185: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	71,  // 186: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	73,  // 187: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	149, // 188: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	75,  // 189: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	77,  // 190: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	84,  // 191: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	87,  // 192: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	89,  // 193: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	91,  // 194: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	93,  // 195: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	95,  // 196: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	97,  // 197: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	99,  // 198: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	101, // 199: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	103, // 200: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	107, // 201: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	109, // 202: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	112, // 203: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	122, // 204: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	124, // 205: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	127, // 206: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	129, // 207: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	127, // 208: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	129, // 209: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	131, // 210: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	134, // 211: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	136, // 212: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	138, // 213: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	141, // 214: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	143, // 215: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	145, // 216: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	147, // 217: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	114, // 218: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	118, // 219: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	120, // 220: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	162, // [162:221] is the sub-list for method output_type
-	103, // [103:162] is the sub-list for method input_type
-	103, // [103:103] is the sub-list for extension type_name
-	103, // [103:103] is the sub-list for extension extendee
-	0,   // [0:103] is the sub-list for field type_name
+	31,  // 15: strake.v1.HeartbeatRequest.job_demands:type_name -> strake.v1.JobDemand
+	34,  // 16: strake.v1.HeartbeatReply.classes:type_name -> strake.v1.QosClass
+	29,  // 17: strake.v1.HeartbeatReply.shares:type_name -> strake.v1.ClassShare
+	26,  // 18: strake.v1.HeartbeatReply.refused:type_name -> strake.v1.RefusedDevice
+	30,  // 19: strake.v1.HeartbeatReply.jobs:type_name -> strake.v1.JobKey
+	32,  // 20: strake.v1.HeartbeatReply.job_shares:type_name -> strake.v1.JobShare
+	27,  // 21: strake.v1.ClassDemand.wanted:type_name -> strake.v1.Rate
+	27,  // 22: strake.v1.ClassDemand.served:type_name -> strake.v1.Rate
+	27,  // 23: strake.v1.ClassShare.reservation:type_name -> strake.v1.Rate
+	27,  // 24: strake.v1.ClassShare.limit:type_name -> strake.v1.Rate
+	30,  // 25: strake.v1.JobDemand.key:type_name -> strake.v1.JobKey
+	27,  // 26: strake.v1.JobDemand.wanted:type_name -> strake.v1.Rate
+	27,  // 27: strake.v1.JobDemand.served:type_name -> strake.v1.Rate
+	30,  // 28: strake.v1.JobShare.key:type_name -> strake.v1.JobKey
+	27,  // 29: strake.v1.JobShare.reservation:type_name -> strake.v1.Rate
+	27,  // 30: strake.v1.DeviceCapacity.rate:type_name -> strake.v1.Rate
+	27,  // 31: strake.v1.QosClass.reservation:type_name -> strake.v1.Rate
+	27,  // 32: strake.v1.QosClass.limit:type_name -> strake.v1.Rate
+	16,  // 33: strake.v1.ListServersReply.servers:type_name -> strake.v1.Server
+	40,  // 34: strake.v1.KeepSessionRequest.stalls:type_name -> strake.v1.JobStall
+	0,   // 35: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
+	41,  // 36: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
+	40,  // 37: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
+	156, // 38: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
+	46,  // 39: strake.v1.Volume.losses:type_name -> strake.v1.Loss
+	156, // 40: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	45,  // 41: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
+	45,  // 42: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
+	45,  // 43: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
+	45,  // 44: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
+	45,  // 45: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
+	154, // 46: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	59,  // 47: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	59,  // 48: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
+	59,  // 49: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	59,  // 50: strake.v1.GetSnapshotReply.unproven:type_name -> strake.v1.Snapshot
+	88,  // 51: strake.v1.OpenSnapshotReply.open:type_name -> strake.v1.OpenVolumeReply
+	59,  // 52: strake.v1.OpenSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
+	45,  // 53: strake.v1.CloneVolumeReply.volume:type_name -> strake.v1.Volume
+	45,  // 54: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
+	59,  // 55: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
+	59,  // 56: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
+	156, // 57: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	82,  // 58: strake.v1.Segment.placements:type_name -> strake.v1.Placement
+	157, // 59: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	45,  // 60: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
+	85,  // 61: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
+	86,  // 62: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
+	83,  // 63: strake.v1.OpenVolumeReply.segments:type_name -> strake.v1.Segment
+	84,  // 64: strake.v1.OpenVolumeReply.servers:type_name -> strake.v1.ServerAddress
+	89,  // 65: strake.v1.OpenVolumeReply.ancestors:type_name -> strake.v1.Ancestor
+	83,  // 66: strake.v1.Ancestor.segments:type_name -> strake.v1.Segment
+	88,  // 67: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
+	83,  // 68: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
+	84,  // 69: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	157, // 70: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	157, // 71: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	85,  // 72: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
+	157, // 73: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	83,  // 74: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	84,  // 75: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	83,  // 76: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	84,  // 77: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	158, // 78: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	108, // 79: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	109, // 80: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	158, // 81: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	158, // 82: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	158, // 83: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	158, // 84: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	114, // 85: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	158, // 86: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	159, // 87: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	114, // 88: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	45,  // 89: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	119, // 90: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	120, // 91: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 92: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	129, // 93: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 94: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	136, // 95: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	34,  // 96: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	34,  // 97: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	34,  // 98: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	27,  // 99: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	27,  // 100: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	27,  // 101: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
+	143, // 102: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	143, // 103: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	27,  // 104: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	27,  // 105: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	27,  // 106: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	33,  // 107: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	143, // 108: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	143, // 109: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	27,  // 110: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	33,  // 111: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	27,  // 112: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
+	45,  // 113: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 114: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 115: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	9,   // 116: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	11,  // 117: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	17,  // 118: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	21,  // 119: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	23,  // 120: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	35,  // 121: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	37,  // 122: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	39,  // 123: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	43,  // 124: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	47,  // 125: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	49,  // 126: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	51,  // 127: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	53,  // 128: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	55,  // 129: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	57,  // 130: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	60,  // 131: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	62,  // 132: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	64,  // 133: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	66,  // 134: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	68,  // 135: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	70,  // 136: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	72,  // 137: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	74,  // 138: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	76,  // 139: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	152, // 140: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	78,  // 141: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	80,  // 142: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	87,  // 143: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	90,  // 144: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	92,  // 145: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	94,  // 146: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	96,  // 147: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	98,  // 148: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	100, // 149: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	102, // 150: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	104, // 151: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	106, // 152: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	110, // 153: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	112, // 154: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	115, // 155: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	125, // 156: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	127, // 157: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	130, // 158: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	132, // 159: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	130, // 160: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	132, // 161: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	134, // 162: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	137, // 163: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	139, // 164: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	141, // 165: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	144, // 166: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	146, // 167: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	148, // 168: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	150, // 169: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	117, // 170: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	121, // 171: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	123, // 172: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 173: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	7,   // 174: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	10,  // 175: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	12,  // 176: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	19,  // 177: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	22,  // 178: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	25,  // 179: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	36,  // 180: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	38,  // 181: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	42,  // 182: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	44,  // 183: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	48,  // 184: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	50,  // 185: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	52,  // 186: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	54,  // 187: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	56,  // 188: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	58,  // 189: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	61,  // 190: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	63,  // 191: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	65,  // 192: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	67,  // 193: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	69,  // 194: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	71,  // 195: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	73,  // 196: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	75,  // 197: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	77,  // 198: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	153, // 199: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	79,  // 200: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	81,  // 201: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	88,  // 202: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	91,  // 203: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	93,  // 204: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	95,  // 205: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	97,  // 206: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	99,  // 207: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	101, // 208: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	103, // 209: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	105, // 210: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	107, // 211: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	111, // 212: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	113, // 213: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	116, // 214: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	126, // 215: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	128, // 216: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	131, // 217: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	133, // 218: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	131, // 219: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	133, // 220: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	135, // 221: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	138, // 222: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	140, // 223: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	142, // 224: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	145, // 225: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	147, // 226: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	149, // 227: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	151, // 228: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	118, // 229: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	122, // 230: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	124, // 231: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	173, // [173:232] is the sub-list for method output_type
+	114, // [114:173] is the sub-list for method input_type
+	114, // [114:114] is the sub-list for extension type_name
+	114, // [114:114] is the sub-list for extension extendee
+	0,   // [0:114] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -11661,7 +12020,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   148,
+			NumMessages:   152,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,8 @@ type PoolOptions struct {
 	// Hello is what connections say; it is asked for each, so that a renewed
 	// token is used.
 	Hello func(addr string) frame.HelloBody
+	// LaneHello, if set, is used in place of Hello.
+	LaneHello func(addr string, lane Lane) frame.HelloBody
 	// Most bounds the connections.
 	Most int
 }
@@ -75,6 +77,9 @@ func NewPool(t Transport, o PoolOptions) *Pool {
 	if o.Hello == nil {
 		o.Hello = func(string) frame.HelloBody { return frame.HelloBody{} }
 	}
+	if o.LaneHello == nil {
+		o.LaneHello = func(addr string, _ Lane) frame.HelloBody { return o.Hello(addr) }
+	}
 	return &Pool{transport: t, options: o, lanes: map[laneKey]*lane{}}
 }
 
@@ -105,7 +110,7 @@ func (p *Pool) GetLane(ctx context.Context, addr string, lane Lane) (Conn, error
 			defer p.mu.Unlock()
 			return nil, errs.Wrap(l.err, "backing off after a failure")
 		}
-		p.dial(l, addr)
+		p.dial(l, laneKey{addr, lane})
 		dialing := l.dialing
 		p.mu.Unlock()
 		select {
@@ -160,7 +165,7 @@ func (p *Pool) evict() bool {
 
 // dial starts an attempt unless one is in flight. All callers that wait for the lane
 // share it, so it does not end with any one's context. mu is held.
-func (p *Pool) dial(l *lane, addr string) {
+func (p *Pool) dial(l *lane, key laneKey) {
 	if l.dialing != nil {
 		return
 	}
@@ -174,7 +179,7 @@ func (p *Pool) dial(l *lane, addr string) {
 		if old != nil {
 			old.Close() // it has failed: this only waits for its goroutines
 		}
-		conn, err := p.transport.Dial(ctx, addr, p.options.Hello(addr))
+		conn, err := p.transport.Dial(ctx, key.addr, p.options.LaneHello(key.addr, key.lane))
 		p.settle(l, conn, err)
 	})
 }
