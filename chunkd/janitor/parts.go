@@ -18,6 +18,8 @@ type (
 	Meta = scrub.Meta
 	// Work runs a single rebuild without a Janitor, as the simulator does.
 	Work = rebuild.Work
+	// Sweep deletes one device's orphan shards without a Janitor, as the simulator does.
+	Sweep = scrub.Sweep
 	// Remote reads the shards of other chunk servers.
 	Remote = rebuild.Remote
 )

@@ -1,5 +1,4 @@
-// Package socket makes the transfers of a chunk server's data connections: those that it
-// serves, and those over which it rebuilds.
+// Package socket reads and writes the data connections that a chunk server serves.
 //
 // Reads and writes of a socket that never wait are made without telling the Go scheduler:
 // telling it wakes its watchdog thread when the process was idle, as it is between two

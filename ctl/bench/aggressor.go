@@ -33,7 +33,7 @@ func (i *interference) newAggressor(name, volume string, victim *worker.Process)
 	case cases.Sharing:
 		return &inside{i: i, hand: victim}, nil
 	case cases.Rebuilding, cases.Scrubbing:
-		return i.newUpkeep(name)
+		return i.newMaintenance(name)
 	}
 	for _, c := range cases.AggressorLoads() {
 		if c.Name == name {
@@ -123,10 +123,10 @@ func (a *loader) close() error {
 
 func (a *loader) pids() []int { return []int{a.hand.PID()} }
 
-// upkeep is work of the cell itself that is kept going. Its rate is what the
+// maintenance is work of the cell itself that is kept going. Its rate is what the
 // devices did beyond the victim's reads: bytes written by a rebuild, bytes read by
 // a scrub.
-type upkeep struct {
+type maintenance struct {
 	i     *interference
 	name  string
 	meta  *rpc.Meta
@@ -140,16 +140,16 @@ type upkeep struct {
 }
 
 const (
-	upkeepPoll    = 200 * time.Millisecond
-	upkeepTimeout = 30 * time.Second
+	maintenancePoll    = 200 * time.Millisecond
+	maintenanceTimeout = 30 * time.Second
 )
 
-func (i *interference) newUpkeep(name string) (*upkeep, error) {
+func (i *interference) newMaintenance(name string) (*maintenance, error) {
 	m, err := rpc.NewMeta(i.target.address, i.target.control.Policy())
-	return &upkeep{i: i, name: name, meta: m}, err
+	return &maintenance{i: i, name: name, meta: m}, err
 }
 
-func (a *upkeep) begin(ctx context.Context) error {
+func (a *maintenance) begin(ctx context.Context) error {
 	work, err := a.scrub, error(nil)
 	if a.name == cases.Rebuilding {
 		work, err = a.drain, a.settled(ctx)
@@ -170,7 +170,7 @@ func (a *upkeep) begin(ctx context.Context) error {
 	return nil
 }
 
-func (a *upkeep) end(ctx context.Context, victim int64) (float64, error) {
+func (a *maintenance) end(ctx context.Context, victim int64) (float64, error) {
 	written, read := a.i.target.devices(ctx)
 	seconds := time.Since(a.began).Seconds()
 	a.errMu.Lock()
@@ -181,13 +181,13 @@ func (a *upkeep) end(ctx context.Context, victim int64) (float64, error) {
 	return report.Ratio(max(0, float64(read-a.read)-float64(victim))/cases.MiB, seconds), a.err
 }
 
-func (a *upkeep) close() error {
+func (a *maintenance) close() error {
 	if a.stop != nil {
 		a.stop()
 		a.ended.Wait()
 	}
 	var err error
-	ctx, cancel := context.WithTimeout(context.Background(), upkeepTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), maintenanceTimeout)
 	defer cancel()
 	if a.name == cases.Rebuilding && a.stop != nil {
 		for _, s := range a.i.target.servers {
@@ -203,10 +203,10 @@ func (a *upkeep) close() error {
 	return err
 }
 
-func (*upkeep) pids() []int { return nil }
+func (*maintenance) pids() []int { return nil }
 
 // drain empties one server after the other, as long as ctx lasts.
-func (a *upkeep) drain(ctx context.Context) error {
+func (a *maintenance) drain(ctx context.Context) error {
 	servers := a.i.target.servers
 	for n := 0; ; n++ {
 		id := servers[n%len(servers)].ID
@@ -222,7 +222,7 @@ func (a *upkeep) drain(ctx context.Context) error {
 	}
 }
 
-func (a *upkeep) change(ctx context.Context, server uint64, change pb.ChangeDevicesRequest_Change) error {
+func (a *maintenance) change(ctx context.Context, server uint64, change pb.ChangeDevicesRequest_Change) error {
 	return a.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
 		_, err := m.ChangeDevices(ctx, &pb.ChangeDevicesRequest{Server: server, Change: change})
 		return err
@@ -230,7 +230,7 @@ func (a *upkeep) change(ctx context.Context, server uint64, change pb.ChangeDevi
 }
 
 // settled waits until nothing moves and nothing is lost.
-func (a *upkeep) settled(ctx context.Context) error {
+func (a *maintenance) settled(ctx context.Context) error {
 	for calm := 0; calm < 2; {
 		var s *pb.RebuildStatusReply
 		err := a.meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) (err error) {
@@ -252,7 +252,7 @@ func (a *upkeep) settled(ctx context.Context) error {
 
 // scrub has all servers scrub as fast as they may, as long as ctx lasts. A cycle of
 // their own that is in flight would go on at its leisure if it were not told.
-func (a *upkeep) scrub(ctx context.Context) error {
+func (a *maintenance) scrub(ctx context.Context) error {
 	for {
 		if _, err := a.i.target.scrub(ctx, true); err != nil {
 			return err
@@ -297,7 +297,7 @@ func pause(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		return errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "wait for the cell's work")
-	case <-time.After(upkeepPoll):
+	case <-time.After(maintenancePoll):
 		return nil
 	}
 }

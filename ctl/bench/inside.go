@@ -44,7 +44,7 @@ func (a *inside) end(ctx context.Context, _ int64) (float64, error) {
 }
 
 func (a *inside) close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), upkeepTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), maintenanceTimeout)
 	defer cancel()
 	var err error
 	if a.begun {

@@ -3,12 +3,9 @@ package sim
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"strconv"
 	"time"
-
-	"google.golang.org/protobuf/proto"
 
 	"strake/chunkd/janitor"
 	"strake/chunkd/sched"
@@ -22,8 +19,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// A chunk server's background work: rebuilds, which are janitor.Work on a fiber;
-// scrubs; and the search for leftovers.
+// A chunk server's background work: rebuilds, which are janitor.Work on a fiber,
+// and scrubs.
 
 // rebuildShard asks a server to make a shard again.
 type rebuildShard struct {
@@ -40,7 +37,6 @@ func (q *rebuildShard) end() {
 
 const (
 	sourceCall  = 3 * time.Second
-	sweepEvery  = 4 * time.Second
 	scrubEvery  = 6 * time.Second
 	scrubShards = 4 // of one look
 )
@@ -192,89 +188,6 @@ type inTurn struct{ sched.Scheduler }
 
 func (inTurn) Do(_ context.Context, _ sched.Tag, fn func()) error { fn(); return nil }
 func (inTurn) Quantum(bool) int                                   { return sched.Quantum }
-
-// sweep asks of each shard whether it is needed, now and then.
-func (c *chunkServer) sweep() {
-	c.After(sweepEvery, func() {
-		if c.looksAfter() {
-			c.sweepNow()
-		}
-		c.sweep()
-	})
-}
-
-func (c *chunkServer) sweepNow() {
-	var refs []*pb.ShardRef
-	c.store.Each(func(st store.Stat) bool {
-		if !c.busy[st.Ref.ShardKey] {
-			refs = append(refs, &pb.ShardRef{Segment: uint64(st.Ref.Segment), Shard: uint32(st.Ref.Shard), Generation: uint32(st.Ref.Generation), Device: uint64(c.device)})
-		}
-		return true
-	})
-	free := func() {
-		for _, r := range refs {
-			delete(c.busy, keyOf(r))
-		}
-	}
-	for _, r := range refs {
-		c.busy[keyOf(r)] = true
-	}
-	q := &pb.CheckShardsRequest{Server: uint64(c.id), Shards: refs, Device: uint64(c.device), Through: math.MaxUint64}
-	c.askFor(q, func(r any, err error) {
-		free()
-		if err != nil || !c.looksAfter() {
-			return
-		}
-		reply := r.(*pb.CheckShardsReply)
-		for _, ref := range reply.Leftovers {
-			c.removeLeftover(ref, c.store.Delete)
-		}
-		for _, ref := range reply.Abandoned {
-			c.removeLeftover(ref, c.store.Discard)
-		}
-		c.missed(reply.Missing)
-	}, free)
-}
-
-// missed reports what the state places here and the store does not have.
-func (c *chunkServer) missed(list []*pb.ShardRef) {
-	reports := janitor.Lacking(c.store, list)
-	for _, r := range reports {
-		c.s.Note("missed", uint64(c.number), r.Shard.Segment<<8|uint64(r.Shard.Shard), uint64(r.Shard.Generation))
-		c.s.Rare("a placed shard missed by its server")
-		if !c.s.Corrupted[c.device] {
-			c.s.Fail("P3: server %d, whose medium is sound, does not have shard %v, which is placed there: %s", c.id, r.Shard, r.Detail)
-		}
-	}
-	if len(reports) > 0 {
-		c.ask(&pb.ReportShardsRequest{Reports: reports}, func(any, error) {})
-	}
-}
-
-func (c *chunkServer) removeLeftover(ref *pb.ShardRef, remove func(frame.ShardRef) error) {
-	at := refOf(ref)
-	c.s.mayGo(c, at)
-	err := remove(at)
-	c.s.Note("leftover", uint64(c.number), ref.Segment<<8|uint64(ref.Shard), uint64(ref.Generation), uint64(errs.KindOf(err)))
-	c.s.Rare("a leftover removed")
-}
-
-// askFor asks the leader; the answer may be lost, and then lost runs.
-func (c *chunkServer) askFor(request proto.Message, answered func(any, error), lost func()) {
-	over := false
-	c.ask(request, func(r any, err error) {
-		if !over {
-			over = true
-			answered(r, err)
-		}
-	})
-	c.After(2*time.Second, func() {
-		if !over {
-			over = true
-			lost()
-		}
-	})
-}
 
 // scrub reads some shards now and then, and reports what is wrong.
 func (c *chunkServer) scrub(at int) {

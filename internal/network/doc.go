@@ -1,4 +1,5 @@
-// Package network is the one place where strake listens and dials over TCP.
+// Package network is where strake listens and dials over TCP. The exception is the S3 client,
+// which uses its library's HTTP transport.
 //
 // Every listener and dialer, for frames, gRPC, Raft, etcd and metrics, comes from the
 // [Policy] in its owner's configuration. The Policy decides transport security. With

@@ -2,15 +2,16 @@ package rpc
 
 import (
 	"context"
-	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/network/memnet"
 	"strake/proto/pb"
 )
 
@@ -30,9 +31,9 @@ func (l *leader) Peek(ctx context.Context, _ *pb.PeekRequest) (*pb.PeekReply, er
 	}
 }
 
-func serve(t *testing.T) (l *leader, addr string) {
+func serve(t *testing.T, net *memnet.Network) (l *leader, addr string) {
 	t.Helper()
-	at, err := net.Listen("tcp", "127.0.0.1:0")
+	at, err := net.Listen(t.Context(), net.Reserve())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -47,9 +48,14 @@ func serve(t *testing.T) (l *leader, addr string) {
 // TestACallDoesNotBeginWhereTheLastOneHung: heartbeats and renewals have so little
 // time each that one hung attempt takes all of it.
 func TestACallDoesNotBeginWhereTheLastOneHung(t *testing.T) {
-	first, a := serve(t)
-	_, b := serve(t)
-	m, err := NewMeta(a+","+b, network.Policy{})
+	synctest.Test(t, testCallAfterAHang)
+}
+
+func testCallAfterAHang(t *testing.T) {
+	net := memnet.New()
+	first, a := serve(t, net)
+	_, b := serve(t, net)
+	m, err := NewMeta(a+","+b, network.Policy{Network: net})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,14 +75,8 @@ func TestACallDoesNotBeginWhereTheLastOneHung(t *testing.T) {
 	if err := peek(50 * time.Millisecond); err == nil {
 		t.Fatal("a server that hangs answered")
 	}
-	for try := 1; ; try++ { // the first attempt may have begun nowhere, on a busy machine
-		err := peek(5 * time.Second)
-		if err == nil {
-			return
-		}
-		if try == 3 {
-			t.Fatalf("the other server was not asked: %v", err)
-		}
+	if err := peek(50 * time.Millisecond); err != nil {
+		t.Fatalf("the other server was not asked: %v", err)
 	}
 }
 

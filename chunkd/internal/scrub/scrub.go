@@ -48,9 +48,9 @@ type deviceScrub struct {
 	deep     bool       // the same compares parity
 	running  bool
 	began    time.Time
-	due      time.Time      // of the next cycle, if they begin by themselves
-	needed   int64          // bytes a second that the cycle in flight needs to end in its time
-	stats    pb.ScrubDevice // figures
+	due      time.Time // of the next cycle, if they begin by themselves
+	needed   int64     // bytes a second that the cycle in flight needs to end in its time
+	stats    pb.ScrubDevice
 	findings []finding
 }
 
@@ -298,7 +298,7 @@ func (s *deviceScrub) status() *pb.ScrubDevice {
 		out.Failed, out.Running, out.Queued = true, false, false
 		return out
 	}
-	if s.forced && !s.running { // about to begin: the figures are still the last cycle's
+	if s.forced && !s.running { // about to begin: the statistics are still the last cycle's
 		out.Deep = s.deep
 		return out
 	}

@@ -1,9 +1,7 @@
 package scrub
 
 import (
-	"cmp"
 	"context"
-	"math"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -12,7 +10,6 @@ import (
 	"strake/chunkd/internal/rebuild"
 	"strake/chunkd/store"
 	"strake/internal/errs"
-	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/pb"
 )
@@ -107,24 +104,16 @@ func (s *deviceScrub) sweep(ctx context.Context) {
 	}
 }
 
-// sweep asks of every shard of a device whether it is needed, and whether others are
-// missed. The shards of a question are claimed first, so that no rebuild begins on
-// one that the answer gives up. astray counts the shards that were missed, and the strays.
+// sweep runs a Sweep of a device. astray counts the shards that were missed, and the strays.
 func (sc *Scrubber) sweep(ctx context.Context, d *rebuild.Device, missed func([]*pb.ShardReport)) (astray int, err error) {
-	var all []frame.ShardRef
-	d.Store.Each(func(st store.Stat) bool { all = append(all, st.Ref); return true })
-	slices.SortFunc(all, func(a, b frame.ShardRef) int {
-		return cmp.Or(cmp.Compare(a.Segment, b.Segment), cmp.Compare(a.Shard, b.Shard))
-	})
-	for after, more := layout.SegmentID(0), true; more; {
-		n, through := min(sweepPage, len(all)), layout.SegmentID(math.MaxUint64)
-		if more = n < len(all); more {
-			through = all[n-1].Segment
+	s := Sweep{Server: sc.cfg.Server, Device: d.ID, Store: d.Store, Claim: sc.cfg.Rebuilder.Claim, Check: sc.checkShards, Missing: missed}
+	s.Removed = func(ref frame.ShardRef) {
+		if sc.cfg.Gone != nil {
+			sc.cfg.Gone(ref, d.ID)
 		}
-		reply, err := sc.sweepPage(ctx, d, all[:n], after, through, missed)
-		if err != nil {
-			return astray, err
-		}
+		sc.log.Info("orphan shard removed", "segment", ref.Segment, "shard", ref.Shard, "device", d.ID)
+	}
+	s.PageDone = func(reply *pb.CheckShardsReply) {
 		if reply.AskAgain {
 			sc.askAgain.Store(true)
 		}
@@ -134,43 +123,18 @@ func (sc *Scrubber) sweep(ctx context.Context, d *rebuild.Device, missed func([]
 				sc.log.Warn("stray shard not adopted", "segment", stray.Shard.GetSegment(), "shard", stray.Shard.GetShard(), "device", d.ID, "err", err)
 			}
 		}
-		if named := len(reply.Missing); named >= sweepPage { // the answer may be cut short
-			n, through, more = 0, layout.SegmentID(reply.Missing[named-1].Segment), true
-		}
-		all, after = all[n:], through
 	}
-	return astray, d.Store.Err()
+	err = s.Run(ctx)
+	return astray, err
 }
 
-// sweepPage asks about some of a device's shards: all that it has in segments above
-// one, up to another.
-func (sc *Scrubber) sweepPage(ctx context.Context, d *rebuild.Device, refs []frame.ShardRef, after, through layout.SegmentID, missed func([]*pb.ShardReport)) (*pb.CheckShardsReply, error) {
-	req := &pb.CheckShardsRequest{Server: uint64(sc.cfg.Server), Device: uint64(d.ID), After: uint64(after), Through: uint64(through)}
-	claimed := map[layout.ShardKey]frame.ShardRef{}
-	for _, ref := range refs {
-		end, err := sc.cfg.Rebuilder.Claim(ref.ShardKey)
-		if err != nil {
-			continue
-		}
-		defer end()
-		claimed[ref.ShardKey] = ref
-		req.Shards = append(req.Shards, rebuild.RefToPB(ref, d.ID))
-	}
-	asking, cancel := context.WithTimeout(ctx, sweepTimeout)
+func (sc *Scrubber) checkShards(ctx context.Context, req *pb.CheckShardsRequest) (reply *pb.CheckShardsReply, err error) {
+	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	var reply *pb.CheckShardsReply
-	err := sc.cfg.Meta.Do(asking, func(ctx context.Context, m pb.MetaClient) (err error) {
+	err = sc.cfg.Meta.Do(ctx, func(ctx context.Context, m pb.MetaClient) (err error) {
 		reply, err = m.CheckShards(ctx, req)
 		return err
 	})
-	if err != nil {
-		return nil, err
-	}
-	err = sc.remove(d, claimed, reply.Leftovers, d.Store.Delete)
-	if err == nil {
-		err = sc.remove(d, claimed, reply.Abandoned, d.Store.Discard)
-	}
-	missed(Missing(d.Store, reply.Missing))
 	return reply, err
 }
 
@@ -196,39 +160,4 @@ func (sc *Scrubber) reportMissing(ctx context.Context, d *rebuild.Device, report
 		sc.send(ctx, reports[:n])
 		reports = reports[n:]
 	}
-}
-
-// Missing returns a report of each shard that a store does not have, or has in another
-// generation only. It looks after the state named them: what a rebuild has made since
-// the sweep began is there.
-func Missing(s rebuild.Store, list []*pb.ShardRef) (reports []*pb.ShardReport) {
-	for _, p := range list {
-		_, err := s.Stat(refFromPB(p))
-		if kind := errs.KindOf(err); kind == errs.NotHere || kind == errs.StaleGeneration {
-			reports = append(reports, &pb.ShardReport{Shard: p, Kind: uint32(kind), Detail: "sweep: " + err.Error()})
-		}
-	}
-	return reports
-}
-
-func refFromPB(p *pb.ShardRef) frame.ShardRef {
-	return frame.ShardRef{ShardKey: layout.ShardKey{Segment: layout.SegmentID(p.GetSegment()), Shard: layout.ShardIndex(p.GetShard())}, Generation: layout.Generation(p.GetGeneration())}
-}
-
-// remove removes the shards that an answer names, if they were asked about.
-func (sc *Scrubber) remove(d *rebuild.Device, asked map[layout.ShardKey]frame.ShardRef, list []*pb.ShardRef, how func(frame.ShardRef) error) error {
-	for _, p := range list {
-		ref, ok := asked[layout.ShardKey{Segment: layout.SegmentID(p.Segment), Shard: layout.ShardIndex(p.Shard)}]
-		if !ok || uint32(ref.Generation) != p.Generation {
-			continue
-		}
-		if err := how(ref); err != nil && errs.KindOf(err) != errs.NotHere {
-			return err
-		}
-		if sc.cfg.Gone != nil {
-			sc.cfg.Gone(ref, d.ID)
-		}
-		sc.log.Info("orphan shard removed", "segment", ref.Segment, "shard", ref.Shard, "device", d.ID)
-	}
-	return nil
 }

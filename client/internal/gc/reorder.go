@@ -26,16 +26,16 @@ const (
 // scan is a pass over the volume in block order. One that is interrupted continues in a
 // later collection.
 type scan struct {
-	next    layout.BlockNumber
-	done    bool
-	writes  uint64 // the application's count when it began
-	extents uint64 // that it left in place
-	frozen  uint64 // the highest seq that a snapshot held meanwhile
+	next        layout.BlockNumber
+	done        bool
+	writes      uint64 // the application's count when it began
+	extents     uint64 // that it left in place
+	snapshotSeq uint64 // the highest seq that a snapshot held meanwhile
 }
 
 // outdated reports whether a finished scan is worth repeating.
-func (s *scan) outdated(writes, frozen uint64) bool {
-	return s.done && (writes-s.writes > s.extents/extentsPerWrite || frozen < s.frozen)
+func (s *scan) outdated(writes, snapshotSeq uint64) bool {
+	return s.done && (writes-s.writes > s.extents/extentsPerWrite || snapshotSeq < s.snapshotSeq)
 }
 
 // mayReorder reports whether the volume has nothing more pressing to do, and the cell has
@@ -159,7 +159,7 @@ func (c *Collector) findPoor(ctx context.Context, s *scan, info *pb.Volume) (lis
 			list, blocks = append(list, clean.Live{Extent: e}), blocks+e.Count
 		}
 	}
-	s.done, s.frozen = s.next >= end, max(s.frozen, info.FrozenSeq)
+	s.done, s.snapshotSeq = s.next >= end, max(s.snapshotSeq, info.FrozenSeq)
 	return list, nil
 }
 
