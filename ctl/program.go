@@ -12,6 +12,7 @@ import (
 	"strake/ctl/internal/cellcmd"
 	"strake/ctl/internal/checkpointcmd"
 	"strake/ctl/internal/cli"
+	"strake/ctl/internal/consolecmd"
 	"strake/ctl/internal/csicmd"
 	"strake/ctl/internal/daemoncmd"
 	"strake/ctl/internal/datasetcmd"
@@ -36,6 +37,7 @@ func program() cli.Program {
 		cacmd.Commands,
 		cellcmd.Commands,
 		checkpointcmd.Commands,
+		consolecmd.Commands,
 		csicmd.Commands,
 		daemoncmd.Commands,
 		datasetcmd.Commands,

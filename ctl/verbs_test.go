@@ -198,7 +198,7 @@ var verbs = []string{
 	"archive create", "archive ls", "archive verify", "archive restore", "archive cat", "archive rm", "stage", "policy set", "policy ls", "policy rm",
 	"ca init", "ca issue", "ca renew", "ca show", "ca token", "ca revoke", "ca revoked", "ca rotate", "login", "server join",
 	"checkpoint ls", "checkpoint rm",
-	"top", "slo", "explain class",
+	"top", "slo", "explain class", "console",
 	"bench", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint",
 	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",
 	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",

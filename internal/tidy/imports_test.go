@@ -79,6 +79,9 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 		if f.test {
 			allowed = append(allowed, "internal/identity/", "internal/network/memnet") // certificates and a network for tests
 		}
+		if f.test && f.dir == "ctl/internal/console" {
+			allowed = append(allowed, "e2e/inprocess") // its pages are tested against a real cell
+		}
 		if f.test && f.dir == "client/archive" {
 			allowed = append(allowed, "chunkd") // the interface through which chunk servers run its jobs
 		}

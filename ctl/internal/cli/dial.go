@@ -10,9 +10,9 @@ import (
 	"strake/internal/layout"
 )
 
-// chooseCell settles which cell of a fleet is meant when --cell names etcd alone:
+// ChooseCell settles which cell of a fleet is meant when --cell names etcd alone:
 // the only one there is.
-func (a *App) chooseCell(ctx context.Context) error {
+func (a *App) ChooseCell(ctx context.Context) error {
 	etcd, fleet, err := a.fleet()
 	if err != nil || !fleet {
 		return err
@@ -64,7 +64,7 @@ func (a *App) ClientConfig() client.Config {
 
 // WithCell dials the cell, runs f and closes.
 func (a *App) WithCell(ctx context.Context, f func(context.Context, *client.Cell) error) (err error) {
-	if err := a.chooseCell(ctx); err != nil {
+	if err := a.ChooseCell(ctx); err != nil {
 		return err
 	}
 	trace, done, err := a.openTrace()

@@ -15,7 +15,7 @@ var helpGroups = []struct {
 	{"Block devices and exports", []string{"attach", "detach", "nbd", "nvme"}},
 	{"Datasets and the node cache", []string{"dataset", "mount", "prefetch", "cache"}},
 	{"Object storage", []string{"archive", "stage", "policy"}},
-	{"Monitoring", []string{"status", "health", "events", "explain", "top"}},
+	{"Monitoring", []string{"status", "health", "events", "explain", "top", "console"}},
 	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub"}},
 	{"Quality of service", []string{"class", "reserve", "slo"}},
 	{"Security", []string{"ca", "login", "tenant", "audit"}},

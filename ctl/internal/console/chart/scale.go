@@ -1,0 +1,107 @@
+package chart
+
+import (
+	"math"
+	"strconv"
+	"time"
+)
+
+// Unit is what a chart measures.
+type Unit int
+
+const (
+	// Throughput is in bytes per second, on a linear axis. A column shows the mean of its samples.
+	Throughput Unit = iota
+	// Latency is in nanoseconds, on a logarithmic axis. A column shows the worst of its samples.
+	Latency
+)
+
+// Text formats a value with about three digits.
+func (u Unit) Text(v float64) string {
+	if u == Throughput {
+		return Scaled(v, 1024, "B/s", "KiB/s", "MiB/s", "GiB/s", "TiB/s")
+	}
+	return Scaled(v, 1000, "ns", "µs", "ms", "s")
+}
+
+// Scaled formats a number with about three digits in the largest unit that fits. Each unit
+// is step times the one before.
+func Scaled(v, step float64, units ...string) string {
+	for ; v >= step-0.5 && len(units) > 1; units = units[1:] {
+		v /= step
+	}
+	if v >= 100 {
+		v = math.Round(v)
+	}
+	return strconv.FormatFloat(math.Round(v*10)/10, 'f', -1, 64) + " " + units[0]
+}
+
+// merge combines the samples of one column.
+func (u Unit) merge(values []float64) float64 {
+	var sum, worst, n float64
+	for _, v := range values {
+		if !math.IsNaN(v) {
+			sum, worst, n = sum+v, max(worst, v), n+1
+		}
+	}
+	switch {
+	case n == 0:
+		return math.NaN()
+	case u == Latency:
+		return worst
+	}
+	return sum / n
+}
+
+// axis is the vertical axis.
+type axis struct {
+	ticks []float64 // ascending; the first is at the bottom and the last at the top
+	log   bool
+}
+
+// axis returns an axis with round ticks that covers low to high.
+func (u Unit) axis(low, high float64) axis {
+	if u == Throughput {
+		step := math.Exp2(math.Ceil(math.Log2(max(high, 4096) / 4)))
+		a := axis{ticks: []float64{0, step, 2 * step}}
+		for top := 2 * step; top < high; top += step {
+			a.ticks = append(a.ticks, top+step)
+		}
+		return a
+	}
+	if high <= 0 {
+		low, high = float64(100*time.Microsecond), float64(time.Millisecond)
+	}
+	a := axis{ticks: []float64{math.Pow10(int(math.Log10(max(low, 1))))}, log: true}
+	for top := a.ticks[0]; top < high || len(a.ticks) < 3; top *= 10 {
+		a.ticks = append(a.ticks, top*10)
+	}
+	return a
+}
+
+// y returns the position of a value, from 0 at the top to 1 at the bottom.
+func (a axis) y(v float64) float64 {
+	bottom, top := a.ticks[0], a.ticks[len(a.ticks)-1]
+	if a.log {
+		return 1 - math.Log(max(v, bottom)/bottom)/math.Log(top/bottom)
+	}
+	return 1 - v/top
+}
+
+// timeTicks returns up to four round times between from and to.
+func timeTicks(from, to time.Time) (ticks []Tick) {
+	span, step, format := to.Sub(from), 30*time.Second, time.TimeOnly
+	for _, minutes := range []time.Duration{1, 2, 5, 10, 15} {
+		if span > 3*step {
+			step, format = minutes*time.Minute, "15:04"
+		}
+	}
+	for t := from.Truncate(step).Add(step); t.Before(to); t = t.Add(step) {
+		if at := float64(t.Sub(from)) / float64(span); at > 0.05 && at < 0.93 { // a label needs room on both sides
+			ticks = append(ticks, Tick{percent(at), t.Format(format)})
+		}
+	}
+	return ticks
+}
+
+func percent(fraction float64) string { return strconv.FormatFloat(100*fraction, 'f', 1, 64) + "%" }

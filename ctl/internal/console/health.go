@@ -1,0 +1,93 @@
+package console
+
+import (
+	"strings"
+
+	"strake/client"
+	"strake/internal/errs"
+)
+
+// shownFindings is how many findings the overview shows without being asked.
+const shownFindings = 3
+
+// health is the cell's state in words.
+type health struct {
+	Label, Tone string
+	Summary     string
+	NextStep    string
+	Findings    []finding // the worst first
+	More        []finding // folded away
+}
+
+// finding is a problem or a warning.
+type finding struct{ Tone, Text, Advice string }
+
+// Health describes the cell, or why that is impossible.
+func (p *page) Health() health {
+	switch err := p.Status.Err; {
+	case p.Status.Denied() || errs.KindOf(err) == errs.Unauthenticated:
+		return health{Label: "No access", Tone: "bad", Summary: err.Error(),
+			NextStep: adviceOr(err, "restart the console with --credentials for an admin or client certificate")}
+	case err != nil:
+		return health{Label: "Unreachable", Tone: "bad", Summary: err.Error(),
+			NextStep: adviceOr(err, "check --cell, and on each metadata server run: strake health")}
+	case !p.Status.Known():
+		return health{Label: "Connecting", Tone: "plain", Summary: "Waiting for the metadata servers at " + p.Address + "."}
+	}
+	return healthOf(p.Status.Value)
+}
+
+func adviceOr(err error, otherwise string) string {
+	if hint := errs.HintOf(err); hint != "" {
+		return hint
+	}
+	return otherwise
+}
+
+func healthOf(s client.CellStatus) health {
+	h := health{Label: "Healthy", Tone: "good", Summary: "All servers are up, and all data has its full redundancy."}
+	switch {
+	case s.SegmentsLost > 0:
+		h = health{Label: "Data unavailable", Tone: "bad", Summary: "Some data has lost more shards than its parity covers."}
+	case s.Health == "at-risk":
+		h = health{Label: "Data at risk", Tone: "bad", Summary: "Some data has no redundancy left. One more failure would make it unreadable."}
+	case s.Health != "healthy":
+		h = health{Label: "Degraded", Tone: "warn", Summary: "All data is readable, but the cell needs attention."}
+	case s.ServersUp == 0:
+		h.Summary = "The cell cannot store data yet."
+	}
+	problems := findings(h.Tone, s.Problems)
+	if h.Tone != "good" {
+		h.NextStep = nextStep(s, problems)
+	}
+	all := append(problems, findings("plain", s.Warnings)...)
+	h.Findings = head(all, min(shownFindings, len(problems)))
+	h.More = all[len(h.Findings):]
+	return h
+}
+
+// findings splits each text into its sentence and the advice on the following lines.
+func findings(tone string, texts []string) (list []finding) {
+	for _, text := range texts {
+		sentence, advice, _ := strings.Cut(text, "\n")
+		list = append(list, finding{tone, sentence, advice})
+	}
+	return list
+}
+
+// nextStep returns the advice for the worst problem that has any, with that problem's sentence.
+func nextStep(s client.CellStatus, problems []finding) string {
+	for i, f := range problems {
+		if f.Advice != "" {
+			if i == 0 {
+				problems[0].Advice = "" // the next step stands right below it
+				return f.Advice
+			}
+			return f.Text + "; " + f.Advice
+		}
+	}
+	if s.SegmentsDegraded > 0 {
+		return "follow the rebuild on the Repair page, or with: strake rebuild status"
+	}
+	return "check the affected server and its log: strake server ls"
+}

@@ -1,0 +1,36 @@
+package console
+
+import (
+	"strake/client"
+)
+
+// How much of each list the overview shows.
+const (
+	overviewRows  = 5
+	overviewRacks = 6
+)
+
+type overview struct {
+	Space  space
+	Charts []titledChart
+	Racks  paged[rack]
+	Jobs   []job
+	Scrub  scrubSummary
+	Recent []client.Event
+}
+
+func overviewView(p *page) any {
+	s := p.Status.Value
+	return overview{
+		Space:  space{s.TotalBytes, s.UsedBytes, s.ReservedBytes, s.OtherBytes},
+		Charts: p.charts(ranges[0].span),
+		Racks:  paginate(p, "racks", overviewRacks, racksOf(p.servers())),
+		Jobs:   head(p.jobs(), overviewRows),
+		Scrub:  summarizeScrub(p.Scrub.Value),
+		Recent: head(p.Events.Value, overviewRows),
+	}
+}
+
+func eventsView(p *page) any {
+	return paginate(p, "page", pageRows, filter(p.Events.Value, func(e client.Event) bool { return p.matches(e.Name, e.Text) }))
+}

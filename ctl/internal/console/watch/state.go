@@ -1,0 +1,49 @@
+package watch
+
+import (
+	"time"
+
+	"strake/client"
+	"strake/internal/errs"
+)
+
+// State is what a Watcher knows of its cell.
+type State struct {
+	Tenant    string // that the credentials are confined to; empty: none
+	Status    Reading[client.CellStatus]
+	Servers   Reading[[]client.ServerInfo]
+	Load      Reading[Load]
+	Jobs      Reading[Jobs]
+	Volumes   Reading[[]client.VolumeInfo]
+	Rebuild   Reading[client.RebuildInfo]
+	Rebalance Reading[client.RebalanceInfo]
+	Scrub     Reading[[]client.ScrubInfo]
+	Events    Reading[[]client.Event] // newest first
+}
+
+// Jobs are the cell's reservations, and the capacity that they are admitted against.
+type Jobs struct {
+	List     []client.Reservation
+	Capacity client.Rate
+}
+
+// Reading is the latest answer to one request.
+type Reading[T any] struct {
+	Value T
+	At    time.Time // when Value was read; zero: never
+	Err   error     // of the latest attempt, which left Value as it was
+}
+
+// Known reports whether Value was ever read.
+func (r Reading[T]) Known() bool { return !r.At.IsZero() }
+
+// Denied reports whether the credentials lack the right to read the value.
+func (r Reading[T]) Denied() bool { return denied(r.Err) }
+
+func denied(err error) bool { return errs.KindOf(err) == errs.PermissionDenied }
+
+func (r *Reading[T]) update(value T, err error) {
+	if r.Err = err; err == nil {
+		r.Value, r.At = value, time.Now()
+	}
+}

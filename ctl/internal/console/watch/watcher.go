@@ -1,0 +1,191 @@
+package watch
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"strake/client"
+	"strake/internal/errs"
+)
+
+const (
+	// statusTimeout is long enough for a leader election.
+	statusTimeout = 7 * time.Second
+	// readTimeout bounds the other requests, some of which go to every chunk server.
+	readTimeout = time.Minute
+	// A poll rests for restFactor times as long as it took, up to maxRest, so that a large or
+	// struggling cell is asked less often.
+	restFactor = 4
+	maxRest    = time.Minute
+	// deniedRest is the rest after a refusal. The cell writes refusals to its audit log.
+	deniedRest = time.Hour
+	// MaxEvents is the number of recent events in a State.
+	MaxEvents = 1000
+)
+
+// Watcher polls one cell. It is safe for concurrent use.
+type Watcher struct {
+	config   client.Config
+	interval time.Duration
+	cell     atomic.Pointer[client.Cell] // nil while there is no connection
+	catalog  catalog
+
+	mu    sync.Mutex
+	state State // guarded by mu
+}
+
+// New returns a Watcher that polls at an interval once Run is called.
+func New(config client.Config, interval time.Duration) *Watcher {
+	return &Watcher{config: config, interval: interval, catalog: catalog{scanning: make(chan struct{}, 1)}}
+}
+
+// State returns the latest state. It does not wait for the cell.
+func (w *Watcher) State() State {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.state
+}
+
+func (w *Watcher) change(f func(*State)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f(&w.state)
+}
+
+// Run polls until ctx ends.
+func (w *Watcher) Run(ctx context.Context) {
+	for {
+		err := w.follow(ctx)
+		if ctx.Err() != nil {
+			return
+		}
+		err = w.explain(ctx, err)
+		w.change(func(s *State) { s.Status.Err = err })
+		if !w.rest(ctx, 0, err) {
+			return
+		}
+	}
+}
+
+// explain tells a lost quorum from a cell that cannot be reached.
+func (w *Watcher) explain(ctx context.Context, err error) error {
+	if errs.KindOf(err) != errs.Unavailable {
+		return err
+	}
+	if lost := client.CheckQuorum(ctx, w.config); lost != nil {
+		return lost
+	}
+	return err
+}
+
+// follow connects, and polls until the cell's status cannot be read.
+func (w *Watcher) follow(ctx context.Context) error {
+	cell, err := client.Dial(ctx, w.config)
+	if err != nil {
+		return err
+	}
+	defer cell.Close() // it has nothing to flush
+	w.change(func(s *State) {
+		if s.Status.Known() && s.Status.Value.Cell != cell.ID() {
+			*s = State{} // another cell has taken over the address
+		}
+		s.Tenant = cell.Tenant()
+	})
+	w.cell.Store(cell)
+	defer w.cell.Store(nil)
+
+	var polls sync.WaitGroup
+	defer polls.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	for _, read := range w.readers(cell) {
+		polls.Go(func() { w.poll(ctx, read) })
+	}
+	return w.pollStatus(ctx, cell)
+}
+
+func (w *Watcher) pollStatus(ctx context.Context, cell *client.Cell) error {
+	for {
+		began := time.Now()
+		limited, cancel := context.WithTimeout(ctx, statusTimeout)
+		status, err := cell.Status(limited)
+		cancel()
+		if err != nil {
+			return err
+		}
+		w.change(func(s *State) { s.Status.update(status, nil) })
+		if !w.rest(ctx, time.Since(began), nil) {
+			return ctx.Err()
+		}
+	}
+}
+
+// A reader reads one part of the state and publishes it.
+type reader func(context.Context) error
+
+func (w *Watcher) poll(ctx context.Context, read reader) {
+	for {
+		began := time.Now()
+		err := read(ctx)
+		if !w.rest(ctx, time.Since(began), err) {
+			return
+		}
+	}
+}
+
+// rest waits until the next poll is due. It returns false if ctx ends first.
+func (w *Watcher) rest(ctx context.Context, took time.Duration, err error) bool {
+	wait := max(w.interval, min(restFactor*took, maxRest))
+	if denied(err) {
+		wait = deniedRest
+	}
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(wait):
+		return true
+	}
+}
+
+// into returns a reader that stores the results of get in a field of the state.
+func into[T any](w *Watcher, field *Reading[T], get func(context.Context) (T, error)) reader {
+	return func(ctx context.Context) error {
+		limited, cancel := context.WithTimeout(ctx, readTimeout)
+		defer cancel()
+		value, err := get(limited)
+		if ctx.Err() == nil {
+			w.change(func(*State) { field.update(value, err) })
+		}
+		return err
+	}
+}
+
+func (w *Watcher) readers(cell *client.Cell) []reader {
+	s, load := &w.state, &sampler{cell: cell, history: w.State().Load.Value.History}
+	return []reader{
+		into(w, &s.Servers, cell.Servers),
+		into(w, &s.Load, load.next),
+		into(w, &s.Rebuild, cell.Rebuild),
+		into(w, &s.Rebalance, func(ctx context.Context) (client.RebalanceInfo, error) { return cell.Rebalance(ctx, 0) }),
+		into(w, &s.Volumes, func(ctx context.Context) ([]client.VolumeInfo, error) { return cell.Volumes(ctx, "", false) }),
+		into(w, &s.Jobs, func(ctx context.Context) (Jobs, error) {
+			list, capacity, err := cell.Reservations(ctx, "")
+			return Jobs{list, capacity.Total}, err
+		}),
+		into(w, &s.Events, func(ctx context.Context) ([]client.Event, error) {
+			list, err := cell.Events(ctx, 0, MaxEvents)
+			slices.Reverse(list)
+			return list, err
+		}),
+		into(w, &s.Scrub, func(ctx context.Context) ([]client.ScrubInfo, error) {
+			list, err := cell.Scrub(ctx, false, false)
+			if load := w.State().Load; err != nil && load.Denied() {
+				err = load.Err // it needs the same role, and Scrub reports a refusal as no answer
+			}
+			return list, err
+		}),
+	}
+}

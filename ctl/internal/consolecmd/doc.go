@@ -1,0 +1,2 @@
+// Package consolecmd is the command `strake console`.
+package consolecmd
