@@ -299,6 +299,7 @@ func (c RemoveServer) apply(t *machine, r *Result) error {
 		t.DeviceByUUID.Delete(string(d.UUID[:]))
 	}
 	t.Servers.Delete(s.ID)
+	t.FleetChanged = t.Applied
 	t.ServerByUUID.Delete(string(s.UUID[:]))
 	r.emit(ServerForgotten{Server: s.ID})
 	return nil

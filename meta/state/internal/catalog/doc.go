@@ -38,6 +38,6 @@
 // # Memory
 //
 // Segments are packed into strings (see packSegment) and indexes into runs, both without
-// pointers for the collector to follow. 4 Mi segments of 4+2 are budgeted 1.5 GiB, which a
-// test measures.
+// pointers for the collector to follow. 4 Mi segments are budgeted 1.5 GiB, which
+// `make simulate-scale` measures.
 package catalog

@@ -56,7 +56,7 @@ type Health struct {
 // and those marked lost. It takes the time of the segments on such devices.
 func (v *View) Health(up func(layout.ServerID) bool) Health {
 	var h Health
-	for s, n := range v.degraded(up) { // sums only: the order does not matter
+	for s, n := range v.degraded(up, 1) { // sums only: the order does not matter
 		h.Degraded++
 		switch m := s.Geometry.M; {
 		case n == m:
@@ -68,9 +68,9 @@ func (v *View) Health(up func(layout.ServerID) bool) Health {
 	return h
 }
 
-// degraded returns the segments that are needed and that miss shards, with how many,
+// degraded returns the segments that are needed and that miss at least so many shards, with how many,
 // in no order. A clone, or a volume that was rolled back, needs those of a purged record.
-func (v *View) degraded(up func(layout.ServerID) bool) iter.Seq2[*Segment, uint8] {
+func (v *View) degraded(up func(layout.ServerID) bool, least uint8) iter.Seq2[*Segment, uint8] {
 	missing := make(map[layout.SegmentID]uint8)
 	v.t.Devices.Scan(func(id layout.DeviceID, d *Device) bool {
 		if d.State != DeviceDown && d.State != DeviceDead && up(d.Server) {
@@ -91,6 +91,9 @@ func (v *View) degraded(up func(layout.ServerID) bool) iter.Seq2[*Segment, uint8
 	})
 	return func(yield func(*Segment, uint8) bool) {
 		for id, n := range missing {
+			if n < least {
+				continue
+			}
 			if s := v.t.Segment(id); v.Needed(s) && !yield(s, n) {
 				return
 			}
@@ -107,7 +110,7 @@ type LostSegments struct {
 // Lost finds the segments that miss more than m shards, in the time of Health.
 func (v *View) Lost(up func(layout.ServerID) bool) LostSegments {
 	l := LostSegments{v, map[layout.VolumeID][]*Segment{}}
-	for s, n := range v.degraded(up) {
+	for s, n := range v.degraded(up, 2) { // m is at least 1
 		if n > s.Geometry.M {
 			l.by[s.Volume] = append(l.by[s.Volume], s)
 		}

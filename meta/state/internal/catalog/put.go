@@ -10,11 +10,13 @@ import (
 )
 
 func (t *Tables) PutServer(s *Server) {
+	t.FleetChanged = t.Applied
 	t.Servers.Set(s.ID, s)
 	t.ServerByUUID.Set(string(s.UUID[:]), s.ID)
 }
 
 func (t *Tables) PutDevice(d *Device) {
+	t.FleetChanged = t.Applied
 	t.Devices.Set(d.ID, d)
 	t.DeviceByUUID.Set(string(d.UUID[:]), d.ID)
 }
@@ -29,8 +31,19 @@ func removedKey(v *Volume) string {
 func (t *Tables) PutVolume(v *Volume) {
 	c := *v
 	old, _ := t.Volumes.Set(v.ID, &c)
+	if old != nil && filedAlike(old, &c) { // as after most commands on segments
+		t.countUsage(&c, 1)
+		t.countUsage(old, ^uint64(0))
+		return
+	}
 	t.unfileVolume(old)
 	t.fileVolume(&c)
+}
+
+// filedAlike reports whether two records of a volume are in the same indexes.
+func filedAlike(a, b *Volume) bool {
+	return a.Tenant == b.Tenant && a.Name == b.Name && a.Removed == b.Removed && a.Purged == b.Purged &&
+		a.Holder == b.Holder && a.orphaned() == b.orphaned() && a.Freeing == b.Freeing && a.Origin == b.Origin
 }
 
 func (t *Tables) DropVolume(id layout.VolumeID) {

@@ -43,7 +43,8 @@ type Tables struct {
 	byDigest      *btree.Map[string, layout.SnapshotID] // digestKey, those not removed
 	usage         *btree.Map[string, Usage]             // by tenant
 	SnapshotTree  snapshotTree
-	dropped       int // segments in state Dropped
+	dropped       int    // segments in state Dropped
+	FleetChanged  uint64 // see View.FleetChanged
 
 	ByVolume    index.Set // volume: its segments
 	byDevice    index.Set // device: segments with a shard there

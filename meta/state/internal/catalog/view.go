@@ -44,6 +44,13 @@ func (v *View) Device(id layout.DeviceID) (Device, bool) { return value(v.t.Devi
 // Devices returns all devices in id order.
 func (v *View) Devices() []Device { return values(v.t.Devices) }
 
+// FleetSize counts the servers and the devices, in any state.
+func (v *View) FleetSize() (servers, devices int) { return v.t.Servers.Len(), v.t.Devices.Len() }
+
+// FleetChanged is a log index since which no record of a server or device has changed. It is
+// for caches, and may differ between metadata servers.
+func (v *View) FleetChanged() uint64 { return v.t.FleetChanged }
+
 // Session returns a session's record.
 func (v *View) Session(id layout.SessionID) (Session, bool) { return value(v.t.Sessions, id) }
 

@@ -1,10 +1,8 @@
 package index
 
 import (
-	"cmp"
 	"encoding/binary"
-	"math/bits"
-	"sort"
+	"iter"
 
 	"github.com/tidwall/btree"
 )
@@ -12,92 +10,120 @@ import (
 // Set is an ordered set of (owner, member) pairs: the segments of a volume,
 // of a device, the volumes of a session. It copies in O(1).
 //
-// Members are kept in runs of spanSize consecutive numbers, so that a pair
-// costs one to four bytes instead of a tree entry. A run with few members is a
-// sorted list of 16-bit offsets, one with many is a bitmap:
-//
-//	fewer than 256 members   2 bytes each, little-endian, ascending
-//	256 and more             512 bytes, bit i of byte i/8 for offset i
-//
-// A run is a string: replaced, never changed, and without pointers inside.
+// An owner's members are kept in runs, as the gaps between them, so that a pair costs two to
+// four bytes instead of a tree entry. That holds for a device with a shard of every segment,
+// and for one with a shard of one segment in thousands.
 type Set struct{ runs *btree.BTreeG[run] }
 
+// run holds an owner's members from first to last. The runs of an owner do not overlap.
 type run struct {
-	owner, span uint64
-	members     string
+	owner, first, last uint64
+	gaps               string // from each member to the next, as unsigned varints; replaced, never changed
 }
 
 const (
-	spanBits    = 12
-	spanSize    = 1 << spanBits
-	bitmapBytes = spanSize / 8
-	mostListed  = bitmapBytes/2 - 1 // members of a list
+	// fullRun is the length of gaps, in bytes, from which a run is not extended but split.
+	fullRun = 120
+	// degree keeps the tree's nodes small, because the first change after a Copy copies a path.
+	degree = 12
 )
 
+// New returns an empty Set.
 func New() Set {
-	less := func(a, b run) bool { return a.owner < b.owner || a.owner == b.owner && a.span < b.span }
-	return Set{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
+	less := func(a, b run) bool { return a.owner < b.owner || a.owner == b.owner && a.first < b.first }
+	return Set{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true, Degree: degree})}
 }
 
+// Copy returns a Set that does not change with x.
 func (x Set) Copy() Set { return Set{x.runs.IsoCopy()} }
 
+// Add adds a pair, unless it is there.
 func (x Set) Add(owner, member uint64) {
-	key := run{owner: owner, span: member >> spanBits}
-	r, _ := x.runs.Get(key)
-	if len(r.members) < 2*mostListed {
-		at, found := place(r.members, member%spanSize)
-		if !found {
-			offset := [2]byte{byte(member % spanSize), byte(member % spanSize >> 8)}
-			key.members = r.members[:at] + string(offset[:]) + r.members[at:]
-			x.runs.Set(key)
-		}
-		return
+	r, ok := x.floor(owner, member)
+	switch {
+	case ok && member <= r.last:
+		x.insert(r, member)
+	case ok && len(r.gaps) < fullRun:
+		r.gaps, r.last = splice(r.gaps, "", member-r.last), member
+		x.runs.Set(r)
+	default:
+		x.prepend(owner, member)
 	}
-	set := expand(r.members)
-	set.put(member % spanSize)
-	key.members = set.shrink()
-	x.runs.Set(key)
 }
 
-func (x Set) Remove(owner, member uint64) {
-	key := run{owner: owner, span: member >> spanBits}
-	r, ok := x.runs.Get(key)
-	if !ok {
+// floor returns the owner's last run that begins at or before member.
+func (x Set) floor(owner, member uint64) (found run, ok bool) {
+	x.runs.Descend(run{owner: owner, first: member}, func(r run) bool {
+		found, ok = r, r.owner == owner
+		return false
+	})
+	return found, ok
+}
+
+// prepend begins a run with member. The run takes over the next one, if that has room.
+func (x Set) prepend(owner, member uint64) {
+	r := run{owner: owner, first: member, last: member}
+	var next run
+	var joins bool
+	x.runs.Ascend(r, func(n run) bool {
+		next, joins = n, n.owner == owner && len(n.gaps) < fullRun
+		return false
+	})
+	if joins {
+		x.runs.Delete(next)
+		r.gaps, r.last = splice("", next.gaps, next.first-member), next.last
+	}
+	x.runs.Set(r)
+}
+
+// insert adds a member within the bounds of a run.
+func (x Set) insert(r run, member uint64) {
+	before, after, from, to := r.seek(member)
+	if after == member {
 		return
 	}
-	if len(r.members) < bitmapBytes {
-		at, found := place(r.members, member%spanSize)
-		if !found {
+	r.gaps = splice(r.gaps[:from], r.gaps[to:], member-before, after-member)
+	if len(r.gaps) > fullRun {
+		var upper run
+		r, upper = r.split()
+		x.runs.Set(upper)
+	}
+	x.runs.Set(r)
+}
+
+// Remove removes a pair, if it is there.
+func (x Set) Remove(owner, member uint64) {
+	r, ok := x.floor(owner, member)
+	if !ok || member > r.last {
+		return
+	}
+	switch before, after, from, to := r.seek(member); {
+	case after != member:
+		return
+	case member == r.first:
+		if x.runs.Delete(r); r.gaps == "" {
 			return
 		}
-		key.members = r.members[:at] + r.members[at+2:]
-	} else {
-		set := expand(r.members)
-		set.drop(member % spanSize)
-		key.members = set.shrink()
+		gap, end := gapAt(r.gaps, 0)
+		r.first, r.gaps = r.first+gap, r.gaps[end:]
+	case member == r.last:
+		r.last, r.gaps = before, r.gaps[:from]
+	default:
+		gap, end := gapAt(r.gaps, to)
+		r.gaps = splice(r.gaps[:from], r.gaps[end:], member-before+gap)
 	}
-	if key.members == "" {
-		x.runs.Delete(key)
-		return
-	}
-	x.runs.Set(key)
+	x.runs.Set(r)
 }
 
 // Ascend calls fn with the owner's members above after, in order, until fn
 // returns false.
 func (x Set) Ascend(owner, after uint64, fn func(member uint64) bool) {
-	if after == ^uint64(0) {
-		return
+	start, ok := x.floor(owner, after)
+	if !ok {
+		start = run{owner: owner}
 	}
-	from := after + 1
-	x.runs.Ascend(run{owner: owner, span: from >> spanBits}, func(r run) bool {
-		if r.owner != owner {
-			return false
-		}
-		return each(r.members, func(offset uint64) bool {
-			member := r.span<<spanBits | offset
-			return member < from || fn(member)
-		})
+	x.runs.Ascend(start, func(r run) bool {
+		return r.owner == owner && r.each(func(member uint64) bool { return member <= after || fn(member) })
 	})
 }
 
@@ -111,109 +137,99 @@ func (x Set) First(owner uint64) uint64 {
 // Count says how many members the owner has.
 func (x Set) Count(owner uint64) (n int) {
 	x.runs.Ascend(run{owner: owner}, func(r run) bool {
-		if r.owner != owner {
-			return false
-		}
-		if len(r.members) < bitmapBytes {
-			n += len(r.members) / 2
-			return true
-		}
-		set := expand(r.members)
-		for _, w := range set {
-			n += bits.OnesCount64(w)
-		}
-		return true
+		return r.owner == owner && r.each(func(uint64) bool { n++; return true })
 	})
 	return n
 }
 
 // Owns reports whether the owner has any member.
 func (x Set) Owns(owner uint64) bool {
-	found := false
-	x.Ascend(owner, 0, func(uint64) bool { found = true; return false })
-	return found
+	r, ok := x.floor(owner, ^uint64(0))
+	return ok && r.last > 0
 }
 
-// place is where an offset stands in a list, or belongs.
-func place(list string, offset uint64) (at int, found bool) {
-	i, found := sort.Find(len(list)/2, func(i int) int { return cmp.Compare(offset, listed(list, 2*i)) })
-	return 2 * i, found
-}
-
-func listed(list string, at int) uint64 { return uint64(list[at]) | uint64(list[at+1])<<8 }
-
-// each calls fn with the offsets of a run in order; false when fn stopped it.
-func each(members string, fn func(uint64) bool) bool {
-	if len(members) == bitmapBytes {
-		set := expand(members)
-		return set.each(fn)
+// Equal reports whether two sets have the same pairs. Their runs may differ.
+func (x Set) Equal(o Set) bool {
+	if x.runs.Len() == 0 || o.runs.Len() == 0 {
+		return x.runs.Len() == o.runs.Len()
 	}
-	for at := 0; at < len(members); at += 2 {
-		if !fn(listed(members, at)) {
+	theirs := o.runs.Iter()
+	defer theirs.Release()
+	more := theirs.First()
+	r := theirs.Item()
+	for owner, member := range x.pairs() {
+		if !more || r.owner != owner || r.first != member {
 			return false
 		}
-	}
-	return true
-}
-
-// bitmap is a run unpacked.
-type bitmap [spanSize / 64]uint64
-
-func expand(s string) (b bitmap) {
-	if len(s) == bitmapBytes {
-		for i := range b {
-			b[i] = binary.LittleEndian.Uint64([]byte(s[8*i : 8*i+8]))
+		if r.gaps != "" {
+			gap, end := gapAt(r.gaps, 0)
+			r.first, r.gaps = r.first+gap, r.gaps[end:]
+		} else if more = theirs.Next(); more {
+			r = theirs.Item()
 		}
-		return b
 	}
-	for at := 0; at < len(s); at += 2 {
-		b.put(listed(s, at))
-	}
-	return b
+	return !more
 }
 
-func (b *bitmap) put(i uint64) { b[i/64] |= 1 << (i % 64) }
-
-func (b *bitmap) drop(i uint64) { b[i/64] &^= 1 << (i % 64) }
+func (x Set) pairs() iter.Seq2[uint64, uint64] {
+	return func(yield func(owner, member uint64) bool) {
+		x.runs.Scan(func(r run) bool {
+			return r.each(func(member uint64) bool { return yield(r.owner, member) })
+		})
+	}
+}
 
 // each calls fn with the members in order; false when fn stopped it.
-func (b *bitmap) each(fn func(uint64) bool) bool {
-	for i, w := range b {
-		for ; w != 0; w &= w - 1 {
-			if !fn(uint64(64*i + bits.TrailingZeros64(w))) {
-				return false
-			}
+func (r run) each(fn func(uint64) bool) bool {
+	for member, at := r.first, 0; fn(member); {
+		if at == len(r.gaps) {
+			return true
 		}
+		var gap uint64
+		gap, at = gapAt(r.gaps, at)
+		member += gap
 	}
-	return true
+	return false
 }
 
-// shrink packs the run in the smaller form.
-func (b *bitmap) shrink() string {
-	n := 0
-	for _, w := range b {
-		n += bits.OnesCount64(w)
+// seek finds the lowest member at or above one within the run's bounds. It also returns the
+// member before that, and where the gap between the two is.
+func (r run) seek(member uint64) (before, after uint64, from, to int) {
+	for after = r.first; after < member; {
+		gap, end := gapAt(r.gaps, to)
+		before, after, from, to = after, after+gap, to, end
 	}
-	out := make([]byte, 0, min(2*n, bitmapBytes))
-	if n > mostListed {
-		for _, w := range b {
-			out = binary.LittleEndian.AppendUint64(out, w)
-		}
-		return string(out)
-	}
-	b.each(func(i uint64) bool { out = append(out, byte(i), byte(i>>8)); return true })
-	return string(out)
+	return before, after, from, to
 }
 
-func (x Set) Equal(o Set) bool {
-	if x.runs.Len() != o.runs.Len() {
-		return false
+// split cuts a long run in two.
+func (r run) split() (lower, upper run) {
+	member, at := r.first, 0
+	for {
+		gap, end := gapAt(r.gaps, at)
+		if at >= len(r.gaps)/2 {
+			return run{r.owner, r.first, member, r.gaps[:at]}, run{r.owner, member + gap, r.last, r.gaps[end:]}
+		}
+		member, at = member+gap, end
 	}
-	same := true
-	x.runs.Scan(func(r run) bool {
-		q, ok := o.runs.Get(r)
-		same = ok && q.members == r.members
-		return same
-	})
-	return same
+}
+
+// gapAt decodes the gap that begins at an offset, and returns where it ends.
+func gapAt(gaps string, at int) (gap uint64, end int) {
+	for shift := 0; ; shift += 7 {
+		c := gaps[at]
+		gap, at = gap|uint64(c&0x7f)<<shift, at+1
+		if c < 0x80 {
+			return gap, at
+		}
+	}
+}
+
+// splice returns head, up to two gaps, and tail.
+func splice(head, tail string, gaps ...uint64) string {
+	b := make([]byte, 0, 2*binary.MaxVarintLen64)
+	for _, gap := range gaps {
+		b = binary.AppendUvarint(b, gap)
+	}
+	return head + string(b) + tail
 }

@@ -17,7 +17,7 @@ func TestAnIndexIsAnOrderedSetOfPairs(t *testing.T) {
 	}
 	for i := range 60000 {
 		owner, member := uint64(rnd.Intn(3)), uint64(1+rnd.Intn(9000))
-		if rnd.Intn(3) > 0 != (i > 30000) { // grows past the list form, then shrinks back
+		if rnd.Intn(3) > 0 != (i > 30000) { // grows until runs split, then shrinks
 			x.Add(owner, member)
 			want[[2]uint64{owner, member}] = true
 		} else {
@@ -42,6 +42,9 @@ func TestAnIndexIsAnOrderedSetOfPairs(t *testing.T) {
 			if got := list(x, owner, after); !slices.Equal(got, members) {
 				t.Fatalf("step %d owner %d after %d: %d members, want %d", i, owner, after, len(got), len(members))
 			}
+			if got := x.Count(owner); got != len(list(x, owner, 0)) {
+				t.Fatalf("step %d: owner %d counts %d members", i, owner, got)
+			}
 			if x.Owns(owner) != (len(list(x, owner, 0)) > 0) {
 				t.Fatalf("step %d: owns(%d) is wrong", i, owner)
 			}
@@ -49,5 +52,45 @@ func TestAnIndexIsAnOrderedSetOfPairs(t *testing.T) {
 	}
 	if got := list(old, 1, 0); !slices.Equal(got, oldWant) {
 		t.Errorf("a copy changed with the index: %d members, had %d", len(got), len(oldWant))
+	}
+}
+
+func TestSetsAreEqualWhateverTheOrderOfAdding(t *testing.T) {
+	rnd := rand.New(rand.NewSource(1))
+	members := []uint64{^uint64(0)}
+	for range 3000 {
+		members = append(members, 1+rnd.Uint64()>>(1+rnd.Intn(63)))
+	}
+	build := func() Set {
+		x := New()
+		for _, m := range members {
+			x.Add(m%2, m)
+		}
+		return x
+	}
+	shuffled := build()
+	slices.Sort(members)
+	ascending := build()
+	slices.Reverse(members)
+	descending := build()
+	if !shuffled.Equal(ascending) || !descending.Equal(shuffled) {
+		t.Fatal("equal sets differ")
+	}
+	for _, m := range []uint64{members[0], members[1500], members[3000]} {
+		less := ascending.Copy()
+		if less.Remove(m%2, m); less.Equal(shuffled) || shuffled.Equal(less) {
+			t.Errorf("a set without %d equals one with it", m)
+		}
+	}
+}
+
+// In a large cell a device has a shard of one segment in a thousand.
+func TestSparseMembersShareRuns(t *testing.T) {
+	x := New()
+	for i := range uint64(5000) {
+		x.Add(1, 1+i*1200)
+	}
+	if runs := x.runs.Len(); runs > 100 {
+		t.Errorf("5000 members take %d runs", runs)
 	}
 }
