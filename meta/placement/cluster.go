@@ -77,7 +77,9 @@ func Of(view *state.View, up func(layout.ServerID) bool, figures func(layout.Dev
 		byID[servers[i].ID] = &servers[i]
 	}
 	c := Cluster{Single: len(servers) == 1}
-	for _, d := range view.Devices() {
+	devices := view.Devices()
+	c.Devices = slices.Grow(c.Devices, len(devices))
+	for _, d := range devices {
 		if d.State == state.DeviceDead {
 			continue
 		}

@@ -11,6 +11,14 @@ import (
 // segments with, and so how many help to rebuild it.
 const DefaultScatter = 24
 
+// maxScatter limits ScatterFor.
+const maxScatter = 128
+
+// ScatterFor is the scatter width of a cluster of so many devices: a hundredth of them, from
+// DefaultScatter to 128. A device is rebuilt from that many others, so with a fixed width a
+// large cell would rebuild no faster than a small one.
+func ScatterFor(devices int) int { return min(max(devices/100, DefaultScatter), maxScatter) }
+
 // permutations gives P for a width of n shards.
 func permutations(scatter, n int) int { return max(1, (scatter+n-2)/max(1, n-1)) }
 
@@ -24,6 +32,7 @@ type copysets struct {
 type group struct {
 	members []int
 	order   int // which permutation
+	from    int // where its first member is in that
 }
 
 // cut makes the copysets of width n with distinct domains. Devices that can't
@@ -37,8 +46,12 @@ func cut(c *Cluster, at domains, n, scatter int) copysets {
 	for p := range permutations(scatter, n) {
 		order := permute(c, p)
 		sets.orders = append(sets.orders, order)
+		places := make([]int, len(order))
+		for place, device := range order {
+			places[device] = place
+		}
 		for _, members := range partition(order, at.of, n) {
-			sets.groups = append(sets.groups, group{members, p})
+			sets.groups = append(sets.groups, group{members, p, places[members[0]]})
 		}
 	}
 	return sets
@@ -71,7 +84,10 @@ func mix(x uint64) uint64 {
 func partition(order []int, of []int, n int) (groups [][]int) {
 	left := slices.Clone(order)
 	for len(left) > 0 {
-		members, rest := take(nil, left, of, n)
+		members, read := take(nil, left, of, n)
+		skipped := slices.DeleteFunc(left[:read], func(d int) bool { return slices.Contains(members, d) })
+		copy(left[read-len(skipped):], skipped)
+		left = left[read-len(skipped):]
 		if len(members) < n {
 			members, _ = take(members, order, of, n)
 		}
@@ -79,30 +95,50 @@ func partition(order []int, of []int, n int) (groups [][]int) {
 			return groups // can't be: the level has n domains
 		}
 		groups = append(groups, members)
-		left = rest
 	}
 	return groups
 }
 
 // take adds devices of the list to members until there are n, skipping those
-// whose domain is taken; rest is the list without those it took.
-func take(members, list []int, of []int, n int) (taken, rest []int) {
+// whose domain is taken; read is how far it got in the list.
+func take(members, list []int, of []int, n int) (taken []int, read int) {
 	members = slices.Grow(members, n-len(members))
 	for i, d := range list {
 		if len(members) == n {
-			return members, append(rest, list[i:]...)
+			return members, i
 		}
-		if slices.ContainsFunc(members, func(m int) bool { return of[m] == of[d] }) {
-			rest = append(rest, d)
-			continue
+		if !sharesDomain(members, d, of) {
+			members = append(members, d)
 		}
-		members = append(members, d)
 	}
-	return members, rest
+	return members, len(list)
+}
+
+// sharesDomain reports whether a device is in the domain of one of the members.
+func sharesDomain(members []int, device int, of []int) bool {
+	return slices.ContainsFunc(members, func(m int) bool { return of[m] == of[device] })
+}
+
+// repair gives the group with its unusable members replaced by the next usable
+// devices of the permutation, nil when there are too few.
+func (sets *copysets) repair(g group, of []int, usable func(int) bool) []int {
+	unusable := func(m int) bool { return !usable(m) }
+	if !slices.ContainsFunc(g.members, unusable) {
+		return g.members
+	}
+	fit, order := slices.DeleteFunc(slices.Clone(g.members), unusable), sets.orders[g.order]
+	for i := range order {
+		if d := order[(g.from+i)%len(order)]; usable(d) && !sharesDomain(fit, d, of) {
+			if fit = append(fit, d); len(fit) == len(g.members) {
+				return fit
+			}
+		}
+	}
+	return nil
 }
 
 // ScatterBound is the most devices that one device shares segments with in a
-// cluster of which every device takes shards.
+// cluster of which every device takes shards. A scatter of 0 means DefaultScatter.
 func ScatterBound(g layout.Geometry, scatter int) int {
 	if scatter == 0 {
 		scatter = DefaultScatter

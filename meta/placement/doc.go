@@ -31,7 +31,8 @@
 // segment takes one group. A device then shares segments with at most about
 // P*(k+m-1) others (its scatter width), which is also how many servers rebuild
 // it in parallel; and only the sets of m+1 devices inside one of P*N/(k+m) groups
-// lose data together. P is chosen so that the scatter width is about Scatter.
+// lose data together. P is chosen so that the scatter width is about Scatter,
+// which by default grows with the cell: see ScatterFor.
 //
 // The permutations come from hashes of device ids, not from the random source:
 // all leaders cut alike, and a device that comes or goes changes only the
@@ -44,4 +45,11 @@
 // free bytes times idleness: a full or busy device slows its groups down. Of a
 // few groups drawn so, the emptiest takes the segment, and the cluster levels
 // itself.
+//
+// # Large cells
+//
+// Weighing every device for every shard is too slow for thousands of devices. From
+// 512 on, groups and substitutes are drawn uniformly, and the emptiest of the sample wins.
+// The rules for failure domains are the same. If the sample has no place at the widest
+// level, all devices are weighed, so sampling never narrows or refuses a segment.
 package placement

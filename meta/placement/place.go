@@ -31,7 +31,7 @@ type Request struct {
 	// Hopeful requests try devices whatever room they have by their figures: these may
 	// be as old as a heartbeat, and chunk servers know better.
 	Hopeful bool
-	Scatter int // least scatter width; 0: DefaultScatter
+	Scatter int // least scatter width; 0: by ScatterFor
 }
 
 // Place chooses the devices of one segment, k+m by shard, and its geometry. It
@@ -47,6 +47,7 @@ type Placer struct {
 	c       Cluster
 	domains map[level]domains
 	sets    map[setsKey]copysets
+	live    map[liveKey]liveDomains // see liveAt
 }
 
 type setsKey struct {
@@ -57,10 +58,23 @@ type setsKey struct {
 // New makes a Placer; it takes a copy of the devices.
 func New(c Cluster) *Placer {
 	c.Devices = slices.Clone(c.Devices)
-	p := &Placer{c: c, domains: make(map[level]domains), sets: make(map[setsKey]copysets)}
+	p := &Placer{c: c, domains: make(map[level]domains), sets: make(map[setsKey]copysets), live: make(map[liveKey]liveDomains)}
 	for _, l := range c.levels() {
 		p.domains[l] = c.domainsAt(l)
 	}
+	return p
+}
+
+// Renew returns a Placer that chooses as New(c) does. If c has the same devices in the same
+// failure domains, it takes over the copysets, which are costly to cut. p may be nil, and
+// is not used afterwards.
+func (p *Placer) Renew(c Cluster) *Placer {
+	same := func(a, b Device) bool { return a.ID == b.ID && a.Server == b.Server && a.Domain == b.Domain }
+	if p == nil || p.c.Single != c.Single || !slices.EqualFunc(p.c.Devices, c.Devices, same) {
+		return New(c)
+	}
+	copy(p.c.Devices, c.Devices)
+	clear(p.live)
 	return p
 }
 
@@ -70,8 +84,8 @@ func (p *Placer) Place(req Request, rnd Source) ([]layout.DeviceID, layout.Geome
 	if !req.Geometry.Valid() || req.ShardLength <= 0 {
 		return nil, req.Geometry, errs.New(errs.InvalidArgument, "place segment", "geometry %v with shards of %d bytes", req.Geometry, req.ShardLength)
 	}
-	if req.Scatter == 0 {
-		req.Scatter = DefaultScatter
+	if members := p.sample(&req, rnd); members != nil {
+		return p.settle(members, &req, rnd), req.Geometry, nil
 	}
 	for _, avoid := range req.avoidance() {
 		if usable := p.sound(&req, p.usable(&req, avoid, true)); usable != nil {
@@ -90,6 +104,9 @@ func (p *Placer) Place(req Request, rnd Source) ([]layout.DeviceID, layout.Geome
 // the widest segment that any length gives is taken, and of these the longest. It
 // sets req.ShardLength.
 func (p *Placer) PlaceShorter(req *Request, atLeast layout.ShardOffset, rnd Source) ([]layout.DeviceID, layout.Geometry, error) {
+	if members := p.sample(req, rnd); members != nil {
+		return p.settle(members, req, rnd), req.Geometry, nil
+	}
 	least := max(atLeast, min(layout.ShardOffset(layout.FirstShardLength), req.ShardLength))
 	least = (least + layout.BlockSize - 1) / layout.BlockSize * layout.BlockSize
 	try, best := *req, *req
@@ -126,10 +143,12 @@ func (p *Placer) Spares(held uint64) bool {
 	var free uint64
 	for i := range p.c.Devices {
 		if d := &p.c.Devices[i]; d.takes() {
-			free += d.free(layout.ForData)
+			if free += d.free(layout.ForData); held < free/spareShare {
+				return true
+			}
 		}
 	}
-	return held < free/spareShare
+	return false
 }
 
 // Servers is how many servers there are, of a cell of one server how many devices.
@@ -166,15 +185,18 @@ func (req *Request) avoidance() (lists [][]layout.ServerID) {
 func (p *Placer) usable(req *Request, avoid []layout.ServerID, space bool) []bool {
 	usable, any := make([]bool, len(p.c.Devices)), false
 	for i := range p.c.Devices {
-		d := &p.c.Devices[i]
-		usable[i] = d.takes() && !slices.Contains(req.AvoidDevices, d.ID) &&
-			!slices.Contains(avoid, d.Server) && !(space && req.tooLong(d))
+		usable[i] = req.allows(&p.c.Devices[i], avoid, space)
 		any = any || usable[i]
 	}
 	if !any {
 		return nil
 	}
 	return usable
+}
+
+// allows tells whether a device may take a shard of the request. Without space, a full one may.
+func (req *Request) allows(d *Device, avoid []layout.ServerID, space bool) bool {
+	return d.takes() && !slices.Contains(req.AvoidDevices, d.ID) && !slices.Contains(avoid, d.Server) && !(space && req.tooLong(d))
 }
 
 // tooLong tells whether the request's shards are longer than what a device has room for.
@@ -245,7 +267,7 @@ func (p *Placer) pick(l level, n int, req *Request, usable []bool, rnd Source) (
 	sums := make([]uint64, 0, len(sets.groups))
 	var sum uint64
 	for _, g := range sets.groups {
-		members := p.repair(g, sets.orders[g.order], p.domains[l].of, n, usable)
+		members := sets.repair(g, p.domains[l].of, func(i int) bool { return usable[i] })
 		if members == nil {
 			continue
 		}
@@ -263,7 +285,13 @@ func (p *Placer) pick(l level, n int, req *Request, usable []bool, rnd Source) (
 		}
 	}
 	if most < evenBelow {
-		return p.even(l, n, req, usable, best, most)
+		var candidates []int
+		for i, ok := range usable {
+			if ok {
+				candidates = append(candidates, i)
+			}
+		}
+		return p.even(l, req, candidates, best, most)
 	}
 	return best
 }
@@ -277,22 +305,16 @@ const (
 	uneven = 1_000_000_000 / 100
 )
 
-// even gives the n devices of distinct domains with the most room, when one of
-// them has much more than the fullest of a group; else the group.
-func (p *Placer) even(l level, n int, req *Request, usable []bool, group []int, least uint64) []int {
-	var order []int
-	for i, ok := range usable {
-		if ok {
-			order = append(order, i)
-		}
-	}
-	slices.SortStableFunc(order, func(a, b int) int {
-		return cmp.Compare(p.c.Devices[b].room(req.Purpose), p.c.Devices[a].room(req.Purpose))
-	})
-	if p.c.Devices[order[0]].room(req.Purpose) <= least+max(uneven, least/4) {
+// even gives the candidates of distinct domains with the most room, when one of
+// them has much more than the fullest of a group; else the group. It reorders the candidates,
+// which include the group.
+func (p *Placer) even(l level, req *Request, candidates, group []int, least uint64) []int {
+	room := func(i int) uint64 { return p.c.Devices[i].room(req.Purpose) }
+	if !slices.ContainsFunc(candidates, func(i int) bool { return room(i) > least+max(uneven, least/4) }) {
 		return group
 	}
-	members, _ := take(nil, order, p.domains[l].of, n)
+	slices.SortStableFunc(candidates, func(a, b int) int { return cmp.Compare(room(b), room(a)) })
+	members, _ := take(nil, candidates, p.domains[l].of, len(group))
 	return members
 }
 
@@ -310,6 +332,7 @@ func (p *Placer) least(members []int, figure func(*Device) uint64) uint64 {
 }
 
 func (p *Placer) copysets(l level, n, scatter int) copysets {
+	scatter = cmp.Or(scatter, ScatterFor(len(p.c.Devices)))
 	key := setsKey{l, n, scatter}
 	sets, ok := p.sets[key]
 	if !ok {
@@ -317,22 +340,6 @@ func (p *Placer) copysets(l level, n, scatter int) copysets {
 		p.sets[key] = sets
 	}
 	return sets
-}
-
-// repair gives the group with its unusable members replaced by the next usable
-// devices of the permutation, nil when there are too few.
-func (p *Placer) repair(g group, order, of []int, n int, usable []bool) []int {
-	unusable := func(m int) bool { return !usable[m] }
-	if !slices.ContainsFunc(g.members, unusable) {
-		return g.members
-	}
-	fit := slices.DeleteFunc(slices.Clone(g.members), unusable)
-	from := slices.Index(order, g.members[0])
-	next := slices.DeleteFunc(slices.Concat(order[from:], order[:from]), unusable)
-	if fit, _ = take(fit, next, of, n); len(fit) < n {
-		return nil
-	}
-	return fit
 }
 
 // settle counts the segment and gives its devices in random order, so that

@@ -31,15 +31,15 @@ type Substitution struct {
 // is left. Rebuild may use half of the reserve. A device that limps gets the shard
 // only where no other can. The error is Frozen or NoSpace.
 func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, error) {
-	usable := make([]int, 0, len(p.c.Devices))
-	full, purpose := 0, layout.ForUpkeep
-	if req.KeepReserve {
-		purpose = layout.ForData
+	req.AvoidDevices = slices.Sorted(slices.Values(req.AvoidDevices)) // it may name most of the cell
+	if fit := p.sampleSubstitutes(&req, rnd); fit != nil {
+		return p.reserve(p.lightest(fit, &req, rnd), &req), nil
 	}
+	usable, full := make([]int, 0, len(p.c.Devices)), 0
 	for i := range p.c.Devices {
 		switch d := &p.c.Devices[i]; {
-		case !d.takes() || d.Tier != req.Tier || slices.Contains(req.AvoidServers, d.Server) || slices.Contains(req.AvoidDevices, d.ID) || slices.Contains(req.Others, d.ID):
-		case d.free(purpose) < uint64(req.Length):
+		case !req.allows(d):
+		case !req.fits(d):
 			full++
 		default:
 			usable = append(usable, i)
@@ -47,9 +47,7 @@ func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, erro
 	}
 	for _, l := range p.c.levels() {
 		if fit := p.preferred(p.leastCrowded(p.apart(l, usable, req.Others), req.Others)); len(fit) > 0 {
-			i := p.lightest(fit, &req, rnd)
-			p.c.Devices[i].Reserved += uint64(req.Length)
-			return p.c.Devices[i].ID, nil
+			return p.reserve(p.lightest(fit, &req, rnd), &req), nil
 		}
 		if req.Keep != 0 && p.apartAt(l, append(slices.Clone(req.Others), req.Keep)) {
 			break // a narrower level would bring shards nearer to each other
@@ -60,6 +58,26 @@ func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, erro
 	}
 	return 0, errs.New(errs.Frozen, "place shard", "no device is available in a separate failure domain (%s)", p.unfit()).
 		WithHint("bring servers back or add some")
+}
+
+// allows tells whether a device may get the shard if it has room. AvoidDevices is sorted.
+func (req *Substitution) allows(d *Device) bool {
+	_, avoided := slices.BinarySearch(req.AvoidDevices, d.ID)
+	return !avoided && d.takes() && d.Tier == req.Tier && !slices.Contains(req.AvoidServers, d.Server) && !slices.Contains(req.Others, d.ID)
+}
+
+// fits tells whether a device has room for the shard.
+func (req *Substitution) fits(d *Device) bool {
+	if req.KeepReserve {
+		return d.free(layout.ForData) >= uint64(req.Length)
+	}
+	return d.free(layout.ForUpkeep) >= uint64(req.Length)
+}
+
+// reserve counts the shard on a device.
+func (p *Placer) reserve(i int, req *Substitution) layout.DeviceID {
+	p.c.Devices[i].Reserved += uint64(req.Length)
+	return p.c.Devices[i].ID
 }
 
 // preferred leaves out those that limp, unless all do.

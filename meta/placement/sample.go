@@ -1,0 +1,154 @@
+package placement
+
+import (
+	"cmp"
+	"slices"
+
+	"strake/internal/layout"
+)
+
+const (
+	// sampleFrom is the least number of devices among which places are sampled.
+	sampleFrom = 512
+	// evenSample is how many devices are drawn for each shard, to find much emptier ones.
+	// A new device thus gets several times its share of the writes, but not all.
+	evenSample = 4
+	// substituteTries bounds the devices that are drawn for one substitution, and
+	// substituteSample the suitable ones that are compared.
+	substituteTries  = 256
+	substituteSample = 8
+)
+
+// liveKey names a level of failure domains, in one tier or in all.
+type liveKey struct {
+	level    level
+	tier     layout.Tier
+	allTiers bool
+}
+
+// liveDomains are the domains that have a device which takes shards, however full it is.
+type liveDomains struct {
+	has   []bool // by domain
+	count int
+}
+
+// liveAt returns the live domains of a level. They do not change as shards are placed.
+func (p *Placer) liveAt(key liveKey) liveDomains {
+	live, ok := p.live[key]
+	if ok {
+		return live
+	}
+	at := p.domains[key.level]
+	live.has = make([]bool, at.count)
+	for i := range p.c.Devices {
+		if d := &p.c.Devices[i]; d.takes() && (key.allTiers || d.Tier == key.tier) && !live.has[at.of[i]] {
+			live.has[at.of[i]] = true
+			live.count++
+		}
+	}
+	p.live[key] = live
+	return live
+}
+
+// samples reports whether the cluster is large enough for sampling.
+func (p *Placer) samples() bool { return len(p.c.Devices) >= sampleFrom && !p.c.Single }
+
+// sample chooses the devices of a segment of full width in distinct hosts, in a time that
+// does not depend on the size of the cluster. It returns nil if it finds none.
+func (p *Placer) sample(req *Request, rnd Source) []int {
+	if !p.samples() || !req.Geometry.Valid() || req.ShardLength <= 0 {
+		return nil
+	}
+	for l := range levelHost + 1 {
+		if p.liveAt(liveKey{level: l, allTiers: true}).count >= req.Geometry.Shards() {
+			return p.sampleAt(l, req, rnd)
+		}
+	}
+	return nil
+}
+
+// sampleAt is pick with groups that are drawn uniformly. It compares the room of all their
+// members: by the fullest alone, some of thousands of devices would stay far below the mean.
+func (p *Placer) sampleAt(l level, req *Request, rnd Source) (best []int) {
+	usable := func(i int) bool {
+		d := &p.c.Devices[i]
+		return req.allows(d, req.AvoidServers, true) && !d.limps()
+	}
+	sets, most := p.copysets(l, req.Geometry.Shards(), req.Scatter), uint64(0)
+	for range draws {
+		members := sets.repair(sets.groups[rnd.Uint64()%uint64(len(sets.groups))], p.domains[l].of, usable)
+		if members == nil {
+			return nil
+		}
+		var room uint64
+		for _, i := range members {
+			room += p.c.Devices[i].room(req.Purpose)
+		}
+		if best == nil || room > most {
+			best, most = members, room
+		}
+	}
+	least := p.leastRoom(best, req)
+	if least >= evenBelow {
+		return best
+	}
+	candidates := append(make([]int, 0, (1+evenSample)*len(best)), best...)
+	for range evenSample * len(best) {
+		if i := p.draw(rnd); usable(i) {
+			candidates = append(candidates, i)
+		}
+	}
+	return p.even(l, req, candidates, best, least)
+}
+
+func (p *Placer) draw(rnd Source) int { return int(rnd.Uint64() % uint64(len(p.c.Devices))) }
+
+// sampleSubstitutes returns a few of the devices among which Substitute would choose, or nil.
+func (p *Placer) sampleSubstitutes(req *Substitution, rnd Source) (fit []int) {
+	if !p.samples() {
+		return nil
+	}
+	others := p.positions(req.Others)
+	l, ok := p.levelBeside(others, req)
+	if !ok {
+		return nil
+	}
+	of := p.domains[l].of
+	for try := 0; try < substituteTries && len(fit) < substituteSample; try++ {
+		i := p.draw(rnd)
+		if d := &p.c.Devices[i]; !sharesDomain(others, i, of) && req.allows(d) && req.fits(d) && !d.limps() {
+			fit = append(fit, i)
+		}
+	}
+	return fit
+}
+
+// levelBeside returns the widest level, down to hosts, at which a segment's other shards are
+// apart and a live domain is left.
+func (p *Placer) levelBeside(others []int, req *Substitution) (level, bool) {
+	for l := range levelHost + 1 {
+		of, live := p.domains[l].of, p.liveAt(liveKey{level: l, tier: req.Tier})
+		left, apart := live.count, true
+		for n, i := range others {
+			apart = apart && !sharesDomain(others[:n], i, of)
+			if live.has[of[i]] {
+				left--
+			}
+		}
+		if apart && (left > 0 || req.Keep != 0) { // a move does not go on to a narrower level
+			return l, true
+		}
+	}
+	return 0, false
+}
+
+// positions finds devices in the cluster. It leaves out those that are dead.
+func (p *Placer) positions(ids []layout.DeviceID) []int {
+	list := make([]int, 0, len(ids))
+	for _, id := range ids {
+		if i, ok := slices.BinarySearchFunc(p.c.Devices, id, func(d Device, id layout.DeviceID) int { return cmp.Compare(d.ID, id) }); ok {
+			list = append(list, i)
+		}
+	}
+	return list
+}
