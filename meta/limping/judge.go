@@ -115,7 +115,10 @@ func (j *Judge) Measured(id layout.DeviceID, m Measure, now time.Duration) {
 		return
 	}
 	r.measured, r.measuredAt = m, now
-	others := j.others(r.server, now)
+	var others []Measure
+	if max(m.Read, m.Write) > j.limits.Slow/2 { // else it is quick beside any others
+		others = j.others(r.server, now)
+	}
 	switch text, slow, quick := j.compare(m, others); {
 	case slow && !j.busy(m, others):
 		r.slow, r.quick, r.slowText = r.slow+1, 0, text
@@ -126,10 +129,17 @@ func (j *Judge) Measured(id layout.DeviceID, m Measure, now time.Duration) {
 	}
 }
 
-// others are the fresh measurements of the other servers' devices.
+// maxOthers bounds the devices with which a measurement is compared.
+const maxOthers = 64
+
+// others are the fresh measurements of the other servers' devices, or of a sample of them.
 func (j *Judge) others(but layout.ServerID, now time.Duration) (list []Measure) {
-	for _, id := range j.order {
-		if r := j.devices[id]; r.server != but && r.measuredAt > 0 && now-r.measuredAt <= j.limits.Fresh && !r.limps {
+	step := uint64(1)
+	if len(j.order) > maxOthers {
+		step = 2654435761 // a prime, so that the sample is not the same slot of each server
+	}
+	for i := range uint64(min(len(j.order), maxOthers)) {
+		if r := j.devices[j.order[i*step%uint64(len(j.order))]]; r.server != but && r.measuredAt > 0 && now-r.measuredAt <= j.limits.Fresh && !r.limps {
 			list = append(list, r.measured)
 		}
 	}

@@ -88,3 +88,31 @@ func TestVerdictsAlternate(t *testing.T) {
 		}
 	}
 }
+
+// In a large cell a measurement is compared with a sample. Every twelfth device is a slower model.
+func TestASlowDeviceIsFoundAmongThousands(t *testing.T) {
+	j := New(DefaultLimits())
+	var devices []Device
+	for i := range 12 * maxOthers * 3 {
+		devices = append(devices, Device{ID: layout.DeviceID(i + 1), Server: layout.ServerID(i/12 + 1)})
+	}
+	var verdicts []Verdict
+	for now := time.Second; now < 15*time.Second; now += time.Second {
+		for i, d := range devices {
+			m := Measure{Read: 2 * time.Millisecond}
+			if i%12 == 0 {
+				m.Read = 8 * time.Millisecond
+			} else if d.ID == 1000 {
+				m.Read = 20 * time.Millisecond
+			}
+			j.Measured(d.ID, m, now)
+		}
+		verdicts = append(verdicts, j.Look(devices, now)...)
+	}
+	if len(verdicts) != 1 || verdicts[0].Device != 1000 {
+		t.Errorf("verdicts: %+v", verdicts)
+	}
+	if n := len(j.others(1, 15*time.Second)); n > maxOthers || n < maxOthers/2 {
+		t.Errorf("a measurement is compared with %d others", n)
+	}
+}

@@ -45,6 +45,9 @@ func (j *Judge) meet(devices []Device, now time.Duration) {
 		j.order = append(j.order, d.ID)
 	}
 	slices.Sort(j.order)
+	if len(j.devices) == len(j.order) {
+		return
+	}
 	maps.DeleteFunc(j.devices, func(id layout.DeviceID, _ *record) bool {
 		_, there := slices.BinarySearch(j.order, id)
 		return !there
@@ -72,6 +75,9 @@ func (j *Judge) credible(now time.Duration) map[uint64]bool {
 func (r *record) against(heard map[uint64]bool, l *Limits) (parts []string) {
 	if r.slow >= l.OwnStreak {
 		parts = append(parts, r.slowText)
+	}
+	if len(r.words) == 0 {
+		return parts
 	}
 	for _, witness := range slices.Sorted(maps.Keys(r.words)) {
 		if w := r.words[witness]; heard[witness] {
