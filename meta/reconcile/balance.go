@@ -266,13 +266,14 @@ func (m *mover) target(s *state.Segment, t *Rebuild) (layout.DeviceID, bool) {
 	return device, err == nil
 }
 
-// placerNow is the plan's placer.
+// placerNow returns a placer that is no older than the last survey.
 func (b *builder) placerNow() *placement.Placer {
-	if b.placer == nil {
+	p := b.pl.p
+	if p.stale {
 		up := func(id layout.ServerID) bool { return !b.pl.silent(id) }
-		b.placer = placement.New(placement.Of(b.pl.view, up, b.pl.p.figuresOf))
+		p.placer, p.stale = p.placer.Renew(placement.Of(b.pl.view, up, p.figuresOf)), false
 	}
-	return b.placer
+	return p.placer
 }
 
 // begin counts a move that is handed out.

@@ -19,7 +19,7 @@
 //	I1  A task that was handed out is not handed out again before Done.
 //	I2  A task that failed waits longer each time, between Limits.Backoff and
 //	    Limits.MaxBackoff.
-//	I3  A plan has at most Limits.Plan tasks and reads at most Limits.Scan
+//	I3  A plan has at most Limits.Plan tasks for each 250 servers, and reads at most Limits.Scan
 //	    records of each listing; listings are gone through in turn, so that
 //	    what can't be done now starves nothing behind it.
 //	I4  Plans settle: when all servers stay up and tasks succeed, the plans

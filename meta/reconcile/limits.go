@@ -15,9 +15,9 @@ type Limits struct {
 	Backoff      time.Duration // after a first failure; doubles
 	MaxBackoff   time.Duration
 
-	Plan      int // tasks of one plan
+	Plan      int // tasks of one plan, for each 250 servers
 	Scan      int // records read of each listing for one plan
-	InFlight  int // tasks of one kind handed out and not done
+	InFlight  int // tasks of one kind handed out and not done, for each 250 servers
 	Rebuild   int // rebuilds and repairs handed out and not done, in the cell
 	PerTarget int // of these, for one server; urgent ones count only each other, so twice as many at most
 	Waiting   int // segments that wait for rebuild in memory; others are found again in the next pass
@@ -28,8 +28,12 @@ type Limits struct {
 	GarbageLeast uint64        // bytes of garbage for which no janitor is sent
 }
 
+// scale is the factor by which Plan and InFlight grow in a cell of so many servers, because
+// the rate at which segments are sealed and deleted does.
+func scale(servers int) int { return 1 + max(0, servers-1)/250 }
+
 // most is how many tasks of a kind may be handed out and not done.
-func (l *Limits) most(k kind) int {
+func (l *Limits) most(k kind, servers int) int {
 	switch k {
 	case kindRebuild:
 		return l.Rebuild
@@ -38,7 +42,7 @@ func (l *Limits) most(k kind) int {
 	case kindDigest:
 		return l.Digests
 	}
-	return l.InFlight
+	return l.InFlight * scale(servers)
 }
 
 // DefaultLimits suit a cell on one network.

@@ -18,12 +18,28 @@ type rebuilds struct {
 	ceased   []layout.DeviceID
 	seen     layout.SegmentID // where the look at the first of these goes on
 
-	// Where the next plan goes on: in the damaged segments while device is 0,
-	// then in those on each device that is dead or draining.
+	emptying []layout.DeviceID        // dead or draining, and not empty, at the last survey
+	listings []listing                // what the pass under way has yet to read, in turn
+	listed   map[layout.DeviceID]bool // the devices that are part of that pass
+
+	pass Progress // what the pass under way met
+	last Progress // what the last whole pass met
+}
+
+// listing is a position in the segments on a device, or in the damaged ones if device is 0.
+type listing struct {
 	device layout.DeviceID
 	after  layout.SegmentID
-	pass   Progress // what the pass under way met
-	last   Progress // what the last whole pass met
+}
+
+// turn is how many segments are read of one listing before the next.
+const turn = 32
+
+func (l listing) next(view *state.View, most int) (page []state.Segment, more bool) {
+	if l.device == 0 {
+		return view.Damaged(l.after, most)
+	}
+	return view.SegmentsOnDevice(l.device, l.after, most)
 }
 
 func newRebuilds(most int) rebuilds {
@@ -34,7 +50,6 @@ func newRebuilds(most int) rebuilds {
 // records: those that had lost a shard before go ahead of the others.
 func (pl *plan) scanCeased() {
 	r := &pl.p.rebuilds
-	pl.noteCeased()
 	for left := pl.p.limits.Scan; left > 0 && len(r.ceased) > 0; {
 		page, more := pl.view.SegmentsOnDevice(r.ceased[0], r.seen, left)
 		left -= len(page) + 1
@@ -64,43 +79,49 @@ func (pl *plan) noteCeased() {
 	}
 }
 
-// scanLost goes on in the listings by at most Scan records.
+// scanLost goes on in the listings by at most Scan records. The listings take turns, so that
+// all devices of a server are rebuilt at once: each has other devices to be read from.
 func (pl *plan) scanLost() {
 	r := &pl.p.rebuilds
-	for left := pl.p.limits.Scan; left > 0; {
-		var page []state.Segment
-		var more bool
-		if r.device == 0 {
-			page, more = pl.view.Damaged(r.after, left)
-		} else {
-			page, more = pl.view.SegmentsOnDevice(r.device, r.after, left)
+	if len(r.listings) == 0 {
+		r.listings, r.listed = []listing{{}}, map[layout.DeviceID]bool{}
+	}
+	pl.inSurvey(pl.noteEmptying)
+	for _, id := range r.emptying {
+		if !r.listed[id] {
+			r.listings, r.listed[id] = append(r.listings, listing{device: id}), true
 		}
+	}
+	for left := pl.p.limits.Scan; left > 0 && len(r.listings) > 0; {
+		at := r.listings[0]
+		r.listings = r.listings[1:]
+		page, more := at.next(pl.view, min(left, turn))
 		left -= len(page) + 1
 		for i := range page {
-			r.after = page[i].ID
+			at.after = page[i].ID
 			if j, needs := pl.judge(&page[i]); needs {
-				pl.meet(&page[i], &j)
+				pl.meet(&page[i], &j, at.device)
 				pl.enqueue(&page[i], &j)
 			}
 		}
 		if more {
-			continue
+			r.listings = append(r.listings, at)
 		}
-		if r.device, r.after = pl.nextLost(r.device), 0; r.device == 0 {
-			r.last, r.pass = r.pass, Progress{}
-			return
-		}
+	}
+	if len(r.listings) == 0 {
+		r.last, r.pass = r.pass, Progress{}
 	}
 }
 
-// nextLost is the next device whose shards must go elsewhere; 0: no more.
-func (pl *plan) nextLost(after layout.DeviceID) layout.DeviceID {
+// noteEmptying notes the devices whose shards must go elsewhere.
+func (pl *plan) noteEmptying() {
+	r := &pl.p.rebuilds
+	r.emptying = nil
 	for _, d := range pl.view.Devices() {
-		if d.ID > after && (d.State == state.DeviceDead || d.State == state.DeviceDraining) {
-			return d.ID
+		if (d.State == state.DeviceDead || d.State == state.DeviceDraining) && !pl.view.Empty(d.ID) {
+			r.emptying = append(r.emptying, d.ID)
 		}
 	}
-	return 0
 }
 
 // enqueue gives a segment its place among those that wait, unless it can't be rebuilt now.

@@ -18,6 +18,10 @@ type Planner struct {
 	kept      map[layout.SessionID]time.Duration
 	figures   map[layout.DeviceID]placement.Figures
 
+	survey Survey
+	placer *placement.Placer // nil until a task needs one
+	stale  bool              // the placer is from before the last survey
+
 	tries    map[key]try // tasks in flight, and those that failed lately
 	inFlight [kinds]int
 
@@ -148,25 +152,33 @@ func (p *Planner) Done(t Task, ok bool, now time.Duration) {
 
 // Plan gives the tasks that should be begun now. The order is that of urgency:
 // who is there, what is lost without a writer, what takes space, the rest.
+// In a large cell, the steps that read all devices, sessions or volumes run only in a survey.
 func (p *Planner) Plan(view *state.View, now time.Duration) []Task {
-	pl := &plan{p: p, view: view, now: now}
+	pl := &plan{p: p, view: view, now: now, surveys: p.survey.Due(view, now)}
+	p.stale = p.stale || pl.surveys
 	pl.servers()
-	pl.sessions()
-	pl.giveUps()
+	pl.inSurvey(pl.sessions, pl.giveUps)
 	pl.recoveries()
 	pl.giveBacks()
 	pl.finalizes()
 	pl.rebuild()
-	pl.spread()
+	pl.inSurvey(pl.spread)
 	pl.moveToTiers()
-	pl.rebalance()
+	pl.inSurvey(pl.rebalance)
 	pl.frees()
 	pl.digests()
 	pl.deletes()
-	pl.cleans()
-	pl.purges()
-	pl.forget()
+	pl.inSurvey(pl.cleans, pl.purges, pl.forget)
 	return pl.tasks
+}
+
+// inSurvey runs steps if the plan is a survey.
+func (pl *plan) inSurvey(steps ...func()) {
+	if pl.surveys {
+		for _, step := range steps {
+			step()
+		}
+	}
 }
 
 // plan is one plan in the making.
@@ -175,11 +187,15 @@ type plan struct {
 	view  *state.View
 	now   time.Duration
 	tasks []Task
+
+	surveys bool              // see Survey
+	up      []layout.ServerID // see upServers
 }
 
 // full tells whether the plan, or the kind, has no room for another task.
 func (pl *plan) full(k kind) bool {
-	return len(pl.tasks) >= pl.p.limits.Plan || pl.p.inFlight[k] >= pl.p.limits.most(k)
+	servers, _ := pl.view.FleetSize()
+	return len(pl.tasks) >= pl.p.limits.Plan*scale(servers) || pl.p.inFlight[k] >= pl.p.limits.most(k, servers)
 }
 
 // waits tells whether a task is running, or waits after a failure.

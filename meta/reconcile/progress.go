@@ -30,9 +30,9 @@ func (a Progress) most(b *Progress) Progress {
 
 // meet counts a segment that was met. One with several lost shards is met as
 // often as there are listings that it stands in; it is counted in the first.
-func (pl *plan) meet(s *state.Segment, j *judgement) {
+func (pl *plan) meet(s *state.Segment, j *judgement, listing layout.DeviceID) {
 	r := &pl.p.rebuilds
-	if first := pl.firstListing(s); first != r.device {
+	if pl.firstListing(s) != listing {
 		return
 	}
 	for m := j.lost; m != 0; m &= m - 1 {

@@ -94,6 +94,7 @@ func (p *Planner) Gone(id layout.DeviceID, now time.Duration) (gone, left time.D
 
 // rebuild looks on for segments with lost shards, then hands tasks out.
 func (pl *plan) rebuild() {
+	pl.inSurvey(pl.noteCeased)
 	pl.scanCeased()
 	pl.scanLost()
 	b := &builder{pl: pl}
@@ -103,10 +104,7 @@ func (pl *plan) rebuild() {
 }
 
 // builder makes the rebuild tasks of one plan.
-type builder struct {
-	pl     *plan
-	placer *placement.Placer // made for the first that needs it
-}
+type builder struct{ pl *plan }
 
 // serve hands out tasks for one degree of danger, as long as there is room.
 func (b *builder) serve(danger int) {
@@ -238,7 +236,8 @@ func (b *builder) substitution(s *state.Segment, t *Rebuild) placement.Substitut
 	volume, _ := b.pl.view.Volume(s.Volume)
 	req := placement.Substitution{Tier: volume.Tier, Length: s.Seal.Shards[s.Geometry.K].Length, AvoidDevices: []layout.DeviceID{t.Old.Device},
 		Load: func(id layout.ServerID) int { return b.pl.p.targets[id] }}
-	single := len(b.pl.view.Servers()) == 1
+	servers, _ := b.pl.view.FleetSize()
+	single := servers == 1
 	for i, p := range s.Placements {
 		if layout.ShardIndex(i) == t.Shard {
 			continue

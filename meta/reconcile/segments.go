@@ -93,7 +93,7 @@ func (pl *plan) deletePurged() {
 // frees looks for retired segments that snapshots needed which are gone, one
 // step of each volume a plan.
 func (pl *plan) frees() {
-	page, _ := pl.view.Freeing(0, pl.p.limits.most(kindFree))
+	page, _ := pl.view.Freeing(0, pl.p.limits.InFlight)
 	for _, v := range page {
 		pl.add(Free{Volume: v.ID})
 	}

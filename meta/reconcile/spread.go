@@ -110,7 +110,7 @@ func (sp *spreader) seatOf(id layout.DeviceID) (seat, bool) {
 
 // nextShared is the next device that has one with a lower id on its host; 0: there is none.
 func (sp *spreader) nextShared(after layout.DeviceID) layout.DeviceID {
-	if len(sp.pl.view.Servers()) == 1 {
+	if servers, _ := sp.pl.view.FleetSize(); servers == 1 {
 		return 0 // its devices are the failure domains
 	}
 	taken := map[string]bool{}

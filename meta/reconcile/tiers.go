@@ -71,25 +71,30 @@ func (pl *plan) moveToTiers() {
 // startTierPass begins a pass if one is due, and reports whether one is running.
 func (pl *plan) startTierPass() bool {
 	t := &pl.p.tiering
+	pl.inSurvey(pl.noteWarm)
+	switch {
+	case len(t.warm) == 0: // no shard has anywhere else to go
+		*t = tiering{}
+	case len(t.queue) > 0:
+	case pl.now >= t.scanAt:
+		*t = tiering{warm: t.warm, scanAt: pl.now + tierScanEvery, queue: pl.view.VolumeIDs()}
+	case pl.now >= t.retryAt:
+		t.queue, t.again, t.busy = t.again, nil, false
+	}
+	return len(t.queue) > 0
+}
+
+// noteWarm has all volumes scanned if the warm tier's devices have changed.
+func (pl *plan) noteWarm() {
 	var warm []layout.DeviceID
 	for _, d := range pl.view.Devices() {
 		if d.Tier != layout.Hot && d.State != state.DeviceDead {
 			warm = append(warm, d.ID)
 		}
 	}
-	if !slices.Equal(warm, t.warm) {
+	if t := &pl.p.tiering; !slices.Equal(warm, t.warm) {
 		t.warm, t.scanAt = warm, 0
 	}
-	switch {
-	case len(warm) == 0: // no shard has anywhere else to go
-		*t = tiering{}
-	case len(t.queue) > 0:
-	case pl.now >= t.scanAt:
-		*t = tiering{warm: warm, scanAt: pl.now + tierScanEvery, queue: pl.view.VolumeIDs()}
-	case pl.now >= t.retryAt:
-		t.queue, t.again, t.busy = t.again, nil, false
-	}
-	return len(t.queue) > 0
 }
 
 // moveToTier starts the move of one of a segment's shards, if the segment is complete and the

@@ -11,9 +11,9 @@ import (
 // recoveries hands volumes that lost their writer to janitors, one at a time
 // each. A writer that comes back within RecoverAfter recovers by itself.
 func (pl *plan) recoveries() {
-	up := pl.upServers()
 	page, more := pl.view.Unrecovered(pl.p.orphanedAfter, pl.p.limits.Scan)
 	for _, v := range page {
+		up := pl.upServers()
 		pl.p.orphanedAfter = v.ID
 		if age := pl.p.orphaned.see(v.ID, pl.now); age < pl.p.limits.RecoverAfter || len(up) == 0 {
 			continue
@@ -36,13 +36,17 @@ func reason(v *state.Volume) string {
 }
 
 // upServers are the servers that can be asked, in id order.
-func (pl *plan) upServers() (up []layout.ServerID) {
+func (pl *plan) upServers() []layout.ServerID {
+	if pl.up != nil {
+		return pl.up
+	}
+	pl.up = []layout.ServerID{}
 	for _, s := range pl.view.Servers() {
 		if s.Up && !pl.silent(s.ID) {
-			up = append(up, s.ID)
+			pl.up = append(pl.up, s.ID)
 		}
 	}
-	return up
+	return pl.up
 }
 
 // silent tells whether a server that is up by the state is about to be marked down.
@@ -95,12 +99,12 @@ func (pl *plan) purges() {
 // digests hands tags without a digest to janitors. One that can't be read waits for its
 // next try, and those after it have their turn.
 func (pl *plan) digests() {
-	up := pl.upServers()
-	if len(up) == 0 {
-		return
-	}
 	page := pl.view.Undigested(pl.p.undigestedAfter, pl.p.limits.Scan)
 	for _, f := range page {
+		up := pl.upServers()
+		if len(up) == 0 {
+			return
+		}
 		pl.p.undigestedAfter = f.ID
 		t := Digest{Snapshot: f.ID}
 		t.Server = up[(uint64(f.ID)+uint64(pl.failures(t)))%uint64(len(up))] // another one after a failure

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -27,13 +28,16 @@ type Allocator struct {
 	chunks *fleet.Client
 	prober *fleet.Prober
 
+	began   time.Time // the origin of the placers' clock
+	placers [len(layout.Tiers)]tierPlacer
+
 	mu       sync.Mutex
 	creating map[layout.SegmentID]*allocation // guarded by mu: segments that a call works on
 }
 
 // New returns an Allocator. It reports failed creates to prober.
 func New(store *consensus.Store, alive *fleet.Liveness, chunks *fleet.Client, prober *fleet.Prober) *Allocator {
-	return &Allocator{store: store, alive: alive, chunks: chunks, prober: prober, creating: map[layout.SegmentID]*allocation{}}
+	return &Allocator{store: store, alive: alive, chunks: chunks, prober: prober, began: store.Runtime.Now(), creating: map[layout.SegmentID]*allocation{}}
 }
 
 // Allocate returns open segments: as many as were requested, or fewer if space is short.
@@ -82,6 +86,7 @@ func (al *Allocator) checkAllocate(c state.AllocateSegments) error {
 func (al *Allocator) claim(a *allocation, ids []layout.SegmentID) {
 	al.mu.Lock()
 	defer al.mu.Unlock()
+	a.claimed = append(a.claimed, ids...)
 	for _, id := range ids {
 		al.creating[id] = a
 	}
@@ -90,7 +95,11 @@ func (al *Allocator) claim(a *allocation, ids []layout.SegmentID) {
 func (al *Allocator) release(a *allocation) {
 	al.mu.Lock()
 	defer al.mu.Unlock()
-	maps.DeleteFunc(al.creating, func(_ layout.SegmentID, owner *allocation) bool { return owner == a })
+	for _, id := range a.claimed {
+		if al.creating[id] == a {
+			delete(al.creating, id)
+		}
+	}
 }
 
 // DropAbandoned drops an allocated segment that an earlier call or leader left behind.
@@ -116,6 +125,7 @@ type allocation struct {
 	refused map[layout.DeviceID]layout.ShardOffset // the shortest shard for which each device had no space
 	again   bool                                   // the last attempt failed because of devices, so another may succeed
 	purpose layout.Purpose
+	claimed []layout.SegmentID
 }
 
 // try makes one attempt: place, record, create, open.

@@ -3,10 +3,12 @@ package alloc
 import (
 	"context"
 	"math/rand/v2"
+	"sync"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/placement"
+	"strake/meta/reconcile"
 	"strake/meta/state"
 )
 
@@ -15,15 +17,44 @@ import (
 func (a *allocation) chooseWhenHeard(ctx context.Context, v *state.Volume) (list []state.PlacedSegment, err error) {
 	a.alive.Await(ctx, a.store.View, func(view *state.View) bool {
 		list, err = a.choose(view, v)
-		kind := errs.KindOf(err)
-		return kind == errs.Frozen || kind == errs.NoSpace || err == nil && list[0].Geometry.K < v.Geometry.K
+		return lacks(list, err, v)
 	})
 	return list, err
 }
 
-// choose places the segments on devices that are up and have space by their newest heartbeats.
+// lacks reports whether more servers or more space would have given a better placement.
+func lacks(list []state.PlacedSegment, err error, v *state.Volume) bool {
+	kind := errs.KindOf(err)
+	return kind == errs.Frozen || kind == errs.NoSpace || err == nil && list[0].Geometry.K < v.Geometry.K
+}
+
+// tierPlacer is the placer of one tier, which allocations share.
+type tierPlacer struct {
+	mu      sync.Mutex
+	placer  *placement.Placer // guarded by mu
+	survey  reconcile.Survey  // guarded by mu: when placer is renewed
+	arrived uint64            // guarded by mu: Liveness.Arrivals at that time
+}
+
+// choose places the segments on devices that are up and have space by their heartbeats. In a
+// large cell those may be a second old, unless that would narrow or refuse a segment.
 func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSegment, error) {
-	placer := placement.New(placement.Of(view, a.alive.Up, a.alive.Usage).In(v.Tier))
+	t := &a.placers[v.Tier]
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	arrived := a.alive.Arrivals()
+	// While a new leader is still hearing servers, the first few must not get all segments.
+	if !t.survey.Due(view, a.store.Runtime.Now().Sub(a.began)) && arrived <= t.arrived+uint64(t.placer.Servers()/8) {
+		if list, err := a.place(t.placer, view, v); !lacks(list, err, v) {
+			return list, err
+		}
+	}
+	t.placer, t.arrived = t.placer.Renew(placement.Of(view, a.alive.Up, a.alive.Usage).In(v.Tier)), arrived
+	return a.place(t.placer, view, v)
+}
+
+// place places the segments of the call.
+func (a *allocation) place(placer *placement.Placer, view *state.View, v *state.Volume) ([]state.PlacedSegment, error) {
 	req := placement.Request{Geometry: v.Geometry, Purpose: a.purpose}
 	if a.purpose == layout.ForUpkeep {
 		req.Purpose = layout.ForData // not from the reserve where there is other room

@@ -26,6 +26,7 @@ type Liveness struct {
 
 	mu        sync.Mutex
 	begun     time.Time                       // guarded by mu: the term
+	arrivals  uint64                          // guarded by mu: see Arrivals
 	lastHeard map[layout.ServerID]time.Time   // guarded by mu: in this term
 	stats     map[layout.DeviceID]DeviceStats // guarded by mu: from the last heartbeat
 	refused   map[layout.DeviceID]refusal     // guarded by mu: older incarnations that still send heartbeats
@@ -42,7 +43,7 @@ type DeviceStats struct {
 
 // StatsIn converts the devices of a heartbeat.
 func StatsIn(devices []*pb.Device) ([]DeviceStats, error) {
-	var list []DeviceStats
+	list := make([]DeviceStats, 0, len(devices))
 	for _, d := range devices {
 		st, err := wire.StateIn(d.GetState())
 		if err != nil {
@@ -85,10 +86,20 @@ func (l *Liveness) Begin() {
 func (l *Liveness) Report(id layout.ServerID, devices []DeviceStats) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	if _, heard := l.lastHeard[id]; !heard {
+		l.arrivals++
+	}
 	l.lastHeard[id] = l.rt.Now()
 	for _, d := range devices {
 		l.stats[d.Device] = d
 	}
+}
+
+// Arrivals counts how often a server was heard for the first time in a term.
+func (l *Liveness) Arrivals() uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.arrivals
 }
 
 // Forget drops statistics that are older than their server's registration.

@@ -13,8 +13,14 @@ import (
 	"strake/proto/pb"
 )
 
-// heartbeatsPerSilence is how many heartbeats in a row may be lost before a server is down.
-const heartbeatsPerSilence = 6
+// heartbeatInterval returns the time between a server's heartbeats. Six in a row may be lost before
+// it is down, and four in a cell so large that heartbeats are most of the leader's work.
+func (l *Leader) heartbeatInterval(view *state.View) time.Duration {
+	if servers, _ := view.FleetSize(); servers > 500 {
+		return l.Timing.ServerSilence / 4
+	}
+	return l.Timing.ServerSilence / 6
+}
 
 // Heartbeat takes a chunk server's heartbeat. It proposes nothing: the control loop records what has
 // changed much. A device whose incarnation is older than the registered one is refused with
@@ -35,7 +41,7 @@ func (l *Leader) Heartbeat(r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
 	if err != nil {
 		return nil, err
 	}
-	reply := &pb.HeartbeatReply{IntervalMs: uint32(l.Timing.ServerSilence.Milliseconds() / heartbeatsPerSilence)}
+	reply := &pb.HeartbeatReply{IntervalMs: uint32(l.heartbeatInterval(view).Milliseconds())}
 	for i, u := range updates {
 		d, ok := view.Device(u.Device)
 		if !ok {

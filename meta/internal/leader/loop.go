@@ -30,13 +30,17 @@ func (l *Leader) run(ctx context.Context) {
 		}
 	})
 	var nextScan time.Time
+	var survey reconcile.Survey
+	began := l.rt.Now()
 	for ctx.Err() == nil {
 		next := l.rt.Now().Add(l.Timing.Control)
-		nextScan = l.scanForLoss(nextScan)
 		l.notifyWriters()
-		l.findSlowDevices()
-		l.recordDevices(ctx)
-		l.Shares.Tick(ctx)
+		if survey.Due(l.Store.View(), l.rt.Now().Sub(began)) {
+			nextScan = l.scanForLoss(nextScan)
+			l.findSlowDevices()
+			l.recordDevices(ctx)
+			l.Shares.Tick(ctx)
+		}
 		for _, t := range l.Planner.Plan(l.Store.View()) {
 			spawn(func() { l.runTask(ctx, t) })
 		}

@@ -33,7 +33,7 @@ func (ctl *Controller) Heartbeat(view *state.View, srv *state.Server, r *pb.Hear
 	if reply.QosVersion = classVersion(view.QoSChanged()); reply.QosVersion != r.GetQosVersion() {
 		reply.Classes = wire.ClassesOut(view)
 	}
-	if own := ctl.dividable(view, srv.ID); !ctl.knows(own) {
+	if !ctl.knows(srv.Devices) && !ctl.knows(ctl.dividable(nil, view, srv)) {
 		ctl.divideShares(view) // to a server, no shares mean no reservation and no limit
 	}
 	reply.Shares = ctl.of(srv.Devices)
@@ -43,11 +43,15 @@ func (ctl *Controller) Heartbeat(view *state.View, srv *state.Server, r *pb.Hear
 // of earlier releases used odd numbers for a temporary change, which the next heartbeat ends.
 func classVersion(changed uint64) uint64 { return changed << 1 }
 
-// dividable lists the devices that get shares: all of them, or those of one server.
-func (ctl *Controller) dividable(view *state.View, only layout.ServerID) (list []layout.DeviceID) {
-	for _, d := range view.Devices() {
-		if d.State != state.DeviceDead && d.State != state.DeviceDown && (only == 0 || d.Server == only) && ctl.alive.Up(d.Server) {
-			list = append(list, d.ID)
+// dividable appends the devices of a server that get shares. A server that a new leader still
+// awaits gets them too; otherwise each first heartbeat would divide all claims again.
+func (ctl *Controller) dividable(list []layout.DeviceID, view *state.View, srv *state.Server) []layout.DeviceID {
+	if !ctl.alive.Up(srv.ID) && !(srv.Up && ctl.alive.Present(srv.ID)) {
+		return list
+	}
+	for _, id := range srv.Devices {
+		if d, _ := view.Device(id); d.State != state.DeviceDead && d.State != state.DeviceDown {
+			list = append(list, id)
 		}
 	}
 	return list
@@ -55,7 +59,11 @@ func (ctl *Controller) dividable(view *state.View, only layout.ServerID) (list [
 
 // divideShares divides all claims by demand.
 func (ctl *Controller) divideShares(view *state.View) {
-	ctl.divide(ctl.withTenantLimits(view, claims(view)), ctl.dividable(view, 0))
+	var devices []layout.DeviceID
+	for _, srv := range view.Servers() {
+		devices = ctl.dividable(devices, view, &srv)
+	}
+	ctl.divide(ctl.withTenantLimits(view, claims(view)), devices)
 }
 
 // Tick divides the claims, and ends the reservations that have expired.

@@ -2,6 +2,7 @@ package share
 
 import (
 	"slices"
+	"sync"
 
 	"strake/internal/layout"
 	"strake/internal/qos"
@@ -12,7 +13,7 @@ import (
 // withTenantLimits adds the rate limits of tenants to claims. A limit covers all classes, so it is
 // first divided among them by the tenant's demand. Every class gets a part, or it would be unlimited.
 func (s *Table) withTenantLimits(view *state.View, claims []claim) []claim {
-	classes, wanted := view.Classes(), s.wantedInCell()
+	classes, wanted := view.Classes(), sync.OnceValue(s.wantedInCell)
 	reserving := claims[:len(claims):len(claims)]
 	for name, record := range tenant.Records.All(view, "") {
 		if record.Limit().IsZero() {
@@ -20,7 +21,7 @@ func (s *Table) withTenantLimits(view *state.View, claims []claim) []claim {
 		}
 		id, demand := layout.TenantOf(name), make([]qos.Rate, len(classes))
 		for i, class := range classes {
-			demand[i] = wanted[claimant{class.Number, id}]
+			demand[i] = wanted()[claimant{class.Number, id}]
 		}
 		for i, limit := range record.Limit().Divide(demand) {
 			who := claimant{classes[i].Number, id}
@@ -39,8 +40,10 @@ func (s *Table) wantedInCell() map[claimant]qos.Rate {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sum := map[claimant]qos.Rate{}
-	for k, rate := range s.wanted {
-		sum[k.claimant] = sum[k.claimant].Plus(rate)
+	for _, d := range s.devices {
+		for who, u := range d.usage {
+			sum[who] = sum[who].Plus(u.wanted)
+		}
 	}
 	return sum
 }

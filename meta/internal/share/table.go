@@ -20,19 +20,27 @@ import (
 type Table struct {
 	rt task.Runtime
 
-	mu         sync.Mutex           // guards all below
-	wanted     map[claimOn]qos.Rate // smoothed
-	served     map[claimOn]qos.Rate // the same
-	parts      map[claimOn]part     // of those with a reservation or a limit
-	among      []layout.DeviceID    // that parts were divided among
+	mu         sync.Mutex // guards all below
+	devices    map[layout.DeviceID]*device
+	among      []layout.DeviceID // that parts were divided among
+	parts      []division        // of the claimants with a reservation or a limit
 	capacities map[layout.DeviceID]*pb.DeviceCapacity
 	renewed    map[state.ReservationID]renewal
 }
 
-// claimOn is a claimant's work on a device.
-type claimOn struct {
-	device layout.DeviceID
+// device is what is known of the work on one device.
+type device struct {
+	position int // in Table.among; -1: not there
+	usage    map[claimant]usage
+}
+
+// usage is a claimant's work on a device, smoothed.
+type usage struct{ wanted, served qos.Rate }
+
+// division is a claimant's parts, in the order of Table.among.
+type division struct {
 	claimant
+	parts []part
 }
 
 // part is a reservation and a limit, of the whole cell or of one device.
@@ -54,8 +62,7 @@ func newTable(rt task.Runtime) *Table {
 func (s *Table) Begin() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.wanted, s.served, s.parts = map[claimOn]qos.Rate{}, map[claimOn]qos.Rate{}, map[claimOn]part{}
-	s.among = nil
+	s.devices, s.among, s.parts = map[layout.DeviceID]*device{}, nil, nil
 	s.capacities, s.renewed = map[layout.DeviceID]*pb.DeviceCapacity{}, map[state.ReservationID]renewal{}
 }
 
@@ -63,17 +70,28 @@ func (s *Table) Begin() {
 // a reservation or a limit, on every device.
 const maxDemands = (qos.MaxClasses + state.MaxReservations + tenant.MaxLimited*qos.MaxClasses) * state.MaxServerDevices
 
+// device returns a device's record, which it makes if there is none. mu is held.
+func (s *Table) device(id layout.DeviceID) *device {
+	d := s.devices[id]
+	if d == nil {
+		d = &device{position: -1, usage: map[claimant]usage{}}
+		s.devices[id] = d
+	}
+	return d
+}
+
 // heard records the demand and the capacity of a server's own devices.
 func (s *Table) heard(own []layout.DeviceID, r *pb.HeartbeatRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range r.GetDemands()[:min(len(r.GetDemands()), maxDemands)] {
-		k := claimOn{layout.DeviceID(d.GetDevice()), claimant{layout.Class(d.GetClass()), layout.TenantID(d.GetTenant())}}
-		if !slices.Contains(own, k.device) || d.GetClass() > 255 {
+		id, who := layout.DeviceID(d.GetDevice()), claimant{layout.Class(d.GetClass()), layout.TenantID(d.GetTenant())}
+		if !slices.Contains(own, id) || d.GetClass() > 255 {
 			continue
 		}
-		s.wanted[k] = s.wanted[k].Toward(wire.RateIn(d.GetWanted()))
-		s.served[k] = s.served[k].Toward(wire.RateIn(d.GetServed()))
+		on := s.device(id).usage
+		was := on[who]
+		on[who] = usage{was.wanted.Toward(wire.RateIn(d.GetWanted())), was.served.Toward(wire.RateIn(d.GetServed()))}
 	}
 	for _, c := range r.GetCapacities()[:min(len(r.GetCapacities()), state.MaxServerDevices)] {
 		if slices.Contains(own, layout.DeviceID(c.GetDevice())) {
@@ -84,68 +102,81 @@ func (s *Table) heard(own []layout.DeviceID, r *pb.HeartbeatRequest) {
 
 // divide divides each claim among the devices. Shares that would hardly change are kept, so that
 // schedulers are not reconfigured every second.
-func (s *Table) divide(claims []claim, devices []layout.DeviceID) {
+func (s *Table) divide(claims []claim, ids []layout.DeviceID) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.among = devices
-	s.forget(claims, devices)
-	next := map[claimOn]part{}
+	before := map[claimant][]part{}
+	if slices.Equal(s.among, ids) {
+		for _, d := range s.parts {
+			before[d.claimant] = d.parts
+		}
+	}
+	devices := s.keepOnly(claims, ids)
+	s.among, s.parts = ids, nil
+	wanted := make([]qos.Rate, len(devices))
 	for _, c := range claims {
 		if c.reservation.IsZero() && c.limit.IsZero() {
 			continue
 		}
-		wanted := make([]qos.Rate, len(devices))
 		for i, d := range devices {
-			wanted[i] = s.wanted[claimOn{d, c.claimant}]
+			wanted[i] = d.usage[c.claimant].wanted
 		}
 		reservation, limit := c.reservation.Divide(wanted), c.limit.Divide(wanted)
-		parts, still := make([]part, len(devices)), true
-		for i, d := range devices {
+		parts := make([]part, len(devices))
+		for i := range parts {
 			parts[i] = part{reservation[i], limit[i]}
-			still = still && near(s.parts[claimOn{d, c.claimant}], parts[i])
 		}
-		still = still && s.adds(c, devices)
-		for i, d := range devices {
-			k := claimOn{d, c.claimant}
-			if next[k] = parts[i]; still {
-				next[k] = s.parts[k]
-			}
+		if old := before[c.claimant]; slices.EqualFunc(old, parts, near) && adds(c, old) {
+			parts = old
 		}
+		s.parts = append(s.parts, division{c.claimant, parts})
 	}
-	s.parts = next
 }
 
-// forget drops the demand on devices that are not up, and of tenants whose reservations have
-// ended. mu is held.
-func (s *Table) forget(claims []claim, devices []layout.DeviceID) {
-	up, claimed := map[layout.DeviceID]bool{}, map[claimant]bool{}
-	for _, d := range devices {
-		up[d] = true
-	}
+// keepOnly drops the demand on all other devices, and of tenants whose reservations have
+// ended. It numbers the devices, and returns their records. mu is held.
+func (s *Table) keepOnly(claims []claim, ids []layout.DeviceID) []*device {
+	claimed := map[claimant]bool{}
 	for _, c := range claims {
 		claimed[c.claimant] = true
 	}
-	gone := func(k claimOn, _ qos.Rate) bool { return !up[k.device] || k.tenant != 0 && !claimed[k.claimant] }
-	maps.DeleteFunc(s.wanted, gone)
-	maps.DeleteFunc(s.served, gone)
+	devices := make([]*device, len(ids))
+	for i, id := range ids {
+		devices[i] = s.device(id)
+		devices[i].position = i
+		maps.DeleteFunc(devices[i].usage, func(who claimant, _ usage) bool { return who.tenant != 0 && !claimed[who] })
+	}
+	if len(s.devices) > len(ids) {
+		maps.DeleteFunc(s.devices, func(id layout.DeviceID, d *device) bool {
+			return d.position < 0 || d.position >= len(ids) || ids[d.position] != id
+		})
+	}
+	return devices
+}
+
+// position returns a device's place in the last division, or -1. mu is held.
+func (s *Table) position(id layout.DeviceID) int {
+	if d := s.devices[id]; d != nil {
+		return d.position
+	}
+	return -1
 }
 
 // knows reports whether the last division included all of the devices.
 func (s *Table) knows(devices []layout.DeviceID) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !slices.ContainsFunc(devices, func(d layout.DeviceID) bool { return !slices.Contains(s.among, d) })
+	return !slices.ContainsFunc(devices, func(id layout.DeviceID) bool { return s.position(id) < 0 })
 }
 
-// adds reports whether the current shares add up to the claim. mu is held.
-func (s *Table) adds(c claim, devices []layout.DeviceID) bool {
+// adds reports whether shares add up to a claim.
+func adds(c claim, parts []part) bool {
 	var sum part
-	for _, d := range devices {
-		p := s.parts[claimOn{d, c.claimant}]
+	for _, p := range parts {
 		sum.reservation = sum.reservation.Plus(p.reservation)
 		sum.limit = sum.limit.Plus(p.limit)
 	}
-	n := int64(len(devices))
+	n := int64(len(parts))
 	exact := func(total, sum int64) bool {
 		return total == sum || total < n && sum <= n && (total == 0) == (sum == 0)
 	}
@@ -162,9 +193,22 @@ func near(a, b part) bool {
 func (s *Table) of(own []layout.DeviceID) (list []*pb.ClassShare) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for k, p := range s.parts {
-		if slices.Contains(own, k.device) {
-			list = append(list, &pb.ClassShare{Device: uint64(k.device), Class: uint32(k.class), Tenant: uint32(k.tenant), Reservation: wire.RateOut(p.reservation), Limit: wire.RateOut(p.limit)})
+	type message struct {
+		pb.ClassShare
+		reservation, limit pb.Rate
+	}
+	messages := make([]message, len(own)*len(s.parts)) // one allocation instead of hundreds
+	list = slices.Grow(list, len(messages))
+	for _, id := range own {
+		at := s.position(id)
+		if at < 0 {
+			continue
+		}
+		for _, d := range s.parts {
+			p, m := d.parts[at], &messages[len(list)]
+			m.reservation.Bytes, m.reservation.Ops, m.limit.Bytes, m.limit.Ops = p.reservation.Bytes, p.reservation.Ops, p.limit.Bytes, p.limit.Ops
+			m.Device, m.Class, m.Tenant, m.Reservation, m.Limit = uint64(id), uint32(d.class), uint32(d.tenant), &m.reservation, &m.limit
+			list = append(list, &m.ClassShare)
 		}
 	}
 	return list
@@ -175,10 +219,8 @@ func (s *Table) of(own []layout.DeviceID) (list []*pb.ClassShare) {
 func (s *Table) Served(class layout.Class, tenant layout.TenantID) (sum qos.Rate) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for k, r := range s.served {
-		if k.claimant == (claimant{class, tenant}) {
-			sum = sum.Plus(r)
-		}
+	for _, d := range s.devices {
+		sum = sum.Plus(d.usage[claimant{class, tenant}].served)
 	}
 	return sum
 }
