@@ -17,6 +17,7 @@ import (
 	"strake/ctl/internal/daemoncmd"
 	"strake/ctl/internal/datasetcmd"
 	"strake/ctl/internal/exportcmd"
+	"strake/ctl/internal/profilecmd"
 	"strake/ctl/internal/qoscmd"
 	"strake/ctl/internal/tenantcmd"
 	"strake/ctl/internal/volumecmd"
@@ -42,6 +43,7 @@ func program() cli.Program {
 		daemoncmd.Commands,
 		datasetcmd.Commands,
 		exportcmd.Commands,
+		profilecmd.Commands,
 		qoscmd.Commands,
 		tenantcmd.Commands,
 		volumecmd.Commands,

@@ -86,7 +86,10 @@ func NewTrace(w io.Writer) *Trace {
 }
 
 // Close flushes the trace and returns the first write error.
-func (t *Trace) Close() error {
+func (t *Trace) Close() error { return t.Flush() }
+
+// Flush writes the records so far and returns the first write error. Recording continues.
+func (t *Trace) Flush() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.err == nil {

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"strake/ctl/bench/cases"
+	"strake/ctl/internal/plot"
 	"strake/internal/errs"
 )
 
@@ -106,16 +107,16 @@ func plots(list ...string) (shown []template.HTML) {
 	return shown
 }
 
-func barsIf(title, unit string, rows []bar) string {
+func barsIf(title, unit string, rows []plot.Bar) string {
 	if len(rows) == 0 {
 		return ""
 	}
-	return bars(title, unit, rows)
+	return plot.Bars(title, unit, rows)
 }
 
-func curvesIf(title string, curves []curve) string {
+func curvesIf(title string, curves []plot.Curve) string {
 	if len(curves) == 0 {
 		return ""
 	}
-	return latencies(title, "the ceiling's round trip", curves)
+	return plot.Latencies(title, "the ceiling's round trip", curves)
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"strake/ctl/bench/cases"
+	"strake/ctl/internal/plot"
 )
 
 // WriteInterference writes DIR/report.html and DIR/bench.json of a matrix
@@ -32,7 +33,7 @@ func (r *Interference) sections() (list []section) {
 			pairs []*Pair
 		}{{"with quality of service", r.Pairs}, {"without", r.Off}, {"bare TCP, with quality of service", r.Control}} {
 			if curves := besides(from.pairs, v.Name); len(curves) > 0 {
-				s.Plots = append(s.Plots, plots(latencies(v.Name+", "+from.title, "alone", curves))...)
+				s.Plots = append(s.Plots, plots(plot.Latencies(v.Name+", "+from.title, "alone", curves))...)
 			}
 		}
 		if len(s.Plots) > 0 {
@@ -43,10 +44,10 @@ func (r *Interference) sections() (list []section) {
 }
 
 // besides returns a victim's latencies by aggressor.
-func besides(list []*Pair, victim string) (curves []curve) {
+func besides(list []*Pair, victim string) (curves []plot.Curve) {
 	for _, p := range list {
 		if p.Victim == victim {
-			curves = append(curves, curve{p.Aggressor, p.Quantiles, p.Aggressor == cases.Alone})
+			curves = append(curves, plot.Curve{Name: p.Aggressor, Quantiles: p.Quantiles, Dashed: p.Aggressor == cases.Alone})
 		}
 	}
 	return curves

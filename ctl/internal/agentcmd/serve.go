@@ -18,6 +18,7 @@ import (
 	"github.com/spf13/pflag"
 	"golang.org/x/sys/unix"
 
+	"strake/client"
 	"strake/client/agent"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
@@ -79,7 +80,9 @@ Run as root or by the systemd unit, it listens on ` + agent.NodeSocket + `.
 Run by another user, it becomes that user's own agent for the cell. Programs find either.`,
 		Example: "  strake agent serve --cache-dir /mnt/nvme/strake --cache-size 2TiB --allow-group ml\n" +
 			"  strake agent serve --socket /tmp/agent.sock --metrics 127.0.0.1:9420",
-		RunE: func(cmd *cobra.Command, _ []string) error { return a.serve(cmd.Context(), o) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.WithTrace(func(trace *client.Trace) error { return a.serve(cmd.Context(), o, trace) })
+		},
 	}
 	f := c.Flags()
 	f.StringVar(&o.socket, "socket", "", "path of the Unix socket (default: see above)")
@@ -102,7 +105,7 @@ func (a *app) agentConfig(log *slog.Logger) agent.Config {
 	return cfg
 }
 
-func (a *app) serve(ctx context.Context, o serveOptions) (err error) {
+func (a *app) serve(ctx context.Context, o serveOptions, trace *client.Trace) (err error) {
 	policy, err := a.ServerPolicy(identity.Node, o.insecure)
 	if err != nil {
 		return err
@@ -111,6 +114,9 @@ func (a *app) serve(ctx context.Context, o serveOptions) (err error) {
 	cfg := a.agentConfig(log)
 	if err := o.apply(&cfg); err != nil {
 		return err
+	}
+	if cfg.Client.Trace = trace; trace != nil && cfg.CacheDir != "" {
+		log.Warn("the trace omits the reads that hit the node cache")
 	}
 	server, err := agent.Start(ctx, cfg)
 	if err != nil {
@@ -235,6 +241,8 @@ func (a *app) start(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
+	case a.Tracing():
+		return cli.Usagef("--trace needs an agent that keeps running: use `strake agent serve`")
 	case cli.InBackground():
 		return a.servePrivate(ctx, socket)
 	case agent.Listening(socket):

@@ -63,19 +63,14 @@ func (a *App) ClientConfig() client.Config {
 }
 
 // WithCell dials the cell, runs f and closes.
-func (a *App) WithCell(ctx context.Context, f func(context.Context, *client.Cell) error) (err error) {
+func (a *App) WithCell(ctx context.Context, f func(context.Context, *client.Cell) error) error {
 	if err := a.ChooseCell(ctx); err != nil {
 		return err
 	}
-	trace, done, err := a.openTrace()
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if e := done(); err == nil {
-			err = e
-		}
-	}()
+	return a.WithTrace(func(trace *client.Trace) error { return a.withTracedCell(ctx, trace, f) })
+}
+
+func (a *App) withTracedCell(ctx context.Context, trace *client.Trace, f func(context.Context, *client.Cell) error) error {
 	cfg := a.ClientConfig()
 	cfg.Waiting, cfg.Trace, cfg.Meter = a.Waiting, trace, a.meter
 	cell, err := client.Dial(ctx, cfg)

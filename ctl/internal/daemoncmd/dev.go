@@ -42,7 +42,10 @@ is deleted on exit unless --keep or --dir is given; start it with the same --dir
 			if err := cache.Apply(o.Agent); err != nil {
 				return err
 			}
-			return a.dev(cmd.Context(), o, consoleAt)
+			return a.WithTrace(func(trace *client.Trace) error {
+				o.Agent.Client.Trace = trace
+				return a.dev(cmd.Context(), o, consoleAt)
+			})
 		},
 	}
 	f := c.Flags()

@@ -68,7 +68,7 @@ func (a *app) mountCommand() *cobra.Command {
 
 // mount opens the dataset through an agent if there is one, and serves it.
 func (a *app) mount(ctx context.Context, o mountOptions) error {
-	if !o.direct {
+	if !o.direct && !a.Tracing() { // only its own client can be traced
 		volume, _, _ := strings.Cut(o.name, "@")
 		if err := a.FindCell(ctx, volume); err != nil {
 			return err

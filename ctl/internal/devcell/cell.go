@@ -109,7 +109,7 @@ func (d *Cell) startAgent(ctx context.Context, o Options, log *slog.Logger) {
 		return
 	}
 	cfg := *o.Agent
-	cfg.Client, cfg.Replace, cfg.Release = client.Config{Addresses: d.Address, Logger: log, Credentials: &client.Credentials{}}, true, o.Version
+	cfg.Client, cfg.Replace, cfg.Release = client.Config{Addresses: d.Address, Logger: log, Credentials: &client.Credentials{}, Trace: cfg.Client.Trace}, true, o.Version
 	var err error
 	if cfg.Socket, err = agent.PrivateSocket(d.Address); err == nil {
 		d.agent, err = agent.Start(ctx, cfg)

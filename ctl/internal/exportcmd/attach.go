@@ -52,7 +52,7 @@ If the daemon of a ublk or nbd device dies, I/O pauses. Run the same command aga
 				return errs.Wrap(err, "attach %s", o.Name)
 			}
 			if foreground || cli.InBackground() {
-				return a.serveDevice(cmd.Context(), o)
+				return a.WithTrace(func(trace *client.Trace) error { return a.serveDevice(cmd.Context(), o, trace) })
 			}
 			return a.attachInBackground(cmd.Context(), o)
 		},
@@ -70,6 +70,10 @@ func (a *app) attachInBackground(ctx context.Context, o attach.Options) error {
 	if err != nil || now.PID == 0 {
 		return a.StartBackground(ctx)
 	}
+	if a.Tracing() {
+		return errs.New(errs.Busy, "attach "+o.Name, "it is already attached, and a trace can only begin with the daemon").
+			WithHint("run `strake detach %s` first, or trace the device with blktrace", o.Name)
+	}
 	return a.WithVolume(ctx, "attach", o.Name, func(_ context.Context, cell *client.Cell) error {
 		if err := now.Satisfies(cell.ID(), o); err != nil {
 			return errs.Wrap(err, "attach %s", o.Name)
@@ -80,14 +84,14 @@ func (a *app) attachInBackground(ctx context.Context, o attach.Options) error {
 }
 
 // serveDevice is the daemon.
-func (a *app) serveDevice(ctx context.Context, o attach.Options) error {
+func (a *app) serveDevice(ctx context.Context, o attach.Options, trace *client.Trace) error {
 	if err := a.FindCell(ctx, o.Name); err != nil {
 		return err
 	}
 	host := attach.Local(a.Logger())
 	prepareBlockDaemon()
 	cfg := a.ClientConfig()
-	cfg.Waiting = a.Waiting
+	cfg.Waiting, cfg.Trace = a.Waiting, trace
 	cell, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return err

@@ -1,4 +1,4 @@
-package report
+package plot
 
 import (
 	"encoding/xml"
@@ -6,8 +6,6 @@ import (
 	"math"
 	"strings"
 	"testing"
-
-	"strake/ctl/bench/cases"
 )
 
 func TestScalesMapEndsToEnds(t *testing.T) {
@@ -33,11 +31,11 @@ func TestScalesMapEndsToEnds(t *testing.T) {
 func TestDrawingsAreWellFormed(t *testing.T) {
 	odd := `a<b>&"c"`
 	for name, svg := range map[string]string{
-		"bars":         bars(odd, "MiB/s", []bar{{odd, 10, 20, 5, 15}, {"zero", 0, 0, 0, 0}}),
-		"latencies":    latencies(odd, odd, []curve{{odd, [][2]float64{{50, 0}, {99, 20}, {100, 1e7}}, true}, {"none", nil, false}}),
-		"no curves":    latencies("x", "", nil),
-		"over time":    overTime(Fault{Name: odd, StepMs: 100, MiBPerS: []float64{1, 0, 3}, KilledAt: 0.1, RestartedAt: 0.2}),
-		"an empty one": overTime(Fault{StepMs: 100}),
+		"bars":         Bars(odd, "MiB/s", []Bar{{odd, 10, 20, 5, 15}, {"zero", 0, 0, 0, 0}}),
+		"latencies":    Latencies(odd, odd, []Curve{{odd, [][2]float64{{50, 0}, {99, 20}, {100, 1e7}}, true}, {"none", nil, false}}),
+		"no curves":    Latencies("x", "", nil),
+		"over time":    Chart{Name: odd, Caption: odd, XMax: 0.3, XUnit: odd, Lines: []Line{{odd, [][2]float64{{0, 1}, {0.3, 0}}}}, Marks: []Mark{{0.1, odd}}}.SVG(),
+		"an empty one": Chart{}.SVG(),
 	} {
 		d := xml.NewDecoder(strings.NewReader(svg))
 		for {
@@ -50,22 +48,6 @@ func TestDrawingsAreWellFormed(t *testing.T) {
 		}
 		if strings.Contains(svg, "NaN") || strings.Contains(svg, "Inf") || strings.Contains(svg, "<b>") {
 			t.Errorf("%s: %s", name, svg)
-		}
-	}
-}
-
-// TestEveryCaseThatRanHasItsLatencies: in one plot, beside its ceiling.
-func TestEveryCaseThatRanHasItsLatencies(t *testing.T) {
-	r := &Result{}
-	for _, name := range cases.Names() {
-		r.Cases = append(r.Cases, Outcome{Name: name, Quantiles: [][2]float64{{50, 10}, {100, 20}}})
-	}
-	drawn := strings.Join(r.latencyPlots(), "")
-	for _, c := range cases.Healthy() {
-		for _, prefix := range []string{"", cases.DegradedPrefix, cases.LimpingPrefix} {
-			if n := strings.Count(drawn, ">"+prefix+c.Name+"<"); n != 1 {
-				t.Errorf("%s%s is drawn %d times", prefix, c.Name, n)
-			}
 		}
 	}
 }

@@ -1,0 +1,2 @@
+// Package profilecmd is the command `strake profile`.
+package profilecmd
