@@ -1,12 +1,16 @@
 package chunkd
 
 import (
+	"cmp"
 	"log/slog"
+	"math"
 	"net"
 	"os"
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"strake/chunkd/readcache"
 	"strake/chunkd/server"
@@ -87,6 +91,34 @@ type Upkeep struct {
 	ScrubRate   int64         // of scrubs that are asked for, bytes read a second of each device
 	ScrubCycle  time.Duration // in which each device is read once; negative: never
 	SweepEvery  time.Duration // how often shards that nothing needs are looked for
+}
+
+// Check returns the error with which Start would refuse the configuration on this machine, and
+// logs the same warnings. It opens no device and no port. capacity, if not 0, is the size to which
+// FS limits each device.
+func (c Config) Check(capacity int64) error {
+	if err := c.check(); err != nil {
+		return err
+	}
+	if err := c.budgetFiles(); err != nil {
+		return err
+	}
+	for _, pair := range [][2]string{{c.Listen, c.Advertise}, {c.Control, c.AdvertiseControl}} {
+		if host, _, _ := net.SplitHostPort(pair[0]); pair[1] == "" && (host == "" || net.ParseIP(host).IsUnspecified()) {
+			return wildcardError(pair[0])
+		}
+	}
+	capacities := make([]int64, len(c.Devices))
+	for i, dir := range c.Devices {
+		if s := (unix.Statfs_t{}); unix.Statfs(dir, &s) == nil {
+			capacities[i] = min(int64(s.Blocks)*int64(s.Bsize), cmp.Or(capacity, math.MaxInt64))
+		}
+	}
+	if _, err := c.plan(capacities); err != nil {
+		return err
+	}
+	_, err := c.Tuning.newEngine()
+	return err
 }
 
 // check fills in defaults and refuses what can't work.
@@ -183,8 +215,12 @@ func advertised(configured string, l net.Listener) (string, error) {
 	}
 	addr := l.Addr().String()
 	if a, ok := l.Addr().(*net.TCPAddr); ok && a.IP.IsUnspecified() {
-		return "", errs.New(errs.InvalidArgument, "advertise "+addr, "clients cannot connect to a wildcard address").
-			WithHint("give --advertise and --advertise-control HOST:PORT")
+		return "", wildcardError(addr)
 	}
 	return addr, nil
+}
+
+func wildcardError(addr string) error {
+	return errs.New(errs.InvalidArgument, "advertise "+addr, "clients cannot connect to a wildcard address").
+		WithHint("give --advertise and --advertise-control HOST:PORT")
 }

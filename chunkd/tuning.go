@@ -48,8 +48,16 @@ func (c *Config) checkTuning() error {
 		return errs.New(errs.InvalidArgument, "start chunk server", "a queue depth of %d", t.QueueDepth).
 			WithHint("use 1 to %d, or 0 for the drive's own", maxQueueDepth)
 	}
-	_, err := c.plan(make([]int64, len(c.Devices)))
+	plan, err := c.plan(make([]int64, len(c.Devices)))
+	if available := sizing.AvailableMemory(os.DirFS("/")); available > 0 && plan.Memory > available {
+		c.Logger.Warn("the memory setting exceeds what the machine or container has; the server may be killed when its caches fill",
+			"memory", layout.SizeText(uint64(plan.Memory)), "available", layout.SizeText(uint64(available)))
+	}
 	return err
+}
+
+func (t Tuning) newEngine() (*vfs.Engine, error) {
+	return vfs.NewEngine(vfs.EngineKind(strings.ToLower(strings.TrimSpace(t.Engine))))
 }
 
 func (c *Config) plan(capacities []int64) (sizing.Plan, error) {
@@ -68,7 +76,7 @@ func (d *device) survey(cfg *Config) (err error) {
 		d.depth = sizing.QueueDepth(os.DirFS("/"), st.Dev)
 	}
 	d.depth = cmp.Or(d.depth, sched.DefaultWidth)
-	d.engine, err = vfs.NewEngine(vfs.EngineKind(strings.ToLower(strings.TrimSpace(cfg.Tuning.Engine))))
+	d.engine, err = cfg.Tuning.newEngine()
 	return err
 }
 

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -77,6 +78,76 @@ func TestBadConfigurationIsNamed(t *testing.T) {
 	}
 	if _, bad, code := run("config", "check", "--config", "/nowhere/x.toml"); code != cli.ExitFailed || !strings.Contains(bad, "/nowhere/x.toml") {
 		t.Errorf("a missing file: exit %d, %s", code, bad)
+	}
+}
+
+func TestCheckRefusesWhatTheDaemonRefuses(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const chunkd, meta, agent = "[chunkd]\ndevice = ['d']\n", "[meta]\ndir = 'm'\n", "[agent]\n"
+	for text, want := range map[string]string{
+		chunkd + "io-engine = 'uring'":                     "io_uring",
+		chunkd + "memory = '100M'":                         "for 1 device need 200 MiB",
+		chunkd + "memory = '1G'\nread-cache = '1G'":        "--read-cache",
+		chunkd + "open-files = 10":                         "open-file limit",
+		chunkd + "queue-depth = 5000":                      "queue depth",
+		chunkd + "capacity = '1M'":                         "capacity",
+		chunkd + "scrub-cycle = '1s'":                      "--scrub-cycle",
+		chunkd + "listen = '7410'":                         "missing port",
+		chunkd + "listen = '127.0.0.1:65000'":              "--control",
+		chunkd + "pprof = '0.0.0.0:0'":                     "loopback",
+		"[chunkd]\ndevice = ['d', './d']":                  "twice",
+		"cell = 'nowhere'\n" + chunkd:                      "HOST:PORT",
+		meta + "rebuild-after = '1s'":                      "--rebuild-after",
+		meta + "shard-length = '5M'":                       "power of two",
+		meta + "listen = '127.0.0.1:0'\npeers = 'a:1,a:1'": "twice",
+		meta + "listen = '127.0.0.1:99999'":                "port",
+		agent + "buffer-dir = 'b'":                         "--buffer-size",
+		agent + "cache-dir = 'c'\ncache-size = '1K'":       "--cache-size",
+		agent + "allow-user = ['no such user']":            "no such user",
+		agent + "map-user = ['0=A B']":                     "USER=TENANT",
+		"[dev]\nchunkds = 1":                               "--chunkds",
+	} {
+		file := writeConfig(t, text)
+		daemon := []string{regexp.MustCompile(`\[(\w+)]`).FindStringSubmatch(text)[1], "serve"}
+		if daemon[0] == "dev" {
+			daemon = daemon[:1]
+		}
+		if _, bad, code := run("config", "check", "--config", file); code != cli.ExitFailed || !strings.Contains(bad, want) || !strings.Contains(bad, file) {
+			t.Errorf("check of %q: exit %d, %s", text, code, bad)
+		} else if _, bad, code := run(append(daemon, "--config", file)...); code == 0 || !strings.Contains(bad, want) {
+			t.Errorf("%s with %q: exit %d, %s", daemon, text, code, bad)
+		}
+	}
+	for text, want := range map[string]string{chunkd + "listen = ':7410'": "wildcard", meta + "listen = ':7400'": "--advertise",
+		agent + "socket = '@a'": "--socket", agent + "metrics = '9420'": "HOST:PORT", "tenant = 'A'": "tenant",
+		"[chunkd]\ndevice = ['.']\nmemory = '200M'": "for 1 device need"} {
+		if _, bad, code := run("config", "check", "--config", writeConfig(t, text)); code != cli.ExitFailed || !strings.Contains(bad, want) {
+			t.Errorf("check of %q: exit %d, %s", text, code, bad)
+		}
+	}
+}
+
+func TestCheckAcceptsWithWarnings(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for text, want := range map[string]string{
+		"[chunkd]\ndevice = ['d']\nmemory = '1PiB'\nio-engine = 'Threads'":                         "exceeds what the machine",
+		"[chunkd]\nmemory = '200MiB'":                                                              "setting=device",
+		"[meta]\ndir = 'm'\nlisten = '10.0.0.1:7400'\n[agent]\ncache-dir = 'c'\ncache-size = '1G'": "",
+	} {
+		if _, bad, code := run("config", "check", "--config", writeConfig(t, text)); code != 0 || !strings.Contains(bad, want) || want == "" && bad != "" {
+			t.Errorf("%q: exit %d, %s", text, code, bad)
+		}
+	}
+	if files, _ := filepath.Glob("*"); len(files) > 0 {
+		t.Errorf("the check created %q", files)
+	}
+}
+
+func TestAnUnknownEngineIsWrongUsage(t *testing.T) {
+	dir := t.TempDir()
+	_, bad, code := run("chunkd", "serve", "--device", dir, "--listen", "127.0.0.1:0", "--io-engine", "uring")
+	if files, _ := os.ReadDir(dir); code != cli.ExitUsage || !strings.Contains(bad, "io_uring") || len(files) > 0 {
+		t.Errorf("exit %d, %s, and the device has %v", code, bad, files)
 	}
 }
 

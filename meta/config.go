@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"slices"
+	"strconv"
 	"time"
 
 	"strake/internal/errs"
@@ -63,6 +64,18 @@ type Config struct {
 	// command; nil: what state says. For tests.
 	reads func() uint32
 	since func(state.Command) uint32
+}
+
+// Check returns the error with which Start would refuse the configuration. It opens no directory
+// and no port.
+func (c Config) Check() error {
+	bound := &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1} // stands for the address that a name or port 0 gives
+	if host, port, _ := net.SplitHostPort(c.Listen); host == "" || net.ParseIP(host).IsUnspecified() {
+		bound.IP = net.IPv4zero
+		bound.Port, _ = strconv.Atoi(port)
+	}
+	_, err := c.check(bound)
+	return err
 }
 
 // check refuses what can't work and fills in what was left out. bound is the

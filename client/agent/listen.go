@@ -27,12 +27,20 @@ type listener struct {
 	close func()
 }
 
+// CheckSocketPath refuses a path that cannot be Config.Socket. Error: ErrInvalidArgument.
+func CheckSocketPath(path string) error {
+	if path == "" || path[0] == '@' || len(path) > maxSocketPath {
+		return errs.New(errs.InvalidArgument, "listen on "+path, "a socket needs a file path of 1 to %d bytes", maxSocketPath).WithHint("choose another --socket")
+	}
+	return nil
+}
+
 // listen creates the socket. It replaces one that a crashed agent left behind, and with
 // replace also that of a running agent.
 func listen(path string, replace bool) (*listener, error) {
 	op := "listen on " + path
-	if path == "" || path[0] == '@' || len(path) > maxSocketPath {
-		return nil, errs.New(errs.InvalidArgument, op, "a socket needs a file path of 1 to %d bytes", maxSocketPath).WithHint("choose another --socket")
+	if err := CheckSocketPath(path); err != nil {
+		return nil, err
 	}
 	unlock, err := lockDirectoryOf(path)
 	if err != nil {

@@ -3,6 +3,7 @@ package sizing
 import (
 	"fmt"
 	"io/fs"
+	"math"
 	"path"
 	"strconv"
 	"strings"
@@ -16,12 +17,23 @@ const leastDepth, mostDepth = 64, 512
 // UsableMemory is what a server takes by default: an eighth of the machine's memory, or half the
 // limit of its control group if that is less. root is the machine's root directory.
 func UsableMemory(root fs.FS) int64 {
-	var usable int64
+	return min(machineMemory(root)/8, groupLimit(root)/2)
+}
+
+// AvailableMemory is the most that a process can take, or 0 if that is unknown.
+func AvailableMemory(root fs.FS) int64 { return min(machineMemory(root), groupLimit(root)) }
+
+func machineMemory(root fs.FS) (bytes int64) {
 	info, _ := fs.ReadFile(root, "proc/meminfo")
-	if _, err := fmt.Sscanf(string(info), "MemTotal: %d kB", &usable); err != nil {
+	if _, err := fmt.Sscanf(string(info), "MemTotal: %d kB", &bytes); err != nil {
 		return 0
 	}
-	usable = usable << 10 / 8
+	return bytes << 10
+}
+
+// groupLimit is the lowest memory limit of the process's control group and its parents.
+func groupLimit(root fs.FS) int64 {
+	lowest := int64(math.MaxInt64)
 	limits := []string{"sys/fs/cgroup/memory/memory.limit_in_bytes"} // version 1, as a container sees it
 	groups, _ := fs.ReadFile(root, "proc/self/cgroup")
 	for line := range strings.Lines(string(groups)) {
@@ -34,10 +46,10 @@ func UsableMemory(root fs.FS) int64 {
 	}
 	for _, name := range limits {
 		if limit, ok := readNumber(root, name); ok {
-			usable = min(usable, limit/2)
+			lowest = min(lowest, limit)
 		}
 	}
-	return usable
+	return lowest
 }
 
 // QueueDepth is the default depth for the block device with the given number: what the kernel

@@ -2,9 +2,11 @@ package sizing
 
 import (
 	"cmp"
+	"math"
 
 	"strake/chunkd/store"
 	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 const (
@@ -53,6 +55,23 @@ type Device struct {
 // Divide makes the plan for drives of the given capacities. usable is what the server may take by
 // default, see UsableMemory. Error: InvalidArgument if the parts exceed Settings.Memory.
 func Divide(s Settings, usable int64, capacities []int64) (Plan, error) {
+	p, need := divide(s, usable, capacities)
+	if s.Memory == 0 || need <= s.Memory {
+		p.Memory = max(p.Memory, need)
+		return p, nil
+	}
+	limit := s.Memory
+	for need > s.Memory && need < math.MaxInt64/2 { // the parts grow with the whole, but more slowly
+		s.Memory = (need + mib - 1) / mib * mib
+		_, need = divide(s, usable, capacities)
+	}
+	return Plan{}, errs.New(errs.InvalidArgument, "divide memory", "the buffers and caches for %s need %d MiB, and the limit is %d MiB",
+		layout.CountText(len(capacities), "device", "devices"), max(s.Memory, need)/mib, limit/mib).
+		WithHint("raise --memory, or lower --read-cache, --checksum-cache or --index-cache")
+}
+
+// divide returns the plan and the sum of its parts.
+func divide(s Settings, usable int64, capacities []int64) (Plan, int64) {
 	p := Plan{Memory: cmp.Or(s.Memory, max(usable, leastDefault))}
 	drives := int64(len(capacities))
 	p.Payloads = cmp.Or(s.Payloads, max(leastPayloads, min(p.Memory/8, drives*mostPayloads)))
@@ -68,11 +87,5 @@ func Divide(s Settings, usable int64, capacities []int64) (Plan, error) {
 		p.Devices = append(p.Devices, d)
 	}
 	p.ReadCache = max(0, cmp.Or(s.ReadCache, p.Memory-taken))
-	if need := taken + p.ReadCache; s.Memory == 0 {
-		p.Memory = max(p.Memory, need)
-	} else if need > s.Memory {
-		return Plan{}, errs.New(errs.InvalidArgument, "divide memory", "the buffers and caches for %d devices need %d MiB, and the limit is %d MiB", drives, (need+mib-1)/mib, s.Memory/mib).
-			WithHint("raise --memory, or lower --read-cache, --checksum-cache or --index-cache")
-	}
-	return p, nil
+	return p, taken + p.ReadCache
 }

@@ -2,8 +2,12 @@ package sizing
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
+	"os"
+	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -53,6 +57,32 @@ func TestThePartsNeverExceedTheMemory(t *testing.T) {
 	}
 }
 
+func TestTheManualGivesTheLeastMemory(t *testing.T) {
+	manual, err := os.ReadFile("../../../docs/configuration.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for devices, name := range map[int]string{1: "1 device", 2: "2 devices"} {
+		_, err := Divide(Settings{Memory: mib}, 0, make([]int64, devices))
+		need := regexp.MustCompile(`for ` + name + ` need (\d+ MiB)`).FindStringSubmatch(fmt.Sprint(err))
+		if need == nil || !strings.Contains(string(manual), need[1]+" for "+name) {
+			t.Errorf("the manual does not agree with %q", err)
+		}
+	}
+}
+
+func TestTheMemoryThatARefusalNamesIsEnough(t *testing.T) {
+	drives := []int64{tb, tb, tb}
+	_, err := Divide(Settings{Memory: mib}, 0, drives)
+	var need int64
+	if _, scanErr := fmt.Sscanf(fmt.Sprint(err), "divide memory: the buffers and caches for 3 devices need %d MiB", &need); scanErr != nil {
+		t.Fatal(err)
+	}
+	if _, err := Divide(Settings{Memory: need * mib}, 0, drives); err != nil {
+		t.Errorf("with the %d MiB that it asked for: %v", need, err)
+	}
+}
+
 func TestTooLittleMemoryIsRefused(t *testing.T) {
 	for _, s := range []Settings{{Memory: 100 * mib}, {Memory: gib, ReadCache: gib}, {Memory: gib, ChecksumCache: gib}} {
 		if _, err := Divide(s, 0, []int64{tb}); !errors.Is(err, errs.InvalidArgument) {
@@ -75,6 +105,9 @@ func TestUsableMemoryFollowsTheMachineAndTheControlGroup(t *testing.T) {
 	root["sys/fs/cgroup/a/memory.max"] = text("4294967296\n")
 	if got := UsableMemory(root); got != 2*gib {
 		t.Errorf("with a parent's limit: %d, want half of 4 GiB", got)
+	}
+	if got := AvailableMemory(root); got != 4*gib {
+		t.Errorf("%d are available, want the limit of 4 GiB", got)
 	}
 }
 

@@ -1,6 +1,7 @@
 package agentcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,6 +97,7 @@ Run by another user, it becomes that user's own agent for the cell. Programs fin
 	f.Var(&o.bufferSize, "buffer-size", "size of the burst buffer; required with --buffer-dir")
 	f.StringVar(&o.metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
 	f.BoolVar(&o.insecure, network.InsecureFlag, false, "serve metrics beyond loopback without any security")
+	a.OnConfigCheck(c, func(*slog.Logger) error { return o.check() })
 	return a.WithPprof(c)
 }
 
@@ -137,6 +139,12 @@ func (a *app) serve(ctx context.Context, o serveOptions, trace *client.Trace) (e
 		<-ctx.Done()
 	}
 	return err
+}
+
+// check is for `config check`, which may run as another user than the agent.
+func (o serveOptions) check() error {
+	o.socket = cmp.Or(o.socket, agent.NodeSocket)
+	return cmp.Or(o.apply(&agent.Config{}), agent.CheckSocketPath(o.socket))
 }
 
 func (o serveOptions) apply(cfg *agent.Config) (err error) {

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"io"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -41,6 +42,8 @@ type App struct {
 	began    bool                // a verb runs: from here on, an error is no wrong usage
 	Exit     int                 // set by a verb that ends with something else than 0 (status)
 	bars     bars                // on the terminal
+
+	checks map[*cobra.Command]func(*slog.Logger) error // of the daemons' settings
 
 	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0: no limit
 }

@@ -34,8 +34,13 @@ func (a *App) configShow() *cobra.Command {
 func (a *App) configCheck() *cobra.Command {
 	return &cobra.Command{
 		Use: "check", Short: "check the configuration file", Args: ExactArgs(0), Example: "  strake config check --config strake.toml",
-		RunE: func(*cobra.Command, []string) error {
-			// prepare has read it: an error would have ended the command before.
+		Long: `Check the configuration file and the STRAKE_* variables. Each daemon that has a setting makes
+the checks that it makes at startup, except for opening directories, ports and credentials.
+Run it on the machine that the file is for: users, limits and the kernel count.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := a.checkConfig(cmd.Root()); err != nil { // prepare has checked the syntax
+				return err
+			}
 			return a.Print(map[string]any{"file": a.Config.file, "ok": true}, func(w io.Writer) {
 				if a.Config.file == "" {
 					fmt.Fprintln(w, "no configuration file; using the defaults")

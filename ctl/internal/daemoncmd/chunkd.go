@@ -1,6 +1,8 @@
 package daemoncmd
 
 import (
+	"cmp"
+	"log/slog"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,18 +41,14 @@ func (a *app) chunkdServe() *cobra.Command {
 				return err
 			}
 			cfg.Logger, cfg.Version = a.Logger(), a.Program.Version
-			if capacity > 0 && capacity < minCapacity {
-				return cli.Usage(errs.New(errs.InvalidArgument, "serve chunks", "a capacity of %s: too small for the log and the reserve", capacity.String()).
-					WithHint("give at least %dMiB", minCapacity>>20))
+			if err := upkeep.into(&cfg.Upkeep); err != nil {
+				return cli.Usage(err)
 			}
-			if capacity > 0 {
-				cfg.FS = limited(uint64(capacity))
+			if err := limitCapacity(&cfg, capacity); err != nil {
+				return cli.Usage(err)
 			}
 			for _, id := range stale {
 				cfg.AcceptStale = append(cfg.AcceptStale, uint64(id))
-			}
-			if err := upkeep.into(&cfg.Upkeep); err != nil {
-				return cli.Usage(err)
 			}
 			asClient := a.ClientConfig()
 			asClient.Logger = cfg.Logger
@@ -79,7 +77,25 @@ func (a *app) chunkdServe() *cobra.Command {
 	addTuningFlags(f, &cfg)
 	f.BoolVar(&insecure, network.InsecureFlag, false, "serve peers without TLS, also beyond loopback; they have every right")
 	_ = c.MarkFlagRequired("device")
+	a.OnConfigCheck(c, func(log *slog.Logger) error {
+		if cfg.Logger = log; len(cfg.Devices) == 0 {
+			cfg.Devices = []string{"one that the command line gives"}
+		}
+		return cmp.Or(upkeep.into(&cfg.Upkeep), limitCapacity(&cfg, capacity), cfg.Check(int64(capacity)))
+	})
 	return a.WithPprof(c)
+}
+
+// limitCapacity applies --capacity.
+func limitCapacity(cfg *chunkd.Config, capacity cli.Size) error {
+	if capacity > 0 && capacity < minCapacity {
+		return errs.New(errs.InvalidArgument, "serve chunks", "a capacity of %s: too small for the log and the reserve", capacity.String()).
+			WithHint("give at least %dMiB", minCapacity>>20)
+	}
+	if capacity > 0 {
+		cfg.FS = limited(uint64(capacity))
+	}
+	return nil
 }
 
 // upkeepFlags are the paces of a chunk server's own work.

@@ -36,10 +36,7 @@ default to 4+2), an agent and the web console. It listens on loopback and stops 
 is deleted on exit unless --keep or --dir is given; start it with the same --dir to reuse the data.`,
 		Example: "  strake dev\n  strake dev --dir /var/tmp/cell --chunkds 4\n  strake dev --listen 127.0.0.1:7500 --metrics 127.0.0.1:9400",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if o.Chunkds < 2 || o.Chunkds > devcell.MaxServers {
-				return cli.Usagef("--chunkds %d: must be from 2 to %d", o.Chunkds, devcell.MaxServers)
-			}
-			if err := cache.Apply(o.Agent); err != nil {
+			if err := applyDevFlags(o, cache); err != nil {
 				return err
 			}
 			return a.WithTrace(func(trace *client.Trace) error {
@@ -57,7 +54,17 @@ is deleted on exit unless --keep or --dir is given; start it with the same --dir
 	f.StringVar(&consoleAt, "console", "", "address of the web console, on loopback, or off (default: "+console.DefaultAddress+", or a free port if that is in use)")
 	f.BoolVar(&o.Verbose, "verbose", false, "print the servers' logs")
 	cache.Add(f)
+	a.OnConfigCheck(c, func(*slog.Logger) error {
+		return cmp.Or(applyDevFlags(o, cache), cli.CheckAddress("listen", o.Listen, true), cli.CheckAddress("metrics", cmp.Or(o.Metrics, cli.DefaultCell), true))
+	})
 	return a.WithPprof(c)
+}
+
+func applyDevFlags(o devcell.Options, cache agentcmd.CacheFlags) error {
+	if o.Chunkds < 2 || o.Chunkds > devcell.MaxServers {
+		return cli.Usagef("--chunkds %d: must be from 2 to %d", o.Chunkds, devcell.MaxServers)
+	}
+	return cache.Apply(o.Agent)
 }
 
 // dev runs a cell until ctx ends or its metadata server can't go on.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -50,17 +51,8 @@ form the cell.`,
 			"  strake meta serve --dir /var/lib/strake/meta --listen d:7400 --peers a:7400\n" +
 			"  strake meta serve --dir /var/lib/strake/meta --listen a:7400 --cell etcd://e1,e2,e3/prod --bootstrap 3",
 		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if cfg.RebuildAfter < minRebuildAfter {
-				return cli.Usage(errs.New(errs.InvalidArgument, "serve metadata", "a rebuild delay of %v is too short: a restarting server would be marked lost", cfg.RebuildAfter).
-					WithHint("set --rebuild-after to at least %v", minRebuildAfter))
-			}
-			if n := shardLength; n != 0 && (n < layout.FirstShardLength || n > layout.MaxShardLength || n&(n-1) != 0) {
-				return cli.Usagef("--shard-length %s: expected a power of two from 4MiB to 1GiB", n.String())
-			}
-			cfg.ShardLength = int64(shardLength)
-			cfg.Peers = splitList(peers)
-			if discovery.IsURL(a.Config.Cell) {
-				cfg.Directory = a.Config.Cell
+			if err := a.applyMetaFlags(&cfg, shardLength, peers); err != nil {
+				return err
 			}
 			if cfg.Policy, err = a.ServerPolicy(identity.Meta, insecure); err != nil {
 				return err
@@ -81,7 +73,29 @@ form the cell.`,
 	f.BoolVar(&cfg.RenewExpired, "renew-expired", false, "also renew certificates that have expired, to revive a cell; remove it afterwards")
 	f.BoolVar(&insecure, network.InsecureFlag, false, "serve peers without TLS, also beyond loopback; they have every right")
 	_ = c.MarkFlagRequired("dir")
+	a.OnConfigCheck(c, func(*slog.Logger) error {
+		if err := a.applyMetaFlags(&cfg, shardLength, peers); err != nil {
+			return err
+		}
+		return cfg.Check()
+	})
 	return a.WithPprof(c)
+}
+
+func (a *app) applyMetaFlags(cfg *meta.Config, shardLength cli.Size, peers string) error {
+	if cfg.RebuildAfter < minRebuildAfter {
+		return cli.Usage(errs.New(errs.InvalidArgument, "serve metadata", "a rebuild delay of %v is too short: a restarting server would be marked lost", cfg.RebuildAfter).
+			WithHint("set --rebuild-after to at least %v", minRebuildAfter))
+	}
+	if n := shardLength; n != 0 && (n < layout.FirstShardLength || n > layout.MaxShardLength || n&(n-1) != 0) {
+		return cli.Usagef("--shard-length %s: expected a power of two from 4MiB to 1GiB", n.String())
+	}
+	cfg.ShardLength = int64(shardLength)
+	cfg.Peers = splitList(peers)
+	if discovery.IsURL(a.Config.Cell) {
+		cfg.Directory = a.Config.Cell
+	}
+	return nil
 }
 
 func (a *app) metaAdd() *cobra.Command {

@@ -7,6 +7,8 @@ import (
 
 	"strake/chunkd"
 	"strake/ctl/internal/cli"
+	"strake/internal/errs"
+	"strake/internal/vfs"
 )
 
 // addTuningFlags adds the flags that fit a chunk server to its machine and drives.
@@ -19,7 +21,24 @@ func addTuningFlags(f *pflag.FlagSet, cfg *chunkd.Config) {
 	f.Var((*cli.Size)(&t.IndexCache), "index-cache", "the part of --memory for each device's index (default 0: by its capacity)")
 	f.IntVar(&t.QueueDepth, "queue-depth", 0, "maximum I/Os in flight at each device (default 0: the drive's queue length, from 64 to 512)")
 	f.IntVar(&cfg.OpenFiles, "open-files", 0, "file descriptors to use for devices and connections (default 0: the process's limit)")
-	f.StringVar(&t.Engine, "io-engine", "auto", "kernel interface for device reads: io_uring, aio, threads, or auto for the first of these that works")
+	t.Engine = string(vfs.EngineAuto)
+	f.Var((*engineName)(&t.Engine), "io-engine", "kernel interface for device reads: io_uring, aio, threads, or auto for the first of these that works")
+}
+
+// engineName is Tuning.Engine as a flag.
+type engineName string
+
+func (*engineName) Type() string { return "string" }
+
+func (e *engineName) String() string { return string(*e) }
+
+func (e *engineName) Set(text string) error {
+	switch kind := vfs.EngineKind(strings.ToLower(strings.TrimSpace(text))); kind {
+	case "", vfs.EngineAuto, vfs.EngineUring, vfs.EngineAIO, vfs.EngineThreads:
+		*e = engineName(kind)
+		return nil
+	}
+	return errs.New(errs.InvalidArgument, "", "unknown I/O engine").WithHint("use auto, io_uring, aio or threads")
 }
 
 // readCacheSize is Tuning.ReadCache as a flag, where auto is the default and 0 is none.
