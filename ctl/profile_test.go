@@ -26,7 +26,8 @@ func TestARecordedTraceIsProfiledAndReplayed(t *testing.T) {
 		cell, dir := devTest(t, 2), t.TempDir()
 		data, trace, content := filepath.Join(dir, "data"), filepath.Join(dir, "trace"), strings.Repeat("precious", 1<<17)
 		must(t, os.WriteFile(data, []byte(content), 0o644))
-		runJSON[any](t, "volume", "import", "v", data, "--create", "--cell", cell)
+		runJSON[any](t, "volume", "create", "v", "--size", "1MiB", "--cell", cell)
+		runJSON[any](t, "volume", "import", "v", data, "--cell", cell)
 		runJSON[any](t, "volume", "export", "v", data, "--force", "--cell", cell, "--trace", trace)
 		if p := runJSON[profile.Profile](t, "profile", trace); p.Format != "strake" || p.Read.Bytes != 1<<20 || p.Read.Latency == nil || p.Depth == nil {
 			t.Errorf("%+v", p)

@@ -43,6 +43,23 @@ func TestCompletionsFindMergedAndSplitRequests(t *testing.T) {
 	}
 }
 
+// The file is the output of blkparse -s -t for a generated stream of binary events. Its summary
+// counts 9 reads of 2,080 KiB in all, and 6 writes of 1,088 KiB, among them a flush and a discard.
+func TestTheOutputOfBlkparseAgreesWithItsSummary(t *testing.T) {
+	text := testdata(t, "blkparse.txt")
+	records, info, err := readAll(strings.ReplaceAll(text, "\n", "\r\n"))
+	var requests, bytes [OpDiscard + 1]int64
+	for _, r := range records {
+		requests[r.Op]++
+		if bytes[r.Op] += r.Length; r.Latency == NoLatency {
+			t.Errorf("%+v has no completion", r)
+		}
+	}
+	if err != nil || len(info.Warnings) > 0 || requests != [...]int64{9, 4, 1, 1} || bytes != [...]int64{2080 << 10, 64 << 10, 0, 1024 << 10} {
+		t.Errorf("requests %v, bytes %v, %+v, %v", requests, bytes, info, err)
+	}
+}
+
 func TestATraceWithoutQueueEventsStartsAtIssue(t *testing.T) {
 	const issue, complete = "8,0 0 1 0.5 1 D W 8 + 8 [a]\n", "8,0 0 2 0.75 0 C W 8 + 8 [0]\n"
 	for text, latency := range map[string]time.Duration{issue + complete: 250 * time.Millisecond, issue: NoLatency, complete: NoLatency} {

@@ -99,7 +99,12 @@ func wholePercents(d Direction) (shares []int64) {
 
 func (j *fioJob) pattern() {
 	read, write := j.directions()
-	random := func(d Direction) int { return int(math.Round(100 * (1 - d.Sequential))) }
+	random := func(d Direction) int {
+		if d.Sequential < 0.05 { // random requests are adjacent that often by chance
+			return 100
+		}
+		return int(math.Round(100 * (1 - d.Sequential)))
+	}
 	prefix := ""
 	if max(random(read), random(write)) > 5 {
 		prefix = "rand"

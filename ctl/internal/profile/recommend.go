@@ -88,11 +88,11 @@ func (p *Profile) adviseClass() ClassAdvice {
 	case largeWrites > 0.5:
 		return ClassAdvice{"checkpoint", fmt.Sprintf("Writes larger than 64 KiB carry %s of the bytes. This class keeps bulk writes from delaying readers.", percent(largeWrites))}
 	case ratio(smallReads, p.transfers()) >= 2.0/3 && p.smallShare() >= 0.5 && p.Read.Sequential < 0.5:
-		return ClassAdvice{"inference", fmt.Sprintf("Reads of at most 64 KiB are %s of the requests, and only %s of the reads are sequential, so latency matters most. "+
+		return ClassAdvice{"inference", fmt.Sprintf("Reads of at most 64 KiB are %s of the requests, and %s of the reads are sequential, so latency matters most. "+
 			"This class has a latency target.", percent(ratio(smallReads, p.transfers())), percent(p.Read.Sequential))}
 	case p.ReadShareBytes >= 0.5 && (p.smallShare() < 0.5 || p.Read.Sequential >= 0.5):
-		return ClassAdvice{"training", fmt.Sprintf("Reads carry %s of the bytes; their median size is %s and %s are sequential. This class is for bulk reads.",
-			percent(p.ReadShareBytes), sizeText(p.Read.Sizes.P50), percent(p.Read.Sequential))}
+		return ClassAdvice{"training", fmt.Sprintf("Reads carry %s of the bytes. Of those, %s are in requests larger than 64 KiB, and %s of the reads are sequential. "+
+			"This class is for bulk reads.", percent(p.ReadShareBytes), percent(ratio(p.Read.bytesOver(smallBytes), p.Read.Bytes)), percent(p.Read.Sequential))}
 	}
 	return ClassAdvice{"training", fmt.Sprintf("Neither small reads nor bulk writes dominate (%s of the requests are reads), so the default class fits.", percent(p.ReadShare))}
 }
@@ -103,7 +103,7 @@ func (p *Profile) adviseGeometry() GeometryAdvice {
 		return GeometryAdvice{8, 3, fmt.Sprintf("Requests larger than 512 KiB carry %s of the bytes, so wide stripes fill up. 8+3 takes 1.375 times the data's size. "+
 			"It needs 11 servers and one to rebuild onto; with fewer, use 4+2.", percent(bulk))}
 	}
-	return GeometryAdvice{4, 2, fmt.Sprintf("Requests larger than 512 KiB carry only %s of the bytes. With 4+2 a small write goes to 3 servers and a degraded read to 4; "+
+	return GeometryAdvice{4, 2, fmt.Sprintf("Requests larger than 512 KiB carry %s of the bytes. With 4+2 a small write goes to 3 servers and a degraded read to 4; "+
 		"with 8+3 they go to 4 and 8. It needs 6 servers and one to rebuild onto.", percent(bulk))}
 }
 
@@ -114,7 +114,7 @@ func (p *Profile) adviseCache() CacheAdvice {
 	case p.Read.Requests == 0:
 		return CacheAdvice{Reason: "The trace has no reads."}
 	case w.RereadShare < leastHitRatio:
-		return CacheAdvice{Reason: fmt.Sprintf("Only %s of the reads repeat earlier ones. If the job reads its %s again after the trace ends, as in a second epoch, "+
+		return CacheAdvice{Reason: fmt.Sprintf("%s of the reads repeat earlier ones, too few for a cache. If the job reads its %s again after the trace ends, as in a second epoch, "+
 			"a cache of that size serves it.", percent(w.RereadShare), sizeText(w.ReadBytes))}
 	case overwritten > 0.5:
 		return CacheAdvice{Reason: fmt.Sprintf("The trace also writes %s of the data that it reads, and the node cache holds only snapshots and tags. "+
@@ -144,6 +144,9 @@ func (p *Profile) adviseReservation(g GeometryAdvice) ReservationAdvice {
 		reason += ", parity included"
 	}
 	reason += ". If the traced job was waiting for storage, it could use more."
+	if p.Timeline.WindowSeconds < 1 {
+		reason += " Short windows overstate the need: record at least 20 s."
+	}
 	if p.smallShare() >= 0.5 {
 		ops := p.windows.busyRate(func(read, write load) float64 {
 			return float64(read.requests) + float64(write.requests)*float64(writeShards(p.Write.Sizes.P50, g))
