@@ -26,9 +26,11 @@ func TestARecordedTraceIsProfiledAndReplayed(t *testing.T) {
 		cell, dir := devTest(t, 2), t.TempDir()
 		data, trace, content := filepath.Join(dir, "data"), filepath.Join(dir, "trace"), strings.Repeat("precious", 1<<17)
 		must(t, os.WriteFile(data, []byte(content), 0o644))
-		runJSON[any](t, "volume", "create", "v", "--size", "1MiB", "--cell", cell)
-		runJSON[any](t, "volume", "import", "v", data, "--cell", cell)
-		runJSON[any](t, "volume", "export", "v", data, "--force", "--cell", cell, "--trace", trace)
+		for _, args := range [][]string{{"import", "v", data, "--create"}, {"export", "v", data, "--force", "--trace", trace}} {
+			if _, bad, code := run(append([]string{"--cell", cell, "volume"}, args...)...); code != 0 {
+				t.Fatal(bad)
+			}
+		}
 		if p := runJSON[profile.Profile](t, "profile", trace); p.Format != "strake" || p.Read.Bytes != 1<<20 || p.Read.Latency == nil || p.Depth == nil {
 			t.Errorf("%+v", p)
 		}

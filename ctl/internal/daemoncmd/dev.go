@@ -55,6 +55,11 @@ is deleted on exit unless --keep or --dir is given; start it with the same --dir
 	f.BoolVar(&o.Verbose, "verbose", false, "print the servers' logs")
 	cache.Add(f)
 	a.OnConfigCheck(c, func(*slog.Logger) error {
+		if consoleAt != "" && !strings.EqualFold(consoleAt, "off") {
+			if err := cli.CheckAddress("console", consoleAt, true); err != nil {
+				return err
+			}
+		}
 		return cmp.Or(applyDevFlags(o, cache), cli.CheckAddress("listen", o.Listen, true), cli.CheckAddress("metrics", cmp.Or(o.Metrics, cli.DefaultCell), true))
 	})
 	return a.WithPprof(c)
