@@ -27,13 +27,13 @@ type figures struct {
 	volDevice *prometheus.Desc
 	objective *prometheus.Desc
 
-	reads prometheus.CollectorFunc // may be nil
+	reads, upkeep prometheus.CollectorFunc // both may be nil
 }
 
 // Figures gives the server's metrics, for a process that has an endpoint of its own.
 func (s *Server) Figures() prometheus.Collector {
 	f := newFigures(s.plane, s.classes.name)
-	f.reads = newReadFigures(s)
+	f.reads, f.upkeep = newReadFigures(s), newUpkeepFigures(s)
 	return f
 }
 
@@ -85,6 +85,7 @@ func (f *figures) Describe(ch chan<- *prometheus.Desc) {
 	ch <- f.objective
 	if f.reads != nil {
 		f.reads.Describe(ch)
+		f.upkeep.Describe(ch)
 	}
 }
 
@@ -92,6 +93,7 @@ func (f *figures) Describe(ch chan<- *prometheus.Desc) {
 func (f *figures) Collect(ch chan<- prometheus.Metric) {
 	if f.reads != nil {
 		f.reads(ch)
+		f.upkeep(ch)
 	}
 	for _, d := range f.plane.Stats() {
 		device := strconv.FormatUint(uint64(d.Device), 10)

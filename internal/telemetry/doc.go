@@ -1,5 +1,5 @@
 // Package telemetry is what every process has of measurements: a Prometheus endpoint
-// with native histograms, Go's own figures (GC pauses among them), and what the
+// with histograms, Go's own figures (GC pauses among them), and what the
 // machine's network does.
 //
 // It owns the endpoint and the reading of the machine; each role makes its own

@@ -82,3 +82,33 @@ func TestTheMachineIsRead(t *testing.T) {
 		t.Errorf("pauses went from %d to %d", before, after)
 	}
 }
+
+func TestTheTextFormatHasExactClassicBuckets(t *testing.T) {
+	desc := prometheus.NewDesc("h", "help", nil, nil)
+	ends := []time.Duration{24 * time.Microsecond, 1024 * time.Microsecond, 1536 * time.Microsecond, time.Minute}
+	h := prometheus.CollectorFunc(func(to chan<- prometheus.Metric) {
+		to <- telemetry.Histogram(desc, []uint64{1, 2, 4, 8}, time.Minute, func(i int) time.Duration { return ends[i] })
+	})
+	e, err := telemetry.Listen(t.Context(), network.Policy{}, "127.0.0.1:0", slog.New(slog.DiscardHandler), h)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer e.Close()
+	r, err := http.Get(e.URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	text, err := io.ReadAll(r.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{`"3.2e-05"} 1`, `"0.000512"} 1`, `"0.001024"} 3`, `"0.002048"} 7`, `"16.777216"} 7`, `"+Inf"} 15`} {
+		if !strings.Contains(string(text), "\nh_bucket{le="+want+"\n") {
+			t.Errorf("no bucket le=%s", want)
+		}
+	}
+	if n := strings.Count(string(text), "\nh_bucket"); n != 17 {
+		t.Errorf("%d buckets; docs/metrics.md says 17", n)
+	}
+}

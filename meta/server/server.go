@@ -134,7 +134,7 @@ func (s *Server) Happened(at time.Time, events []state.Event) { s.leader.Applied
 // Figures returns the server's metrics.
 func (s *Server) Figures() prometheus.Collector {
 	all := prometheus.NewRegistry()
-	all.MustRegister(s.status.Metrics(), s.tiering.Metrics())
+	all.MustRegister(s.status.Metrics(), s.status.RebuildMetrics(), s.tiering.Metrics())
 	return all
 }
 

@@ -14,12 +14,7 @@ import (
 
 // Rebuilds returns the progress of rebuilds.
 func (rp *Reporter) Rebuilds(view *state.View) *pb.RebuildStatusReply {
-	r := &pb.RebuildStatusReply{RebuildAfterMs: uint64(rp.Timing.RebuildAfter.Milliseconds())}
-	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
-		met, running := p.Progress()
-		r.LostShards, r.LostBytes, r.MovingShards, r.MovingBytes = uint64(met.Shards), met.Bytes, uint64(met.Moving), met.MoveBytes
-		r.AtRisk, r.Lacking, r.Homeless, r.Running = uint64(met.AtRisk), uint64(met.Lacking), uint64(met.Homeless), uint64(running)
-	})
+	r := rp.rebuildProgress()
 	// The planner counts nothing of a device until it is marked lost.
 	health := view.Health(rp.Alive.Present)
 	r.AtRisk, r.Lacking = max(r.AtRisk, uint64(health.AtRisk)), max(r.Lacking, uint64(health.Lost))
@@ -27,6 +22,17 @@ func (rp *Reporter) Rebuilds(view *state.View) *pb.RebuildStatusReply {
 	if r.LostShards+r.MovingShards == 0 {
 		r.HeldUpBy = cmp.Or(heldUpBy(view), notBegun(health))
 	}
+	return r
+}
+
+// rebuildProgress returns what is done and what is left. It reads only counters.
+func (rp *Reporter) rebuildProgress() *pb.RebuildStatusReply {
+	r := &pb.RebuildStatusReply{RebuildAfterMs: uint64(rp.Timing.RebuildAfter.Milliseconds())}
+	rp.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
+		met, running := p.Progress()
+		r.LostShards, r.LostBytes, r.MovingShards, r.MovingBytes = uint64(met.Shards), met.Bytes, uint64(met.Moving), met.MoveBytes
+		r.AtRisk, r.Lacking, r.Homeless, r.Running = uint64(met.AtRisk), uint64(met.Lacking), uint64(met.Homeless), uint64(running)
+	})
 	var left, inFlight uint64
 	if shards := r.LostShards + r.MovingShards; shards > 0 {
 		left = r.LostBytes + r.MovingBytes
