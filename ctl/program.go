@@ -16,6 +16,7 @@ import (
 	"strake/ctl/internal/csicmd"
 	"strake/ctl/internal/daemoncmd"
 	"strake/ctl/internal/datasetcmd"
+	"strake/ctl/internal/doctorcmd"
 	"strake/ctl/internal/exportcmd"
 	"strake/ctl/internal/profilecmd"
 	"strake/ctl/internal/qoscmd"
@@ -42,6 +43,7 @@ func program() cli.Program {
 		csicmd.Commands,
 		daemoncmd.Commands,
 		datasetcmd.Commands,
+		doctorcmd.Commands,
 		exportcmd.Commands,
 		profilecmd.Commands,
 		qoscmd.Commands,

@@ -205,6 +205,7 @@ var verbs = []string{
 	"tag create", "tag ls", "tag hold", "tag release", "tag verify",
 	"tag share", "tag unshare", "tag shares", "tenant create", "tenant ls", "tenant show", "tenant set", "tenant rm", "audit",
 	"nvme serve", "nvme cleanup",
+	"doctor", "support bundle",
 	"csi serve", "csi launcher",
 	"attach", "attach ls", "detach", "nbd serve",
 	"agent serve", "agent start", "prefetch", "cache show", "cache unpin",

@@ -16,7 +16,7 @@ var helpGroups = []struct {
 	{"Datasets and the node cache", []string{"dataset", "mount", "prefetch", "cache"}},
 	{"Object storage", []string{"archive", "stage", "policy"}},
 	{"Monitoring", []string{"status", "health", "events", "explain", "top", "console"}},
-	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub"}},
+	{"Servers and maintenance", []string{"cell", "server", "device", "rebuild", "rebalance", "scrub", "doctor", "support"}},
 	{"Quality of service", []string{"class", "reserve", "slo"}},
 	{"Security", []string{"ca", "login", "tenant", "audit"}},
 	{"Daemons", []string{"dev", "meta", "chunkd", "agent", "csi"}},

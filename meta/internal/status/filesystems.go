@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"strake/internal/errs"
+	"strake/internal/fstype"
 	"strake/internal/layout"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
@@ -122,19 +123,6 @@ func (rp *Reporter) checkSize(view *state.View, op string, size uint64, g layout
 	return err
 }
 
-// unfit says why a file system cannot hold a device; it is empty if nothing is known against it.
-func unfit(kind string) string {
-	switch kind {
-	case "btrfs", "zfs", "bcachefs", "nilfs2", "f2fs":
-		return "it needs free space to overwrite a file, so the device fails when it fills up"
-	case "nfs", "cifs", "ceph":
-		return "its server is a point of failure that placement does not know about"
-	case "vfat", "exfat":
-		return "it has neither sparse files nor a journal"
-	}
-	return ""
-}
-
 // checkFileSystems reports file systems that are shared, or are not ext4 or XFS.
 func (rp *Reporter) checkFileSystems(view *state.View, c *conditions) {
 	var kinds []string
@@ -154,7 +142,7 @@ func (rp *Reporter) checkFileSystems(view *state.View, c *conditions) {
 	const remedy = "\nuse ext4 or XFS; to empty a server before you reformat its drives: strake server drain ID"
 	for _, kind := range kinds {
 		devices := listed("device", byKind[kind])
-		switch why := unfit(kind); {
+		switch why := fstype.Unfit(kind); {
 		case why != "":
 			c.problem(kindUnsupportedFileSystem, "unsupported file system %s on %s: %s"+remedy, kind, devices, why)
 		case kind == "tmpfs" || kind == "ramfs":

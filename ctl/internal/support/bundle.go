@@ -1,0 +1,101 @@
+package support
+
+import (
+	"archive/tar"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"strake/ctl/hostio"
+	"strake/internal/errs"
+)
+
+// itemTimeout bounds the collection of one item.
+const itemTimeout = 30 * time.Second
+
+// Item is a file of a bundle. One whose name ends in .json must be JSON, and stays valid.
+type Item struct {
+	Name    string
+	Collect func(context.Context) ([]byte, error)
+}
+
+// Fixed returns an item whose content is known.
+func Fixed(name string, content []byte) Item {
+	return Item{name, func(context.Context) ([]byte, error) { return content, nil }}
+}
+
+// Bundle describes an archive.
+type Bundle struct {
+	Name     string // of its top directory
+	Version  string // of the program
+	Items    []Item
+	Redactor *Redactor
+	Progress func(item string)
+}
+
+// Manifest is the file manifest.json.
+type Manifest struct {
+	Version string    `json:"strake"`
+	Created time.Time `json:"created"`
+	Files   []string  `json:"files"`
+	Missing []Missing `json:"missing"`
+}
+
+// Missing is an item that could not be collected.
+type Missing struct {
+	Name   string `json:"name"`
+	Reason string `json:"reason"`
+}
+
+// Write collects the items and writes them to w as a tar.gz. An item that fails or hangs is
+// listed in the manifest. Errors: Unavailable if w fails, and those of ctx.
+func Write(ctx context.Context, w io.Writer, b Bundle) (Manifest, error) {
+	m := Manifest{Version: b.Version, Created: time.Now().UTC().Truncate(time.Second), Files: []string{}, Missing: []Missing{}}
+	zipped := gzip.NewWriter(w)
+	archive := tar.NewWriter(zipped)
+	add := func(name string, content []byte) error {
+		err := archive.WriteHeader(&tar.Header{Name: b.Name + "/" + name, Mode: 0o600, Size: int64(len(content)), ModTime: m.Created})
+		if err == nil {
+			_, err = archive.Write(content)
+		}
+		return errs.As(err, errs.Unavailable, "write the bundle")
+	}
+	for _, item := range b.Items {
+		name := b.Redactor.Text(item.Name)
+		b.Progress(name)
+		content, err := b.collect(ctx, item)
+		if ctx.Err() != nil {
+			return m, context.Cause(ctx)
+		} else if err != nil {
+			m.Missing = append(m.Missing, Missing{name, b.Redactor.Text(err.Error())})
+			continue
+		}
+		if err := add(name, content); err != nil {
+			return m, err
+		}
+		m.Files = append(m.Files, name)
+	}
+	manifest, err := json.MarshalIndent(m, "", "  ")
+	return m, errs.As(cmp.Or(err, add("manifest.json", append(manifest, '\n')), archive.Close(), zipped.Close()), errs.Unavailable, "write the bundle")
+}
+
+// collect returns an item's content without secrets.
+func (b Bundle) collect(ctx context.Context, item Item) ([]byte, error) {
+	ctx, cancel := context.WithTimeoutCause(ctx, itemTimeout, fmt.Errorf("no result within %v", itemTimeout))
+	defer cancel()
+	return hostio.Await(ctx, func() ([]byte, error) {
+		content, err := item.Collect(ctx)
+		switch {
+		case err != nil:
+			return nil, err
+		case strings.HasSuffix(item.Name, ".json"):
+			return b.Redactor.JSON(content)
+		}
+		return []byte(b.Redactor.Text(string(content))), nil
+	})
+}

@@ -1,0 +1,120 @@
+package support
+
+import (
+	"bytes"
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const (
+	mask = "***"
+	// minLiteral is the shortest value of a variable that is masked wherever it appears. A
+	// shorter one would match ordinary text.
+	minLiteral = 8
+
+	// secretName matches the end of the name of a setting that holds a secret.
+	secretName = `(?:secret|passw(?:or)?d|passphrase|token|signature|amz-credential|(?:access|api|private|secret)[_-]?key(?:[_-]?id)?)`
+)
+
+var (
+	secretKey = regexp.MustCompile(`(?i)` + secretName + `$`)
+	// privateKey matches a PEM key, also one that has lost its end or its beginning.
+	privateKey = regexp.MustCompile(`(?s)-----BEGIN[A-Z ]* PRIVATE KEY-----(?:.*?-----END[A-Z ]* PRIVATE KEY-----|(?:\\[rn]|[\w+/=\s])*)` +
+		`|(?:[A-Za-z0-9+/=]+(?:\r?\n|\\n))+-----END[A-Z ]* PRIVATE KEY-----`)
+
+	// rules mask all of a match but its first group and the group rest. One runs only on lines that have one of its words.
+	rules = []struct {
+		words   []string
+		pattern *regexp.Regexp
+	}{
+		{[]string{"strake1_"}, regexp.MustCompile(`(?i)(strake1_)[\w-]+`)},
+		{[]string{"dhhc-1:", "nvmetlskey-1:"}, regexp.MustCompile(`(?i)(DHHC-1:|NVMeTLSkey-1:)[\w+/=:]+`)},
+		{[]string{"akia", "asia"}, regexp.MustCompile(`(A[KS]IA)[A-Z0-9]{16}`)},
+		{[]string{"://"}, regexp.MustCompile(`(://[^\s/:@"]*:)[^\s"]*(?P<rest>@)`)},
+		{[]string{"authorization", "bearer"}, regexp.MustCompile(`(?i)(authorization\\?"?\s*[:=]\s*\\?"?|bearer )[^"\r\n]+`)},
+		{secretWords, regexp.MustCompile(`(?i)(` + secretName + `["']?\s*[:=]\s*")(?:[^"\\\r\n]|\\.)*`)},
+		{secretWords, regexp.MustCompile(`(?i)(` + secretName + `\\?["']?\s*[:=]\s*(?:\\"|'))[^"'\r\n]*`)},
+		{secretWords, regexp.MustCompile(`(?i)(` + secretName + `\s*=\s*|--[\w-]*` + secretName + `\s+)[^\s"'\\&]+`)},
+		// In prose, "token:" is mostly followed by the cause of an error.
+		{secretWords, regexp.MustCompile(`(?i)((?:passw(?:or)?d|secret|[_-]token|access[_-]?key(?:[_-]?id)?):\s*)[^\s"'\\]+`)},
+	}
+	secretWords = []string{"secret", "pass", "token", "signature", "credential", "key"}
+)
+
+// Redactor masks secrets. It knows the forms of join tokens, private keys, NVMe secrets and AWS key
+// IDs, passwords in URLs, the values of settings whose names say that they are secret, and the
+// secrets of an environment. It cannot recognize any other bare string.
+type Redactor struct{ literals []string }
+
+// NewRedactor returns a Redactor that also masks the secret values of an environment.
+func NewRedactor(environ []string) *Redactor {
+	r := &Redactor{}
+	for _, pair := range environ {
+		name, value, _ := strings.Cut(pair, "=")
+		if value = strings.Trim(value, " \t\r\n\"'"); len(value) >= minLiteral && secretKey.MatchString(name) {
+			r.literals = append(r.literals, value)
+		}
+	}
+	slices.SortFunc(r.literals, func(a, b string) int { return len(b) - len(a) }) // one may contain another
+	return r
+}
+
+// Text returns a text without its secrets.
+func (r *Redactor) Text(text string) string {
+	for _, literal := range r.literals {
+		text = strings.ReplaceAll(text, literal, mask)
+	}
+	if strings.Contains(text, "PRIVATE KEY-----") {
+		text = privateKey.ReplaceAllString(text, "(private key "+mask+")\n")
+	}
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		lower := strings.ToLower(line)
+		for _, rule := range rules {
+			if slices.ContainsFunc(rule.words, func(word string) bool { return strings.Contains(lower, word) }) {
+				line = rule.pattern.ReplaceAllString(line, "${1}"+mask+"${rest}")
+			}
+		}
+		out.WriteString(line)
+	}
+	return out.String()
+}
+
+// JSON returns a JSON value without its secrets, indented.
+func (r *Redactor) JSON(text []byte) ([]byte, error) {
+	var value any
+	in := json.NewDecoder(bytes.NewReader(text))
+	in.UseNumber()
+	if err := in.Decode(&value); err != nil {
+		return nil, err
+	}
+	var out bytes.Buffer
+	e := json.NewEncoder(&out)
+	e.SetEscapeHTML(false)
+	e.SetIndent("", "  ")
+	err := e.Encode(r.value(value))
+	return out.Bytes(), err
+}
+
+func (r *Redactor) value(value any) any {
+	switch v := value.(type) {
+	case string:
+		return r.Text(v)
+	case []any:
+		for i := range v {
+			v[i] = r.value(v[i])
+		}
+	case map[string]any:
+		clean := make(map[string]any, len(v))
+		for key, field := range v {
+			if secretKey.MatchString(key) {
+				field = mask
+			}
+			clean[r.Text(key)] = r.value(field)
+		}
+		return clean
+	}
+	return value
+}
