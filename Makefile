@@ -90,6 +90,10 @@ test-archive: build ## imports, archives, staging and policies against a real S3
 bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
 	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 30m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
 
+.PHONY: test-dashboards
+test-dashboards: build ## every dashboard query against Prometheus scraping a live cell
+	$(GO) test ./e2e/dashboards -count=1 -timeout 10m -v -args -dashboards -strake=$(abspath bin/strake)
+
 .PHONY: test-crash
 test-crash: ## the store under every kind of power cut and disk error at every disk operation
 	$(GO) test ./chunkd/store -run 'EveryOperation' -timeout 20m -args -exhaustive

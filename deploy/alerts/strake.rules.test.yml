@@ -12,7 +12,7 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: page, volume: late}
-            exp_annotations: {summary: "the newest archive of late is 2h 0m 0s old", action: "strake policy ls"}
+            exp_annotations: {summary: "the newest archive of late is 2h 0m 0s old", action: "strake policy ls", runbook_url: "docs/runbook.md#strakearchiveold"}
   - interval: 1m
     input_series:
       - {series: 'strake_cell_segments{cell="a",state="lost"}', values: '0 0 2x70'}
@@ -25,7 +25,7 @@ tests:
         eval_time: 65m
         exp_alerts:
           - exp_labels: {severity: page, cell: a}
-            exp_annotations: {summary: "cell a: 2 segments are unreadable", action: "strake status"}
+            exp_annotations: {summary: "cell a: 2 segments are unreadable", action: "strake status", runbook_url: "docs/runbook.md#strakedatalost"}
   - interval: 1m
     input_series:
       - {series: 'strake_cell_segments{cell="a",state="at_risk"}', values: '0 0 2x70'}
@@ -38,7 +38,7 @@ tests:
         eval_time: 65m
         exp_alerts:
           - exp_labels: {severity: page, cell: a}
-            exp_annotations: {summary: "cell a: 2 segments have no redundancy left", action: "strake rebuild status"}
+            exp_annotations: {summary: "cell a: 2 segments have no redundancy left", action: "strake rebuild status", runbook_url: "docs/runbook.md#strakedataatrisk"}
   - interval: 1m
     input_series:
       - {series: 'strake_cell_segments{cell="a",state="degraded"}', values: '0 0 2x70'}
@@ -51,7 +51,7 @@ tests:
         eval_time: 65m
         exp_alerts:
           - exp_labels: {severity: ticket, cell: a}
-            exp_annotations: {summary: "cell a: 2 segments are missing shards", action: "strake rebuild status"}
+            exp_annotations: {summary: "cell a: 2 segments are missing shards", action: "strake rebuild status", runbook_url: "docs/runbook.md#strakedatadegraded"}
   - interval: 1m
     input_series:
       - {series: 'strake_cell_conditions{cell="a",kind="device_failed"}', values: '0 0 2x70'}
@@ -64,7 +64,7 @@ tests:
         eval_time: 65m
         exp_alerts:
           - exp_labels: {severity: ticket, cell: a}
-            exp_annotations: {summary: "cell a: 2 devices have failed or take no shards", action: "strake status"}
+            exp_annotations: {summary: "cell a: 2 devices have failed or take no shards", action: "strake status", runbook_url: "docs/runbook.md#strakedevicefailed"}
   - interval: 1m
     input_series:
       - {series: 'strake_cell_bytes{cell="a",what="free"}', values: '50 50 10x70'}
@@ -79,7 +79,7 @@ tests:
         eval_time: 65m
         exp_alerts:
           - exp_labels: {severity: ticket, cell: a}
-            exp_annotations: {summary: "cell a: less than 20 % of the space is free", action: "delete data or add devices"}
+            exp_annotations: {summary: "cell a: less than 20 % of the space is free", action: "delete data or add devices", runbook_url: "docs/runbook.md#strakespacelow"}
   - interval: 1m
     input_series:
       - {series: 'strake_cell_conditions{cell="a",kind="no_space"}', values: '0 0 2x70'}
@@ -92,7 +92,7 @@ tests:
         eval_time: 65m
         exp_alerts:
           - exp_labels: {severity: page, cell: a}
-            exp_annotations: {summary: "cell a: writes are refused or blocked", action: "strake status"}
+            exp_annotations: {summary: "cell a: writes are refused or blocked", action: "strake status", runbook_url: "docs/runbook.md#strakewritesstalled"}
   - interval: 1m
     input_series:
       - {series: 'strake_cell_health{cell="a"}', values: '0 0 2x70'}
@@ -105,7 +105,7 @@ tests:
         eval_time: 65m
         exp_alerts:
           - exp_labels: {severity: ticket, cell: a}
-            exp_annotations: {summary: "cell a: status has reported a problem for an hour", action: "strake status"}
+            exp_annotations: {summary: "cell a: status has reported a problem for an hour", action: "strake status", runbook_url: "docs/runbook.md#strakecellunhealthy"}
   - interval: 1m
     input_series:
       - {series: 'strake_cell_leader{cell="a",instance="a1"}', values: '1 1 0x10'}
@@ -120,7 +120,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: page, cell: a}
-            exp_annotations: {summary: "cell a: no metadata leader", action: "start a majority of the metadata servers"}
+            exp_annotations: {summary: "cell a: no metadata leader", action: "start a majority of the metadata servers", runbook_url: "docs/runbook.md#strakenoleader"}
   - interval: 1m
     input_series:
       - {series: 'strake_cell_leader{cell="a",instance="a1"}', values: '1 1 stale'}
@@ -135,7 +135,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: page, cell: a}
-            exp_annotations: {summary: "cell a: no metadata leader", action: "start a majority of the metadata servers"}
+            exp_annotations: {summary: "cell a: no metadata leader", action: "start a majority of the metadata servers", runbook_url: "docs/runbook.md#strakenoleader"}
   - interval: 1m
     input_series:
       - {series: 'strake_meta_leading{instance="a1"}', values: '0x10'}
@@ -144,7 +144,7 @@ tests:
         eval_time: 5m
         exp_alerts:
           - exp_labels: {severity: page}
-            exp_annotations: {summary: "cell : no metadata leader", action: "start a majority of the metadata servers"}
+            exp_annotations: {summary: "cell : no metadata leader", action: "start a majority of the metadata servers", runbook_url: "docs/runbook.md#strakenoleader"}
   - interval: 1m
     input_series:
       - {series: 'strake_reserved_per_second{instance="a1",unit="bytes"}', values: '200x10'}
@@ -156,8 +156,9 @@ tests:
         eval_time: 8m
         exp_alerts:
           - exp_labels: {severity: ticket, instance: a1}
-            exp_annotations: {summary: "reservations are 2 times the cell's capacity without its largest server", action: "strake reserve ls"}
+            exp_annotations: {summary: "reservations are 2 times the cell's capacity without its largest server", action: "strake reserve ls", runbook_url: "docs/runbook.md#strakereservedbeyondcapacity"}
   - interval: 1m
+    external_labels: {strake_docs: "https://git.example.com/docs"}
     input_series:
       - {series: 'strake_certificate_expiry_timestamp_seconds{instance="a1",certificate="own"}', values: '864000x90'}
       - {series: 'strake_certificate_expiry_timestamp_seconds{instance="b1",certificate="own"}', values: '5184000x90'}
@@ -169,3 +170,4 @@ tests:
             exp_annotations:
               summary: "a1: its own certificate expires in 10 days"
               action: "strake ca renew, and see its log for why renewal fails; for the CA: strake ca rotate"
+              runbook_url: "https://git.example.com/docs/runbook.md#strakecertificateexpires"

@@ -1,5 +1,6 @@
 # Alert rules for Prometheus. Daemons serve metrics with --metrics HOST:PORT.
 # A latency objective allows 1 % of a class's requests to exceed it.
+# Runbook links start with the external label strake_docs: the URL of the directory docs.
 # Test with: promtool test rules strake.rules.test.yml
 groups:
   - name: strake-cell
@@ -14,6 +15,7 @@ groups:
         annotations:
           summary: "cell {{ $labels.cell }}: no metadata leader"
           action: "start a majority of the metadata servers"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakenoleader'
       - alert: StrakeDataLost
         expr: max by (cell) (strake_cell_segments{state="lost"}) > 0
         for: 1m
@@ -21,6 +23,7 @@ groups:
         annotations:
           summary: "cell {{ $labels.cell }}: {{ $value }} segments are unreadable"
           action: "strake status"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakedatalost'
       - alert: StrakeDataAtRisk
         expr: max by (cell) (strake_cell_segments{state="at_risk"}) > 0
         for: 2m
@@ -28,6 +31,7 @@ groups:
         annotations:
           summary: "cell {{ $labels.cell }}: {{ $value }} segments have no redundancy left"
           action: "strake rebuild status"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakedataatrisk'
       - alert: StrakeDataDegraded
         expr: max by (cell) (strake_cell_segments{state="degraded"}) > 0
         for: 30m
@@ -35,6 +39,7 @@ groups:
         annotations:
           summary: "cell {{ $labels.cell }}: {{ $value }} segments are missing shards"
           action: "strake rebuild status"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakedatadegraded'
       - alert: StrakeDeviceFailed
         expr: max by (cell) (strake_cell_conditions{kind=~"device_failed|device_refusing|device_unused"}) > 0
         for: 2m
@@ -42,6 +47,7 @@ groups:
         annotations:
           summary: "cell {{ $labels.cell }}: {{ $value }} devices have failed or take no shards"
           action: "strake status"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakedevicefailed'
       - alert: StrakeSpaceLow
         expr: max by (cell) (strake_cell_bytes{what="free"} / ignoring (what) strake_cell_bytes{what="total"}) < 0.2
         for: 15m
@@ -49,6 +55,7 @@ groups:
         annotations:
           summary: "cell {{ $labels.cell }}: less than 20 % of the space is free"
           action: "delete data or add devices"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakespacelow'
       - alert: StrakeWritesStalled
         expr: max by (cell) (strake_cell_conditions{kind=~"no_space|writes_blocked|recovery_blocked"}) > 0
         for: 2m
@@ -56,6 +63,7 @@ groups:
         annotations:
           summary: "cell {{ $labels.cell }}: writes are refused or blocked"
           action: "strake status"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakewritesstalled'
       - alert: StrakeCellUnhealthy
         expr: max by (cell) (strake_cell_health) > 0
         for: 1h
@@ -63,6 +71,7 @@ groups:
         annotations:
           summary: "cell {{ $labels.cell }}: status has reported a problem for an hour"
           action: "strake status"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakecellunhealthy'
   - name: strake-slo
     rules:
       - record: strake:slo_late:ratio5m
@@ -77,6 +86,7 @@ groups:
         annotations:
           summary: "class {{ $labels.class }} misses its latency objective 14 times faster than allowed"
           action: "strake explain class {{ $labels.class }}"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakeobjectiveburnsfast'
       - alert: StrakeObjectiveMissed
         expr: strake:slo_late:ratio1h > 0.01
         for: 30m
@@ -84,6 +94,7 @@ groups:
         annotations:
           summary: "class {{ $labels.class }} missed its latency objective over the last hour"
           action: "strake slo; strake explain class {{ $labels.class }}"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakeobjectivemissed'
   - name: strake-reservations
     rules:
       - alert: StrakeReservationNotMet
@@ -97,6 +108,7 @@ groups:
         annotations:
           summary: "reservations of tenant {{ $labels.tenant }} in class {{ $labels.class }} are not met while I/O is queued"
           action: "strake reserve ls; strake explain class {{ $labels.class }}"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakereservationnotmet'
       - alert: StrakeReservedBeyondCapacity
         # Bytes and operations compete for the same device time.
         expr: sum by (instance) ((strake_reserved_per_second > 0) / on (instance, unit) strake_capacity_per_second) > 1
@@ -105,6 +117,7 @@ groups:
         annotations:
           summary: "reservations are {{ $value }} times the cell's capacity without its largest server"
           action: "strake reserve ls"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakereservedbeyondcapacity'
       - alert: StrakeDevicesUnmeasured
         expr: strake_devices_unmeasured > 0
         for: 1h
@@ -112,6 +125,7 @@ groups:
         annotations:
           summary: "{{ $value }} devices were never measured and add no capacity for reservations"
           action: "strake server calibrate"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakedevicesunmeasured'
       - alert: StrakeCertificateExpires
         expr: (strake_certificate_expiry_timestamp_seconds - time()) / 86400 < 21
         for: 1h
@@ -119,6 +133,7 @@ groups:
         annotations:
           summary: '{{ $labels.instance }}: its {{ $labels.certificate }} certificate expires in {{ printf "%.0f" $value }} days'
           action: "strake ca renew, and see its log for why renewal fails; for the CA: strake ca rotate"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakecertificateexpires'
   - name: strake-archives
     rules:
       - alert: StrakeArchiveOld
@@ -128,6 +143,7 @@ groups:
         annotations:
           summary: "the newest archive of {{ $labels.volume }} is {{ $value | humanizeDuration }} old"
           action: "strake policy ls"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakearchiveold'
       - alert: StrakePolicyFailing
         expr: strake_policy_failing == 1
         for: 15m
@@ -135,6 +151,7 @@ groups:
         annotations:
           summary: "the policy of {{ $labels.volume }} keeps failing"
           action: "strake policy ls"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakepolicyfailing'
   - name: strake-devices
     rules:
       - alert: StrakeRefuses
@@ -144,6 +161,7 @@ groups:
         annotations:
           summary: "requests of class {{ $labels.class }} are refused ({{ $labels.reason }})"
           action: "strake top"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakerefuses'
       - alert: StrakeServerDown
         expr: max(strake_servers{state="down"}) > 0
         for: 1m
@@ -151,9 +169,11 @@ groups:
         annotations:
           summary: "{{ $value }} chunk servers are down"
           action: "strake status; strake server ls"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakeserverdown'
       - alert: StrakeCollectorPauses
         expr: rate(go_gc_pauses_seconds_sum[5m]) > 0.01 or rate(go_sched_pauses_total_gc_seconds_sum[5m]) > 0.01
         for: 10m
         labels: {severity: info}
         annotations:
           summary: "garbage collection pauses {{ $labels.instance }} for more than 1 % of the time"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakecollectorpauses'

@@ -18,6 +18,9 @@ put 755 "$binary" bin/strake
 put 644 deploy/package/sysusers.conf lib/sysusers.d/strake.conf
 put 644 deploy/package/strake.toml share/strake/strake.toml
 put 644 deploy/alerts/strake.rules.yml share/strake/strake.rules.yml
+for file in deploy/dashboards/*.json; do
+  put 644 "$file" "share/strake/dashboards/${file##*/}"
+done
 (cd "$share" && find . -type f) | while read -r file; do
   put 644 "$share/$file" "share/$file"
 done
