@@ -78,7 +78,7 @@ func TestDoctorAsksACellAndChangesNothing(t *testing.T) {
 		c.login("alice")
 		c.ok("0", "ca issue --role monitor --name p --out "+filepath.Join(c.dir, "monitor"))
 		audit := c.ok("0", "audit")
-		for who, servers := range map[string]string{"1": "ok cell: 3 chunk servers", "alice": "ok cell: 3 chunk servers", "monitor": "unchecked cell: may not list"} {
+		for who, servers := range map[string]string{"1": "ok cell: 3 chunk servers", "alice": "unchecked cell: may not list", "monitor": "unchecked cell: may not list"} {
 			out, _, _ := c.run(who, line)
 			wantFindings(t, out, servers, "ok cell: 127.0.0.1:7402 answers", "ok clock: that of 127.0.0.1:7401", "ok certificates: valid until")
 		}
@@ -102,7 +102,7 @@ func TestDoctorDoesNotRenewACertificateThatIsDue(t *testing.T) {
 		dir := filepath.Join(c.dir, "alice")
 		before := filesIn(t, dir)
 		out, _, _ := c.run("alice", "doctor -o json --role gateway"+configFlag(t, ""))
-		wantFindings(t, out, "ok cell: 3 chunk servers")
+		wantFindings(t, out, "ok cell: 127.0.0.1:7400 answers")
 		if !maps.Equal(before, filesIn(t, dir)) {
 			t.Error("the doctor changed the credentials")
 		}

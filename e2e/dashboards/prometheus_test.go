@@ -158,7 +158,7 @@ func (p *prometheus) hasData(expr, legend string, positive bool) error {
 
 // variables runs a dashboard's variable queries, and selects all of their values as Grafana does.
 func (p *prometheus) variables(t *testing.T, d dashboard) map[string]string {
-	values := map[string]string{"__rate_interval": "15s"}
+	values := map[string]string{"__rate_interval": "5m"}
 	for _, v := range d.Templating.List {
 		if v.Type != "query" {
 			continue

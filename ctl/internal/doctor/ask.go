@@ -137,7 +137,7 @@ func (c *Cell) dialServers(ctx context.Context, meta *rpc.Meta, policy network.P
 	if c.ServersErr = c.Leader; c.Leader != nil {
 		return
 	}
-	if own := policy.Credentials; own != nil && own.Identity().Is(identity.Meta|identity.Monitor) {
+	if own := policy.Credentials; own != nil && (own.Identity().Is(identity.Meta|identity.Monitor) || !own.Identity().ActsForAll()) {
 		c.ServersErr = errors.New("these credentials may not list them") // a refusal would go into the audit log
 		return
 	}

@@ -16,10 +16,9 @@ import (
 )
 
 const (
-	// noticeableSkew confuses logs and events. fatalSkew is half of the two hours by which
-	// certificates are backdated.
+	// noticeableSkew confuses logs and events. fatalSkew is close to where new certificates are refused.
 	noticeableSkew = 2 * time.Second
-	fatalSkew      = time.Hour
+	fatalSkew      = backdate / 2
 	// maxListed is the number of servers that a check names one by one.
 	maxListed = 5
 
@@ -115,7 +114,7 @@ func (e *Exam) checkAgent(ctx context.Context, f *findings) {
 func (e *Exam) checkClock(_ context.Context, f *findings) {
 	switch synced, err := e.ClockSynced(); {
 	case err != nil:
-		f.add(Unchecked, "whether the clock is synchronized: %v", err).fix("check with: timedatectl")
+		f.add(Unchecked, "whether the clock is synchronized: %v", err).fix("timedatectl")
 	case synced:
 		f.add(OK, "the clock is synchronized")
 	default:

@@ -20,6 +20,8 @@ const (
 	day = 24 * time.Hour
 	// certificateNotice matches the alert StrakeCertificateExpires.
 	certificateNotice = 21 * day
+	// backdate is how long before its issue a certificate of strake's CA is valid.
+	backdate = 2 * time.Hour
 	// caNotice leaves time for a rotation.
 	caNotice = 90 * day
 )
@@ -83,7 +85,7 @@ func (e *Exam) checkCredentials(f *findings, dir string) {
 		f.add(Problem, "the certificate of %s expired on %s", who, until).fix("get a new one with a token, or see \"Revive an expired cell\" in docs/security.md")
 	case refused != nil:
 		f.add(Problem, "peers will refuse the certificate in %s: %v", dir, refused).fix("get a new one with `strake server join` or `strake login`")
-	case left < min(certificateNotice, leaf.NotAfter.Sub(leaf.NotBefore)/3): // renewal is long overdue
+	case left < min(certificateNotice, (leaf.NotAfter.Sub(leaf.NotBefore)-backdate)/3): // renewal is long overdue
 		f.add(Warning, "the certificate of %s expires on %s", who, until).fix("strake ca renew %s; a daemon's log says why it did not renew it", dir)
 	default:
 		f.add(OK, "the certificate of %s is valid until %s", who, until)

@@ -134,7 +134,7 @@ func (e *Exam) checkECN(_ context.Context, f *findings) {
 	case control == "dctcp":
 		f.add(Unchecked, "TCP uses dctcp, which works only if the switches mark packets with ECN").fix("check that the switches mark the queues of strake's traffic")
 	default:
-		f.add(OK, "TCP uses %s with tcp_ecn=%s; it needs no ECN", control, ecn)
+		f.add(OK, "TCP needs no ECN; the defaults here are %s and tcp_ecn=%s", control, ecn)
 	}
 	for _, p := range e.rocePorts() {
 		dir := filepath.Join(netDir, p.netdev, "ecn")

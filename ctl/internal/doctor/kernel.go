@@ -165,7 +165,7 @@ func (e *Exam) needModule(f *findings, without Status, purpose string, names ...
 	case moduleInstalled:
 		f.add(OK, "%s, for %s, is installed", name, purpose)
 	case moduleUnknown:
-		f.add(Unchecked, "%s, for %s, is not loaded, and /lib/modules does not list this kernel", either, purpose).fix("on the host, try: modprobe %s", names[0])
+		f.add(Unchecked, "%s, for %s, is not loaded, and /lib/modules does not list this kernel", either, purpose).fix("modprobe %s, on the host", names[0])
 	default:
 		f.add(without, "the kernel lacks %s, for %s", either, purpose).fix("install the kernel's extra modules (Ubuntu: linux-modules-extra), or a kernel that has it")
 	}

@@ -35,7 +35,7 @@ func (e *Exam) checkPorts(ctx context.Context, f *findings) {
 				f.add(Problem, "%v cannot listen on %q: %v", s, text, bad).fix("write HOST:PORT, with a name or an address of this machine")
 			case at.Port() == 0: // the kernel chooses
 			case err != nil:
-				f.add(Unchecked, "whether %s is in use: %v", text, err).fix("check with: ss -ltnp")
+				f.add(Unchecked, "whether %s is in use: %v", text, err).fix("ss -ltnp")
 			case s.PID != 0 && inUse:
 				f.add(OK, "%v listens on %s", s, text)
 			case s.PID != 0:
