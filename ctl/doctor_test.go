@@ -143,11 +143,12 @@ func plantSecrets(t *testing.T, c *secureCell) (secrets []string, log string) {
 	c.ok("0", "volume create train --size 1MiB --k 2 --m 1")
 	c.ok("0", "policy set train --to s3://backup/cell --endpoint http://127.0.0.1:1 --s3-credentials "+s3File)
 	c.ok("0", "policy set train --to s3://backup/"+key+" --endpoint http://127.0.0.1:1 --s3-credentials "+s3File)
-	c.run("0", "ca revoke "+token+" --yes")
+	misplaced := strings.TrimSpace(c.ok("0", "ca token --role chunk"))
+	c.run("0", "ca revoke "+misplaced+" --yes")
 
-	secrets = []string{keyID, key, fileKey, session, strings.TrimPrefix(token, "strake1_")}
+	secrets = []string{keyID, key, fileKey, session, strings.TrimPrefix(token, "strake1_"), strings.TrimPrefix(misplaced, "strake1_")}
 	c.mu.Lock()
-	log = c.log.String() + s3Text + fmt.Sprintln("+ strake login", token, key, session)
+	log = c.log.String() + s3Text + fmt.Sprintln("+ strake login", token, misplaced, key, session)
 	c.mu.Unlock()
 	for _, text := range filesIn(t, c.dir) {
 		if strings.Contains(text, "PRIVATE KEY") {
