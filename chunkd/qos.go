@@ -17,7 +17,7 @@ import (
 // classes keeps the devices' schedulers at what the metadata leader says of classes
 // and of each device's part of cell-wide figures, and tells the leader what each
 // device is asked for. What a class has for itself is shared by the tenants that use it
-// on a device; what a tenant's jobs reserved is its own. All but name is the heartbeats' goroutine's alone.
+// on a device; what a tenant's jobs leave unused of their reservations is its own. All but name is the heartbeats' goroutine's alone.
 type classes struct {
 	plane   *server.Server
 	found   func(layout.DeviceID) (calibrated, bool)
@@ -27,6 +27,7 @@ type classes struct {
 	before  map[workOn]done            // at the last heartbeat
 	active  map[workOn]bool            // tenants that had work between the last two
 	own     map[workOn]bool            // tenants with shares of their own
+	jobs    jobs
 	peaks   map[layout.DeviceID]peak
 	can     map[layout.DeviceID]qos.Rate            // what each device was measured to do
 	names   atomic.Pointer[map[layout.Class]string] // for whoever asks
@@ -65,6 +66,9 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 	c.before, c.active = map[workOn]done{}, map[workOn]bool{}
 	for _, d := range c.plane.Stats() {
 		c.sumUp(d)
+		if !first && seconds > 0 {
+			r.JobDemands = append(r.JobDemands, c.jobs.demands(d, seconds)...)
+		}
 		var total qos.Rate
 		for k, s := range c.before {
 			if k.device != d.Device || first || seconds <= 0 {
@@ -146,6 +150,7 @@ func (c *classes) learn(r *pb.HeartbeatReply) error {
 		}
 		c.version = r.QosVersion
 		c.renamed()
+		c.plane.SetJobs(reservedJobs(r.Jobs))
 	}
 	want, own := map[workOn]qos.Params{}, map[workOn]*pb.ClassShare{}
 	for _, d := range c.plane.Stats() {
@@ -165,11 +170,15 @@ func (c *classes) learn(r *pb.HeartbeatReply) error {
 		p.Reservation, p.Limit = rateIn(s.Reservation), rateIn(s.Limit)
 		want[k] = limitAbove(p)
 	}
-	c.share(want, own)
+	jobs := jobSharesIn(r.JobShares)
+	for k := range jobs {
+		own[k] = cmp.Or(own[k], &pb.ClassShare{})
+	}
+	c.share(want, own, jobs)
 	for _, d := range c.plane.Stats() {
 		want[workOn{d.Device, sched.UrgentKey.Class, sched.UrgentKey.Tenant}] = urgent(c.can[d.Device])
 	}
-	return c.apply(want)
+	return cmp.Or(c.apply(want), c.jobs.apply(c.plane, jobs))
 }
 
 // urgentPart is the part of a device's bytes a second that rebuilds of data that may be
@@ -182,9 +191,9 @@ func urgent(can qos.Rate) qos.Params {
 }
 
 // share gives tenants their parts: each with work in a class an even one of what the
-// class has on the device, besides what its jobs reserved. A tenant that comes has all
+// class has on the device, besides what its jobs leave unused. A tenant that comes has all
 // of the class's until the next heartbeat.
-func (c *classes) share(want map[workOn]qos.Params, own map[workOn]*pb.ClassShare) {
+func (c *classes) share(want map[workOn]qos.Params, own map[workOn]*pb.ClassShare, jobs map[workOn][]jobShare) {
 	users := map[workOn]int64{}
 	for k, yes := range c.active {
 		if yes {
@@ -203,24 +212,42 @@ func (c *classes) share(want map[workOn]qos.Params, own map[workOn]*pb.ClassShar
 		}
 		n := max(1, users[all])
 		p.Reservation = qos.Rate{Bytes: evenPart(p.Reservation.Bytes, n), Ops: evenPart(p.Reservation.Ops, n)}.Plus(rateIn(own[k].GetReservation()))
-		want[k] = withinTenantLimit(limitAbove(p), rateIn(own[k].GetLimit()))
+		want[k] = withinTenantLimit(limitAbove(p), jobs[k], rateIn(own[k].GetLimit()))
 	}
 }
 
-// withinTenantLimit applies a device's part of a tenant's own limit. It also caps the reservation,
-// which is served before a limit is looked at and has no bound in a unit that it leaves out.
-func withinTenantLimit(p qos.Params, limit qos.Rate) qos.Params {
-	reserved := !p.Reservation.IsZero()
-	apply := func(reservation, classLimit *int64, most int64) {
+// withinTenantLimit applies a device's part of a tenant's own limit. It also shrinks the tenant's
+// reservation and those of its jobs until together they fit: reservations are served before a
+// limit is looked at, and have no bound in a unit that they leave out.
+func withinTenantLimit(p qos.Params, jobs []jobShare, limit qos.Rate) qos.Params {
+	var bytes, ops []*int64
+	add := func(r *qos.Rate) {
+		if !r.IsZero() {
+			bytes, ops = append(bytes, &r.Bytes), append(ops, &r.Ops)
+		}
+	}
+	add(&p.Reservation)
+	for i := range jobs {
+		add(&jobs[i].reservation)
+	}
+	apply := func(reservations []*int64, classLimit *int64, most int64) {
 		if most == 0 {
 			return
 		}
-		if *classLimit = min(cmp.Or(*classLimit, most), most); reserved {
-			*reservation = min(cmp.Or(*reservation, most), *classLimit)
+		*classLimit = min(cmp.Or(*classLimit, most), most)
+		var sum int64
+		for _, r := range reservations {
+			*r = cmp.Or(*r, *classLimit)
+			sum += *r
+		}
+		for _, r := range reservations {
+			if sum > most {
+				*r = max(1, int64(float64(most)*(float64(*r)/float64(sum))))
+			}
 		}
 	}
-	apply(&p.Reservation.Bytes, &p.Limit.Bytes, limit.Bytes)
-	apply(&p.Reservation.Ops, &p.Limit.Ops, limit.Ops)
+	apply(bytes, &p.Limit.Bytes, limit.Bytes)
+	apply(ops, &p.Limit.Ops, limit.Ops)
 	return p
 }
 

@@ -183,7 +183,7 @@ func TestATenantsPartOfAReservationLosesNoUnit(t *testing.T) {
 	one, other := workOn{1, 2, 1}, workOn{1, 2, 8}
 	c := &classes{active: map[workOn]bool{one: true, other: true}}
 	parts := map[workOn]qos.Params{{1, 2, 0}: {Reservation: qos.Rate{Bytes: 1000, Ops: 1}}}
-	c.share(parts, nil)
+	c.share(parts, nil, nil)
 	if got, want := parts[one].Reservation, (qos.Rate{Bytes: 500, Ops: 1}); got != want {
 		t.Errorf("one of two tenants has %+v, want %+v", got, want)
 	}

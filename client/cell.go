@@ -34,6 +34,12 @@ type Config struct {
 	// Tenant confines the connection to one of the tenants that its certificate may act for.
 	// Default: the certificate's first tenant, if it names any. See Cell.Tenant.
 	Tenant string
+	// Job names the reservation that reads and writes count against, if they are in its tenant
+	// and class. It need not exist. Default: STRAKE_JOB.
+	Job string
+	// Class is the QoS class of volumes that are opened without one. Default: STRAKE_CLASS, or
+	// else each volume's own.
+	Class string
 	// MemoryCap bounds the payload that one volume keeps until it is flushed, in
 	// bytes; WriteAt blocks at the cap. Default 256 MiB, at least 64 MiB.
 	MemoryCap int64
@@ -144,7 +150,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	if cfg.yield == nil {
 		cfg.yield = yield.New()
 	}
-	c := &Cell{cfg: cfg}
+	c := &Cell{cfg: cfg.withJob()}
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
 		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting})
 	if err != nil {

@@ -16,7 +16,7 @@ type OpenOptions struct {
 	Write bool
 	// Force takes the lease from a live writer, which is fenced immediately.
 	Force bool
-	// Class is the QoS class of this handle's I/O; "" is the volume's default.
+	// Class is the QoS class of this handle's I/O; "" is Config.Class, or else the volume's default.
 	Class string
 	// Resumable records this writer in the cell, so that it can Resume later.
 	Resumable bool
@@ -43,24 +43,22 @@ func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "%s", op)
 	}
-	var class layout.Class
-	if o.Class != "" {
-		if class, err = c.session.ClassNumber(ctx, op, o.Class); err != nil {
-			return nil, err
-		}
+	flow, err := c.flow(ctx, op, o.Class)
+	if err != nil {
+		return nil, err
 	}
 	var h *volume.Handle
 	switch {
 	case n.Snapshot != "" && o.Write:
 		return nil, errs.New(errs.ReadOnly, op, "a snapshot is read-only").WithHint("clone it to get a writable volume: `strake volume clone %s NAME`", name)
 	case n.Snapshot != "":
-		h, err = c.openSnapshot(ctx, n, class)
+		h, err = c.openSnapshot(ctx, n, flow)
 	case o.Write:
-		h, err = c.volumes.OpenWriter(ctx, n, volume.WriteOptions{Class: class, Force: o.Force, Resumable: o.Resumable, Resume: (*volume.Position)(o.Resume)})
+		h, err = c.volumes.OpenWriter(ctx, n, volume.WriteOptions{Flow: flow, Force: o.Force, Resumable: o.Resumable, Resume: (*volume.Position)(o.Resume)})
 	case o.salvage != nil:
-		h, o.salvage.Cut, err = c.volumes.OpenDamaged(ctx, n, class)
+		h, o.salvage.Cut, err = c.volumes.OpenDamaged(ctx, n, flow)
 	default:
-		h, err = c.volumes.OpenReader(ctx, n, class)
+		h, err = c.volumes.OpenReader(ctx, n, flow)
 	}
 	if err == nil && !o.Write && o.Resume != nil {
 		err = h.ResumeReader(ctx, volume.Position(*o.Resume))
@@ -81,9 +79,9 @@ func (c *Cell) OpenSnapshot(ctx context.Context, name string) (*Volume, error) {
 	return c.Open(ctx, name, OpenOptions{})
 }
 
-func (c *Cell) openSnapshot(ctx context.Context, n layout.VolumeName, class layout.Class) (*volume.Handle, error) {
+func (c *Cell) openSnapshot(ctx context.Context, n layout.VolumeName, flow volume.Flow) (*volume.Handle, error) {
 	if layout.IsDigest(n.Snapshot) {
-		return c.openDigest(ctx, "open tag "+n.String(), n, class)
+		return c.openDigest(ctx, "open tag "+n.String(), n, flow)
 	}
-	return c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot}, class)
+	return c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot}, flow)
 }

@@ -24,19 +24,23 @@ func (c *Cell) OpenDigest(ctx context.Context, tenant, digest string) (*Volume, 
 	if !layout.IsDigest(digest) {
 		return nil, errs.New(errs.InvalidArgument, op, "not a digest").WithHint("a digest has %d hexadecimal digits, in lower case", layout.DigestDigits)
 	}
-	h, err := c.openDigest(ctx, op, layout.VolumeName{Tenant: tenant, Snapshot: digest}, 0)
+	flow, err := c.flow(ctx, op, "")
+	if err != nil {
+		return nil, err
+	}
+	h, err := c.openDigest(ctx, op, layout.VolumeName{Tenant: tenant, Snapshot: digest}, flow)
 	if err != nil {
 		return nil, err
 	}
 	return &Volume{c, h}, nil
 }
 
-func (c *Cell) openDigest(ctx context.Context, op string, n layout.VolumeName, class layout.Class) (*volume.Handle, error) {
+func (c *Cell) openDigest(ctx context.Context, op string, n layout.VolumeName, flow volume.Flow) (*volume.Handle, error) {
 	tag, err := c.tags().ByDigest(ctx, op, n)
 	if err != nil {
 		return nil, err
 	}
-	return c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Id: tag.Id}, class)
+	return c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Id: tag.Id}, flow)
 }
 
 // TagReport is the result of verifying a tag.
@@ -136,7 +140,7 @@ func (c *Cell) DiffWith(ctx context.Context, from, to string, o DiffOptions, cha
 
 func (c *Cell) tags() digest.Tags {
 	return digest.Tags{Session: c.session, Headers: c.volumes.Log, Open: func(ctx context.Context, id uint64, class layout.Class) (digest.Volume, error) {
-		h, err := c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Id: id}, class)
+		h, err := c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Id: id}, volume.Flow{Class: class, Job: c.cfg.Job})
 		return mapped{&Volume{c, h}}, err
 	}}
 }

@@ -80,6 +80,7 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 		t.Errorf("an equal repeat gives %+v, the first %+v", again, got)
 	}
 	refusalsAreForPeople(t, cell)
+	reservationShowsItsJobsReads(t, cell)
 	classesShowTheJob(t, cell)
 	var e qoscmd.Explanation
 	asked(t, cell, &e, "explain", "class", "nightly", "--window", "200ms")
@@ -92,6 +93,20 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 	asked(t, cell, &map[string]string{}, "reserve", "rm", "job-1")
+}
+
+// reservationShowsItsJobsReads exports a volume for job-1 until the leader has heard of it.
+func reservationShowsItsJobsReads(t *testing.T, cell string) {
+	t.Helper()
+	show := func() string { out, _, _ := run("reserve", "show", "job-1", "--cell", cell); return out }
+	if out := show(); !strings.Contains(out, "no I/O names this job") || !strings.Contains(out, "stall time") {
+		t.Errorf("before the job has read:\n%s", out)
+	}
+	for t.Context().Err() == nil && strings.Contains(show(), "no I/O names this job") {
+		if _, bad, code := run("volume", "export", "v", os.DevNull, "--job", "job-1", "--cell", cell); code != 0 {
+			t.Fatalf("export: %s", bad)
+		}
+	}
 }
 
 // refusalsAreForPeople wants rates with their units, and classes by their names.

@@ -62,7 +62,7 @@ func (q *QoS) Do(ctx context.Context, tag Tag, fn func()) error {
 // rest waits for as long as the core asks of upkeep.
 func (q *QoS) rest(ctx context.Context, tag Tag) error {
 	q.mu.Lock()
-	d := q.core.Rest(q.now(), mclock.Key{Tenant: tag.Tenant, Class: tag.Class}, tag.Bytes)
+	d := q.core.Rest(q.now(), tag.key(), tag.Bytes)
 	q.mu.Unlock()
 	if d == 0 {
 		return nil
@@ -132,7 +132,7 @@ func (q *QoS) Finish(tickets ...*Ticket) {
 	for _, t := range tickets {
 		q.core.Done(now, &t.request, now-t.request.Dispatched())
 		q.turn(now, nil)
-		t.State = q.state(now, keyOf(&t.request))
+		t.State = q.state(now, t.request.Key())
 	}
 }
 
@@ -231,7 +231,7 @@ func (q *QoS) wait(ctx context.Context, w *pending, tag Tag) error {
 func (q *QoS) giveUp(w *pending, cause error) error {
 	q.mu.Lock()
 	defer q.unlock()
-	now, key := q.now(), keyOf(&w.req)
+	now, key := q.now(), w.req.Key()
 	switch {
 	case q.core.Cancel(now, &w.req):
 	case w.gate:
@@ -263,7 +263,7 @@ func (q *QoS) TryAdmit(tag Tag) bool {
 	defer q.mu.Unlock()
 	w := q.take(tag)
 	defer q.recycle(w)
-	if !q.core.Passes(keyOf(&w.req), tag.Bytes) {
+	if !q.core.Passes(w.req.Key(), tag.Bytes) {
 		return false
 	}
 	ok, err := q.core.Admit(q.now(), &w.req)
@@ -292,7 +292,7 @@ func (q *QoS) Admit(ctx context.Context, tag Tag) error {
 func (q *QoS) Release(tag Tag) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	key := mclock.Key{Tenant: tag.Tenant, Class: tag.Class}
+	key := tag.key()
 	q.core.Release(key, tag.Bytes)
 	q.admitted(key)
 }
@@ -309,14 +309,14 @@ func (q *QoS) admitted(key mclock.Key) {
 func (q *QoS) Free(tag Tag) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.core.Free(q.now(), mclock.Key{Tenant: tag.Tenant, Class: tag.Class})
+	return q.core.Free(q.now(), tag.key())
 }
 
 // State implements Scheduler.
 func (q *QoS) State(tag Tag) State {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.state(q.now(), mclock.Key{Tenant: tag.Tenant, Class: tag.Class})
+	return q.state(q.now(), tag.key())
 }
 
 func (q *QoS) state(now time.Duration, key mclock.Key) State {
@@ -386,7 +386,7 @@ func (q *QoS) take(tag Tag) *pending {
 
 // describe fills in an idle request from a tag.
 func (q *QoS) describe(r *mclock.Request, tag Tag) {
-	r.Class, r.Tenant, r.Write, r.Bytes = tag.Class, tag.Tenant, tag.Write, tag.Bytes
+	r.Class, r.Tenant, r.Job, r.Write, r.Bytes = tag.Class, tag.Tenant, tag.Job, tag.Write, tag.Bytes
 	r.Part, r.Service, r.Upkeep, r.Deadline, r.Late = tag.Part, tag.Service, tag.Upkeep, 0, false
 	if !tag.Deadline.IsZero() {
 		r.Deadline = max(1, tag.Deadline.Sub(q.start))
@@ -395,8 +395,6 @@ func (q *QoS) describe(r *mclock.Request, tag Tag) {
 
 // recycle keeps a waiter for the next; its channel is empty. mu is held.
 func (q *QoS) recycle(w *pending) { w.next, q.free = q.free, w }
-
-func keyOf(r *mclock.Request) mclock.Key { return mclock.Key{Tenant: r.Tenant, Class: r.Class} }
 
 func abandoned(ctx context.Context) error {
 	return errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "wait for the device")

@@ -6,6 +6,7 @@ import (
 
 	"strake/chunkd/sched/mclock"
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // Quantum is the most bytes of one piece of work: a large transfer is cut into
@@ -16,6 +17,7 @@ const Quantum = mclock.MaxQuantum
 type Tag struct {
 	Class    layout.Class
 	Tenant   layout.TenantID
+	Job      qos.JobID // 0 unless the job has a reservation
 	Write    bool
 	Part     bool      // of an operation that an earlier piece stands for
 	Service  bool      // what a client asks for on its own account, such as headers: it has its class's place, and does not bring its latency target into force
@@ -23,6 +25,8 @@ type Tag struct {
 	Bytes    int       // to transfer; a read at most Quantum, a write the longest unit
 	Deadline time.Time // answered Deadline when it can't be done before; zero: none
 }
+
+func (t Tag) key() mclock.Key { return mclock.Key{Tenant: t.Tenant, Class: t.Class, Job: t.Job} }
 
 // State is what a reply tells its client of the device.
 type State struct {

@@ -11,6 +11,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/qos"
 	"strake/internal/vfs"
 	"strake/proto/frame"
 	"strake/proto/tlsconn"
@@ -27,6 +28,7 @@ type conn struct {
 	out     batch // replies made on this goroutine, not yet written
 	current *request
 	access  access.Conn
+	job     qos.JobID // named by the first hello
 
 	slots chan struct{}  // one for each request that was handed over
 	jobs  sync.WaitGroup // what works on those

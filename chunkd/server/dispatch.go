@@ -31,7 +31,7 @@ func (c *conn) dispatch(r *request) error {
 }
 
 // allowed refuses a request that its token does not allow, that is late, or that has an unknown
-// flag. It sets the request's tenant, so it comes before any use of the scheduler.
+// flag. It sets the request's tenant and job, so it comes before any use of the scheduler.
 func (c *conn) allowed(r *request) error {
 	if more := r.Flags &^ frame.KnownFlags; more != 0 {
 		return errs.New(errs.Version, r.Kind.String(), "flags %#x are not known here", more).
@@ -41,6 +41,7 @@ func (c *conn) allowed(r *request) error {
 	if r.grant, err = c.access.Check(&r.Request, r.named, r.meta, r.received); err != nil {
 		return errs.Wrap(err, "%v", r.Kind)
 	}
+	r.Job = c.srv.reservedJob(r, c.job)
 	return r.late()
 }
 
@@ -54,6 +55,9 @@ func (c *conn) hello(r *request) error {
 		err = errs.New(errs.WrongCell, "hello", "this server belongs to cell %x, the request to cell %x", c.srv.cell, h.Cell).
 			WithHint("check the addresses given to --cell")
 	default:
+		if !c.access.Greeted() {
+			c.job = h.Job
+		}
 		body.Handle, err = c.access.Hello(h.Token)
 	}
 	if err != nil {

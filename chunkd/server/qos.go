@@ -1,12 +1,14 @@
 package server
 
 import (
+	"cmp"
 	"context"
 
 	"strake/chunkd/sched"
 	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // classed is a scheduler that has parameters by tenant and class.
@@ -42,6 +44,21 @@ func (s *Server) classOf(class layout.Class) layout.Class {
 		return layout.ClassTraining
 	}
 	return class
+}
+
+// SetJobs tells which jobs have a reservation. Only they get flows of their own, so a client
+// gains nothing by inventing jobs. The server keeps the map.
+func (s *Server) SetJobs(reserved map[mclock.Key]bool) { s.jobs.Store(&reserved) }
+
+// reservedJob returns job if it has a reservation in the request's tenant and class, and else 0.
+func (s *Server) reservedJob(r *request, job qos.JobID) qos.JobID {
+	if job == 0 {
+		return 0
+	}
+	if reserved := s.jobs.Load(); reserved != nil && (*reserved)[mclock.Key{Tenant: cmp.Or(r.Tenant, layout.DefaultTenantID), Class: r.Class, Job: job}] {
+		return job
+	}
+	return 0
 }
 
 // SetDeviceClass gives a class its parameters on one device, from now on. Errors:

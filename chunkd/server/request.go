@@ -77,7 +77,7 @@ func (r *request) late() error {
 
 // tag tells the scheduler about n bytes of this request.
 func (r *request) tag(write bool, n int) sched.Tag {
-	return sched.Tag{Class: r.Class, Tenant: cmp.Or(r.Tenant, layout.DefaultTenantID), Write: write, Service: r.service(), Upkeep: r.upkeep(), Bytes: n, Deadline: r.deadline()}
+	return sched.Tag{Class: r.Class, Tenant: cmp.Or(r.Tenant, layout.DefaultTenantID), Job: r.Job, Write: write, Service: r.service(), Upkeep: r.upkeep(), Bytes: n, Deadline: r.deadline()}
 }
 
 // service tells a request that no user of its class made: lists of headers, which

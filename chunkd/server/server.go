@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"strake/chunkd/internal/access"
+	"strake/chunkd/sched/mclock"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/network"
@@ -91,8 +92,9 @@ type Server struct {
 	batches  sync.Pool // of *batch
 	volumes  volumes
 	slos     slos
-	dscp     [256]atomic.Uint32        // by class
-	known    atomic.Pointer[[256]bool] // the cell's classes; nil: nobody said
+	dscp     [256]atomic.Uint32                  // by class
+	known    atomic.Pointer[[256]bool]           // the cell's classes; nil: nobody said
+	jobs     atomic.Pointer[map[mclock.Key]bool] // those with a reservation
 
 	ctx    context.Context // ends when connections must not wait any longer
 	cancel context.CancelFunc

@@ -73,7 +73,7 @@ func (c *Client) AddClass(ctx context.Context, class Class) (Class, error) {
 }
 
 func (c *Client) setClass(ctx context.Context, op string, class Class, add bool) (Class, error) {
-	request := &pb.SetClassRequest{Command: c.session.NewCommand(), Add: add, Class: &pb.QosClass{Number: class.Number, Name: class.Name,
+	request := &pb.SetClassRequest{Command: c.session.NewCommand(), Add: add, KnowsDscp: true, Class: &pb.QosClass{Number: class.Number, Name: class.Name,
 		Reservation: rateToPB(class.Reservation), Limit: rateToPB(class.Limit), Weight: class.Weight, TargetNs: int64(class.Target),
 		SloNs: int64(class.SLO), SloBytes: class.SLOBytes, Dscp: class.DSCP, Changed: class.Changed}}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.SetClass, request)

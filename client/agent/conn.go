@@ -32,7 +32,8 @@ type Options struct {
 	// AnyCell says that Cell is only a default: it locates the user's own agent, but an
 	// agent of another cell is accepted.
 	AnyCell bool
-	// Job labels the metrics, and Class is the default QoS class. Both may be empty.
+	// Job names the reservation that the I/O counts against, and labels the metrics. Class is
+	// the default QoS class. Defaults: STRAKE_JOB and STRAKE_CLASS.
 	Job, Class string
 }
 
@@ -49,6 +50,7 @@ type Conn struct {
 
 // Dial connects to a running agent. Errors: ErrNoAgent, and those of the hello method.
 func Dial(ctx context.Context, o Options) (*Conn, error) {
+	o.Job, o.Class = cmp.Or(o.Job, os.Getenv("STRAKE_JOB")), cmp.Or(o.Class, os.Getenv("STRAKE_CLASS"))
 	if path := cmp.Or(o.Socket, os.Getenv("STRAKE_AGENT")); path != "" {
 		return connect(ctx, path, o)
 	}

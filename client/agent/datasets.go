@@ -26,7 +26,7 @@ type datasets struct {
 	open map[datasetKey]*sharedDataset // guarded by mu
 }
 
-type datasetKey struct{ tenant, id, name, class string }
+type datasetKey struct{ tenant, job, id, name, class string }
 
 // sharedDataset is a dataset and the snapshot that holds it.
 type sharedDataset struct {
@@ -51,9 +51,9 @@ func (s indexSource) ReadBatch(ctx context.Context, ranges []client.Range) error
 }
 
 // attach makes v a dataset handle. The cell has just granted v's snapshot to the caller, so
-// v may switch to an equal one that its tenant already has open. If attach fails, it closes v.
-func (t *datasets) attach(ctx context.Context, tenant string, v *volume) error {
-	key, own := datasetKey{tenant, v.id, v.Name(), v.class}, v.Volume
+// v may switch to an equal one that its tenant and job already has open. If attach fails, it closes v.
+func (t *datasets) attach(ctx context.Context, cell *client.Cell, v *volume) error {
+	key, own := datasetKey{cell.Tenant(), cell.Job(), v.id, v.Name(), v.class}, v.Volume
 	shared := t.share(key, nil)
 	if shared == nil {
 		d, err := dataset.Open(ctx, indexSource{v.Size(), v.reader}, dataset.Options{Name: v.Name()})

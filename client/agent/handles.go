@@ -153,7 +153,7 @@ func openHandle(ctx context.Context, c *session, p wire.Open) (wire.Handle, erro
 	}
 	v.class = class
 	if p.Dataset {
-		if err := c.server.datasets.attach(ctx, c.cell.Tenant(), v); err != nil {
+		if err := c.server.datasets.attach(ctx, c.cell, v); err != nil {
 			return wire.Handle{}, err
 		}
 	}

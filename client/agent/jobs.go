@@ -39,9 +39,6 @@ type job struct {
 // count records a finished request.
 func (j *job) count(r *request, took time.Duration, err error) {
 	j.requests.Add(1)
-	if r.Flags&wire.Stall != 0 {
-		j.stalled.Add(int64(took))
-	}
 	read := r.Op == wire.OpRead || r.Op == wire.OpReadSamples
 	if read {
 		j.readWait.Add(int64(took))
@@ -101,6 +98,12 @@ func reportStall(_ context.Context, c *session, p struct{ Seconds float64 }) (no
 	if p.Seconds < 0 || p.Seconds > maxStallReport.Seconds() {
 		return none{}, errs.New(errs.InvalidArgument, "report a stall", "%g seconds is not between 0 and %g", p.Seconds, maxStallReport.Seconds())
 	}
-	c.job.stalled.Add(int64(p.Seconds * float64(time.Second)))
+	c.stalled(time.Duration(p.Seconds * float64(time.Second)))
 	return none{}, nil
+}
+
+// stalled adds to the job's stall time, in the agent's metrics and in the cell.
+func (c *session) stalled(d time.Duration) {
+	c.job.stalled.Add(int64(d))
+	c.cell.ReportStall(d)
 }

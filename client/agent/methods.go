@@ -99,10 +99,12 @@ func (c *session) hello(ctx context.Context, r *request) error {
 		return errs.New(errs.WrongCell, "", "this agent serves the cell at %s, not %.200s", cfg.Client.Addresses, p.Cell).
 			WithHint("unset STRAKE_AGENT to get an agent for that cell")
 	}
+	p.Job, p.Class = strings.TrimSpace(p.Job), strings.TrimSpace(p.Class)
 	var err error
 	if c.cell, err = c.server.cellOf(ctx, c.tenant); err != nil {
 		return err
 	}
+	c.cell = c.cell.ForJob(p.Job, "")
 	c.class, c.job = p.Class, c.server.jobs.join(p.Job)
 	return r.setResult(wire.Welcome{Version: wire.Version, Release: cfg.Release, Cell: cfg.Client.Addresses, CellID: c.cell.ID(),
 		PID: os.Getpid(), Cache: c.server.cache.enabled()})

@@ -84,6 +84,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if s.cell, err = client.Dial(ctx, s.cfg.Client); err != nil {
 		return nil, err
 	}
+	s.cell = s.cell.ForJob("", "") // a private agent inherits the environment of its first user
 	if s.cache, err = openNodeCache(cfg, s.cell, s.log); err != nil {
 		return nil, errors.Join(err, s.cell.Close())
 	}

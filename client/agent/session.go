@@ -209,7 +209,11 @@ func (c *session) execute(ctx context.Context, r *request) error {
 	}
 	began := time.Now()
 	err := c.dispatch(ctx, r)
-	c.job.count(r, time.Since(began), err)
+	took := time.Since(began)
+	c.job.count(r, took, err)
+	if r.Flags&wire.Stall != 0 {
+		c.stalled(took)
+	}
 	return err
 }
 

@@ -72,7 +72,9 @@ func (s *Server) cellOf(ctx context.Context, tenant string) (cell *client.Cell, 
 	if cell == nil {
 		cfg := s.cfg.Client
 		cfg.Tenant = tenant
-		cell, err = client.Dial(ctx, cfg)
+		if cell, err = client.Dial(ctx, cfg); err == nil {
+			cell = cell.ForJob("", "")
+		}
 	}
 	s.tenants[tenant] <- cell
 	return cell, err

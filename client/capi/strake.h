@@ -65,8 +65,8 @@ typedef struct strake_file strake_file;     /* an open volume, snapshot or datas
 typedef struct {
 	const char *cell;  /* STRAKE_CELL, else the agent's cell */
 	const char *agent; /* a socket path: STRAKE_AGENT, else the node's agent, else a private one */
-	const char *job;   /* labels the agent's metrics: STRAKE_JOB */
-	const char *qos;   /* the QoS class of files: each volume's own */
+	const char *job;   /* names a reservation, and labels the agent's metrics: STRAKE_JOB */
+	const char *qos;   /* the QoS class of files: STRAKE_CLASS, else each volume's own */
 } strake_options;
 
 /* options may be NULL. */

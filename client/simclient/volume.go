@@ -33,7 +33,7 @@ func (c *Client) open(open func(context.Context) (*volume.Handle, error)) (*Volu
 // OpenReader opens a volume for reading what is durable now.
 func (c *Client) OpenReader(name string) (*Volume, error) {
 	return c.open(func(ctx context.Context) (*volume.Handle, error) {
-		return c.volumes.OpenReader(ctx, layout.VolumeName{Volume: name}, 0)
+		return c.volumes.OpenReader(ctx, layout.VolumeName{Volume: name}, volume.Flow{})
 	})
 }
 
@@ -47,7 +47,7 @@ func (c *Client) OpenWriter(name string, force bool) (*Volume, error) {
 // OpenSnapshot opens a snapshot for reading.
 func (c *Client) OpenSnapshot(of, name string) (*Volume, error) {
 	return c.open(func(ctx context.Context) (*volume.Handle, error) {
-		return c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Volume: of, Name: name}, 0)
+		return c.volumes.OpenSnapshot(ctx, &pb.OpenSnapshotRequest{Volume: of, Name: name}, volume.Flow{})
 	})
 }
 

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"context"
 	"flag"
 	"math"
 	"slices"
@@ -27,6 +28,8 @@ const (
 	limitBar, weightsBar, reservationBar = 0.03, 0.10, 0.05
 	// shallowFloor is what 16 reads must get of their limit. They are known to miss its bar.
 	shallowFloor = 0.8
+	// jobFloor is what a job must get of its reservation beside others of its tenant and class.
+	jobFloor = 0.9
 )
 
 // Each device keeps its part of a promise to a load that has work waiting there. A shallow
@@ -66,6 +69,7 @@ func BenchmarkPromises(b *testing.B) {
 	b.Run("shallow", func(b *testing.B) { p.limit(b, cases.Case{Block: cases.MiB, Depth: 16, Random: true}, shallowFloor) })
 	b.Run("weights", p.weights)
 	b.Run("reservation", p.reservation)
+	b.Run("jobs", p.jobs)
 }
 
 // promises is a cell with two loads.
@@ -92,16 +96,25 @@ func (p *promises) set(b *testing.B, name string, change func(*client.Class)) {
 // bytes a second: medians of the windows.
 func (p *promises) run(b *testing.B, reads cases.Case, classes ...string) []float64 {
 	b.Helper()
-	rates := make([]float64, len(classes))
+	var jobs []worker.Job
+	for _, reads.Class = range classes {
+		jobs = append(jobs, worker.Job{Case: reads})
+	}
+	return p.runJobs(b, jobs...)
+}
+
+// runJobs is run for loads that differ in more than their class.
+func (p *promises) runJobs(b *testing.B, jobs ...worker.Job) []float64 {
+	b.Helper()
+	rates := make([]float64, len(jobs))
 	var group errgroup.Group
-	for i, class := range classes {
+	for i, j := range jobs {
 		h, err := p.launcher.Start()
 		if err != nil {
 			b.Fatal(err)
 		}
 		defer h.Stop()
-		reads.Class = class
-		j := worker.Job{Cell: p.target.address, Volume: p.volume, Case: reads, Size: p.Size, Seed: uint64(i), Clients: 1, Gen: readGen}
+		j = worker.Job{Cell: p.target.address, Volume: p.volume, Name: j.Name, Case: j.Case, Size: p.Size, Seed: uint64(i), Clients: 1, Gen: readGen}
 		if _, err := h.Do(b.Context(), worker.Request{Do: worker.DoOpen, Job: &j}); err != nil {
 			b.Fatal(err)
 		}
@@ -169,32 +182,65 @@ func (p *promises) weights(b *testing.B) {
 // reservation has a class of next to no weight read what is reserved for it, nine
 // tenths of what can be, beside one that takes all it gets.
 func (p *promises) reservation(b *testing.B) {
+	p.set(b, "training", func(c *client.Class) { c.Weight = 1 })
+	defer p.set(b, "training", func(c *client.Class) { c.Weight = 100 })
+	p.set(b, "checkpoint", func(c *client.Class) { c.Weight = 10000 })
+	reserved := p.reserve(b, "bench", 0.9*p.capacity(b))
+	for range b.N {
+		got := p.run(b, deepReads(), "training", "checkpoint")
+		b.ReportMetric(got[0]/reserved, "of-the-reservation")
+		b.ReportMetric(reserved/cases.MiB, "reserved-MiB/s")
+		b.ReportMetric(got[1]/cases.MiB, "other-MiB/s")
+		kept(b, "the reservation", got[0]/reserved, 1-reservationBar, math.Inf(1))
+	}
+}
+
+// jobs has two jobs of one tenant and class reserve half and four tenths of the capacity. A third
+// has no reservation, and four times as many reads in flight as each of them.
+func (p *promises) jobs(b *testing.B) {
+	capacity, greedy := p.capacity(b), deepReads()
+	reads := greedy
+	reads.Depth /= 4
+	first, second := p.reserve(b, "first", 0.5*capacity), p.reserve(b, "second", 0.4*capacity)
+	for range b.N {
+		got := p.runJobs(b, worker.Job{Name: "first", Case: reads}, worker.Job{Name: "second", Case: reads}, worker.Job{Name: "greedy", Case: greedy})
+		b.ReportMetric(got[0]/first, "of-the-first")
+		b.ReportMetric(got[1]/second, "of-the-second")
+		b.ReportMetric(got[2]/cases.MiB, "greedy-MiB/s")
+		kept(b, "the first reservation", got[0]/first, jobFloor, math.Inf(1))
+		kept(b, "the second reservation", got[1]/second, jobFloor, math.Inf(1))
+	}
+}
+
+// capacity measures the devices, and returns the bytes a second that can be reserved.
+func (p *promises) capacity(b *testing.B) float64 {
 	if _, err := p.target.cell.Calibrate(b.Context(), 0, 5*time.Second); err != nil {
 		b.Fatal(err)
 	}
-	p.set(b, "training", func(c *client.Class) { c.Weight = 1 })
-	p.set(b, "checkpoint", func(c *client.Class) { c.Weight = 10000 })
-	ask := client.Reservation{Job: "bench", Class: "training", Rate: client.Rate{Bytes: 1}, TTL: time.Hour}
-	dry, err := p.target.cell.Reserve(b.Context(), ask, true)
+	_, c, err := p.target.cell.Reservations(b.Context(), "")
 	untold := func(d client.DeviceCapacity) bool { return d.How != "calibrated" }
-	for err == nil && (dry.Unmeasured > 0 || slices.ContainsFunc(dry.Devices, untold)) { // until the next heartbeats
+	for err == nil && (c.Unmeasured > 0 || slices.ContainsFunc(c.Devices, untold)) { // until the next heartbeats
 		if err = pause(b.Context()); err == nil {
-			dry, err = p.target.cell.Reserve(b.Context(), ask, true)
+			_, c, err = p.target.cell.Reservations(b.Context(), "")
 		}
 	}
 	if err != nil {
 		b.Fatal(err)
 	}
-	ask.Rate.Bytes = dry.Capacity.Bytes * 9 / 10
-	if _, err := p.target.cell.Reserve(b.Context(), ask, false); err != nil {
+	b.Logf("the cell can promise %.0f MiB/s", float64(c.Total.Bytes)/cases.MiB)
+	return float64(c.Total.Bytes)
+}
+
+// reserve reserves bytes a second in the class training until the benchmark ends, and returns them.
+func (p *promises) reserve(b *testing.B, job string, bytes float64) float64 {
+	want := client.Reservation{Job: job, Class: "training", Rate: client.Rate{Bytes: int64(bytes)}, TTL: time.Hour}
+	if _, err := p.target.cell.Reserve(b.Context(), want, false); err != nil {
 		b.Fatal(err)
 	}
-	for range b.N {
-		got := p.run(b, deepReads(), "training", "checkpoint")
-		b.ReportMetric(got[0]/float64(ask.Rate.Bytes), "of-the-reservation")
-		b.ReportMetric(float64(ask.Rate.Bytes)/cases.MiB, "reserved-MiB/s")
-		b.ReportMetric(got[1]/cases.MiB, "other-MiB/s")
-		kept(b, "the reservation", got[0]/float64(ask.Rate.Bytes), 1-reservationBar, math.Inf(1))
-	}
-	b.Logf("the cell can promise %.0f MiB/s", float64(dry.Capacity.Bytes)/cases.MiB)
+	b.Cleanup(func() {
+		if err := p.target.cell.EndReservation(context.Background(), job); err != nil {
+			b.Error(err)
+		}
+	})
+	return bytes
 }

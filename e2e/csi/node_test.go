@@ -363,3 +363,27 @@ func BenchmarkCreateAndPublish(b *testing.B) {
 		})
 	}
 }
+
+func TestAPublishedVolumesReadsCountAgainstItsReservation(t *testing.T) {
+	w, n := newWorldWithNode(t)
+	w.importDataset("images@v1")
+	disk := w.create("disk", 64*mib, capability("ext4", writeOnce), nil)
+	dataset := volume{id: "images@v1", capability: capability("dataset", readMany)}
+	for _, v := range []volume{disk, dataset} {
+		v.attributes = map[string]string{"bandwidth": "4KiB/s"}
+		w.await("the reservation is admitted", func() bool { return n.assign(v) == nil })
+		path := n.startPod(v)
+		w.await("the reservation of "+v.id+" is bound", func() bool {
+			if v.id == disk.id {
+				check(t, writeDurably(path+"/file", "data"))
+			} else {
+				_, err := n.run("dd", "if="+filepath.Join(n.target(v), "sample"), "of=/dev/null", "bs=1M", "iflag=direct")
+				check(t, err)
+			}
+			list, _, err := w.cell.Reservations(t.Context(), "")
+			check(t, err)
+			return list[0].Bound
+		})
+		n.stopPod(v)
+	}
+}

@@ -29,6 +29,14 @@ func (s *Server) SetClass(ctx context.Context, r *pb.SetClassRequest) (*pb.SetCl
 	if err := record.Class().Params.CheckLimit(); err != nil {
 		return nil, errs.Wrap(err, "set class %s", record.Name)
 	}
+	if !r.GetKnowsDscp() && record.DSCP == 0 { // a released client drops the field
+		view, err := s.store.Read(ctx)
+		if err != nil {
+			return nil, err
+		}
+		was, _ := view.ClassByName(record.Name) // the state machine refuses an unknown class
+		record.DSCP = was.DSCP
+	}
 	cmd := state.SetClass{ID: state.CommandID(r.GetCommand()), Class: record, Add: r.GetAdd(), Seen: r.GetClass().GetChanged()}
 	if !record.Reserved().IsZero() {
 		if err := s.leader.Shares.AdmitClass(ctx, &cmd); err != nil {

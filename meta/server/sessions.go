@@ -29,6 +29,7 @@ func (s *Server) OpenSession(ctx context.Context, r *pb.OpenSessionRequest) (*pb
 func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb.KeepSessionReply, error) {
 	wait := time.Duration(r.GetWaitMs()) * time.Millisecond
 	id := layout.SessionID(r.GetSession())
+	s.leader.Shares.Stalled(r.GetStalls())
 	events, err := s.leader.Sessions.Keep(ctx, id, r.GetSeenEvent(), wait)
 	if err != nil {
 		return nil, err
@@ -42,6 +43,7 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 
 // CloseSession implements pb.MetaServer.
 func (s *Server) CloseSession(ctx context.Context, r *pb.CloseSessionRequest) (*pb.CloseSessionReply, error) {
+	s.leader.Shares.Stalled(r.GetStalls())
 	_, err := s.store.Propose(ctx, state.CloseSession{Session: layout.SessionID(r.GetSession())})
 	return &pb.CloseSessionReply{}, err
 }

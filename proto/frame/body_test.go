@@ -10,6 +10,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // appender is a body that encodes itself.
@@ -154,4 +155,15 @@ func Example_sizes() {
 	// append: 80 and the stripe header
 	// sync of one shard: 100 of the most shards: 16468
 	// caps of meta and payload: 164188 16777216
+}
+
+func TestAHelloWithAJobIsOneWithAVolumeToReleasedServers(t *testing.T) {
+	job := qos.JobOf("acme", "run")
+	b := (&HelloBody{Cell: 1, Job: job}).AppendTo(nil)
+	if h, err := DecodeHello(b); err != nil || h.Job != job || h.Volume != 0 {
+		t.Errorf("got %+v (%v)", h, err)
+	}
+	if old := (&HelloBody{Cell: 1, Volume: layout.VolumeID(job)}).AppendTo(nil); string(b) != string(old) {
+		t.Errorf("got %x, want %x", b, old)
+	}
 }

@@ -1,6 +1,7 @@
 package mclock
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -10,8 +11,11 @@ func (c *Core) Check() error {
 	waiting, running := 0, 0
 	for _, f := range c.order {
 		waiting += f.queue.n
-		running += f.running
-		if err := c.checkFlow(f); err != nil {
+		check := c.checkJob
+		if f.parent == nil {
+			running, check = running+f.running, c.checkFlow
+		}
+		if err := cmp.Or(check(f), c.checkQueues(f)); err != nil {
 			return err
 		}
 	}
@@ -32,7 +36,7 @@ func (c *Core) Check() error {
 func (c *Core) checkFlow(f *flow) error {
 	in := func(i int) bool { return f.pos[i] > 0 }
 	off := func(i int, key int64) bool { return in(i) && c.heaps[i].items[f.pos[i]-1].key != key }
-	backlog := f.queue.n > 0
+	backlog := f.backlog > 0
 	switch {
 	case in(byLimit) && in(byWeight), backlog != (in(byLimit) || in(byWeight)):
 		return fmt.Errorf("I2: flow %v with %d queued is in limit: %v, in weight: %v", f.key, f.queue.n, in(byLimit), in(byWeight))
@@ -42,6 +46,30 @@ func (c *Core) checkFlow(f *flow) error {
 		return fmt.Errorf("I2: flow %v with %d queued is in reserve: %v", f.key, f.queue.n, in(byReserve))
 	case off(byLimit, int64(f.limit.at())), off(byWeight, f.p), off(byUrgency, f.p), off(byReserve, int64(f.reserve.at())), in(byWeight) && f.p < c.virtual:
 		return fmt.Errorf("I3: flow %v has other keys than its tags R %v L %v P %d, virtual time %d", f.key, f.reserve.at(), f.limit.at(), f.p, c.virtual)
+	}
+	return nil
+}
+
+func (c *Core) checkJob(f *flow) error {
+	turn, reserve, backlog := f.pos[byTurn], f.pos[byReserve], f.queue.n > 0
+	switch {
+	case c.flows[f.key.tenantKey()] != f.parent, f.pos[byLimit]+f.pos[byWeight]+f.pos[byUrgency] > 0,
+		(turn > 0) != backlog, (reserve > 0) != (backlog && !f.params.Reservation.IsZero()):
+		return fmt.Errorf("I6: job %v with %d queued has the positions %v", f.key, f.queue.n, f.pos)
+	case turn > 0 && f.parent.jobs.items[turn-1].key != f.turn, reserve > 0 && c.heaps[byReserve].items[reserve-1].key != int64(f.reserve.at()):
+		return fmt.Errorf("I6: job %v has other keys than its tags", f.key)
+	}
+	return nil
+}
+
+func (c *Core) checkQueues(f *flow) error {
+	backlog := f.queue.n
+	for _, job := range f.jobs.items {
+		backlog += job.flow.queue.n
+	}
+	switch {
+	case backlog != f.backlog:
+		return fmt.Errorf("I1: flow %v and its jobs queue %d requests, counted as %d", f.key, backlog, f.backlog)
 	case f.gate.n > 0 && c.passes(f, f.gate.first.Bytes):
 		return fmt.Errorf("I4: flow %v holds %d bytes and %d wait at its gate", f.key, f.held, f.gate.n)
 	}

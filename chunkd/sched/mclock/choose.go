@@ -23,14 +23,13 @@ func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 		c.watch(now, extra)
 		return nil, wait
 	}
-	r = f.queue.first
-	f.queue.remove(r)
-	f.queuedBytes, f.queuedCost = f.queuedBytes-int64(r.Bytes), f.queuedCost-r.cost
-	c.waiting--
+	from := f.served()
+	r = from.queue.first
+	c.dequeue(from, r)
 	if lat := c.latency(r); r.Deadline != 0 && now+lat.usual > r.Deadline {
 		c.refuseLate(now, r, f, lat)
 		r.state, r.flow, r.Late = idle, nil, true
-		c.left(now, f)
+		c.left(now, from)
 	} else {
 		c.dispatch(now, f, r, reserved)
 		if r.extra = extra; extra {
@@ -39,7 +38,7 @@ func (c *Core) Next(now time.Duration) (r *Request, wait time.Duration) {
 			c.turned = c.stuckFrom(now)
 		}
 	}
-	c.place(now, f)
+	c.place(now, from)
 	return r, 0
 }
 
@@ -79,7 +78,7 @@ func (c *Core) stuckFrom(now time.Duration) time.Duration {
 func (c *Core) nextAlone(now time.Duration, f *flow) bool {
 	share, _ := c.heaps[byWeight].top()
 	due, at := c.heaps[byReserve].top()
-	return f == share && f.queue.n+f.running == 1 && c.extra == 0 && (due == nil || due == f || at > int64(now-c.behind))
+	return f == share && f.backlog+f.running == 1 && c.extra == 0 && (due == nil || due.root() == f || at > int64(now-c.behind))
 }
 
 // pick chooses the flow to serve: the reservation that is due first, else the
@@ -92,7 +91,7 @@ func (c *Core) pick(now time.Duration) (f *flow, reserved bool) {
 	}
 	c.lag(now, time.Duration(at))
 	if share != nil && share != due {
-		first := share.queue.first
+		first := share.served().queue.first
 		if c.owed >= (floorShare-1)*c.costs.of(first.Write, first.Bytes) {
 			return share, false
 		}

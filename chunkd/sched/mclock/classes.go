@@ -1,7 +1,6 @@
 package mclock
 
 import (
-	"slices"
 	"time"
 
 	"strake/internal/errs"
@@ -25,7 +24,8 @@ func (c *Core) SetClass(now time.Duration, cl layout.Class, p Params) error {
 }
 
 // SetFlow gives one tenant's work in a class parameters of its own, such as a
-// reservation. Its Target is not used: targets belong to classes.
+// reservation. Its Target is not used: targets belong to classes. Of a job's parameters
+// only the reservation is used.
 func (c *Core) SetFlow(now time.Duration, k Key, p Params) error {
 	if err := p.Check(); err != nil {
 		return errs.Wrap(err, "set class")
@@ -45,7 +45,7 @@ func (c *Core) SetFlow(now time.Duration, k Key, p Params) error {
 func (c *Core) ResetFlow(now time.Duration, k Key) {
 	delete(c.own, k)
 	if f := c.flows[k]; f != nil {
-		c.adopt(now, f, c.classes[k.Class].params)
+		c.adopt(now, f, c.ParamsOf(k))
 	}
 }
 
@@ -53,6 +53,9 @@ func (c *Core) ResetFlow(now time.Duration, k Key) {
 func (c *Core) ParamsOf(k Key) Params {
 	if p, ok := c.own[k]; ok {
 		return p
+	}
+	if k.Job != 0 {
+		return orDefaults(Params{})
 	}
 	return c.classes[k.Class].params
 }
@@ -81,6 +84,17 @@ func (c *Core) adopt(now time.Duration, f *flow, p Params) {
 // when its parameters change.
 const maxDebt = 10 * time.Millisecond
 
+// flowOf finds or makes a flow; nil when there are too many.
+func (c *Core) flowOf(now time.Duration, k Key) *flow {
+	switch f := c.flows[k]; {
+	case f != nil:
+		return f
+	case k.Job != 0:
+		return c.newJob(now, k)
+	}
+	return c.newFlow(now, k)
+}
+
 // newFlow makes a flow. At the bound those that have nothing to lose make room;
 // nil when there are none.
 func (c *Core) newFlow(now time.Duration, k Key) *flow {
@@ -91,7 +105,7 @@ func (c *Core) newFlow(now time.Duration, k Key) *flow {
 		c.stat.refused++
 		return nil
 	}
-	f := &flow{key: k, params: c.ParamsOf(k), limit: tag{now, now}, idleSince: now - slack - 1, throttledFrom: -1}
+	f := &flow{key: k, params: c.ParamsOf(k), limit: tag{now, now}, idleSince: now - slack - 1, throttledFrom: -1, jobs: heap{which: byTurn}}
 	c.flows[k] = f
 	c.order = append(c.order, f)
 	return f
@@ -99,13 +113,7 @@ func (c *Core) newFlow(now time.Duration, k Key) *flow {
 
 // forget drops all flows that are forgettable.
 func (c *Core) forget(now time.Duration) {
-	c.order = slices.DeleteFunc(c.order, func(f *flow) bool {
-		if !f.forgettable(now, c.behind) {
-			return false
-		}
-		delete(c.flows, f.key)
-		return true
-	})
+	c.drop(func(f *flow) bool { return f.forgettable(now, c.behind) })
 }
 
 // retarget finds the smallest latency target in use and the longest quantum that

@@ -93,8 +93,9 @@ func (c *Core) Enqueue(now time.Duration, r *Request) error {
 	if err != nil {
 		return err
 	}
-	if f.queue.n >= c.opts.FlowDepth || c.waiting >= c.opts.Depth {
-		f.stat.refused++
+	root := f.root()
+	if f.queue.n >= c.opts.FlowDepth || root != f && root.backlog >= jobDepths*c.opts.FlowDepth || c.waiting >= c.opts.Depth {
+		root.stat.refused++
 		return c.full
 	}
 	if lat := c.latency(r); r.Deadline != 0 && f.earliest(now)+lat.usual > r.Deadline {
@@ -104,7 +105,13 @@ func (c *Core) Enqueue(now time.Duration, r *Request) error {
 	r.state, r.flow, r.arrived, r.Late = queued, f, now, false
 	r.cost = c.costs.of(r.Write, r.Bytes)
 	if f.queue.n == 0 {
-		f.activate(now, c.behind, c.virtual)
+		f.turn = max(f.turn, root.turns)
+	}
+	for g := f; g != nil; g = g.parent {
+		if g.backlog == 0 {
+			g.activate(now, c.behind, c.virtual)
+		}
+		g.backlog++
 	}
 	f.queue.push(r)
 	f.queuedBytes, f.queuedCost = f.queuedBytes+int64(r.Bytes), f.queuedCost+r.cost
@@ -115,6 +122,16 @@ func (c *Core) Enqueue(now time.Duration, r *Request) error {
 	return nil
 }
 
+// dequeue takes a request out of its flow's queue.
+func (c *Core) dequeue(f *flow, r *Request) {
+	f.queue.remove(r)
+	f.queuedBytes, f.queuedCost = f.queuedBytes-int64(r.Bytes), f.queuedCost-r.cost
+	for g := f; g != nil; g = g.parent {
+		g.backlog--
+	}
+	c.waiting--
+}
+
 // accept checks a request and finds its flow.
 func (c *Core) accept(now time.Duration, r *Request) (*flow, error) {
 	if r.state != idle {
@@ -123,11 +140,9 @@ func (c *Core) accept(now time.Duration, r *Request) (*flow, error) {
 	if r.Bytes < 0 || r.Bytes > MaxBytesOfRequest {
 		return nil, errs.New(errs.InvalidArgument, "", "a request of %d bytes, want 0 to %d", r.Bytes, MaxBytesOfRequest)
 	}
-	f := c.flows[Key{r.Tenant, r.Class}]
+	f := c.flowOf(now, r.Key())
 	if f == nil {
-		if f = c.newFlow(now, Key{r.Tenant, r.Class}); f == nil {
-			return nil, c.tooMany
-		}
+		return nil, c.tooMany
 	}
 	if !r.Service {
 		c.use(now, r.Class)
@@ -149,17 +164,18 @@ func (c *Core) use(now time.Duration, class layout.Class) {
 // estimate ages with each, so that one bad moment can't refuse work for ever; a queue
 // or a limit passes by itself.
 func (c *Core) refuseLate(now time.Duration, r *Request, f *flow, lat *latency) {
-	f.stat.late++
+	f.root().stat.late++
 	if now+lat.usual > r.Deadline {
 		lat.usual -= lat.usual / 8
 	}
 }
 
-// dispatch charges a request and counts it as running.
+// dispatch charges a request and counts it as running. f is the flow that was picked: the
+// request's own, or its parent.
 func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 	r.cost = c.costs.of(r.Write, r.Bytes)
 	if reserved {
-		f.stat.reserved++
+		f.root().stat.reserved++
 		if f, _ := c.heaps[byWeight].top(); f != nil {
 			c.owed += r.cost
 		}
@@ -171,7 +187,13 @@ func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 		c.virtual = max(c.virtual, served)
 		c.owed = max(0, c.owed-(floorShare-1)*r.cost)
 	}
-	f.charge(now, r, reserved, c.costs.charged(r))
+	if f.parent != nil {
+		f.chargeJob(now, r)
+	} else {
+		cost := c.costs.charged(r)
+		f.charge(now, r, reserved, cost)
+		f.tookTurn(r.flow, cost)
+	}
 	if f.p > rebaseAt {
 		c.rebase()
 	}
@@ -179,26 +201,28 @@ func (c *Core) dispatch(now time.Duration, f *flow, r *Request, reserved bool) {
 	if c.running == 0 {
 		c.movedAt = now
 	}
-	f.running++
+	for g := r.flow; g != nil; g = g.parent {
+		g.running++
+	}
 	c.running++
 	c.width.began(r, c.running)
-	f.stat.queue.add(r.Queued())
+	f.root().stat.queue.add(r.Queued())
 }
 
 // place puts a flow into the heaps that it belongs to.
 func (c *Core) place(now time.Duration, f *flow) {
+	if f.parent != nil {
+		c.placeJob(f)
+		f = f.parent
+	}
 	f.throttled(now, false)
-	if f.queue.n == 0 {
+	if f.backlog == 0 {
 		for i := range c.heaps {
 			c.heaps[i].drop(f)
 		}
 		return
 	}
-	if f.params.Reservation.IsZero() {
-		c.heaps[byReserve].drop(f)
-	} else {
-		c.heaps[byReserve].set(f, int64(f.reserve.at()))
-	}
+	c.placeReserved(f)
 	if at := f.limit.at(); !f.params.Limit.IsZero() && at > now {
 		c.heaps[byWeight].drop(f)
 		c.heaps[byUrgency].drop(f)
@@ -218,10 +242,20 @@ func (c *Core) place(now time.Duration, f *flow) {
 	}
 }
 
+// placeReserved keeps a flow in the heap of reservations while it has one, and a backlog.
+func (c *Core) placeReserved(f *flow) {
+	if f.backlog == 0 || f.params.Reservation.IsZero() {
+		c.heaps[byReserve].drop(f)
+	} else {
+		c.heaps[byReserve].set(f, int64(f.reserve.at()))
+	}
+}
+
 // Done takes a request back that ran for took.
 func (c *Core) Done(now time.Duration, r *Request, took time.Duration) {
-	f := c.ended(now, r)
-	f.stat.done(r, took)
+	for f := c.ended(now, r); f != nil; f = f.parent {
+		f.stat.done(r, took)
+	}
 	if r.transfers() {
 		c.measure(now, r, took)
 	} else {
@@ -260,7 +294,9 @@ func (c *Core) Return(now time.Duration, r *Request) { c.ended(now, r) }
 func (c *Core) ended(now time.Duration, r *Request) *flow {
 	f := r.flow
 	r.state, r.flow = idle, nil
-	f.running--
+	for g := f; g != nil; g = g.parent {
+		g.running--
+	}
 	c.running, c.movedAt = c.running-1, now
 	if r.extra {
 		c.extra--
@@ -277,9 +313,7 @@ func (c *Core) Cancel(now time.Duration, r *Request) bool {
 	f := r.flow
 	switch r.state {
 	case queued:
-		f.queue.remove(r)
-		f.queuedBytes, f.queuedCost = f.queuedBytes-int64(r.Bytes), f.queuedCost-r.cost
-		c.waiting--
+		c.dequeue(f, r)
 		c.place(now, f)
 	case gated:
 		f.gate.remove(r)
@@ -293,7 +327,7 @@ func (c *Core) Cancel(now time.Duration, r *Request) bool {
 
 // left notes when a flow has become idle.
 func (c *Core) left(now time.Duration, f *flow) {
-	if f.idle() {
+	for ; f != nil && f.idle(); f = f.parent {
 		f.idleSince = now
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 func TestQueuesAreBoundedAndRefusalsTyped(t *testing.T) {
@@ -58,8 +59,8 @@ func TestIdleFlowsMakeRoom(t *testing.T) {
 		now  time.Duration
 		key  Key
 		want errs.Kind
-	}{{0, Key{1, one}, errs.OK}, {0, Key{1, two}, errs.OK}, {50 * ms, Key{2, one}, errs.Overloaded}, {500 * ms, Key{2, one}, errs.OK},
-		{999 * ms, Key{3, one}, errs.OK}, {999 * ms, Key{4, one}, errs.Overloaded}, {1500 * ms, Key{4, one}, errs.OK}} {
+	}{{0, Key{1, one, 0}, errs.OK}, {0, Key{1, two, 0}, errs.OK}, {50 * ms, Key{2, one, 0}, errs.Overloaded}, {500 * ms, Key{2, one, 0}, errs.OK},
+		{999 * ms, Key{3, one, 0}, errs.OK}, {999 * ms, Key{4, one, 0}, errs.Overloaded}, {1500 * ms, Key{4, one, 0}, errs.OK}} {
 		if err := serve(step.now, step.key); errs.KindOf(err) != step.want {
 			t.Errorf("step %d: %v, want %v", i, err, step.want)
 		}
@@ -163,7 +164,7 @@ func TestABadMomentRefusesNothingForEver(t *testing.T) {
 
 func TestTheGateBoundsPayloadOfEachFlow(t *testing.T) {
 	c := New(Options{GateBytes: 10, FlowDepth: 2})
-	k, other := Key{1, one}, Key{2, one}
+	k, other := Key{1, one, 0}, Key{2, one, 0}
 	admit := func(k Key, n int) (*Request, bool, error) {
 		r := &Request{Tenant: k.Tenant, Class: k.Class, Write: true, Bytes: n}
 		ok, err := c.Admit(0, r)
@@ -200,7 +201,7 @@ func TestTheGateBoundsPayloadOfEachFlow(t *testing.T) {
 	if s := c.Stats().Flows[0]; s.Gated != 2 || s.GateTime != 20 || s.HeldBytes != 10 || s.AtGate != 0 {
 		t.Errorf("%+v", s)
 	}
-	if _, _, err := admit(Key{3, one}, MaxBytesOfRequest+1); !errors.Is(err, errs.InvalidArgument) {
+	if _, _, err := admit(Key{3, one, 0}, MaxBytesOfRequest+1); !errors.Is(err, errs.InvalidArgument) {
 		t.Errorf("absurd payload: %v", err)
 	}
 	late := &Request{Class: one, Deadline: 1}
@@ -250,16 +251,16 @@ func FuzzCore(f *testing.F) {
 	f.Add([]byte("0000000&7200200200&000&0000000%70200")) // an urgent flow that ran ahead of the weights
 	f.Add([]byte("\x00\x01\x02\x03\x04\x05\x06\x07 requests come and go, parameters change"))
 	f.Fuzz(func(t *testing.T, script []byte) {
-		c := New(Options{FlowDepth: 4, Depth: 8, Flows: 3, MaxWidth: 3, GateBytes: 1 << 20})
+		c := New(Options{FlowDepth: 4, Depth: 8, Flows: 4, MaxWidth: 3, GateBytes: 1 << 20})
 		now := time.Duration(0)
 		var open, running []*Request
 		for len(script) >= 3 {
 			op, a, b := script[0], script[1], script[2]
 			script = script[3:]
-			k := Key{layout.TenantID(a % 3), one + layout.Class(a>>2%2)}
+			k := Key{layout.TenantID(a % 3), one + layout.Class(a>>2%2), qos.JobID(a >> 6 % 3)}
 			switch op % 8 {
 			case 0, 1:
-				r := &Request{Tenant: k.Tenant, Class: k.Class, Write: b&1 > 0, Bytes: int(b) << 12, Part: b&2 > 0}
+				r := &Request{Tenant: k.Tenant, Class: k.Class, Job: k.Job, Write: b&1 > 0, Bytes: int(b) << 12, Part: b&2 > 0}
 				if b > 200 {
 					r.Deadline = now + time.Duration(b)*100*time.Microsecond
 				}
@@ -293,7 +294,7 @@ func FuzzCore(f *testing.F) {
 			case 7:
 				if b&1 > 0 {
 					c.Release(k, int(b)<<12)
-				} else if _, err := c.Admit(now, &Request{Tenant: k.Tenant, Class: k.Class, Bytes: int(b) << 12}); err != nil && errs.KindOf(err) != errs.Overloaded {
+				} else if _, err := c.Admit(now, &Request{Tenant: k.Tenant, Class: k.Class, Job: k.Job, Bytes: int(b) << 12}); err != nil && errs.KindOf(err) != errs.Overloaded {
 					t.Fatal(err)
 				}
 				for c.Admitted(now, k) != nil {

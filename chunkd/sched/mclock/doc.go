@@ -23,6 +23,8 @@
 // what is served by reservation moves P on: a flow gets the larger of its
 // reservation and its share, never both.
 //
+// A job with a reservation has a flow inside that of its tenant and class: see job.go.
+//
 // Cost is device time, measured: see Cost. Rates are of bytes and operations at the
 // device.
 //
@@ -48,7 +50,7 @@
 //
 //	I1  A request is idle, queued, at the gate, or running; Waiting and Running
 //	    count them.
-//	I2  A flow with queued requests is in exactly one of the heaps `limit` and
+//	I2  A tenant's flow with queued requests, its jobs' included, is in exactly one of the heaps `limit` and
 //	    `weight`, in `reserve` if and only if it has a reservation, and in
 //	    `urgency` if and only if it is in `weight` and its class has a latency
 //	    target; a flow without is in none.
@@ -56,4 +58,6 @@
 //	I4  The bytes admitted through a flow's gate are within its bound, or one
 //	    request alone. Whoever waits at the gate could not be admitted.
 //	I5  Requests of one flow are dispatched in the order of arrival.
+//	I6  A job's flow with queued requests is in its parent's heap `jobs`, and in
+//	    `reserve` if it has a reservation. It is in no other heap.
 package mclock

@@ -125,6 +125,7 @@ func (d *disk) arrive() {
 
 func (d *disk) enqueue(l *load, r *Request) {
 	r.Tenant, r.Class, r.Write, r.Bytes, r.Owner = l.Tenant, l.Class, l.write, l.bytes, l
+	r.Job = l.Job
 	if l.pieces {
 		r.Bytes = min(r.Bytes, d.core.Quantum(l.write))
 	}
@@ -207,6 +208,8 @@ func within(t *testing.T, what string, got, want, part float64) {
 	}
 }
 
-func flowOf(class layout.Class, tenant layout.TenantID) Key { return Key{tenant, class} }
+func flowOf(class layout.Class, tenant layout.TenantID) Key { return Key{tenant, class, 0} }
 
-func (l *load) String() string { return fmt.Sprintf("%v of tenant %d", l.Class, l.Tenant) }
+func (l *load) String() string {
+	return fmt.Sprintf("%v of tenant %d, job %d", l.Class, l.Tenant, l.Job)
+}

@@ -4,12 +4,14 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // Key names a flow.
 type Key struct {
 	Tenant layout.TenantID
 	Class  layout.Class
+	Job    qos.JobID // 0: the tenant's flow
 }
 
 const (
@@ -31,10 +33,10 @@ const (
 	weightScale = 256
 )
 
-// flow is the state of one tenant's work in one class.
+// flow is the state of one tenant's work in one class, or of one job's part of it (see job.go).
 type flow struct {
 	key   Key
-	pos   [heaps]int // 1 + index in the heap; 0: not in it
+	pos   [heaps + 1]int // 1 + index in the heap; 0: not in it
 	queue list
 	gate  list
 
@@ -44,13 +46,20 @@ type flow struct {
 	held        int64         // bytes admitted through the gate and not released
 
 	reserve, limit tag
-	p              int64 // virtual start tag
-	running        int
-	idleSince      time.Duration // while running and queue are both 0
+	p              int64         // virtual start tag
+	backlog        int           // queued requests, with those of its jobs
+	running        int           // likewise
+	idleSince      time.Duration // while running and backlog are both 0
 	throttledFrom  time.Duration // since when it waits for its limit; -1: it does not
 	heldUntil      time.Duration // it counts as throttled until then
 
-	stat flowStat
+	parent   *flow // nil unless this is a job's flow
+	children int   // flows that have this one as their parent
+	jobs     heap  // those of them with queued requests
+	turn     int64 // start tag of queue among its siblings
+	turns    int64 // turn of the queue that was served last
+
+	stat flowStat // includes its jobs
 }
 
 // tag is a start tag in each unit.
@@ -105,11 +114,11 @@ func (r *Request) ops() int64 {
 }
 
 // idle tells whether the flow has nothing queued and nothing running.
-func (f *flow) idle() bool { return f.queue.n == 0 && f.running == 0 }
+func (f *flow) idle() bool { return f.backlog == 0 && f.running == 0 }
 
 // forgettable tells whether dropping the flow loses nothing but its statistics.
 func (f *flow) forgettable(now, behind time.Duration) bool {
-	return f.idle() && f.gate.n == 0 && f.held == 0 && now-f.idleSince > forgiven &&
+	return f.idle() && f.children == 0 && f.gate.n == 0 && f.held == 0 && now-f.idleSince > forgiven &&
 		f.reserve.at() <= now-behind && f.limit.at() <= now
 }
 
@@ -136,9 +145,13 @@ func (f *flow) charge(now time.Duration, r *Request, reserved bool, cost int64) 
 	if reserved {
 		f.reserve.advance(f.params.Reservation, int64(r.Bytes), r.ops())
 	}
+	f.chargeLimit(now, r)
+	f.p += cost * weightScale / int64(f.params.Weight)
+}
+
+func (f *flow) chargeLimit(now time.Duration, r *Request) {
 	f.limit.raise(now - burst)
 	f.limit.advance(f.params.Limit, int64(r.Bytes), r.ops())
-	f.p += cost * weightScale / int64(f.params.Weight)
 }
 
 // earliest is when a request that is last in the queue runs at best: when the device

@@ -17,24 +17,28 @@ func (c *Core) Admit(now time.Duration, r *Request) (ok bool, err error) {
 	}
 	switch {
 	case r.Deadline != 0 && now > r.Deadline:
-		f.stat.late++
+		f.root().stat.late++
 		return false, c.late
 	case f.gate.n == 0 && c.passes(f, r.Bytes):
 		f.held += int64(r.Bytes)
 		return true, nil
 	case f.gate.n >= c.opts.FlowDepth:
-		f.stat.refused++
+		f.root().stat.refused++
 		return false, c.full
 	}
 	r.state, r.flow, r.arrived, r.Late = gated, f, now, false
 	f.gate.push(r)
-	f.stat.gated++
+	f.root().stat.gated++
 	return false, nil
 }
 
 // passes tells whether so many bytes fit through the gate.
 func (c *Core) passes(f *flow, bytes int) bool {
-	return f.held == 0 || f.held+int64(bytes) <= c.opts.GateBytes
+	most := c.opts.GateBytes
+	if f.parent != nil {
+		most /= jobGates
+	}
+	return f.held == 0 || f.held+int64(bytes) <= most
 }
 
 // Passes tells whether Admit would let a write in at once.
@@ -61,7 +65,7 @@ func (c *Core) Admitted(now time.Duration, k Key) *Request {
 	r := f.gate.first
 	f.gate.remove(r)
 	f.held += int64(r.Bytes)
-	f.stat.gateTime += now - r.arrived
+	f.root().stat.gateTime += now - r.arrived
 	r.state, r.flow = idle, nil
 	return r
 }

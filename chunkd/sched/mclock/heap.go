@@ -7,6 +7,7 @@ const (
 	byWeight         // by P: flows that may be served
 	byUrgency        // by P: those of them whose class has a latency target
 	heaps
+	byTurn = heaps // in a flow, not in the core: its jobs with queued requests
 )
 
 // heap is a binary heap of flows by key. A flow knows its place in it; keys stand
@@ -65,7 +66,10 @@ func (a entry) before(b entry) bool {
 	if a.flow.key.Class != b.flow.key.Class {
 		return a.flow.key.Class < b.flow.key.Class
 	}
-	return a.flow.key.Tenant < b.flow.key.Tenant
+	if a.flow.key.Tenant != b.flow.key.Tenant {
+		return a.flow.key.Tenant < b.flow.key.Tenant
+	}
+	return a.flow.key.Job < b.flow.key.Job
 }
 
 // settle puts an entry where the hole at i allows it.

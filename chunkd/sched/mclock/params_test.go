@@ -29,12 +29,12 @@ func TestBadParametersAreRefused(t *testing.T) {
 		{Params{Target: time.Hour}, "latency target"},
 	} {
 		core := New(Options{})
-		for _, err := range []error{core.SetClass(0, one, c.p), core.SetFlow(0, Key{1, one}, c.p)} {
+		for _, err := range []error{core.SetClass(0, one, c.p), core.SetFlow(0, Key{1, one, 0}, c.p)} {
 			if !errors.Is(err, errs.InvalidArgument) || !strings.Contains(err.Error(), c.says) {
 				t.Errorf("%+v: got %v, want an invalid argument: %s", c.p, err, c.says)
 			}
 		}
-		if got := core.ParamsOf(Key{1, one}); got != Defaults(one) {
+		if got := core.ParamsOf(Key{1, one, 0}); got != Defaults(one) {
 			t.Errorf("%+v was kept: %+v", c.p, got)
 		}
 	}
@@ -54,13 +54,13 @@ func TestDefaultsAreSound(t *testing.T) {
 func TestOwnParametersAreBounded(t *testing.T) {
 	c := New(Options{Flows: 2})
 	for tenant := range layout.TenantID(3) {
-		err := c.SetFlow(0, Key{tenant, one}, Params{Weight: 7})
+		err := c.SetFlow(0, Key{tenant, one, 0}, Params{Weight: 7})
 		if (err == nil) != (tenant < 2) || err != nil && !errors.Is(err, errs.Overloaded) {
 			t.Errorf("tenant %d: %v", tenant, err)
 		}
 	}
-	c.ResetFlow(0, Key{0, one})
-	if err := c.SetFlow(0, Key{2, one}, Params{Weight: 7}); err != nil || c.ParamsOf(Key{2, one}).Weight != 7 {
+	c.ResetFlow(0, Key{0, one, 0})
+	if err := c.SetFlow(0, Key{2, one, 0}, Params{Weight: 7}); err != nil || c.ParamsOf(Key{2, one, 0}).Weight != 7 {
 		t.Errorf("after a reset: %v", err)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/qos"
 )
 
 // MaxBytesOfRequest bounds one request: the longest payload of a frame.
@@ -15,6 +16,7 @@ const MaxBytesOfRequest = layout.MaxStripePayload
 type Request struct {
 	Tenant   layout.TenantID
 	Class    layout.Class
+	Job      qos.JobID // 0 unless the job has a reservation
 	Write    bool
 	Part     bool          // a later quantum of an operation that was counted already
 	Service  bool          // what a client asks for on its own account: no sign that its class is in use, nor, but for Upkeep, of what the device takes
@@ -35,6 +37,9 @@ type Request struct {
 	dispatched time.Duration
 	cost       time.Duration
 }
+
+// Key returns the key of the request's flow.
+func (r *Request) Key() Key { return Key{r.Tenant, r.Class, r.Job} }
 
 // Queued is how long a request that runs was queued.
 func (r *Request) Queued() time.Duration { return r.dispatched - r.arrived }

@@ -26,6 +26,7 @@ const (
 // Restraint tells whether a flow's limit explains that its work is slow: only who
 // waits for a flow that is Throttled need not take that for a slow device.
 func (c *Core) Restraint(now time.Duration, k Key) Restraint {
+	k = k.tenantKey()
 	switch f := c.flows[k]; {
 	case c.ParamsOf(k).Limit.IsZero():
 		return Unlimited

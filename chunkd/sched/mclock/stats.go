@@ -93,7 +93,8 @@ type Stats struct {
 	Taught                  time.Duration // when the last one ended, in the core's time
 	LessonAge               time.Duration // since then; the shell's to fill in
 	Refused                 uint64        // because there were too many flows
-	Flows                   []FlowStats
+	Flows                   []FlowStats   // of tenants, each with its jobs
+	Jobs                    []JobStats
 }
 
 // coreStat and flowStat are the counters behind Stats.
@@ -139,13 +140,21 @@ func (c *Core) Stats() Stats {
 	s := Stats{Width: c.width.now, Running: c.running, Waiting: c.waiting, Quantum: c.quanta, Target: c.target, Cost: c.costs.line(),
 		Capacity: c.costs.capacity(), Lessons: c.stat.lessons, Taught: c.stat.taught,
 		Refused: c.stat.refused, Flows: make([]FlowStats, 0, len(c.order))}
+	parents := map[*flow]int{}
 	for _, f := range c.order {
+		if f.parent != nil {
+			continue
+		}
+		if f.children > 0 {
+			parents[f] = len(s.Flows)
+		}
 		t := &f.stat
 		s.Flows = append(s.Flows, FlowStats{Key: f.key, Params: f.params, Reads: t.reads, Writes: t.writes, ReadBytes: t.readBytes,
 			WroteBytes: t.wroteBytes, Reserved: t.reserved, Late: t.late, Refused: t.refused, Gated: t.gated, GateTime: t.gateTime, Throttled: t.throttled,
-			DeviceTime: t.deviceTime, Waiting: f.queue.n, Running: f.running, AtGate: f.gate.n, HeldBytes: f.held, QueuedBytes: f.queuedBytes,
+			DeviceTime: t.deviceTime, Waiting: f.backlog, Running: f.running, AtGate: f.gate.n, HeldBytes: f.held, QueuedBytes: f.queuedBytes,
 			Queue: t.queue, Service: t.service})
 	}
+	c.addJobs(&s, parents)
 	return s
 }
 
@@ -157,6 +166,6 @@ func (c *Core) Free(now time.Duration, k Key) bool {
 	if c.waiting > 0 || c.running >= c.width.allows() {
 		return false
 	}
-	f := c.flows[k]
+	f := c.flows[k.tenantKey()]
 	return f == nil || f.params.Limit.IsZero() || f.limit.at() <= now
 }

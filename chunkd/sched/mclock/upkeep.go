@@ -68,7 +68,7 @@ func (c *Core) Rest(now time.Duration, k Key, n int) time.Duration {
 	}
 	cr := &c.crowding
 	rest := min(max(0, cr.next-now), maxRest)
-	atFloor := time.Duration(n) * time.Second / time.Duration(max(leastUpkeep, c.ParamsOf(k).Reservation.Bytes))
+	atFloor := time.Duration(n) * time.Second / time.Duration(max(leastUpkeep, c.ParamsOf(k.tenantKey()).Reservation.Bytes))
 	cr.next = now + rest + atFloor*max(0, cr.levelAt(now)-crowdedBurst)/crowdedMost
 	return rest
 }

@@ -138,7 +138,7 @@ int strake_connect(const strake_options *options, strake **out, strake_error *er
 	s->cell = setting(o.cell, "STRAKE_CELL");
 	s->agent = setting(o.agent, "STRAKE_AGENT");
 	s->job = setting(o.job, "STRAKE_JOB");
-	s->qos = strdup(o.qos ? o.qos : "");
+	s->qos = setting(o.qos, "STRAKE_CLASS");
 	int kind = s->cell && s->agent && s->job && s->qos ? find_agent(s, error) : strake__no_memory(error);
 	if (kind)
 		strake_disconnect(s);

@@ -36,6 +36,7 @@ type Attachment struct {
 	Size      int64         `json:"size_bytes"`
 	ReadOnly  bool          `json:"read_only"`
 	Class     string        `json:"class,omitempty"`
+	Job       string        `json:"job,omitempty"`
 	IOTimeout time.Duration `json:"io_timeout_ns,omitempty"`
 	Cell      string        `json:"cell"`          // the cell's id
 	PID       int           `json:"pid,omitempty"` // of the daemon

@@ -22,6 +22,7 @@ type Options struct {
 	ReadOnly  bool
 	Force     bool // take the volume from a live writer
 	Class     string
+	Job       string // whose reservation the I/O counts against
 	IOTimeout time.Duration
 }
 
@@ -68,6 +69,7 @@ func (d *Daemon) start(ctx context.Context, o Options) (err error) {
 	}
 	d.info = withoutDaemon(old)
 	o.ReadOnly, o.Class, o.IOTimeout = old.ReadOnly, cmp.Or(o.Class, old.Class), cmp.Or(o.IOTimeout, old.IOTimeout)
+	o.Job = cmp.Or(o.Job, old.Job)
 	if resumed, err := d.resume(ctx, o); resumed || err != nil {
 		return err
 	}
@@ -84,6 +86,8 @@ func (a Attachment) Satisfies(cell string, o Options) error {
 		return a.differs("read-only")
 	case o.Class != "" && o.Class != a.Class:
 		return a.differs("with another class")
+	case o.Job != "" && o.Job != a.Job:
+		return a.differs("for another job")
 	case o.IOTimeout != 0 && o.IOTimeout != a.IOTimeout:
 		return a.differs("with another I/O timeout")
 	}
@@ -126,7 +130,7 @@ func (d *Daemon) resume(ctx context.Context, o Options) (resumed bool, err error
 	case d.info.State == Paused && d.host.ownsDevice(d.info):
 		if d.device, err = driver.Resume(ctx, d.volume, d.info.Device); err == nil {
 			d.host.Logger.Info("device resumed", "volume", o.Name, "device", d.info.Device)
-			d.info.Class, d.info.IOTimeout = o.Class, o.IOTimeout
+			d.info.Class, d.info.Job, d.info.IOTimeout = o.Class, o.Job, o.IOTimeout
 			return true, d.publish()
 		}
 		if client.KindOf(err) != client.ErrNotFound {
@@ -185,7 +189,7 @@ func (d *Daemon) attach(ctx context.Context, o Options) error {
 		return errors.Join(err, d.volume.Close(ctx))
 	}
 	d.info = Attachment{Name: o.Name, Device: d.device.Path(), Link: filepath.Join(d.host.LinkDir, o.Name), Driver: driver.Name(),
-		Size: d.volume.Size(), ReadOnly: d.volume.ReadOnly(), Class: o.Class, IOTimeout: o.IOTimeout, Cell: d.cell.ID(), Since: time.Now()}
+		Size: d.volume.Size(), ReadOnly: d.volume.ReadOnly(), Class: o.Class, Job: o.Job, IOTimeout: o.IOTimeout, Cell: d.cell.ID(), Since: time.Now()}
 	if err := d.publish(); err != nil {
 		return errors.Join(err, d.device.Close(), d.host.unlink(d.info), d.volume.Close(ctx))
 	}
@@ -193,7 +197,8 @@ func (d *Daemon) attach(ctx context.Context, o Options) error {
 }
 
 func (d *Daemon) open(ctx context.Context, o Options, resume *client.Position) (err error) {
-	d.volume, err = export.Open(ctx, d.cell, o.Name, export.Options{ReadOnly: o.ReadOnly, Force: o.Force, Class: o.Class,
+	cell := d.cell.ForJob(cmp.Or(o.Job, d.cell.Job()), "")
+	d.volume, err = export.Open(ctx, cell, o.Name, export.Options{ReadOnly: o.ReadOnly, Force: o.Force, Class: o.Class,
 		IOTimeout: o.IOTimeout, Reconnect: true, Resume: resume, Acknowledged: d.position.advance, Logger: d.host.Logger})
 	return err
 }

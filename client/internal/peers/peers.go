@@ -10,6 +10,7 @@ import (
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/internal/task"
 	"strake/internal/yield"
 	"strake/proto/frame"
@@ -43,8 +44,10 @@ type Target struct {
 
 // New returns Peers that connect over t on first use.
 func New(s *session.Session, t transport.Transport, y *yield.Yielder) *Peers {
-	hello := func(string) frame.HelloBody { return frame.HelloBody{Cell: s.Cell()} }
-	return NewWith(s, transport.NewPool(t, transport.PoolOptions{Hello: hello}), &erasure.Set{}, y)
+	hello := func(_ string, lane transport.Lane) frame.HelloBody {
+		return frame.HelloBody{Cell: s.Cell(), Job: jobOf(lane)}
+	}
+	return NewWith(s, transport.NewPool(t, transport.PoolOptions{LaneHello: hello}), &erasure.Set{}, y)
 }
 
 // Pool holds connections by address and lane, as transport.Pool does.
@@ -123,15 +126,26 @@ func (s *Peers) Deliver(ctx context.Context, t Target, lane transport.Lane, subm
 	}
 }
 
-// LaneOf gives each tenant and class its own connections. A read must not queue behind the
+// LaneOf gives each tenant, job and class its own connections. A read must not queue behind the
 // payload of its process's checkpoint, and a server stops reading from a connection whose
 // writes it cannot take. Connections open on first use.
 func LaneOf(r *frame.Request) transport.Lane {
+	if r.Job != 0 { // its ID depends on the tenant
+		return transport.Lane(r.Job) | transport.Lane(r.Class)
+	}
 	tenant := cmp.Or(r.Tenant, layout.DefaultTenantID)
 	if tenant == layout.DefaultTenantID && r.Class == layout.ClassTraining {
 		return transport.Shared
 	}
 	return transport.Lane(tenant)<<8 | transport.Lane(r.Class)
+}
+
+// jobOf returns the job whose requests a lane carries, or 0.
+func jobOf(lane transport.Lane) qos.JobID {
+	if lane&qos.JobBit == 0 {
+		return 0
+	}
+	return qos.JobID(lane &^ 0xff)
 }
 
 // pingLane carries only pings, so that they never queue behind payload.

@@ -67,7 +67,7 @@ func (f *fetcher) send(ctx context.Context, r *read.Request, n int) {
 	c.to = peers.Target{Server: s.Shards[r.Shard].Server, Segment: r.Segment}
 	c.body = frame.ReadBody{Shard: s.Ref(r.Shard), Ranges: r.Ranges}
 	c.Meta = c.body.AppendTo(c.Meta[:0])
-	c.Request = frame.Request{Kind: frame.Read, Class: f.class, Tenant: rd.Tenant}
+	c.Request = frame.Request{Kind: frame.Read, Class: f.class, Tenant: rd.Tenant, Job: rd.Job}
 	if deadline, ok := ctx.Deadline(); ok {
 		c.Request.Deadline = max(deadline.Sub(c.sentAt), time.Microsecond)
 	}

@@ -12,6 +12,7 @@ import (
 	"strake/client/stats"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/internal/task"
 )
 
@@ -52,6 +53,7 @@ type Reader struct {
 	Name   string
 	Class  layout.Class // of read-ahead and ReadBlocks
 	Tenant layout.TenantID
+	Job    qos.JobID
 	K      uint8 // the volume's data shards
 
 	Immutable bool // the handle reads a snapshot

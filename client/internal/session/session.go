@@ -69,6 +69,7 @@ type Session struct {
 	reports      reporter
 	waits        waits
 	pins         pins
+	stalls       stalls
 	classNumbers sync.Map // layout.Class by name
 	classNames   sync.Map // name by layout.Class
 }
@@ -188,7 +189,7 @@ func (s *Session) renew(seen uint64) (*pb.KeepSessionReply, error) {
 	wait := s.ttlPart(3)
 	ctx, cancel := s.RT.WithTimeout(s.ctx, wait+s.ttlPart(3))
 	defer cancel()
-	request := &pb.KeepSessionRequest{Session: s.id.Load(), WaitMs: uint32(wait.Milliseconds()), SeenEvent: seen}
+	request := &pb.KeepSessionRequest{Session: s.id.Load(), WaitMs: uint32(wait.Milliseconds()), SeenEvent: seen, Stalls: s.stalls.take()}
 	return DoWithin(ctx, s.Meta, wait+s.ttlPart(4), pb.MetaClient.KeepSession, request)
 }
 
@@ -230,7 +231,7 @@ func (s *Session) Close() {
 	s.tasks.Close()
 	ctx, cancel := s.RT.WithTimeout(context.Background(), time.Second)
 	defer cancel()
-	_, _ = Do(ctx, s.Meta, pb.MetaClient.CloseSession, &pb.CloseSessionRequest{Session: s.id.Load()})
+	_, _ = Do(ctx, s.Meta, pb.MetaClient.CloseSession, &pb.CloseSessionRequest{Session: s.id.Load(), Stalls: s.stalls.take()})
 	s.Abandon()
 }
 

@@ -16,6 +16,7 @@ import (
 	"strake/client/stats"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/proto/pb"
 )
 
@@ -39,18 +40,25 @@ type Handle struct {
 	err    error         // set before done is closed
 }
 
-// newHandle returns a handle whose map is not loaded yet. Class 0 is the volume's default.
-func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, class layout.Class) *Handle {
+// Flow says how the chunk servers schedule a handle's I/O.
+type Flow struct {
+	Class layout.Class // 0 is the volume's default
+	Job   string       // "" is none
+}
+
+// newHandle returns a handle whose map is not loaded yet.
+func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, flow Flow) *Handle {
 	s.Session.NoteClass(layout.Class(v.Class), cmp.Or(v.ClassName, layout.Class(v.Class).String()))
 	n := layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}
 	if snapshot != nil {
 		n = layout.VolumeName{Tenant: snapshot.Tenant, Volume: snapshot.VolumeName, Snapshot: snapshot.Name}
 	}
-	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.In(s.Session.Tenant), Class: cmp.Or(class, layout.Class(v.Class)), Snapshot: snapshot, set: s, done: make(chan struct{})}
+	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.In(s.Session.Tenant), Class: cmp.Or(flow.Class, layout.Class(v.Class)), Snapshot: snapshot, set: s, done: make(chan struct{})}
 	h.Stats = stats.Recorder{Meter: s.cfg.Meter, Trace: s.cfg.Trace, ID: h.ID, Name: h.Name, ClassName: s.Session.ClassName}
 	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage}, v)
+	tenant := cmp.Or(s.Session.Tenant, v.Tenant)
 	h.Reader = reader.Reader{Shared: s.reading, Stats: &h.Stats, Map: h.Map, ID: h.ID, Name: h.Name, Class: h.Class,
-		Tenant: layout.TenantOf(cmp.Or(s.Session.Tenant, v.Tenant)), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil}
+		Tenant: layout.TenantOf(tenant), Job: qos.JobOf(tenant, flow.Job), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil}
 	return h
 }
 
@@ -101,7 +109,7 @@ func (h *Handle) readPage(ctx context.Context, dst []byte, where extent.Extent) 
 // startWriter starts the writer and the garbage collector.
 func (h *Handle) startWriter(g takeover.Grant) {
 	s := h.set
-	cfg := writer.Config{Lease: g.Lease, View: g.View, LastSeq: g.Last, Map: h.Map, Class: h.Class,
+	cfg := writer.Config{Lease: g.Lease, View: g.View, LastSeq: g.Last, Map: h.Map, Class: h.Class, Job: h.Reader.Job,
 		Peers: s.peers, Shared: s.writing, Buffers: s.cfg.Buffers, Stats: &h.Stats, ReadBlocks: h.Reader.ReadBlocks,
 		MemoryCap: s.cfg.MemoryCap, MapHeaders: s.cfg.MapHeaders, CloseHeaders: s.cfg.CloseHeaders}
 	if s.cfg.OnAction != nil {

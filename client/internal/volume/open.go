@@ -13,28 +13,26 @@ import (
 	"strake/proto/pb"
 )
 
-// In the functions below, class 0 selects the volume's default class.
-
 // OpenReader opens a volume for reading what is durable now.
-func (s *Set) OpenReader(ctx context.Context, n layout.VolumeName, class layout.Class) (*Handle, error) {
+func (s *Set) OpenReader(ctx context.Context, n layout.VolumeName, flow Flow) (*Handle, error) {
 	view, err := s.Takeover.ViewForReading(ctx, n)
 	if err != nil {
 		return nil, err
 	}
-	h := s.newHandle(view.Volume, nil, class)
-	return h, h.load(ctx, class, func() error { return h.Map.Follow(ctx, view) })
+	h := s.newHandle(view.Volume, nil, flow)
+	return h, h.load(ctx, flow.Class, func() error { return h.Map.Follow(ctx, view) })
 }
 
 // OpenDamaged is OpenReader for a volume whose log may be unreadable or undecidable. In that
 // case the handle shows only a prefix of the log, and cut points to its last seq.
-func (s *Set) OpenDamaged(ctx context.Context, n layout.VolumeName, class layout.Class) (h *Handle, cut *uint64, err error) {
+func (s *Set) OpenDamaged(ctx context.Context, n layout.VolumeName, flow Flow) (h *Handle, cut *uint64, err error) {
 	view, err := s.Takeover.ViewForReading(ctx, n)
 	if view == nil {
 		return nil, nil, err
 	}
-	h = s.newHandle(view.Volume, nil, class)
+	h = s.newHandle(view.Volume, nil, flow)
 	viewErr := err
-	err = h.load(ctx, class, func() error {
+	err = h.load(ctx, flow.Class, func() error {
 		err, stuck := viewErr, errs.KindOf(viewErr) == errs.Undecided
 		if err == nil {
 			err = h.Map.Follow(ctx, view)
@@ -52,14 +50,14 @@ func (s *Set) OpenDamaged(ctx context.Context, n layout.VolumeName, class layout
 
 // OpenSnapshot opens a snapshot and pins it in the session. Segments may be sealed or moved
 // while their headers are read, so it tries again with a fresh view.
-func (s *Set) OpenSnapshot(ctx context.Context, request *pb.OpenSnapshotRequest, class layout.Class) (*Handle, error) {
+func (s *Set) OpenSnapshot(ctx context.Context, request *pb.OpenSnapshotRequest, flow Flow) (*Handle, error) {
 	for try := 1; ; try++ {
 		r, err := s.Session.Pin(ctx, request)
 		if err != nil {
 			return nil, err
 		}
-		h := s.newHandle(r.Open.Volume, r.Snapshot, class)
-		err = h.load(ctx, class, func() error { return h.Map.LoadSnapshot(ctx, r.Open, layout.Seq(r.Snapshot.Seq)) })
+		h := s.newHandle(r.Open.Volume, r.Snapshot, flow)
+		err = h.load(ctx, flow.Class, func() error { return h.Map.LoadSnapshot(ctx, r.Open, layout.Seq(r.Snapshot.Seq)) })
 		if err == nil {
 			return h, nil
 		}
@@ -72,7 +70,7 @@ func (s *Set) OpenSnapshot(ctx context.Context, request *pb.OpenSnapshotRequest,
 
 // WriteOptions says how a volume is opened for writing. See client.OpenOptions.
 type WriteOptions struct {
-	Class            layout.Class
+	Flow
 	Force, Resumable bool
 	Resume           *Position
 }
@@ -85,22 +83,22 @@ func (s *Set) OpenWriter(ctx context.Context, n layout.VolumeName, o WriteOption
 	}
 	defer release()
 	if o.Resume != nil {
-		return s.resumeWriter(ctx, n, *o.Resume, o.Class)
+		return s.resumeWriter(ctx, n, *o.Resume, o.Flow)
 	}
 	request := &pb.AcquireLeaseRequest{Tenant: n.Tenant, Name: n.Volume, Force: o.Force}
 	if o.Resumable {
 		request.Token = s.Session.NewCommand()
 	}
-	return s.openLeased(ctx, request, o.Class)
+	return s.openLeased(ctx, request, o.Flow)
 }
 
-func (s *Set) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, class layout.Class) (*Handle, error) {
+func (s *Set) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, flow Flow) (*Handle, error) {
 	g, err := s.Takeover.Acquire(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	h := s.newHandle(g.View.Volume, nil, class)
-	if err := h.load(ctx, class, func() error { return h.Map.LoadForWriting(ctx, g.View, g.Last) }); err != nil {
+	h := s.newHandle(g.View.Volume, nil, flow)
+	if err := h.load(ctx, flow.Class, func() error { return h.Map.LoadForWriting(ctx, g.View, g.Last) }); err != nil {
 		g.Return(ctx)
 		return nil, err
 	}
@@ -121,7 +119,7 @@ func (s *Set) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, c
 // Collect opens a volume that has no writer, collects its garbage in the background class,
 // and closes it.
 func (s *Set) Collect(ctx context.Context, id layout.VolumeID) (gc.Report, error) {
-	h, err := s.openLeased(ctx, &pb.AcquireLeaseRequest{Volume: uint64(id)}, layout.ClassBackground)
+	h, err := s.openLeased(ctx, &pb.AcquireLeaseRequest{Volume: uint64(id)}, Flow{Class: layout.ClassBackground})
 	if err != nil {
 		return gc.Report{}, errs.Wrap(err, "open volume %d", id)
 	}
@@ -141,7 +139,7 @@ func (s *Set) Collect(ctx context.Context, id layout.VolumeID) (gc.Report, error
 // Below reads what a volume's log consists of up to its unsealed segments. It does not wait
 // for servers that are down, because the recovery that asks has done so.
 func (s *Set) Below(ctx context.Context, covers layout.Seq, view *pb.OpenVolumeReply) (recovery.Below, error) {
-	h := s.newHandle(view.Volume, nil, 0)
+	h := s.newHandle(view.Volume, nil, Flow{})
 	defer h.Map.Close()
 	h.Reader.Salvage = true
 	return h.Map.Below(ctx, covers, view)

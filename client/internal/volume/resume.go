@@ -23,7 +23,7 @@ func (h *Handle) Position() Position {
 }
 
 // resumeWriter opens a volume for the writer that had reached a position.
-func (s *Set) resumeWriter(ctx context.Context, n layout.VolumeName, at Position, class layout.Class) (*Handle, error) {
+func (s *Set) resumeWriter(ctx context.Context, n layout.VolumeName, at Position, flow Flow) (*Handle, error) {
 	r, err := session.Call(ctx, s.Session, "look up volume "+n.String(), pb.MetaClient.GetVolume, &pb.GetVolumeRequest{Tenant: n.Tenant, Name: n.Volume})
 	switch {
 	case err != nil:
@@ -38,7 +38,7 @@ func (s *Set) resumeWriter(ctx context.Context, n layout.VolumeName, at Position
 	if at.Token != 0 {
 		request = &pb.AcquireLeaseRequest{Volume: at.Volume, Token: at.Token, Resume: true, ResumeSeq: at.Seq}
 	}
-	h, err := s.openLeased(ctx, request, class)
+	h, err := s.openLeased(ctx, request, flow)
 	if err != nil {
 		return nil, err
 	}

@@ -187,6 +187,6 @@ func (c *syncCall) replied() {
 
 // request returns the header of a request to a chunk server.
 func (w *Writer) request(kind frame.Kind) frame.Request {
-	return frame.Request{Kind: kind, Class: w.cfg.Class, Tenant: w.tenant, Epoch: w.cfg.Lease.Epoch,
+	return frame.Request{Kind: kind, Class: w.cfg.Class, Tenant: w.tenant, Job: w.cfg.Job, Epoch: w.cfg.Lease.Epoch,
 		Acked: layout.Seq(w.acked.Load()), Flushed: layout.Seq(w.flushed.Load())}
 }

@@ -13,6 +13,7 @@ import (
 	"strake/client/stats"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/qos"
 	"strake/internal/task"
 	"strake/proto/frame"
 	"strake/proto/pb"
@@ -40,6 +41,7 @@ type Config struct {
 	LastSeq layout.Seq          // where its log ends
 	Map     *volmap.Map         // loaded by LoadForWriting
 	Class   layout.Class
+	Job     qos.JobID
 
 	Peers   Peers
 	Shared  *Shared

@@ -28,8 +28,9 @@ _ATTEMPTS = 5
 class Cell:
     """A strake cell. It connects on first use, and again after a fork or an agent restart.
 
-    address defaults to STRAKE_CELL, agent (a socket path) to STRAKE_AGENT, and job (the label
-    of the stall metric) to STRAKE_JOB, SLURM_JOB_ID or the program's name. Methods that
+    address defaults to STRAKE_CELL, agent (a socket path) to STRAKE_AGENT, and job (the name
+    of a reservation, and the label of the stall metric) to STRAKE_JOB, SLURM_JOB_ID or the
+    program's name. STRAKE_CLASS sets the default QoS class. Methods that
     describe something return the same fields as the strake command with `-o json`.
     """
 
@@ -163,7 +164,8 @@ class Cell:
         delay = 0.01
         while True:
             try:
-                return _agent.dial(self.agent, {"cell": self.address, "job": self.job})
+                hello = {"cell": self.address, "job": self.job, "class": os.environ.get("STRAKE_CLASS") or None}
+                return _agent.dial(self.agent, hello)
             except errors.UnavailableError:
                 if time.monotonic() >= deadline:
                     raise

@@ -30,6 +30,7 @@ const (
 type Job struct {
 	Cell     string
 	Volume   string
+	Name     string // of the reservation that its I/O counts against; may be empty
 	Case     cases.Case
 	Size     int64 // bytes of the working set, from the volume's begin
 	Seed     uint64
@@ -58,7 +59,7 @@ type load struct {
 
 // newLoad connects, and opens the volume unless that belongs to the time.
 func newLoad(ctx context.Context, j Job) (*load, error) {
-	cfg, counters := client.Counted(client.Config{Addresses: j.Cell})
+	cfg, counters := client.Counted(client.Config{Addresses: j.Cell, Job: j.Name})
 	cell, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package agentcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -22,7 +23,7 @@ const prefetchStep = 128 << 20
 func (a *app) withAgent(c *cobra.Command, run func(ctx context.Context, conn *agent.Conn, args []string) error) *cobra.Command {
 	socket := c.Flags().String("socket", "", "the agent's socket (default: STRAKE_AGENT, else the node's agent, else your own)")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		conn, err := agent.Dial(cmd.Context(), agent.Options{Socket: *socket, Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: "strake-cli"})
+		conn, err := agent.Dial(cmd.Context(), agent.Options{Socket: *socket, Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: cmp.Or(a.Config.Job, "strake-cli")})
 		if err != nil {
 			return err
 		}
@@ -103,6 +104,7 @@ cache that is not pinned. With --pin it stays cached until 'strake cache unpin'.
 		Example: "  strake prefetch imagenet@v1\n  strake prefetch llama@v3 --pin --class background",
 	}
 	pin := c.Flags().Bool("pin", false, "never evict it, also across restarts of the agent")
+	cli.JobFlag(c)
 	c.Flags().String("class", "", "QoS class of the reads (default: the volume's)")
 	return a.withAgent(c, func(ctx context.Context, conn *agent.Conn, args []string) error {
 		result, err := a.prefetch(ctx, conn, withoutScheme(args[0]), *pin)

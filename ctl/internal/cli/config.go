@@ -29,6 +29,7 @@ var daemonSections = []string{"meta", "chunkd", "agent", "dev"}
 type config struct {
 	Cell          string
 	Class         string
+	Job           string // whose reservation I/O counts against
 	Tenant        string // that clients act for; empty: the certificate decides
 	Credentials   string // an absolute path, identity.None or empty
 	TrustedFabric bool
@@ -49,6 +50,7 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	}
 	c.Cell = c.choose(cmd.Flags(), getenv, "cell", strings.Join(texts(values.Cell), ","), DefaultCell)
 	c.Class = c.choose(cmd.Flags(), getenv, "class", strings.TrimSpace(values.Class), "")
+	c.Job = strings.TrimSpace(c.choose(cmd.Flags(), getenv, "job", "", ""))
 	// The --tenant flags of some commands have other meanings.
 	c.Tenant = c.choose(&pflag.FlagSet{}, getenv, "tenant", strings.TrimSpace(values.Tenant), "")
 	if err := c.chooseSecurity(cmd.Flags(), getenv, values); err != nil {
@@ -64,6 +66,15 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 		}
 	}
 	return c, nil
+}
+
+// ProcessClass is Class unless that comes from the configuration file, whose class is only for
+// new volumes and prefetches.
+func (c *config) ProcessClass() string {
+	if c.from["class"] == c.file {
+		return ""
+	}
+	return c.Class
 }
 
 // read reads the configuration file. One that was asked for must exist; the

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"strake/internal/errs"
@@ -134,4 +135,9 @@ func checkedInteger(unsigned bool) func(string) (string, error) {
 func checkedShape(text string) (string, error) {
 	_, err := vfs.ParseShape(text)
 	return text, err
+}
+
+// JobFlag adds --job, which sets Config.Job.
+func JobFlag(c *cobra.Command) {
+	c.Flags().String("job", "", "job whose reservation the I/O counts against (default: STRAKE_JOB)")
 }

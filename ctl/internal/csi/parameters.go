@@ -19,7 +19,7 @@ const (
 	attributesClassKeys = "class bandwidth iops"
 	storageClassKeys    = attributesClassKeys + " tenant k m overcommit"
 	staticVolumeKeys    = attributesClassKeys + " prefetch"
-	inlineVolumeKeys    = "dataset class prefetch"
+	inlineVolumeKeys    = "dataset class job prefetch"
 )
 
 // What Kubernetes adds to the parameters. It overwrites values that a user has set.
@@ -38,7 +38,7 @@ type service struct {
 // parameters holds what a class or a volume's attributes specify.
 type parameters struct {
 	service
-	tenant, dataset      string
+	tenant, dataset, job string
 	k, m                 int
 	overcommit, prefetch bool
 }
@@ -69,6 +69,8 @@ func (p *parameters) set(key, value string) (err error) {
 		p.tenant, err = lower, layout.CheckName(key, lower)
 	case "dataset":
 		p.dataset = value
+	case "job":
+		p.job = value
 	case "bandwidth":
 		p.Rate.Bytes, err = layout.ParseRate(value)
 	case "iops":

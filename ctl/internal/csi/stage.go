@@ -33,7 +33,7 @@ func (n *node) NodeStageVolume(ctx context.Context, r *spec.NodeStageVolumeReque
 	if err != nil {
 		return nil, err
 	}
-	a.readOnly, p.Class = rec.ReadOnly, rec.Active.Class
+	a.readOnly, p.Class, p.job = rec.ReadOnly, rec.Active.Class, jobOf(v) // a reservation can be added later
 	return &spec.NodeStageVolumeResponse{}, errs.Wrap(n.stage(ctx, v, r.StagingTargetPath, a, p), "stage volume %s", v)
 }
 
@@ -106,7 +106,7 @@ func (n *node) attach(ctx context.Context, v, name id, class string) (attach.Att
 			return device, errors.Join(deviceFailed(device), err)
 		}
 	}
-	if err := n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Attach, Name: name.String(), Class: class, Driver: n.driver}); err != nil {
+	if err := n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Attach, Name: name.String(), Class: class, Job: jobOf(v), Driver: n.driver}); err != nil {
 		return device, err
 	}
 	// The controller may have fenced the volume just before the daemon opened it (I3).
@@ -145,7 +145,7 @@ func (n *node) mountDataset(ctx context.Context, dataset id, dir string, p param
 	if err := recall(ctx, n.cell, dataset); err != nil {
 		return err
 	}
-	return n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Mount, Name: dataset.String(), Class: p.Class, Dir: dir, Prefetch: p.prefetch})
+	return n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Mount, Name: dataset.String(), Class: p.Class, Job: p.job, Dir: dir, Prefetch: p.prefetch})
 }
 
 // NodeUnstageVolume flushes and removes a device. It does not read the volume's record, so

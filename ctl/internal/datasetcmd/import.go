@@ -84,6 +84,7 @@ func (a *app) importCommand() *cobra.Command {
 	f.IntVar(&o.K, "k", 0, "data shards of a new volume (default: as for volume create)")
 	f.IntVar(&o.M, "m", 0, "parity shards of a new volume")
 	f.Var(&tier, "tier", "devices to store a new volume on: hot or warm")
+	cli.JobFlag(c)
 	f.StringVar(&o.Class, "class", "", "class of its reads and writes (default: the volume's)")
 	f.BoolVar(&o.Overcommit, "overcommit", false, "let the volume's size exceed the capacity of the cell")
 	f.BoolVar(&o.Force, "force", false, "take the volume over from a live writer, which is fenced")

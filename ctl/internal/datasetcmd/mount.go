@@ -1,6 +1,7 @@
 package datasetcmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ If an agent for the cell is running, the mount reads through it and shares the n
 Otherwise it reads from the cell directly. It needs /dev/fuse, and root or fusermount3.`
 
 type mountOptions struct {
-	name, dir, class, job          string
+	name, dir, class               string
 	foreground, direct, allowOther bool
 }
 
@@ -62,7 +63,7 @@ func (a *app) mountCommand() *cobra.Command {
 	f.BoolVar(&o.direct, "direct", false, "read from the cell even if an agent is running")
 	f.BoolVar(&o.allowOther, "allow-other", false, "let other users read the files whose modes permit it (default: only if root mounts)")
 	f.StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
-	f.StringVar(&o.job, "job", "mount", "job label of its reads in the agent's metrics")
+	cli.JobFlag(c)
 	return c
 }
 
@@ -73,7 +74,7 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 		if err := a.FindCell(ctx, volume); err != nil {
 			return err
 		}
-		options := agent.Options{Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: o.job, Class: o.class}
+		options := agent.Options{Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: cmp.Or(a.Config.Job, "mount"), Class: o.class}
 		switch shared, err := agent.OpenShared(ctx, o.name, options); {
 		case err == nil: // the process ends with the mount, which closes the connections
 			d, err := dataset.Open(ctx, shared, dataset.Options{Name: o.name, CacheBytes: indexCacheBytes})

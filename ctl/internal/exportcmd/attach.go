@@ -44,7 +44,7 @@ If the daemon of a ublk or nbd device dies, I/O pauses. Run the same command aga
 			if err != nil {
 				return err
 			}
-			o := attach.Options{Name: names[0], ReadOnly: disk.ReadOnly, Force: disk.Force, Class: disk.Class, IOTimeout: disk.IOTimeout}
+			o := attach.Options{Name: names[0], ReadOnly: disk.ReadOnly, Force: disk.Force, Class: a.Config.ProcessClass(), Job: a.Config.Job, IOTimeout: disk.IOTimeout}
 			if driver != "auto" {
 				o.Driver = driver
 			}

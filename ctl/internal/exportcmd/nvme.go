@@ -77,6 +77,7 @@ connect to both. One is active. The other takes over when the active one dies.`,
 	f.StringVar(&o.hostsFile, "hosts-file", "", "admit the hosts in this file, one a line: HOSTNQN [SECRET [CONTROLLER-SECRET]]")
 	f.IntVar(&o.MultipathID, "multipath-id", 0, fmt.Sprintf("this gateway's number among those that export the same volumes, 1 to %d (default: no multipath)", nvmet.MaxMultipathID))
 	f.StringVar(&o.Driver, "driver", "", "block driver behind the target, ublk or nbd (default: ublk if this kernel can resize its devices, else nbd)")
+	cli.JobFlag(c)
 	f.StringVar(&o.Class, "class", "", "QoS class of the I/O (default: the volume's)")
 	f.DurationVar(&o.IOTimeout, "io-timeout", 0, "fail a request that has waited this long for servers (default: wait without limit)")
 	f.BoolVar(&o.Force, "force", false, "take the volumes over from their current writers")

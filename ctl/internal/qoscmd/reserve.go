@@ -28,8 +28,9 @@ func (a *app) reserveCreate() *cobra.Command {
 	var dry bool
 	c := &cobra.Command{
 		Use: "create JOB --bandwidth BYTES", Short: "reserve bandwidth for a job, if the cell has the capacity", Args: cli.ExactArgs(1),
-		Long: `Reserve bandwidth or IOPS across the cell until the TTL expires. The reservation covers all
-I/O of the job's tenant in the class. It is admitted only if it fits in the devices' measured
+		Long: `Reserve bandwidth or IOPS across the cell until the TTL expires. The reservation covers the
+I/O in its tenant and class that names the job, by STRAKE_JOB or --job. The tenant's other I/O in
+the class gets what the job leaves unused. It is admitted only if it fits in the devices' measured
 capacity, minus one server and existing reservations. Rates are measured at the devices, so
 writes include parity. Repeating the same request for the same job succeeds.`,
 		Example: "  strake reserve create job-4711 --class training --bandwidth 8GiB --ttl 2h\n  strake reserve create job-4711 --class inference --iops 20000 --ttl 24h --dry-run",
@@ -133,9 +134,9 @@ func (a *app) reserveList() *cobra.Command {
 func reservationTable(w io.Writer, list []client.Reservation, c client.Capacity) {
 	var rows [][]string
 	for _, r := range list {
-		rows = append(rows, []string{r.Job, r.Tenant, r.Class, RateText(r.Rate), r.Left.Round(time.Second).String(), RateText(r.Served)})
+		rows = append(rows, []string{r.Job, r.Tenant, r.Class, RateText(r.Rate), r.Left.Round(time.Second).String(), RateText(r.Served), deliveredText(r, "-"), stallText(r)})
 	}
-	cli.Table(w, []string{"JOB", "TENANT", "CLASS", "RESERVED", "LEFT", "CURRENT RATE"}, rows)
+	cli.Table(w, []string{"JOB", "TENANT", "CLASS", "RESERVED", "LEFT", "CURRENT RATE", "DELIVERED", "STALL"}, rows)
 	fmt.Fprintf(w, "\ncapacity minus one server: %s\n", RateText(c.Total))
 	if c.Warm != (client.Rate{}) {
 		fmt.Fprintf(w, "of the warm tier: %s\n", RateText(c.Warm))
@@ -145,7 +146,7 @@ func reservationTable(w io.Writer, list []client.Reservation, c client.Capacity)
 
 func (a *app) reserveShow() *cobra.Command {
 	return &cobra.Command{
-		Use: "show JOB", Short: "show a job's reservation", Args: cli.ExactArgs(1), Example: "  strake reserve show job-4711",
+		Use: "show JOB", Short: "show what a job has reserved, what it gets, and its stall time", Args: cli.ExactArgs(1), Example: "  strake reserve show job-4711",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				list, _, err := cell.Reservations(ctx, args[0])
@@ -159,9 +160,24 @@ func (a *app) reserveShow() *cobra.Command {
 }
 
 func reservationText(w io.Writer, r client.Reservation) {
-	cli.Pairs(w, [][2]string{{"job", r.Job}, {"tenant", r.Tenant}, {"class", r.Class}, {"reserved", RateText(r.Rate)}, {"left", fmt.Sprintf("%v of %v", r.Left.Round(time.Second), r.TTL)},
+	cli.Pairs(w, [][2]string{{"job", r.Job}, {"tenant", r.Tenant}, {"class", r.Class}, {"reserved", RateText(r.Rate)},
+		{"delivered", deliveredText(r, "no I/O names this job; set STRAKE_JOB or --job")}, {"stall time", stallText(r)},
+		{"left", fmt.Sprintf("%v of %v", r.Left.Round(time.Second), r.TTL)},
 		{"tenant's current rate in the class", RateText(r.Served)}})
 }
+
+// deliveredText returns a job's current rate, or unbound if no I/O names the job.
+func deliveredText(r client.Reservation, unbound string) string {
+	switch {
+	case !r.Bound:
+		return unbound
+	case r.Delivered == client.Rate{}:
+		return "idle"
+	}
+	return RateText(r.Delivered)
+}
+
+func stallText(r client.Reservation) string { return r.Stall.Round(time.Millisecond).String() }
 
 func (a *app) reserveRenew() *cobra.Command {
 	var ttl time.Duration

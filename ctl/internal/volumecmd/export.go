@@ -56,6 +56,7 @@ the copy is the volume as it was before that part. An incomplete copy is kept, a
 	c.Flags().BoolVar(&o.force, "force", false, "overwrite an existing file")
 	c.Flags().BoolVar(&o.salvage, "salvage", false, "continue past unreadable ranges, and list them")
 	c.Flags().BoolVar(&o.noSHA256, "no-sha256", false, noSHA256Help)
+	cli.JobFlag(c)
 	c.Flags().StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
 	return a.WithMetrics(c)
 }

@@ -66,6 +66,7 @@ func (a *app) volumeImport() *cobra.Command {
 	c.Flags().Var(&o.flushEvery, "flush-every", "flush after each such amount of data, at least 4MiB")
 	c.Flags().BoolVar(&o.force, "force", false, "take the volume over from a live writer, which is fenced")
 	c.Flags().BoolVar(&o.noSHA256, "no-sha256", false, noSHA256Help)
+	cli.JobFlag(c)
 	c.Flags().StringVar(&o.class, "class", "", "class of its writes (default: the volume's)")
 	c.Flags().DurationVar(&o.stopTimeout, "stop-timeout", cli.DefaultStopTimeout, "how long to wait for the last flush after a signal")
 	o.creation.addFlags(c)

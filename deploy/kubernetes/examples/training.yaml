@@ -1,7 +1,7 @@
 # A training job in the namespace of its tenant: kubectl apply -n vision -f training.yaml
 # Starting it reserves bandwidth, creates a volume for checkpoints, and mounts and prefetches
-# the tenant's dataset imagenet@v1. The reservation covers all the tenant's I/O in the class,
-# so it includes the reads of the dataset.
+# the tenant's dataset imagenet@v1. What the volume leaves unused of its reservation goes to
+# the tenant's other I/O in the class, which includes the reads of the dataset.
 apiVersion: storage.k8s.io/v1
 kind: VolumeAttributesClass
 metadata:

@@ -16,6 +16,7 @@ import (
 // Controller keeps a Table up to date, and admits reservations.
 type Controller struct {
 	*Table
+	jobs  *jobs
 	store *consensus.Store
 	alive *fleet.Liveness
 	log   *slog.Logger
@@ -23,7 +24,13 @@ type Controller struct {
 
 // New returns a Controller with an empty Table.
 func New(store *consensus.Store, alive *fleet.Liveness) *Controller {
-	return &Controller{newTable(store.Runtime), store, alive, store.Log}
+	return &Controller{newTable(store.Runtime), &jobs{}, store, alive, store.Log}
+}
+
+// Begin starts a term.
+func (ctl *Controller) Begin() {
+	ctl.Table.Begin()
+	ctl.jobs.reset()
 }
 
 // Heartbeat takes the demand from a heartbeat. It adds the devices' shares to the reply, and the
@@ -37,6 +44,7 @@ func (ctl *Controller) Heartbeat(view *state.View, srv *state.Server, r *pb.Hear
 		ctl.divideShares(view) // to a server, no shares mean no reservation and no limit
 	}
 	reply.Shares = ctl.of(srv.Devices)
+	ctl.jobs.heartbeat(view, srv.Devices, r, reply)
 }
 
 // classVersion numbers the classes that chunk servers are sent; 0 stands for the built-in ones. Leaders
@@ -63,12 +71,13 @@ func (ctl *Controller) divideShares(view *state.View) {
 	for _, srv := range view.Servers() {
 		devices = ctl.dividable(devices, view, &srv)
 	}
-	ctl.divide(ctl.withTenantLimits(view, claims(view)), devices)
+	ctl.divide(ctl.withTenantLimits(view, claims(view, ctl.jobs.unused)), devices)
 }
 
 // Tick divides the claims, and ends the reservations that have expired.
 func (ctl *Controller) Tick(ctx context.Context) {
 	view := ctl.store.View()
+	ctl.jobs.divide(view, ctl.alive.Up)
 	ctl.divideShares(view)
 	for _, r := range view.Reservations() {
 		if ctl.left(r) > 0 {

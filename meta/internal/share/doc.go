@@ -7,5 +7,7 @@
 // The leader checks a reservation against its class's limit, so two simultaneous requests
 // can exceed that limit. The state machine guards the capacity.
 //
-// The Table has the only mutex.
+// A job's reservation is divided only among the devices at which I/O names the job. The Table
+// gives the job's tenant what the job leaves unused. The Table and the jobs each have a mutex, and
+// neither is held while the other is taken.
 package share

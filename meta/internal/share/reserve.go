@@ -178,7 +178,8 @@ func shortOf(op string, want qos.Rate, r *pb.ReserveReply, unmeasured int) error
 // ReservationOut describes a reservation.
 func (ctl *Controller) ReservationOut(view *state.View, r state.Reservation) *pb.Reservation {
 	class, _ := view.ClassByNumber(r.Class)
+	job := ctl.Job(view, r)
 	return &pb.Reservation{Id: uint64(r.ID), Job: r.Job, Class: class.Name, Rate: &pb.Rate{Bytes: r.Bytes, Ops: r.Ops},
 		TtlMs: uint64(time.Duration(r.TTLNs).Milliseconds()), LeftMs: uint64(max(0, ctl.left(r).Milliseconds())), Served: wire.RateOut(ctl.Served(r.Class, layout.TenantOf(r.Tenant))),
-		Tenant: cmp.Or(r.Tenant, layout.DefaultTenant), Tier: uint32(r.Tier)}
+		Tenant: cmp.Or(r.Tenant, layout.DefaultTenant), Tier: uint32(r.Tier), Delivered: wire.RateOut(job.Delivered), StallNs: uint64(job.Stall), Bound: job.Bound}
 }

@@ -283,8 +283,9 @@ type claim struct {
 	part
 }
 
-// claims returns the claims of classes, and of tenants whose jobs have reservations.
-func claims(view *state.View) (list []claim) {
+// claims returns the claims of classes, and of tenants whose jobs have reservations. A tenant
+// claims the part of each that rateOf returns.
+func claims(view *state.View, rateOf func(state.Reservation) qos.Rate) (list []claim) {
 	for _, record := range view.Classes() {
 		p := record.Class().Params
 		list = append(list, claim{claimant{record.Number, 0}, part{p.Reservation, p.Limit}})
@@ -295,7 +296,7 @@ func claims(view *state.View) (list []claim) {
 		if i < 0 {
 			i, list = len(list), append(list, claim{claimant: who})
 		}
-		list[i].reservation = list[i].reservation.Plus(r.Rate())
+		list[i].reservation = list[i].reservation.Plus(rateOf(r))
 	}
 	return list
 }

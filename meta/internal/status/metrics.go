@@ -19,6 +19,7 @@ type metrics struct {
 	tenants                                              tenantMetrics
 	applied, leading, volumes, segments, servers         *prometheus.Desc
 	reserved, served, capacity, reservations, reservable *prometheus.Desc
+	delivered, stalled                                   *prometheus.Desc
 	space, cleaned, blocked                              *prometheus.Desc
 }
 
@@ -34,6 +35,8 @@ func (rp *Reporter) Metrics() prometheus.Collector {
 		segments:     desc("segments", "Number of segments."),
 		servers:      desc("servers", "Chunk servers, by their state in the replicated metadata.", "state"),
 		reserved:     desc("reservation_per_second", "Rate reserved for a job.", "reservation", "class", "tenant", "unit"),
+		delivered:    desc("reservation_delivered_per_second", "Cell-wide rate of the I/O that names a reservation's job.", "reservation", "class", "tenant", "unit"),
+		stalled:      desc("reservation_stall_seconds_total", "Time that a reservation's job has reported waiting for data.", "reservation", "class", "tenant"),
 		served:       desc("reservation_class_served_per_second", "Cell-wide rate served to a tenant in a class in which it has a reservation.", "class", "tenant", "unit"),
 		capacity:     desc("capacity_per_second", "Measured capacity of the cell without its largest server.", "unit"),
 		reservations: desc("reserved_per_second", "Sum of all reservations, including those of classes.", "unit"),
@@ -47,7 +50,7 @@ func (rp *Reporter) Metrics() prometheus.Collector {
 
 // Describe implements prometheus.Collector.
 func (f *metrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{f.applied, f.leading, f.volumes, f.segments, f.servers, f.reserved, f.served, f.capacity, f.reservations, f.reservable, f.space, f.cleaned, f.blocked} {
+	for _, d := range []*prometheus.Desc{f.applied, f.leading, f.volumes, f.segments, f.servers, f.reserved, f.served, f.delivered, f.stalled, f.capacity, f.reservations, f.reservable, f.space, f.cleaned, f.blocked} {
 		ch <- d
 	}
 	for _, d := range append(f.tenants.all(), f.cell.all...) {
@@ -75,6 +78,7 @@ func (f *metrics) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(f.leading, 1)
 	f.leader(view, gauge)
+	f.jobs(ch, view)
 	f.tenants.collect(view, gauge)
 }
 
@@ -111,5 +115,16 @@ func (f *metrics) leader(view *state.View, gauge func(d *prometheus.Desc, v floa
 			exported[who] = true
 			both(f.served, f.s.Shares.Served(who.class, who.tenant), class.Name, tenant)
 		}
+	}
+}
+
+// jobs exports what each reservation's job gets.
+func (f *metrics) jobs(ch chan<- prometheus.Metric, view *state.View) {
+	for _, r := range view.Reservations() {
+		class, _ := view.ClassByNumber(r.Class)
+		tenant, job := cmp.Or(r.Tenant, layout.DefaultTenant), f.s.Shares.Job(view, r)
+		ch <- prometheus.MustNewConstMetric(f.delivered, prometheus.GaugeValue, float64(job.Delivered.Bytes), r.Job, class.Name, tenant, "bytes")
+		ch <- prometheus.MustNewConstMetric(f.delivered, prometheus.GaugeValue, float64(job.Delivered.Ops), r.Job, class.Name, tenant, "operations")
+		ch <- prometheus.MustNewConstMetric(f.stalled, prometheus.CounterValue, job.Stall.Seconds(), r.Job, class.Name, tenant)
 	}
 }

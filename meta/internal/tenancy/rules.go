@@ -18,8 +18,8 @@ var rules = map[string]rule{
 	pb.Tokens_GetTokens_FullMethodName: unchecked, // its handler decides for each volume
 
 	pb.Meta_OpenSession_FullMethodName:   unchecked, // its handler calls Of
-	pb.Meta_KeepSession_FullMethodName:   ownSession,
-	pb.Meta_CloseSession_FullMethodName:  ownSession,
+	pb.Meta_KeepSession_FullMethodName:   all(ownSession, ownJob),
+	pb.Meta_CloseSession_FullMethodName:  all(ownSession, ownJob),
 	pb.Meta_CloseSnapshot_FullMethodName: ownSession,
 
 	pb.Meta_CreateVolume_FullMethodName:   typed((*call).createVolume),

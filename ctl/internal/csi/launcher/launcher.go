@@ -34,6 +34,7 @@ type Request struct {
 	Verb     string `json:"verb"`
 	Name     string `json:"name"`
 	Class    string `json:"class,omitempty"`
+	Job      string `json:"job,omitempty"`
 	Driver   string `json:"driver,omitempty"`   // for Attach
 	Dir      string `json:"dir,omitempty"`      // for Mount
 	Prefetch bool   `json:"prefetch,omitempty"` // for Mount: also fill the node cache, in the background
@@ -54,15 +55,15 @@ type Local struct {
 
 // Launch implements Launcher.
 func (l Local) Launch(ctx context.Context, r Request) error {
-	class := "--class=" + r.Class
+	class, job := "--class="+r.Class, "--job="+r.Job
 	switch r.Verb {
 	case Attach:
-		return l.run(ctx, "attach", class, "--driver="+r.Driver, "--", r.Name)
+		return l.run(ctx, "attach", class, job, "--driver="+r.Driver, "--", r.Name)
 	case Mount:
-		err := l.run(ctx, "mount", class, "--", r.Name, r.Dir)
+		err := l.run(ctx, "mount", class, job, "--", r.Name, r.Dir)
 		if err == nil && r.Prefetch {
 			go func() { // it ends by itself, and reads work without it
-				if err := l.run(context.WithoutCancel(ctx), "prefetch", class, "--", r.Name); err != nil {
+				if err := l.run(context.WithoutCancel(ctx), "prefetch", class, job, "--", r.Name); err != nil {
 					l.Logger.Warn("prefetch failed", "dataset", r.Name, "err", err)
 				}
 			}()

@@ -43,7 +43,7 @@ func TestAnErrorKeepsItsKindAndHintAcrossTheSocket(t *testing.T) {
 	check(t, err)
 	background(t, func(ctx context.Context) { Serve(ctx, l, local) })
 	err = Remote(socket).Launch(t.Context(), Request{Verb: Mount, Name: "-v@1", Dir: "/a b;c"})
-	if want := "mount|--output=json|--cell=c|--class=|--|-v@1|/a b;c|"; !errors.Is(err, errs.LeaseHeld) || err.Error() != want || errs.HintOf(err) != "wait" {
+	if want := "mount|--output=json|--cell=c|--class=|--job=|--|-v@1|/a b;c|"; !errors.Is(err, errs.LeaseHeld) || err.Error() != want || errs.HintOf(err) != "wait" {
 		t.Errorf("got %v (%v), want %s", err, errs.KindOf(err), want)
 	}
 	if err := Remote(socket).Launch(t.Context(), Request{Verb: "volume"}); !errors.Is(err, errs.InvalidArgument) {
@@ -61,7 +61,7 @@ func TestOnlyPausedDevicesAreResumed(t *testing.T) {
 	check(t, syscall.Mkfifo(local.Program+".fifo", 0o600))
 	background(t, func(ctx context.Context) { local.Resume(ctx, host) })
 	got, err := os.ReadFile(local.Program + ".fifo")
-	if want := "attach --output=json --cell=c --class= --driver= -- paused\n"; err != nil || string(got) != want {
+	if want := "attach --output=json --cell=c --class= --job= --driver= -- paused\n"; err != nil || string(got) != want {
 		t.Errorf("ran %q (%v), want %q", got, err, want)
 	}
 }

@@ -1,0 +1,122 @@
+package mclock
+
+import (
+	"slices"
+	"time"
+
+	"strake/internal/qos"
+)
+
+// A job has a flow inside the flow of its tenant and class, its parent. It has its own queue, gate
+// and reservation. Weight and limit stay the parent's, so a tenant gains nothing by having many
+// jobs. The turns that the parent gets go evenly to its jobs and to its own queue.
+
+const (
+	// jobGates is how many gates of jobs hold as much as the gate of a tenant.
+	jobGates = 4
+	// jobDepths is how many full queues a tenant's jobs may have together.
+	jobDepths = 4
+	// jobIdle is how long an idle job's flow is sure to keep its statistics.
+	jobIdle = time.Minute
+	// jobDebt bounds how far reservations of jobs push their parent's L tag ahead. They may
+	// exceed a limit that was set later, and must not block the tenant after they end.
+	jobDebt = time.Second
+)
+
+// JobStats is a job's part of the FlowStats of its tenant and class.
+type JobStats struct {
+	Key
+	Served  qos.Rate // totals
+	Waiting qos.Rate // queued, or admitted and not yet stored
+}
+
+// tenantKey returns the key without its job.
+func (k Key) tenantKey() Key { return Key{Tenant: k.Tenant, Class: k.Class} }
+
+// root returns the flow that has f's weight and limit.
+func (f *flow) root() *flow {
+	if f.parent != nil {
+		return f.parent
+	}
+	return f
+}
+
+// newJob makes the flow of a job, or returns nil if there are too many flows.
+func (c *Core) newJob(now time.Duration, k Key) *flow {
+	c.drop(func(f *flow) bool {
+		return f.parent != nil && now-f.idleSince > jobIdle && f.forgettable(now, c.behind)
+	})
+	parent := c.flowOf(now, k.tenantKey())
+	if parent == nil {
+		return nil
+	}
+	parent.children++ // first, or newFlow could forget it
+	f := c.newFlow(now, k)
+	if f == nil {
+		parent.children--
+		return nil
+	}
+	f.parent = parent
+	return f
+}
+
+// drop removes the flows for which gone is true.
+func (c *Core) drop(gone func(*flow) bool) {
+	c.order = slices.DeleteFunc(c.order, func(f *flow) bool {
+		if !gone(f) {
+			return false
+		}
+		if f.parent != nil {
+			f.parent.children--
+		}
+		delete(c.flows, f.key)
+		return true
+	})
+}
+
+// served returns the flow whose queue is served when it is f's turn.
+func (f *flow) served() *flow {
+	if job, turn := f.jobs.top(); job != nil && (f.queue.n == 0 || turn < f.turn) {
+		return job
+	}
+	return f
+}
+
+// tookTurn charges one of f's turns to the flow that it served. Tags are compared only among
+// siblings, and would take centuries of device time to overflow.
+func (f *flow) tookTurn(served *flow, cost int64) {
+	f.turns = served.turn
+	served.turn += cost
+}
+
+// chargeJob charges a request that is dispatched by its job's reservation. That counts against
+// the tenant's limit, but not against its weight: the tenant's other work would starve.
+func (f *flow) chargeJob(now time.Duration, r *Request) {
+	f.reserve.advance(f.params.Reservation, int64(r.Bytes), r.ops())
+	if parent := f.parent; parent.limit.at() < now+jobDebt {
+		parent.chargeLimit(now, r)
+	}
+}
+
+// placeJob puts a job's flow into the heaps that it belongs to.
+func (c *Core) placeJob(f *flow) {
+	if f.queue.n == 0 {
+		f.parent.jobs.drop(f)
+	} else {
+		f.parent.jobs.set(f, f.turn)
+	}
+	c.placeReserved(f)
+}
+
+// addJobs lists the jobs in s, and adds what they have waiting to their parents.
+func (c *Core) addJobs(s *Stats, index map[*flow]int) {
+	for _, f := range c.order {
+		if f.parent == nil {
+			continue
+		}
+		t, all := &f.stat, &s.Flows[index[f.parent]]
+		all.AtGate, all.HeldBytes, all.QueuedBytes = all.AtGate+f.gate.n, all.HeldBytes+f.held, all.QueuedBytes+f.queuedBytes
+		s.Jobs = append(s.Jobs, JobStats{Key: f.key, Served: qos.Rate{Bytes: int64(t.readBytes + t.wroteBytes), Ops: int64(t.reads + t.writes)},
+			Waiting: qos.Rate{Bytes: f.queuedBytes + f.held, Ops: int64(f.queue.n + f.gate.n)}})
+	}
+}
