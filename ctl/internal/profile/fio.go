@@ -63,8 +63,10 @@ func (j *fioJob) sizes() (largest int64) {
 	read, write := j.directions()
 	direct := min(read.Aligned, write.Aligned) >= 0.5
 	var splits []string
+	multiples := true // of the smallest size, to which fio otherwise rounds them
 	for _, d := range []Direction{read, write} {
 		var parts []string
+		var smallest int64
 		for i, share := range wholePercents(d) {
 			b := d.Sizes.Histogram[i]
 			size := min(b.Bytes/b.Requests, maxFioBlock)
@@ -73,11 +75,15 @@ func (j *fioJob) sizes() (largest int64) {
 			}
 			if share > 0 {
 				parts, largest = append(parts, fmt.Sprintf("%d/%d", size, share)), max(largest, size)
+				smallest = cmp.Or(smallest, size)
+				multiples = multiples && size%smallest == 0
 			}
 		}
 		splits = append(splits, strings.Join(parts, ":"))
 	}
-	j.printf("bssplit=%s\nbs_unaligned=1", strings.Join(splits, ","))
+	if j.printf("bssplit=%s", strings.Join(splits, ",")); !multiples {
+		j.printf("bs_unaligned=1")
+	}
 	if direct {
 		j.printf("direct=1")
 	} else {
@@ -155,6 +161,7 @@ func (j *fioJob) pace() {
 		return
 	}
 	read, write := j.directions()
-	whole := func(iops float64) int64 { return max(1, int64(math.Round(iops))) }
-	j.printf("; Remove rate_iops to see how fast the storage can run this load.\nrate_iops=%d,%d", whole(read.IOPS), whole(write.IOPS))
+	// Not rate_iops: fio takes that to mean requests of the smallest size.
+	rate := func(d Direction) int64 { return max(1, int64(math.Round(d.MiBPerS*mib))) }
+	j.printf("; Remove rate to see how fast the storage can run this load.\nrate=%d,%d", rate(read), rate(write))
 }

@@ -124,7 +124,7 @@ func TestLogsOfFioAndTheJobsWrittenFromThem(t *testing.T) {
 
 func TestTimedJobsKeepThePace(t *testing.T) {
 	t.Parallel()
-	for want, p := range map[string]*Profile{"rate_iops=100,100\n": epochs(2, mib), "thinktime_blocks=200\nthinktime=58000000us\n": checkpoints()} {
+	for want, p := range map[string]*Profile{"rate=104857600,104857600\n": epochs(2, mib), "thinktime_blocks=200\nthinktime=58000000us\n": checkpoints()} {
 		job, err := p.FioJob()
 		if err != nil || !bytes.Contains(job, []byte(want)) {
 			t.Errorf("want %q in\n%s%v", want, job, err)

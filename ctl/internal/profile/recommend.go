@@ -9,7 +9,7 @@ import (
 
 const (
 	smallBytes = 64 * kib  // requests up to this size cost by their number
-	bulkBytes  = 512 * kib // larger ones are bulk transfers
+	bulkBytes  = 256 * kib // larger ones are bulk transfers, which the kernel often splits at 512 KiB
 	// leastHitRatio is the hit ratio below which a cache is not worth a drive.
 	leastHitRatio = 0.1
 	// cacheHeadroom is added to the size at which a cache gets 95% of the possible hits.
@@ -100,10 +100,10 @@ func (p *Profile) adviseClass() ClassAdvice {
 func (p *Profile) adviseGeometry() GeometryAdvice {
 	bulk := ratio(p.Read.bytesOver(bulkBytes)+p.Write.bytesOver(bulkBytes), p.bytes())
 	if bulk >= 0.8 {
-		return GeometryAdvice{8, 3, fmt.Sprintf("Requests larger than 512 KiB carry %s of the bytes, so wide stripes fill up. 8+3 takes 1.375 times the data's size. "+
+		return GeometryAdvice{8, 3, fmt.Sprintf("Requests larger than 256 KiB carry %s of the bytes, so wide stripes fill up. 8+3 takes 1.375 times the data's size. "+
 			"It needs 11 servers and one to rebuild onto; with fewer, use 4+2.", percent(bulk))}
 	}
-	return GeometryAdvice{4, 2, fmt.Sprintf("Requests larger than 512 KiB carry %s of the bytes. With 4+2 a small write goes to 3 servers and a degraded read to 4; "+
+	return GeometryAdvice{4, 2, fmt.Sprintf("Requests larger than 256 KiB carry %s of the bytes. With 4+2 a small write goes to 3 servers and a degraded read to 4; "+
 		"with 8+3 they go to 4 and 8. It needs 6 servers and one to rebuild onto.", percent(bulk))}
 }
 
