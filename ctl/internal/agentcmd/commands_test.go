@@ -129,6 +129,30 @@ func TestServeExportsMetricsAndKeepsItsCacheWhenKilled(t *testing.T) {
 	expect(t, "cache show", 1, "strake agent serve")
 }
 
+func TestServeRecordsATrace(t *testing.T) {
+	dir := startCell(t, nil)
+	socket, trace := filepath.Join(dir, "sock"), filepath.Join(dir, "trace")
+	t.Setenv("STRAKE_AGENT", socket)
+	cmd := process("agent", "serve", "--socket", socket, "--cache-dir", dir, "--cache-size", "8Mi", "--trace", trace)
+	out, err := cmd.StdoutPipe()
+	must(t, errors.Join(err, cmd.Start()))
+	defer cmd.Process.Kill()
+	_, err = bufio.NewReader(out).ReadString('\n')
+	must(t, err)
+	expect(t, "prefetch data@v1", 0, "1.0 MiB fetched")
+	must(t, errors.Join(cmd.Process.Signal(syscall.SIGTERM), cmd.Wait()))
+	recorded, err := os.ReadFile(trace)
+	must(t, err)
+	var read int64
+	_, err = client.ReadTrace(bytes.NewReader(recorded), func(r client.TraceRecord) error {
+		read += r.Length
+		return nil
+	})
+	if err != nil || read != 1<<20 {
+		t.Errorf("the trace has %d bytes of reads: %v", read, err)
+	}
+}
+
 func TestAnotherUserNeedsPermission(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("NOT CHECKED: only root can run a process as another user")
