@@ -124,7 +124,8 @@ func TestLogsOfFioAndTheJobsWrittenFromThem(t *testing.T) {
 
 func TestTimedJobsKeepThePace(t *testing.T) {
 	t.Parallel()
-	for want, p := range map[string]*Profile{"rate=104857600,104857600\n": epochs(2, mib), "thinktime_blocks=200\nthinktime=58000000us\n": checkpoints()} {
+	const steady = "rate=104883821,104883821\n" // 2,000 MiB in 19.995 s
+	for want, p := range map[string]*Profile{steady: epochs(2, mib), "thinktime_blocks=200\nthinktime=58000000us\n": checkpoints()} {
 		job, err := p.FioJob()
 		if err != nil || !bytes.Contains(job, []byte(want)) {
 			t.Errorf("want %q in\n%s%v", want, job, err)
