@@ -3,6 +3,7 @@ package spare
 import (
 	"sync"
 	"time"
+	"weak"
 )
 
 // linger is how often a list looks for what was not wanted in all that time. Bursts
@@ -44,7 +45,13 @@ func (l *List[T]) Put(v T) {
 	}
 	l.timed = true
 	if l.timer == nil {
-		l.timer = time.AfterFunc(linger, l.look)
+		// A strong pointer would keep the List's owner alive for up to 20 s after its last use.
+		list := weak.Make(l)
+		l.timer = time.AfterFunc(linger, func() {
+			if l := list.Value(); l != nil {
+				l.look()
+			}
+		})
 	} else {
 		l.timer.Reset(linger)
 	}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+	"weak"
 )
 
 func TestWhatIsUsedOutlivesGarbageCollections(t *testing.T) {
@@ -65,5 +66,19 @@ func BenchmarkGetPut(b *testing.B) {
 	for b.Loop() {
 		v, _ := l.Get()
 		l.Put(v)
+	}
+}
+
+func TestAListDoesNotKeepItsOwnerAlive(t *testing.T) {
+	type owner struct {
+		name string
+		list List[int]
+	}
+	o := &owner{name: "closed"}
+	o.list.Put(1)
+	gone := weak.Make(o)
+	runtime.GC()
+	if o := gone.Value(); o != nil {
+		t.Fatalf("the %s owner is still in memory", o.name)
 	}
 }
