@@ -66,6 +66,8 @@ func TestDoctorWorksWithoutACellAndWithABrokenConfiguration(t *testing.T) {
 		}
 		out, _, _ = run(strings.Fields("doctor -o json --role meta" + configFlag(t, "cel = 'a'"))...)
 		wantFindings(t, out, "problem config: unknown keys: cel", "ok versions: this is strake")
+		out, _, _ = run(strings.Fields("doctor -o json --role meta" + configFlag(t, "[meta]\nrebuild-after = '1s'"))...)
+		wantFindings(t, out, "problem config: too short")
 		if out, _, _ = run(strings.Fields("doctor --offline --device " + missing + configFlag(t, ""))...); !strings.Contains(out, "try: mount its drive") {
 			t.Errorf("no remedy in %s", out)
 		}

@@ -84,6 +84,8 @@ func (a *app) examine(cmd *cobra.Command, o options) (*doctor.Exam, report, erro
 	if o.badConfig != nil {
 		notes = append(notes, doctor.Finding{Check: "config", Status: doctor.Problem, Message: o.badConfig.Error(),
 			Remedy: strings.TrimSpace(errs.HintOf(o.badConfig) + "\ncorrect it; until then, the checks use defaults")})
+	} else if _, err := a.commandItem(cmd, "", "config check").Collect(cmd.Context()); err != nil {
+		notes = append(notes, doctor.Finding{Check: "config", Status: doctor.Problem, Message: err.Error(), Remedy: "correct it, and run: strake config check"})
 	}
 	r := report{Findings: append(notes, e.Run(cmd.Context())...)}
 	for _, s := range services {
