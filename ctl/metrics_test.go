@@ -130,6 +130,7 @@ func TestAlertsNameMetricsThatAreServed(t *testing.T) {
 	rules, err := os.ReadFile("../deploy/alerts/strake.rules.yml")
 	must(t, err)
 	names := regexp.MustCompile(`\bstrake_[a-z_0-9]+`).FindAllString(string(rules), -1)
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "strake_docs" }) // a label
 	if len(names) < 8 {
 		t.Errorf("only %v in the rules", names)
 	}
