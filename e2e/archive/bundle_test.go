@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -39,8 +40,9 @@ func TestABundleHoldsNoSecretThatTheCellUsed(t *testing.T) {
 		run("volume create " + volume + " --size 1MiB")
 		run("policy set " + volume + " --every 1s --keep 1 --to " + store + " --s3-credentials " + keys)
 	}
+	archived := regexp.MustCompile(`(?m)^good .* \d\d:\d\d:\d\d`)
 	s.eventually("policy ls --credentials "+credentials, func(out string) bool {
-		return strings.Contains(out, "auto-") && strings.Contains(out, "Signature")
+		return archived.MatchString(out) && strings.Contains(out, "Signature")
 	})
 	token := strings.TrimSpace(run("ca token --role client --tenant default --name alice"))
 	s.run("login --credentials "+filepath.Join(dir, "alice"), "STRAKE_TOKEN="+token)

@@ -3,6 +3,7 @@ package doctorcmd
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"path/filepath"
@@ -116,6 +117,7 @@ func detectRoles(cmd *cobra.Command, m doctor.Machine, running map[doctor.Role][
 // running returns the daemons on this machine that read the same configuration as this command.
 func (a *app) running(cmd *cobra.Command, m doctor.Machine) (byRole map[doctor.Role][]doctor.Service, notes []doctor.Finding) {
 	byRole = map[doctor.Role][]doctor.Service{}
+	skipped := map[string][]string{} // by remedy
 	for _, p := range m.Processes() {
 		daemon, rest, err := a.Program.Tree().Find(p.Args)
 		i := slices.IndexFunc(allRoles, func(r doctor.Role) bool { return daemon.CommandPath() == "strake "+daemons[r]+" serve" })
@@ -137,7 +139,14 @@ func (a *app) running(cmd *cobra.Command, m doctor.Machine) (byRole map[doctor.R
 			byRole[role] = append(byRole[role], s)
 			continue
 		}
-		notes = append(notes, doctor.Finding{Check: "config", Status: doctor.Unchecked, Message: fmt.Sprintf("%s (pid %d)", daemon.CommandPath(), p.PID), Remedy: remedy})
+		skipped[remedy] = append(skipped[remedy], fmt.Sprintf("%s (pid %d)", daemon.CommandPath(), p.PID))
+	}
+	for _, remedy := range slices.Sorted(maps.Keys(skipped)) {
+		message := skipped[remedy][0]
+		if more := len(skipped[remedy]) - 1; more > 0 {
+			message += fmt.Sprintf(" and %d more", more)
+		}
+		notes = append(notes, doctor.Finding{Check: "config", Status: doctor.Unchecked, Message: message, Remedy: remedy})
 	}
 	return byRole, notes
 }
