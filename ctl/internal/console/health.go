@@ -52,7 +52,7 @@ func healthOf(s client.CellStatus) health {
 	case s.Health == "at-risk":
 		h = health{Label: "Data at risk", Tone: "bad", Summary: "Some data has no redundancy left. One more failure would make it unreadable."}
 	case s.Health != "healthy":
-		h = health{Label: "Degraded", Tone: "warn", Summary: "All data is readable, but the cell needs attention."}
+		h = health{Label: "Degraded", Tone: "warn", Summary: "The cell needs attention."}
 	case s.ServersUp == 0:
 		h.Summary = "The cell cannot store data yet."
 	}
@@ -75,12 +75,12 @@ func findings(tone string, texts []string) (list []finding) {
 	return list
 }
 
-// nextStep returns the advice for the worst problem that has any, with that problem's sentence.
+// nextStep takes the advice from the worst problem that has any. If there are several problems,
+// it says which one is meant.
 func nextStep(s client.CellStatus, problems []finding) string {
 	for i, f := range problems {
 		if f.Advice != "" {
-			if i == 0 {
-				problems[0].Advice = "" // the next step stands right below it
+			if problems[i].Advice = ""; len(problems) == 1 {
 				return f.Advice
 			}
 			return f.Text + "; " + f.Advice

@@ -37,11 +37,13 @@ type jobList struct {
 	Count    int
 	Reserved int64 // bytes per second in the hot tier
 	Stalled  int   // jobs that have waited for data
+	Unbound  bool  // a job on this page shows its tenant's rate
 }
 
 func jobsView(p *page) any {
 	all := p.jobs()
 	view := jobList{Count: len(all), paged: paginate(p, "page", pageRows, filter(all, func(j job) bool { return p.matches(j.Job, j.Tenant, j.Class) }))}
+	view.Unbound = slices.ContainsFunc(view.Rows, func(j job) bool { return !j.Bound })
 	for _, j := range all {
 		if j.Tier != "warm" {
 			view.Reserved += j.Rate.Bytes

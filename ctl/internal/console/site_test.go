@@ -179,6 +179,32 @@ func TestRacksSumTheirServersAndProblemsComeFirst(t *testing.T) {
 	}
 }
 
+func TestJobsShowTheirOwnRateOrElseTheirTenants(t *testing.T) {
+	f, reserved, served := &fixed{}, client.Rate{Bytes: 4 << 30}, client.Rate{Bytes: 3 << 30}
+	f.Cell.Jobs.Value.List = []client.Reservation{
+		{Job: "anonymous", Class: "training", Rate: reserved, Served: served},
+		{Job: "resting", Class: "training", Rate: reserved, Stall: time.Second},
+		{Job: "named", Class: "training", Rate: reserved, Served: served, Bound: true, Delivered: client.Rate{Bytes: 1 << 30}, Stall: 90 * time.Second},
+	}
+	const want = "named default training 4 GiB/s 1 GiB/s 1 min 30 s 0 s resting default training 4 GiB/s 0 B/s * 1 s 0 s " +
+		"anonymous default training 4 GiB/s 3 GiB/s * – 0 s"
+	if got := textOf(request(f.site(t), "GET", "/jobs").Body.String()); !strings.Contains(got, want) {
+		t.Errorf("want %q in %s", want, got)
+	}
+}
+
+func TestRepairShowsTheTimeLeft(t *testing.T) {
+	f := &fixed{}
+	f.Cell.Rebuild = watch.Reading[client.RebuildInfo]{At: time.Now(), Value: client.RebuildInfo{LostShards: 2, LostBytes: 1 << 30, Running: 1, ETASeconds: 200}}
+	f.Cell.Scrub = watch.Reading[[]client.ScrubInfo]{At: time.Now(), Value: []client.ScrubInfo{{Running: true, ETASeconds: 7260}, {Running: true, ETASeconds: 5}, {}}}
+	got := textOf(request(f.site(t), "GET", "/repair").Body.String())
+	for _, want := range []string{"Rebuild running Time left 3 min 20 s Lost 2 shards, 1 GiB", "Scrub running Time left 2 h 1 min Running on 2 of 3 devices"} {
+		if !strings.Contains(got, want) {
+			t.Errorf("want %q in %s", want, got)
+		}
+	}
+}
+
 func TestCommandsInAdviceAreSetAsCode(t *testing.T) {
 	for message, want := range map[string]string{
 		"remove it: strake server rm 3 --yes\nor wait": "remove it: [strake server rm 3 --yes]\nor wait",
