@@ -94,6 +94,10 @@ bench-archive: build ## import, archive and restore against the S3 server and th
 test-dashboards: build ## every dashboard query against Prometheus scraping a live cell
 	$(GO) test ./e2e/dashboards -count=1 -timeout 10m -v -args -dashboards -strake=$(abspath bin/strake)
 
+.PHONY: test-console
+test-console: build ## the web console in headless Chromium, also at 1,000 servers: [SCREENSHOTS=directory] [RUN=test]
+	$(GO) test -tags chromium ./e2e/console -count=1 -timeout 15m -v $(if $(RUN),-run $(RUN)) -args -strake=$(abspath bin/strake) -screenshots=$(abspath $(SCREENSHOTS))
+
 .PHONY: test-crash
 test-crash: ## the store under every kind of power cut and disk error at every disk operation
 	$(GO) test ./chunkd/store -run 'EveryOperation' -timeout 20m -args -exhaustive
