@@ -187,7 +187,11 @@ func (k *sink) Cancel() error {
 	return errors.Join(k.file.Close(), k.store.fs.Remove(snapDir+"/"+k.id+snapTemp))
 }
 
-// writerAt appends to a file.
+// snapSyncEvery bounds the unsynced bytes of a snapshot. The log is on the same device, and
+// its syncs would wait behind one sync of hundreds of megabytes.
+const snapSyncEvery = 4 << 20
+
+// writerAt appends to a file, and syncs it every snapSyncEvery bytes.
 type writerAt struct {
 	f   vfs.File
 	off int64
@@ -195,6 +199,9 @@ type writerAt struct {
 
 func (w *writerAt) Write(p []byte) (int, error) {
 	n, err := w.f.WriteAt(p, w.off)
-	w.off += int64(n)
+	before := w.off
+	if w.off += int64(n); err == nil && w.off/snapSyncEvery > before/snapSyncEvery {
+		err = w.f.Sync()
+	}
 	return n, err
 }
