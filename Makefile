@@ -131,6 +131,13 @@ fuzz: ## each fuzz target for SECONDS; a failure does not stop the others
 sim: ## the seeded cluster: SEEDS=n [FIRST=seed], or SEED=n for one
 	$(GO) test ./e2e/sim -run TestSeeds -count=1 -timeout 0 -v -args -seeds=$(if $(SEED),1,$(SEEDS)) -first=$(if $(SEED),$(SEED),$(or $(FIRST),1))
 
+.PHONY: simulate-scale test-hundred
+simulate-scale: ## the metadata service of a simulated large cell, against its targets: [SERVERS=1000]
+	$(GO) test ./e2e/scale -count=1 -timeout 0 -v -args -servers=$(or $(SERVERS),1000)
+
+test-hundred: ## a cell of many chunk server processes, through writes, kills and a rebuild: [SERVERS=100]
+	$(GO) test ./e2e -run TestManyChunkServers -count=1 -timeout 30m -v -args -many.servers=$(or $(SERVERS),100)
+
 torture: ## does harm to a cell of processes under a verifying writer: MINUTES=n or FAULTS=n, [SEED=n]
 	$(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -torture.minutes=$(or $(MINUTES),$(if $(FAULTS),0,10)) -torture.faults=$(or $(FAULTS),20) -torture.seed=$(or $(SEED),0)
 

@@ -18,6 +18,7 @@ import (
 	"strake/ctl/internal/datasetcmd"
 	"strake/ctl/internal/doctorcmd"
 	"strake/ctl/internal/exportcmd"
+	"strake/ctl/internal/plancmd"
 	"strake/ctl/internal/profilecmd"
 	"strake/ctl/internal/qoscmd"
 	"strake/ctl/internal/tenantcmd"
@@ -45,6 +46,7 @@ func program() cli.Program {
 		datasetcmd.Commands,
 		doctorcmd.Commands,
 		exportcmd.Commands,
+		plancmd.Commands,
 		profilecmd.Commands,
 		qoscmd.Commands,
 		tenantcmd.Commands,

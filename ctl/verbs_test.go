@@ -199,7 +199,7 @@ var verbs = []string{
 	"ca init", "ca issue", "ca renew", "ca show", "ca token", "ca revoke", "ca revoked", "ca rotate", "login", "server join",
 	"checkpoint ls", "checkpoint rm",
 	"top", "slo", "explain class", "console",
-	"bench", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint", "bench replay", "profile",
+	"bench", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint", "bench replay", "profile", "plan",
 	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",
 	"snapshot create", "snapshot ls", "snapshot show", "snapshot rm", "snapshot rollback", "snapshot diff",
 	"tag create", "tag ls", "tag hold", "tag release", "tag verify",

@@ -20,7 +20,7 @@ var helpGroups = []struct {
 	{"Quality of service", []string{"class", "reserve", "slo"}},
 	{"Security", []string{"ca", "login", "tenant", "audit"}},
 	{"Daemons", []string{"dev", "meta", "chunkd", "agent", "csi"}},
-	{"Tools", []string{"bench", "profile", "config", "version", "completion", "help"}},
+	{"Tools", []string{"bench", "profile", "plan", "config", "version", "completion", "help"}},
 }
 
 // aliases are the other names of a verb, under every noun that has the verb.

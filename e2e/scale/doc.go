@@ -1,0 +1,10 @@
+// Package scale runs the metadata service of a large cell: `make simulate-scale`.
+//
+// The state machine, placement, the allocator, the reconciler, and the handlers of heartbeats
+// and sessions are the shipped code. Chunk servers, clients and the network are models, and time
+// is simulated, except in the last phase, which commits through the real Raft log on disk.
+//
+// The phases are: fill the cell, restart from a snapshot, stand idle, write, lose a server, and
+// write a Raft snapshot under load. docs/sizing.md describes them and holds the figures.
+// `make test` runs a small cell, and checks only what does not depend on the machine.
+package scale
