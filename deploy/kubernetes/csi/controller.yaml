@@ -49,7 +49,7 @@ spec:
           volumeMounts:
             - {name: socket, mountPath: /csi}
         - name: attacher
-          image: registry.k8s.io/sig-storage/csi-attacher:v4.10.0
+          image: registry.k8s.io/sig-storage/csi-attacher:v4.13.1
           args:
             - --csi-address=/csi/csi.sock
             - --leader-election
@@ -79,6 +79,7 @@ spec:
             - --csi-address=/csi/csi.sock
             - --leader-election
             - --timeout=60s
+            - --feature-gates=CSIVolumeGroupSnapshot=false # the driver has none, and the role does not allow them
           resources:
             requests: {cpu: 10m, memory: 64Mi}
           securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
