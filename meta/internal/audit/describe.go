@@ -38,6 +38,8 @@ func worthRecording(call string, request any, result errs.Kind) bool {
 		return r.GetForce()
 	case *pb.CloseEpochRequest:
 		return r.GetAcceptLoss()
+	case *pb.ReserveRequest:
+		return !r.GetDryRun() // a job that waits for bandwidth repeats it
 	case *pb.RebalanceRequest:
 		return r.GetChange() != pb.RebalanceRequest_NONE
 	}

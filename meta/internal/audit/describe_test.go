@@ -7,8 +7,19 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"strake/internal/errs"
 	"strake/proto/pb"
 )
+
+func TestADryRunIsRecordedOnlyIfDenied(t *testing.T) {
+	dry := &pb.ReserveRequest{DryRun: true}
+	if worthRecording("Reserve", dry, errs.OK) {
+		t.Error("a dry run is recorded")
+	}
+	if !worthRecording("Reserve", dry, errs.PermissionDenied) || !worthRecording("Reserve", &pb.ReserveRequest{}, errs.OK) {
+		t.Error("a denied dry run or a reservation is not recorded")
+	}
+}
 
 func TestArgumentsAreBoundedPrintableAndFreeOfSecrets(t *testing.T) {
 	for want, request := range map[string]proto.Message{
