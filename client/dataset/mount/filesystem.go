@@ -37,7 +37,7 @@ type fileSystem struct {
 
 func newFileSystem(ctx context.Context, d *dataset.Dataset, log *slog.Logger) *fileSystem {
 	return &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), ctx: ctx, data: d, log: log,
-		owner: fuse.Owner{Uid: uint32(os.Geteuid()), Gid: uint32(os.Getegid())}}
+		owner: fuse.Owner{Uid: uint32(os.Getuid()), Gid: uint32(os.Getgid())}}
 }
 
 func (f *fileSystem) Init(s *fuse.Server) {

@@ -28,6 +28,8 @@ Otherwise it reads from the cell directly. It needs /dev/fuse, and root or fuser
 type mountOptions struct {
 	name, dir, class               string
 	foreground, direct, allowOther bool
+
+	user mountUser
 }
 
 // mounted is the result of strake mount.
@@ -42,11 +44,15 @@ type mounted struct {
 
 func (a *app) mountCommand() *cobra.Command {
 	var o mountOptions
+	var user string
 	c := &cobra.Command{
 		Use: "mount NAME@TAG DIR", Short: "mount a dataset as a read-only directory tree", Long: mountHelp, Args: cli.ExactArgs(2),
 		Example: "  strake mount imagenet@v1 /mnt/imagenet\n  umount /mnt/imagenet",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			if o.name, err = wholeName(args[0]); err != nil {
+				return err
+			}
+			if o.user, err = parseMountUser(user); err != nil {
 				return err
 			}
 			if o.dir = args[1]; !cmd.Flags().Changed("allow-other") {
@@ -60,6 +66,7 @@ func (a *app) mountCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.BoolVar(&o.foreground, "foreground", false, "keep running until the dataset is unmounted; a signal unmounts it")
+	f.StringVar(&user, "user", "", "UID:GID[,GID...]: root mounts for this user, who owns the files and whose rights and tenant apply")
 	f.BoolVar(&o.direct, "direct", false, "read from the cell even if an agent is running")
 	f.BoolVar(&o.allowOther, "allow-other", false, "let other users read the files whose modes permit it (default: only if root mounts)")
 	f.StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
@@ -69,6 +76,9 @@ func (a *app) mountCommand() *cobra.Command {
 
 // mount opens the dataset through an agent if there is one, and serves it.
 func (a *app) mount(ctx context.Context, o mountOptions) error {
+	if err := o.user.become(); err != nil {
+		return err
+	}
 	if !o.direct && !a.Tracing() { // only its own client can be traced
 		volume, _, _ := strings.Cut(o.name, "@")
 		if err := a.FindCell(ctx, volume); err != nil {
@@ -94,7 +104,11 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 // serve mounts d, and returns when it is unmounted or a signal arrives.
 func (a *app) serve(ctx context.Context, d *dataset.Dataset, o mountOptions, viaAgent bool) error {
 	log := a.Logger().With("dataset", o.name)
-	m, err := mount.Start(d, o.dir, mount.Options{Name: o.name, AllowOther: o.allowOther, Logger: log})
+	var m *mount.Mount
+	err := o.user.asRoot(func() (err error) {
+		m, err = mount.Start(d, o.dir, mount.Options{Name: o.name, AllowOther: o.allowOther, Logger: log})
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -110,7 +124,7 @@ func (a *app) serve(ctx context.Context, d *dataset.Dataset, o mountOptions, via
 	case <-m.Done():
 		return nil
 	case <-ctx.Done():
-		return m.Unmount()
+		return o.user.asRoot(m.Unmount)
 	}
 }
 
