@@ -75,6 +75,14 @@ test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing,
 test-kubernetes: ## the manifests, a claim and a snapshot on a real kube-apiserver, which it builds; needs kubectl
 	$(GO) test ./e2e/csi -count=1 -timeout 90m -v -run TestKubernetes -args -kubernetes
 
+.PHONY: test-slurm bench-slurm
+test-slurm: build ## the Slurm integration with a real slurmctld, slurmd and munge; needs root: [RUN=test]
+	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
+	$(GO) test ./e2e/slurm -count=1 -timeout 15m -parallel 16 -v $(if $(RUN),-run $(RUN)) -args -strake=$(abspath bin/strake)
+
+bench-slurm: build ## how long slurmctld waits for the synchronous hooks, with the cell up and down; needs root
+	$(GO) test ./e2e/slurm -run '^$$' -bench . -benchtime 1x -args -strake=$(abspath bin/strake)
+
 test: build ## vet, the tests of each package, whole cells on fake time, and simulation seeds
 	$(GO) vet ./...
 	@$(GO) test -vet=off -timeout 20m $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))

@@ -21,6 +21,7 @@ import (
 	"strake/ctl/internal/plancmd"
 	"strake/ctl/internal/profilecmd"
 	"strake/ctl/internal/qoscmd"
+	"strake/ctl/internal/slurmcmd"
 	"strake/ctl/internal/tenantcmd"
 	"strake/ctl/internal/volumecmd"
 )
@@ -49,6 +50,7 @@ func program() cli.Program {
 		plancmd.Commands,
 		profilecmd.Commands,
 		qoscmd.Commands,
+		slurmcmd.Commands,
 		tenantcmd.Commands,
 		volumecmd.Commands,
 		versionCommands,

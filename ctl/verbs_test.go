@@ -207,6 +207,7 @@ var verbs = []string{
 	"nvme serve", "nvme cleanup",
 	"doctor", "support bundle",
 	"csi serve", "csi launcher",
+	"slurm check", "slurm stage-in", "slurm pre-run", "slurm teardown", "slurm sync", "slurm prolog", "slurm epilog",
 	"attach", "attach ls", "detach", "nbd serve",
 	"agent serve", "agent start", "prefetch", "cache show", "cache unpin",
 	"config show", "config check", "version", "completion",

@@ -40,6 +40,12 @@ func (cfg *Config) tenantOf(p peer) (string, error) {
 		WithHint("ask the operator to add you with --map-user or --map-group")
 }
 
+// TenantOf returns the tenant that an agent with this configuration confines a user to, or ""
+// if the user has the agent's own rights. Error: ErrPermissionDenied if it refuses the user.
+func (cfg *Config) TenantOf(user uint32, groups []uint32) (string, error) {
+	return cfg.tenantOf(peer{user: user, groups: groups})
+}
+
 // tenantCells has a connection to the cell for each tenant, opened on first use. Each channel
 // holds the connection, or nil, except while a session dials. The map is immutable.
 type tenantCells map[string]chan *client.Cell

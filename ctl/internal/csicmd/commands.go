@@ -16,7 +16,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"strake/client"
 	"strake/client/export/attach"
@@ -51,7 +50,7 @@ programs of util-linux, e2fsprogs and xfsprogs. deploy/kubernetes has the manife
 			}
 			cfg.Version, cfg.Logger, cfg.Host = a.Program.Version, a.Logger(), attach.Local(a.Logger())
 			if cfg.Launcher = launcher.Remote(socketPath(socket)); socket == "" {
-				if cfg.Launcher, err = a.localLauncher(cmd); err != nil {
+				if cfg.Launcher, err = launcher.Self(cmd, a.Logger()); err != nil {
 					return err
 				}
 			}
@@ -108,7 +107,7 @@ resume devices whose daemon has died. It runs in a pod of its own, so that the n
 restart or be upgraded while pods use their volumes. It needs root.`,
 		Example: "  strake csi launcher --socket /run/strake/launcher.sock",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			local, err := a.localLauncher(cmd)
+			local, err := launcher.Self(cmd, a.Logger())
 			if err != nil {
 				return err
 			}
@@ -126,18 +125,6 @@ restart or be upgraded while pods use their volumes. It needs root.`,
 	}
 	c.Flags().StringVar(&socket, "socket", "/run/strake/launcher.sock", "Unix socket to listen on")
 	return c
-}
-
-// localLauncher runs this program with the global flags of cmd that select the cell.
-func (a *app) localLauncher(cmd *cobra.Command) (launcher.Local, error) {
-	program, err := os.Executable()
-	l := launcher.Local{Program: program, Logger: a.Logger()}
-	cmd.InheritedFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && f.Name != "output" && f.Name != "trace" {
-			l.Flags = append(l.Flags, "--"+f.Name+"="+f.Value.String())
-		}
-	})
-	return l, errs.As(err, errs.Unavailable, "find the strake program")
 }
 
 // socketPath accepts an endpoint as Kubernetes programs write it.

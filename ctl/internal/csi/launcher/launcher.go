@@ -10,6 +10,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"strake/client/export/attach"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
@@ -51,6 +54,19 @@ type Local struct {
 	Program string   // the strake binary
 	Flags   []string // given to every command, to select the cell
 	Logger  *slog.Logger
+	Env     []string // added to this process's environment
+}
+
+// Self returns a launcher that runs this program with the global flags of cmd that select the cell.
+func Self(cmd *cobra.Command, log *slog.Logger) (Local, error) {
+	program, err := os.Executable()
+	l := Local{Program: program, Logger: log}
+	cmd.InheritedFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed && f.Name != "output" && f.Name != "trace" {
+			l.Flags = append(l.Flags, "--"+f.Name+"="+f.Value.String())
+		}
+	})
+	return l, errs.As(err, errs.Unavailable, "find the strake program")
 }
 
 // Launch implements Launcher.
@@ -73,12 +89,19 @@ func (l Local) Launch(ctx context.Context, r Request) error {
 	return errs.New(errs.InvalidArgument, "launch a daemon", "unknown verb %q", r.Verb)
 }
 
+// Command prepares a strake command that prints JSON, and is interrupted when ctx ends.
+func (l Local) Command(ctx context.Context, verb string, args ...string) *exec.Cmd {
+	cmd := exec.CommandContext(ctx, l.Program, slices.Concat([]string{verb, "--output=json"}, l.Flags, args)...)
+	cmd.Env = append(os.Environ(), l.Env...)
+	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, stopTimeout
+	return cmd
+}
+
 // run runs a strake command and returns its error with the original kind and hint.
 func (l Local) run(ctx context.Context, verb string, args ...string) error {
 	var stderr bytes.Buffer
-	cmd := exec.CommandContext(ctx, l.Program, slices.Concat([]string{verb, "--output=json"}, l.Flags, args)...)
-	cmd.Stderr, cmd.WaitDelay = &stderr, stopTimeout
-	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
+	cmd := l.Command(ctx, verb, args...)
+	cmd.Stderr = &stderr
 	err := cmd.Run()
 	if err == nil {
 		return nil

@@ -1,0 +1,17 @@
+// Package slurm gives a Slurm job the bandwidth, datasets and scratch space that its #STRAKE
+// directives ask for. Controller runs beside slurmctld, from the hooks of burst_buffer/lua.
+// Node runs in the prolog and the epilog.
+//
+// The package keeps no record of jobs. Each step asks Slurm for the job's user and directives,
+// and derives the same Plan from them. Reservations and scratch volumes carry the job's ID in
+// their names. Every step can therefore be killed at any point and repeated, and Sync can free
+// what a lost teardown has left.
+//
+// # Invariants
+//
+//   - I1. Directives never reach a shell. Only values that have been parsed are passed on.
+//   - I2. Whatever a directive names is looked up as the job's tenant, so the cell checks access.
+//   - I3. Check, which runs while slurmctld holds its locks, calls neither Slurm nor the cell.
+//   - I4. Sync frees nothing of a job unless Slurm has said that the job is over or held.
+//   - I5. A fault of the job or the cell fails the job, and does not drain its nodes.
+package slurm

@@ -1,0 +1,195 @@
+package slurm
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/client/export/attach"
+	"strake/ctl/internal/csi/launcher"
+	"strake/internal/errs"
+)
+
+// JobsDir has a directory for each job with storage on this node. The task prolog names it too.
+const JobsDir = "/run/strake/jobs"
+
+// The entries of a job's directory, which belongs to root.
+const (
+	environmentFile = "environment" // the task prolog's output; it exists once everything works
+	failureFile     = "failure"     // its output otherwise
+	datasetsDir     = "datasets"
+	scratchDir      = "scratch"
+	logsDir         = "logs"
+	prefetchDir     = "prefetch" // a PID file for each prefetch
+)
+
+// prologTimeout bounds the wait for a cell that stops answering during the prolog.
+const prologTimeout = 5 * time.Minute
+
+// Node does the work of the prolog and the epilog. It needs root.
+type Node struct {
+	Site
+	Name     string // Slurm's name of this node
+	Cell     string // the addresses that jobs get
+	Dir      string // JobsDir
+	Host     attach.Host
+	Launcher launcher.Local
+}
+
+// Prepared is the result of Prolog.
+type Prepared struct {
+	Environment []string `json:"environment"`
+	// Failure is why the job did not get its storage. Its tasks print it, and do not start.
+	Failure string `json:"failure,omitempty"`
+}
+
+// Prolog mounts a job's datasets and scratch space, and starts to prefetch. It returns an error,
+// for which Slurm drains the node, only if the node is at fault (I5).
+func (n Node) Prolog(ctx context.Context, id JobID) (Prepared, error) {
+	result := Prepared{Environment: []string{}}
+	var job Job
+	if err := retry(ctx, func() (err error) { job, err = n.job(ctx, id); return err }); err != nil {
+		// Most jobs need nothing. The task prolog stops those that do.
+		n.Logger.Warn("looking up the job failed", "job", id, "err", err)
+	}
+	if job.Directives == "" {
+		return result, nil
+	}
+	n.releaseStale(ctx, id)
+	if err := n.Epilog(ctx, id); err != nil { // it may have run here before it was requeued
+		return result, err
+	}
+	if err := makeDirs(filepath.Dir(n.Dir), n.Dir, n.path(id)); err != nil {
+		return result, err
+	}
+	environment, err := n.prepare(ctx, job)
+	if err == nil {
+		result.Environment = environment
+		return result, writeLines(n.path(id, environmentFile), "export ", environment)
+	}
+	if errors.As(err, &nodeFault{}) {
+		return result, err
+	}
+	result.Failure = fmt.Sprintf("strake: job %s did not get its storage on %s: %v", id, n.Name, err)
+	if hint := errs.HintOf(err); hint != "" {
+		result.Failure += "\n  try: " + hint
+	}
+	return result, writeLines(n.path(id, failureFile), "print ", strings.Split(result.Failure, "\n"))
+}
+
+// nodeFault marks an error that any other job would get on this node too.
+type nodeFault struct{ error }
+
+func (f nodeFault) Unwrap() error { return f.error }
+
+func (n Node) path(id JobID, elem ...string) string {
+	return filepath.Join(n.Dir, id.String(), filepath.Join(elem...))
+}
+
+// prepare returns the job's environment.
+func (n Node) prepare(ctx context.Context, job Job) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, prologTimeout)
+	defer cancel()
+	cluster, err := n.Slurm.Cluster(ctx)
+	if err != nil {
+		return nil, err
+	}
+	p, err := n.plan(ctx, cluster, job)
+	if err != nil {
+		return nil, err
+	}
+	env := []string{"STRAKE_CELL=" + n.Cell, "STRAKE_JOB=" + p.Job, "STRAKE_JOB_DIR=" + n.path(job.ID)}
+	if p.Class != "" {
+		env = append(env, "STRAKE_CLASS="+p.Class)
+	}
+	if len(n.Tenants) > 0 {
+		env = append(env, "STRAKE_TENANT="+p.Tenant)
+	}
+	n.Launcher.Env = env
+	if len(p.Datasets) > 0 {
+		if err := n.mountDatasets(ctx, job, p); err != nil {
+			return nil, err
+		}
+		env = append(env, "STRAKE_DATASET="+n.path(job.ID, datasetsDir, mountName(p.Datasets[0])), "STRAKE_DATASETS="+n.path(job.ID, datasetsDir))
+	}
+	if p.Scratch > 0 {
+		if err := n.mountScratch(ctx, job, p); err != nil {
+			return nil, err
+		}
+		env = append(env, "STRAKE_SCRATCH="+n.path(job.ID, scratchDir))
+	}
+	return env, nil
+}
+
+// mountDatasets mounts and prefetches on behalf of the job's user, so the agent confines both to
+// the user's tenant and fills that tenant's cache.
+func (n Node) mountDatasets(ctx context.Context, job Job, p Plan) error {
+	if _, err := os.Stat("/dev/fuse"); err != nil {
+		return nodeFault{errs.New(errs.Unavailable, "", "%v", err).WithHint("run `modprobe fuse`")}
+	}
+	parent, logs := n.path(job.ID, datasetsDir), n.path(job.ID, logsDir)
+	if err := errors.Join(os.Mkdir(parent, 0o700), makeDirs(n.path(job.ID, prefetchDir)), makeUserDir(logs, job)); err != nil {
+		return err
+	}
+	user := fmt.Sprintf("--user=%d:%d", job.UID, job.GID)
+	for _, group := range p.groups {
+		user += fmt.Sprint(",", group)
+	}
+	mounter := n.Launcher
+	mounter.Flags, mounter.Env = slices.Concat(mounter.Flags, []string{user}), slices.Concat(mounter.Env, []string{"XDG_CACHE_HOME=" + logs})
+	for _, name := range p.Datasets {
+		if err := mounter.Launch(ctx, launcher.Request{Verb: launcher.Mount, Name: name, Job: p.Job, Class: p.Class, Dir: filepath.Join(parent, mountName(name))}); err != nil {
+			return err
+		}
+		if p.NoPrefetch {
+			continue
+		}
+		prefetch := n.Launcher.Command(context.WithoutCancel(ctx), "prefetch", "--class="+p.Class, "--", name)
+		if err := startDetached(prefetch, n.path(job.ID, prefetchDir, mountName(name)), job, p.groups); err != nil {
+			return err
+		}
+	}
+	return makeUserDir(parent, job) // last, so that the user can't redirect a mount
+}
+
+// Epilog undoes Prolog. It calls neither Slurm nor the cell, and leaves the volume to Teardown.
+func (n Node) Epilog(ctx context.Context, id JobID) error {
+	if _, err := os.Lstat(n.path(id)); errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	err := errors.Join(stopDetached(n.path(id, prefetchDir)), n.discardScratch(ctx, id), unmountAll(n.path(id, scratchDir)))
+	datasets, _ := os.ReadDir(n.path(id, datasetsDir)) // it may have none
+	for _, d := range datasets {
+		err = errors.Join(err, unmountAll(n.path(id, datasetsDir, d.Name())))
+	}
+	if err == nil {
+		// The user may have left something that can't be removed, which must not drain the node (I5).
+		if err := os.RemoveAll(n.path(id)); err != nil {
+			n.Logger.Warn("removing a job's directory failed", "job", id, "err", err)
+		}
+	}
+	return errs.As(err, errs.Unavailable, "release the storage of job %s", id)
+}
+
+// releaseStale cleans up after jobs whose epilog never ran, because slurmd was down when they ended.
+func (n Node) releaseStale(ctx context.Context, except JobID) {
+	entries, _ := os.ReadDir(n.Dir) // it may not exist yet
+	for _, e := range entries {
+		id, err := ParseJobID(e.Name())
+		if err != nil || id == except {
+			continue
+		}
+		job, err := n.job(ctx, id)
+		if err == nil && job.over() {
+			err = n.Epilog(ctx, id)
+		}
+		if err != nil {
+			n.Logger.Warn("cleaning up after an earlier job failed", "job", id, "err", err)
+		}
+	}
+}

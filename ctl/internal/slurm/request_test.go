@@ -1,0 +1,145 @@
+package slurm
+
+import (
+	"fmt"
+	"reflect"
+	"regexp"
+	"strings"
+	"testing"
+
+	"strake/client"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+const fullDirective = "#STRAKE bandwidth=2GiB/s class=training dataset=imagenet@v1 scratch=500GiB"
+
+func TestSpellingsOfOneRequest(t *testing.T) {
+	want := Request{Rate: client.Rate{Bytes: 2 << 30}, Class: "training", Datasets: []string{"imagenet@v1"}, Scratch: 500 << 30}
+	for _, script := range []string{
+		fullDirective,
+		"#!/bin/sh\n#SBATCH -N2\n\n# strake is our storage\n" + fullDirective + "\nsrun train\n#STRAKE nonsense",
+		"\ufeff" + fullDirective + " \t\r\n\r\n",
+		fullDirective + " # for the first epoch: iops=1",
+		"#STRAKE bandwidth=2GiB/s \\\n#STRAKE class=training\n#STRAKE\n#STRAKE dataset=imagenet@v1 scratch=500GiB",
+		"#STRAKE\tBandwidth = 2 gib/s,\u00a0CLASS=Training dataset='strake://imagenet@v1/' --scratch=\"500G\" prefetch=Yes",
+		fullDirective + "\n" + strings.Repeat("echo long script\n", 1<<16),
+	} {
+		if got, err := ParseRequest(strings.NewReader(script)); err != nil || !reflect.DeepEqual(got, want) {
+			t.Errorf("%.200q: got %+v, %v; want %+v", script, got, err, want)
+		}
+	}
+}
+
+func TestTheOtherKeys(t *testing.T) {
+	got, err := ParseRequest(strings.NewReader("#STRAKE iops=20k tier=warm prefetch=no scratch=100MB dataset=a@1,t/b@2 dataset=a@2"))
+	want := Request{Rate: client.Rate{Ops: 20000}, Tier: "warm", NoPrefetch: true, Scratch: 100003840, Datasets: []string{"a@1", "t/b@2", "a@2"}}
+	if err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v; want %+v", got, err, want)
+	}
+}
+
+func TestMalformedDirectivesAreRefusedWithTheirLine(t *testing.T) {
+	var many string
+	for i := range maxDatasets + 1 {
+		many += fmt.Sprintf(" dataset=d@%d", i)
+	}
+	for line, cause := range map[string]string{
+		"#STRAKE bandwith=1G":                      "unknown key",
+		"#STRAKE tenant=other":                     "unknown key",
+		"#STRAKE bandwidth":                        "is not KEY=VALUE",
+		"#STRAKE bandwidth=":                       "bandwidth",
+		"#STRAKE bandwidth=0":                      "must be from 1",
+		"#STRAKE bandwidth=-1G":                    "bandwidth",
+		"#STRAKE bandwidth=10Gbit/s":               "ambiguous",
+		"#STRAKE scratch=1KiB":                     "must be from",
+		"#STRAKE scratch=99999999EiB":              "scratch",
+		"#STRAKE class=a":                          "set twice",
+		"#STRAKE tier=cold":                        "tier",
+		"#STRAKE prefetch=maybe":                   "yes or no",
+		"#STRAKE dataset=imagenet":                 "has no tag",
+		"#STRAKE dataset=a@1 dataset=t/a@1":        "named twice",
+		"#STRAKE dataset=../../etc@x":              "dataset",
+		"#STRAKE dataset=$(reboot)@v1":             "dataset",
+		"#STRAKE dataset=a@1;reboot":               "dataset",
+		"#STRAKE dataset=--help@v1":                "dataset",
+		"#STRAKE" + many:                           "at most 16",
+		"#STRAKEscratch=1G":                        "a space must follow",
+		"#strake scratch=1G":                       "in capitals",
+		"  #STRAKE scratch=1G":                     "line 3 starts with a space",
+		`#STRAKE scratch=1G # big \`:               "backslash",
+		"#STRAKE " + strings.Repeat("x", 5000):     "longer than",
+		"#STRAKE dataset=a@1\x1b[2J\x00 scratch=1": "dataset",
+	} {
+		_, err := ParseRequest(strings.NewReader("#!/bin/sh\n#STRAKE class=training\n" + line + "\ntrue\n"))
+		if errs.KindOf(err) != errs.InvalidArgument || !strings.Contains(err.Error(), fmt.Sprintf("line 3, %.200q", line)) || !strings.Contains(err.Error(), cause) {
+			t.Errorf("%.80q: got %v, want line 3 and %q", line, err, cause)
+		} else if strings.ContainsAny(err.Error(), "\x1b\x00") {
+			t.Errorf("%q has control characters", err)
+		}
+	}
+}
+
+func TestScriptsWithoutUsableDirectivesAreRefused(t *testing.T) {
+	for script, cause := range map[string]string{
+		"":                                    "no #STRAKE settings",
+		"#STRAKE\n":                           "no #STRAKE settings",
+		"true\n" + fullDirective:              "no #STRAKE settings",
+		"#STRAKE iops=1\n \n#STRAKE tier=hot": "line 2 starts with a space",
+		strings.Repeat("#\n", maxHeaderBytes) + fullDirective: "more than 256",
+	} {
+		if _, err := ParseRequest(strings.NewReader(script)); err == nil || !strings.Contains(err.Error(), cause) {
+			t.Errorf("%.40q: got %v, want %q", script, err, cause)
+		}
+	}
+}
+
+// FuzzParseRequest checks I1: accepted text is safe as an argument, a path and a variable.
+func FuzzParseRequest(f *testing.F) {
+	f.Add(fullDirective)
+	f.Add("#!/bin/sh\n#STRAKE dataset=t/a@1,b@2 \\\n#STRAKE tier=hot # x\n")
+	safe := regexp.MustCompile(`^([a-z0-9][a-z0-9._-]*[/@]?)*$`)
+	f.Fuzz(func(t *testing.T, script string) {
+		r, _ := ParseRequest(strings.NewReader(script))
+		for _, text := range append(r.Datasets, r.Class, r.Tier) {
+			if !safe.MatchString(text) {
+				t.Errorf("accepted %q", text)
+			}
+		}
+	})
+}
+
+func TestNamesAreValidDistinctAndLeadBackToTheirJob(t *testing.T) {
+	const id = 1<<32 - 1
+	long := strings.Repeat("n", 70)
+	parts := []string{"a", "A", "a.b", "a-b", "a.1", "gpu-017.example.org", long[:22], long, long + "x", "é", ""}
+	seen := map[string]bool{}
+	for _, cluster := range parts {
+		for _, node := range parts {
+			p := Plan{Tenant: "t", Job: jobName(cluster, id)}
+			volume := p.scratchVolume(node)
+			if _, err := layout.ParseVolumeName(volume); err != nil || seen[volume] || jobOf(cluster, volume, true) != id || jobOf(cluster, "t/"+p.Job, false) != id {
+				t.Errorf("cluster %q, node %q: %s: %v", cluster, node, volume, err)
+			}
+			seen[volume] = true
+		}
+	}
+	for _, name := range []string{"slurm.a.7", "slurm.ab.7.n", "slurm.a.07.n", "slurm.a.7.n.copy", "slurm.a.7.", "slurm.a.x.n", "my-slurm.a.7.n"} {
+		if id := jobOf("a", name, true); id != 0 {
+			t.Errorf("volume %s is taken for the scratch of job %s", name, id)
+		}
+	}
+}
+
+func TestUnexpectedOutputOfSqueueIsNotAnEmptyQueue(t *testing.T) {
+	jobs, err := parseJobs("7|RUNNING|5|6|1|(null)|#STRAKE iops=1\n#STRAKE tier=hot|\n8|PENDING|5|6|0|x|(null)|\n", "|")
+	want := map[JobID]Job{7: {7, running, 5, 6, 1, "", "#STRAKE iops=1\n#STRAKE tier=hot"}, 8: {8, pending, 5, 6, 0, "x", ""}}
+	if err != nil || !reflect.DeepEqual(jobs, want) {
+		t.Errorf("got %+v, %v", jobs, err)
+	}
+	for _, out := range []string{"7 RUNNING\n", "7|RUNNING|\n", "7_1|RUNNING|5|6|1|||\n", "7||5|6|1|||\n"} {
+		if jobs, err := parseJobs(out, "|"); err == nil {
+			t.Errorf("%q: got %+v", out, jobs)
+		}
+	}
+}

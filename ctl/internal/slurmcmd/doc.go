@@ -1,0 +1,2 @@
+// Package slurmcmd has the commands that the scripts in deploy/slurm run.
+package slurmcmd
