@@ -283,6 +283,7 @@ func (s *site) cellDown(t *testing.T) {
 func BenchmarkSynchronousHooks(b *testing.B) {
 	s := newSite(b)
 	run(b, "scontrol", "setdebugflags", "+BurstBuffer")
+	run(b, "scontrol", "setdebug", "verbose")
 	s.submit(b, "alice", "#STRAKE bandwidth=1MiB\ntrue\n").await("COMPLETED")
 	s.reportHooks(b, "", 0, "paths")
 	for _, state := range []string{"up", "down"} {
