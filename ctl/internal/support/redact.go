@@ -14,12 +14,21 @@ const (
 	// shorter one would match ordinary text.
 	minLiteral = 8
 
-	// secretName matches the end of the name of a setting that holds a secret.
-	secretName = `(?:secret|passw(?:or)?d|passphrase|token|signature|amz-credential|(?:access|api|private|secret)[_-]?key(?:[_-]?id)?)`
+	// secretName matches the end of the name of a setting that holds a secret, and plainName
+	// those of them that are rare in error messages.
+	secretName = `(?:token|signature|` + plainName + `)`
+	plainName  = `secret|passw(?:or)?d|passphrase|amz-credential|(?:access|api|private|secret)[_-]?key(?:[_-]?id)?`
+	// beforeValue matches a setting, or a flag in a command or a list, up to its value.
+	beforeValue = `(?:` + secretName + `\\?["']?\s*[:=]\s*|(?:--|aws_)[\w-]*` + secretName + `(?:\s+|\\?["'][,\s]\s*))`
+	// unquoted matches the start of a value that has no quotes.
+	unquoted = `(?:[^\s"'\\]|\\[^"])`
 )
 
 var (
-	secretKey = regexp.MustCompile(`(?i)` + secretName + `$`)
+	secretKey  = regexp.MustCompile(`(?i)` + secretName + `$`)
+	secretFlag = regexp.MustCompile(`(?i)^--[\w-]*` + secretName + `$`)
+	// colour matches a terminal's colour code, which loggers put between a name and its value.
+	colour = regexp.MustCompile(`\x1b\[[\d;]*m`)
 	// privateKey matches a PEM key, also one that has lost its end or its beginning.
 	privateKey = regexp.MustCompile(`(?s)-----BEGIN[A-Z ]* PRIVATE KEY-----(?:.*?-----END[A-Z ]* PRIVATE KEY-----|(?:\\[rn]|[\w+/=\s])*)` +
 		`|(?:[A-Za-z0-9+/=]+(?:\r?\n|\\n))+-----END[A-Z ]* PRIVATE KEY-----`)
@@ -34,11 +43,15 @@ var (
 		{[]string{"akia", "asia"}, regexp.MustCompile(`(A[KS]IA)[A-Z0-9]{16}`)},
 		{[]string{"://"}, regexp.MustCompile(`(://[^\s/:@"]*:)[^\s"]*(?P<rest>@)`)},
 		{[]string{"authorization", "bearer"}, regexp.MustCompile(`(?i)(authorization\\?"?\s*[:=]\s*\\?"?|bearer )[^"\r\n]+`)},
-		{secretWords, regexp.MustCompile(`(?i)(` + secretName + `["']?\s*[:=]\s*")(?:[^"\\\r\n]|\\.)*`)},
-		{secretWords, regexp.MustCompile(`(?i)(` + secretName + `\\?["']?\s*[:=]\s*(?:\\"|'))[^"'\r\n]*`)},
-		{secretWords, regexp.MustCompile(`(?i)(` + secretName + `\s*=\s*|--[\w-]*` + secretName + `\s+)[^\s"'\\&]+`)},
-		// In prose, "token:" is mostly followed by the cause of an error.
-		{secretWords, regexp.MustCompile(`(?i)((?:passw(?:or)?d|secret|[_-]token|access[_-]?key(?:[_-]?id)?):\s*)[^\s"'\\]+`)},
+		{secretWords, regexp.MustCompile(`(?i)(` + beforeValue + `")(?:[^"\\\r\n]|\\.)*`)},
+		{secretWords, regexp.MustCompile(`(?i)(` + beforeValue + `\\")(?:[^"\\\r\n]|\\\\\\"|\\[^"])*`)},
+		{secretWords, regexp.MustCompile(`(?i)(` + beforeValue + `')(?:[^'\\\r\n]|\\.|'')*`)},
+		// In an INI or YAML file, a value lasts to the end of the line.
+		{secretWords, regexp.MustCompile(`(?i)(` + secretName + `\s+=\s*|(?:^|\]:)[\s-]*[\w.-]*` + secretName + `:\s+)` + unquoted + `[^\r\n]*`)},
+		{secretWords, regexp.MustCompile(`(?i)(` + secretName + `(?:=|\\?["']\s*[:=])\s*|(?:--|aws_)[\w-]*` + secretName + `\s+)` + unquoted + `\S*`)},
+		{secretWords, regexp.MustCompile(`(?i)((?:` + plainName + `|[_-]token):\s*)` + unquoted + `\S*`)},
+		// In prose, "token:" is mostly followed by the cause of an error, whose words are shorter.
+		{secretWords, regexp.MustCompile(`(?i)(` + secretName + `:\s*)` + unquoted + `\S{15,}`)},
 	}
 	secretWords = []string{"secret", "pass", "token", "signature", "credential", "key"}
 )
@@ -61,8 +74,9 @@ func NewRedactor(environ []string) *Redactor {
 	return r
 }
 
-// Text returns a text without its secrets.
+// Text returns a text without its secrets and colour codes.
 func (r *Redactor) Text(text string) string {
+	text = colour.ReplaceAllString(text, "")
 	for _, literal := range r.literals {
 		text = strings.ReplaceAll(text, literal, mask)
 	}
@@ -103,8 +117,13 @@ func (r *Redactor) value(value any) any {
 	case string:
 		return r.Text(v)
 	case []any:
-		for i := range v {
-			v[i] = r.value(v[i])
+		afterFlag := false
+		for i, element := range v {
+			if v[i] = r.value(element); afterFlag {
+				v[i] = mask
+			}
+			word, _ := element.(string)
+			afterFlag = secretFlag.MatchString(word)
 		}
 	case map[string]any:
 		clean := make(map[string]any, len(v))

@@ -39,8 +39,13 @@ func TestSecretsAreMaskedInTextAndJSON(t *testing.T) {
 		"-----BEGIN PRIVATE KEY-----\nHIDDEN\n-----END PRIVATE KEY-----\n", `"-----BEGIN EC PRIVATE KEY-----\nHIDDEN\n-----END EC PRIVATE KEY-----\n"`,
 		"-----BEGIN PRIVATE KEY-----\r\nHIDDEN\r\nHIDDEN", "HIDDEN\nHIDDEN==\n-----END PRIVATE KEY-----",
 		"12:00 a: -----BEGIN PRIVATE KEY-----\n12:00 a: HIDDEN\n12:00 a: -----END PRIVATE KEY-----",
+		`run --password "a HIDDEN" --token 'a HIDDEN'`, `args=["--password","HIDDEN"]`, `['--token', 'a HIDDEN']`, `msg="run --secret \"a HIDDEN\""`,
+		"api_key: HIDDEN", "  - secret_key: a HIDDEN", "passphrase: a HIDDEN", "token: HIDDEN", "12:00 h sh[7]:   token: HIDDEN", "got X-Api-Key: HIDDEN",
+		"the token: HIDDEN0123456789", "password=a&HIDDEN b=1", "password=a'HIDDEN", `password=\HIDDEN`, `password='a"HIDDEN'`, `{\"token\":\"a'HIDDEN\"}`,
+		"password = correct HIDDEN battery", "password='it''s HIDDEN'", `{"token": 1HIDDEN}`, "aws configure set aws_secret_access_key HIDDEN",
+		"\x1b[36mpassword\x1b[0m=HIDDEN", "\x1b[2mpassword=\x1b[0m\"a HIDDEN\"",
 	} {
-		encoded, _ := json.Marshal(map[string]any{"list": []string{text}, "api_key": "HIDDEN"})
+		encoded, _ := json.Marshal(map[string]any{"list": []string{text}, "api_key": "HIDDEN", "args": []string{"--token", "HIDDEN"}})
 		clean, err := r.JSON(encoded)
 		if got := r.Text(text); strings.Contains(got+string(clean), "HIDDEN") || err != nil || !json.Valid(clean) {
 			t.Errorf("%q became %q and %s: %v", text, got, clean, err)
@@ -51,7 +56,8 @@ func TestSecretsAreMaskedInTextAndJSON(t *testing.T) {
 func TestOrdinaryTextIsKept(t *testing.T) {
 	r := NewRedactor([]string{"HOME=/home/alice", "A_TOKEN=up"})
 	for _, text := range []string{"server 3 is up in /home/alice", "renew the block token: unavailable", "etcd://e1:2379/prod?user=a&password-file=/etc/p",
-		`credentials=/etc/strake/s3 tokens=4`, "s3://bucket/v@1", "-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"} {
+		`credentials=/etc/strake/s3 tokens=4`, "s3://bucket/v@1", "--password-file /etc/p", "verify the signature: expired",
+		"-----BEGIN CERTIFICATE-----\nMIIB\n-----END CERTIFICATE-----\n"} {
 		if got := r.Text(text); got != text {
 			t.Errorf("%q became %q", text, got)
 		}
