@@ -208,3 +208,32 @@ func TestABundleWithoutACellSaysWhatItLacks(t *testing.T) {
 		}
 	})
 }
+
+// progressHook is called with each message of a command.
+type progressHook func(message string)
+
+func (h progressHook) Write(p []byte) (int, error) {
+	h(string(p))
+	return len(p), nil
+}
+
+// A closed pipe, as in `2>&1 | head`, kills the command at one of its messages.
+func TestABundleHasNoFileUntilItIsWhole(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		dir, flags := t.TempDir(), " --offline --role meta"+configFlag(t, "")
+		path, messages := filepath.Join(dir, "b.tar.gz"), 0
+		p := program()
+		p.Network = testNet
+		code := p.Main(strings.Fields("support bundle "+path+flags), io.Discard, progressHook(func(message string) {
+			if messages++; len(filesIn(t, dir)) > 0 {
+				t.Errorf("there is a file at %q", message)
+			}
+		}))
+		if code != 0 || messages == 0 || unpack(t, filesIn(t, dir)[path])["manifest.json"] == "" {
+			t.Errorf("exit %d after %d messages", code, messages)
+		}
+		if _, bad, code := run(strings.Fields("support bundle " + filepath.Join(dir, "b.ZIP") + flags)...); code != 2 || !strings.Contains(bad, "is a tar.gz") {
+			t.Errorf("a name of another format: exit %d, %s", code, bad)
+		}
+	})
+}

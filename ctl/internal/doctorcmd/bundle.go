@@ -63,7 +63,7 @@ It does hold the names of hosts, users, tenants, volumes and buckets.`,
 	return c
 }
 
-func (a *app) bundle(cmd *cobra.Command, o bundleOptions, name, path string) (err error) {
+func (a *app) bundle(cmd *cobra.Command, o bundleOptions, name, path string) error {
 	logs, err := logItems(o.logs)
 	if err != nil {
 		return err
@@ -71,19 +71,26 @@ func (a *app) bundle(cmd *cobra.Command, o bundleOptions, name, path string) (er
 	if _, err := o.named(); err != nil {
 		return err
 	}
-	out, finish, err := a.create(path)
-	if err != nil {
+	if err := a.checkTarget(path); err != nil {
 		return err
 	}
 	a.Infof("checking this machine")
-	var manifest support.Manifest
 	e, r, err := a.examine(cmd, o.options)
-	if err == nil {
-		items := slices.Concat(a.reportItems(cmd, e, r), a.machineItems(e, o.since), logs)
-		manifest, err = support.Write(cmd.Context(), out, support.Bundle{Name: name, Version: a.Program.Version, Items: items,
-			Redactor: support.NewRedactor(os.Environ()), Progress: func(item string) { a.Infof("collecting %s", item) }})
+	if err != nil {
+		return err
 	}
-	if err = finish(err); err != nil || path == "-" {
+	var archive bytes.Buffer // so that a command that is killed leaves no partial file
+	items := slices.Concat(a.reportItems(cmd, e, r), a.machineItems(e, o.since), logs)
+	manifest, err := support.Write(cmd.Context(), &archive, support.Bundle{Name: name, Version: a.Program.Version, Items: items,
+		Redactor: support.NewRedactor(os.Environ()), Progress: func(item string) { a.Infof("collecting %s", item) }})
+	if err != nil {
+		return err
+	}
+	if path == "-" {
+		_, err = archive.WriteTo(a.Out)
+		return errs.As(err, errs.Unavailable, "write the bundle")
+	}
+	if err := save(path, archive.Bytes()); err != nil {
 		return err
 	}
 	return a.Print(map[string]any{"file": path, "files": manifest.Files, "missing": manifest.Missing}, func(w io.Writer) {
@@ -96,28 +103,35 @@ func (a *app) bundle(cmd *cobra.Command, o bundleOptions, name, path string) (er
 	})
 }
 
-// create opens the archive. finish closes it, and removes it after an error.
-func (a *app) create(path string) (out io.Writer, finish func(error) error, err error) {
-	if path == "-" && a.OnTerminal() {
-		return nil, nil, cli.Usagef("standard output is a terminal: redirect it, or name a file")
-	} else if path == "-" {
-		return a.Out, func(err error) error { return err }, nil
+// checkTarget refuses a place for the archive before any work is done.
+func (a *app) checkTarget(path string) error {
+	switch {
+	case path == "-" && a.OnTerminal():
+		return cli.Usagef("standard output is a terminal: redirect it, or name a file")
+	case path == "-":
+		return nil
+	case slices.Contains([]string{".zip", ".7z", ".xz", ".zst", ".bz2"}, strings.ToLower(filepath.Ext(path))):
+		return cli.Usagef("%s: a bundle is a tar.gz, so end its name in .tar.gz", path)
 	}
+	if err := save(path, nil); err != nil {
+		return err
+	}
+	return errs.As(os.Remove(path), errs.Unavailable, "create %s", path)
+}
+
+// save writes a new file that only its owner can read, and removes it after an error.
+func save(path string, content []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if errors.Is(err, fs.ErrExist) {
-		return nil, nil, errs.New(errs.AlreadyExists, "create "+path, "it exists").WithHint("name a new file")
+		return errs.New(errs.AlreadyExists, "create "+path, "it exists").WithHint("name a new file")
 	} else if err != nil {
-		return nil, nil, errs.New(errs.InvalidArgument, "", "%v", err).WithHint("name a file in a directory that you can write to")
+		return errs.New(errs.InvalidArgument, "", "%v", err).WithHint("name a file in a directory that you can write to")
 	}
-	return f, func(err error) error {
-		if closeErr := errs.As(f.Close(), errs.Unavailable, "write the bundle"); err == nil {
-			err = closeErr
-		}
-		if err != nil {
-			_ = os.Remove(path)
-		}
-		return err
-	}, nil
+	_, err = f.Write(content)
+	if err = errors.Join(err, f.Close()); err != nil {
+		_ = os.Remove(path)
+	}
+	return errs.As(err, errs.Unavailable, "write the bundle")
 }
 
 // logItems reads the logs at once, so that a wrong name is refused before any work is done.
