@@ -68,11 +68,17 @@ func TestProfileOverwritesNothingUnasked(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const log = "fio version 2 iolog\nf read 0 4096\n"
 	must(t, os.WriteFile("log", []byte(log), 0o644))
+	stdin, err := os.Open("log")
+	must(t, err)
+	defer stdin.Close()
+	defer func(old *os.File) { os.Stdin = old }(os.Stdin)
+	os.Stdin = stdin
 	for _, c := range []struct {
 		args string
 		code int
 		want string
 	}{
+		{"profile - --html log --force", cli.ExitUsage, "is the trace"},
 		{"profile log --html page --fio job", 0, "Recommended"},
 		{"profile log --html page", cli.ExitFailed, "--force"},
 		{"profile log --html page --force", 0, "wrote page"},

@@ -3,6 +3,7 @@ package iotrace
 import (
 	"bytes"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -26,6 +27,9 @@ var blkparseRemark = regexp.MustCompile(`^(` + strings.Join([]string{
 type blkparse struct {
 	*reading
 	requests pairing
+	restarts int           // of the clock: each capture in a joined file has its own
+	base     time.Duration // when the current capture began
+	latest   time.Duration // of its events, by its own clock
 }
 
 // event is one line of blkparse.
@@ -63,6 +67,9 @@ func (b *blkparse) parse(line []byte, _ bool) (err error) {
 	if !ok || !isDevice(device) || len(rwbs) == 0 {
 		return syntaxError("expected DEVICE CPU SEQUENCE TIME PID ACTION RWBS, or a line of the summary")
 	}
+	if err := b.advance(at); err != nil {
+		return err
+	}
 	switch string(action) {
 	case "Q", "D", "C", "X":
 	case "A", "B", "F", "G", "I", "M", "P", "R", "S", "T", "U", "UT", "m":
@@ -70,7 +77,7 @@ func (b *blkparse) parse(line []byte, _ bool) (err error) {
 	default:
 		return syntaxError("unknown action " + excerpt(action))
 	}
-	e := event{at: at}
+	e := event{at: min(b.base+at, maxTime)}
 	if wanted, err := e.parseRequest(action[0], rwbs, rest); err != nil || !wanted {
 		return err
 	}
@@ -79,6 +86,18 @@ func (b *blkparse) parse(line []byte, _ bool) (err error) {
 	}
 	b.requests.handle(action[0], e)
 	return b.requests.release(b.emit, false)
+}
+
+// advance moves the clock to an event, and ends the capture if the clock has started again.
+// A small step back is no restart: live output from several CPUs is not quite in order.
+func (b *blkparse) advance(at time.Duration) error {
+	if restarted := at < b.latest/2 && (at == 0 || b.latest-at > time.Second); !restarted {
+		b.latest = max(b.latest, at)
+		return nil
+	}
+	b.restarts++
+	b.base, b.latest = min(b.base+b.latest, maxTime), at
+	return b.endCapture()
 }
 
 // parseRequest parses what follows the action. Commands that pass through to the drive, and the
@@ -139,12 +158,23 @@ func parseSeconds(field []byte) (time.Duration, bool) {
 	return time.Duration(s)*time.Second + time.Duration(ns), true
 }
 
-func (b *blkparse) end() error {
-	switch b.requests.startsAt {
-	case 'D':
-		b.warnf("the trace has no Q events, so sizes and latencies are those at the drive (D to C)")
-	case 'C':
-		b.warnf("the trace has no Q or D events, so each request counts when it completed")
+// endCapture passes on all requests, so that none is completed by an event of the next capture.
+func (b *blkparse) endCapture() error {
+	warning := map[byte]string{
+		'D': "the trace has no Q events, so sizes and latencies are those at the drive (D to C)",
+		'C': "the trace has no Q or D events, so each request counts when it completed",
+	}[b.requests.startsAt]
+	if warning != "" && !slices.Contains(b.info.Warnings, warning) {
+		b.warnf("%s", warning)
 	}
-	return b.requests.release(b.emit, true)
+	err := b.requests.release(b.emit, true)
+	b.requests = pairing{}
+	return err
+}
+
+func (b *blkparse) end() error {
+	if b.restarts > 0 {
+		b.warnf("the file holds %d captures; they count as running one after another", b.restarts+1)
+	}
+	return b.endCapture()
 }

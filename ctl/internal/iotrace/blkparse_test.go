@@ -69,6 +69,26 @@ func TestATraceWithoutQueueEventsStartsAtIssue(t *testing.T) {
 	}
 }
 
+func TestJoinedCapturesFollowEachOther(t *testing.T) {
+	const ms = time.Millisecond
+	read := func(start, latency time.Duration) Record { return Record{start, latency, 0, 4096, 0, OpRead} }
+	const queue, complete = " 1 Q R 0 + 8 [a]\n", " 0 C R 0 + 8 [0]\n"
+	for _, c := range []struct {
+		name, text string
+		want       []Record
+		warnings   int
+	}{
+		{"whole", strings.Repeat("8,0 0 1 0.0"+queue+"8,0 0 2 0.002"+complete, 2), []Record{read(0, 2*ms), read(2*ms, 2*ms)}, 1},
+		{"without their first events", "8,0 0 2 0.001" + queue + "8,0 0 9 5.001" + queue + "8,0 0 2 0.001" + complete + "8,0 0 3 0.002" + queue,
+			[]Record{read(0, NoLatency), read(5000*ms, NoLatency), read(5002*ms, NoLatency)}, 1},
+		{"one, slightly out of order", "8,0 0 1 0.009" + queue + "8,0 1 1 0.001" + queue, []Record{read(0, NoLatency), read(8*ms, NoLatency)}, 0},
+	} {
+		if info := wantRecords(t, c.name, c.text, c.want); len(info.Warnings) != c.warnings {
+			t.Errorf("%s: warnings %q", c.name, info.Warnings)
+		}
+	}
+}
+
 func TestRequestsThatNeverCompleteAreGivenUp(t *testing.T) {
 	var p pairing
 	released := 0

@@ -18,7 +18,11 @@ import (
 const (
 	bufferBytes   = 256 << 10
 	magicBytes    = 8
+	tarMagicAt    = 257
 	strakeMagic   = "STRKTRAC"
+	gzipMagic     = "\x1f\x8b"
+	zstdMagic     = "\x28\xb5\x2f\xfd"
+	bzip2Magic    = "BZh"
 	maxZstdWindow = 32 << 20
 )
 
@@ -38,16 +42,16 @@ func decompress(r io.Reader) (*input, error) {
 	}
 	in := &input{r: raw, close: func() {}}
 	switch {
-	case hasPrefix(head, "\x1f\x8b"):
+	case hasPrefix(head, gzipMagic):
 		z, err := gzip.NewReader(raw)
 		in.r, in.err = z, in.translate(err)
-	case hasPrefix(head, "\x28\xb5\x2f\xfd"), hasPrefix(head, "\x50\x2a\x4d\x18"): // pzstd starts with a skippable frame
+	case hasPrefix(head, zstdMagic), hasPrefix(head, "\x50\x2a\x4d\x18"): // pzstd starts with a skippable frame
 		z, err := zstd.NewReader(raw, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
 		if err != nil {
 			return nil, err
 		}
 		in.r, in.close = z, z.Close
-	case hasPrefix(head, "BZh"):
+	case hasPrefix(head, bzip2Magic):
 		in.r = bzip2.NewReader(raw)
 	}
 	return in, nil
@@ -88,6 +92,14 @@ func refuseBinary(head []byte) error {
 		return refuse("compressed with xz, which is not supported", "use `xz -dc FILE | strake profile -`")
 	case hasPrefix(head, "PK\x03\x04"):
 		return refuse("a zip archive", "use `unzip -p FILE | strake profile -`")
+	case hasPrefix(head, "\x04\x22\x4d\x18"):
+		return refuse("compressed with lz4, which is not supported", "use `lz4 -dc FILE | strake profile -`")
+	case hasPrefix(head, "7z\xbc\xaf"):
+		return refuse("a 7z archive", "use `7z x -so FILE | strake profile -`")
+	case len(head) > tarMagicAt && (hasPrefix(head[tarMagicAt:], "ustar\x00") || hasPrefix(head[tarMagicAt:], "ustar  \x00")):
+		return refuse("a tar archive", "use `tar -xOf FILE MEMBER | strake profile -`")
+	case hasPrefix(head, gzipMagic), hasPrefix(head, zstdMagic), hasPrefix(head, bzip2Magic):
+		return refuse("compressed twice", "decompress it once, as in `gzip -dc FILE | strake profile -`")
 	case len(head) > 3 && (hasPrefix(head[1:], "tae") && head[0] < ' ' || hasPrefix(head, "eat") && head[3] < '\t'):
 		return refuse("blktrace's binary output", "use `blkparse -i FILE | strake profile -`")
 	}

@@ -35,11 +35,11 @@ func Read(r io.Reader, only string, visit func(Record) error) (Info, error) {
 	}
 	defer in.close()
 	plain := bufio.NewReaderSize(in, bufferBytes)
-	head, _ := plain.Peek(magicBytes) // an error comes again with the next read
+	head, _ := plain.Peek(tarMagicAt + magicBytes) // an error comes again with the next read
 	if err = refuseBinary(head); err != nil {
 		return t.info, err
 	}
-	if string(head) == strakeMagic {
+	if hasPrefix(head, strakeMagic) {
 		err = t.readStrake(plain)
 	} else {
 		err = t.readText(decodeText(plain, head), in)
@@ -84,6 +84,9 @@ func (t *reading) finish() error {
 		return errs.New(errs.InvalidArgument, "", "every request in it failed")
 	case t.order.count == 0 && t.info.CutShort:
 		return errs.New(errs.InvalidArgument, "", "it is cut short before its first request")
+	case t.order.count == 0 && t.info.Format == "strake":
+		return errs.New(errs.InvalidArgument, "", "it recorded no requests").
+			WithHint("give --trace to the command that does the I/O; that of `strake dev` or an agent records only the programs that use the agent")
 	case t.order.count == 0:
 		return errs.New(errs.InvalidArgument, "", "it has no requests").WithHint(formatsHint)
 	}

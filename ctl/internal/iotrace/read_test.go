@@ -1,6 +1,7 @@
 package iotrace
 
 import (
+	"archive/tar"
 	"bytes"
 	"encoding/binary"
 	"fmt"
@@ -67,6 +68,21 @@ func gzipped(text string) string {
 func zstded(text string) string {
 	w, _ := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1))
 	return string(w.EncodeAll([]byte(text), nil))
+}
+
+func tarred(text string) string {
+	var b bytes.Buffer
+	w := tar.NewWriter(&b)
+	w.WriteHeader(&tar.Header{Name: "log", Size: int64(len(text))})
+	io.WriteString(w, text)
+	w.Close()
+	return b.String()
+}
+
+func emptyTrace() string {
+	var b bytes.Buffer
+	stats.NewTrace(&b).Close()
+	return b.String()
 }
 
 func asUTF16(text string, order binary.AppendByteOrder) string {
@@ -202,6 +218,11 @@ func TestUnreadableInputIsRefusedWithItsCause(t *testing.T) {
 		event + "8,0 0 2 0.1 1 Q R 0 + 8\n":      "line 2: expected [PROCESS]",
 		"\x07tae\x00\x00\x00\x00":                "blktrace's binary",
 		"\xfd7zXZ\x00":                           "xz",
+		gzipped(tarred(version3)):                "tar archive",
+		gzipped(zstded(version3)):                "compressed twice",
+		"\x04\x22\x4d\x18\x64":                   "lz4",
+		"7z\xbc\xaf\x27\x1c":                     "7z archive",
+		emptyTrace():                             "recorded no requests",
 		string(damaged):                          "decompress",
 	} {
 		if _, _, err := readAll(text); err == nil || !strings.Contains(err.Error(), want) || errs.KindOf(err) == errs.Internal {

@@ -57,7 +57,7 @@ func (c *command) run(cmd *cobra.Command, path string) error {
 	}
 	var outputs []output
 	for _, o := range []output{{path: c.fio, render: (*profile.Profile).FioJob}, {path: c.html, render: (*profile.Profile).HTML}} {
-		if sameFile(o.path, path) {
+		if isInput(cmd, o.path, path) {
 			return cli.Usagef("%s is the trace; name another file to write", o.path)
 		}
 		if o.path != "" {
@@ -67,10 +67,14 @@ func (c *command) run(cmd *cobra.Command, path string) error {
 	return c.withTargets(cmd.Context(), outputs, func() error { return c.profile(cmd, path, outputs) })
 }
 
-func sameFile(a, b string) bool {
-	first, err := os.Stat(a)
-	second, _ := os.Stat(b)
-	return err == nil && second != nil && os.SameFile(first, second)
+// isInput reports whether an output is the file that the trace is read from.
+func isInput(cmd *cobra.Command, output, trace string) bool {
+	written, err := os.Stat(output)
+	read, _ := os.Stat(trace)
+	if stdin, ok := cmd.InOrStdin().(*os.File); ok && trace == "-" {
+		read, _ = stdin.Stat()
+	}
+	return err == nil && read != nil && os.SameFile(written, read)
 }
 
 // withTargets opens the outputs and runs f, so that a file that exists is refused before the work.
