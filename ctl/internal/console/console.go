@@ -78,6 +78,8 @@ func listen(ctx context.Context, cfg Config) (net.Listener, error) {
 	case errs.KindOf(err) == errs.PermissionDenied:
 		return nil, errs.New(errs.PermissionDenied, "listen on "+cfg.Listen, "beyond loopback the console needs TLS and a login").
 			WithHint("listen on 127.0.0.1, or run `strake console` with --tls-cert, --tls-key and --password-file")
+	case errors.As(err, new(*net.AddrError)):
+		return nil, errs.New(errs.InvalidArgument, "", "%v", err).WithHint("write HOST:PORT, such as %s", DefaultAddress)
 	case err == nil && cfg.TLS != nil:
 		l = tls.NewListener(l, cfg.TLS)
 	}

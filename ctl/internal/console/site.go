@@ -73,6 +73,9 @@ func newSite(from source, cfg Config) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /assets/{file}", func(w http.ResponseWriter, r *http.Request) { http.ServeFileFS(w, r, files, r.URL.Path) })
 	for _, to := range routes {
+		if to.section != "" && !strings.Contains(to.pattern, "{") {
+			mux.Handle("GET "+to.pattern+"/{$}", http.RedirectHandler(to.pattern, http.StatusFound))
+		}
 		mux.HandleFunc("GET "+to.pattern, func(w http.ResponseWriter, r *http.Request) {
 			p := &page{State: from.State(), Title: to.section, Section: to.section, Address: cfg.Cell.Addresses, Version: cfg.Version,
 				Interval: cfg.Interval, Now: time.Now(), source: from, request: r, query: r.URL.Query()}

@@ -236,6 +236,8 @@ func TestWithoutAPasswordOnlyLoopbackNamesAndReadsAreServed(t *testing.T) {
 		"GET http://localhost/topology/7":              404,
 		"GET http://localhost/assets/..%2ftemplates":   400,
 		"POST http://localhost/":                       405,
+		"GET http://localhost/volumes/":                302,
+		"GET http://localhost/events/":                 302,
 		"DELETE http://localhost/volumes/v":            405,
 		"GET http://rebound.example:7480/":             403,
 		"GET http://127.0.0.1.rebound.example/":        403,

@@ -53,6 +53,7 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 		{"--listen :7480", 1, "needs TLS and a login"},
 		{"--listen 0.0.0.0:7480 --password-file " + good, 1, "--tls-cert"},
 		{"--listen 7480", 1, "missing port"},
+		{"--listen http://127.0.0.1:7480", 1, "write HOST:PORT"},
 		{"--password-file " + good + "-not", 1, "no such file"},
 		{"--password-file " + save(t, "\n", 0o600), 1, "one line of 16"},
 		{"--password-file " + save(t, password+"\nmore", 0o600), 1, "one line of 16"},
