@@ -74,6 +74,15 @@ func TestDoctorWorksWithoutACellAndWithABrokenConfiguration(t *testing.T) {
 	})
 }
 
+func TestDoctorFindsADeviceThatIsNamedTwice(t *testing.T) {
+	dir, link := t.TempDir(), filepath.Join(t.TempDir(), "link")
+	must(t, os.Symlink(dir, link))
+	for _, again := range []string{dir + "/", link} {
+		out, _, _ := run(strings.Fields("doctor --offline -o json --device " + dir + " --device " + again + configFlag(t, ""))...)
+		wantFindings(t, out, "problem file-system: are the same directory")
+	}
+}
+
 func TestDoctorAsksACellAndChangesNothing(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, line := startSecureCell(t, "1h"), "doctor -o json --role gateway"+configFlag(t, "")

@@ -135,11 +135,17 @@ func checkMount(f *findings, s Service, dir string, m mount) {
 func (e *Exam) checkSharing(_ context.Context, f *findings) {
 	first := map[string]string{}
 	for _, s := range append(e.with(Chunk), e.with(Meta)...) {
+		named := map[string]string{} // by their paths without symbolic links
 		for _, dir := range s.Dirs {
 			m, err := e.mountOf(dir)
 			if err != nil || s.Role == Chunk && !e.exists(dir) {
 				continue // checkDirectory reports it
 			}
+			if other, twice := named[m.path]; twice && s.Role == Chunk {
+				f.add(Problem, "the devices %s and %s are the same directory, so the chunk server cannot start", other, dir).fix("name each directory once")
+				continue
+			}
+			named[m.path] = dir
 			switch other := first[m.MajorMinorVer]; {
 			case other == "" && s.Role == Chunk:
 				first[m.MajorMinorVer] = dir
