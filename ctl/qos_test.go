@@ -81,6 +81,7 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 	}
 	refusalsAreForPeople(t, cell)
 	reservationShowsItsJobsReads(t, cell)
+	jobsHaveTwoNames(t, cell)
 	classesShowTheJob(t, cell)
 	var e qoscmd.Explanation
 	asked(t, cell, &e, "explain", "class", "nightly", "--window", "200ms")
@@ -107,6 +108,30 @@ func reservationShowsItsJobsReads(t *testing.T, cell string) {
 			t.Fatalf("export: %s", bad)
 		}
 	}
+}
+
+// jobsHaveTwoNames uses job-1, and a reservation that is stored with its tenant, as Slurm's are.
+func jobsHaveTwoNames(t *testing.T, cell string) {
+	t.Helper()
+	asked(t, cell, &client.Admission{}, "reserve", "create", "default/slurm.lab.1", "--bandwidth", "1KiB")
+	asked(t, cell, &client.Admission{}, "reserve", "create", "vision/slurm.lab.2", "--tenant", "vision", "--bandwidth", "1KiB")
+	for name, stored := range map[string]string{"default/job-1": "job-1", "slurm.lab.1": "default/slurm.lab.1"} {
+		for _, verb := range []string{"show", "renew"} {
+			var r client.Reservation
+			if asked(t, cell, &r, "reserve", verb, name); r.Job != stored {
+				t.Errorf("%s %s: got %+v", verb, name, r)
+			}
+		}
+	}
+	for name, says := range map[string]string{"": "name is empty", "slurm.lab.2": "name it vision/slurm.lab.2", "vision/job-1": "has no reservation"} {
+		for _, verb := range []string{"show", "renew", "rm"} {
+			if _, bad, code := run("reserve", verb, name, "--cell", cell); code != cli.ExitFailed || !strings.Contains(bad, says) {
+				t.Errorf("%s %q: exit %d, %s; want %q", verb, name, code, bad, says)
+			}
+		}
+	}
+	asked(t, cell, &map[string]string{}, "reserve", "rm", "slurm.lab.1")
+	asked(t, cell, &map[string]string{}, "reserve", "rm", "vision/slurm.lab.2")
 }
 
 // refusalsAreForPeople wants rates with their units, and classes by their names.

@@ -149,14 +149,39 @@ func (a *app) reserveShow() *cobra.Command {
 		Use: "show JOB", Short: "show what a job has reserved, what it gets, and its stall time", Args: cli.ExactArgs(1), Example: "  strake reserve show job-4711",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				list, _, err := cell.Reservations(ctx, args[0])
+				r, err := findReservation(ctx, cell, args[0])
 				if err != nil {
 					return err
 				}
-				return a.Print(list[0], func(w io.Writer) { reservationText(w, list[0]) })
+				return a.Print(r, func(w io.Writer) { reservationText(w, r) })
 			})
 		},
 	}
+}
+
+// findReservation looks up a job by either of its names, JOB and TENANT/JOB. The cell stores the
+// one that the creator used, and adds the tenant only for a client that is confined to one.
+func findReservation(ctx context.Context, cell *client.Cell, job string) (client.Reservation, error) {
+	if job == "" {
+		return client.Reservation{}, errs.New(errs.InvalidArgument, "", "the job's name is empty").WithHint("`strake reserve ls` lists the jobs")
+	}
+	list, _, missing := cell.Reservations(ctx, job)
+	if missing == nil {
+		return list[0], nil
+	}
+	if errs.KindOf(missing) != errs.NotFound {
+		return client.Reservation{}, missing
+	}
+	list, _, err := cell.Reservations(ctx, "")
+	for _, r := range list {
+		switch full := qos.JobName(r.Tenant, r.Job); full {
+		case job, qos.JobName(cell.Tenant(), job):
+			return r, nil
+		case qos.JobName(r.Tenant, job):
+			missing = errs.New(errs.NotFound, "", "job %s has no reservation, but tenant %s has a job of that name", job, r.Tenant).WithHint("name it %s", full)
+		}
+	}
+	return client.Reservation{}, cmp.Or(err, missing)
 }
 
 func reservationText(w io.Writer, r client.Reservation) {
@@ -188,7 +213,10 @@ func (a *app) reserveRenew() *cobra.Command {
 				return err
 			}
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				r, err := cell.RenewReservation(ctx, args[0], ttl)
+				r, err := findReservation(ctx, cell, args[0])
+				if err == nil {
+					r, err = cell.RenewReservation(ctx, r.Job, ttl)
+				}
 				if err != nil {
 					return err
 				}
@@ -205,7 +233,11 @@ func (a *app) reserveRemove() *cobra.Command {
 		Use: "rm JOB", Short: "release a job's reservation", Args: cli.ExactArgs(1), Example: "  strake reserve rm job-4711",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				if err := cell.EndReservation(ctx, args[0]); err != nil {
+				r, err := findReservation(ctx, cell, args[0])
+				if err == nil {
+					err = cell.EndReservation(ctx, r.Job)
+				}
+				if err != nil {
 					return err
 				}
 				return a.Print(map[string]string{"ended": args[0]}, func(w io.Writer) { fmt.Fprintf(w, "reservation of job %s ended\n", args[0]) })
