@@ -255,6 +255,19 @@ func TestStageInFailsIfWaitingCannotHelp(t *testing.T) {
 	})
 }
 
+func TestAJobGetsNoNodesForScratchThatTheCellCannotHold(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.ok(<-f.submit(1, alice, "scratch=1GiB"))
+		result := f.submit(2, alice, "bandwidth=1MiB scratch=1PiB")
+		f.awaitComment(2, "scratch of 1.0 PiB is more than the cell's whole capacity")
+		f.holds()
+		f.setState(2, "CANCELLED")
+		if err := <-result; errs.KindOf(err) != errs.Canceled {
+			f.Fatal(err)
+		}
+	})
+}
+
 func TestTeardownWaitsForTheJobAndFencesItsNode(t *testing.T) {
 	run(t, func(f *fixture) {
 		const scratch = "vision/slurm.lab.1.n1"

@@ -14,4 +14,6 @@
 //   - I3. Check, which runs while slurmctld holds its locks, calls neither Slurm nor the cell.
 //   - I4. Sync frees nothing of a job unless Slurm has said that the job is over or held.
 //   - I5. A fault of the job or the cell fails the job, and does not drain its nodes.
+//   - I6. A job's user can create or rename nothing in the job's directory, except inside the
+//     scratch file system. Root mounts, unmounts and deletes there by path.
 package slurm

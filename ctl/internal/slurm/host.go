@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -23,9 +24,30 @@ func makeDirs(dirs ...string) error {
 	return nil
 }
 
-// makeUserDir gives a directory to the job's user alone. Its parent must belong to root.
-func makeUserDir(dir string, job Job) error {
-	return errors.Join(os.MkdirAll(dir, 0o700), os.Chmod(dir, 0o700), os.Chown(dir, int(job.UID), int(job.GID)))
+// The rights that grant can give.
+const (
+	mayRead  = 4
+	mayWrite = 2
+	mayEnter = 1
+)
+
+// grant lets one user, and nobody else, use a file or directory that stays root's (I6). It sets a
+// POSIX ACL, in the format of linux/posix_acl_xattr.h.
+func grant(path string, uid uint32, rights uint16) error {
+	const version, owner, namedUser, group, mask, other, noID = 2, 0x01, 0x02, 0x04, 0x10, 0x20, 1<<32 - 1
+	type entry struct {
+		Tag, Rights uint16
+		ID          uint32
+	}
+	acl, err := binary.Append([]byte{version, 0, 0, 0}, binary.LittleEndian, []entry{
+		{owner, rights | mayRead | mayWrite, noID}, {namedUser, rights, uid}, {group, 0, noID}, {mask, rights, noID}, {other, 0, noID}})
+	if err == nil {
+		err = unix.Setxattr(path, "system.posix_acl_access", acl, 0)
+	}
+	if err != nil {
+		return nodeFault{fmt.Errorf("set the ACL of %s: %w", path, err)}
+	}
+	return nil
 }
 
 // writeLines creates a file that every user can read, atomically.
@@ -47,7 +69,10 @@ func startDetached(cmd *exec.Cmd, base string, job Job, groups []uint32) error {
 	defer log.Close()
 	cmd.Dir, cmd.Stdout, cmd.Stderr = "/", log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Credential: &syscall.Credential{Uid: job.UID, Gid: job.GID, Groups: groups}}
-	if err := errors.Join(log.Chown(int(job.UID), int(job.GID)), cmd.Start()); err != nil {
+	if err := grant(log.Name(), job.UID, mayRead); err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
 		return err
 	}
 	return writeLines(base+".pid", "", []string{processIdentity(cmd.Process.Pid)})

@@ -25,7 +25,8 @@ const (
 	datasetsDir     = "datasets"
 	scratchDir      = "scratch"
 	logsDir         = "logs"
-	prefetchDir     = "prefetch" // a PID file for each prefetch
+	mountLog        = "strake/mount.log" // in logsDir, where `strake mount` expects it
+	prefetchDir     = "prefetch"         // a PID file for each prefetch
 )
 
 // prologTimeout bounds the wait for a cell that stops answering during the prolog.
@@ -57,13 +58,11 @@ func (n Node) Prolog(ctx context.Context, id JobID) (Prepared, error) {
 		// Most jobs need nothing. The task prolog stops those that do.
 		n.Logger.Warn("looking up the job failed", "job", id, "err", err)
 	}
-	if job.Directives == "" {
-		return result, nil
-	}
-	n.releaseStale(ctx, id)
-	if err := n.Epilog(ctx, id); err != nil { // it may have run here before it was requeued
+	// The job may have run here before it was requeued, or Slurm may have used its ID before.
+	if err := n.Epilog(ctx, id); err != nil || job.Directives == "" {
 		return result, err
 	}
+	n.releaseStale(ctx, id)
 	if err := makeDirs(filepath.Dir(n.Dir), n.Dir, n.path(id)); err != nil {
 		return result, err
 	}
@@ -133,7 +132,7 @@ func (n Node) mountDatasets(ctx context.Context, job Job, p Plan) error {
 		return nodeFault{errs.New(errs.Unavailable, "", "%v", err).WithHint("run `modprobe fuse`")}
 	}
 	parent, logs := n.path(job.ID, datasetsDir), n.path(job.ID, logsDir)
-	if err := errors.Join(os.Mkdir(parent, 0o700), makeDirs(n.path(job.ID, prefetchDir)), makeUserDir(logs, job)); err != nil {
+	if err := n.makeDatasetDirs(job); err != nil {
 		return err
 	}
 	user := fmt.Sprintf("--user=%d:%d", job.UID, job.GID)
@@ -154,7 +153,24 @@ func (n Node) mountDatasets(ctx context.Context, job Job, p Plan) error {
 			return err
 		}
 	}
-	return makeUserDir(parent, job) // last, so that the user can't redirect a mount
+	return nil
+}
+
+// makeDatasetDirs creates the parent of the mounts, and the log that they append to as the user.
+func (n Node) makeDatasetDirs(job Job) error {
+	log := n.path(job.ID, logsDir, mountLog)
+	for _, dir := range []string{n.path(job.ID, datasetsDir), n.path(job.ID, logsDir), filepath.Dir(log)} {
+		if err := os.Mkdir(dir, 0o700); err != nil {
+			return err
+		}
+		if err := grant(dir, job.UID, mayRead|mayEnter); err != nil {
+			return err
+		}
+	}
+	if err := os.WriteFile(log, nil, 0o600); err != nil {
+		return err
+	}
+	return errors.Join(grant(log, job.UID, mayRead|mayWrite), makeDirs(n.path(job.ID, prefetchDir)))
 }
 
 // Epilog undoes Prolog. It calls neither Slurm nor the cell, and leaves the volume to Teardown.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"errors"
 	"os"
 	"os/exec"
 	"regexp"
@@ -69,18 +68,36 @@ type Scheduler interface {
 // Commands is a Scheduler that runs squeue, scontrol and id, from PATH.
 type Commands struct{}
 
-var clusterPattern = regexp.MustCompile(`(?m)^ClusterName\s*= (\S+)`)
+// Lines of `scontrol show config`.
+var (
+	clusterPattern     = regexp.MustCompile(`(?m)^ClusterName\s*= (\S+)`)
+	privateJobsPattern = regexp.MustCompile(`(?m)^PrivateData\s*= .*\b(jobs|all)\b`)
+	slurmUserPattern   = regexp.MustCompile(`(?m)^SlurmUser\s*= .*\((\d+)\)`)
+)
 
-// Cluster implements Scheduler.
+// Cluster implements Scheduler. Every step starts with it, so it also refuses a user from whom
+// Slurm hides jobs: they would count as over (I4).
 func (Commands) Cluster(ctx context.Context) (string, error) {
-	if name := os.Getenv("SLURM_CLUSTER_NAME"); name != "" { // set for the prolog
+	if name := os.Getenv("SLURM_CLUSTER_NAME"); name != "" && os.Getuid() == 0 { // set for the prolog
 		return name, nil
 	}
 	out, err := output(ctx, "scontrol", "show", "config")
-	if m := clusterPattern.FindStringSubmatch(out); m != nil {
-		return m[1], nil
+	if err != nil {
+		return "", err
 	}
-	return "", errs.As(errors.Join(err, errors.New("scontrol shows no ClusterName")), errs.Unavailable, "")
+	return clusterOf(out, os.Getuid())
+}
+
+func clusterOf(config string, uid int) (string, error) {
+	name, slurmUser := clusterPattern.FindStringSubmatch(config), slurmUserPattern.FindStringSubmatch(config)
+	if name == nil {
+		return "", errs.New(errs.Unavailable, "", "scontrol shows no ClusterName")
+	}
+	if privateJobsPattern.MatchString(config) && uid != 0 && (slurmUser == nil || slurmUser[1] != strconv.Itoa(uid)) {
+		return "", errs.New(errs.PermissionDenied, "", "PrivateData in slurm.conf may hide other users' jobs from user %d", uid).
+			WithHint("run this command as SlurmUser or root")
+	}
+	return name[1], nil
 }
 
 // jobFields are squeue's names of the fields of Job.

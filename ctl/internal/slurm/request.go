@@ -17,8 +17,12 @@ import (
 )
 
 const (
-	directive = "#STRAKE"
-	// maxHeaderBytes bounds the comments at the top of a script, and so the time to check them.
+	directive           = "#STRAKE"
+	byteOrderMark       = "\ufeff"
+	quotesAndSeparators = `"' ,`
+	// minBareRate is the least bandwidth without a unit. Slurm's users often mean megabytes by that.
+	minBareRate = 64 << 10
+	// maxHeaderBytes bounds the comments at the top of a script, and how much of it is checked.
 	maxHeaderBytes = 256 << 10
 	maxLineBytes   = 4096 // of a directive
 	maxDatasets    = 16
@@ -40,7 +44,7 @@ type Request struct {
 //
 // Slurm passes on only the directives that start in the first column, are in capitals, and come
 // before the first line that is neither empty nor a comment. ParseRequest refuses others among
-// the leading comments, because the job would silently run without them.
+// the leading comments or after them, because the job would silently run without them.
 func ParseRequest(script io.Reader) (Request, error) {
 	p := parser{seen: map[string]bool{}}
 	limited := &io.LimitedReader{R: script, N: maxHeaderBytes + 1}
@@ -50,11 +54,20 @@ func ParseRequest(script io.Reader) (Request, error) {
 		if end = err != nil; end && err != io.EOF {
 			return Request{}, errs.As(err, errs.InvalidArgument, "read the script")
 		}
-		line = strings.TrimRight(strings.TrimPrefix(line, "\ufeff"), "\r\n")
-		if text := strings.TrimSpace(line); text != "" && text[0] != '#' {
+		line = strings.TrimRight(line, "\r\n")
+		if number == 1 {
+			if err := checkEncoding(line); err != nil {
+				return Request{}, err
+			}
+			line = strings.TrimPrefix(line, byteOrderMark)
+		}
+		if text := trim(line); p.command == 0 && text != "" && text[0] != '#' {
+			p.command = number
+		}
+		if p.command != 0 && !p.continued && nestedPattern.MatchString(line) {
 			break
 		}
-		if end && limited.N == 0 {
+		if end && limited.N == 0 && p.command == 0 {
 			return Request{}, errs.New(errs.TooLarge, "", "the script starts with more than %s of comments", layout.SizeText(maxHeaderBytes))
 		}
 		if err := p.line(number, line); err != nil {
@@ -67,25 +80,52 @@ func ParseRequest(script io.Reader) (Request, error) {
 	return p.Request, nil
 }
 
+// checkEncoding recognizes, by its first line, a file in which Slurm finds no directives.
+func checkEncoding(line string) error {
+	switch {
+	case strings.HasPrefix(line, "\xff\xfe"), strings.HasPrefix(line, "\xfe\xff"):
+		return errs.New(errs.InvalidArgument, "", "the script is in UTF-16").WithHint("save it as UTF-8")
+	case strings.Contains(line, "\r"):
+		return errs.New(errs.InvalidArgument, "", "the script's lines end with CR alone").WithHint("save it with Unix line breaks")
+	}
+	return nil
+}
+
+func trim(line string) string { return strings.TrimSpace(strings.TrimPrefix(line, byteOrderMark)) }
+
+// nestedPattern finds the start of a here-document or of another script, whose directives may be
+// those of a job that this one submits.
+var nestedPattern = regexp.MustCompile(`<<|#!|"""|'''`)
+
 type parser struct {
 	Request
-	seen     map[string]bool // keys
-	indented int             // the first line that starts with a space, where Slurm stops reading
+	seen      map[string]bool // keys
+	indented  int             // the first line that starts with a space, where Slurm stops reading
+	command   int             // the line of the first command
+	continued bool            // the previous line is a directive that ends with a backslash
 }
 
 func (p *parser) line(number int, line string) error {
-	text := strings.TrimSpace(line)
+	text := trim(line)
 	if p.indented == 0 && line != "" && line[0] != '#' {
 		p.indented = number
 	}
 	settings, ok := strings.CutPrefix(text, directive)
+	continued := p.continued
+	p.continued = false
 	switch {
+	case !ok && continued && strings.Contains(text, "="):
+		return fmt.Errorf("a line that continues a directive must also start with %s", directive)
+	case p.command != 0 && ok && strings.Contains(text, "="):
+		return fmt.Errorf("line %d is a command, and Slurm reads no directives from there on", p.command)
+	case p.command != 0:
+		return nil
 	case !ok && strings.HasPrefix(strings.ToUpper(text), directive) && strings.Contains(text, "="):
 		return fmt.Errorf("write %s in capitals", directive)
 	case !ok:
 		return nil
 	case p.indented != 0:
-		return fmt.Errorf("line %d starts with a space, and Slurm reads no directives from there on", p.indented)
+		return fmt.Errorf("line %d starts with a space or a byte order mark, and Slurm reads no directives from there on", p.indented)
 	case len(line) > maxLineBytes:
 		return fmt.Errorf("it is longer than %d bytes", maxLineBytes)
 	case strings.IndexFunc(settings+" ", unicode.IsSpace) != 0:
@@ -95,11 +135,18 @@ func (p *parser) line(number int, line string) error {
 	if strings.HasSuffix(comment, `\`) {
 		return errors.New("the backslash would make the next line part of the comment")
 	}
-	return p.settings(strings.TrimSuffix(settings, `\`))
+	settings, p.continued = strings.CutSuffix(settings, `\`)
+	if p.continued && settings == strings.TrimRightFunc(settings, unicode.IsSpace) {
+		return errors.New("put a space before the backslash, or Slurm joins this line and the next without one")
+	}
+	if strings.ContainsAny(settings, "$`") {
+		return errors.New("variables and commands are not expanded in directives")
+	}
+	return p.settings(settings)
 }
 
 // keyPattern finds the start of a setting. Its value, such as "2 GiB/s", lasts until the next.
-var keyPattern = regexp.MustCompile(` (?:--)?([^ =]+) ?= ?`)
+var keyPattern = regexp.MustCompile(`[ ,](?:--)?([^ ,=]+) ?= ?`)
 
 func (p *parser) settings(text string) error {
 	text = " " + strings.Join(strings.Fields(text), " ")
@@ -108,9 +155,12 @@ func (p *parser) settings(text string) error {
 		return fmt.Errorf("%q is not KEY=VALUE", stray)
 	}
 	for i, match := range keys {
-		key, value := strings.ToLower(match[1]), strings.Trim(values[i+1], `"' ,`)
+		key, value := strings.ToLower(match[1]), strings.Trim(values[i+1], quotesAndSeparators)
 		if p.seen[key] && key != "dataset" {
 			return fmt.Errorf("%s is set twice", key)
+		}
+		if value == "" {
+			return fmt.Errorf("%.64q has no value", key)
 		}
 		p.seen[key] = true
 		if err := p.set(key, value); err != nil {
@@ -125,10 +175,15 @@ func (r *Request) set(key, value string) (err error) {
 	switch key {
 	case "bandwidth":
 		r.Rate.Bytes, err = within(layout.ParseRate, value, 1, qos.MaxBytes)
+		if err == nil && r.Rate.Bytes < minBareRate && !strings.ContainsFunc(value, unicode.IsLetter) {
+			err = errors.New("give it a unit, as in 2GiB/s")
+		}
 	case "iops":
 		r.Rate.Ops, err = within(layout.ParseOpsRate, value, 1, qos.MaxOps)
 	case "scratch":
-		r.Scratch, err = within(layout.ParseSize, value, minScratch, layout.MaxVolumeBytes)
+		if r.Scratch, err = layout.ParseSize(value); err == nil && (r.Scratch < minScratch || r.Scratch > layout.MaxVolumeBytes) {
+			err = fmt.Errorf("must be from %s to %s, with a unit, as in 500GiB", layout.SizeText(minScratch), layout.SizeText(layout.MaxVolumeBytes))
+		}
 		r.Scratch = (r.Scratch + layout.BlockSize - 1) / layout.BlockSize * layout.BlockSize
 	case "class":
 		r.Class, err = lower, layout.CheckName(key, lower)
@@ -141,8 +196,8 @@ func (r *Request) set(key, value string) (err error) {
 			err = errors.New("must be yes or no")
 		}
 	case "dataset":
-		for name := range strings.SplitSeq(value, ",") {
-			if err := r.addDataset(strings.TrimSpace(name)); err != nil {
+		for _, name := range strings.FieldsFunc(value, func(c rune) bool { return strings.ContainsRune(quotesAndSeparators, c) }) {
+			if err := r.addDataset(name); err != nil {
 				return err
 			}
 		}

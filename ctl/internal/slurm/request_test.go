@@ -23,6 +23,10 @@ func TestSpellingsOfOneRequest(t *testing.T) {
 		fullDirective + " # for the first epoch: iops=1",
 		"#STRAKE bandwidth=2GiB/s \\\n#STRAKE class=training\n#STRAKE\n#STRAKE dataset=imagenet@v1 scratch=500GiB",
 		"#STRAKE\tBandwidth = 2 gib/s,\u00a0CLASS=Training dataset='strake://imagenet@v1/' --scratch=\"500G\" prefetch=Yes",
+		"#STRAKE bandwidth=2GiB/s,class=training,dataset=imagenet@v1,scratch=500GiB",
+		fullDirective + "\nsbatch <<EOF\n#STRAKE iops=1\nEOF\n",
+		fullDirective + "\necho '#!/bin/sh\n#STRAKE iops=1' | sbatch\n",
+		fullDirective + "\ntrue\n##STRAKE iops=1\n",
 		fullDirective + "\n" + strings.Repeat("echo long script\n", 1<<16),
 	} {
 		if got, err := ParseRequest(strings.NewReader(script)); err != nil || !reflect.DeepEqual(got, want) {
@@ -32,8 +36,8 @@ func TestSpellingsOfOneRequest(t *testing.T) {
 }
 
 func TestTheOtherKeys(t *testing.T) {
-	got, err := ParseRequest(strings.NewReader("#STRAKE iops=20k tier=warm prefetch=no scratch=100MB dataset=a@1,t/b@2 dataset=a@2"))
-	want := Request{Rate: client.Rate{Ops: 20000}, Tier: "warm", NoPrefetch: true, Scratch: 100003840, Datasets: []string{"a@1", "t/b@2", "a@2"}}
+	got, err := ParseRequest(strings.NewReader("#STRAKE iops=20k tier=warm prefetch=no scratch=100MB dataset='a@1','t/b@2' c@1 dataset=a@2"))
+	want := Request{Rate: client.Rate{Ops: 20000}, Tier: "warm", NoPrefetch: true, Scratch: 100003840, Datasets: []string{"a@1", "t/b@2", "c@1", "a@2"}}
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)
 	}
@@ -55,6 +59,12 @@ func TestMalformedDirectivesAreRefusedWithTheirLine(t *testing.T) {
 		"#STRAKE scratch=1KiB":                     "must be from",
 		"#STRAKE scratch=99999999EiB":              "scratch",
 		"#STRAKE class=a":                          "set twice",
+		"#STRAKE bandwidth=2000":                   "give it a unit",
+		"#STRAKE scratch=500":                      "with a unit",
+		"#STRAKE tier=":                            "has no value",
+		"#STRAKE dataset=$DATA@v1":                 "not expanded",
+		`#STRAKE iops=1\`:                          "a space before the backslash",
+		"\ufeff#STRAKE iops=1":                     "byte order mark",
 		"#STRAKE tier=cold":                        "tier",
 		"#STRAKE prefetch=maybe":                   "yes or no",
 		"#STRAKE dataset=imagenet":                 "has no tag",
@@ -82,10 +92,15 @@ func TestMalformedDirectivesAreRefusedWithTheirLine(t *testing.T) {
 
 func TestScriptsWithoutUsableDirectivesAreRefused(t *testing.T) {
 	for script, cause := range map[string]string{
-		"":                                    "no #STRAKE settings",
-		"#STRAKE\n":                           "no #STRAKE settings",
-		"true\n" + fullDirective:              "no #STRAKE settings",
-		"#STRAKE iops=1\n \n#STRAKE tier=hot": "line 2 starts with a space",
+		"":                       "no #STRAKE settings",
+		"#STRAKE\n":              "no #STRAKE settings",
+		"true\n" + fullDirective: "line 1 is a command",
+		"#STRAKE iops=1\nset -e\n#STRAKE scratch=1G":          `line 3, "#STRAKE scratch=1G": line 2 is a command`,
+		"#STRAKE iops=1 \\\n  scratch=1G":                     "must also start with #STRAKE",
+		"#STRAKE iops=1 \\\n# scratch=1G":                     "must also start with #STRAKE",
+		"\xff\xfe#\x00!\x00":                                  "UTF-16",
+		"#!/bin/sh\r#STRAKE iops=1\r":                         "CR alone",
+		"#STRAKE iops=1\n \n#STRAKE tier=hot":                 "line 2 starts with a space",
 		strings.Repeat("#\n", maxHeaderBytes) + fullDirective: "more than 256",
 	} {
 		if _, err := ParseRequest(strings.NewReader(script)); err == nil || !strings.Contains(err.Error(), cause) {
@@ -140,6 +155,19 @@ func TestUnexpectedOutputOfSqueueIsNotAnEmptyQueue(t *testing.T) {
 	for _, out := range []string{"7 RUNNING\n", "7|RUNNING|\n", "7_1|RUNNING|5|6|1|||\n", "7||5|6|1|||\n"} {
 		if jobs, err := parseJobs(out, "|"); err == nil {
 			t.Errorf("%q: got %+v", out, jobs)
+		}
+	}
+}
+
+func TestAUserFromWhomSlurmHidesJobsIsRefused(t *testing.T) {
+	for _, c := range []struct {
+		private string
+		uid     int
+		want    errs.Kind
+	}{{"none", 1000, errs.OK}, {"usage", 1000, errs.OK}, {"accounts,jobs,usage", 1000, errs.PermissionDenied}, {"jobs", 64030, errs.OK}, {"jobs", 0, errs.OK}} {
+		config := "ClusterName             = lab\nPrivateData             = " + c.private + "\nSlurmUser               = slurm(64030)\n"
+		if name, err := clusterOf(config, c.uid); errs.KindOf(err) != c.want || err == nil && name != "lab" {
+			t.Errorf("%+v: got %q, %v", c, name, err)
 		}
 	}
 }

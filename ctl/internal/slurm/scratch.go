@@ -62,7 +62,7 @@ func (n Node) mountScratch(ctx context.Context, job Job, p Plan) error {
 	if err := unix.Mount(device.Device, dir, "ext4", unix.MS_NOSUID|unix.MS_NODEV|unix.MS_NOATIME, "noinit_itable"); err != nil {
 		return fmt.Errorf("mount %s on %s: %w", device.Device, dir, err)
 	}
-	return errors.Join(os.Remove(dir+"/lost+found"), makeUserDir(dir, job))
+	return errors.Join(os.Remove(dir+"/lost+found"), os.Chmod(dir, 0o700), os.Chown(dir, int(job.UID), int(job.GID)))
 }
 
 // discardScratch removes the device without writing back what is cached, so it does not wait for the cell.

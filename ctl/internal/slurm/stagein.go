@@ -123,6 +123,9 @@ func (c Controller) admit(ctx context.Context, p Plan, watch bool) error {
 		if err := checkTenant(ctx, cell, p); err != nil {
 			return err
 		}
+		if err := checkScratch(ctx, cell, p); err != nil {
+			return err
+		}
 		var waiting error
 		for _, name := range p.Datasets { // all are copied at the same time
 			err := c.stage(ctx, cell, name, watch && waiting == nil)
@@ -156,6 +159,23 @@ func checkTenant(ctx context.Context, cell *client.Cell, p Plan) error {
 		return errs.New(errs.TooLarge, "", "scratch of %s exceeds tenant %s's quota of %s", layout.SizeText(scratch), p.Tenant, layout.SizeText(t.QuotaBytes))
 	case t.QuotaBytes > 0 && t.Bytes+scratch > t.QuotaBytes, t.QuotaVolumes > 0 && t.Volumes >= t.QuotaVolumes:
 		return errs.New(errs.NoSpace, "", "tenant %s's quota has no room for scratch of %s", p.Tenant, layout.SizeText(scratch))
+	}
+	return nil
+}
+
+// checkScratch keeps a job waiting whose scratch volume the cell could not hold even if it were empty.
+// A tenant is not told the sizes of the tiers.
+func checkScratch(ctx context.Context, cell *client.Cell, p Plan) error {
+	if p.Scratch == 0 {
+		return nil
+	}
+	status, err := cell.Status(ctx)
+	if err != nil {
+		return err
+	}
+	// No default geometry has less parity than 4+2. Servers may yet come back or be added.
+	if most := status.TotalBytes / 3 * 2; uint64(p.Scratch) > most {
+		return errs.New(errs.NoSpace, "", "scratch of %s is more than the cell's whole capacity of %s", layout.SizeText(uint64(p.Scratch)), layout.SizeText(most))
 	}
 	return nil
 }
