@@ -84,7 +84,9 @@ func (m Machine) listeners() (list []netip.AddrPort, err error) {
 	if err != nil {
 		return nil, err
 	}
+	//lint:ignore SA1019 netlink is faster, but this runs once and needs no further dependency
 	v4, err := fs.NetTCP()
+	//lint:ignore SA1019 as above
 	v6, _ := fs.NetTCP6() // IPv6 may be turned off
 	for _, socket := range append(v4, v6...) {
 		if ip, ok := netip.AddrFromSlice(socket.LocalAddr); ok && socket.St == tcpListen {
