@@ -87,8 +87,10 @@ func (b *batch) run(o Options) {
 
 // TestMain lets garbage pile up a little: runs make much of it. With more, what is
 // allocated lies in memory that no cache holds, which costs more than collecting.
+// The limit is for busy machines, where slow collections let the heap grow to many gigabytes.
 func TestMain(m *testing.M) {
 	debug.SetGCPercent(400)
+	debug.SetMemoryLimit(int64(1+runtime.GOMAXPROCS(0)) << 30)
 	os.Exit(m.Run())
 }
 
