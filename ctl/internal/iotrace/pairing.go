@@ -38,7 +38,7 @@ type request struct {
 func (p *pairing) handle(action byte, e event) {
 	const stages = "CDQ"
 	if strings.IndexByte(stages, action) > strings.IndexByte(stages, p.startsAt) {
-		// What came before belongs to requests that were under way when tracing began.
+		// What came before belongs to requests that were in flight when tracing began.
 		*p = pairing{startsAt: action, waiting: map[place][]part{}}
 	}
 	switch action {
