@@ -105,18 +105,13 @@ func (c *cell) populate(apply applier) {
 	rnd := rand.New(rand.NewPCG(1, 1))
 	id := func() state.CommandID { return state.CommandID(rnd.Uint64()) }
 	apply(state.FormCell{Cell: 1, ShardLength: shardLength})
-	for s := 1; s <= c.servers; s++ {
-		cmd := state.RegisterServer{UUID: uuid(1, s), DataAddress: fmt.Sprintf("chunkd-%d.example:7401", s),
-			ControlAddress: controlAddress(layout.ServerID(s)), Domain: fmt.Sprintf("zone/rack-%d/host-%d", s%racks, s)}
-		for d := range devicesPerServer {
-			cmd.Devices = append(cmd.Devices, state.DeviceReport{UUID: uuid(2, s*devicesPerServer+d), Path: devicePath(d), Total: c.deviceBytes(), Incarnation: 1})
-		}
-		apply(cmd)
+	for s := range c.servers {
+		apply(c.registration(layout.ServerID(s + 1)))
 	}
 	for i := range c.clients {
 		w := &writer{rnd: rand.New(rand.NewPCG(2, uint64(i)))}
 		w.session = apply(state.OpenSession{ID: id(), Owner: fmt.Sprintf("gpu-%d", i)}).Session
-		w.volume = apply(state.CreateVolume{ID: id(), Name: fmt.Sprintf("volume-%d", i), SizeBytes: 4 << 40, Geometry: geometry, Overcommit: true}).Volume
+		w.volume = apply(state.CreateVolume{ID: id(), Name: volumeName(i), SizeBytes: 4 << 40, Geometry: geometry, Overcommit: true}).Volume
 		w.epoch = apply(state.AcquireLease{ID: id(), Session: w.session, Volume: state.VolumeRef{ID: w.volume}}).Epoch
 		c.writers = append(c.writers, w)
 	}
@@ -131,6 +126,17 @@ func (c *cell) populate(apply applier) {
 	}
 }
 
+func (c *cell) registration(id layout.ServerID) state.RegisterServer {
+	s := int(id)
+	cmd := state.RegisterServer{UUID: uuid(1, s), DataAddress: fmt.Sprintf("chunkd-%d.example:7401", s),
+		ControlAddress: controlAddress(id), Domain: fmt.Sprintf("zone/rack-%d/host-%d", s%racks, s)}
+	for d := range devicesPerServer {
+		cmd.Devices = append(cmd.Devices, state.DeviceReport{UUID: uuid(2, s*devicesPerServer+d), Path: devicePath(d), Total: c.deviceBytes(), Incarnation: 1})
+	}
+	return cmd
+}
+
+func volumeName(i int) string { return fmt.Sprintf("volume-%d", i) }
 func devicePath(d int) string { return fmt.Sprintf("/var/lib/strake/nvme%d", d) }
 func tenantName(i int) string { return fmt.Sprintf("tenant-%d", i) }
 

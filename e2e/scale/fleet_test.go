@@ -21,8 +21,8 @@ import (
 
 // fleet models the chunk servers. They store no data, but count space and bandwidth.
 type fleet struct {
-	servers   []*chunkServer
-	devices   []*device // by id
+	servers   []*chunkServer // first those that fill the cell, then those that are added
+	devices   []*device      // by id
 	byAddress map[string]*chunkServer
 	size      uint64       // of each device
 	shares    atomic.Int64 // that replies to heartbeats have carried
@@ -71,11 +71,13 @@ type chunkServer struct {
 
 func newFleet(c *cell) *fleet {
 	f := &fleet{devices: []*device{nil}, byAddress: map[string]*chunkServer{}, size: c.deviceBytes()}
-	for i := range c.servers {
+	for i := range c.servers + c.added() {
 		s := &chunkServer{fleet: f, id: layout.ServerID(i + 1)}
 		for range devicesPerServer {
 			d := &device{id: layout.DeviceID(len(f.devices)), server: s}
-			d.used.Store(c.used[d.id])
+			if i < c.servers {
+				d.used.Store(c.used[d.id])
+			}
 			s.devices, f.devices = append(s.devices, d), append(f.devices, d)
 		}
 		f.servers, f.byAddress[controlAddress(s.id)] = append(f.servers, s), s
@@ -99,6 +101,11 @@ func (s *chunkServer) Invoke(ctx context.Context, method string, request, reply 
 	case *pb.FinalizeRequest:
 		for r, i := reply.(*pb.FinalizeReply), 0; i < len(q.Shards); i++ {
 			r.Results = append(r.Results, &pb.ShardResult{Shard: q.Shards[i].Shard})
+		}
+	case *pb.DeleteShardsRequest:
+		for r, i := reply.(*pb.DeleteShardsReply), 0; i < len(q.Shards); i++ {
+			s.fleet.devices[q.Shards[i].Device].used.Add(^uint64(shardLength - 1))
+			r.Results = append(r.Results, &pb.ShardResult{Shard: q.Shards[i]})
 		}
 	case *pb.RebuildShardsRequest:
 		target := q.Shards[0].Target

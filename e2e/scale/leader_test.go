@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"strake/internal/layout"
+	"strake/internal/task"
 	"strake/meta/replica"
 	"strake/meta/server"
 	"strake/meta/state"
@@ -18,9 +19,10 @@ import (
 )
 
 const (
-	commitTime   = time.Millisecond // of one command
-	callTime     = time.Millisecond // of one call to a chunk server
-	rebuildAfter = 5 * time.Second  // instead of 10 minutes in which nothing happens
+	commitTime    = time.Millisecond // of one command
+	callTime      = time.Millisecond // of one call to a chunk server
+	cleanInterval = 5 * time.Second  // of a busy writer's garbage collector
+	rebuildAfter  = 5 * time.Second  // instead of 10 minutes in which nothing happens
 )
 
 // leader is a term of the shipped server, on simulated time. It implements server.Replica with a
@@ -56,7 +58,7 @@ func (c *cell) lead(t *testing.T) *leader {
 		Timing: server.Timing{RebuildAfter: rebuildAfter}})
 	c.events = l.server.Happened
 	l.spawn(func(ctx context.Context) { l.server.Lead(ctx, 1) })
-	for _, s := range l.chunks.servers {
+	for _, s := range l.chunks.servers[:c.servers] {
 		l.spawn(func(ctx context.Context) { l.failUnlessStopped(ctx, s.heartbeats(ctx, l.server)) })
 	}
 	return l
@@ -110,9 +112,13 @@ func (l *leader) idle() {
 			time.Sleep(500 * time.Millisecond * time.Duration(i) / time.Duration(l.clients))
 			l.failUnlessStopped(ctx, l.keepSession(ctx, w.session))
 		})
+		l.spawn(func(ctx context.Context) {
+			time.Sleep(cleanInterval * time.Duration(i) / time.Duration(l.clients))
+			l.failUnlessStopped(ctx, l.checkGarbage(ctx, w.volume))
+		})
 	}
 	time.Sleep(time.Second)
-	l.report.note("the same with the clients' sessions", "%.3f cores", l.cores(6*time.Second))
+	l.report.note("the same with the clients' sessions and lookups", "%.3f cores", l.cores(6*time.Second))
 	l.chunks.brief.Store(true)
 	l.report.progress("the idle leader is measured")
 }
@@ -129,6 +135,16 @@ func (l *leader) keepSession(ctx context.Context, id layout.SessionID) error {
 		}
 	}
 	return nil
+}
+
+// checkGarbage looks up a volume as its writer's garbage collector does.
+func (l *leader) checkGarbage(ctx context.Context, id layout.VolumeID) error {
+	for {
+		_, err := l.server.GetVolume(ctx, &pb.GetVolumeRequest{Id: uint64(id)})
+		if err != nil || task.Real.Sleep(ctx, cleanInterval) != nil {
+			return err
+		}
+	}
 }
 
 // write has each client allocate and seal one segment, at 12 commands a second for each server,
@@ -172,50 +188,6 @@ func (l *leader) await(what string, within time.Duration, done func() bool) {
 	for deadline := time.Now().Add(within); !done(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) || l.t.Failed() {
 			l.t.Fatalf("not within %v: %s", within, what)
-		}
-	}
-}
-
-// loseServer stops a server, and waits until the others hold its shards.
-func (l *leader) loseServer() {
-	victim := l.chunks.servers[l.servers/2]
-	var lost []layout.SegmentID
-	for _, d := range victim.devices {
-		for seg := range l.machine.View().AllOnDevice(d.id, 0) {
-			lost = append(lost, seg.ID)
-		}
-	}
-	victim.dead.Store(true)
-	l.await("the server is given up", time.Minute, func() bool {
-		d, _ := l.machine.View().Device(victim.devices[0].id)
-		return d.State == state.DeviceDead
-	})
-	began := time.Now()
-	cpu := l.meter.measure(func() {
-		l.await("the server is rebuilt", 2*time.Hour, func() bool { return l.replaced.Load() >= int64(len(lost)) })
-	})
-	took := time.Since(began)
-	l.report.check("rebuild of a server at a tenth of the bandwidth", "at most 10 min", took <= 10*time.Minute,
-		"%.1f min for %s", took.Minutes(), layout.SizeText(uint64(len(lost))*shardLength))
-	l.report.note("the leader during the rebuild", "%.2f cores", cpu.Seconds()/took.Seconds())
-	estimate, _ := l.model().RebuildServer()
-	l.report.compare("rebuild time", estimate.Seconds, took.Seconds(), 1.5)
-	l.checkRebuilt(lost, victim.id)
-	l.report.progress("the server is rebuilt")
-}
-
-// checkRebuilt verifies that segments are in distinct racks again, without the lost server.
-func (l *leader) checkRebuilt(segments []layout.SegmentID, lost layout.ServerID) {
-	view := l.machine.View()
-	for _, id := range segments {
-		seg, _ := view.Segment(id)
-		var taken [racks]bool
-		for _, p := range seg.Placements {
-			d, _ := view.Device(p.Device)
-			if d.Server == lost || taken[d.Server%racks] {
-				l.t.Fatalf("segment %d is on %v after the rebuild", id, seg.Placements)
-			}
-			taken[d.Server%racks] = true
 		}
 	}
 }

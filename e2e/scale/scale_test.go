@@ -55,6 +55,9 @@ func chosenSize() size {
 
 func (s size) devices() int { return s.servers * devicesPerServer }
 
+// added is the number of servers by which the cell grows.
+func (s size) added() int { return max(1, s.servers/racks) }
+
 func (s size) storedBytes() float64 {
 	return float64(s.segments) * float64(geometry.Shards()) * shardLength
 }
@@ -81,8 +84,12 @@ func TestScale(t *testing.T) {
 		l := c.lead(t)
 		defer l.stop()
 		l.idle()
+		l.clientCalls()
+		l.operatorCalls("of a healthy cell")
 		l.write()
 		l.loseServer()
+		l.grow()
+		l.drain()
 	})
 	if s.timed {
 		c.snapshotUnderLoad()

@@ -1,0 +1,59 @@
+package scale
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"strake/proto/pb"
+)
+
+// cost returns the mean CPU time of n calls that are spread over a second.
+func (l *leader) cost(n int, call func(i int) error) time.Duration {
+	var sum time.Duration
+	for i := range n {
+		var err error
+		sum += threadCPU(func() { err = call(i) })
+		must(l.t, err)
+		time.Sleep(time.Second / time.Duration(n))
+	}
+	return sum / time.Duration(n)
+}
+
+// clientCalls measures the calls with which a job starts.
+func (l *leader) clientCalls() {
+	ctx, n := l.t.Context(), l.clients/10
+	create := l.cost(n, func(i int) error {
+		_, err := l.server.CreateVolume(ctx, &pb.CreateVolumeRequest{Command: l.writers[i].rnd.Uint64(), Name: fmt.Sprint("scratch-", i), SizeBytes: 1 << 30})
+		return err
+	})
+	lookUp := l.cost(n, func(i int) error {
+		_, err := l.server.GetVolume(ctx, &pb.GetVolumeRequest{Name: volumeName(i)})
+		return err
+	})
+	open := l.cost(n, func(i int) error {
+		_, err := l.server.OpenVolume(ctx, &pb.OpenVolumeRequest{Name: fmt.Sprint("scratch-", i)})
+		return err
+	})
+	l.report.note("create, look up and open a volume", "%.2f, %.2f and %.2f ms of CPU", milliseconds(create), milliseconds(lookUp), milliseconds(open))
+}
+
+// operatorCalls measures the calls that monitoring repeats.
+func (l *leader) operatorCalls(when string) {
+	ctx, metrics := l.t.Context(), prometheus.NewRegistry()
+	metrics.MustRegister(l.server.Figures())
+	status := l.cost(1, func(int) error {
+		_, err := l.server.Status(ctx, &pb.StatusRequest{})
+		return err
+	})
+	servers := l.cost(1, func(int) error {
+		_, err := l.server.ListServers(ctx, &pb.ListServersRequest{})
+		return err
+	})
+	scrape := l.cost(1, func(int) error {
+		_, err := metrics.Gather()
+		return err
+	})
+	l.report.note("status, server list and metrics "+when, "%.0f, %.0f and %.0f ms of CPU", milliseconds(status), milliseconds(servers), milliseconds(scrape))
+}
