@@ -34,6 +34,7 @@ func Read(r io.Reader, newest uint32) (*catalog.Tables, error) {
 	if n, err := io.ReadFull(r, make([]byte, 1)); n != 0 || err != io.EOF {
 		return nil, corrupt("bytes after the end (%v)", err)
 	}
+	s.segments.Flush()
 	s.putVolumes()
 	if err := s.t.CheckRecords(); err != nil {
 		return nil, errs.As(err, errs.Corrupt, "restore snapshot")
@@ -54,6 +55,8 @@ type restorer struct {
 	volumes     map[layout.VolumeID]*catalog.Volume
 	lastVolume  layout.VolumeID
 	lastSegment layout.SegmentID
+	segments    *catalog.SegmentLoader
+	devices     map[layout.DeviceID]bool // faster to search than the table
 }
 
 func corrupt(format string, args ...any) error {
@@ -62,7 +65,7 @@ func corrupt(format string, args ...any) error {
 }
 
 func (s *restorer) start() error {
-	s.volumes = make(map[layout.VolumeID]*catalog.Volume)
+	s.volumes, s.segments, s.devices = map[layout.VolumeID]*catalog.Volume{}, s.t.LoadSegments(), map[layout.DeviceID]bool{}
 	var b [16]byte
 	if _, err := io.ReadFull(s.r, b[:]); err != nil {
 		return errs.As(err, errs.Corrupt, "restore snapshot header")
@@ -230,6 +233,7 @@ func (s *restorer) putDevice(r *catalog.Device) error {
 		return corrupt("device %d of server %d after device %d", r.ID, r.Server, last)
 	}
 	s.t.PutDevice(r)
+	s.devices[r.ID] = true
 	return nil
 }
 
@@ -265,7 +269,8 @@ func (s *restorer) putSegment(b []byte) (rest []byte, err error) {
 		return nil, corrupt("segment %d: a number is not in its shortest encoding", id)
 	}
 	end := n + m + int(size)
-	seg, err := catalog.Unpack(layout.SegmentID(id), string(b[n+m:end]))
+	record := string(b[n+m : end])
+	seg, err := catalog.Unpack(layout.SegmentID(id), record)
 	if err != nil {
 		return nil, err
 	}
@@ -274,12 +279,12 @@ func (s *restorer) putSegment(b []byte) (rest []byte, err error) {
 		return nil, corrupt("segment %d does not belong to volume %d", id, seg.Volume)
 	}
 	for _, p := range seg.Placements {
-		if _, ok := s.t.Devices.Get(p.Device); !ok {
+		if !s.devices[p.Device] {
 			return nil, corrupt("segment %d on device %d, which does not exist", id, p.Device)
 		}
 	}
 	s.lastSegment = seg.ID
-	s.t.PutSegment(seg, v)
+	s.segments.Put(seg, record, v)
 	return b[end:], nil
 }
 

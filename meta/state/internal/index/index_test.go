@@ -94,3 +94,28 @@ func TestSparseMembersShareRuns(t *testing.T) {
 		t.Errorf("5000 members take %d runs", runs)
 	}
 }
+
+func TestALoaderBuildsTheSameSet(t *testing.T) {
+	rnd := rand.New(rand.NewSource(1))
+	added, loaded := New(), New()
+	loader := loaded.Loader()
+	for i, member := 0, uint64(1); i < 20000; i++ {
+		owner := uint64(rnd.Intn(1 + rnd.Intn(30)))
+		member += uint64(rnd.Intn(40)) // sometimes a repeat
+		added.Add(owner, member)
+		loader.Add(owner, member)
+	}
+	if loader.Flush(); !loaded.Equal(added) {
+		t.Fatal("the loaded set differs")
+	}
+	for range 20000 {
+		owner, member := uint64(rnd.Intn(30)), uint64(1+rnd.Intn(400000))
+		for _, x := range []Set{added, loaded} {
+			x.Add(owner, member)
+			x.Remove(owner, x.First(owner))
+		}
+	}
+	if !loaded.Equal(added) {
+		t.Error("the sets differ after the same changes")
+	}
+}
