@@ -94,10 +94,8 @@ func (p *Placer) leastCrowded(fit []int, others []layout.DeviceID) []int {
 	}
 	hosts := p.domains[levelHost]
 	shards := make([]int, hosts.count)
-	for i := range p.c.Devices {
-		if slices.Contains(others, p.c.Devices[i].ID) {
-			shards[hosts.of[i]]++
-		}
+	for _, i := range p.positions(others) {
+		shards[hosts.of[i]]++
 	}
 	fewest := len(others)
 	for _, i := range fit {

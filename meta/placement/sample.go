@@ -3,6 +3,7 @@ package placement
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"strake/internal/layout"
 )
@@ -116,6 +117,11 @@ func (p *Placer) sampleSubstitutes(req *Substitution, rnd Source) (fit []int) {
 	of := p.domains[l].of
 	for try := 0; try < substituteTries && len(fit) < substituteSample; try++ {
 		i := p.draw(rnd)
+		if len(req.Only) > 0 {
+			if i, ok = p.position(req.Only[rnd.Uint64()%uint64(len(req.Only))]); !ok {
+				continue
+			}
+		}
 		if d := &p.c.Devices[i]; !sharesDomain(others, i, of) && req.allows(d) && req.fits(d) && !d.limps() {
 			fit = append(fit, i)
 		}
@@ -142,13 +148,19 @@ func (p *Placer) levelBeside(others []int, req *Substitution) (level, bool) {
 	return 0, false
 }
 
-// positions finds devices in the cluster. It leaves out those that are dead.
+// position finds a device in the cluster, unless it is dead.
+func (p *Placer) position(id layout.DeviceID) (int, bool) {
+	return sort.Find(len(p.c.Devices), func(i int) int { return cmp.Compare(id, p.c.Devices[i].ID) })
+}
+
+// positions returns the distinct positions of devices, in ascending order.
 func (p *Placer) positions(ids []layout.DeviceID) []int {
 	list := make([]int, 0, len(ids))
 	for _, id := range ids {
-		if i, ok := slices.BinarySearchFunc(p.c.Devices, id, func(d Device, id layout.DeviceID) int { return cmp.Compare(d.ID, id) }); ok {
+		if i, ok := p.position(id); ok {
 			list = append(list, i)
 		}
 	}
-	return list
+	slices.Sort(list)
+	return slices.Compact(list)
 }

@@ -122,3 +122,21 @@ func TestARenewedPlacerChoosesLikeANewOne(t *testing.T) {
 		}
 	}
 }
+
+func TestASubstituteComesFromTheListedDevices(t *testing.T) {
+	rnd := rand.New(rand.NewSource(1))
+	for _, c := range []Cluster{racked(10), clusterOf(40, 10)} { // sampled, and searched
+		p := New(c)
+		for range 50 {
+			// Device 2 is on the other shard's server, and device 9999 does not exist.
+			req := Substitution{Others: []layout.DeviceID{1}, Length: 4096, Only: []layout.DeviceID{9999, 70, 2, 30}}
+			if got, err := p.Substitute(req, rnd); err != nil || got != 30 && got != 70 {
+				t.Fatalf("of %d devices: got device %d, %v", len(c.Devices), got, err)
+			}
+			req.Only = []layout.DeviceID{9999}
+			if got, err := p.Substitute(req, rnd); err == nil {
+				t.Fatalf("of %d devices: got device %d, which is not listed", len(c.Devices), got)
+			}
+		}
+	}
+}

@@ -14,6 +14,8 @@ type Substitution struct {
 	// AvoidServers and AvoidDevices don't get it, whatever follows.
 	AvoidServers []layout.ServerID
 	AvoidDevices []layout.DeviceID
+	// Only, unless it is empty, lists the devices that may get it.
+	Only []layout.DeviceID
 	// Tier is the only one whose devices get it.
 	Tier layout.Tier
 	// KeepReserve refuses a device on which it would take space that is kept for rebuilds.
@@ -35,8 +37,15 @@ func (p *Placer) Substitute(req Substitution, rnd Source) (layout.DeviceID, erro
 	if fit := p.sampleSubstitutes(&req, rnd); fit != nil {
 		return p.reserve(p.lightest(fit, &req, rnd), &req), nil
 	}
-	usable, full := make([]int, 0, len(p.c.Devices)), 0
+	var usable []int
+	full, only := 0, p.positions(req.Only)
 	for i := range p.c.Devices {
+		if len(req.Only) > 0 {
+			if len(only) == 0 || only[0] != i {
+				continue
+			}
+			only = only[1:]
+		}
 		switch d := &p.c.Devices[i]; {
 		case !req.allows(d):
 		case !req.fits(d):
@@ -94,10 +103,7 @@ func (p *Placer) preferred(fit []int) []int {
 func (p *Placer) apart(l level, usable []int, others []layout.DeviceID) (fit []int) {
 	at := p.domains[l]
 	taken := make(map[int]bool, len(others))
-	for i := range p.c.Devices {
-		if !slices.Contains(others, p.c.Devices[i].ID) {
-			continue
-		}
+	for _, i := range p.positions(others) {
 		if taken[at.of[i]] {
 			return nil
 		}
@@ -114,10 +120,7 @@ func (p *Placer) apart(l level, usable []int, others []layout.DeviceID) (fit []i
 // apartAt tells whether devices are in distinct domains of a level.
 func (p *Placer) apartAt(l level, ids []layout.DeviceID) bool {
 	taken := make(map[int]bool, len(ids))
-	for i := range p.c.Devices {
-		if !slices.Contains(ids, p.c.Devices[i].ID) {
-			continue
-		}
+	for _, i := range p.positions(ids) {
 		if taken[p.domains[l].of[i]] {
 			return false
 		}

@@ -2,11 +2,9 @@ package reconcile
 
 import (
 	"cmp"
-	"math/rand/v2"
 	"slices"
 
 	"strake/internal/layout"
-	"strake/meta/placement"
 	"strake/meta/state"
 )
 
@@ -151,7 +149,7 @@ func (pl *plan) rebalance() {
 	open := false
 	for _, tier := range layout.Tiers {
 		own := fillsIn(fills, tier)
-		mover.goal = balanceOfTier(own)
+		mover.aim(own)
 		for _, from := range own {
 			if mover.goal.Spread > BalanceGoal && from.share() > mover.goal.Mean && !b.vain[from.Device] {
 				mover.empty(from)
@@ -172,108 +170,6 @@ func (pl *plan) awaitsDevice() bool {
 		_, known := pl.p.balance.holds[d.ID]
 		return d.State != state.DeviceDead && d.Wish == state.WishNone && !(known && pl.answers(&d))
 	})
-}
-
-// mover makes the moves of one plan.
-type mover struct {
-	builder
-	goal  Balance // of the tier whose devices are being emptied
-	scan  int     // records that may be read yet
-	waits bool    // a segment waits after a failed move
-}
-
-// empty hands out moves from a device, going on in its segments where the last
-// plan ended.
-func (m *mover) empty(from Fill) {
-	b := &m.pl.p.balance
-	for m.scan > 0 && b.leaves[from.Device] < balanceMoves && !m.pl.full(kindRebuild) {
-		page, more := m.pl.view.SegmentsOnDevice(from.Device, b.after[from.Device], min(m.scan, 64))
-		m.scan -= len(page) + 1
-		for i := range page {
-			b.after[from.Device] = page[i].ID
-			if m.move(&page[i], from.Device) {
-				clear(b.vain)
-				if b.leaves[from.Device] >= balanceMoves {
-					return
-				}
-			}
-		}
-		if !more {
-			b.vain[from.Device] = b.leaves[from.Device] == 0 && !m.waits
-			b.after[from.Device] = 0
-			return
-		}
-	}
-}
-
-// move hands out the move of a segment's shard from a device, to one that stays
-// emptier than that.
-func (m *mover) move(s *state.Segment, from layout.DeviceID) bool {
-	pl := m.pl
-	j, needs := pl.judge(s)
-	if needs || s.State != state.Finalized || !pl.view.Needed(s) || j.spare < int(s.Geometry.M) || pl.full(kindRebuild) {
-		return false
-	}
-	if pl.waits(key{kindRebuild, uint64(s.ID)}) {
-		m.waits = true
-		return false
-	}
-	at := layout.ShardIndex(slices.IndexFunc(s.Placements, func(p state.Placement) bool { return p.Device == from }))
-	length := int64(s.Seal.Shards[at].Length)
-	t := Rebuild{Segment: s.ID, Shard: at, Old: s.Placements[at], Spare: j.spare, Move: true, Balance: true, Bytes: length}
-	var ok bool
-	if t.Device, ok = m.target(s, &t); !ok {
-		return false
-	}
-	d, _ := pl.view.Device(t.Device)
-	if t.Server = d.Server; pl.p.targets[t.Server] >= pl.p.limits.PerTarget {
-		return false
-	}
-	t.Sources = pl.sources(s, &j, &t)
-	pl.p.targets[t.Server]++
-	pl.p.balance.begin(&t)
-	pl.add(t)
-	return true
-}
-
-// target chooses where a shard goes: below the mean, emptier than its device even
-// afterwards, and no nearer to the segment's other shards than it is now.
-func (m *mover) target(s *state.Segment, t *Rebuild) (layout.DeviceID, bool) {
-	fills := m.pl.p.Fills(m.pl.view)
-	at := slices.IndexFunc(fills, func(f Fill) bool { return f.Device == t.Old.Device })
-	from := fills[at]
-	after := from
-	after.Holds -= t.Bytes
-	below := m.goal.Mean
-	if from.share() <= m.goal.Mean+BalanceGoal/2 {
-		below -= BalanceGoal / 2 // this device is full enough to give, but only to those that lack much
-	}
-	req := m.substitution(s, t)
-	req.Keep, req.Tier = t.Old.Device, from.Tier
-	for _, f := range fills {
-		filled := f
-		filled.Holds += t.Bytes
-		if f.share() >= below || filled.share() > after.share() {
-			req.AvoidDevices = append(req.AvoidDevices, f.Device)
-		}
-	}
-	for _, d := range m.pl.view.Devices() {
-		if _, known := m.pl.p.balance.holds[d.ID]; !known {
-			req.AvoidDevices = append(req.AvoidDevices, d.ID)
-		}
-	}
-	device, err := m.placerNow().Substitute(req, rand.NewPCG(uint64(t.Segment), uint64(t.Shard)<<32+uint64(m.pl.failures(*t))))
-	return device, err == nil
-}
-
-// placerNow returns a placer that is no older than the last survey.
-func (b *builder) placerNow() *placement.Placer {
-	p := b.pl.p
-	if p.stale {
-		up := func(id layout.ServerID) bool { return !b.pl.silent(id) }
-		p.placer, p.stale = p.placer.Renew(placement.Of(b.pl.view, up, p.figuresOf)), false
-	}
-	return p.placer
 }
 
 // begin counts a move that is handed out.

@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"runtime"
 	"testing"
 	"time"
 
@@ -195,5 +196,42 @@ func TestARebalanceLeavesTheOtherTierAlone(t *testing.T) {
 	w.must(state.Rebalance{ID: w.next(), On: true})
 	if moves, why := w.rounds(nil); moves == 0 || why != "devices are even" || !w.state.View().Empty(5) {
 		t.Errorf("%d moves, ended because %s; fills %+v", moves, why, w.planner.Fills(w.state.View()))
+	}
+}
+
+// Heartbeats wait while the leader plans, so a plan must not read all devices for each move.
+func TestARebalanceOfALargeCellKeepsNewServersBusyAtLittleCost(t *testing.T) {
+	const old, added, segments = 16, 24, 300
+	w := newWorld(t, DefaultLimits(), 0)
+	w.grow(old + added)
+	full := old * state.MaxServerDevices
+	w.stored(segments, func(i int) []layout.DeviceID {
+		return []layout.DeviceID{layout.DeviceID(1 + i), layout.DeviceID(101 + i), layout.DeviceID(201 + i)}
+	})
+	w.hearAll()
+	devices := w.state.View().Devices()
+	for _, d := range devices {
+		if w.planner.Holds(d.ID, 0); int(d.ID) <= full {
+			w.planner.Holds(d.ID, d.Total/2)
+		}
+	}
+	w.must(state.Rebalance{ID: w.next(), On: true})
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	tasks := w.planner.Plan(w.state.View(), w.now)
+	runtime.ReadMemStats(&after)
+	to := map[layout.ServerID]int{}
+	for _, task := range tasks {
+		if r, ok := task.(Rebuild); ok && r.Balance {
+			to[r.Server]++
+		}
+	}
+	for id := layout.ServerID(old + 1); id <= old+added; id++ {
+		if to[id] != w.planner.limits.PerTarget || len(to) != added {
+			t.Fatalf("moves by server: %v, want %d to each new one", to, w.planner.limits.PerTarget)
+		}
+	}
+	if bytes := int(after.TotalAlloc-before.TotalAlloc) / len(devices); bytes > 8<<10 {
+		t.Errorf("the plan allocates %d bytes for each device", bytes)
 	}
 }

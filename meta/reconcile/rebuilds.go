@@ -106,6 +106,16 @@ func (pl *plan) rebuild() {
 // builder makes the rebuild tasks of one plan.
 type builder struct{ pl *plan }
 
+// placerNow returns a placer that is no older than the last survey.
+func (b *builder) placerNow() *placement.Placer {
+	p := b.pl.p
+	if p.stale {
+		up := func(id layout.ServerID) bool { return !b.pl.silent(id) }
+		p.placer, p.stale = p.placer.Renew(placement.Of(b.pl.view, up, p.figuresOf)), false
+	}
+	return p.placer
+}
+
 // serve hands out tasks for one degree of danger, as long as there is room.
 func (b *builder) serve(danger int) {
 	missed, waiting := 0, &b.pl.p.rebuilds.waiting

@@ -1,0 +1,118 @@
+package reconcile
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"strake/internal/layout"
+	"strake/meta/state"
+)
+
+// moverPage is how many segments of a device are read at once. Most of them can move.
+const moverPage = 4
+
+// mover makes the moves of a rebalance in one plan.
+type mover struct {
+	builder
+	goal   Balance // of the tier whose devices are being emptied
+	takers []Fill  // its devices below the mean whose servers can start another move
+	scan   int     // records that may be read yet
+	waits  bool    // a segment waits after a failed move, or a server is busy
+
+	suitable []layout.DeviceID // reused by target
+}
+
+// aim turns to the devices of a tier.
+func (m *mover) aim(fills []Fill) {
+	m.goal = balanceOfTier(fills)
+	m.takers = slices.DeleteFunc(slices.Clone(fills), func(f Fill) bool { return f.share() >= m.goal.Mean || m.busy(f.Server) })
+}
+
+// busy reports whether a server runs as many moves and rebuilds as it may.
+func (m *mover) busy(id layout.ServerID) bool {
+	busy := m.pl.p.targets[id] >= m.pl.p.limits.PerTarget
+	m.waits = m.waits || busy
+	return busy
+}
+
+// canStart reports whether another move from a device could start now.
+func (m *mover) canStart(from layout.DeviceID) bool {
+	return m.pl.p.balance.leaves[from] < balanceMoves && !m.pl.full(kindRebuild) && (len(m.takers) > 0 || !m.waits)
+}
+
+// empty hands out moves from a device. It continues in its segments where the last plan ended.
+func (m *mover) empty(from Fill) {
+	b := &m.pl.p.balance
+	for m.scan > 0 && m.canStart(from.Device) {
+		page, more := m.pl.view.SegmentsOnDevice(from.Device, b.after[from.Device], min(m.scan, moverPage))
+		m.scan -= max(1, len(page))
+		for i := range page {
+			b.after[from.Device] = page[i].ID
+			if m.move(&page[i], &from) {
+				if clear(b.vain); !m.canStart(from.Device) {
+					return
+				}
+			}
+		}
+		if !more {
+			b.vain[from.Device] = b.leaves[from.Device] == 0 && !m.waits
+			b.after[from.Device] = 0
+			return
+		}
+	}
+}
+
+// move hands out the move of a segment's shard from a device, to one that stays emptier.
+func (m *mover) move(s *state.Segment, from *Fill) bool {
+	pl := m.pl
+	j, needs := pl.judge(s)
+	if needs || s.State != state.Finalized || !pl.view.Needed(s) || j.spare < int(s.Geometry.M) {
+		return false
+	}
+	if pl.waits(key{kindRebuild, uint64(s.ID)}) {
+		m.waits = true
+		return false
+	}
+	at := layout.ShardIndex(slices.IndexFunc(s.Placements, func(p state.Placement) bool { return p.Device == from.Device }))
+	length := int64(s.Seal.Shards[at].Length)
+	t := Rebuild{Segment: s.ID, Shard: at, Old: s.Placements[at], Spare: j.spare, Move: true, Balance: true, Bytes: length}
+	to := m.target(s, &t, *from)
+	if to == nil {
+		return false
+	}
+	t.Device, t.Server, t.Sources = to.Device, to.Server, pl.sources(s, &j, &t)
+	from.Holds, to.Holds = from.Holds-length, to.Holds+length
+	if pl.p.targets[t.Server]++; m.busy(t.Server) {
+		m.takers = slices.DeleteFunc(m.takers, func(f Fill) bool { return f.Server == t.Server })
+	}
+	pl.p.balance.begin(&t)
+	pl.add(t)
+	return true
+}
+
+// target chooses among the takers where a shard goes: below the mean, emptier than its device even
+// afterwards, and no nearer to the segment's other shards than it is now. It returns nil if none suits.
+func (m *mover) target(s *state.Segment, t *Rebuild, from Fill) *Fill {
+	below := m.goal.Mean
+	if from.share() <= m.goal.Mean+BalanceGoal/2 {
+		below -= BalanceGoal / 2 // this device is full enough to give, but only to those that lack much
+	}
+	from.Holds -= t.Bytes
+	m.suitable = m.suitable[:0]
+	for _, f := range m.takers {
+		before := f.share()
+		if f.Holds += t.Bytes; before < below && f.share() <= from.share() {
+			m.suitable = append(m.suitable, f.Device)
+		}
+	}
+	if len(m.suitable) == 0 {
+		return nil
+	}
+	req := m.substitution(s, t)
+	req.Keep, req.Tier, req.Only = t.Old.Device, from.Tier, m.suitable
+	device, err := m.placerNow().Substitute(req, rand.NewPCG(uint64(t.Segment), uint64(t.Shard)<<32+uint64(m.pl.failures(*t))))
+	if err != nil {
+		return nil
+	}
+	return &m.takers[slices.IndexFunc(m.takers, func(f Fill) bool { return f.Device == device })]
+}
