@@ -34,7 +34,7 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 	if err != nil {
 		return nil, err
 	}
-	if err := s.status.CheckNewVolume(r, geometry); err != nil {
+	if err := s.status.CheckNewVolume(r, geometry, tier); err != nil {
 		return nil, err
 	}
 	result, err := s.store.Propose(ctx, state.CreateVolume{

@@ -23,6 +23,7 @@ const Forever = time.Duration(1<<63 - 1)
 type Liveness struct {
 	rt      task.Runtime
 	silence time.Duration
+	short   [len(layout.Tiers)]Summary[bool] // see ShortOfSpace
 
 	mu        sync.Mutex
 	begun     time.Time                       // guarded by mu: the term
@@ -174,14 +175,16 @@ func (l *Liveness) Usage(id layout.DeviceID) (placement.Figures, bool) {
 }
 
 // ShortOfSpace reports whether less than a sixth of a tier's space is free, counting the
-// reserve as free. Garbage collection is urgent then.
+// reserve as free. Garbage collection is urgent then. Every writer asks every few seconds.
 func (l *Liveness) ShortOfSpace(view *state.View, tier layout.Tier) bool {
-	var total, free uint64
-	cluster := placement.Of(view, l.Up, l.Usage).In(tier)
-	for i := range cluster.Devices {
-		total, free = total+cluster.Devices[i].Total, free+cluster.Devices[i].Free()
-	}
-	return free < total/6
+	return l.short[tier].Get(view, l.rt.Now(), func() bool {
+		var total, free uint64
+		cluster := placement.Of(view, l.Up, l.Usage).In(tier)
+		for i := range cluster.Devices {
+			total, free = total+cluster.Devices[i].Total, free+cluster.Devices[i].Free()
+		}
+		return free < total/6
+	})
 }
 
 // Changed lists the devices whose state differs from their record, or whose usage differs by a

@@ -14,22 +14,15 @@ import (
 // longBlocked is the wait from which a blocked writer is a problem of the cell.
 const longBlocked = 10 * time.Second
 
-// checkPlacement collects the conditions that affect where new data of any volume goes.
-func (rp *Reporter) checkPlacement(view *state.View, c *conditions) {
-	rp.checkRejections(view, c)
-	rp.checkRefusals(view, c)
-	rp.checkFileSystems(view, c)
-}
-
 // Warnings lists what the creator of a volume should know.
 func (rp *Reporter) Warnings(id layout.VolumeID) []string {
 	view, c := rp.Store.View(), &conditions{}
+	o := rp.overview(view)
 	if v, ok := view.Volume(id); ok {
-		rp.checkHostsOf(view, &v, c)
-		rp.checkRoom(view, v.Tier, []layout.Geometry{v.Geometry}, c)
+		rp.checkHostsOf(view, o, &v, c)
+		o.checkRoom(v.Tier, []layout.Geometry{v.Geometry}, c)
 	}
-	rp.checkPlacement(view, c)
-	return summarize(append(c.problems, c.warnings...))
+	return summarize(slices.Concat(c.problems, o.placement.problems, c.warnings, o.placement.warnings))
 }
 
 // checkRejections reports rejected servers, and directories that a server runs without.
@@ -97,15 +90,15 @@ func (rp *Reporter) checkCrowded(c *conditions) {
 }
 
 // checkRoom names the geometries for which no new segment can be placed.
-func (rp *Reporter) checkRoom(view *state.View, tier layout.Tier, geometries []layout.Geometry, c *conditions) {
-	placer, where := placement.New(placement.Of(view, rp.Alive.Present, rp.Alive.Usage).In(tier)), ""
-	if tier != layout.Hot || view.Tiered() {
+func (o *overview) checkRoom(tier layout.Tier, geometries []layout.Geometry, c *conditions) {
+	t, where := &o.tiers[tier], ""
+	if tier != layout.Hot || o.tiered {
 		where = " in the " + tier.String() + " tier"
 	}
 	for _, g := range geometries {
-		if n, need := placer.Room(layout.ForData), int(g.M)+1; n < need {
+		if need := int(g.M) + 1; t.room < need {
 			c.problem(kindNoSpace, "no room for a new %v segment%s: %d of %s can take a shard, %d are needed; writes are refused\n"+
-				"start servers that are down, delete data or add devices", g, where, n, layout.CountText(placer.Servers(), "server", "servers"), need)
+				"start servers that are down, delete data or add devices", g, where, t.room, layout.CountText(t.servers, "server", "servers"), need)
 		}
 	}
 }

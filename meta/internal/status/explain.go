@@ -27,14 +27,13 @@ func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeR
 	}
 	e.recovery()
 	e.segments(reply.Volume)
-	own, cell := &conditions{}, &conditions{}
-	rp.checkHostsOf(view, &v, own)
+	own, o := &conditions{}, rp.overview(view)
+	rp.checkHostsOf(view, o, &v, own)
 	accepting := placement.New(placement.Of(view, rp.Alive.Up, nil).In(v.Tier)).Accepting(rp.Prober.RefusingDevices(view))
 	if e.servers(accepting) {
-		rp.checkRoom(view, v.Tier, []layout.Geometry{v.Geometry}, own)
+		o.checkRoom(v.Tier, []layout.Geometry{v.Geometry}, own)
 	}
-	rp.checkPlacement(view, cell)
-	e.conditions(own, cell)
+	e.conditions(own, &o.placement)
 	e.damage(view.Lost(rp.Alive.Present))
 	e.writer()
 	e.losses()

@@ -93,12 +93,12 @@ func (rp *Reporter) tiers(view *state.View) (list []*pb.TierStatus) {
 
 // CheckNewVolume refuses a volume that fits the cell only if a shared file system is
 // counted more than once. The state does not know of file systems, and checks the rest.
-func (rp *Reporter) CheckNewVolume(r *pb.CreateVolumeRequest, g layout.Geometry) error {
+func (rp *Reporter) CheckNewVolume(r *pb.CreateVolumeRequest, g layout.Geometry, tier layout.Tier) error {
 	view := rp.Store.View()
 	if _, err := view.Resolve(wire.RefIn(r.GetTenant(), r.GetName(), 0)); err == nil || r.GetOvercommit() {
 		return nil // an existing name is a retry or another error
 	}
-	return rp.checkSize(view, "create volume "+r.GetName(), r.GetSizeBytes(), g, layout.Tier(r.GetTier()))
+	return rp.checkSize(view, "create volume "+r.GetName(), r.GetSizeBytes(), g, tier)
 }
 
 // CheckNewSize is checkNewVolume for a volume that grows.
@@ -112,11 +112,11 @@ func (rp *Reporter) CheckNewSize(r *pb.ResizeVolumeRequest) error {
 }
 
 func (rp *Reporter) checkSize(view *state.View, op string, size uint64, g layout.Geometry, tier layout.Tier) error {
-	sum, shared := rp.space(view, tier)
-	if !shared || size > layout.MaxVolumeBytes || size%layout.BlockSize != 0 {
+	t := &rp.overview(view).tiers[tier]
+	if !t.shared || size > layout.MaxVolumeBytes || size%layout.BlockSize != 0 {
 		return nil
 	}
-	err := view.CheckSize(op, size, g, tier, sum.total)
+	err := view.CheckSize(op, size, g, tier, t.space.total)
 	if refusal, ok := errors.AsType[*errs.Error](err); ok {
 		refusal.Message += " (devices that share a file system count once)"
 	}

@@ -81,21 +81,9 @@ func (v *surveyor) survey(view *state.View, hosts placement.Hosts) {
 	v.last, v.applied, v.running = found, view.Applied(), nil
 }
 
-// hostsOf groups the cell's devices by host.
-func (rp *Reporter) hostsOf(view *state.View) placement.Hosts {
-	cluster := placement.Of(view, rp.Alive.Present, nil)
-	return cluster.Hosts()
-}
-
-// hostsIn groups a tier's devices by host.
-func (rp *Reporter) hostsIn(view *state.View, tier layout.Tier) placement.Hosts {
-	cluster := placement.Of(view, rp.Alive.Present, nil).In(tier)
-	return cluster.Hosts()
-}
-
 // checkHosts reports the volumes that the loss of one host would make unreadable.
-func (rp *Reporter) checkHosts(view *state.View, c *conditions) {
-	hosts := rp.hostsOf(view)
+func (rp *Reporter) checkHosts(view *state.View, o *overview, c *conditions) {
+	hosts := o.hosts
 	if len(hosts.Names) < 2 {
 		warnOfOneHost(hosts, c)
 		return
@@ -103,7 +91,7 @@ func (rp *Reporter) checkHosts(view *state.View, c *conditions) {
 	found := rp.surveyor.exposure(view, hosts)
 	var misplaced []string
 	for _, tier := range layout.Tiers {
-		misplaced = append(misplaced, rp.checkHostsIn(view, tier, found, c)...)
+		misplaced = append(misplaced, checkHostsIn(view, tier, o.tiers[tier].hosts, found, c)...)
 	}
 	if len(misplaced) > 0 {
 		c.problem(kindHostLoss, "%s", misplacedText(names(misplaced), found))
@@ -112,8 +100,7 @@ func (rp *Reporter) checkHosts(view *state.View, c *conditions) {
 
 // checkHostsIn reports a tier's volumes that are too wide for its hosts, and returns the others
 // that have exposed segments.
-func (rp *Reporter) checkHostsIn(view *state.View, tier layout.Tier, found exposure, c *conditions) (misplaced []string) {
-	hosts := rp.hostsIn(view, tier)
+func checkHostsIn(view *state.View, tier layout.Tier, hosts placement.Hosts, found exposure, c *conditions) (misplaced []string) {
 	var geometries []layout.Geometry
 	tooWide := map[layout.Geometry][]string{}
 	view.EachVolume(func(v *state.Volume) {
@@ -136,8 +123,8 @@ func (rp *Reporter) checkHostsIn(view *state.View, tier layout.Tier, found expos
 }
 
 // checkHostsOf is checkHosts for one volume.
-func (rp *Reporter) checkHostsOf(view *state.View, v *state.Volume, c *conditions) {
-	hosts, own := rp.hostsOf(view), rp.hostsIn(view, v.Tier)
+func (rp *Reporter) checkHostsOf(view *state.View, o *overview, v *state.Volume, c *conditions) {
+	hosts, own := o.hosts, o.tiers[v.Tier].hosts
 	switch _, ok := own.Protect(v.Geometry); {
 	case len(hosts.Names) < 2:
 		warnOfOneHost(hosts, c)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/internal/fleet"
 	"strake/meta/internal/leader"
 	"strake/meta/reconcile"
 	"strake/meta/state"
@@ -22,6 +23,7 @@ const (
 type Reporter struct {
 	*leader.Leader
 	surveyor surveyor
+	summary  fleet.Summary[*overview]
 }
 
 // New returns a Reporter on a leader's controllers.
@@ -62,7 +64,7 @@ func (rp *Reporter) status(view *state.View) (*pb.StatusReply, *conditions) {
 
 // conditions finds everything that an operator should look at, the worst first.
 func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions {
-	c := &conditions{}
+	c, o := &conditions{}, rp.overview(view)
 	if r.SegmentsLost > 0 {
 		c.problem(kindLost, "%s", rp.cellLoss(view))
 	}
@@ -73,7 +75,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; add servers or devices", layout.CountText(n, "segment", "segments"))
 	}
 	for _, tier := range layout.Tiers {
-		rp.checkRoom(view, tier, geometries(view, tier), c)
+		o.checkRoom(tier, geometries(view, tier), c)
 	}
 	rp.checkFill(view, c)
 	checkRecoveries(view, c)
@@ -84,7 +86,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	rp.checkRejections(view, c)
 	rp.checkRefusals(view, c)
 	rp.checkBlocked(view, c)
-	rp.checkHosts(view, c)
+	rp.checkHosts(view, o, c)
 	rp.checkFileSystems(view, c)
 	rp.checkCrowded(c)
 	if n := rp.Reports.Count(); n > 0 {
