@@ -105,7 +105,8 @@ func dropMoved(view *state.View, srv *state.Server, r *pb.HeartbeatRequest) (ref
 // recorded late for the server's previous incarnation.
 func omitted(view *state.View, srv *state.Server, named []fleet.DeviceStats) (list []fleet.DeviceStats) {
 	for _, id := range srv.Devices {
-		if d, _ := view.Device(id); !slices.ContainsFunc(named, func(u fleet.DeviceStats) bool { return u.Device == id }) {
+		if !slices.ContainsFunc(named, func(u fleet.DeviceStats) bool { return u.Device == id }) {
+			d, _ := view.Device(id)
 			list = append(list, fleet.DeviceStats{DeviceUpdate: state.DeviceUpdate{Device: id, State: state.DeviceDown, Total: d.Total, Used: d.Used, Reserved: d.Reserved}})
 		}
 	}

@@ -21,7 +21,7 @@ func (s *Table) withTenantLimits(view *state.View, claims []claim) []claim {
 		}
 		id, demand := layout.TenantOf(name), make([]qos.Rate, len(classes))
 		for i, class := range classes {
-			demand[i] = wanted()[claimant{class.Number, id}]
+			demand[i] = wanted()[claimant{class.Number, id}.key()]
 		}
 		for i, limit := range record.Limit().Divide(demand) {
 			who := claimant{classes[i].Number, id}
@@ -36,10 +36,10 @@ func (s *Table) withTenantLimits(view *state.View, claims []claim) []claim {
 }
 
 // wantedInCell sums the demand of each claimant over all devices.
-func (s *Table) wantedInCell() map[claimant]qos.Rate {
+func (s *Table) wantedInCell() map[claimantKey]qos.Rate {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	sum := map[claimant]qos.Rate{}
+	sum := map[claimantKey]qos.Rate{}
 	for _, d := range s.devices {
 		for who, u := range d.usage {
 			sum[who] = sum[who].Plus(u.wanted)

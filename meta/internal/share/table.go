@@ -31,7 +31,7 @@ type Table struct {
 // device is what is known of the work on one device.
 type device struct {
 	position int // in Table.among; -1: not there
-	usage    map[claimant]usage
+	usage    map[claimantKey]usage
 }
 
 // usage is a claimant's work on a device, smoothed.
@@ -74,7 +74,7 @@ const maxDemands = (qos.MaxClasses + state.MaxReservations + tenant.MaxLimited*q
 func (s *Table) device(id layout.DeviceID) *device {
 	d := s.devices[id]
 	if d == nil {
-		d = &device{position: -1, usage: map[claimant]usage{}}
+		d = &device{position: -1, usage: map[claimantKey]usage{}}
 		s.devices[id] = d
 	}
 	return d
@@ -85,7 +85,7 @@ func (s *Table) heard(own []layout.DeviceID, r *pb.HeartbeatRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range r.GetDemands()[:min(len(r.GetDemands()), maxDemands)] {
-		id, who := layout.DeviceID(d.GetDevice()), claimant{layout.Class(d.GetClass()), layout.TenantID(d.GetTenant())}
+		id, who := layout.DeviceID(d.GetDevice()), claimant{layout.Class(d.GetClass()), layout.TenantID(d.GetTenant())}.key()
 		if !slices.Contains(own, id) || d.GetClass() > 255 {
 			continue
 		}
@@ -119,7 +119,7 @@ func (s *Table) divide(claims []claim, ids []layout.DeviceID) {
 			continue
 		}
 		for i, d := range devices {
-			wanted[i] = d.usage[c.claimant].wanted
+			wanted[i] = d.usage[c.key()].wanted
 		}
 		reservation, limit := c.reservation.Divide(wanted), c.limit.Divide(wanted)
 		parts := make([]part, len(devices))
@@ -136,15 +136,15 @@ func (s *Table) divide(claims []claim, ids []layout.DeviceID) {
 // keepOnly drops the demand on all other devices, and of tenants whose reservations have
 // ended. It numbers the devices, and returns their records. mu is held.
 func (s *Table) keepOnly(claims []claim, ids []layout.DeviceID) []*device {
-	claimed := map[claimant]bool{}
+	claimed := map[claimantKey]bool{}
 	for _, c := range claims {
-		claimed[c.claimant] = true
+		claimed[c.key()] = true
 	}
 	devices := make([]*device, len(ids))
 	for i, id := range ids {
 		devices[i] = s.device(id)
 		devices[i].position = i
-		maps.DeleteFunc(devices[i].usage, func(who claimant, _ usage) bool { return who.tenant != 0 && !claimed[who] })
+		maps.DeleteFunc(devices[i].usage, func(who claimantKey, _ usage) bool { return who.tenant != 0 && !claimed[who] })
 	}
 	if len(s.devices) > len(ids) {
 		maps.DeleteFunc(s.devices, func(id layout.DeviceID, d *device) bool {
@@ -220,7 +220,7 @@ func (s *Table) Served(class layout.Class, tenant layout.TenantID) (sum qos.Rate
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, d := range s.devices {
-		sum = sum.Plus(d.usage[claimant{class, tenant}].served)
+		sum = sum.Plus(d.usage[claimant{class, tenant}.key()].served)
 	}
 	return sum
 }
@@ -276,6 +276,11 @@ type claimant struct {
 	class  layout.Class
 	tenant layout.TenantID // 0: of the class as a whole
 }
+
+// claimantKey is a claimant without padding, which maps hash as one word.
+type claimantKey struct{ class, tenant uint32 }
+
+func (c claimant) key() claimantKey { return claimantKey{uint32(c.class), uint32(c.tenant)} }
 
 // claim is a claimant's cell-wide reservation and limit.
 type claim struct {
