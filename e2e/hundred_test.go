@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -28,6 +29,7 @@ func TestManyChunkServers(t *testing.T) {
 	if *manyServers == 0 {
 		t.Skip("needs -many.servers; see `make test-hundred`")
 	}
+	binary(t) // not part of the time
 	began := time.Now()
 	c := start(t, cluster.Options{Chunkds: *manyServers, ChunkdArgs: []string{"--capacity", "256MiB"},
 		MetaArgs: []string{"--shard-length", "4MiB", "--rebuild-after", "30s"}})
@@ -43,26 +45,22 @@ func TestManyChunkServers(t *testing.T) {
 	logUsage(t, meter, "read", func() { eachManyVolume(t, cell, false) })
 	servers, err := cell.Servers(t.Context())
 	check(t, err)
-	var holders []int
-	for i, s := range servers {
-		if s.Devices[0].UsedBytes+s.Devices[0].ReservedBytes > 0 {
-			holders = append(holders, i)
-		}
-	}
-	if t.Logf("%d servers hold shards", len(holders)); len(holders) < len(servers)/2 {
+	unused := slices.DeleteFunc(servers, func(s client.ServerInfo) bool { return s.Devices[0].UsedBytes+s.Devices[0].ReservedBytes > 0 })
+	if t.Logf("%d servers hold no shard", len(unused)); len(unused) > *manyServers/2 {
 		t.Fatal("most servers are unused")
 	}
 
+	victims := placedOn(t, c, "volume-0")[:4] // of one segment, which has only two parity shards
 	logUsage(t, meter, "kill two servers, read, and rebuild", func() {
-		for _, i := range holders[:2] {
-			check(t, c.Chunkds[i].Kill())
+		for _, id := range victims[:2] {
+			check(t, c.Chunkds[id-1].Kill())
 		}
 		waitMany(t, cell, "segments are degraded", func(s client.CellStatus) bool { return s.SegmentsDegraded > 0 })
 		eachManyVolume(t, cell, false)
 		waitMany(t, cell, "both servers are rebuilt", func(s client.CellStatus) bool { return s.ServersDown == 2 && s.SegmentsDegraded == 0 })
 	})
-	for _, i := range holders[2:4] { // only the rebuilt shards make this safe
-		check(t, c.Chunkds[i].Kill())
+	for _, id := range victims[2:] {
+		check(t, c.Chunkds[id-1].Kill())
 	}
 	eachManyVolume(t, cell, false)
 }

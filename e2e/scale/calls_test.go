@@ -2,6 +2,7 @@ package scale
 
 import (
 	"fmt"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -43,17 +44,16 @@ func (l *leader) clientCalls() {
 func (l *leader) operatorCalls(when string) {
 	ctx, metrics := l.t.Context(), prometheus.NewRegistry()
 	metrics.MustRegister(l.server.Figures())
-	status := l.cost(1, func(int) error {
-		_, err := l.server.Status(ctx, &pb.StatusRequest{})
-		return err
-	})
-	servers := l.cost(1, func(int) error {
-		_, err := l.server.ListServers(ctx, &pb.ListServersRequest{})
-		return err
-	})
-	scrape := l.cost(1, func(int) error {
-		_, err := metrics.Gather()
-		return err
-	})
+	cost := func(call func() (any, error)) time.Duration {
+		time.Sleep(time.Second) // so that nothing is cached
+		synctest.Wait()
+		began := processCPU() // these calls start goroutines
+		_, err := call()
+		must(l.t, err)
+		return processCPU() - began
+	}
+	status := cost(func() (any, error) { return l.server.Status(ctx, &pb.StatusRequest{}) })
+	servers := cost(func() (any, error) { return l.server.ListServers(ctx, &pb.ListServersRequest{}) })
+	scrape := cost(func() (any, error) { return metrics.Gather() })
 	l.report.note("status, server list and metrics "+when, "%.0f, %.0f and %.0f ms of CPU", milliseconds(status), milliseconds(servers), milliseconds(scrape))
 }

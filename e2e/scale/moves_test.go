@@ -18,8 +18,8 @@ func (l *leader) loseServer() {
 		d, _ := l.machine.View().Device(victim.devices[0].id)
 		return d.State == state.DeviceDead
 	})
-	l.operatorCalls("with a server lost")
 	began := time.Now()
+	l.operatorCalls("with a server lost")
 	cpu := l.meter.measure(func() {
 		l.await("the server is rebuilt", 2*time.Hour, func() bool { return l.replaced.Load() >= int64(len(lost)) })
 	})

@@ -110,10 +110,11 @@ func (c *cell) snapshotUnderLoad() {
 	}
 	running.Wait()
 	must(c.t, r.Close())
-	c.report.check("segment commands through Raft, by CPU time", "10,000 a second", 1/m.cpuPerCmd >= 10_000, "%.0f a second on one core", 1/m.cpuPerCmd)
-	c.report.note("the same by the wall clock", "%.0f a second", m.rate)
-	c.report.check("longest hold-up by a snapshot, by CPU time", "at most 50 ms", m.cpu <= 50*time.Millisecond, "%.1f ms", milliseconds(m.cpu))
-	c.report.note("the same by the wall clock", "%.0f ms; without a snapshot %.0f ms", milliseconds(m.gap), milliseconds(m.gapBefore))
+	c.report.check("segment commands through Raft", "10,000 a second", m.rate >= 10_000, "%.0f a second", m.rate)
+	c.report.note("the same by CPU time", "%.0f a second on one core", 1/m.cpuPerCmd)
+	c.report.check("longest hold-up by a snapshot", "at most 50 ms", m.gap <= 50*time.Millisecond,
+		"%.0f ms; without a snapshot %.0f ms", milliseconds(m.gap), milliseconds(m.gapBefore))
+	c.report.note("the same by CPU time", "%.1f ms", milliseconds(m.cpu))
 	c.report.progress("a Raft snapshot is written")
 }
 
