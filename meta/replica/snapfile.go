@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
@@ -129,8 +128,7 @@ type sink struct {
 	store  *snapshots
 	id     string
 	file   vfs.File
-	out    *writerAt
-	buffer *bufio.Writer
+	buffer *directWriter
 	crc    uint32
 	failed error // the first write that failed: the snapshot must not count
 	ended  bool
@@ -171,7 +169,9 @@ func (k *sink) seal() error {
 	if k.failed != nil {
 		return k.failed
 	}
-	k.buffer.Write(binary.LittleEndian.AppendUint32(nil, k.crc))
+	if _, err := k.buffer.Write(binary.LittleEndian.AppendUint32(nil, k.crc)); err != nil {
+		return err
+	}
 	if err := k.buffer.Flush(); err != nil {
 		return err
 	}
@@ -187,21 +187,32 @@ func (k *sink) Cancel() error {
 	return errors.Join(k.file.Close(), k.store.fs.Remove(snapDir+"/"+k.id+snapTemp))
 }
 
-// snapSyncEvery bounds the unsynced bytes of a snapshot. The log is on the same device, and
-// its syncs would wait behind one sync of hundreds of megabytes.
-const snapSyncEvery = 4 << 20
-
-// writerAt appends to a file, and syncs it every snapSyncEvery bytes.
-type writerAt struct {
-	f   vfs.File
-	off int64
+// directWriter appends to a file past the page cache. Cached, a large snapshot would cost more
+// CPU time than encoding it, and the log's syncs would wait behind its writeback.
+type directWriter struct {
+	f      vfs.File
+	off    int64  // of buffer in the file
+	buffer []byte // aligned; written when it is full
 }
 
-func (w *writerAt) Write(p []byte) (int, error) {
-	n, err := w.f.WriteAt(p, w.off)
-	before := w.off
-	if w.off += int64(n); err == nil && w.off/snapSyncEvery > before/snapSyncEvery {
-		err = w.f.Sync()
+func newDirectWriter(f vfs.File) *directWriter {
+	return &directWriter{f: f, buffer: vfs.AlignedBytes(snapWrite)[:0]}
+}
+
+func (w *directWriter) Write(p []byte) (written int, err error) {
+	for written < len(p) && err == nil {
+		n := min(len(p)-written, cap(w.buffer)-len(w.buffer))
+		w.buffer, written = append(w.buffer, p[written:written+n]...), written+n
+		if len(w.buffer) == cap(w.buffer) {
+			err = w.Flush()
+		}
 	}
-	return n, err
+	return written, err
+}
+
+// Flush writes what is buffered. It does not sync.
+func (w *directWriter) Flush() error {
+	n, err := w.f.WriteDirect(w.buffer, w.off, false)
+	w.off, w.buffer = w.off+int64(n), w.buffer[:0]
+	return err
 }

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -19,6 +20,7 @@ const (
 	snapTemp   = ".tmp"
 	snapKeep   = 2 // snapshots kept; the older one may still be on its way to a follower
 	snapBuffer = 256 << 10
+	snapWrite  = 1 << 20 // bytes of one write to a snapshot file
 )
 
 // snapshots keeps raft snapshots as one file each, see snapfile.go. A name is
@@ -26,6 +28,8 @@ const (
 type snapshots struct {
 	fs  vfs.FS
 	log *slog.Logger
+
+	readers atomic.Int32 // files that are open for reading, or about to be
 }
 
 var _ raft.SnapshotStore = (*snapshots)(nil)
@@ -99,8 +103,7 @@ func (s *snapshots) Create(version raft.SnapshotVersion, index, term uint64, mem
 	if err != nil {
 		return nil, errs.Wrap(err, "create snapshot %s", id)
 	}
-	k := &sink{store: s, id: id, file: f, out: &writerAt{f: f}}
-	k.buffer = bufio.NewWriterSize(k.out, snapBuffer)
+	k := &sink{store: s, id: id, file: f, buffer: newDirectWriter(f)}
 	if _, err := k.buffer.Write(header); err != nil {
 		k.Cancel()
 		return nil, errs.Wrap(err, "create snapshot %s", id)
@@ -147,7 +150,7 @@ func (s *snapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 }
 
 func (s *snapshots) openFile(id string) (*raft.SnapshotMeta, *snapFile, error) {
-	file, err := s.fs.OpenRead(snapDir + "/" + id + snapSuffix)
+	file, err := s.openRead(snapDir + "/" + id + snapSuffix)
 	if err != nil {
 		return nil, nil, errs.Wrap(err, "read snapshot %s", id)
 	}
@@ -178,7 +181,7 @@ func (s *snapshots) finish(id string) error {
 	}
 	names = slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, snapSuffix) })
 	for _, old := range names[:max(0, len(names)-snapKeep)] {
-		if err := s.fs.Remove(snapDir + "/" + old); err != nil {
+		if err := s.remove(snapDir + "/" + old); err != nil {
 			s.log.Warn("cannot remove an old snapshot", "err", err)
 		}
 	}
