@@ -197,8 +197,11 @@ func checkDerived(t *Tables) (err error) {
 		return broken("I10: %d dropped, %d names, %d removed names; there are %d, %d, %d",
 			t.dropped, t.Names.Len(), t.removedNames.Len(), w.dropped, w.Names.Len(), w.removedNames.Len())
 	}
-	names := [...]string{"volume", "device", "unsealed", "replayed", "held", "allocated", "unfinalized", "deletable", "lost", "purged", "orphaned",
+	names := [...]string{"volume", "unsealed", "replayed", "held", "allocated", "unfinalized", "deletable", "lost", "purged", "orphaned",
 		"retired", "freeing", "family", "branches", "pinned", "undigested"}
+	if !t.byDevice.Equal(w.byDevice) {
+		return broken(`I10: the index "device" differs from its records`)
+	}
 	t = t.settled()
 	for i, x := range t.indexes() {
 		if !x.Equal(*w.indexes()[i]) {

@@ -31,7 +31,12 @@ func (v *View) AllOnDevice(id layout.DeviceID, after layout.SegmentID) iter.Seq[
 	return v.segments(v.t.byDevice, uint64(id), after)
 }
 
-func (v *View) segments(x index.Set, owner uint64, after layout.SegmentID) iter.Seq[*Segment] {
+// ordered is an index.Set or an index.Split.
+type ordered interface {
+	Ascend(owner, after uint64, fn func(member uint64) bool)
+}
+
+func (v *View) segments(x ordered, owner uint64, after layout.SegmentID) iter.Seq[*Segment] {
 	return func(yield func(*Segment) bool) {
 		x.Ascend(owner, uint64(after), func(id uint64) bool { return yield(v.t.Segment(layout.SegmentID(id))) })
 	}
@@ -77,7 +82,7 @@ func (v *View) Damaged(after layout.SegmentID, most int) (page []Segment, more b
 	return v.page(v.t.lost, all, after, most)
 }
 
-func (v *View) page(x index.Set, owner uint64, after layout.SegmentID, most int) (page []Segment, more bool) {
+func (v *View) page(x ordered, owner uint64, after layout.SegmentID, most int) (page []Segment, more bool) {
 	most = clampPage(most)
 	x.Ascend(owner, uint64(after), func(id uint64) bool {
 		if len(page) == most {

@@ -46,23 +46,23 @@ type Tables struct {
 	dropped       int    // segments in state Dropped
 	FleetChanged  uint64 // see View.FleetChanged
 
-	ByVolume    index.Set // volume: its segments
-	byDevice    index.Set // device: segments with a shard there
-	Unsealed    index.Set // volume: its allocated and open segments
-	Replayed    index.Set // volume: its sealed data segments with stripes above the root's covers
-	Held        index.Set // session: volumes whose lease it holds
-	allocated   index.Set // all: segments whose shards are being created
-	unfinalized index.Set // all: sealed segments that are needed and not finalized
-	deletable   index.Set // all: segments that are dropped or no longer needed; of a volume that is Freeing perhaps not all
-	Retired     index.Set // volume: its retired segments
-	lost        index.Set // all: finalized segments that are needed and have shards marked lost
-	purged      index.Set // all: volumes being deleted for ever
-	orphaned    index.Set // all: volumes without a holder that have unsealed segments
-	freeing     index.Set // all: volumes that are Freeing
-	ofFamily    index.Set // family: its snapshots that are not removed
-	Branches    index.Set // snapshot: the volumes that began as it and may name what it names
-	Pinned      index.Set // snapshot: sessions that read it
-	undigested  index.Set // all: tags without a digest
+	ByVolume    index.Set   // volume: its segments
+	byDevice    index.Split // device: segments with a shard there
+	Unsealed    index.Set   // volume: its allocated and open segments
+	Replayed    index.Set   // volume: its sealed data segments with stripes above the root's covers
+	Held        index.Set   // session: volumes whose lease it holds
+	allocated   index.Set   // all: segments whose shards are being created
+	unfinalized index.Set   // all: sealed segments that are needed and not finalized
+	deletable   index.Set   // all: segments that are dropped or no longer needed; of a volume that is Freeing perhaps not all
+	Retired     index.Set   // volume: its retired segments
+	lost        index.Set   // all: finalized segments that are needed and have shards marked lost
+	purged      index.Set   // all: volumes being deleted for ever
+	orphaned    index.Set   // all: volumes without a holder that have unsealed segments
+	freeing     index.Set   // all: volumes that are Freeing
+	ofFamily    index.Set   // family: its snapshots that are not removed
+	Branches    index.Set   // snapshot: the volumes that began as it and may name what it names
+	Pinned      index.Set   // snapshot: sessions that read it
+	undigested  index.Set   // all: tags without a digest
 }
 
 // all is the owner in an index that has only one.
@@ -102,6 +102,7 @@ func New() *Tables {
 		byDigest:      btree.NewMap[string, layout.SnapshotID](0),
 		usage:         btree.NewMap[string, Usage](0),
 		SnapshotTree:  newSnapshotTree(),
+		byDevice:      index.NewSplit(),
 	}
 	for _, x := range t.indexes() {
 		*x = index.New()
@@ -110,7 +111,7 @@ func New() *Tables {
 }
 
 func (t *Tables) indexes() []*index.Set {
-	return []*index.Set{&t.ByVolume, &t.byDevice, &t.Unsealed, &t.Replayed, &t.Held,
+	return []*index.Set{&t.ByVolume, &t.Unsealed, &t.Replayed, &t.Held,
 		&t.allocated, &t.unfinalized, &t.deletable, &t.lost, &t.purged, &t.orphaned,
 		&t.Retired, &t.freeing, &t.ofFamily, &t.Branches, &t.Pinned, &t.undigested}
 }
@@ -125,6 +126,7 @@ func (t *Tables) Clone() *Tables {
 	c.ServerByUUID, c.DeviceByUUID = t.ServerByUUID.Copy(), t.DeviceByUUID.Copy()
 	c.Names, c.removedNames = t.Names.Copy(), t.removedNames.Copy()
 	c.Snapshots, c.SnapshotNames, c.byDigest, c.SnapshotTree = t.Snapshots.Copy(), t.SnapshotNames.Copy(), t.byDigest.Copy(), t.SnapshotTree.copy()
+	c.byDevice = t.byDevice.Copy()
 	for _, x := range c.indexes() {
 		*x = x.Copy()
 	}

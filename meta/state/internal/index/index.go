@@ -40,6 +40,11 @@ func (x Set) Copy() Set { return Set{x.runs.IsoCopy()} }
 // Add adds a pair, unless it is there.
 func (x Set) Add(owner, member uint64) {
 	r, ok := x.floor(owner, member)
+	x.addAt(r, ok, owner, member)
+}
+
+// addAt is Add, given the results of floor.
+func (x Set) addAt(r run, ok bool, owner, member uint64) {
 	switch {
 	case ok && member <= r.last:
 		x.insert(r, member)

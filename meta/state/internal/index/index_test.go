@@ -119,3 +119,45 @@ func TestALoaderBuildsTheSameSet(t *testing.T) {
 		t.Error("the sets differ after the same changes")
 	}
 }
+
+func TestASplitHasTheSamePairsAsASet(t *testing.T) {
+	type ordered interface {
+		Ascend(owner, after uint64, fn func(uint64) bool)
+	}
+	list := func(x ordered, owner, after uint64, most int) (out []uint64) {
+		x.Ascend(owner, after, func(m uint64) bool { out = append(out, m); return len(out) < most })
+		return out
+	}
+	rnd := rand.New(rand.NewSource(1))
+	x, want := NewSplit(), New()
+	old, oldWant := x.Copy(), want.Copy()
+	for i := range 40000 {
+		owner, newest := uint64(rnd.Intn(4)), uint64(1+i/2)
+		member := newest - min(newest-1, uint64(rnd.Intn(1<<rnd.Intn(15))))
+		switch n := rnd.Intn(10); {
+		case n < 7:
+			x.Add(owner, member)
+			want.Add(owner, member)
+		case n < 9 || i%50 != 0:
+			x.Remove(owner, member)
+			want.Remove(owner, member)
+		default: // all that are above it
+			for _, m := range list(want, owner, member, 1<<30) {
+				x.Remove(owner, m)
+				want.Remove(owner, m)
+			}
+		}
+		if most := 1 + rnd.Intn(200); !slices.Equal(list(x, owner, member-1, most), list(want, owner, member-1, most)) || x.Owns(owner) != want.Owns(owner) {
+			t.Fatalf("step %d: owner %d differs from member %d on", i, owner, member)
+		}
+		if i%1000 == 999 {
+			if !x.joined().Equal(want) || !old.joined().Equal(oldWant) || x.Equal(old) || !x.Equal(x.Copy()) {
+				t.Fatalf("step %d: the set or its copy is wrong", i)
+			}
+			old, oldWant = x.Copy(), want.Copy()
+		}
+	}
+	if newest, all := x.newest.runs.Len(), x.older.runs.Len(); newest > 12 || all < 5*newest {
+		t.Errorf("%d of %d runs are in the small tree", newest, all)
+	}
+}
