@@ -52,8 +52,11 @@ func (l *leader) operatorCalls(when string) {
 		must(l.t, err)
 		return processCPU() - began
 	}
-	status := cost(func() (any, error) { return l.server.Status(ctx, &pb.StatusRequest{}) })
+	status := func() (any, error) { return l.server.Status(ctx, &pb.StatusRequest{}) }
+	survey := cost(status) // the first call after a change starts a survey of all segments
+	again := cost(status)
 	servers := cost(func() (any, error) { return l.server.ListServers(ctx, &pb.ListServersRequest{}) })
 	scrape := cost(func() (any, error) { return metrics.Gather() })
-	l.report.note("status, server list and metrics "+when, "%.0f, %.0f and %.0f ms of CPU", milliseconds(status), milliseconds(servers), milliseconds(scrape))
+	l.report.note("status, server list and metrics "+when, "%.0f, %.0f and %.0f ms of CPU", milliseconds(again), milliseconds(servers), milliseconds(scrape))
+	l.report.note("their survey in the background", "%.1f s of CPU", (survey - again).Seconds())
 }

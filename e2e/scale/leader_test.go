@@ -54,7 +54,7 @@ func (c *cell) lead(t *testing.T) *leader {
 	l.chunks = newFleet(c)
 	l.server = server.New(server.Options{Replica: l, Machine: c.machine, Logger: slog.New(slog.DiscardHandler),
 		Dial:   func(addr string) (grpc.ClientConnInterface, error) { return l.chunks.byAddress[addr], nil },
-		Peek:   func(*pb.PeekRequest) *pb.PeekReply { return &pb.PeekReply{Reads: state.Version} },
+		Peek:   func(*pb.PeekRequest) *pb.PeekReply { return &pb.PeekReply{Cell: 1, Reads: state.Version} },
 		Timing: server.Timing{RebuildAfter: rebuildAfter}})
 	c.events = l.server.Happened
 	l.spawn(func(ctx context.Context) { l.server.Lead(ctx, 1) })

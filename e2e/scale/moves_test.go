@@ -14,12 +14,16 @@ func (l *leader) loseServer() {
 	victim := l.chunks.servers[l.servers/2]
 	lost := l.segmentsOn(victim)
 	victim.dead.Store(true)
+	l.await("the server is down", time.Minute, func() bool {
+		s, _ := l.machine.View().Server(victim.id)
+		return !s.Up
+	})
+	l.operatorCalls("with a server down")
 	l.await("the server is given up", time.Minute, func() bool {
 		d, _ := l.machine.View().Device(victim.devices[0].id)
 		return d.State == state.DeviceDead
 	})
 	began := time.Now()
-	l.operatorCalls("with a server lost")
 	cpu := l.meter.measure(func() {
 		l.await("the server is rebuilt", 2*time.Hour, func() bool { return l.replaced.Load() >= int64(len(lost)) })
 	})

@@ -18,6 +18,7 @@ import (
 
 const (
 	proposers = 64
+	snapshots = 3 // the third is the first to remove an old one
 	// beforeSnapshot is the number of commands after which Raft starts a snapshot, and
 	// afterSnapshot the number for which its end and the log's compaction are watched.
 	beforeSnapshot = 40_000
@@ -30,16 +31,16 @@ type watched struct {
 	base     uint64 // the machine's index when the log began
 	commands atomic.Int64
 	started  atomic.Bool
-	ended    atomic.Int64 // commands when the snapshot's last byte was written; 0: not yet
+	written  atomic.Int64 // snapshots
+	ended    atomic.Int64 // commands when the last snapshot's last byte was written; 0: not yet
 
 	// Raft's goroutine for the machine writes these. They are read after it has ended.
-	last            time.Time
-	gapBefore       time.Duration // the longest time between two commands, before the snapshot
-	gap             time.Duration // the same from its start on
-	cpu             time.Duration // the most CPU time of the snapshot call, or of a command since
-	first           time.Time
-	firstCPU        time.Duration
-	rate, cpuPerCmd float64 // before the snapshot
+	last      time.Time
+	gapBefore time.Duration // the longest time between two commands, before the snapshot
+	gap       time.Duration // the same from its start on
+	cpu       time.Duration // the most CPU time of the snapshot call, or of a command since
+	first     time.Time
+	firstCPU  time.Duration
 }
 
 func (m *watched) Apply(index uint64, at time.Time, command []byte) (result any, err error) {
@@ -63,10 +64,7 @@ func (m *watched) Apply(index uint64, at time.Time, command []byte) (result any,
 }
 
 func (m *watched) Snapshot() (snapshot io.WriterTo, err error) {
-	if !m.started.Swap(true) {
-		n := float64(m.commands.Load())
-		m.rate, m.cpuPerCmd = n/time.Since(m.first).Seconds(), (processCPU()-m.firstCPU).Seconds()/n
-	}
+	m.started.Store(true)
 	m.cpu = max(m.cpu, threadCPU(func() { snapshot, err = m.Machine.Snapshot() }))
 	return watchedSnapshot{snapshot, m}, err
 }
@@ -77,18 +75,21 @@ type watchedSnapshot struct {
 }
 
 func (s watchedSnapshot) WriteTo(w io.Writer) (int64, error) {
-	defer func() { s.machine.ended.CompareAndSwap(0, s.machine.commands.Load()) }()
-	return s.WriterTo.WriteTo(w)
+	n, err := s.WriterTo.WriteTo(w)
+	if s.machine.written.Add(1) == snapshots {
+		s.machine.ended.Store(s.machine.commands.Load())
+	}
+	return n, err
 }
 
-// done reports whether the snapshot has been watched to its end.
+// done reports whether the last snapshot has been watched to its end.
 func (m *watched) done() bool {
 	ended := m.ended.Load()
 	return ended > 0 && m.commands.Load() > ended+afterSnapshot
 }
 
 // snapshotUnderLoad commits segment commands as fast as it can, in real time, through a Raft group
-// of one member with its log on disk. After a while Raft takes a snapshot.
+// of one member with its log on disk. After a while Raft takes snapshots.
 func (c *cell) snapshotUnderLoad() {
 	m := &watched{Machine: c.machine, base: c.machine.View().Applied()}
 	placer := &sharedPlacer{placer: newPlacer(c.machine.View())}
@@ -109,13 +110,15 @@ func (c *cell) snapshotUnderLoad() {
 		})
 	}
 	running.Wait()
+	commands := float64(m.commands.Load())
+	rate, perCore := commands/time.Since(m.first).Seconds(), commands/(processCPU()-m.firstCPU).Seconds()
 	must(c.t, r.Close())
-	c.report.check("segment commands through Raft", "10,000 a second", m.rate >= 10_000, "%.0f a second", m.rate)
-	c.report.note("the same by CPU time", "%.0f a second on one core", 1/m.cpuPerCmd)
+	c.report.check("segment commands through Raft, beside snapshots", "10,000 a second", rate >= 10_000, "%.0f a second", rate)
+	c.report.note("the same by CPU time", "%.0f a second on one core", perCore)
 	c.report.check("longest hold-up by a snapshot", "at most 50 ms", m.gap <= 50*time.Millisecond,
 		"%.0f ms; without a snapshot %.0f ms", milliseconds(m.gap), milliseconds(m.gapBefore))
 	c.report.note("the same by CPU time", "%.1f ms", milliseconds(m.cpu))
-	c.report.progress("a Raft snapshot is written")
+	c.report.progress("the Raft snapshots are written")
 }
 
 func (c *cell) startRaft(m replica.Machine) *replica.Replica {
