@@ -77,9 +77,9 @@ func Of(view *state.View, up func(layout.ServerID) bool, figures func(layout.Dev
 		byID[servers[i].ID] = &servers[i]
 	}
 	c := Cluster{Single: len(servers) == 1}
-	devices := view.Devices()
-	c.Devices = slices.Grow(c.Devices, len(devices))
-	for _, d := range devices {
+	_, devices := view.FleetSize()
+	c.Devices = slices.Grow(c.Devices, devices)
+	for d := range view.AllDevices() {
 		if d.State == state.DeviceDead {
 			continue
 		}

@@ -64,7 +64,7 @@ func (f Fill) share() int64 { return f.Holds / max(1, int64(f.Total)/1000) }
 // Fills lists the devices that a rebalance evens out, the fullest first: those
 // that take shards and whose figures are known.
 func (p *Planner) Fills(view *state.View) (list []Fill) {
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		server, _ := view.Server(d.Server)
 		holds, known := p.balance.holds[d.ID]
 		if known && d.State == state.DeviceUp && server.Up && d.Total > 0 {

@@ -71,7 +71,7 @@ func (pl *plan) noteCeased() {
 	r := &pl.p.rebuilds
 	before := r.answered
 	r.answered = make(map[layout.DeviceID]bool, len(before))
-	for _, d := range pl.view.Devices() {
+	for d := range pl.view.AllDevices() {
 		r.answered[d.ID] = pl.answers(&d)
 		if before[d.ID] && !r.answered[d.ID] && r.waiting.count() > 0 && !slices.Contains(r.ceased, d.ID) {
 			r.ceased = append(r.ceased, d.ID)
@@ -117,7 +117,7 @@ func (pl *plan) scanLost() {
 func (pl *plan) noteEmptying() {
 	r := &pl.p.rebuilds
 	r.emptying = nil
-	for _, d := range pl.view.Devices() {
+	for d := range pl.view.AllDevices() {
 		if (d.State == state.DeviceDead || d.State == state.DeviceDraining) && !pl.view.Empty(d.ID) {
 			r.emptying = append(r.emptying, d.ID)
 		}

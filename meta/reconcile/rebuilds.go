@@ -71,7 +71,7 @@ func (t *try) rebuildFailed(shard layout.ShardIndex) {
 // giveUps declares devices dead that were gone for too long: with their server,
 // or alone. A server that is heard again but not up yet is not gone.
 func (pl *plan) giveUps() {
-	for _, d := range pl.view.Devices() {
+	for d := range pl.view.AllDevices() {
 		server, _ := pl.view.Server(d.Server)
 		if d.State == state.DeviceDead || (server.Up || pl.heard(server.ID)) && d.State != state.DeviceDown {
 			continue

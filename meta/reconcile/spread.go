@@ -82,9 +82,10 @@ func (pl *plan) spread() {
 }
 
 func (pl *plan) newSpreader() *spreader {
-	sp := &spreader{builder: builder{pl: pl}}
+	_, devices := pl.view.FleetSize()
+	sp := &spreader{builder: builder{pl: pl}, seats: make([]seat, 0, devices)}
 	hosts, servers := map[string]bool{}, map[layout.ServerID]bool{}
-	for _, d := range pl.view.Devices() {
+	for d := range pl.view.AllDevices() {
 		if d.State == state.DeviceDead {
 			continue
 		}

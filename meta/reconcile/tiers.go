@@ -87,7 +87,7 @@ func (pl *plan) startTierPass() bool {
 // noteWarm has all volumes scanned if the warm tier's devices have changed.
 func (pl *plan) noteWarm() {
 	var warm []layout.DeviceID
-	for _, d := range pl.view.Devices() {
+	for d := range pl.view.AllDevices() {
 		if d.Tier != layout.Hot && d.State != state.DeviceDead {
 			warm = append(warm, d.ID)
 		}

@@ -191,7 +191,7 @@ func (l *Liveness) ShortOfSpace(view *state.View, tier layout.Tier) bool {
 // twentieth of the device. A device is slow if the leader says so, whatever its server reports.
 func (l *Liveness) Changed(view *state.View, slow func(*state.Device) (bool, string), most int) []state.DeviceUpdate {
 	var list []state.DeviceUpdate
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		stats, ok := l.Stats(d.ID)
 		if !ok || d.State == state.DeviceDead {
 			continue

@@ -139,7 +139,7 @@ func (r *Prober) Refusing(d *state.Device) (why string, wholeServer bool) {
 
 // RefusingDevices lists the devices that are up and cannot get new shards.
 func (r *Prober) RefusingDevices(view *state.View) (list []layout.DeviceID) {
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		if why, _ := r.Refusing(&d); why != "" {
 			list = append(list, d.ID)
 		}

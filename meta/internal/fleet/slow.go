@@ -51,8 +51,9 @@ func (s *SlowDevices) Slow(d *state.Device) (slow bool, why string) {
 
 // Evaluate weighs the evidence on all serving devices, and returns the verdicts that changed.
 func (s *SlowDevices) Evaluate(view *state.View, alive *Liveness) []limping.Verdict {
-	var devices []limping.Device
-	for _, d := range view.Devices() {
+	_, n := view.FleetSize()
+	devices := make([]limping.Device, 0, n)
+	for d := range view.AllDevices() {
 		if stats, _ := alive.Stats(d.ID); max(d.State, stats.State) <= state.DeviceLimping && alive.Present(d.Server) {
 			devices = append(devices, limping.Device{ID: d.ID, Server: d.Server, Limps: d.State == state.DeviceLimping})
 		}

@@ -90,7 +90,7 @@ func (m *cellMetrics) collect(ch chan<- prometheus.Metric, view *state.View, lea
 // countDevices has an entry for every state.
 func (m *cellMetrics) countDevices(view *state.View) map[state.DeviceState]uint64 {
 	counts := map[state.DeviceState]uint64{state.DeviceUp: 0, state.DeviceLimping: 0, state.DeviceDraining: 0, state.DeviceDown: 0, state.DeviceDead: 0}
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		switch {
 		case d.State == state.DeviceDead && replaced(view, &d):
 		case d.State != state.DeviceDead && !m.s.Alive.Present(d.Server):

@@ -51,7 +51,7 @@ func nextLine(hint string) string {
 // checkRefusals reports the devices that are up and get no new shards.
 func (rp *Reporter) checkRefusals(view *state.View, c *conditions) {
 	reported := map[layout.ServerID]bool{}
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		switch why, wholeServer := rp.Prober.Refusing(&d); {
 		case why == "" || reported[d.Server]:
 		case wholeServer:

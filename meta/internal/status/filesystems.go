@@ -42,7 +42,7 @@ func (f *fileSystem) usage() usage {
 // fileSystems groups the live devices of some tiers by file system, with their newest usage.
 func (rp *Reporter) fileSystems(view *state.View, tiers ...layout.Tier) (list []*fileSystem) {
 	byID := map[string]*fileSystem{}
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		if d.State == state.DeviceDead || !slices.Contains(tiers, d.Tier) {
 			continue
 		}
@@ -82,7 +82,7 @@ func (rp *Reporter) tiers(view *state.View) (list []*pb.TierStatus) {
 		u, _ := rp.space(view, tier)
 		list = append(list, &pb.TierStatus{Tier: uint32(tier), TotalBytes: u.total, UsedBytes: u.used, ReservedBytes: u.reserved, OtherBytes: u.other})
 	}
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		if d.State != state.DeviceDead {
 			list[d.Tier].Devices++
 		}

@@ -46,7 +46,7 @@ func (rp *Reporter) rebuildProgress() *pb.RebuildStatusReply {
 
 // downDevices says for each device that is down, and not marked lost yet, what will happen to it.
 func (rp *Reporter) downDevices(view *state.View) (list []string) {
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		srv, _ := view.Server(d.Server)
 		if d.State == state.DeviceDead || d.State != state.DeviceDown && srv.Up {
 			continue
@@ -78,7 +78,7 @@ func (rp *Reporter) outlook(view *state.View, id layout.DeviceID, left time.Dura
 // because no task moves them.
 func heldUpBy(view *state.View) string {
 	var leaving []layout.DeviceID
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		if d.Wish == state.WishDrained || d.State == state.DeviceDead {
 			leaving = append(leaving, d.ID)
 		}

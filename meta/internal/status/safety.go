@@ -124,7 +124,7 @@ func (r *remainder) what() string {
 func (rp *Reporter) without(view *state.View, ids []layout.DeviceID) (left remainder) {
 	servers := map[layout.ServerID]bool{}
 	left.devices = len(view.Servers()) == 1
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		if stats, ok := rp.Alive.Stats(d.ID); ok {
 			d.Total, d.Used, d.Reserved = stats.Total, stats.Used, stats.Reserved+stats.Other
 		}

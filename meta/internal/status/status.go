@@ -127,7 +127,7 @@ func (rp *Reporter) checkServers(view *state.View, loss bool, c *conditions) {
 }
 
 func (rp *Reporter) checkDevices(view *state.View, loss bool, c *conditions) {
-	for _, d := range view.Devices() {
+	for d := range view.AllDevices() {
 		if text := rp.Alive.Refusal(d.ID); text != "" {
 			c.problem(kindDeviceCopied, "%s", text)
 		}

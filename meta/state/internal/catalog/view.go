@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"cmp"
+	"iter"
 	"strings"
 
 	"github.com/tidwall/btree"
@@ -43,6 +44,13 @@ func (v *View) Device(id layout.DeviceID) (Device, bool) { return value(v.t.Devi
 
 // Devices returns all devices in id order.
 func (v *View) Devices() []Device { return values(v.t.Devices) }
+
+// AllDevices is Devices without the list, which takes megabytes in a large cell.
+func (v *View) AllDevices() iter.Seq[Device] {
+	return func(yield func(Device) bool) {
+		v.t.Devices.Scan(func(_ layout.DeviceID, d *Device) bool { return yield(*d) })
+	}
+}
 
 // FleetSize counts the servers and the devices, in any state.
 func (v *View) FleetSize() (servers, devices int) { return v.t.Servers.Len(), v.t.Devices.Len() }
