@@ -28,8 +28,8 @@ type Calibration struct {
 // Calibrate measures the devices of a chunk server, or of all if server is 0, while they
 // keep serving. It runs for at most most; 0 selects the maximum of 8 s. Admission
 // control uses the results from the next heartbeat on. A device that could not be
-// measured is listed with an error. Errors: ErrNotFound, ErrUnavailable if no device was
-// measured.
+// measured is listed with an error. Errors: ErrNotFound, ErrPermissionDenied, and
+// ErrUnavailable if no device was measured.
 func (c *Client) Calibrate(ctx context.Context, server uint64, most time.Duration) ([]Calibration, error) {
 	servers, err := c.Servers(ctx)
 	if err != nil {
@@ -44,7 +44,8 @@ func (c *Client) Calibrate(ctx context.Context, server uint64, most time.Duratio
 	if server != 0 && len(asked) == 0 {
 		return nil, errs.New(errs.NotFound, "calibrate", "server %d does not exist", server).WithHint("`strake server ls` lists them")
 	}
-	answers := eachServer(asked, func(s ServerInfo) []Calibration { return c.calibrateOne(ctx, s, most) })
+	var refused refusals
+	answers := eachServer(asked, func(s ServerInfo) []Calibration { return c.calibrateOne(ctx, s, most, &refused) })
 	var list []Calibration
 	measured := false
 	for _, d := range slices.Concat(answers...) {
@@ -52,16 +53,16 @@ func (c *Client) Calibrate(ctx context.Context, server uint64, most time.Duratio
 		list = append(list, d)
 	}
 	if len(list) > 0 && !measured {
-		return nil, errs.New(errs.Unavailable, "calibrate", "no device was measured: %s", list[0].Error)
+		return nil, refused.orUnavailable("calibrate", "no device was measured: %s", list[0].Error)
 	}
 	return list, ctx.Err()
 }
 
-func (c *Client) calibrateOne(ctx context.Context, s ServerInfo, most time.Duration) (list []Calibration) {
+func (c *Client) calibrateOne(ctx context.Context, s ServerInfo, most time.Duration, refused *refusals) (list []Calibration) {
 	request := &pb.CalibrateRequest{MostMs: uint32(min(max(0, most), calibrateTimeout).Milliseconds())}
 	r, err := callServer(ctx, c, s, calibrateTimeout, pb.ChunkClient.Calibrate, request)
 	if err != nil {
-		return []Calibration{{Server: s.ID, Error: err.Error()}}
+		return []Calibration{{Server: s.ID, Error: refused.note(err)}}
 	}
 	for _, d := range r.Devices {
 		list = append(list, Calibration{s.ID, d.Device, d.ReadBytesPerS, d.WriteBytesPerS, d.ReadOpsPerS, d.WriteOpsPerS, d.TookMs, d.Message})

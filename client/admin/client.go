@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -11,6 +12,7 @@ import (
 	"strake/client/internal/session"
 	"strake/client/internal/takeover"
 	"strake/internal/layout"
+	"strake/internal/errs"
 	"strake/proto/pb"
 )
 
@@ -44,6 +46,25 @@ func eachServer[T any](servers []ServerInfo, f func(ServerInfo) T) []T {
 	}
 	_ = group.Wait() // each result holds its own error
 	return results
+}
+
+// refusals notes whether chunk servers refused the caller. It is safe for concurrent use.
+type refusals struct{ last atomic.Pointer[error] }
+
+// note returns err as text.
+func (r *refusals) note(err error) string {
+	if kind := errs.KindOf(err); kind == errs.PermissionDenied || kind == errs.Unauthenticated {
+		r.last.Store(&err)
+	}
+	return err.Error()
+}
+
+// orUnavailable is the error of a call that failed on every server.
+func (r *refusals) orUnavailable(op, format string, args ...any) error {
+	if err := r.last.Load(); err != nil {
+		return errs.Wrap(*err, "%s", op)
+	}
+	return errs.New(errs.Unavailable, op, format, args...)
 }
 
 // callServer sends a request to a chunk server's control port.

@@ -119,13 +119,14 @@ type ScrubInfo struct {
 
 // Scrub returns the scrub status of all devices. If start is set it starts a cycle on
 // each, which also checks parity if deep is set. An unreachable server is listed with an
-// error. The call fails only if no server responds.
+// error. The call fails only if no server responds, or the caller may not scrub.
 func (c *Client) Scrub(ctx context.Context, start, deep bool) ([]ScrubInfo, error) {
 	servers, err := c.Servers(ctx)
 	if err != nil {
 		return nil, err
 	}
-	answers := eachServer(servers, func(s ServerInfo) []ScrubInfo { return c.scrubOne(ctx, s, start, deep) })
+	var refused refusals
+	answers := eachServer(servers, func(s ServerInfo) []ScrubInfo { return c.scrubOne(ctx, s, start, deep, &refused) })
 	var list []ScrubInfo
 	answered := len(servers) == 0
 	for _, a := range answers {
@@ -133,17 +134,17 @@ func (c *Client) Scrub(ctx context.Context, start, deep bool) ([]ScrubInfo, erro
 		list = append(list, a...)
 	}
 	if !answered {
-		return nil, errs.New(errs.Unavailable, "scrub", "no chunk server answers: %s", list[0].Error)
+		return nil, refused.orUnavailable("scrub", "no chunk server answers: %s", list[0].Error)
 	}
 	dropDuplicates(list)
 	c.addOutcomes(ctx, list)
 	return list, nil
 }
 
-func (c *Client) scrubOne(ctx context.Context, s ServerInfo, start, deep bool) (list []ScrubInfo) {
+func (c *Client) scrubOne(ctx context.Context, s ServerInfo, start, deep bool, refused *refusals) (list []ScrubInfo) {
 	r, err := callServer(ctx, c, s, scrubTimeout, pb.ChunkClient.Scrub, &pb.ScrubRequest{Start: start, Deep: deep})
 	if err != nil {
-		return []ScrubInfo{{Server: s.ID, Findings: []ScrubFinding{}, Error: err.Error()}}
+		return []ScrubInfo{{Server: s.ID, Findings: []ScrubFinding{}, Error: refused.note(err)}}
 	}
 	for _, d := range r.Devices {
 		info := ScrubInfo{Server: s.ID, Device: d.Device, Running: d.Running, Deep: d.Deep, Shards: d.Shards, Bytes: d.Bytes,

@@ -3,6 +3,7 @@ package inprocess
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"strake/client"
 	"strake/client/admin"
@@ -115,5 +116,16 @@ func TestATenantUsesOnlyItsClasses(t *testing.T) {
 		s := firstShard(t, c, "a", policy)
 		fails(t, "a request in another class", s.with(s.issued(0)[0]).readFirst(), errs.PermissionDenied)
 		holds(t, open(t, c.DialAs(policy), "a/v", forced), pattern(1, block), 0) // recovery and replay choose their own classes
+	})
+}
+
+func TestATenantIsToldThatItMayNotScrubOrCalibrate(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{TLS: true, Chunkds: 3})
+		_, cell, _ := tenantVolume(t, c, "a")
+		_, err := cell.Scrub(t.Context(), true, false)
+		fails(t, "a scrub", err, errs.PermissionDenied)
+		_, err = cell.Calibrate(t.Context(), 0, time.Second)
+		fails(t, "a calibration", err, errs.PermissionDenied)
 	})
 }
