@@ -80,10 +80,10 @@ func (p *Plan) Add(r iotrace.Record) error {
 	}
 	switch {
 	case p.touched > p.limit:
-		return errs.New(errs.OutOfRange, "", "its first %d requests touch more than %s, which the replay would have to store", p.requests+1, layout.SizeText(uint64(p.limit))).
+		return errs.New(errs.OutOfRange, "", "up to request %d it touches more than %s, which the replay would have to store", p.requests+1, layout.SizeText(uint64(p.limit))).
 			WithHint("raise --size if the cell has room, or %s", shorterHint)
 	case len(p.groups) > maxGroups:
-		return errs.New(errs.OutOfRange, "", "its first %d requests are spread over more than 1 TiB", p.requests+1).WithHint(shorterHint)
+		return errs.New(errs.OutOfRange, "", "up to request %d it is spread over more than 1 TiB", p.requests+1).WithHint(shorterHint)
 	}
 	p.requests++
 	b := p.out.AvailableBuffer()
