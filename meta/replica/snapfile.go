@@ -212,6 +212,9 @@ func (w *directWriter) Write(p []byte) (written int, err error) {
 
 // Flush writes what is buffered. It does not sync.
 func (w *directWriter) Flush() error {
+	if len(w.buffer) == 0 {
+		return nil
+	}
 	n, err := w.f.WriteDirect(w.buffer, w.off, false)
 	w.off, w.buffer = w.off+int64(n), w.buffer[:0]
 	return err
