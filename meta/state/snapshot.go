@@ -176,7 +176,7 @@ func (t *machine) looseEnds(v *Volume) {
 // settle lets go of what a volume no longer stands on, and forgets a purged one
 // that has nothing left. v is a copy of its record as it is.
 func (t *machine) settle(v *Volume, r *Result) {
-	has := catalog.From(t.SnapshotTree.BySeq, v.ID, 0, 0) != 0
+	has := t.SnapshotTree.BySeq.First(v.ID, 0, 0) != 0
 	if v.Origin != 0 && t.detached(v, has) {
 		origin := t.SnapshotOf(v.Origin)
 		v.Origin = 0
@@ -200,7 +200,7 @@ func (t *machine) detached(v *Volume, has bool) bool {
 	case !has:
 		return true
 	}
-	oldest, _ := t.Snapshots.Get(catalog.From(t.SnapshotTree.ByRoot, v.ID, 0, 0))
+	oldest, _ := t.Snapshots.Get(t.SnapshotTree.ByRoot.First(v.ID, 0, 0))
 	return oldest.Root.Number >= v.Flat
 }
 

@@ -113,7 +113,7 @@ func (t *Tables) Adoptable(id layout.SnapshotID) (*Frozen, *Volume, error) {
 		return nil, nil, errs.New(errs.NotFound, op, "snapshot %d is not that of a restore, or already adopted", id)
 	case v.Holder != 0 || v.Unsealed > 0:
 		return nil, nil, errs.New(errs.Busy, op, "%s is still being written", v.FullName()).WithHint("retry shortly")
-	case v.Family != 0 || v.Origin != 0 || From(t.SnapshotTree.BySeq, v.ID, 0, id) != 0 || t.Branches.Owns(uint64(id)):
+	case v.Family != 0 || v.Origin != 0 || t.SnapshotTree.BySeq.First(v.ID, 0, id) != 0 || t.Branches.Owns(uint64(id)):
 		return nil, nil, errs.New(errs.Conflict, op, "%s has been used for something else", v.FullName()).WithHint("remove it with `strake volume rm`")
 	}
 	return f, v, nil

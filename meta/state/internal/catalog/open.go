@@ -1,6 +1,8 @@
 package catalog
 
 import (
+	"slices"
+
 	"strake/internal/layout"
 	"strake/meta/state/internal/index"
 )
@@ -105,15 +107,7 @@ func (t *Tables) Members(x index.Set, owner uint64) (ids []layout.SegmentID) {
 // the newest segment: the copies of stripes that they hold lie in one that is younger
 // than they are.
 func (t *Tables) Reach(v *Volume) {
-	var ids []layout.SnapshotID
-	t.SnapshotTree.BySeq.Ascend(position{volume: v.ID, at: uint64(v.Root.Covers) + 1}, func(s position) bool {
-		if s.volume != v.ID {
-			return false
-		}
-		ids = append(ids, s.id)
-		return true
-	})
-	for _, id := range ids {
+	for _, id := range slices.Collect(t.SnapshotTree.BySeq.From(v.ID, uint64(v.Root.Covers)+1)) {
 		f := t.SnapshotOf(id)
 		f.Last = t.Last.Segment
 		t.PutSnapshot(f)

@@ -3,10 +3,9 @@ package catalog
 import (
 	"fmt"
 
-	"github.com/tidwall/btree"
-
 	"strake/internal/layout"
 	"strake/internal/planted"
+	"strake/meta/state/internal/index"
 )
 
 // SnapshotKind says why a snapshot exists. The numbers are stored, and never change.
@@ -68,55 +67,21 @@ type Frozen struct {
 // segments are needed, and by root number, for what map segments are. Both rise
 // with the id within a branch.
 type snapshotTree struct {
-	BySeq, ByRoot *btree.BTreeG[position]
+	BySeq, ByRoot index.Order
 }
 
-// position is a snapshot's place in one order.
-type position struct {
-	volume layout.VolumeID
-	at     uint64
-	id     layout.SnapshotID
-}
+func newSnapshotTree() snapshotTree { return snapshotTree{index.NewOrder(), index.NewOrder()} }
 
-func positionLess(a, b position) bool {
-	switch {
-	case a.volume != b.volume:
-		return a.volume < b.volume
-	case a.at != b.at:
-		return a.at < b.at
-	}
-	return a.id < b.id
-}
-
-func newSnapshotTree() snapshotTree {
-	return snapshotTree{btree.NewBTreeGOptions(positionLess, btree.Options{NoLocks: true}), btree.NewBTreeGOptions(positionLess, btree.Options{NoLocks: true})}
-}
-
-func (x snapshotTree) copy() snapshotTree { return snapshotTree{x.BySeq.IsoCopy(), x.ByRoot.IsoCopy()} }
+func (x snapshotTree) copy() snapshotTree { return snapshotTree{x.BySeq.Copy(), x.ByRoot.Copy()} }
 
 func (x snapshotTree) put(s *Frozen) {
-	x.BySeq.Set(position{s.Volume, uint64(s.Seq), s.ID})
-	x.ByRoot.Set(position{s.Volume, uint64(s.Root.Number), s.ID})
+	x.BySeq.Add(s.Volume, uint64(s.Seq), s.ID)
+	x.ByRoot.Add(s.Volume, uint64(s.Root.Number), s.ID)
 }
 
 func (x snapshotTree) drop(s *Frozen) {
-	x.BySeq.Delete(position{s.Volume, uint64(s.Seq), s.ID})
-	x.ByRoot.Delete(position{s.Volume, uint64(s.Root.Number), s.ID})
-}
-
-// From returns the first snapshot of a branch at or after a place in one order, other
-// than `but`; 0 when there is none.
-func From(order *btree.BTreeG[position], volume layout.VolumeID, at uint64, but layout.SnapshotID) (id layout.SnapshotID) {
-	order.Ascend(position{volume: volume, at: at}, func(s position) bool {
-		if s.volume == volume && s.id == but {
-			return true
-		}
-		if s.volume == volume {
-			id = s.id
-		}
-		return false
-	})
-	return id
+	x.BySeq.Remove(s.Volume, uint64(s.Seq), s.ID)
+	x.ByRoot.Remove(s.Volume, uint64(s.Root.Number), s.ID)
 }
 
 // Newest returns a branch's newest snapshot, nil when it has none; newestBut the newest
@@ -124,15 +89,12 @@ func From(order *btree.BTreeG[position], volume layout.VolumeID, at uint64, but 
 func (t *Tables) Newest(volume layout.VolumeID) *Frozen { return t.newestBut(volume, 0) }
 
 func (t *Tables) newestBut(volume layout.VolumeID, but layout.SnapshotID) (newest *Frozen) {
-	t.SnapshotTree.BySeq.Descend(position{volume: volume, at: ^uint64(0), id: ^layout.SnapshotID(0)}, func(s position) bool {
-		if s.volume == volume && s.id == but {
-			return true
+	for id := range t.SnapshotTree.BySeq.Backward(volume) {
+		if id != but {
+			newest, _ = t.Snapshots.Get(id)
+			break
 		}
-		if s.volume == volume {
-			newest, _ = t.Snapshots.Get(s.id)
-		}
-		return false
-	})
+	}
 	return newest
 }
 
@@ -160,7 +122,7 @@ func (t *Tables) neededBy(s *Segment) *Frozen { return t.neededBut(s, 0) }
 
 func (t *Tables) neededBut(s *Segment, but layout.SnapshotID) *Frozen {
 	if s.Map {
-		f, _ := t.Snapshots.Get(From(t.SnapshotTree.ByRoot, s.Volume, uint64(s.Born), but))
+		f, _ := t.Snapshots.Get(t.SnapshotTree.ByRoot.First(s.Volume, uint64(s.Born), but))
 		if f != nil && (s.Retired == 0 || uint64(f.Root.Number) < s.Retired) {
 			return f
 		}
@@ -170,7 +132,7 @@ func (t *Tables) neededBut(s *Segment, but layout.SnapshotID) *Frozen {
 	if planted.Is(planted.FreedWhileReachable) {
 		first = s.Seal.Last
 	}
-	f, _ := t.Snapshots.Get(From(t.SnapshotTree.BySeq, s.Volume, uint64(first), but))
+	f, _ := t.Snapshots.Get(t.SnapshotTree.BySeq.First(s.Volume, uint64(first), but))
 	if f != nil && (s.Retired == 0 || uint64(f.Root.Covers) < s.Retired) {
 		return f
 	}

@@ -180,7 +180,7 @@ type Outlived struct{ Any, Tag layout.Seq }
 // it is held.
 func (v *View) HeldOf(id layout.VolumeID, known Outlived) layout.Held {
 	held := layout.Held{Newest: v.FrozenSeq(id), Outlived: known.Any}
-	oldest, ok := v.t.Snapshots.Get(From(v.t.SnapshotTree.BySeq, id, 0, 0))
+	oldest, ok := v.t.Snapshots.Get(v.t.SnapshotTree.BySeq.First(id, 0, 0))
 	if !ok {
 		return held
 	}
@@ -196,7 +196,7 @@ func (v *View) HeldOf(id layout.VolumeID, known Outlived) layout.Held {
 // Oldest reports whether all other snapshots of its branch, hidden ones too, are newer
 // than one that stands or was removed.
 func (v *View) Oldest(f *Frozen) bool {
-	first, ok := v.t.Snapshots.Get(From(v.t.SnapshotTree.BySeq, f.Volume, 0, f.ID))
+	first, ok := v.t.Snapshots.Get(v.t.SnapshotTree.BySeq.First(f.Volume, 0, f.ID))
 	return !ok || first.Seq > f.Seq
 }
 

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"iter"
-	"math"
 
 	"strake/internal/layout"
 )
@@ -46,10 +45,11 @@ func (v *View) Usages() iter.Seq2[string, Usage] { return v.t.usage.Scan }
 // The caller must not change them.
 func (v *View) NewestFirst(volume layout.VolumeID) iter.Seq[*Frozen] {
 	return func(yield func(*Frozen) bool) {
-		v.t.SnapshotTree.BySeq.Descend(position{volume, math.MaxUint64, math.MaxUint64}, func(p position) bool {
-			f, _ := v.t.Snapshots.Get(p.id)
-			return p.volume == volume && yield(f)
-		})
+		for id := range v.t.SnapshotTree.BySeq.Backward(volume) {
+			if f, _ := v.t.Snapshots.Get(id); !yield(f) {
+				return
+			}
+		}
 	}
 }
 

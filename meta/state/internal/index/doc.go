@@ -1,4 +1,5 @@
-// Package index is a compact ordered set of (owner, member) pairs that copies in O(1).
+// Package index has the ordered indexes of the state, which copy in O(1): [Set] and [Split] are
+// compact sets of (owner, member) pairs, and [Order] sorts snapshots.
 //
-// A [Set] has one writer. Its copies may be read concurrently.
+// An index has one writer. Its copies may be read concurrently.
 package index
