@@ -40,8 +40,8 @@ func (l *leader) clientCalls() {
 	l.report.note("create, look up and open a volume", "%.2f, %.2f and %.2f ms of CPU", milliseconds(create), milliseconds(lookUp), milliseconds(open))
 }
 
-// operatorCalls measures the calls that monitoring repeats.
-func (l *leader) operatorCalls(when string) {
+// operatorCalls measures the calls that monitoring repeats, while a server is down.
+func (l *leader) operatorCalls() {
 	ctx, metrics := l.t.Context(), prometheus.NewRegistry()
 	metrics.MustRegister(l.server.Figures())
 	cost := func(call func() (any, error)) time.Duration {
@@ -57,6 +57,6 @@ func (l *leader) operatorCalls(when string) {
 	again := cost(status)
 	servers := cost(func() (any, error) { return l.server.ListServers(ctx, &pb.ListServersRequest{}) })
 	scrape := cost(func() (any, error) { return metrics.Gather() })
-	l.report.note("status, server list and metrics "+when, "%.0f, %.0f and %.0f ms of CPU", milliseconds(again), milliseconds(servers), milliseconds(scrape))
+	l.report.note("status, server list and metrics with a server down", "%.0f, %.0f and %.0f ms of CPU", milliseconds(again), milliseconds(servers), milliseconds(scrape))
 	l.report.note("their survey in the background", "%.1f s of CPU", (survey - again).Seconds())
 }

@@ -4,7 +4,8 @@
 // and sessions are the shipped code. Chunk servers, clients and the network are models, and time
 // is simulated, except in the last phase, which commits through the real Raft log on disk.
 //
-// The phases are: fill the cell, restart from a snapshot, stand idle, write, lose a server, and
-// write a Raft snapshot under load. docs/sizing.md describes them and holds the figures.
+// The phases are: fill the cell, restart from a snapshot, stand idle, answer single calls, write,
+// lose a server, rebalance, drain, and write Raft snapshots under load. docs/sizing.md describes
+// them and holds the figures.
 // `make test` runs a small cell, and checks only what does not depend on the machine.
 package scale

@@ -18,7 +18,7 @@ func (l *leader) loseServer() {
 		s, _ := l.machine.View().Server(victim.id)
 		return !s.Up
 	})
-	l.operatorCalls("with a server down")
+	l.operatorCalls()
 	l.await("the server is given up", time.Minute, func() bool {
 		d, _ := l.machine.View().Device(victim.devices[0].id)
 		return d.State == state.DeviceDead

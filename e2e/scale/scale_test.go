@@ -85,7 +85,6 @@ func TestScale(t *testing.T) {
 		defer l.stop()
 		l.idle()
 		l.clientCalls()
-		l.operatorCalls("of a healthy cell")
 		l.write()
 		l.loseServer()
 		l.grow()
