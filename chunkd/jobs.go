@@ -11,8 +11,8 @@ import (
 // jobs reports the demand of jobs to the metadata leader, and gives the schedulers the parts of
 // their reservations that come back. Only the heartbeats' goroutine uses it.
 type jobs struct {
-	served map[layout.DeviceID]map[mclock.Key]qos.Rate // totals at the last heartbeat
-	set    map[jobOn]qos.Rate                          // reservations that the schedulers have
+	served map[layout.DeviceID]map[mclock.Key]done // totals at the last heartbeat
+	set    map[jobOn]qos.Rate                      // reservations that the schedulers have
 }
 
 // jobOn is a job's work on a device.
@@ -29,21 +29,16 @@ type jobShare struct {
 
 // demands lists the jobs that had work on a device in the seconds since the last call.
 func (j *jobs) demands(d server.DeviceStats, seconds float64) (list []*pb.JobDemand) {
-	rate := func(bytes, ops int64) qos.Rate {
-		return qos.Rate{Bytes: perSecond(bytes, seconds), Ops: perSecond(ops, seconds)}
-	}
-	totals := make(map[mclock.Key]qos.Rate, len(d.Jobs))
+	totals := make(map[mclock.Key]done, len(d.Jobs))
 	for _, s := range d.Jobs {
-		totals[s.Key] = s.Served
-		was := j.served[d.Device][s.Key]
-		served := rate(s.Served.Bytes-was.Bytes, s.Served.Ops-was.Ops)
-		if wanted := served.Plus(rate(s.Waiting.Bytes, s.Waiting.Ops)); !wanted.IsZero() {
+		totals[s.Key] = done{s.Served, s.Hits, s.Waiting}
+		if served, hits, wanted := totals[s.Key].since(j.served[d.Device][s.Key], seconds); !wanted.IsZero() || !hits.IsZero() {
 			key := &pb.JobKey{Class: uint32(s.Class), Tenant: uint32(s.Tenant), Id: uint64(s.Job)}
-			list = append(list, &pb.JobDemand{Device: uint64(d.Device), Key: key, Served: rateOut(served), Wanted: rateOut(wanted)})
+			list = append(list, &pb.JobDemand{Device: uint64(d.Device), Key: key, Served: rateOut(served.Plus(hits)), Wanted: rateOut(wanted)})
 		}
 	}
 	if j.served == nil {
-		j.served = map[layout.DeviceID]map[mclock.Key]qos.Rate{}
+		j.served = map[layout.DeviceID]map[mclock.Key]done{}
 	}
 	j.served[d.Device] = totals
 	return list

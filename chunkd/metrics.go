@@ -148,9 +148,9 @@ func newReadFigures(s *Server) prometheus.CollectorFunc {
 func (f *figures) flow(ch chan<- prometheus.Metric, device string, s *mclock.FlowStats) {
 	labels := []string{device, f.name(s.Class), strconv.FormatUint(uint64(s.Tenant), 10)}
 	with := func(more string) []string { return append(labels[:len(labels):len(labels)], more) }
-	ch <- counter(f.byClass["ops"], s.Reads, with("read")...)
+	ch <- counter(f.byClass["ops"], s.Reads+uint64(s.Hits.Ops), with("read")...)
 	ch <- counter(f.byClass["ops"], s.Writes, with("write")...)
-	ch <- counter(f.byClass["bytes"], s.ReadBytes, with("read")...)
+	ch <- counter(f.byClass["bytes"], s.ReadBytes+uint64(s.Hits.Bytes), with("read")...)
 	ch <- counter(f.byClass["bytes"], s.WroteBytes, with("write")...)
 	ch <- counter(f.byClass["refused"], s.Late, with("deadline")...)
 	ch <- counter(f.byClass["refused"], s.Refused, with("overloaded")...)

@@ -41,8 +41,18 @@ type workOn struct {
 	tenant layout.TenantID // 0: all of it
 }
 
-// done is what work adds up to.
-type done struct{ served, waiting qos.Rate }
+// done is what work adds up to. Hits in the read cache are reported as served, but ask nothing
+// of the device.
+type done struct{ served, hits, waiting qos.Rate }
+
+// since returns the rates of the seconds since was. wanted is what the device served, and what waits.
+func (d done) since(was done, seconds float64) (served, hits, wanted qos.Rate) {
+	rate := func(now, was qos.Rate) qos.Rate {
+		return qos.Rate{Bytes: perSecond(now.Bytes-was.Bytes, seconds), Ops: perSecond(now.Ops-was.Ops, seconds)}
+	}
+	served = rate(d.served, was.served)
+	return served, rate(d.hits, was.hits), served.Plus(rate(d.waiting, qos.Rate{}))
+}
 
 // peak is the most that a device did in a second, and when.
 type peak struct {
@@ -74,15 +84,13 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 			if k.device != d.Device || first || seconds <= 0 {
 				continue
 			}
-			was := before[k]
-			served := qos.Rate{Bytes: perSecond(s.served.Bytes-was.served.Bytes, seconds), Ops: perSecond(s.served.Ops-was.served.Ops, seconds)}
-			wanted := served.Plus(qos.Rate{Bytes: perSecond(s.waiting.Bytes, seconds), Ops: perSecond(s.waiting.Ops, seconds)})
+			served, hits, wanted := s.since(before[k], seconds)
 			if k.tenant == 0 {
 				total = total.Plus(served)
 			} else if c.active[k] = !wanted.IsZero(); !c.own[k] {
 				continue
 			}
-			r.Demands = append(r.Demands, &pb.ClassDemand{Device: uint64(d.Device), Class: uint32(k.class), Tenant: uint32(k.tenant), Served: rateOut(served), Wanted: rateOut(wanted)})
+			r.Demands = append(r.Demands, &pb.ClassDemand{Device: uint64(d.Device), Class: uint32(k.class), Tenant: uint32(k.tenant), Served: rateOut(served.Plus(hits)), Wanted: rateOut(wanted)})
 		}
 		if capacity := c.capacity(d, total, now); capacity != nil {
 			r.Capacities = append(r.Capacities, capacity)
@@ -101,6 +109,7 @@ func (c *classes) sumUp(d server.DeviceStats) {
 			k := workOn{d.Device, f.Class, tenant}
 			s := c.before[k]
 			s.served = s.served.Plus(qos.Rate{Bytes: int64(f.ReadBytes + f.WroteBytes), Ops: int64(f.Reads + f.Writes)})
+			s.hits = s.hits.Plus(f.Hits)
 			s.waiting = s.waiting.Plus(qos.Rate{Bytes: f.QueuedBytes + f.HeldBytes, Ops: int64(f.Waiting + f.AtGate)})
 			c.before[k] = s
 		}

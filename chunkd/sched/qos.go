@@ -319,6 +319,22 @@ func (q *QoS) State(tag Tag) State {
 	return q.state(q.now(), tag.key())
 }
 
+// Hit is State for a read of which the read cache has tag.Bytes, which is all of it unless
+// tag.Part is set. It counts these bytes, unless their flow has a limit: then they must take turns.
+func (q *QoS) Hit(tag Tag) State {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	now, served := q.now(), mclock.Rate{Bytes: int64(tag.Bytes), Ops: 1}
+	if tag.Part {
+		served.Ops = 0
+	}
+	state := q.state(now, tag.key())
+	if state.Restraint == mclock.Unlimited {
+		q.core.Hit(now, tag.key(), served)
+	}
+	return state
+}
+
 func (q *QoS) state(now time.Duration, key mclock.Key) State {
 	return State{Load: q.core.Load(), Quick: q.core.Quick(), Restraint: q.core.Restraint(now, key)}
 }

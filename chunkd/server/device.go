@@ -27,7 +27,8 @@ type Device struct {
 // device is a Device and what the server keeps for it.
 type device struct {
 	Device
-	sources  sourceStore // Store, if it is one
+	sources  sourceStore                 // Store, if it is one
+	hit      func(sched.Tag) sched.State // Sched.State, which a QoS also counts as a cache hit
 	engine   func() *vfs.Engine
 	plug     plug
 	lookups  lookups
@@ -45,7 +46,11 @@ func newDevice(d Device, y *yield.Yielder) *device {
 		}
 		return d.Engine
 	})
-	return &device{Device: d, sources: sources, engine: engine, made: time.Now(), yield: y}
+	hit := d.Sched.State
+	if q, ok := d.Sched.(*sched.QoS); ok {
+		hit = q.Hit
+	}
+	return &device{Device: d, sources: sources, hit: hit, engine: engine, made: time.Now(), yield: y}
 }
 
 // readingFor is how long after a read somebody counts as reading.

@@ -133,15 +133,22 @@ func (r *request) lookUp() {
 // fromCache fills the pieces that the read cache has, and reports whether that completes the read.
 // Hits cost the device nothing, so they wait for the scheduler only if their flow has a limit.
 func (r *request) fromCache() bool {
-	r.state = r.dev.Sched.State(r.tag(false, 0))
-	r.limited = r.state.Restraint != mclock.Unlimited
-	all := true
+	hit := r.tag(false, 0)
 	for i := range r.pieces {
 		p := &r.pieces[i]
-		p.cached = r.source.Cached(p.offset, p.bytes)
-		all = all && p.cached
+		if p.cached = r.source.Cached(p.offset, p.bytes); p.cached {
+			hit.Bytes += len(p.bytes)
+		} else {
+			hit.Part = true
+		}
 	}
-	return all && !r.limited
+	if hit.Bytes > 0 {
+		r.state = r.dev.hit(hit)
+	} else {
+		r.state = r.dev.Sched.State(hit)
+	}
+	r.limited = r.state.Restraint != mclock.Unlimited
+	return !hit.Part && !r.limited
 }
 
 // permitted holds the request's epoch against the shard's fence.

@@ -75,6 +75,12 @@ func TestHitsSkipTheSchedulerUnlessTheClassHasALimit(t *testing.T) {
 	if hits := s.Counters().CacheHitBytes / 4096; hits != 5 || turns[16] != 2 || turns[17] != 3 {
 		t.Errorf("%d hits and turns %v; want 5 hits, turns for the 2 misses, and for the 3 limited hits", hits, turns)
 	}
+	for _, f := range c.Stats()[0].Flows {
+		want := map[layout.Class]uint64{16: 4, 17: 3}[f.Class]
+		if s := classStatus(1, &f); want > 0 && (s.Reads != want || s.ReadBytes != want*4096) {
+			t.Errorf("class %d reports %d reads of %d bytes, want each of its %d once", f.Class, s.Reads, s.ReadBytes, want)
+		}
+	}
 }
 
 func TestAStalledDriveHoldsUpOnlyItsOwnReads(t *testing.T) {

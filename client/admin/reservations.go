@@ -24,7 +24,7 @@ type Reservation struct {
 	Tier   string        `json:"tier"`    // whose capacity it is admitted against; "" is hot
 
 	// Bound reports whether I/O has named the job in about the last ten seconds, and Delivered
-	// is the current rate of that I/O at the devices.
+	// is the current rate of that I/O at the chunk servers.
 	Bound     bool `json:"bound"`
 	Delivered Rate `json:"delivered"`
 	// Stall is how long the job's processes have reported waiting for data. It restarts from

@@ -74,6 +74,8 @@ type Options struct {
 	// SweepEvery is how often chunk servers look for leftovers and for what they miss;
 	// zero: as by default.
 	SweepEvery time.Duration
+	// ReadCache is the size of each chunk server's read cache; zero: disks in memory have none.
+	ReadCache int64
 }
 
 func (o Options) withDefaults() Options {

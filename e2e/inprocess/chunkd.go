@@ -77,6 +77,7 @@ func (s *Chunkd) start() (err error) {
 	cfg := chunkd.Config{Cell: s.cell.Address, Domain: fmt.Sprintf("zone/rack/host-%d", s.number), Devices: []string{fmt.Sprintf("device-%d", s.number)},
 		Recoverer: s.cell.o.Recoverer(s.cell.janitor), Drain: drain, Logger: s.cell.logger(fmt.Sprintf("chunkd %d", s.number)), FS: s.open,
 		Tier: s.Tier, Policy: s.Policy, Upkeep: chunkd.Upkeep{SweepEvery: s.cell.o.SweepEvery}}
+	cfg.Tuning.ReadCache = s.cell.o.ReadCache
 	if s.cell.o.DiskBytes == 0 {
 		cfg.ReserveBytes = smallReserve
 	}

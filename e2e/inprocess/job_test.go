@@ -12,6 +12,7 @@ import (
 
 	"strake/client"
 	"strake/internal/identity"
+	"strake/internal/layout"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
@@ -63,8 +64,7 @@ func (f emulatedFile) wait(p []byte) {
 	}
 }
 
-// startEmulated starts three chunk servers whose devices read 2 MiB/s. It returns an administrator,
-// whose first write gives the devices a measured capacity.
+// startEmulated starts three chunk servers whose devices read 2 MiB/s. It also returns an administrator.
 func startEmulated(t *testing.T, tls bool) (*Cell, *client.Cell) {
 	shape := got[vfs.ShapeSpec](t)(vfs.ParseShape("read=2MiB,latency=100us"))
 	c := start(t, Options{Chunkds: 3, Direct: true, TLS: tls, Disk: func(int) (vfs.FS, error) {
@@ -74,6 +74,11 @@ func startEmulated(t *testing.T, tls bool) (*Cell, *client.Cell) {
 		}
 		return emulatedReads{memfs.New(memfs.Options{}), device}, err
 	}})
+	return c, measured(t, c)
+}
+
+// measured returns an administrator, once its writes have given the devices a capacity.
+func measured(t *testing.T, c *Cell) *client.Cell {
 	admin := c.Dial()
 	c.Eventually("the devices report their capacity", func() error {
 		if _, capacity, err := admin.Reservations(t.Context(), ""); err != nil || capacity.Total.Bytes >= 4*mib {
@@ -87,7 +92,7 @@ func startEmulated(t *testing.T, tls bool) (*Cell, *client.Cell) {
 		time.Sleep(slow * time.Second) // a heartbeat
 		return errors.New("not yet")
 	})
-	return c, admin
+	return admin
 }
 
 func reserve(t *testing.T, c *Cell, cell *client.Cell, job string, bytes int64) {
@@ -231,6 +236,46 @@ func TestAJobsWritesCountAndCloseReportsItsLastStall(t *testing.T) {
 		succeeds(t, trainer.Close())
 		if r := reservation(t, admin, "run"); r.Stall != time.Second {
 			t.Errorf("stalled for %v, want 1s", r.Stall)
+		}
+	})
+}
+
+func TestReadsFromTheServersCacheCountForTheirJobAndClass(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := start(t, Options{Chunkds: 3, Direct: true, ReadCache: 8 * mib})
+		admin := measured(t, c)
+		reserve(t, c, admin, "run", mib)
+		trainer, data := c.Dial().ForJob("run", "training"), pattern(1, jobPiece)
+		create(t, trainer, "v", mib, 2, 1)
+		v := open(t, trainer, "v", writing)
+		write(t, v, data, 0)
+		closed(t, v)
+		v = open(t, trainer, "v", client.OpenOptions{})
+		// tenASecond reads for a while, and returns what the servers have counted since their start.
+		tenASecond := func(seconds int) (bytes, turns uint64) {
+			for range 10 * seconds {
+				holds(t, v, data, 0)
+				time.Sleep(100 * time.Millisecond)
+			}
+			for _, server := range sure(admin.Figures(t.Context())) {
+				for _, f := range server.Classes {
+					if f.Class != uint32(layout.ClassTraining) {
+						continue
+					}
+					bytes += f.ReadBytes
+					for _, n := range f.Service {
+						turns += n
+					}
+				}
+			}
+			return bytes, turns
+		}
+		bytesBefore, turnsBefore := tenASecond(1)
+		if bytes, turns := tenASecond(30); bytes-bytesBefore != 300*jobPiece || turns != turnsBefore {
+			t.Errorf("the class has read %d bytes in %d turns at the devices, want %d in none", bytes-bytesBefore, turns-turnsBefore, 300*jobPiece)
+		}
+		if r := reservation(t, admin, "run"); !r.Bound || r.Delivered.Bytes < 5*jobPiece || r.Served.Bytes < 5*jobPiece {
+			t.Errorf("a job that reads %d bytes a second has %+v", 10*jobPiece, r)
 		}
 	})
 }

@@ -27,6 +27,7 @@ const (
 type JobStats struct {
 	Key
 	Served  qos.Rate // totals
+	Hits    qos.Rate // see FlowStats
 	Waiting qos.Rate // queued, or admitted and not yet stored
 }
 
@@ -44,7 +45,7 @@ func (f *flow) root() *flow {
 // newJob makes the flow of a job, or returns nil if there are too many flows.
 func (c *Core) newJob(now time.Duration, k Key) *flow {
 	c.drop(func(f *flow) bool {
-		return f.parent != nil && now-f.idleSince > jobIdle && f.forgettable(now, c.behind)
+		return f.parent != nil && now-max(f.idleSince, f.stat.hitAt) > jobIdle && f.forgettable(now, c.behind)
 	})
 	parent := c.flowOf(now, k.tenantKey())
 	if parent == nil {
@@ -117,6 +118,6 @@ func (c *Core) addJobs(s *Stats, index map[*flow]int) {
 		t, all := &f.stat, &s.Flows[index[f.parent]]
 		all.AtGate, all.HeldBytes, all.QueuedBytes = all.AtGate+f.gate.n, all.HeldBytes+f.held, all.QueuedBytes+f.queuedBytes
 		s.Jobs = append(s.Jobs, JobStats{Key: f.key, Served: qos.Rate{Bytes: int64(t.readBytes + t.wroteBytes), Ops: int64(t.reads + t.writes)},
-			Waiting: qos.Rate{Bytes: f.queuedBytes + f.held, Ops: int64(f.queue.n + f.gate.n)}})
+			Hits: t.hits, Waiting: qos.Rate{Bytes: f.queuedBytes + f.held, Ops: int64(f.queue.n + f.gate.n)}})
 	}
 }

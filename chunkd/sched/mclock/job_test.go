@@ -94,3 +94,18 @@ func TestIdleJobsAreForgotten(t *testing.T) {
 		t.Errorf("jobs %+v, want only the second, and the reads of both in the tenant's flow", s.Jobs)
 	}
 }
+
+func TestHitsCountForAJobAndItsTenantButAreNoTurns(t *testing.T) {
+	c, hit := New(Options{Flows: 4}), Rate{Bytes: 4096, Ops: 1}
+	c.Hit(0, jobOf(1), hit)
+	c.Hit(2*jobIdle, jobOf(1), hit)
+	c.Hit(2*jobIdle, jobOf(2), hit)       // a new job does not take the first for idle
+	c.Hit(2*jobIdle, Key{2, one, 3}, hit) // no room for it and its tenant
+	s := c.Stats()
+	if f := s.Flows[0]; len(s.Flows) != 1 || f.Hits != (Rate{Bytes: 3 * 4096, Ops: 3}) || f.Reads != 0 || f.DeviceTime != 0 || s.Refused != 0 {
+		t.Errorf("%d flows, %d refusals; the first flow has hits %v and %d reads", len(s.Flows), s.Refused, f.Hits, f.Reads)
+	}
+	if want := (JobStats{Key: jobOf(1), Hits: hit.Plus(hit)}); len(s.Jobs) != 2 || s.Jobs[0] != want {
+		t.Errorf("jobs %+v, want two, the first %+v", s.Jobs, want)
+	}
+}

@@ -68,6 +68,7 @@ type FlowStats struct {
 	Params                Params
 	Reads, Writes         uint64
 	ReadBytes, WroteBytes uint64
+	Hits                  Rate          // totals that the read cache served without a turn; no other figure includes them
 	Reserved              uint64        // dispatched by reservation
 	Late                  uint64        // refused because of their deadline
 	Refused               uint64        // refused because a queue was full
@@ -108,6 +109,8 @@ type flowStat struct {
 	reserved, late, refused, gated       uint64
 	throttled, deviceTime, gateTime      time.Duration
 	queue, service                       Histogram
+	hits                                 Rate
+	hitAt                                time.Duration
 }
 
 func (s *flowStat) done(r *Request, took time.Duration) {
@@ -152,7 +155,7 @@ func (c *Core) Stats() Stats {
 		s.Flows = append(s.Flows, FlowStats{Key: f.key, Params: f.params, Reads: t.reads, Writes: t.writes, ReadBytes: t.readBytes,
 			WroteBytes: t.wroteBytes, Reserved: t.reserved, Late: t.late, Refused: t.refused, Gated: t.gated, GateTime: t.gateTime, Throttled: t.throttled,
 			DeviceTime: t.deviceTime, Waiting: f.backlog, Running: f.running, AtGate: f.gate.n, HeldBytes: f.held, QueuedBytes: f.queuedBytes,
-			Queue: t.queue, Service: t.service})
+			Hits: t.hits, Queue: t.queue, Service: t.service})
 	}
 	c.addJobs(&s, parents)
 	return s

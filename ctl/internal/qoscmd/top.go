@@ -20,7 +20,8 @@ func (a *app) topCommand() *cobra.Command {
 		Long: `Show the activity of each class, server and volume at intervals: rates, queue time, device
 time, and each class's share of device time. On a terminal the view refreshes in place;
 otherwise, and with -o json, samples are printed one after another.
-Bytes are measured at the devices, so writes include parity. Network rates exclude loopback.`,
+Rates are measured at the chunk servers, so they include parity and hits in the read cache.
+Queue and device times leave those hits out. Network rates exclude loopback.`,
 		Example: "  strake top\n  strake top --interval 5s --rounds 1 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if interval < 100*time.Millisecond || rounds < 0 {

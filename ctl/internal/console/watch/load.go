@@ -20,7 +20,7 @@ type Load struct {
 	Silent     int // servers that did not answer, and are not counted
 }
 
-// Traffic is bytes and requests per second at the devices. Writes include parity.
+// Traffic is bytes and requests per second at the chunk servers, with parity and cache hits.
 type Traffic struct{ Read, Write, Ops float64 }
 
 // Bytes returns the sum of both directions.

@@ -1,0 +1,15 @@
+package mclock
+
+import "time"
+
+// Hit counts work that the read cache has served without a turn. It changes no tag and
+// no cost, because the device did nothing. At the limit of flows it may count nothing.
+func (c *Core) Hit(now time.Duration, k Key, served Rate) {
+	const jobAndParent = 2
+	if c.flows[k] == nil && len(c.order)+jobAndParent > c.opts.Flows {
+		return
+	}
+	for f := c.flowOf(now, k); f != nil; f = f.parent {
+		f.stat.hits, f.stat.hitAt = f.stat.hits.Plus(served), now
+	}
+}
