@@ -11,8 +11,8 @@ import (
 	"strake/client/internal/digest"
 	"strake/client/internal/session"
 	"strake/client/internal/takeover"
-	"strake/internal/layout"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/proto/pb"
 )
 

@@ -80,7 +80,8 @@ func (m *mover) move(s *state.Segment, from *Fill) bool {
 	if to == nil {
 		return false
 	}
-	t.Device, t.Server, t.Sources = to.Device, to.Server, pl.sources(s, &j, &t)
+	t.Device, t.Server = to.Device, to.Server
+	t.Sources = pl.sources(s, &j, &t)
 	from.Holds, to.Holds = from.Holds-length, to.Holds+length
 	if pl.p.targets[t.Server]++; m.busy(t.Server) {
 		m.takers = slices.DeleteFunc(m.takers, func(f Fill) bool { return f.Server == t.Server })
