@@ -46,7 +46,8 @@ var workloads = []workload{
 
 // startBusyCell starts real servers in four racks, with a dataset and the workloads.
 func startBusyCell(t *testing.T) (_ *cluster.Cluster, _ *client.Cell, stopLoad func()) {
-	c := cluster.New(t, cluster.Options{Binary: *strake, Chunkds: chunkServers})
+	// The volumes would fit in a read cache, and its hits have no time at a device to chart.
+	c := cluster.New(t, cluster.Options{Binary: *strake, Chunkds: chunkServers, ChunkdArgs: []string{"--read-cache", "0"}})
 	for i, p := range c.Chunkds {
 		must(t, p.Stop())
 		must(t, p.Restart("--domain", fmt.Sprintf("zone%d/rack%d/store%d", i/4+1, i/2+1, i+1)))
