@@ -2,10 +2,12 @@ package simclient
 
 import (
 	"context"
+	"slices"
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/gc"
 	"strake/client/internal/volume"
+	"strake/client/internal/writer"
 	"strake/internal/layout"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -14,6 +16,8 @@ import (
 // Volume is an open volume or snapshot. It works in whole blocks, and shows the checkers the
 // seqs that package client hides.
 type Volume struct {
+	unanswered []*submission // in the order of their submission
+
 	ID      layout.VolumeID
 	Epoch   layout.Epoch // of a writer; 0 for a reader
 	c       *Client
@@ -99,16 +103,41 @@ func (v *Volume) Discard(first layout.BlockNumber, count layout.BlockCount, zero
 func (v *Volume) submit(r stripe.Range, buf *buffer.Buffer, durable bool, done func(error)) error {
 	completion, err := v.h.Writer.Submit(context.Background(), r, buf, durable)
 	if err == nil {
-		v.c.Go(func() { done(v.h.Writer.Await(context.Background(), completion)) })
+		s := &submission{completion, done}
+		v.unanswered = append(v.unanswered, s)
+		v.c.Go(func() { v.answer(s, v.h.Writer.Await(context.Background(), completion)) })
 	}
 	return err
+}
+
+// submission is a write or a discard, and who wants its outcome.
+type submission struct {
+	completion *writer.Completion
+	done       func(error)
+}
+
+// answer passes an outcome on, once.
+func (v *Volume) answer(s *submission, err error) {
+	if i := slices.Index(v.unanswered, s); i >= 0 {
+		v.unanswered = slices.Delete(v.unanswered, i, i+1)
+		s.done(err)
+	}
 }
 
 // Flush makes every acknowledged write durable.
 func (v *Volume) Flush() error { return v.h.Writer.Flush(context.Background()) }
 
-// FlushAll makes every submitted write durable.
-func (v *Volume) FlushAll() error { return v.h.Writer.FlushAll(context.Background()) }
+// FlushAll makes every submitted write durable, except those that failed. Their errors are passed
+// on before it returns, even if the tasks that wait for them have not run yet.
+func (v *Volume) FlushAll() error {
+	err := v.h.Writer.FlushAll(context.Background())
+	for _, s := range slices.Clone(v.unanswered) {
+		if failure := v.h.Writer.Failure(s.completion); failure != nil {
+			v.answer(s, failure)
+		}
+	}
+	return err
+}
 
 // Checkpoint writes the map and has its root recorded.
 func (v *Volume) Checkpoint() error { return v.h.Writer.Checkpoint(context.Background()) }

@@ -43,6 +43,7 @@ var found = []struct {
 	{101189, "the checker read a healed cell before a rebuild had filled a shard's holes from its older generation"},
 	{101537, "the same, while the rebuild waited for a timeout"},
 	{103651, "the checker confused a shard that was rebuilt with holes and a complete one of the same generation on another device"},
+	{300895, "the checker heard of a flush before it heard that an earlier write was refused for lack of space"},
 }
 
 func TestFoundSeedsPass(t *testing.T) {

@@ -83,6 +83,17 @@ func (w *Writer) Await(ctx context.Context, c *Completion) error {
 	return err
 }
 
+// Failure returns the error of a write from Submit if it has failed. Its Await must not have
+// returned yet, and still gets the error.
+func (w *Writer) Failure(c *Completion) error {
+	w.m.Lock()
+	defer w.m.Unlock()
+	if !c.finished.Load() {
+		return nil
+	}
+	return c.err
+}
+
 // stopWaiting notes that no caller waits for a write any more. If it is still in flight, a
 // flush covers it from now on, like a write from WriteAsync.
 func (w *Writer) stopWaiting(c *Completion) {
