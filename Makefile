@@ -47,10 +47,10 @@ capi: ## the C library in bin/capi
 wheel: build ## the Python wheel, with the binary in it, in dist/
 	STRAKE_BIN=bin/strake STRAKE_VERSION="$(VERSION)" python3 client/python/build_backend.py dist
 
-python-root: ## build and cache the Debian 13 root with PyTorch that the next two targets use
+python-root: ## build and cache the Debian root with PyTorch that the next two targets use: [SUITE=unstable]
 	e2e/python/root.sh
 
-test-python: build ## flake8, mypy, the Python tests and the examples
+test-python: build ## flake8, mypy, the Python tests and the examples: [SUITE=unstable]
 	e2e/python/root.sh e2e/python/test.sh
 
 bench-python: build ## Python against the Go client, and a DataLoader against the local disk: [FILES=100000] [SECONDS=n]

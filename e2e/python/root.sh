@@ -1,19 +1,23 @@
 #!/bin/bash
-# Runs a command in a Debian 13 (trixie) root that has PyTorch and the Python tools.
+# Runs a command in a Debian root that has PyTorch and the Python tools. SUITE names the
+# Debian release: trixie (Debian 13, the default), or another one such as unstable.
 #
 #   root.sh              build the root, unless it is up to date
 #   root.sh COMMAND...   also run COMMAND in it, in the current directory
 #
-# The root is cached in ${XDG_CACHE_HOME:-~/.cache}/strake-ci/python. Its packages come
-# from the Debian mirror that apt uses on this machine (or from DEBIAN_MIRROR), and are
-# unpacked without being installed, which takes a fraction of the time.
+# The root is cached in ${XDG_CACHE_HOME:-~/.cache}/strake-ci/python, or python-SUITE
+# beside it; delete that directory to get newer packages. They come from the Debian
+# mirror that apt uses on this machine (or from DEBIAN_MIRROR), and are unpacked without
+# being installed, which takes a fraction of the time.
 #
 # COMMAND runs in a private mount namespace, where it sees the checkout, /tmp, and the
 # Go toolchain and its caches at their usual paths.
 set -euo pipefail
 
 checkout=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
+suite=${SUITE:-trixie}
 cache=${XDG_CACHE_HOME:-$HOME/.cache}/strake-ci/python
+[[ $suite == trixie ]] || cache+=-$suite
 root=$cache/root
 work=$cache/work
 keyring=/usr/share/keyrings/debian-archive-keyring.gpg
@@ -44,7 +48,7 @@ download() {
   [[ $from ]] || fail "apt has no Debian source on this machine; set DEBIAN_MIRROR"
   [[ -f $keyring ]] || fail "$keyring is missing; install debian-archive-keyring"
   mkdir -p "$work"/{lists/partial,debs/partial,none}
-  echo "deb [signed-by=$keyring] $from trixie main" >"$work/sources.list"
+  echo "deb [signed-by=$keyring] $from $suite main" >"$work/sources.list"
   : >"$work/status"
   apt_get update --error-on=any
   apt_get --no-install-recommends --download-only -y install "${packages[@]}" >/dev/null
@@ -75,7 +79,7 @@ configure() {
 
 build() {
   local stamp
-  stamp=$(declare -f download unpack configure | cat - <(echo "${packages[*]}") | sha256sum)
+  stamp=$(declare -f download unpack configure | sed "s/\$suite/$suite/" | cat - <(echo "${packages[*]}") | sha256sum)
   [[ -f $cache/stamp && $(<"$cache/stamp") == "$stamp" ]] && return
   rm -rf "$cache/stamp" "$root" "$work"
   log "downloading packages"
@@ -110,6 +114,7 @@ if [[ ${1:-} == --enter ]]; then
   shift
   enter "$@"
 fi
+[[ $suite =~ ^[a-z]+$ ]] || fail "SUITE=$suite is not the name of a Debian release, such as unstable"
 mkdir -p "$cache"
 (flock 9; build) 9>"$cache/lock"
 [[ $# -gt 0 ]] || exit 0
