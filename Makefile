@@ -18,7 +18,7 @@ export GOFLAGS += -trimpath
 # The packages whose tests start strake processes, and wait on real time.
 PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
 # The packages with slow tests and no concurrency, in which the race detector can find nothing.
-SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/model e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
+SEQUENTIAL    = $(addprefix strake/,chunkd/sched/mclock e2e/compat/api e2e/model e2e/sim% internal/tidy% meta/placement meta/reconcile meta/state% \
   $(addprefix client/internal/,extent read recovery write))
 ALL_PACKAGES  = $(shell $(GO) list ./...)
 SECONDS ?= 20
@@ -128,6 +128,10 @@ lint: ## format, vet, staticcheck, go.mod as the code needs it
 generate: ## the protobuf code and docs/commands.md
 	$(GO) run ./proto/generate
 	$(GENERATE)
+
+.PHONY: api
+api: ## add new exported Go names to api.txt; refuses removals and changes
+	$(GO) run ./e2e/compat/api
 
 generate-check: ## fails when the committed protobuf code or docs/commands.md is stale
 	$(GO) run ./proto/generate -check
