@@ -1,6 +1,6 @@
-// Package e2e holds the tests of whole cells: servers as processes of their own,
-// killed, paused and restarted under load. What the tests check is in docs/guarantees.md#guarantees.
+// Package e2e holds the tests of whole cells: servers as separate processes, killed,
+// paused and restarted under load. docs/guarantees.md#guarantees says what they check.
 //
-// Package cluster runs the processes, package workload writes blocks that tell on
-// themselves and checks what is left of them; demo shows the main job.
+// It and its subpackages are a test harness, and their exported names may change. The
+// exceptions are bench, cluster and workload, which forward released names to ctl/bench.
 package e2e

@@ -1,4 +1,5 @@
-// Package simclient runs the shipped client in the deterministic simulation.
+// Package simclient runs the shipped client in the deterministic simulation. It is a test
+// harness, and its exported names may change.
 //
 // It contains no protocol. Session, reader, writer, map replay, recovery and garbage
 // collection are those of client/internal, assembled by package volume as for package client.

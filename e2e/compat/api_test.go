@@ -12,11 +12,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
-)
 
-// notAPI matches the packages that the compatibility promise does not cover: those that
-// cannot be imported, and the test harnesses.
-var notAPI = regexp.MustCompile(`/internal(/|$)|^strake/(e2e|client/simclient)(/|$)`)
+	"strake/e2e/release"
+)
 
 func TestAProgramThatUsesTheWholeGoAPIOfTheReleaseStillCompiles(t *testing.T) {
 	old, current := builds(t)
@@ -70,7 +68,7 @@ func useEverything(t *testing.T, tree string) string {
 	load := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
 	p := &program{imports: map[string]string{}}
 	for _, path := range strings.Fields(run(t, tree, "go", "list", "-f", `{{if ne .Name "main"}}{{.ImportPath}}{{end}}`, "./...")) {
-		if !notAPI.MatchString(path) {
+		if release.Promised(path) {
 			pkg, err := load.Import(path)
 			must(t, err)
 			p.usePackage(pkg)
