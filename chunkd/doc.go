@@ -1,6 +1,8 @@
 // Package chunkd is the chunk server's process: it puts devices, the data plane
 // and the control service together and keeps the metadata service informed.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It owns the order of start and stop, and nothing else: bytes on disk belong to
 // package store, connections to package server.
 //

@@ -2,6 +2,8 @@
 // client library or a server's Run function. The package owns the command line, its
 // output and its exit codes.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // What every verb promises (docs and tests rely on it):
 //
 // I1. Exit code 0: done. 1: refused or failed, with a typed error on stderr.

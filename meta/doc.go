@@ -1,5 +1,7 @@
 // Package meta is the metadata server: one process of a cell's metadata service.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It owns how a process becomes a member (form.go decides, join.go looks round
 // and carries out) and how it starts and stops. The parts below it each have one
 // duty: state is the machine, placement and reconcile decide, replica keeps the

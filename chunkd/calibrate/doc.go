@@ -1,6 +1,8 @@
 // Package calibrate measures a device's throughput for large reads and writes, and its
 // IOPS for 4 KiB ones.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It owns the procedure and its bounds; not the device, whose scheduler gives each
 // piece its turn as background work, so that whatever the device serves meanwhile
 // goes first; nor the figure, which its caller keeps. What others moved meanwhile

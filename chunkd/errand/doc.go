@@ -1,5 +1,7 @@
 // Package errand keeps a released name.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // Deprecated: the chunk server no longer uses this package.
 package errand
 

@@ -2,6 +2,8 @@
 // (superblock.go), the index keys and values (key.go, shard.go, mark.go) and the append
 // log's records (logrecord.go).
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It is pure: bytes in, values out. Each format starts with a drawing, then
 // encode, decode and validate side by side. Numbers are little-endian in values
 // and big-endian in keys, so that keys sort. Everything here is frozen within

@@ -1,5 +1,7 @@
 // Package sched decides when work on a device is dispatched.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // A Scheduler stands between the requests of all connections and one device.
 // Work waits in it and not in the device or the page cache, because only here
 // can it still be ordered. There are two: QoS, which serves tenants and classes by

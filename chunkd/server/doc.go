@@ -3,6 +3,8 @@
 // (Control, gRPC). It owns connections, buffers and the order of replies. It does
 // not own devices: stores are handed in, and it opens no file.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // Invariants:
 //
 //	I1  Each request that was received whole is answered exactly once, or its

@@ -1,5 +1,7 @@
 // Package socket reads and writes the data connections that a chunk server serves.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // Reads and writes of a socket that never wait are made without telling the Go scheduler:
 // telling it wakes its watchdog thread when the process was idle, as it is between two
 // small requests, and lets it take the processor away in the middle of a large copy.

@@ -2,6 +2,8 @@
 // appended to them, and what was promised of both, in one directory that it
 // reaches through package vfs alone.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It does not know volumes' owners, tokens, classes or the network; it does not
 // verify what it reads for a client (the client does), nor repair.
 //

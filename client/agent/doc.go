@@ -3,6 +3,8 @@
 // over a Unix socket and share memory with it. docs/agent.md describes how to run it, and
 // docs/agent-protocol.md the protocol.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // A Server owns its connections to one cell, the node cache and the socket. A session owns
 // everything that one application connection holds, and releases it when the connection
 // ends. Conn and Shared are the client side.

@@ -2,6 +2,8 @@
 // snapshot of the state and a checksum. It does not interpret the snapshot or open
 // files.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // A backup, little-endian, version 1, frozen:
 //
 //	0        8         12       16       n = 16+length        end-32

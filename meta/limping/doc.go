@@ -1,6 +1,8 @@
 // Package limping detects fail-slow devices: those that respond, but so slowly that
 // clients do better without them.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It owns the rule and the evidence of one leader's term; it owns no clock, no state
 // of the cell and no consequence. Words of clients and measurements of chunk servers
 // go in, verdicts come out; the leader records them, and placement does the rest.

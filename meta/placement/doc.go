@@ -1,5 +1,7 @@
 // Package placement chooses the devices of a segment.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It owns the rules: distinct failure domains, weights by free space and load,
 // bounded scatter, narrowing, and the growth of segments. It owns no state and
 // no randomness: a cluster and a source go in, devices come out, and the same

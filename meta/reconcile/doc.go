@@ -1,6 +1,8 @@
 // Package reconcile decides what the metadata leader does next: it compares
 // the state with what the leader hears and gives tasks.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It owns the judgement: which servers are down, which sessions are over,
 // which segments are to be finalized, given back or deleted, which volumes
 // recovered or purged, and how long to wait before trying again. It owns no

@@ -3,6 +3,8 @@
 // marker), its raft connections and its leadership; it knows nothing of what
 // the commands mean (see Machine), of gRPC, or of when a cell forms.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // # Invariants
 //
 //	I1  After the first failed, hanging or corrupt log operation nothing is

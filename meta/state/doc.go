@@ -1,6 +1,8 @@
 // Package state is the metadata service's state machine: commands in, state,
 // results and events out.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It owns every decision that must be the same on all metadata servers: who
 // may write a volume and under which epoch, where segments lie and how they
 // ended, what may be deleted. It does not own placement (the leader chooses and

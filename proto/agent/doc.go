@@ -1,6 +1,8 @@
 // Package agent is the codec of the protocol between applications and the node agent.
 // docs/agent-protocol.md specifies the protocol.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // The package does no I/O and has no state. Decoders accept any bytes: they never panic,
 // and allocate in proportion to their input.
 package agent

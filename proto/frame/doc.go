@@ -1,5 +1,7 @@
 // Package frame encodes the data plane protocol between clients and chunk servers.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // A connection carries frames both ways. Requests are numbered by the client
 // and answered in any order; each is answered exactly once. A frame is a fixed
 // header, `meta` (the fields of its kind, see body.go) and payload (user bytes

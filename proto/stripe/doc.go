@@ -2,6 +2,8 @@
 // participant of a stripe stores beside its unit, and that alone says what a
 // unit is.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // The header travels in Append frames and is stored as it came. Version 1,
 // little-endian, frozen:
 //

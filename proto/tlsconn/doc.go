@@ -1,6 +1,8 @@
 // Package tlsconn runs crypto/tls over a connection that carries bulk data, or leaves it
 // after the handshake on a trusted fabric. Package network runs the handshake.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // A tls.Conn makes one system call for each record of 16 KiB, and one record for each write.
 // A [Conn] gathers small buffers into full records and collects records for one large write.
 // It can also work over calls that never block, which lets the frame transport keep its

@@ -1,6 +1,8 @@
 // Package mclock decides in which order a device serves the work of all tenants
 // and classes, and how much of it at once.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It is mClock (Gulati, Merchant, Varman: mClock: Handling Throughput Variability
 // for Hypervisor IO Scheduling, OSDI 2010), one Core for each device. Work of one
 // tenant in one class is a flow, whatever connections it came by. A flow has a

@@ -1,3 +1,5 @@
 // Package jobs runs policies and stages tags in a chunk server's process, at the request of the
 // metadata leader. Each job has a session of its own, and ends with its call.
+//
+// This package is frozen and not for users: released names stay, and new code goes under internal.
 package jobs

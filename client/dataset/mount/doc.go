@@ -1,5 +1,7 @@
 // Package mount shows a dataset as a read-only directory tree, through FUSE.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // A dataset never changes, so the kernel may cache names, attributes, listings and data
 // without limit. A node's ID is the entry's ID in the dataset, and a directory offset is
 // the ID of the last entry returned. The file system therefore keeps no state for files

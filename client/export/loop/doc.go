@@ -1,6 +1,8 @@
 // Package loop attaches a disk as a loop device over a FUSE file. It works on kernels
 // that have neither ublk nor nbd.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // The FUSE file system holds one file, and is detached from the directory tree as soon
 // as the loop device has opened that file. So it leaves no mount behind, and it ends
 // when the loop device is cleared. Both layers use direct I/O, so nothing is cached

@@ -1,6 +1,8 @@
 // Package nbd serves disks over the Network Block Device protocol, to any client
 // (Server) or to this machine's kernel (Driver).
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It implements fixed newstyle negotiation, STARTTLS (see Guard), structured replies and the
 // base:allocation context. All connections to an export share one Disk, so a flush on any of
 // them covers the writes that completed on all of them, as NBD_FLAG_CAN_MULTI_CONN promises.

@@ -2,6 +2,8 @@
 // the protocol; this package configures it through configfs and serves the block
 // devices behind it:
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 //	initiator --TCP or RDMA--> nvmet --> /dev/ublkbN or /dev/nbdN --> gate --> export.Volume
 //
 // Each volume is a subsystem with one namespace. With multipath, several gateways export

@@ -1,6 +1,8 @@
 // Package cluster runs a cell as separate processes on loopback, to be killed,
 // paused and restarted by tests and by the demo.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It owns processes, ports, directories and logs; what a test does with a cell
 // it does through the client library or the command itself.
 //

@@ -1,4 +1,6 @@
 // Package report holds the results of benchmarks and renders them as text and as an HTML
 // page with plots. The JSON names and their meanings do not change; new ones may be added.
 // The same result always renders to the same bytes.
+//
+// This package is frozen and not for users: released names stay, and new code goes under internal.
 package report

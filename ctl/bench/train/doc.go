@@ -1,6 +1,8 @@
 // Package train measures how busy a cell keeps emulated accelerators, and how fast it saves
 // and loads checkpoints.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // The loop is that of MLPerf Storage. In each step an accelerator waits for its next batch,
 // sleeps for the compute time, and waits at a barrier for the others. Its loader has a few
 // workers, each of which reads one batch ahead, one file after another. Accelerator

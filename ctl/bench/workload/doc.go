@@ -1,6 +1,8 @@
 // Package workload writes self-verifying blocks, and checks what a volume
 // holds after a crash against what its writer did.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // Every block carries its volume, its number, the number of the operation that
 // wrote it and its place in that operation, under a checksum. Operations follow
 // from a seed, so the checker needs to know two things alone of a writer that was

@@ -3,6 +3,8 @@
 // It owns the log's files in one directory; the list of them is kept by its owner, see
 // Catalogue. It knows nothing of what terms mean or of what an error leads to.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // # Format
 //
 // A file is called after the index of its first entry, in hexadecimal, and is made

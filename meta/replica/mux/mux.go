@@ -1,5 +1,7 @@
 // Package mux lets a metadata server's two protocols share one port.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // A raft connection begins with an RPC number, 0 to 4; a gRPC connection begins
 // with the HTTP/2 preface, whose first byte is 'P'. Mux reads that one byte and
 // hands the connection to the listener that understands it; what begins with

@@ -1,6 +1,8 @@
 // Package build turns a stripe's payload into the units of its participants, and
 // back.
 //
+// This package is frozen and not for users: released names stay, and new code goes under internal.
+//
 // It owns the order of payload in units (see proto/stripe), the padding, and the
 // checksums of all units; it knows nothing of servers. Data is never copied: a
 // unit is a list of slices of the payload that the writer gathered, in which the
