@@ -52,6 +52,10 @@ type Config struct {
 	// Waiting, if not nil, is called when a call has been blocked for 5 s, and
 	// periodically after that. The Logger gets the same reports. It must not block.
 	Waiting func(Waiting)
+	// WaitForServers makes opening, reading and refreshing a volume wait for unreachable servers
+	// until the call's context ends, as writes do. By default a read fails with ErrUnavailable
+	// after 10 s.
+	WaitForServers bool
 	// Trace records every read, write, flush and discard of the cell's volumes. nil:
 	// none.
 	Trace *Trace
@@ -152,7 +156,7 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 	}
 	c := &Cell{cfg: cfg.withJob()}
 	c.session, err = session.Dial(ctx, cfg.Addresses, cfg.policy(), cfg.cell,
-		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting})
+		session.Config{Owner: cfg.Owner, Tenant: cfg.Tenant, Janitor: cfg.janitor, Log: cfg.Logger, Waiting: cfg.Waiting, WaitForServers: cfg.WaitForServers})
 	if err != nil {
 		return nil, err
 	}
@@ -172,6 +176,9 @@ func Dial(ctx context.Context, cfg Config) (*Cell, error) {
 // Tenant returns the tenant that the connection is confined to, or "" if it sees all tenants.
 // A name without a tenant belongs to this one, or to "default" if there is none.
 func (c *Cell) Tenant() string { return c.session.Tenant }
+
+// Blocked lists the calls that are waiting for servers now, however briefly.
+func (c *Cell) Blocked() []Waiting { return c.session.Blocked() }
 
 // config returns the configuration for another session with the same cell, at its current
 // addresses.

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 
+	"strake/client/internal/extent"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -36,7 +37,11 @@ func (v *Volume) Locate(ctx context.Context, off, n int64, into []Location) ([]L
 		return into, nil
 	}
 	first := off / layout.BlockSize
-	extents, err := v.h.Map.Lookup(ctx, layout.Range{Start: layout.BlockNumber(first), Count: layout.Blocks(off+n) - layout.BlockCount(first)})
+	var extents []extent.Extent
+	err := v.cell.session.RideOut(ctx, "read", v.h.Name, func() (err error) {
+		extents, err = v.h.Map.Lookup(ctx, layout.Range{Start: layout.BlockNumber(first), Count: layout.Blocks(off+n) - layout.BlockCount(first)})
+		return err
+	})
 	if err != nil {
 		return into, errs.Wrap(err, "locate data of %s", v.Name())
 	}

@@ -37,7 +37,18 @@ type OpenOptions struct {
 // and shard that must come back), ErrUnavailable. If ctx ends before the metadata
 // service responds to an open for writing, Open takes up to 2 s longer to release any
 // lease that it acquired.
-func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (*Volume, error) {
+func (c *Cell) Open(ctx context.Context, name string, o OpenOptions) (v *Volume, err error) {
+	if o.salvage != nil { // it has given the servers up
+		return c.open(ctx, name, o)
+	}
+	err = c.session.RideOut(ctx, "open", name, func() (err error) {
+		v, err = c.open(ctx, name, o)
+		return err
+	})
+	return v, err
+}
+
+func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, error) {
 	op := "open volume " + name
 	n, err := layout.ParseVolumeNameIn(c.Tenant(), name)
 	if err != nil {

@@ -40,7 +40,7 @@ func (v *Volume) Refresh(ctx context.Context) error {
 	if v.h.Closed() {
 		return errs.New(errs.Closed, "refresh "+v.h.Name, "the volume is closed")
 	}
-	return v.h.Map.Refresh(ctx)
+	return v.cell.session.RideOut(ctx, "refresh", v.h.Name, func() error { return v.h.Map.Refresh(ctx) })
 }
 
 // Close flushes, writes a map checkpoint if needed, seals the open segments and releases

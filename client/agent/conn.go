@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"math"
 	"net"
 	"os"
@@ -35,6 +36,14 @@ type Options struct {
 	// Job names the reservation that the I/O counts against, and labels the metrics. Class is
 	// the default QoS class. Defaults: STRAKE_JOB and STRAKE_CLASS.
 	Job, Class string
+	// SkipPrivate passes over an agent that `strake agent start` has started, unless Socket or
+	// STRAKE_AGENT names it. Such an agent may be killed with the program that started it.
+	SkipPrivate bool
+	// WaitForAgent makes a Shared wait for an agent that has gone until the read's context ends.
+	// By default the read fails after a minute.
+	WaitForAgent bool
+	// Logger, if not nil, reports what a request is waiting for after 10 s, and then every minute.
+	Logger *slog.Logger
 }
 
 // Conn is a connection to an agent. It runs one request at a time and is not safe for
@@ -46,6 +55,7 @@ type Conn struct {
 	socket *net.UnixConn
 	in     *bufio.Reader
 	out    []byte
+	dialed Options // with the socket that was found
 }
 
 // Dial connects to a running agent. Errors: ErrNoAgent, and those of the hello method.
@@ -68,10 +78,12 @@ func connect(ctx context.Context, path string, o Options) (*Conn, error) {
 	if o.AnyCell {
 		o.Cell = ""
 	}
+	o.Socket = path
 	if err := c.Call(ctx, "hello", wire.Hello{Version: wire.Version, Cell: o.Cell, Job: o.Job, Class: o.Class}, &c.Agent); err != nil {
 		_ = c.Close()
 		return nil, errs.Wrap(err, "connect to the agent at %s", path)
 	}
+	c.dialed = o
 	return c, nil
 }
 
@@ -101,6 +113,7 @@ func (c *Conn) exchange(ctx context.Context, r wire.Request, body, rights []byte
 	if ctx.Done() != nil {
 		defer context.AfterFunc(ctx, func() { _ = c.socket.Close() })()
 	}
+	defer noticeWait(ctx, c.dialed, "")()
 	if deadline, ok := ctx.Deadline(); ok && r.TimeoutMS == 0 {
 		r.TimeoutMS = uint32(min(max(time.Until(deadline).Milliseconds()+1, 1), math.MaxUint32))
 	}

@@ -62,7 +62,10 @@ func find(ctx context.Context, nodeSocket string, o Options) (*Conn, error) {
 	}
 	if path, err := PrivateSocket(o.Cell); err == nil {
 		if conn, err = connect(ctx, path, o); err == nil {
-			return conn, nil
+			if !o.SkipPrivate || !conn.Agent.Private {
+				return conn, nil
+			}
+			_ = conn.Close()
 		}
 	}
 	return nil, &errs.Error{Kind: errs.Unavailable, Cause: fmt.Errorf("%w for this cell%s", ErrNoAgent, reason),

@@ -37,11 +37,12 @@ func method[P, R any](f func(context.Context, *session, P) (R, error)) handler {
 
 func allMethods() methods {
 	all := methods{
-		"class": method(classNumber),
-		"open":  method(openHandle),
-		"close": method(closeHandle),
-		"stat":  method(statHandle),
-		"stall": method(reportStall),
+		"class":   method(classNumber),
+		"open":    method(openHandle),
+		"close":   method(closeHandle),
+		"stat":    method(statHandle),
+		"stall":   method(reportStall),
+		"waiting": method(explainWait),
 	}
 	for _, more := range []methods{
 		volumeMethods(),
@@ -107,7 +108,7 @@ func (c *session) hello(ctx context.Context, r *request) error {
 	c.cell = c.cell.ForJob(p.Job, "")
 	c.class, c.job = p.Class, c.server.jobs.join(p.Job)
 	return r.setResult(wire.Welcome{Version: wire.Version, Release: cfg.Release, Cell: cfg.Client.Addresses, CellID: c.cell.ID(),
-		PID: os.Getpid(), Cache: c.server.cache.enabled()})
+		PID: os.Getpid(), Cache: c.server.cache.enabled(), Private: cfg.IdleTimeout > 0})
 }
 
 type nameParams struct {

@@ -22,7 +22,8 @@ const (
 
 // Config configures an agent. Client.Addresses and Socket are required.
 type Config struct {
-	// Client configures the connection to the cell. Its Logger is also the agent's.
+	// Client configures the connection to the cell. Its Logger is also the agent's, and
+	// WaitForServers is always set.
 	Client client.Config
 	// Socket is the path to listen on.
 	Socket string
@@ -77,6 +78,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	s := &Server{cfg: cfg, log: cmp.Or(cfg.Client.Logger, slog.New(slog.DiscardHandler)), methods: allMethods(),
 		idle: make(chan struct{}), sessions: map[*session]struct{}{}}
 	s.cfg.Client.Meter, s.cfg.Client.SharedBuffers = cmp.Or(cfg.Client.Meter, &client.Meter{}), true
+	s.cfg.Client.WaitForServers = true // each request has its own deadline
 	var err error
 	if s.tenants, err = newTenantCells(cfg.Tenants); err != nil {
 		return nil, err

@@ -210,6 +210,9 @@ func (c *session) execute(ctx context.Context, r *request) error {
 	began := time.Now()
 	err := c.dispatch(ctx, r)
 	took := time.Since(began)
+	if r.TimeoutMS != 0 {
+		err = asTimeout(ctx, err)
+	}
 	c.job.count(r, took, err)
 	if r.Flags&wire.Stall != 0 {
 		c.stalled(took)

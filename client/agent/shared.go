@@ -44,6 +44,7 @@ type lane struct {
 func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
 	s := &Shared{options: o, open: wire.Open{Name: name, Dataset: true},
 		reads: make(chan struct{}, sharedConnections), idle: make(chan *lane, sharedConnections)}
+	defer noticeWait(ctx, o, name)()
 	l, err := s.connect(ctx)
 	if err != nil {
 		return nil, err
@@ -56,7 +57,9 @@ func OpenShared(ctx context.Context, name string, o Options) (*Shared, error) {
 
 func (s *Shared) connect(ctx context.Context) (l *lane, err error) {
 	l = &lane{count: &s.lanes}
-	if l.conn, err = Dial(ctx, s.options); err != nil {
+	quiet := s.options
+	quiet.Logger = nil // a read may wait for more than one request
+	if l.conn, err = Dial(ctx, quiet); err != nil {
 		return nil, err
 	}
 	if err = l.conn.Call(ctx, "open", s.open, &l.handle); err == nil {
@@ -70,7 +73,7 @@ func (s *Shared) connect(ctx context.Context) (l *lane, err error) {
 	return l, nil
 }
 
-// Size rereads the snapshot's size in bytes.
+// Size returns the snapshot's size in bytes.
 func (s *Shared) Size() int64 { return s.size }
 
 // Cached reports whether the agent has a node cache. Without one, reading directly is faster.
@@ -84,6 +87,7 @@ func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+	defer noticeWait(ctx, s.options, s.open.Name)()
 	for began := time.Now(); ; {
 		l, err := s.take(ctx)
 		if err == nil {
@@ -93,13 +97,15 @@ func (s *Shared) ReadBatch(ctx context.Context, ranges []client.Range) error {
 			}
 			l.close()
 		}
-		if !errors.Is(err, errs.Unavailable) || time.Since(began) > reconnectTimeout || task.Real.Sleep(ctx, reconnectInterval) != nil {
+		silent := errors.Is(err, errDisconnected) && errors.Is(err, errs.Deadline) // it did not answer hello
+		gaveUp := !s.options.WaitForAgent && time.Since(began) > reconnectTimeout
+		if !silent && !errors.Is(err, errs.Unavailable) || gaveUp || task.Real.Sleep(ctx, reconnectInterval) != nil {
 			return err
 		}
 	}
 }
 
-// take rereads an idle lane or a new one. If the snapshot has been removed, it stays
+// take returns an idle lane or a new one. If the snapshot has been removed, it stays
 // readable only through the lanes that have it open, so take waits for one of them.
 func (s *Shared) take(ctx context.Context) (*lane, error) {
 	select {

@@ -65,6 +65,8 @@ type Welcome struct {
 	CellID  string `json:"cell_id"`
 	PID     int    `json:"pid"`
 	Cache   bool   `json:"cache"`
+	// Private says that a library started the agent, which may end with that library's program.
+	Private bool `json:"private,omitempty"`
 }
 
 // Open holds the parameters of the open method.

@@ -260,9 +260,8 @@ func (g *group) failure(known *segment) error {
 		s, _ := p.Nth(0)
 		why = append(why, fmt.Sprintf("shard %d has a different stripe at this offset", s))
 	}
-	left := r.geometry.Participants(r.shape).Count() - len(why)
-	return errs.New(kind, fmt.Sprintf("read segment %d at %d", r.segment, r.offset), "%d of %d units are needed, %d are available: %s",
-		g.need, r.geometry.Participants(r.shape).Count(), left, strings.Join(why, "; "))
+	return errs.New(kind, fmt.Sprintf("read segment %d at %d", r.segment, r.offset), "%d of %d units are needed, and %d failed: %s",
+		g.need, r.geometry.Participants(r.shape).Count(), len(why), strings.Join(why, "; "))
 }
 
 // blame notes why a shard is of no help.

@@ -133,10 +133,21 @@ func (rd *Reader) ReadBlocks(ctx context.Context, buf []byte, first layout.Block
 // mapRefreshes limits how often one read refreshes the map because a segment is gone.
 const mapRefreshes = 3
 
-// fill fills a request's buffers. The current map names nothing in a segment that has been
-// freed, so a read that finds one gone refreshes the map and starts over.
+// fill fills a request's buffers.
 func (rd *Reader) fill(ctx context.Context, r *request) error {
 	r.endRun()
+	closed := rd.closed.Load() // ReadBlocks works after Close
+	return rd.Shared.session.RideOut(ctx, "read", rd.Name, func() error {
+		if !closed && rd.closed.Load() {
+			return rd.errClosed()
+		}
+		return rd.fillCurrent(ctx, r)
+	})
+}
+
+// fillCurrent makes one attempt. The current map names nothing in a segment that has been
+// freed, so a read that finds one gone refreshes the map and starts over.
+func (rd *Reader) fillCurrent(ctx context.Context, r *request) error {
 	for try := 0; ; try++ {
 		err := rd.fillOnce(ctx, r)
 		if !Freed(err) || try == mapRefreshes {

@@ -47,6 +47,8 @@ type Config struct {
 	Log     *slog.Logger    // receives operational events
 	Waiting func(Waiting)   // receives reports of blocked calls
 	Writers func() []Writer // lists the volumes that are open for writing
+
+	WaitForServers bool // see RideOut
 }
 
 // Session is a client's session with the metadata service. It is safe for concurrent use.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"strake/internal/layout"
@@ -29,9 +30,9 @@ type Waiting struct {
 
 // waits lists the calls in progress that may block.
 type waits struct {
-	mu    sync.Mutex // guards all below
-	last  uint64
-	calls map[uint64]wait
+	last  atomic.Uint64
+	mu    sync.Mutex
+	calls map[uint64]wait // guarded by mu
 }
 
 type wait struct {
@@ -42,20 +43,26 @@ type wait struct {
 
 // BeginWait records that op is waiting, until the caller calls end.
 func (s *Session) BeginWait(op, reason string) (end func()) {
-	w := &s.waits
+	id := s.waits.begin()
+	s.waits.set(id, wait{op, s.RT.Now(), reason})
+	return func() { s.waits.end(id) }
+}
+
+func (w *waits) begin() (id uint64) { return w.last.Add(1) }
+
+func (w *waits) set(id uint64, to wait) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.calls == nil {
 		w.calls = map[uint64]wait{}
 	}
-	w.last++
-	id := w.last
-	w.calls[id] = wait{op, s.RT.Now(), reason}
-	return func() {
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		delete(w.calls, id)
-	}
+	w.calls[id] = to
+}
+
+func (w *waits) end(id uint64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.calls, id)
 }
 
 // watchWaits reports blocked calls until the session ends.
@@ -64,7 +71,7 @@ func (s *Session) watchWaits() {
 	var blocked []Writer
 	for s.RT.Sleep(s.ctx, waitTick) == nil {
 		blocked = s.reportBlockedWriters(blocked)
-		for _, one := range schedule.due(s.waiting()) {
+		for _, one := range schedule.due(s.Blocked()) {
 			s.reportWait(one)
 		}
 	}
@@ -77,8 +84,8 @@ func (s *Session) reportWait(one Waiting) {
 	}
 }
 
-// waiting lists the calls and writers that are waiting now.
-func (s *Session) waiting() (list []Waiting) {
+// Blocked lists the calls and writers that are waiting now.
+func (s *Session) Blocked() (list []Waiting) {
 	var outage string
 	if s.Conn != nil {
 		trouble, _ := s.Conn.Trouble()

@@ -1,6 +1,7 @@
 """Finds an agent, or starts one."""
 
 import contextlib
+import functools
 import json
 import os
 import shutil
@@ -8,11 +9,18 @@ import subprocess
 import sys
 from typing import Any
 
-from . import errors
+from . import _wait, errors
 from ._connection import Connection
 
 NODE_SOCKET = "/run/strake-agent/agent.sock"
 BUNDLED = os.path.join(os.path.dirname(__file__), "bin", "strake")
+# How long the node's agent may take to answer before a private one is started, in seconds.
+_NODE_TIMEOUT = 30.0
+_IMPORTED_BY = os.getpid()
+
+
+class NoBinary(errors.UnavailableError):
+    """There is no agent, and no way to start one."""
 
 
 def dial(path: str | None, hello: dict[str, Any]) -> Connection:
@@ -21,8 +29,10 @@ def dial(path: str | None, hello: dict[str, Any]) -> Connection:
         return _dial(path, hello)
     with contextlib.suppress(
         errors.UnavailableError, errors.WrongCellError, errors.PermissionDeniedError, errors.VersionError,
-    ):
+        errors.DeadlineError,
+    ), _wait.at_most(_NODE_TIMEOUT):
         return _dial(NODE_SOCKET, hello)
+    _wait.current().tick(f"the agent at {NODE_SOCKET} does not answer")
     path = _start(hello["cell"])
     with contextlib.suppress(errors.UnavailableError):
         return _dial(path, hello)
@@ -44,16 +54,18 @@ def _dial(path: str, hello: dict[str, Any]) -> Connection:
 
 
 def _start(cell: str | None) -> str:
-    """Return the socket of the user's agent for a cell, and start one if none runs."""
+    """Return the socket of the user's agent for a cell, or else of this program's, which it may start."""
     binary = os.environ.get("STRAKE_BIN") or (BUNDLED if os.path.exists(BUNDLED) else shutil.which("strake"))
     hint = "install the strake binary, or set STRAKE_BIN to it, or STRAKE_AGENT to an agent's socket"
     if not binary:
-        raise errors.UnavailableError("no strake agent is running, and there is no strake binary to start one", hint)
+        raise NoBinary("no strake agent is running, and there is no strake binary to start one", hint)
     command = [binary, "agent", "start", "-o", "json", *(["--cell", cell] if cell else [])]
     try:
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True)
+        done = _run(command, {**os.environ, "STRAKE_AGENT_OWNER": str(_owner())})
+    except errors.Error:
+        raise
     except OSError as error:
-        raise errors.UnavailableError(f"cannot run {binary}: {error.strerror}", hint) from None
+        raise NoBinary(f"cannot run {binary}: {error.strerror}", hint) from None
     if done.returncode != 0:
         if output := done.stderr.strip() or done.stdout.strip():
             raise errors._decode(output)
@@ -62,6 +74,29 @@ def _start(cell: str | None) -> str:
         return str(json.loads(done.stdout)["socket"])
     except (ValueError, KeyError, TypeError):
         raise errors.UnavailableError(f"`{binary} agent start` did not print an agent's socket", hint) from None
+
+
+@functools.cache  # a forked child inherits the result
+def _owner() -> int:
+    """Return the process that stands for this program, so that its workers share its agent."""
+    multiprocessing = sys.modules.get("multiprocessing")
+    parent = multiprocessing.parent_process() if multiprocessing and os.getpid() == _IMPORTED_BY else None
+    return int(parent.pid) if parent else _IMPORTED_BY
+
+
+def _run(command: list[str], environment: dict[str, str]) -> subprocess.CompletedProcess[bytes]:
+    wait = _wait.current()
+    with subprocess.Popen(
+        command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment,
+    ) as process:
+        try:
+            while True:
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    output = process.communicate(timeout=wait.tick("the cell has not answered a new private agent"))
+                    return subprocess.CompletedProcess(command, process.returncode, *output)
+        except BaseException:
+            process.kill()
+            raise
 
 
 def main() -> None:

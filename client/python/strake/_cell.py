@@ -13,16 +13,16 @@ import weakref
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from . import _agent, errors
+from . import _agent, _wait, errors
 from ._connection import Connection, Disconnected
 from ._values import StrPath, parse_size
+from ._wait import Wait
 
 T = TypeVar("T")
 Record = dict[str, Any]
 
-# How long to wait for an agent that was reachable before, in seconds.
-RECONNECT_TIMEOUT = 30.0
 _ATTEMPTS = 5
+_STALL_TIMEOUT = 10.0
 
 
 class Cell:
@@ -30,11 +30,17 @@ class Cell:
 
     address defaults to STRAKE_CELL, agent (a socket path) to STRAKE_AGENT, and job (the name
     of a reservation, and the label of the stall metric) to STRAKE_JOB, SLURM_JOB_ID or the
-    program's name. STRAKE_CLASS sets the default QoS class. Methods that
+    program's name. STRAKE_CLASS sets the default QoS class. timeout bounds each call, in seconds,
+    and is the default of the files and datasets that are opened on the cell. Without one, a call
+    waits until the cell can serve it, and says why on stderr after 10 s. Methods that
     describe something return the same fields as the strake command with `-o json`.
     """
 
-    def __init__(self, address: str | None = None, *, agent: StrPath | None = None, job: str | None = None) -> None:
+    def __init__(
+        self, address: str | None = None, *, agent: StrPath | None = None, job: str | None = None,
+        timeout: float | None = None,
+    ) -> None:
+        self.timeout = None if timeout is None else _wait.check_timeout(timeout)
         self.address = address or os.environ.get("STRAKE_CELL") or None
         self.agent = os.fspath(agent or "") or os.environ.get("STRAKE_AGENT") or None
         self.job = job or os.environ.get("STRAKE_JOB") or os.environ.get("SLURM_JOB_ID") or _program()
@@ -47,7 +53,7 @@ class Cell:
         return f"strake.Cell({self.address!r})"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        return _shared, (self.address, self.agent, self.job)
+        return _shared, (self.address, self.agent, self.job, self.timeout)
 
     def __enter__(self) -> Cell:
         return self
@@ -128,15 +134,21 @@ class Cell:
     def report_stall(self, seconds: float) -> None:
         """Add to the time that this job has waited for data. A failure is only a warning."""
         try:
-            self._change("stall", {"seconds": seconds})
-        except errors.UnavailableError as error:
+            with Wait(min(self.timeout or _STALL_TIMEOUT, _STALL_TIMEOUT), "report stall time"):
+                self._change("stall", {"seconds": seconds})
+        except (errors.UnavailableError, errors.DeadlineError) as error:
             warnings.warn(f"cannot report stall time: {error}")
 
     def _query(self, method: str, params: Record) -> Record:
-        return self._retry(lambda connection: connection.call(method, params))
+        with self._bounded(method, params):
+            return self._retry(lambda connection: connection.call(method, params))
 
     def _change(self, method: str, params: Record) -> Record:
-        return self._retry(lambda connection: connection.call(method, params), idempotent=False)
+        with self._bounded(method, params):
+            return self._retry(lambda connection: connection.call(method, params), idempotent=False)
+
+    def _bounded(self, method: str, params: Record) -> Wait:
+        return Wait(self.timeout, f"{method} {params.get('name') or ''}".rstrip(), self)
 
     def _retry(self, run: Callable[[Connection], T], idempotent: bool = True) -> T:
         """Call run, and again on a new connection if the agent goes away."""
@@ -153,34 +165,40 @@ class Cell:
         connection = self._current
         if connection is not None and connection.alive:
             return connection
-        with self._lock:
+        wait, lock = _wait.current(), self._lock
+        wait.acquire(lock, "another thread is connecting to the agent")
+        try:
             if self._current is None or not self._current.alive:
-                self._current = self._dial()
+                self._current = self._dial(wait)
                 self._was_connected = True
             return self._current
+        finally:
+            lock.release()
 
-    def _dial(self) -> Connection:
-        deadline = time.monotonic() + (RECONNECT_TIMEOUT if self._was_connected else 0)
+    def _dial(self, wait: Wait) -> Connection:
+        """Connect to an agent. A first connection is retried only under a timeout: the address may be wrong."""
+        hello = {"cell": self.address, "job": self.job, "class": os.environ.get("STRAKE_CLASS") or None}
         delay = 0.01
         while True:
             try:
-                hello = {"cell": self.address, "job": self.job, "class": os.environ.get("STRAKE_CLASS") or None}
                 return _agent.dial(self.agent, hello)
-            except errors.UnavailableError:
-                if time.monotonic() >= deadline:
+            except errors.UnavailableError as error:
+                if not self._was_connected and (wait.timeout is None or isinstance(error, _agent.NoBinary)):
                     raise
-            time.sleep(delay)
+                reason = error.message
+            time.sleep(min(delay, wait.tick(reason)))
+            wait.tick(reason)
             delay = min(2 * delay, 0.5)
 
-    def _separate(self) -> Cell:
+    def _separate(self, timeout: float | None = None) -> Cell:
         """Return the same cell with a connection of its own, which nothing else can interrupt."""
-        cell = Cell(self.address, agent=self.agent, job=self.job)
+        cell = Cell(self.address, agent=self.agent, job=self.job, timeout=self.timeout if timeout is None else timeout)
         cell._was_connected = self._was_connected
         return cell
 
 
 _cells: weakref.WeakSet[Cell] = weakref.WeakSet()
-_by_settings: dict[tuple[str | None, ...], Cell] = {}
+_by_settings: dict[tuple[object, ...], Cell] = {}
 _default: Cell | None = None
 
 
@@ -197,16 +215,21 @@ def _reset_locks() -> None:
 os.register_at_fork(after_in_child=_reset_locks)
 
 
-def _shared(address: str | None = None, agent: StrPath | None = None, job: str | None = None) -> Cell:
-    cell = Cell(address, agent=agent, job=job)
-    return _by_settings.setdefault((cell.address, cell.agent, cell.job), cell)
+def _shared(
+    address: str | None = None, agent: StrPath | None = None, job: str | None = None, timeout: float | None = None,
+) -> Cell:
+    cell = Cell(address, agent=agent, job=job, timeout=timeout)
+    return _by_settings.setdefault((cell.address, cell.agent, cell.job, cell.timeout), cell)
 
 
-def connect(address: str | None = None, *, agent: StrPath | None = None, job: str | None = None) -> Cell:
+def connect(
+    address: str | None = None, *, agent: StrPath | None = None, job: str | None = None, timeout: float | None = None,
+) -> Cell:
     """Connect to a cell, and make it the default for the rest of the package. See Cell for the arguments."""
     global _default
-    cell = _shared(address, agent, job)
-    cell._connection()
+    cell = _shared(address, agent, job, timeout)
+    with cell._bounded("connect", {"name": cell.address}):
+        cell._connection()
     _default = cell
     return cell
 
@@ -215,7 +238,7 @@ def resolve(url: StrPath, cell: Cell | str | None) -> tuple[Cell, str, str]:
     """Split `[strake://][cell/][tenant/]volume[@snapshot[/path]]` into a cell, a name and a path."""
     if not isinstance(cell, Cell):
         default = _default or _shared()
-        cell = _shared(cell, default.agent, default.job) if cell else default
+        cell = _shared(cell, default.agent, default.job, default.timeout) if cell else default
     url = os.fspath(url)
     before, at, after = re.sub("^strake://?", "", url).partition("@")  # pathlib drops one of the slashes
     snapshot, _, path = after.partition("/")
@@ -225,9 +248,9 @@ def resolve(url: StrPath, cell: Cell | str | None) -> tuple[Cell, str, str]:
         meant = f"{before[:colon.start(1)]}@{before[colon.end(1):]}"
         raise errors.InvalidArgumentError(f"{url!r} has a colon in its name", f"write NAME@TAG, as in {meant}")
     if len(parts) > 1 and ":" in parts[0]:
-        cell = _shared(parts.pop(0), cell.agent, cell.job)
+        cell = _shared(parts.pop(0), cell.agent, cell.job, cell.timeout)
     elif len(parts) == 3 and cell.address and cell.address.startswith("etcd://"):
-        cell = _shared(f"etcd://{cell.address.split('/')[2]}/{parts.pop(0)}", cell.agent, cell.job)
+        cell = _shared(f"etcd://{cell.address.split('/')[2]}/{parts.pop(0)}", cell.agent, cell.job, cell.timeout)
     if len(parts) > 2:
         raise errors.InvalidArgumentError(
             f"{url!r} is not the name of a volume or a file",

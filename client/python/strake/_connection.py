@@ -7,15 +7,19 @@ import collections
 import contextlib
 import itertools
 import json
+import math
 import os
+import select
 import socket
 import struct
 import threading
 import weakref
+from collections.abc import Callable
 from typing import Any
 
-from . import errors
+from . import _wait, errors
 from ._buffer import Buffer
+from ._wait import Wait
 
 VERSION = 1
 
@@ -30,7 +34,9 @@ SCRATCH_BYTES = 64 << 20
 
 _MAX_BODY = 1 << 20
 _MAX_IDLE_SCRATCH = 32
-_HELLO_TIMEOUT = 30.0
+# How long the agent may take to say what a request is waiting for, in seconds.
+_ASK_TIMEOUT = 2.0
+_RECEIVE_TICK = struct.pack("ll", int(_wait.TICK), 0)
 _REQUEST = struct.Struct("<IIHHIIIII")
 _REPLY = struct.Struct("<IIIIQ")
 _CANCELED = 26
@@ -49,45 +55,63 @@ class Connection:
 
     There is no background thread. One of the threads that wait for a reply reads the socket
     and hands the other threads theirs.
+
+    Requests are bounded by the thread's Wait. If the agent does not answer by the deadline, the
+    request is abandoned. The agent may still run it, so later requests wait for its reply first.
     """
 
     def __init__(self, path: str, hello: dict[str, Any]) -> None:
         self.alive = True
+        self._path, self._hello = path, hello
+        self._silent = f"the agent at {path} does not answer"
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         _connections.add(self)
         self._ids = itertools.count()
         self._send_lock = threading.Lock()
         self._lock = threading.Lock()
         self._changed = threading.Condition(self._lock)
-        self._reading = False  # guarded by _lock, like the next two
+        self._reading = False  # guarded by _lock, like the next three
         self._waiters = 0
         self._replies: dict[int, Reply] = {}
+        self._abandoned: dict[int, Callable[[Reply], None] | None] = {}  # what to do with a late success
         self._received = b""  # belongs to the thread that is reading
         self._classes = {"inference": 1, "training": 2, "checkpoint": 3, "background": 4}
         self._scratch: list[Buffer] = []
         # Finalizers can run in the middle of a request, so they only queue theirs here.
         self._deferred: collections.deque[tuple[int, bytes, int]] = collections.deque()
         try:
-            self._socket.settimeout(_HELLO_TIMEOUT)
+            self._socket.setblocking(False)  # fail if the agent's backlog is full
             self._socket.connect(path)
+            self._socket.setblocking(True)
+            # A call without a deadline blocks in recv, and so saves a poll for each reply.
+            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _RECEIVE_TICK)
             self.welcome = self.call("hello", {"version": VERSION, **hello})
-            self._socket.settimeout(None)
         except BaseException:
             self.close()
             raise
 
     def call(self, method: str, params: dict[str, Any]) -> dict[str, Any]:
-        result: dict[str, Any] = json.loads(self.request(CALL, _encode_call(method, params))[1])
+        undo = self._close_late_handle if method.endswith("open") else None
+        result: dict[str, Any] = json.loads(self.request(CALL, _encode_call(method, params), undo=undo)[1])
         return result
+
+    def _close_late_handle(self, reply: Reply) -> None:
+        self.forget_handle(json.loads(reply[2])["handle"])
 
     def request(
         self, op: int, body: bytes = b"", handle: int = 0, buffer: int = 0, flags: int = CONCURRENT,
-        qos: int = 0, timeout_ms: int = 0, fd: int = -1,
+        qos: int = 0, fd: int = -1, undo: Callable[[Reply], None] | None = None,
     ) -> tuple[int, bytes]:
-        """Send a request, and return the value and the body of its reply."""
+        """Send a request, and return the value and the body of its reply.
+
+        undo gets the reply if the request succeeds after it was abandoned.
+        """
+        wait = _wait.current()
+        if self._abandoned and self.alive:
+            self._guarded(False, self._await, None, wait)
         if self._deferred:
-            self._run_deferred()
-        status, value, reply = self._exchange(op, body, handle, buffer, flags, qos, timeout_ms, fd)
+            self._run_deferred(wait)
+        status, value, reply = self._exchange(op, body, handle, buffer, flags, qos, fd, wait, undo)
         if status == _CANCELED:  # the agent is shutting down
             self.close()
             raise _disconnected(sent=True)
@@ -96,22 +120,30 @@ class Connection:
         return value, reply
 
     def _exchange(
-        self, op: int, body: bytes, handle: int, buffer: int, flags: int, qos: int, timeout_ms: int, fd: int,
+        self, op: int, body: bytes, handle: int, buffer: int, flags: int, qos: int, fd: int, wait: Wait,
+        undo: Callable[[Reply], None] | None = None,
     ) -> Reply:
         if not self.alive:
             raise _disconnected(sent=False)
         number = next(self._ids) & 0xFFFFFFFF
-        message = _REQUEST.pack(len(body), number, op, flags, handle, buffer, qos, timeout_ms, 0) + body
-        sent = False
+        message = _REQUEST.pack(len(body), number, op, flags, handle, buffer, qos, wait.milliseconds(), 0) + body
+        self._guarded(False, self._send, message, fd, wait)
         try:
-            with self._send_lock:
-                if fd >= 0:
-                    rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, array.array("i", [fd]))]
-                    message = message[self._socket.sendmsg([message], rights, socket.MSG_NOSIGNAL):]
-                if message:
-                    self._socket.sendall(message, socket.MSG_NOSIGNAL)
-            sent = True
-            return self._wait(number)
+            reply: Reply = self._guarded(True, self._await, number, wait)
+        except errors.DeadlineError:
+            with self._lock:
+                if number in self._replies:
+                    return self._replies.pop(number)
+                self._abandoned[number] = undo
+            raise
+        return reply
+
+    def _guarded(self, sent: bool, step: Callable[..., Any], *args: Any) -> Any:
+        """Run a step that uses the socket, and close the connection if it fails other than by its deadline."""
+        try:
+            return step(*args)
+        except errors.DeadlineError:
+            raise
         except BaseException as error:
             # After an interruption such as KeyboardInterrupt the stream may be out of step.
             # Closing it also cancels the request.
@@ -121,26 +153,53 @@ class Connection:
                 raise _disconnected(sent) from None
             raise
 
-    def _wait(self, number: int) -> Reply:
-        with self._lock:
-            while self._reading and number not in self._replies:
-                self._waiters += 1
-                try:
-                    self._changed.wait()
-                finally:
-                    self._waiters -= 1
-            if number in self._replies:
-                return self._replies.pop(number)
-            self._reading = True
+    def _send(self, message: bytes, fd: int, wait: Wait) -> None:
+        rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, array.array("i", [fd]))] if fd >= 0 else ()
+        flags, rest = socket.MSG_NOSIGNAL | socket.MSG_DONTWAIT, message
+        if not self._send_lock.acquire(False):
+            wait.acquire(self._send_lock, self._silent)
         try:
-            while True:
-                length, answered, status, _, value = _REPLY.unpack(self._receive(_REPLY.size))
-                reply = status, value, self._receive(length) if length else b""
+            while rest:
+                try:
+                    n = self._socket.sendmsg([rest], rights, flags) if rights else self._socket.send(rest, flags)
+                    rest, rights = rest[n:], ()
+                except BlockingIOError:
+                    self._poll(select.POLLOUT, wait.tick(self._silent, self._ask))
+        except BaseException:
+            if rest is not message:  # the agent has a part of it
+                self.close()
+            raise
+        finally:
+            self._send_lock.release()
+
+    def _await(self, number: int | None, wait: Wait) -> Reply | None:
+        """Wait for the reply to a request, or with None for those to all abandoned requests."""
+        while True:
+            with self._lock:
+                if number in self._replies:
+                    return self._replies.pop(number)
+                if number is None and not self._abandoned:
+                    return None
+                if not self._reading:
+                    self._reading = True
+                    break
+            pause = self._tick(wait)
+            with self._lock:
+                if self._reading and (self._abandoned if number is None else number not in self._replies):
+                    self._waiters += 1
+                    try:
+                        self._changed.wait(pause)
+                    finally:
+                        self._waiters -= 1
+        try:
+            while number is not None or self._abandoned:
+                answered, reply = self._receive(wait)
                 if answered == number:
                     return reply
-                with self._lock:
-                    self._replies[answered] = reply
-                    self._changed.notify_all()
+                self._deliver(answered, reply)
+            return None
+        except errors.DeadlineError:
+            raise
         except BaseException:
             self.close()  # before another thread reads on
             raise
@@ -150,15 +209,61 @@ class Connection:
                 if self._waiters:
                     self._changed.notify_all()
 
-    def _receive(self, n: int) -> bytes:
-        data = self._received
-        while len(data) < n:
-            more = self._socket.recv(max(n - len(data), 256))
+    def _deliver(self, number: int, reply: Reply) -> None:
+        with self._lock:
+            if number not in self._abandoned:
+                self._replies[number] = reply
+            elif (undo := self._abandoned.pop(number)) and reply[0] == 0:
+                undo(reply)
+            self._changed.notify_all()
+
+    def _receive(self, wait: Wait) -> tuple[int, Reply]:
+        """Read the next reply. If the deadline passes, keep what has arrived of it."""
+        if len(self._received) < _REPLY.size:
+            self._fill(_REPLY.size, wait)
+        length, number, status, _, value = _REPLY.unpack_from(self._received)
+        end = _REPLY.size + length
+        if len(self._received) < end:
+            self._fill(end, wait)
+        body, self._received = self._received[_REPLY.size:end], self._received[end:]
+        return number, (status, value, body)
+
+    def _fill(self, n: int, wait: Wait) -> None:
+        while len(self._received) < n:
+            if wait.deadline != math.inf:
+                pause = min(max(wait.remaining() + _wait.GRACE, 0), _wait.TICK)
+                while not self._poll(select.POLLIN, pause):
+                    pause = self._tick(wait)
+            try:
+                more = self._socket.recv(max(n - len(self._received), 256))
+            except BlockingIOError:
+                self._tick(wait)
+                continue
             if not more:
                 raise _disconnected(sent=True)
-            data += more
-        self._received = data[n:]
-        return data[:n]
+            self._received += more
+
+    def _poll(self, event: int, seconds: float) -> bool:
+        fd = self._socket.fileno()
+        if fd < 0:  # another thread has closed it
+            raise _disconnected(sent=True)
+        poller = select.poll()
+        poller.register(fd, event)
+        return bool(poller.poll(seconds * 1000))
+
+    def _tick(self, wait: Wait) -> float:
+        return wait.tick(self._silent, self._ask, _wait.GRACE)
+
+    def _ask(self) -> str:
+        """Ask the agent what it is waiting for. This connection may be blocked, so use another."""
+        what = _wait.current().what
+        try:
+            with _wait.at_most(_ASK_TIMEOUT), contextlib.closing(Connection(self._path, self._hello)) as other:
+                return str(other.call("waiting", {"name": what.rpartition(" ")[2]})["reason"])
+        except errors.InvalidArgumentError:  # an older agent
+            return "the agent has not finished the request; its log may say why"
+        except OSError:
+            return self._silent
 
     def class_number(self, name: str) -> int:
         if name not in self._classes:
@@ -169,7 +274,7 @@ class Connection:
         """Return the agent's number for a buffer, and register it if it has none."""
         number = buffer._numbers.get(self)
         if number is None:
-            ours = self.request(REGISTER, fd=buffer._fd)[0]
+            ours = self.request(REGISTER, fd=buffer._fd, undo=lambda late: self.forget_buffer(late[1]))[0]
             number = buffer._numbers.setdefault(self, ours)
             if number != ours:  # another thread was faster
                 self.forget_buffer(ours)
@@ -182,8 +287,8 @@ class Connection:
             return Buffer(SCRATCH_BYTES)
 
     def return_scratch(self, buffer: Buffer) -> None:
-        """Keep a scratch buffer for reuse, unless a canceled request may still write to it."""
-        if self.alive and len(self._scratch) < _MAX_IDLE_SCRATCH:
+        """Keep a scratch buffer for reuse, unless a canceled or abandoned request may still use it."""
+        if self.alive and not self._abandoned and len(self._scratch) < _MAX_IDLE_SCRATCH:
             self._scratch.append(buffer)
 
     def forget_buffer(self, number: int) -> None:
@@ -198,11 +303,11 @@ class Connection:
         """Make a call before the next request, and ignore its result. This is safe in a finalizer."""
         self._deferred.append((CALL, _encode_call(method, params), 0))
 
-    def _run_deferred(self) -> None:
+    def _run_deferred(self, wait: Wait) -> None:
         while True:
             try:
                 op, body, buffer = self._deferred.popleft()
-                self._exchange(op, body, 0, buffer, CONCURRENT, 0, 0, -1)
+                self._exchange(op, body, 0, buffer, CONCURRENT, 0, -1, wait)
             except (IndexError, Disconnected):
                 return
 

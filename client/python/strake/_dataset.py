@@ -43,8 +43,8 @@ def _entry(record: Record) -> Entry:
 class Dataset:
     """The regular files of `dataset@tag` as a sequence of bytes, in the order of their names.
 
-    qos is the QoS class, and timeout the deadline of each request in seconds. A Dataset can be
-    pickled and used after a fork.
+    qos is the QoS class, and timeout bounds the opening and each later call, in seconds. A Dataset
+    can be pickled and used after a fork.
     """
 
     def __init__(
@@ -134,7 +134,8 @@ class Dataset:
 
     def read(self, path: StrPath) -> bytes:
         """Return a file's content."""
-        return self.open(path).read()
+        with self._handle.bounded("read"):
+            return self.open(path).read()
 
     @overload
     def read_batch(self, indices: Iterable[int], into: None = None, *, stall: bool = False) -> list[bytes]: ...
@@ -155,11 +156,13 @@ class Dataset:
         flags = CONCURRENT | (STALL if stall else 0)
         batches = [numbers[first:first + MAX_RANGES] for first in range(0, len(numbers), MAX_RANGES)]
         if into is None:
-            return [sample for batch in batches for sample in self._read_bytes(batch, flags)]
+            with self._handle.bounded("read"):
+                return [sample for batch in batches for sample in self._read_bytes(batch, flags)]
         view = bytes_of(into, writable=True)
         lengths: list[int] = []
-        for batch in batches:
-            lengths += self._read_into(batch, view[sum(lengths):], flags)
+        with self._handle.bounded("read"):
+            for batch in batches:
+                lengths += self._read_into(batch, view[sum(lengths):], flags)
         return [view[end - length:end] for end, length in zip(itertools.accumulate(lengths), lengths)]
 
     def _request(

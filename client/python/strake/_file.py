@@ -16,6 +16,7 @@ from ._cell import Cell, resolve
 from ._connection import FLUSH
 from ._handle import Handle, Range, integer, pack
 from ._values import StrPath
+from ._wait import Wait
 
 _LINE_CHUNK = 16 << 10
 
@@ -28,7 +29,7 @@ def open(
 
     mode is "rb" to read, or "r+b" or "wb" to read and write; neither erases the volume. If size
     is given, a volume that does not exist is created. force fences the volume's current writer.
-    qos is the QoS class, and timeout the default deadline of each request in seconds.
+    qos is the QoS class, and timeout bounds the opening and each later call, in seconds.
     """
     if mode not in ("rb", "r+b", "rb+", "wb", "w+b", "wb+"):
         raise errors.InvalidArgumentError(
@@ -39,15 +40,16 @@ def open(
     cell, volume, path = resolve(name, cell)
     if write and "@" in volume:
         raise errors.ReadOnlyError(f"open {name}: a snapshot cannot be written", "clone it to get a writable volume")
-    if path:
-        handle = Handle(cell, {"name": volume, "dataset": True, "class": qos}, timeout=timeout)
-        return File(handle, f"{volume}/{path}", *find_file(handle, path))
-    if write and size is not None:
-        with contextlib.suppress(errors.ExistsError):
-            cell.create_volume(volume, size)
-    params = {"name": volume, "write": write, "force": force, "class": qos}
-    handle = Handle(cell, params, exclusive=write, timeout=timeout)
-    return File(handle, volume, 0, handle.info["size"])
+    with Wait(cell.timeout if timeout is None else timeout, f"open {volume}"):
+        if path:
+            handle = Handle(cell, {"name": volume, "dataset": True, "class": qos}, timeout=timeout)
+            return File(handle, f"{volume}/{path}", *find_file(handle, path))
+        if write and size is not None:
+            with contextlib.suppress(errors.ExistsError):
+                cell.create_volume(volume, size)
+        params = {"name": volume, "write": write, "force": force, "class": qos}
+        handle = Handle(cell, params, exclusive=write, timeout=timeout)
+        return File(handle, volume, 0, handle.info["size"])
 
 
 def find_file(dataset: Handle, path: str) -> Range:
@@ -138,7 +140,7 @@ class File(io.RawIOBase):
     def readline(self, size: int | None = -1) -> bytes:
         limit = self.size if size is None or size < 0 else size
         line = bytearray()
-        with self._position_lock():
+        with self._position_lock(), self._handle.bounded("read"):
             while chunk := self.pread(self._position + len(line), min(_LINE_CHUNK, limit - len(line))):
                 text, newline, _ = chunk.partition(b"\n")
                 line += text + newline

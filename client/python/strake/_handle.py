@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 import operator
 import os
 import struct
@@ -15,6 +14,7 @@ from ._cell import Cell, Record
 from ._connection import (
     CONCURRENT, MAX_RANGES, MAX_REQUEST_BYTES, READ, SCRATCH_BYTES, WRITE, Connection, Disconnected,
 )
+from ._wait import Wait
 
 T = TypeVar("T")
 Range = tuple[int, int]  # offset and length
@@ -30,7 +30,11 @@ class Handle:
 
     A read-only handle opens itself again after an agent restart, a fork or pickling. An
     exclusive handle holds a lease, so it has its own connection and ends with it.
+
+    timeout bounds the opening and each later call. It defaults to the cell's.
     """
+
+    timeout: float | None = None  # for a handle that an earlier release has pickled
 
     def __init__(
         self, cell: Cell, params: Record, *, method: str = "open", exclusive: bool = False,
@@ -42,9 +46,19 @@ class Handle:
         self.exclusive = exclusive
         self.closed = False
         self._method, self._params, self._pid = method, params, os.getpid()
-        self._timeout_ms = _milliseconds(timeout)
-        self.info = self.cell._retry(self._attach, idempotent=not exclusive)
+        self.timeout = cell.timeout if timeout is None else timeout
+        try:
+            with self.bounded("open"):
+                self.info = self.cell._retry(self._attach, idempotent=not exclusive)
+        except BaseException:
+            if exclusive:  # the agent may yet grant the lease
+                self.cell.close()
+            raise
         self._params = {**params, "expect_id": self.info["id"]}
+
+    def bounded(self, verb: str, timeout: float | None = None) -> Wait:
+        """Return the Wait for one call, which covers all its requests on this handle."""
+        return Wait(self.timeout if timeout is None else timeout, f"{verb} {self.name}", self)
 
     def _attach(self, connection: Connection) -> Record:
         info = connection.call(self._method, self._params)
@@ -58,17 +72,19 @@ class Handle:
         if self.closed:
             raise errors.ClosedError(f"{self.name} is closed", "open it again")
 
-    def run(self, request: Callable[[Connection, int], T]) -> T:
+    def run(self, request: Callable[[Connection, int], T], timeout: float | None = None) -> T:
         """Call request with a connection and the handle's number on it."""
         self.check_open()
-        try:
-            if self._open is not None and self._open[0].alive:
-                return request(*self._open)
-        except Disconnected:
-            pass
-        if self.exclusive:
-            raise self._lost()
-        return self.cell._retry(lambda connection: request(connection, self._number_on(connection)))
+        with self.bounded("write" if self.exclusive else "read", timeout):
+            try:
+                if self._open is not None and self._open[0].alive:
+                    return request(*self._open)
+            except Disconnected:
+                pass
+            if self.exclusive:
+                raise self._lost()
+            self.cell._was_connected = True  # though perhaps in the process that pickled the handle
+            return self.cell._retry(lambda connection: request(connection, self._number_on(connection)))
 
     def _number_on(self, connection: Connection) -> int:
         while True:
@@ -91,13 +107,12 @@ class Handle:
 
     def send(
         self, connection: Connection, number: int, op: int, body: bytes, buffer: Buffer | None,
-        flags: int = CONCURRENT, qos: str | None = None, timeout: float | None = None,
+        flags: int = CONCURRENT, qos: str | None = None,
     ) -> tuple[int, bytes]:
         """Send a data request. This is for the functions that run calls."""
         return connection.request(
             op, body, number, 0 if buffer is None else connection.buffer_number(buffer), flags,
             connection.class_number(qos) if qos else 0,
-            self._timeout_ms if timeout is None else _milliseconds(timeout),
         )
 
     def read(self, offset: int, length: int, qos: str | None = None, timeout: float | None = None) -> bytes:
@@ -110,22 +125,24 @@ class Handle:
             scratch = connection.take_scratch()
             try:
                 flags = CONCURRENT if length > _SMALL_READ else 0
-                self.send(connection, number, READ, _RANGE.pack(offset, length, 0), scratch, flags, qos, timeout)
+                self.send(connection, number, READ, _RANGE.pack(offset, length, 0), scratch, flags, qos)
                 return scratch[:length]
             finally:
                 connection.return_scratch(scratch)
 
-        return self.run(request)
+        return self.run(request, timeout)
 
     def read_ranges(self, ranges: Sequence[Range], qos: str | None = None, timeout: float | None = None) -> list[bytes]:
         _heap.expect(sum(length for _, length in ranges))
         parts: list[list[bytes]] = [[] for _ in ranges]
-        # A range's "position" identifies it: its index is in the bits above any length.
-        for batch in _batches([(*r, i << 64) for i, r in enumerate(ranges)], SCRATCH_BYTES):
-            def collect(scratch: Buffer, at: int, length: int, position: int) -> None:
-                parts[position >> 64].append(scratch[at:at + length])
 
-            self._read_staged(batch, collect, qos, timeout)
+        def collect(scratch: Buffer, at: int, length: int, position: int) -> None:
+            parts[position >> 64].append(scratch[at:at + length])
+
+        with self.bounded("read", timeout):
+            # A range's "position" identifies it: its index is in the bits above any length.
+            for batch in _batches([(*r, i << 64) for i, r in enumerate(ranges)], SCRATCH_BYTES):
+                self._read_staged(batch, collect, qos)
         self.check_open()
         return [b"".join(p) for p in parts]
 
@@ -141,19 +158,19 @@ class Handle:
         def copy(scratch: Buffer, at: int, length: int, position: int) -> None:
             view[position:position + length] = memoryview(scratch)[at:at + length]
 
-        for batch in _batches(ranges, SCRATCH_BYTES):
-            self._read_staged(batch, copy, qos, timeout)
+        with self.bounded("read", timeout):
+            for batch in _batches(ranges, SCRATCH_BYTES):
+                self._read_staged(batch, copy, qos)
 
     def _read_staged(
         self, batch: list[Placed], deliver: Callable[[Buffer, int, int, int], None], qos: str | None,
-        timeout: float | None,
     ) -> None:
         staged = pack((offset, length) for offset, length, _ in batch)
 
         def request(connection: Connection, number: int) -> None:
             scratch = connection.take_scratch()
             try:
-                self.send(connection, number, READ, _encode(staged, 0), scratch, _flags(staged), qos, timeout)
+                self.send(connection, number, READ, _encode(staged, 0), scratch, _flags(staged), qos)
                 for (_, length, at), (_, _, position) in zip(staged, batch):
                     deliver(scratch, at, length, position)
             finally:
@@ -164,9 +181,10 @@ class Handle:
     def _transfer(
         self, op: int, buffer: Buffer, base: int, ranges: Iterable[Placed], qos: str | None, timeout: float | None,
     ) -> None:
-        for batch in _batches(ranges, MAX_REQUEST_BYTES):
-            body, flags = _encode(batch, base), _flags(batch)
-            self.run(lambda connection, number: self.send(connection, number, op, body, buffer, flags, qos, timeout))
+        with self.bounded("write" if op == WRITE else "read", timeout):
+            for batch in _batches(ranges, MAX_REQUEST_BYTES):
+                body, flags = _encode(batch, base), _flags(batch)
+                self.run(lambda connection, number: self.send(connection, number, op, body, buffer, flags, qos))
 
     def write(self, view: memoryview, offset: int, timeout: float | None = None) -> None:
         if shared := locate(view):
@@ -180,11 +198,11 @@ class Handle:
                     part = view[at:at + SCRATCH_BYTES]
                     scratch[:len(part)] = part
                     body = _RANGE.pack(offset + at, len(part), 0)
-                    self.send(connection, number, WRITE, body, scratch, timeout=timeout)
+                    self.send(connection, number, WRITE, body, scratch)
             finally:
                 connection.return_scratch(scratch)
 
-        self.run(request)
+        self.run(request, timeout)
 
     def close(self) -> None:
         """Close the handle. An exclusive one flushes first, and raises an error if it cannot."""
@@ -194,7 +212,13 @@ class Handle:
         current, self._open = self._open, None
         try:
             if current is not None:
-                current[0].call("close", {"handle": current[1]})
+                with self.bounded("close"):
+                    current[0].call("close", {"handle": current[1]})
+        except errors.DeadlineError:
+            if self.exclusive:
+                raise
+            if current is not None:  # the request may not have been sent
+                current[0].forget_handle(current[1])
         except Disconnected:
             if self.exclusive and self._pid == os.getpid():
                 raise self._lost() from None
@@ -252,11 +276,3 @@ def _encode(batch: list[Placed], base: int) -> bytes:
 
 def _flags(batch: list[Placed]) -> int:
     return 0 if len(batch) == 1 and batch[0][1] <= _SMALL_READ else CONCURRENT
-
-
-def _milliseconds(timeout: float | None) -> int:
-    if timeout is None:
-        return 0
-    if not timeout > 0:
-        raise errors.InvalidArgumentError(f"timeout {timeout} is not a positive number of seconds")
-    return math.ceil(min(timeout * 1000, 0xFFFFFFFF))

@@ -23,7 +23,8 @@ const prefetchStep = 128 << 20
 func (a *app) withAgent(c *cobra.Command, run func(ctx context.Context, conn *agent.Conn, args []string) error) *cobra.Command {
 	socket := c.Flags().String("socket", "", "the agent's socket (default: STRAKE_AGENT, else the node's agent, else your own)")
 	c.RunE = func(cmd *cobra.Command, args []string) error {
-		conn, err := agent.Dial(cmd.Context(), agent.Options{Socket: *socket, Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: cmp.Or(a.Config.Job, "strake-cli")})
+		conn, err := agent.Dial(cmd.Context(), agent.Options{Socket: *socket, Cell: a.Config.Cell, AnyCell: !a.CellChosen(),
+			Job: cmp.Or(a.Config.Job, "strake-cli"), Logger: a.Logger()})
 		if err != nil {
 			return err
 		}

@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -28,9 +27,6 @@ import (
 	"strake/internal/network"
 	"strake/internal/telemetry"
 )
-
-// privateIdleTimeout is how long a private agent outlives its last connection.
-const privateIdleTimeout = 5 * time.Second
 
 // CacheFlags are the flags that configure an agent's cache.
 type CacheFlags struct {
@@ -231,58 +227,4 @@ func groupID(name string) string {
 		return g.Gid
 	}
 	return ""
-}
-
-func (a *app) startCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "start", Short: "start your own agent in the background, unless it is running", Args: cli.ExactArgs(0),
-		Long: `Print the socket of your own agent for the cell, starting one in the background if none is
-running. That agent has no cache, and exits 5 s after its last connection closes.
-The Python and C libraries run this command when the node has no agent.`,
-		Example: "  strake agent start --cell 10.0.0.1:7400",
-		RunE:    func(cmd *cobra.Command, _ []string) error { return a.start(cmd.Context()) },
-	}
-}
-
-func (a *app) start(ctx context.Context) error {
-	socket, err := agent.PrivateSocket(a.Config.Cell)
-	switch {
-	case err != nil:
-		return err
-	case a.Tracing():
-		return cli.Usagef("--trace needs an agent that keeps running: use `strake agent serve`")
-	case cli.InBackground():
-		return a.servePrivate(ctx, socket)
-	case agent.Listening(socket):
-		return a.printSocket(socket)
-	}
-	return a.StartBackground(ctx)
-}
-
-func (a *app) printSocket(socket string) error {
-	return a.Print(map[string]string{"socket": socket}, func(w io.Writer) { fmt.Fprintln(w, socket) })
-}
-
-// servePrivate is the background process of `agent start`. All private agents of a user
-// write their warnings to one log.
-func (a *app) servePrivate(ctx context.Context, socket string) error {
-	cfg := a.agentConfig(slog.New(slog.NewTextHandler(a.Err, &slog.HandlerOptions{Level: slog.LevelWarn})))
-	cfg.Socket, cfg.IdleTimeout = socket, privateIdleTimeout
-	announce := func() error {
-		return errors.Join(a.printSocket(socket), cli.AnnounceReady(filepath.Join(filepath.Dir(socket), "agent.log")))
-	}
-	server, err := agent.Start(ctx, cfg)
-	if errors.Is(err, errs.Busy) {
-		return announce() // another process started one at the same time
-	}
-	if err != nil {
-		return err
-	}
-	if err = announce(); err == nil {
-		select {
-		case <-ctx.Done():
-		case <-server.Idle():
-		}
-	}
-	return errors.Join(err, server.Close())
 }

@@ -1,0 +1,89 @@
+package agent
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/client"
+	"strake/internal/errs"
+)
+
+const (
+	// A Conn with a logger reports a request after firstNotice, and then every noticeInterval.
+	firstNotice    = 10 * time.Second
+	noticeInterval = time.Minute
+	// askTimeout bounds the question of what a request is waiting for.
+	askTimeout = 2 * time.Second
+)
+
+type waitingResult struct {
+	Reason string `json:"reason"`
+}
+
+// explainWait says why requests on a volume are blocked. It sees only the caller's tenant.
+func explainWait(_ context.Context, c *session, p nameParams) (waitingResult, error) {
+	list := c.cell.Blocked()
+	if i := slices.IndexFunc(list, func(w client.Waiting) bool { return p.Name != "" && strings.HasSuffix(w.Op, p.Name) }); i >= 0 {
+		return waitingResult{list[i].Reason}, nil
+	}
+	if i := slices.IndexFunc(list, func(w client.Waiting) bool { return w.For >= time.Second }); i >= 0 {
+		return waitingResult{list[i].Op + ": " + list[i].Reason}, nil
+	}
+	return waitingResult{"the cell's servers have not answered the agent yet; `strake status` shows their state"}, nil
+}
+
+// asTimeout reports a request that waited for servers until its deadline as timed out.
+func asTimeout(ctx context.Context, err error) error {
+	if deadline, _ := ctx.Deadline(); errs.KindOf(err) == errs.Unavailable && !time.Now().Before(deadline) {
+		return errs.As(err, errs.Deadline, "timed out")
+	}
+	return err
+}
+
+// noticeWait logs what the caller is waiting for, until it calls stop.
+func noticeWait(ctx context.Context, o Options, name string) (stop func()) {
+	if o.Logger == nil {
+		return func() {}
+	}
+	began := time.Now()
+	ctx, cancel := context.WithCancel(ctx)
+	timer := time.AfterFunc(firstNotice, func() {
+		for ctx.Err() == nil {
+			if reason := askWhy(ctx, o, name); ctx.Err() == nil {
+				o.Logger.Warn("waiting", "dur", time.Since(began).Round(time.Second), "err", reason)
+			}
+			select {
+			case <-ctx.Done():
+			case <-time.After(noticeInterval):
+			}
+		}
+	})
+	return func() {
+		timer.Stop()
+		cancel()
+	}
+}
+
+// askWhy asks the agent on a connection of its own, since the caller's is blocked.
+func askWhy(ctx context.Context, o Options, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	o.Logger = nil
+	var result waitingResult
+	conn, err := Dial(ctx, o)
+	if err == nil {
+		defer conn.Close()
+		err = conn.Call(ctx, "waiting", nameParams{name}, &result)
+	}
+	switch {
+	case errors.Is(err, errs.InvalidArgument): // an older agent
+		return "the agent has not finished the request; its log may say why"
+	case err != nil:
+		return "the agent does not answer: " + err.Error()
+	}
+	return cmp.Or(result.Reason, "the agent gave no reason")
+}
