@@ -15,6 +15,7 @@ import (
 	"strake/internal/discovery"
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/task"
 	"strake/proto/pb"
 )
 
@@ -151,7 +152,7 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 		case kind != errs.Unavailable:
 			return err
 		}
-		if !tried.has(addr) || !over(ctx) && !slices.Contains(foreign, addr) { // else an earlier try says more
+		if !tried.has(addr) || !task.Expired(ctx, task.Real) && !slices.Contains(foreign, addr) { // else an earlier try says more
 			tried.note(addr, err)
 		}
 		m.failed(begun, tried)
@@ -160,7 +161,7 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 		if next == "" || next == addr {
 			next = after(addresses, addr)
 		}
-		if ctx.Err() != nil || !pause(ctx, tries, len(addresses)) {
+		if task.Expired(ctx, task.Real) || !pause(ctx, tries, len(addresses)) {
 			return errs.New(errs.Unavailable, "", "metadata service at %s", tried).WithHint("%s", tried.hint())
 		}
 		addr = next
@@ -176,13 +177,6 @@ func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call
 	attemptCtx, cancel := context.WithTimeout(ctx, attempt)
 	defer cancel()
 	return m.pool.explain(to, pb.FromStatus(call(pb.AsTenant(attemptCtx, m.Tenant), conn)))
-}
-
-// over tells whether ctx has ended or is due to. gRPC looks at the clock, and ends a call
-// before the context's own timer has run.
-func over(ctx context.Context) bool {
-	deadline, ok := ctx.Deadline()
-	return ctx.Err() != nil || ok && !time.Now().Before(deadline)
 }
 
 // first is where a call begins: where the last one succeeded.
@@ -346,7 +340,7 @@ func pause(ctx context.Context, tries, round int) bool {
 	case <-ctx.Done():
 		return false
 	case <-time.After(retryPause):
-		return true
+		return !task.Expired(ctx, task.Real)
 	}
 }
 

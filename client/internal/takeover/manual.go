@@ -7,6 +7,7 @@ import (
 	"strake/client/internal/salvage"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/task"
 	"strake/proto/pb"
 )
 
@@ -38,7 +39,7 @@ func (m *Manager) RecoverManually(ctx context.Context, n layout.VolumeName, loss
 	}
 	r := m.newRecovery(l, granted)
 	plan, err := r.decide(ctx)
-	if kind := errs.KindOf(err); loss != nil && (kind == errs.Undecided || kind == errs.Unavailable || kind == errs.Corrupt) && ctx.Err() == nil {
+	if kind := errs.KindOf(err); loss != nil && (kind == errs.Undecided || kind == errs.Unavailable || kind == errs.Corrupt) && !task.Expired(ctx, r.rt) {
 		out.Blocked = err.Error()
 		plan, err = r.decideWithLoss(ctx, loss, granted.Open)
 		err = explainRefusal(err, n, granted)

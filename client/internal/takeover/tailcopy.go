@@ -175,7 +175,7 @@ func (c *tailCopy) send(ctx context.Context, shard layout.ShardIndex, call *tran
 
 // blame records a server that failed, unless the copy was canceled. The caller holds mu.
 func (c *tailCopy) blame(ctx context.Context, server layout.ServerID) {
-	if ctx.Err() == nil && !slices.Contains(c.failed, server) {
+	if !task.Expired(ctx, c.rt) && !slices.Contains(c.failed, server) {
 		c.failed = append(c.failed, server)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strake/client/internal/volmap"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/task"
 	"strake/proto/pb"
 )
 
@@ -36,7 +37,7 @@ func (s *Set) OpenDamaged(ctx context.Context, n layout.VolumeName, flow Flow) (
 		err, stuck := viewErr, errs.KindOf(viewErr) == errs.Undecided
 		if err == nil {
 			err = h.Map.Follow(ctx, view)
-			stuck = errs.KindOf(err) == errs.Deadline && ctx.Err() == nil // a server timed out, not the caller
+			stuck = errs.KindOf(err) == errs.Deadline && !task.Expired(ctx, s.Session.RT) // a server timed out, not the caller
 		}
 		if stuck || salvage.BeyondParity(err) {
 			if err = h.Map.LoadPrefix(ctx, view); err == nil {

@@ -1,6 +1,7 @@
 package alloc
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -10,6 +11,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/task"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/session"
@@ -205,11 +207,11 @@ func (a *allocation) create(ctx context.Context, view *state.View, ids []layout.
 		}
 	}
 	failed := a.chunks.CreateShards(ctx, view, todo, a.purpose)
+	if len(failed) > 0 && task.Expired(ctx, a.store.Runtime) { // the devices are not to blame
+		return nil, errs.Wrap(cmp.Or(ctx.Err(), context.DeadlineExceeded), "create shards")
+	}
 	a.prober.Created(todo, failed)
 	for _, f := range failed {
-		if ctx.Err() != nil {
-			return nil, errs.Wrap(ctx.Err(), "create shards")
-		}
 		a.store.Log.Warn("shard creation failed", "segment", f.Segment.ID, "shard", f.Index, "device", f.Placement.Device, "err", f.Err)
 		a.note(f)
 		if !slices.Contains(dead, f.Segment.ID) {
