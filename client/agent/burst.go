@@ -97,7 +97,8 @@ func (c *session) writeBuffered(r *request, part *burst.Part) error {
 }
 
 type stateResult struct {
-	State checkpoint.State `json:"state"`
+	State    checkpoint.State `json:"state"`
+	Warnings []string         `json:"warnings,omitempty"`
 }
 
 func commitBufferedCheckpoint(ctx context.Context, c *session, p struct {
@@ -109,11 +110,18 @@ func commitBufferedCheckpoint(ctx context.Context, c *session, p struct {
 		return stateResult{}, err
 	}
 	defer metadata.release()
+	warnings, err := save.Warnings(ctx, p.Keep)
+	if err != nil {
+		return stateResult{}, err
+	}
 	state, err := save.CommitBuffered(ctx, p.RankBytes, metadata.memory, p.Keep)
-	return stateResult{state}, err
+	if err == nil {
+		c.logWarnings(warnings)
+	}
+	return stateResult{state, warnings}, err
 }
 
 func checkpointState(ctx context.Context, c *session, p struct{ ID string }) (stateResult, error) {
 	state, err := checkpoint.Advance(ctx, c.cell, p.ID)
-	return stateResult{state}, err
+	return stateResult{State: state}, err
 }

@@ -2,6 +2,8 @@ package agent
 
 import (
 	"context"
+	"fmt"
+	"os"
 
 	"strake/client/checkpoint"
 	"strake/internal/errs"
@@ -21,6 +23,8 @@ func checkpointMethods() methods {
 		"checkpoint.list":            method(listCheckpoints),
 		"checkpoint.prune":           method(pruneCheckpoints),
 		"checkpoint.remove":          method(removeCheckpoint),
+		"checkpoint.hold":            method(holdCheckpoint),
+		"checkpoint.release":         method(releaseCheckpoint),
 	}
 }
 
@@ -47,11 +51,27 @@ func (p stepParams) check() error {
 	return nil
 }
 
-func beginCheckpoint(ctx context.Context, c *session, p stepParams) (map[string]any, error) {
+// callerParams say who saves or removes.
+type callerParams struct{ Caller checkpoint.Caller }
+
+// caller makes a job of each process whose library does not identify it. The job in its hello
+// will not do, because that may be only the name of a program.
+func (p callerParams) caller(c *session) checkpoint.Caller {
+	if p.Caller.Process == "" {
+		host, _ := os.Hostname() // the rest still tells most processes apart
+		p.Caller.Process = fmt.Sprintf("%s/%d/%d/%s", host, os.Getpid(), c.peer.pid, c.cell.Job())
+	}
+	return p.Caller
+}
+
+func beginCheckpoint(ctx context.Context, c *session, p struct {
+	stepParams
+	callerParams
+}) (map[string]any, error) {
 	if err := p.check(); err != nil {
 		return nil, err
 	}
-	save, err := checkpoint.Begin(ctx, c.cell, p.Name, *p.Step)
+	save, err := checkpoint.BeginAs(ctx, c.cell, p.Name, *p.Step, p.caller(c))
 	if err != nil {
 		return nil, err
 	}
@@ -152,17 +172,46 @@ func listCheckpoints(ctx context.Context, c *session, p nameParams) (map[string]
 }
 
 func pruneCheckpoints(ctx context.Context, c *session, p struct {
-	Name string
-	Keep int
-}) (map[string]any, error) {
-	steps, err := checkpoint.Prune(ctx, c.cell, p.Name, p.Keep)
-	return map[string]any{"removed_steps": steps}, err
+	callerParams
+	Name, After string
+	Keep        int
+}) (checkpoint.Removal, error) {
+	removal, err := checkpoint.PruneWith(ctx, c.cell, p.Name, checkpoint.PruneOptions{Keep: p.Keep, After: p.After, By: p.caller(c)})
+	c.logWarnings(removal.Warnings)
+	return removal, err
 }
 
-func removeCheckpoint(ctx context.Context, c *session, p stepParams) (map[string]any, error) {
+func removeCheckpoint(ctx context.Context, c *session, p struct {
+	stepParams
+	callerParams
+	Now bool
+}) (checkpoint.Removal, error) {
 	if err := p.check(); err != nil {
-		return nil, err
+		return checkpoint.Removal{}, err
 	}
-	steps, err := checkpoint.Remove(ctx, c.cell, p.Name, *p.Step)
-	return map[string]any{"removed_steps": steps}, err
+	removal, err := checkpoint.RemoveWith(ctx, c.cell, p.Name, *p.Step, checkpoint.RemoveOptions{By: p.caller(c), Now: p.Now})
+	c.logWarnings(removal.Warnings)
+	return removal, err
+}
+
+// logWarnings records what a job did to another's checkpoints. Older libraries do not show it.
+func (c *session) logWarnings(warnings []string) {
+	for _, text := range warnings {
+		c.server.log.Warn("a job has changed another job's checkpoints", "job", c.cell.Job(), "change", text)
+	}
+}
+
+func holdCheckpoint(ctx context.Context, c *session, p stepParams) (none, error) {
+	err := p.check()
+	if err == nil {
+		_, err = checkpoint.Hold(ctx, c.cell, p.Name, *p.Step)
+	}
+	return none{}, err
+}
+
+func releaseCheckpoint(ctx context.Context, c *session, p stepParams) (none, error) {
+	if err := p.check(); err != nil {
+		return none{}, err
+	}
+	return none{}, checkpoint.Release(ctx, c.cell, p.Name, *p.Step)
 }

@@ -1,8 +1,10 @@
 package agent
 
 import (
+	"fmt"
 	"testing"
 
+	"strake/client/checkpoint"
 	"strake/internal/errs"
 )
 
@@ -36,5 +38,26 @@ func TestACheckpointHandleLivesAsLongAsItsConnection(t *testing.T) {
 	b.must(b.call("checkpoint.prune", params{"name": "run"}, &none{}))
 	if left, err := n.admin.Volumes(t.Context(), "", false); err != nil || len(left) != 0 {
 		t.Fatalf("volumes left: %v, %v", left, err)
+	}
+}
+
+func TestALibraryThatNamesNoCallerLosesNoHigherStepAndNoOtherJobsCheckpoint(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, 0)
+	save := func(a *application, step int) (removal checkpoint.Removal) {
+		metadata, err := a.conn.NewBuffer(t.Context(), 5)
+		a.must(err)
+		defer metadata.Free()
+		a.must(a.call("checkpoint.commit", params{"handle": a.begin(step).Handle, "buffer": metadata.Number, "rank_bytes": []int{0}}, &none{}))
+		a.must(a.call("checkpoint.prune", params{"name": "run", "keep": 1}, &removal))
+		return removal
+	}
+	first, second := n.connect("first"), n.connect("second")
+	var got string
+	for _, r := range []checkpoint.Removal{save(first, 1), save(first, 3), save(first, 2), save(second, 4)} {
+		got += fmt.Sprint(r.Steps, r.Undeletable, "; ")
+	}
+	if want := "[] []; [1] []; [] []; [3 2] [3 2]; "; got != want {
+		t.Errorf("removed and undeletable steps: got %s, want %s", got, want)
 	}
 }

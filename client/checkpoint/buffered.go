@@ -33,7 +33,7 @@ func (s *Save) CommitBuffered(ctx context.Context, rankBytes []int64, metadata [
 	if m.Keep = keep; keep < 0 {
 		return "", client.NewError(client.ErrInvalidArgument, op, "keep is %d", keep)
 	}
-	if err := s.store(ctx, &m, metadata, bufferedSuffix); err != nil {
+	if err := s.store(ctx, &m, metadata, true); err != nil {
 		return "", client.WrapError(err, "%s", op)
 	}
 	return Advance(ctx, s.cell, m.ID)
@@ -108,7 +108,27 @@ func publishBuffered(ctx context.Context, cell *client.Cell, id string) error {
 	if err := c.Close(); err != nil {
 		return err
 	}
-	for _, rank := range c.Ranks {
+	if err := c.checkRanks(ctx, cell); err != nil {
+		return err
+	}
+	if err := publish(ctx, cell, &c.Manifest); errors.Is(err, client.ErrExists) || errors.Is(err, errHeld) {
+		return nil // another rank was faster, or the save is gone
+	} else if err != nil {
+		return err
+	}
+	// A removal may have found the save unpublished just now, and be freeing its data.
+	if _, err := cell.Snapshot(ctx, id+bufferedSuffix); errors.Is(err, client.ErrNotFound) {
+		return unpublish(ctx, cell, id)
+	} else if err != nil {
+		return err
+	}
+	_, _ = PruneWith(ctx, cell, c.Run, PruneOptions{Keep: c.Keep, After: id}) // the next save tries again
+	return nil
+}
+
+// checkRanks returns ErrNotFound unless the cell has the data of every rank.
+func (m *Manifest) checkRanks(ctx context.Context, cell *client.Cell) error {
+	for _, rank := range m.Ranks {
 		if rank.Bytes == 0 {
 			continue
 		}
@@ -120,18 +140,6 @@ func publishBuffered(ctx context.Context, cell *client.Cell, id string) error {
 			return err
 		}
 	}
-	if _, err := cell.CreateSnapshots(ctx, id+publishedSuffix); errors.Is(err, client.ErrExists) {
-		return nil // another rank was faster
-	} else if err != nil {
-		return err
-	}
-	// A removal may have found the save unpublished just now, and be freeing its data.
-	if _, err := cell.Snapshot(ctx, id+bufferedSuffix); errors.Is(err, client.ErrNotFound) {
-		return unpublish(ctx, cell, id)
-	} else if err != nil {
-		return err
-	}
-	_, _ = Prune(ctx, cell, c.Run, c.Keep) // the next save tries again
 	return nil
 }
 

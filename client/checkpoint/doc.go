@@ -14,9 +14,11 @@
 // A save consists of a manifest volume and one volume for each rank that has data:
 //
 //	ckpt.RUN.sSTEP.NONCE             the manifest volume; its name is the save's ID
-//	ckpt.RUN.sSTEP.NONCE@published   exists while the checkpoint is listed
+//	ckpt.RUN.sSTEP.NONCE@published   a tag that exists while the checkpoint is listed
 //	ckpt.RUN.sSTEP.NONCE@manifest    the manifest; every load keeps it open
 //	ckpt.RUN.sSTEP.NONCE@buffered    exists while a buffered save may be published
+//	ckpt.RUN.sSTEP.NONCE@from.J.P.N  hashes of the [Caller]'s job and process, and its call
+//	ckpt.RUN.sSTEP.NONCE@held        the tag for holds, where an earlier release made @published no tag
 //	ckpt.RUN.sSTEP.NONCE.rN@data     the data of rank N
 //
 // # Invariants
@@ -30,6 +32,11 @@
 //   - A load opens @manifest and then checks that @published exists. A removal removes
 //     @published and then checks that nobody has @manifest open. At least one of them
 //     sees the other, so a load that has started never loses its data.
+//   - A hold is placed and then checks that no later save of the step is published. A save is
+//     published and then checks that the step is not held. At least one of them backs out.
+//   - Another job's checkpoint keeps @published, and is unlisted by removing its manifest volume
+//     for 24 hours. Its rank volumes are not purged while that volume can be undeleted. A load
+//     that starts between the check for loads and that removal fails with ErrNotFound.
 //   - A removal that is interrupted leaves a dead save, which the next one removes.
 //
 // The package keeps no state of its own. A Save or a Checkpoint is for one goroutine.

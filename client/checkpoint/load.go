@@ -10,7 +10,7 @@ import (
 )
 
 // Latest is the step that selects a run's most recent checkpoint: the published one whose
-// save began last. After a run has restarted from an earlier step, that need not be the
+// save was called last. After a run has restarted from an earlier step, that need not be the
 // highest step.
 const Latest = -1
 
@@ -29,20 +29,16 @@ type Checkpoint struct {
 // ErrCorrupt, ErrVersion.
 func Open(ctx context.Context, cell *client.Cell, name string, step int64) (*Checkpoint, error) {
 	op := "open checkpoint " + name
-	r, err := parseRun(op, cell.Tenant(), name)
-	if err != nil {
-		return nil, err
-	}
 	for attempt := 1; ; attempt++ {
-		saves, err := scan(ctx, cell, r.Tenant, r.prefix())
+		saves, err := scanRun(ctx, cell, op, name)
 		if err != nil {
-			return nil, client.WrapError(err, "%s", op)
+			return nil, err
 		}
-		i := slices.IndexFunc(saves, func(s *storedSave) bool { return s.listed && (step == Latest || s.step == step) })
-		if i < 0 {
+		s := findListed(saves, step)
+		if s == nil {
 			return nil, notFound(op, name, step)
 		}
-		c, err := OpenID(ctx, cell, saves[i].id)
+		c, err := OpenID(ctx, cell, s.id)
 		if !errors.Is(err, client.ErrNotFound) || attempt == openAttempts {
 			return c, err
 		}
@@ -130,7 +126,9 @@ func List(ctx context.Context, cell *client.Cell, name string) ([]Info, error) {
 			continue // removed since the scan
 		}
 		if err == nil {
-			list = append(list, c.Info())
+			info := c.Info()
+			info.Held = s.held()
+			list = append(list, info)
 			err = c.Close()
 		}
 		if err != nil {

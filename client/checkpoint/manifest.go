@@ -34,6 +34,7 @@ type Manifest struct {
 	MetadataBytes int64     `json:"metadata_bytes"`
 	Ranks         []Rank    `json:"ranks"`          // indexed by rank
 	Keep          int       `json:"keep,omitempty"` // how many checkpoints remain once a buffered save is published; 0: all
+	Job           string    `json:"job,omitempty"`
 }
 
 // Rank is the data that one rank saved.
@@ -49,12 +50,14 @@ type Info struct {
 	ID        string    `json:"id"`
 	CreatedAt time.Time `json:"created_at"`
 	Ranks     int       `json:"ranks"`
-	Bytes     int64     `json:"bytes"` // of all ranks, without parity
+	Bytes     int64     `json:"bytes"`          // of all ranks, without parity
+	Job       string    `json:"job,omitempty"`  // that saved it
+	Held      bool      `json:"held,omitempty"` // set only by List
 }
 
 // Info returns the manifest's summary.
 func (m *Manifest) Info() Info {
-	info := Info{Run: m.Run, Step: m.Step, ID: m.ID, CreatedAt: m.CreatedAt, Ranks: len(m.Ranks)}
+	info := Info{Run: m.Run, Step: m.Step, ID: m.ID, CreatedAt: m.CreatedAt, Ranks: len(m.Ranks), Job: m.Job}
 	for _, r := range m.Ranks {
 		info.Bytes += r.Bytes
 	}

@@ -26,6 +26,7 @@ const (
 	publishedSuffix = "@published"
 	manifestSuffix  = "@manifest"
 	bufferedSuffix  = "@buffered"
+	heldSuffix      = "@held"
 	dataSuffix      = "@data"
 
 	// keyLength is the length of a shortened run name. Shorter names are used as they are.

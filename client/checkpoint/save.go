@@ -1,10 +1,13 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"strake/client"
@@ -22,14 +25,21 @@ const (
 // Commit, the save is dead: it is never listed, and the run's next save frees its space.
 type Save struct {
 	cell     *client.Cell
+	name     string // of the run, as the caller wrote it
+	origin   origin
 	manifest Manifest
 	volume   *client.Volume // the manifest volume; its lease marks the save as in progress
 }
 
 // Begin starts a save of a step of the run `[tenant/]run`, after freeing the run's dead
-// saves. If the step already exists, Commit replaces it. Errors: ErrInvalidArgument, and
-// those of client.Cell.Open.
+// saves. If the step already exists, Commit replaces it. Errors: ErrInvalidArgument, ErrBusy
+// if the step is held, and those of client.Cell.Open.
 func Begin(ctx context.Context, cell *client.Cell, name string, step int64) (*Save, error) {
+	return BeginAs(ctx, cell, name, step, Caller{})
+}
+
+// BeginAs is Begin on behalf of another process, or for a save that was called earlier.
+func BeginAs(ctx context.Context, cell *client.Cell, name string, step int64, by Caller) (*Save, error) {
 	op := fmt.Sprintf("save checkpoint %s step %d", name, step)
 	r, err := parseRun(op, cell.Tenant(), name)
 	if err != nil {
@@ -38,11 +48,19 @@ func Begin(ctx context.Context, cell *client.Cell, name string, step int64) (*Sa
 	if err := checkStep(op, step); err != nil {
 		return nil, err
 	}
+	saves, err := scanRun(ctx, cell, op, name)
+	if err != nil {
+		return nil, err
+	}
+	id := r.newID(step)
+	if err := checkNotHeld(saves, name, id); err != nil {
+		return nil, client.WrapError(err, "%s", op)
+	}
 	// A dead save that cannot be freed yet must not block this one. The Prune after
 	// Commit tries again and reports the error.
-	_, _ = Prune(ctx, cell, name, 0)
+	dead := remover{cell: cell, run: name}
+	dead.removeAll(ctx, slices.DeleteFunc(saves, func(s *storedSave) bool { return s.published }))
 
-	id := r.newID(step)
 	if _, err := cell.CreateVolume(ctx, id, client.VolumeOptions{Size: manifestVolumeBytes, Class: Class, Overcommit: true}); err != nil {
 		return nil, client.WrapError(err, "%s", op)
 	}
@@ -51,7 +69,8 @@ func Begin(ctx context.Context, cell *client.Cell, name string, step int64) (*Sa
 		_ = cell.RemoveVolume(ctx, id, true) // it is empty, so a failure wastes no space
 		return nil, client.WrapError(err, "%s", op)
 	}
-	return &Save{cell: cell, volume: volume, manifest: Manifest{Run: r.String(), Step: step, ID: id}}, nil
+	m := Manifest{Run: r.String(), Step: step, ID: id, Job: cmp.Or(by.Job, cell.Job())}
+	return &Save{cell: cell, name: name, origin: by.origin(cell), volume: volume, manifest: m}, nil
 }
 
 // ID identifies the save. The other ranks pass it to CreateRankVolume.
@@ -78,14 +97,14 @@ func CreateRankVolume(ctx context.Context, cell *client.Cell, id string, rank in
 // volume without an error. rankBytes holds the number of bytes that each rank wrote.
 // metadata is stored for the application, typically to say what is where.
 // Errors: ErrInvalidArgument, ErrTooLarge, ErrNotFound (a rank has no volume),
-// ErrLeaseLost (the save was given up for dead).
+// ErrLeaseLost (the save was given up for dead), ErrBusy (the step is held).
 func (s *Save) Commit(ctx context.Context, rankBytes []int64, metadata []byte) (Info, error) {
 	m, op, err := s.newManifest(rankBytes, metadata)
 	if err != nil {
 		return Info{}, err
 	}
 	if err = s.snapshotRanks(ctx, m.Ranks); err == nil {
-		err = s.store(ctx, &m, metadata, publishedSuffix)
+		err = s.store(ctx, &m, metadata, false)
 	}
 	if err != nil {
 		return Info{}, client.WrapError(err, "%s", op)
@@ -138,8 +157,27 @@ func checkSize(snapshot client.SnapshotInfo, want int64) error {
 	return nil
 }
 
+// checkCommit refuses to commit over a held step, or without a rank that has a volume.
+func (s *Save) checkCommit(ctx context.Context, ranks int) error {
+	saves, err := scanRun(ctx, s.cell, "list the run's saves", s.name)
+	if err != nil {
+		return err
+	}
+	if own := find(saves, func(other *storedSave) bool { return other.id == s.ID() }); own != nil {
+		for _, name := range own.ranks {
+			if rank, _ := strconv.Atoi(strings.TrimPrefix(name, s.ID()+".r")); rank >= ranks { // scan has matched the digits
+				return client.NewError(client.ErrInvalidArgument, "", "rank %d has written data, but sizes are given for only %d ranks", rank, ranks)
+			}
+		}
+	}
+	return checkNotHeld(saves, s.name, s.ID())
+}
+
 // store writes the manifest, marks the save as published or buffered, and ends the lease.
-func (s *Save) store(ctx context.Context, m *Manifest, metadata []byte, mark string) error {
+func (s *Save) store(ctx context.Context, m *Manifest, metadata []byte, buffered bool) error {
+	if err := s.checkCommit(ctx, len(m.Ranks)); err != nil {
+		return err
+	}
 	encoded, err := m.encode()
 	if err != nil {
 		return err
@@ -153,7 +191,14 @@ func (s *Save) store(ctx context.Context, m *Manifest, metadata []byte, mark str
 	if err := s.volume.Flush(ctx); err != nil {
 		return err
 	}
-	if _, err := s.cell.CreateSnapshots(ctx, m.ID+manifestSuffix, m.ID+mark); err != nil {
+	snapshots := []string{m.ID + manifestSuffix, m.ID + s.origin.suffix()}
+	if buffered {
+		snapshots = append(snapshots, m.ID+bufferedSuffix)
+	}
+	if _, err = s.cell.CreateSnapshots(ctx, snapshots...); err == nil && !buffered {
+		err = publish(ctx, s.cell, m)
+	}
+	if err != nil {
 		return err
 	}
 	// Closing proves that the lease lasted. Otherwise a Prune may have found the save dead
@@ -163,6 +208,23 @@ func (s *Save) store(ctx context.Context, m *Manifest, metadata []byte, mark str
 		return errors.Join(err, Abandon(ctx, s.cell, m.ID), unpublish(ctx, s.cell, m.ID))
 	}
 	return err
+}
+
+// publish lists a save whose other snapshots exist. If its step turns out to be held, it gives
+// the save up and returns errHeld.
+func publish(ctx context.Context, cell *client.Cell, m *Manifest) error {
+	if _, err := cell.CreateTags(ctx, m.ID+publishedSuffix); err != nil {
+		return err
+	}
+	// This check must follow; see the invariants in the package comment.
+	saves, err := scanRun(ctx, cell, "list the run's saves", m.Run)
+	if err != nil {
+		return err
+	}
+	if err := checkNotHeld(saves, m.Run, m.ID); err != nil {
+		return errors.Join(err, Abandon(ctx, cell, m.ID), unpublish(ctx, cell, m.ID))
+	}
+	return nil
 }
 
 // Close ends the save. It has no effect after Commit has succeeded.
