@@ -197,7 +197,7 @@ var verbs = []string{
 	"reserve create", "reserve ls", "reserve show", "reserve renew", "reserve rm",
 	"archive create", "archive ls", "archive verify", "archive restore", "archive cat", "archive rm", "stage", "policy set", "policy ls", "policy rm",
 	"ca init", "ca issue", "ca renew", "ca show", "ca token", "ca revoke", "ca revoked", "ca rotate", "login", "server join",
-	"checkpoint ls", "checkpoint rm",
+	"checkpoint ls", "checkpoint rm", "checkpoint hold", "checkpoint release", "checkpoint export", "checkpoint undelete",
 	"top", "slo", "explain class", "console",
 	"bench", "bench report", "bench interference", "bench rebuild", "bench train", "bench checkpoint", "bench replay", "profile", "plan",
 	"events", "explain volume", "volume recover", "meta backup", "meta restore", "meta recover",

@@ -37,14 +37,52 @@ func startCell(t *testing.T) string {
 	return servers.Address
 }
 
-func TestListAndRemove(t *testing.T) {
+// step is a command line, and what it should give.
+type step struct {
+	args string
+	exit int
+	want string
+}
+
+func TestHoldExportAndUndelete(t *testing.T) {
 	address := startCell(t)
-	program := cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands}}
-	for _, step := range []struct {
-		args string
-		exit int
-		want string
-	}{
+	run(t, address, []step{
+		{"release run1", 1, "no checkpoint is held"},
+		{"hold run1 --step 9", 1, "no checkpoint of step 9"},
+		{"hold run1 --step -1", 2, "0 or more"},
+		{"hold run1", 0, "held run1 step 4\n"},
+		{"hold run1 --step 1 -o json", 0, `"held": true`},
+		{"ls run1", 0, "yes"},
+		{"release run1", 1, "steps [1 4] are held"},
+		{"release run1 --step 4", 0, "released run1 step 4\n"},
+		{"rm run1 --keep 2", 1, "steps [2]"},
+		{"rm run1 --step 1 --yes", 1, "strake checkpoint release run1 --step 1"},
+		{"release run1", 0, "released run1 step 1\n"},
+		{"export run1 " + t.TempDir(), 1, "not a PyTorch checkpoint"},
+		{"export run1 s3://bucket", 2, "not a local directory"},
+		{"undelete run1", 1, "no removed checkpoint"},
+	})
+
+	cell, err := client.Dial(t.Context(), client.Config{Addresses: address, Job: "other"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cell.Close()
+	if _, err := checkpoint.Prune(t.Context(), cell, "run1", 1); err != nil {
+		t.Fatal(err)
+	}
+	run(t, address, []step{
+		{"ls --removed", 0, "ckpt.run1.s3."},
+		{"rm run1 --removed --step 2", 1, "steps [2] could no longer be undeleted"},
+		{"rm run1 --removed --step 2 --yes", 0, "removed run1 step 2\n"},
+		{"undelete run1", 0, "undeleted run1 step 1\nundeleted run1 step 3\n"},
+		{"ls run1 --removed -o json", 0, "[]"},
+		{"rm run1", 1, "steps [1 3 4]"},
+	})
+}
+
+func TestListAndRemove(t *testing.T) {
+	run(t, startCell(t), []step{
 		{"ls", 0, "run1  4"},
 		{"ls run1 -o json", 0, `"step": 1`},
 		{"ls other -o json", 0, "[]"},
@@ -63,7 +101,13 @@ func TestListAndRemove(t *testing.T) {
 		{"rm run1 --keep 1 --yes", 0, "removed run1 step 1\nremoved run1 step 3\n"},
 		{"rm run1 --yes", 0, "removed run1 step 4\n"},
 		{"rm run1 --yes -o json", 1, "not-found"},
-	} {
+	})
+}
+
+func run(t *testing.T, address string, steps []step) {
+	t.Helper()
+	program := cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands}}
+	for _, step := range steps {
 		var out bytes.Buffer
 		exit := program.Main(strings.Fields("checkpoint "+step.args+" --cell "+address), &out, &out)
 		if exit != step.exit || !strings.Contains(out.String(), step.want) {

@@ -1,3 +1,3 @@
-// Package checkpointcmd implements `strake checkpoint`, which lists and removes the
-// checkpoints of training runs. Package strake/client/checkpoint does the work.
+// Package checkpointcmd implements `strake checkpoint`, which manages the checkpoints of
+// training runs. Packages strake/client/checkpoint and strake/ctl/internal/dcp do the work.
 package checkpointcmd

@@ -1,0 +1,103 @@
+package dcp
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"strake/internal/errs"
+)
+
+const (
+	metadataFile = ".metadata"
+	// partial ends the name of a file until the export is complete.
+	partial    = ".strake-partial"
+	writeBytes = 1 << 20
+)
+
+// directory is the target of an export. It is locked against other exports.
+type directory struct{ *os.File }
+
+func openDirectory(path string) (d directory, err error) {
+	if err = os.MkdirAll(path, 0o777); err == nil {
+		d.File, err = os.Open(path)
+	}
+	if err != nil {
+		return d, fileError(err)
+	}
+	// Some network file systems cannot lock a directory, which is no reason to fail.
+	if errors.Is(unix.Flock(int(d.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
+		return d, errors.Join(errs.New(errs.Busy, "", "another export is writing to %s", path), d.Close())
+	}
+	names, err := d.Readdirnames(0)
+	foreign := slices.IndexFunc(names, func(name string) bool { return !strings.HasSuffix(name, partial) && name != "lost+found" })
+	if err = fileError(err); foreign >= 0 {
+		err = errs.New(errs.AlreadyExists, "", "%s is not empty: it has %s", path, names[foreign]).WithHint("name a new or empty directory")
+	}
+	if err != nil {
+		return d, errors.Join(err, d.Close())
+	}
+	return d, nil
+}
+
+// write stores a file durably under a temporary name.
+func (d directory) write(name string, content func(io.Writer) error) error {
+	f, err := os.Create(filepath.Join(d.Name(), name+partial))
+	if err != nil {
+		return fileError(err)
+	}
+	w := bufio.NewWriterSize(f, writeBytes)
+	if err = content(w); err == nil {
+		err = w.Flush()
+	}
+	if err == nil {
+		err = f.Sync()
+	}
+	return fileError(errors.Join(err, f.Close()))
+}
+
+// complete gives the files their names, and then the metadata its name.
+func (d directory) complete(files []string) error {
+	for _, names := range [][]string{files, {metadataFile}} {
+		for _, name := range names {
+			if err := os.Rename(filepath.Join(d.Name(), name+partial), filepath.Join(d.Name(), name)); err != nil {
+				return fileError(err)
+			}
+		}
+		if err := d.Sync(); err != nil && !errors.Is(err, unix.EINVAL) { // not every file system syncs directories
+			return fileError(err)
+		}
+	}
+	return nil
+}
+
+// close deletes what this export or an earlier one has not completed. The next one tries again.
+func (d directory) close() {
+	entries, _ := os.ReadDir(d.Name())
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), partial) {
+			_ = os.Remove(filepath.Join(d.Name(), e.Name()))
+		}
+	}
+	_ = d.Close()
+}
+
+// fileError gives an error of the local file system its kind.
+func fileError(err error) error {
+	switch {
+	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
+		return errs.As(err, errs.NoSpace, "write the directory")
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, unix.EROFS):
+		return errs.As(err, errs.PermissionDenied, "write the directory")
+	case errors.Is(err, unix.ENOTDIR):
+		return errs.As(err, errs.InvalidArgument, "write the directory")
+	}
+	return err
+}

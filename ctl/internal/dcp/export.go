@@ -1,0 +1,131 @@
+package dcp
+
+import (
+	"context"
+	"io"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"strake/client"
+	"strake/client/checkpoint"
+	"strake/internal/errs"
+)
+
+const (
+	rankConcurrency = 4
+	readBytes       = 8 << 20
+)
+
+// Export writes an open checkpoint into dir, which it creates if necessary. The directory must
+// be empty but for what an interrupted export has left. .metadata appears last, so PyTorch never
+// loads a part. progress is called with each number of bytes read, by one goroutine at a time.
+// Errors: AlreadyExists, Version, Corrupt, and those of the cell and the file system.
+func Export(ctx context.Context, cell *client.Cell, c *checkpoint.Checkpoint, dir string, progress func(int64)) (err error) {
+	defer func() { err = errs.Wrap(err, "export checkpoint %s step %d", c.Run, c.Step) }()
+	stored := make([]byte, c.MetadataBytes)
+	if err := c.ReadMetadata(ctx, stored); err != nil {
+		return err
+	}
+	m, err := decodeMetadata(stored, c.Ranks)
+	if err != nil {
+		return err
+	}
+	d, err := openDirectory(dir)
+	if err != nil {
+		return err
+	}
+	defer d.close()
+
+	var mu sync.Mutex
+	report := func(n int64) {
+		mu.Lock()
+		defer mu.Unlock()
+		progress(n)
+	}
+	byRank := map[int64][]*item{}
+	for _, it := range m.items {
+		byRank[it.rank] = append(byRank[it.rank], it)
+	}
+	var files []string
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(rankConcurrency)
+	for rank, items := range byRank {
+		files = append(files, rankFile(rank))
+		group.Go(func() error {
+			return d.write(rankFile(rank), func(w io.Writer) error { return copyRank(ctx, cell, c.Ranks[rank], items, w, report) })
+		})
+	}
+	if err := group.Wait(); err != nil {
+		return err
+	}
+	if err := d.write(metadataFile, func(w io.Writer) error { _, err := w.Write(m.encode()); return err }); err != nil {
+		return err
+	}
+	return d.complete(files)
+}
+
+// copyRank writes a rank's items, and records where they are.
+func copyRank(ctx context.Context, cell *client.Cell, rank checkpoint.Rank, items []*item, w io.Writer, progress func(int64)) error {
+	source := &rankReader{size: rank.Bytes, progress: progress}
+	if rank.Bytes > 0 {
+		volume, err := cell.Open(ctx, rank.Snapshot, client.OpenOptions{Class: checkpoint.Class})
+		if err != nil {
+			return err
+		}
+		defer volume.Close()
+		source.read = func(p []byte, offset int64) (int, error) { return volume.ReadAtContext(ctx, p, offset) }
+	}
+	out := &counter{Writer: w}
+	for _, it := range items {
+		var err error
+		data := io.NewSectionReader(source, it.offset, it.bytes)
+		if it.at = out.n; it.isTensor {
+			err = writeTensor(out, it, data)
+		} else {
+			_, err = io.Copy(out, data)
+		}
+		if err != nil {
+			return err
+		}
+		it.length = out.n - it.at
+	}
+	return nil
+}
+
+// rankReader turns small reads in ascending order into large ones.
+type rankReader struct {
+	read     func(p []byte, offset int64) (int, error)
+	size     int64
+	progress func(int64)
+	start    int64 // of window
+	window   []byte
+}
+
+func (r *rankReader) ReadAt(p []byte, offset int64) (n int, err error) {
+	for n < len(p) {
+		if offset < r.start || offset >= r.start+int64(len(r.window)) {
+			length := int(min(readBytes, r.size-offset))
+			r.start, r.window = offset, slices.Grow(r.window[:0], length)[:length]
+			if _, err := r.read(r.window, offset); err != nil {
+				return n, err
+			}
+			r.progress(int64(length))
+		}
+		copied := copy(p[n:], r.window[offset-r.start:])
+		n, offset = n+copied, offset+int64(copied)
+	}
+	return n, nil
+}
+
+type counter struct {
+	io.Writer
+	n int64
+}
+
+func (c *counter) Write(p []byte) (int, error) {
+	n, err := c.Writer.Write(p)
+	c.n += int64(n)
+	return n, err
+}
