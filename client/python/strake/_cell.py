@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import operator
 import os
 import re
@@ -10,10 +11,10 @@ import threading
 import time
 import warnings
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
-from . import _agent, _wait, errors
+from . import _agent, _caller, _wait, errors
 from ._connection import Connection, Disconnected
 from ._values import StrPath, parse_size
 from ._wait import Wait
@@ -46,6 +47,7 @@ class Cell:
         self.job = job or os.environ.get("STRAKE_JOB") or os.environ.get("SLURM_JOB_ID") or _program()
         self._current: Connection | None = None
         self._was_connected = False
+        self._idle: list[Cell] = []  # see _aside
         self._lock = threading.Lock()
         _cells.add(self)
 
@@ -65,6 +67,8 @@ class Cell:
         """Disconnect from the agent. A later request connects again."""
         if self._current is not None:
             self._current.close()
+        for cell in list(self._idle):
+            cell.close()
 
     def create_volume(
         self, name: str, size: int | str, *, qos: str | None = None, k: int | None = None, m: int | None = None,
@@ -125,11 +129,26 @@ class Cell:
 
     def checkpoints(self, run: str | None = None) -> list[Record]:
         """List the checkpoints of a run, or of all runs, oldest first."""
-        return list(self._query("checkpoint.list", {"name": run})["checkpoints"])
+        with self._aside() as cell:
+            return list(cell._query("checkpoint.list", {"name": run})["checkpoints"])
 
-    def remove_checkpoint(self, run: str, step: int) -> None:
-        """Remove a checkpoint permanently."""
-        self._change("checkpoint.remove", {"name": run, "step": operator.index(step)})
+    def remove_checkpoint(self, run: str, step: int, *, now: bool = False) -> None:
+        """Remove a checkpoint. Unless now is set, one that another job saved can be undeleted for 24 hours."""
+        with self._aside() as cell:
+            _caller.warn(_caller.with_extras(
+                lambda params: cell._change("checkpoint.remove", params),
+                {"name": run, "step": operator.index(step)}, caller=self._identity(), now=now,
+            ))
+
+    def hold_checkpoint(self, run: str, step: int) -> None:
+        """Keep a checkpoint from being freed, replaced or removed until it is released."""
+        with self._aside() as cell:
+            cell._query("checkpoint.hold", {"name": run, "step": operator.index(step)})
+
+    def release_checkpoint(self, run: str, step: int) -> None:
+        """End the hold on a checkpoint."""
+        with self._aside() as cell:
+            cell._query("checkpoint.release", {"name": run, "step": operator.index(step)})
 
     def report_stall(self, seconds: float) -> None:
         """Add to the time that this job has waited for data. A failure is only a warning."""
@@ -195,6 +214,24 @@ class Cell:
         cell = Cell(self.address, agent=self.agent, job=self.job, timeout=self.timeout if timeout is None else timeout)
         cell._was_connected = self._was_connected
         return cell
+
+    @contextlib.contextmanager
+    def _aside(self) -> Iterator[Cell]:
+        """Lend the same cell with a connection that is not in use, even by code that a signal has interrupted."""
+        try:
+            cell = self._idle.pop()
+        except IndexError:
+            cell = self._separate()
+        try:
+            yield cell
+        finally:
+            self._was_connected |= cell._was_connected
+            self._idle.append(cell)
+
+    def _identity(self, call: _caller.Call | None = None) -> Record:
+        """Say who saves or removes a checkpoint. A program's name is no job: unrelated jobs run the same program."""
+        process, number = call or _caller.next_call()
+        return {"job": "" if self.job == _program() else self.job, "process": process, "call": number}
 
 
 _cells: weakref.WeakSet[Cell] = weakref.WeakSet()

@@ -11,7 +11,7 @@ from typing import Any
 
 import fsspec
 
-from . import _file, errors
+from . import _dcp, _file, errors
 from ._cell import Cell, resolve
 from ._dataset import Dataset, Entry
 from ._handle import Handle, Range
@@ -32,6 +32,11 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         self._cell = cell
         self._qos = qos
         self._datasets: dict[tuple[Cell, str], Dataset] = {}
+
+    @staticmethod
+    def _get_kwargs_from_urls(path: str) -> dict[str, Any]:
+        _dcp.install()  # torch.distributed.checkpoint may be asking about a checkpoint_id
+        return {}
 
     def invalidate_cache(self, path: str | None = None) -> None:
         self._datasets.clear()

@@ -2,17 +2,25 @@
 
 from typing import TYPE_CHECKING
 
+from .. import _dcp
 from ._data import Dataset, report_stalls
 from ._sampler import DistributedSampler
 
 __all__ = ["CheckpointReader", "CheckpointWriter", "Dataset", "DistributedSampler", "report_stalls"]
+__all__ += ["load_checkpoint"]
+
+_dcp.register()
 
 if TYPE_CHECKING:
     from ._checkpoint import CheckpointReader, CheckpointWriter
+    from ._state import load_checkpoint
 else:
     def __getattr__(name):
         # torch.distributed.checkpoint takes a second to import, which loader workers are spared.
         if name in ("CheckpointReader", "CheckpointWriter"):
             from . import _checkpoint
             return getattr(_checkpoint, name)
+        if name == "load_checkpoint":
+            from . import _state
+            return _state.load_checkpoint
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -10,11 +10,12 @@ import io
 import math
 import os
 import pickle
-import re
+import tempfile
+import threading
 import time
 import warnings
-from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple, TypeVar
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from typing import IO, Any
 
 import torch
 from torch.distributed.checkpoint import (
@@ -26,209 +27,276 @@ from torch.distributed.checkpoint.staging import AsyncStager
 from torch.distributed.checkpoint.storage import WriteResult
 from torch.futures import Future
 
-from .. import _file, errors
+from .. import _caller, errors
 from .._buffer import Buffer
-from .._cell import Cell, resolve
-from .._connection import Connection
-from .._handle import Handle, integer
+from .._cell import Cell
+from .._file import File
+from .._handle import integer
 from .._tensors import Load, Reader, Stored, Writer, align
 from .._values import StrPath
-
-T = TypeVar("T")
+from ._assignment import Assignment, assignment_of
+from ._layout import Location, find_missing
+from ._storage import CLASS, Deadline, Storage, TimedHandle, completed, split_step
 
 # The version of the layout of the ranks' data and of Metadata.storage_data.
 _VERSION = 1
-_CLASS = "checkpoint"
 _POLL_SECONDS = 0.25
-_RUN = re.compile(r"([a-z0-9][a-z0-9._-]{0,62}/)?[a-z0-9][a-z0-9._-]{0,62}")
 
 
-class _Location(NamedTuple):
-    """Where an item is stored. It is pickled as a plain tuple."""
-
-    rank: int
-    offset: int
-    dtype: str  # "uint8" for an item that is not a tensor
-    shape: tuple[int, ...]
-
-
-class _Storage:
-    """What the writer and the reader have in common."""
-
-    def __init__(self, name: StrPath, cell: Cell | str | None) -> None:
-        self._handle: Handle | None = None
-        self.cell, self.name = _resolve_run(name, cell)
-
-    def reset(self, checkpoint_id: StrPath | None = None) -> None:
-        """Prepare for another save or load. checkpoint_id, if given, must name the same run."""
-        self.close()
-        if not checkpoint_id:
-            return
-        with contextlib.suppress(errors.InvalidArgumentError):
-            cell, name = _resolve_run(checkpoint_id, self.cell)
-            if (cell.address, name) == (self.cell.address, self.name):
-                return
-        raise errors.InvalidArgumentError(
-            f"checkpoint_id is {os.fspath(checkpoint_id)!r}, but this {type(self).__name__} is for the run {self.name}",
-            "leave out checkpoint_id: the run and the step identify a checkpoint",
-        )
-
-    def close(self) -> None:
-        """Give up a save or load that did not finish. Garbage collection does the same."""
-        handle, self._handle = self._handle, None
-        if handle is not None:
-            with contextlib.suppress(errors.Error):  # it holds no data that could be lost
-                handle.close()
-            handle.cell.close()  # the handle has a connection of its own
-
-    @classmethod
-    def validate_checkpoint_id(cls, checkpoint_id: StrPath) -> bool:
-        return os.fspath(checkpoint_id).startswith("strake://")
-
-
-class CheckpointWriter(_Storage, StorageWriter, AsyncStager):
+class CheckpointWriter(Storage, StorageWriter, AsyncStager):
     """Saves a step of the run `[tenant/]name`, with dcp.save or dcp.async_save.
 
     The checkpoint appears atomically when all ranks have written, and replaces an earlier one of
-    the same step. With keep, only that many of the run's most recent checkpoints remain.
+    the same step unless that is held. With keep, only that many of the run's most recent
+    checkpoints remain, besides held ones and higher steps. What is freed or replaced of another
+    job's checkpoints causes a warning, and can be undeleted for 24 hours.
 
     With buffered, each rank writes to its node's burst buffer, and the save returns before the
     cell has the data. state and wait then tell when the checkpoint is durable.
+
+    timeout bounds a whole save, in seconds. It defaults to the cell's.
     """
 
     _synchronize_after_execute = False
+    _takes_next_step = False
+    _save: str | None = None  # the ID of the last save
+    # The next save's place in the order, if it does not begin in the thread that called it.
+    _call: _caller.Call | None = None
+    _calling_thread: threading.Thread | None = None
+    _this_call: _caller.Call | None = None  # that of the save in progress
+    # A file in which pickled copies note the ID of their save, and the original's hold on it.
+    _receipt_path: str | None = None
+    _receipt: IO[bytes] | None = None
 
     def __init__(
         self, name: StrPath, step: int, keep: int | None = None, *, buffered: bool = False,
-        cell: Cell | str | None = None,
+        cell: Cell | str | None = None, timeout: float | None = None,
     ) -> None:
-        super().__init__(name, cell)
+        super().__init__(name, cell, timeout)
         self.buffered = buffered
-        self._save: str | None = None
         self.step = integer("step", step)
         self.keep = None if keep is None else integer("keep", keep)
         if keep == 0:
             raise errors.InvalidArgumentError("keep is 0", "keep at least 1 checkpoint, or None for all")
+        self._note_call()  # async_save with another stager says nothing more until it is in the background
+
+    def __getstate__(self) -> dict[str, Any]:
+        # Process-based async_save saves through a copy, and returns nothing to the original.
+        if self._receipt_path is None:
+            with contextlib.suppress(OSError):  # only state and wait need it
+                self._receipt = tempfile.NamedTemporaryFile(prefix="strake-save-")
+                self._receipt_path = self._receipt.name
+        return {**super().__getstate__(), "_receipt": None, "_calling_thread": None}
 
     def state(self) -> str:
         """Return the state of the last save: "writing", "buffered", "durable" or "gone"."""
-        if self._save is None:
-            raise errors.ClosedError(f"no save of {self.name} step {self.step} has begun", "call dcp.save first")
-        return str(self.cell._query("checkpoint.state", {"id": self._save})["state"])
+        return self._state(Deadline(self.timeout, f"look up {self._what()}"))
 
     def wait(self, timeout: float | None = None) -> None:
-        """Wait until the last save is durable. Raises NotFoundError if it failed or was removed."""
-        deadline = math.inf if timeout is None else time.monotonic() + timeout
-        while (state := self.state()) != "durable":
-            what = f"checkpoint {self.name} step {self.step}"
+        """Wait until the last save is durable. Raises NotFoundError if it failed or was removed.
+
+        timeout defaults to the writer's. With 0, the state is checked once.
+        """
+        timeout = self.timeout if timeout is None else timeout
+        once = timeout is not None and timeout <= 0
+        deadline = Deadline(self.timeout if once else timeout, f"wait for {self._what()}")
+        waiting = deadline.wait()
+        while (state := self._state(deadline)) != "durable":
             if state == "gone":
-                raise errors.NotFoundError(f"{what} has failed or was removed", "see the logs of the ranks' agents")
-            if time.monotonic() >= deadline:
-                raise errors.DeadlineError(f"{what} is still {state}", "check that the ranks' agents are running")
-            time.sleep(_POLL_SECONDS)
+                raise errors.NotFoundError(f"{self._what()} has failed or was removed", "see the ranks' agents' logs")
+            if once:
+                raise errors.DeadlineError(f"{self._what()} is still {state}", "check that the ranks' agents run")
+            time.sleep(min(_POLL_SECONDS, waiting.tick(f"it is still {state}")))
+            waiting.tick(f"it is still {state}")
+
+    def _state(self, deadline: Deadline) -> str:
+        save = self._save
+        if self._receipt is not None:
+            save = os.pread(self._receipt.fileno(), 256, 0).decode().strip() or save
+        if save is None:
+            raise errors.ClosedError(
+                f"no save of {self.name} step {self.step} has begun",
+                "call dcp.save first, or wait for the result of dcp.async_save",
+            )
+        return str(self._request(deadline, "checkpoint.state", {"id": save})["state"])
+
+    def _note_save(self, save: str | None) -> None:
+        self._save = save
+        if self._receipt_path is not None:
+            with contextlib.suppress(OSError), open(self._receipt_path, "r+") as receipt:  # the original may be gone
+                receipt.write((save or "").ljust(256))
+
+    def _note_call(self) -> None:
+        self._call, self._calling_thread = _caller.next_call(), threading.current_thread()
 
     def stage(self, state_dict: dict[str, Any]) -> dict[str, Any]:
         """Copy the state to host memory, so that training may change it during an asynchronous save."""
+        self._note_call()
+        self._note_save(None)
         return {key: _copy_to_host(value) for key, value in state_dict.items()}
 
     def synchronize_staging(self) -> None:
         """Return at once, because stage has finished its copies."""
 
-    def set_up_storage_writer(self, is_coordinator: bool, *args: Any, **options: Any) -> None:
-        if not options.get("use_collectives", True):
-            raise errors.InvalidArgumentError("strake publishes all ranks at once", "leave use_collectives on")
+    # PyTorch passes its options only to a parameter that is called kwargs.
+    def set_up_storage_writer(self, is_coordinator: bool, *args: Any, **kwargs: Any) -> None:
+        if not kwargs.get("use_collectives", True) and (kwargs.get("rank") or _world_size() > 1):
+            raise errors.InvalidArgumentError(
+                "use_collectives is off, but strake publishes all ranks at once",
+                "leave use_collectives on; plan caching makes it cheaper",
+            )
         self.close()
+        self._note_save(None)
+        self._deadline = Deadline(self.timeout, f"save {self._what()}")
+        if self._call is None or self._calling_thread is threading.current_thread():
+            self._note_call()
+        self._this_call, self._call = self._call, None
 
     def prepare_local_plan(self, plan: SavePlan) -> SavePlan:
         return plan
 
     def prepare_global_plan(self, plans: list[SavePlan]) -> list[SavePlan]:
-        params = {"name": self.name, "step": self.step}
-        self._handle = Handle(self.cell, params, method="checkpoint.begin", exclusive=True)
-        save = self._handle.info["id"]
-        return [dataclasses.replace(plan, storage_data=(save, rank)) for rank, plan in enumerate(plans)]
+        if self._takes_next_step:
+            listed = self._request(self._deadline, "checkpoint.list", {"name": self.name})["checkpoints"]
+            self.step = max((c["step"] + 1 for c in listed), default=0)
+        self._handle = _caller.with_extras(
+            lambda params: TimedHandle(self._deadline, self.cell, params, "checkpoint.begin", exclusive=True),
+            {"name": self.name, "step": self.step}, caller=self.cell._identity(self._this_call),
+        )
+        self._ranks, save = len(plans), self._handle.info["id"]
+        return [
+            dataclasses.replace(plan, storage_data=Assignment(self.name, self.step, save, rank, self.buffered))
+            for rank, plan in enumerate(plans)
+        ]
 
     def write_data(self, plan: SavePlan, planner: SavePlanner) -> Future[list[WriteResult]]:
-        self._save = plan.storage_data[0]
         try:
-            return _completed(self._write(plan, planner) if plan.items else [])
+            task = assignment_of(plan, self.name, None if self._takes_next_step else self.step)
+            self.step = task.step
+            self._note_save(task.save)
+            return completed(self._write(task, plan, planner) if plan.items else [])
         except BaseException:
             self.close()
             raise
 
-    def _write(self, plan: SavePlan, planner: SavePlanner) -> list[WriteResult]:
-        save, rank = plan.storage_data
+    def _write(self, task: Assignment, plan: SavePlan, planner: SavePlanner) -> list[WriteResult]:
         # Other objects are serialized first, because the plan does not know their sizes.
         objects = {i.index: _resolve(planner, i) for i in plan.items if i.type == WriteItemType.BYTE_IO}
         size = sum(align(_planned_bytes(i) if i.index not in objects else len(objects[i.index])) for i in plan.items)
         results = []
-        with self._open_rank(save, rank, max(size, 1)) as file, Writer(file) as writer:
+        with self._open_rank(task, max(size, 1)) as file, Writer(file) as writer:
             for item in plan.items:
                 tensor = objects.pop(item.index) if item.index in objects else _resolve(planner, item)
                 dtype = str(tensor.dtype).removeprefix("torch.")
-                location = _Location(rank, writer.append(tensor), dtype, tuple(tensor.shape))
-                results.append(WriteResult(item.index, tensor.nbytes, tuple(location)))
+                location = Location(task.rank, writer.append(tensor), dtype, tuple(tensor.shape))
+                results.append(WriteResult(item.index, tensor.nbytes, (task.save, tuple(location))))
         return results
 
-    def _open_rank(self, save: str, rank: int, size: int) -> _file.File:
-        if self.buffered:
-            params = {"name": save, "rank": rank, "size": size}
-            return _file.File(Handle(self.cell, params, method="checkpoint.buffer_rank", exclusive=True), save, 0, size)
-        volume = self.cell._change("checkpoint.create_rank", {"id": save, "rank": rank, "size": size})["name"]
-        return _file.open(volume, "r+b", qos=_CLASS, cell=self.cell)
+    def _open_rank(self, task: Assignment, size: int) -> File:
+        if task.buffered:
+            method, params = "checkpoint.buffer_rank", {"name": task.save, "rank": task.rank, "size": size}
+        else:
+            params = {"id": task.save, "rank": task.rank, "size": size}
+            volume = self._request(self._deadline, "checkpoint.create_rank", params, idempotent=False)["name"]
+            method, params = "open", {"name": volume, "write": True, "class": CLASS}
+        handle = TimedHandle(self._deadline, self.cell, params, method, exclusive=True)
+        return handle.as_file(handle.info["size"])
 
     def finish(self, metadata: Metadata, results: list[list[WriteResult]]) -> None:
         handle = self._handle
         if handle is None:
             raise errors.ClosedError(f"the save of {self.name} step {self.step} was given up")
-        metadata.storage_data = {result.index: result.storage_data for rank in results for result in rank}
-        sizes = [max((r.storage_data[1] + r.size_in_bytes for r in rank), default=0) for rank in results]
-        data = pickle.dumps((_VERSION, metadata), protocol=4)
-        with contextlib.closing(self), Buffer(len(data)) as buffer:
-            buffer.write(data)
-            if self.buffered:
-                _call_with(handle, buffer, "checkpoint.commit_buffered", rank_bytes=sizes, keep=self.keep or 0)
-                return
-            _call_with(handle, buffer, "checkpoint.commit", rank_bytes=sizes)
+        with contextlib.closing(self):
+            metadata.storage_data = {result.index: result.storage_data[1] for rank in results for result in rank}
+            self._check_whole(handle.info["id"], metadata, results)
+            sizes = [max((r.storage_data[1][1] + r.size_in_bytes for r in rank), default=0) for rank in results]
+            data = pickle.dumps((_VERSION, metadata), protocol=4)
+            with Buffer(len(data)) as buffer:
+                buffer.write(data)
+                if self.buffered:
+                    keep = self.keep or 0
+                    _caller.warn(handle.call_with(buffer, "checkpoint.commit_buffered", rank_bytes=sizes, keep=keep))
+                    return
+                handle.call_with(buffer, "checkpoint.commit", rank_bytes=sizes)
         try:
-            self.cell._query("checkpoint.prune", {"name": self.name, "keep": self.keep})
+            _caller.warn(_caller.with_extras(
+                lambda params: self._request(self._deadline, "checkpoint.prune", params),
+                {"name": self.name, "keep": self.keep}, after=handle.info["id"],
+            ))
         except errors.Error as error:
-            warnings.warn(f"step {self.step} is saved, but older saves could not be freed: {error}")
+            warnings.warn(f"{self._what()} is saved, but older saves could not be freed: {error}")
+
+    def _check_whole(self, save: str, metadata: Metadata, results: list[list[WriteResult]]) -> None:
+        problem: str | None
+        if len(results) != self._ranks:
+            problem = f"{len(results)} of {self._ranks} ranks have reported"
+        elif any((r.storage_data[0], r.storage_data[1][0]) != (save, n) for n, of in enumerate(results) for r in of):
+            problem = "a rank has written to another save"
+        else:
+            problem = find_missing(metadata, metadata.state_dict_metadata)
+        if problem:
+            raise errors.InvalidArgumentError(
+                f"{self._what()} is not saved, because it is incomplete: {problem}",
+                "every rank that has a part of the state must take part, and overlapping saves need a writer each",
+            )
 
 
-class CheckpointReader(_Storage, StorageReader):
+class CheckpointReader(Storage, StorageReader):
     """Loads a step of a run with dcp.load, on any number of ranks.
 
     Without step, it loads the most recent checkpoint, and loaded_step then says which that was.
+    timeout bounds a whole load, in seconds, and defaults to the cell's.
     A checkpoint's metadata is a pickle, so load only checkpoints that you trust.
     """
 
-    def __init__(self, name: StrPath, step: int | None = None, *, cell: Cell | str | None = None) -> None:
-        super().__init__(name, cell)
+    def __init__(
+        self, name: StrPath, step: int | None = None, *, cell: Cell | str | None = None, timeout: float | None = None,
+    ) -> None:
+        super().__init__(name, cell, timeout)
         self.step = None if step is None else integer("step", step)
         self.loaded_step: int | None = None
         self._locations: dict[MetadataIndex, Any] = {}
 
+    # With a parameter called kwargs, PyTorch would answer a failure by loading without collectives.
     def read_metadata(self, *args: Any, **options: Any) -> Metadata:
         """Open the checkpoint, which protects it from removal until the load ends."""
+        return self._read_metadata(lambda metadata: metadata.state_dict_metadata)
+
+    def _read_metadata(self, needed: Callable[[Metadata], Iterable[str]]) -> Metadata:
+        self._deadline = Deadline(self.timeout, f"load {self._what()}")
         if self._handle is None:
             # On its own connection, the protection ends as soon as this object is collected.
             params = {"name": self.name, "step": self.step}
-            self._handle = Handle(self.cell._separate(), params, method="checkpoint.open")
-        self.loaded_step = self._handle.info["step"]
-        with Buffer(max(self._handle.info["metadata_bytes"], 1)) as buffer:
-            _call_with(self._handle, buffer, "checkpoint.metadata")
+            self._handle = TimedHandle(self._deadline, self.cell._separate(), params, "checkpoint.open")
+        self._handle._deadline, self.loaded_step = self._deadline, self._handle.info["step"]
+        try:
+            metadata = self._unpickle(self._handle)
+            if problem := find_missing(metadata, needed(metadata)):
+                raise self._incomplete(problem)
+        except BaseException:
+            self.close()
+            raise
+        return metadata
+
+    def _unpickle(self, handle: TimedHandle) -> Metadata:
+        with Buffer(max(handle.info["metadata_bytes"], 1)) as buffer:
+            handle.call_with(buffer, "checkpoint.metadata")
             try:
                 version, metadata = pickle.loads(buffer[:])
             except (pickle.UnpicklingError, EOFError, TypeError, ValueError):
                 version = metadata = None
         if version != _VERSION or not isinstance(metadata, Metadata):
-            self.close()
             raise errors.VersionError(
                 f"{self.name} step {self.loaded_step} is not a PyTorch checkpoint of format version {_VERSION}",
                 "load it with the library that saved it",
             )
         return metadata
+
+    def _incomplete(self, problem: str) -> errors.Error:
+        return errors.CorruptError(
+            f"checkpoint {self.name} step {self.loaded_step} is incomplete: {problem}",
+            "load another step; strake.torch.load_checkpoint(keys=...) reads the items that are whole",
+        )
 
     def set_up_storage_reader(self, metadata: Metadata, is_coordinator: bool, *args: Any, **options: Any) -> None:
         self._locations = metadata.storage_data
@@ -248,26 +316,25 @@ class CheckpointReader(_Storage, StorageReader):
     def read_data(self, plan: LoadPlan, planner: LoadPlanner) -> Future[None]:
         with contextlib.closing(self):
             Reader().load(self._loads(plan.items, planner))
-        return _completed(None)
+        return completed(None)
 
-    def _opened(self) -> Handle:
+    def _opened(self) -> TimedHandle:
         if self._handle is None:
             raise errors.ClosedError(f"checkpoint {self.name} is not open", "call read_metadata first")
         return self._handle
 
     def _loads(self, items: Sequence[ReadItem], planner: LoadPlanner) -> Iterator[Load]:
         """Yield what to read in the order in which it is stored. A rank's file closes after its last use."""
-        handle = self._opened()
         rank = None
         for item in sorted(items, key=lambda item: self._locations[item.storage_index][:2]):
-            at = _Location(*self._locations[item.storage_index])
+            at = Location(*self._locations[item.storage_index])
             if not math.prod(at.shape):
                 continue
             if at.rank != rank:
-                # Asking through the handle renews the protection if the agent has restarted.
-                snapshot = handle.call("checkpoint.rank", rank=at.rank)["snapshot"]
-                rank, file = at.rank, _file.open(snapshot, qos=_CLASS, cell=handle.cell)
+                rank, file = at.rank, self._open_rank(at.rank)
             source = Stored(file, at.offset, getattr(torch, at.dtype), at.shape)
+            if at.offset + math.prod(at.shape) * source.dtype.itemsize > file.size:
+                raise self._incomplete(f"{item.storage_index.fqn} lies past the data of rank {rank}")
             if item.type == LoadItemType.BYTE_IO:
                 data = bytearray(at.shape[0])
                 target = torch.frombuffer(data, dtype=torch.uint8)
@@ -281,29 +348,28 @@ class CheckpointReader(_Storage, StorageReader):
             commit = functools.partial(planner.commit_tensor, item, target)
             yield Load(source, tuple(item.storage_offsets), target, commit)
 
-
-def _resolve_run(name: StrPath, cell: Cell | str | None) -> tuple[Cell, str]:
-    with contextlib.suppress(errors.InvalidArgumentError):
-        cell, run, _ = resolve(name, cell)
-        if _RUN.fullmatch(run):
-            return cell, run.removeprefix("default/")
-    raise errors.InvalidArgumentError(
-        f"{os.fspath(name)!r} is not the name of a run",
-        "write [tenant/]run, each 1 to 63 of a-z, 0-9 and, after the first, . _ -; pass the step separately",
-    )
+    def _open_rank(self, rank: int) -> File:
+        handle = self._opened()
+        # Asking through the handle renews the protection if the agent has restarted.
+        data = handle.call("checkpoint.rank", rank=rank)
+        if not data["bytes"]:
+            raise self._incomplete(f"rank {rank} has no data")
+        params = {"name": data["snapshot"], "class": CLASS}
+        return TimedHandle(self._deadline, handle.cell, params, "open").as_file(data["bytes"])
 
 
-def _call_with(handle: Handle, buffer: Buffer, method: str, **params: Any) -> None:
-    def call(connection: Connection, number: int) -> None:
-        connection.call(method, {"handle": number, "buffer": connection.buffer_number(buffer), **params})
+def storage_for(url: str, reader: bool, cell: Cell | str | None) -> Storage:
+    """Return the reader or the writer for the checkpoint_id `strake://run[@step-N]`."""
+    run, step = split_step(url)
+    if reader:
+        return CheckpointReader(run, step, cell=cell)
+    writer = CheckpointWriter(run, step or 0, cell=cell)
+    writer._takes_next_step = step is None
+    return writer
 
-    handle.run(call)
 
-
-def _completed(value: T) -> Future[T]:
-    future: Future[T] = Future()
-    future.set_result(value)
-    return future
+def _world_size() -> int:
+    return torch.distributed.get_world_size() if torch.distributed.is_initialized() else 1
 
 
 def _planned_bytes(item: WriteItem) -> int:

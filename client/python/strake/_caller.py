@@ -1,0 +1,56 @@
+"""Tells the agent which job and process save or remove a checkpoint, and in which order."""
+
+from __future__ import annotations
+
+import itertools
+import os
+import warnings
+from collections.abc import Callable
+from typing import Any, NamedTuple, TypeVar
+
+from . import errors
+
+T = TypeVar("T")
+
+
+class Call(NamedTuple):
+    """A place in the order of a process's calls."""
+
+    process: str
+    number: int
+
+
+_process = os.urandom(16).hex()
+_numbers = itertools.count(1)
+
+
+def _forked() -> None:
+    global _process
+    _process = os.urandom(16).hex()
+
+
+os.register_at_fork(after_in_child=_forked)
+
+
+def next_call() -> Call:
+    return Call(_process, next(_numbers))
+
+
+def with_extras(request: Callable[[dict[str, Any]], T], params: dict[str, Any], **extras: Any) -> T:
+    """Make a request with params and extras, or without the extras if the agent is too old for them."""
+    try:
+        return request({**params, **extras})
+    except errors.InvalidArgumentError as error:
+        if "unknown field" not in error.message:
+            raise
+    warnings.warn(
+        "the strake agent is older than this package: it orders checkpoints by when their writing began, "
+        "and frees those of other jobs for good; upgrade it",
+    )
+    return request(params)
+
+
+def warn(result: dict[str, Any]) -> None:
+    """Pass on the warnings in a result."""
+    for text in result.get("warnings", ()):
+        warnings.warn(f"strake: {text}", stacklevel=2)
