@@ -48,6 +48,7 @@ func allMethods() methods {
 		volumeMethods(),
 		snapshotMethods(),
 		datasetMethods(),
+		contentMethods(),
 		cacheMethods(),
 		checkpointMethods(),
 	} {
