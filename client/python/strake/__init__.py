@@ -36,9 +36,16 @@ if _register := getattr(sys.modules.get("fsspec"), "register_implementation", No
     _register("strake", "strake.fsspec.StrakeFileSystem", clobber=True)
 
 if TYPE_CHECKING:
+    __version__: str
     from . import aio as aio, fsspec as fsspec, safetensors as safetensors, torch as torch  # noqa: F401
 else:
     def __getattr__(name):
         if name in ("aio", "fsspec", "safetensors", "torch"):
             return importlib.import_module(f"{__name__}.{name}")
+        if name == "__version__":
+            from importlib import metadata
+            try:
+                return metadata.version(__name__)
+            except metadata.PackageNotFoundError:  # it runs from a checkout
+                return "0+unknown"
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

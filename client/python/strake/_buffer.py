@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
-import fcntl
 import math
 import mmap
 import os
@@ -14,6 +14,7 @@ import weakref
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
+from . import _memfd
 from ._values import parse_size
 from .errors import ClosedError, InvalidArgumentError
 
@@ -40,6 +41,7 @@ class Buffer(mmap.mmap):
     address: int
     _fd = -1
     _pinned_by = 0  # the process that pinned it
+    _pin_failed = False
     _pin_lock: threading.Lock
     _numbers: weakref.WeakKeyDictionary[Connection, int]  # what each connection calls it
 
@@ -47,10 +49,8 @@ class Buffer(mmap.mmap):
         size = parse_size(size)
         if size <= 0:
             raise InvalidArgumentError(f"a buffer cannot have {size} bytes")
-        fd = os.memfd_create("strake", os.MFD_CLOEXEC | os.MFD_ALLOW_SEALING)
+        fd = _memfd.create(size)
         try:
-            os.ftruncate(fd, size)
-            fcntl.fcntl(fd, fcntl.F_ADD_SEALS, fcntl.F_SEAL_SHRINK | fcntl.F_SEAL_GROW)
             self: Buffer = mmap.mmap.__new__(cls, fd, size)  # type: ignore[call-arg, unused-ignore]
         except BaseException:
             os.close(fd)
@@ -82,12 +82,15 @@ class Buffer(mmap.mmap):
     def tensor(
         self, dtype: torch.dtype | None = None, shape: Sequence[int] | None = None, offset: int = 0, pin: bool = True,
     ) -> torch.Tensor:
-        """Return a tensor that shares the buffer's memory. Unless pin is false, call pin first."""
+        """Return a tensor that shares the buffer's memory.
+
+        Unless pin is false, pin the buffer if this process already uses CUDA.
+        """
         import torch
 
         dtype = dtype or torch.uint8
         view = self.view(offset, None if shape is None else math.prod(shape) * dtype.itemsize)
-        if pin:
+        if pin and torch.cuda.is_initialized():
             self.pin()
         flat = torch.frombuffer(view, dtype=dtype) if view else torch.empty(0, dtype=dtype)
         return flat if shape is None else flat.view(tuple(shape))
@@ -97,24 +100,37 @@ class Buffer(mmap.mmap):
         """Whether this process has registered the buffer with CUDA."""
         return self._pinned_by == os.getpid()
 
-    def pin(self) -> bool:
-        """Register the buffer with CUDA once, for fast copies to a GPU, and return whether it is pinned.
+    def pin(self, device: torch.device | str | int | None = None) -> bool:
+        """Register the buffer with CUDA once, for fast copies to any GPU, and return whether it is pinned.
 
-        This does nothing without CUDA, or in a DataLoader worker, which must not initialize it.
+        This initializes CUDA on device, by default the current one. It does nothing without CUDA,
+        after a failure, in a DataLoader worker, or in a forked child that cannot use CUDA.
         """
         import torch
 
-        if self.pinned or torch.utils.data.get_worker_info() is not None or not torch.cuda.is_available():
+        if self.pinned or self._pin_failed or torch.utils.data.get_worker_info() is not None:
             return self.pinned
-        with self._pin_lock:
-            if not self.pinned:
-                size = len(self.view())
-                status = int(torch.cuda.cudart().cudaHostRegister(self.address, size, _CUDA_HOST_REGISTER_PORTABLE))
-                if status == 0:
-                    self._pinned_by = os.getpid()
-                else:
-                    warnings.warn(f"cannot pin {size} bytes (CUDA error {status}); copies to the GPU will be slower")
+        if torch.cuda._is_in_bad_fork() or not torch.cuda.is_available():
+            return False
+        with self._pin_lock, contextlib.nullcontext() if device is None else torch.cuda.device(device):
+            if not self.pinned and not self._pin_failed:
+                self._register()
         return self.pinned
+
+    def _register(self) -> None:
+        import torch
+
+        size = len(self.view())
+        status = int(torch.cuda.cudart().cudaHostRegister(self.address, size, _CUDA_HOST_REGISTER_PORTABLE))
+        if status == 0:
+            self._pinned_by = os.getpid()
+            return
+        self._pin_failed = True
+        # The error stays pending, and the thread's next kernel launch would raise it. PyTorch has
+        # no binding for cudaGetLastError, so launch a kernel here.
+        with contextlib.suppress(RuntimeError):
+            torch.ones(1, device="cuda")
+        warnings.warn(f"cannot pin {size} bytes (CUDA error {status}); copies to the GPU will be slower")
 
     def close(self) -> None:
         """Free the memory. This raises BufferError while a view, array or tensor of it exists."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import operator
 import os
 import struct
@@ -117,9 +118,10 @@ class Handle:
 
     def read(self, offset: int, length: int, qos: str | None = None, timeout: float | None = None) -> bytes:
         if length > SCRATCH_BYTES:
-            whole = bytearray(length)
-            self.read_into(memoryview(whole), [(offset, length, 0)], qos, timeout)
-            return bytes(whole)
+            whole = io.BytesIO(bytes(length))  # unlike a bytearray, it gives up its bytes without a copy
+            with whole.getbuffer() as view:
+                self.read_into(view, [(offset, length, 0)], qos, timeout)
+            return whole.getvalue()
 
         def request(connection: Connection, number: int) -> bytes:
             scratch = connection.take_scratch()
