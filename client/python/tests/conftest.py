@@ -60,15 +60,19 @@ def blob(cell):
     return "blob@v1"
 
 
+def write_files(directory, files, links=()):
+    for path in *files, *(link for link, _ in links):
+        os.makedirs(os.path.dirname(os.path.join(directory, path)), exist_ok=True)
+    for path, data in files.items():
+        with open(os.path.join(directory, path), "wb") as f:
+            f.write(data)
+    for link, target in links:
+        os.symlink(target, os.path.join(directory, link))
+
+
 def import_files(name, files, links=()):
     with tempfile.TemporaryDirectory() as directory:
-        for path, data in files.items():
-            path = os.path.join(directory, path)
-            os.makedirs(os.path.dirname(path), exist_ok=True)
-            with open(path, "wb") as f:
-                f.write(data)
-        for link, target in links:
-            os.symlink(target, os.path.join(directory, link))
+        write_files(directory, files, links)
         command("dataset", "import", name, directory)
     return name
 

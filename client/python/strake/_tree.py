@@ -1,0 +1,118 @@
+"""A dataset's files as a program sees them that follows symbolic links."""
+
+from __future__ import annotations
+
+import bisect
+import itertools
+from collections.abc import Iterator
+
+from . import errors
+from ._dataset import Dataset, Entry, _entry
+from ._diagnostics import is_unknown_method, warn
+
+
+class Tree:
+    """Walks the directories of a dataset. Unless follow is set, it passes over links."""
+
+    def __init__(self, files: Dataset, follow: bool = True) -> None:
+        self._files, self.follow = files, follow
+        try:
+            self._targets = dict(self._ask_for_links())
+        except errors.InvalidArgumentError as error:
+            if not is_unknown_method(error):
+                raise
+            self._targets = dict(self._search_for_links("")) if follow else {}
+        self._links = sorted(self._targets)
+        self._skipped: set[str] = set()  # the links that could not be followed
+
+    def _ask_for_links(self) -> Iterator[tuple[str, Entry | None]]:
+        after = 0
+        while True:
+            page = self._files._handle.call("dataset.links", after=after)
+            for link in page["links"]:
+                yield link["path"], _entry(link["resolved"]) if "resolved" in link else None
+            if not (after := page["next"]):
+                return
+
+    def _search_for_links(self, directory: str) -> Iterator[tuple[str, Entry | None]]:
+        for entry in self._nodes(directory):
+            if entry.type == "directory":
+                yield from self._search_for_links(entry.path)
+            else:
+                yield entry.path, resolve_link(self._files, entry.path)
+
+    def _nodes(self, directory: str) -> Iterator[Entry]:
+        return itertools.takewhile(lambda entry: entry.type != "file", self._files.scandir(directory))
+
+    def links(self, directory: Entry) -> list[str]:
+        """Return the links at any depth below a directory."""
+        if not directory.path:
+            return self._links
+        first, stop = (bisect.bisect_left(self._links, directory.path + after) for after in "/0")  # "0" follows "/"
+        return self._links[first:stop]
+
+    def subdirectories(self, directory: Entry) -> dict[str, Entry]:
+        """Return the directories in a directory, linked ones included, by name."""
+        found = {}
+        for entry in self._nodes(directory.path):
+            if entry.type == "symlink" and not self.follow:
+                continue
+            target = entry if entry.type == "directory" else self._targets[entry.path]
+            if target is None or contains(target.path, directory.path):
+                self._skipped.add(entry.path)
+            elif target.type == "directory":
+                found[basename(entry.path)] = target
+        return found
+
+    def walk(self, directory: Entry, shown: str, via: tuple[str, ...] = ()) -> Iterator[tuple[str, int, bool]]:
+        """Yield the path and the index of each file below a directory, and whether the path has a link in it.
+
+        The paths begin with shown in place of the directory's own. via has the links that led here.
+        """
+        def rename(path: str) -> str:
+            return join(shown, path[len(directory.path):].lstrip("/"))
+
+        first, linked = directory.first_sample, shown != directory.path
+        for number, path in enumerate(self._files.names(first, first + directory.samples), first):
+            yield rename(path) if linked else path, number, linked
+        for link in self.links(directory) if self.follow else ():
+            target = self._targets[link]
+            if target is None or any(contains(target.path, path) for path in (*via, link)):
+                self._skipped.add(rename(link))
+            elif target.sample is not None:
+                yield rename(link), target.sample, True
+            else:
+                yield from self.walk(target, rename(link), (*via, link))
+
+    def warn_of_skipped(self) -> None:
+        if self._skipped:
+            warn(
+                f"{self._files._handle.name}: left out {len(self._skipped)} symbolic links that lead out of the "
+                f"dataset, to nothing or into a loop, such as {min(self._skipped)}; "
+                "`strake dataset import --dereference` stores the files that links point to",
+            )
+
+
+def resolve_link(files: Dataset, path: str) -> Entry | None:
+    """Return what a link leads to, or None if that is not in the dataset."""
+    try:
+        return files.stat(path)
+    except (errors.NotFoundError, errors.InvalidArgumentError):
+        return None
+
+
+def contains(directory: str, path: str) -> bool:
+    return not directory or f"{path}/".startswith(f"{directory}/")
+
+
+def basename(path: str) -> str:
+    return path.rpartition("/")[2]
+
+
+def join(directory: str, path: str) -> str:
+    return f"{directory}/{path}" if directory else path
+
+
+def is_hidden(path: str, root: str) -> bool:
+    """Return whether a part of the path below root begins with a dot."""
+    return "/." in "/" + path[len(root):]
