@@ -86,9 +86,25 @@ class _Batch:
 
     def deliver(self, buffer: Buffer) -> None:
         for piece, at in self.pieces:
-            piece.target.copy_(buffer.tensor(piece.source.dtype, piece.box, at, pin=piece.target.is_cuda)[piece.wanted])
+            target, source = piece.target, _staged(buffer, piece.source.dtype, piece.box, at, piece.target)
+            if target.dtype == source.dtype:
+                target, source = _as_integers(target), _as_integers(source)
+            target.copy_(source[piece.wanted])
         for done in self.done:
             done()
+
+
+def _staged(buffer: Buffer, dtype: torch.dtype, shape: Shape, at: int, other: torch.Tensor) -> torch.Tensor:
+    """Return a part of a buffer, for a copy to or from other."""
+    if other.is_cuda:
+        buffer.pin(other.device)
+    return buffer.tensor(dtype, shape, at, pin=False)
+
+
+def _as_integers(tensor: torch.Tensor) -> torch.Tensor:
+    """Return a view of a tensor that torch can copy. It has no kernels for several of its narrow types."""
+    narrow = {1: torch.uint8, 2: torch.int16}.get(tensor.dtype.itemsize)
+    return tensor if narrow is None or tensor.is_neg() else tensor.view(narrow)
 
 
 def align(n: int) -> int:
@@ -179,13 +195,13 @@ class Writer:
         offset = self._start + self._used
         if not tensor.numel():
             return offset
-        dense = tensor.detach().resolve_conj().resolve_neg().contiguous()
+        dense = _as_integers(tensor.detach().resolve_conj().resolve_neg()).contiguous()
         rest = dense.as_strided((dense.numel(),), (1,)).view(torch.uint8)
         while len(rest):
             if self._used == STAGE_BYTES:
                 self._send()
             n = min(len(rest), STAGE_BYTES - self._used)
-            self._filling.tensor(torch.uint8, (n,), self._used, pin=rest.is_cuda).copy_(rest[:n])
+            _staged(self._filling, torch.uint8, (n,), self._used, rest).copy_(rest[:n])
             rest, self._used = rest[n:], self._used + n
         return offset
 

@@ -1,3 +1,4 @@
+import contextlib
 import json
 from pathlib import Path
 
@@ -7,6 +8,7 @@ import torch
 
 import strake.safetensors
 from conftest import import_files
+from strake import _tensors
 
 torch.manual_seed(0)
 TENSORS = {
@@ -44,6 +46,15 @@ def model(cell):
         "model.safetensors.index.json": json.dumps(
             {"weight_map": {"mask": "model.safetensors", "extra": "extra.safetensors"}},
         ).encode(),
+        "future": with_header({
+            "known": {"dtype": "U8", "shape": [4], "data_offsets": [0, 4]},
+            "unknown": {"dtype": "F6_E2M3", "shape": [4], "data_offsets": [4, 7]},
+        }),
+        "single/model.safetensors": GOOD,
+        "single/adapter.safetensors": b"",
+        "sharded/a.safetensors": GOOD,
+        "sharded/unet.safetensors.index.json": json.dumps({"weight_map": {"mask": "a.safetensors"}}).encode(),
+        "partial/model-00001-of-00002.safetensors": GOOD,
         **DAMAGED,
     })
 
@@ -100,3 +111,59 @@ def test_damaged_files_are_refused(model, path):
 def test_a_dataset_without_a_path_is_not_called_corrupt(model):
     with pytest.raises(strake.InvalidArgumentError, match="is a dataset.*\n.*add the path"):
         strake.safetensors.load(Path(model))
+
+
+def test_a_models_directory_can_be_loaded(model):
+    assert_equal(strake.safetensors.load(f"{model}/single/"), TENSORS)
+    assert_equal(strake.safetensors.load(f"{model}/sharded"), {"mask": TENSORS["mask"]})
+    with pytest.raises(strake.InvalidArgumentError, match="one whole model"):
+        strake.safetensors.load(f"{model}/partial")
+
+
+def test_an_unknown_type_fails_only_its_tensor(model):
+    with strake.safetensors.safe_open(f"{model}/future") as f:
+        assert f.keys() == ["known", "unknown"] and f.get_slice("unknown").get_dtype() == "F6_E2M3"
+        assert f.get_tensor("known").tolist() == [0] * 4
+        with pytest.raises(strake.VersionError, match="'unknown' has type F6_E2M3"):
+            f.get_tensor("unknown")
+
+
+def every_type():
+    """Yield a tensor of each type that is not quantized."""
+    for dtype in {value for value in vars(torch).values() if isinstance(value, torch.dtype)}:
+        if not str(dtype).startswith("torch.q"):
+            yield torch.randint(2 if dtype == torch.bool else 256, (4, 32), dtype=torch.uint8).view(dtype)
+
+
+def bits(tensor):
+    return tensor.dtype, tensor.view(torch.uint8).tolist()
+
+
+def test_every_type_that_safetensors_writes_can_be_read(name, tmp_path):
+    tensors = {}
+    for tensor in every_type():
+        with contextlib.suppress(KeyError, ValueError, safetensors.SafetensorError):
+            safetensors.torch.save({"t": tensor})
+            tensors[str(tensor.dtype)] = tensor
+    assert len(tensors) >= 12
+    safetensors.torch.save_file(tensors, tmp_path / "all")
+    import_files(f"{name}@v1", {"all": (tmp_path / "all").read_bytes()})
+    with strake.safetensors.safe_open(f"{name}@v1/all") as ours, safetensors.safe_open(tmp_path / "all", "pt") as real:
+        for key, tensor in tensors.items():
+            assert bits(ours.get_tensor(key)) == bits(tensor)
+            part, want = ours.get_slice(key), real.get_slice(key)
+            assert bits(part[1:3, 1:2]) == bits(tensor[1:3, 1:2])
+            assert (part.get_shape(), part.get_dtype()) == (want.get_shape(), want.get_dtype())
+
+
+@pytest.mark.filterwarnings("ignore:.*support is experimental")
+def test_every_type_of_torch_survives_the_tensor_writer_and_reader(name):
+    tensors = [tensor[:, 1:] for tensor in every_type()]
+    with strake.open(name, "r+b", size="1MiB") as f:
+        with _tensors.Writer(f) as writer:
+            offsets = [writer.append(tensor) for tensor in tensors]
+        for tensor, offset in zip(tensors, offsets):
+            got = torch.zeros(4, 32, dtype=torch.uint8).view(tensor.dtype)[:, 1:]
+            stored = _tensors.Stored(f, offset, got.dtype, tuple(got.shape))
+            _tensors.Reader().load([_tensors.Load(stored, (0, 0), got)])
+            assert bits(got) == bits(tensor)
