@@ -11,6 +11,8 @@ import strake
 from conftest import DATA, FILES
 from strake.torch import Dataset, DistributedSampler, report_stalls
 
+pytestmark = pytest.mark.filterwarnings("ignore:pets@v1. left out 1 symbolic links")
+
 
 def test_the_default_loader_yields_every_file(pets):
     loader = DataLoader(strake.torch.Dataset(pets), batch_size=4, shuffle=True, num_workers=8)
@@ -24,12 +26,12 @@ def test_a_batch_is_one_request(pets, data_requests):
 
 def test_folders_are_classes(pets):
     ds = pickle.loads(pickle.dumps(Dataset(f"{pets}/train", len, labels=True)))
-    assert ds.classes == ["cat", "cat-2", "dog"] and ds.targets == [1, 0, 0, 0, 2]
+    assert ds.classes == ["cat", "cat-2", "dog"] and ds.targets == [0, 0, 1, 2]
     (sizes, labels), = DataLoader(ds, batch_size=5)
-    assert labels.tolist() == ds.targets and sizes.tolist() == [len(FILES[ds.name(i)]) for i in range(5)]
+    assert labels.tolist() == ds.targets and sizes.tolist() == [len(FILES[ds.name(i)]) for i in range(4)]
 
     images = Dataset(f"{pets}/train", labels=True, extensions=["jpg"], target_transform=str)
-    assert [label for _, label in images] == ["1", "0", "0", "2"]
+    assert [label for _, label in images] == ["0", "0", "1", "2"]
     for bad in f"{pets}/shards", f"{pets}/README":
         with pytest.raises(strake.InvalidArgumentError):
             Dataset(bad, labels=True)
@@ -120,20 +122,44 @@ def test_tensors_view_a_buffer_without_a_copy(blob):
         strake.open(blob).readinto(shared.T)
 
 
-def test_a_buffer_is_pinned_once(monkeypatch):
-    """The CUDA runtime is a stand-in here, because the tests have no GPU."""
-    calls = []
-    runtime = types.SimpleNamespace(
-        cudaHostRegister=lambda address, size, flags: calls.append(("pin", address, size)) or 0,
-        cudaHostUnregister=lambda address: calls.append(("unpin", address)),
-    )
+@pytest.fixture
+def cuda(monkeypatch):
+    """A stand-in for the CUDA runtime, because the tests have no GPU."""
+    runtime = types.SimpleNamespace(calls=[], status=0, initialized=True, forked=False)
+    runtime.cudaHostRegister = lambda address, size, _: runtime.calls.append(("pin", address, size)) or runtime.status
+    runtime.cudaHostUnregister = lambda address: runtime.calls.append(("unpin", address))
     monkeypatch.setattr(torch.cuda, "is_available", lambda: True)
+    monkeypatch.setattr(torch.cuda, "is_initialized", lambda: runtime.initialized)
+    monkeypatch.setattr(torch.cuda, "_is_in_bad_fork", lambda: runtime.forked)
     monkeypatch.setattr(torch.cuda, "cudart", lambda: runtime)
+    return runtime
+
+
+def test_a_buffer_is_pinned_once(cuda):
     with strake.Buffer(4096) as buffer:
         buffer.tensor()
         buffer.tensor(torch.float32)
         assert buffer.pinned
-    assert calls == [("pin", buffer.address, 4096), ("unpin", buffer.address)]
+    assert cuda.calls == [("pin", buffer.address, 4096), ("unpin", buffer.address)]
+
+
+def test_a_buffer_does_not_initialize_cuda(cuda):
+    cuda.initialized = False
+    strake.Buffer(4096).tensor()
+    cuda.forked = True
+    assert not strake.Buffer(4096).pin() and not cuda.calls
+
+
+def test_a_failure_to_pin_is_drained_and_not_repeated(cuda, monkeypatch):
+    def launch(*shape, device):
+        cuda.calls.append(("launch", device))
+        raise RuntimeError("CUDA error: out of memory")
+
+    cuda.status, buffer = 2, strake.Buffer(4096)
+    monkeypatch.setattr(torch, "ones", launch)
+    with pytest.warns(UserWarning, match="cannot pin"):
+        buffer.tensor()
+    assert not buffer.pin() and cuda.calls == [("pin", buffer.address, 4096), ("launch", "cuda")]
 
 
 @pytest.mark.parametrize("ranks", [1, 2])
@@ -154,3 +180,9 @@ def test_extensions_in_any_spelling_and_empty_selections(pets):
     for extensions in ["gif"], []:
         with pytest.raises(strake.InvalidArgumentError, match="no samples"):
             Dataset(pets, extensions=extensions)
+
+
+def test_report_stalls_shows_the_loaders_attributes(cell):
+    loader = DataLoader(range(8), 4)
+    wrapped = pickle.loads(pickle.dumps(report_stalls(loader)))
+    assert (wrapped.dataset, wrapped.batch_size, len(wrapped.sampler), len(list(wrapped))) == (range(8), 4, 8, 2)

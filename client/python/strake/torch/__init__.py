@@ -4,10 +4,12 @@ from typing import TYPE_CHECKING
 
 from .. import _dcp
 from ._data import Dataset, report_stalls
+from ._records import RecordDataset
 from ._sampler import DistributedSampler
+from ._shards import ShardDataset
 
 __all__ = ["CheckpointReader", "CheckpointWriter", "Dataset", "DistributedSampler", "report_stalls"]
-__all__ += ["load_checkpoint"]
+__all__ += ["RecordDataset", "ShardDataset", "load_checkpoint"]
 
 _dcp.register()
 

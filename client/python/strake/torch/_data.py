@@ -1,185 +1,236 @@
-"""A map-style dataset, and the measurement of stalls."""
+"""A map-style dataset of files, and the measurement of stalls."""
 
 from __future__ import annotations
 
 import bisect
 import contextvars
+import functools
 import itertools
-import operator
 import time
 from array import array
 from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import Any, Generic, TypeVar, cast
 
-import torch.utils.data
+from torch.utils.data import DataLoader, RandomSampler, SequentialSampler, get_worker_info
 
-from .. import _dataset, errors
+from .. import _dataset, _tar, errors
 from .._cell import Cell, resolve
+from .._diagnostics import warn
+from .._tree import Tree, is_hidden, join
 from .._values import StrPath
+from ._batched import BatchedDataset, check_index, transformed
+from ._groups import Groups, endings_of
+from ._job import called_by_lightning, process_group
 
 T = TypeVar("T")
+Found = tuple[str, int, bool]  # a file's path, its index, and whether the path has a link in it
+_Groups = Groups  # its name in the pickles of earlier releases
 
+_IMAGES = (".jpg", ".jpeg", ".png", ".ppm", ".bmp", ".pgm", ".tif", ".tiff", ".webp")  # what ImageFolder accepts
 _REPORT_INTERVAL = 1.0  # seconds
 # True while report_stalls times a batch, so that the batch's reads are not counted again.
 _being_timed = contextvars.ContextVar("strake_being_timed", default=False)
 
 
-class Dataset(torch.utils.data.Dataset[Any]):
+class Dataset(BatchedDataset):
     """The files of `dataset@tag`, or of `dataset@tag/directory`. A DataLoader reads each batch with one request.
 
     A sample is a file's bytes, passed through transform. With group, files that differ only
     after the first dot of their name form one sample, as in WebDataset: a dict from extensions
-    to bytes, plus "__key__". With labels, each subdirectory is a class, as in ImageFolder, and
-    items are (sample, class index). extensions keeps only the files whose names end with one
-    of them, written as "jpg", ".jpg" or "*.jpg". group and extensions read all names once. A
-    selection without samples is an error.
+    to bytes, plus "__key__". extensions keeps only the files whose names end with one of them,
+    written as "jpg", ".jpg" or "*.jpg"; "*" keeps all. A selection without samples is an error.
+
+    With labels, items are (sample, class index), and the samples, their order and the classes
+    are those of torchvision's ImageFolder. Unless extensions is given, that selects the images; if
+    the classes hold something else, it selects all files that are not hidden. follow_links makes
+    samples of linked files and directories, and is the default with labels.
     """
 
     def __init__(
         self, name: StrPath, transform: Callable[[Any], Any] | None = None, *, labels: bool = False,
         group: bool = False, extensions: Iterable[str] | None = None,
-        target_transform: Callable[[int], Any] | None = None, qos: str | None = None, timeout: float | None = None,
-        cell: Cell | str | None = None,
+        target_transform: Callable[[int], Any] | None = None, follow_links: bool | None = None,
+        qos: str | None = None, timeout: float | None = None, cell: Cell | str | None = None,
     ) -> None:
-        cell, tag, root = resolve(name, cell)
-        self.files = _dataset.Dataset(tag, qos=qos, timeout=timeout, cell=cell)
+        self._strake_cell, tag, self.root = resolve(name, cell)
+        self.files = _dataset.Dataset(tag, qos=qos, timeout=timeout, cell=self._strake_cell)
         self.transform, self.target_transform = transform, target_transform
-        top = self.files.stat(root)
+        self.extensions = None if extensions is None else endings_of(extensions)
+        top = self.files.stat(self.root)
         if top.type != "directory":
             raise errors.InvalidArgumentError(f"{name} is not a directory")
-        folders = self._class_folders(name, root) if labels else []
-        self.classes = sorted(_basename(folder.path) for folder in folders)
-        self.class_to_idx = {name: index for index, name in enumerate(self.classes)}
-        self._folder_starts = [folder.first_sample for folder in folders]
-        self._folder_labels = [self.class_to_idx[_basename(folder.path)] for folder in folders]
-
+        self.classes: list[str] = []
+        self.class_to_idx: dict[str, int] = {}
         # Large tables are arrays, whose pages forked workers share instead of copying them.
-        spans = [range(d.first_sample, d.first_sample + d.samples) for d in folders or [top]]
-        self._numbers: Sequence[int]
-        self._groups = _Groups() if group else None
-        if group or extensions is not None:
-            self._numbers = array("q", self._scan(spans, extensions))
-        elif sum(map(len, spans)) == spans[-1].stop - spans[0].start:
-            self._numbers = range(spans[0].start, spans[-1].stop)
+        self._numbers: Sequence[int] = array("q")  # the index of each selected file
+        self._class_ends: list[int] = []  # where each class ends in _numbers
+        self._class_labels: list[int] = []  # and its index
+        self._linked: dict[int, str] = {}  # the paths with a link in them, by position in _numbers
+        self._groups = Groups() if group else None
+        tree = Tree(self.files, follow=labels if follow_links is None else follow_links)
+        if labels:
+            self._add_classes(name, tree, top)
         else:
-            self._numbers = array("q", itertools.chain(*spans))
+            self._add_directory(name, tree, top, quiet=follow_links is not None)
+        tree.warn_of_skipped()
         if not self._numbers:
             raise errors.InvalidArgumentError(
                 f"{name} has no samples" + ("" if extensions is None else f" with the extensions {extensions!r}"),
                 f"`strake dataset ls {tag}` lists the files",
             )
+        if self._groups is not None and self._groups.has_field(ending[1:] for ending in _tar.ENDINGS):
+            warn(f"{name} holds tar files, each of which becomes one sample; strake.torch.ShardDataset reads into them")
 
-    def _class_folders(self, name: StrPath, root: str) -> list[_dataset.Entry]:
-        entries = itertools.takewhile(lambda entry: entry.type != "file", self.files.scandir(root))
-        folders = [entry for entry in entries if entry.type == "directory"]
+    def _add_directory(self, name: StrPath, tree: Tree, top: _dataset.Entry, quiet: bool) -> None:
+        if not tree.follow and not quiet and (links := tree.links(top)):
+            warn(f"{name}: left out {len(links)} symbolic links, such as {links[0]}; follow_links=True includes them")
+        if tree.follow:
+            self._add(sorted(tree.walk(top, self.root)))
+        elif self._groups is not None or self.extensions is not None:
+            self._add(tree.walk(top, top.path))
+        else:
+            self._numbers = range(top.first_sample, top.first_sample + top.samples)
+
+    def _add_classes(self, name: StrPath, tree: Tree, top: _dataset.Entry) -> None:
+        folders = tree.subdirectories(top)
         if not folders:
             raise errors.InvalidArgumentError(
                 f"{name} has no subdirectories to take labels from", "name the directory that holds the class folders",
             )
-        return sorted(folders, key=lambda folder: (folder.first_sample, folder.samples))
+        self._folders = sorted(folders)
+        self.classes, self.class_to_idx = self.find_classes(self.root)
+        present = sorted(self.class_to_idx.keys() & folders.keys())
 
-    def _scan(self, spans: list[range], extensions: Iterable[str] | None) -> Iterator[int]:
-        """Yield the numbers of the files that belong to samples, and group them."""
-        given = [extensions] if isinstance(extensions, str) else extensions
-        endings = "" if given is None else tuple("." + ending.lower().lstrip("*.") for ending in given)
-        for span in spans:
-            for number, path in zip(span, self.files.names(span.start, span.stop)):
-                if path.lower().endswith(endings) and (self._groups is None or self._groups.add(path)):
-                    yield number
+        def walk(label: str) -> Iterator[Found]:
+            return tree.walk(folders[label], join(self.root, label))
+
+        if self.extensions is None and self._groups is None and self._holds_images(name, map(walk, present)):
+            self.extensions = _IMAGES
+        empty = set(self.class_to_idx)
+        for label in present:
+            before = len(self._numbers)
+            found = (file for file in walk(label) if self.extensions is not None or not is_hidden(file[0], self.root))
+            self._add(sorted(found, key=lambda file: file[0].rpartition("/")))  # by directory, then by name
+            self._class_ends.append(len(self._numbers))
+            self._class_labels.append(self.class_to_idx[label])
+            if len(self._numbers) > before:
+                empty.remove(label)
+        if empty and self._numbers:
+            warn(f"{name}: {len(empty)} classes have no samples, such as {min(empty)}; each still has a class index")
+
+    def find_classes(self, directory: str) -> tuple[list[str], dict[str, int]]:
+        """Return the classes and their indexes. As with ImageFolder, a subclass may select or renumber them."""
+        return list(self._folders), {name: index for index, name in enumerate(self._folders)}
+
+    def _holds_images(self, name: StrPath, classes: Iterable[Iterator[Found]]) -> bool:
+        """Return whether ImageFolder accepts the classes, or most of their files are images."""
+        images, others, all_have_images = 0, 0, True
+        for found in classes:
+            before = images
+            for path, _, _ in found:
+                if path.lower().endswith(_IMAGES):
+                    images += 1
+                elif not is_hidden(path, self.root):
+                    others += 1
+            all_have_images &= images > before
+        if all_have_images and others > images:
+            warn(f"{name}: like ImageFolder, left out {others} files that are not images; extensions= selects others")
+        return all_have_images or images > others
+
+    def _add(self, found: Iterable[Found]) -> None:
+        numbers, endings = cast("array[int]", self._numbers), "" if self.extensions is None else self.extensions
+        for path, number, linked in found:
+            if path.lower().endswith(endings) and (self._groups is None or self._groups.add(path)):
+                if linked:
+                    self._linked[len(numbers)] = path
+                numbers.append(number)
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        if "_folder_starts" in state:  # pickled by an earlier release
+            ends = [bisect.bisect_left(state["_numbers"], start) for start in state.pop("_folder_starts")[1:]]
+            self._class_ends, self._class_labels = [*ends, len(state["_numbers"])], state.pop("_folder_labels")
+            self._strake_cell, self._linked, self.root, self.extensions = state["files"].cell, {}, "", None
+        vars(self).update(state)
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {join(self.files._handle.name, self.root).rstrip('/')!r}: {len(self)} samples>"
 
     def __len__(self) -> int:
+        return len(self.samples) if "samples" in vars(self) else self._count()
+
+    def _count(self) -> int:
         return len(self._numbers if self._groups is None else self._groups)
 
-    def __getitem__(self, index: int) -> Any:
-        return self.__getitems__([index])[0]
-
-    def __getitems__(self, indices: Sequence[int]) -> list[Any]:
-        indices = [self._check(index) for index in indices]
-        members = [self._members(index) for index in indices]
-        stall = torch.utils.data.get_worker_info() is None and not _being_timed.get()
-        data = iter(self.files.read_batch(itertools.chain.from_iterable(members), stall=stall))
+    def _read(self, indices: Sequence[int]) -> list[Any]:
+        located = [self._locate(index) for index in indices]
+        numbers = itertools.chain.from_iterable(self._numbers[self._span(at)] for at, _ in located)
+        data = iter(self.files.read_batch(numbers, stall=get_worker_info() is None and not _being_timed.get()))
         items = []
-        for index, numbers in zip(indices, members):
-            item: Any = next(data) if self._groups is None else self._groups.sample(index, data)
-            if self.transform is not None:
-                item = self.transform(item)
+        for at, label in located:
+            sample = next(data) if self._groups is None else self._groups.sample(at, data)
+            item = transformed(self.transform, sample, lambda: self._path(at))
             if self.classes:
-                label = self._label(numbers[0])
                 item = item, label if self.target_transform is None else self.target_transform(label)
             items.append(item)
         return items
 
+    def _locate(self, index: int) -> tuple[int, int]:
+        """Return the place of a sample in the original selection, and its label."""
+        if "samples" not in vars(self):
+            at = check_index(index, self._count())
+            return at, self._label(at)
+        path, label = self.samples[check_index(index, len(self.samples))]
+        if path not in self._places:
+            raise errors.NotFoundError(f"samples lists {path!r}, which is not one of the dataset's samples")
+        return self._places[path], label
+
+    def _span(self, at: int) -> slice:
+        return slice(at, at + 1) if self._groups is None else self._groups.files(at)
+
+    def _label(self, at: int) -> int:
+        return self._class_labels[bisect.bisect_right(self._class_ends, self._span(at).start)] if self.classes else 0
+
+    def _path(self, at: int) -> str:
+        position = self._span(at).start
+        return self._linked.get(position) or self.files.name(self._numbers[position])
+
     def name(self, index: int) -> str:
         """Return the path of a sample's file, or of the first file of its group."""
-        return self.files.name(self._members(self._check(index))[0])
+        return self._path(self._locate(index)[0])
 
-    @property
+    def loader(self, path: StrPath) -> bytes:
+        """Return the content of a file that samples lists."""
+        return self.files.read(path)
+
+    @functools.cached_property
     def targets(self) -> list[int]:
         """The class index of every sample; empty without labels."""
-        return [self._label(self._members(index)[0]) for index in range(len(self))] if self.classes else []
+        return [self._locate(index)[1] for index in range(len(self))] if self.classes else []
 
-    def _check(self, index: int) -> int:
-        index, length = operator.index(index), len(self)
-        if not -length <= index < length:
-            raise errors.OutOfRangeError(f"the dataset has {length} samples, and none has index {index}")
-        return index % length
+    @functools.cached_property
+    def samples(self) -> list[tuple[str, int]]:
+        """The path and the class index of every sample. As in ImageFolder, changing the list changes the items."""
+        return [(path, self._label(at)) for path, at in self._places.items()]
 
-    def _members(self, index: int) -> Sequence[int]:
-        return self._numbers[slice(index, index + 1) if self._groups is None else self._groups.files(index)]
+    @functools.cached_property
+    def imgs(self) -> list[tuple[str, int]]:
+        """Another name for samples."""
+        return self.samples
 
-    def _label(self, number: int) -> int:
-        return self._folder_labels[bisect.bisect_right(self._folder_starts, number) - 1]
-
-
-class _Groups:
-    """Consecutive files with the same key. Sample i has the files from _bounds[i] to _bounds[i + 1]."""
-
-    def __init__(self) -> None:
-        self._bounds = array("q", [0])
-        self._keys, self._key_bounds = bytearray(), array("q", [0])
-        self._last_key = ""
-        self._fields: list[str] = []  # the distinct extensions
-        self._field_numbers: dict[str, int] = {}
-        self._field_of = array("I")  # for each file
-
-    def __len__(self) -> int:
-        return len(self._bounds) - 1
-
-    def add(self, path: str) -> bool:
-        """Add the next file, unless it is hidden or has no extension."""
-        stem, _, field = _basename(path).partition(".")
-        if not stem or not field:
-            return False
-        key, field = path[:-len(field) - 1], field.lower()
-        if key != self._last_key:
-            self._last_key = key
-            self._keys += key.encode()
-            self._key_bounds.append(len(self._keys))
-            self._bounds.append(self._bounds[-1])
-        if field not in self._field_numbers:
-            self._field_numbers[field] = len(self._fields)
-            self._fields.append(field)
-        self._field_of.append(self._field_numbers[field])
-        self._bounds[-1] += 1
-        return True
-
-    def files(self, index: int) -> slice:
-        return slice(self._bounds[index], self._bounds[index + 1])
-
-    def sample(self, index: int, data: Iterator[bytes]) -> dict[str, Any]:
-        """Make a sample of the next contents in data."""
-        key = self._keys[self._key_bounds[index]:self._key_bounds[index + 1]].decode()
-        return {"__key__": key, **{self._fields[field]: next(data) for field in self._field_of[self.files(index)]}}
-
-
-def _basename(path: str) -> str:
-    return path.rpartition("/")[2]
+    @functools.cached_property
+    def _places(self) -> dict[str, int]:
+        positions = [self._span(at).start for at in range(self._count())]
+        wanted = {self._numbers[position] for position in positions if position not in self._linked}
+        first = min(wanted, default=0)
+        listed = enumerate(self.files.names(first, max(wanted, default=-1) + 1), first)
+        names = {number: path for number, path in listed if number in wanted}
+        return {self._linked.get(p) or names[self._numbers[p]]: at for at, p in enumerate(positions)}
 
 
 class report_stalls(Generic[T]):
     """Wraps a DataLoader, and reports the time spent waiting for its batches to the agent.
 
-    It has the loader's length, and each iteration is a new pass over the loader.
+    It has the loader's length and attributes, and each iteration is a new pass over the loader.
     """
 
     def __init__(self, batches: Iterable[T], cell: Cell | str | None = None) -> None:
@@ -188,13 +239,24 @@ class report_stalls(Generic[T]):
     def __len__(self) -> int:
         return len(cast(Sized, self._batches))
 
+    def __getattr__(self, name: str) -> Any:
+        if name.startswith("_"):
+            raise AttributeError(name)
+        return getattr(self._batches, name)
+
     def __iter__(self) -> Iterator[T]:
-        return _timed(self._batches, self._cell)
+        loader = self._batches
+        if isinstance(loader, DataLoader) and type(loader.sampler) in (RandomSampler, SequentialSampler):
+            if (process_group() or (1, 0))[0] > 1 and called_by_lightning():
+                warn(
+                    "Lightning cannot add a sampler to a loader inside report_stalls, so every rank reads all "
+                    "samples; give the loader a DistributedSampler",
+                )
+        return _timed(loader, self._cell)
 
 
 def _timed(batches: Iterable[T], cell: Cell | str | None) -> Iterator[T]:
-    files = getattr(getattr(batches, "dataset", None), "files", None)
-    cell = files.cell if cell is None and isinstance(files, _dataset.Dataset) else resolve("", cell)[0]
+    cell = resolve("", cell or getattr(getattr(batches, "dataset", None), "_strake_cell", None))[0]
     waited = 0.0
     reported = began = time.monotonic()
     iterator = iter(batches)

@@ -1,0 +1,101 @@
+"""Opens the files that a name with wildcards selects."""
+
+from __future__ import annotations
+
+import fnmatch
+import os
+import re
+from collections.abc import Iterable, Iterator
+
+from . import _file, errors
+from ._cell import Cell, resolve
+from ._dataset import Dataset
+from ._file import File
+from ._tree import Tree, basename, is_hidden, join, resolve_link
+from ._values import StrPath
+
+Names = StrPath | Iterable[StrPath]
+
+_MAX_EXPANSION = 10_000_000
+
+
+def select_files(
+    names: Names, endings: tuple[str, ...] | None, qos: str | None, timeout: float | None, cell: Cell | str | None,
+) -> list[File]:
+    """Open files, directories or patterns in the order given, and the files of each in the order of their paths.
+
+    Of a directory, endings selects the files. If it is None, they must all have the same extension.
+    """
+    datasets: dict[tuple[Cell, str], Dataset | None] = {}
+    selected = []
+    for name in [names] if isinstance(names, (str, os.PathLike)) else names:
+        at, tag, path = resolve(name, cell)
+        if (at, tag) not in datasets:
+            try:
+                datasets[at, tag] = Dataset(tag, qos=qos, timeout=timeout, cell=at)
+            except errors.InvalidArgumentError:
+                if path:
+                    raise
+                datasets[at, tag] = None  # a volume or another snapshot, which is one file
+        if (files := datasets[at, tag]) is None:
+            selected.append(_file.open(name, qos=qos, timeout=timeout, cell=cell))
+            continue
+        for pattern in [path] if resolve_link(files, path) else _expand(path):
+            found = _find(files, pattern, endings)
+            if not found:
+                raise errors.NotFoundError(
+                    f"{join(tag, pattern).rstrip('/')} selects no file", f"`strake dataset ls {tag}` lists the files",
+                )
+            selected += map(files.open, found)
+    if not selected:
+        raise errors.InvalidArgumentError("the list of files is empty")
+    return selected
+
+
+def _expand(pattern: str) -> Iterator[str]:
+    """Expand {a,b} and {000..127} as a shell does."""
+    match = re.search(r"\{(?:(\d+)\.\.(\d+)|([^{}]*,[^{}]*))\}", pattern)
+    if not match:
+        yield pattern
+        return
+    first, last, listed = match.groups()
+    if listed is None and not 0 <= int(last) - int(first) < _MAX_EXPANSION:
+        raise errors.InvalidArgumentError(f"{match[0]} is not an ascending range of at most {_MAX_EXPANSION} numbers")
+    for part in listed.split(",") if listed else (f"{n:0{len(first)}}" for n in range(int(first), int(last) + 1)):
+        yield from _expand(pattern[:match.start()] + part + pattern[match.end():])
+
+
+def _find(files: Dataset, pattern: str, endings: tuple[str, ...] | None) -> list[str]:
+    entry = resolve_link(files, pattern)
+    if entry is not None and entry.type == "file":
+        return [pattern]
+    if entry is None:
+        if not (wildcard := re.search(r"[*?\[]", pattern)):
+            return []
+        root = pattern[:wildcard.start()].rpartition("/")[0]
+        return [path for path in _below(files, root) if _matches(path.split("/"), pattern.split("/"))]
+    paths = _below(files, pattern)
+    if endings is not None:
+        return [path for path in paths if path.lower().endswith(endings)]
+    if len(kinds := sorted({os.path.splitext(basename(path))[1] for path in paths})) > 1:
+        directory = join(files._handle.name, pattern).rstrip("/")
+        raise errors.InvalidArgumentError(
+            f"{directory} has files of several kinds: {', '.join(kind or 'no extension' for kind in kinds[:8])}",
+            f"select some with a pattern, such as {directory}/*{kinds[-1]}",
+        )
+    return paths
+
+
+def _below(files: Dataset, root: str) -> list[str]:
+    tree = Tree(files)
+    paths = sorted(path for path, _, _ in tree.walk(files.stat(root), root) if not is_hidden(path, root))
+    tree.warn_of_skipped()
+    return paths
+
+
+def _matches(parts: list[str], pattern: list[str]) -> bool:
+    if not parts or not pattern:
+        return not parts and not pattern
+    if pattern[0] == "**":
+        return len(pattern) == 1 or any(_matches(parts[skip:], pattern[1:]) for skip in range(len(parts)))
+    return fnmatch.fnmatchcase(parts[0], pattern[0]) and _matches(parts[1:], pattern[1:])

@@ -1,0 +1,75 @@
+"""Reads the members of a tar file in order, and notices when it is damaged."""
+
+from __future__ import annotations
+
+import importlib
+import io
+import re
+import tarfile
+from collections.abc import Callable, Iterator
+from typing import IO, Any
+
+from . import errors
+from ._file import File
+
+ENDINGS = (".tar", ".tar.gz", ".tgz", ".tar.bz2", ".tar.xz", ".tar.zst")
+
+_READ_BYTES = 4 << 20
+# The modules that decompress, by a pattern for the first bytes of a file. An interpreter may lack any of them.
+_MODULES = {b"\x1f\x8b\x08": "gzip", b"BZh[1-9]1AY": "bz2", b"\xfd7zXZ": "lzma", b".\xb5/\xfd": "compression.zstd"}
+
+
+def members(file: File, wanted: Callable[[str], bool]) -> Iterator[tuple[str, bytes]]:
+    """Yield the path and the content of each wanted file."""
+    view = File(file._handle, file.name, file._base, file.size, owns_handle=False)  # with a position of its own
+    with _decompress(io.BufferedReader(view, _READ_BYTES), file.name) as stream:
+        try:
+            with tarfile.open(fileobj=stream, mode="r:", ignore_zeros=True, tarinfo=_strict_header()) as archive:
+                for member in archive:
+                    path = "/".join(part for part in member.name.split("/") if part not in ("", "."))
+                    if (member.isreg() or member.islnk() or member.issym()) and wanted(path):
+                        if content := archive.extractfile(member):
+                            yield path, content.read()
+        except (errors.Error, MemoryError):
+            raise
+        except Exception as error:  # each decompressor has errors of its own
+            raise errors.CorruptError(
+                f"{file.name} is not a valid tar file: {error}", "import an intact copy",
+            ) from None
+
+
+def _decompress(stream: io.BufferedReader, name: str) -> IO[bytes]:
+    start = stream.peek()
+    for magic, module in _MODULES.items():
+        if re.match(magic, start):
+            try:
+                decompressed: IO[bytes] = importlib.import_module(module).open(stream)
+            except ImportError:
+                raise errors.InvalidArgumentError(
+                    f"cannot decompress {name}: this Python has no module {module}",
+                    "import the archives as sources, and read them with strake.torch.Dataset(..., group=True)",
+                ) from None
+            return decompressed
+    return stream
+
+
+def _strict_header() -> type[tarfile.TarInfo]:
+    """Return a class for the headers of one archive. Unlike tarfile's, it does not take damage for the end."""
+    ended = False
+
+    class Header(tarfile.TarInfo):
+        @classmethod
+        def fromtarfile(cls, archive: tarfile.TarFile) -> Any:
+            nonlocal ended
+            try:
+                header = super().fromtarfile(archive)
+            except tarfile.HeaderError as error:
+                kind = type(error).__name__
+                ended = ended or kind == "EOFHeaderError"
+                if kind == "EOFHeaderError" or kind == "EmptyHeaderError" and ended:
+                    raise
+                raise ValueError("it is truncated" if kind == "EmptyHeaderError" else str(error)) from None
+            ended = False
+            return header
+
+    return Header

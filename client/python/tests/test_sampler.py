@@ -1,0 +1,146 @@
+"""The sampler, against that of torch and inside real DataLoaders."""
+
+import copy
+import pickle
+
+import pytest
+import torch.distributed
+import torch.utils.data
+from torch.utils.data import DataLoader
+
+from strake.torch import DistributedSampler, report_stalls
+
+BOTH = DistributedSampler, torch.utils.data.DistributedSampler
+
+
+def flat(batches):
+    return [int(index) for batch in batches for index in torch.as_tensor(batch).flatten()]
+
+
+def resumed(state, size=100):
+    sampler = DistributedSampler(range(size))
+    sampler.load_state_dict(state)
+    return sampler
+
+
+@pytest.fixture
+def two_ranks(monkeypatch):
+    """Returns a function after which this process seems to be the second of two ranks."""
+    def start():
+        for function, value in ("is_initialized", True), ("get_world_size", 2), ("get_rank", 1):
+            monkeypatch.setattr(torch.distributed, function, lambda value=value: value)
+    return start
+
+
+@pytest.mark.parametrize("drop_last", [False, True])
+@pytest.mark.parametrize("size", [0, 2, 10])
+def test_it_is_a_torch_sampler_with_the_same_attributes(size, drop_last):
+    ours, theirs = (cls(range(size), 3, 1, seed=2, drop_last=drop_last) for cls in BOTH)
+    for sampler in ours, copy.deepcopy(ours), pickle.loads(pickle.dumps(ours)):
+        assert isinstance(sampler, type(theirs)) and list(sampler) == list(theirs)
+        assert {key: getattr(sampler, key) for key in vars(theirs)} == vars(theirs)
+
+
+def test_a_subclass_behaves_as_one_of_torchs():
+    def run(base):
+        class Doubled(base):
+            def __init__(self):
+                super().__init__(range(10), 2, 1)
+                self.num_samples, self.total_size = 2 * self.num_samples, 2 * self.total_size
+
+        sampler = Doubled()
+        early = iter(sampler)
+        sampler.epoch = 4
+        return len(sampler), list(early), list(sampler)
+
+    assert run(BOTH[0]) == run(BOTH[1])
+
+
+def test_it_adopts_a_process_group_that_begins_later(two_ranks):
+    sampler = DistributedSampler(range(10))
+    two_ranks()
+    assert (len(sampler), list(sampler)) == (5, list(BOTH[1](range(10))))
+
+
+class Eager(DistributedSampler):
+    def __iter__(self):
+        return iter(list(super().__iter__()))
+
+
+class Growing:
+    """Batches of 1, 2, 3, ... samples."""
+
+    def __init__(self, sampler):
+        self.sampler = sampler
+
+    def __iter__(self):
+        indices, size = iter(self.sampler), 1
+        while batch := [index for _, index in zip(range(size), indices)]:
+            yield batch
+            size += 1
+
+
+@pytest.mark.parametrize("cls, options", [
+    (DistributedSampler, lambda s: dict(sampler=s, batch_size=7)),
+    (DistributedSampler, lambda s: dict(sampler=s, batch_size=7, num_workers=2)),
+    (DistributedSampler, lambda s: dict(sampler=s, batch_size=7, num_workers=1, persistent_workers=True)),
+    (DistributedSampler, lambda s: dict(sampler=s, batch_size=None, num_workers=1)),
+    (DistributedSampler, lambda s: dict(batch_sampler=Growing(s), num_workers=1)),
+    (Eager, lambda s: dict(sampler=s, batch_size=7, num_workers=1)),
+])
+def test_the_state_leaves_out_what_was_fetched_ahead(cls, options):
+    sampler = cls(range(100))
+    loader = DataLoader(range(100), **options(sampler))
+    for epoch in range(2):
+        sampler.set_epoch(epoch)
+        seen = []
+        for batch in loader:
+            seen += flat([batch])
+            assert sorted(seen + list(resumed(sampler.state_dict()))) == list(range(100))
+            assert pickle.loads(pickle.dumps(sampler)).state_dict() == sampler.state_dict()
+
+
+def test_the_state_outlives_the_loop_and_the_workers_do_not():
+    sampler = DistributedSampler(range(100))
+    batches = iter(DataLoader(range(100), 5, sampler=sampler, num_workers=1))
+    seen, worker = flat([next(batches), next(batches)]), batches._workers[0]
+    del batches
+    assert not worker.is_alive()
+    assert sorted(seen + list(resumed(sampler.state_dict()))) == list(range(100))
+
+
+@pytest.mark.parametrize("workers", [0, 1])
+def test_a_resumed_pass_keeps_its_length_and_takes_a_count_from_the_epochs_start(workers):
+    sampler = resumed({"size": 100, "seed": 0, "epoch": 0, "position": 60})
+    loader = DataLoader(range(100), 10, sampler=sampler, num_workers=workers)
+    assert sampler.state_dict(consumed=60)["position"] == 60
+    for n, _ in enumerate(loader, 1):
+        assert len(loader) == 4
+        assert sampler.state_dict(consumed=60 + 10 * n) == sampler.state_dict(consumed=10 * n) == sampler.state_dict()
+        assert sampler.state_dict()["position"] == 60 + 10 * n
+    assert len(loader) == 10
+
+
+def as_lightning(code, **names):
+    return eval(code, {"__name__": "lightning.pytorch.loops.fit_loop", **names})
+
+
+def test_lightning_gets_the_length_of_a_whole_epoch():
+    sampler = resumed({"size": 100, "seed": 0, "epoch": 0, "position": 60})
+    assert (as_lightning("len(sampler)", sampler=sampler), len(sampler)) == (100, 40)
+
+
+@pytest.mark.parametrize("position, drop_last", [(100, False), (98, True)])
+def test_lightning_resumes_after_a_finished_epoch_with_the_next(position, drop_last):
+    sampler, fresh = resumed({"size": 100, "seed": 0, "epoch": 0, "position": position}), DistributedSampler(range(100))
+    loader = DataLoader(range(100), 7, sampler=sampler, num_workers=1, drop_last=drop_last)
+    batches = as_lightning("iter(loader)", loader=loader)
+    sampler.set_epoch(1)
+    fresh.set_epoch(1)
+    assert flat(batches) == list(fresh)[:position]
+
+
+def test_report_stalls_warns_that_lightning_cannot_add_a_sampler(two_ranks):
+    two_ranks()
+    with pytest.warns(UserWarning, match="every rank reads all"):
+        as_lightning("iter(loader)", loader=report_stalls(DataLoader(range(4))))

@@ -1,0 +1,125 @@
+import bz2
+import gzip
+import io
+import lzma
+import pickle
+import tarfile
+import types
+
+import pytest
+import torch.distributed
+from torch.utils.data import DataLoader
+
+import strake
+from conftest import import_files
+from strake.torch import Dataset, ShardDataset
+
+
+def tar(*paths, links=()):
+    with tarfile.open(fileobj=(file := io.BytesIO()), mode="w") as archive:
+        for path in paths:
+            member = tarfile.TarInfo(path)
+            member.size = len(path)
+            archive.addfile(member, io.BytesIO(path.encode()))
+        for path, target in links:
+            member = tarfile.TarInfo(path)
+            member.type, member.linkname = tarfile.LNKTYPE, target
+            archive.addfile(member)
+    return file.getvalue()
+
+
+def shard(keys):
+    return tar(*(f"{key}.{field}" for key in keys for field in ("jpg", "cls")))
+
+
+KEYS = [f"{n:02}" for n in range(30)]
+GOOD = shard(KEYS[:10])
+DAMAGED = {
+    "empty": b"", "text": b"no tar" * 200, "in-data": GOOD[:1540], "in-header": GOOD[:1100], "no-end": GOOD[:2048],
+    "header": GOOD[:2048] + b"x" + GOOD[2049:], "gzip": gzip.compress(GOOD)[:-3], "xz": lzma.compress(GOOD)[:-20],
+}
+
+
+@pytest.fixture(scope="module")
+def laion(cell):
+    return import_files("laion@v1", {
+        "train/0.tar": GOOD, "train/1.tar.gz": gzip.compress(shard(KEYS[10:13])), "train/stats.json": b"{}",
+        "train/2.tar.xz": lzma.compress(shard(KEYS[13:20]) + shard(KEYS[20:25])),
+        "train/3.tar.bz2": bz2.compress(shard(KEYS[25:])),
+        "odd.tar": tar("./d/a.JPG", "./d/._a.JPG", "./d/a.seg.png", "./README", links=[("d/b.jpg", "./d/a.JPG")]),
+        "apart.tar": tar("a.jpg", "b.jpg", "a.cls"),
+        **{f"damaged/{name}": data for name, data in DAMAGED.items()},
+    })
+
+
+def keys(samples):
+    return [sample["__key__"] for sample in samples]
+
+
+def test_samples_follow_the_rules_of_webdataset(laion):
+    url = f"strake://{laion}/odd.tar"
+    assert list(ShardDataset(url)) == [
+        {"__key__": "d/a", "__url__": url, "jpg": b"./d/a.JPG", "seg.png": b"./d/a.seg.png"},
+        {"__key__": "d/b", "__url__": url, "jpg": b"./d/a.JPG"},
+    ]
+    assert list(ShardDataset(url, sorted, extensions="png")) == [["__key__", "__url__", "seg.png"]]
+    assert keys(ShardDataset(f"{laion}/train")) == KEYS
+
+
+@pytest.mark.parametrize("shuffle", [0, 4])
+@pytest.mark.parametrize("ranks, workers", [(1, 3), (2, 2), (3, 2), (5, 1), (7, 3)])
+def test_ranks_and_workers_see_each_sample_once(laion, monkeypatch, ranks, workers, shuffle):
+    seen = []
+    for rank in range(ranks):
+        ds = ShardDataset(f"{laion}/train", shuffle=shuffle, num_replicas=ranks, rank=rank)
+        for worker in range(workers):
+            info = types.SimpleNamespace(num_workers=workers, id=worker)
+            monkeypatch.setattr("strake.torch._shards.get_worker_info", lambda: info)
+            seen += keys(ds)
+    assert sorted(seen) == KEYS
+
+
+def test_set_epoch_reaches_persistent_workers(laion):
+    ds = ShardDataset(f"{laion}/train", shuffle=8)
+    loader, orders = DataLoader(ds, None, num_workers=2, persistent_workers=True), []
+    for epoch in 0, 1, 0:
+        ds.set_epoch(epoch)
+        orders.append(keys(loader))
+    assert orders[0] == orders[2] != orders[1] and sorted(orders[0]) == sorted(orders[1]) == KEYS
+
+
+def test_the_rank_comes_from_the_process_group_or_the_launcher(laion, monkeypatch):
+    ds, want = ShardDataset(f"{laion}/train"), KEYS[10:13] + KEYS[25:]
+    with monkeypatch.context() as patch:
+        for function, value in ("is_initialized", True), ("get_world_size", 2), ("get_rank", 1):
+            patch.setattr(torch.distributed, function, lambda value=value: value)
+        assert keys(ds) == want
+        for_a_spawned_worker = pickle.dumps(ds)
+    assert keys(pickle.loads(for_a_spawned_worker)) == want and keys(ds) == KEYS
+    monkeypatch.setenv("WORLD_SIZE", "2")
+    monkeypatch.setenv("RANK", "1")
+    assert keys(ds) == want
+
+
+@pytest.mark.parametrize("ranks, last", [(2, 1), (16, 13)])
+def test_samples_per_rank_evens_out_the_ranks(laion, ranks, last):
+    for rank in 0, last:
+        ds = ShardDataset(f"{laion}/train", samples_per_rank=15, num_replicas=ranks, rank=rank)
+        assert len(ds) == len(list(DataLoader(ds, None, num_workers=2))) == 15
+
+
+@pytest.mark.parametrize("path", DAMAGED)
+def test_a_damaged_shard_is_not_taken_for_a_short_one(laion, path):
+    with pytest.raises(strake.CorruptError, match=f"damaged/{path}"):
+        list(ShardDataset(f"{laion}/damaged/{path}"))
+
+
+def test_mistakes_are_named(laion):
+    with pytest.raises(strake.InvalidArgumentError, match="a.cls occurs twice, or apart"):
+        list(ShardDataset(f"{laion}/apart.tar"))
+    with pytest.raises(strake.InvalidArgumentError, match="no files with the extensions"):
+        list(ShardDataset(f"{laion}/train", extensions=["gif"]))
+    with pytest.raises(strake.NotFoundError, match="selects no file"):
+        ShardDataset(f"{laion}/damaged")
+    with pytest.warns(UserWarning, match="ShardDataset"):
+        Dataset(f"{laion}/train", group=True)
