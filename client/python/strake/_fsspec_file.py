@@ -94,7 +94,7 @@ class BufferedFile(_Taken, AbstractBufferedFile):  # type: ignore[misc]
     def readline(self, size: int | None = -1) -> bytes:
         limit = self.size if size is None or size < 0 else size
         line = bytearray()
-        with self._position_lock():
+        with self._position_lock(), self._handle.bounded("read"):
             while not line.endswith(b"\n") and (chunk := self.read(min(_LINE_BYTES + len(line), limit - len(line)))):
                 text, newline, rest = chunk.partition(b"\n")
                 line += text + newline
