@@ -61,8 +61,9 @@ bench-python: build ## Python against the Go client, and a DataLoader against th
 test-install: ## install from the packages and from a git URL, and use the result: [TEST_ARCHES="amd64 arm64"]
 	$(GO) test ./e2e/install -count=1 -timeout 20m -v -args -install -arches="$(TEST_ARCHES)"
 
-test-compat: ## compare the Go API, commands, RPCs and stored data with the last release
-	$(GO) test ./e2e/compat -count=1 -timeout 20m -v -args -compat
+test-compat: ## compare names, commands, RPCs and stored data with each release: [RUN=test]
+	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
+	$(GO) test ./e2e/compat -count=1 -timeout 20m -parallel 4 -v $(if $(RUN),-run $(RUN)) -args -compat
 
 test-kernel: ## ublk, nbd and NVMe over Fabrics on a real kernel in QEMU: [SHORT=1] [RUN=test] [GUEST=directory]
 	e2e/guest/build.sh $(or $(GUEST),bin/guest)

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,14 +18,17 @@ import (
 )
 
 func TestAProgramThatUsesTheWholeGoAPIOfTheReleaseStillCompiles(t *testing.T) {
-	old, current := builds(t)
-	source := useEverything(t, old.source)
-	must(t, compile(t, source, old.source))
-	must(t, compile(t, source, current.source))
+	eachRelease(t, release.First, func(t *testing.T, old baseline, current build) {
+		source := useEverything(t, old.source)
+		if err := compile(t, source, current.source); err != nil {
+			must(t, compile(t, source, old.source)) // a failure here is a fault of this test
+			t.Fatal(err)
+		}
+	})
 }
 
 func TestThatProgramDetectsEachKindOfBreak(t *testing.T) {
-	builds(t)
+	skipUnlessEnabled(t)
 	const api = "const Limit = 1\nconst Version = 1\nfunc Dial(string) {}\ntype T struct{ A int }\nfunc (*T) M() {}\ntype I interface{ M() }\n"
 	module := func(source string) string {
 		dir := t.TempDir()
@@ -46,7 +50,7 @@ func TestThatProgramDetectsEachKindOfBreak(t *testing.T) {
 }
 
 // compile builds a program as a package of a source tree, without changing the tree.
-func compile(t *testing.T, source, tree string) error {
+func compile(t *testing.T, source, tree string, flags ...string) error {
 	tree, err := filepath.Abs(tree)
 	must(t, err)
 	file, overlay := filepath.Join(t.TempDir(), "user.go"), filepath.Join(t.TempDir(), "overlay.json")
@@ -54,32 +58,35 @@ func compile(t *testing.T, source, tree string) error {
 	must(t, err)
 	must(t, os.WriteFile(file, []byte(source), 0o644))
 	must(t, os.WriteFile(overlay, replace, 0o644))
-	_, err = runIn(tree, "go", "build", "-gcflags=-e", "-overlay", overlay, "./user")
+	_, err = runIn(tree, "go", slices.Concat([]string{"build", "-gcflags=-e", "-overlay", overlay}, flags, []string{"./user"})...)
 	return err
 }
 
 // useEverything returns a program that uses every exported name of a source tree.
 func useEverything(t *testing.T, tree string) string {
+	paths := strings.Fields(run(t, tree, "go", "list", "-f", `{{if ne .Name "main"}}{{.ImportPath}}{{end}}`, "./..."))
+	paths = slices.DeleteFunc(paths, func(path string) bool { return !release.Promised(path) })
 	exports := map[string]string{}
-	for line := range strings.Lines(run(t, tree, "go", "list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}", "./...")) {
+	for line := range strings.Lines(run(t, tree, "go", append([]string{"list", "-deps", "-export", "-f", "{{.ImportPath}} {{.Export}}"}, paths...)...)) {
 		path, file, _ := strings.Cut(strings.TrimSpace(line), " ")
 		exports[path] = file
 	}
 	load := importer.ForCompiler(token.NewFileSet(), "gc", func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })
 	p := &program{imports: map[string]string{}}
-	for _, path := range strings.Fields(run(t, tree, "go", "list", "-f", `{{if ne .Name "main"}}{{.ImportPath}}{{end}}`, "./...")) {
-		if release.Promised(path) {
-			pkg, err := load.Import(path)
-			must(t, err)
-			p.usePackage(pkg)
-		}
+	for _, path := range paths {
+		pkg, err := load.Import(path)
+		must(t, err)
+		p.usePackage(pkg)
 	}
 	source := "package user\n"
 	for path, name := range p.imports {
 		source += fmt.Sprintf("import %s %q\n", name, path)
 	}
-	return source + p.body.String()
+	return source + compilerResultName.ReplaceAllString(p.body.String(), "_")
 }
+
+// compilerResultName matches the names that the compiler gives to unnamed results.
+var compilerResultName = regexp.MustCompile(`#rv\d+`)
 
 // program collects declarations that compile only while an API is compatible.
 type program struct {

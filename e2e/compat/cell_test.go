@@ -15,6 +15,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/cluster"
+	"strake/e2e/release"
 )
 
 const (
@@ -27,18 +28,27 @@ const (
 type cell struct {
 	*cluster.Cluster
 	t            *testing.T
+	baseline     baseline
 	old, current string // binaries
+	credentials  string // the directory of `ca init`, if the release has TLS
 	server       string // a link to the binary that servers start from
 	random       *rand.ChaCha8
 	want         map[string][]byte
 }
 
-func startOldCell(t *testing.T) *cell {
-	old, current := builds(t)
-	c := &cell{t: t, old: old.binary, current: current.binary, server: filepath.Join(t.TempDir(), "strake"),
+// startOldCell starts a release's cell. If the release has TLS, the servers use it with
+// each other and accept clients with and without it.
+func startOldCell(t *testing.T, old baseline, current build) *cell {
+	c := &cell{t: t, baseline: old, old: old.binary, current: current.binary, server: filepath.Join(t.TempDir(), "strake"),
 		random: rand.NewChaCha8([32]byte{}), want: map[string][]byte{}}
 	must(t, os.Symlink(c.old, c.server))
-	c.Cluster = cluster.New(t, cluster.Options{Binary: c.server, Meta: 3, MetaArgs: []string{"--shard-length", "4MiB"}})
+	var tls []string
+	if old.release >= release.Second {
+		c.credentials = filepath.Join(t.TempDir(), "credentials")
+		run(t, "", c.old, "ca", "init", "--name", "server", "--credentials", c.credentials)
+		tls = []string{"--credentials", c.credentials, "--insecure-anyone-can-read-and-destroy-data"}
+	}
+	c.Cluster = cluster.New(t, cluster.Options{Binary: c.server, Meta: 3, MetaArgs: append(tls, "--shard-length", "4MiB"), ChunkdArgs: tls})
 	return c
 }
 
@@ -63,6 +73,15 @@ func (c *cell) run(binary, format string, args ...any) string {
 		c.t.Fatalf("%s %s: exit code %d\n%s", filepath.Base(binary), line, result.Code, result.Stderr)
 	}
 	return result.Stdout
+}
+
+// fails runs a command that must fail with an error of the given kind.
+func (c *cell) fails(kind, binary, format string, args ...any) {
+	c.t.Helper()
+	line := fmt.Sprintf(format, args...)
+	if result := c.try(binary, line+" -o json"); result.Code == 0 || !strings.Contains(result.Stderr, strconv.Quote(kind)) {
+		c.t.Errorf("%s %s: exit code %d, want the error %s\n%s", filepath.Base(binary), line, result.Code, kind, result.Stderr)
+	}
 }
 
 func (c *cell) create(binary, name, flags string) {

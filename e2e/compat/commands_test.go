@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"strake/ctl"
+	"strake/e2e/release"
 )
 
 // These match lines of --help.
@@ -22,7 +23,10 @@ var (
 // command and flag must exist with the same shorthand and default, and every
 // example must still parse.
 func TestCommandsAndFlagsOfTheReleaseStillWork(t *testing.T) {
-	old, _ := builds(t)
+	eachRelease(t, release.First, compareCommands)
+}
+
+func compareCommands(t *testing.T, old baseline, _ build) {
 	var commands, flags, examples int
 	var visit func(path []string)
 	visit = func(path []string) {
@@ -79,7 +83,8 @@ func sameDefault(f *pflag.Flag, old string) bool {
 	case old:
 		return true
 	case "0", "0s", "false", "[]":
-		return old == ""
+		// The description may state what the zero value stands for.
+		return old == "" || strings.HasSuffix(f.Usage, "(default "+old+")")
 	}
 	// The same value may be spelled differently, as 7d and 168h0m0s are.
 	current := f.Value.String()

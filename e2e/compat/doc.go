@@ -1,6 +1,6 @@
-// Package compat checks the working tree against the last release: the Go API,
-// commands and flags, JSON output, RPC messages and stored data.
+// Package compat checks the working tree against each release: Go, Python and C
+// names, commands and flags, JSON output, RPC messages, metrics, events and stored data.
 //
-// `make test-compat` runs it. The tests build the release from the git history,
-// and skip if it is not there.
+// `make test-compat` runs it. The tests build the releases from the git history,
+// and skip if they are not there.
 package compat

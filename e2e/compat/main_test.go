@@ -15,9 +15,9 @@ import (
 	"strake/e2e/release"
 )
 
-var enabled = flag.Bool("compat", false, "build the last release and compare the working tree with it")
+var enabled = flag.Bool("compat", false, "build the releases and compare the working tree with them")
 
-// workDir holds the release's source and both binaries for all tests.
+// workDir holds the releases' sources and the binaries for all tests.
 var workDir string
 
 func TestMain(m *testing.M) {
@@ -32,34 +32,58 @@ func TestMain(m *testing.M) {
 // build is a source tree and the binary built from it.
 type build struct{ source, binary string }
 
-var buildBoth = sync.OnceValues(func() ([2]build, error) {
-	both := [2]build{
-		{filepath.Join(workDir, "source"), filepath.Join(workDir, "strake-release")},
-		{filepath.Join("..", ".."), filepath.Join(workDir, "strake-current")},
-	}
-	if _, err := release.Unpack(context.Background(), both[1].source, both[0].source); err != nil {
-		return both, err
-	}
-	for _, b := range both {
-		if _, err := runIn(b.source, "go", "build", "-ldflags=-s -w", "-o", b.binary, "./cmd/strake"); err != nil {
-			return both, err
+func (b build) compile() error {
+	_, err := runIn(b.source, "go", "build", "-ldflags=-s -w", "-o", b.binary, "./cmd/strake")
+	return err
+}
+
+// baseline is the build of a release.
+type baseline struct {
+	build
+	release release.Release
+}
+
+func workingTree() build {
+	return build{filepath.Join("..", ".."), filepath.Join(workDir, "strake-current")}
+}
+
+var buildAll = sync.OnceValues(func() (all []baseline, err error) {
+	for r := range release.Release(len(release.Commits)) {
+		b := baseline{build{filepath.Join(workDir, r.String()), filepath.Join(workDir, "strake-"+r.String())}, r}
+		if _, err := release.Extract(context.Background(), workingTree().source, release.Commits[r], b.source); err != nil {
+			return nil, err
 		}
+		if err := b.compile(); err != nil {
+			return nil, err
+		}
+		all = append(all, b)
 	}
-	return both, nil
+	return all, workingTree().compile()
 })
 
-// builds returns the release and the working tree, or skips the test.
-func builds(t *testing.T) (old, current build) {
+func skipUnlessEnabled(t *testing.T) {
 	t.Helper()
 	if !*enabled {
 		t.Skip("run by `make test-compat`")
 	}
-	both, err := buildBoth()
+}
+
+// eachRelease runs a parallel subtest for the release since, and for each later one.
+func eachRelease(t *testing.T, since release.Release, test func(t *testing.T, old baseline, current build)) {
+	t.Helper()
+	skipUnlessEnabled(t)
+	all, err := buildAll()
 	if errors.Is(err, release.ErrNoHistory) {
 		t.Skipf("*** SKIPPED: compatibility is NOT CHECKED: %v ***", err)
 	}
 	must(t, err)
-	return both[0], both[1]
+	t.Parallel()
+	for _, old := range all[since:] {
+		t.Run(old.release.String(), func(t *testing.T) {
+			t.Parallel()
+			test(t, old, workingTree())
+		})
+	}
 }
 
 // runIn runs a program and returns its output. Go commands get the settings of

@@ -58,6 +58,38 @@ func shape(path string, value any) (facts []string) {
 	return append(facts, fmt.Sprintf("%s of type %T", path, value))
 }
 
+// remember runs a query with the release. The check that it returns runs it with the
+// working tree, whose JSON output must have the same values, except under the volatile keys.
+func (c *cell) remember(query string, volatile ...string) (check func()) {
+	c.t.Helper()
+	output := func(binary string) (value any) {
+		must(c.t, json.Unmarshal([]byte(c.run(binary, "%s -o json", query)), &value))
+		return value
+	}
+	want := output(c.old)
+	return func() {
+		if got := output(c.current); !includes(got, want, volatile) {
+			c.t.Errorf("`%s -o json` changed with the upgrade\n got: %v\nwant: %v", query, got, want)
+		}
+	}
+}
+
+// includes reports whether two JSON values are equal, except that got may have more keys.
+func includes(got, want any, volatile []string) bool {
+	switch want := want.(type) {
+	case map[string]any:
+		got, ok := got.(map[string]any)
+		for key, value := range want {
+			ok = ok && (slices.Contains(volatile, key) || includes(got[key], value, volatile))
+		}
+		return ok
+	case []any:
+		got, ok := got.([]any)
+		return ok && slices.EqualFunc(got, want, func(g, w any) bool { return includes(g, w, volatile) })
+	}
+	return got == want
+}
+
 // transient are JSON values that appear only while a server has a measurement or a remark.
 var transient = []string{".capacity", ".note", ".problems[]"}
 

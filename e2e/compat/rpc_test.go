@@ -10,10 +10,15 @@ import (
 	"github.com/bufbuild/protocompile"
 	"github.com/bufbuild/protocompile/walk"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"strake/e2e/release"
 )
 
 func TestRPCsKeepTheirWireFormat(t *testing.T) {
-	old, current := builds(t)
+	eachRelease(t, release.First, compareRPCs)
+}
+
+func compareRPCs(t *testing.T, old baseline, current build) {
 	before, after := wireFormat(t, old.source), wireFormat(t, current.source)
 	if len(before) < 100 {
 		t.Fatalf("found only %d fields and methods in the release", len(before))

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"strake/e2e/release"
 )
 
 // fill uses the release to store one of everything, and returns the digest of base@v1.
@@ -64,8 +66,13 @@ func (c *cell) checkUpgraded(digest string) {
 // TestACrashedCellOfTheReleaseOpens kills a writer and every server, so the
 // current build must replay the release's logs and recover its volume.
 func TestACrashedCellOfTheReleaseOpens(t *testing.T) {
-	c := startOldCell(t)
+	eachRelease(t, release.First, crashAndUpgrade)
+}
+
+func crashAndUpgrade(t *testing.T, old baseline, current build) {
+	c := startOldCell(t, old, current)
 	digest := c.fill()
+	checks := c.storeCases()
 	c.killWriter("killed")
 	for _, p := range c.Servers() {
 		must(t, p.Kill())
@@ -76,6 +83,9 @@ func TestACrashedCellOfTheReleaseOpens(t *testing.T) {
 	}
 	must(t, c.WaitComplete(t.Context()))
 	c.eventually(func() bool { return strings.Contains(c.run(c.current, "volume show killed -o json"), `"idle"`) })
+	for _, check := range checks {
+		check()
+	}
 	c.checkUpgraded(digest)
 
 	// The current build decodes the release's parity.
@@ -87,7 +97,11 @@ func TestACrashedCellOfTheReleaseOpens(t *testing.T) {
 // TestARollingUpgradeServesOldAndNewClients replaces one server at a time,
 // metadata servers first. Both clients read and write at every step.
 func TestARollingUpgradeServesOldAndNewClients(t *testing.T) {
-	c := startOldCell(t)
+	eachRelease(t, release.First, rollUpgrade)
+}
+
+func rollUpgrade(t *testing.T, old baseline, current build) {
+	c := startOldCell(t, old, current)
 	digest := c.fill()
 	both := []string{c.current, c.old}
 	c.verify([]string{c.current}, "base", "base@"+digest, "nested")

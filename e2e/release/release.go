@@ -1,5 +1,5 @@
-// Package release provides the source of the last release, which compatibility
-// and upgrade tests compare the working tree with.
+// Package release provides the source of each release, which compatibility and
+// upgrade tests compare the working tree with.
 package release
 
 import (
@@ -13,17 +13,37 @@ import (
 	"strings"
 )
 
-// Commit is the last release. Set STRAKE_E2E_PREVIOUS to test against another revision.
-const Commit = "646de282151af487b9e2b8cf9176d0bb6208fde9"
+// Release numbers the releases in order.
+type Release int
+
+// The releases.
+const (
+	First  Release = iota // volumes, snapshots, tags and classes
+	Second                // adds datasets, checkpoints, archives, tenants, TLS, Python and C
+)
+
+// Commits has the commit of each release.
+var Commits = [...]string{
+	First:  "646de282151af487b9e2b8cf9176d0bb6208fde9",
+	Second: "c08c19aa0880ab6dd06a71c30cede8d75e24875b",
+}
+
+// String returns the release's abbreviated commit.
+func (r Release) String() string { return Commits[r][:7] }
 
 // ErrNoHistory means that the release is not in this checkout, as in a shallow
 // clone or a source archive.
 var ErrNoHistory = errors.New("it is not in the git history here")
 
-// Unpack extracts the release from the repository at root into dir, and returns
-// its full commit hash.
+// Unpack extracts the revision that the upgrade tests in containers start from:
+// STRAKE_E2E_PREVIOUS, or else the first release.
 func Unpack(ctx context.Context, root, dir string) (commit string, err error) {
-	revision := cmp.Or(os.Getenv("STRAKE_E2E_PREVIOUS"), Commit)
+	return Extract(ctx, root, cmp.Or(os.Getenv("STRAKE_E2E_PREVIOUS"), Commits[First]), dir)
+}
+
+// Extract copies a revision from the repository at root into dir, and returns its
+// full commit hash.
+func Extract(ctx context.Context, root, revision, dir string) (commit string, err error) {
 	out, err := exec.CommandContext(ctx, "git", "-C", root, "rev-parse", "--verify", revision+"^{commit}").Output()
 	if err != nil {
 		return "", fmt.Errorf("find release %s: %w: %v", revision, ErrNoHistory, err)
