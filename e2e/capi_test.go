@@ -81,6 +81,26 @@ func TestTheCLibrary(t *testing.T) {
 		check(t, proceed.Close())
 		check(t, cmd.Wait())
 	})
+	t.Run("frozen", func(t *testing.T) {
+		cmd := program(t.Context(), tests, "frozen")
+		proceed, err := cmd.StdinPipe()
+		check(t, err)
+		out, err := cmd.StdoutPipe()
+		check(t, err)
+		cmd.Stderr = cmd.Stdout
+		check(t, cmd.Start())
+		steps := map[string]func() error{"freeze": server.Pause, "resume": server.Resume, "kill": server.Kill,
+			"strake:": func() error { return server.Restart() }}
+		for lines := bufio.NewScanner(out); lines.Scan(); {
+			t.Log(lines.Text())
+			if word, _, _ := strings.Cut(lines.Text(), " "); steps[word] != nil {
+				check(t, steps[word]())
+				delete(steps, word)
+				_, _ = proceed.Write([]byte("\n")) // the program may have ended
+			}
+		}
+		check(t, cmd.Wait())
+	})
 	t.Run("the manual's example, with a private agent", func(t *testing.T) {
 		if _, err := os.Stat(agent.NodeSocket); err == nil {
 			t.Skip("this machine runs a node agent")

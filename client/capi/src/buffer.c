@@ -30,6 +30,7 @@ static int allocate(strake_buffer *b, strake_error *error)
 	    (b->data = mmap(NULL, b->size, PROT_READ | PROT_WRITE, MAP_SHARED, b->memfd, 0)) == MAP_FAILED)
 		return strake__fail(error, STRAKE_NO_SPACE, "", "allocate a buffer of %zu bytes: %m", b->size);
 	int kind, attempt = 0;
+	strake__begin(b->s, 0, "register a buffer", "");
 	do {
 		if ((kind = strake__reconnect(b->s, error)) != 0)
 			break;
@@ -62,7 +63,8 @@ void strake_buffer_free(strake_buffer *b)
 {
 	if (!b)
 		return;
-	if (strake__is_current(b->s, b->generation)) /* if this fails, so has the connection, which frees it too */
+	strake__begin(b->s, 0, "free a buffer", "");
+	if (strake__is_current(b->s, b->generation)) /* if this fails, the end of the connection frees it */
 		strake__exchange(b->s, (struct request){.op = OP_UNREGISTER, .buffer = b->number}, NULL, 0, -1, NULL);
 	if (b->data != MAP_FAILED)
 		munmap(b->data, b->size);

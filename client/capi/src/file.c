@@ -67,6 +67,7 @@ int strake_open(strake *s, const char *name, unsigned flags, strake_file **out, 
 	if (!f)
 		return strake__no_memory(error);
 	*f = (strake_file){.s = s, .name = strdup(name), .flags = flags};
+	strake__begin(s, 0, "open", name);
 	int kind = f->name ? with_handle(f, NULL, NULL, error) : strake__no_memory(error);
 	if (kind)
 		strake_close(f, NULL);
@@ -80,6 +81,7 @@ int strake_close(strake_file *f, strake_error *error)
 	if (!f)
 		return 0;
 	int kind = 0;
+	strake__begin(f->s, 0, "close", f->name ? f->name : "");
 	if (strake__is_current(f->s, f->generation))
 		kind = strake__invoke(f->s, "close", strake__json("{\"handle\":%u}", f->handle), error);
 	if (!strake__is_current(f->s, f->generation)) /* the handle ended with its connection */
@@ -111,7 +113,7 @@ static int transfer(strake_file *f, void *argument, strake_error *error)
 {
 	struct transfer *t = argument;
 	strake_io io = t->io ? *t->io : (strake_io){0};
-	struct request request = {.op = t->op, .flags = io.stall ? FLAG_STALL : 0, .handle = f->handle, .qos = io.qos, .timeout_ms = io.timeout_ms};
+	struct request request = {.op = t->op, .flags = io.stall ? FLAG_STALL : 0, .handle = f->handle, .qos = io.qos};
 	if (t->buffer) {
 		int kind = strake__register(t->buffer, error);
 		if (kind)
@@ -119,6 +121,12 @@ static int transfer(strake_file *f, void *argument, strake_error *error)
 		request.buffer = t->buffer->number;
 	}
 	return strake__exchange(f->s, request, t->body, t->length, -1, error);
+}
+
+static int run_transfer(strake_file *f, struct transfer t, strake_error *error)
+{
+	strake__begin(f->s, t.io ? t.io->timeout_ms : 0, t.op == OP_WRITE ? "write" : t.op == OP_FLUSH ? "flush" : "read", f->name);
+	return with_handle(f, transfer, &t, error);
 }
 
 static int check_batch(const strake_file *f, const strake_buffer *buffer, size_t count, strake_error *error)
@@ -133,18 +141,18 @@ static int check_batch(const strake_file *f, const strake_buffer *buffer, size_t
 int strake_read(strake_file *f, strake_buffer *buffer, const strake_range *ranges, size_t count, const strake_io *io, strake_error *error)
 {
 	int kind = check_batch(f, buffer, count, error);
-	return kind ? kind : with_handle(f, transfer, &(struct transfer){OP_READ, buffer, ranges, count * sizeof *ranges, io}, error);
+	return kind ? kind : run_transfer(f, (struct transfer){OP_READ, buffer, ranges, count * sizeof *ranges, io}, error);
 }
 
 int strake_write(strake_file *f, strake_buffer *buffer, const strake_range *ranges, size_t count, const strake_io *io, strake_error *error)
 {
 	int kind = check_batch(f, buffer, count, error);
-	return kind ? kind : with_handle(f, transfer, &(struct transfer){OP_WRITE, buffer, ranges, count * sizeof *ranges, io}, error);
+	return kind ? kind : run_transfer(f, (struct transfer){OP_WRITE, buffer, ranges, count * sizeof *ranges, io}, error);
 }
 
 int strake_flush(strake_file *f, const strake_io *io, strake_error *error)
 {
-	return with_handle(f, transfer, &(struct transfer){.op = OP_FLUSH, .io = io}, error);
+	return run_transfer(f, (struct transfer){.op = OP_FLUSH, .io = io}, error);
 }
 
 int strake_read_samples(strake_file *f, strake_buffer *buffer, const uint64_t *samples, size_t count, uint64_t *lengths, const strake_io *io,
@@ -160,7 +168,7 @@ int strake_read_samples(strake_file *f, strake_buffer *buffer, const uint64_t *s
 	body[0] = 0; /* where the first sample goes */
 	body[1] = buffer->size;
 	memcpy(body + 2, samples, bytes);
-	kind = with_handle(f, transfer, &(struct transfer){OP_READ_SAMPLES, buffer, body, 2 * sizeof *body + bytes, io}, error);
+	kind = run_transfer(f, (struct transfer){OP_READ_SAMPLES, buffer, body, 2 * sizeof *body + bytes, io}, error);
 	free(body);
 	if (kind)
 		return kind;
@@ -177,6 +185,7 @@ static int lookup(strake_file *f, void *path, strake_error *error)
 
 int strake_lookup(strake_file *f, const char *path, strake_entry *out, strake_error *error)
 {
+	strake__begin(f->s, 0, "read", f->name);
 	int kind = with_handle(f, lookup, (void *)path, error);
 	if (kind)
 		return kind;

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <sys/types.h>
+#include <sys/un.h>
 
 #include "strake.h"
 
@@ -26,10 +27,33 @@ struct reply {
 	uint64_t value;
 };
 
+enum {
+	MAX_PATH = sizeof((struct sockaddr_un *)0)->sun_path,
+	/* The longest that a waiting call sleeps before it looks at the clock. */
+	TICK_MS = 1000,
+	/* How long after a deadline the agent may take to report it. Its error names the cause. */
+	GRACE_MS = 250
+};
+#define NO_DEADLINE INT64_MAX
+
+/* The call in progress. Times are milliseconds of CLOCK_MONOTONIC. */
+struct wait {
+	const char *verb, *name; /* name may be empty */
+	int64_t began, deadline, notice_at;
+};
+
+/* A request that timed out before its reply. The next one first waits for that reply. */
+enum abandoned { ABANDONED_NONE, ABANDONED_REQUEST, ABANDONED_OPEN, ABANDONED_REGISTER };
+
 struct strake {
 	char *cell, *agent, *job, *qos; /* empty if not set */
 	int socket;                     /* -1 while not connected */
 	pid_t pid;                      /* of the process that connected */
+	pid_t owner;                    /* of the process that created it, whose children share its private agent */
+	char path[MAX_PATH];            /* of the socket */
+	uint32_t timeout_ms;
+	struct wait wait;
+	enum abandoned abandoned;
 	/* Counts connections. A handle or buffer number is valid on one connection only. */
 	uint64_t generation;
 	struct reply reply; /* the last one */
@@ -63,7 +87,18 @@ int strake__exchange(strake *s, struct request request, const void *body, size_t
 int strake__invoke(strake *s, const char *method, char *params /* freed */, strake_error *error);
 void strake__hang_up(strake *s);
 
+/* wait.c. Each public function that may wait calls strake__begin first; a timeout of 0 is the connection's. */
+void strake__begin(strake *s, uint32_t timeout_ms, const char *verb, const char *name);
+int64_t strake__now(void);
+/* The milliseconds that the call has left, or 0 if it has no deadline. */
+uint32_t strake__remaining(const strake *s);
+/* Fails past the deadline, and prints a notice if one is due. A NULL reason stands for the agent. */
+int strake__tick(strake *s, const char *reason, int grace_ms, strake_error *error);
+/* Ticks until a descriptor is ready for a poll event. */
+int strake__await(strake *s, int fd, short event, const char *reason, int grace_ms, strake_error *error);
+
 /* connection.c */
+int strake__connect_to(strake *s, const char *path, strake_error *error);
 bool strake__is_current(const strake *s, uint64_t generation);
 int strake__reconnect(strake *s, strake_error *error);
 bool strake__should_retry(const strake *s, int kind, int *attempt);

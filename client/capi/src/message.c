@@ -1,5 +1,6 @@
 /* Requests and replies on the socket. */
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -9,8 +10,15 @@
 
 enum { MAX_REQUEST = 1 << 20, MAX_REPLY = 16 << 20 };
 
+static int broken(strake *s, strake_error *error)
+{
+	int kind = strake__fail(error, STRAKE_UNAVAILABLE, "check the agent's log", "the connection to the agent failed: %m");
+	strake__hang_up(s);
+	return kind;
+}
+
 /* Sends a header and a body, with a descriptor unless fd is -1. */
-static bool send_all(int socket, struct request *header, const void *body, int fd)
+static int send_all(strake *s, struct request *header, const void *body, int fd, strake_error *error)
 {
 	struct iovec parts[] = {{header, sizeof *header}, {(void *)body, header->length}};
 	struct msghdr message = {.msg_iov = parts, .msg_iovlen = 2};
@@ -25,11 +33,16 @@ static bool send_all(int socket, struct request *header, const void *body, int f
 		message.msg_controllen = sizeof control;
 	}
 	while (parts[0].iov_len + parts[1].iov_len > 0) {
-		ssize_t sent = sendmsg(socket, &message, MSG_NOSIGNAL);
-		if (sent < 0 && errno == EINTR)
-			continue;
-		if (sent < 0)
-			return false;
+		ssize_t sent = sendmsg(s->socket, &message, MSG_NOSIGNAL | MSG_DONTWAIT);
+		if (sent < 0 && (errno == EINTR || errno == EAGAIN)) {
+			int kind = strake__await(s, s->socket, POLLOUT, NULL, 0, error);
+			if (!kind)
+				continue;
+			strake__hang_up(s); /* the agent may have a part of the request */
+			return kind;
+		}
+		if (sent < 0) /* an agent that refuses a connection replies before it closes, so a reply may follow EPIPE */
+			return errno == EPIPE ? 0 : broken(s, error);
 		message.msg_control = NULL;
 		message.msg_controllen = 0;
 		for (struct iovec *part = parts; sent > 0; part++) {
@@ -39,37 +52,66 @@ static bool send_all(int socket, struct request *header, const void *body, int f
 			sent -= (ssize_t)n;
 		}
 	}
-	return true;
+	return 0;
 }
 
-static bool receive_all(int socket, void *to, size_t length)
+/* Without a deadline it blocks in recv, which returns after TICK_MS, and so saves a poll. */
+static int receive_all(strake *s, void *to, size_t length, size_t *got, strake_error *error)
 {
-	for (size_t got = 0; got < length;) {
-		ssize_t n = recv(socket, (char *)to + got, length - got, 0);
+	int kind = 0;
+	for (*got = 0; *got < length && !kind;) {
+		if (s->wait.deadline != NO_DEADLINE && (kind = strake__await(s, s->socket, POLLIN, NULL, GRACE_MS, error)) != 0)
+			break;
+		ssize_t n = recv(s->socket, (char *)to + *got, length - *got, 0);
 		if (n == 0)
 			errno = ECONNRESET;
 		if (n > 0)
-			got += (size_t)n;
-		else if (errno != EINTR)
-			return false;
+			*got += (size_t)n;
+		else
+			kind = errno == EINTR || errno == EAGAIN ? strake__tick(s, NULL, GRACE_MS, error) : broken(s, error);
 	}
-	return true;
+	return kind;
 }
 
-static bool receive_reply(strake *s)
+static int receive_body(strake *s, strake_error *error)
 {
-	if (!receive_all(s->socket, &s->reply, sizeof s->reply))
-		return false;
-	if (s->reply.length > MAX_REPLY || s->reply.reserved != 0 || s->reply.status > UINT16_MAX) {
-		errno = EPROTO;
-		return false;
-	}
+	errno = EPROTO;
+	if (s->reply.length > MAX_REPLY || s->reply.reserved != 0 || s->reply.status > UINT16_MAX)
+		return broken(s, error);
 	char *body = realloc(s->body, s->reply.length + 1);
 	if (!body)
-		return false;
+		return broken(s, error);
 	s->body = body;
 	body[s->reply.length] = 0;
-	return receive_all(s->socket, body, s->reply.length);
+	size_t got;
+	return receive_all(s, body, s->reply.length, &got, error);
+}
+
+/* If it fails, the connection stays open only if the deadline passed before the reply began. */
+static int receive_reply(strake *s, strake_error *error)
+{
+	size_t got;
+	int kind = receive_all(s, &s->reply, sizeof s->reply, &got, error);
+	if (!kind)
+		kind = receive_body(s, error);
+	if (kind && got > 0)
+		strake__hang_up(s);
+	return kind;
+}
+
+/* Waits for the reply to an abandoned request, and gives back what that request has obtained. */
+static int settle(strake *s, strake_error *error)
+{
+	enum abandoned was = s->abandoned;
+	int kind = receive_reply(s, error);
+	if (kind)
+		return kind;
+	s->abandoned = ABANDONED_NONE;
+	if (s->reply.status == 0 && was == ABANDONED_OPEN)
+		kind = strake__invoke(s, "close", strake__json("{\"handle\":%u}", (unsigned)strake__number(s->body, "handle")), error);
+	else if (s->reply.status == 0 && was == ABANDONED_REGISTER)
+		kind = strake__exchange(s, (struct request){.op = OP_UNREGISTER, .buffer = (uint32_t)s->reply.value}, NULL, 0, -1, error);
+	return s->socket < 0 || s->abandoned ? kind : 0;
 }
 
 /* It does not call shutdown, which after fork would end the parent's connection too. */
@@ -78,17 +120,23 @@ void strake__hang_up(strake *s)
 	if (s->socket >= 0)
 		close(s->socket);
 	s->socket = -1;
+	s->abandoned = ABANDONED_NONE;
 }
 
 int strake__exchange(strake *s, struct request request, const void *body, size_t length, int fd, strake_error *error)
 {
 	if (length > MAX_REQUEST)
 		return strake__fail(error, STRAKE_TOO_LARGE, "", "the request has %zu bytes, the limit is %d", length, MAX_REQUEST);
+	int kind = s->abandoned ? settle(s, error) : 0;
+	if (kind)
+		return kind;
 	request.length = (uint32_t)length;
-	/* An agent that refuses a connection replies before it closes, so a reply may follow EPIPE. */
-	if ((!send_all(s->socket, &request, body, fd) && errno != EPIPE) || !receive_reply(s)) {
-		int kind = strake__fail(error, STRAKE_UNAVAILABLE, "check the agent's log", "the connection to the agent failed: %m");
-		strake__hang_up(s);
+	request.timeout_ms = strake__remaining(s);
+	if ((kind = send_all(s, &request, body, fd, error)) != 0)
+		return kind;
+	if ((kind = receive_reply(s, error)) != 0) {
+		if (s->socket >= 0)
+			s->abandoned = request.op == OP_REGISTER ? ABANDONED_REGISTER : ABANDONED_REQUEST;
 		return kind;
 	}
 	return s->reply.status ? strake__fail_json(error, (int)s->reply.status, s->body) : 0;
@@ -97,7 +145,12 @@ int strake__exchange(strake *s, struct request request, const void *body, size_t
 int strake__invoke(strake *s, const char *method, char *params, strake_error *error)
 {
 	char *call = params ? strake__json("{\"method\":%q,\"params\":%s}", method, params) : NULL;
-	int kind = call ? strake__exchange(s, (struct request){.op = OP_CALL}, call, strlen(call), -1, error) : strake__no_memory(error);
+	int kind = s->abandoned ? settle(s, error) : 0;
+	if (!kind) {
+		kind = call ? strake__exchange(s, (struct request){.op = OP_CALL}, call, strlen(call), -1, error) : strake__no_memory(error);
+		if (s->abandoned && strcmp(method, "open") == 0)
+			s->abandoned = ABANDONED_OPEN;
+	}
 	free(params);
 	free(call);
 	return kind;

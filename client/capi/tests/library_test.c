@@ -138,6 +138,38 @@ static void test_restart(void)
 	OK(strake_close(pets, &error));
 }
 
+/* Tells the harness to take its next step, and waits until it has. */
+static void step(const char *what)
+{
+	puts(what);
+	fflush(stdout);
+	CHECK(getchar() == '\n');
+}
+
+static void test_frozen(void)
+{
+	strake_file *pets = open_file("pets@v1", STRAKE_OPEN_DATASET), *writer = create("frozen"), *late;
+	OK(strake_call(s, "volume.create", "{\"name\":\"late\",\"size\":4096}", NULL, &error));
+	step("freeze the agent");
+	strake_set_timeout(s, 50);
+	FAILS(strake_open(s, "late", STRAKE_OPEN_WRITE, &late, &error), STRAKE_DEADLINE, "does not answer");
+	strake_set_timeout(s, 0);
+	FAILS(strake_read(pets, buffer, &(strake_range){.length = 1}, 1, &(strake_io){.timeout_ms = 50}, &error), STRAKE_DEADLINE, "read pets@v1");
+	strake *other;
+	FAILS(strake_connect_timeout(NULL, 50, &other, &error), STRAKE_DEADLINE, "does not answer");
+	step("resume the agent");
+	read_samples(pets, buffer);
+	OK(strake_close(open_file("late", STRAKE_OPEN_WRITE), &error)); /* the abandoned open keeps no lease */
+	OK(strake_close(writer, &error));
+
+	step("kill the agent");
+	FAILS(strake_read(pets, buffer, &(strake_range){.length = 1}, 1, &(strake_io){.timeout_ms = 50}, &error), STRAKE_DEADLINE, "connect to the agent");
+	puts("start the agent once stderr says what the read is waiting for");
+	fflush(stdout);
+	read_samples(pets, buffer);
+	OK(strake_close(pets, &error));
+}
+
 static void test_no_agent(void)
 {
 	strake *other;
@@ -160,7 +192,8 @@ int main(int argc, char **argv)
 	static const struct {
 		const char *name;
 		void (*run)(void);
-	} tests[] = {{"volume", test_volume}, {"dataset", test_dataset}, {"fork", test_fork}, {"restart", test_restart}, {"no-agent", test_no_agent}};
+	} tests[] = {{"volume", test_volume}, {"dataset", test_dataset}, {"fork", test_fork}, {"restart", test_restart},
+		     {"frozen", test_frozen}, {"no-agent", test_no_agent}};
 	for (size_t i = 0; argc == 2 && i < sizeof tests / sizeof *tests; i++) {
 		if (strcmp(argv[1], tests[i].name) != 0)
 			continue;
