@@ -5,6 +5,6 @@
 // A dataset never changes, so the kernel may cache names, attributes, listings and data
 // without limit. A node's ID is the entry's ID in the dataset, and a directory offset is
 // the ID of the last entry returned. The file system therefore keeps no state for files
-// or handles, needs no locks, and its memory is the dataset's page cache plus the
+// or handles, and its memory is the dataset's page cache plus the
 // requests in flight.
 package mount

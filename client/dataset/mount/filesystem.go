@@ -23,33 +23,26 @@ const (
 	dots = 2
 )
 
-// fileSystem answers the kernel's requests. It ignores interrupts, as a disk does: a
-// read ends by itself, with an error if the cell stays unreachable.
+// fileSystem answers the kernel's requests.
 type fileSystem struct {
 	fuse.RawFileSystem
-	ctx   context.Context // ends with the mount
-	data  *dataset.Dataset
-	log   *slog.Logger
-	owner fuse.Owner
+	view
+	ctx      context.Context // ends with the mount
+	timeout  time.Duration   // of each request; 0 is none
+	timedOut timeouts
+	log      *slog.Logger
+	owner    fuse.Owner
 	// noOpen is set before the first request if the kernel can open files by itself.
 	noOpen bool
 }
 
-func newFileSystem(ctx context.Context, d *dataset.Dataset, log *slog.Logger) *fileSystem {
-	return &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), ctx: ctx, data: d, log: log,
+func newFileSystem(ctx context.Context, v view, o Options) *fileSystem {
+	return &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), ctx: ctx, view: v, timeout: o.Timeout, log: o.Logger,
 		owner: fuse.Owner{Uid: uint32(os.Getuid()), Gid: uint32(os.Getgid())}}
 }
 
 func (f *fileSystem) Init(s *fuse.Server) {
 	f.noOpen = s.KernelSettings().Flags64()&fuse.CAP_NO_OPEN_SUPPORT != 0
-}
-
-func (f *fileSystem) status(err error) fuse.Status {
-	if err == nil {
-		return fuse.OK
-	}
-	f.log.Error("request failed", "err", err)
-	return fuse.EIO
 }
 
 func (f *fileSystem) attributes(e dataset.Entry) fuse.Attr {
@@ -72,33 +65,56 @@ func (f *fileSystem) describe(e dataset.Entry, out *fuse.EntryOut) {
 	out.SetAttrTimeout(forever)
 }
 
+// withNode serves a request with the entry of its node.
+func (f *fileSystem) withNode(in *fuse.InHeader, serve func(context.Context, dataset.Entry) error) fuse.Status {
+	return f.run(in, func(ctx context.Context) error {
+		e, err := f.node(ctx, in.NodeId)
+		if err != nil {
+			return err
+		}
+		return serve(ctx, e)
+	})
+}
+
 func (f *fileSystem) Lookup(_ <-chan struct{}, in *fuse.InHeader, name string, out *fuse.EntryOut) fuse.Status {
-	e, err := f.data.ByID(f.ctx, in.NodeId)
-	if err == nil {
-		e, err = f.data.Lookup(f.ctx, path.Join(e.Name, name))
-	}
-	switch {
-	case errors.Is(err, dataset.ErrNoEntry):
-		*out = fuse.EntryOut{} // node 0 makes the kernel cache the absence
-		out.SetEntryTimeout(forever)
-	case err != nil:
-		return f.status(err)
-	default:
+	return f.withNode(in, func(ctx context.Context, dir dataset.Entry) error {
+		e, err := f.data.Lookup(ctx, path.Join(dir.Name, name))
+		if errors.Is(err, dataset.ErrNoEntry) {
+			*out = fuse.EntryOut{} // node 0 makes the kernel cache the absence
+			out.SetEntryTimeout(forever)
+			return nil
+		}
+		if err == nil {
+			e, err = f.show(ctx, e)
+		}
 		f.describe(e, out)
-	}
-	return fuse.OK
+		return err
+	})
 }
 
 func (f *fileSystem) GetAttr(_ <-chan struct{}, in *fuse.GetAttrIn, out *fuse.AttrOut) fuse.Status {
-	e, err := f.data.ByID(f.ctx, in.NodeId)
-	out.Attr = f.attributes(e)
-	out.SetTimeout(forever)
-	return f.status(err)
+	return f.withNode(&in.InHeader, func(_ context.Context, e dataset.Entry) error {
+		out.Attr = f.attributes(e)
+		out.SetTimeout(forever)
+		return nil
+	})
 }
 
-func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) ([]byte, fuse.Status) {
-	e, err := f.data.ByID(f.ctx, in.NodeId)
-	return []byte(e.Target), f.status(err)
+func (f *fileSystem) Readlink(_ <-chan struct{}, in *fuse.InHeader) (target []byte, _ fuse.Status) {
+	status := f.withNode(in, func(_ context.Context, e dataset.Entry) error {
+		target = []byte(e.Target)
+		return nil
+	})
+	return target, status
+}
+
+// GetXAttr and ListXAttr report that there are no extended attributes. Some programs fail on EOPNOTSUPP.
+func (f *fileSystem) GetXAttr(<-chan struct{}, *fuse.InHeader, string, []byte) (uint32, fuse.Status) {
+	return 0, fuse.ENOATTR
+}
+
+func (f *fileSystem) ListXAttr(<-chan struct{}, *fuse.InHeader, []byte) (uint32, fuse.Status) {
+	return 0, fuse.OK
 }
 
 func (f *fileSystem) StatFs(_ <-chan struct{}, _ *fuse.InHeader, out *fuse.StatfsOut) fuse.Status {
@@ -120,13 +136,13 @@ func (f *fileSystem) Open(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) 
 func (f *fileSystem) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status { return fuse.ENOSYS }
 
 func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
-	e, err := f.data.ByID(f.ctx, in.NodeId)
-	if err != nil {
-		return nil, f.status(err)
-	}
-	n, err := f.data.ReadAt(f.ctx, e, buf[:in.Size], int64(in.Offset))
-	if err != nil {
-		return nil, f.status(err) // go-fuse ignores the status if there is a result
+	var n int
+	status := f.withNode(&in.InHeader, func(ctx context.Context, e dataset.Entry) (err error) {
+		n, err = f.data.ReadAt(ctx, e, buf[:in.Size], int64(in.Offset))
+		return err
+	})
+	if status != fuse.OK {
+		return nil, status // go-fuse ignores the status if there is a result
 	}
 	return fuse.ReadResultData(buf[:n]), fuse.OK
 }
@@ -137,36 +153,43 @@ func (f *fileSystem) OpenDir(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOu
 }
 
 func (f *fileSystem) ReadDir(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	return f.status(f.list(in, func(name fuse.DirEntry, _ dataset.Entry) bool { return out.AddDirEntry(name) }))
+	return f.withNode(&in.InHeader, func(ctx context.Context, dir dataset.Entry) error {
+		return f.list(ctx, dir, in.Offset, func(name fuse.DirEntry, _ dataset.Entry) bool { return out.AddDirEntry(name) })
+	})
 }
 
 func (f *fileSystem) ReadDirPlus(_ <-chan struct{}, in *fuse.ReadIn, out *fuse.DirEntryList) fuse.Status {
-	return f.status(f.list(in, func(name fuse.DirEntry, e dataset.Entry) bool {
-		entry := out.AddDirLookupEntry(name)
-		if entry != nil && name.Off > dots {
-			f.describe(e, entry)
-		}
-		return entry != nil
-	}))
+	return f.withNode(&in.InHeader, func(ctx context.Context, dir dataset.Entry) error {
+		return f.list(ctx, dir, in.Offset, func(name fuse.DirEntry, e dataset.Entry) bool {
+			entry := out.AddDirLookupEntry(name)
+			if entry != nil && name.Off > dots {
+				f.describe(e, entry)
+			}
+			return entry != nil
+		})
+	})
 }
 
-// list passes a directory's entries after the request's offset to add, until it returns false.
-func (f *fileSystem) list(in *fuse.ReadIn, add func(fuse.DirEntry, dataset.Entry) bool) error {
+// list passes a directory's entries after an offset to add, until it returns false.
+func (f *fileSystem) list(ctx context.Context, dir dataset.Entry, after uint64, add func(fuse.DirEntry, dataset.Entry) bool) error {
 	emit := func(name string, offset uint64, e dataset.Entry) bool {
-		return offset <= in.Offset || add(fuse.DirEntry{Name: name, Ino: e.ID, Mode: f.attributes(e).Mode, Off: offset}, e)
+		return offset <= after || add(fuse.DirEntry{Name: name, Ino: e.ID, Mode: f.attributes(e).Mode, Off: offset}, e)
 	}
-	dir, err := f.data.ByID(f.ctx, in.NodeId)
-	if err != nil {
-		return err
-	}
-	if in.Offset < dots {
-		parent, err := f.data.Lookup(f.ctx, path.Dir(dir.Name))
+	if after < dots {
+		parent, err := f.data.Lookup(ctx, path.Dir(dir.Name))
+		if dir.ID == dataset.RootID || parent.ID == f.top.ID {
+			parent.ID = dataset.RootID
+		}
 		if err != nil || !emit(".", 1, dir) || !emit("..", 2, parent) {
 			return errs.Wrap(err, "list %s", dir.Name)
 		}
 	}
-	for e, err := range f.data.List(f.ctx, dir, max(in.Offset, dots)-dots) {
-		if err != nil || !emit(path.Base(e.Name), e.ID+dots, e) {
+	for e, err := range f.data.List(ctx, dir, max(after, dots)-dots) {
+		name := path.Base(e.Name)
+		if err == nil {
+			e, err = f.show(ctx, e)
+		}
+		if err != nil || !emit(name, e.ID+dots, e) {
 			return err
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
@@ -24,13 +25,20 @@ const (
 	maxBackground = 64
 	// maxInflightBytes bounds the buffers of all requests.
 	maxInflightBytes = 256 << 20
-	readAheadKiB     = 4096
+	// readAheadKiB is also what the kernel reads around each page fault in a mapped file.
+	readAheadKiB = 256
 )
 
 // Options configure Start.
 type Options struct {
 	// Name is the source that the mount table shows.
 	Name string
+	// Root is the directory of the dataset to mount; "" is all of it. A symbolic link from there
+	// to another part of the dataset appears as its target.
+	Root string
+	// Timeout, if positive, fails a request with EIO once it has waited that long. Without one, a
+	// request waits as long as the dataset's Source does, unless its process is killed.
+	Timeout time.Duration
 	// AllowOther lets other users read the files whose modes permit it.
 	AllowOther bool
 	// Logger reports the cause of each EIO. Nil discards it.
@@ -47,7 +55,10 @@ type Mount struct {
 // Without root it needs fusermount3 or fusermount. d must stay readable until Done.
 func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 	op := "mount on " + dir
-	dir, err := prepare(dir)
+	v, err := newView(d, o)
+	if err == nil {
+		dir, err = prepare(dir)
+	}
 	if err != nil {
 		return nil, errs.Wrap(err, "%s", op)
 	}
@@ -55,7 +66,7 @@ func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	server, err := fuse.NewServer(newFileSystem(ctx, d, o.Logger), dir, mountOptions(o))
+	server, err := fuse.NewServer(newFileSystem(ctx, v, o), dir, mountOptions(o))
 	if err != nil {
 		cancel()
 		return nil, errs.New(errs.Unavailable, op, "%s", strings.TrimSpace(err.Error())).
@@ -84,7 +95,7 @@ func mountOptions(o Options) *fuse.MountOptions {
 		Name: "strake", FsName: o.Name, Options: options, AllowOther: o.AllowOther,
 		DirectMount: true, DirectMountFlags: unix.MS_RDONLY | unix.MS_NOSUID | unix.MS_NODEV,
 		MaxWrite: maxRead, MaxBackground: maxBackground, MaxInflightRequestBytes: maxInflightBytes,
-		DisableXAttrs: true, DisableSplice: true, EnableSymlinkCaching: true, ExplicitDataCacheControl: true,
+		DisableSplice: true, EnableSymlinkCaching: true, ExplicitDataCacheControl: true,
 		ExtraCapabilities: fuse.CAP_ASYNC_DIO, DisabledCapabilities: fuse.CAP_PASSTHROUGH,
 		Logger: slog.NewLogLogger(o.Logger.Handler(), slog.LevelWarn),
 	}

@@ -39,12 +39,26 @@ func random(n int) []byte {
 type source struct {
 	*client.Volume
 	reads  atomic.Int64
+	bytes  atomic.Int64
 	broken atomic.Bool
+	// While blocked is set, a read announces itself there and waits for its context.
+	blocked atomic.Pointer[chan struct{}]
 }
 
 func (s *source) ReadBatch(ctx context.Context, ranges []client.Range) error {
 	if s.reads.Add(1); s.broken.Load() {
 		return client.ErrNotFound
+	}
+	if blocked := s.blocked.Load(); blocked != nil {
+		select {
+		case *blocked <- struct{}{}:
+		default:
+		}
+		<-ctx.Done()
+		return ctx.Err()
+	}
+	for _, r := range ranges {
+		s.bytes.Add(int64(len(r.Buf)))
 	}
 	return s.Volume.ReadBatch(ctx, ranges)
 }
@@ -82,8 +96,10 @@ func addFile(w *tar.Writer, name string, data []byte) {
 	w.Write(data) // Close reports an error
 }
 
-func start(t testing.TB, d *dataset.Dataset) *Mount {
-	m, err := Start(d, filepath.Join(t.TempDir(), "new"), Options{Name: "ds@v1"})
+func start(t testing.TB, d *dataset.Dataset) *Mount { return startWith(t, d, Options{Name: "ds@v1"}) }
+
+func startWith(t testing.TB, d *dataset.Dataset, o Options) *Mount {
+	m, err := Start(d, filepath.Join(t.TempDir(), "new"), o)
 	must(t, err)
 	t.Cleanup(func() {
 		must(t, m.Unmount())
@@ -117,6 +133,12 @@ func TestMount(t *testing.T) {
 				t.Errorf("got %v, and then %x", err, data)
 			}
 		},
+		"there are no extended attributes": func(t *testing.T, dir string) {
+			n, err := syscall.Listxattr(dir+"/big", nil)
+			if _, missing := syscall.Getxattr(dir+"/big", "user.a", nil); n != 0 || err != nil || missing != syscall.ENODATA {
+				t.Errorf("listed %d bytes: %v; got %v", n, err, missing)
+			}
+		},
 		"a second mount is refused": func(t *testing.T, dir string) {
 			if _, err := Start(d, dir, Options{}); !errors.Is(err, client.ErrBusy) {
 				t.Errorf("got %v", err)
@@ -124,6 +146,65 @@ func TestMount(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) { test(t, m.Dir()) })
+	}
+}
+
+func TestAPageFaultFetchesLittle(t *testing.T) {
+	if _, err := exec.LookPath("python3"); err != nil {
+		t.Skip(err)
+	}
+	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "tokens", random(8<<20)) })
+	m := start(t, d)
+	_, err := os.Stat(m.Dir() + "/tokens") // loads the index
+	must(t, err)
+	src.bytes.Store(0)
+	const script = "import mmap, sys; f = open(sys.argv[1]); mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ)[4 << 20:(4 << 20) + 8192]"
+	must(t, exec.Command("python3", "-c", script, m.Dir()+"/tokens").Run())
+	must(t, m.Unmount())
+	if <-m.Done(); src.bytes.Load() > 256<<10 {
+		t.Errorf("a read of 8 KiB fetched %d KiB", src.bytes.Load()>>10)
+	}
+}
+
+func TestABlockedRequestEndsWithItsTimeoutOrItsProcess(t *testing.T) {
+	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "f", random(1<<20)) })
+	patient, impatient := start(t, d).Dir()+"/f", startWith(t, d, Options{Timeout: time.Second}).Dir()+"/f"
+	_, err := os.Stat(patient) // loads the index
+	must(t, err)
+	blocked := make(chan struct{}, 1)
+	src.blocked.Store(&blocked)
+	reader := exec.Command("dd", "if="+patient, "iflag=direct", "bs=4096", "count=1")
+	must(t, reader.Start())
+	<-blocked
+	must(t, reader.Process.Signal(syscall.SIGTERM))
+	if err := reader.Wait(); err == nil {
+		t.Error("the reader was not killed")
+	}
+	if _, err := os.ReadFile(impatient); !errors.Is(err, syscall.EIO) {
+		t.Errorf("got %v, want EIO", err)
+	}
+}
+
+func TestADirectoryShowsTheTargetsOfLinksThatLeaveIt(t *testing.T) {
+	d, _ := importTar(t, 2, func(w *tar.Writer) {
+		addFile(w, "all/dog/1", []byte("woof"))
+		addFile(w, "splits/train/cat/1", []byte("meow"))
+		for name, target := range map[string]string{
+			"all/dog/2": "../../splits/train/cat/1", "splits/train/dog": "../../all/dog", "splits/train/again": "../../all/dog",
+			"splits/train/cat/2": "../../../all/dog/1", "splits/train/cat/3": "1", "splits/train/cat/4": "../../train/cat/1",
+			"splits/train/up": "..", "splits/train/gone": "../none",
+		} {
+			w.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeSymlink, Linkname: target, Mode: 0o777})
+		}
+	})
+	dir := startWith(t, d, Options{Root: "splits/train"}).Dir()
+	got, err := exec.Command("sh", "-ec", `cd "$0"; find . -mindepth 1 -printf '%P:%y\n' | LC_ALL=C sort; cat cat/* dog/* again/*`, dir).CombinedOutput()
+	const want = "again/1:f again/2:f again:d cat/1:f cat/2:f cat/3:l cat/4:f cat:d dog/1:f dog/2:f dog:d gone:l up:l meowwoofmeowmeowwoofmeowwoofmeow"
+	if err != nil || strings.Join(strings.Fields(string(got)), " ") != want {
+		t.Errorf("got %s, want %s: %v", got, want, err)
+	}
+	if _, err := Start(d, t.TempDir(), Options{Root: "all/dog/1"}); !errors.Is(err, client.ErrInvalidArgument) {
+		t.Errorf("mounting a file gives %v", err)
 	}
 }
 

@@ -43,6 +43,8 @@ type App struct {
 	Exit     int                 // set by a verb that ends with something else than 0 (status)
 	bars     bars                // on the terminal
 
+	WaitForServers bool // set by a verb whose reads wait out an outage
+
 	checks map[*cobra.Command]func(*slog.Logger) error // of the daemons' settings
 
 	stopTimeout atomic.Int64 // how long work may continue after a signal, in ns; 0: no limit

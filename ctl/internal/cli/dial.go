@@ -73,6 +73,7 @@ func (a *App) WithCell(ctx context.Context, f func(context.Context, *client.Cell
 func (a *App) withTracedCell(ctx context.Context, trace *client.Trace, f func(context.Context, *client.Cell) error) error {
 	cfg := a.ClientConfig()
 	cfg.Waiting, cfg.Trace, cfg.Meter = a.Waiting, trace, a.meter
+	cfg.WaitForServers = a.WaitForServers
 	cell, err := client.Dial(ctx, cfg)
 	if err != nil {
 		return err
