@@ -4,24 +4,18 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
-	"compress/bzip2"
 	"errors"
 	"io"
 	"io/fs"
-
-	"github.com/klauspost/compress/gzip"
-	"github.com/klauspost/compress/zstd"
+	"strings"
 
 	"strake/client/dataset/internal/index"
+	"strake/client/dataset/internal/packed"
 	"strake/client/dataset/internal/tarfmt"
 	"strake/internal/errs"
 )
 
-const (
-	archiveBuffer = 256 << 10
-	// maxZstdWindow bounds the decoder's memory. It is also the zstd command's default limit.
-	maxZstdWindow = 128 << 20
-)
+const archiveBuffer = 256 << 10
 
 // archive reads a stream of tar archives.
 type archive struct {
@@ -31,10 +25,18 @@ type archive struct {
 	last string // name of the last member, for errors
 }
 
-// readArchive calls add for every member of the archives in r.
-func readArchive(r io.Reader, add func(item) error) error {
+// readArchive calls add for every member of the tar archives, or of the zip archive, in r.
+func readArchive(r io.Reader, tempDir string, add func(item) error) error {
 	a := &archive{r: bufio.NewReaderSize(r, archiveBuffer)}
-	plain, err := decompress(a.r)
+	switch head, err := a.r.Peek(tarfmt.Block); {
+	case err != nil && err != io.EOF:
+		return a.explain(err)
+	case len(head) == 0:
+		return errs.New(errs.InvalidArgument, "", "the input is empty").WithHint("check the command that produced it")
+	case packed.IsZip(head):
+		return spoolZip(a.r, tempDir, add)
+	}
+	plain, err := packed.Decompress(a.r)
 	if err != nil {
 		return a.explain(err)
 	}
@@ -51,36 +53,6 @@ func readArchive(r io.Reader, add func(item) error) error {
 		}
 	}
 	return nil
-}
-
-// decompress returns a decoder for r, or nil if r is not compressed.
-func decompress(r *bufio.Reader) (io.ReadCloser, error) {
-	head, err := r.Peek(tarfmt.Block)
-	if err != nil && err != io.EOF {
-		return nil, err
-	}
-	starts := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
-	switch {
-	case len(head) == 0:
-		return nil, errs.New(errs.InvalidArgument, "", "the input is empty").WithHint("check the command that produced it")
-	case len(head) == tarfmt.Block && string(head[257:262]) == "ustar": // a member's name may start like any magic
-		return nil, nil
-	case starts("\x1f\x8b"):
-		return gzip.NewReader(r)
-	case starts("\x28\xb5\x2f\xfd"), starts("\x50\x2a\x4d\x18"): // pzstd starts with a skippable frame
-		d, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
-		if err != nil {
-			return nil, err
-		}
-		return d.IOReadCloser(), nil
-	case starts("BZh"):
-		return io.NopCloser(bzip2.NewReader(r)), nil
-	case starts("\xfd7zXZ"):
-		return nil, errs.New(errs.InvalidArgument, "", "xz compression is not supported").WithHint("use `xz -dc FILE | strake dataset import NAME@TAG -`")
-	case starts("PK\x03\x04"):
-		return nil, errs.New(errs.InvalidArgument, "", "zip archives are not supported").WithHint("unpack it and import the directory")
-	}
-	return nil, nil
 }
 
 func (a *archive) Read(p []byte) (int, error) {
@@ -179,8 +151,11 @@ func (a *archive) explain(err error) error {
 	case errors.As(err, &host):
 		return hostError(err)
 	case a.last == "" && a.read > 0 && (cut || err == tar.ErrHeader):
-		return errs.New(errs.InvalidArgument, "", "it is not a tar archive, or its first header is incomplete").
-			WithHint("to import single files, put them in a directory and import that")
+		return errs.New(errs.InvalidArgument, "", "it is not a tar or zip archive, or its first header is incomplete").
+			WithHint("a tar may be compressed with gzip, zstd, bzip2 or xz; to store a file as it is, import it by its path under a name without an archive's suffix, or in a directory")
+	case strings.HasPrefix(err.Error(), "xz:") && strings.Contains(err.Error(), "filter"): // the decoder has no typed errors
+		return errs.New(errs.InvalidArgument, "", "%v: only LZMA2 without other filters is supported", err).
+			WithHint("use `xz -dc FILE | strake dataset import NAME@TAG -`")
 	}
 	where := "at its start"
 	if a.last != "" {

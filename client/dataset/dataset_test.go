@@ -200,10 +200,16 @@ func FuzzArchive(f *testing.F) {
 	plain := tree{"a": "data", strings.Repeat("b", 200): ""}.tar(f, tar.Header{Name: "l", Typeflag: tar.TypeLink, Linkname: "a"})
 	f.Add(plain)
 	f.Add(gzipped(plain))
+	f.Add(tree{"a": "data"}.zip(f))
+	f.Add(xzed(f, plain))
 	f.Fuzz(func(t *testing.T, p []byte) {
-		err := readArchive(bytes.NewReader(p), func(it item) error {
+		err := readArchive(bytes.NewReader(p), "", func(it item) error {
 			if it.Size > 1<<20 { // a sparse member can expand without limit
 				return client.ErrTooLarge
+			}
+			if it.stream != nil {
+				_, err := io.Copy(io.Discard, it.stream)
+				return err
 			}
 			return nil
 		})

@@ -16,8 +16,9 @@
 // Invariants of an import:
 //
 //   - I1: it writes only to a volume that is empty or has a dataset's trailer.
-//   - I2: it skips a write only after it has read the same bytes from the volume. The
-//     previous index says where a file goes, never whether it has changed.
+//   - I2: it skips a write only after it has read the same bytes from the volume, or has
+//     compared the volume with the base. The previous index says where a file goes, never
+//     whether it has changed.
 //   - I3: every prefix of its writes leaves a volume that the next import can continue.
 //   - I4: it creates the tag last, while it holds the volume's lease.
 package dataset

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/client/dataset/internal/exclude"
 	"strake/client/dataset/internal/extsort"
 	"strake/client/dataset/internal/index"
 	"strake/internal/errs"
@@ -36,6 +37,15 @@ type ImportOptions struct {
 	Force      bool   // take the volume's lease from another writer
 	// Dereference imports what the symbolic links in a directory point to, instead of the links.
 	Dereference bool
+	// Base is a version, volume@tag, whose entries the new one has too, unless an input has a file
+	// or link of the same name. There may then be no inputs. The files of a version in the same
+	// volume are neither read nor written, if they are still in place.
+	Base string
+	// Exclude leaves out the entries of the inputs and of Base whose paths in the dataset match a
+	// pattern, and all below them. Patterns are those of path.Match, with ** for any number of
+	// directories. One without a slash matches at any depth, and one that ends in a slash matches
+	// only directories.
+	Exclude []string
 	// Workers is the number of parallel file reads and volume writes; 0 is 16.
 	Workers int
 	// TempDir holds sorted names and indexes during the import; "" is os.TempDir.
@@ -73,6 +83,8 @@ type ImportResult struct {
 	KeptFiles int64 `json:"kept_files"`
 	// Skipped counts devices, FIFOs and sockets, which a dataset cannot hold.
 	Skipped int64 `json:"skipped"`
+	// Excluded counts the entries that were left out. Those below a local directory that was left out do not count.
+	Excluded int64 `json:"excluded"`
 	// ExternalSymlinks counts the symbolic links that point out of the dataset.
 	ExternalSymlinks int64 `json:"external_symlinks"`
 	// Resumed reports that the volume held an unfinished import.
@@ -85,6 +97,8 @@ type importer struct {
 	target   *target
 	copier   *copier
 	previous *localIndex
+	base     *base // may be nil
+	exclude  exclude.List
 	entries  *extsort.Sorter // by catalog key
 
 	end          int64 // where the next new member goes
@@ -124,11 +138,20 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 	if err != nil {
 		return ImportResult{}, err
 	}
+	patterns, err := exclude.Parse(o.Exclude)
+	if err != nil {
+		return ImportResult{}, err
+	}
+	from, err := openBase(ctx, cell, o)
+	if err != nil {
+		return ImportResult{}, err
+	}
+	defer from.close(ctx)
 	t, err := openTarget(ctx, cell, layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.In(cell.Tenant()), o)
 	if err != nil {
 		return ImportResult{}, err
 	}
-	im := &importer{o: o, target: t, entries: o.newSorter(), result: ImportResult{Name: n.String()}}
+	im := &importer{o: o, target: t, base: from, exclude: patterns, entries: o.newSorter(), result: ImportResult{Name: n.String()}}
 	im.copier = &copier{target: t, workers: o.Workers, retired: im.retired}
 	defer im.entries.Close()
 	defer func() { im.previous.close() }()
@@ -161,7 +184,7 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 	switch o.Workers = cmp.Or(o.Workers, defaultWorkers); {
 	case n.Snapshot == "" || len(n.Snapshot) > layout.MaxName: // longer: a digest
 		return n, errs.New(errs.InvalidArgument, "", "the name has no tag").WithHint("name the version, as in %s@v1", n.Volume)
-	case len(inputs) == 0:
+	case len(inputs) == 0 && o.Base == "":
 		return n, errs.New(errs.InvalidArgument, "", "there is nothing to import")
 	case o.Workers < 0 || o.Workers > MaxWorkers:
 		return n, errs.New(errs.InvalidArgument, "", "the number of workers must be 1 to %d, not %d", MaxWorkers, o.Workers)
@@ -174,7 +197,7 @@ func checkImport(ctx context.Context, cell *client.Cell, name string, o *ImportO
 	switch _, err := cell.Snapshot(ctx, name); {
 	case err == nil:
 		return n, errs.New(errs.AlreadyExists, "", "the tag exists, and a version never changes").
-			WithHint("import under a new tag, or first remove this one with `strake snapshot rm %s`", name)
+			WithHint("import under a new tag, or first remove this one with `strake dataset rm %s`", name)
 	case !errors.Is(err, errs.NotFound):
 		return n, err
 	}
@@ -190,6 +213,11 @@ func (im *importer) begin(ctx context.Context, tag string) (err error) {
 	im.result.Resumed = t.trailer.State != index.Complete && t.trailer.FilesEnd > 0
 	if im.previous, err = im.loadPrevious(ctx); err != nil {
 		return err
+	}
+	if im.base != nil {
+		if err := im.base.compare(ctx, t); err != nil {
+			return err
+		}
 	}
 	im.end, im.checkpointed = t.trailer.FilesEnd, t.trailer.FilesEnd
 	if t.trailer.State == index.Indexed { // partial padding would break a later scan of the headers
@@ -220,8 +248,16 @@ func (im *importer) run(ctx context.Context, inputs []Input) error {
 }
 
 func (im *importer) copyInputs(ctx context.Context, inputs []Input) error {
+	if im.base != nil {
+		if err := im.addBaseDirectories(ctx); err != nil {
+			return err
+		}
+	}
 	for _, in := range inputs {
-		err := in.each(ctx, im.o, func(it item) error { return im.add(ctx, in.under, it) })
+		skip := func(name string, isDir bool) bool {
+			return len(im.exclude) > 0 && im.excludes(joinName(in.under, name), isDir)
+		}
+		err := in.each(ctx, im.o, skip, func(it item) error { return im.add(ctx, in.under, it) })
 		if err != nil {
 			return errs.Wrap(err, "%s", in.label)
 		}
@@ -229,12 +265,13 @@ func (im *importer) copyInputs(ctx context.Context, inputs []Input) error {
 	if err := im.copyHardLinks(ctx); err != nil {
 		return err
 	}
-	if im.progress.Files == 0 {
-		hint := "check the path, and that its file system is mounted"
-		if im.result.ExternalSymlinks > 0 {
-			hint = "use --dereference to import the files that the symbolic links point to"
+	if im.base != nil && (im.progress.Files > 0 || len(inputs) == 0) { // empty inputs are a mistake
+		if err := im.addBaseFiles(ctx); err != nil {
+			return err
 		}
-		return errs.New(errs.InvalidArgument, "", "the sources contain no regular files").WithHint("%s", hint)
+	}
+	if im.progress.Files == 0 {
+		return im.errNoFiles()
 	}
 	err := im.copier.drain(ctx)
 	for _, in := range inputs {
@@ -243,6 +280,16 @@ func (im *importer) copyInputs(ctx context.Context, inputs []Input) error {
 		}
 	}
 	return err
+}
+
+func (im *importer) errNoFiles() error {
+	hint := "check the path, and that its file system is mounted"
+	if im.result.Excluded > 0 {
+		hint = "check the patterns of --exclude"
+	} else if im.result.ExternalSymlinks > 0 {
+		hint = "use --dereference to import the files that the symbolic links point to"
+	}
+	return errs.New(errs.InvalidArgument, "", "the sources contain no regular files").WithHint("%s", hint)
 }
 
 // retired accounts for a completed batch, and takes a checkpoint when one is due.

@@ -2,6 +2,7 @@ package dataset
 
 import (
 	"archive/tar"
+	"archive/zip"
 	"bytes"
 	"compress/gzip"
 	"io"
@@ -116,7 +117,12 @@ func TestBadInputIsRefusedAndLosesNothing(t *testing.T) {
 		"no members":          {tree{}.tar(t), client.ErrInvalidArgument, "no regular files"},
 		"text":                {[]byte("hello\n"), client.ErrInvalidArgument, "not a tar"},
 		"random":              {[]byte(random(3, 5000)), client.ErrInvalidArgument, "not a tar"},
-		"zip":                 {[]byte("PK\x03\x04...."), client.ErrInvalidArgument, "zip"},
+		"zip":                 {[]byte("PK\x03\x04...."), client.ErrCorrupt, "zip"},
+		"corrupt zip":         {flip(files.zip(t), 1000), client.ErrCorrupt, `corrupt in "a"`},
+		"encrypted zip":       {zipOf(t, &zip.FileHeader{Name: "a", Flags: 1}), client.ErrInvalidArgument, `"a" is encrypted`},
+		"zip with dot dot":    {zipOf(t, &zip.FileHeader{Name: `..\a`}), client.ErrInvalidArgument, `contains ".."`},
+		"cut xz":              {xzed(t, good)[:2000], client.ErrCorrupt, "truncated"},
+		"corrupt xz":          {flip(xzed(t, good), 2000), client.ErrCorrupt, "corrupt"},
 		"cut in data":         {good[:1000], client.ErrCorrupt, `truncated in or after "a"`},
 		"cut in alignment":    {good[:second-1], client.ErrCorrupt, "truncated"},
 		"cut between members": {good[:second], client.ErrCorrupt, "truncated"},

@@ -6,8 +6,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"strake/client/dataset/internal/index"
+	"strake/client/dataset/internal/packed"
+	"strake/client/dataset/internal/tarfmt"
 	"strake/internal/errs"
 )
 
@@ -22,15 +25,18 @@ type Input struct {
 	remote Remote
 }
 
-// Path returns the input for a directory, whose contents are imported, or for a file or
-// FIFO that is read as by Tar.
+// Path returns the input for a directory, whose contents are imported, for an archive, which is
+// read as by Tar, or for any other file, which is stored under its base name. A FIFO, a tar and
+// a file with the suffix of a tar or a zip file are archives.
 func Path(name string) Input { return Input{label: name} }
 
 // Tar returns the input for one or more concatenated tar archives, plain or compressed
-// with gzip, zstd or bzip2. The label names it in errors.
+// with gzip, zstd, bzip2 or xz. It also takes a zip archive, which it copies to a temporary
+// file. The label names it in errors.
 func Tar(label string, r io.Reader) Input { return Input{label: label, stream: r} }
 
-// Under returns an input whose files go into the given directory of the dataset.
+// Under returns an input whose files go into the given directory of the dataset. A single
+// file whose own name is dir stays at the top.
 func (in Input) Under(dir string) Input {
 	in.under = dir
 	return in
@@ -42,14 +48,16 @@ type item struct {
 	index.Value
 	hardLink string // the earlier member that it duplicates
 	special  bool   // a device, FIFO or socket
+	single   bool   // it is the whole input
 
 	// A regular file has one of these. The stream is valid until the next item; readAt
 	// stays valid and is safe for concurrent use.
 	stream io.Reader
 	readAt func(ctx context.Context, p []byte, offset int64) error
 
-	remote  bool                 // readAt has the latency of a network
-	matches func(io.Reader) bool // see RemoteFile.Matches
+	inVolume bool                 // the volume held this member at Offset when the import began
+	remote   bool                 // readAt has the latency of a network
+	matches  func(io.Reader) bool // see RemoteFile.Matches
 }
 
 // check reports a path that does not exist.
@@ -61,15 +69,15 @@ func (in Input) check() error {
 	return hostError(err)
 }
 
-// each calls add for every member of the input, in order.
-func (in Input) each(ctx context.Context, o *ImportOptions, add func(item) error) error {
+// each calls add for every member of the input, in order. It may leave out those for which skip is true.
+func (in Input) each(ctx context.Context, o *ImportOptions, skip func(name string, isDir bool) bool, add func(item) error) error {
 	switch {
 	case in.stream != nil:
-		return readArchive(in.stream, add)
+		return readArchive(in.stream, o.TempDir, add)
 	case in.open != nil:
 		stream := in.open(ctx)
 		defer stream.Close()
-		return readArchive(stream, add)
+		return readArchive(stream, o.TempDir, add)
 	case in.remote != nil:
 		return eachRemote(ctx, in.remote, add)
 	}
@@ -84,16 +92,36 @@ func (in Input) each(ctx context.Context, o *ImportOptions, add func(item) error
 		return hostError(err)
 	}
 	if before.IsDir() {
-		w := walker{workers: o.Workers, dereference: o.Dereference, add: add}
+		w := walker{workers: o.Workers, dereference: o.Dereference, skip: skip, add: add}
 		return w.walk(ctx, in.label, "", before)
 	}
-	err = readArchive(f, add)
-	if before.Mode().IsRegular() && ctx.Err() == nil {
+	if !before.Mode().IsRegular() {
+		return readArchive(f, o.TempDir, add)
+	}
+	if err = readRegular(f, before, o.TempDir, add); ctx.Err() == nil {
 		if changed := checkUnchanged(f, before); changed != nil {
 			return changed // it explains a format error, if there is one
 		}
 	}
 	return err
+}
+
+// readRegular calls add for the members of an archive, or else for the file itself.
+func readRegular(f *os.File, info fs.FileInfo, tempDir string, add func(item) error) error {
+	isArchive, err := packed.IsArchive(f.Name(), io.NewSectionReader(f, 0, info.Size()))
+	if err != nil {
+		return hostError(err)
+	}
+	if !isArchive {
+		it := fileItem(f.Name(), filepath.Base(f.Name()), info)
+		it.single = true
+		return add(it)
+	}
+	head := make([]byte, tarfmt.Block)
+	if n, _ := f.ReadAt(head, 0); packed.IsZip(head[:n]) { // readArchive reports an error
+		return readZip(f, info.Size(), add)
+	}
+	return readArchive(f, tempDir, add)
 }
 
 // hostError gives an error of the local file system a kind.

@@ -23,11 +23,17 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
+	if it.single && under == it.name {
+		under = ""
+	}
+	if it.name = joinName(under, it.name); im.excludes(it.name, it.Type() == index.TypeDir) {
+		return nil
+	}
 	if it.special {
 		im.result.Skipped++
 		return nil
 	}
-	if it.name = joinName(under, it.name); it.name == "" && it.Type() == index.TypeDir {
+	if it.name == "" && it.Type() == index.TypeDir {
 		return nil
 	}
 	if err := checkName(it.name); err != nil {
@@ -41,11 +47,24 @@ func (im *importer) add(ctx context.Context, under string, it item) error {
 		if err := checkName(target); err != nil {
 			return err
 		}
+		if im.exclude.Match(target, false) {
+			return errs.New(errs.InvalidArgument, "", "%s is a hard link to %s, which is excluded", quote(it.name), quote(target)).
+				WithHint("exclude both or neither, or create the archive with `tar --hard-dereference`")
+		}
 		im.hardLinks++
 		return im.entries.Add(target, append([]byte{hardLinkMark}, it.name...))
 	}
 	it.Time = min(max(it.Time, 0), tarfmt.MaxNumber)
 	return im.record(ctx, it)
+}
+
+// excludes reports whether an entry is left out, and counts it if so.
+func (im *importer) excludes(name string, isDir bool) bool {
+	match := im.exclude.Match(name, isDir)
+	if match {
+		im.result.Excluded++
+	}
+	return match
 }
 
 func joinName(dir, name string) string {
@@ -91,6 +110,9 @@ func (im *importer) copyFile(ctx context.Context, it item) (offset int64, _ erro
 	l, offset := inPlace, old.Offset
 	if found && old.Size == it.Size {
 		im.result.KeptFiles++
+		if it.inVolume && it.Offset == offset {
+			return offset, nil
+		}
 		if im.result.Resumed && it.matches != nil {
 			it = im.preferStored(it, offset)
 		}

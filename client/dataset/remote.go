@@ -44,8 +44,9 @@ func OpenTar(label string, open func(context.Context) io.ReadCloser) Input {
 }
 
 func eachRemote(ctx context.Context, r Remote, add func(item) error) error {
+	_, single := r.(interface{ SingleFile() })
 	for f, err := range r.Files(ctx) {
-		it := item{name: f.Name, Value: index.Value{Mode: index.TypeDir | 0o755, Time: f.ModTime.Unix()}}
+		it := item{name: f.Name, single: single, Value: index.Value{Mode: index.TypeDir | 0o755, Time: f.ModTime.Unix()}}
 		if !strings.HasSuffix(f.Name, "/") {
 			it.Mode, it.Size, it.readAt, it.matches, it.remote = index.TypeFile|0o644, f.Size, f.ReadAt, f.Matches, true
 		}

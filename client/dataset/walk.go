@@ -26,6 +26,7 @@ const (
 type walker struct {
 	workers     int
 	dereference bool
+	skip        func(name string, isDir bool) bool
 	add         func(item) error
 	parents     []fs.FileInfo
 }
@@ -50,6 +51,7 @@ func (w *walker) walk(ctx context.Context, dir, prefix string, info fs.FileInfo)
 		} else if err != nil {
 			return hostError(err)
 		}
+		names = slices.DeleteFunc(names, func(name string) bool { return w.skip(prefix+name, false) }) // even a dangling link
 		slices.Sort(names)
 		for batch := range slices.Chunk(names, statBatch) {
 			infos, err := w.stat(ctx, dir, batch)
@@ -89,9 +91,11 @@ func (w *walker) visit(ctx context.Context, path, name string, info fs.FileInfo)
 	it := item{name: name, Value: index.Value{Mode: int64(info.Mode().Perm()), Time: info.ModTime().Unix()}}
 	switch info.Mode().Type() {
 	case 0:
-		it.Mode, it.Size = it.Mode|index.TypeFile, info.Size()
-		it.readAt = func(_ context.Context, p []byte, offset int64) error { return readFile(path, info, p, offset) }
+		it = fileItem(path, name, info)
 	case fs.ModeDir:
+		if w.skip(name, true) {
+			return nil
+		}
 		it.Mode |= index.TypeDir
 	case fs.ModeSymlink:
 		it.Mode |= index.TypeSymlink
@@ -105,6 +109,11 @@ func (w *walker) visit(ctx context.Context, path, name string, info fs.FileInfo)
 		return err
 	}
 	return w.walk(ctx, path, name+"/", info)
+}
+
+func fileItem(path, name string, info fs.FileInfo) item {
+	return item{name: name, Value: index.Value{Mode: index.TypeFile | int64(info.Mode().Perm()), Time: info.ModTime().Unix(), Size: info.Size()},
+		readAt: func(_ context.Context, p []byte, offset int64) error { return readFile(path, info, p, offset) }}
 }
 
 // readFile reads part of a file, and fails if the file differs from when it was listed.

@@ -68,7 +68,47 @@ func IsDigest(s string) bool {
 func ParseVolumeName(s string) (VolumeName, error) { return ParseVolumeNameIn("", s) }
 
 // ParseVolumeNameIn is ParseVolumeName for a caller who is confined to the tenant own, if that is not empty.
+// The error suggests a valid name if there is a similar one.
 func ParseVolumeNameIn(own, s string) (VolumeName, error) {
+	n, err := parseVolumeName(own, s)
+	if err != nil {
+		if valid := SuggestName(s); valid != "" {
+			err = fmt.Errorf("%w; a valid name is %s", err, valid)
+		}
+	}
+	return n, err
+}
+
+// SuggestName returns a valid `[tenant/]volume[@snapshot]` that resembles s, or "".
+func SuggestName(s string) string {
+	s = strings.TrimPrefix(strings.TrimSpace(s), "strake://")
+	rest, snapshot, hasSnapshot := strings.Cut(s, "@")
+	if i := strings.LastIndexByte(s, ':'); !hasSnapshot && i >= 0 && !strings.Contains(s[i:], "/") { // as in a container image's name
+		rest, snapshot, hasSnapshot = s[:i], s[i+1:], true
+	}
+	name := suggestPart(rest)
+	if tenant, volume, found := strings.Cut(strings.Trim(rest, "/"), "/"); found && CheckName("", tenant) == nil && !strings.Contains(volume, "/") {
+		name = tenant + "/" + suggestPart(volume) // an invalid tenant cannot exist, so it is more likely a model's publisher
+	}
+	if hasSnapshot {
+		name += "@" + suggestPart(snapshot)
+	}
+	if _, err := parseVolumeName("", name); err != nil {
+		return ""
+	}
+	return name
+}
+
+// suggestPart lowers the case of s, and replaces each run of other invalid characters by a hyphen.
+func suggestPart(s string) string {
+	invalid := func(c rune) bool {
+		return (c < 'a' || c > 'z') && (c < '0' || c > '9') && !strings.ContainsRune("._-", c)
+	}
+	s = strings.TrimLeft(strings.Join(strings.FieldsFunc(strings.ToLower(s), invalid), "-"), "._-")
+	return s[:min(len(s), MaxName)]
+}
+
+func parseVolumeName(own, s string) (VolumeName, error) {
 	n := VolumeName{Tenant: cmp.Or(own, DefaultTenant)}
 	rest, snapshot, hasSnapshot := strings.Cut(s, "@")
 	tenant, volume, hasTenant := strings.Cut(rest, "/")

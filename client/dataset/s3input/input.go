@@ -7,22 +7,57 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"path"
 	"strings"
 
 	"strake/client/dataset"
+	"strake/client/dataset/internal/packed"
 	"strake/client/s3"
 	"strake/internal/errs"
 )
 
-// New returns the input for a key. If an object has that key, it is read as a tar archive.
-// Otherwise the objects below KEY/ are the files. The import fails with ErrConflict if they change
+// New returns the input for a key. If an object has that key, it is read as dataset.Path reads
+// a file. Otherwise the objects below KEY/ are the files. The import fails with ErrConflict if they change
 // while it runs. Errors: ErrNotFound, and those of package s3.
 func New(ctx context.Context, bucket *s3.Bucket, key string) (dataset.Input, error) {
 	object, err := bucket.Find(ctx, key)
 	if errors.Is(err, s3.ErrDirectory) {
 		return dataset.Tree(bucket.URL(key), &tree{bucket: bucket, prefix: s3.URL{Key: key}.Dir().Key}), nil
 	}
-	return dataset.OpenTar(bucket.URL(key), func(ctx context.Context) io.ReadCloser { return bucket.Stream(ctx, object, 0) }), err
+	open := func(ctx context.Context) io.ReadCloser { return bucket.Stream(ctx, object, 0) }
+	if err != nil || packed.NamedArchive(key) {
+		return dataset.OpenTar(bucket.URL(key), open), err
+	}
+	head := open(ctx)
+	defer head.Close()
+	if isArchive, err := packed.IsArchive(key, head); isArchive || err != nil {
+		return dataset.OpenTar(bucket.URL(key), open), err
+	}
+	return dataset.Tree(bucket.URL(key), single{bucket, object}), nil
+}
+
+// single implements dataset.Remote for one object.
+type single struct {
+	bucket *s3.Bucket
+	object s3.Object
+}
+
+// SingleFile tells package dataset that the file is the whole input.
+func (single) SingleFile() {}
+
+// Files implements dataset.Remote.
+func (s single) Files(context.Context) iter.Seq2[dataset.RemoteFile, error] {
+	return func(yield func(dataset.RemoteFile, error) bool) {
+		yield(remoteFile(s.bucket, s.object, path.Base(s.object.Key)), nil)
+	}
+}
+
+// CheckUnchanged implements dataset.Remote. Each read has checked the object's ETag.
+func (single) CheckUnchanged(context.Context) error { return nil }
+
+func remoteFile(bucket *s3.Bucket, o s3.Object, name string) dataset.RemoteFile {
+	return dataset.RemoteFile{Name: name, Size: o.Size, ModTime: o.ModTime, Matches: o.Matches,
+		ReadAt: func(ctx context.Context, p []byte, offset int64) error { return bucket.ReadAt(ctx, o, p, offset) }}
 }
 
 // tree implements dataset.Remote.
@@ -41,9 +76,7 @@ func (t *tree) Files(ctx context.Context) iter.Seq2[dataset.RemoteFile, error] {
 			if err == nil && o.Size > 0 && strings.HasSuffix(o.Key, "/") {
 				err = errs.New(errs.InvalidArgument, "", "the object %q has data, and the name of a directory", o.Key).WithHint("rename it")
 			}
-			f := dataset.RemoteFile{Name: "/" + strings.TrimPrefix(o.Key, t.prefix), Size: o.Size, ModTime: o.ModTime, Matches: o.Matches,
-				ReadAt: func(ctx context.Context, p []byte, offset int64) error { return t.bucket.ReadAt(ctx, o, p, offset) }}
-			if !yield(f, err) {
+			if !yield(remoteFile(t.bucket, o, "/"+strings.TrimPrefix(o.Key, t.prefix)), err) {
 				return
 			}
 		}

@@ -116,8 +116,12 @@ class Cell:
         return self._query("snapshot.list", {"volume": volume, "tags": tags})["snapshots"] or []
 
     def remove_snapshot(self, name: str) -> None:
-        """Remove a snapshot or a tag."""
-        self._change("snapshot.remove", {"name": name})
+        """Remove a snapshot or a tag. If it is being read, warn: its readers cannot open it again."""
+        with self._bounded("snapshot.remove", {"name": name}):
+            being_read = self.snapshot(name).get("open")
+            self._change("snapshot.remove", {"name": name})
+        if being_read:
+            warnings.warn(f"removed {name}, which is being read: readers keep working, but new ones fail", stacklevel=2)
 
     def hold_tag(self, name: str, by: str) -> Record:
         """Keep a tag from being removed until the same holder releases it."""

@@ -98,7 +98,8 @@ def test_a_handle_never_switches_to_other_data(cell, name):
     publish(b"old")
     with strake.Cell() as own:
         f = strake.open(f"{name}@s", cell=own)
-        cell.remove_snapshot(f"{name}@s")
+        with pytest.warns(UserWarning, match="being read"):
+            cell.remove_snapshot(f"{name}@s")
         publish(b"new")
         assert f.pread(0, 3) == b"old"
     with pytest.raises(strake.ConflictError):  # on the new connection

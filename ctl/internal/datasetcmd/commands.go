@@ -1,6 +1,7 @@
 package datasetcmd
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
@@ -23,7 +24,7 @@ func Commands(shared *cli.App) []*cobra.Command {
 	a := &app{shared}
 	return []*cobra.Command{
 		cli.Group("dataset", "import and read versioned trees of files",
-			a.importCommand(), a.listCommand(), a.showCommand(), a.catCommand(), a.verifyCommand()),
+			a.importCommand(), a.listCommand(), a.showCommand(), a.catCommand(), a.verifyCommand(), a.removeCommand()),
 		a.mountCommand(),
 	}
 }
@@ -32,7 +33,11 @@ func Commands(shared *cli.App) []*cobra.Command {
 func splitName(arg string) (name, path string, _ error) {
 	volume, rest, found := strings.Cut(strings.TrimPrefix(arg, "strake://"), "@")
 	if !found {
-		return "", "", cli.Usagef("%q has no tag: name a dataset as NAME@TAG, such as imagenet@v1", arg)
+		example := cmp.Or(layout.SuggestName(arg), "imagenet")
+		if !strings.Contains(example, "@") {
+			example += "@v1"
+		}
+		return "", "", cli.Usagef("%q has no tag: name a dataset as NAME@TAG, such as %s", arg, example)
 	}
 	tag, path, _ := strings.Cut(rest, "/")
 	name = volume + "@" + tag

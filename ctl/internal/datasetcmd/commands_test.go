@@ -11,11 +11,14 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"strake/client"
 	"strake/client/agent"
+	"strake/ctl/internal/agentcmd"
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/devcell"
 	"strake/ctl/internal/volumecmd"
@@ -24,7 +27,7 @@ import (
 // asProgram makes the test binary act as strake.
 const asProgram = "STRAKE_TEST_AS_PROGRAM"
 
-var program = cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands, volumecmd.Commands}}
+var program = cli.Program{Commands: []func(*cli.App) []*cobra.Command{Commands, volumecmd.Commands, agentcmd.Commands}}
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
@@ -108,7 +111,24 @@ func TestCommands(t *testing.T) {
 		{"import packed@v1 tars/", 0, "use a new tag and the source tars/*"},
 		{"import ds@v1 src", 1, "the tag exists"},
 		{"import raw@v2 src", 1, "holds data that is not a dataset"},
-		{"import ds@v3 src/weights", 1, "not a tar archive"},
+		{"import model@v1 src/weights src/train --subdirs", 0, "3 files"},
+		{"import model@v2 --base model@v1 s-08.tgz --exclude dog/ --exclude train/cat", 0, "2 files"},
+		{"ls model@v2", 0, "cat/1.jpg\nweights\n"},
+		{"import model@v3 --base model@v2 --exclude /tmp/x", 0, "--exclude matched nothing"},
+		{"import model@v4 --base model", 2, "such as model@v1"},
+		{"import model@v4 src --exclude [", 1, "malformed"},
+		{"import Qwen/Qwen2.5-7B@V1 src", 2, "a valid name is qwen-qwen2.5-7b@v1"},
+		{"import ds:v3 src", 2, "such as ds@v3"},
+		{"ls", 0, "\nds@v2 "},
+		{"ls model -o json", 0, `"files": 3`},
+		{"ls raw", 0, "no datasets"},
+		{"ls none", 1, "none"},
+		{"rm raw@v1 --yes", 1, "not a dataset"},
+		{"rm raw --yes", 1, "no readable version"},
+		{"rm model@v1", 1, "add --yes"},
+		{"rm model@v1 --yes -o json", 0, `"being_read": false`},
+		{"rm model", 1, "2 snapshots and tags"},
+		{"rm model --yes", 0, "volume undelete model"},
 		{"import ds src", 2, "has no tag"},
 		{"import ds@v3 src --workers 0", 2, "1 to 256"},
 		{"show raw@v1", 1, "not a dataset"},
@@ -123,6 +143,27 @@ func TestCommands(t *testing.T) {
 			t.Errorf("strake dataset %s: exit code %d, want %d and %q in:\n%s", c.line, code, c.code, c.want, &out)
 		}
 	}
+}
+
+func TestRemovingWhatIsBeingReadSaysSo(t *testing.T) {
+	setUp(t, nil)
+	shell(t, makeSource+`for v in 2 3 4; do strake dataset import ds@v$v src; done; strake snapshot create ds@plain`)
+	cell, err := client.Dial(t.Context(), client.Config{Addresses: os.Getenv("STRAKE_CELL")})
+	must(t, err)
+	defer cell.Close()
+	for _, name := range []string{"ds@v1", "ds@v2", "ds@v3", "ds@v4"} {
+		_, err := cell.OpenSnapshot(t.Context(), name)
+		must(t, err)
+	}
+	for _, line := range []string{"dataset rm ds@v1", "tag rm ds@v2", "snapshot rm ds@v3", "dataset rm ds"} {
+		for _, flag := range []string{"", " --yes"} {
+			var out bytes.Buffer
+			if code := program.Main(strings.Fields(line+flag), &out, &out); (code == 0) != (flag != "") || !strings.Contains(out.String(), "being read") {
+				t.Errorf("strake %s%s: exit code %d:\n%s", line, flag, code, &out)
+			}
+		}
+	}
+	shell(t, `strake volume undelete ds; (strake tag rm ds@plain --yes 2>&1 || true) | grep "not a tag"`)
 }
 
 func TestRefusedFirstImportLeavesNoVolume(t *testing.T) {
@@ -150,10 +191,33 @@ func TestPipesToAndFromTarSucceed(t *testing.T) {
 		if strake volume export ds@v2 - | head -c 100 > /dev/null; then exit 1; fi`)
 }
 
-func TestMountRunsInTheBackgroundUntilUnmounted(t *testing.T) {
+func needFUSE(t *testing.T) {
 	if _, err := exec.LookPath("fusermount3"); err != nil || unix.Access("/dev/fuse", unix.W_OK) != nil {
 		t.Skip("it needs /dev/fuse and fusermount3")
 	}
+}
+
+func TestAMountOfADirectoryDoesNotAdoptAPrivateAgent(t *testing.T) {
+	needFUSE(t)
+	setUp(t, nil)
+	shell(t, makeSource)
+	socket, err := agent.PrivateSocket(os.Getenv("STRAKE_CELL"))
+	must(t, err)
+	private, err := agent.Start(t.Context(), agent.Config{Client: client.Config{Addresses: os.Getenv("STRAKE_CELL")}, Socket: socket, IdleTimeout: time.Hour})
+	must(t, err)
+	defer private.Close()
+	var m mounted
+	must(t, json.Unmarshal([]byte(shell(t, "strake mount ds@v1/train/ mnt --io-timeout 1h -o json")), &m))
+	defer exec.Command("fusermount3", "-uz", m.Dir).Run()
+	if m.Agent || m.Path != "train" || m.Files != 2 {
+		t.Fatalf("%+v", m)
+	}
+	must(t, private.Close())
+	shell(t, `diff -r src/train mnt; if strake mount ds@v1/weights other || strake mount ds@v1/none other; then exit 1; fi`)
+}
+
+func TestMountRunsInTheBackgroundUntilUnmounted(t *testing.T) {
+	needFUSE(t)
 	setUp(t, &agent.Config{})
 	shell(t, makeSource+`if strake mount ds@v9 mnt; then exit 1; fi`)
 	dir, err := filepath.Abs("mnt")

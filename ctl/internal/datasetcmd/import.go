@@ -27,25 +27,27 @@ import (
 const maxShards = 1 << 20
 
 const importHelp = `Store the union of the sources as one version of a dataset. A source is a directory, whose
-contents are imported; a tar file, plain or compressed with gzip, zstd or bzip2; or - for a tar on
-standard input. s3://BUCKET/KEY is a tar if an object has that key, and otherwise the objects below
+contents are imported; a zip file or a tar file, plain or compressed with gzip, zstd, bzip2 or xz,
+whose members are imported; any other file, which is stored under its name; or - for an archive on
+standard input. s3://BUCKET/KEY is a file if an object has that key, and otherwise the objects below
 it. A range in braces, such as train-{000..127}.tar, names several files.
 
 The volume is created and grown as needed; one that holds other data is refused. If it holds an
-earlier version, only the differences are written, and files that the sources lack are removed from
-the new version. To resume an import that was interrupted, run the same command again.`
+earlier version, only the differences are written. Files that the sources lack are not in the new
+version, unless --base has them. To resume an import that was interrupted, run the same command again.`
 
 func (a *app) importCommand() *cobra.Command {
 	var o dataset.ImportOptions
 	var from sources
 	var tier cli.Tier
 	c := &cobra.Command{
-		Use: "import NAME@TAG SOURCE...", Short: "create a version of a dataset from directories, tar files, S3 or standard input", Long: importHelp,
+		Use: "import NAME@TAG SOURCE...", Short: "create a version of a dataset from files, directories, archives, S3 or standard input", Long: importHelp,
 		Example: "  strake dataset import imagenet@v1 /data/imagenet\n  strake dataset import laion@v1 shards/*.tar\n" +
 			"  strake dataset import coco@v1 s3://datasets/coco\n" +
-			"  xz -dc corpus.tar.xz | strake dataset import corpus@v1 -",
+			"  strake dataset import llama@v1 model.safetensors config.json\n" +
+			"  strake dataset import imagenet@v2 --base imagenet@v1 more.zip --exclude __MACOSX",
 		Args: func(_ *cobra.Command, args []string) error {
-			if len(args) < 2 {
+			if len(args) == 0 || len(args) == 1 && o.Base == "" {
 				return cli.Usagef("expected NAME@TAG and at least one SOURCE")
 			}
 			return nil
@@ -54,6 +56,11 @@ func (a *app) importCommand() *cobra.Command {
 			name, err := wholeName(args[0])
 			if err != nil {
 				return err
+			}
+			if cmd.Flags().Changed("base") {
+				if o.Base, err = wholeName(o.Base); err != nil {
+					return err
+				}
 			}
 			if o.Workers < 1 || o.Workers > dataset.MaxWorkers {
 				return cli.Usagef("--workers must be 1 to %d", dataset.MaxWorkers)
@@ -79,7 +86,9 @@ func (a *app) importCommand() *cobra.Command {
 	}
 	f := c.Flags()
 	f.BoolVarP(&o.Dereference, "dereference", "L", false, "import what the symbolic links in a directory point to, instead of the links")
-	f.BoolVar(&from.subdirs, "subdirs", false, "put each source in a directory named after it, without a tar suffix")
+	f.StringVar(&o.Base, "base", "", "NAME@TAG: keep the files of this version, unless a source has the same name; SOURCE is then optional")
+	f.StringArrayVar(&o.Exclude, "exclude", nil, "leave out the paths that match this pattern, as in .gitignore; may be repeated")
+	f.BoolVar(&from.subdirs, "subdirs", false, "put each directory or archive in a directory named after it, without the archive's suffix")
 	f.IntVar(&o.Workers, "workers", 16, "number of parallel file reads and volume writes")
 	f.IntVar(&o.K, "k", 0, "data shards of a new volume (default: as for volume create)")
 	f.IntVar(&o.M, "m", 0, "parity shards of a new volume")
@@ -93,8 +102,9 @@ func (a *app) importCommand() *cobra.Command {
 }
 
 var (
-	shardRange = regexp.MustCompile(`^(.*)\{(\d{1,9})\.\.(\d{1,9})\}(.*)$`)
-	tarSuffix  = regexp.MustCompile(`(?i)\.(tar(\.(gz|zst|zstd|bz2))?|tgz|tzst|tbz2)$`)
+	shardRange    = regexp.MustCompile(`^(.*)\{(\d{1,9})\.\.(\d{1,9})\}(.*)$`)
+	archiveSuffix = regexp.MustCompile(`(?i)\.(tar(\.(gz|zst|zstd|bz2|xz))?|tgz|tzst|tbz2|txz|zip)$`)
+	otherArchive  = regexp.MustCompile(`(?i)\.(7z|rar)$`)
 )
 
 // sources turns arguments into inputs.
@@ -123,7 +133,7 @@ func (s *sources) parse(ctx context.Context, args []string, stdin io.Reader) (in
 				return nil, err
 			}
 			if abs, err := filepath.Abs(path); s.subdirs && err == nil {
-				in = in.Under(tarSuffix.ReplaceAllString(filepath.Base(abs), ""))
+				in = in.Under(archiveSuffix.ReplaceAllString(filepath.Base(abs), ""))
 			}
 			inputs = append(inputs, in)
 		}
@@ -182,9 +192,15 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 	if r.ExternalSymlinks > 0 {
 		notes.Add(fmt.Sprintf("stored %s to paths outside the dataset; --dereference imports their targets from a directory", count(r.ExternalSymlinks, "symbolic link")))
 	}
-	if i := slices.IndexFunc(sources, holdsOnlyTars); i >= 0 {
-		notes.Add(fmt.Sprintf("%s holds only tar files, which were stored as they are; to import their members, use a new tag and the source %s",
+	if i := slices.IndexFunc(sources, holdsOnlyArchives); i >= 0 {
+		notes.Add(fmt.Sprintf("%s holds only archives, which were stored as they are; to import their members, use a new tag and the source %s",
 			sources[i], filepath.Join(sources[i], "*")))
+	}
+	if i := slices.IndexFunc(sources, otherArchive.MatchString); i >= 0 {
+		notes.Add(sources[i] + " was stored as it is; to import its members, unpack it first")
+	}
+	if len(o.Exclude) > 0 && r.Excluded == 0 {
+		notes.Add("--exclude matched nothing; its patterns apply to paths in the dataset, not on this machine")
 	}
 	result := struct {
 		dataset.ImportResult
@@ -199,8 +215,8 @@ func (a *app) runImport(ctx context.Context, cell *client.Cell, name string, o d
 	})
 }
 
-// holdsOnlyTars reports whether a source is a directory of tar files. It ignores hidden files.
-func holdsOnlyTars(source string) (found bool) {
+// holdsOnlyArchives reports whether a source is a directory of archives. It ignores hidden files.
+func holdsOnlyArchives(source string) (found bool) {
 	if info, err := os.Stat(source); source == "-" || err != nil || !info.IsDir() {
 		return false // opening a FIFO would block
 	}
@@ -218,7 +234,7 @@ func holdsOnlyTars(source string) (found bool) {
 			if e.Name()[0] == '.' {
 				continue
 			}
-			if e.IsDir() || !tarSuffix.MatchString(e.Name()) {
+			if e.IsDir() || !archiveSuffix.MatchString(e.Name()) {
 				return false
 			}
 			found = true

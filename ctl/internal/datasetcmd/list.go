@@ -44,11 +44,16 @@ func entryOf(e dataset.Entry) entry {
 func (a *app) listCommand() *cobra.Command {
 	var long, shallow bool
 	c := &cobra.Command{
-		Use: "ls NAME@TAG [PATH]", Short: "list the files of a dataset",
-		Long: `List the regular files of a dataset, or those below PATH, in the order of their numbers.
---dir lists one directory instead, including its subdirectories and symbolic links.`,
-		Example: "  strake dataset ls imagenet@v1\n  strake dataset ls imagenet@v1 train --dir -l",
+		Use: "ls [NAME[@TAG] [PATH]]", Short: "list datasets, or the files of one",
+		Long: `Without a tag, list the versions of all datasets, or of one.
+
+With a tag, list the regular files of that version, or those below PATH, in the order of their
+numbers. --dir lists one directory instead, including its subdirectories and symbolic links.`,
+		Example: "  strake dataset ls\n  strake dataset ls imagenet@v1\n  strake dataset ls imagenet@v1 train --dir -l",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 || len(args) == 1 && !strings.Contains(args[0], "@") {
+				return a.listVersions(cmd.Context(), strings.TrimPrefix(strings.Join(args, ""), "strake://"))
+			}
 			name, path, err := nameAndPath(args)
 			if err != nil {
 				return err

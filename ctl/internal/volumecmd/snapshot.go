@@ -17,7 +17,7 @@ import (
 
 func (a *app) snapshotCommand() *cobra.Command {
 	return cli.Group("snapshot", "create, compare and roll back to snapshots",
-		a.snapshotCreate(), a.snapshotList(), a.snapshotShow(), a.snapshotRemove(), a.snapshotRollback(), a.snapshotDiff())
+		a.snapshotCreate(), a.snapshotList(), a.snapshotShow(), a.removeCommand("snapshot", "a snapshot or a tag", "train@monday"), a.snapshotRollback(), a.snapshotDiff())
 }
 
 // checkSnapshots refuses what no snapshot can be called, before anything is dialled.
@@ -195,34 +195,6 @@ func freesText(s *client.SnapshotInfo) string {
 		return layout.SizeText(s.FreesBytes) + ", parity included"
 	}
 	return fmt.Sprintf("%s, and about %s more by cleaning, parity included", layout.SizeText(s.FreesBytes), layout.SizeText(s.CleanableBytes))
-}
-
-func (a *app) snapshotRemove() *cobra.Command {
-	var yes bool
-	c := &cobra.Command{
-		Use: "rm VOLUME@NAME", Short: "remove a snapshot or a tag", Args: cli.ExactArgs(1),
-		Long: `Remove a snapshot or a tag; its space is freed in the background. Clones and open readers
-keep working, and the space they need is freed when they are gone.`,
-		Example: "  strake snapshot rm train@monday --yes",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.withSnapshots(cmd.Context(), "remove snapshot", args, func(ctx context.Context, cell *client.Cell) error {
-				s, err := cell.Snapshot(ctx, args[0])
-				if err != nil {
-					return err
-				}
-				if !yes {
-					return errs.New(errs.InvalidArgument, "remove snapshot "+s.Name, "the volume's content as of %s would be lost; removal frees %s",
-						s.CreatedAt.Format("2006-01-02 15:04:05 UTC"), freesText(&s)).WithHint("add --yes to remove it")
-				}
-				if err := cell.RemoveSnapshot(ctx, args[0]); err != nil {
-					return err
-				}
-				return a.Print(map[string]any{"removed": s.Name, "frees_bytes": s.FreesBytes}, func(w io.Writer) { fmt.Fprintf(w, "removed %s\n", s.Name) })
-			})
-		},
-	}
-	c.Flags().BoolVar(&yes, "yes", false, "confirm the removal")
-	return c
 }
 
 func (a *app) snapshotRollback() *cobra.Command {

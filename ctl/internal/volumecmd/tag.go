@@ -14,8 +14,8 @@ import (
 
 func (a *app) tagCommand() *cobra.Command {
 	return cli.Group("tag", "publish immutable versions of volumes, with content digests",
-		a.tagCreate(), a.tagList(), a.tagHold("hold", false), a.tagHold("release", true), a.WithMetrics(a.tagVerify()),
-		a.tagShare(), a.tagUnshare(), a.tagShares())
+		a.tagCreate(), a.tagList(), a.removeCommand("tag", "a tag", "imagenet@v3"), a.tagHold("hold", false), a.tagHold("release", true),
+		a.WithMetrics(a.tagVerify()), a.tagShare(), a.tagUnshare(), a.tagShares())
 }
 
 func (a *app) tagCreate() *cobra.Command {

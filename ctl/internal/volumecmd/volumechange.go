@@ -99,8 +99,9 @@ func (a *app) remove(ctx context.Context, cell *client.Cell, name string, id uin
 	if err != nil {
 		return err
 	}
+	read := tagsBeingRead(ctx, cell, &v)
 	if !yes {
-		return errs.New(errs.InvalidArgument, "remove volume "+name, "%s", lostWith(&v, now)).WithHint("add --yes to remove it")
+		return errs.New(errs.InvalidArgument, "remove volume "+name, "%s", lostWith(&v, now)+beingReadText(read)).WithHint("add --yes to remove it")
 	}
 	if before {
 		_, err = cell.PurgeVolume(ctx, name, v.ID)
@@ -110,8 +111,8 @@ func (a *app) remove(ctx context.Context, cell *client.Cell, name string, id uin
 	if err != nil {
 		return err
 	}
-	return a.Print(map[string]any{"removed": v.Name, "undelete_possible": !now}, func(w io.Writer) {
-		fmt.Fprintf(w, "removed %s\n", v.Name)
+	return a.Print(map[string]any{"removed": v.Name, "undelete_possible": !now, "tags_being_read": cli.OrEmpty(read)}, func(w io.Writer) {
+		fmt.Fprintf(w, "removed %s%s\n", v.Name, beingReadText(read))
 		if !now {
 			fmt.Fprintf(w, "\nto undo within 24 h:  strake volume undelete %s\n", v.Name)
 		}

@@ -1,0 +1,108 @@
+package packed
+
+import (
+	"archive/tar"
+	"bufio"
+	"bytes"
+	"compress/bzip2"
+	"errors"
+	"io"
+	"regexp"
+
+	"github.com/klauspost/compress/gzip"
+	"github.com/klauspost/compress/zstd"
+	"github.com/ulikunitz/xz"
+
+	"strake/client/dataset/internal/tarfmt"
+)
+
+// maxZstdWindow bounds the decoder's memory. It is also the zstd command's default limit.
+const maxZstdWindow = 128 << 20
+
+var (
+	archiveSuffix    = regexp.MustCompile(`(?i)\.(tar(\.(gz|zstd?|bz2|xz|lz4?|lzma|br|z))?|tgz|tzst|tbz2?|txz|zip)$`)
+	compressedSuffix = regexp.MustCompile(`(?i)\.(gz|zstd?|bz2|xz)$`)
+)
+
+// IsArchive reports whether a file's members are imported, rather than the file itself. A file
+// that is named like an archive is one, so that a damaged archive is refused and not stored.
+// So is any tar. A zip file with another name, such as a PyTorch model, is not.
+func IsArchive(name string, r io.Reader) (bool, error) {
+	if NamedArchive(name) {
+		return true, nil
+	}
+	source := &watched{r: r}
+	in := bufio.NewReader(source)
+	plain, err := Decompress(in)
+	if err == nil && plain != nil {
+		defer plain.Close()
+		in = bufio.NewReader(plain)
+	}
+	var head []byte
+	if err == nil {
+		head, err = in.Peek(tarfmt.Block)
+	}
+	if err != nil && err != io.EOF {
+		return compressedSuffix.MatchString(name), source.err
+	}
+	if hasTarMagic(head) {
+		return true, nil
+	}
+	_, err = tar.NewReader(bytes.NewReader(head)).Next() // the oldest format has only a checksum
+	return err == nil || errors.Is(err, tar.ErrInsecurePath), source.err
+}
+
+// NamedArchive reports whether a name ends in the suffix of a tar or a zip file.
+func NamedArchive(name string) bool {
+	return archiveSuffix.MatchString(name)
+}
+
+// watched tells a reader's own error from that of a decoder on top of it.
+type watched struct {
+	r   io.Reader
+	err error
+}
+
+func (w *watched) Read(p []byte) (int, error) {
+	n, err := w.r.Read(p)
+	if err != nil && err != io.EOF {
+		w.err = err
+	}
+	return n, err
+}
+
+func hasTarMagic(head []byte) bool {
+	return len(head) == tarfmt.Block && string(head[257:262]) == "ustar"
+}
+
+// IsZip reports whether the first block of a file is that of a zip archive.
+func IsZip(head []byte) bool {
+	return !hasTarMagic(head) && (bytes.HasPrefix(head, []byte("PK\x03\x04")) || bytes.HasPrefix(head, []byte("PK\x05\x06")))
+}
+
+// Decompress returns a decoder for r, or nil if r is not compressed.
+func Decompress(r *bufio.Reader) (io.ReadCloser, error) {
+	head, err := r.Peek(tarfmt.Block)
+	if err != nil && err != io.EOF {
+		return nil, err
+	}
+	starts := func(magic string) bool { return bytes.HasPrefix(head, []byte(magic)) }
+	switch {
+	case hasTarMagic(head): // a member's name may start like any magic
+		return nil, nil
+	case starts("\x1f\x8b"):
+		return gzip.NewReader(r)
+	case starts("\x28\xb5\x2f\xfd"), starts("\x50\x2a\x4d\x18"): // pzstd starts with a skippable frame
+		d, err := zstd.NewReader(r, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(maxZstdWindow))
+		if err != nil {
+			return nil, err
+		}
+		return d.IOReadCloser(), nil
+	case starts("BZh"):
+		return io.NopCloser(bzip2.NewReader(r)), nil
+	case starts("\xfd7zXZ"):
+		d, err := xz.NewReader(r)
+		return io.NopCloser(d), err
+	}
+	return nil, nil
+}
