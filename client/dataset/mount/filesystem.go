@@ -29,6 +29,7 @@ type fileSystem struct {
 	view
 	ctx      context.Context // ends with the mount
 	timeout  time.Duration   // of each request; 0 is none
+	ahead    *readAhead
 	timedOut timeouts
 	log      *slog.Logger
 	owner    fuse.Owner
@@ -37,7 +38,9 @@ type fileSystem struct {
 }
 
 func newFileSystem(ctx context.Context, v view, o Options) *fileSystem {
-	return &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), ctx: ctx, view: v, timeout: o.Timeout, log: o.Logger,
+	return &fileSystem{RawFileSystem: fuse.NewDefaultRawFileSystem(), ctx: ctx, view: v,
+		ahead:   newReadAhead(v.data, func() (context.Context, context.CancelFunc) { return withTimeout(ctx, o.Timeout) }),
+		timeout: o.Timeout, log: o.Logger,
 		owner: fuse.Owner{Uid: uint32(os.Getuid()), Gid: uint32(os.Getgid())}}
 }
 
@@ -138,7 +141,11 @@ func (f *fileSystem) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status { return 
 func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
 	var n int
 	status := f.withNode(&in.InHeader, func(ctx context.Context, e dataset.Entry) (err error) {
-		n, err = f.data.ReadAt(ctx, e, buf[:in.Size], int64(in.Offset))
+		read := f.ahead.read
+		if in.Flags&syscall.O_DIRECT != 0 { // the program chooses its own sizes
+			read = f.data.ReadAt
+		}
+		n, err = read(ctx, e, buf[:in.Size], int64(in.Offset))
 		return err
 	})
 	if status != fuse.OK {

@@ -66,7 +66,8 @@ func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	server, err := fuse.NewServer(newFileSystem(ctx, v, o), dir, mountOptions(o))
+	fs := newFileSystem(ctx, v, o)
+	server, err := fuse.NewServer(fs, dir, mountOptions(o))
 	if err != nil {
 		cancel()
 		return nil, errs.New(errs.Unavailable, op, "%s", strings.TrimSpace(err.Error())).
@@ -76,6 +77,7 @@ func Start(d *dataset.Dataset, dir string, o Options) (*Mount, error) {
 	m := &Mount{dir: dir, done: make(chan struct{})}
 	go func() {
 		defer close(m.done)
+		defer fs.ahead.running.Wait()
 		defer cancel()
 		server.Serve()
 	}()

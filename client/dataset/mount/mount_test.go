@@ -166,6 +166,31 @@ func TestAPageFaultFetchesLittle(t *testing.T) {
 	}
 }
 
+func TestSequentialReadersShareLargePrefetches(t *testing.T) {
+	data := random(24<<20 + 123)
+	d, src := importTar(t, 2, func(w *tar.Writer) {
+		addFile(w, "a", data)
+		addFile(w, "b", data[1:])
+	})
+	a := newReadAhead(d, func() (context.Context, context.CancelFunc) { return context.WithCancel(t.Context()) })
+	files, err := d.Files(t.Context(), []int64{0, 1})
+	must(t, err)
+	src.reads.Store(0)
+	src.bytes.Store(0)
+	buf := make([]byte, 252<<10) // some reads span two chunks
+	for at := 0; at < len(data); at += len(buf) {
+		for i, file := range files {
+			n, err := a.read(t.Context(), file, buf, int64(at))
+			if want := data[i:][at:min(at+len(buf), len(data)-i)]; err != nil || !bytes.Equal(buf[:n], want) {
+				t.Fatalf("%s has other data at %d: %v", file.Name, at, err)
+			}
+		}
+	}
+	if a.running.Wait(); src.reads.Load() > 64 || src.bytes.Load() > 50<<20 {
+		t.Errorf("reading 48 MiB took %d requests for %d MiB", src.reads.Load(), src.bytes.Load()>>20)
+	}
+}
+
 func TestABlockedRequestEndsWithItsTimeoutOrItsProcess(t *testing.T) {
 	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "f", random(1<<20)) })
 	patient, impatient := start(t, d).Dir()+"/f", startWith(t, d, Options{Timeout: time.Second}).Dir()+"/f"

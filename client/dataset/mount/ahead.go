@@ -1,0 +1,158 @@
+package mount
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"time"
+
+	"strake/client/dataset"
+	"strake/client/internal/ahead"
+	"strake/internal/layout"
+)
+
+const (
+	chunkBytes = 1 << 20
+	// maxChunks bounds the memory of all streams, and aheadWidth sets the window of one to 8 MiB.
+	maxChunks  = 64
+	aheadWidth = 4
+	// chunkIdle is how long a chunk that nobody reads is safe from eviction.
+	chunkIdle = 2 * time.Second
+	// maxFollowed bounds the files whose streams are remembered.
+	maxFollowed = 256
+)
+
+// readAhead reads files, and prefetches for sequential readers. The kernel cannot do that: its
+// window for read calls is also what it fetches for each page fault, so it is kept small.
+type readAhead struct {
+	data    *dataset.Dataset
+	begin   func() (context.Context, context.CancelFunc) // of a prefetch
+	running sync.WaitGroup
+	buffers sync.Pool
+
+	mu     sync.Mutex
+	files  map[uint64]*ahead.Detector // guarded by mu
+	chunks map[chunkKey]*chunk        // guarded by mu
+}
+
+type chunkKey struct {
+	file  uint64
+	index int64
+}
+
+// chunk is an aligned part of a file that is being prefetched, or has been.
+type chunk struct {
+	buf   *[chunkBytes]byte
+	began time.Time
+	done  chan struct{} // closed when err is set
+	err   error
+
+	unread int // bytes; guarded by readAhead.mu
+	users  int // the prefetch, and reads that wait or copy; guarded by readAhead.mu
+}
+
+func newReadAhead(d *dataset.Dataset, begin func() (context.Context, context.CancelFunc)) *readAhead {
+	return &readAhead{data: d, begin: begin, files: map[uint64]*ahead.Detector{}, chunks: map[chunkKey]*chunk{},
+		buffers: sync.Pool{New: func() any { return new([chunkBytes]byte) }}}
+}
+
+// read is like dataset.Dataset.ReadAt.
+func (a *readAhead) read(ctx context.Context, file dataset.Entry, p []byte, offset int64) (int, error) {
+	if file.Size <= chunkBytes || offset >= file.Size {
+		return a.data.ReadAt(ctx, file, p, offset)
+	}
+	p = p[:min(int64(len(p)), file.Size-offset)]
+	a.follow(file, offset, len(p))
+	for done := 0; done < len(p); {
+		at := offset + int64(done)
+		part := p[done:min(len(p), done+chunkBytes-int(at%chunkBytes))]
+		if !a.take(ctx, chunkKey{file.ID, at / chunkBytes}, part, at%chunkBytes) {
+			_, err := a.data.ReadAt(ctx, file, p[done:], at)
+			return len(p), err
+		}
+		done += len(part)
+	}
+	return len(p), nil
+}
+
+// follow records a read, and starts the prefetches that should follow it.
+func (a *readAhead) follow(file dataset.Entry, offset int64, n int) {
+	// The kernel splits a random read of 1 MiB into up to five requests, which are no stream.
+	// Those at the start of a file are likely to be one.
+	start := ahead.Start{After: 7, First: 2 * ahead.Chunk}
+	if offset < 2*chunkBytes {
+		start.After = 4
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.files[file.ID] == nil {
+		for id := range a.files {
+			if len(a.files) < maxFollowed {
+				break
+			}
+			delete(a.files, id)
+		}
+		a.files[file.ID] = new(ahead.Detector)
+	}
+	read := layout.Range{Start: layout.BlockNumber(offset / layout.BlockSize), Count: layout.Blocks(int64(n))}
+	next := a.files[file.ID].Read(read, start, aheadWidth, layout.BlockNumber(layout.Blocks(file.Size)), 0)
+	from := int64(next.Start) * layout.BlockSize
+	for i := (from + chunkBytes - 1) / chunkBytes; i*chunkBytes < min(from+next.Count.Bytes(), file.Size); i++ {
+		a.prefetch(file, chunkKey{file.ID, i})
+	}
+}
+
+// prefetch starts to fetch a chunk, if there is room. The caller holds a.mu.
+func (a *readAhead) prefetch(file dataset.Entry, key chunkKey) {
+	if len(a.chunks) == maxChunks {
+		maps.DeleteFunc(a.chunks, func(_ chunkKey, c *chunk) bool { return c.users == 0 && time.Since(c.began) > chunkIdle })
+	}
+	if len(a.chunks) == maxChunks || a.chunks[key] != nil {
+		return
+	}
+	c := &chunk{buf: a.buffers.Get().(*[chunkBytes]byte), began: time.Now(), done: make(chan struct{}), users: 1,
+		unread: int(min(chunkBytes, file.Size-key.index*chunkBytes))}
+	a.chunks[key] = c
+	a.running.Go(func() {
+		ctx, cancel := a.begin()
+		defer cancel()
+		_, c.err = a.data.ReadAt(ctx, file, c.buf[:], key.index*chunkBytes) // a reader fetches what has failed, and reports it
+		close(c.done)
+		if c.err != nil {
+			a.release(key, c, chunkBytes)
+		} else {
+			a.release(key, c, 0)
+		}
+	})
+}
+
+// take fills p from a chunk, and reports whether it could.
+func (a *readAhead) take(ctx context.Context, key chunkKey, p []byte, at int64) bool {
+	a.mu.Lock()
+	c := a.chunks[key]
+	if c != nil {
+		c.users++
+	}
+	a.mu.Unlock()
+	if c == nil {
+		return false
+	}
+	defer a.release(key, c, len(p))
+	select {
+	case <-c.done:
+		return c.err == nil && copy(p, c.buf[at:]) == len(p)
+	case <-ctx.Done():
+		return false
+	}
+}
+
+// release ends one use of a chunk. The last one frees it, once the kernel has all of its data.
+func (a *readAhead) release(key chunkKey, c *chunk, read int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	c.users--
+	if c.unread -= read; c.users == 0 && c.unread <= 0 {
+		delete(a.chunks, key)
+		a.buffers.Put(c.buf)
+	}
+}
