@@ -24,7 +24,7 @@ from torch.distributed.tensor import Shard, distribute_tensor
 
 import strake
 from local_cell import local_cell, wait_until
-from strake.torch import CheckpointReader, CheckpointWriter
+from strake.torch import CheckpointReader, CheckpointWriter, load_checkpoint
 
 
 def weights(step: int) -> torch.Tensor:
@@ -83,6 +83,7 @@ def launch(job: Callable[[], None], ranks: int) -> list[int | None]:
 
 
 def main() -> None:
+    os.environ["STRAKE_JOB"] = "example"  # what another job frees would stay for 24 hours, to be undeleted
     torch.set_num_threads(1)
     warnings.filterwarnings("ignore", "DTensor random operators")
     with local_cell(), strake.connect() as cell:
@@ -96,6 +97,7 @@ def main() -> None:
         volumes = [v["name"] for v in cell.volumes()]
         print("volumes left:", *volumes)
         assert len(volumes) == 3 and all(".s150." in name for name in volumes)
+        assert torch.equal(load_checkpoint("run1")["weights"], weights(150))  # one process, and no model
 
 
 if __name__ == "__main__":

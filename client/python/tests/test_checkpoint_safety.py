@@ -296,8 +296,14 @@ def test_a_signal_handler_saves_in_the_middle_of_a_read(cell, name, blob, monkey
 def test_checkpoint_id_alone_names_a_checkpoint(cell, name, tmp_path):
     for value, suffix in (10, ""), (11, "@step-7"), (12, "/"):
         dcp.save(state_of(value), checkpoint_id=f"strake://{name}{suffix}")
-    dcp.async_save(state_of(13), checkpoint_id=f"strake://{name}").result()
-    assert steps(cell, name) == [0, 7, 8, 9]
+    writing, overtaken = threading.Event(), threading.Event()
+    slow = SaveWith(lambda: (writing.set(), overtaken.wait()))
+    saving = dcp.async_save(state_of(0), checkpoint_id=f"strake://{name}", planner=slow)
+    writing.wait()
+    dcp.save(state_of(13), checkpoint_id=f"strake://{name}")
+    overtaken.set()
+    saving.result()
+    assert steps(cell, name) == [0, 7, 8, 9, 10]
     dcp.save(state_of(14), checkpoint_id=f"file://{tmp_path}")
     for url, value in (f"strake://{name}", 13), (f"strake://{name}@7", 11), (f"file://{tmp_path}", 14):
         state = state_of(0)

@@ -7,6 +7,7 @@ import copy
 import dataclasses
 import functools
 import io
+import itertools
 import math
 import os
 import pickle
@@ -14,6 +15,7 @@ import tempfile
 import threading
 import time
 import warnings
+import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import IO, Any
 
@@ -41,6 +43,8 @@ from ._storage import CLASS, Deadline, Storage, TimedHandle, completed, split_st
 # The version of the layout of the ranks' data and of Metadata.storage_data.
 _VERSION = 1
 _POLL_SECONDS = 0.25
+# The writers that have chosen their own step, by cell and run.
+_steps_taken: dict[tuple[str | None, str], weakref.WeakValueDictionary[int, CheckpointWriter]] = {}
 
 
 class CheckpointWriter(Storage, StorageWriter, AsyncStager):
@@ -157,8 +161,7 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
 
     def prepare_global_plan(self, plans: list[SavePlan]) -> list[SavePlan]:
         if self._takes_next_step:
-            listed = self._request(self._deadline, "checkpoint.list", {"name": self.name})["checkpoints"]
-            self.step = max((c["step"] + 1 for c in listed), default=0)
+            self.step = self._next_step()
         self._handle = _caller.with_extras(
             lambda params: TimedHandle(self._deadline, self.cell, params, "checkpoint.begin", exclusive=True),
             {"name": self.name, "step": self.step}, caller=self.cell._identity(self._this_call),
@@ -168,6 +171,13 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
             dataclasses.replace(plan, storage_data=Assignment(self.name, self.step, save, rank, self.buffered))
             for rank, plan in enumerate(plans)
         ]
+
+    def _next_step(self) -> int:
+        """Return a step above the run's, and above those of this process's saves that are in progress."""
+        listed = self._request(self._deadline, "checkpoint.list", {"name": self.name})["checkpoints"]
+        lowest = max((c["step"] + 1 for c in listed), default=0)
+        taken = _steps_taken.setdefault((self.cell.address, self.name), weakref.WeakValueDictionary())
+        return next(step for step in itertools.count(lowest) if taken.setdefault(step, self) is self)
 
     def write_data(self, plan: SavePlan, planner: SavePlanner) -> Future[list[WriteResult]]:
         try:
