@@ -56,6 +56,19 @@ func TestForeignAndIncompleteMetadataIsRefused(t *testing.T) {
 	}
 }
 
+func TestDamagedMetadataDecodesOrGivesATypedError(t *testing.T) {
+	p, ranks := sample(t)
+	for i := range p {
+		for _, b := range []byte{0, 0xff, opMark, opPop, opTuple, opBuild, opGet1, opLong1, opSetItems} {
+			damaged := bytes.Clone(p)
+			damaged[i] = b
+			if _, err := decodeMetadata(damaged, ranks); err != nil && !errors.Is(err, errs.Version) && !errors.Is(err, errs.Corrupt) {
+				t.Fatalf("byte %d set to %#x: %v", i, b, err)
+			}
+		}
+	}
+}
+
 func TestADirectoryIsReusedOnlyAfterAnInterruption(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "new", "out")
 	open := func(want error) directory {
