@@ -47,7 +47,7 @@ type Options struct {
 }
 
 // Conn is a connection to an agent. It runs one request at a time and is not safe for
-// concurrent use. A context that ends during a request breaks the connection.
+// concurrent use. A context that ends during a request may break the connection.
 type Conn struct {
 	// Agent is what the agent said about itself.
 	Agent wire.Welcome
@@ -111,7 +111,7 @@ func (c *Conn) Do(ctx context.Context, r wire.Request, body []byte) (value uint6
 
 func (c *Conn) exchange(ctx context.Context, r wire.Request, body, rights []byte) (uint64, []byte, error) {
 	if ctx.Done() != nil {
-		defer context.AfterFunc(ctx, func() { _ = c.socket.Close() })()
+		defer c.breakWith(ctx)()
 	}
 	defer noticeWait(ctx, c.dialed, "")()
 	if deadline, ok := ctx.Deadline(); ok && r.TimeoutMS == 0 {
@@ -138,6 +138,26 @@ func (c *Conn) exchange(ctx context.Context, r wire.Request, body, rights []byte
 		return reply.Value, nil, wire.DecodeError(reply.Status, body)
 	}
 	return reply.Value, body, nil
+}
+
+// breakWith closes the connection when ctx ends, unless stop is called first. After a deadline it
+// first gives the agent time to reply, because the agent's error names the cause.
+func (c *Conn) breakWith(ctx context.Context) (stop func()) {
+	replied := make(chan struct{})
+	unwatch := context.AfterFunc(ctx, func() {
+		if ctx.Err() == context.DeadlineExceeded {
+			select {
+			case <-replied:
+				return
+			case <-time.After(replyGrace):
+			}
+		}
+		_ = c.socket.Close()
+	})
+	return func() {
+		close(replied)
+		unwatch()
+	}
 }
 
 func (c *Conn) receive() (wire.Reply, []byte, error) {

@@ -16,6 +16,8 @@ const (
 	// A Conn with a logger reports a request after firstNotice, and then every noticeInterval.
 	firstNotice    = 10 * time.Second
 	noticeInterval = time.Minute
+	// replyGrace is how long after a deadline the agent may take to report it.
+	replyGrace = 250 * time.Millisecond
 	// askTimeout bounds the question of what a request is waiting for.
 	askTimeout = 2 * time.Second
 )

@@ -42,6 +42,9 @@ func TestDatasetImportPagesRetriesAndReadsTars(t *testing.T) {
 	s.proxy.Inject(unreliable())
 	s.run("dataset import e@v1 s3://bucket/shards/{01..01}.tar --subdirs")
 	s.wantOutput("dataset cat e@v1 01/1/1099", []byte("1099"))
+	s.proxy.Inject(nil)
+	s.run("dataset import e@v2 --base e@v1 s3://bucket/in/1/1099 s3://bucket/in/empty --subdirs")
+	s.wantOutput("dataset cat e@v2 1099", []byte("1099"))
 }
 
 func TestDatasetImportResumesAndNoticesChanges(t *testing.T) {

@@ -5,7 +5,8 @@
 
 Requests run on the event loop's default executor, which bounds how many are in flight. The
 methods take the same arguments as those of strake.File and strake.Dataset. A canceled call
-returns only when its request has ended, so that the caller's buffer is safe to reuse.
+that uses the caller's buffer or changes something returns only when its request has ended. Other
+reads return at once, but keep their thread until then. A timeout bounds both.
 """
 
 from __future__ import annotations
@@ -32,6 +33,11 @@ async def _run(function: Callable[..., T], *args: Any, **options: Any) -> T:
             with contextlib.suppress(asyncio.CancelledError):
                 await asyncio.wait([future])
         raise
+
+
+async def _fetch(function: Callable[..., T], *args: Any, **options: Any) -> T:
+    """Run a function that leaves no trace, so that canceling need not wait out an outage."""
+    return await asyncio.get_running_loop().run_in_executor(None, functools.partial(function, *args, **options))
 
 
 class _Opening(Coroutine[Any, Any, Opened]):
@@ -99,13 +105,13 @@ class File:
         return await _run(self.sync.readinto, buffer)
 
     async def pread(self, offset: int, length: int, **options: Any) -> bytes:
-        return await _run(self.sync.pread, offset, length, **options)
+        return await _fetch(self.sync.pread, offset, length, **options)
 
     async def preadinto(self, offset: int, buffer: Any, **options: Any) -> int:
         return await _run(self.sync.preadinto, offset, buffer, **options)
 
     async def readv(self, ranges: Iterable[tuple[int, int]], into: Any = None, **options: Any) -> list[Any]:
-        return await _run(lambda: self.sync.readv(ranges, into, **options))
+        return await (_fetch if into is None else _run)(lambda: self.sync.readv(ranges, into, **options))
 
     async def write(self, data: Any) -> int:
         return await _run(self.sync.write, data)
@@ -136,13 +142,13 @@ class Dataset:
         return len(self.sync)
 
     async def name(self, index: int) -> str:
-        return await _run(self.sync.name, index)
+        return await _fetch(self.sync.name, index)
 
     async def read(self, path: StrPath) -> bytes:
-        return await _run(self.sync.read, path)
+        return await _fetch(self.sync.read, path)
 
     async def read_batch(self, indices: Iterable[int], into: Any = None) -> list[Any]:
-        return await _run(lambda: self.sync.read_batch(indices, into))
+        return await (_fetch if into is None else _run)(lambda: self.sync.read_batch(indices, into))
 
     async def close(self) -> None:
         await _run(self.sync.close)

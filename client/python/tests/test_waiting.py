@@ -1,5 +1,6 @@
 """A timeout bounds the whole call. Without one, a call waits and says why."""
 
+import asyncio
 import contextlib
 import os
 import pickle
@@ -164,6 +165,16 @@ def test_a_request_that_fills_the_socket_times_out(agent, blob):
     with frozen(agent.process), pytest.raises(strake.DeadlineError):
         f.readv([(i, 1) for i in range(16384)], timeout=SHORT)
     assert f.pread(5, 5) == DATA[5:10]
+
+
+def test_asyncio_can_give_up_a_blocked_read(agent, blob):
+    async def main():
+        async with strake.aio.open(blob, cell=agent.cell) as f:
+            with frozen(agent.process), pytest.raises(asyncio.TimeoutError):
+                await asyncio.wait_for(f.pread(0, 4), SHORT)
+            assert await f.pread(5, 5) == DATA[5:10]
+
+    asyncio.run(main())
 
 
 def test_a_worker_waits_for_an_agent_that_is_down(agent, blob, notices):

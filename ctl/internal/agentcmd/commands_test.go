@@ -177,6 +177,27 @@ func TestAnotherUserNeedsPermission(t *testing.T) {
 	}
 }
 
+func TestSlurmStepsShareOnlyAnAgentThatOutlivesThem(t *testing.T) {
+	for _, own := range []*agent.Config{nil, {}} {
+		startCell(t, own)
+		pids := map[int]bool{}
+		for _, step := range []string{"0", "1"} {
+			t.Setenv("SLURM_STEP_ID", step)
+			socket, err := process("agent", "start").Output()
+			must(t, err)
+			conn, err := agent.Dial(t.Context(), agent.Options{Socket: strings.TrimSpace(string(socket))})
+			must(t, err)
+			defer conn.Close()
+			if pids[conn.Agent.PID] = true; conn.Agent.Private {
+				defer syscall.Kill(conn.Agent.PID, syscall.SIGKILL)
+			}
+		}
+		if shared := len(pids) == 1; shared != (own != nil) {
+			t.Errorf("with an agent of the user's own: %v, the steps have the agents %v", own != nil, pids)
+		}
+	}
+}
+
 func TestSimultaneousStartsShareOnePrivateAgent(t *testing.T) {
 	startCell(t, nil)
 	expect(t, "cache show", 1, "no agent is running")

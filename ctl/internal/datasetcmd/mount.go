@@ -90,27 +90,33 @@ func (a *app) mount(ctx context.Context, o mountOptions) error {
 	if err := o.user.become(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	opened := func() bool { return true }
-	if o.timeout > 0 { // the context also serves the mount, so it cannot have the deadline itself
-		opened = time.AfterFunc(o.timeout, func() { cancel(context.DeadlineExceeded) }).Stop
+	// The context of a direct connection also serves the mount, so it cannot have a deadline.
+	session, cancel := context.WithCancel(ctx)
+	defer cancel()
+	opening, opened := ctx, func() bool { return true }
+	if o.timeout > 0 {
+		var stop func()
+		opening, stop = context.WithTimeout(ctx, o.timeout)
+		defer stop()
+		opened = context.AfterFunc(opening, cancel)
 	}
-	err := a.openForMount(ctx, o, func(d *dataset.Dataset, viaAgent bool) error {
-		top, err := d.Resolve(ctx, o.root)
-		if err != nil || !opened() {
-			return cmp.Or(err, context.DeadlineExceeded)
+	serving := false
+	err := a.openForMount(opening, session, o, func(d *dataset.Dataset, viaAgent bool) error {
+		top, err := d.Resolve(opening, o.root)
+		if serving = err == nil && opened(); !serving {
+			return cmp.Or(err, opening.Err())
 		}
 		return a.serve(ctx, d, o, mounted{Name: o.name, Path: top.Name, Files: top.Files, Agent: viaAgent, PID: os.Getpid()})
 	})
-	if err != nil && context.Cause(ctx) == context.DeadlineExceeded {
+	if !serving && opening.Err() == context.DeadlineExceeded {
 		return errs.As(err, errs.Deadline, "mount %s: timed out after %v", o.name, o.timeout)
 	}
 	return err
 }
 
-// openForMount opens the dataset through an agent if there is one, and runs f.
-func (a *app) openForMount(ctx context.Context, o mountOptions, f func(d *dataset.Dataset, viaAgent bool) error) error {
+// openForMount opens the dataset through an agent if there is one, and runs f. ctx bounds the
+// opening through an agent, and session a direct connection.
+func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(d *dataset.Dataset, viaAgent bool) error) error {
 	if !o.direct && !a.Tracing() { // only its own client can be traced
 		volume, _, _ := strings.Cut(o.name, "@")
 		if err := a.FindCell(ctx, volume); err != nil {
@@ -130,7 +136,7 @@ func (a *app) openForMount(ctx context.Context, o mountOptions, f func(d *datase
 		}
 	}
 	a.WaitForServers = true
-	return a.withDataset(ctx, o.name, o.class, func(_ context.Context, _ *client.Cell, d *dataset.Dataset) error {
+	return a.withDataset(session, o.name, o.class, func(_ context.Context, _ *client.Cell, d *dataset.Dataset) error {
 		return f(d, false)
 	})
 }
