@@ -12,6 +12,7 @@ import signal
 import tempfile
 import warnings
 from collections.abc import Callable
+from concurrent.futures import Future
 from typing import Any
 
 import torch
@@ -46,6 +47,7 @@ def first_job() -> None:
     current = state(100, dim=0)
     saving = async_save(current, storage_writer=CheckpointWriter("run1", step=100, keep=1))
     current["weights"].zero_()  # training may go on during the save
+    assert isinstance(saving, Future)
     saving.result()
 
     planner = KilledWhileWriting() if dist.get_rank() == 2 else None

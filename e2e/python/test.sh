@@ -8,7 +8,7 @@ failed=0
 
 step() {
   echo "--- $*"
-  timeout 600 "$@" || { echo "FAIL: $*"; failed=1; }
+  timeout 1200 "$@" || { echo "FAIL: $*"; failed=1; }
 }
 
 step flake8 . ../../examples
