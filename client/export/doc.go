@@ -12,6 +12,7 @@
 //	    The export never takes the volume back.
 //	E3  An export continues after an interruption only if no other writer has opened
 //	    the volume and every acknowledged write is still there.
+//	E4  With Options.WaitForSpace, changes wait for space as they wait for servers.
 //
 // Requests may have any alignment and may run concurrently.
 package export

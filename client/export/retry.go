@@ -108,6 +108,8 @@ func (v *Volume) reopen(ctx context.Context, old *client.Volume, cause error) er
 		return nil
 	case ctx.Err() != nil || temporary(err) || lostLease(err): // the new session may not exist yet
 		return pause(ctx, err)
+	case v.opts.WaitForSpace && client.KindOf(err) == client.ErrNoSpace:
+		return pause(ctx, err)
 	}
 	return v.fence(err)
 }

@@ -24,6 +24,8 @@ type Options struct {
 	Class string
 	// IOTimeout bounds each request. With 0, requests wait until the servers are back.
 	IOTimeout time.Duration
+	// WaitForSpace repeats a change that fails with ErrNoSpace, until IOTimeout if that is set.
+	WaitForSpace bool
 	// Reconnect continues after the session has expired, as it does in a long network
 	// outage, under the conditions of E3. Without it an expired session fences the export.
 	Reconnect bool
@@ -43,6 +45,7 @@ type Volume struct {
 	opts   Options
 	handle atomic.Pointer[client.Volume]
 	logged atomic.Int64 // when a failed request was last logged, in Unix nanoseconds
+	full   spaceWait
 
 	reopening chan struct{} // holds a token while a request reopens the volume
 	fenced    chan struct{} // closed when the export has failed permanently
@@ -63,6 +66,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*Volu
 		return nil, err
 	}
 	v := &Volume{cell: cell, name: name, opts: o, reopening: make(chan struct{}, 1), fenced: make(chan struct{})}
+	v.full.turn = make(chan struct{}, 1)
 	v.use(h)
 	return v, nil
 }
@@ -119,7 +123,7 @@ func (v *Volume) Read(ctx context.Context, p []byte, off int64) error {
 
 // Write implements Disk.
 func (v *Volume) Write(ctx context.Context, p []byte, off int64, fua bool) error {
-	return v.do(ctx, func(ctx context.Context, h *client.Volume) (err error) {
+	return v.change(ctx, true, func(ctx context.Context, h *client.Volume) (err error) {
 		if fua || v.opts.WriteThrough {
 			_, err = h.WriteDurable(ctx, p, off)
 		} else {
@@ -135,7 +139,7 @@ func (v *Volume) Flush(ctx context.Context) error {
 	if v.opts.ReadOnly {
 		return nil
 	}
-	return v.do(ctx, func(ctx context.Context, h *client.Volume) error { return h.Flush(ctx) })
+	return v.change(ctx, false, func(ctx context.Context, h *client.Volume) error { return h.Flush(ctx) })
 }
 
 // Discard implements Disk.
@@ -149,7 +153,7 @@ func (v *Volume) Zero(ctx context.Context, off, n int64) error {
 }
 
 func (v *Volume) clear(ctx context.Context, how func(*client.Volume, context.Context, int64, int64) error, off, n int64) error {
-	return v.do(ctx, func(ctx context.Context, h *client.Volume) error {
+	return v.change(ctx, false, func(ctx context.Context, h *client.Volume) error {
 		err := how(h, ctx, off, n)
 		if err == nil && v.opts.WriteThrough {
 			err = h.Flush(ctx)

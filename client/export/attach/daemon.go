@@ -99,7 +99,7 @@ func (d *Daemon) stop(ctx context.Context) error {
 	}
 }
 
-// watch follows the volume's size, and records that the export was fenced.
+// watch follows the volume's size, and records that writes wait for space or the export was fenced.
 func (d *Daemon) watch(ctx context.Context) {
 	ticker := time.NewTicker(watchEvery)
 	defer ticker.Stop()
@@ -109,15 +109,29 @@ func (d *Daemon) watch(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-d.volume.Fenced():
-			d.update(func(a *Attachment) { a.State, a.Problem = Failed, d.volume.Err().Error() })
+			d.update(func(a *Attachment) { a.State, a.Problem, a.NoSpace = Failed, d.volume.Err().Error(), "" })
 			return
 		case <-ticker.C:
 		}
+		d.noteSpace()
 		_ = d.volume.Refresh(ctx) // the client logs an outage, and the next tick tries again
 		if size := d.volume.Size(); size != announced {
 			announced = size
 			d.resize(size)
 		}
+	}
+}
+
+func (d *Daemon) noteSpace() {
+	var text string
+	if err := d.volume.WaitsForSpace(); err != nil {
+		text = "writes wait for space: " + err.Error()
+		if hint := client.HintOf(err); hint != "" {
+			text += "; " + hint
+		}
+	}
+	if text != d.Attachment().NoSpace {
+		d.update(func(a *Attachment) { a.NoSpace = text })
 	}
 }
 

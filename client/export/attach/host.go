@@ -42,6 +42,10 @@ type Attachment struct {
 	PID       int           `json:"pid,omitempty"` // of the daemon
 	Since     time.Time     `json:"since"`
 	Removed   bool          `json:"device_removed,omitempty"` // Device is gone, and its name may be another's
+
+	// OnFull is as in Options. NoSpace is set while writes wait for space, and says why and what to do.
+	OnFull  string `json:"on_full,omitempty"`
+	NoSpace string `json:"waiting_for_space,omitempty"`
 }
 
 // Host is the machine whose devices are managed.

@@ -24,11 +24,21 @@ type Options struct {
 	Class     string
 	Job       string // whose reservation the I/O counts against
 	IOTimeout time.Duration
+	OnFull    string // what writes do without space: "wait" or "fail"; "" is wait
 }
+
+// The values of OnFull.
+const (
+	onFullWait = "wait"
+	onFullFail = "fail"
+)
 
 // Start attaches a volume, or resumes its paused device, and returns when the device
 // works. The caller must then call Run, and keep cell open until that returns.
 func (h Host) Start(ctx context.Context, cell *client.Cell, o Options) (*Daemon, error) {
+	if o.OnFull != "" && o.OnFull != onFullWait && o.OnFull != onFullFail {
+		return nil, client.NewError(client.ErrInvalidArgument, "attach "+o.Name, "OnFull is %q", o.OnFull).WithHint("use wait or fail")
+	}
 	if own := cell.Tenant(); own == "" || own == "default" { // to other tenants, the short name means their own volume
 		o.Name = shortName(o.Name)
 	}
@@ -69,7 +79,7 @@ func (d *Daemon) start(ctx context.Context, o Options) (err error) {
 	}
 	d.info = withoutDaemon(old)
 	o.ReadOnly, o.Class, o.IOTimeout = old.ReadOnly, cmp.Or(o.Class, old.Class), cmp.Or(o.IOTimeout, old.IOTimeout)
-	o.Job = cmp.Or(o.Job, old.Job)
+	o.Job, o.OnFull = cmp.Or(o.Job, old.Job), cmp.Or(o.OnFull, old.OnFull)
 	if resumed, err := d.resume(ctx, o); resumed || err != nil {
 		return err
 	}
@@ -90,6 +100,8 @@ func (a Attachment) Satisfies(cell string, o Options) error {
 		return a.differs("for another job")
 	case o.IOTimeout != 0 && o.IOTimeout != a.IOTimeout:
 		return a.differs("with another I/O timeout")
+	case o.OnFull != "" && o.OnFull != cmp.Or(a.OnFull, onFullFail): // daemons of older releases do not wait
+		return a.differs("with --on-full " + cmp.Or(a.OnFull, onFullFail))
 	}
 	return a.compatible(cell, o)
 }
@@ -130,7 +142,7 @@ func (d *Daemon) resume(ctx context.Context, o Options) (resumed bool, err error
 	case d.info.State == Paused && d.host.ownsDevice(d.info):
 		if d.device, err = driver.Resume(ctx, d.volume, d.info.Device); err == nil {
 			d.host.Logger.Info("device resumed", "volume", o.Name, "device", d.info.Device)
-			d.info.Class, d.info.Job, d.info.IOTimeout = o.Class, o.Job, o.IOTimeout
+			d.info.Class, d.info.Job, d.info.IOTimeout, d.info.OnFull = o.Class, o.Job, o.IOTimeout, cmp.Or(o.OnFull, onFullWait)
 			return true, d.publish()
 		}
 		if client.KindOf(err) != client.ErrNotFound {
@@ -189,7 +201,8 @@ func (d *Daemon) attach(ctx context.Context, o Options) error {
 		return errors.Join(err, d.volume.Close(ctx))
 	}
 	d.info = Attachment{Name: o.Name, Device: d.device.Path(), Link: filepath.Join(d.host.LinkDir, o.Name), Driver: driver.Name(),
-		Size: d.volume.Size(), ReadOnly: d.volume.ReadOnly(), Class: o.Class, Job: o.Job, IOTimeout: o.IOTimeout, Cell: d.cell.ID(), Since: time.Now()}
+		Size: d.volume.Size(), ReadOnly: d.volume.ReadOnly(), Class: o.Class, Job: o.Job, IOTimeout: o.IOTimeout,
+		OnFull: cmp.Or(o.OnFull, onFullWait), Cell: d.cell.ID(), Since: time.Now()}
 	if err := d.publish(); err != nil {
 		return errors.Join(err, d.device.Close(), d.host.unlink(d.info), d.volume.Close(ctx))
 	}
@@ -199,7 +212,7 @@ func (d *Daemon) attach(ctx context.Context, o Options) error {
 func (d *Daemon) open(ctx context.Context, o Options, resume *client.Position) (err error) {
 	cell := d.cell.ForJob(cmp.Or(o.Job, d.cell.Job()), "")
 	d.volume, err = export.Open(ctx, cell, o.Name, export.Options{ReadOnly: o.ReadOnly, Force: o.Force, Class: o.Class,
-		IOTimeout: o.IOTimeout, Reconnect: true, Resume: resume, Acknowledged: d.position.advance, Logger: d.host.Logger})
+		IOTimeout: o.IOTimeout, WaitForSpace: o.OnFull != onFullFail, Reconnect: true, Resume: resume, Acknowledged: d.position.advance, Logger: d.host.Logger})
 	return err
 }
 

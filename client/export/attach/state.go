@@ -86,7 +86,7 @@ func (d stateDir) current() (Attachment, error) {
 }
 
 func withoutDaemon(a Attachment) Attachment {
-	a.PID = 0
+	a.PID, a.NoSpace = 0, ""
 	switch {
 	case a.State == Failed:
 	case resumable(a.Driver):

@@ -45,6 +45,8 @@ type Config struct {
 	// Class and IOTimeout are those of export.Options.
 	Class     string
 	IOTimeout time.Duration
+	// OnFull is what writes do without space: "wait" or "fail". "" is wait.
+	OnFull string
 	// Guard returns a command that calls the function Guard with this record and its
 	// standard input. It is required.
 	Guard func(record string) *exec.Cmd
@@ -68,6 +70,8 @@ func (c Config) Check() error {
 		return invalid("multipath id %d is out of range", c.MultipathID).WithHint("number the gateways from 1 to %d", MaxMultipathID)
 	case c.Driver != "" && c.Driver != "ublk" && c.Driver != "nbd":
 		return invalid("driver %q can't back an NVMe export", c.Driver).WithHint("use ublk or nbd")
+	case c.OnFull != "" && c.OnFull != "wait" && c.OnFull != "fail":
+		return invalid("OnFull is %q", c.OnFull).WithHint("use wait or fail")
 	case c.IOTimeout < 0:
 		return invalid("the I/O timeout is negative").WithHint("use 0 to wait without limit")
 	}

@@ -43,6 +43,7 @@ func (p *path) start(ctx context.Context) error {
 func (p *path) acquire(ctx context.Context, force bool) error {
 	v, err := export.Open(ctx, p.cell, p.name, export.Options{
 		Force: force, WriteThrough: true, Reconnect: !p.shared(), Class: p.cfg.Class, IOTimeout: p.cfg.IOTimeout, Logger: p.cfg.Logger,
+		WaitForSpace: p.cfg.OnFull != "fail",
 	})
 	if err != nil {
 		return err

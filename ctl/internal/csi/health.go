@@ -62,6 +62,7 @@ func (n *node) NodeGetVolumeHealth(_ context.Context, r *spec.NodeGetVolumeHealt
 		h.add(spec.VolumeHealthErrorType_INACCESSIBLE, "DevicePaused", device.Problem)
 	case device.State == attach.Attached:
 		h.add(spec.VolumeHealthErrorType_DEGRADED, "ResizeFailed", device.Problem)
+		h.add(spec.VolumeHealthErrorType_DEGRADED, "WaitingForSpace", device.NoSpace)
 	case daemonGone(r.VolumePublishPath) || daemonGone(r.StagingTargetPath):
 		h.add(spec.VolumeHealthErrorType_INACCESSIBLE, "MountFailed", "the process that served the dataset has ended")
 	}

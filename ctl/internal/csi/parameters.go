@@ -2,6 +2,7 @@ package csi
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -17,9 +18,11 @@ import (
 // The parameters that each kind of object accepts.
 const (
 	attributesClassKeys = "class bandwidth iops"
-	storageClassKeys    = attributesClassKeys + " tenant k m overcommit"
-	staticVolumeKeys    = attributesClassKeys + " prefetch"
+	storageClassKeys    = attributesClassKeys + " tenant k m overcommit " + onFullKey
+	staticVolumeKeys    = attributesClassKeys + " prefetch " + onFullKey
 	inlineVolumeKeys    = "dataset class job prefetch"
+
+	onFullKey = "on-full"
 )
 
 // What Kubernetes adds to the parameters. It overwrites values that a user has set.
@@ -39,6 +42,7 @@ type service struct {
 type parameters struct {
 	service
 	tenant, dataset, job string
+	onFull               string // as for `strake attach`
 	k, m                 int
 	overcommit, prefetch bool
 }
@@ -81,6 +85,10 @@ func (p *parameters) set(key, value string) (err error) {
 		p.m, err = strconv.Atoi(value)
 	case "overcommit":
 		p.overcommit, err = strconv.ParseBool(lower)
+	case onFullKey:
+		if p.onFull = lower; lower != "wait" && lower != "fail" {
+			err = errors.New("expected wait or fail")
+		}
 	case "prefetch":
 		p.prefetch, err = strconv.ParseBool(lower)
 	}

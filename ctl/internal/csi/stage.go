@@ -57,7 +57,7 @@ func (n *node) stage(ctx context.Context, v id, dir string, a access, p paramete
 	if a.form == formDataset {
 		return n.mountDataset(ctx, name, dir, p)
 	}
-	device, err := n.attach(ctx, v, name, p.Class)
+	device, err := n.attach(ctx, v, name, p)
 	if err != nil {
 		return err
 	}
@@ -83,7 +83,7 @@ func (n *node) freeze(ctx context.Context, v id, dir, form string) (err error) {
 	}
 	if form == formExt4 || form == formXFS {
 		defer func() { err = errors.Join(err, n.unstage(ctx, dir, v)) }()
-		device, err := n.attach(ctx, v, v, "")
+		device, err := n.attach(ctx, v, v, parameters{onFull: "fail"}) // the mount must not outlast the call
 		if err == nil {
 			err = n.replayJournal(device, dir, form)
 		}
@@ -96,7 +96,7 @@ func (n *node) freeze(ctx context.Context, v id, dir, form string) (err error) {
 }
 
 // attach returns a working device for name, which is the volume v or its snapshot.
-func (n *node) attach(ctx context.Context, v, name id, class string) (attach.Attachment, error) {
+func (n *node) attach(ctx context.Context, v, name id, p parameters) (attach.Attachment, error) {
 	device, err := n.host.Find(name.String())
 	switch {
 	case err == nil && device.State == attach.Attached:
@@ -106,7 +106,7 @@ func (n *node) attach(ctx context.Context, v, name id, class string) (attach.Att
 			return device, errors.Join(deviceFailed(device), err)
 		}
 	}
-	if err := n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Attach, Name: name.String(), Class: class, Job: jobOf(v), Driver: n.driver}); err != nil {
+	if err := n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Attach, Name: name.String(), Class: p.Class, Job: jobOf(v), Driver: n.driver, OnFull: p.onFull}); err != nil {
 		return device, err
 	}
 	// The controller may have fenced the volume just before the daemon opened it (I3).

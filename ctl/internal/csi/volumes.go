@@ -49,6 +49,9 @@ func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeReque
 	})
 	volume := volumeOf(o.id, info)
 	volume.ContentSource = r.VolumeContentSource
+	if o.onFull != "" {
+		volume.VolumeContext = map[string]string{onFullKey: o.onFull}
+	}
 	return &spec.CreateVolumeResponse{Volume: volume}, err
 }
 

@@ -23,7 +23,7 @@ import (
 
 func (a *app) attachCommand() *cobra.Command {
 	var disk export.Options
-	var driver string
+	var driver, onFull string
 	var foreground bool
 	c := &cobra.Command{
 		Use:   "attach NAME[@SNAPSHOT]",
@@ -44,7 +44,7 @@ If the daemon of a ublk or nbd device dies, I/O pauses. Run the same command aga
 			if err != nil {
 				return err
 			}
-			o := attach.Options{Name: names[0], ReadOnly: disk.ReadOnly, Force: disk.Force, Class: a.Config.ProcessClass(), Job: a.Config.Job, IOTimeout: disk.IOTimeout}
+			o := attach.Options{Name: names[0], ReadOnly: disk.ReadOnly, Force: disk.Force, Class: a.Config.ProcessClass(), Job: a.Config.Job, IOTimeout: disk.IOTimeout, OnFull: onFull}
 			if driver != "auto" {
 				o.Driver = driver
 			}
@@ -60,6 +60,8 @@ If the daemon of a ublk or nbd device dies, I/O pauses. Run the same command aga
 	c.Flags().StringVar(&driver, "driver", "", "ublk, nbd or loop (default: the first of these that the kernel has)")
 	c.Flags().BoolVar(&foreground, "foreground", false, "serve the device in this process, as a service manager expects")
 	diskFlags(c, &disk)
+	onFullFlag(c, &onFull)
+	c.Flag("io-timeout").Usage = "fail a request that has waited this long for servers or space (default: wait)"
 	c.AddCommand(a.attachListCommand())
 	return c
 }
@@ -142,8 +144,10 @@ func printAttachments(w io.Writer, list []attach.Attachment) {
 	}
 	cli.Table(w, []string{"NAME", "DEVICE", "DRIVER", "SIZE", "MODE", "STATE", "PID"}, rows)
 	for _, at := range list {
-		if at.Problem != "" {
-			cli.Hanging(w, "! "+at.Name+": ", at.Problem)
+		for _, text := range []string{at.Problem, at.NoSpace} {
+			if text != "" {
+				cli.Hanging(w, "! "+at.Name+": ", text)
+			}
 		}
 	}
 }

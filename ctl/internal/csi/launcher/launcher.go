@@ -39,6 +39,7 @@ type Request struct {
 	Class    string `json:"class,omitempty"`
 	Job      string `json:"job,omitempty"`
 	Driver   string `json:"driver,omitempty"`   // for Attach
+	OnFull   string `json:"on_full,omitempty"`  // for Attach
 	Dir      string `json:"dir,omitempty"`      // for Mount
 	Prefetch bool   `json:"prefetch,omitempty"` // for Mount: also fill the node cache, in the background
 }
@@ -74,7 +75,11 @@ func (l Local) Launch(ctx context.Context, r Request) error {
 	class, job := "--class="+r.Class, "--job="+r.Job
 	switch r.Verb {
 	case Attach:
-		return l.run(ctx, "attach", class, job, "--driver="+r.Driver, "--", r.Name)
+		args := []string{class, job, "--driver=" + r.Driver}
+		if r.OnFull != "" {
+			args = append(args, "--on-full="+r.OnFull)
+		}
+		return l.run(ctx, "attach", append(args, "--", r.Name)...)
 	case Mount:
 		err := l.run(ctx, "mount", class, job, "--", r.Name, r.Dir)
 		if err == nil && r.Prefetch {

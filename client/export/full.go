@@ -1,0 +1,98 @@
+package export
+
+import (
+	"context"
+	"sync"
+
+	"strake/client"
+)
+
+// spaceWait holds the requests that wait for space (E4). They take turns to try again, so that
+// they neither flood the metadata service nor keep discards waiting behind them in the writer.
+type spaceWait struct {
+	turn chan struct{} // holds a token while a request pauses before its next attempt
+
+	mu      sync.Mutex
+	waiters int           // guarded by mu
+	cause   error         // guarded by mu: the last refusal; nil without waiters
+	freed   chan struct{} // guarded by mu: closed and replaced when a waiter has left
+}
+
+// WaitsForSpace returns the refusal for which requests are waiting, or nil if none is.
+func (v *Volume) WaitsForSpace() error {
+	v.full.mu.Lock()
+	defer v.full.mu.Unlock()
+	return v.full.cause
+}
+
+// change runs a request that needs space, and repeats it while there is none.
+func (v *Volume) change(ctx context.Context, takesTurns bool, request func(context.Context, *client.Volume) error) error {
+	if !v.opts.WaitForSpace {
+		return v.do(ctx, request)
+	}
+	var refusal error
+	err := v.do(ctx, func(ctx context.Context, h *client.Volume) error {
+		for {
+			err := request(ctx, h)
+			if client.KindOf(err) != client.ErrNoSpace {
+				if err != nil && refusal != nil && ctx.Err() != nil {
+					return refusal // it says why the time ran out
+				}
+				return err
+			}
+			freed := v.refused(err, refusal == nil)
+			if refusal = err; !v.full.await(ctx, takesTurns, freed) {
+				return refusal
+			}
+		}
+	})
+	if refusal != nil {
+		v.leave(err)
+	}
+	return err
+}
+
+// refused records a refusal, and returns the channel that tells of the next waiter to leave.
+func (v *Volume) refused(err error, first bool) <-chan struct{} {
+	w := &v.full
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.waiters == 0 {
+		w.freed = make(chan struct{})
+		v.opts.Logger.Warn("writes wait for space", "volume", v.name, "err", err, "hint", client.HintOf(err))
+	}
+	if w.cause = err; first {
+		w.waiters++
+	}
+	return w.freed
+}
+
+// await returns true when a request should try again, and false if ctx ends first.
+func (w *spaceWait) await(ctx context.Context, takesTurns bool, freed <-chan struct{}) bool {
+	if takesTurns {
+		select {
+		case w.turn <- struct{}{}:
+			defer func() { <-w.turn }()
+		case <-freed:
+			return true
+		case <-ctx.Done():
+			return false
+		}
+	}
+	return pause(ctx, context.Canceled) == nil
+}
+
+// leave ends a request's wait, with its result. The others then all try again.
+func (v *Volume) leave(err error) {
+	w := &v.full
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	close(w.freed)
+	w.freed = make(chan struct{})
+	if w.waiters--; w.waiters > 0 {
+		return
+	}
+	if w.cause = nil; err == nil {
+		v.opts.Logger.Info("writes no longer wait for space", "volume", v.name)
+	}
+}
