@@ -14,6 +14,13 @@ from pathlib import Path
 
 Scope = dict[str, tuple[Path, ast.AST]]  # where each name is defined
 
+# What a class inherits from a base in another package, whose source is not read.
+INHERITED = {
+    "torch.utils.data.DistributedSampler": (
+        "<base torch.utils.data.Sampler>", "drop_last", "epoch", "num_replicas", "rank", "seed", "shuffle",
+    ),
+}
+
 
 def is_public(name: str) -> bool:
     return not name.startswith("_") or name.endswith("__")
@@ -59,6 +66,7 @@ def members(file: Path, cls: ast.ClassDef) -> Scope:
         name = ast.unparse(base).partition("[")[0]
         if is_public(name):
             scope[f"<base {name}>"] = file, base
+        scope |= dict.fromkeys(INHERITED.get(name, ()), (file, base))
         parent_file, parent = resolve(*module(file).get(name, (file, base)))
         if isinstance(parent, ast.ClassDef):
             scope |= members(parent_file, parent)
