@@ -14,6 +14,7 @@ import (
 func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
 	pb.RegisterTiersServer(to, tiers{s: s})
+	pb.RegisterSpaceServer(to, spaceService{s: s})
 	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit))
 	pb.RegisterTrustServer(to, s.issuer)
 	pb.RegisterIssuerServer(to, s.issuer)

@@ -31,7 +31,7 @@ func (s *Server) CreateSnapshots(ctx context.Context, r *pb.CreateSnapshotsReque
 }
 
 // snapshotInFull describes a snapshot, including what takes a scan of the volume's segments.
-func snapshotInFull(view *state.View, f *state.Frozen) *pb.Snapshot {
+func (s *Server) snapshotInFull(view *state.View, f *state.Frozen) *pb.Snapshot {
 	out := wire.SnapshotOut(view, f)
 	branches, read := view.StandOn(f.ID)
 	for i := range branches {
@@ -40,7 +40,7 @@ func snapshotInFull(view *state.View, f *state.Frozen) *pb.Snapshot {
 		}
 	}
 	out.Open = read
-	out.FreesBytes, out.CleanableBytes = view.Frees(f)
+	out.FreesBytes, out.CleanableBytes = s.leader.Space.Frees(view, f)
 	return out
 }
 
@@ -78,7 +78,7 @@ func (s *Server) GetSnapshot(ctx context.Context, r *pb.GetSnapshotRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	return &pb.GetSnapshotReply{Snapshot: snapshotInFull(view, &f)}, nil
+	return &pb.GetSnapshotReply{Snapshot: s.snapshotInFull(view, &f)}, nil
 }
 
 // RemoveSnapshot implements pb.MetaServer.

@@ -73,6 +73,7 @@ var access = []rule{
 		pb.Meta_ListSegments_FullMethodName, pb.Meta_ReportShards_FullMethodName, pb.Meta_ReportBlocked_FullMethodName,
 		pb.Meta_Reserve_FullMethodName, pb.Meta_RenewReservation_FullMethodName, pb.Meta_EndReservation_FullMethodName,
 		pb.Meta_ListReservations_FullMethodName, pb.Meta_ExplainVolume_FullMethodName,
+		pb.Space_ReportSpace_FullMethodName, pb.Space_ListHeldSegments_FullMethodName, pb.Space_GetSnapshotMap_FullMethodName,
 	}},
 	{identity.Meta, users, []string{
 		pb.Archives_EvictTag_FullMethodName, pb.Archives_CancelEviction_FullMethodName, pb.Archives_AdoptSnapshot_FullMethodName,

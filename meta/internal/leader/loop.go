@@ -29,12 +29,16 @@ func (l *Leader) run(ctx context.Context) {
 			l.superseded(witness)
 		}
 	})
-	var nextScan time.Time
+	var nextScan, nextSpace time.Time
 	var survey reconcile.Survey
 	began := l.rt.Now()
 	for ctx.Err() == nil {
 		next := l.rt.Now().Add(l.Timing.Control)
 		l.notifyWriters()
+		if now := l.rt.Now(); !now.Before(nextSpace) {
+			l.Space.Tick(l.Store.View())
+			nextSpace = now.Add(l.Timing.Control)
+		}
 		if survey.Due(l.Store.View(), l.rt.Now().Sub(began)) {
 			nextScan = l.scanForLoss(nextScan)
 			l.findSlowDevices()

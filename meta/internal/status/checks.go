@@ -66,7 +66,7 @@ func (rp *Reporter) checkRefusals(view *state.View, c *conditions) {
 	}
 }
 
-// checkBlocked reports volumes whose writes have been waiting for a long time.
+// checkBlocked reports volumes whose writes have been waiting for a long time, or are slowed.
 func (rp *Reporter) checkBlocked(view *state.View, c *conditions) {
 	now := time.Now()
 	view.EachVolume(func(v *state.Volume) {
@@ -76,7 +76,15 @@ func (rp *Reporter) checkBlocked(view *state.View, c *conditions) {
 		if w, ok := rp.Blocked.Of(v.ID, now); ok && w.Wait >= longBlocked {
 			c.problem(kindWritesBlocked, "writes to volume %s have been blocked %s", v.FullName(), w.Text(view))
 		}
+		rp.checkSlowed(view, v, c)
 	})
+}
+
+// checkSlowed reports a volume whose writes are slowed to the pace of garbage collection.
+func (rp *Reporter) checkSlowed(view *state.View, v *state.Volume, c *conditions) {
+	if text, hint := rp.Space.Slowdown(view, v); text != "" {
+		c.warning(kindWritesSlowed, "%s\n%s", text, hint)
+	}
 }
 
 // checkCrowded reports shards that share a host with another shard of their segment.

@@ -7,6 +7,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/meta/internal/fleet"
+	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/reconcile"
 	"strake/meta/state"
@@ -18,6 +19,7 @@ import (
 func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Volume {
 	out := wire.VolumeOut(view, v)
 	out.Pressed, out.OutlivedSeq = rp.Alive.ShortOfSpace(view, v.Tier), uint64(rp.Planner.Held(view, v.ID).Outlived)
+	out.SnapshotsStamp = space.HeldStamp(view, v)
 	if w, waits := rp.Blocked.Of(v.ID, time.Now()); waits {
 		out.Blocked = w.Text(view)
 	}

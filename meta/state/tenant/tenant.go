@@ -28,6 +28,8 @@ type Record struct {
 	Classes      []string `cbor:"5,keyasint,omitempty"` // that it may use; the first is its default
 	// Removed keeps the certificates of a removed tenant from working as those of a tenant without limits.
 	Removed bool `cbor:"6,keyasint,omitempty"`
+	// QuotaStored limits what its volumes store, with parity, snapshots and removed volumes.
+	QuotaStored uint64 `cbor:"7,keyasint,omitempty" since:"10"`
 }
 
 // Limit returns the tenant's rate limit.
