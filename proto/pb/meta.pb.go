@@ -3310,49 +3310,51 @@ func (*CloseSessionReply) Descriptor() ([]byte, []int) {
 }
 
 type Volume struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Id             uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Tenant         string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Name           string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	SizeBytes      uint64                 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	Geometry       *Geometry              `protobuf:"bytes,5,opt,name=geometry,proto3" json:"geometry,omitempty"` // wanted; segments may be narrower
-	Class          uint32                 `protobuf:"varint,6,opt,name=class,proto3" json:"class,omitempty"`
-	Epoch          uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	HolderSession  uint64                 `protobuf:"varint,8,opt,name=holder_session,json=holderSession,proto3" json:"holder_session,omitempty"` // 0: nobody writes
-	Holder         string                 `protobuf:"bytes,9,opt,name=holder,proto3" json:"holder,omitempty"`                                     // the holder's owner text
-	Segments       uint64                 `protobuf:"varint,10,opt,name=segments,proto3" json:"segments,omitempty"`
-	StoredBytes    uint64                 `protobuf:"varint,11,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`       // in sealed segments, parity included
-	ReservedBytes  uint64                 `protobuf:"varint,12,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"` // in unsealed ones
-	RootNumber     uint64                 `protobuf:"varint,13,opt,name=root_number,json=rootNumber,proto3" json:"root_number,omitempty"`
-	Covers         uint64                 `protobuf:"varint,14,opt,name=covers,proto3" json:"covers,omitempty"`
-	Unsealed       uint64                 `protobuf:"varint,15,opt,name=unsealed,proto3" json:"unsealed,omitempty"`                                  // segments
-	State          string                 `protobuf:"bytes,16,opt,name=state,proto3" json:"state,omitempty"`                                         // idle, lost (idle, with lost segments), open, recovering, undecided, removed
-	Undecided      string                 `protobuf:"bytes,17,opt,name=undecided,proto3" json:"undecided,omitempty"`                                 // the blocking server, shard and reason
-	RemovedAtUnix  uint64                 `protobuf:"varint,18,opt,name=removed_at_unix,json=removedAtUnix,proto3" json:"removed_at_unix,omitempty"` // when it was removed; it is purged 24 h later
-	Losses         []*Loss                `protobuf:"bytes,19,rep,name=losses,proto3" json:"losses,omitempty"`                                       // that people accepted, oldest first
-	Snapshots      uint64                 `protobuf:"varint,20,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                                // tags and automatic ones among them
-	SnapshotBytes  uint64                 `protobuf:"varint,21,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"`   // of stored_bytes, what only snapshots need; GetVolume alone tells
-	Origin         uint64                 `protobuf:"varint,22,opt,name=origin,proto3" json:"origin,omitempty"`                                      // the snapshot that it began as and still needs, 0: none
-	OriginName     string                 `protobuf:"bytes,23,opt,name=origin_name,json=originName,proto3" json:"origin_name,omitempty"`             // volume@snapshot
-	ClassName      string                 `protobuf:"bytes,25,opt,name=class_name,json=className,proto3" json:"class_name,omitempty"`
-	LiveBytes      uint64                 `protobuf:"varint,26,opt,name=live_bytes,json=liveBytes,proto3" json:"live_bytes,omitempty"`                 // that the newest map root names, parity excluded
-	InheritedBytes uint64                 `protobuf:"varint,27,opt,name=inherited_bytes,json=inheritedBytes,proto3" json:"inherited_bytes,omitempty"`  // of these, in segments of the volume's ancestors
-	GarbageBytes   uint64                 `protobuf:"varint,28,opt,name=garbage_bytes,json=garbageBytes,proto3" json:"garbage_bytes,omitempty"`        // of stored_bytes, about what cleaning would give back, snapshots' needs aside
-	FrozenSeq      uint64                 `protobuf:"varint,29,opt,name=frozen_seq,json=frozenSeq,proto3" json:"frozen_seq,omitempty"`                 // the highest seq of a snapshot of this branch: what began before is needed
-	Flattening     bool                   `protobuf:"varint,30,opt,name=flattening,proto3" json:"flattening,omitempty"`                                // it is to be made independent of its origin
-	SnapshotsStamp uint64                 `protobuf:"varint,70,opt,name=snapshots_stamp,json=snapshotsStamp,proto3" json:"snapshots_stamp,omitempty"`  // changes with what ListHeldSegments returns; 0: no snapshots. Set by GetVolume only
-	Pressed        bool                   `protobuf:"varint,31,opt,name=pressed,proto3" json:"pressed,omitempty"`                                      // the cell's space is short: cleaning is urgent
-	OutlivedSeq    uint64                 `protobuf:"varint,33,opt,name=outlived_seq,json=outlivedSeq,proto3" json:"outlived_seq,omitempty"`           // of the newest snapshot that was removed as the oldest of this branch, as far as known; GetVolume alone tells
-	Blocked        string                 `protobuf:"bytes,32,opt,name=blocked,proto3" json:"blocked,omitempty"`                                       // for how long its acknowledgements have been blocked, by which server, and why; GetVolume alone tells
-	FormerIds      []uint64               `protobuf:"varint,34,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"`          // before rollbacks; chunk servers know what was written then by these
-	Lost           string                 `protobuf:"bytes,35,opt,name=lost,proto3" json:"lost,omitempty"`                                             // how many of the segments that it needs miss more than m shards; told by name and in lists
-	LostHint       string                 `protobuf:"bytes,36,opt,name=lost_hint,json=lostHint,proto3" json:"lost_hint,omitempty"`                     // what to do about them
-	LostSegments   []uint64               `protobuf:"varint,40,rep,packed,name=lost_segments,json=lostSegments,proto3" json:"lost_segments,omitempty"` // some of its own lost segments, for its cleaner; GetVolume alone tells
-	Evacuate       []uint64               `protobuf:"varint,41,rep,packed,name=evacuate,proto3" json:"evacuate,omitempty"`                             // of these, those that wait for no server
-	Tier           uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`
-	OffTierBytes   uint64                 `protobuf:"varint,51,opt,name=off_tier_bytes,json=offTierBytes,proto3" json:"off_tier_bytes,omitempty"` // sealed, with parity, that have yet to move to it; only from GetVolume by name and MoveVolume
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Id                 uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Tenant             string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Name               string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	SizeBytes          uint64                 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	Geometry           *Geometry              `protobuf:"bytes,5,opt,name=geometry,proto3" json:"geometry,omitempty"` // wanted; segments may be narrower
+	Class              uint32                 `protobuf:"varint,6,opt,name=class,proto3" json:"class,omitempty"`
+	Epoch              uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	HolderSession      uint64                 `protobuf:"varint,8,opt,name=holder_session,json=holderSession,proto3" json:"holder_session,omitempty"` // 0: nobody writes
+	Holder             string                 `protobuf:"bytes,9,opt,name=holder,proto3" json:"holder,omitempty"`                                     // the holder's owner text
+	Segments           uint64                 `protobuf:"varint,10,opt,name=segments,proto3" json:"segments,omitempty"`
+	StoredBytes        uint64                 `protobuf:"varint,11,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`       // in sealed segments, parity included
+	ReservedBytes      uint64                 `protobuf:"varint,12,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"` // in unsealed ones
+	RootNumber         uint64                 `protobuf:"varint,13,opt,name=root_number,json=rootNumber,proto3" json:"root_number,omitempty"`
+	Covers             uint64                 `protobuf:"varint,14,opt,name=covers,proto3" json:"covers,omitempty"`
+	Unsealed           uint64                 `protobuf:"varint,15,opt,name=unsealed,proto3" json:"unsealed,omitempty"`                                  // segments
+	State              string                 `protobuf:"bytes,16,opt,name=state,proto3" json:"state,omitempty"`                                         // idle, lost (idle, with lost segments), open, recovering, undecided, removed
+	Undecided          string                 `protobuf:"bytes,17,opt,name=undecided,proto3" json:"undecided,omitempty"`                                 // the blocking server, shard and reason
+	RemovedAtUnix      uint64                 `protobuf:"varint,18,opt,name=removed_at_unix,json=removedAtUnix,proto3" json:"removed_at_unix,omitempty"` // when it was removed; it is purged CellSettings.keep_removed_seconds later
+	Losses             []*Loss                `protobuf:"bytes,19,rep,name=losses,proto3" json:"losses,omitempty"`                                       // that people accepted, oldest first
+	Snapshots          uint64                 `protobuf:"varint,20,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                                // tags and automatic ones among them
+	SnapshotBytes      uint64                 `protobuf:"varint,21,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"`   // of stored_bytes, what only snapshots need; GetVolume alone tells
+	Origin             uint64                 `protobuf:"varint,22,opt,name=origin,proto3" json:"origin,omitempty"`                                      // the snapshot that it began as and still needs, 0: none
+	OriginName         string                 `protobuf:"bytes,23,opt,name=origin_name,json=originName,proto3" json:"origin_name,omitempty"`             // volume@snapshot
+	ClassName          string                 `protobuf:"bytes,25,opt,name=class_name,json=className,proto3" json:"class_name,omitempty"`
+	LiveBytes          uint64                 `protobuf:"varint,26,opt,name=live_bytes,json=liveBytes,proto3" json:"live_bytes,omitempty"`                 // that the newest map root names, parity excluded
+	InheritedBytes     uint64                 `protobuf:"varint,27,opt,name=inherited_bytes,json=inheritedBytes,proto3" json:"inherited_bytes,omitempty"`  // of these, in segments of the volume's ancestors
+	GarbageBytes       uint64                 `protobuf:"varint,28,opt,name=garbage_bytes,json=garbageBytes,proto3" json:"garbage_bytes,omitempty"`        // of stored_bytes, about what cleaning would give back, snapshots' needs aside
+	FrozenSeq          uint64                 `protobuf:"varint,29,opt,name=frozen_seq,json=frozenSeq,proto3" json:"frozen_seq,omitempty"`                 // the highest seq of a snapshot of this branch: what began before is needed
+	Flattening         bool                   `protobuf:"varint,30,opt,name=flattening,proto3" json:"flattening,omitempty"`                                // it is to be made independent of its origin
+	SnapshotsStamp     uint64                 `protobuf:"varint,70,opt,name=snapshots_stamp,json=snapshotsStamp,proto3" json:"snapshots_stamp,omitempty"`  // changes with what ListHeldSegments returns; 0: no snapshots. Set by GetVolume only
+	Pressed            bool                   `protobuf:"varint,31,opt,name=pressed,proto3" json:"pressed,omitempty"`                                      // the cell's space is short: cleaning is urgent
+	OutlivedSeq        uint64                 `protobuf:"varint,33,opt,name=outlived_seq,json=outlivedSeq,proto3" json:"outlived_seq,omitempty"`           // of the newest snapshot that was removed as the oldest of this branch, as far as known; GetVolume alone tells
+	Blocked            string                 `protobuf:"bytes,32,opt,name=blocked,proto3" json:"blocked,omitempty"`                                       // for how long its acknowledgements have been blocked, by which server, and why; GetVolume alone tells
+	FormerIds          []uint64               `protobuf:"varint,34,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"`          // before rollbacks; chunk servers know what was written then by these
+	Lost               string                 `protobuf:"bytes,35,opt,name=lost,proto3" json:"lost,omitempty"`                                             // how many of the segments that it needs miss more than m shards; told by name and in lists
+	LostHint           string                 `protobuf:"bytes,36,opt,name=lost_hint,json=lostHint,proto3" json:"lost_hint,omitempty"`                     // what to do about them
+	LostSegments       []uint64               `protobuf:"varint,40,rep,packed,name=lost_segments,json=lostSegments,proto3" json:"lost_segments,omitempty"` // some of its own lost segments, for its cleaner; GetVolume alone tells
+	Evacuate           []uint64               `protobuf:"varint,41,rep,packed,name=evacuate,proto3" json:"evacuate,omitempty"`                             // of these, those that wait for no server
+	Tier               uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`
+	OffTierBytes       uint64                 `protobuf:"varint,51,opt,name=off_tier_bytes,json=offTierBytes,proto3" json:"off_tier_bytes,omitempty"`                   // sealed, with parity, that have yet to move to it; only from GetVolume by name and MoveVolume
+	GuaranteedBytes    uint64                 `protobuf:"varint,71,opt,name=guaranteed_bytes,json=guaranteedBytes,proto3" json:"guaranteed_bytes,omitempty"`            // reserved for its whole size; 0: no reservation
+	EmergencyUntilUnix uint64                 `protobuf:"varint,72,opt,name=emergency_until_unix,json=emergencyUntilUnix,proto3" json:"emergency_until_unix,omitempty"` // it may use the emergency reserve until then; 0: it may not
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Volume) Reset() {
@@ -3665,6 +3667,20 @@ func (x *Volume) GetOffTierBytes() uint64 {
 	return 0
 }
 
+func (x *Volume) GetGuaranteedBytes() uint64 {
+	if x != nil {
+		return x.GuaranteedBytes
+	}
+	return 0
+}
+
+func (x *Volume) GetEmergencyUntilUnix() uint64 {
+	if x != nil {
+		return x.EmergencyUntilUnix
+	}
+	return 0
+}
+
 type Loss struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
@@ -3751,6 +3767,7 @@ type CreateVolumeRequest struct {
 	Class         uint32                 `protobuf:"varint,6,opt,name=class,proto3" json:"class,omitempty"`
 	Overcommit    bool                   `protobuf:"varint,7,opt,name=overcommit,proto3" json:"overcommit,omitempty"` // allow a size beyond the cell's capacity
 	Tier          uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`
+	ReserveSpace  bool                   `protobuf:"varint,70,opt,name=reserve_space,json=reserveSpace,proto3" json:"reserve_space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3839,6 +3856,13 @@ func (x *CreateVolumeRequest) GetTier() uint32 {
 		return x.Tier
 	}
 	return 0
+}
+
+func (x *CreateVolumeRequest) GetReserveSpace() bool {
+	if x != nil {
+		return x.ReserveSpace
+	}
+	return false
 }
 
 type CreateVolumeReply struct {
@@ -4444,6 +4468,7 @@ func (x *UndeleteVolumeRequest) GetId() uint64 {
 type UndeleteVolumeReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Warnings      []string               `protobuf:"bytes,70,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4481,6 +4506,13 @@ func (*UndeleteVolumeReply) Descriptor() ([]byte, []int) {
 func (x *UndeleteVolumeReply) GetVolume() *Volume {
 	if x != nil {
 		return x.Volume
+	}
+	return nil
+}
+
+func (x *UndeleteVolumeReply) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -4933,9 +4965,10 @@ type ListSnapshotsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Volume        string                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
-	After         uint64                 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"` // id of the last one seen
-	Most          uint32                 `protobuf:"varint,4,opt,name=most,proto3" json:"most,omitempty"`   // default and cap: 1000
-	Tags          bool                   `protobuf:"varint,5,opt,name=tags,proto3" json:"tags,omitempty"`   // tags alone
+	After         uint64                 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`  // id of the last one seen
+	Most          uint32                 `protobuf:"varint,4,opt,name=most,proto3" json:"most,omitempty"`    // default and cap: 1000
+	Tags          bool                   `protobuf:"varint,5,opt,name=tags,proto3" json:"tags,omitempty"`    // tags alone
+	Space         bool                   `protobuf:"varint,70,opt,name=space,proto3" json:"space,omitempty"` // also set frees_bytes and cleanable_bytes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5001,6 +5034,13 @@ func (x *ListSnapshotsRequest) GetMost() uint32 {
 func (x *ListSnapshotsRequest) GetTags() bool {
 	if x != nil {
 		return x.Tags
+	}
+	return false
+}
+
+func (x *ListSnapshotsRequest) GetSpace() bool {
+	if x != nil {
+		return x.Space
 	}
 	return false
 }
@@ -11086,7 +11126,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
-	"\x11CloseSessionReply\"\xd3\t\n" +
+	"\x11CloseSessionReply\"\xb0\n" +
+	"\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -11137,13 +11178,15 @@ const file_meta_proto_rawDesc = "" +
 	"\rlost_segments\x18( \x03(\x04R\flostSegments\x12\x1a\n" +
 	"\bevacuate\x18) \x03(\x04R\bevacuate\x12\x12\n" +
 	"\x04tier\x182 \x01(\rR\x04tier\x12$\n" +
-	"\x0eoff_tier_bytes\x183 \x01(\x04R\foffTierBytes\"m\n" +
+	"\x0eoff_tier_bytes\x183 \x01(\x04R\foffTierBytes\x12)\n" +
+	"\x10guaranteed_bytes\x18G \x01(\x04R\x0fguaranteedBytes\x120\n" +
+	"\x14emergency_until_unix\x18H \x01(\x04R\x12emergencyUntilUnix\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x0e\n" +
 	"\x02by\x18\x04 \x01(\tR\x02by\x12\x17\n" +
-	"\aat_unix\x18\x05 \x01(\x04R\x06atUnix\"\xf5\x01\n" +
+	"\aat_unix\x18\x05 \x01(\x04R\x06atUnix\"\x9a\x02\n" +
 	"\x13CreateVolumeRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -11155,7 +11198,8 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"overcommit\x18\a \x01(\bR\n" +
 	"overcommit\x12\x12\n" +
-	"\x04tier\x182 \x01(\rR\x04tier\"Z\n" +
+	"\x04tier\x182 \x01(\rR\x04tier\x12#\n" +
+	"\rreserve_space\x18F \x01(\bR\freserveSpace\"Z\n" +
 	"\x11CreateVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"N\n" +
@@ -11198,9 +11242,10 @@ const file_meta_proto_rawDesc = "" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x0e\n" +
-	"\x02id\x18\x04 \x01(\x04R\x02id\"@\n" +
+	"\x02id\x18\x04 \x01(\x04R\x02id\"\\\n" +
 	"\x13UndeleteVolumeReply\x12)\n" +
-	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"\x91\x05\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
+	"\bwarnings\x18F \x03(\tR\bwarnings\"\x91\x05\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x16\n" +
@@ -11248,13 +11293,14 @@ const file_meta_proto_rawDesc = "" +
 	"\abarrier\x18\x03 \x01(\x04R\abarrier\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03seq\x18\x05 \x01(\x04R\x03seq\"\x14\n" +
-	"\x12AnswerBarrierReply\"\x84\x01\n" +
+	"\x12AnswerBarrierReply\"\x9a\x01\n" +
 	"\x14ListSnapshotsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x12\n" +
 	"\x04most\x18\x04 \x01(\rR\x04most\x12\x12\n" +
-	"\x04tags\x18\x05 \x01(\bR\x04tags\"o\n" +
+	"\x04tags\x18\x05 \x01(\bR\x04tags\x12\x14\n" +
+	"\x05space\x18F \x01(\bR\x05space\"o\n" +
 	"\x12ListSnapshotsReply\x121\n" +
 	"\tsnapshots\x18\x01 \x03(\v2\x13.strake.v1.SnapshotR\tsnapshots\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x12\n" +

@@ -601,6 +601,390 @@ func (x *GetSnapshotMapRequest) GetSnapshot() uint64 {
 	return 0
 }
 
+type ReserveSpaceRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Reserve       bool                   `protobuf:"varint,3,opt,name=reserve,proto3" json:"reserve,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReserveSpaceRequest) Reset() {
+	*x = ReserveSpaceRequest{}
+	mi := &file_space_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReserveSpaceRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReserveSpaceRequest) ProtoMessage() {}
+
+func (x *ReserveSpaceRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_space_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReserveSpaceRequest.ProtoReflect.Descriptor instead.
+func (*ReserveSpaceRequest) Descriptor() ([]byte, []int) {
+	return file_space_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *ReserveSpaceRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ReserveSpaceRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ReserveSpaceRequest) GetReserve() bool {
+	if x != nil {
+		return x.Reserve
+	}
+	return false
+}
+
+type ReleaseEmergencyReserveRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Seconds       uint64                 `protobuf:"varint,3,opt,name=seconds,proto3" json:"seconds,omitempty"` // 0 ends the release
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReleaseEmergencyReserveRequest) Reset() {
+	*x = ReleaseEmergencyReserveRequest{}
+	mi := &file_space_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReleaseEmergencyReserveRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReleaseEmergencyReserveRequest) ProtoMessage() {}
+
+func (x *ReleaseEmergencyReserveRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_space_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReleaseEmergencyReserveRequest.ProtoReflect.Descriptor instead.
+func (*ReleaseEmergencyReserveRequest) Descriptor() ([]byte, []int) {
+	return file_space_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *ReleaseEmergencyReserveRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+func (x *ReleaseEmergencyReserveRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ReleaseEmergencyReserveRequest) GetSeconds() uint64 {
+	if x != nil {
+		return x.Seconds
+	}
+	return 0
+}
+
+type VolumeSpaceReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Volume        *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VolumeSpaceReply) Reset() {
+	*x = VolumeSpaceReply{}
+	mi := &file_space_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VolumeSpaceReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VolumeSpaceReply) ProtoMessage() {}
+
+func (x *VolumeSpaceReply) ProtoReflect() protoreflect.Message {
+	mi := &file_space_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VolumeSpaceReply.ProtoReflect.Descriptor instead.
+func (*VolumeSpaceReply) Descriptor() ([]byte, []int) {
+	return file_space_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *VolumeSpaceReply) GetVolume() *Volume {
+	if x != nil {
+		return x.Volume
+	}
+	return nil
+}
+
+type GetImportAdmissionRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetImportAdmissionRequest) Reset() {
+	*x = GetImportAdmissionRequest{}
+	mi := &file_space_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetImportAdmissionRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetImportAdmissionRequest) ProtoMessage() {}
+
+func (x *GetImportAdmissionRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_space_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetImportAdmissionRequest.ProtoReflect.Descriptor instead.
+func (*GetImportAdmissionRequest) Descriptor() ([]byte, []int) {
+	return file_space_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *GetImportAdmissionRequest) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
+}
+
+type GetImportAdmissionReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetImportAdmissionReply) Reset() {
+	*x = GetImportAdmissionReply{}
+	mi := &file_space_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetImportAdmissionReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetImportAdmissionReply) ProtoMessage() {}
+
+func (x *GetImportAdmissionReply) ProtoReflect() protoreflect.Message {
+	mi := &file_space_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetImportAdmissionReply.ProtoReflect.Descriptor instead.
+func (*GetImportAdmissionReply) Descriptor() ([]byte, []int) {
+	return file_space_proto_rawDescGZIP(), []int{12}
+}
+
+type CellSettings struct {
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	KeepRemovedSeconds uint64                 `protobuf:"varint,1,opt,name=keep_removed_seconds,json=keepRemovedSeconds,proto3" json:"keep_removed_seconds,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *CellSettings) Reset() {
+	*x = CellSettings{}
+	mi := &file_space_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CellSettings) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CellSettings) ProtoMessage() {}
+
+func (x *CellSettings) ProtoReflect() protoreflect.Message {
+	mi := &file_space_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CellSettings.ProtoReflect.Descriptor instead.
+func (*CellSettings) Descriptor() ([]byte, []int) {
+	return file_space_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *CellSettings) GetKeepRemovedSeconds() uint64 {
+	if x != nil {
+		return x.KeepRemovedSeconds
+	}
+	return 0
+}
+
+type GetCellSettingsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetCellSettingsRequest) Reset() {
+	*x = GetCellSettingsRequest{}
+	mi := &file_space_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetCellSettingsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetCellSettingsRequest) ProtoMessage() {}
+
+func (x *GetCellSettingsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_space_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetCellSettingsRequest.ProtoReflect.Descriptor instead.
+func (*GetCellSettingsRequest) Descriptor() ([]byte, []int) {
+	return file_space_proto_rawDescGZIP(), []int{14}
+}
+
+type SetCellSettingsRequest struct {
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Command            uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
+	KeepRemovedSeconds *uint64                `protobuf:"varint,2,opt,name=keep_removed_seconds,json=keepRemovedSeconds,proto3,oneof" json:"keep_removed_seconds,omitempty"`
+	Purge              bool                   `protobuf:"varint,3,opt,name=purge,proto3" json:"purge,omitempty"` // allow a time that purges volumes at once
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
+}
+
+func (x *SetCellSettingsRequest) Reset() {
+	*x = SetCellSettingsRequest{}
+	mi := &file_space_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetCellSettingsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetCellSettingsRequest) ProtoMessage() {}
+
+func (x *SetCellSettingsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_space_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetCellSettingsRequest.ProtoReflect.Descriptor instead.
+func (*SetCellSettingsRequest) Descriptor() ([]byte, []int) {
+	return file_space_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SetCellSettingsRequest) GetCommand() uint64 {
+	if x != nil {
+		return x.Command
+	}
+	return 0
+}
+
+func (x *SetCellSettingsRequest) GetKeepRemovedSeconds() uint64 {
+	if x != nil && x.KeepRemovedSeconds != nil {
+		return *x.KeepRemovedSeconds
+	}
+	return 0
+}
+
+func (x *SetCellSettingsRequest) GetPurge() bool {
+	if x != nil {
+		return x.Purge
+	}
+	return false
+}
+
 var File_space_proto protoreflect.FileDescriptor
 
 const file_space_proto_rawDesc = "" +
@@ -654,11 +1038,37 @@ const file_space_proto_rawDesc = "" +
 	"\aholders\x18\x06 \x01(\rR\aholders\"K\n" +
 	"\x15GetSnapshotMapRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x1a\n" +
-	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot2\xfc\x01\n" +
+	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\"[\n" +
+	"\x13ReserveSpaceRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
+	"\areserve\x18\x03 \x01(\bR\areserve\"f\n" +
+	"\x1eReleaseEmergencyReserveRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
+	"\aseconds\x18\x03 \x01(\x04R\aseconds\"=\n" +
+	"\x10VolumeSpaceReply\x12)\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"3\n" +
+	"\x19GetImportAdmissionRequest\x12\x16\n" +
+	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"\x19\n" +
+	"\x17GetImportAdmissionReply\"@\n" +
+	"\fCellSettings\x120\n" +
+	"\x14keep_removed_seconds\x18\x01 \x01(\x04R\x12keepRemovedSeconds\"\x18\n" +
+	"\x16GetCellSettingsRequest\"\x98\x01\n" +
+	"\x16SetCellSettingsRequest\x12\x18\n" +
+	"\acommand\x18\x01 \x01(\x04R\acommand\x125\n" +
+	"\x14keep_removed_seconds\x18\x02 \x01(\x04H\x00R\x12keepRemovedSeconds\x88\x01\x01\x12\x14\n" +
+	"\x05purge\x18\x03 \x01(\bR\x05purgeB\x17\n" +
+	"\x15_keep_removed_seconds2\xaa\x05\n" +
 	"\x05Space\x12I\n" +
 	"\vReportSpace\x12\x1d.strake.v1.ReportSpaceRequest\x1a\x1b.strake.v1.ReportSpaceReply\x12X\n" +
 	"\x10ListHeldSegments\x12\".strake.v1.ListHeldSegmentsRequest\x1a .strake.v1.ListHeldSegmentsReply\x12N\n" +
-	"\x0eGetSnapshotMap\x12 .strake.v1.GetSnapshotMapRequest\x1a\x1a.strake.v1.OpenVolumeReplyB\x11Z\x0fstrake/proto/pbb\x06proto3"
+	"\x0eGetSnapshotMap\x12 .strake.v1.GetSnapshotMapRequest\x1a\x1a.strake.v1.OpenVolumeReply\x12K\n" +
+	"\fReserveSpace\x12\x1e.strake.v1.ReserveSpaceRequest\x1a\x1b.strake.v1.VolumeSpaceReply\x12a\n" +
+	"\x17ReleaseEmergencyReserve\x12).strake.v1.ReleaseEmergencyReserveRequest\x1a\x1b.strake.v1.VolumeSpaceReply\x12^\n" +
+	"\x12GetImportAdmission\x12$.strake.v1.GetImportAdmissionRequest\x1a\".strake.v1.GetImportAdmissionReply\x12M\n" +
+	"\x0fGetCellSettings\x12!.strake.v1.GetCellSettingsRequest\x1a\x17.strake.v1.CellSettings\x12M\n" +
+	"\x0fSetCellSettings\x12!.strake.v1.SetCellSettingsRequest\x1a\x17.strake.v1.CellSettingsB\x11Z\x0fstrake/proto/pbb\x06proto3"
 
 var (
 	file_space_proto_rawDescOnce sync.Once
@@ -672,33 +1082,53 @@ func file_space_proto_rawDescGZIP() []byte {
 	return file_space_proto_rawDescData
 }
 
-var file_space_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
+var file_space_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_space_proto_goTypes = []any{
-	(*ReportSpaceRequest)(nil),      // 0: strake.v1.ReportSpaceRequest
-	(*SnapshotSpace)(nil),           // 1: strake.v1.SnapshotSpace
-	(*ReportSpaceReply)(nil),        // 2: strake.v1.ReportSpaceReply
-	(*ListHeldSegmentsRequest)(nil), // 3: strake.v1.ListHeldSegmentsRequest
-	(*ListHeldSegmentsReply)(nil),   // 4: strake.v1.ListHeldSegmentsReply
-	(*HoldingSnapshot)(nil),         // 5: strake.v1.HoldingSnapshot
-	(*HeldSegment)(nil),             // 6: strake.v1.HeldSegment
-	(*GetSnapshotMapRequest)(nil),   // 7: strake.v1.GetSnapshotMapRequest
-	(*OpenVolumeReply)(nil),         // 8: strake.v1.OpenVolumeReply
+	(*ReportSpaceRequest)(nil),             // 0: strake.v1.ReportSpaceRequest
+	(*SnapshotSpace)(nil),                  // 1: strake.v1.SnapshotSpace
+	(*ReportSpaceReply)(nil),               // 2: strake.v1.ReportSpaceReply
+	(*ListHeldSegmentsRequest)(nil),        // 3: strake.v1.ListHeldSegmentsRequest
+	(*ListHeldSegmentsReply)(nil),          // 4: strake.v1.ListHeldSegmentsReply
+	(*HoldingSnapshot)(nil),                // 5: strake.v1.HoldingSnapshot
+	(*HeldSegment)(nil),                    // 6: strake.v1.HeldSegment
+	(*GetSnapshotMapRequest)(nil),          // 7: strake.v1.GetSnapshotMapRequest
+	(*ReserveSpaceRequest)(nil),            // 8: strake.v1.ReserveSpaceRequest
+	(*ReleaseEmergencyReserveRequest)(nil), // 9: strake.v1.ReleaseEmergencyReserveRequest
+	(*VolumeSpaceReply)(nil),               // 10: strake.v1.VolumeSpaceReply
+	(*GetImportAdmissionRequest)(nil),      // 11: strake.v1.GetImportAdmissionRequest
+	(*GetImportAdmissionReply)(nil),        // 12: strake.v1.GetImportAdmissionReply
+	(*CellSettings)(nil),                   // 13: strake.v1.CellSettings
+	(*GetCellSettingsRequest)(nil),         // 14: strake.v1.GetCellSettingsRequest
+	(*SetCellSettingsRequest)(nil),         // 15: strake.v1.SetCellSettingsRequest
+	(*Volume)(nil),                         // 16: strake.v1.Volume
+	(*OpenVolumeReply)(nil),                // 17: strake.v1.OpenVolumeReply
 }
 var file_space_proto_depIdxs = []int32{
-	1, // 0: strake.v1.ReportSpaceRequest.exclusive:type_name -> strake.v1.SnapshotSpace
-	5, // 1: strake.v1.ListHeldSegmentsReply.snapshots:type_name -> strake.v1.HoldingSnapshot
-	6, // 2: strake.v1.ListHeldSegmentsReply.segments:type_name -> strake.v1.HeldSegment
-	0, // 3: strake.v1.Space.ReportSpace:input_type -> strake.v1.ReportSpaceRequest
-	3, // 4: strake.v1.Space.ListHeldSegments:input_type -> strake.v1.ListHeldSegmentsRequest
-	7, // 5: strake.v1.Space.GetSnapshotMap:input_type -> strake.v1.GetSnapshotMapRequest
-	2, // 6: strake.v1.Space.ReportSpace:output_type -> strake.v1.ReportSpaceReply
-	4, // 7: strake.v1.Space.ListHeldSegments:output_type -> strake.v1.ListHeldSegmentsReply
-	8, // 8: strake.v1.Space.GetSnapshotMap:output_type -> strake.v1.OpenVolumeReply
-	6, // [6:9] is the sub-list for method output_type
-	3, // [3:6] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	1,  // 0: strake.v1.ReportSpaceRequest.exclusive:type_name -> strake.v1.SnapshotSpace
+	5,  // 1: strake.v1.ListHeldSegmentsReply.snapshots:type_name -> strake.v1.HoldingSnapshot
+	6,  // 2: strake.v1.ListHeldSegmentsReply.segments:type_name -> strake.v1.HeldSegment
+	16, // 3: strake.v1.VolumeSpaceReply.volume:type_name -> strake.v1.Volume
+	0,  // 4: strake.v1.Space.ReportSpace:input_type -> strake.v1.ReportSpaceRequest
+	3,  // 5: strake.v1.Space.ListHeldSegments:input_type -> strake.v1.ListHeldSegmentsRequest
+	7,  // 6: strake.v1.Space.GetSnapshotMap:input_type -> strake.v1.GetSnapshotMapRequest
+	8,  // 7: strake.v1.Space.ReserveSpace:input_type -> strake.v1.ReserveSpaceRequest
+	9,  // 8: strake.v1.Space.ReleaseEmergencyReserve:input_type -> strake.v1.ReleaseEmergencyReserveRequest
+	11, // 9: strake.v1.Space.GetImportAdmission:input_type -> strake.v1.GetImportAdmissionRequest
+	14, // 10: strake.v1.Space.GetCellSettings:input_type -> strake.v1.GetCellSettingsRequest
+	15, // 11: strake.v1.Space.SetCellSettings:input_type -> strake.v1.SetCellSettingsRequest
+	2,  // 12: strake.v1.Space.ReportSpace:output_type -> strake.v1.ReportSpaceReply
+	4,  // 13: strake.v1.Space.ListHeldSegments:output_type -> strake.v1.ListHeldSegmentsReply
+	17, // 14: strake.v1.Space.GetSnapshotMap:output_type -> strake.v1.OpenVolumeReply
+	10, // 15: strake.v1.Space.ReserveSpace:output_type -> strake.v1.VolumeSpaceReply
+	10, // 16: strake.v1.Space.ReleaseEmergencyReserve:output_type -> strake.v1.VolumeSpaceReply
+	12, // 17: strake.v1.Space.GetImportAdmission:output_type -> strake.v1.GetImportAdmissionReply
+	13, // 18: strake.v1.Space.GetCellSettings:output_type -> strake.v1.CellSettings
+	13, // 19: strake.v1.Space.SetCellSettings:output_type -> strake.v1.CellSettings
+	12, // [12:20] is the sub-list for method output_type
+	4,  // [4:12] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_space_proto_init() }
@@ -707,13 +1137,14 @@ func file_space_proto_init() {
 		return
 	}
 	file_meta_proto_init()
+	file_space_proto_msgTypes[15].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_space_proto_rawDesc), len(file_space_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   8,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

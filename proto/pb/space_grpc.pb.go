@@ -22,9 +22,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Space_ReportSpace_FullMethodName      = "/strake.v1.Space/ReportSpace"
-	Space_ListHeldSegments_FullMethodName = "/strake.v1.Space/ListHeldSegments"
-	Space_GetSnapshotMap_FullMethodName   = "/strake.v1.Space/GetSnapshotMap"
+	Space_ReportSpace_FullMethodName             = "/strake.v1.Space/ReportSpace"
+	Space_ListHeldSegments_FullMethodName        = "/strake.v1.Space/ListHeldSegments"
+	Space_GetSnapshotMap_FullMethodName          = "/strake.v1.Space/GetSnapshotMap"
+	Space_ReserveSpace_FullMethodName            = "/strake.v1.Space/ReserveSpace"
+	Space_ReleaseEmergencyReserve_FullMethodName = "/strake.v1.Space/ReleaseEmergencyReserve"
+	Space_GetImportAdmission_FullMethodName      = "/strake.v1.Space/GetImportAdmission"
+	Space_GetCellSettings_FullMethodName         = "/strake.v1.Space/GetCellSettings"
+	Space_SetCellSettings_FullMethodName         = "/strake.v1.Space/SetCellSettings"
 )
 
 // SpaceClient is the client API for Space service.
@@ -38,6 +43,15 @@ type SpaceClient interface {
 	ListHeldSegments(ctx context.Context, in *ListHeldSegmentsRequest, opts ...grpc.CallOption) (*ListHeldSegmentsReply, error)
 	// GetSnapshotMap returns what OpenSnapshot does, but does not keep the snapshot open.
 	GetSnapshotMap(ctx context.Context, in *GetSnapshotMapRequest, opts ...grpc.CallOption) (*OpenVolumeReply, error)
+	// ReserveSpace guarantees a volume the space for its whole size, or ends that.
+	ReserveSpace(ctx context.Context, in *ReserveSpaceRequest, opts ...grpc.CallOption) (*VolumeSpaceReply, error)
+	// ReleaseEmergencyReserve lets a volume write into the emergency reserve for a time.
+	ReleaseEmergencyReserve(ctx context.Context, in *ReleaseEmergencyReserveRequest, opts ...grpc.CallOption) (*VolumeSpaceReply, error)
+	// GetImportAdmission fails if a tenant stores too much for new volumes, snapshots and imports.
+	GetImportAdmission(ctx context.Context, in *GetImportAdmissionRequest, opts ...grpc.CallOption) (*GetImportAdmissionReply, error)
+	GetCellSettings(ctx context.Context, in *GetCellSettingsRequest, opts ...grpc.CallOption) (*CellSettings, error)
+	// SetCellSettings changes the fields that are present.
+	SetCellSettings(ctx context.Context, in *SetCellSettingsRequest, opts ...grpc.CallOption) (*CellSettings, error)
 }
 
 type spaceClient struct {
@@ -78,6 +92,56 @@ func (c *spaceClient) GetSnapshotMap(ctx context.Context, in *GetSnapshotMapRequ
 	return out, nil
 }
 
+func (c *spaceClient) ReserveSpace(ctx context.Context, in *ReserveSpaceRequest, opts ...grpc.CallOption) (*VolumeSpaceReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VolumeSpaceReply)
+	err := c.cc.Invoke(ctx, Space_ReserveSpace_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *spaceClient) ReleaseEmergencyReserve(ctx context.Context, in *ReleaseEmergencyReserveRequest, opts ...grpc.CallOption) (*VolumeSpaceReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VolumeSpaceReply)
+	err := c.cc.Invoke(ctx, Space_ReleaseEmergencyReserve_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *spaceClient) GetImportAdmission(ctx context.Context, in *GetImportAdmissionRequest, opts ...grpc.CallOption) (*GetImportAdmissionReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetImportAdmissionReply)
+	err := c.cc.Invoke(ctx, Space_GetImportAdmission_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *spaceClient) GetCellSettings(ctx context.Context, in *GetCellSettingsRequest, opts ...grpc.CallOption) (*CellSettings, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CellSettings)
+	err := c.cc.Invoke(ctx, Space_GetCellSettings_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *spaceClient) SetCellSettings(ctx context.Context, in *SetCellSettingsRequest, opts ...grpc.CallOption) (*CellSettings, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CellSettings)
+	err := c.cc.Invoke(ctx, Space_SetCellSettings_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SpaceServer is the server API for Space service.
 // All implementations must embed UnimplementedSpaceServer
 // for forward compatibility.
@@ -89,6 +153,15 @@ type SpaceServer interface {
 	ListHeldSegments(context.Context, *ListHeldSegmentsRequest) (*ListHeldSegmentsReply, error)
 	// GetSnapshotMap returns what OpenSnapshot does, but does not keep the snapshot open.
 	GetSnapshotMap(context.Context, *GetSnapshotMapRequest) (*OpenVolumeReply, error)
+	// ReserveSpace guarantees a volume the space for its whole size, or ends that.
+	ReserveSpace(context.Context, *ReserveSpaceRequest) (*VolumeSpaceReply, error)
+	// ReleaseEmergencyReserve lets a volume write into the emergency reserve for a time.
+	ReleaseEmergencyReserve(context.Context, *ReleaseEmergencyReserveRequest) (*VolumeSpaceReply, error)
+	// GetImportAdmission fails if a tenant stores too much for new volumes, snapshots and imports.
+	GetImportAdmission(context.Context, *GetImportAdmissionRequest) (*GetImportAdmissionReply, error)
+	GetCellSettings(context.Context, *GetCellSettingsRequest) (*CellSettings, error)
+	// SetCellSettings changes the fields that are present.
+	SetCellSettings(context.Context, *SetCellSettingsRequest) (*CellSettings, error)
 	mustEmbedUnimplementedSpaceServer()
 }
 
@@ -107,6 +180,21 @@ func (UnimplementedSpaceServer) ListHeldSegments(context.Context, *ListHeldSegme
 }
 func (UnimplementedSpaceServer) GetSnapshotMap(context.Context, *GetSnapshotMapRequest) (*OpenVolumeReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetSnapshotMap not implemented")
+}
+func (UnimplementedSpaceServer) ReserveSpace(context.Context, *ReserveSpaceRequest) (*VolumeSpaceReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReserveSpace not implemented")
+}
+func (UnimplementedSpaceServer) ReleaseEmergencyReserve(context.Context, *ReleaseEmergencyReserveRequest) (*VolumeSpaceReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReleaseEmergencyReserve not implemented")
+}
+func (UnimplementedSpaceServer) GetImportAdmission(context.Context, *GetImportAdmissionRequest) (*GetImportAdmissionReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetImportAdmission not implemented")
+}
+func (UnimplementedSpaceServer) GetCellSettings(context.Context, *GetCellSettingsRequest) (*CellSettings, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetCellSettings not implemented")
+}
+func (UnimplementedSpaceServer) SetCellSettings(context.Context, *SetCellSettingsRequest) (*CellSettings, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetCellSettings not implemented")
 }
 func (UnimplementedSpaceServer) mustEmbedUnimplementedSpaceServer() {}
 func (UnimplementedSpaceServer) testEmbeddedByValue()               {}
@@ -183,6 +271,96 @@ func _Space_GetSnapshotMap_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Space_ReserveSpace_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReserveSpaceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SpaceServer).ReserveSpace(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Space_ReserveSpace_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SpaceServer).ReserveSpace(ctx, req.(*ReserveSpaceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Space_ReleaseEmergencyReserve_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReleaseEmergencyReserveRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SpaceServer).ReleaseEmergencyReserve(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Space_ReleaseEmergencyReserve_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SpaceServer).ReleaseEmergencyReserve(ctx, req.(*ReleaseEmergencyReserveRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Space_GetImportAdmission_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetImportAdmissionRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SpaceServer).GetImportAdmission(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Space_GetImportAdmission_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SpaceServer).GetImportAdmission(ctx, req.(*GetImportAdmissionRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Space_GetCellSettings_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetCellSettingsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SpaceServer).GetCellSettings(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Space_GetCellSettings_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SpaceServer).GetCellSettings(ctx, req.(*GetCellSettingsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Space_SetCellSettings_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetCellSettingsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SpaceServer).SetCellSettings(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Space_SetCellSettings_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SpaceServer).SetCellSettings(ctx, req.(*SetCellSettingsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Space_ServiceDesc is the grpc.ServiceDesc for Space service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -201,6 +379,26 @@ var Space_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetSnapshotMap",
 			Handler:    _Space_GetSnapshotMap_Handler,
+		},
+		{
+			MethodName: "ReserveSpace",
+			Handler:    _Space_ReserveSpace_Handler,
+		},
+		{
+			MethodName: "ReleaseEmergencyReserve",
+			Handler:    _Space_ReleaseEmergencyReserve_Handler,
+		},
+		{
+			MethodName: "GetImportAdmission",
+			Handler:    _Space_GetImportAdmission_Handler,
+		},
+		{
+			MethodName: "GetCellSettings",
+			Handler:    _Space_GetCellSettings_Handler,
+		},
+		{
+			MethodName: "SetCellSettings",
+			Handler:    _Space_SetCellSettings_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -22,6 +22,7 @@ type pressure struct {
 	report   *pb.ReportSpaceRequest // the last
 	returned uint64                 // the shortage for which all unused space was returned
 	stuck    bool                   // the last collection could not free what it had reported
+	stuckAt  uint64                 // what was reclaimable before that
 	pace     clean.Pace
 	consumed write.Consumed // when the pace was last updated
 }
@@ -32,6 +33,9 @@ func (p *pressure) short() bool { return p.GetRoom() < p.GetHeadroom() || p.GetS
 // writes wait for space that nothing is going to free as of the log up to seq, it fails them.
 func (c *Collector) report(ctx context.Context, r *pb.ReportSpaceRequest, seq layout.Seq, pressed bool) error {
 	p := &c.pressure
+	if p.stuck = p.stuck && r.Reclaimable <= p.stuckAt+p.stuckAt/8; !p.stuck { // more garbage deserves another try
+		p.stuckAt = r.Reclaimable
+	}
 	if r.Waiting, r.Shortage = c.cfg.Writer.Starved(), p.returned; p.stuck {
 		r.Reclaimable = 0
 	}

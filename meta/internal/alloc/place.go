@@ -70,7 +70,7 @@ func (a *allocation) place(placer *placement.Placer, view *state.View, v *state.
 			err = errs.New(errs.NoSpace, "place segment", "the volume's segments hold %s, an eighth of the free space, and another is not needed yet", layout.SizeText(held)).
 				WithHint("retry when it is needed; delete data, or add devices")
 		case a.purpose == layout.ForData && int64(taken+bytes) > a.grant.Bytes:
-			err = a.grant.Refusal
+			err = a.grant.Refusal()
 		default:
 			if p, err = a.placeOne(placer, view, v, &req, source); v.Tier != layout.Hot || view.Tiered() {
 				err = errs.Wrap(err, "%v tier", v.Tier)

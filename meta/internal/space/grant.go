@@ -12,9 +12,9 @@ type Grant struct {
 	// Longest is the longest shard on the tier's devices. Data is the longest that the volume's
 	// room allows for data and map pages, and Least the shortest that is worth a segment.
 	Longest, Data, Least layout.ShardOffset
-	// Bytes limits the new data segments. Refusal is the error if the first does not fit.
+	// Bytes limits the new data segments. Refusal makes the error if the first does not fit.
 	Bytes   int64
-	Refusal error
+	Refusal func() error
 	// Ahead limits the volume's unsealed segments, beyond which it gets none before it needs them.
 	Ahead int64
 	// Narrowed, if not nil, is the error for a segment that a lack of space would narrow. The
@@ -38,7 +38,7 @@ func (g *Governor) Grant(view *state.View, v *state.Volume) Grant {
 			free = min(free, l.room-l.headroom/payerShare)
 		}
 		if (l.binding || pays) && free < out.Bytes {
-			out.Bytes, out.Refusal = free, l.refusal(view)
+			out.Bytes, out.Refusal = free, func() error { return g.refusal(view, l) }
 		}
 		out.Least = min(out.Least, l.leastShard(v.Geometry))
 		out.Data = min(out.Data, max(wholeBlocks(free/segmentShare/int64(v.Geometry.Shards())), l.leastShard(v.Geometry)))

@@ -105,11 +105,11 @@ func wholeBlocks(n int64) layout.ShardOffset {
 	return layout.ShardOffset(n / layout.BlockSize * layout.BlockSize)
 }
 
-// refusal says what holds the space, and how to free it.
-func (l *limit) refusal(view *state.View) error {
+// refusal says what holds the space, and how to free it. The caller does not hold g.mu.
+func (g *Governor) refusal(view *state.View, l limit) error {
 	switch {
 	case l.scope.tenant != "":
-		return errQuota(view, l.scope.tenant)
+		return g.errQuota(view, l.scope.tenant)
 	case l.binding:
 		return errs.New(errs.NoSpace, "place segment", "%s are free, and %s are reserved for volumes",
 			layout.SizeText(uint64(l.pool.free)), layout.SizeText(uint64(l.pool.reserved))).
@@ -123,10 +123,7 @@ func errWaitForGarbage() error {
 		WithHint("writes continue by themselves; for more speed, delete data or add devices")
 }
 
-func errQuota(view *state.View, name string) error {
+func (g *Governor) errQuota(view *state.View, name string) error {
 	record, _ := tenant.Records.Get(view, name)
-	usage := view.Usage(name)
-	return errs.New(errs.NoSpace, "place segment", "tenant %s stores %s, and its quota is %s",
-		name, layout.SizeText(usage.StoredBytes+usage.ReservedBytes), layout.SizeText(record.QuotaStored)).
-		WithHint("remove snapshots or volumes, or have the quota raised: strake tenant set %s --quota-stored SIZE", name)
+	return errStored("place segment", name, record, AccountOf(view, name, g.Garbage))
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/placement"
 	"strake/meta/reconcile"
@@ -87,6 +88,14 @@ func (rp *Reporter) checkSlowed(view *state.View, v *state.Volume, c *conditions
 	}
 }
 
+// checkEmergencies reports the volumes that may use the emergency reserve.
+func (rp *Reporter) checkEmergencies(view *state.View, c *conditions) {
+	for v, left := range space.Emergencies(view, rp.Store.Runtime.Now()) {
+		c.warning(kindEmergencyReserve, "volume %s may use the emergency reserve for another %s\n"+
+			"delete files and run fstrim, then end it: strake volume set %[1]s --emergency-reserve 0", v.FullName(), layout.DurationText(left))
+	}
+}
+
 // checkCrowded reports shards that share a host with another shard of their segment.
 func (rp *Reporter) checkCrowded(c *conditions) {
 	var n int
@@ -106,7 +115,7 @@ func (o *overview) checkRoom(tier layout.Tier, geometries []layout.Geometry, c *
 	for _, g := range geometries {
 		if need := int(g.M) + 1; t.room < need {
 			c.problem(kindNoSpace, "no room for a new %v segment%s: %d of %s can take a shard, %d are needed; writes are refused\n"+
-				"start servers that are down, delete data or add devices", g, where, t.room, layout.CountText(t.servers, "server", "servers"), need)
+				"start servers that are down, delete data or add devices; "+space.EmergencyHint, g, where, t.room, layout.CountText(t.servers, "server", "servers"), need)
 		}
 	}
 }

@@ -43,6 +43,10 @@ var rules = map[string]rule{
 	pb.Meta_OpenSnapshot_FullMethodName:    all(typed((*call).openSnapshot), ownSession),
 	pb.Meta_CloneVolume_FullMethodName:     typed((*call).cloneVolume),
 
+	pb.Space_ReserveSpace_FullMethodName:       ownVolume,
+	pb.Space_GetImportAdmission_FullMethodName: ownVolume,
+	pb.Space_GetCellSettings_FullMethodName:    unchecked,
+
 	// A writer's calls only compare their session with the holder of the caller's own volume.
 	pb.Meta_AcquireLease_FullMethodName:      all(ownVolume, ownSession),
 	pb.Meta_ReleaseLease_FullMethodName:      ownVolume,
