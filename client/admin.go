@@ -22,8 +22,6 @@ type (
 	Class           = admin.Class
 	ClassFigures    = admin.ClassFigures
 	DeviceCapacity  = admin.DeviceCapacity
-	CellChange      = admin.CellChange
-	CellSettings    = admin.CellSettings
 	DeviceChange    = admin.DeviceChange
 	DeviceFigures   = admin.DeviceFigures
 	DeviceFill      = admin.DeviceFill
@@ -46,7 +44,6 @@ type (
 	ServerFigures   = admin.ServerFigures
 	ServerInfo      = admin.ServerInfo
 	SharedTag       = admin.SharedTag
-	TenantCharge    = admin.TenantCharge
 	TenantChange    = admin.TenantChange
 	TenantInfo      = admin.TenantInfo
 	SnapshotInfo    = admin.SnapshotInfo

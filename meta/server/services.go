@@ -14,12 +14,11 @@ import (
 func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
 	pb.RegisterTiersServer(to, tiers{s: s})
-	pb.RegisterSpaceServer(to, spaceService{s: s})
-	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit, s.leader.Space.Garbage))
+	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit))
 	pb.RegisterTrustServer(to, s.issuer)
 	pb.RegisterIssuerServer(to, s.issuer)
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
-	pb.RegisterArchivesServer(to, archives{s.tiering, s})
+	pb.RegisterArchivesServer(to, s.tiering)
 	issuer := &tokens.Issuer{Store: s.store}
 	if s.opts.Pool != nil {
 		issuer.Credentials = s.opts.Pool.Policy().Credentials

@@ -115,7 +115,6 @@ var kinds = [1 << 8]kind{
 	TypeCancelEviction:   of[CancelEviction](),
 	TypeAdoptSnapshot:    of[AdoptSnapshot](),
 	TypeRetireTenant:     of[RetireTenant](),
-	TypeCompactSnapshots: of[CompactSnapshots](),
 }
 
 func decodeAs[T Command](b []byte) (Command, error) {

@@ -9,7 +9,6 @@ import (
 	"strake/internal/qos"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
-	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
@@ -19,14 +18,13 @@ import (
 // Service implements pb.TenantsServer.
 type Service struct {
 	pb.UnimplementedTenantsServer
-	store   *consensus.Store
-	audit   *audit.Log
-	garbage space.Garbage
+	store *consensus.Store
+	audit *audit.Log
 }
 
 // NewService returns a Service.
-func NewService(store *consensus.Store, log *audit.Log, garbage space.Garbage) *Service {
-	return &Service{store: store, audit: log, garbage: garbage}
+func NewService(store *consensus.Store, log *audit.Log) *Service {
+	return &Service{store: store, audit: log}
 }
 
 func errNoTenant(name string) error {
@@ -42,8 +40,7 @@ func exists(view *state.View, name string) bool {
 }
 
 // All describes the tenants that exist, by name.
-func All(view *state.View, garbage space.Garbage) (list []*pb.Tenant) {
-	accounts := space.Accounts(view, garbage)
+func All(view *state.View) (list []*pb.Tenant) {
 	names := []string{layout.DefaultTenant}
 	for name := range tenant.Records.All(view, "") {
 		names = append(names, name)
@@ -54,23 +51,17 @@ func All(view *state.View, garbage space.Garbage) (list []*pb.Tenant) {
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		if exists(view, name) {
-			list = append(list, describe(view, name, accounts[name]))
+			list = append(list, describe(view, name))
 		}
 	}
 	return list
 }
 
-func (s *Service) describe(view *state.View, name string) *pb.Tenant {
-	return describe(view, name, space.AccountOf(view, name, s.garbage))
-}
-
-func describe(view *state.View, name string, a space.Account) *pb.Tenant {
+func describe(view *state.View, name string) *pb.Tenant {
 	r, _ := tenant.Records.Get(view, name)
 	u := view.Usage(name)
 	return &pb.Tenant{Name: name, QuotaBytes: r.QuotaBytes, QuotaVolumes: r.QuotaVolumes, Limit: wire.RateOut(r.Limit()), Classes: r.Classes,
-		Volumes: u.Volumes, Bytes: u.Bytes, RemovedVolumes: u.Removed, StoredBytes: u.StoredBytes,
-		QuotaStored: r.QuotaStored, StoredLimit: space.StoredLimit(r),
-		StoredLive: a.Live, StoredSnapshots: a.Snapshots, StoredRemoved: a.Removed, StoredCheckpoints: a.Checkpoints}
+		Volumes: u.Volumes, Bytes: u.Bytes, RemovedVolumes: u.Removed, StoredBytes: u.StoredBytes}
 }
 
 // GetTenant implements pb.TenantsServer.
@@ -82,7 +73,7 @@ func (s *Service) GetTenant(ctx context.Context, r *pb.GetTenantRequest) (*pb.Te
 	if Of(ctx) == "" && !exists(view, r.GetTenant()) {
 		return nil, errNoTenant(r.GetTenant())
 	}
-	return s.describe(view, r.GetTenant()), nil
+	return describe(view, r.GetTenant()), nil
 }
 
 // ListTenants implements pb.TenantsServer.
@@ -92,9 +83,9 @@ func (s *Service) ListTenants(ctx context.Context, _ *pb.ListTenantsRequest) (*p
 		return nil, err
 	}
 	if name := Of(ctx); name != "" {
-		return &pb.ListTenantsReply{Tenants: []*pb.Tenant{s.describe(view, name)}}, nil
+		return &pb.ListTenantsReply{Tenants: []*pb.Tenant{describe(view, name)}}, nil
 	}
-	return &pb.ListTenantsReply{Tenants: All(view, s.garbage)}, nil
+	return &pb.ListTenantsReply{Tenants: All(view)}, nil
 }
 
 // CreateTenant implements pb.TenantsServer.
@@ -136,20 +127,13 @@ func (s *Service) set(ctx context.Context, r *pb.SetTenantRequest, check func(*s
 	if err != nil {
 		return nil, err
 	}
-	return s.describe(s.store.View(), name), nil
+	return describe(s.store.View(), name), nil
 }
 
 // change applies the fields that a request has.
 func change(view *state.View, record *tenant.Record, r *pb.SetTenantRequest) error {
 	record.Removed = false
 	assign(&record.QuotaBytes, r.QuotaBytes)
-	assign(&record.QuotaStored, r.QuotaStored)
-	if quota := r.GetQuotaStored(); quota > 0 {
-		if reserved := space.ReservedBy(view, r.GetTenant()); quota < reserved {
-			return errs.New(errs.Conflict, "", "its volumes have reserved %s with parity, which is more than %s", layout.SizeText(reserved), layout.SizeText(quota)).
-				WithHint("end reservations first: strake volume set NAME --reserve-space=false")
-		}
-	}
 	assign(&record.QuotaVolumes, r.QuotaVolumes)
 	assign(&record.LimitBytes, r.LimitBytes)
 	assign(&record.LimitOps, r.LimitOps)
