@@ -65,7 +65,7 @@ class Wait:
         return self.deadline - time.monotonic()
 
     def milliseconds(self) -> int:
-        """Return the time left as the agent takes it, where 0 is no limit."""
+        """Return the remaining timeout in milliseconds for a request, where 0 is no limit."""
         if self.deadline == math.inf:
             return 0
         left = self.remaining() * 1000
