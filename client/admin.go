@@ -22,6 +22,8 @@ type (
 	Class           = admin.Class
 	ClassFigures    = admin.ClassFigures
 	DeviceCapacity  = admin.DeviceCapacity
+	CellChange      = admin.CellChange
+	CellSettings    = admin.CellSettings
 	DeviceChange    = admin.DeviceChange
 	DeviceFigures   = admin.DeviceFigures
 	DeviceFill      = admin.DeviceFill
@@ -44,6 +46,7 @@ type (
 	ServerFigures   = admin.ServerFigures
 	ServerInfo      = admin.ServerInfo
 	SharedTag       = admin.SharedTag
+	TenantCharge    = admin.TenantCharge
 	TenantChange    = admin.TenantChange
 	TenantInfo      = admin.TenantInfo
 	SnapshotInfo    = admin.SnapshotInfo

@@ -107,6 +107,8 @@ func TestAlertsNameMetricsThatAreServed(t *testing.T) {
 	class.SLO = time.Second
 	_, err = cell.SetClass(t.Context(), class)
 	must(t, err)
+	_, err = cell.SetTenant(t.Context(), "default", client.TenantChange{QuotaStored: new(uint64(1 << 40))})
+	must(t, err)
 	_, err = cell.CreateVolume(t.Context(), "v", client.VolumeOptions{Size: 64 << 20, K: 1, M: 1})
 	must(t, err)
 	v, err := cell.Open(t.Context(), "v", client.OpenOptions{Write: true})

@@ -188,9 +188,9 @@ func TestErrorsAsJSONHaveTheirShape(t *testing.T) {
 // compares the table with the command tree.
 var verbs = []string{
 	"dev", "meta serve", "meta add", "meta rm", "chunkd serve",
-	"status", "health", "cell ls", "server ls", "server drain", "server undrain", "server rm", "server calibrate",
+	"status", "health", "cell ls", "cell show", "cell set", "server ls", "server drain", "server undrain", "server rm", "server calibrate",
 	"device replace", "rebuild status", "rebalance start", "rebalance status", "rebalance stop", "scrub start", "scrub status",
-	"volume create", "volume ls", "volume show", "volume resize", "volume rm", "volume undelete",
+	"volume create", "volume ls", "volume show", "volume set", "volume resize", "volume rm", "volume undelete",
 	"volume import", "volume export", "volume clone", "volume flatten", "volume move",
 	"dataset import", "dataset ls", "dataset show", "dataset cat", "dataset verify", "dataset rm", "mount",
 	"class ls", "class show", "class set", "class add", "class rm",

@@ -39,7 +39,7 @@ type SnapshotInfo struct {
 	// VolumeID is the ID that its volume had when it was taken, or that of the restore that made it.
 	VolumeID uint64 `json:"-"`
 
-	// The remaining fields are set only by Client.Snapshot.
+	// The remaining fields are set only by Client.Snapshot, and the last two by SnapshotsWithSpace.
 	Clones []string `json:"clones,omitempty"` // volumes cloned from it
 	Open   bool     `json:"open,omitempty"`   // a reader has it open
 	// FreesBytes is the space that removing it frees at once, and CleanableBytes an estimate
@@ -129,12 +129,25 @@ func (c *Client) Snapshot(ctx context.Context, name string) (SnapshotInfo, error
 // the limit). Pass next as after to get the following page; it is 0 on the last one. If tags
 // is set, only tags are returned, and any page may be short.
 func (c *Client) Snapshots(ctx context.Context, volume string, after uint64, most int, tags bool) (list []SnapshotInfo, next uint64, err error) {
+	return c.snapshots(ctx, volume, after, most, tags, false)
+}
+
+// SnapshotsWithSpace is Snapshots with FreesBytes and CleanableBytes, for which each page scans
+// the volume's segments. Servers of older releases leave them 0.
+func (c *Client) SnapshotsWithSpace(ctx context.Context, volume string, after uint64, most int, tags bool) (list []SnapshotInfo, next uint64, err error) {
+	if list, next, err = c.snapshots(ctx, volume, after, most, tags, true); errs.KindOf(err) == errs.Version {
+		return c.Snapshots(ctx, volume, after, most, tags)
+	}
+	return list, next, err
+}
+
+func (c *Client) snapshots(ctx context.Context, volume string, after uint64, most int, tags, space bool) (list []SnapshotInfo, next uint64, err error) {
 	op := "list snapshots of " + volume
 	n, err := c.session.ParseVolume(op, volume)
 	if err != nil {
 		return nil, 0, err
 	}
-	r, err := session.Call(ctx, c.session, op, pb.MetaClient.ListSnapshots, &pb.ListSnapshotsRequest{Tenant: n.Tenant, Volume: n.Volume, After: after, Most: uint32(max(most, 0)), Tags: tags})
+	r, err := session.Call(ctx, c.session, op, pb.MetaClient.ListSnapshots, &pb.ListSnapshotsRequest{Tenant: n.Tenant, Volume: n.Volume, After: after, Most: uint32(max(most, 0)), Tags: tags, Space: space})
 	for _, s := range r.GetSnapshots() {
 		list = append(list, c.snapshotInfo(s))
 	}

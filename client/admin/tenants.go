@@ -25,6 +25,21 @@ type TenantInfo struct {
 	Bytes          uint64 `json:"bytes"` // the sum of the volumes' sizes
 	RemovedVolumes uint64 `json:"removed_volumes"`
 	StoredBytes    uint64 `json:"stored_bytes"` // including parity, snapshots and removed volumes
+
+	// QuotaStored limits Charged, and writes too. From StoredLimit on, the tenant gets no new
+	// volumes, snapshots or imports: it is QuotaStored, or else 4 times QuotaBytes.
+	QuotaStored uint64       `json:"quota_stored_bytes"`
+	StoredLimit uint64       `json:"stored_limit_bytes"`
+	Charged     TenantCharge `json:"charged"`
+}
+
+// TenantCharge says what holds a tenant's stored bytes, including parity. It leaves out garbage.
+type TenantCharge struct {
+	Total       uint64 `json:"total_bytes"`
+	Live        uint64 `json:"live_bytes"`
+	Snapshots   uint64 `json:"snapshot_bytes"`
+	Removed     uint64 `json:"removed_bytes"`
+	Checkpoints uint64 `json:"checkpoint_bytes"`
 }
 
 // TenantChange sets the settings that are not nil. Zero, or an empty list, removes a limit.
@@ -32,6 +47,7 @@ type TenantChange struct {
 	QuotaBytes, QuotaVolumes *uint64
 	LimitBytes, LimitOps     *int64 // per second
 	Classes                  *[]string
+	QuotaStored              *uint64
 }
 
 // callTenants sends a request to the metadata leader's Tenants service.
@@ -44,7 +60,7 @@ func callTenants[Q, R any](ctx context.Context, c *Client, op string,
 
 func (c *Client) changeRequest(name string, change TenantChange) *pb.SetTenantRequest {
 	r := &pb.SetTenantRequest{Command: c.session.NewCommand(), Tenant: name, QuotaBytes: change.QuotaBytes, QuotaVolumes: change.QuotaVolumes,
-		LimitBytes: change.LimitBytes, LimitOps: change.LimitOps}
+		LimitBytes: change.LimitBytes, LimitOps: change.LimitOps, QuotaStored: change.QuotaStored}
 	if change.Classes != nil {
 		r.Classes = &pb.ClassNames{Names: *change.Classes}
 	}
@@ -88,8 +104,11 @@ func (c *Client) RemoveTenant(ctx context.Context, name string) error {
 }
 
 func tenantInfo(t *pb.Tenant) TenantInfo {
+	c := TenantCharge{Live: t.GetStoredLive(), Snapshots: t.GetStoredSnapshots(), Removed: t.GetStoredRemoved(), Checkpoints: t.GetStoredCheckpoints()}
+	c.Total = c.Live + c.Snapshots + c.Removed + c.Checkpoints
 	return TenantInfo{Name: t.GetName(), QuotaBytes: t.GetQuotaBytes(), QuotaVolumes: t.GetQuotaVolumes(), Limit: rateFromPB(t.GetLimit()),
-		Classes: append([]string{}, t.GetClasses()...), Volumes: t.GetVolumes(), Bytes: t.GetBytes(), RemovedVolumes: t.GetRemovedVolumes(), StoredBytes: t.GetStoredBytes()}
+		Classes: append([]string{}, t.GetClasses()...), Volumes: t.GetVolumes(), Bytes: t.GetBytes(), RemovedVolumes: t.GetRemovedVolumes(), StoredBytes: t.GetStoredBytes(),
+		QuotaStored: t.GetQuotaStored(), StoredLimit: t.GetStoredLimit(), Charged: c}
 }
 
 // SharedTag is a tag that other tenants may read and clone.

@@ -27,6 +27,8 @@ type VolumeOptions struct {
 	Overcommit bool
 	// Tier is "hot" or "warm"; "" is hot.
 	Tier string
+	// ReserveSpace guarantees the space for its whole size, as Client.ReserveSpace does.
+	ReserveSpace bool
 }
 
 // VolumeInfo describes a volume.
@@ -59,9 +61,14 @@ type VolumeInfo struct {
 	Flattening    bool      `json:"flattening,omitempty"`
 	Origin        string    `json:"origin,omitempty"`     // the volume@snapshot that it was cloned from and still depends on
 	FormerIDs     []uint64  `json:"former_ids,omitempty"` // its IDs before rollbacks, under which chunk servers store older data
-	Warnings      []string  `json:"warnings,omitempty"`   // risks to the new volume; set by CreateVolume only
+	Warnings      []string  `json:"warnings,omitempty"`   // risks to the new volume; set by CreateVolume and UndeleteVolume only
 	Tier          string    `json:"tier"`
 	OffTierBytes  uint64    `json:"off_tier_bytes,omitempty"` // sealed data, with parity, that has yet to move to Tier; set only by Client.Volume and MoveVolume
+
+	// GuaranteedBytes is the space that ReserveSpace keeps for it, and 0 without a reservation.
+	GuaranteedBytes uint64 `json:"guaranteed_bytes,omitempty"`
+	// EmergencyUntil is set while it may use the emergency reserve.
+	EmergencyUntil time.Time `json:"emergency_until,omitzero"`
 }
 
 // Loss records a data loss that an operator accepted during recovery.
@@ -96,7 +103,8 @@ func (c *Client) CreateVolume(ctx context.Context, name string, o VolumeOptions)
 		return VolumeInfo{}, errs.Wrap(err, "%s", op)
 	}
 	request := &pb.CreateVolumeRequest{Command: c.session.NewCommand(), Tier: uint32(tier), Tenant: n.Tenant, Name: n.Volume,
-		SizeBytes: uint64(o.Size), Geometry: &pb.Geometry{K: uint32(o.K), M: uint32(o.M)}, Class: uint32(class), Overcommit: o.Overcommit}
+		SizeBytes: uint64(o.Size), Geometry: &pb.Geometry{K: uint32(o.K), M: uint32(o.M)}, Class: uint32(class), Overcommit: o.Overcommit,
+		ReserveSpace: o.ReserveSpace}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.CreateVolume, request)
 	info := volumeInfo(r.GetVolume())
 	info.Warnings = r.GetWarnings()
@@ -178,7 +186,7 @@ func (c *Client) resizeVolume(ctx context.Context, op string, request *pb.Resize
 	return volumeInfo(r.GetVolume()), err
 }
 
-// RemoveVolume removes a volume. Its data is kept for 24 h, for UndeleteVolume,
+// RemoveVolume removes a volume. Its data is kept for UndeleteVolume (see CellSettings),
 // unless now is set. Errors: ErrNotFound, ErrLeaseHeld.
 func (c *Client) RemoveVolume(ctx context.Context, name string, now bool) error {
 	op := "remove volume " + name
@@ -207,7 +215,9 @@ func (c *Client) UndeleteVolume(ctx context.Context, name string, id uint64) (Vo
 	}
 	request := &pb.UndeleteVolumeRequest{Command: c.session.NewCommand(), Tenant: n.Tenant, Name: n.Volume, Id: id}
 	r, err := session.Call(ctx, c.session, op, pb.MetaClient.UndeleteVolume, request)
-	return volumeInfo(r.GetVolume()), err
+	info := volumeInfo(r.GetVolume())
+	info.Warnings = r.GetWarnings()
+	return info, err
 }
 
 // PurgeVolume permanently frees a removed volume. The id and the errors are those of
@@ -280,6 +290,9 @@ func volumeInfo(v *pb.Volume) VolumeInfo {
 	}
 	info.LiveBytes, info.Inherited, info.GarbageBytes, info.Flattening = v.LiveBytes, v.InheritedBytes, v.GarbageBytes, v.Flattening
 	info.Snapshots, info.SnapshotBytes, info.Origin, info.FormerIDs = v.Snapshots, v.SnapshotBytes, v.OriginName, v.FormerIds
+	if info.GuaranteedBytes = v.GuaranteedBytes; v.EmergencyUntilUnix != 0 {
+		info.EmergencyUntil = time.Unix(int64(v.EmergencyUntilUnix), 0).UTC()
+	}
 	if v.RemovedAtUnix != 0 {
 		info.RemovedAt = time.Unix(int64(v.RemovedAtUnix), 0).UTC()
 	}

@@ -35,7 +35,7 @@
 //   - A hold is placed and then checks that no later save of the step is published. A save is
 //     published and then checks that the step is not held. At least one of them backs out.
 //   - Another job's checkpoint keeps @published, and is unlisted by removing its manifest volume
-//     for 24 hours. Its rank volumes are not purged while that volume can be undeleted. A load
+//     until its purge. Its rank volumes are not purged while that volume can be undeleted. A load
 //     that starts between the check for loads and that removal fails with ErrNotFound.
 //   - A removal that is interrupted leaves a dead save, which the next one removes.
 //

@@ -34,7 +34,7 @@ func Prune(ctx context.Context, cell *client.Cell, name string, keep int) (steps
 // that count. These do not count, and stay: held checkpoints, steps higher than the one just
 // saved, and saves that were called after it. Saves in progress and checkpoints that are being
 // loaded stay for a later call. What the caller's job saved is freed at once; Undelete can
-// restore the rest for 24 hours.
+// restore the rest until they are purged (client.CellSettings).
 func PruneWith(ctx context.Context, cell *client.Cell, name string, o PruneOptions) (Removal, error) {
 	op := "prune checkpoints of " + name
 	if o.Keep < 0 {

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client"
+	"strake/internal/layout"
 )
 
 // rankConcurrency is how many rank volumes are removed or restored at a time.
@@ -44,7 +45,7 @@ func Remove(ctx context.Context, cell *client.Cell, name string, step int64) (st
 
 // RemoveWith removes one step of a run, or All of them, along with their dead and buffered
 // saves. Saves that are being written stay. What the caller's job saved is freed at once.
-// Undelete can restore the other checkpoints for 24 hours, and other jobs' buffered saves stay.
+// Undelete can restore the other checkpoints until they are purged, and other jobs' buffered saves stay.
 // Errors: ErrNotFound, ErrBusy if a checkpoint is held or being loaded.
 func RemoveWith(ctx context.Context, cell *client.Cell, name string, step int64, o RemoveOptions) (Removal, error) {
 	op := "remove checkpoint " + name
@@ -98,9 +99,13 @@ func (r *remover) removeAll(ctx context.Context, saves []*storedSave) (removal R
 		}
 	}
 	if len(removal.Undeletable) > 0 {
+		keep := "until they are purged"
+		if settings, err := r.cell.CellSettings(ctx); err == nil {
+			keep = "for " + layout.DurationText(settings.KeepRemoved)
+		}
 		removal.Warnings = []string{fmt.Sprintf(
-			"removed or replaced steps %v of the run %s, which another job saved; for 24 hours they keep their space, and `strake checkpoint undelete %[2]s` restores them",
-			removal.Undeletable, r.run)}
+			"removed or replaced steps %v of the run %s, which another job saved; %s they keep their space, and `strake checkpoint undelete %[2]s` restores them",
+			removal.Undeletable, r.run, keep)}
 	}
 	return removal, failures
 }

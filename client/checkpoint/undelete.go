@@ -98,7 +98,7 @@ func Undelete(ctx context.Context, cell *client.Cell, name, id string, replace b
 		return err
 	}
 	op = fmt.Sprintf("%s step %d", op, s.Step)
-	if _, err := cell.Volume(ctx, id); s.manifest == 0 && err != nil { // its 24 hours have just ended
+	if _, err := cell.Volume(ctx, id); s.manifest == 0 && err != nil { // it has just been purged
 		return client.WrapError(err, "%s", op)
 	}
 	saves, err := scanRun(ctx, cell, op, name)

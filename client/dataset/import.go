@@ -138,6 +138,9 @@ func importDataset(ctx context.Context, cell *client.Cell, name string, o *Impor
 	if err != nil {
 		return ImportResult{}, err
 	}
+	if err := cell.CheckImport(ctx, layout.VolumeName{Tenant: n.Tenant, Volume: n.Volume}.In(cell.Tenant())); errs.KindOf(err) == errs.NoSpace {
+		return ImportResult{}, err // or else its tag would be refused, after all the work
+	}
 	patterns, err := exclude.Parse(o.Exclude)
 	if err != nil {
 		return ImportResult{}, err

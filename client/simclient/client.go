@@ -76,7 +76,9 @@ func (c *Client) Close() error { return c.volumes.Close() }
 func (c *Client) dial(ctx context.Context, cfg session.Config) (*volume.Set, error) {
 	ctx, cancel := c.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	s := session.New(c.Runtime, &metaConn{Client: c}, cfg)
+	meta := &metaConn{Client: c}
+	s := session.New(c.Runtime, meta, cfg)
+	s.Leader = meta
 	if err := s.Open(ctx); err != nil {
 		return nil, err
 	}

@@ -21,6 +21,7 @@ const (
 // metaConn carries metadata calls over the simulated network. It implements session.Meta in
 // place of rpc.Meta, whose connections are gRPC's.
 type metaConn struct {
+	grpc.ClientConnInterface // no call streams
 	*Client
 	leader int // the server that answered last
 }
@@ -30,10 +31,19 @@ func (m *metaConn) Do(ctx context.Context, call func(context.Context, pb.MetaCli
 }
 
 func (m *metaConn) DoWithin(ctx context.Context, timeout time.Duration, call func(context.Context, pb.MetaClient) error) error {
+	return m.do(ctx, timeout, func(ctx context.Context, to metaServer) error { return call(ctx, pb.NewMetaClient(to)) })
+}
+
+// Invoke implements grpc.ClientConnInterface, for the leader's other services.
+func (m *metaConn) Invoke(ctx context.Context, method string, request, reply any, _ ...grpc.CallOption) error {
+	return m.do(ctx, attemptTimeout, func(ctx context.Context, to metaServer) error { return to.Invoke(ctx, method, request, reply) })
+}
+
+func (m *metaConn) do(ctx context.Context, timeout time.Duration, call func(context.Context, metaServer) error) error {
 	servers := m.world.MetaServers()
 	for at, tries := m.leader, 1; ; tries++ {
 		attempt, cancel := m.WithTimeout(ctx, timeout)
-		err := call(attempt, pb.NewMetaClient(metaServer{Client: m.Client, number: at}))
+		err := call(attempt, metaServer{Client: m.Client, number: at})
 		cancel()
 		next := (at + 1) % servers
 		switch redirect, redirected := err.(NotLeader); {

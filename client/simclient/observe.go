@@ -66,6 +66,9 @@ func (c *Client) observeRound(r gc.Round) {
 	if r.Held {
 		c.watch.Rare("what snapshots hold for now was emptied")
 	}
+	if r.Compacted {
+		c.watch.Rare("snapshots compacted")
+	}
 	if r.Raced {
 		c.watch.Rare("a relocation raced by a write")
 	}

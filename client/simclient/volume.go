@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"strake/client/internal/buffer"
+	"strake/client/internal/extent"
 	"strake/client/internal/gc"
 	"strake/client/internal/volume"
 	"strake/client/internal/writer"
@@ -82,6 +83,22 @@ func (v *Volume) Read(buf []byte, first layout.BlockNumber) error {
 		_, err := v.h.Reader.Read(ctx, v.h.Class, int64(first)*layout.BlockSize, buf)
 		return err
 	})
+}
+
+// Place is where one block is stored.
+type Place = extent.Place
+
+// Places returns where those of the first n blocks are stored that hold data.
+func (v *Volume) Places(n layout.BlockCount) (places []Place, err error) {
+	list, err := v.h.Map.Lookup(context.Background(), layout.Range{Count: n})
+	for _, e := range list {
+		for i := range e.Count {
+			if !e.Zero {
+				places = append(places, e.Part(i, 1).Place)
+			}
+		}
+	}
+	return places, err
 }
 
 // Write submits a write. Unless it returns an error, done gets the outcome later.

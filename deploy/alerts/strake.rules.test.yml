@@ -82,6 +82,22 @@ tests:
             exp_annotations: {summary: "cell a: less than 20 % of the space is free", action: "delete data or add devices", runbook_url: "docs/runbook.md#strakespacelow"}
   - interval: 1m
     input_series:
+      - {series: 'strake_tenant_usage{cell="a",tenant_name="vision",what="charged_bytes"}', values: '50 50 95x70'}
+      - {series: 'strake_tenant_quota{cell="a",tenant_name="vision",what="charged_bytes"}', values: '100x72'}
+      - {series: 'strake_tenant_usage{cell="a",tenant_name="vision",what="bytes"}', values: '50x72'}
+      - {series: 'strake_tenant_quota{cell="a",tenant_name="vision",what="bytes"}', values: '100x72'}
+      - {series: 'strake_tenant_usage{cell="a",tenant_name="speech",what="bytes"}', values: '500x72'}
+    alert_rule_test:
+      - alertname: StrakeTenantNearQuota
+        eval_time: 2m
+        exp_alerts: []
+      - alertname: StrakeTenantNearQuota
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cell: a, tenant_name: vision, what: charged_bytes}
+            exp_annotations: {summary: "cell a: tenant vision has used over 90 % of its quota of charged_bytes", action: "strake tenant show vision", runbook_url: "docs/runbook.md#straketenantnearquota"}
+  - interval: 1m
+    input_series:
       - {series: 'strake_cell_conditions{cell="a",kind="no_space"}', values: '0 0 2x70'}
       - {series: 'strake_cell_conditions{cell="b",kind="no_space"}', values: '0x72'}
     alert_rule_test:

@@ -56,6 +56,14 @@ groups:
           summary: "cell {{ $labels.cell }}: less than 20 % of the space is free"
           action: "delete data or add devices"
           runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakespacelow'
+      - alert: StrakeTenantNearQuota
+        expr: max by (cell, tenant_name, what) (strake_tenant_usage / strake_tenant_quota) > 0.9
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "cell {{ $labels.cell }}: tenant {{ $labels.tenant_name }} has used over 90 % of its quota of {{ $labels.what }}"
+          action: "strake tenant show {{ $labels.tenant_name }}"
+          runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#straketenantnearquota'
       - alert: StrakeWritesStalled
         expr: max by (cell) (strake_cell_conditions{kind=~"no_space|writes_blocked|recovery_blocked"}) > 0
         for: 2m

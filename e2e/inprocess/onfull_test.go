@@ -79,3 +79,9 @@ func TestAnExportWaitsForSpaceWhileReadsAndDiscardsGoOn(t *testing.T) {
 		succeeds(t, d.WaitsForSpace(), d.Close(ctx))
 	})
 }
+
+// exportedAs exports a volume whose writes fail without space.
+func exportedAs(t *testing.T, cell *client.Cell, name string) *export.Volume {
+	t.Helper()
+	return got[*export.Volume](t)(export.Open(t.Context(), cell, name, export.Options{}))
+}

@@ -78,20 +78,27 @@ const leastGarbage = 32 << 10
 
 // habits are what users do in a seed, besides reading and writing.
 type habits struct {
-	branches   bool              // snapshots, clones, rollbacks
-	cleanEvery time.Duration     // how often writers look for garbage; 0: they don't
-	rows       layout.BlockCount // moved at once
+	branches    bool              // snapshots, clones, rollbacks
+	full, quota bool              // space is short, because the cell is nearly full or by a quota
+	cleanEvery  time.Duration     // how often writers look for garbage; 0: they don't
+	rows        layout.BlockCount // moved at once
 }
 
 // Of how many seeds of 1000 have users which habit.
 const (
-	branching = 450
-	cleaningW = 500
+	branching  = 450
+	cleaningW  = 300
+	nearlyFull = 340
+	underQuota = 150 // of the others
+	rolling    = 400 // keep their oldest snapshot, and remove the others in turn
 )
 
 func (s *Sim) drawHabits() (h habits) {
 	h.branches = s.Chance(branching)
-	if s.Chance(cleaningW) {
+	s.Rolling = s.Chance(rolling)
+	h.full = s.Chance(nearlyFull)
+	h.quota = !h.full && s.Chance(underQuota)
+	if h.full || h.quota || s.Chance(cleaningW) {
 		h.cleanEvery = s.Between(100*time.Millisecond, 2*time.Second)
 	}
 	return h
@@ -107,5 +114,12 @@ func (h habits) cleaning() simclient.Cleaning {
 func (h habits) thorough() simclient.Cleaning {
 	c := h.cleaning()
 	c.Interval, c.Idle = 0, simclient.Goal{Start: 50, Stop: 50, Least: leastGarbage}
+	return c
+}
+
+// lazy is how a checker cleans that leaves all garbage alone until space is short.
+func (h habits) lazy() simclient.Cleaning {
+	c := h.cleaning()
+	c.Interval, c.Busy.Start, c.Idle.Start = time.Hour, 1e6, 1e6
 	return c
 }

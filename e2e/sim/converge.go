@@ -51,6 +51,9 @@ func (s *Sim) converge() {
 	if s.habits.cleanEvery > 0 && s.Err == nil {
 		s.asChecker(s.cleanAll)
 	}
+	if s.room > 0 && s.Err == nil {
+		s.checkWhatFits()
+	}
 	if s.Chance(500) && s.Err == nil {
 		s.removeOne()
 	}
@@ -115,8 +118,12 @@ func (s *Sim) readAll() {
 
 // asChecker runs a client that must come to its end in a healed cell.
 func (s *Sim) asChecker(work func(x *workload.Script)) {
+	s.asClient(simclient.Options{Owner: "checker", Clean: s.habits.thorough()}, work)
+}
+
+func (s *Sim) asClient(o simclient.Options, work func(x *workload.Script)) {
 	done := false
-	s.addClient(s.clients[0].Node, simclient.Options{Owner: "checker", Clean: s.habits.thorough()}).Launch(func(x *workload.Script) {
+	s.addClient(s.clients[0].Node, o).Launch(func(x *workload.Script) {
 		work(x)
 		_ = x.Client.Cell.Close()
 		done = true

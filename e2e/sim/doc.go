@@ -17,7 +17,8 @@
 // only when six have happened.
 // In some seeds the clients take turns on single blocks,
 // in some an administrator makes snapshots, clones and rollbacks, in some
-// writers clean what they overwrite, and janitors what nobody writes.
+// writers clean what they overwrite, and janitors what nobody writes. In a third of the
+// seeds the cell is nearly full, and in some a quota limits the volumes.
 // Then the network heals, what is down comes back, and the cell must
 // converge. Every decision comes from the seed.
 //
@@ -27,7 +28,8 @@
 // the clients' operations, and oracle the checkers of P1 to P5. This package has the servers,
 // the faults, and the checks that look at the servers' stores: redundancy.go (a rebuild never
 // lowers it, and ends), garbage.go (overwritten data is collected in a bounded number of
-// rounds) and space.go (deleted data is gone).
+// rounds), held.go (snapshots keep only what they refer to), full.go (a write that fits is not
+// refused) and space.go (deleted data is gone).
 //
 // # How to read a failing seed
 //

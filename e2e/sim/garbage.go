@@ -9,10 +9,10 @@ import (
 
 // Garbage is collected: after a bounded number of rounds a volume's segments store
 // hardly more than its content needs. What the content is tells the history, not the
-// client's map. What snapshots need is left out of it.
+// client's map. What snapshots hold is left to held.go.
 
 // mostRounds bounds the rounds that a volume without writers takes.
-const mostRounds = 6
+const mostRounds = 16
 
 // cleanAll cleans every volume.
 func (s *Sim) cleanAll(x *workload.Script) {
@@ -31,6 +31,7 @@ func (s *Sim) cleanAll(x *workload.Script) {
 			s.Fail("volume %d can't be closed after cleaning: %v", h.ID, err)
 		}
 		s.checkGarbage(h)
+		s.checkHeld(x, h)
 	}
 }
 

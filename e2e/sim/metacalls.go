@@ -45,15 +45,23 @@ func (s *Sim) metaCall(from *des.Process, server int, request proto.Message, don
 // serve calls the handler that gRPC would call: XRequest goes to the method X.
 func (t *term) serve(request proto.Message) (any, error) {
 	name := strings.TrimSuffix(string(request.ProtoReflect().Descriptor().Name()), "Request")
-	for _, method := range pb.Meta_ServiceDesc.Methods {
-		if method.MethodName == name {
-			t.requested(request)
-			reply, err := method.Handler(t.server, context.Background(), func(in any) error { proto.Merge(in.(proto.Message), request); return nil }, nil)
-			t.answered(request, reply, err)
-			return reply, err
+	handle := t.handlers[name]
+	if handle == nil {
+		return nil, errs.New(errs.Internal, "", "no method takes a %T", request)
+	}
+	t.requested(request)
+	reply, err := handle(request)
+	t.answered(request, reply, err)
+	return reply, err
+}
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (t *term) RegisterService(service *grpc.ServiceDesc, impl any) {
+	for _, method := range service.Methods {
+		t.handlers[method.MethodName] = func(request proto.Message) (any, error) {
+			return method.Handler(impl, context.Background(), func(in any) error { proto.Merge(in.(proto.Message), request); return nil }, nil)
 		}
 	}
-	return nil, errs.New(errs.Internal, "", "no method takes a %T", request)
 }
 
 // requested remembers the shards that are reported corrupt before their segment is sealed.

@@ -82,8 +82,12 @@ func (c *chunkServer) stored() (bytes uint64) {
 func (c *chunkServer) beat() {
 	c.heardBack = false
 	c.probe()
+	stored, reserved := c.stored(), c.store.Usage().Reserved/c.s.scale
+	if c.s.habits.full {
+		reserved -= min(reserved, stored)
+	}
 	c.ask(&pb.HeartbeatRequest{Server: uint64(c.id), Devices: []*pb.Device{{Id: uint64(c.device), Incarnation: uint64(c.store.Incarnation()),
-		TotalBytes: disk.Bytes / c.s.scale, ReservedBytes: c.store.Usage().Reserved / c.s.scale, UsedBytes: c.stored(), State: c.state().String()}}},
+		TotalBytes: disk.Bytes / c.s.scale, ReservedBytes: reserved, UsedBytes: stored, OtherBytes: c.s.filler, State: c.state().String()}}},
 		func(_ any, err error) {
 			if errs.KindOf(err) == errs.NotFound {
 				c.serving = false

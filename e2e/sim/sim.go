@@ -76,23 +76,24 @@ const (
 // Sim is one run.
 type Sim struct {
 	*oracle.Oracle
-	bench      *Bench
-	opts       Options
-	stores     disk.Kind
-	net        *des.Network
-	meta       *metaService
-	chunks     []*chunkServer
-	servers    map[layout.ServerID]*chunkServer
-	clients    []*workload.Client
-	seen       int // log index up to which the checkers looked
-	parity     int // the least m of the volumes
-	habits     habits
-	scale      uint64                     // devices say that they are so many times smaller than they are
-	incomplete map[shardCopy]bool         // shards whose rebuild has reported blocks that it could not decode
-	crashedIn  map[layout.ShardKey]string // who, in a rebuild that has not ended since
-	faulted    int
-	moved      bool                     // a shard was rebuilt elsewhere
-	doomed     map[epochOf]*des.Process // recoverers that die when their epoch is closed
+	bench        *Bench
+	opts         Options
+	stores       disk.Kind
+	net          *des.Network
+	meta         *metaService
+	chunks       []*chunkServer
+	servers      map[layout.ServerID]*chunkServer
+	clients      []*workload.Client
+	seen         int // log index up to which the checkers looked
+	parity       int // the least m of the volumes
+	habits       habits
+	room, filler uint64                     // for the volumes, if space is short; and what each device says that others store
+	scale        uint64                     // devices say that they are so many times smaller than they are
+	incomplete   map[shardCopy]bool         // shards whose rebuild has reported blocks that it could not decode
+	crashedIn    map[layout.ShardKey]string // who, in a rebuild that has not ended since
+	faulted      int
+	moved        bool                     // a shard was rebuilt elsewhere
+	doomed       map[epochOf]*des.Process // recoverers that die when their epoch is closed
 }
 
 // Run runs one seed.
@@ -192,12 +193,13 @@ func (s *Sim) build() {
 func (s *Sim) setUp() {
 	lengths := [...]layout.ShardOffset{64 << 10, 128 << 10, 512 << 10, 2 << 20}
 	length := lengths[s.Rand.IntN(len(lengths))]
-	if s.scale = 1; length <= 128<<10 && s.Chance(smallDevices) {
+	if s.scale = 1; length <= 128<<10 && !s.habits.full && s.Chance(smallDevices) {
 		s.scale = 16
 	}
 	s.habits.rows = layout.Blocks(min(int64(length), layout.MaxUnit))
 	s.meta = newMetaService(s, length)
 	s.meta.elect(s.Rand.IntN(metaServers))
+	s.limitSpace()
 	for _, c := range s.chunks {
 		c.start()
 	}

@@ -28,6 +28,8 @@ const (
 	LogFreedBeforeSync          // units leave the append log before their data file is synced
 	StraddlerNotReplayed        // a sealed segment of which a map root covers a part is not replayed
 	FirstRotOnly                // of several wrong places in a reply only the first is decoded
+	RefusedWhileReclaiming      // a write fails for lack of space while other volumes' garbage can be collected
+	SnapshotsKeepGarbage        // segments that snapshots hold are never compacted
 	last
 )
 
@@ -35,7 +37,8 @@ var names = [...]string{"none", "ack before fsync", "fence not persisted", "fenc
 	"stale generation accepted", "incarnation ignored", "seq gap not cut", "placement moved before the new shard is durable",
 	"delete before proof", "padding not zeroed", "lease by wall clock", "flush error dropped", "what was decided is not looked for",
 	"map root before flush", "barrier answered before flush", "freed while reachable", "an open snapshot freed", "relocation over a newer write",
-	"sync covers later appends", "log freed before the data file is synced", "half-covered segment not replayed", "only the first rot is decoded"}
+	"sync covers later appends", "log freed before the data file is synced", "half-covered segment not replayed", "only the first rot is decoded",
+	"refused while space is reclaimed", "snapshots keep garbage"}
 
 // String names it.
 func (b Bug) String() string { return names[b] }

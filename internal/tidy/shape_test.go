@@ -98,6 +98,12 @@ func ruleFilesAreShort(t *tree) (bad []string) {
 	return bad
 }
 
+// largePackages may exceed the limits of a package, for the given reason.
+var largePackages = map[string]string{
+	"meta/state":                  "one state machine: each command may touch any record",
+	"meta/state/internal/catalog": "its records and their indexes, which change together",
+}
+
 // rulePackagesAreSmall limits the files and lines of a package, without its tests.
 func rulePackagesAreSmall(t *tree) (bad []string) {
 	files, lines := map[string]int{}, map[string]int{}
@@ -106,7 +112,7 @@ func rulePackagesAreSmall(t *tree) (bad []string) {
 		lines[f.dir] += f.lines
 	}
 	for dir := range files {
-		if files[dir] > maxPackageFiles || lines[dir] > maxPackageLines {
+		if largePackages[dir] == "" && (files[dir] > maxPackageFiles || lines[dir] > maxPackageLines) {
 			bad = append(bad, fmt.Sprintf("%s: %d files and %d lines, at most %d and %d are allowed: split it by job", dir, files[dir], lines[dir], maxPackageFiles, maxPackageLines))
 		}
 	}

@@ -12,6 +12,9 @@ import (
 // janitor clean it; the janitor judges for itself how far.
 const garbageShare = 10 // a tenth
 
+// shortFactor is how many times less garbage is worth collecting while space is short.
+const shortFactor = 8
+
 // cleaning is what is known of volumes that janitors clean.
 type cleaning struct {
 	idle  sightings[layout.VolumeID]     // that want it and have no writer
@@ -33,11 +36,14 @@ type cleanState struct {
 	held       layout.Held // a snapshot more holds back more, one less may not
 	flattening bool
 	evacuate   int // lost segments
+	snapshots  int // that no reader or clone uses; the others cannot be compacted
+	newest     layout.SnapshotID
+	short      bool // it was collected as far as a shortage of space requires
 }
 
 func (c cleanState) stands(now cleanState) bool {
 	return c.root == now.root && c.last == now.last && c.held.Newest <= now.held.Newest && c.held.Outlived == now.held.Outlived && c.flattening == now.flattening &&
-		c.evacuate >= now.evacuate
+		c.evacuate >= now.evacuate && (c.short || !now.short) && (c.snapshots == now.snapshots && c.newest == now.newest || c.held.Newest == 0 && now.held.Newest == c.last)
 }
 
 func newCleaning() cleaning {
@@ -86,7 +92,7 @@ func (pl *plan) cleans() {
 		v := &page[i]
 		c.after = v.Tenant + "/" + v.Name
 		reason := pl.wantsCleaning(v)
-		if reason == "" || pl.p.cleaning.idle.see(v.ID, pl.now) < pl.p.limits.CleanAfter {
+		if reason == "" || pl.p.cleaning.idle.see(v.ID, pl.now) < pl.p.limits.CleanAfter && !pl.p.short(v) {
 			continue
 		}
 		t := Clean{Volume: v.ID, Reason: reason}
@@ -104,7 +110,23 @@ func (pl *plan) cleans() {
 }
 
 func (pl *plan) cleanState(v *state.Volume) cleanState {
-	return cleanState{v.Root.Number, v.LastSeq, pl.p.Held(pl.view, v.ID), v.Flattening, len(pl.p.losses[v.ID].Evacuate)}
+	s := cleanState{root: v.Root.Number, last: v.LastSeq, held: pl.p.Held(pl.view, v.ID), flattening: v.Flattening,
+		evacuate: len(pl.p.losses[v.ID].Evacuate), short: pl.p.short(v)}
+	for f := range pl.view.NewestFirst(v.ID) {
+		if branches, read := pl.view.StandOn(f.ID); !read && len(branches) == 0 {
+			s.snapshots, s.newest = s.snapshots+1, max(s.newest, f.ID)
+		}
+	}
+	return s
+}
+
+func (p *Planner) short(v *state.Volume) bool { return p.ShortOfSpace != nil && p.ShortOfSpace(v) }
+
+// WillClean reports whether a chunk server collects the garbage of a volume without a writer, or
+// soon will. It is false after an attempt that failed.
+func (p *Planner) WillClean(view *state.View, v *state.Volume) bool {
+	pl := &plan{p: p, view: view}
+	return pl.failures(Clean{Volume: v.ID}) == 0 && (p.cleaning.ended[v.ID] || pl.wantsCleaning(v) != "")
 }
 
 // wantsCleaning says why a janitor should look after a volume; empty: it should not.
@@ -112,9 +134,15 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	if v.Holder != 0 || v.Unsealed > 0 || !v.Closed {
 		return ""
 	}
-	garbage, least := v.Garbage(), pl.p.limits.GarbageLeast
-	uncounted := !v.Counted() && v.StoredBytes >= v.RetiredBytes+least
-	dirty := uncounted || garbage >= least && garbage >= v.StoredBytes/garbageShare
+	garbage, least, share, short := v.Garbage(), pl.p.limits.GarbageLeast, uint64(garbageShare), pl.p.short(v)
+	if pl.view.FrozenSeq(v.ID) != 0 {
+		garbage += v.RetiredBytes // snapshots may refer to little of it
+	}
+	if short {
+		least, share = least/shortFactor, share*shortFactor
+	}
+	uncounted := (!v.Counted() || short && v.LastSeq > v.Root.Covers) && v.StoredBytes >= v.RetiredBytes+least
+	dirty := uncounted || garbage >= least && garbage >= v.StoredBytes/share
 	switch left, cleaned := pl.p.cleaning.left[v.ID]; {
 	case !dirty && !v.Flattening && !pl.mayBeReadable(v):
 		delete(pl.p.cleaning.left, v.ID)
@@ -128,5 +156,5 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	case uncounted:
 		return fmt.Sprintf("the garbage in the %s that it stores has not been counted", layout.SizeText(v.StoredBytes))
 	}
-	return fmt.Sprintf("%s of the %s that it stores are garbage", layout.SizeText(garbage), layout.SizeText(v.StoredBytes))
+	return fmt.Sprintf("%s of the %s that it stores may be garbage", layout.SizeText(garbage), layout.SizeText(v.StoredBytes))
 }

@@ -10,6 +10,10 @@ import (
 
 // Planner is one leader's judgement over its term.
 type Planner struct {
+	// ShortOfSpace, if set, reports whether a volume competes for scarce space. Its garbage is
+	// then collected at once, however little there is.
+	ShortOfSpace func(*state.Volume) bool
+
 	limits Limits
 	began  time.Duration // the wall clock at time 0, since the Unix epoch; 0: unknown
 

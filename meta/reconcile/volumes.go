@@ -73,6 +73,9 @@ func (p *Planner) WallClock(unix, now time.Duration) {
 	}
 }
 
+// SetPurgeAfter changes Limits.PurgeAfter, also for the volumes that are removed already.
+func (p *Planner) SetPurgeAfter(keep time.Duration) { p.limits.PurgeAfter = keep }
+
 // expired reports whether a removed volume has been kept long enough: by this leader's
 // own count, or since the time of its removal, which outlasts leaders.
 func (pl *plan) expired(v *state.Volume) bool {

@@ -104,11 +104,15 @@ func (s *Server) RecordRoot(ctx context.Context, r *pb.RecordRootRequest) (*pb.R
 	if err != nil {
 		return nil, err
 	}
-	result, err := s.store.Propose(ctx, state.RecordRoot{
+	cmd, err := withCompaction(state.RecordRoot{
 		ID: state.CommandID(r.GetCommand()), Volume: layout.VolumeID(r.GetVolume()), Epoch: layout.Epoch(r.GetEpoch()),
 		Root: wire.RootIn(r.GetRoot()), MapLists: lists,
 		Flat: r.GetFlat(), Retired: wire.SegmentIDsIn(r.GetRetired()), RetiredMap: wire.SegmentIDsIn(r.GetRetiredMap()),
-	})
+	}, r.GetCompaction())
+	if err != nil {
+		return nil, err
+	}
+	result, err := s.store.Propose(ctx, cmd)
 	return &pb.RecordRootReply{Retired: wire.SegmentIDsOut(result.Segments)}, err
 }
 

@@ -85,6 +85,7 @@ type Server struct {
 	audit     *audit.Log
 	issuer    *issuer.Service
 	changing  *task.Semaphore // held while a change of devices is checked and committed
+	reserving *task.Semaphore // held while a change that concerns reserved space is checked and committed
 }
 
 // New returns a Server. Its Happened must be the machine's listener.
@@ -100,7 +101,8 @@ func New(opts Options) *Server {
 		Updating: task.NewSemaphore(opts.Runtime, 1)}
 	l := leader.New(store, leader.Config{Timing: leader.Timing(opts.Timing), MinGarbage: opts.MinGarbage, Superseded: opts.Superseded})
 	s := &Server{opts: opts, store: store, leader: l, status: status.New(l), tiering: tiering.New(l), audit: audit.New(store),
-		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1)}
+		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1),
+		reserving: task.NewSemaphore(opts.Runtime, 1)}
 	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, Record: s.recordIssue, RenewExpired: opts.RenewExpired}
 	return s
 }

@@ -14,11 +14,12 @@ import (
 func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
 	pb.RegisterTiersServer(to, tiers{s: s})
-	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit))
+	pb.RegisterSpaceServer(to, spaceService{s: s})
+	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit, s.leader.Space.Garbage))
 	pb.RegisterTrustServer(to, s.issuer)
 	pb.RegisterIssuerServer(to, s.issuer)
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})
-	pb.RegisterArchivesServer(to, s.tiering)
+	pb.RegisterArchivesServer(to, archives{s.tiering, s})
 	issuer := &tokens.Issuer{Store: s.store}
 	if s.opts.Pool != nil {
 		issuer.Credentials = s.opts.Pool.Policy().Credentials

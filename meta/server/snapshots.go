@@ -5,6 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -15,6 +16,9 @@ func (s *Server) CreateSnapshots(ctx context.Context, r *pb.CreateSnapshotsReque
 	cmd := state.CreateSnapshots{ID: state.CommandID(r.GetCommand()), Tag: r.GetTag(), AtUnix: s.nowUnix()}
 	for _, i := range r.GetItems() {
 		cmd.Items = append(cmd.Items, state.SnapshotItem{Volume: wire.RefIn(i.GetTenant(), i.GetVolume(), 0), Name: i.GetName()})
+	}
+	if err := s.admitSnapshots(cmd); err != nil {
+		return nil, err
 	}
 	if err := s.leader.Barriers.CreateSnapshots(ctx, cmd); err != nil {
 		return nil, err
@@ -31,7 +35,7 @@ func (s *Server) CreateSnapshots(ctx context.Context, r *pb.CreateSnapshotsReque
 }
 
 // snapshotInFull describes a snapshot, including what takes a scan of the volume's segments.
-func snapshotInFull(view *state.View, f *state.Frozen) *pb.Snapshot {
+func (s *Server) snapshotInFull(view *state.View, f *state.Frozen) *pb.Snapshot {
 	out := wire.SnapshotOut(view, f)
 	branches, read := view.StandOn(f.ID)
 	for i := range branches {
@@ -40,7 +44,7 @@ func snapshotInFull(view *state.View, f *state.Frozen) *pb.Snapshot {
 		}
 	}
 	out.Open = read
-	out.FreesBytes, out.CleanableBytes = view.Frees(f)
+	out.FreesBytes, out.CleanableBytes = s.leader.Space.Frees(view, f)
 	return out
 }
 
@@ -62,7 +66,23 @@ func (s *Server) ListSnapshots(ctx context.Context, r *pb.ListSnapshotsRequest) 
 			reply.Snapshots = append(reply.Snapshots, wire.SnapshotOut(view, &page[i]))
 		}
 	}
+	if r.GetSpace() {
+		s.addFreed(view, reply.Snapshots)
+	}
 	return reply, nil
+}
+
+// addFreed adds what removing each snapshot would free. It scans each branch once.
+func (s *Server) addFreed(view *state.View, list []*pb.Snapshot) {
+	branches := map[layout.VolumeID]map[layout.SnapshotID]space.Freed{}
+	for _, out := range list {
+		f, _ := view.SnapshotByID(layout.SnapshotID(out.Id))
+		if branches[f.Volume] == nil {
+			branches[f.Volume] = s.leader.Space.FreesEach(view, f.Volume)
+		}
+		freed := branches[f.Volume][f.ID]
+		out.FreesBytes, out.CleanableBytes = freed.Now, freed.Later
+	}
 }
 
 // GetSnapshot implements pb.MetaServer.
@@ -78,7 +98,7 @@ func (s *Server) GetSnapshot(ctx context.Context, r *pb.GetSnapshotRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
-	return &pb.GetSnapshotReply{Snapshot: snapshotInFull(view, &f)}, nil
+	return &pb.GetSnapshotReply{Snapshot: s.snapshotInFull(view, &f)}, nil
 }
 
 // RemoveSnapshot implements pb.MetaServer.
@@ -126,6 +146,9 @@ func (s *Server) FlattenVolume(ctx context.Context, r *pb.FlattenVolumeRequest) 
 
 // CloneVolume implements pb.MetaServer.
 func (s *Server) CloneVolume(ctx context.Context, r *pb.CloneVolumeRequest) (*pb.CloneVolumeReply, error) {
+	if err := s.admitStored(r.GetCommand(), r.GetToTenant()); err != nil {
+		return nil, err
+	}
 	result, err := s.store.Propose(ctx, state.CloneVolume{ID: state.CommandID(r.GetCommand()), Volume: wire.RefIn(r.GetTenant(), r.GetVolume(), 0),
 		Snapshot: r.GetSnapshot(), Tenant: r.GetToTenant(), Name: r.GetToName(), Origin: layout.SnapshotID(r.GetOrigin())})
 	if err != nil {
@@ -137,8 +160,9 @@ func (s *Server) CloneVolume(ctx context.Context, r *pb.CloneVolumeRequest) (*pb
 
 // RollbackVolume implements pb.MetaServer.
 func (s *Server) RollbackVolume(ctx context.Context, r *pb.RollbackVolumeRequest) (*pb.RollbackVolumeReply, error) {
-	result, err := s.store.Propose(ctx, state.RollbackVolume{ID: state.CommandID(r.GetCommand()), Volume: wire.RefIn(r.GetTenant(), r.GetVolume(), 0),
-		Snapshot: r.GetSnapshot(), AtUnix: s.nowUnix()})
+	ref := wire.RefIn(r.GetTenant(), r.GetVolume(), 0)
+	result, err := s.proposeReserved(ctx, state.RollbackVolume{ID: state.CommandID(r.GetCommand()), Volume: ref,
+		Snapshot: r.GetSnapshot(), AtUnix: s.nowUnix()}, rolledBack(ref, r.GetSnapshot()))
 	if err != nil {
 		return nil, err
 	}

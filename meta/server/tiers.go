@@ -21,7 +21,8 @@ func (t tiers) MoveVolume(ctx context.Context, r *pb.MoveVolumeRequest) (*pb.Mov
 	if err != nil {
 		return nil, err
 	}
-	result, err := t.s.store.Propose(ctx, state.MoveVolume{Volume: wire.RefIn(r.GetTenant(), r.GetName(), 0), Tier: tier, Overcommit: r.GetOvercommit()})
+	ref := wire.RefIn(r.GetTenant(), r.GetName(), 0)
+	result, err := t.s.proposeReserved(ctx, state.MoveVolume{Volume: ref, Tier: tier, Overcommit: r.GetOvercommit()}, moved(ref, tier))
 	if err != nil {
 		return nil, err
 	}

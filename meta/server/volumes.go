@@ -17,7 +17,7 @@ func (s *Server) volume(id layout.VolumeID) (*pb.Volume, error) {
 	if !ok {
 		return nil, errs.New(errs.NotFound, "", "volume %d is gone", id)
 	}
-	return wire.VolumeOut(view, &v), nil
+	return s.status.Brief(view, &v), nil
 }
 
 // CreateVolume implements pb.MetaServer.
@@ -37,15 +37,22 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 	if err := s.status.CheckNewVolume(r, geometry, tier); err != nil {
 		return nil, err
 	}
-	result, err := s.store.Propose(ctx, state.CreateVolume{
+	if err := s.admitStored(r.GetCommand(), r.GetTenant()); err != nil {
+		return nil, err
+	}
+	create := s.proposeVolume
+	if r.GetReserveSpace() {
+		create = s.createReserved
+	}
+	id, err := create(ctx, state.CreateVolume{
 		ID: state.CommandID(r.GetCommand()), Tenant: r.GetTenant(), Name: r.GetName(), SizeBytes: r.GetSizeBytes(),
 		Geometry: geometry, Class: class, Tier: tier, Overcommit: r.GetOvercommit(),
 	})
 	if err != nil {
 		return nil, err
 	}
-	v, err := s.volume(result.Volume)
-	return &pb.CreateVolumeReply{Volume: v, Warnings: s.status.Warnings(result.Volume)}, err
+	v, err := s.volume(id)
+	return &pb.CreateVolumeReply{Volume: v, Warnings: s.status.Warnings(id)}, err
 }
 
 // GetVolume implements pb.MetaServer.
@@ -102,11 +109,12 @@ func (s *Server) ResizeVolume(ctx context.Context, r *pb.ResizeVolumeRequest) (*
 	if err := s.status.CheckNewSize(r); err != nil {
 		return nil, err
 	}
-	result, err := s.store.Propose(ctx, state.ResizeVolume{
-		ID: state.CommandID(r.GetCommand()), Volume: wire.RefIn(r.GetTenant(), r.GetName(), 0),
+	ref := wire.RefIn(r.GetTenant(), r.GetName(), 0)
+	result, err := s.proposeReserved(ctx, state.ResizeVolume{
+		ID: state.CommandID(r.GetCommand()), Volume: ref,
 		SizeBytes: r.GetSizeBytes(), Shrink: r.GetShrink(), Session: layout.SessionID(r.GetSession()), Epoch: layout.Epoch(r.GetEpoch()),
 		Overcommit: r.GetOvercommit(),
-	})
+	}, resized(ref, r.GetSizeBytes()))
 	if err != nil {
 		return nil, err
 	}
@@ -125,12 +133,12 @@ func (s *Server) RemoveVolume(ctx context.Context, r *pb.RemoveVolumeRequest) (*
 
 // UndeleteVolume implements pb.MetaServer.
 func (s *Server) UndeleteVolume(ctx context.Context, r *pb.UndeleteVolumeRequest) (*pb.UndeleteVolumeReply, error) {
-	result, err := s.store.Propose(ctx, state.UndeleteVolume{
+	result, warnings, err := s.proposeUndelete(ctx, state.UndeleteVolume{
 		ID: state.CommandID(r.GetCommand()), Volume: wire.RefIn(r.GetTenant(), r.GetName(), r.GetId()),
 	})
 	if err != nil {
 		return nil, err
 	}
 	v, err := s.volume(result.Volume)
-	return &pb.UndeleteVolumeReply{Volume: v}, err
+	return &pb.UndeleteVolumeReply{Volume: v, Warnings: warnings}, err
 }

@@ -16,7 +16,8 @@ func (t *machine) branch(f *Frozen, epoch layout.Epoch) *Volume {
 	parent := t.Volume(f.Volume)
 	t.Last.Volume++
 	v := &Volume{ID: t.Last.Volume, SizeBytes: f.SizeBytes, Geometry: parent.Geometry, Class: parent.Class, Tier: parent.Tier,
-		Epoch: epoch, Closed: true, LastSeq: f.Seq, Root: f.Root, Cuts: f.Cuts, Origin: f.ID}
+		Epoch: epoch, Closed: true, LastSeq: f.Seq, Origin: f.ID}
+	v.Root, v.Cuts = f.Map()
 	v.Root.Own, v.Root.Pages = 0, 0 // all of it is its ancestors'
 	if f.Seq > 0 {
 		catalog.AddCut(v, Cut{Before: epoch + 1, Seq: f.Seq})

@@ -115,6 +115,7 @@ var kinds = [1 << 8]kind{
 	TypeCancelEviction:   of[CancelEviction](),
 	TypeAdoptSnapshot:    of[AdoptSnapshot](),
 	TypeRetireTenant:     of[RetireTenant](),
+	TypeCompactSnapshots: of[CompactSnapshots](),
 }
 
 func decodeAs[T Command](b []byte) (Command, error) {

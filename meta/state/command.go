@@ -60,6 +60,7 @@ const (
 	TypeAdoptSnapshot    Type = 51
 	TypeMoveVolume       Type = 52
 	TypeRetireTenant     Type = 53
+	TypeCompactSnapshots Type = 54
 )
 
 // Command is one of the command structs below, by value.

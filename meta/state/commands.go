@@ -11,6 +11,7 @@ func (c ChangeDevices) Type() Type    { return TypeChangeDevices }
 func (c CloneVolume) Type() Type      { return TypeCloneVolume }
 func (c CloseEpoch) Type() Type       { return TypeCloseEpoch }
 func (c CloseSession) Type() Type     { return TypeCloseSession }
+func (c CompactSnapshots) Type() Type { return TypeCompactSnapshots }
 func (c CreateSnapshots) Type() Type  { return TypeCreateSnapshots }
 func (c CreateVolume) Type() Type     { return TypeCreateVolume }
 func (c DropSegments) Type() Type     { return TypeDropSegments }
@@ -64,6 +65,7 @@ func (c ChangeDevices) CommandID() CommandID    { return c.ID }
 func (c CloneVolume) CommandID() CommandID      { return c.ID }
 func (c CloseEpoch) CommandID() CommandID       { return c.ID }
 func (c CloseSession) CommandID() CommandID     { return c.ID }
+func (c CompactSnapshots) CommandID() CommandID { return c.Root.ID }
 func (c CreateSnapshots) CommandID() CommandID  { return c.ID }
 func (c CreateVolume) CommandID() CommandID     { return c.ID }
 func (c DropSegments) CommandID() CommandID     { return c.ID }

@@ -25,7 +25,7 @@ import (
 // command of a version that the state does not have yet only when all members read it.
 //
 // Version 1 grew until 2 began to be counted: commands of both are under 1.
-const Version = 9
+const Version = 10
 
 // newer is a command that programs of lower versions don't know, by its type or by a
 // value in it.

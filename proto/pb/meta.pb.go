@@ -32,6 +32,7 @@ const (
 	SessionEvent_SERVER_DOWN SessionEvent_Kind = 1 // move on from this server's segments
 	SessionEvent_LEASE_LOST  SessionEvent_Kind = 2 // another writer took the volume
 	SessionEvent_BARRIER     SessionEvent_Kind = 3 // flush and answer (snapshots)
+	SessionEvent_COLLECT     SessionEvent_Kind = 4 // space is short: measure the volume's garbage, and report it
 )
 
 // Enum value maps for SessionEvent_Kind.
@@ -41,12 +42,14 @@ var (
 		1: "SERVER_DOWN",
 		2: "LEASE_LOST",
 		3: "BARRIER",
+		4: "COLLECT",
 	}
 	SessionEvent_Kind_value = map[string]int32{
 		"NONE":        0,
 		"SERVER_DOWN": 1,
 		"LEASE_LOST":  2,
 		"BARRIER":     3,
+		"COLLECT":     4,
 	}
 )
 
@@ -123,7 +126,7 @@ func (x RebalanceRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use RebalanceRequest_Change.Descriptor instead.
 func (RebalanceRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{124, 0}
+	return file_meta_proto_rawDescGZIP(), []int{126, 0}
 }
 
 type ChangeDevicesRequest_Change int32
@@ -175,7 +178,7 @@ func (x ChangeDevicesRequest_Change) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ChangeDevicesRequest_Change.Descriptor instead.
 func (ChangeDevicesRequest_Change) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{127, 0}
+	return file_meta_proto_rawDescGZIP(), []int{129, 0}
 }
 
 type PeekRequest struct {
@@ -3307,48 +3310,51 @@ func (*CloseSessionReply) Descriptor() ([]byte, []int) {
 }
 
 type Volume struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	Id             uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
-	Tenant         string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	Name           string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	SizeBytes      uint64                 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
-	Geometry       *Geometry              `protobuf:"bytes,5,opt,name=geometry,proto3" json:"geometry,omitempty"` // wanted; segments may be narrower
-	Class          uint32                 `protobuf:"varint,6,opt,name=class,proto3" json:"class,omitempty"`
-	Epoch          uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	HolderSession  uint64                 `protobuf:"varint,8,opt,name=holder_session,json=holderSession,proto3" json:"holder_session,omitempty"` // 0: nobody writes
-	Holder         string                 `protobuf:"bytes,9,opt,name=holder,proto3" json:"holder,omitempty"`                                     // the holder's owner text
-	Segments       uint64                 `protobuf:"varint,10,opt,name=segments,proto3" json:"segments,omitempty"`
-	StoredBytes    uint64                 `protobuf:"varint,11,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`       // in sealed segments, parity included
-	ReservedBytes  uint64                 `protobuf:"varint,12,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"` // in unsealed ones
-	RootNumber     uint64                 `protobuf:"varint,13,opt,name=root_number,json=rootNumber,proto3" json:"root_number,omitempty"`
-	Covers         uint64                 `protobuf:"varint,14,opt,name=covers,proto3" json:"covers,omitempty"`
-	Unsealed       uint64                 `protobuf:"varint,15,opt,name=unsealed,proto3" json:"unsealed,omitempty"`                                  // segments
-	State          string                 `protobuf:"bytes,16,opt,name=state,proto3" json:"state,omitempty"`                                         // idle, lost (idle, with lost segments), open, recovering, undecided, removed
-	Undecided      string                 `protobuf:"bytes,17,opt,name=undecided,proto3" json:"undecided,omitempty"`                                 // the blocking server, shard and reason
-	RemovedAtUnix  uint64                 `protobuf:"varint,18,opt,name=removed_at_unix,json=removedAtUnix,proto3" json:"removed_at_unix,omitempty"` // when it was removed; it is purged 24 h later
-	Losses         []*Loss                `protobuf:"bytes,19,rep,name=losses,proto3" json:"losses,omitempty"`                                       // that people accepted, oldest first
-	Snapshots      uint64                 `protobuf:"varint,20,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                                // tags and automatic ones among them
-	SnapshotBytes  uint64                 `protobuf:"varint,21,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"`   // of stored_bytes, what only snapshots need; GetVolume alone tells
-	Origin         uint64                 `protobuf:"varint,22,opt,name=origin,proto3" json:"origin,omitempty"`                                      // the snapshot that it began as and still needs, 0: none
-	OriginName     string                 `protobuf:"bytes,23,opt,name=origin_name,json=originName,proto3" json:"origin_name,omitempty"`             // volume@snapshot
-	ClassName      string                 `protobuf:"bytes,25,opt,name=class_name,json=className,proto3" json:"class_name,omitempty"`
-	LiveBytes      uint64                 `protobuf:"varint,26,opt,name=live_bytes,json=liveBytes,proto3" json:"live_bytes,omitempty"`                 // that the newest map root names, parity excluded
-	InheritedBytes uint64                 `protobuf:"varint,27,opt,name=inherited_bytes,json=inheritedBytes,proto3" json:"inherited_bytes,omitempty"`  // of these, in segments of the volume's ancestors
-	GarbageBytes   uint64                 `protobuf:"varint,28,opt,name=garbage_bytes,json=garbageBytes,proto3" json:"garbage_bytes,omitempty"`        // of stored_bytes, about what cleaning would give back, snapshots' needs aside
-	FrozenSeq      uint64                 `protobuf:"varint,29,opt,name=frozen_seq,json=frozenSeq,proto3" json:"frozen_seq,omitempty"`                 // the highest seq of a snapshot of this branch: what began before is needed
-	Flattening     bool                   `protobuf:"varint,30,opt,name=flattening,proto3" json:"flattening,omitempty"`                                // it is to be made independent of its origin
-	Pressed        bool                   `protobuf:"varint,31,opt,name=pressed,proto3" json:"pressed,omitempty"`                                      // the cell's space is short: cleaning is urgent
-	OutlivedSeq    uint64                 `protobuf:"varint,33,opt,name=outlived_seq,json=outlivedSeq,proto3" json:"outlived_seq,omitempty"`           // of the newest snapshot that was removed as the oldest of this branch, as far as known; GetVolume alone tells
-	Blocked        string                 `protobuf:"bytes,32,opt,name=blocked,proto3" json:"blocked,omitempty"`                                       // for how long its acknowledgements have been blocked, by which server, and why; GetVolume alone tells
-	FormerIds      []uint64               `protobuf:"varint,34,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"`          // before rollbacks; chunk servers know what was written then by these
-	Lost           string                 `protobuf:"bytes,35,opt,name=lost,proto3" json:"lost,omitempty"`                                             // how many of the segments that it needs miss more than m shards; told by name and in lists
-	LostHint       string                 `protobuf:"bytes,36,opt,name=lost_hint,json=lostHint,proto3" json:"lost_hint,omitempty"`                     // what to do about them
-	LostSegments   []uint64               `protobuf:"varint,40,rep,packed,name=lost_segments,json=lostSegments,proto3" json:"lost_segments,omitempty"` // some of its own lost segments, for its cleaner; GetVolume alone tells
-	Evacuate       []uint64               `protobuf:"varint,41,rep,packed,name=evacuate,proto3" json:"evacuate,omitempty"`                             // of these, those that wait for no server
-	Tier           uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`
-	OffTierBytes   uint64                 `protobuf:"varint,51,opt,name=off_tier_bytes,json=offTierBytes,proto3" json:"off_tier_bytes,omitempty"` // sealed, with parity, that have yet to move to it; only from GetVolume by name and MoveVolume
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state              protoimpl.MessageState `protogen:"open.v1"`
+	Id                 uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Tenant             string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	Name               string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	SizeBytes          uint64                 `protobuf:"varint,4,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	Geometry           *Geometry              `protobuf:"bytes,5,opt,name=geometry,proto3" json:"geometry,omitempty"` // wanted; segments may be narrower
+	Class              uint32                 `protobuf:"varint,6,opt,name=class,proto3" json:"class,omitempty"`
+	Epoch              uint64                 `protobuf:"varint,7,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	HolderSession      uint64                 `protobuf:"varint,8,opt,name=holder_session,json=holderSession,proto3" json:"holder_session,omitempty"` // 0: nobody writes
+	Holder             string                 `protobuf:"bytes,9,opt,name=holder,proto3" json:"holder,omitempty"`                                     // the holder's owner text
+	Segments           uint64                 `protobuf:"varint,10,opt,name=segments,proto3" json:"segments,omitempty"`
+	StoredBytes        uint64                 `protobuf:"varint,11,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"`       // in sealed segments, parity included
+	ReservedBytes      uint64                 `protobuf:"varint,12,opt,name=reserved_bytes,json=reservedBytes,proto3" json:"reserved_bytes,omitempty"` // in unsealed ones
+	RootNumber         uint64                 `protobuf:"varint,13,opt,name=root_number,json=rootNumber,proto3" json:"root_number,omitempty"`
+	Covers             uint64                 `protobuf:"varint,14,opt,name=covers,proto3" json:"covers,omitempty"`
+	Unsealed           uint64                 `protobuf:"varint,15,opt,name=unsealed,proto3" json:"unsealed,omitempty"`                                  // segments
+	State              string                 `protobuf:"bytes,16,opt,name=state,proto3" json:"state,omitempty"`                                         // idle, lost (idle, with lost segments), open, recovering, undecided, removed
+	Undecided          string                 `protobuf:"bytes,17,opt,name=undecided,proto3" json:"undecided,omitempty"`                                 // the blocking server, shard and reason
+	RemovedAtUnix      uint64                 `protobuf:"varint,18,opt,name=removed_at_unix,json=removedAtUnix,proto3" json:"removed_at_unix,omitempty"` // when it was removed; it is purged CellSettings.keep_removed_seconds later
+	Losses             []*Loss                `protobuf:"bytes,19,rep,name=losses,proto3" json:"losses,omitempty"`                                       // that people accepted, oldest first
+	Snapshots          uint64                 `protobuf:"varint,20,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                                // tags and automatic ones among them
+	SnapshotBytes      uint64                 `protobuf:"varint,21,opt,name=snapshot_bytes,json=snapshotBytes,proto3" json:"snapshot_bytes,omitempty"`   // of stored_bytes, what only snapshots need; GetVolume alone tells
+	Origin             uint64                 `protobuf:"varint,22,opt,name=origin,proto3" json:"origin,omitempty"`                                      // the snapshot that it began as and still needs, 0: none
+	OriginName         string                 `protobuf:"bytes,23,opt,name=origin_name,json=originName,proto3" json:"origin_name,omitempty"`             // volume@snapshot
+	ClassName          string                 `protobuf:"bytes,25,opt,name=class_name,json=className,proto3" json:"class_name,omitempty"`
+	LiveBytes          uint64                 `protobuf:"varint,26,opt,name=live_bytes,json=liveBytes,proto3" json:"live_bytes,omitempty"`                 // that the newest map root names, parity excluded
+	InheritedBytes     uint64                 `protobuf:"varint,27,opt,name=inherited_bytes,json=inheritedBytes,proto3" json:"inherited_bytes,omitempty"`  // of these, in segments of the volume's ancestors
+	GarbageBytes       uint64                 `protobuf:"varint,28,opt,name=garbage_bytes,json=garbageBytes,proto3" json:"garbage_bytes,omitempty"`        // of stored_bytes, about what cleaning would give back, snapshots' needs aside
+	FrozenSeq          uint64                 `protobuf:"varint,29,opt,name=frozen_seq,json=frozenSeq,proto3" json:"frozen_seq,omitempty"`                 // the highest seq of a snapshot of this branch: what began before is needed
+	Flattening         bool                   `protobuf:"varint,30,opt,name=flattening,proto3" json:"flattening,omitempty"`                                // it is to be made independent of its origin
+	SnapshotsStamp     uint64                 `protobuf:"varint,70,opt,name=snapshots_stamp,json=snapshotsStamp,proto3" json:"snapshots_stamp,omitempty"`  // changes with what ListHeldSegments returns; 0: no snapshots. Set by GetVolume only
+	Pressed            bool                   `protobuf:"varint,31,opt,name=pressed,proto3" json:"pressed,omitempty"`                                      // the cell's space is short: cleaning is urgent
+	OutlivedSeq        uint64                 `protobuf:"varint,33,opt,name=outlived_seq,json=outlivedSeq,proto3" json:"outlived_seq,omitempty"`           // of the newest snapshot that was removed as the oldest of this branch, as far as known; GetVolume alone tells
+	Blocked            string                 `protobuf:"bytes,32,opt,name=blocked,proto3" json:"blocked,omitempty"`                                       // for how long its acknowledgements have been blocked, by which server, and why; GetVolume alone tells
+	FormerIds          []uint64               `protobuf:"varint,34,rep,packed,name=former_ids,json=formerIds,proto3" json:"former_ids,omitempty"`          // before rollbacks; chunk servers know what was written then by these
+	Lost               string                 `protobuf:"bytes,35,opt,name=lost,proto3" json:"lost,omitempty"`                                             // how many of the segments that it needs miss more than m shards; told by name and in lists
+	LostHint           string                 `protobuf:"bytes,36,opt,name=lost_hint,json=lostHint,proto3" json:"lost_hint,omitempty"`                     // what to do about them
+	LostSegments       []uint64               `protobuf:"varint,40,rep,packed,name=lost_segments,json=lostSegments,proto3" json:"lost_segments,omitempty"` // some of its own lost segments, for its cleaner; GetVolume alone tells
+	Evacuate           []uint64               `protobuf:"varint,41,rep,packed,name=evacuate,proto3" json:"evacuate,omitempty"`                             // of these, those that wait for no server
+	Tier               uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`
+	OffTierBytes       uint64                 `protobuf:"varint,51,opt,name=off_tier_bytes,json=offTierBytes,proto3" json:"off_tier_bytes,omitempty"`                   // sealed, with parity, that have yet to move to it; only from GetVolume by name and MoveVolume
+	GuaranteedBytes    uint64                 `protobuf:"varint,71,opt,name=guaranteed_bytes,json=guaranteedBytes,proto3" json:"guaranteed_bytes,omitempty"`            // reserved for its whole size; 0: no reservation
+	EmergencyUntilUnix uint64                 `protobuf:"varint,72,opt,name=emergency_until_unix,json=emergencyUntilUnix,proto3" json:"emergency_until_unix,omitempty"` // it may use the emergency reserve until then; 0: it may not
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Volume) Reset() {
@@ -3584,6 +3590,13 @@ func (x *Volume) GetFlattening() bool {
 	return false
 }
 
+func (x *Volume) GetSnapshotsStamp() uint64 {
+	if x != nil {
+		return x.SnapshotsStamp
+	}
+	return 0
+}
+
 func (x *Volume) GetPressed() bool {
 	if x != nil {
 		return x.Pressed
@@ -3650,6 +3663,20 @@ func (x *Volume) GetTier() uint32 {
 func (x *Volume) GetOffTierBytes() uint64 {
 	if x != nil {
 		return x.OffTierBytes
+	}
+	return 0
+}
+
+func (x *Volume) GetGuaranteedBytes() uint64 {
+	if x != nil {
+		return x.GuaranteedBytes
+	}
+	return 0
+}
+
+func (x *Volume) GetEmergencyUntilUnix() uint64 {
+	if x != nil {
+		return x.EmergencyUntilUnix
 	}
 	return 0
 }
@@ -3740,6 +3767,7 @@ type CreateVolumeRequest struct {
 	Class         uint32                 `protobuf:"varint,6,opt,name=class,proto3" json:"class,omitempty"`
 	Overcommit    bool                   `protobuf:"varint,7,opt,name=overcommit,proto3" json:"overcommit,omitempty"` // allow a size beyond the cell's capacity
 	Tier          uint32                 `protobuf:"varint,50,opt,name=tier,proto3" json:"tier,omitempty"`
+	ReserveSpace  bool                   `protobuf:"varint,70,opt,name=reserve_space,json=reserveSpace,proto3" json:"reserve_space,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3828,6 +3856,13 @@ func (x *CreateVolumeRequest) GetTier() uint32 {
 		return x.Tier
 	}
 	return 0
+}
+
+func (x *CreateVolumeRequest) GetReserveSpace() bool {
+	if x != nil {
+		return x.ReserveSpace
+	}
+	return false
 }
 
 type CreateVolumeReply struct {
@@ -4433,6 +4468,7 @@ func (x *UndeleteVolumeRequest) GetId() uint64 {
 type UndeleteVolumeReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Volume        *Volume                `protobuf:"bytes,1,opt,name=volume,proto3" json:"volume,omitempty"`
+	Warnings      []string               `protobuf:"bytes,70,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4470,6 +4506,13 @@ func (*UndeleteVolumeReply) Descriptor() ([]byte, []int) {
 func (x *UndeleteVolumeReply) GetVolume() *Volume {
 	if x != nil {
 		return x.Volume
+	}
+	return nil
+}
+
+func (x *UndeleteVolumeReply) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -4922,9 +4965,10 @@ type ListSnapshotsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Volume        string                 `protobuf:"bytes,2,opt,name=volume,proto3" json:"volume,omitempty"`
-	After         uint64                 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"` // id of the last one seen
-	Most          uint32                 `protobuf:"varint,4,opt,name=most,proto3" json:"most,omitempty"`   // default and cap: 1000
-	Tags          bool                   `protobuf:"varint,5,opt,name=tags,proto3" json:"tags,omitempty"`   // tags alone
+	After         uint64                 `protobuf:"varint,3,opt,name=after,proto3" json:"after,omitempty"`  // id of the last one seen
+	Most          uint32                 `protobuf:"varint,4,opt,name=most,proto3" json:"most,omitempty"`    // default and cap: 1000
+	Tags          bool                   `protobuf:"varint,5,opt,name=tags,proto3" json:"tags,omitempty"`    // tags alone
+	Space         bool                   `protobuf:"varint,70,opt,name=space,proto3" json:"space,omitempty"` // also set frees_bytes and cleanable_bytes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4990,6 +5034,13 @@ func (x *ListSnapshotsRequest) GetMost() uint32 {
 func (x *ListSnapshotsRequest) GetTags() bool {
 	if x != nil {
 		return x.Tags
+	}
+	return false
+}
+
+func (x *ListSnapshotsRequest) GetSpace() bool {
+	if x != nil {
+		return x.Space
 	}
 	return false
 }
@@ -6896,6 +6947,7 @@ type AllocateSegmentsRequest struct {
 	Urgent        bool                   `protobuf:"varint,9,opt,name=urgent,proto3" json:"urgent,omitempty"`                                        // for what must go on in a full cell: may take from the reserve
 	Cleaning      bool                   `protobuf:"varint,10,opt,name=cleaning,proto3" json:"cleaning,omitempty"`                                   // for relocated blocks: may take from it too, less of it
 	Ahead         uint32                 `protobuf:"varint,11,opt,name=ahead,proto3" json:"ahead,omitempty"`                                         // of the count, so many are not needed yet: only while the cell has room to spare
+	Copies        bool                   `protobuf:"varint,12,opt,name=copies,proto3" json:"copies,omitempty"`                                       // with map: for a compaction's copies, which become data segments
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7005,6 +7057,13 @@ func (x *AllocateSegmentsRequest) GetAhead() uint32 {
 		return x.Ahead
 	}
 	return 0
+}
+
+func (x *AllocateSegmentsRequest) GetCopies() bool {
+	if x != nil {
+		return x.Copies
+	}
+	return false
 }
 
 type AllocateSegmentsReply struct {
@@ -7308,8 +7367,9 @@ type RecordRootRequest struct {
 	MapLists []*Seal                `protobuf:"bytes,5,rep,name=map_lists,json=mapLists,proto3" json:"map_lists,omitempty"` // what each unsealed map segment holds up to this root
 	Retired  []uint64               `protobuf:"varint,6,rep,packed,name=retired,proto3" json:"retired,omitempty"`           // data segments that this root no longer names; those that are
 	// sealed and end at or below covers are retired, others keep
-	RetiredMap    []uint64 `protobuf:"varint,7,rep,packed,name=retired_map,json=retiredMap,proto3" json:"retired_map,omitempty"` // map segments that this root no longer names; the sealed ones are retired
-	Flat          bool     `protobuf:"varint,8,opt,name=flat,proto3" json:"flat,omitempty"`                                      // the root names nothing of the snapshot that the volume began as
+	RetiredMap    []uint64    `protobuf:"varint,7,rep,packed,name=retired_map,json=retiredMap,proto3" json:"retired_map,omitempty"` // map segments that this root no longer names; the sealed ones are retired
+	Flat          bool        `protobuf:"varint,8,opt,name=flat,proto3" json:"flat,omitempty"`                                      // the root names nothing of the snapshot that the volume began as
+	Compaction    *Compaction `protobuf:"bytes,9,opt,name=compaction,proto3" json:"compaction,omitempty"`                           // recorded together with the root, or neither is
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7400,6 +7460,143 @@ func (x *RecordRootRequest) GetFlat() bool {
 	return false
 }
 
+func (x *RecordRootRequest) GetCompaction() *Compaction {
+	if x != nil {
+		return x.Compaction
+	}
+	return nil
+}
+
+// Compaction replaces segments that snapshots hold by copies of their live blocks.
+type Compaction struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Shared        []*Seal                `protobuf:"bytes,1,rep,name=shared,proto3" json:"shared,omitempty"`       // copies to which the root may refer
+	Unshared      []*Seal                `protobuf:"bytes,2,rep,name=unshared,proto3" json:"unshared,omitempty"`   // copies for snapshots alone
+	Pages         []*Seal                `protobuf:"bytes,3,rep,name=pages,proto3" json:"pages,omitempty"`         // the snapshots' new map pages
+	Snapshots     []*SnapshotMap         `protobuf:"bytes,4,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // all that hold a released segment
+	Released      []uint64               `protobuf:"varint,5,rep,packed,name=released,proto3" json:"released,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Compaction) Reset() {
+	*x = Compaction{}
+	mi := &file_meta_proto_msgTypes[98]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Compaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Compaction) ProtoMessage() {}
+
+func (x *Compaction) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[98]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
+func (*Compaction) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{98}
+}
+
+func (x *Compaction) GetShared() []*Seal {
+	if x != nil {
+		return x.Shared
+	}
+	return nil
+}
+
+func (x *Compaction) GetUnshared() []*Seal {
+	if x != nil {
+		return x.Unshared
+	}
+	return nil
+}
+
+func (x *Compaction) GetPages() []*Seal {
+	if x != nil {
+		return x.Pages
+	}
+	return nil
+}
+
+func (x *Compaction) GetSnapshots() []*SnapshotMap {
+	if x != nil {
+		return x.Snapshots
+	}
+	return nil
+}
+
+func (x *Compaction) GetReleased() []uint64 {
+	if x != nil {
+		return x.Released
+	}
+	return nil
+}
+
+// SnapshotMap is a snapshot's new map. Without a page it keeps its map, which covers its seq.
+type SnapshotMap struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
+	Page          []byte                 `protobuf:"bytes,2,opt,name=page,proto3" json:"page,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotMap) Reset() {
+	*x = SnapshotMap{}
+	mi := &file_meta_proto_msgTypes[99]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotMap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotMap) ProtoMessage() {}
+
+func (x *SnapshotMap) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[99]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotMap.ProtoReflect.Descriptor instead.
+func (*SnapshotMap) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{99}
+}
+
+func (x *SnapshotMap) GetSnapshot() uint64 {
+	if x != nil {
+		return x.Snapshot
+	}
+	return 0
+}
+
+func (x *SnapshotMap) GetPage() []byte {
+	if x != nil {
+		return x.Page
+	}
+	return nil
+}
+
 type RecordRootReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Retired       []uint64               `protobuf:"varint,1,rep,packed,name=retired,proto3" json:"retired,omitempty"`
@@ -7409,7 +7606,7 @@ type RecordRootReply struct {
 
 func (x *RecordRootReply) Reset() {
 	*x = RecordRootReply{}
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7421,7 +7618,7 @@ func (x *RecordRootReply) String() string {
 func (*RecordRootReply) ProtoMessage() {}
 
 func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[98]
+	mi := &file_meta_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7434,7 +7631,7 @@ func (x *RecordRootReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordRootReply.ProtoReflect.Descriptor instead.
 func (*RecordRootReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{98}
+	return file_meta_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *RecordRootReply) GetRetired() []uint64 {
@@ -7456,7 +7653,7 @@ type RequestMoveRequest struct {
 
 func (x *RequestMoveRequest) Reset() {
 	*x = RequestMoveRequest{}
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7468,7 +7665,7 @@ func (x *RequestMoveRequest) String() string {
 func (*RequestMoveRequest) ProtoMessage() {}
 
 func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[99]
+	mi := &file_meta_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7481,7 +7678,7 @@ func (x *RequestMoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveRequest.ProtoReflect.Descriptor instead.
 func (*RequestMoveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{99}
+	return file_meta_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RequestMoveRequest) GetSession() uint64 {
@@ -7522,7 +7719,7 @@ type RequestMoveReply struct {
 
 func (x *RequestMoveReply) Reset() {
 	*x = RequestMoveReply{}
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7534,7 +7731,7 @@ func (x *RequestMoveReply) String() string {
 func (*RequestMoveReply) ProtoMessage() {}
 
 func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[100]
+	mi := &file_meta_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7547,7 +7744,7 @@ func (x *RequestMoveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestMoveReply.ProtoReflect.Descriptor instead.
 func (*RequestMoveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{100}
+	return file_meta_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *RequestMoveReply) GetGranted() bool {
@@ -7573,7 +7770,7 @@ type GetSegmentsRequest struct {
 
 func (x *GetSegmentsRequest) Reset() {
 	*x = GetSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7585,7 +7782,7 @@ func (x *GetSegmentsRequest) String() string {
 func (*GetSegmentsRequest) ProtoMessage() {}
 
 func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[101]
+	mi := &file_meta_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7598,7 +7795,7 @@ func (x *GetSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*GetSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{101}
+	return file_meta_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *GetSegmentsRequest) GetIds() []uint64 {
@@ -7618,7 +7815,7 @@ type GetSegmentsReply struct {
 
 func (x *GetSegmentsReply) Reset() {
 	*x = GetSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7630,7 +7827,7 @@ func (x *GetSegmentsReply) String() string {
 func (*GetSegmentsReply) ProtoMessage() {}
 
 func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[102]
+	mi := &file_meta_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7643,7 +7840,7 @@ func (x *GetSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSegmentsReply.ProtoReflect.Descriptor instead.
 func (*GetSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{102}
+	return file_meta_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *GetSegmentsReply) GetSegments() []*Segment {
@@ -7671,7 +7868,7 @@ type ListSegmentsRequest struct {
 
 func (x *ListSegmentsRequest) Reset() {
 	*x = ListSegmentsRequest{}
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7683,7 +7880,7 @@ func (x *ListSegmentsRequest) String() string {
 func (*ListSegmentsRequest) ProtoMessage() {}
 
 func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[103]
+	mi := &file_meta_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7696,7 +7893,7 @@ func (x *ListSegmentsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsRequest.ProtoReflect.Descriptor instead.
 func (*ListSegmentsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{103}
+	return file_meta_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *ListSegmentsRequest) GetVolume() uint64 {
@@ -7731,7 +7928,7 @@ type ListSegmentsReply struct {
 
 func (x *ListSegmentsReply) Reset() {
 	*x = ListSegmentsReply{}
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7743,7 +7940,7 @@ func (x *ListSegmentsReply) String() string {
 func (*ListSegmentsReply) ProtoMessage() {}
 
 func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[104]
+	mi := &file_meta_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7756,7 +7953,7 @@ func (x *ListSegmentsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSegmentsReply.ProtoReflect.Descriptor instead.
 func (*ListSegmentsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{104}
+	return file_meta_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *ListSegmentsReply) GetSegments() []*Segment {
@@ -7792,7 +7989,7 @@ type ShardReport struct {
 
 func (x *ShardReport) Reset() {
 	*x = ShardReport{}
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7804,7 +8001,7 @@ func (x *ShardReport) String() string {
 func (*ShardReport) ProtoMessage() {}
 
 func (x *ShardReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[105]
+	mi := &file_meta_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7817,7 +8014,7 @@ func (x *ShardReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShardReport.ProtoReflect.Descriptor instead.
 func (*ShardReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{105}
+	return file_meta_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *ShardReport) GetShard() *ShardRef {
@@ -7862,7 +8059,7 @@ type DeviceReport struct {
 
 func (x *DeviceReport) Reset() {
 	*x = DeviceReport{}
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7874,7 +8071,7 @@ func (x *DeviceReport) String() string {
 func (*DeviceReport) ProtoMessage() {}
 
 func (x *DeviceReport) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[106]
+	mi := &file_meta_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7887,7 +8084,7 @@ func (x *DeviceReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceReport.ProtoReflect.Descriptor instead.
 func (*DeviceReport) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{106}
+	return file_meta_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *DeviceReport) GetDevice() uint64 {
@@ -7929,7 +8126,7 @@ type ReportShardsRequest struct {
 
 func (x *ReportShardsRequest) Reset() {
 	*x = ReportShardsRequest{}
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[109]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7941,7 +8138,7 @@ func (x *ReportShardsRequest) String() string {
 func (*ReportShardsRequest) ProtoMessage() {}
 
 func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[107]
+	mi := &file_meta_proto_msgTypes[109]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7954,7 +8151,7 @@ func (x *ReportShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsRequest.ProtoReflect.Descriptor instead.
 func (*ReportShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{107}
+	return file_meta_proto_rawDescGZIP(), []int{109}
 }
 
 func (x *ReportShardsRequest) GetSession() uint64 {
@@ -7986,7 +8183,7 @@ type ReportShardsReply struct {
 
 func (x *ReportShardsReply) Reset() {
 	*x = ReportShardsReply{}
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[110]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7998,7 +8195,7 @@ func (x *ReportShardsReply) String() string {
 func (*ReportShardsReply) ProtoMessage() {}
 
 func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[108]
+	mi := &file_meta_proto_msgTypes[110]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8011,7 +8208,7 @@ func (x *ReportShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportShardsReply.ProtoReflect.Descriptor instead.
 func (*ReportShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{108}
+	return file_meta_proto_rawDescGZIP(), []int{110}
 }
 
 type CheckShardsRequest struct {
@@ -8027,7 +8224,7 @@ type CheckShardsRequest struct {
 
 func (x *CheckShardsRequest) Reset() {
 	*x = CheckShardsRequest{}
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[111]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8039,7 +8236,7 @@ func (x *CheckShardsRequest) String() string {
 func (*CheckShardsRequest) ProtoMessage() {}
 
 func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[109]
+	mi := &file_meta_proto_msgTypes[111]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8052,7 +8249,7 @@ func (x *CheckShardsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsRequest.ProtoReflect.Descriptor instead.
 func (*CheckShardsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{109}
+	return file_meta_proto_rawDescGZIP(), []int{111}
 }
 
 func (x *CheckShardsRequest) GetServer() uint64 {
@@ -8103,7 +8300,7 @@ type CheckShardsReply struct {
 
 func (x *CheckShardsReply) Reset() {
 	*x = CheckShardsReply{}
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[112]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8115,7 +8312,7 @@ func (x *CheckShardsReply) String() string {
 func (*CheckShardsReply) ProtoMessage() {}
 
 func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[110]
+	mi := &file_meta_proto_msgTypes[112]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8128,7 +8325,7 @@ func (x *CheckShardsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckShardsReply.ProtoReflect.Descriptor instead.
 func (*CheckShardsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{110}
+	return file_meta_proto_rawDescGZIP(), []int{112}
 }
 
 func (x *CheckShardsReply) GetLeftovers() []*ShardRef {
@@ -8177,7 +8374,7 @@ type StrayShard struct {
 
 func (x *StrayShard) Reset() {
 	*x = StrayShard{}
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[113]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8189,7 +8386,7 @@ func (x *StrayShard) String() string {
 func (*StrayShard) ProtoMessage() {}
 
 func (x *StrayShard) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[111]
+	mi := &file_meta_proto_msgTypes[113]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8202,7 +8399,7 @@ func (x *StrayShard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StrayShard.ProtoReflect.Descriptor instead.
 func (*StrayShard) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{111}
+	return file_meta_proto_rawDescGZIP(), []int{113}
 }
 
 func (x *StrayShard) GetShard() *ShardRef {
@@ -8229,7 +8426,7 @@ type OfferShardRequest struct {
 
 func (x *OfferShardRequest) Reset() {
 	*x = OfferShardRequest{}
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[114]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8241,7 +8438,7 @@ func (x *OfferShardRequest) String() string {
 func (*OfferShardRequest) ProtoMessage() {}
 
 func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[112]
+	mi := &file_meta_proto_msgTypes[114]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8254,7 +8451,7 @@ func (x *OfferShardRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardRequest.ProtoReflect.Descriptor instead.
 func (*OfferShardRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{112}
+	return file_meta_proto_rawDescGZIP(), []int{114}
 }
 
 func (x *OfferShardRequest) GetServer() uint64 {
@@ -8279,7 +8476,7 @@ type OfferShardReply struct {
 
 func (x *OfferShardReply) Reset() {
 	*x = OfferShardReply{}
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[115]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8291,7 +8488,7 @@ func (x *OfferShardReply) String() string {
 func (*OfferShardReply) ProtoMessage() {}
 
 func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[113]
+	mi := &file_meta_proto_msgTypes[115]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8304,7 +8501,7 @@ func (x *OfferShardReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OfferShardReply.ProtoReflect.Descriptor instead.
 func (*OfferShardReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{113}
+	return file_meta_proto_rawDescGZIP(), []int{115}
 }
 
 type ExplainVolumeRequest struct {
@@ -8317,7 +8514,7 @@ type ExplainVolumeRequest struct {
 
 func (x *ExplainVolumeRequest) Reset() {
 	*x = ExplainVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[116]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8329,7 +8526,7 @@ func (x *ExplainVolumeRequest) String() string {
 func (*ExplainVolumeRequest) ProtoMessage() {}
 
 func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[114]
+	mi := &file_meta_proto_msgTypes[116]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8342,7 +8539,7 @@ func (x *ExplainVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeRequest.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{114}
+	return file_meta_proto_rawDescGZIP(), []int{116}
 }
 
 func (x *ExplainVolumeRequest) GetTenant() string {
@@ -8371,7 +8568,7 @@ type ExplainVolumeReply struct {
 
 func (x *ExplainVolumeReply) Reset() {
 	*x = ExplainVolumeReply{}
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[117]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8383,7 +8580,7 @@ func (x *ExplainVolumeReply) String() string {
 func (*ExplainVolumeReply) ProtoMessage() {}
 
 func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[115]
+	mi := &file_meta_proto_msgTypes[117]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8396,7 +8593,7 @@ func (x *ExplainVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainVolumeReply.ProtoReflect.Descriptor instead.
 func (*ExplainVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{115}
+	return file_meta_proto_rawDescGZIP(), []int{117}
 }
 
 func (x *ExplainVolumeReply) GetVolume() *Volume {
@@ -8439,7 +8636,7 @@ type Finding struct {
 
 func (x *Finding) Reset() {
 	*x = Finding{}
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[118]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8451,7 +8648,7 @@ func (x *Finding) String() string {
 func (*Finding) ProtoMessage() {}
 
 func (x *Finding) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[116]
+	mi := &file_meta_proto_msgTypes[118]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8464,7 +8661,7 @@ func (x *Finding) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Finding.ProtoReflect.Descriptor instead.
 func (*Finding) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{116}
+	return file_meta_proto_rawDescGZIP(), []int{118}
 }
 
 func (x *Finding) GetBad() bool {
@@ -8507,7 +8704,7 @@ type Blocked struct {
 
 func (x *Blocked) Reset() {
 	*x = Blocked{}
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[119]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8519,7 +8716,7 @@ func (x *Blocked) String() string {
 func (*Blocked) ProtoMessage() {}
 
 func (x *Blocked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[117]
+	mi := &file_meta_proto_msgTypes[119]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8532,7 +8729,7 @@ func (x *Blocked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Blocked.ProtoReflect.Descriptor instead.
 func (*Blocked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{117}
+	return file_meta_proto_rawDescGZIP(), []int{119}
 }
 
 func (x *Blocked) GetServer() uint64 {
@@ -8577,7 +8774,7 @@ type ReportBlockedRequest struct {
 
 func (x *ReportBlockedRequest) Reset() {
 	*x = ReportBlockedRequest{}
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[120]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8589,7 +8786,7 @@ func (x *ReportBlockedRequest) String() string {
 func (*ReportBlockedRequest) ProtoMessage() {}
 
 func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[118]
+	mi := &file_meta_proto_msgTypes[120]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8602,7 +8799,7 @@ func (x *ReportBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedRequest.ProtoReflect.Descriptor instead.
 func (*ReportBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{118}
+	return file_meta_proto_rawDescGZIP(), []int{120}
 }
 
 func (x *ReportBlockedRequest) GetSession() uint64 {
@@ -8655,7 +8852,7 @@ type ReportBlockedReply struct {
 
 func (x *ReportBlockedReply) Reset() {
 	*x = ReportBlockedReply{}
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[121]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8667,7 +8864,7 @@ func (x *ReportBlockedReply) String() string {
 func (*ReportBlockedReply) ProtoMessage() {}
 
 func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[119]
+	mi := &file_meta_proto_msgTypes[121]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8680,7 +8877,7 @@ func (x *ReportBlockedReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportBlockedReply.ProtoReflect.Descriptor instead.
 func (*ReportBlockedReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{119}
+	return file_meta_proto_rawDescGZIP(), []int{121}
 }
 
 type BackupRequest struct {
@@ -8691,7 +8888,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[122]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8703,7 +8900,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[120]
+	mi := &file_meta_proto_msgTypes[122]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8716,7 +8913,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{120}
+	return file_meta_proto_rawDescGZIP(), []int{122}
 }
 
 type BackupPart struct {
@@ -8728,7 +8925,7 @@ type BackupPart struct {
 
 func (x *BackupPart) Reset() {
 	*x = BackupPart{}
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[123]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8740,7 +8937,7 @@ func (x *BackupPart) String() string {
 func (*BackupPart) ProtoMessage() {}
 
 func (x *BackupPart) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[121]
+	mi := &file_meta_proto_msgTypes[123]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8753,7 +8950,7 @@ func (x *BackupPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupPart.ProtoReflect.Descriptor instead.
 func (*BackupPart) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{121}
+	return file_meta_proto_rawDescGZIP(), []int{123}
 }
 
 func (x *BackupPart) GetData() []byte {
@@ -8771,7 +8968,7 @@ type RebuildStatusRequest struct {
 
 func (x *RebuildStatusRequest) Reset() {
 	*x = RebuildStatusRequest{}
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[124]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8783,7 +8980,7 @@ func (x *RebuildStatusRequest) String() string {
 func (*RebuildStatusRequest) ProtoMessage() {}
 
 func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[122]
+	mi := &file_meta_proto_msgTypes[124]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8796,7 +8993,7 @@ func (x *RebuildStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebuildStatusRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{122}
+	return file_meta_proto_rawDescGZIP(), []int{124}
 }
 
 type RebuildStatusReply struct {
@@ -8825,7 +9022,7 @@ type RebuildStatusReply struct {
 
 func (x *RebuildStatusReply) Reset() {
 	*x = RebuildStatusReply{}
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[125]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8837,7 +9034,7 @@ func (x *RebuildStatusReply) String() string {
 func (*RebuildStatusReply) ProtoMessage() {}
 
 func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[123]
+	mi := &file_meta_proto_msgTypes[125]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8850,7 +9047,7 @@ func (x *RebuildStatusReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebuildStatusReply.ProtoReflect.Descriptor instead.
 func (*RebuildStatusReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{123}
+	return file_meta_proto_rawDescGZIP(), []int{125}
 }
 
 func (x *RebuildStatusReply) GetLostShards() uint64 {
@@ -8989,7 +9186,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[126]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9001,7 +9198,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[124]
+	mi := &file_meta_proto_msgTypes[126]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9014,7 +9211,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{124}
+	return file_meta_proto_rawDescGZIP(), []int{126}
 }
 
 func (x *RebalanceRequest) GetCommand() uint64 {
@@ -9049,7 +9246,7 @@ type RebalanceReply struct {
 
 func (x *RebalanceReply) Reset() {
 	*x = RebalanceReply{}
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[127]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9061,7 +9258,7 @@ func (x *RebalanceReply) String() string {
 func (*RebalanceReply) ProtoMessage() {}
 
 func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[125]
+	mi := &file_meta_proto_msgTypes[127]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9074,7 +9271,7 @@ func (x *RebalanceReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceReply.ProtoReflect.Descriptor instead.
 func (*RebalanceReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{125}
+	return file_meta_proto_rawDescGZIP(), []int{127}
 }
 
 func (x *RebalanceReply) GetRunning() bool {
@@ -9159,7 +9356,7 @@ type DeviceFill struct {
 
 func (x *DeviceFill) Reset() {
 	*x = DeviceFill{}
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[128]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9171,7 +9368,7 @@ func (x *DeviceFill) String() string {
 func (*DeviceFill) ProtoMessage() {}
 
 func (x *DeviceFill) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[126]
+	mi := &file_meta_proto_msgTypes[128]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9184,7 +9381,7 @@ func (x *DeviceFill) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeviceFill.ProtoReflect.Descriptor instead.
 func (*DeviceFill) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{126}
+	return file_meta_proto_rawDescGZIP(), []int{128}
 }
 
 func (x *DeviceFill) GetDevice() uint64 {
@@ -9228,7 +9425,7 @@ type ChangeDevicesRequest struct {
 
 func (x *ChangeDevicesRequest) Reset() {
 	*x = ChangeDevicesRequest{}
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[129]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9240,7 +9437,7 @@ func (x *ChangeDevicesRequest) String() string {
 func (*ChangeDevicesRequest) ProtoMessage() {}
 
 func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[127]
+	mi := &file_meta_proto_msgTypes[129]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9253,7 +9450,7 @@ func (x *ChangeDevicesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesRequest.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{127}
+	return file_meta_proto_rawDescGZIP(), []int{129}
 }
 
 func (x *ChangeDevicesRequest) GetCommand() uint64 {
@@ -9300,7 +9497,7 @@ type ChangeDevicesReply struct {
 
 func (x *ChangeDevicesReply) Reset() {
 	*x = ChangeDevicesReply{}
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[130]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9312,7 +9509,7 @@ func (x *ChangeDevicesReply) String() string {
 func (*ChangeDevicesReply) ProtoMessage() {}
 
 func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[128]
+	mi := &file_meta_proto_msgTypes[130]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9325,7 +9522,7 @@ func (x *ChangeDevicesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeDevicesReply.ProtoReflect.Descriptor instead.
 func (*ChangeDevicesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{128}
+	return file_meta_proto_rawDescGZIP(), []int{130}
 }
 
 func (x *ChangeDevicesReply) GetDevices() []uint64 {
@@ -9344,7 +9541,7 @@ type RemoveServerRequest struct {
 
 func (x *RemoveServerRequest) Reset() {
 	*x = RemoveServerRequest{}
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[131]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9356,7 +9553,7 @@ func (x *RemoveServerRequest) String() string {
 func (*RemoveServerRequest) ProtoMessage() {}
 
 func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[129]
+	mi := &file_meta_proto_msgTypes[131]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9369,7 +9566,7 @@ func (x *RemoveServerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerRequest.ProtoReflect.Descriptor instead.
 func (*RemoveServerRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{129}
+	return file_meta_proto_rawDescGZIP(), []int{131}
 }
 
 func (x *RemoveServerRequest) GetServer() uint64 {
@@ -9387,7 +9584,7 @@ type RemoveServerReply struct {
 
 func (x *RemoveServerReply) Reset() {
 	*x = RemoveServerReply{}
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[132]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9399,7 +9596,7 @@ func (x *RemoveServerReply) String() string {
 func (*RemoveServerReply) ProtoMessage() {}
 
 func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[130]
+	mi := &file_meta_proto_msgTypes[132]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9412,7 +9609,7 @@ func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveServerReply.ProtoReflect.Descriptor instead.
 func (*RemoveServerReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{130}
+	return file_meta_proto_rawDescGZIP(), []int{132}
 }
 
 type ListEventsRequest struct {
@@ -9425,7 +9622,7 @@ type ListEventsRequest struct {
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[133]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9437,7 +9634,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[131]
+	mi := &file_meta_proto_msgTypes[133]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9450,7 +9647,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{131}
+	return file_meta_proto_rawDescGZIP(), []int{133}
 }
 
 func (x *ListEventsRequest) GetAfter() uint64 {
@@ -9476,7 +9673,7 @@ type ListEventsReply struct {
 
 func (x *ListEventsReply) Reset() {
 	*x = ListEventsReply{}
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[134]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9488,7 +9685,7 @@ func (x *ListEventsReply) String() string {
 func (*ListEventsReply) ProtoMessage() {}
 
 func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[132]
+	mi := &file_meta_proto_msgTypes[134]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9501,7 +9698,7 @@ func (x *ListEventsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsReply.ProtoReflect.Descriptor instead.
 func (*ListEventsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{132}
+	return file_meta_proto_rawDescGZIP(), []int{134}
 }
 
 func (x *ListEventsReply) GetEvents() []*Event {
@@ -9524,7 +9721,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[135]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9536,7 +9733,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[133]
+	mi := &file_meta_proto_msgTypes[135]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9549,7 +9746,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{133}
+	return file_meta_proto_rawDescGZIP(), []int{135}
 }
 
 func (x *Event) GetId() uint64 {
@@ -9595,7 +9792,7 @@ type ListClassesRequest struct {
 
 func (x *ListClassesRequest) Reset() {
 	*x = ListClassesRequest{}
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[136]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9607,7 +9804,7 @@ func (x *ListClassesRequest) String() string {
 func (*ListClassesRequest) ProtoMessage() {}
 
 func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[134]
+	mi := &file_meta_proto_msgTypes[136]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9620,7 +9817,7 @@ func (x *ListClassesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesRequest.ProtoReflect.Descriptor instead.
 func (*ListClassesRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{134}
+	return file_meta_proto_rawDescGZIP(), []int{136}
 }
 
 type ListClassesReply struct {
@@ -9633,7 +9830,7 @@ type ListClassesReply struct {
 
 func (x *ListClassesReply) Reset() {
 	*x = ListClassesReply{}
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[137]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9645,7 +9842,7 @@ func (x *ListClassesReply) String() string {
 func (*ListClassesReply) ProtoMessage() {}
 
 func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[135]
+	mi := &file_meta_proto_msgTypes[137]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9658,7 +9855,7 @@ func (x *ListClassesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListClassesReply.ProtoReflect.Descriptor instead.
 func (*ListClassesReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{135}
+	return file_meta_proto_rawDescGZIP(), []int{137}
 }
 
 func (x *ListClassesReply) GetClasses() []*QosClass {
@@ -9687,7 +9884,7 @@ type SetClassRequest struct {
 
 func (x *SetClassRequest) Reset() {
 	*x = SetClassRequest{}
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[138]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9699,7 +9896,7 @@ func (x *SetClassRequest) String() string {
 func (*SetClassRequest) ProtoMessage() {}
 
 func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[136]
+	mi := &file_meta_proto_msgTypes[138]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9712,7 +9909,7 @@ func (x *SetClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassRequest.ProtoReflect.Descriptor instead.
 func (*SetClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{136}
+	return file_meta_proto_rawDescGZIP(), []int{138}
 }
 
 func (x *SetClassRequest) GetCommand() uint64 {
@@ -9752,7 +9949,7 @@ type SetClassReply struct {
 
 func (x *SetClassReply) Reset() {
 	*x = SetClassReply{}
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[139]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9764,7 +9961,7 @@ func (x *SetClassReply) String() string {
 func (*SetClassReply) ProtoMessage() {}
 
 func (x *SetClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[137]
+	mi := &file_meta_proto_msgTypes[139]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9777,7 +9974,7 @@ func (x *SetClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClassReply.ProtoReflect.Descriptor instead.
 func (*SetClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{137}
+	return file_meta_proto_rawDescGZIP(), []int{139}
 }
 
 func (x *SetClassReply) GetClass() *QosClass {
@@ -9797,7 +9994,7 @@ type RemoveClassRequest struct {
 
 func (x *RemoveClassRequest) Reset() {
 	*x = RemoveClassRequest{}
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[140]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9809,7 +10006,7 @@ func (x *RemoveClassRequest) String() string {
 func (*RemoveClassRequest) ProtoMessage() {}
 
 func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[138]
+	mi := &file_meta_proto_msgTypes[140]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9822,7 +10019,7 @@ func (x *RemoveClassRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassRequest.ProtoReflect.Descriptor instead.
 func (*RemoveClassRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{138}
+	return file_meta_proto_rawDescGZIP(), []int{140}
 }
 
 func (x *RemoveClassRequest) GetCommand() uint64 {
@@ -9847,7 +10044,7 @@ type RemoveClassReply struct {
 
 func (x *RemoveClassReply) Reset() {
 	*x = RemoveClassReply{}
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[141]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9859,7 +10056,7 @@ func (x *RemoveClassReply) String() string {
 func (*RemoveClassReply) ProtoMessage() {}
 
 func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[139]
+	mi := &file_meta_proto_msgTypes[141]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9872,7 +10069,7 @@ func (x *RemoveClassReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveClassReply.ProtoReflect.Descriptor instead.
 func (*RemoveClassReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{139}
+	return file_meta_proto_rawDescGZIP(), []int{141}
 }
 
 type Reservation struct {
@@ -9895,7 +10092,7 @@ type Reservation struct {
 
 func (x *Reservation) Reset() {
 	*x = Reservation{}
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[142]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9907,7 +10104,7 @@ func (x *Reservation) String() string {
 func (*Reservation) ProtoMessage() {}
 
 func (x *Reservation) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[140]
+	mi := &file_meta_proto_msgTypes[142]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9920,7 +10117,7 @@ func (x *Reservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reservation.ProtoReflect.Descriptor instead.
 func (*Reservation) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{140}
+	return file_meta_proto_rawDescGZIP(), []int{142}
 }
 
 func (x *Reservation) GetId() uint64 {
@@ -10018,7 +10215,7 @@ type ReserveRequest struct {
 
 func (x *ReserveRequest) Reset() {
 	*x = ReserveRequest{}
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[143]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10030,7 +10227,7 @@ func (x *ReserveRequest) String() string {
 func (*ReserveRequest) ProtoMessage() {}
 
 func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[141]
+	mi := &file_meta_proto_msgTypes[143]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10043,7 +10240,7 @@ func (x *ReserveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveRequest.ProtoReflect.Descriptor instead.
 func (*ReserveRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{141}
+	return file_meta_proto_rawDescGZIP(), []int{143}
 }
 
 func (x *ReserveRequest) GetCommand() uint64 {
@@ -10083,7 +10280,7 @@ type ReserveReply struct {
 
 func (x *ReserveReply) Reset() {
 	*x = ReserveReply{}
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[144]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10095,7 +10292,7 @@ func (x *ReserveReply) String() string {
 func (*ReserveReply) ProtoMessage() {}
 
 func (x *ReserveReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[142]
+	mi := &file_meta_proto_msgTypes[144]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10108,7 +10305,7 @@ func (x *ReserveReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveReply.ProtoReflect.Descriptor instead.
 func (*ReserveReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{142}
+	return file_meta_proto_rawDescGZIP(), []int{144}
 }
 
 func (x *ReserveReply) GetReservation() *Reservation {
@@ -10178,7 +10375,7 @@ type RenewReservationRequest struct {
 
 func (x *RenewReservationRequest) Reset() {
 	*x = RenewReservationRequest{}
-	mi := &file_meta_proto_msgTypes[143]
+	mi := &file_meta_proto_msgTypes[145]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10190,7 +10387,7 @@ func (x *RenewReservationRequest) String() string {
 func (*RenewReservationRequest) ProtoMessage() {}
 
 func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[143]
+	mi := &file_meta_proto_msgTypes[145]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10203,7 +10400,7 @@ func (x *RenewReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationRequest.ProtoReflect.Descriptor instead.
 func (*RenewReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{143}
+	return file_meta_proto_rawDescGZIP(), []int{145}
 }
 
 func (x *RenewReservationRequest) GetCommand() uint64 {
@@ -10236,7 +10433,7 @@ type RenewReservationReply struct {
 
 func (x *RenewReservationReply) Reset() {
 	*x = RenewReservationReply{}
-	mi := &file_meta_proto_msgTypes[144]
+	mi := &file_meta_proto_msgTypes[146]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10248,7 +10445,7 @@ func (x *RenewReservationReply) String() string {
 func (*RenewReservationReply) ProtoMessage() {}
 
 func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[144]
+	mi := &file_meta_proto_msgTypes[146]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10261,7 +10458,7 @@ func (x *RenewReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewReservationReply.ProtoReflect.Descriptor instead.
 func (*RenewReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{144}
+	return file_meta_proto_rawDescGZIP(), []int{146}
 }
 
 func (x *RenewReservationReply) GetReservation() *Reservation {
@@ -10281,7 +10478,7 @@ type EndReservationRequest struct {
 
 func (x *EndReservationRequest) Reset() {
 	*x = EndReservationRequest{}
-	mi := &file_meta_proto_msgTypes[145]
+	mi := &file_meta_proto_msgTypes[147]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10293,7 +10490,7 @@ func (x *EndReservationRequest) String() string {
 func (*EndReservationRequest) ProtoMessage() {}
 
 func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[145]
+	mi := &file_meta_proto_msgTypes[147]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10306,7 +10503,7 @@ func (x *EndReservationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationRequest.ProtoReflect.Descriptor instead.
 func (*EndReservationRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{145}
+	return file_meta_proto_rawDescGZIP(), []int{147}
 }
 
 func (x *EndReservationRequest) GetCommand() uint64 {
@@ -10331,7 +10528,7 @@ type EndReservationReply struct {
 
 func (x *EndReservationReply) Reset() {
 	*x = EndReservationReply{}
-	mi := &file_meta_proto_msgTypes[146]
+	mi := &file_meta_proto_msgTypes[148]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10343,7 +10540,7 @@ func (x *EndReservationReply) String() string {
 func (*EndReservationReply) ProtoMessage() {}
 
 func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[146]
+	mi := &file_meta_proto_msgTypes[148]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10356,7 +10553,7 @@ func (x *EndReservationReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndReservationReply.ProtoReflect.Descriptor instead.
 func (*EndReservationReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{146}
+	return file_meta_proto_rawDescGZIP(), []int{148}
 }
 
 type ListReservationsRequest struct {
@@ -10368,7 +10565,7 @@ type ListReservationsRequest struct {
 
 func (x *ListReservationsRequest) Reset() {
 	*x = ListReservationsRequest{}
-	mi := &file_meta_proto_msgTypes[147]
+	mi := &file_meta_proto_msgTypes[149]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10380,7 +10577,7 @@ func (x *ListReservationsRequest) String() string {
 func (*ListReservationsRequest) ProtoMessage() {}
 
 func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[147]
+	mi := &file_meta_proto_msgTypes[149]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10393,7 +10590,7 @@ func (x *ListReservationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsRequest.ProtoReflect.Descriptor instead.
 func (*ListReservationsRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{147}
+	return file_meta_proto_rawDescGZIP(), []int{149}
 }
 
 func (x *ListReservationsRequest) GetJob() string {
@@ -10416,7 +10613,7 @@ type ListReservationsReply struct {
 
 func (x *ListReservationsReply) Reset() {
 	*x = ListReservationsReply{}
-	mi := &file_meta_proto_msgTypes[148]
+	mi := &file_meta_proto_msgTypes[150]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10428,7 +10625,7 @@ func (x *ListReservationsReply) String() string {
 func (*ListReservationsReply) ProtoMessage() {}
 
 func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[148]
+	mi := &file_meta_proto_msgTypes[150]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10441,7 +10638,7 @@ func (x *ListReservationsReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListReservationsReply.ProtoReflect.Descriptor instead.
 func (*ListReservationsReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{148}
+	return file_meta_proto_rawDescGZIP(), []int{150}
 }
 
 func (x *ListReservationsReply) GetReservations() []*Reservation {
@@ -10490,7 +10687,7 @@ type FlattenVolumeRequest struct {
 
 func (x *FlattenVolumeRequest) Reset() {
 	*x = FlattenVolumeRequest{}
-	mi := &file_meta_proto_msgTypes[149]
+	mi := &file_meta_proto_msgTypes[151]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10502,7 +10699,7 @@ func (x *FlattenVolumeRequest) String() string {
 func (*FlattenVolumeRequest) ProtoMessage() {}
 
 func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[149]
+	mi := &file_meta_proto_msgTypes[151]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10515,7 +10712,7 @@ func (x *FlattenVolumeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeRequest.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeRequest) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{149}
+	return file_meta_proto_rawDescGZIP(), []int{151}
 }
 
 func (x *FlattenVolumeRequest) GetTenant() string {
@@ -10548,7 +10745,7 @@ type FlattenVolumeReply struct {
 
 func (x *FlattenVolumeReply) Reset() {
 	*x = FlattenVolumeReply{}
-	mi := &file_meta_proto_msgTypes[150]
+	mi := &file_meta_proto_msgTypes[152]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10560,7 +10757,7 @@ func (x *FlattenVolumeReply) String() string {
 func (*FlattenVolumeReply) ProtoMessage() {}
 
 func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[150]
+	mi := &file_meta_proto_msgTypes[152]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10573,7 +10770,7 @@ func (x *FlattenVolumeReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FlattenVolumeReply.ProtoReflect.Descriptor instead.
 func (*FlattenVolumeReply) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{150}
+	return file_meta_proto_rawDescGZIP(), []int{152}
 }
 
 func (x *FlattenVolumeReply) GetVolume() *Volume {
@@ -10594,7 +10791,7 @@ type CreateSnapshotsRequest_Item struct {
 
 func (x *CreateSnapshotsRequest_Item) Reset() {
 	*x = CreateSnapshotsRequest_Item{}
-	mi := &file_meta_proto_msgTypes[151]
+	mi := &file_meta_proto_msgTypes[153]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10606,7 +10803,7 @@ func (x *CreateSnapshotsRequest_Item) String() string {
 func (*CreateSnapshotsRequest_Item) ProtoMessage() {}
 
 func (x *CreateSnapshotsRequest_Item) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[151]
+	mi := &file_meta_proto_msgTypes[153]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10907,20 +11104,21 @@ const file_meta_proto_rawDesc = "" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"7\n" +
 	"\bJobStall\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12\x19\n" +
-	"\bstall_ns\x18\x02 \x01(\x04R\astallNs\"\xee\x01\n" +
+	"\bstall_ns\x18\x02 \x01(\x04R\astallNs\"\xfb\x01\n" +
 	"\fSessionEvent\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x120\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x1c.strake.v1.SessionEvent.KindR\x04kind\x12\x16\n" +
 	"\x06server\x18\x03 \x01(\x04R\x06server\x12\x16\n" +
 	"\x06volume\x18\x04 \x01(\x04R\x06volume\x12\x18\n" +
 	"\abarrier\x18\x05 \x01(\x04R\abarrier\x12\x12\n" +
-	"\x04root\x18\x06 \x01(\bR\x04root\">\n" +
+	"\x04root\x18\x06 \x01(\bR\x04root\"K\n" +
 	"\x04Kind\x12\b\n" +
 	"\x04NONE\x10\x00\x12\x0f\n" +
 	"\vSERVER_DOWN\x10\x01\x12\x0e\n" +
 	"\n" +
 	"LEASE_LOST\x10\x02\x12\v\n" +
-	"\aBARRIER\x10\x03\"u\n" +
+	"\aBARRIER\x10\x03\x12\v\n" +
+	"\aCOLLECT\x10\x04\"u\n" +
 	"\x10KeepSessionReply\x12/\n" +
 	"\x06events\x18\x01 \x03(\v2\x17.strake.v1.SessionEventR\x06events\x12\x16\n" +
 	"\x06vacate\x18\x02 \x03(\x04R\x06vacate\x12\x18\n" +
@@ -10928,7 +11126,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
-	"\x11CloseSessionReply\"\xaa\t\n" +
+	"\x11CloseSessionReply\"\xb0\n" +
+	"\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -10967,7 +11166,8 @@ const file_meta_proto_rawDesc = "" +
 	"frozen_seq\x18\x1d \x01(\x04R\tfrozenSeq\x12\x1e\n" +
 	"\n" +
 	"flattening\x18\x1e \x01(\bR\n" +
-	"flattening\x12\x18\n" +
+	"flattening\x12'\n" +
+	"\x0fsnapshots_stamp\x18F \x01(\x04R\x0esnapshotsStamp\x12\x18\n" +
 	"\apressed\x18\x1f \x01(\bR\apressed\x12!\n" +
 	"\foutlived_seq\x18! \x01(\x04R\voutlivedSeq\x12\x18\n" +
 	"\ablocked\x18  \x01(\tR\ablocked\x12\x1d\n" +
@@ -10978,13 +11178,15 @@ const file_meta_proto_rawDesc = "" +
 	"\rlost_segments\x18( \x03(\x04R\flostSegments\x12\x1a\n" +
 	"\bevacuate\x18) \x03(\x04R\bevacuate\x12\x12\n" +
 	"\x04tier\x182 \x01(\rR\x04tier\x12$\n" +
-	"\x0eoff_tier_bytes\x183 \x01(\x04R\foffTierBytes\"m\n" +
+	"\x0eoff_tier_bytes\x183 \x01(\x04R\foffTierBytes\x12)\n" +
+	"\x10guaranteed_bytes\x18G \x01(\x04R\x0fguaranteedBytes\x120\n" +
+	"\x14emergency_until_unix\x18H \x01(\x04R\x12emergencyUntilUnix\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x0e\n" +
 	"\x02by\x18\x04 \x01(\tR\x02by\x12\x17\n" +
-	"\aat_unix\x18\x05 \x01(\x04R\x06atUnix\"\xf5\x01\n" +
+	"\aat_unix\x18\x05 \x01(\x04R\x06atUnix\"\x9a\x02\n" +
 	"\x13CreateVolumeRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
@@ -10996,7 +11198,8 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"overcommit\x18\a \x01(\bR\n" +
 	"overcommit\x12\x12\n" +
-	"\x04tier\x182 \x01(\rR\x04tier\"Z\n" +
+	"\x04tier\x182 \x01(\rR\x04tier\x12#\n" +
+	"\rreserve_space\x18F \x01(\bR\freserveSpace\"Z\n" +
 	"\x11CreateVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"N\n" +
@@ -11039,9 +11242,10 @@ const file_meta_proto_rawDesc = "" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12\x12\n" +
 	"\x04name\x18\x03 \x01(\tR\x04name\x12\x0e\n" +
-	"\x02id\x18\x04 \x01(\x04R\x02id\"@\n" +
+	"\x02id\x18\x04 \x01(\x04R\x02id\"\\\n" +
 	"\x13UndeleteVolumeReply\x12)\n" +
-	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\"\x91\x05\n" +
+	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
+	"\bwarnings\x18F \x03(\tR\bwarnings\"\x91\x05\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x16\n" +
@@ -11089,13 +11293,14 @@ const file_meta_proto_rawDesc = "" +
 	"\abarrier\x18\x03 \x01(\x04R\abarrier\x12\x14\n" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03seq\x18\x05 \x01(\x04R\x03seq\"\x14\n" +
-	"\x12AnswerBarrierReply\"\x84\x01\n" +
+	"\x12AnswerBarrierReply\"\x9a\x01\n" +
 	"\x14ListSnapshotsRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\x12\x14\n" +
 	"\x05after\x18\x03 \x01(\x04R\x05after\x12\x12\n" +
 	"\x04most\x18\x04 \x01(\rR\x04most\x12\x12\n" +
-	"\x04tags\x18\x05 \x01(\bR\x04tags\"o\n" +
+	"\x04tags\x18\x05 \x01(\bR\x04tags\x12\x14\n" +
+	"\x05space\x18F \x01(\bR\x05space\"o\n" +
 	"\x12ListSnapshotsReply\x121\n" +
 	"\tsnapshots\x18\x01 \x03(\v2\x13.strake.v1.SnapshotR\tsnapshots\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x12\n" +
@@ -11240,7 +11445,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05epoch\x18\x04 \x01(\x04R\x05epoch\x12\x19\n" +
 	"\blast_seq\x18\x05 \x01(\x04R\alastSeq\x12\x18\n" +
 	"\aabandon\x18\x06 \x01(\bR\aabandon\"\x13\n" +
-	"\x11ReleaseLeaseReply\"\xb5\x02\n" +
+	"\x11ReleaseLeaseReply\"\xcd\x02\n" +
 	"\x17AllocateSegmentsRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x16\n" +
@@ -11253,7 +11458,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x06urgent\x18\t \x01(\bR\x06urgent\x12\x1a\n" +
 	"\bcleaning\x18\n" +
 	" \x01(\bR\bcleaning\x12\x14\n" +
-	"\x05ahead\x18\v \x01(\rR\x05ahead\"{\n" +
+	"\x05ahead\x18\v \x01(\rR\x05ahead\x12\x16\n" +
+	"\x06copies\x18\f \x01(\bR\x06copies\"{\n" +
 	"\x15AllocateSegmentsReply\x12.\n" +
 	"\bsegments\x18\x01 \x03(\v2\x12.strake.v1.SegmentR\bsegments\x122\n" +
 	"\aservers\x18\x02 \x03(\v2\x18.strake.v1.ServerAddressR\aservers\"\x84\x01\n" +
@@ -11273,7 +11479,7 @@ const file_meta_proto_rawDesc = "" +
 	"\vaccept_loss\x18\a \x01(\bR\n" +
 	"acceptLoss\x12!\n" +
 	"\faccept_after\x18\b \x01(\x04R\vacceptAfter\"\x11\n" +
-	"\x0fCloseEpochReply\"\xfd\x01\n" +
+	"\x0fCloseEpochReply\"\xb4\x02\n" +
 	"\x11RecordRootRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x14\n" +
@@ -11283,7 +11489,20 @@ const file_meta_proto_rawDesc = "" +
 	"\aretired\x18\x06 \x03(\x04R\aretired\x12\x1f\n" +
 	"\vretired_map\x18\a \x03(\x04R\n" +
 	"retiredMap\x12\x12\n" +
-	"\x04flat\x18\b \x01(\bR\x04flat\"+\n" +
+	"\x04flat\x18\b \x01(\bR\x04flat\x125\n" +
+	"\n" +
+	"compaction\x18\t \x01(\v2\x15.strake.v1.CompactionR\n" +
+	"compaction\"\xdb\x01\n" +
+	"\n" +
+	"Compaction\x12'\n" +
+	"\x06shared\x18\x01 \x03(\v2\x0f.strake.v1.SealR\x06shared\x12+\n" +
+	"\bunshared\x18\x02 \x03(\v2\x0f.strake.v1.SealR\bunshared\x12%\n" +
+	"\x05pages\x18\x03 \x03(\v2\x0f.strake.v1.SealR\x05pages\x124\n" +
+	"\tsnapshots\x18\x04 \x03(\v2\x16.strake.v1.SnapshotMapR\tsnapshots\x12\x1a\n" +
+	"\breleased\x18\x05 \x03(\x04R\breleased\"=\n" +
+	"\vSnapshotMap\x12\x1a\n" +
+	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x12\n" +
+	"\x04page\x18\x02 \x01(\fR\x04page\"+\n" +
 	"\x0fRecordRootReply\x12\x18\n" +
 	"\aretired\x18\x01 \x03(\x04R\aretired\"t\n" +
 	"\x12RequestMoveRequest\x12\x18\n" +
@@ -11605,7 +11824,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 152)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 154)
 var file_meta_proto_goTypes = []any{
 	(SessionEvent_Kind)(0),              // 0: strake.v1.SessionEvent.Kind
 	(RebalanceRequest_Change)(0),        // 1: strake.v1.RebalanceRequest.Change
@@ -11708,65 +11927,67 @@ var file_meta_proto_goTypes = []any{
 	(*CloseEpochRequest)(nil),           // 98: strake.v1.CloseEpochRequest
 	(*CloseEpochReply)(nil),             // 99: strake.v1.CloseEpochReply
 	(*RecordRootRequest)(nil),           // 100: strake.v1.RecordRootRequest
-	(*RecordRootReply)(nil),             // 101: strake.v1.RecordRootReply
-	(*RequestMoveRequest)(nil),          // 102: strake.v1.RequestMoveRequest
-	(*RequestMoveReply)(nil),            // 103: strake.v1.RequestMoveReply
-	(*GetSegmentsRequest)(nil),          // 104: strake.v1.GetSegmentsRequest
-	(*GetSegmentsReply)(nil),            // 105: strake.v1.GetSegmentsReply
-	(*ListSegmentsRequest)(nil),         // 106: strake.v1.ListSegmentsRequest
-	(*ListSegmentsReply)(nil),           // 107: strake.v1.ListSegmentsReply
-	(*ShardReport)(nil),                 // 108: strake.v1.ShardReport
-	(*DeviceReport)(nil),                // 109: strake.v1.DeviceReport
-	(*ReportShardsRequest)(nil),         // 110: strake.v1.ReportShardsRequest
-	(*ReportShardsReply)(nil),           // 111: strake.v1.ReportShardsReply
-	(*CheckShardsRequest)(nil),          // 112: strake.v1.CheckShardsRequest
-	(*CheckShardsReply)(nil),            // 113: strake.v1.CheckShardsReply
-	(*StrayShard)(nil),                  // 114: strake.v1.StrayShard
-	(*OfferShardRequest)(nil),           // 115: strake.v1.OfferShardRequest
-	(*OfferShardReply)(nil),             // 116: strake.v1.OfferShardReply
-	(*ExplainVolumeRequest)(nil),        // 117: strake.v1.ExplainVolumeRequest
-	(*ExplainVolumeReply)(nil),          // 118: strake.v1.ExplainVolumeReply
-	(*Finding)(nil),                     // 119: strake.v1.Finding
-	(*Blocked)(nil),                     // 120: strake.v1.Blocked
-	(*ReportBlockedRequest)(nil),        // 121: strake.v1.ReportBlockedRequest
-	(*ReportBlockedReply)(nil),          // 122: strake.v1.ReportBlockedReply
-	(*BackupRequest)(nil),               // 123: strake.v1.BackupRequest
-	(*BackupPart)(nil),                  // 124: strake.v1.BackupPart
-	(*RebuildStatusRequest)(nil),        // 125: strake.v1.RebuildStatusRequest
-	(*RebuildStatusReply)(nil),          // 126: strake.v1.RebuildStatusReply
-	(*RebalanceRequest)(nil),            // 127: strake.v1.RebalanceRequest
-	(*RebalanceReply)(nil),              // 128: strake.v1.RebalanceReply
-	(*DeviceFill)(nil),                  // 129: strake.v1.DeviceFill
-	(*ChangeDevicesRequest)(nil),        // 130: strake.v1.ChangeDevicesRequest
-	(*ChangeDevicesReply)(nil),          // 131: strake.v1.ChangeDevicesReply
-	(*RemoveServerRequest)(nil),         // 132: strake.v1.RemoveServerRequest
-	(*RemoveServerReply)(nil),           // 133: strake.v1.RemoveServerReply
-	(*ListEventsRequest)(nil),           // 134: strake.v1.ListEventsRequest
-	(*ListEventsReply)(nil),             // 135: strake.v1.ListEventsReply
-	(*Event)(nil),                       // 136: strake.v1.Event
-	(*ListClassesRequest)(nil),          // 137: strake.v1.ListClassesRequest
-	(*ListClassesReply)(nil),            // 138: strake.v1.ListClassesReply
-	(*SetClassRequest)(nil),             // 139: strake.v1.SetClassRequest
-	(*SetClassReply)(nil),               // 140: strake.v1.SetClassReply
-	(*RemoveClassRequest)(nil),          // 141: strake.v1.RemoveClassRequest
-	(*RemoveClassReply)(nil),            // 142: strake.v1.RemoveClassReply
-	(*Reservation)(nil),                 // 143: strake.v1.Reservation
-	(*ReserveRequest)(nil),              // 144: strake.v1.ReserveRequest
-	(*ReserveReply)(nil),                // 145: strake.v1.ReserveReply
-	(*RenewReservationRequest)(nil),     // 146: strake.v1.RenewReservationRequest
-	(*RenewReservationReply)(nil),       // 147: strake.v1.RenewReservationReply
-	(*EndReservationRequest)(nil),       // 148: strake.v1.EndReservationRequest
-	(*EndReservationReply)(nil),         // 149: strake.v1.EndReservationReply
-	(*ListReservationsRequest)(nil),     // 150: strake.v1.ListReservationsRequest
-	(*ListReservationsReply)(nil),       // 151: strake.v1.ListReservationsReply
-	(*FlattenVolumeRequest)(nil),        // 152: strake.v1.FlattenVolumeRequest
-	(*FlattenVolumeReply)(nil),          // 153: strake.v1.FlattenVolumeReply
-	(*CreateSnapshotsRequest_Item)(nil), // 154: strake.v1.CreateSnapshotsRequest.Item
-	(*ErrorDetail)(nil),                 // 155: strake.v1.ErrorDetail
-	(*Geometry)(nil),                    // 156: strake.v1.Geometry
-	(*Seal)(nil),                        // 157: strake.v1.Seal
-	(*ShardRef)(nil),                    // 158: strake.v1.ShardRef
-	(*ShardSeal)(nil),                   // 159: strake.v1.ShardSeal
+	(*Compaction)(nil),                  // 101: strake.v1.Compaction
+	(*SnapshotMap)(nil),                 // 102: strake.v1.SnapshotMap
+	(*RecordRootReply)(nil),             // 103: strake.v1.RecordRootReply
+	(*RequestMoveRequest)(nil),          // 104: strake.v1.RequestMoveRequest
+	(*RequestMoveReply)(nil),            // 105: strake.v1.RequestMoveReply
+	(*GetSegmentsRequest)(nil),          // 106: strake.v1.GetSegmentsRequest
+	(*GetSegmentsReply)(nil),            // 107: strake.v1.GetSegmentsReply
+	(*ListSegmentsRequest)(nil),         // 108: strake.v1.ListSegmentsRequest
+	(*ListSegmentsReply)(nil),           // 109: strake.v1.ListSegmentsReply
+	(*ShardReport)(nil),                 // 110: strake.v1.ShardReport
+	(*DeviceReport)(nil),                // 111: strake.v1.DeviceReport
+	(*ReportShardsRequest)(nil),         // 112: strake.v1.ReportShardsRequest
+	(*ReportShardsReply)(nil),           // 113: strake.v1.ReportShardsReply
+	(*CheckShardsRequest)(nil),          // 114: strake.v1.CheckShardsRequest
+	(*CheckShardsReply)(nil),            // 115: strake.v1.CheckShardsReply
+	(*StrayShard)(nil),                  // 116: strake.v1.StrayShard
+	(*OfferShardRequest)(nil),           // 117: strake.v1.OfferShardRequest
+	(*OfferShardReply)(nil),             // 118: strake.v1.OfferShardReply
+	(*ExplainVolumeRequest)(nil),        // 119: strake.v1.ExplainVolumeRequest
+	(*ExplainVolumeReply)(nil),          // 120: strake.v1.ExplainVolumeReply
+	(*Finding)(nil),                     // 121: strake.v1.Finding
+	(*Blocked)(nil),                     // 122: strake.v1.Blocked
+	(*ReportBlockedRequest)(nil),        // 123: strake.v1.ReportBlockedRequest
+	(*ReportBlockedReply)(nil),          // 124: strake.v1.ReportBlockedReply
+	(*BackupRequest)(nil),               // 125: strake.v1.BackupRequest
+	(*BackupPart)(nil),                  // 126: strake.v1.BackupPart
+	(*RebuildStatusRequest)(nil),        // 127: strake.v1.RebuildStatusRequest
+	(*RebuildStatusReply)(nil),          // 128: strake.v1.RebuildStatusReply
+	(*RebalanceRequest)(nil),            // 129: strake.v1.RebalanceRequest
+	(*RebalanceReply)(nil),              // 130: strake.v1.RebalanceReply
+	(*DeviceFill)(nil),                  // 131: strake.v1.DeviceFill
+	(*ChangeDevicesRequest)(nil),        // 132: strake.v1.ChangeDevicesRequest
+	(*ChangeDevicesReply)(nil),          // 133: strake.v1.ChangeDevicesReply
+	(*RemoveServerRequest)(nil),         // 134: strake.v1.RemoveServerRequest
+	(*RemoveServerReply)(nil),           // 135: strake.v1.RemoveServerReply
+	(*ListEventsRequest)(nil),           // 136: strake.v1.ListEventsRequest
+	(*ListEventsReply)(nil),             // 137: strake.v1.ListEventsReply
+	(*Event)(nil),                       // 138: strake.v1.Event
+	(*ListClassesRequest)(nil),          // 139: strake.v1.ListClassesRequest
+	(*ListClassesReply)(nil),            // 140: strake.v1.ListClassesReply
+	(*SetClassRequest)(nil),             // 141: strake.v1.SetClassRequest
+	(*SetClassReply)(nil),               // 142: strake.v1.SetClassReply
+	(*RemoveClassRequest)(nil),          // 143: strake.v1.RemoveClassRequest
+	(*RemoveClassReply)(nil),            // 144: strake.v1.RemoveClassReply
+	(*Reservation)(nil),                 // 145: strake.v1.Reservation
+	(*ReserveRequest)(nil),              // 146: strake.v1.ReserveRequest
+	(*ReserveReply)(nil),                // 147: strake.v1.ReserveReply
+	(*RenewReservationRequest)(nil),     // 148: strake.v1.RenewReservationRequest
+	(*RenewReservationReply)(nil),       // 149: strake.v1.RenewReservationReply
+	(*EndReservationRequest)(nil),       // 150: strake.v1.EndReservationRequest
+	(*EndReservationReply)(nil),         // 151: strake.v1.EndReservationReply
+	(*ListReservationsRequest)(nil),     // 152: strake.v1.ListReservationsRequest
+	(*ListReservationsReply)(nil),       // 153: strake.v1.ListReservationsReply
+	(*FlattenVolumeRequest)(nil),        // 154: strake.v1.FlattenVolumeRequest
+	(*FlattenVolumeReply)(nil),          // 155: strake.v1.FlattenVolumeReply
+	(*CreateSnapshotsRequest_Item)(nil), // 156: strake.v1.CreateSnapshotsRequest.Item
+	(*ErrorDetail)(nil),                 // 157: strake.v1.ErrorDetail
+	(*Geometry)(nil),                    // 158: strake.v1.Geometry
+	(*Seal)(nil),                        // 159: strake.v1.Seal
+	(*ShardRef)(nil),                    // 160: strake.v1.ShardRef
+	(*ShardSeal)(nil),                   // 161: strake.v1.ShardSeal
 }
 var file_meta_proto_depIdxs = []int32{
 	8,   // 0: strake.v1.StatusReply.members:type_name -> strake.v1.Member
@@ -11776,7 +11997,7 @@ var file_meta_proto_depIdxs = []int32{
 	13,  // 4: strake.v1.Server.devices:type_name -> strake.v1.Device
 	18,  // 5: strake.v1.CheckDevicesRequest.devices:type_name -> strake.v1.FoundDevice
 	20,  // 6: strake.v1.CheckDevicesReply.devices:type_name -> strake.v1.DeviceVerdict
-	155, // 7: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
+	157, // 7: strake.v1.DeviceVerdict.refusal:type_name -> strake.v1.ErrorDetail
 	13,  // 8: strake.v1.RegisterServerRequest.devices:type_name -> strake.v1.Device
 	13,  // 9: strake.v1.RegisterServerReply.devices:type_name -> strake.v1.Device
 	13,  // 10: strake.v1.HeartbeatRequest.devices:type_name -> strake.v1.Device
@@ -11807,15 +12028,15 @@ var file_meta_proto_depIdxs = []int32{
 	0,   // 35: strake.v1.SessionEvent.kind:type_name -> strake.v1.SessionEvent.Kind
 	41,  // 36: strake.v1.KeepSessionReply.events:type_name -> strake.v1.SessionEvent
 	40,  // 37: strake.v1.CloseSessionRequest.stalls:type_name -> strake.v1.JobStall
-	156, // 38: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
+	158, // 38: strake.v1.Volume.geometry:type_name -> strake.v1.Geometry
 	46,  // 39: strake.v1.Volume.losses:type_name -> strake.v1.Loss
-	156, // 40: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
+	158, // 40: strake.v1.CreateVolumeRequest.geometry:type_name -> strake.v1.Geometry
 	45,  // 41: strake.v1.CreateVolumeReply.volume:type_name -> strake.v1.Volume
 	45,  // 42: strake.v1.GetVolumeReply.volume:type_name -> strake.v1.Volume
 	45,  // 43: strake.v1.ListVolumesReply.volumes:type_name -> strake.v1.Volume
 	45,  // 44: strake.v1.ResizeVolumeReply.volume:type_name -> strake.v1.Volume
 	45,  // 45: strake.v1.UndeleteVolumeReply.volume:type_name -> strake.v1.Volume
-	154, // 46: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
+	156, // 46: strake.v1.CreateSnapshotsRequest.items:type_name -> strake.v1.CreateSnapshotsRequest.Item
 	59,  // 47: strake.v1.CreateSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
 	59,  // 48: strake.v1.ListSnapshotsReply.snapshots:type_name -> strake.v1.Snapshot
 	59,  // 49: strake.v1.GetSnapshotReply.snapshot:type_name -> strake.v1.Snapshot
@@ -11826,9 +12047,9 @@ var file_meta_proto_depIdxs = []int32{
 	45,  // 54: strake.v1.RollbackVolumeReply.volume:type_name -> strake.v1.Volume
 	59,  // 55: strake.v1.RollbackVolumeReply.kept:type_name -> strake.v1.Snapshot
 	59,  // 56: strake.v1.HoldTagReply.snapshot:type_name -> strake.v1.Snapshot
-	156, // 57: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
+	158, // 57: strake.v1.Segment.geometry:type_name -> strake.v1.Geometry
 	82,  // 58: strake.v1.Segment.placements:type_name -> strake.v1.Placement
-	157, // 59: strake.v1.Segment.seal:type_name -> strake.v1.Seal
+	159, // 59: strake.v1.Segment.seal:type_name -> strake.v1.Seal
 	45,  // 60: strake.v1.OpenVolumeReply.volume:type_name -> strake.v1.Volume
 	85,  // 61: strake.v1.OpenVolumeReply.root:type_name -> strake.v1.Root
 	86,  // 62: strake.v1.OpenVolumeReply.cuts:type_name -> strake.v1.Cut
@@ -11839,173 +12060,178 @@ var file_meta_proto_depIdxs = []int32{
 	88,  // 67: strake.v1.AcquireLeaseReply.open:type_name -> strake.v1.OpenVolumeReply
 	83,  // 68: strake.v1.AllocateSegmentsReply.segments:type_name -> strake.v1.Segment
 	84,  // 69: strake.v1.AllocateSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	157, // 70: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
-	157, // 71: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
+	159, // 70: strake.v1.SealSegmentsRequest.seals:type_name -> strake.v1.Seal
+	159, // 71: strake.v1.CloseEpochRequest.seals:type_name -> strake.v1.Seal
 	85,  // 72: strake.v1.RecordRootRequest.root:type_name -> strake.v1.Root
-	157, // 73: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
-	83,  // 74: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
-	84,  // 75: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	83,  // 76: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
-	84,  // 77: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
-	158, // 78: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
-	108, // 79: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
-	109, // 80: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
-	158, // 81: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
-	158, // 82: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
-	158, // 83: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
-	158, // 84: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
-	114, // 85: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
-	158, // 86: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
-	159, // 87: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
-	114, // 88: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
-	45,  // 89: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
-	119, // 90: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
-	120, // 91: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
-	1,   // 92: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
-	129, // 93: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
-	2,   // 94: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
-	136, // 95: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
-	34,  // 96: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
-	34,  // 97: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
-	34,  // 98: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
-	27,  // 99: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
-	27,  // 100: strake.v1.Reservation.served:type_name -> strake.v1.Rate
-	27,  // 101: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
-	143, // 102: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
-	143, // 103: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
-	27,  // 104: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
-	27,  // 105: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
-	27,  // 106: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
-	33,  // 107: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
-	143, // 108: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
-	143, // 109: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
-	27,  // 110: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
-	33,  // 111: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
-	27,  // 112: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
-	45,  // 113: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
-	3,   // 114: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
-	5,   // 115: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
-	9,   // 116: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
-	11,  // 117: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
-	17,  // 118: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
-	21,  // 119: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
-	23,  // 120: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
-	35,  // 121: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
-	37,  // 122: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
-	39,  // 123: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
-	43,  // 124: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
-	47,  // 125: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
-	49,  // 126: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
-	51,  // 127: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
-	53,  // 128: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
-	55,  // 129: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
-	57,  // 130: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
-	60,  // 131: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
-	62,  // 132: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
-	64,  // 133: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
-	66,  // 134: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
-	68,  // 135: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
-	70,  // 136: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
-	72,  // 137: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
-	74,  // 138: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
-	76,  // 139: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
-	152, // 140: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
-	78,  // 141: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
-	80,  // 142: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
-	87,  // 143: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
-	90,  // 144: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
-	92,  // 145: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
-	94,  // 146: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
-	96,  // 147: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
-	98,  // 148: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
-	100, // 149: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
-	102, // 150: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
-	104, // 151: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
-	106, // 152: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
-	110, // 153: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
-	112, // 154: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
-	115, // 155: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
-	125, // 156: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
-	127, // 157: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
-	130, // 158: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	132, // 159: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
-	130, // 160: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
-	132, // 161: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
-	134, // 162: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
-	137, // 163: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
-	139, // 164: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
-	141, // 165: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
-	144, // 166: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
-	146, // 167: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
-	148, // 168: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
-	150, // 169: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
-	117, // 170: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
-	121, // 171: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
-	123, // 172: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
-	4,   // 173: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
-	7,   // 174: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
-	10,  // 175: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
-	12,  // 176: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
-	19,  // 177: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
-	22,  // 178: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
-	25,  // 179: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
-	36,  // 180: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
-	38,  // 181: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
-	42,  // 182: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
-	44,  // 183: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
-	48,  // 184: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
-	50,  // 185: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
-	52,  // 186: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
-	54,  // 187: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
-	56,  // 188: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
-	58,  // 189: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
-	61,  // 190: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
-	63,  // 191: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
-	65,  // 192: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
-	67,  // 193: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
-	69,  // 194: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
-	71,  // 195: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
-	73,  // 196: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
-	75,  // 197: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
-	77,  // 198: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
-	153, // 199: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
-	79,  // 200: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
-	81,  // 201: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
-	88,  // 202: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
-	91,  // 203: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
-	93,  // 204: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
-	95,  // 205: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
-	97,  // 206: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
-	99,  // 207: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
-	101, // 208: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
-	103, // 209: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
-	105, // 210: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
-	107, // 211: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
-	111, // 212: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
-	113, // 213: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
-	116, // 214: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
-	126, // 215: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
-	128, // 216: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
-	131, // 217: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	133, // 218: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
-	131, // 219: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
-	133, // 220: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
-	135, // 221: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
-	138, // 222: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
-	140, // 223: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
-	142, // 224: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
-	145, // 225: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
-	147, // 226: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
-	149, // 227: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
-	151, // 228: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
-	118, // 229: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
-	122, // 230: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
-	124, // 231: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
-	173, // [173:232] is the sub-list for method output_type
-	114, // [114:173] is the sub-list for method input_type
-	114, // [114:114] is the sub-list for extension type_name
-	114, // [114:114] is the sub-list for extension extendee
-	0,   // [0:114] is the sub-list for field type_name
+	159, // 73: strake.v1.RecordRootRequest.map_lists:type_name -> strake.v1.Seal
+	101, // 74: strake.v1.RecordRootRequest.compaction:type_name -> strake.v1.Compaction
+	159, // 75: strake.v1.Compaction.shared:type_name -> strake.v1.Seal
+	159, // 76: strake.v1.Compaction.unshared:type_name -> strake.v1.Seal
+	159, // 77: strake.v1.Compaction.pages:type_name -> strake.v1.Seal
+	102, // 78: strake.v1.Compaction.snapshots:type_name -> strake.v1.SnapshotMap
+	83,  // 79: strake.v1.GetSegmentsReply.segments:type_name -> strake.v1.Segment
+	84,  // 80: strake.v1.GetSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	83,  // 81: strake.v1.ListSegmentsReply.segments:type_name -> strake.v1.Segment
+	84,  // 82: strake.v1.ListSegmentsReply.servers:type_name -> strake.v1.ServerAddress
+	160, // 83: strake.v1.ShardReport.shard:type_name -> strake.v1.ShardRef
+	110, // 84: strake.v1.ReportShardsRequest.reports:type_name -> strake.v1.ShardReport
+	111, // 85: strake.v1.ReportShardsRequest.devices:type_name -> strake.v1.DeviceReport
+	160, // 86: strake.v1.CheckShardsRequest.shards:type_name -> strake.v1.ShardRef
+	160, // 87: strake.v1.CheckShardsReply.leftovers:type_name -> strake.v1.ShardRef
+	160, // 88: strake.v1.CheckShardsReply.abandoned:type_name -> strake.v1.ShardRef
+	160, // 89: strake.v1.CheckShardsReply.missing:type_name -> strake.v1.ShardRef
+	116, // 90: strake.v1.CheckShardsReply.strays:type_name -> strake.v1.StrayShard
+	160, // 91: strake.v1.StrayShard.shard:type_name -> strake.v1.ShardRef
+	161, // 92: strake.v1.StrayShard.seal:type_name -> strake.v1.ShardSeal
+	116, // 93: strake.v1.OfferShardRequest.stray:type_name -> strake.v1.StrayShard
+	45,  // 94: strake.v1.ExplainVolumeReply.volume:type_name -> strake.v1.Volume
+	121, // 95: strake.v1.ExplainVolumeReply.findings:type_name -> strake.v1.Finding
+	122, // 96: strake.v1.ExplainVolumeReply.blocked:type_name -> strake.v1.Blocked
+	1,   // 97: strake.v1.RebalanceRequest.change:type_name -> strake.v1.RebalanceRequest.Change
+	131, // 98: strake.v1.RebalanceReply.fills:type_name -> strake.v1.DeviceFill
+	2,   // 99: strake.v1.ChangeDevicesRequest.change:type_name -> strake.v1.ChangeDevicesRequest.Change
+	138, // 100: strake.v1.ListEventsReply.events:type_name -> strake.v1.Event
+	34,  // 101: strake.v1.ListClassesReply.classes:type_name -> strake.v1.QosClass
+	34,  // 102: strake.v1.SetClassRequest.class:type_name -> strake.v1.QosClass
+	34,  // 103: strake.v1.SetClassReply.class:type_name -> strake.v1.QosClass
+	27,  // 104: strake.v1.Reservation.rate:type_name -> strake.v1.Rate
+	27,  // 105: strake.v1.Reservation.served:type_name -> strake.v1.Rate
+	27,  // 106: strake.v1.Reservation.delivered:type_name -> strake.v1.Rate
+	145, // 107: strake.v1.ReserveRequest.reservation:type_name -> strake.v1.Reservation
+	145, // 108: strake.v1.ReserveReply.reservation:type_name -> strake.v1.Reservation
+	27,  // 109: strake.v1.ReserveReply.capacity:type_name -> strake.v1.Rate
+	27,  // 110: strake.v1.ReserveReply.reserved:type_name -> strake.v1.Rate
+	27,  // 111: strake.v1.ReserveReply.short:type_name -> strake.v1.Rate
+	33,  // 112: strake.v1.ReserveReply.devices:type_name -> strake.v1.DeviceCapacity
+	145, // 113: strake.v1.RenewReservationReply.reservation:type_name -> strake.v1.Reservation
+	145, // 114: strake.v1.ListReservationsReply.reservations:type_name -> strake.v1.Reservation
+	27,  // 115: strake.v1.ListReservationsReply.capacity:type_name -> strake.v1.Rate
+	33,  // 116: strake.v1.ListReservationsReply.devices:type_name -> strake.v1.DeviceCapacity
+	27,  // 117: strake.v1.ListReservationsReply.warm_capacity:type_name -> strake.v1.Rate
+	45,  // 118: strake.v1.FlattenVolumeReply.volume:type_name -> strake.v1.Volume
+	3,   // 119: strake.v1.Meta.Peek:input_type -> strake.v1.PeekRequest
+	5,   // 120: strake.v1.Meta.Status:input_type -> strake.v1.StatusRequest
+	9,   // 121: strake.v1.Meta.AddMember:input_type -> strake.v1.AddMemberRequest
+	11,  // 122: strake.v1.Meta.RemoveMember:input_type -> strake.v1.RemoveMemberRequest
+	17,  // 123: strake.v1.Meta.CheckDevices:input_type -> strake.v1.CheckDevicesRequest
+	21,  // 124: strake.v1.Meta.RegisterServer:input_type -> strake.v1.RegisterServerRequest
+	23,  // 125: strake.v1.Meta.Heartbeat:input_type -> strake.v1.HeartbeatRequest
+	35,  // 126: strake.v1.Meta.ListServers:input_type -> strake.v1.ListServersRequest
+	37,  // 127: strake.v1.Meta.OpenSession:input_type -> strake.v1.OpenSessionRequest
+	39,  // 128: strake.v1.Meta.KeepSession:input_type -> strake.v1.KeepSessionRequest
+	43,  // 129: strake.v1.Meta.CloseSession:input_type -> strake.v1.CloseSessionRequest
+	47,  // 130: strake.v1.Meta.CreateVolume:input_type -> strake.v1.CreateVolumeRequest
+	49,  // 131: strake.v1.Meta.GetVolume:input_type -> strake.v1.GetVolumeRequest
+	51,  // 132: strake.v1.Meta.ListVolumes:input_type -> strake.v1.ListVolumesRequest
+	53,  // 133: strake.v1.Meta.ResizeVolume:input_type -> strake.v1.ResizeVolumeRequest
+	55,  // 134: strake.v1.Meta.RemoveVolume:input_type -> strake.v1.RemoveVolumeRequest
+	57,  // 135: strake.v1.Meta.UndeleteVolume:input_type -> strake.v1.UndeleteVolumeRequest
+	60,  // 136: strake.v1.Meta.CreateSnapshots:input_type -> strake.v1.CreateSnapshotsRequest
+	62,  // 137: strake.v1.Meta.AnswerBarrier:input_type -> strake.v1.AnswerBarrierRequest
+	64,  // 138: strake.v1.Meta.ListSnapshots:input_type -> strake.v1.ListSnapshotsRequest
+	66,  // 139: strake.v1.Meta.GetSnapshot:input_type -> strake.v1.GetSnapshotRequest
+	68,  // 140: strake.v1.Meta.RemoveSnapshot:input_type -> strake.v1.RemoveSnapshotRequest
+	70,  // 141: strake.v1.Meta.OpenSnapshot:input_type -> strake.v1.OpenSnapshotRequest
+	72,  // 142: strake.v1.Meta.CloseSnapshot:input_type -> strake.v1.CloseSnapshotRequest
+	74,  // 143: strake.v1.Meta.CloneVolume:input_type -> strake.v1.CloneVolumeRequest
+	76,  // 144: strake.v1.Meta.RollbackVolume:input_type -> strake.v1.RollbackVolumeRequest
+	154, // 145: strake.v1.Meta.FlattenVolume:input_type -> strake.v1.FlattenVolumeRequest
+	78,  // 146: strake.v1.Meta.HoldTag:input_type -> strake.v1.HoldTagRequest
+	80,  // 147: strake.v1.Meta.MarkTagReady:input_type -> strake.v1.MarkTagReadyRequest
+	87,  // 148: strake.v1.Meta.OpenVolume:input_type -> strake.v1.OpenVolumeRequest
+	90,  // 149: strake.v1.Meta.AcquireLease:input_type -> strake.v1.AcquireLeaseRequest
+	92,  // 150: strake.v1.Meta.ReleaseLease:input_type -> strake.v1.ReleaseLeaseRequest
+	94,  // 151: strake.v1.Meta.AllocateSegments:input_type -> strake.v1.AllocateSegmentsRequest
+	96,  // 152: strake.v1.Meta.SealSegments:input_type -> strake.v1.SealSegmentsRequest
+	98,  // 153: strake.v1.Meta.CloseEpoch:input_type -> strake.v1.CloseEpochRequest
+	100, // 154: strake.v1.Meta.RecordRoot:input_type -> strake.v1.RecordRootRequest
+	104, // 155: strake.v1.Meta.RequestMove:input_type -> strake.v1.RequestMoveRequest
+	106, // 156: strake.v1.Meta.GetSegments:input_type -> strake.v1.GetSegmentsRequest
+	108, // 157: strake.v1.Meta.ListSegments:input_type -> strake.v1.ListSegmentsRequest
+	112, // 158: strake.v1.Meta.ReportShards:input_type -> strake.v1.ReportShardsRequest
+	114, // 159: strake.v1.Meta.CheckShards:input_type -> strake.v1.CheckShardsRequest
+	117, // 160: strake.v1.Meta.OfferShard:input_type -> strake.v1.OfferShardRequest
+	127, // 161: strake.v1.Meta.RebuildStatus:input_type -> strake.v1.RebuildStatusRequest
+	129, // 162: strake.v1.Meta.Rebalance:input_type -> strake.v1.RebalanceRequest
+	132, // 163: strake.v1.Meta.ChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	134, // 164: strake.v1.Meta.RemoveServer:input_type -> strake.v1.RemoveServerRequest
+	132, // 165: strake.v1.Meta.MayChangeDevices:input_type -> strake.v1.ChangeDevicesRequest
+	134, // 166: strake.v1.Meta.MayRemoveServer:input_type -> strake.v1.RemoveServerRequest
+	136, // 167: strake.v1.Meta.ListEvents:input_type -> strake.v1.ListEventsRequest
+	139, // 168: strake.v1.Meta.ListClasses:input_type -> strake.v1.ListClassesRequest
+	141, // 169: strake.v1.Meta.SetClass:input_type -> strake.v1.SetClassRequest
+	143, // 170: strake.v1.Meta.RemoveClass:input_type -> strake.v1.RemoveClassRequest
+	146, // 171: strake.v1.Meta.Reserve:input_type -> strake.v1.ReserveRequest
+	148, // 172: strake.v1.Meta.RenewReservation:input_type -> strake.v1.RenewReservationRequest
+	150, // 173: strake.v1.Meta.EndReservation:input_type -> strake.v1.EndReservationRequest
+	152, // 174: strake.v1.Meta.ListReservations:input_type -> strake.v1.ListReservationsRequest
+	119, // 175: strake.v1.Meta.ExplainVolume:input_type -> strake.v1.ExplainVolumeRequest
+	123, // 176: strake.v1.Meta.ReportBlocked:input_type -> strake.v1.ReportBlockedRequest
+	125, // 177: strake.v1.Meta.Backup:input_type -> strake.v1.BackupRequest
+	4,   // 178: strake.v1.Meta.Peek:output_type -> strake.v1.PeekReply
+	7,   // 179: strake.v1.Meta.Status:output_type -> strake.v1.StatusReply
+	10,  // 180: strake.v1.Meta.AddMember:output_type -> strake.v1.AddMemberReply
+	12,  // 181: strake.v1.Meta.RemoveMember:output_type -> strake.v1.RemoveMemberReply
+	19,  // 182: strake.v1.Meta.CheckDevices:output_type -> strake.v1.CheckDevicesReply
+	22,  // 183: strake.v1.Meta.RegisterServer:output_type -> strake.v1.RegisterServerReply
+	25,  // 184: strake.v1.Meta.Heartbeat:output_type -> strake.v1.HeartbeatReply
+	36,  // 185: strake.v1.Meta.ListServers:output_type -> strake.v1.ListServersReply
+	38,  // 186: strake.v1.Meta.OpenSession:output_type -> strake.v1.OpenSessionReply
+	42,  // 187: strake.v1.Meta.KeepSession:output_type -> strake.v1.KeepSessionReply
+	44,  // 188: strake.v1.Meta.CloseSession:output_type -> strake.v1.CloseSessionReply
+	48,  // 189: strake.v1.Meta.CreateVolume:output_type -> strake.v1.CreateVolumeReply
+	50,  // 190: strake.v1.Meta.GetVolume:output_type -> strake.v1.GetVolumeReply
+	52,  // 191: strake.v1.Meta.ListVolumes:output_type -> strake.v1.ListVolumesReply
+	54,  // 192: strake.v1.Meta.ResizeVolume:output_type -> strake.v1.ResizeVolumeReply
+	56,  // 193: strake.v1.Meta.RemoveVolume:output_type -> strake.v1.RemoveVolumeReply
+	58,  // 194: strake.v1.Meta.UndeleteVolume:output_type -> strake.v1.UndeleteVolumeReply
+	61,  // 195: strake.v1.Meta.CreateSnapshots:output_type -> strake.v1.CreateSnapshotsReply
+	63,  // 196: strake.v1.Meta.AnswerBarrier:output_type -> strake.v1.AnswerBarrierReply
+	65,  // 197: strake.v1.Meta.ListSnapshots:output_type -> strake.v1.ListSnapshotsReply
+	67,  // 198: strake.v1.Meta.GetSnapshot:output_type -> strake.v1.GetSnapshotReply
+	69,  // 199: strake.v1.Meta.RemoveSnapshot:output_type -> strake.v1.RemoveSnapshotReply
+	71,  // 200: strake.v1.Meta.OpenSnapshot:output_type -> strake.v1.OpenSnapshotReply
+	73,  // 201: strake.v1.Meta.CloseSnapshot:output_type -> strake.v1.CloseSnapshotReply
+	75,  // 202: strake.v1.Meta.CloneVolume:output_type -> strake.v1.CloneVolumeReply
+	77,  // 203: strake.v1.Meta.RollbackVolume:output_type -> strake.v1.RollbackVolumeReply
+	155, // 204: strake.v1.Meta.FlattenVolume:output_type -> strake.v1.FlattenVolumeReply
+	79,  // 205: strake.v1.Meta.HoldTag:output_type -> strake.v1.HoldTagReply
+	81,  // 206: strake.v1.Meta.MarkTagReady:output_type -> strake.v1.MarkTagReadyReply
+	88,  // 207: strake.v1.Meta.OpenVolume:output_type -> strake.v1.OpenVolumeReply
+	91,  // 208: strake.v1.Meta.AcquireLease:output_type -> strake.v1.AcquireLeaseReply
+	93,  // 209: strake.v1.Meta.ReleaseLease:output_type -> strake.v1.ReleaseLeaseReply
+	95,  // 210: strake.v1.Meta.AllocateSegments:output_type -> strake.v1.AllocateSegmentsReply
+	97,  // 211: strake.v1.Meta.SealSegments:output_type -> strake.v1.SealSegmentsReply
+	99,  // 212: strake.v1.Meta.CloseEpoch:output_type -> strake.v1.CloseEpochReply
+	103, // 213: strake.v1.Meta.RecordRoot:output_type -> strake.v1.RecordRootReply
+	105, // 214: strake.v1.Meta.RequestMove:output_type -> strake.v1.RequestMoveReply
+	107, // 215: strake.v1.Meta.GetSegments:output_type -> strake.v1.GetSegmentsReply
+	109, // 216: strake.v1.Meta.ListSegments:output_type -> strake.v1.ListSegmentsReply
+	113, // 217: strake.v1.Meta.ReportShards:output_type -> strake.v1.ReportShardsReply
+	115, // 218: strake.v1.Meta.CheckShards:output_type -> strake.v1.CheckShardsReply
+	118, // 219: strake.v1.Meta.OfferShard:output_type -> strake.v1.OfferShardReply
+	128, // 220: strake.v1.Meta.RebuildStatus:output_type -> strake.v1.RebuildStatusReply
+	130, // 221: strake.v1.Meta.Rebalance:output_type -> strake.v1.RebalanceReply
+	133, // 222: strake.v1.Meta.ChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	135, // 223: strake.v1.Meta.RemoveServer:output_type -> strake.v1.RemoveServerReply
+	133, // 224: strake.v1.Meta.MayChangeDevices:output_type -> strake.v1.ChangeDevicesReply
+	135, // 225: strake.v1.Meta.MayRemoveServer:output_type -> strake.v1.RemoveServerReply
+	137, // 226: strake.v1.Meta.ListEvents:output_type -> strake.v1.ListEventsReply
+	140, // 227: strake.v1.Meta.ListClasses:output_type -> strake.v1.ListClassesReply
+	142, // 228: strake.v1.Meta.SetClass:output_type -> strake.v1.SetClassReply
+	144, // 229: strake.v1.Meta.RemoveClass:output_type -> strake.v1.RemoveClassReply
+	147, // 230: strake.v1.Meta.Reserve:output_type -> strake.v1.ReserveReply
+	149, // 231: strake.v1.Meta.RenewReservation:output_type -> strake.v1.RenewReservationReply
+	151, // 232: strake.v1.Meta.EndReservation:output_type -> strake.v1.EndReservationReply
+	153, // 233: strake.v1.Meta.ListReservations:output_type -> strake.v1.ListReservationsReply
+	120, // 234: strake.v1.Meta.ExplainVolume:output_type -> strake.v1.ExplainVolumeReply
+	124, // 235: strake.v1.Meta.ReportBlocked:output_type -> strake.v1.ReportBlockedReply
+	126, // 236: strake.v1.Meta.Backup:output_type -> strake.v1.BackupPart
+	178, // [178:237] is the sub-list for method output_type
+	119, // [119:178] is the sub-list for method input_type
+	119, // [119:119] is the sub-list for extension type_name
+	119, // [119:119] is the sub-list for extension extendee
+	0,   // [0:119] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -12020,7 +12246,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   152,
+			NumMessages:   154,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -35,8 +35,15 @@ type Tenant struct {
 	Bytes          uint64                 `protobuf:"varint,7,opt,name=bytes,proto3" json:"bytes,omitempty"` // the sum of the volumes' sizes
 	RemovedVolumes uint64                 `protobuf:"varint,8,opt,name=removed_volumes,json=removedVolumes,proto3" json:"removed_volumes,omitempty"`
 	StoredBytes    uint64                 `protobuf:"varint,9,opt,name=stored_bytes,json=storedBytes,proto3" json:"stored_bytes,omitempty"` // including parity, snapshots and removed volumes
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	QuotaStored    uint64                 `protobuf:"varint,10,opt,name=quota_stored,json=quotaStored,proto3" json:"quota_stored,omitempty"`
+	StoredLimit    uint64                 `protobuf:"varint,11,opt,name=stored_limit,json=storedLimit,proto3" json:"stored_limit,omitempty"` // quota_stored, or else a multiple of quota_bytes
+	// What counts against stored_limit: stored_bytes without garbage, by what holds it.
+	StoredLive        uint64 `protobuf:"varint,12,opt,name=stored_live,json=storedLive,proto3" json:"stored_live,omitempty"`
+	StoredSnapshots   uint64 `protobuf:"varint,13,opt,name=stored_snapshots,json=storedSnapshots,proto3" json:"stored_snapshots,omitempty"`
+	StoredRemoved     uint64 `protobuf:"varint,14,opt,name=stored_removed,json=storedRemoved,proto3" json:"stored_removed,omitempty"`
+	StoredCheckpoints uint64 `protobuf:"varint,15,opt,name=stored_checkpoints,json=storedCheckpoints,proto3" json:"stored_checkpoints,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *Tenant) Reset() {
@@ -132,6 +139,48 @@ func (x *Tenant) GetStoredBytes() uint64 {
 	return 0
 }
 
+func (x *Tenant) GetQuotaStored() uint64 {
+	if x != nil {
+		return x.QuotaStored
+	}
+	return 0
+}
+
+func (x *Tenant) GetStoredLimit() uint64 {
+	if x != nil {
+		return x.StoredLimit
+	}
+	return 0
+}
+
+func (x *Tenant) GetStoredLive() uint64 {
+	if x != nil {
+		return x.StoredLive
+	}
+	return 0
+}
+
+func (x *Tenant) GetStoredSnapshots() uint64 {
+	if x != nil {
+		return x.StoredSnapshots
+	}
+	return 0
+}
+
+func (x *Tenant) GetStoredRemoved() uint64 {
+	if x != nil {
+		return x.StoredRemoved
+	}
+	return 0
+}
+
+func (x *Tenant) GetStoredCheckpoints() uint64 {
+	if x != nil {
+		return x.StoredCheckpoints
+	}
+	return 0
+}
+
 type ClassNames struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
@@ -185,6 +234,7 @@ type SetTenantRequest struct {
 	LimitBytes    *int64                 `protobuf:"varint,5,opt,name=limit_bytes,json=limitBytes,proto3,oneof" json:"limit_bytes,omitempty"`
 	LimitOps      *int64                 `protobuf:"varint,6,opt,name=limit_ops,json=limitOps,proto3,oneof" json:"limit_ops,omitempty"`
 	Classes       *ClassNames            `protobuf:"bytes,7,opt,name=classes,proto3" json:"classes,omitempty"` // present and empty: all classes
+	QuotaStored   *uint64                `protobuf:"varint,8,opt,name=quota_stored,json=quotaStored,proto3,oneof" json:"quota_stored,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -266,6 +316,13 @@ func (x *SetTenantRequest) GetClasses() *ClassNames {
 		return x.Classes
 	}
 	return nil
+}
+
+func (x *SetTenantRequest) GetQuotaStored() uint64 {
+	if x != nil && x.QuotaStored != nil {
+		return *x.QuotaStored
+	}
+	return 0
 }
 
 type GetTenantRequest struct {
@@ -937,7 +994,7 @@ var File_tenants_proto protoreflect.FileDescriptor
 const file_tenants_proto_rawDesc = "" +
 	"\n" +
 	"\rtenants.proto\x12\tstrake.v1\x1a\n" +
-	"meta.proto\"\x9f\x02\n" +
+	"meta.proto\"\x87\x04\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vquota_bytes\x18\x02 \x01(\x04R\n" +
@@ -948,10 +1005,18 @@ const file_tenants_proto_rawDesc = "" +
 	"\avolumes\x18\x06 \x01(\x04R\avolumes\x12\x14\n" +
 	"\x05bytes\x18\a \x01(\x04R\x05bytes\x12'\n" +
 	"\x0fremoved_volumes\x18\b \x01(\x04R\x0eremovedVolumes\x12!\n" +
-	"\fstored_bytes\x18\t \x01(\x04R\vstoredBytes\"\"\n" +
+	"\fstored_bytes\x18\t \x01(\x04R\vstoredBytes\x12!\n" +
+	"\fquota_stored\x18\n" +
+	" \x01(\x04R\vquotaStored\x12!\n" +
+	"\fstored_limit\x18\v \x01(\x04R\vstoredLimit\x12\x1f\n" +
+	"\vstored_live\x18\f \x01(\x04R\n" +
+	"storedLive\x12)\n" +
+	"\x10stored_snapshots\x18\r \x01(\x04R\x0fstoredSnapshots\x12%\n" +
+	"\x0estored_removed\x18\x0e \x01(\x04R\rstoredRemoved\x12-\n" +
+	"\x12stored_checkpoints\x18\x0f \x01(\x04R\x11storedCheckpoints\"\"\n" +
 	"\n" +
 	"ClassNames\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\xcd\x02\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\x86\x03\n" +
 	"\x10SetTenantRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12$\n" +
@@ -961,12 +1026,14 @@ const file_tenants_proto_rawDesc = "" +
 	"\vlimit_bytes\x18\x05 \x01(\x03H\x02R\n" +
 	"limitBytes\x88\x01\x01\x12 \n" +
 	"\tlimit_ops\x18\x06 \x01(\x03H\x03R\blimitOps\x88\x01\x01\x12/\n" +
-	"\aclasses\x18\a \x01(\v2\x15.strake.v1.ClassNamesR\aclassesB\x0e\n" +
+	"\aclasses\x18\a \x01(\v2\x15.strake.v1.ClassNamesR\aclasses\x12&\n" +
+	"\fquota_stored\x18\b \x01(\x04H\x04R\vquotaStored\x88\x01\x01B\x0e\n" +
 	"\f_quota_bytesB\x10\n" +
 	"\x0e_quota_volumesB\x0e\n" +
 	"\f_limit_bytesB\f\n" +
 	"\n" +
-	"_limit_ops\"*\n" +
+	"_limit_opsB\x0f\n" +
+	"\r_quota_stored\"*\n" +
 	"\x10GetTenantRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"\x14\n" +
 	"\x12ListTenantsRequest\"?\n" +

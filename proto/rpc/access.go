@@ -50,6 +50,7 @@ var access = []rule{
 		pb.Meta_ChangeDevices_FullMethodName, pb.Meta_MayChangeDevices_FullMethodName,
 		pb.Meta_RemoveServer_FullMethodName, pb.Meta_MayRemoveServer_FullMethodName,
 		pb.Meta_SetClass_FullMethodName, pb.Meta_RemoveClass_FullMethodName,
+		pb.Space_ReleaseEmergencyReserve_FullMethodName, pb.Space_SetCellSettings_FullMethodName,
 	}},
 	{identity.Meta, users, []string{pb.Annotations_GetAnnotation_FullMethodName}},
 	{identity.Meta, admins, []string{pb.Annotations_ListAnnotations_FullMethodName, pb.Annotations_SetAnnotation_FullMethodName}},
@@ -73,6 +74,8 @@ var access = []rule{
 		pb.Meta_ListSegments_FullMethodName, pb.Meta_ReportShards_FullMethodName, pb.Meta_ReportBlocked_FullMethodName,
 		pb.Meta_Reserve_FullMethodName, pb.Meta_RenewReservation_FullMethodName, pb.Meta_EndReservation_FullMethodName,
 		pb.Meta_ListReservations_FullMethodName, pb.Meta_ExplainVolume_FullMethodName,
+		pb.Space_ReportSpace_FullMethodName, pb.Space_ListHeldSegments_FullMethodName, pb.Space_GetSnapshotMap_FullMethodName,
+		pb.Space_ReserveSpace_FullMethodName, pb.Space_GetImportAdmission_FullMethodName, pb.Space_GetCellSettings_FullMethodName,
 	}},
 	{identity.Meta, users, []string{
 		pb.Archives_EvictTag_FullMethodName, pb.Archives_CancelEviction_FullMethodName, pb.Archives_AdoptSnapshot_FullMethodName,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"strake/client/internal/extent"
 	"strake/internal/layout"
 )
 
@@ -17,13 +18,15 @@ const (
 	heldGain  = 2  // half
 )
 
-// Segment is a sealed segment that no snapshot needs, or only such as are likely to go.
+// Segment is a sealed segment that can be emptied.
 type Segment struct {
 	ID     layout.SegmentID
 	Live   layout.BlockCount // that the map names
 	Stored int64             // bytes on all shards, parity included
 	Last   layout.Seq        // of its stripes
 	Held   bool              // a snapshot needs it for now
+	// Compact: snapshots hold it, and Live includes their blocks. Package compact empties it.
+	Compact bool
 }
 
 // Needs is what n blocks take on all shards when they lie in full stripes.
@@ -68,8 +71,10 @@ type Goal struct{ Start, Stop, Least int64 }
 
 // Goals.
 var (
-	Busy = Goal{1000, 800, MinGarbage} // while it is written
-	Idle = Goal{100, 50, MinGarbage}   // else, and always where space is short
+	Busy    = Goal{1000, 800, MinGarbage} // while it is written
+	Idle    = Goal{100, 50, MinGarbage}   // else
+	Pressed = Goal{500, 400, MinGarbage}  // while it is written, in a cell that is filling up
+	Short   = Goal{0, 0, MinGarbage / 16} // while writes depend on it
 )
 
 // Excess is how much garbage is to be collected; 0: none.
@@ -110,6 +115,26 @@ func Choose(list []Segment, g layout.Geometry, head layout.Seq, excess int64, mo
 		moved += victims[i].Live
 	}
 	return victims
+}
+
+// Reclaimable returns what emptying all segments that are worth it would free.
+func Reclaimable(list []Segment, g layout.Geometry) (bytes int64) {
+	for i := range list {
+		if gain := list[i].Gain(g); gain >= list[i].Stored/leastGain {
+			bytes += gain
+		}
+	}
+	return bytes
+}
+
+// Surplus returns the emptiest map segments beyond the given number.
+func Surplus(list []extent.SegmentLive, most int) (out []layout.SegmentID) {
+	list = slices.Clone(list)
+	slices.SortStableFunc(list, func(a, b extent.SegmentLive) int { return cmp.Compare(b.Blocks, a.Blocks) })
+	for _, s := range list[min(most, len(list)):] {
+		out = append(out, s.Segment)
+	}
+	return out
 }
 
 // Pages is a map segment: how many of its blocks are pages that the root names.

@@ -19,11 +19,12 @@ type Live struct {
 	Sums []uint32
 }
 
-func (l Live) part(i, n layout.BlockCount) Live {
+// Part returns n blocks from the i-th on.
+func (l Live) Part(i, n layout.BlockCount) Live {
 	if l.Sums == nil {
-		return Live{Extent: l.Part(i, n)}
+		return Live{Extent: l.Extent.Part(i, n)}
 	}
-	return Live{l.Part(i, n), l.Sums[i:][:n]}
+	return Live{l.Extent.Part(i, n), l.Sums[i:][:n]}
 }
 
 // AppendWritten appends what a stripe wrote.
@@ -53,7 +54,7 @@ func AppendCurrent(tree *extent.Map, list, written []Live) (found []Live, need [
 		now, missing = tree.Current(e.Extent, now[:0])
 		need = append(need, missing...)
 		for _, p := range now {
-			list = append(list, e.part(layout.BlockCount(p.Start-e.Start), p.Count))
+			list = append(list, e.Part(layout.BlockCount(p.Start-e.Start), p.Count))
 		}
 	}
 	return list, need
@@ -65,12 +66,12 @@ func Batch(list []Live, most layout.BlockCount) (batch []Live, blocks layout.Blo
 	for len(list) > 0 && blocks < most && len(batch) < batchRanges {
 		e := list[0]
 		n := min(e.Count, most-blocks)
-		batch, blocks = append(batch, e.part(0, n)), blocks+n
+		batch, blocks = append(batch, e.Part(0, n)), blocks+n
 		if n == e.Count {
 			list = list[1:]
 			continue
 		}
-		list[0] = e.part(n, e.Count-n)
+		list[0] = e.Part(n, e.Count-n)
 	}
 	return batch, blocks, list
 }
@@ -97,15 +98,17 @@ func Sum(batch []Live, data []byte) {
 	}
 }
 
-// Without takes a range out of ranges.
-func Without(list []layout.Range, out layout.Range) (left []layout.Range) {
-	for _, r := range list {
-		if before := min(r.End(), out.Start); before > r.Start {
-			left = append(left, layout.Range{Start: r.Start, Count: layout.BlockCount(before - r.Start)})
-		}
-		if after := max(r.Start, out.End()); after < r.End() {
-			left = append(left, layout.Range{Start: after, Count: layout.BlockCount(r.End() - after)})
+// SameSums checks that the header of a stripe that holds a batch has the batch's checksums.
+// Error: Corrupt.
+func SameSums(batch []Live, h *stripe.Header) error {
+	index := layout.BlockCount(0)
+	for _, e := range batch {
+		for _, want := range e.Sums {
+			if shard, block := h.Shape.Locate(index); h.UnitCRCs(shard)[block] != want {
+				return errs.New(errs.Corrupt, "", "block %d of a copy changed in memory", index)
+			}
+			index++
 		}
 	}
-	return left
+	return nil
 }

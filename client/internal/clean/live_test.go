@@ -70,25 +70,3 @@ func TestBytesThatDoNotMatchAreRefused(t *testing.T) {
 		t.Errorf("a wrong last byte: %v", err)
 	}
 }
-
-// TestWithoutEqualsBlockByBlock compares with a set of blocks.
-func TestWithoutEqualsBlockByBlock(t *testing.T) {
-	list := []layout.Range{{Start: 2, Count: 3}, {Start: 8, Count: 4}}
-	for from := range layout.BlockNumber(14) {
-		for n := range layout.BlockCount(14) {
-			out := layout.Range{Start: from, Count: n}
-			left := map[layout.BlockNumber]bool{}
-			for _, r := range Without(list, out) {
-				for b := r.Start; b < r.End(); b++ {
-					left[b] = true
-				}
-			}
-			for b := range layout.BlockNumber(16) {
-				was := b >= 2 && b < 5 || b >= 8 && b < 12
-				if want := was && !(b >= from && b < out.End()); left[b] != want {
-					t.Fatalf("without %+v: block %d is left: %v", out, b, left[b])
-				}
-			}
-		}
-	}
-}

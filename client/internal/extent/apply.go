@@ -105,3 +105,26 @@ func (m *Map) overBase(p run, lo, hi uint64) {
 	l.unsettled += hi - lo
 	m.piece(p, lo, hi, true)
 }
+
+// Remap points blocks at a copy of them, without a stripe in the log. A replay does not repeat
+// that, so the old place must stay readable until a root of this map is recorded.
+func (m *Map) Remap(to Extent) {
+	p := to.Place
+	add(&m.active().delta, uint64(p.Segment), 0)
+	m.put(run{start: uint64(to.Start), count: uint32(to.Count), segment: uint64(p.Segment), offset: uint32(p.Offset / layout.BlockSize),
+		unit: uint16(p.Shape.UnitBlocks()), mask: uint16(p.Shape.Data), index: uint16(p.Index)})
+}
+
+// Remapped appends the parts of e that Remap put there since the last root, and that are still
+// there. No checkpoint may be in progress.
+func (m *Map) Remapped(e Extent, dst []Extent) []Extent {
+	m.active().walk(uint64(e.Start), uint64(e.End()), func(r *run, lo, hi uint64) {
+		if r == nil {
+			return
+		}
+		if now := r.clip(lo, hi).extent(); now == e.Part(layout.BlockCount(now.Start-e.Start), now.Count) {
+			dst = append(dst, now)
+		}
+	})
+	return dst
+}

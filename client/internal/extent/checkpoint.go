@@ -19,11 +19,12 @@ import (
 // One checkpoint is under way at a time. It makes pages in small steps, so that
 // neither a lock is held for long nor all new pages are in memory at once.
 type Checkpoint struct {
-	m      *Map
-	covers layout.Seq
-	vacate sorted[change]
-	begun  bool
-	err    error
+	m       *Map
+	covers  layout.Seq
+	changes int
+	vacate  sorted[change]
+	begun   bool
+	err     error
 
 	pass          *pass
 	extents, live *node // new top nodes, nil until made
@@ -57,7 +58,7 @@ func (m *Map) Freeze() (*Checkpoint, error) {
 	if m.checkpoint != nil {
 		return nil, errs.New(errs.Busy, "freeze extent map", "the checkpoint up to %d is in progress", m.checkpoint.covers)
 	}
-	c := &Checkpoint{m: m, covers: m.applied, vacate: m.vacate}
+	c := &Checkpoint{m: m, covers: m.applied, changes: m.active().runs.n, vacate: m.vacate}
 	m.checkpoint, m.vacate = c, sorted[change]{}
 	m.layers = []*layer{{}, m.active()}
 	return c, nil
@@ -65,6 +66,9 @@ func (m *Map) Freeze() (*Checkpoint, error) {
 
 // Covers is the last seq in the checkpoint.
 func (c *Checkpoint) Covers() layout.Seq { return c.covers }
+
+// Changes returns the number of changed extents in the checkpoint.
+func (c *Checkpoint) Changes() int { return c.changes }
 
 // Done tells that all pages were made.
 func (c *Checkpoint) Done() bool { return c.root != nil }

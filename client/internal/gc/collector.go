@@ -4,12 +4,15 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/clean"
+	"strake/client/internal/compact"
 	"strake/client/internal/extent"
 	"strake/client/internal/reader"
+	"strake/client/internal/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -17,17 +20,10 @@ import (
 )
 
 const (
-	// DefaultInterval is how often a writer checks whether its volume needs cleaning.
-	DefaultInterval = 5 * time.Second
-	// An unchanged volume is checked every idleIntervals intervals: snapshots may have been
-	// removed, or space may have become short.
-	idleIntervals = 3
-	// maxErrorDelay bounds the delay after a background collection that failed.
-	maxErrorDelay = time.Minute
 	// A collection that has no room for relocated blocks waits spaceDelay, at most spaceTries
 	// times in a row, for the segments that earlier roots retired.
-	spaceTries = 20
-	spaceDelay = 500 * time.Millisecond
+	spaceTries = 100
+	spaceDelay = 100 * time.Millisecond
 	// maxFutileRounds ends a collection whose rounds free nothing.
 	maxFutileRounds = 2
 )
@@ -60,12 +56,31 @@ type Reader interface {
 type Writer interface {
 	Context() context.Context
 	Writes() uint64
-	ColdGeometry(ctx context.Context) (layout.Geometry, error)
+	RelocationRoom(ctx context.Context) (layout.Geometry, layout.BlockCount, error)
 	Relocate(ctx context.Context, list []clean.Live, data *buffer.Buffer) (moved layout.BlockCount, wait func(context.Context) error, err error)
 	CloseCold()
 	Seal(ctx context.Context, ids []layout.SegmentID) error
 	MovePages(mapSegments []layout.SegmentID, flat bool)
 	Checkpoint(ctx context.Context) error
+
+	Unsealed() (data, pages []write.Unsealed)
+	Consumed() write.Consumed
+	SetWriteLimit(limit int64)
+	CollectRequests() <-chan struct{}
+	WaitForSpace(wait bool)
+	Starved() bool
+	StopWaiting(seq layout.Seq)
+}
+
+// Space takes the Collector's reports. See session.Lease.
+type Space interface {
+	ReportSpace(ctx context.Context, r *pb.ReportSpaceRequest) (*pb.ReportSpaceReply, error)
+}
+
+// Compactor empties segments that snapshots hold. See compact.Compactor.
+type Compactor interface {
+	Survey(ctx context.Context, r compact.Request) (compact.Survey, error)
+	Compact(ctx context.Context, r compact.Round) (moved int64, err error)
 }
 
 // Policy says when and how far a volume is cleaned. Zero goals and a zero BatchRows select
@@ -79,15 +94,18 @@ type Policy struct {
 // Config is what a Collector works on. All fields but Policy are required.
 type Config struct {
 	Policy
-	RT       task.Runtime
-	Log      *slog.Logger
-	Volume   layout.VolumeID
-	Geometry layout.Geometry
-	Catalog  Catalog
-	Map      Map
-	Reader   Reader
-	Writer   Writer
-	Buffers  *buffer.Pool
+	RT        task.Runtime
+	Log       *slog.Logger
+	Volume    layout.VolumeID
+	Geometry  layout.Geometry
+	Class     layout.Class // the writer's
+	Catalog   Catalog
+	Space     Space
+	Compactor Compactor
+	Map       Map
+	Reader    Reader
+	Writer    Writer
+	Buffers   *buffer.Pool
 	// OthersReading reports whether foreground reads compete for the volume's devices.
 	OthersReading func(now time.Time) bool
 	// RoundDone is called after each round that succeeded.
@@ -100,6 +118,7 @@ type Round struct {
 	Held      bool // a snapshot still holds one of them
 	Raced     bool // a write replaced a block while it was being relocated
 	Flat      bool // the root declares the clone independent of its ancestors
+	Compacted bool // it moved the blocks of snapshots too
 	Reordered bool // it moved blocks to restore their logical order
 }
 
@@ -120,6 +139,7 @@ type Collector struct {
 	ctx        context.Context // ends with Stop or with the writer
 	cancel     context.CancelFunc
 	background chan struct{} // closed when the background task has ended
+	short      atomic.Bool   // space was short at the last report
 
 	running  *task.Semaphore // guards all below
 	segments segmentCache
@@ -129,6 +149,10 @@ type Collector struct {
 	skipped  skipList
 	scan     scan // for blocks that are out of order
 	failures int  // victims of the current round that could not be read
+
+	pressure      pressure
+	limit         int64 // of the application's writes, in bytes a second; 0: none
+	failedSurveys int   // in a row
 }
 
 // Start returns a Collector, which checks the volume in the background if the policy has an
@@ -140,6 +164,7 @@ func Start(cfg Config) *Collector {
 		segments: segmentCache{}, geometry: cfg.Geometry, skipped: skipList{}}
 	c.ctx, c.cancel = context.WithCancel(cfg.Writer.Context())
 	if cfg.Interval > 0 {
+		cfg.Writer.WaitForSpace(true)
 		cfg.RT.Go(c.run)
 	} else {
 		close(c.background)
@@ -152,28 +177,6 @@ func Start(cfg Config) *Collector {
 func (c *Collector) Stop(ctx context.Context) {
 	c.cancel()
 	_ = c.cfg.RT.Wait(ctx, c.background) // the caller's next step sees that ctx has ended
-}
-
-func (c *Collector) run() {
-	defer close(c.background)
-	delay, idle, last := c.cfg.Interval, 0, c.cfg.Map.Applied()
-	for c.cfg.RT.Sleep(c.ctx, delay) == nil && c.ctx.Err() == nil {
-		busy := c.cfg.Map.Applied() != last
-		if idle++; !busy && idle < idleIntervals {
-			continue
-		}
-		_, err := c.collect(c.ctx, state{periodic: true, busy: busy})
-		last, idle = c.cfg.Map.Applied(), 0
-		if busy || err != nil {
-			idle = idleIntervals // check again as soon as the writes stop, or the delay is over
-		}
-		if err == nil {
-			delay = c.cfg.Interval
-		} else if c.ctx.Err() == nil {
-			c.cfg.Log.Warn("cleaning failed", "volume", c.cfg.Volume, "err", err)
-			delay = max(c.cfg.Interval, min(2*delay, maxErrorDelay))
-		}
-	}
 }
 
 // Collect restores the volume's logical order and cleans it down to its idle goal. It then
@@ -193,7 +196,11 @@ func (c *Collector) collect(ctx context.Context, s state) (r Report, err error) 
 		cancel()
 	})
 	defer c.cfg.Writer.CloseCold()
-	err = c.runRounds(ctx, &s, &r)
+	defer c.setLimit(0)
+	s.busy = s.periodic && (c.wroteWithin(c.cfg.Interval) || s.busy)
+	if err = c.runRounds(ctx, &s, &r); errs.KindOf(err) == errs.NoSpace {
+		c.giveUp(ctx, s.measured)
+	}
 	return r, err
 }
 
@@ -201,7 +208,7 @@ func (c *Collector) collect(ctx context.Context, s state) (r Report, err error) 
 func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
 	least, futile, noSpace := int64(-1), 0, 0
 	for {
-		if !s.busy && !s.reordered {
+		if !s.busy && !s.reordered && !c.pressure.short() {
 			interrupted, err := c.reorder(ctx, r)
 			if err != nil {
 				return err
@@ -210,6 +217,7 @@ func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
 			s.busy = interrupted && s.periodic
 			s.reordered, least = !s.busy, -1
 		}
+		began, writes := c.cfg.RT.Now(), c.cfg.Writer.Consumed()
 		next, fallback, err := c.plan(ctx, s, r)
 		if err != nil {
 			return err
@@ -217,21 +225,30 @@ func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
 		if least < 0 || r.Garbage < least || c.failures > 0 {
 			least, futile = r.Garbage, 0
 		}
+		if futile >= maxFutileRounds && !next.isEmpty() {
+			c.giveUp(ctx, s.measured)
+		}
 		if next.isEmpty() || futile >= maxFutileRounds {
 			if fallback == nil {
-				return nil
+				return s.lacksSpace
 			}
 			next = *fallback
 		}
 		s.started = true
-		moved, err := c.runRound(ctx, &next, r)
-		s.busy = s.busy && c.wroteWithin(c.cfg.Interval)
+		c.limitWrites(&next)
+		moved, err := c.runRound(ctx, s, &next, r)
+		if s.busy = s.busy && c.wroteWithin(c.cfg.Interval); next.urgent {
+			c.pressure.pace.Moved(moved, c.cfg.RT.Now().Sub(began))
+		}
 		if noSpace++; err == nil || moved > 0 {
 			noSpace = 0
 		}
 		switch {
 		case err == nil:
-			futile++
+			c.pressure.stuck = c.pressure.stuck && next.Emptied == 0
+			if futile++; s.periodic && next.Emptied > 0 && c.cfg.Writer.Consumed() != writes {
+				least = -1 // new garbage hides what the round has freed
+			}
 		case errs.KindOf(err) == errs.NoSpace && noSpace < spaceTries:
 			s.retry(&next)
 			_ = c.cfg.RT.Sleep(ctx, spaceDelay) // the next call sees that ctx has ended
@@ -243,8 +260,10 @@ func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
 
 // runRound relocates the victims' live blocks, finishes the round, and adds the result to
 // report.
-func (c *Collector) runRound(ctx context.Context, r *round, report *Report) (moved int64, err error) {
-	c.failures = 0
+func (c *Collector) runRound(ctx context.Context, s *state, r *round, report *Report) (moved int64, err error) {
+	if c.failures = 0; r.Compacted {
+		return c.compact(ctx, s, r, report)
+	}
 	moved, err = c.relocate(ctx, r)
 	report.Moved, report.Unreadable = report.Moved+moved, report.Unreadable+c.failures
 	if err != nil && (errs.KindOf(err) != errs.NoSpace || moved == 0) {

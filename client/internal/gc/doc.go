@@ -6,6 +6,12 @@
 // the live blocks of each segment, let package clean choose the victims, append their live
 // blocks to the log again, and record a map root that no longer refers to them.
 //
+// Before each round it reports its garbage to the metadata service, which answers how much room
+// the volume has (docs/architecture.md#back-pressure). When that is short, rounds run back to back
+// and the application's writes are limited to their pace. Writes that are refused a segment wait
+// until the Collector finds that no space is being freed. Segments that snapshots hold are
+// emptied by package compact.
+//
 // Before it cleans an idle volume, it scans the map in block order and relocates the windows
 // that random writes have scattered. That comes first because it empties the same segments:
 // the other way round, their blocks would move twice.

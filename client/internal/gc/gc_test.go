@@ -13,6 +13,7 @@ import (
 	"strake/client/internal/clean"
 	"strake/client/internal/extent"
 	"strake/client/internal/reader"
+	"strake/client/internal/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -49,7 +50,7 @@ func newModel(live ...layout.BlockCount) *model {
 
 func (m *model) start(interval time.Duration) *Collector {
 	return Start(Config{Policy: Policy{Interval: interval}, RT: task.Real, Log: slog.New(slog.DiscardHandler), Volume: 1, Geometry: geometry,
-		Catalog: m, Map: m, Reader: m, Writer: m, Buffers: &buffer.Pool{},
+		Catalog: m, Space: m, Map: m, Reader: m, Writer: m, Buffers: &buffer.Pool{},
 		OthersReading: func(time.Time) bool { return m.readers }, RoundDone: func(Round) {}})
 }
 
@@ -69,9 +70,24 @@ func (*model) MapSegments(context.Context) ([]extent.SegmentLive, error)     { r
 func (*model) Forget(...layout.SegmentID)                                    {}
 func (*model) Context() context.Context                                      { return context.Background() }
 func (m *model) Writes() uint64                                              { return m.writes }
-func (*model) ColdGeometry(context.Context) (layout.Geometry, error)         { return geometry, nil }
+func (*model) Unsealed() (_, _ []write.Unsealed)                             { return nil, nil }
+func (*model) Consumed() write.Consumed                                      { return write.Consumed{} }
+func (*model) SetWriteLimit(int64)                                           {}
+func (*model) CollectRequests() <-chan struct{}                              { return nil }
+func (*model) WaitForSpace(bool)                                             {}
+func (*model) Starved() bool                                                 { return false }
+func (*model) StopWaiting(layout.Seq)                                        {}
 func (*model) CloseCold()                                                    {}
 func (m *model) MovePages(_ []layout.SegmentID, flat bool)                   { m.flat = flat }
+
+func (*model) RelocationRoom(context.Context) (layout.Geometry, layout.BlockCount, error) {
+	return geometry, layout.MaxStripeBlocks, nil
+}
+
+// ReportSpace answers as a metadata service of an older release.
+func (*model) ReportSpace(context.Context, *pb.ReportSpaceRequest) (*pb.ReportSpaceReply, error) {
+	return nil, errs.New(errs.Version, "", "no such call")
+}
 
 func (m *model) Locate(_ context.Context, ids []layout.SegmentID) (list []*pb.Segment, _ error) {
 	seal := &pb.Seal{FirstSeq: 1, LastSeq: 1, Shards: []*pb.ShardSeal{{Length: uint64(clean.Needs(segmentBlocks, geometry))}}}
@@ -216,8 +232,8 @@ func TestTheRateYieldsToReadersAndWritersUnlessSpaceIsShort(t *testing.T) {
 			{100 * time.Millisecond, 5, false, idleRate}, {0, 6, true, readRate}, {0, 6, false, busyRate}} {
 			time.Sleep(step.after)
 			m.writes, m.readers = step.writes, step.readers
-			if got, urgent := c.rate(&round{}), c.rate(&round{urgent: true}); got != step.want || urgent != idleRate {
-				t.Errorf("step %d: %d bytes a second, want %d; %d when urgent", i, got, step.want, urgent)
+			if got, urgent := c.rate(&round{}), c.rate(&round{pressed: true}); got != step.want || urgent != idleRate {
+				t.Errorf("step %d: %d bytes a second, want %d; %d in a cell that fills up", i, got, step.want, urgent)
 			}
 		}
 	})
@@ -229,11 +245,11 @@ func TestLiveBlocksInOpenSegmentsCountAsNeeded(t *testing.T) {
 	c := newModel().start(0)
 	var u usage
 	u.add(extent.SegmentLive{Segment: 1, Blocks: blocks / 4}, segmentInfo{own: true, sealed: true, first: 1, stored: clean.Needs(blocks, geometry)}, layout.Held{})
-	if r := c.planCleaning(&u, &state{busy: true}); len(r.victims) != 1 {
+	if r := c.planCleaning(&u, &state{busy: true}, nil); len(r.victims) != 1 {
 		t.Errorf("victims %v of a volume that is three quarters garbage", r.victims)
 	}
 	u.add(extent.SegmentLive{Segment: 2, Blocks: blocks * 3 / 4}, segmentInfo{own: true}, layout.Held{})
-	if r := c.planCleaning(&u, &state{busy: true}); len(r.victims) != 0 {
+	if r := c.planCleaning(&u, &state{busy: true}, nil); len(r.victims) != 0 {
 		t.Errorf("victims %v though there is less garbage than live data", r.victims)
 	}
 }

@@ -12,10 +12,13 @@ import (
 	"strake/proto/pb"
 )
 
-// How many bytes a round moves before a root frees their space: normally, and when the
-// cell's space is short.
 const (
+	// roundBytes is how many bytes a round moves at most before a root frees their space. It also
+	// moves at most a roomShare of the volume's room, and at least a headroomShare of the headroom.
 	roundBytes    = 256 << 20
+	roomShare     = 3
+	headroomShare = 24
+	// lowSpaceBytes replaces the shares if the metadata service reports no room.
 	lowSpaceBytes = 16 << 20
 )
 
@@ -25,26 +28,26 @@ type round struct {
 	victims     []layout.SegmentID // whose live blocks are relocated
 	dead        []layout.SegmentID // without live blocks: the root alone frees them
 	mapSegments []layout.SegmentID // whose pages are written again
-	urgent      bool               // empty one victim after the other, at the full rate
+	urgent      bool               // empty one victim after the other, as fast as possible
+	pressed     bool               // the cell is filling up: do not yield to the application
+	live, gain  int64              // bytes that it is expected to move, and to free
 }
 
 func (r *round) isEmpty() bool { return len(r.victims)+len(r.dead)+len(r.mapSegments) == 0 }
 
 // state is what one collection carries from round to round.
 type state struct {
-	periodic  bool                      // nobody waits for the result
-	reordered bool                      // reordering has had its turn
-	busy      bool                      // the application writes, so more garbage is tolerated
-	lowSpace  bool                      // the cell's space is short
-	started   bool                      // a round has run: continue down to the goal's Stop
-	evacuated map[layout.SegmentID]bool // lost segments that were tried
-}
-
-func (s *state) maxBytes() int64 {
-	if s.lowSpace {
-		return lowSpaceBytes
-	}
-	return roundBytes
+	periodic   bool                      // nobody waits for the result
+	reordered  bool                      // reordering has had its turn
+	busy       bool                      // the application writes, so more garbage is tolerated
+	lowSpace   bool                      // writes depend on this collection
+	pressed    bool                      // the cell is filling up
+	oneByOne   bool                      // a compaction of several segments has failed
+	sealed     bool                      // wasteful open segments have been sealed
+	measured   layout.Seq                // where the log ended when the last measurement began
+	lacksSpace error                     // why the last plan had to leave work undone, or nil
+	started    bool                      // a round has run: continue down to the goal's Stop
+	evacuated  map[layout.SegmentID]bool // lost segments that were tried
 }
 
 // retry lets the collection choose the segments of a round again.
@@ -54,36 +57,44 @@ func (s *state) retry(r *round) {
 	}
 }
 
+// maxBytes returns how many bytes the next round may move.
+func (c *Collector) maxBytes(s *state) int64 {
+	switch p := &c.pressure; {
+	case p.GetHeadroom() > 0:
+		return int64(min(max(p.Room/roomShare, p.Headroom/headroomShare), roundBytes))
+	case s.lowSpace:
+		return lowSpaceBytes
+	}
+	return roundBytes
+}
+
 // plan measures the volume, updates report and chooses the next cleaning round. fallback is
 // the round to run when there is nothing to clean: an evacuation, else a step of flattening,
 // else nil.
 func (c *Collector) plan(ctx context.Context, s *state, report *Report) (next round, fallback *round, err error) {
-	info, err := c.cfg.Catalog.Volume(ctx, c.cfg.Volume)
+	info, u, err := c.assess(ctx, s)
 	if err != nil {
 		return next, nil, err
 	}
-	u, err := c.measure(ctx, layout.Held{Newest: layout.Seq(info.FrozenSeq), Outlived: layout.Seq(info.OutlivedSeq)})
-	if err != nil {
-		return next, nil, err
-	}
-	s.lowSpace = info.Pressed
+	s.lowSpace, s.pressed, s.lacksSpace = c.pressure.Collect || !s.periodic && c.pressure.short(), info.Pressed, nil
 	if info.Flattening && info.Origin != 0 {
 		fallback = c.planFlattening(&u, s)
 	}
 	// The gain depends on the geometry that relocated blocks get, and a cell that lacks
 	// servers may grant a narrow one. So ask for their segment before moving anything.
-	c.geometry = c.cfg.Geometry
-	if next = c.planCleaning(&u, s); len(next.victims) > 0 {
-		g, err := c.cfg.Writer.ColdGeometry(ctx)
+	if next = c.planCleaning(&u, s, info); len(next.victims) > 0 && !next.Compacted {
+		g, _, err := c.cfg.Writer.RelocationRoom(ctx)
 		if err != nil && (errs.KindOf(err) != errs.NoSpace || c.writerStopped()) {
 			return next, nil, err
 		}
 		if err == nil && g != c.geometry {
 			c.geometry = g
-			next = c.planCleaning(&u, s)
+			if next = c.planCleaning(&u, s, info); next.isEmpty() && s.lowSpace {
+				s.lacksSpace = errs.New(errs.NoSpace, "", "too few devices have room to move live blocks").WithHint("delete data, or add devices")
+			}
 		}
 	}
-	report.Garbage, report.Needed = clean.Garbage(u.candidates, c.geometry)
+	report.Garbage, report.Needed = clean.Garbage(slices.Concat(u.candidates, u.survey.Segments), c.geometry)
 	report.Blocked, report.Inherits = u.blocked, 0
 	for _, segment := range u.inherited {
 		report.Inherits += segment.Live.Bytes()
@@ -94,44 +105,77 @@ func (c *Collector) plan(ctx context.Context, s *state, report *Report) (next ro
 	return next, fallback, nil
 }
 
-// planCleaning chooses the segments to empty for the policy's goal.
-func (c *Collector) planCleaning(u *usage, s *state) round {
-	goal, r := c.cfg.Idle, round{urgent: s.lowSpace}
-	var fresh int64 // without it, blocks would move that a sequential writer is about to overwrite
-	if s.busy && !s.lowSpace {
+// planCleaning chooses the segments to empty for the goal of the moment.
+func (c *Collector) planCleaning(u *usage, s *state, info *pb.Volume) round {
+	goal, fresh := c.goal(u, s)
+	r := round{urgent: s.lowSpace, pressed: s.pressed}
+	list := c.skipped.filter(u.emptiable(info, s.lowSpace), c.cfg.RT.Now(), s.lowSpace)
+	garbage, needed := clean.Garbage(list, c.geometry)
+	excess, most := goal.Excess(garbage, needed+fresh), layout.Blocks(c.maxBytes(s))
+	if best := clean.Choose(list, c.geometry, u.head, excess, 0); len(best) > 0 { // a round has victims of one kind
+		r.Compacted = best[0].Compact
+		list = slices.DeleteFunc(list, func(v clean.Segment) bool { return v.Compact != r.Compacted })
+	}
+	for _, v := range clean.Choose(list, c.geometry, u.head, excess, most) {
+		r.live, r.gain = r.live+v.Live.Bytes(), r.gain+v.Gain(c.geometry)
+		if v.Live == 0 && !r.Compacted {
+			r.dead = append(r.dead, v.ID)
+			continue
+		}
+		r.victims, r.Held = append(r.victims, v.ID), r.Held || v.Held
+		if r.Compacted && (s.oneByOne || len(r.victims) == maxCompacted) {
+			break
+		}
+	}
+	if !r.Compacted {
+		r.mapSegments = clean.Vacate(u.pages, c.geometry, extent.MaxMapSegments/2, goal.Least)
+	}
+	return r
+}
+
+// goal returns how much garbage may stay, and the bytes that count as needed beside the sealed
+// segments. Without those, blocks would move that a sequential writer is about to overwrite.
+func (c *Collector) goal(u *usage, s *state) (goal clean.Goal, fresh int64) {
+	switch goal = c.cfg.Idle; {
+	case s.lowSpace:
+		goal = clean.Short
+		goal.Least = c.leastGarbage(s)
+	case s.busy:
 		goal, fresh = c.cfg.Busy, clean.Needs(u.unsealed, c.geometry)
+		if s.pressed {
+			goal.Start, goal.Stop = min(goal.Start, clean.Pressed.Start), min(goal.Stop, clean.Pressed.Stop)
+		}
 	}
 	if s.started {
 		goal.Start = goal.Stop
 	}
-	list := c.skipped.filter(u.candidates, c.cfg.RT.Now())
-	if s.lowSpace {
-		list = clean.Free(list)
+	return goal, fresh
+}
+
+// leastGarbage returns the bytes of garbage that are left alone.
+func (c *Collector) leastGarbage(s *state) int64 {
+	if s.lowSpace || c.pressure.short() {
+		return min(c.cfg.Idle.Least, clean.Short.Least)
 	}
-	garbage, needed := clean.Garbage(list, c.geometry)
-	excess := goal.Excess(garbage, needed+fresh)
-	for _, v := range clean.Choose(list, c.geometry, u.head, excess, layout.Blocks(s.maxBytes())) {
-		if v.Live == 0 {
-			r.dead = append(r.dead, v.ID)
-		} else {
-			r.victims, r.Held = append(r.victims, v.ID), r.Held || v.Held
-		}
-	}
-	r.mapSegments = clean.Vacate(u.pages, c.geometry, extent.MaxMapSegments/2, goal.Least)
-	return r
+	return c.cfg.Idle.Least
 }
 
 // planFlattening plans the next step towards a clone that refers to nothing of its
 // ancestors: relocate the inherited blocks and map pages, then say so in a root. It returns
-// nil if what remains cannot be read now.
+// nil if what remains cannot be read or stored now.
 func (c *Collector) planFlattening(u *usage, s *state) *round {
 	r := &round{mapSegments: u.inheritedPages, urgent: s.lowSpace}
 	var live layout.BlockCount
-	for _, segment := range c.skipped.filter(u.inherited, c.cfg.RT.Now()) {
-		if live += segment.Live; len(r.victims) > 0 && live.Bytes() > s.maxBytes() {
+	for _, segment := range c.skipped.filter(u.inherited, c.cfg.RT.Now(), false) {
+		if len(r.victims) > 0 && (live+segment.Live).Bytes() > c.maxBytes(s) {
 			break
 		}
-		r.victims = append(r.victims, segment.ID)
+		r.victims, live = append(r.victims, segment.ID), live+segment.Live
+	}
+	// Unlike cleaning, this adds data, so it must stay out of the collectors' reserve.
+	if p := &c.pressure; p.Headroom > 0 && len(r.victims) > 0 && uint64(clean.Needs(live, c.geometry)) > p.Room {
+		s.lacksSpace = errs.New(errs.NoSpace, "flatten", "the volume has room for only %s", layout.SizeText(p.Room)).WithHint("delete data, or add devices")
+		return nil
 	}
 	if r.Flat = r.isEmpty(); r.Flat && len(u.inherited) > 0 {
 		return nil
@@ -154,11 +198,11 @@ func (c *Collector) planEvacuation(u *usage, s *state, info *pb.Volume) *round {
 	}
 	r := &round{urgent: true}
 	var live layout.BlockCount
-	for _, segment := range c.skipped.filter(slices.Concat(u.candidates, u.held), c.cfg.RT.Now()) {
+	for _, segment := range c.skipped.filter(slices.Concat(u.candidates, u.held), c.cfg.RT.Now(), false) {
 		switch {
 		case segment.Live == 0 && untried(segment.ID, info.LostSegments):
 			r.dead = append(r.dead, segment.ID)
-		case untried(segment.ID, info.Evacuate) && len(r.victims) < maxUnreadable && live.Bytes() < s.maxBytes():
+		case untried(segment.ID, info.Evacuate) && len(r.victims) < maxUnreadable && live.Bytes() < c.maxBytes(s):
 			r.victims, live = append(r.victims, segment.ID), live+segment.Live
 		default:
 			continue

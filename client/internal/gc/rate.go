@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/task"
 )
 
@@ -20,10 +21,27 @@ const (
 // writeWindow is how long after a write the application counts as writing.
 const writeWindow = time.Second
 
+// pause waits until a round may move so many more bytes. An urgent round is not limited.
+func (c *Collector) pause(ctx context.Context, r *round, bytes int64) error {
+	if r.urgent {
+		return errs.Wrap(ctx.Err(), "relocate")
+	}
+	return c.limiter.wait(ctx, c.cfg.RT, bytes, c.rate(r))
+}
+
+// class returns the class of a round's reads. Writes wait for an urgent round, so it must not
+// wait behind them in the background class.
+func (c *Collector) class(r *round) layout.Class {
+	if r.urgent {
+		return c.cfg.Class
+	}
+	return layout.ClassBackground
+}
+
 // rate returns how many bytes a second a round may move now.
 func (c *Collector) rate(r *round) int64 {
 	switch {
-	case r.urgent:
+	case r.pressed:
 		return idleRate
 	case c.cfg.OthersReading(c.cfg.RT.Now()):
 		return readRate

@@ -18,6 +18,13 @@ import (
 // not theirs.
 const maxUnreadable = 8
 
+// While writes depend on it, a segment that could not be read is tried again after urgentSkip,
+// up to transientFailures times.
+const (
+	urgentSkip        = 2 * time.Second
+	transientFailures = 15
+)
+
 // skipBackoff is how long a segment is skipped after its live blocks could not be read.
 var skipBackoff = task.Backoff{First: time.Minute, Max: time.Hour}
 
@@ -34,14 +41,18 @@ func (c *Collector) relocate(ctx context.Context, r *round) (moved int64, err er
 func (c *Collector) move(ctx context.Context, r *round, list []clean.Live) (moved int64, err error) {
 	var inFlight func(context.Context) error
 	for len(list) > 0 && err == nil {
-		batch, blocks, rest := clean.Batch(list, layout.BlockCount(c.cfg.Geometry.K)*c.cfg.BatchRows)
-		if err = c.limiter.wait(ctx, c.cfg.RT, blocks.Bytes(), c.rate(r)); err != nil {
+		var room layout.BlockCount
+		if _, room, err = c.cfg.Writer.RelocationRoom(ctx); err != nil {
 			break
 		}
-		data, readErr := c.read(ctx, batch)
+		batch, blocks, rest := clean.Batch(list, min(room, c.batchBlocks()))
+		if err = c.pause(ctx, r, blocks.Bytes()); err != nil {
+			break
+		}
+		data, readErr := c.read(ctx, r, batch)
 		if list = rest; readErr != nil {
 			if err = readErr; !r.Reordered {
-				list, err = c.dropUnreadable(ctx, batch, rest, readErr)
+				list, err = c.dropUnreadable(ctx, r, batch, rest, readErr)
 			}
 			continue
 		}
@@ -60,8 +71,9 @@ func (c *Collector) move(ctx context.Context, r *round, list []clean.Live) (move
 	return moved, err
 }
 
-// liveBlocks lists the victims' live blocks in block order, or for an urgent round segment
-// by segment. It skips victims whose stripe headers cannot be read.
+// liveBlocks lists the victims' live blocks in block order, or for an urgent round in the order
+// in which they are stored, which is faster to read and empties one segment after the other.
+// It skips victims whose stripe headers cannot be read.
 func (c *Collector) liveBlocks(ctx context.Context, r *round) (all []clean.Live, err error) {
 	for _, id := range r.victims {
 		list, err := c.cfg.Map.LiveIn(ctx, id)
@@ -69,6 +81,11 @@ func (c *Collector) liveBlocks(ctx context.Context, r *round) (all []clean.Live,
 			if err = c.skip(ctx, id, err); err != nil {
 				return nil, err
 			}
+		}
+		if r.urgent {
+			slices.SortFunc(list, func(a, b clean.Live) int {
+				return cmp.Or(cmp.Compare(a.Place.Offset, b.Place.Offset), cmp.Compare(a.Place.Index, b.Place.Index))
+			})
 		}
 		all = append(all, list...)
 	}
@@ -78,15 +95,15 @@ func (c *Collector) liveBlocks(ctx context.Context, r *round) (all []clean.Live,
 	return all, nil
 }
 
-// read reads a batch in the background class and verifies its checksums.
-func (c *Collector) read(ctx context.Context, batch []clean.Live) (*buffer.Buffer, error) {
+// read reads a batch and verifies its checksums.
+func (c *Collector) read(ctx context.Context, r *round, batch []clean.Live) (*buffer.Buffer, error) {
 	pieces, size := make([]reader.Piece, len(batch)), 0
 	for i, e := range batch {
 		pieces[i] = reader.Piece{Extent: e.Extent, At: size}
 		size += int(e.Count.Bytes())
 	}
 	buf := c.cfg.Buffers.Get(size)
-	err := c.cfg.Reader.Fetch(ctx, layout.ClassBackground, buffer.Vec{buf.Bytes[:size]}, pieces)
+	err := c.cfg.Reader.Fetch(ctx, c.class(r), buffer.Vec{buf.Bytes[:size]}, pieces)
 	switch {
 	case err != nil:
 	case batch[0].Sums == nil:
@@ -103,7 +120,7 @@ func (c *Collector) read(ctx context.Context, batch []clean.Live) (*buffer.Buffe
 
 // dropUnreadable reads a batch that failed with cause again, segment by segment. It skips
 // the segments that fail again, and returns the batch and the rest without them.
-func (c *Collector) dropUnreadable(ctx context.Context, batch, rest []clean.Live, cause error) ([]clean.Live, error) {
+func (c *Collector) dropUnreadable(ctx context.Context, r *round, batch, rest []clean.Live, cause error) ([]clean.Live, error) {
 	seen, bad := map[layout.SegmentID]bool{}, map[layout.SegmentID]bool{}
 	for _, e := range batch {
 		id := e.Place.Segment
@@ -111,7 +128,7 @@ func (c *Collector) dropUnreadable(ctx context.Context, batch, rest []clean.Live
 			continue
 		}
 		seen[id] = true
-		buf, err := c.read(ctx, slices.DeleteFunc(slices.Clone(batch), func(e clean.Live) bool { return e.Place.Segment != id }))
+		buf, err := c.read(ctx, r, slices.DeleteFunc(slices.Clone(batch), func(e clean.Live) bool { return e.Place.Segment != id }))
 		if err == nil {
 			buf.Release()
 			continue
@@ -137,7 +154,7 @@ func (c *Collector) skip(ctx context.Context, id layout.SegmentID, cause error) 
 		return cause
 	}
 	n := c.skipped[id].failures + 1
-	c.skipped[id] = skipEntry{n, c.cfg.RT.Now().Add(skipBackoff.Delay(n))}
+	c.skipped[id] = skipEntry{failures: n, at: c.cfg.RT.Now(), transient: n <= transientFailures && errs.KindOf(cause) != errs.Corrupt}
 	c.cfg.Log.Warn("segment not cleaned: its live data is unreadable", "volume", c.cfg.Volume, "segment", id, "err", cause)
 	return nil
 }
@@ -156,14 +173,30 @@ func unreadable(kind errs.Kind) bool {
 type skipList map[layout.SegmentID]skipEntry
 
 type skipEntry struct {
-	failures int
-	until    time.Time
+	failures  int
+	at        time.Time // of the last
+	transient bool      // it is too early to give up on it
 }
 
-// filter removes the segments that are skipped now. One without live blocks needs no read.
-func (l skipList) filter(list []clean.Segment, now time.Time) []clean.Segment {
-	if len(l) == 0 {
-		return list
-	}
-	return slices.DeleteFunc(slices.Clone(list), func(s clean.Segment) bool { return s.Live > 0 && now.Before(l[s.ID].until) })
+// filter returns a copy of list without the segments that are skipped now. One without live
+// blocks needs no read.
+func (l skipList) filter(list []clean.Segment, now time.Time, urgent bool) []clean.Segment {
+	return slices.DeleteFunc(slices.Clone(list), func(s clean.Segment) bool {
+		e, skipped := l[s.ID]
+		if !skipped || s.Live == 0 && !s.Compact {
+			return false
+		}
+		if urgent && e.transient {
+			return now.Sub(e.at) < urgentSkip
+		}
+		return now.Sub(e.at) < skipBackoff.Delay(e.failures)
+	})
+}
+
+// readable returns a copy of list without the segments for which no writer should wait.
+func (l skipList) readable(list []clean.Segment) []clean.Segment {
+	return slices.DeleteFunc(slices.Clone(list), func(s clean.Segment) bool {
+		e, skipped := l[s.ID]
+		return skipped && !e.transient && (s.Live > 0 || s.Compact)
+	})
 }

@@ -89,7 +89,7 @@ func (c *Collector) reorderRound(ctx context.Context, writes uint64, report *Rep
 // reordering must stop. With refresh it first looks up the volume's segments.
 func (c *Collector) planStep(ctx context.Context, writes uint64, refresh bool) (list []clean.Live, ok bool, err error) {
 	info, err := c.cfg.Catalog.Volume(ctx, c.cfg.Volume)
-	if err != nil || !mayReorder(info) || c.cfg.Writer.Writes() != writes {
+	if err != nil || !mayReorder(info) || c.cfg.Writer.Writes() != writes || c.cfg.Writer.Starved() {
 		return nil, false, err
 	}
 	if c.scan == (scan{}) || c.scan.outdated(writes, info.FrozenSeq) {
@@ -111,7 +111,7 @@ func (c *Collector) planStep(ctx context.Context, writes uint64, refresh bool) (
 		return nil, true, c.seal(ctx, open) // the next step looks at the same windows
 	}
 	if len(list) > 0 { // a cell that lacks servers grants a narrow geometry, which wastes space
-		if g, err := c.cfg.Writer.ColdGeometry(ctx); err != nil || g != c.cfg.Geometry {
+		if g, _, err := c.cfg.Writer.RelocationRoom(ctx); err != nil || g != c.cfg.Geometry {
 			return nil, false, err
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"strake/client/internal/clean"
+	"strake/client/internal/compact"
 	"strake/client/internal/extent"
 	"strake/internal/layout"
 	"strake/proto/pb"
@@ -16,14 +17,85 @@ const lookupBatch = 1024
 
 // usage is what a volume's segments hold.
 type usage struct {
-	candidates     []clean.Segment    // own, sealed, and needed by no lasting snapshot
-	held           []clean.Segment    // own, sealed, and needed by a lasting snapshot
-	pages          []clean.Pages      // own sealed map segments
-	inherited      []clean.Segment    // of ancestors, with live blocks
-	inheritedPages []layout.SegmentID // map segments of ancestors, with live pages
-	blocked        int64              // bytes in segments that snapshots need
-	unsealed       layout.BlockCount  // live blocks in own unsealed segments
-	head           layout.Seq         // the log's last seq
+	candidates     []clean.Segment      // own, sealed, and needed by no lasting snapshot
+	held           []clean.Segment      // own, sealed, and needed by a lasting snapshot
+	pages          []clean.Pages        // own sealed map segments
+	inherited      []clean.Segment      // of ancestors, with live blocks
+	inheritedPages []layout.SegmentID   // map segments of ancestors, with live pages
+	blocked        int64                // bytes in segments that snapshots need
+	unsealed       layout.BlockCount    // live blocks in own unsealed segments
+	unsealedPages  layout.BlockCount    // and pages
+	data, allPages []extent.SegmentLive // all of the map's segments
+	survey         compact.Survey       // of the segments that snapshots hold
+	head           layout.Seq           // the log's last seq
+}
+
+// assess measures the volume and reports its garbage. It first seals the segments whose unused
+// space others need, or whose garbage would otherwise stay for as long as the volume is idle.
+func (c *Collector) assess(ctx context.Context, s *state) (info *pb.Volume, u usage, err error) {
+	c.geometry = c.cfg.Geometry
+	for seal, again := c.unneeded(), true; again; {
+		shortage := c.pressure.GetShortage()
+		s.measured = c.cfg.Map.Applied()
+		if len(seal) > 0 {
+			if err := c.cfg.Writer.Seal(ctx, seal); err != nil {
+				return nil, u, err
+			}
+		}
+		c.pressure.returned = shortage
+		if info, err = c.cfg.Catalog.Volume(ctx, c.cfg.Volume); err != nil {
+			return nil, u, err
+		}
+		if u, err = c.measure(ctx, layout.Held{Newest: layout.Seq(info.FrozenSeq), Outlived: layout.Seq(info.OutlivedSeq)}); err != nil {
+			return nil, u, err
+		}
+		if seal = nil; !s.busy && !s.sealed {
+			if s.sealed, seal = true, c.wasteful(&u); len(seal) > 0 {
+				continue
+			}
+		}
+		c.survey(ctx, &u, s, info)
+		if err := c.report(ctx, c.describe(&u, info), s.measured, info.Pressed); err != nil {
+			return nil, u, err
+		}
+		if again = c.pressure.Shortage != 0 && c.pressure.Shortage != shortage; again {
+			seal = c.unneeded()
+		}
+	}
+	return info, u, nil
+}
+
+// describe returns the report of a usage.
+func (c *Collector) describe(u *usage, info *pb.Volume) *pb.ReportSpaceRequest {
+	garbage, _ := clean.Garbage(slices.Concat(clean.Free(u.candidates), u.survey.Segments), c.geometry)
+	live := u.unsealed + u.unsealedPages
+	for _, segment := range slices.Concat(u.candidates, u.held) {
+		live += segment.Live
+	}
+	for _, p := range u.pages {
+		live, garbage = live+p.Live, garbage+max(0, p.Stored-clean.Needs(p.Live, c.geometry))
+	}
+	reclaimable := clean.Reclaimable(c.skipped.readable(u.emptiable(info, true)), c.geometry)
+	if reclaimable <= min(c.cfg.Idle.Least, clean.Short.Least) {
+		reclaimable = 0
+	}
+	if c.failedSurveys > 0 && c.failedSurveys <= transientFailures { // it may well find some
+		reclaimable = max(reclaimable, u.blocked, 1)
+	}
+	return &pb.ReportSpaceRequest{Needed: uint64(clean.Needs(live, c.geometry)), Garbage: uint64(garbage), Reclaimable: uint64(reclaimable),
+		WriteLimit: uint64(c.limit), Exclusive: u.survey.Exclusive, SnapshotsStamp: u.survey.Stamp}
+}
+
+// emptiable returns the segments that a round may choose from; with now, only those whose space
+// comes back at once.
+func (u *usage) emptiable(info *pb.Volume, now bool) []clean.Segment {
+	list := u.candidates
+	if now {
+		list = clean.Free(list)
+	}
+	return slices.Concat(list, slices.DeleteFunc(slices.Clone(u.survey.Segments), func(s clean.Segment) bool {
+		return slices.Contains(info.GetLostSegments(), uint64(s.ID))
+	}))
 }
 
 // measure counts the volume's live blocks by segment.
@@ -42,7 +114,7 @@ func (c *Collector) measure(ctx context.Context, held layout.Held) (u usage, err
 	if err := c.updateCache(ctx, slices.Concat(data, pages)); err != nil {
 		return u, err
 	}
-	u.head = c.cfg.Map.Applied()
+	u.head, u.data, u.allPages = c.cfg.Map.Applied(), data, pages
 	for _, s := range data {
 		if info, exists := c.segments[s.Segment]; exists {
 			u.add(s, info, held)
@@ -56,6 +128,8 @@ func (c *Collector) measure(ctx context.Context, held layout.Held) (u usage, err
 			}
 		case info.sealed:
 			u.pages = append(u.pages, clean.Pages{ID: s.Segment, Live: layout.BlockCount(s.Blocks), Stored: info.stored})
+		default:
+			u.unsealedPages += layout.BlockCount(s.Blocks)
 		}
 	}
 	return u, nil

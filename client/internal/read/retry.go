@@ -72,7 +72,7 @@ func (r *Retry) Next(seen Symptoms) Step {
 }
 
 // MapMayBeStale reports whether a failed read of a volume could succeed after the extent
-// map is looked up again. It does not apply to a snapshot, whose map never changes.
+// map is looked up again.
 //
 // The metadata service still lists a segment for a moment after its shards were freed, and
 // even a writer's own read can be in flight that long. A handle that follows another

@@ -40,7 +40,7 @@ func newMemoryReader(blocks int) (*Reader, *memoryMap) {
 
 func (m *memoryMap) Size() int64                             { return int64(len(m.data)) }
 func (m *memoryMap) Preload(context.Context, []layout.Range) {}
-func (m *memoryMap) Refresh(context.Context) error           { return nil }
+func (m *memoryMap) Reload(context.Context, error) error     { return nil }
 
 func (m *memoryMap) Resolve(_ context.Context, p *Plan, r layout.Range) error {
 	p.Reset()

@@ -14,8 +14,9 @@ type Map interface {
 	Resolve(ctx context.Context, p *Plan, r layout.Range) error
 	// Preload loads what resolving all of the ranges needs, concurrently. It is best effort.
 	Preload(ctx context.Context, ranges []layout.Range)
-	// Refresh loads the volume's current map. The reader calls it when a segment is gone.
-	Refresh(ctx context.Context) error
+	// Reload loads the current map after a read has failed with cause, because a segment is
+	// gone. It returns cause if that cannot help.
+	Reload(ctx context.Context, cause error) error
 	// Size returns the volume's size in bytes.
 	Size() int64
 }

@@ -153,7 +153,7 @@ func (rd *Reader) fillCurrent(ctx context.Context, r *request) error {
 		if !Freed(err) || try == mapRefreshes {
 			return err
 		}
-		if err := rd.Map.Refresh(ctx); err != nil {
+		if err := rd.Map.Reload(ctx, err); err != nil {
 			return err
 		}
 	}

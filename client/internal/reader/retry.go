@@ -110,7 +110,7 @@ func (f *fetcher) explain(ctx context.Context, err error) error {
 			f.session.Recheck(s.ID)
 		}
 	}
-	if !f.reader.Immutable && read.MapMayBeStale(f.seen, kind, f.reader.Epoch == 0) {
+	if read.MapMayBeStale(f.seen, kind, f.reader.Epoch == 0 && !f.reader.Immutable) {
 		return staleMap{err}
 	}
 	return err

@@ -35,7 +35,7 @@ func Dial(ctx context.Context, addresses string, policy network.Policy, cell lay
 	conn.Bind(uint64(cell))
 	conn.Tenant = cfg.Tenant
 	s := New(task.Real, conn, cfg)
-	s.Conn = conn
+	s.Conn, s.Leader = conn, conn.Leader()
 	if c := policy.Credentials; c != nil && !c.Identity().Is(identity.Servers) {
 		s.Tokens = newTokens(s, pb.NewTokensClient(conn.Leader()))
 	}

@@ -38,7 +38,7 @@ func (l Lease) Allocate(ctx context.Context, a *write.Allocation) ([]write.Segme
 	s := l.Session
 	request := &pb.AllocateSegmentsRequest{
 		Command: s.NewCommand(), Session: uint64(l.SessionID), Volume: uint64(l.Volume), Epoch: uint64(l.Epoch),
-		Map: a.Map, Cleaning: a.Cold, Count: uint32(a.Count), Ahead: uint32(a.Ahead), ShardLength: uint64(a.MinLength), Urgent: a.Urgent,
+		Map: a.Map, Cleaning: a.Cold, Copies: a.Copies, Count: uint32(a.Count), Ahead: uint32(a.Ahead), ShardLength: uint64(a.MinLength), Urgent: a.Urgent,
 	}
 	for _, id := range a.Avoid {
 		request.AvoidServers = append(request.AvoidServers, uint64(id))

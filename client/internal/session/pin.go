@@ -75,10 +75,7 @@ func (s *Session) openSnapshot(ctx context.Context, request *pb.OpenSnapshotRequ
 	if err != nil {
 		return nil, errs.Wrap(err, op)
 	}
-	s.Places.Learn(r.Open.Segments, r.Open.Servers)
-	for _, a := range r.Open.Ancestors {
-		s.Places.Learn(a.Segments, nil)
-	}
+	s.learnView(r.Open)
 	return r, nil
 }
 
@@ -106,6 +103,20 @@ func (s *Session) Unpin(ctx context.Context, id uint64) {
 		delete(p.unpinning, id)
 	}
 	close(done)
+}
+
+// Reopen returns the current state of a snapshot that is open. While the session was expired, its
+// blocks may have been moved. Reopen waits for the next session.
+func (s *Session) Reopen(ctx context.Context, id uint64) (open *pb.OpenVolumeReply, err error) {
+	err = pinBackoff.Retry(ctx, s.RT, func() (bool, error) {
+		r, err := s.Pin(ctx, &pb.OpenSnapshotRequest{Id: id})
+		if err == nil {
+			open = r.Open
+			s.Unpin(ctx, id)
+		}
+		return errs.KindOf(err) == errs.LeaseLost && s.ctx.Err() == nil, err
+	})
+	return open, err
 }
 
 // pinAgain pins the open snapshots in a new session. It retries until it succeeds or that

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"google.golang.org/grpc"
+
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -34,6 +36,8 @@ type Writer interface {
 	ServerDown(layout.ServerID)
 	// Vacate asks the writer to seal segments whose devices are being drained.
 	Vacate([]layout.SegmentID)
+	// Collect asks for the volume's garbage to be measured now, because space is short.
+	Collect()
 	// Blocked reports what the writer is waiting for, if anything. outage says why the
 	// metadata service does not answer, and is empty while it does.
 	Blocked(outage string) (w Waiting, server layout.ServerID, blocked bool)
@@ -56,7 +60,8 @@ type Session struct {
 	Config
 	RT     task.Runtime
 	Meta   Meta
-	Conn   *rpc.Meta // the connections behind Meta; nil unless the Session came from Dial
+	Conn   *rpc.Meta                // the connections behind Meta; nil unless the Session came from Dial
+	Leader grpc.ClientConnInterface // reaches the leader's other services, as Meta does; may be nil
 	Places *Placements
 	Tokens *Tokens // nil if the client needs none
 
@@ -201,6 +206,8 @@ func (s *Session) deliver(e *pb.SessionEvent) {
 		switch {
 		case e.Kind == pb.SessionEvent_BARRIER && addressed:
 			w.Barrier(e.Barrier, e.Root)
+		case e.Kind == pb.SessionEvent_COLLECT && addressed:
+			w.Collect()
 		case e.Kind == pb.SessionEvent_SERVER_DOWN:
 			w.ServerDown(layout.ServerID(e.Server))
 		case e.Kind == pb.SessionEvent_LEASE_LOST && addressed && s.superseded(w.Lease()):

@@ -2,18 +2,14 @@ package takeover
 
 import (
 	"context"
-	"slices"
-	"sync"
 
-	"strake/client/internal/peers"
+	"strake/client/internal/fill"
 	"strake/client/internal/recovery"
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
-	"strake/proto/frame"
 	"strake/proto/stripe"
-	"strake/proto/transport"
 )
 
 const (
@@ -40,12 +36,12 @@ func (r *recoverer) copyTail(ctx context.Context, plan recovery.Plan) (seals []s
 		if err != nil {
 			return seals, err
 		}
-		c := &tailCopy{recoverer: r, to: to, incarnations: make([]layout.Incarnation, len(to.Shards))}
+		c := &tailCopy{recoverer: r, to: r.caller().Fill(to)}
 		seal, err := c.run(ctx, plan)
 		if err == nil {
 			return append(seals, seal), nil
 		}
-		seals, avoid = append(seals, stripe.NewSeal(to.ID, to.Geometry)), append(avoid, c.failed...)
+		seals, avoid = append(seals, stripe.NewSeal(to.ID, to.Geometry)), append(avoid, c.to.Failed()...)
 		if try == tailTries || ctx.Err() != nil {
 			return seals, err
 		}
@@ -68,11 +64,7 @@ func (r *recoverer) dropCopies(ctx context.Context, empty []stripe.Seal) {
 // makes all of it durable.
 type tailCopy struct {
 	*recoverer
-	to *session.Segment
-
-	mu           sync.Mutex
-	incarnations []layout.Incarnation // by shard: of the devices that stored something
-	failed       []layout.ServerID    // that did not store their part
+	to *fill.Segment
 }
 
 func (c *tailCopy) run(ctx context.Context, plan recovery.Plan) (seal stripe.Seal, err error) {
@@ -106,7 +98,7 @@ func (c *tailCopy) run(ctx context.Context, plan recovery.Plan) (seal stripe.Sea
 	if err := ctx.Err(); err != nil {
 		return seal, errs.Wrap(err, "copy %s", layout.CountText(len(headers), "stripe", "stripes"))
 	}
-	if err := c.sync(ctx); err != nil {
+	if err := c.to.Sync(ctx); err != nil {
 		return seal, err
 	}
 	seal = stripe.NewSeal(c.to.ID, c.to.Geometry)
@@ -136,69 +128,5 @@ func (c *tailCopy) copy(ctx context.Context, from *session.Segment, t recovery.T
 	if err != nil {
 		return errs.Wrap(err, "read stripe %d from segment %d", h.Seq, t.Segment)
 	}
-	units, err := c.Builder.Build(h, payload)
-	if err != nil {
-		return err
-	}
-	defer units.Release()
-	group := task.NewGroup(c.rt)
-	for m := h.Participants(); m != 0; m &= m - 1 {
-		h.Shard, _ = m.Nth(0)
-		shard := h.Shard
-		body := frame.AppendBody{Shard: c.to.Ref(shard), Header: h.AppendTo(nil)}
-		call := &transport.Call{Request: frame.Request{Kind: frame.Append},
-			Meta: body.AppendTo(nil), Payload: units.Of(shard)}
-		group.Go(func() error {
-			return errs.Wrap(c.send(ctx, shard, call), "append stripe %d to shard %d/%d", h.Seq, c.to.ID, shard)
-		})
-	}
-	return group.Wait()
-}
-
-// send sends an append and checks that the device has not restarted since the last one.
-func (c *tailCopy) send(ctx context.Context, shard layout.ShardIndex, call *transport.Call) error {
-	server := c.to.Shards[shard].Server
-	err := c.call(ctx, peers.Target{Server: server, Segment: c.to.ID}, call)
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	incarnation := call.Reply.Incarnation
-	if err == nil && c.incarnations[shard] != 0 && c.incarnations[shard] != incarnation {
-		err = errs.New(errs.IncarnationMoved, "", "the device on server %d restarted", server)
-	}
-	if err != nil {
-		c.blame(ctx, server)
-		return errs.Wrap(err, "server %d", server)
-	}
-	c.incarnations[shard] = incarnation
-	return nil
-}
-
-// blame records a server that failed, unless the copy was canceled. The caller holds mu.
-func (c *tailCopy) blame(ctx context.Context, server layout.ServerID) {
-	if !task.Expired(ctx, c.rt) && !slices.Contains(c.failed, server) {
-		c.failed = append(c.failed, server)
-	}
-}
-
-// sync makes what the shards stored durable.
-func (c *tailCopy) sync(ctx context.Context) error {
-	group := task.NewGroup(c.rt)
-	for i, incarnation := range c.incarnations {
-		if incarnation == 0 {
-			continue
-		}
-		at := c.to.Shards[i]
-		body := frame.SyncBody{Incarnation: incarnation, Device: at.Device, Shards: []frame.ShardRef{c.to.Ref(layout.ShardIndex(i))}}
-		call := &transport.Call{Request: frame.Request{Kind: frame.Sync}, Meta: body.AppendTo(nil)}
-		group.Go(func() error {
-			err := c.call(ctx, peers.Target{Server: at.Server, Segment: c.to.ID}, call)
-			if err != nil {
-				c.mu.Lock()
-				defer c.mu.Unlock()
-				c.blame(ctx, at.Server)
-			}
-			return errs.Wrap(err, "sync shard %d/%d on server %d", c.to.ID, i, at.Server)
-		})
-	}
-	return group.Wait()
+	return c.to.Append(ctx, h, payload)
 }

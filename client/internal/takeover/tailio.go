@@ -4,12 +4,12 @@ import (
 	"context"
 	"time"
 
+	"strake/client/internal/fill"
 	"strake/client/internal/peers"
 	"strake/client/internal/recovery"
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/internal/task"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/stripe"
@@ -17,16 +17,9 @@ import (
 	"strake/proto/transport"
 )
 
-const (
-	// allocateTimeout bounds the allocation of a segment, during which the metadata leader
-	// creates its shards.
-	allocateTimeout = 20 * time.Second
-	// callTimeout bounds one read, append or sync.
-	callTimeout = 10 * time.Second
-)
-
-// overloadRetry is how a call is sent again that a server refuses as overloaded.
-var overloadRetry = task.Backoff{First: 2 * time.Millisecond, Max: 250 * time.Millisecond, Timeout: 30 * time.Second}
+// allocateTimeout bounds the allocation of a segment, during which the metadata leader
+// creates its shards.
+const allocateTimeout = 20 * time.Second
 
 // tailSegment allocates a segment that the whole tail fits in.
 func (r *recoverer) tailSegment(ctx context.Context, tail []recovery.Tail, avoid []layout.ServerID) (*session.Segment, error) {
@@ -100,26 +93,16 @@ func (r *recoverer) readUnit(ctx context.Context, s *session.Segment, h *stripe.
 		Request: frame.Request{Kind: frame.Read, Flags: frame.Recovery | frame.NoCRCs},
 		Meta:    body.AppendTo(nil), Into: [][]byte{unit},
 	}
-	if err := r.call(ctx, peers.Target{Server: s.Shards[shard].Server, Segment: s.ID}, call); err != nil {
+	if err := r.caller().Call(ctx, peers.Target{Server: s.Shards[shard].Server, Segment: s.ID}, call); err != nil {
 		return nil, err
 	}
 	return unit, checkUnit(h, shard, unit)
 }
 
-// call sends a request and waits for its reply. It is scheduled with the urgent rebuilds,
-// which no background limit holds back: the tail lacks shards too, and the volume cannot be
-// written meanwhile. An overloaded server has not failed, so call retries.
-func (r *recoverer) call(ctx context.Context, to peers.Target, call *transport.Call) error {
-	call.Request.Class, call.Request.Tenant, call.Request.Epoch = layout.ClassBackground, layout.UrgentTenantID, r.lease.Epoch
-	err := overloadRetry.Retry(ctx, r.rt, func() (bool, error) {
-		call.Err = nil
-		err := r.Chunks.DoWithin(ctx, callTimeout, to, call)
-		return errs.KindOf(err) == errs.Overloaded, err
-	})
-	if errs.KindOf(err) == errs.Overloaded && ctx.Err() != nil {
-		return errs.Wrap(ctx.Err(), "wait for server %d, which is overloaded", to.Server)
-	}
-	return err
+// caller schedules its calls with the urgent rebuilds, which no background limit holds back: the
+// tail lacks shards too, and the volume cannot be written meanwhile.
+func (r *recoverer) caller() fill.Caller {
+	return fill.Caller{RT: r.rt, Chunks: r.Chunks, Builder: r.Builder, Class: layout.ClassBackground, Tenant: layout.UrgentTenantID, Epoch: r.lease.Epoch}
 }
 
 // checkUnit compares a unit with the checksums in its stripe's header.

@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"strake/client/internal/fill"
 	"strake/client/internal/peers"
 	"strake/client/internal/recovery"
 	"strake/client/internal/session"
@@ -165,7 +166,7 @@ func TestACopyOfTheTailThatFailsIsSealedEmpty(t *testing.T) {
 // A flushed stripe is copied too when it follows an incomplete one in its segment. Chunk
 // servers refuse a header that calls its own stripe flushed.
 func TestTheCopyOfAFlushedStripeHasAValidHeader(t *testing.T) {
-	c := &tailCopy{recoverer: &recoverer{lease: session.Lease{Epoch: 2}}, to: &session.Segment{}}
+	c := &tailCopy{recoverer: &recoverer{lease: session.Lease{Epoch: 2}}, to: &fill.Segment{Segment: &session.Segment{}}}
 	c.to.ID, c.to.Geometry = 2, layout.Geometry{K: 1, M: 1}
 	plan := recovery.Plan{Flushed: 8}
 	for seq := layout.Seq(7); seq <= 10; seq++ {

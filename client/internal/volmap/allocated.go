@@ -65,7 +65,7 @@ func (m *Map) allocatedIn(ctx context.Context, r layout.Range) ([]layout.Range, 
 		err = m.LoadPages(ctx, need)
 		if reader.Freed(err) && refreshes < staleRetries { // the page belongs to a map that was replaced
 			refreshes++
-			err = m.Refresh(ctx)
+			err = m.Reload(ctx, err)
 		}
 		if err != nil {
 			return nil, err

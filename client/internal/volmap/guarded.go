@@ -1,7 +1,6 @@
 package volmap
 
 import (
-	"strake/client/internal/clean"
 	"strake/client/internal/extent"
 	"strake/client/internal/write"
 	"strake/internal/layout"
@@ -24,6 +23,9 @@ func (g Guarded) Unlock() { g.m.mu.Unlock() }
 
 // Dirty returns how much has changed since the last map checkpoint.
 func (g Guarded) Dirty() extent.Dirty { return g.m.tree.Dirty() }
+
+// Covers returns the last seq that the newest root covers.
+func (g Guarded) Covers() layout.Seq { return g.m.tree.Covers() }
 
 // Evict brings the cell's maps under their memory limit.
 func (g Guarded) Evict() { g.m.evict() }
@@ -114,8 +116,8 @@ func (m *Map) releaseIfDone(p *Payload) {
 	m.free = append(m.free, p)
 }
 
-// StillLive returns the parts of an extent that the tree still maps to its place and that
-// no pending write is about to replace, or the pages to load first.
+// StillLive returns the parts of an extent that the tree still maps to its place, or the pages
+// to load first. Pending writes do not matter, because a relocation gets its seq before them.
 func (g Guarded) StillLive(e extent.Extent) (live []layout.Range, need []extent.PageRef) {
 	if planted.Is(planted.RelocationBlind) {
 		return []layout.Range{e.Range}, nil
@@ -127,6 +129,5 @@ func (g Guarded) StillLive(e extent.Extent) (live []layout.Range, need []extent.
 	for _, c := range current {
 		live = append(live, c.Range)
 	}
-	g.m.overlay.each(e.Range, func(_ *Payload, pending layout.Range) { live = clean.Without(live, pending) })
 	return live, nil
 }

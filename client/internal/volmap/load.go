@@ -1,6 +1,7 @@
 package volmap
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"slices"
@@ -25,7 +26,7 @@ func (m *Map) LoadForWriting(ctx context.Context, view *pb.OpenVolumeReply, last
 
 // LoadSnapshot loads the map of a snapshot whose log ends at last.
 func (m *Map) LoadSnapshot(ctx context.Context, view *pb.OpenVolumeReply, last layout.Seq) error {
-	m.role = immutable
+	m.role, m.root = immutable, view.GetRoot().GetPage()
 	return m.loadAll(ctx, view, last)
 }
 
@@ -106,6 +107,23 @@ func (m *Map) Refresh(ctx context.Context) error {
 		err = m.Follow(ctx, view)
 	}
 	return errs.Wrap(err, "%s", op)
+}
+
+// Reload replaces a map after a read that failed with cause, because its segment is gone. For a
+// snapshot that helps only if it was compacted while the session was expired. Otherwise Reload
+// returns cause.
+func (m *Map) Reload(ctx context.Context, cause error) error {
+	if m.role != immutable {
+		return m.Refresh(ctx)
+	}
+	if m.cfg.Reopen == nil || m.closed.Load() {
+		return cause
+	}
+	view, err := m.cfg.Reopen(ctx)
+	if err != nil || bytes.Equal(view.GetRoot().GetPage(), m.root) {
+		return cause
+	}
+	return m.loadAll(ctx, view, m.Applied())
 }
 
 // view fetches the volume's current state, and checks that the name still refers to it.

@@ -21,6 +21,8 @@ type Config struct {
 	Budget *Budget
 	// ReadPage reads the blocks of a map page from the chunk servers into dst.
 	ReadPage func(ctx context.Context, dst []byte, where extent.Extent) error
+	// Reopen returns the current state of a snapshot that is open. It is nil for other maps.
+	Reopen func(ctx context.Context) (*pb.OpenVolumeReply, error)
 }
 
 // Map is the extent map of one open volume or snapshot. One of LoadForWriting,
@@ -41,6 +43,7 @@ type Map struct {
 	payloads map[write.WriteID]*Payload // of writes that are not done or not flushed
 	free     []*Payload                 // for reuse
 	err      error                      // why the writer failed
+	root     []byte                     // of a snapshot, as it was first loaded
 	charged  int64                      // bytes of tree that the Budget counts
 }
 
@@ -68,6 +71,13 @@ func (m *Map) Applied() layout.Seq {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.tree.Applied()
+}
+
+// Covers returns the last seq that the map's newest root covers.
+func (m *Map) Covers() layout.Seq {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.tree.Covers()
 }
 
 // MemoryBytes returns the memory that the extent tree holds.

@@ -50,6 +50,15 @@ func (r *Roots) MovePages(segments []layout.SegmentID, flat bool) {
 	r.flat = r.flat || flat
 }
 
+// MayBeEmpty makes the next root retire those of some data segments that have no live block.
+func (r *Roots) MayBeEmpty(segments []layout.SegmentID) {
+	r.m.mu.Lock()
+	defer r.m.mu.Unlock()
+	for _, id := range segments {
+		r.retiring.Add([]extent.SegmentLive{{Segment: id}})
+	}
+}
+
 // Freeze begins a checkpoint. In the same critical section it finds the empty segments that
 // can receive no more stripes, for which it calls appendable with the lock held.
 func (r *Roots) Freeze(ctx context.Context, appendable func(layout.SegmentID) bool) (c *extent.Checkpoint, err error) {

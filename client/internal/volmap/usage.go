@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 
 	"strake/client/internal/clean"
@@ -26,10 +27,15 @@ const (
 
 // Settle makes the live counts exact, within a bounded number of page loads. Overwritten
 // blocks that it does not reach still count as live.
-func (m *Map) Settle(ctx context.Context) error {
+func (m *Map) Settle(ctx context.Context) error { return m.settle(ctx, settleRounds) }
+
+// SettleAll makes the live counts of a map that does not change exact.
+func (m *Map) SettleAll(ctx context.Context) error { return m.settle(ctx, math.MaxInt) }
+
+func (m *Map) settle(ctx context.Context, most int) error {
 	rounds := 0
 	return m.withPages(ctx, func() []extent.PageRef {
-		if rounds++; rounds > settleRounds {
+		if rounds++; rounds > most {
 			return nil
 		}
 		defer m.evict()
@@ -74,7 +80,7 @@ func (m *Map) Forget(ids ...layout.SegmentID) {
 // LiveIn lists the live blocks of a segment, in block order. The stripe headers say what was
 // written there, and the map says which of it is still current.
 func (m *Map) LiveIn(ctx context.Context, id layout.SegmentID) (live []clean.Live, err error) {
-	written, err := m.writtenIn(ctx, id)
+	written, err := m.WrittenIn(ctx, id)
 	if err != nil {
 		return nil, errs.Wrap(err, "read the stripe headers")
 	}
@@ -94,15 +100,18 @@ func (m *Map) LiveIn(ctx context.Context, id layout.SegmentID) (live []clean.Liv
 			return nil, err
 		}
 		if loads > PageTries {
-			return nil, errs.New(errs.Overloaded, "", "the extent map exceeds its memory limit").
-				WithHint("raise Config.MapCap, or open fewer volumes at once")
+			return nil, errMapMemory()
 		}
 	}
 	return live, nil
 }
 
-// writtenIn lists the extents that were written to a segment, in block order.
-func (m *Map) writtenIn(ctx context.Context, id layout.SegmentID) (written []clean.Live, err error) {
+func errMapMemory() error {
+	return errs.New(errs.Overloaded, "", "the extent map exceeds its memory limit").WithHint("raise Config.MapCap, or open fewer volumes at once")
+}
+
+// WrittenIn lists the extents that were written to a segment, in block order.
+func (m *Map) WrittenIn(ctx context.Context, id layout.SegmentID) (written []clean.Live, err error) {
 	found, err := m.cfg.Log.Locate(ctx, []layout.SegmentID{id})
 	if err != nil {
 		return nil, err

@@ -6,7 +6,9 @@ import (
 	"sync/atomic"
 
 	"strake/client/internal/buffer"
+	"strake/client/internal/compact"
 	"strake/client/internal/extent"
+	"strake/client/internal/fill"
 	"strake/client/internal/gc"
 	"strake/client/internal/reader"
 	"strake/client/internal/takeover"
@@ -55,7 +57,7 @@ func (s *Set) newHandle(v *pb.Volume, snapshot *pb.Snapshot, flow Flow) *Handle 
 	}
 	h := &Handle{ID: layout.VolumeID(v.Id), Name: n.In(s.Session.Tenant), Class: cmp.Or(flow.Class, layout.Class(v.Class)), Snapshot: snapshot, set: s, done: make(chan struct{})}
 	h.Stats = stats.Recorder{Meter: s.cfg.Meter, Trace: s.cfg.Trace, ID: h.ID, Name: h.Name, ClassName: s.Session.ClassName}
-	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage}, v)
+	h.Map = volmap.New(volmap.Config{Log: s.Log, Budget: &s.maps, ReadPage: h.readPage, Reopen: h.reopenSnapshot}, v)
 	tenant := cmp.Or(s.Session.Tenant, v.Tenant)
 	h.Reader = reader.Reader{Shared: s.reading, Stats: &h.Stats, Map: h.Map, ID: h.ID, Name: h.Name, Class: h.Class,
 		Tenant: layout.TenantOf(tenant), Job: qos.JobOf(tenant, flow.Job), K: uint8(v.GetGeometry().GetK()), Immutable: snapshot != nil}
@@ -106,6 +108,18 @@ func (h *Handle) readPage(ctx context.Context, dst []byte, where extent.Extent) 
 	return err
 }
 
+// reopenSnapshot also fetches the block tokens again, because a compaction extends what they cover.
+func (h *Handle) reopenSnapshot(ctx context.Context) (*pb.OpenVolumeReply, error) {
+	view, err := h.set.Session.Reopen(ctx, h.Snapshot.Id)
+	if err != nil {
+		return nil, err
+	}
+	if err = h.set.Session.Tokens.Hold(ctx, h.ID); err == nil {
+		h.set.Session.Tokens.Release(h.ID)
+	}
+	return view, err
+}
+
 // startWriter starts the writer and the garbage collector.
 func (h *Handle) startWriter(g takeover.Grant) {
 	s := h.set
@@ -121,7 +135,10 @@ func (h *Handle) startWriter(g takeover.Grant) {
 	if s.Session.Janitor { // it collects once, and closes the volume
 		policy.Interval = 0
 	}
+	compactor := compact.New(compact.Config{Writer: h.Writer, Map: h.Map, Log: s.Log, MapCap: s.cfg.MapCap, ReadPage: h.readPage,
+		Caller: fill.Caller{RT: s.Session.RT, Chunks: s.peers, Builder: s.peers.Builder, Tenant: h.Reader.Tenant, Epoch: g.Epoch}})
 	h.GC = gc.Start(gc.Config{Policy: policy, RT: s.Session.RT, Log: s.Session.Log, Volume: h.ID, Geometry: h.Writer.Geometry(),
+		Class: h.Class, Space: g.Lease, Compactor: compactor,
 		Catalog: s.Log, Map: h.Map, Reader: &h.Reader, Writer: h.Writer, Buffers: s.cfg.Buffers, OthersReading: s.peers.OthersReading,
 		RoundDone: func(r gc.Round) {
 			if h.Stats.Cleaned.Add(uint64(r.Emptied)); s.cfg.OnRound != nil {
@@ -164,6 +181,7 @@ func (h *Handle) Close(ctx context.Context) error {
 func (h *Handle) closeWriter(ctx context.Context) error {
 	defer h.set.unregister(h)
 	defer h.set.Session.BeginWait("close "+h.Name, "flushing its writes and sealing its segments")()
+	_ = h.Writer.AwaitSubmitted(ctx) // they may need the collector for space; Close reports an error
 	h.GC.Stop(ctx)
 	err := h.Writer.Close(ctx)
 	h.stopWriter(errs.New(errs.Closed, "", "the volume was closed"))

@@ -17,8 +17,6 @@ type Write struct {
 	// comes when the write is flushed, not when it is acknowledged. Borrowed
 	// buffers go this way: after WriteDone nothing refers to them.
 	Durable bool
-	// Relocation marks the cleaner's writes; they get stripes of their own.
-	Relocation bool
 }
 
 // Shard is one shard's placement in a granted segment. Incarnation is 0 while
@@ -153,6 +151,7 @@ const (
 type Allocation struct {
 	Request   RequestID
 	Map       bool
+	Copies    bool               // with Map: for the blocks that a compaction copies; may come from the reserve
 	Cold      bool               // for relocations: may come from the reserve
 	Count     int                // 1 to MaxSpare
 	Ahead     int                // of these, so many are ahead of need: only where there is room to spare

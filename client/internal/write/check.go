@@ -106,11 +106,11 @@ func (c *Core) checkHeld() error {
 
 // checkBounds: I7.
 func (c *Core) checkBounds() error {
-	limit := c.cfg.MemoryCap + c.cfg.MaxWrite()
+	limit := 2*c.cfg.MemoryCap + c.cfg.MaxWrite() + fullStripe(c.cfg.Geometry).Bytes()
 	switch {
 	case c.warm() > MaxOpen || len(c.spares) > MaxSpare:
 		return fmt.Errorf("I7: %d open segments, %d spares", len(c.open), len(c.spares))
-	case c.held > limit && !c.mapped:
+	case (c.held > limit || c.pendBlocks.Bytes() > c.cfg.MemoryCap+c.cfg.MaxWrite()) && !c.mapped:
 		return fmt.Errorf("I7: %d bytes held, at most %d", c.held, limit)
 	}
 	for _, s := range c.open {

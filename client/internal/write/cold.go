@@ -5,6 +5,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/proto/stripe"
 )
 
 // Relocated blocks are cold: they outlived what was written with them. So they go
@@ -20,23 +21,20 @@ type cold struct {
 	asking     backoff
 }
 
-// RelocationReady tells whether a relocation of n blocks would be cut as one stripe
-// at once, or as more where a new segment has no room for it, and in which geometry.
-// When not it asks for a segment: ask again after
-// each event. An error says why there is none; the next call asks once more, after
-// a while. Submit must follow before another input.
-func (c *Core) RelocationReady(now time.Duration, n layout.BlockCount) (g layout.Geometry, ready bool, err error) {
+// RelocationRoom returns how many blocks the next relocation may hold, in which geometry, and
+// whether Relocate would take it now. Without a segment the room is 0, and the core asks for one:
+// call again after each event. An error says why it was refused; a later call asks once more.
+func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout.BlockCount, ready bool, err error) {
 	switch {
 	case c.err != nil:
-		return g, false, c.err
+		return g, 0, false, c.err
 	case c.releasing:
-		return g, false, errs.New(errs.Closed, "relocate", "the volume is being released")
+		return g, 0, false, errs.New(errs.Closed, "relocate", "the volume is being released")
 	}
 	if s := c.cold.segment; s != nil {
-		if s.stripes == 0 || s.room() >= min(n, fullStripe(s.pub.Geometry)) { // another new one would take no more
-			return s.pub.Geometry, now >= c.pauseUntil && c.moving.Len() == 0 && s.flight < min(coldInFlight, c.cfg.InFlight), nil
-		}
-		c.CloseCold(now)
+		ready = now >= c.pauseUntil && c.moving.Len() == 0 && s.flight < min(coldInFlight, c.cfg.InFlight) &&
+			c.held-c.pendBlocks.Bytes() < c.cfg.MemoryCap // writes that wait for space may fill the cap
+		return s.pub.Geometry, s.room(), ready, nil
 	}
 	err, c.cold.refused = c.cold.refused, nil
 	if c.cold.allocation == nil && err == nil && c.cold.asking.passed(now) {
@@ -44,7 +42,26 @@ func (c *Core) RelocationReady(now time.Duration, n layout.BlockCount) (g layout
 		c.cold.allocation = &Allocation{Request: c.requests, Cold: true, Count: 1, Avoid: c.peers.avoided(now), failures: c.failures}
 		c.do(Action{Kind: Allocate, Allocation: c.cold.allocation})
 	}
-	return g, false, err
+	return g, 0, false, err
+}
+
+// Relocate cuts a stripe of relocated blocks, for which RelocationRoom has just been ready. It
+// overtakes the pending writes, which may be waiting for the space that it helps to free. One
+// WriteDone answers it.
+func (c *Core) Relocate(now time.Duration, id WriteID, ranges []stripe.Range) {
+	s, st := c.cold.segment, c.newStripe()
+	h := st.Header
+	st.Copy, h.Seq, h.Flags = 1, c.lastSeq+1, stripe.Relocation
+	for _, r := range ranges {
+		st.addRange(r)
+		h.Blocks += r.Count
+	}
+	blocks := layout.BlockCount(h.Blocks)
+	st.addPiece(Piece{Write: id, Blocks: blocks})
+	c.held += blocks.Bytes()
+	c.acks.Push(waiter{write: id, seq: h.Seq})
+	c.enter(now, st, s, s.pub.Geometry.ShapeFor(blocks, h.Seq))
+	c.step(now)
 }
 
 // CloseCold ends the segment for relocations: it is sealed once all is flushed.
@@ -80,19 +97,6 @@ func (c *Core) grantedCold(now time.Duration, id RequestID, segments []Segment, 
 	}
 	c.step(now)
 	return true
-}
-
-// forRelocation finds a segment for the relocation that is next to be cut: the cold
-// one, else, where that was left since it was asked for, any.
-func (c *Core) forRelocation() (s *segment, wait bool) {
-	s = c.cold.segment
-	switch {
-	case s == nil:
-		return nil, false
-	case s.flight < c.cfg.InFlight:
-		return s, false
-	}
-	return nil, true
 }
 
 // warm counts the open segments that take what clients write.

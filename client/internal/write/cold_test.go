@@ -64,15 +64,15 @@ func TestRelocationsGoToASegmentOfTheirOwnFromTheReserve(t *testing.T) {
 		}
 	}
 	check(g.c.Submit(0, write.Write{ID: 1, Ranges: blocks(0, 1)}))
-	if _, ready, err := g.c.RelocationReady(0, 8); ready || err != nil {
+	if _, _, ready, err := g.c.RelocationRoom(0); ready || err != nil {
 		t.Fatalf("ready %v %v before there is a segment", ready, err)
 	}
 	g.take(0)
-	wide, ready, err := g.c.RelocationReady(0, 8)
+	wide, _, ready, err := g.c.RelocationRoom(0)
 	if !ready || err != nil || wide.K != 2 {
 		t.Fatalf("%v %v %v", wide, ready, err)
 	}
-	check(g.c.Submit(0, write.Write{ID: 2, Ranges: blocks(100, 8), Relocation: true}))
+	g.c.Relocate(0, 2, blocks(100, 8))
 	check(g.c.Submit(0, write.Write{ID: 3, Ranges: blocks(1, 1)}))
 	g.c.Tick(time.Second)
 	g.take(time.Second)
@@ -88,12 +88,12 @@ func TestRelocationsGoToASegmentOfTheirOwnFromTheReserve(t *testing.T) {
 	if !errors.Is(g.done[1], errs.NoSpace) {
 		t.Fatalf("a write into a full cell: %v", g.done[1])
 	}
-	_, _, err = full.RelocationReady(0, 8)
+	_, _, _, err = full.RelocationRoom(0)
 	check(err)
-	if _, ready, err := full.RelocationReady(0, 8); !ready || err != nil {
+	if _, _, ready, err := full.RelocationRoom(0); !ready || err != nil {
 		t.Fatalf("no relocation in a full cell: %v", err)
 	}
-	check(full.Submit(0, write.Write{ID: 2, Ranges: blocks(100, 8), Relocation: true}))
+	full.Relocate(0, 2, blocks(100, 8))
 	check(full.Submit(0, write.Write{ID: 3, Ranges: blocks(1, 1)}))
 	full.Tick(3 * time.Second)
 	g.take(3 * time.Second)
@@ -106,44 +106,16 @@ func TestRelocationsGoToASegmentOfTheirOwnFromTheReserve(t *testing.T) {
 	}
 }
 
-// A segment that is narrower or shorter than what is to go there is the best there is:
-// asking for another went on for ever.
-func TestARelocationMakesDoWithASegmentThatIsTooSmallForIt(t *testing.T) {
-	g := &grants{c: write.New(write.Config{Epoch: 1, Geometry: layout.Geometry{K: 2, M: 1}}), done: map[write.WriteID]error{}, long: 4 * layout.BlockSize}
-	ready := false
-	for range 3 {
-		_, ready, _ = g.c.RelocationReady(0, 11)
-		if ready {
-			break
-		}
-		g.take(0)
-	}
-	if !ready || g.next != 1 {
-		t.Fatalf("ready %v after %d segments of 8 blocks for 11", ready, g.next)
-	}
-	if err := g.c.Submit(0, write.Write{ID: 1, Ranges: blocks(100, 11), Relocation: true}); err != nil {
-		t.Fatal(err)
-	}
-	g.take(0)
-	sum := uint32(0)
-	for _, s := range g.cut {
-		sum += s.Header.Blocks
-	}
-	if sum != 11 {
-		t.Errorf("%d of 11 blocks are cut, in %d stripes", sum, len(g.cut))
-	}
-}
-
 // Nothing else may happen to an idle writer, so only a tick can wake a relocation that waits
 // out the backoff.
 func TestARefusedSegmentForRelocationsIsRequestedAgainAfterATick(t *testing.T) {
 	c := write.New(write.Config{Epoch: 1, Geometry: layout.Geometry{K: 2, M: 1}})
-	_, _, _ = c.RelocationReady(0, 8)
+	_, _, _, _ = c.RelocationRoom(0)
 	c.Granted(0, c.Take(nil)[0].Allocation.Request, nil, errs.New(errs.Frozen, "", "too few servers"))
-	if _, _, err := c.RelocationReady(0, 8); !errors.Is(err, errs.Frozen) {
+	if _, _, _, err := c.RelocationRoom(0); !errors.Is(err, errs.Frozen) {
 		t.Fatalf("got %v, want the refusal", err)
 	}
-	if _, ready, err := c.RelocationReady(0, 8); ready || err != nil || len(c.Take(nil)) > 0 {
+	if _, _, ready, err := c.RelocationRoom(0); ready || err != nil || len(c.Take(nil)) > 0 {
 		t.Fatalf("ready %v, error %v; want it to wait", ready, err)
 	}
 	at, ok := c.NextTick()
@@ -154,8 +126,66 @@ func TestARefusedSegmentForRelocationsIsRequestedAgainAfterATick(t *testing.T) {
 	if again, ok := c.NextTick(); ok {
 		t.Errorf("another tick is due at %v", again)
 	}
-	_, _, _ = c.RelocationReady(at, 8)
+	_, _, _, _ = c.RelocationRoom(at)
 	if list := c.Take(nil); len(list) != 1 || !list[0].Allocation.Cold {
 		t.Errorf("got %+v, want a request for a segment", list)
+	}
+}
+
+func TestARelocationFillsItsSegmentBeforeItGetsAnother(t *testing.T) {
+	g := &grants{c: write.New(write.Config{Epoch: 1, Geometry: layout.Geometry{K: 2, M: 1}}), done: map[write.WriteID]error{}, long: 4 * layout.BlockSize}
+	for i, want := range []layout.BlockCount{0, 8, 2, 0, 8} {
+		_, room, _, err := g.c.RelocationRoom(0)
+		if room != want || err != nil {
+			t.Fatalf("step %d: room for %d blocks, want %d: %v", i, room, want, err)
+		}
+		if room > 0 {
+			g.c.Relocate(0, write.WriteID(i), blocks(100, uint32(min(room, 6))))
+		}
+		g.take(0)
+	}
+}
+
+// waitingWrite returns a core in a full cell, with write 1 waiting for space.
+func waitingWrite(t *testing.T) *grants {
+	t.Helper()
+	g := &grants{c: write.New(write.Config{Epoch: 1, Geometry: layout.Geometry{K: 2, M: 1}}), full: true, done: map[write.WriteID]error{}}
+	g.c.WaitForSpace(true)
+	if err := g.c.Submit(0, write.Write{ID: 1, Ranges: blocks(0, 1)}); err != nil {
+		t.Fatal(err)
+	}
+	g.take(0)
+	if len(g.done) > 0 || !g.c.Starved() {
+		t.Fatalf("the write does not wait: %v", g.done)
+	}
+	return g
+}
+
+func TestARelocationOvertakesAWriteThatWaitsForSpace(t *testing.T) {
+	g := waitingWrite(t)
+	_, _, _, _ = g.c.RelocationRoom(0)
+	g.take(0)
+	g.c.Relocate(0, 2, blocks(0, 4))
+	g.take(0)
+	g.full = false
+	g.c.Tick(time.Second)
+	g.take(time.Second)
+	if len(g.cut) != 2 || g.cut[0].Header.Flags&stripe.Relocation == 0 || g.cut[1].Pieces[0].Write != 1 || g.done[1] != nil {
+		t.Errorf("%d stripes, and the write ended with %v; want the relocation, then the write", len(g.cut), g.done[1])
+	}
+}
+
+func TestWaitingEndsOnlyForTheLogThatWasMeasured(t *testing.T) {
+	g := waitingWrite(t)
+	_, _, _, _ = g.c.RelocationRoom(0)
+	g.take(0)
+	g.c.Relocate(0, 2, blocks(0, 4))
+	g.c.StopWaiting(0, 0)
+	if g.take(0); g.done[1] != nil {
+		t.Fatalf("the write failed by a measurement that a stripe has outdated: %v", g.done[1])
+	}
+	g.c.StopWaiting(0, 1)
+	if g.take(0); !errors.Is(g.done[1], errs.NoSpace) {
+		t.Errorf("the write ended with %v, want no-space", g.done[1])
 	}
 }

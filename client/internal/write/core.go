@@ -44,6 +44,8 @@ type Core struct {
 	limitedSince         time.Duration // the open segments limit the writer since; -1: they don't
 	need                 bool          // no segment takes the next stripe
 	noRoom               bool          // the last segment that was needed was refused for want of space
+	space                spaceWait
+	consumed             Consumed
 	cold                 cold
 	needLength           layout.ShardOffset
 	lastLength           layout.ShardOffset // of the last grant

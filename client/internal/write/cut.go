@@ -22,7 +22,7 @@ func (c *Core) build(now time.Duration) {
 // due tells whether what is pending is to be cut now.
 func (c *Core) due(now time.Duration, g layout.Geometry) bool {
 	switch {
-	case c.unresolved > 0, c.releasing, c.mapped, c.pending.At(0).relocation:
+	case c.unresolved > 0, c.releasing, c.mapped:
 		return true
 	case c.pendBlocks >= fullStripe(g), c.freed && c.pendBlocks.Bytes() >= GatherLeast:
 		return true
@@ -58,7 +58,14 @@ func (c *Core) cut(now time.Duration, s *segment) {
 		shape = s.pub.Geometry.ShapeFor(layout.BlockCount(st.Header.Blocks), seq)
 	}
 	c.freed = false
-	c.lastSeq = seq
+	c.consumed.Payload += layout.BlockCount(st.Header.Blocks).Bytes()
+	c.consumed.Stored += int64(shape.Unit) * int64(len(s.shards))
+	c.enter(now, st, s, shape)
+}
+
+// enter appends a new stripe to the log, at the end of s.
+func (c *Core) enter(now time.Duration, st *Stripe, s *segment, shape layout.Shape) {
+	c.lastSeq = st.Seq()
 	e := c.newEntry()
 	e.cutAt = now
 	c.log.Push(e)
@@ -67,18 +74,13 @@ func (c *Core) cut(now time.Duration, s *segment) {
 	c.do(Action{Kind: Cut, Stripe: st, Shards: e.parts})
 }
 
-// gather moves as much of what is pending into st as s has room for. A
-// relocation stripe holds nothing else.
+// gather moves as much of what is pending into st as s has room for.
 func (c *Core) gather(s *segment, st *Stripe) {
 	h, room := st.Header, s.room()
-	relocation := c.pending.At(0).relocation
-	if relocation {
-		h.Flags |= stripe.Relocation
-	}
 	most := int(fullStripe(s.pub.Geometry)) + maxDiscardsInStripe
 	for c.pending.Len() > 0 && len(h.Ranges) < most {
 		p := c.pending.At(0)
-		if p.relocation != relocation || p.r.Kind == stripe.Write && layout.BlockCount(h.Blocks) == room {
+		if p.r.Kind == stripe.Write && layout.BlockCount(h.Blocks) == room {
 			return
 		}
 		n := p.r.Count

@@ -13,8 +13,8 @@
 // what is pending at once while none is in flight; else when k x 1 MiB wait, on
 // Flush, after 1 ms, or when a place in flight comes free. A stripe gets seq and
 // place together (Cut), so space is there before the seq is: without it writes
-// wait, or are refused with NoSpace before they have one. When all participants
-// have a stripe and all lower seqs are acknowledged it is acknowledged (Acked,
+// wait, or are refused with NoSpace before they have one (see WaitForSpace).
+// When all participants have a stripe and all lower seqs are acknowledged it is acknowledged (Acked,
 // WriteDone). When all participants made it durable in the incarnation that
 // stored it and all lower seqs are flushed it is flushed (Flushed, FlushDone).
 // Syncs go in rounds, one Sync to each device; who comes during a round shares
@@ -60,7 +60,7 @@
 //	I6  A stripe lies in a segment in use, or is displaced and waits in seq
 //	    order; while any is displaced no new one is cut.
 //	I7  Bounds: open segments, spares, stripes in flight per segment, payload held
-//	    (the cap and one write).
+//	    (the cap and one write, and as much again in relocations).
 //	I8  Every write and flush taken in gets exactly one answer.
 //
 // MapWriter uses the same machine for map checkpoints.

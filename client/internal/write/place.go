@@ -71,11 +71,6 @@ func (c *Core) forNew(now time.Duration) *segment {
 	if c.mapped {
 		return c.forPage(now)
 	}
-	if c.pending.At(0).relocation {
-		if s, wait := c.forRelocation(); s != nil || wait {
-			return s
-		}
-	}
 	var best *segment
 	for _, s := range c.open {
 		if c.takes(s) && (best == nil || s.flight < best.flight) {

@@ -121,12 +121,14 @@ func someSegments(c *writetest.Cell) []layout.SegmentID {
 func (w *world) submit() {
 	r := w.r
 	w.nextID++
-	x := write.Write{ID: write.WriteID(w.nextID), Durable: r.IntN(4) == 0, Relocation: r.IntN(10) == 0}
-	if x.Relocation && r.IntN(4) > 0 { // as a cleaner does: not before there is a segment for it
+	x := write.Write{ID: write.WriteID(w.nextID), Durable: r.IntN(4) == 0}
+	if r.IntN(10) == 0 {
+		var room layout.BlockCount
 		ready := false
-		w.d.Do(func(c *write.Core) { _, ready, _ = c.RelocationReady(w.d.Now, 40) })
-		if x.Relocation = ready; ready {
+		if w.d.Do(func(c *write.Core) { _, room, ready, _ = c.RelocationRoom(w.d.Now) }); ready {
 			*w.cold++
+			w.d.Relocate(x.ID, stripe.Range{Start: layout.BlockNumber(r.IntN(100)), Count: uint32(1 + r.IntN(min(int(room), 36))), Kind: stripe.Write})
+			return
 		}
 	} else if r.IntN(40) == 0 {
 		w.d.Do(func(c *write.Core) { c.CloseCold(w.d.Now) })

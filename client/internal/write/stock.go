@@ -155,7 +155,7 @@ func (c *Core) Granted(now time.Duration, id RequestID, segments []Segment, err 
 	case asked.Ahead > 0:
 		c.askingAhead = backoff{}
 	}
-	c.noRoom = c.noRoom && asked.Urgent
+	c.noRoom, c.space.after = c.noRoom && asked.Urgent, 0
 	for _, g := range segments {
 		s := c.newSegment(g)
 		s.asked = asked.failures
@@ -166,7 +166,7 @@ func (c *Core) Granted(now time.Duration, id RequestID, segments []Segment, err 
 }
 
 // notGranted waits and asks again; the writer ends when its lease is gone. With
-// no space left, payload that is not cut yet is refused, and the rest is asked for
+// no space left, payload that is not cut yet waits or is refused, and the rest is asked for
 // again at once, from the reserve: a stripe that has a seq is completed, and a
 // discard may be what makes room.
 func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
@@ -186,7 +186,11 @@ func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
 		if asked.unsynced { // servers count a unit as reserved and as used until it is synced
 			c.selfGoal = c.lastSeq
 		}
-		c.refuse(errs.Wrap(err, "write"), asked.Urgent && !asked.unsynced)
+		if c.keepsWaiting(asked) {
+			c.selfGoal = c.lastSeq // only a sealed segment can be collected
+		} else {
+			c.refuse(errs.Wrap(err, "write"), asked.Urgent && !asked.unsynced)
+		}
 		if most = retryMost / 20; c.urgent() && !asked.Urgent {
 			c.asking = backoff{}
 			return

@@ -11,15 +11,14 @@ import (
 // part is one range of a pending write, or what is left of it; for a map writer
 // one page.
 type part struct {
-	r          stripe.Range
-	write      WriteID
-	ord        uint64
-	at         time.Duration     // when it was submitted
-	first      layout.BlockCount // of the write's payload, for Write ranges
-	last       bool              // the write's last range
-	durable    bool              // the write's
-	eager      bool              // its appends carry the Durable flag
-	relocation bool
+	r       stripe.Range
+	write   WriteID
+	ord     uint64
+	at      time.Duration     // when it was submitted
+	first   layout.BlockCount // of the write's payload, for Write ranges
+	last    bool              // the write's last range
+	durable bool              // the write's
+	eager   bool              // its appends carry the Durable flag
 }
 
 // waiter is a write that is cut as a whole and waits for seq.
@@ -47,18 +46,15 @@ func (c *Core) Submit(now time.Duration, w Write) error {
 		return err
 	}
 	c.ordSubmit++
-	eager := w.Durable
-	if !w.Relocation {
-		c.habit.wrote()
-		c.crowd.came()
-		eager = eager || blocks.Bytes() <= EagerMost && c.habit.flushesEach()
-	}
+	c.habit.wrote()
+	c.crowd.came()
+	eager := w.Durable || blocks.Bytes() <= EagerMost && c.habit.flushesEach()
 	c.held += blocks.Bytes()
 	c.pendBlocks += blocks
 	var first layout.BlockCount
 	for i, r := range w.Ranges {
 		c.pending.Push(part{r: r, write: w.ID, ord: c.ordSubmit, at: now, first: first,
-			last: i == len(w.Ranges)-1, durable: w.Durable, eager: eager, relocation: w.Relocation})
+			last: i == len(w.Ranges)-1, durable: w.Durable, eager: eager})
 		if r.Kind == stripe.Write {
 			first += layout.BlockCount(r.Count)
 		}

@@ -11,7 +11,7 @@ func (c *Core) Tick(now time.Duration) {
 		c.scan(now)
 	}
 	c.resend(now)
-	c.cold.asking.passed(now) // the caller of RelocationReady asks again
+	c.cold.asking.passed(now) // the caller of RelocationRoom asks again
 	c.step(now)
 }
 
@@ -66,7 +66,6 @@ func (c *Core) placeTick(want func(time.Duration)) {
 	switch {
 	case c.pauseUntil != 0:
 		want(c.pauseUntil)
-	case c.pending.Len() > 0 && c.pending.At(0).relocation && c.cold.segment != nil: // waits for a place in flight there
 	case c.pending.Len() > 0 && c.moving.Len() == 0 && !c.need:
 		for _, s := range c.open {
 			if c.takes(s) {

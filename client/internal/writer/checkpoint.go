@@ -59,10 +59,15 @@ func (w *Writer) MovePages(segments []layout.SegmentID, flat bool) {
 func (w *Writer) Checkpoint(ctx context.Context) error { return w.checkpointDetached(ctx, 0) }
 
 func (w *Writer) checkpointDetached(ctx context.Context, minHeaders int64) error {
+	return w.detached(ctx, func() error { return w.checkpoint(w.ctx, minHeaders) })
+}
+
+// detached runs a checkpoint in a task of the writer, and waits for it as long as ctx allows.
+func (w *Writer) detached(ctx context.Context, checkpoint func() error) error {
 	var result error
 	done := make(chan struct{})
 	if !w.tasks.Go(func() {
-		result = w.checkpoint(w.ctx, minHeaders)
+		result = checkpoint()
 		close(done)
 	}) {
 		return errs.New(errs.Closed, "write the extent map", "the writer has stopped")
@@ -84,7 +89,7 @@ func (w *Writer) checkpoint(ctx context.Context, minHeaders int64) error {
 		return nil
 	}
 	return errs.Wrap(checkpointRetry.Retry(ctx, w.rt, func() (retry bool, err error) {
-		err = w.tryCheckpoint(ctx)
+		err = w.tryCheckpoint(ctx, nil)
 		if kind := errs.KindOf(err); kind == errs.StaleEpoch || kind == errs.LeaseLost {
 			w.Lose(err)
 			return false, err
@@ -106,20 +111,23 @@ func (w *Writer) dirtyHeaders() int64 {
 }
 
 // tryCheckpoint freezes the map, flushes the stripes that it covers, writes the changed pages
-// and records the root.
-func (w *Writer) tryCheckpoint(ctx context.Context) error {
+// and records the root. If amend is not nil, it may change the request for that.
+func (w *Writer) tryCheckpoint(ctx context.Context, amend func(*pb.RecordRootRequest)) error {
+	w.m.Lock()
+	w.discards = false
+	w.m.Unlock()
 	c, err := w.checkpoints.roots.Freeze(ctx, w.core.Appendable)
 	if err != nil {
 		return err
 	}
 	if !planted.Is(planted.RootBeforeFlush) {
-		err = w.FlushAll(ctx)
+		err = w.flushCut(ctx)
 	}
 	if err == nil {
 		err = w.writePages(ctx, c)
 	}
 	if err == nil {
-		err = w.recordRoot(ctx, c)
+		err = w.recordRoot(ctx, c, amend)
 	}
 	if err != nil {
 		w.input(func(now time.Duration) { w.maps.Abort(now, err) })
@@ -136,7 +144,7 @@ func (w *Writer) tryCheckpoint(ctx context.Context) error {
 }
 
 // recordRoot repeats the call, under one command id, until its outcome is known.
-func (w *Writer) recordRoot(ctx context.Context, c *extent.Checkpoint) error {
+func (w *Writer) recordRoot(ctx context.Context, c *extent.Checkpoint, amend func(*pb.RecordRootRequest)) error {
 	request, err := w.checkpoints.roots.Request(ctx, c)
 	if err != nil {
 		return err
@@ -147,6 +155,9 @@ func (w *Writer) recordRoot(ctx context.Context, c *extent.Checkpoint) error {
 		request.MapLists = append(request.MapLists, session.SealToPB(s))
 	}
 	w.m.Unlock()
+	if amend != nil {
+		amend(request)
+	}
 	reply, err := session.Do(ctx, w.session.Meta, pb.MetaClient.RecordRoot, request)
 	w.input(func(now time.Duration) {
 		if err == nil {
@@ -158,9 +169,13 @@ func (w *Writer) recordRoot(ctx context.Context, c *extent.Checkpoint) error {
 }
 
 // closeMapWriter writes a last checkpoint if that is worthwhile, and seals the map segments.
+// After discards it always is: only a root shows the metadata service that they left garbage.
 // A checkpoint that fails costs only a longer replay.
 func (w *Writer) closeMapWriter(ctx context.Context) error {
-	if w.dirtyHeaders() >= w.cfg.CloseHeaders {
+	w.m.Lock()
+	discards := w.discards && w.m.Covers() > 0
+	w.m.Unlock()
+	if discards || w.dirtyHeaders() >= w.cfg.CloseHeaders {
 		if err := w.checkpoint(ctx, 0); err != nil {
 			w.session.Log.Warn("last map checkpoint failed", "volume", w.cfg.Lease.Volume, "err", err)
 		}

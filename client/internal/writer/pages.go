@@ -13,10 +13,12 @@ import (
 )
 
 const (
-	// stepBytes is about how many bytes of pages are built in one critical section.
-	stepBytes = 1 << 20
-	// stepRoom is the space that a step needs: its pages, padding and one more page.
-	stepRoom = layout.BlockCount(3 * stepBytes / layout.BlockSize)
+	// A step builds about firstStep bytes of pages in one critical section, and each later one
+	// twice as many up to lastStep. So a small checkpoint needs little space in a full cell.
+	firstStep = 32 << 10
+	lastStep  = 1 << 20
+	// changeBytes is about what a changed extent adds to the pages. All may fall into one step.
+	changeBytes = 12
 	// mapMemory bounds the pages that are not flushed. The map writer syncs at half of it,
 	// and beyond mapWindow no more pages are built.
 	mapMemory = 64 << 20
@@ -85,11 +87,12 @@ func (w *Writer) writePages(ctx context.Context, c *extent.Checkpoint) (err erro
 		w.pages.pages = map[write.WriteID]extent.PageWrite{}
 		err = w.maps.Begin(now)
 	})
-	hasRoom := func() bool { return w.pages.unflushed < mapWindow && w.maps.Ready(w.now(), stepRoom) }
-	for err == nil && !c.Done() {
+	for step := firstStep; err == nil && !c.Done(); step = min(2*step, lastStep) {
+		room := layout.Blocks(int64(2*step+c.Changes()*changeBytes)) + 2*extent.MaxPageBlocks // with padding, and a page more
+		hasRoom := func() bool { return w.pages.unflushed < mapWindow && w.maps.Ready(w.now(), room) }
 		var need []extent.PageRef
 		if err = w.awaitMapWriter(ctx, hasRoom); err == nil {
-			need, err = w.writeStep(c)
+			need, err = w.writeStep(c, step)
 		}
 		if err == nil {
 			err = w.cfg.Map.LoadPages(ctx, need)
@@ -109,10 +112,10 @@ func (w *Writer) awaitMapWriter(ctx context.Context, until func() bool) error {
 }
 
 // writeStep builds and sends some pages, and returns the pages that the next step must load.
-func (w *Writer) writeStep(c *extent.Checkpoint) ([]extent.PageRef, error) {
+func (w *Writer) writeStep(c *extent.Checkpoint, bytes int) ([]extent.PageRef, error) {
 	w.m.Lock()
 	p := &w.pages
-	built, need, err := c.Next(stepBytes, w.placePages)
+	built, need, err := c.Next(bytes, w.placePages)
 	for _, page := range built {
 		p.store(page)
 	}

@@ -17,25 +17,22 @@ const waitForRelocation = "memory for relocated blocks"
 
 // Relocate appends a batch of live blocks to the log again, for garbage collection, and
 // releases buf, which holds their data. At the moment when the batch gets its place in the
-// log, Relocate drops the blocks that a later write or discard has replaced or is about to.
+// log, Relocate drops the blocks that a write or discard has replaced. It also drops those for
+// which the segment has no room, which happens only if that was replaced since RelocationRoom.
 // It returns how many blocks remain and, if there are any, a function that waits until they
 // are acknowledged.
 func (w *Writer) Relocate(ctx context.Context, list []clean.Live, buf *buffer.Buffer) (moved layout.BlockCount, wait func(context.Context) error, err error) {
 	defer buf.Release()
-	var blocks layout.BlockCount
-	for _, e := range list {
-		blocks += e.Count
-	}
 	c := w.cfg.Shared.completion()
 	for try := 0; ; try++ {
 		var need []extent.PageRef
 		err = w.waitUntil(ctx, waitForRelocation, func() (bool, error) {
-			_, ready, err := w.core.RelocationReady(w.now(), blocks)
-			if err != nil || !ready || w.core.Full() {
+			_, room, ready, err := w.core.RelocationRoom(w.now())
+			if err != nil || !ready {
 				return false, err
 			}
-			moved, need, err = w.admitRelocation(list, buf, c)
-			return true, err
+			moved, need = w.admitRelocation(list, room, buf, c)
+			return true, nil
 		}, nil)
 		if moved > 0 {
 			return moved, func(ctx context.Context) error { return w.Await(ctx, c) }, err
@@ -51,7 +48,7 @@ func (w *Writer) Relocate(ctx context.Context, list []clean.Live, buf *buffer.Bu
 
 // admitRelocation gives the core what is still live of a batch, or returns the map pages to
 // load first. The caller holds the lock.
-func (w *Writer) admitRelocation(list []clean.Live, buf *buffer.Buffer, c *Completion) (moved layout.BlockCount, need []extent.PageRef, err error) {
+func (w *Writer) admitRelocation(list []clean.Live, room layout.BlockCount, buf *buffer.Buffer, c *Completion) (moved layout.BlockCount, need []extent.PageRef) {
 	live := make([][]layout.Range, len(list))
 	for i, e := range list {
 		var missing []extent.PageRef
@@ -59,13 +56,16 @@ func (w *Writer) admitRelocation(list []clean.Live, buf *buffer.Buffer, c *Compl
 		need = append(need, missing...)
 	}
 	if len(need) > 0 {
-		return 0, need, nil // buf must stay as it is for the next attempt
+		return 0, need // buf must stay as it is for the next attempt
 	}
 	var ranges []stripe.Range
 	var sums []uint32
 	var start layout.BlockCount // of e in buf
 	for i, e := range list {
 		for _, r := range live[i] {
+			if r.Count = min(r.Count, room-moved); r.Count == 0 {
+				break
+			}
 			skip := layout.BlockCount(r.Start - e.Start)
 			if start+skip != moved {
 				copy(buf.Bytes[moved.Bytes():], buf.Bytes[(start + skip).Bytes():][:r.Count.Bytes()])
@@ -77,33 +77,34 @@ func (w *Writer) admitRelocation(list []clean.Live, buf *buffer.Buffer, c *Compl
 		start += e.Count
 	}
 	if moved == 0 {
-		return 0, nil, nil
+		return 0, nil
 	}
 	w.lastID++
 	id := write.WriteID(w.lastID)
-	if err := w.core.Submit(w.now(), write.Write{ID: id, Ranges: ranges, Relocation: true}); err != nil {
-		return 0, nil, err
-	}
+	w.core.Relocate(w.now(), id, ranges)
 	w.m.Add(volmap.Payload{ID: id, Range: stripe.Range{Count: uint32(moved), Kind: stripe.Write}, Buf: buf.Retain(), Sums: sums, Waiter: c})
-	return moved, nil, nil
+	return moved, nil
 }
 
-// ColdGeometry waits for the segment that relocated blocks go to, and returns its geometry.
-func (w *Writer) ColdGeometry(ctx context.Context) (g layout.Geometry, err error) {
-	err = w.waitUntil(ctx, waitForRelocation, func() (ready bool, err error) {
-		g, _, err = w.core.RelocationReady(w.now(), 1)
-		return g.K > 0, err
+// RelocationRoom waits for the segment that relocated blocks go to. It returns its geometry, and
+// how many blocks the next batch may have.
+func (w *Writer) RelocationRoom(ctx context.Context) (g layout.Geometry, room layout.BlockCount, err error) {
+	err = w.waitUntil(ctx, waitForRelocation, func() (_ bool, err error) {
+		g, room, _, err = w.core.RelocationRoom(w.now())
+		return room > 0, err
 	}, nil)
-	return g, err
+	return g, room, err
 }
 
 // Seal ends those of the segments that are open, and waits until all are sealed.
 func (w *Writer) Seal(ctx context.Context, ids []layout.SegmentID) error {
 	w.Vacate(ids)
-	if err := w.FlushAll(ctx); err != nil {
+	if err := w.flushCut(ctx); err != nil {
 		return err
 	}
-	return w.waitUntil(ctx, "segments to be sealed", func() (bool, error) { return !slices.ContainsFunc(ids, w.core.Sealing), nil }, nil)
+	return w.waitUntil(ctx, "segments to be sealed", func() (bool, error) {
+		return !slices.ContainsFunc(ids, w.core.Sealing) && (w.pages.ended != nil || !slices.ContainsFunc(ids, w.maps.Sealing)), nil
+	}, nil)
 }
 
 // CloseCold seals the segment that relocated blocks go to.

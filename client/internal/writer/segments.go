@@ -16,6 +16,9 @@ func (w *Writer) allocate(c core, a *write.Allocation) {
 		w.input(func(now time.Duration) {
 			w.refused = err
 			c.Granted(now, a.Request, segments, err)
+			if w.core.Starved() {
+				w.Collect()
+			}
 		})
 	})
 }

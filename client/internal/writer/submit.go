@@ -14,13 +14,19 @@ import (
 // Submit gives a range of whole blocks its place in the log, and returns a Completion for one
 // call of Await. A durable write completes when it is flushed, any other when it is
 // acknowledged. On success Submit takes over the reference to buf, which is nil for a range
-// without data. It blocks at the memory cap, and only there does it look at ctx.
+// without data. It blocks at the memory cap and under a write limit, and only there does
+// it look at ctx.
 func (w *Writer) Submit(ctx context.Context, r stripe.Range, buf *buffer.Buffer, durable bool) (*Completion, error) {
 	c := w.cfg.Shared.completion()
 	return c, w.submit(ctx, r, buf, durable, c)
 }
 
 func (w *Writer) submit(ctx context.Context, r stripe.Range, buf *buffer.Buffer, durable bool, c *Completion) error {
+	if w.throttled.Load() && buf != nil {
+		if err := w.waitForThrottle(ctx, layout.BlockCount(r.Count).Bytes()); err != nil {
+			return err
+		}
+	}
 	for {
 		w.m.Lock()
 		err := w.err
@@ -52,6 +58,7 @@ func (w *Writer) admit(r stripe.Range, buf *buffer.Buffer, durable bool, c *Comp
 		return err
 	}
 	w.m.Add(volmap.Payload{ID: id, Range: r, Buf: buf, Waiter: c})
+	w.discards = w.discards || buf == nil
 	if c.unwaited {
 		w.unwaited++
 	}

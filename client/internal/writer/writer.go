@@ -89,6 +89,8 @@ type Writer struct {
 	refused  error          // why the last allocation failed, or nil
 	actions  []write.Action // scratch
 	scratch  [1]stripe.Range
+	throttle throttle
+	discards bool // were submitted since the last map checkpoint began
 
 	locks       rangeLock
 	checkpoints checkpointer
@@ -96,6 +98,8 @@ type Writer struct {
 	timer       *timer
 	tasks       task.Scope
 	outstanding outstanding
+	collect     chan struct{} // wakes the garbage collector
+	throttled   atomic.Bool   // the throttle has a limit
 
 	acked, flushed atomic.Uint64 // seqs for request headers; written with the lock held
 	noMovesUntil   atomic.Int64  // by now(): the cell's budget for moves is empty until then
@@ -125,7 +129,7 @@ func New(cfg Config) *Writer {
 	w := &Writer{
 		cfg: cfg, session: s, rt: s.RT, began: s.RT.Now(), m: cfg.Map.Guarded(), core: write.New(coreCfg), geometry: geometry,
 		name: layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String(), tenant: layout.TenantOf(v.Tenant),
-		flushes: map[write.FlushID]*Completion{}, ended: make(chan struct{}), tasks: task.Scope{RT: s.RT},
+		flushes: map[write.FlushID]*Completion{}, ended: make(chan struct{}), collect: make(chan struct{}, 1), tasks: task.Scope{RT: s.RT},
 	}
 	coreCfg.LastSeq, coreCfg.MemoryCap = 0, mapMemory
 	w.maps = write.NewMap(coreCfg)

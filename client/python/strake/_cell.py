@@ -96,7 +96,7 @@ class Cell:
         return self._change("volume.clone", {"snapshot": snapshot, "name": name})
 
     def remove_volume(self, name: str, *, now: bool = False) -> None:
-        """Remove a volume. Unless now is set, `strake volume undelete` can restore it for 24 hours."""
+        """Remove a volume. Unless now is set, `strake volume undelete` can restore it until it is purged."""
         self._change("volume.remove", {"name": name, "now": now})
 
     def create_snapshots(self, *names: str) -> list[Record]:
@@ -137,7 +137,7 @@ class Cell:
             return list(cell._query("checkpoint.list", {"name": run})["checkpoints"])
 
     def remove_checkpoint(self, run: str, step: int, *, now: bool = False) -> None:
-        """Remove a checkpoint. Unless now is set, one that another job saved can be undeleted for 24 hours."""
+        """Remove a checkpoint. Unless now is set, one that another job saved can be undeleted for a time."""
         with self._aside() as cell:
             _caller.warn(_caller.with_extras(
                 lambda params: cell._change("checkpoint.remove", params),

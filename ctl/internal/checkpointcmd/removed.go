@@ -53,7 +53,8 @@ func (a *app) undelete() *cobra.Command {
 	var replace bool
 	c := &cobra.Command{
 		Use: "undelete RUN", Short: "restore checkpoints that another job has freed or replaced", Args: cli.ExactArgs(1),
-		Long: `Restore checkpoints that another job has freed or replaced in the last 24 hours. They return
+		Long: `Restore checkpoints that another job has freed or replaced and that the cell still keeps
+("strake cell show"; 24 hours by default). They return
 to their old places in the run's order, so a job that still saves with keep frees them again
 unless you hold them.`,
 		Example: "  strake checkpoint ls run1 --removed\n  strake checkpoint undelete run1\n  strake checkpoint undelete run1 --step 1000 --replace",

@@ -18,8 +18,9 @@ func (a *app) removeCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "rm NAME[@TAG]", Short: "remove one version of a dataset, or all of them", Args: cli.ExactArgs(1),
 		Long: `Remove one version for good, or without a tag the dataset's volume with all its versions, which
-"strake volume undelete" can restore for 24 hours. A held version is refused. The command says
-if a version is being read: its readers keep working, but cannot open it again.`,
+"strake volume undelete" can restore while the cell keeps it ("strake cell show"; 24 hours by
+default). A held version is refused. The command says if a version is being read: its readers keep
+working, but cannot open it again.`,
 		Example: "  strake dataset rm imagenet@v1 --yes\n  strake dataset rm imagenet --now --yes",
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			name := strings.TrimPrefix(args[0], "strake://")

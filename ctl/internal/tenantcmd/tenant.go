@@ -30,19 +30,22 @@ func Commands(shared *cli.App) []*cobra.Command {
 
 // settings are the flags of create and set.
 type settings struct {
-	quotaBytes, limit cli.Size
-	quotaVolumes      uint64
-	limitOps          int64
-	classes           []string
+	quotaBytes, quotaStored, limit cli.Size
+	quotaVolumes                   uint64
+	limitOps                       int64
+	classes                        []string
 }
 
 const settingsHelp = `
 
-The byte quota bounds the sum of the sizes of the tenant's volumes. Rate limits apply to all its
-classes together and are measured at the devices, so writes include parity. 0 means no limit.`
+The byte quota bounds the sum of the sizes of the tenant's volumes. The stored quota bounds what
+they take on the devices: parity, snapshots, removed volumes and checkpoints, but not garbage. Without
+it, new volumes, snapshots and imports are refused from 4 times the byte quota. Rate limits apply to
+all its classes together and are measured at the devices, so writes include parity. 0 means no limit.`
 
 func (s *settings) add(f *pflag.FlagSet) {
 	f.Var(&s.quotaBytes, "quota-bytes", "maximum sum of the sizes of its volumes")
+	f.Var(&s.quotaStored, "quota-stored", "maximum stored bytes, including parity, snapshots and removed volumes")
 	f.Uint64Var(&s.quotaVolumes, "quota-volumes", 0, "maximum number of volumes")
 	f.Var(&s.limit, "limit", "maximum bytes per second")
 	f.Int64Var(&s.limitOps, "limit-iops", 0, "maximum operations per second")
@@ -54,7 +57,8 @@ func (s *settings) change(f *pflag.FlagSet) client.TenantChange {
 	classes := strings.Fields(strings.Join(s.classes, " "))
 	return client.TenantChange{
 		QuotaBytes: given(f, "quota-bytes", uint64(s.quotaBytes)), QuotaVolumes: given(f, "quota-volumes", s.quotaVolumes),
-		LimitBytes: given(f, "limit", int64(s.limit)), LimitOps: given(f, "limit-iops", s.limitOps), Classes: given(f, "classes", classes),
+		QuotaStored: given(f, "quota-stored", uint64(s.quotaStored)),
+		LimitBytes:  given(f, "limit", int64(s.limit)), LimitOps: given(f, "limit-iops", s.limitOps), Classes: given(f, "classes", classes),
 	}
 }
 
@@ -78,6 +82,9 @@ func (a *app) withTenant(ctx context.Context, name string, f func(context.Contex
 		return a.Print(t, func(w io.Writer) {
 			cli.Pairs(w, [][2]string{{"tenant", t.Name}, {"volumes", volumesText(t)}, {"size", sizeText(t)},
 				{"stored", layout.SizeText(t.StoredBytes) + ", including parity, snapshots and " + layout.CountText(t.RemovedVolumes, "removed volume", "removed volumes")},
+				{"charged", chargedText(t) + ", which leaves out garbage"},
+				{"  live volumes", layout.SizeText(t.Charged.Live)}, {"  snapshots", layout.SizeText(t.Charged.Snapshots)},
+				{"  removed volumes", layout.SizeText(t.Charged.Removed)}, {"  checkpoints", layout.SizeText(t.Charged.Checkpoints)},
 				{"rate limit", limitText(t)}, {"classes", classesText(t)}})
 		})
 	})
@@ -88,7 +95,7 @@ func (a *app) create() *cobra.Command {
 	c := &cobra.Command{
 		Use: "create TENANT", Short: "create a tenant", Args: cli.ExactArgs(1),
 		Long:    "Create a tenant, or adopt one that so far exists only in the names of volumes." + settingsHelp,
-		Example: "  strake tenant create vision --quota-bytes 100TiB --quota-volumes 5000 --limit 20GiB",
+		Example: "  strake tenant create vision --quota-bytes 100TiB --quota-stored 200TiB --quota-volumes 5000 --limit 20GiB",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withTenant(cmd.Context(), args[0], func(ctx context.Context, cell *client.Cell) (client.TenantInfo, error) {
 				return cell.CreateTenant(ctx, args[0], s.change(cmd.Flags()))
@@ -108,7 +115,7 @@ func (a *app) set() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			change := s.change(cmd.Flags())
 			if change == (client.TenantChange{}) {
-				return cli.Usagef("nothing to change: give --quota-bytes, --quota-volumes, --limit, --limit-iops or --classes")
+				return cli.Usagef("nothing to change: give --quota-bytes, --quota-stored, --quota-volumes, --limit, --limit-iops or --classes")
 			}
 			return a.withTenant(cmd.Context(), args[0], func(ctx context.Context, cell *client.Cell) (client.TenantInfo, error) {
 				return cell.SetTenant(ctx, args[0], change)
@@ -142,9 +149,10 @@ func (a *app) list() *cobra.Command {
 				return a.Print(map[string]any{"tenants": cli.OrEmpty(list)}, func(w io.Writer) {
 					var rows [][]string
 					for _, t := range list {
-						rows = append(rows, []string{t.Name, volumesText(t), sizeText(t), layout.SizeText(t.StoredBytes), limitText(t), classesText(t)})
+						rows = append(rows, []string{t.Name, volumesText(t), sizeText(t), layout.SizeText(t.StoredBytes), limitText(t), classesText(t),
+							chargedText(t), layout.SizeText(t.Charged.Live), layout.SizeText(t.Charged.Snapshots), layout.SizeText(t.Charged.Removed), layout.SizeText(t.Charged.Checkpoints)})
 					}
-					cli.Table(w, []string{"TENANT", "VOLUMES", "SIZE", "STORED", "RATE LIMIT", "CLASSES"}, rows)
+					cli.Table(w, []string{"TENANT", "VOLUMES", "SIZE", "STORED", "RATE LIMIT", "CLASSES", "CHARGED", "LIVE", "SNAPSHOTS", "REMOVED", "CHECKPOINTS"}, rows)
 				})
 			})
 		},
@@ -181,6 +189,10 @@ func volumesText(t client.TenantInfo) string {
 }
 
 func sizeText(t client.TenantInfo) string { return usageText(t.Bytes, t.QuotaBytes, layout.SizeText) }
+
+func chargedText(t client.TenantInfo) string {
+	return usageText(t.Charged.Total, t.StoredLimit, layout.SizeText)
+}
 
 func usageText(used, quota uint64, format func(uint64) string) string {
 	if quota == 0 {

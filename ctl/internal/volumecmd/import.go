@@ -107,6 +107,9 @@ func (j *importJob) run(ctx context.Context, stdin io.Reader) (err error) {
 	}
 	return j.app.WithVolume(ctx, op, j.name, func(ctx context.Context, cell *client.Cell) error {
 		j.cell = cell
+		if err := cell.CheckImport(ctx, j.name); errors.Is(err, errs.NoSpace) { // Open explains the other errors
+			return err
+		}
 		if err := j.prepareVolume(ctx); err != nil {
 			return err
 		}

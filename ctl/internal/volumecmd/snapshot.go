@@ -89,6 +89,8 @@ func (a *app) snapshotList() *cobra.Command {
 	var most int
 	c := &cobra.Command{
 		Use: "ls VOLUME", Short: "list a volume's snapshots and tags, oldest first", Args: cli.ExactArgs(1),
+		Long: `List a volume's snapshots and tags, oldest first. FREES is about what removing that one alone
+frees, with parity. Data that several snapshots share counts for none of them.`,
 		Example: "  strake snapshot ls train\n  strake snapshot ls train --after 120 --most 100 -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if most < 0 {
@@ -109,7 +111,7 @@ func (a *app) listSnapshots(ctx context.Context, cell *client.Cell, volume strin
 	var all []client.SnapshotInfo
 	next := after
 	for {
-		page, more, err := cell.Snapshots(ctx, volume, next, most, tags)
+		page, more, err := cell.SnapshotsWithSpace(ctx, volume, next, most, tags)
 		if err != nil {
 			return err
 		}
@@ -132,9 +134,9 @@ func snapshotTable(w io.Writer, volume string, list []client.SnapshotInfo, tags 
 	}
 	var rows [][]string
 	for _, s := range list {
-		rows = append(rows, []string{strconv.FormatUint(s.ID, 10), s.Name, s.Kind, layout.SizeText(uint64(s.Size)), s.CreatedAt.Format("2006-01-02 15:04:05"), readiness(s), strings.Join(s.Holds, ",")})
+		rows = append(rows, []string{strconv.FormatUint(s.ID, 10), s.Name, s.Kind, layout.SizeText(uint64(s.Size)), s.CreatedAt.Format("2006-01-02 15:04:05"), readiness(s), layout.SizeText(s.FreesBytes + s.CleanableBytes), strings.Join(s.Holds, ",")})
 	}
-	cli.Table(w, []string{"ID", "NAME", "KIND", "SIZE", "CREATED (UTC)", "DIGEST", "HELD BY"}, rows)
+	cli.Table(w, []string{"ID", "NAME", "KIND", "SIZE", "CREATED (UTC)", "DIGEST", "FREES", "HELD BY"}, rows)
 }
 
 // readiness is a tag's digest, shortened, or that it is being computed.

@@ -18,7 +18,7 @@ import (
 
 func (a *app) volumeCommand() *cobra.Command {
 	return cli.Group("volume", "create, list, resize, import and export volumes",
-		a.volumeCreate(), a.volumeList(), a.volumeShow(), a.volumeResize(), a.volumeRemove(), a.volumeUndelete(),
+		a.volumeCreate(), a.volumeList(), a.volumeShow(), a.volumeSet(), a.volumeResize(), a.volumeRemove(), a.volumeUndelete(),
 		a.volumeImport(), a.volumeExport(), a.volumeClone(), a.volumeFlatten(), a.volumeMove(), a.volumeRecover())
 }
 
@@ -27,7 +27,7 @@ func (a *app) volumeCreate() *cobra.Command {
 	var class string
 	var k, m int
 	var tier cli.Tier
-	var overcommit bool
+	var overcommit, reserve bool
 	c := &cobra.Command{
 		Use: "create NAME --size SIZE", Short: "create a volume", Args: cli.ExactArgs(1),
 		Example: "  strake volume create train --size 10TiB\n  strake volume create ckpt --size 2TiB --k 8 --m 3 --class checkpoint",
@@ -37,13 +37,18 @@ func (a *app) volumeCreate() *cobra.Command {
 			if geometryGiven && !(cmd.Flags().Changed("k") && cmd.Flags().Changed("m")) && (m != 0 || !cmd.Flags().Changed("m")) {
 				return cli.Usagef("--k and --m must be given together, e.g. --k 4 --m 2")
 			}
+			if reserve && overcommit {
+				return cli.Usagef("--reserve-space and --overcommit exclude each other")
+			}
 			if err := checkVolume(op, bytes.WholeBlocks(), k, m, geometryGiven); err != nil {
 				return err
 			}
-			options := client.VolumeOptions{Size: bytes.WholeBlocks(), K: k, M: m, Class: cmp.Or(class, a.Config.Class), Overcommit: overcommit, Tier: tier.String()}
+			options := client.VolumeOptions{Size: bytes.WholeBlocks(), K: k, M: m, Class: cmp.Or(class, a.Config.Class), Overcommit: overcommit, Tier: tier.String(), ReserveSpace: reserve}
 			return a.WithVolume(cmd.Context(), op, args[0], func(ctx context.Context, cell *client.Cell) error {
 				v, err := cell.CreateVolume(ctx, args[0], options)
-				if err != nil {
+				if err != nil && reserve {
+					return err
+				} else if err != nil {
 					return overcommitHint(err, overcommit)
 				}
 				return a.Print(v, func(w io.Writer) {
@@ -59,6 +64,7 @@ func (a *app) volumeCreate() *cobra.Command {
 	c.Flags().StringVar(&class, "class", "", "default class: inference, training, checkpoint or background")
 	c.Flags().Var(&tier, "tier", "devices to store it on: hot or warm")
 	c.Flags().BoolVar(&overcommit, "overcommit", false, overcommitHelp)
+	c.Flags().BoolVar(&reserve, "reserve-space", false, reserveSpaceHelp)
 	_ = c.MarkFlagRequired("size")
 	return c
 }
@@ -67,7 +73,7 @@ const overcommitHelp = "allow a size beyond the cell's capacity; writes fail onc
 
 // overcommitHint adds advice to the refusal of a size beyond the cell's capacity.
 func overcommitHint(err error, overcommit bool) error {
-	if errs.KindOf(err) != errs.NoSpace || strings.Contains(errs.HintOf(err), "--quota-") { // nothing overcommits a quota
+	if errs.KindOf(err) != errs.NoSpace || strings.Contains(errs.HintOf(err), "--quota-") || strings.Contains(errs.HintOf(err), "--reserve-space") { // nothing overcommits those
 		return err
 	}
 	hint := "choose a smaller size, add devices, or add --overcommit (only written data takes space)"
@@ -195,6 +201,7 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 		{"garbage", garbageText(v)},
 		{"snapshots", snapshotsText(v)}, {"clone of", originText(v)},
 		{"reserved", layout.SizeText(v.ReservedBytes) + " by unsealed segments"},
+		{"guaranteed", guaranteeText(v)}, {"emergency", emergencyText(v)},
 		{"map root", strconv.FormatUint(v.MapRoot, 10)},
 	})
 	lostLines(w, v.Lost, v.LostHint)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -66,9 +67,9 @@ func (a *app) volumeRemove() *cobra.Command {
 	var now, yes bool
 	var id uint64
 	c := &cobra.Command{
-		Use: "rm NAME", Short: "remove a volume (kept 24 h for undelete)", Args: cli.ExactArgs(1),
-		Long: `Remove a volume, with its snapshots and tags. It is kept for 24 hours and can be restored
-with "strake volume undelete" until then.
+		Use: "rm NAME", Short: "remove a volume (kept for undelete, 24 h by default)", Args: cli.ExactArgs(1),
+		Long: `Remove a volume, with its snapshots and tags. It can be restored with "strake volume undelete"
+for the time that "strake cell show" reports, 24 hours by default, and keeps its space until then.
 
 --now frees its space immediately. It also purges a volume that was removed earlier; if
 several removed volumes have the same name, select one with --id.`,
@@ -99,9 +100,15 @@ func (a *app) remove(ctx context.Context, cell *client.Cell, name string, id uin
 	if err != nil {
 		return err
 	}
-	read := tagsBeingRead(ctx, cell, &v)
+	var settings client.CellSettings
+	if !now {
+		if settings, err = cell.CellSettings(ctx); err != nil {
+			return err
+		}
+	}
+	keep, read := settings.KeepRemoved, tagsBeingRead(ctx, cell, &v)
 	if !yes {
-		return errs.New(errs.InvalidArgument, "remove volume "+name, "%s", lostWith(&v, now)+beingReadText(read)).WithHint("add --yes to remove it")
+		return errs.New(errs.InvalidArgument, "remove volume "+name, "%s", lostWith(&v, keep)+beingReadText(read)).WithHint("add --yes to remove it")
 	}
 	if before {
 		_, err = cell.PurgeVolume(ctx, name, v.ID)
@@ -111,10 +118,10 @@ func (a *app) remove(ctx context.Context, cell *client.Cell, name string, id uin
 	if err != nil {
 		return err
 	}
-	return a.Print(map[string]any{"removed": v.Name, "undelete_possible": !now, "tags_being_read": cli.OrEmpty(read)}, func(w io.Writer) {
+	return a.Print(map[string]any{"removed": v.Name, "undelete_possible": keep > 0, "tags_being_read": cli.OrEmpty(read)}, func(w io.Writer) {
 		fmt.Fprintf(w, "removed %s%s\n", v.Name, beingReadText(read))
-		if !now {
-			fmt.Fprintf(w, "\nto undo within 24 h:  strake volume undelete %s\n", v.Name)
+		if keep > 0 {
+			fmt.Fprintf(w, "\nto undo within %s:  strake volume undelete %s\n", layout.DurationText(keep), v.Name)
 		}
 	})
 }
@@ -140,14 +147,14 @@ func (a *app) removedBefore(ctx context.Context, cell *client.Cell, name string,
 		WithHint("`strake volume ls --removed` lists them; select one with --id")
 }
 
-// lostWith returns what goes with a volume.
-func lostWith(v *client.VolumeInfo, now bool) string {
-	with, back := "", "it could be undeleted within 24 h"
+// lostWith returns what goes with a volume that is then kept for so long.
+func lostWith(v *client.VolumeInfo, keep time.Duration) string {
+	with, back := "", "it could be undeleted within "+layout.DurationText(keep)
 	if v.Snapshots > 0 {
 		with = fmt.Sprintf(", and with it its %s", layout.CountText(v.Snapshots, "snapshot or tag", "snapshots and tags"))
-		back = "they could be undeleted within 24 h"
+		back = "they could be undeleted within " + layout.DurationText(keep)
 	}
-	if now {
+	if keep == 0 {
 		back = "this cannot be undone"
 	}
 	return fmt.Sprintf("%s with %s stored would be removed%s; %s", layout.SizeText(uint64(v.Size)), layout.SizeText(v.StoredBytes), with, back)
@@ -164,7 +171,10 @@ func (a *app) volumeUndelete() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.Print(v, func(w io.Writer) { fmt.Fprintf(w, "restored %s\n", v.Name) })
+				return a.Print(v, func(w io.Writer) {
+					fmt.Fprintf(w, "restored %s\n", v.Name)
+					cli.PrintWarnings(w, v.Warnings)
+				})
 			})
 		},
 	}

@@ -19,6 +19,7 @@ type Oracle struct {
 	Volumes   []*History
 	Snapshots map[layout.SnapshotID]*Snapshot
 	Linear    *linear.Log // nil unless the clients take turns on single blocks
+	Rolling   bool        // the oldest snapshot of each volume is kept, and the others go in turn
 	Requested int         // snapshots that clients have requested
 	Ops       int         // operations that clients have begun
 

@@ -70,6 +70,9 @@ func (x *Script) dropSnapshot() {
 	if n == nil {
 		return
 	}
+	if list := x.o.Visible(n.Volume.Name); x.o.Rolling && len(list) > 1 {
+		n = list[1]
+	}
 	err := x.Client.Cell.RemoveSnapshot(n.Volume.Name, n.Name)
 	x.o.Note("remove snapshot", uint64(n.ID), uint64(errs.KindOf(err)))
 }

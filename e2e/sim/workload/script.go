@@ -257,3 +257,29 @@ func (x *Script) CheckVolume(h *oracle.History) {
 		s.Fail("volume %d can't be closed in a healed cell: %v", h.ID, err)
 	}
 }
+
+// Overwrite writes so many blocks to a volume of a healed cell, and leaves it open. No write may fail.
+func (x *Script) Overwrite(h *oracle.History, blocks int) {
+	s := x.o
+	v, err := x.Client.Cell.OpenWriter(h.Name, true)
+	if err != nil {
+		s.Fail("P1: volume %d can't be opened in a healed cell: %v", h.ID, err)
+		return
+	}
+	hd := &handle{v, s.Opened(v)}
+	for count := 32; blocks > 0 && s.Err == nil; blocks -= count {
+		first := layout.BlockNumber(s.Rand.IntN(s.Blocks - count + 1))
+		from, number := h.Submit(hd.w, first, count, false)
+		data := make([]byte, layout.BlockCount(count).Bytes())
+		oracle.Fill(data, h.Stamp, first, uint64(number))
+		x.submitted(hd, from, count, false, func(done func(error)) error {
+			return v.Write(first, data, false, func(err error) {
+				if done(err); err != nil {
+					s.Fail("space: a write to volume %d that fits is refused: %v", h.ID, err)
+				}
+			})
+		})
+	}
+	x.flush(hd)
+	x.verify(h, v, hd.w)
+}

@@ -15,6 +15,7 @@ import (
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/session"
+	"strake/meta/internal/space"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -29,6 +30,7 @@ type Allocator struct {
 	alive  *fleet.Liveness
 	chunks *fleet.Client
 	prober *fleet.Prober
+	space  *space.Governor
 
 	began   time.Time // the origin of the placers' clock
 	placers [len(layout.Tiers)]tierPlacer
@@ -38,8 +40,8 @@ type Allocator struct {
 }
 
 // New returns an Allocator. It reports failed creates to prober.
-func New(store *consensus.Store, alive *fleet.Liveness, chunks *fleet.Client, prober *fleet.Prober) *Allocator {
-	return &Allocator{store: store, alive: alive, chunks: chunks, prober: prober, began: store.Runtime.Now(), creating: map[layout.SegmentID]*allocation{}}
+func New(store *consensus.Store, alive *fleet.Liveness, chunks *fleet.Client, prober *fleet.Prober, governor *space.Governor) *Allocator {
+	return &Allocator{store: store, alive: alive, chunks: chunks, prober: prober, space: governor, began: store.Runtime.Now(), creating: map[layout.SegmentID]*allocation{}}
 }
 
 // Allocate returns open segments: as many as were requested, or fewer if space is short.
@@ -51,12 +53,12 @@ func (al *Allocator) Allocate(ctx context.Context, r *pb.AllocateSegmentsRequest
 	if err := al.checkAllocate(cmd); err != nil {
 		return nil, err
 	}
-	job := &allocation{Allocator: al, cmd: cmd, avoid: r.GetAvoidServers(), urgent: r.GetUrgent(), ahead: uint64(r.GetAhead()),
+	job := &allocation{Allocator: al, cmd: cmd, avoid: r.GetAvoidServers(), urgent: r.GetUrgent(), ahead: uint64(r.GetAhead()), copies: r.GetCopies(),
 		failed: map[layout.DeviceID]error{}, refused: map[layout.DeviceID]layout.ShardOffset{}}
 	switch {
-	case job.urgent || cmd.Map:
+	case job.urgent || cmd.Map && !job.copies:
 		job.purpose = layout.ForNeed
-	case r.GetCleaning():
+	case r.GetCleaning() || job.copies:
 		job.purpose = layout.ForUpkeep
 	}
 	defer al.release(job)
@@ -119,20 +121,23 @@ func (al *Allocator) DropAbandoned(ctx context.Context, id layout.SegmentID) err
 // allocation is one call of Allocate.
 type allocation struct {
 	*Allocator
-	cmd     state.AllocateSegments
-	avoid   []uint64
-	urgent  bool                                   // needed even in a full cell: short shards, which may use the reserve
-	ahead   uint64                                 // how many of the segments are not needed yet
-	failed  map[layout.DeviceID]error              // devices that could not create a shard, with the reason
-	refused map[layout.DeviceID]layout.ShardOffset // the shortest shard for which each device had no space
-	again   bool                                   // the last attempt failed because of devices, so another may succeed
-	purpose layout.Purpose
-	claimed []layout.SegmentID
+	cmd       state.AllocateSegments
+	avoid     []uint64
+	urgent    bool                                   // needed even in a full cell: short shards, which may use the reserve
+	ahead     uint64                                 // how many of the segments are not needed yet
+	failed    map[layout.DeviceID]error              // devices that could not create a shard, with the reason
+	refused   map[layout.DeviceID]layout.ShardOffset // the shortest shard for which each device had no space
+	again     bool                                   // the last attempt failed because of devices, so another may succeed
+	copies    bool                                   // for a compaction: the chunk servers treat them as the data segments that they become
+	purpose   layout.Purpose
+	createFor layout.Purpose // how far into the reserve this attempt's shards may go
+	grant     space.Grant    // of this attempt
+	claimed   []layout.SegmentID
 }
 
 // try makes one attempt: place, record, create, open.
 func (a *allocation) try(ctx context.Context) ([]layout.SegmentID, error) {
-	a.again = false
+	a.again, a.createFor = false, a.purpose
 	segments, err := a.record(ctx)
 	if err != nil {
 		return nil, err
@@ -203,14 +208,16 @@ func (a *allocation) create(ctx context.Context, view *state.View, ids []layout.
 	var todo []state.Segment
 	for _, id := range ids {
 		if seg, ok := view.Segment(id); ok && seg.State == state.Allocated {
+			seg.Map = seg.Map && !a.copies
 			todo = append(todo, seg)
 		}
 	}
-	failed := a.chunks.CreateShards(ctx, view, todo, a.purpose)
+	failed := a.chunks.CreateShards(ctx, view, todo, a.createFor)
 	if len(failed) > 0 && task.Expired(ctx, a.store.Runtime) { // the devices are not to blame
 		return nil, errs.Wrap(cmp.Or(ctx.Err(), context.DeadlineExceeded), "create shards")
 	}
 	a.prober.Created(todo, failed)
+	a.space.Allocated(view, todo)
 	for _, f := range failed {
 		a.store.Log.Warn("shard creation failed", "segment", f.Segment.ID, "shard", f.Index, "device", f.Placement.Device, "err", f.Err)
 		a.note(f)

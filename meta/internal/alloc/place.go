@@ -39,6 +39,7 @@ type tierPlacer struct {
 // choose places the segments on devices that are up and have space by their heartbeats. In a
 // large cell those may be a second old, unless that would narrow or refuse a segment.
 func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSegment, error) {
+	a.grant = a.space.Grant(view, v)
 	t := &a.placers[v.Tier]
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -54,10 +55,51 @@ func (a *allocation) choose(view *state.View, v *state.Volume) ([]state.PlacedSe
 }
 
 // place places the segments of the call.
-func (a *allocation) place(placer *placement.Placer, view *state.View, v *state.Volume) ([]state.PlacedSegment, error) {
-	req := placement.Request{Geometry: v.Geometry, Purpose: a.purpose}
-	if a.purpose == layout.ForUpkeep {
+func (a *allocation) place(placer *placement.Placer, view *state.View, v *state.Volume) (list []state.PlacedSegment, err error) {
+	source := rand.NewPCG(a.store.Runtime.Uint64(), a.store.Runtime.Uint64())
+	var held, taken uint64
+	if a.ahead > 0 {
+		held = heldBy(view, v.ID)
+	}
+	for i := range uint64(a.cmd.Count) {
+		req := a.request(view, v, i)
+		bytes := uint64(req.ShardLength) * uint64(v.Geometry.Shards())
+		var p state.PlacedSegment
+		switch {
+		case i+a.ahead >= uint64(a.cmd.Count) && (int64(held+taken+bytes) > a.grant.Ahead || !placer.Spares(held+taken)):
+			err = errs.New(errs.NoSpace, "place segment", "the volume's segments hold %s, an eighth of the free space, and another is not needed yet", layout.SizeText(held)).
+				WithHint("retry when it is needed; delete data, or add devices")
+		case a.purpose == layout.ForData && int64(taken+bytes) > a.grant.Bytes:
+			err = a.grant.Refusal()
+		default:
+			if p, err = a.placeOne(placer, view, v, &req, source); v.Tier != layout.Hot || view.Tiered() {
+				err = errs.Wrap(err, "%v tier", v.Tier)
+			}
+		}
+		if err != nil && len(list) == 0 {
+			return nil, err
+		}
+		if err != nil {
+			break // fewer than asked for are better than none
+		}
+		taken += uint64(p.ShardLength) * uint64(len(p.Devices))
+		list = append(list, p)
+	}
+	return list, nil
+}
+
+// request returns the placement request for the call's i-th segment.
+func (a *allocation) request(view *state.View, v *state.Volume, i uint64) placement.Request {
+	req := placement.Request{Geometry: v.Geometry, Purpose: a.purpose, Refused: a.refused,
+		ShardLength: placement.ShardLength(v.Segments+i, view.Cell().ShardLength, 0)}
+	switch {
+	case a.urgent:
+		req.ShardLength = a.atLeast(layout.BlockSize) // what is needed, and no more
+	case a.purpose == layout.ForUpkeep:
+		req.ShardLength = a.atLeast(min(req.ShardLength, a.grant.Longest))
 		req.Purpose = layout.ForData // not from the reserve where there is other room
+	default:
+		req.ShardLength = a.atLeast(min(req.ShardLength, a.grant.Data))
 	}
 	for _, id := range a.avoid {
 		req.AvoidServers = append(req.AvoidServers, layout.ServerID(id))
@@ -67,62 +109,35 @@ func (a *allocation) place(placer *placement.Placer, view *state.View, v *state.
 			req.AvoidDevices = append(req.AvoidDevices, id)
 		}
 	}
-	req.Refused = a.refused
-	source := rand.NewPCG(a.store.Runtime.Uint64(), a.store.Runtime.Uint64())
-	var held uint64
-	if a.ahead > 0 {
-		held = heldBy(view, v.ID)
-	}
-	shortest := placement.ShardLength(0, view.Cell().ShardLength, a.cmd.ShardLength)
-	var list []state.PlacedSegment
-	for i := range uint64(a.cmd.Count) {
-		if i+a.ahead >= uint64(a.cmd.Count) && !placer.Spares(held) {
-			if len(list) == 0 {
-				return nil, errs.New(errs.NoSpace, "place segment", "the volume's segments hold %s, an eighth of the free space, and another is not needed yet", layout.SizeText(held)).
-					WithHint("retry when it is needed; delete data, or add devices")
-			}
-			break
-		}
-		req.ShardLength = placement.ShardLength(v.Segments+i, view.Cell().ShardLength, a.cmd.ShardLength)
-		if a.urgent {
-			req.ShardLength = max(a.cmd.ShardLength, layout.BlockSize) // what is needed, and no more
-		}
-		devices, geometry, err := placer.PlaceShorter(&req, a.cmd.ShardLength, source)
-		if a.purpose == layout.ForUpkeep && (errs.KindOf(err) == errs.NoSpace || err == nil && geometry.K < v.Geometry.K) {
-			devices, geometry, err = a.fromReserve(placer, &req, shortest, source)
-		}
-		if a.purpose == layout.ForNeed && errs.KindOf(err) == errs.NoSpace {
-			devices, geometry, err = a.anyway(placer, &req, shortest, source)
-		}
-		if err != nil {
-			if len(list) > 0 {
-				break // fewer than asked for are better than none
-			}
-			if v.Tier != layout.Hot || view.Tiered() {
-				err = errs.Wrap(err, "%v tier", v.Tier)
-			}
-			return nil, err
-		}
-		held += uint64(req.ShardLength) * uint64(len(devices))
-		list = append(list, state.PlacedSegment{Geometry: geometry, ShardLength: req.ShardLength, Devices: devices})
-	}
-	return list, nil
+	return req
 }
 
-// fromReserve places a segment for relocated blocks in the reserve. It is as short as possible,
-// because the space comes back only when the blocks' old segments are deleted.
-func (a *allocation) fromReserve(placer *placement.Placer, req *placement.Request, shortest layout.ShardOffset, source placement.Source) ([]layout.DeviceID, layout.Geometry, error) {
-	req.Purpose, req.ShardLength = a.purpose, shortest
-	return placer.PlaceShorter(req, a.cmd.ShardLength, source)
+// atLeast raises a shard length to what the caller asked for.
+func (a *allocation) atLeast(length layout.ShardOffset) layout.ShardOffset {
+	return max(length, layout.ShardOffset(layout.Blocks(int64(a.cmd.ShardLength)).Bytes()))
 }
 
-// anyway places a segment that is needed even though the heartbeats show no space for it. The
-// chunk servers decide.
-func (a *allocation) anyway(placer *placement.Placer, req *placement.Request, shortest layout.ShardOffset, source placement.Source) ([]layout.DeviceID, layout.Geometry, error) {
-	if req.Hopeful = true; !a.urgent {
-		req.ShardLength = shortest
+// placeOne places a segment, in the reserve if there is no other room and its purpose allows.
+func (a *allocation) placeOne(placer *placement.Placer, view *state.View, v *state.Volume, req *placement.Request, source placement.Source) (p state.PlacedSegment, err error) {
+	try := *req
+	p.Devices, p.Geometry, err = placer.PlaceShorter(&try, a.cmd.ShardLength, source)
+	p.ShardLength = try.ShardLength
+	full, k := errs.KindOf(err) == errs.NoSpace, v.Geometry.K
+	if full || p.Geometry.K < k { // as wide as the servers allow, whatever their space
+		k = uint8(min(int(k), max(1, placer.Accepting(req.AvoidDevices)-len(a.avoid)-int(v.Geometry.M))))
 	}
-	return placer.Place(*req, source)
+	switch narrowed := err == nil && p.Geometry.K < k; {
+	case !full && !narrowed:
+	case a.purpose == layout.ForUpkeep:
+		return a.forCollector(view, v, req, k, source)
+	case a.purpose == layout.ForNeed && full:
+		return a.anyway(placer, &try, source)
+	case a.purpose == layout.ForData && a.grant.Emergency:
+		return a.fromReserve(view, v, req, emergencyLevel, k, source)
+	case a.purpose == layout.ForData && narrowed:
+		err = a.grant.Narrowed
+	}
+	return p, err
 }
 
 // existing returns the unsealed segments of an earlier call with the same command id.

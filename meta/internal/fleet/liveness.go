@@ -37,6 +37,7 @@ type Liveness struct {
 type DeviceStats struct {
 	state.DeviceUpdate
 	Other uint64 // bytes on the disk that are neither stored nor reserved
+	Freed uint64 // about how many bytes the leader has had deleted since
 
 	FileSystem *pb.FileSystem // nil: unknown
 	Fault      string         // why it is down, or cannot create shards
@@ -166,6 +167,25 @@ func (l *Liveness) Stats(id layout.DeviceID) (DeviceStats, bool) {
 	defer l.mu.Unlock()
 	d, ok := l.stats[id]
 	return d, ok
+}
+
+// Charge adds a new shard to a device's statistics, until its next heartbeat.
+func (l *Liveness) Charge(id layout.DeviceID, bytes uint64) {
+	l.adjust(id, func(d *DeviceStats) { d.Reserved += bytes })
+}
+
+// Free notes that a device has freed space, until its next heartbeat.
+func (l *Liveness) Free(id layout.DeviceID, bytes uint64) {
+	l.adjust(id, func(d *DeviceStats) { d.Freed += bytes })
+}
+
+func (l *Liveness) adjust(id layout.DeviceID, change func(*DeviceStats)) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if d, ok := l.stats[id]; ok {
+		change(&d)
+		l.stats[id] = d
+	}
 }
 
 // Usage returns a device's newest usage, for placement.Of.

@@ -6,6 +6,7 @@
 //	plan       shares the planner, which decides what to do next
 //	fleet      heartbeats, probes and calls to chunk servers
 //	session    client events, snapshot barriers, the budget for moves
+//	space      how much each volume may allocate, and whose garbage is urgent
 //	alloc      segment allocation
 //	repair     finalization, deletion, rebuilds and orphans
 //	share      reservations and the devices' shares of them

@@ -20,6 +20,8 @@ import (
 	"strake/meta/internal/repair"
 	"strake/meta/internal/session"
 	"strake/meta/internal/share"
+	"strake/meta/internal/space"
+	"strake/meta/reconcile"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
@@ -48,6 +50,7 @@ type Leader struct {
 	Barriers   *session.Barriers
 	Moves      session.MoveLimiter
 	Blocked    session.BlockedWriters
+	Space      *space.Governor
 	Allocator  *alloc.Allocator
 	Reports    repair.Reports
 	Shards     *repair.Shards
@@ -80,7 +83,8 @@ func New(store *consensus.Store, cfg Config) *Leader {
 	l.Prober = fleet.NewProber(l.Alive, l.Chunks)
 	l.Sessions = session.NewTable(rt, t.SessionTTL, l.Planner.Renewed)
 	l.Barriers = session.NewBarriers(store, l.Sessions)
-	l.Allocator = alloc.New(store, l.Alive, l.Chunks, l.Prober)
+	l.Space = space.New(store, l.Alive, l.Sessions, l.Planner.WillClean)
+	l.Allocator = alloc.New(store, l.Alive, l.Chunks, l.Prober, l.Space)
 	l.Shards = repair.NewShards(store, l.Chunks, &l.Reports)
 	l.Orphans = repair.NewOrphans(store, l.Alive, l.Planner)
 	l.Rebuilder = &repair.Rebuilder{Store: store, Alive: l.Alive, Chunks: l.Chunks, Planner: l.Planner, Orphans: l.Orphans, Timeout: t.RebuildCall, Poll: t.Control}
@@ -95,7 +99,9 @@ func (l *Leader) Lead(ctx context.Context, term uint64) {
 	defer l.Sessions.End()
 	l.Planner.Begin()
 	defer l.Planner.End()
+	l.Planner.With(func(p *reconcile.Planner, _ time.Duration) { p.ShortOfSpace = l.Space.Short })
 	l.Alive.Begin()
+	l.Space.Begin()
 	l.Slow.Begin()
 	l.Moves.Begin(l.rt.Now())
 	l.Rebuilder.Meter.Begin()

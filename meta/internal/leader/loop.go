@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/task"
+	"strake/meta/internal/space"
 	"strake/meta/reconcile"
 	"strake/meta/state"
 )
@@ -29,19 +30,30 @@ func (l *Leader) run(ctx context.Context) {
 			l.superseded(witness)
 		}
 	})
-	var nextScan time.Time
+	var nextScan, nextSpace time.Time
 	var survey reconcile.Survey
 	began := l.rt.Now()
 	for ctx.Err() == nil {
 		next := l.rt.Now().Add(l.Timing.Control)
 		l.notifyWriters()
+		if now := l.rt.Now(); !now.Before(nextSpace) {
+			l.Space.Tick(l.Store.View())
+			if err := l.Space.Sweep(ctx); err != nil && ctx.Err() == nil {
+				l.log.Warn("cannot delete the settings of purged volumes", "err", err)
+			}
+			nextSpace = now.Add(l.Timing.Control)
+		}
 		if survey.Due(l.Store.View(), l.rt.Now().Sub(began)) {
 			nextScan = l.scanForLoss(nextScan)
 			l.findSlowDevices()
 			l.recordDevices(ctx)
 			l.Shares.Tick(ctx)
 		}
-		for _, t := range l.Planner.Plan(l.Store.View()) {
+		view := l.Store.View()
+		l.Planner.With(func(p *reconcile.Planner, _ time.Duration) {
+			p.SetPurgeAfter(space.KeepRemoved(view, l.Timing.PurgeAfter))
+		})
+		for _, t := range l.Planner.Plan(view) {
 			spawn(func() { l.runTask(ctx, t) })
 		}
 		if task.WaitFor(ctx, l.rt, l.wake, next.Sub(l.rt.Now())) {

@@ -43,9 +43,9 @@ func (l *Leader) carryOut(ctx context.Context, t reconcile.Task) (name string, e
 	case reconcile.Recover:
 		return "recover", l.recover(ctx, t)
 	case reconcile.Delete:
-		return "delete", l.Shards.Delete(ctx, t)
+		return "delete", l.freeing(t.Segment, l.Space.Deleted, func() error { return l.Shards.Delete(ctx, t) })
 	case reconcile.Finalize:
-		return "finalize", l.Shards.Finalize(ctx, t)
+		return "finalize", l.freeing(t.Segment, l.Space.Finalized, func() error { return l.Shards.Finalize(ctx, t) })
 	case reconcile.GiveUp:
 		return "give up", l.Store.Do(ctx, state.ChangeDevices{Devices: []layout.DeviceID{t.Device}, Change: state.GiveUpDevice, Registered: t.Registered})
 	case reconcile.Rebuild:
@@ -64,6 +64,16 @@ func (l *Leader) carryOut(ctx context.Context, t reconcile.Task) (name string, e
 		return "purge", l.Store.Do(ctx, state.PurgeVolume{Volume: t.Volume})
 	}
 	return "unknown", errs.New(errs.Internal, "", "unknown task %T", t)
+}
+
+// freeing runs a task that frees space of a segment, and then passes its former record to freed.
+func (l *Leader) freeing(id layout.SegmentID, freed func(*state.Segment), run func() error) error {
+	seg, ok := l.Store.View().Segment(id)
+	err := run()
+	if ok && err == nil {
+		freed(&seg)
+	}
+	return err
 }
 
 // recover has a chunk server recover a volume, and waits.

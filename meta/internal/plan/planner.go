@@ -81,6 +81,12 @@ func (c *Planner) Held(view *state.View, id layout.VolumeID) (held layout.Held) 
 	return held
 }
 
+// WillClean reports whether a chunk server collects a volume's garbage, or soon will.
+func (c *Planner) WillClean(view *state.View, v *state.Volume) (will bool) {
+	c.With(func(p *reconcile.Planner, _ time.Duration) { will = p.WillClean(view, v) })
+	return will
+}
+
 // Plan returns the tasks to start now.
 func (c *Planner) Plan(view *state.View) (tasks []reconcile.Task) {
 	c.With(func(p *reconcile.Planner, now time.Duration) {

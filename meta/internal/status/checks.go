@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/placement"
 	"strake/meta/reconcile"
@@ -66,7 +67,7 @@ func (rp *Reporter) checkRefusals(view *state.View, c *conditions) {
 	}
 }
 
-// checkBlocked reports volumes whose writes have been waiting for a long time.
+// checkBlocked reports volumes whose writes have been waiting for a long time, or are slowed.
 func (rp *Reporter) checkBlocked(view *state.View, c *conditions) {
 	now := time.Now()
 	view.EachVolume(func(v *state.Volume) {
@@ -76,7 +77,23 @@ func (rp *Reporter) checkBlocked(view *state.View, c *conditions) {
 		if w, ok := rp.Blocked.Of(v.ID, now); ok && w.Wait >= longBlocked {
 			c.problem(kindWritesBlocked, "writes to volume %s have been blocked %s", v.FullName(), w.Text(view))
 		}
+		rp.checkSlowed(view, v, c)
 	})
+}
+
+// checkSlowed reports a volume whose writes are slowed to the pace of garbage collection.
+func (rp *Reporter) checkSlowed(view *state.View, v *state.Volume, c *conditions) {
+	if text, hint := rp.Space.Slowdown(view, v); text != "" {
+		c.warning(kindWritesSlowed, "%s\n%s", text, hint)
+	}
+}
+
+// checkEmergencies reports the volumes that may use the emergency reserve.
+func (rp *Reporter) checkEmergencies(view *state.View, c *conditions) {
+	for v, left := range space.Emergencies(view, rp.Store.Runtime.Now()) {
+		c.warning(kindEmergencyReserve, "volume %s may use the emergency reserve for another %s\n"+
+			"delete files and run fstrim, then end it: strake volume set %[1]s --emergency-reserve 0", v.FullName(), layout.DurationText(left))
+	}
 }
 
 // checkCrowded reports shards that share a host with another shard of their segment.
@@ -98,7 +115,7 @@ func (o *overview) checkRoom(tier layout.Tier, geometries []layout.Geometry, c *
 	for _, g := range geometries {
 		if need := int(g.M) + 1; t.room < need {
 			c.problem(kindNoSpace, "no room for a new %v segment%s: %d of %s can take a shard, %d are needed; writes are refused\n"+
-				"start servers that are down, delete data or add devices", g, where, t.room, layout.CountText(t.servers, "server", "servers"), need)
+				"start servers that are down, delete data or add devices; "+space.EmergencyHint, g, where, t.room, layout.CountText(t.servers, "server", "servers"), need)
 		}
 	}
 }

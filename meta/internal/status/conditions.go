@@ -26,6 +26,8 @@ const (
 	kindHostLoss              = "host_loss"
 	kindUnsupportedFileSystem = "unsupported_file_system"
 
+	kindWritesSlowed       = "writes_slowed"
+	kindEmergencyReserve   = "emergency_reserve"
 	kindNoServers          = "no_servers"
 	kindSingleHost         = "single_host"
 	kindSharedFileSystem   = "shared_file_system"
@@ -37,7 +39,7 @@ var (
 	problemKinds = []string{kindLost, kindAtRisk, kindDegraded, kindBadShards, kindRebuildStuck, kindRecoveryBlocked, kindWritesBlocked,
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
 		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem}
-	warningKinds = []string{kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem}
+	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

@@ -7,17 +7,32 @@ import (
 
 	"strake/internal/layout"
 	"strake/meta/internal/fleet"
+	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/reconcile"
 	"strake/meta/state"
 	"strake/proto/pb"
 )
 
+// Brief describes a volume by its records alone.
+func (rp *Reporter) Brief(view *state.View, v *state.Volume) *pb.Volume {
+	out := wire.VolumeOut(view, v)
+	settings, _ := space.VolumeSettings.Get(view, space.Key(v))
+	if settings.Reserved && !v.Removed {
+		out.GuaranteedBytes = space.Reservation(v.SizeBytes, v.Geometry)
+	}
+	if settings.Emergency(rp.Store.Runtime.Now()) {
+		out.EmergencyUntilUnix = uint64(settings.EmergencyUntil)
+	}
+	return out
+}
+
 // Volume describes a volume with what only the leader knows. With full it adds what takes
 // a scan of all the volume's segments.
 func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Volume {
-	out := wire.VolumeOut(view, v)
+	out := rp.Brief(view, v)
 	out.Pressed, out.OutlivedSeq = rp.Alive.ShortOfSpace(view, v.Tier), uint64(rp.Planner.Held(view, v.ID).Outlived)
+	out.SnapshotsStamp = space.HeldStamp(view, v)
 	if w, waits := rp.Blocked.Of(v.ID, time.Now()); waits {
 		out.Blocked = w.Text(view)
 	}
@@ -36,7 +51,7 @@ func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Vol
 func (rp *Reporter) Volumes(view *state.View, page []state.Volume) (list []*pb.Volume) {
 	lost := view.Lost(rp.Alive.Present)
 	for i := range page {
-		list = append(list, wire.VolumeOut(view, &page[i]))
+		list = append(list, rp.Brief(view, &page[i]))
 		rp.addLoss(view, lost, &page[i], list[i])
 	}
 	return list

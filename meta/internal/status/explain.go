@@ -28,6 +28,7 @@ func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeR
 	e.recovery()
 	e.segments(reply.Volume)
 	own, o := &conditions{}, rp.overview(view)
+	rp.checkSlowed(view, &v, own)
 	rp.checkHostsOf(view, o, &v, own)
 	accepting := placement.New(placement.Of(view, rp.Alive.Up, nil).In(v.Tier)).Accepting(rp.Prober.RefusingDevices(view))
 	if e.servers(accepting) {

@@ -79,7 +79,7 @@ func (f *metrics) Collect(ch chan<- prometheus.Metric) {
 	gauge(f.leading, 1)
 	f.leader(view, gauge)
 	f.jobs(ch, view)
-	f.tenants.collect(view, gauge)
+	f.tenants.collect(view, f.s.Space.Garbage, gauge)
 }
 
 // leader exports what only the leader knows.

@@ -86,6 +86,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	rp.checkRejections(view, c)
 	rp.checkRefusals(view, c)
 	rp.checkBlocked(view, c)
+	rp.checkEmergencies(view, c)
 	rp.checkHosts(view, o, c)
 	rp.checkFileSystems(view, c)
 	rp.checkCrowded(c)

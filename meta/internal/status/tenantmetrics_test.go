@@ -30,13 +30,13 @@ func TestInfoMetricsNameTheNumbersOfChunkServers(t *testing.T) {
 		return d
 	})
 	var series []string
-	m.collect(s.View(), func(d *prometheus.Desc, v float64, labels ...string) {
+	m.collect(s.View(), (*state.Volume).Garbage, func(d *prometheus.Desc, v float64, labels ...string) {
 		prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 		series = append(series, fmt.Sprint(names[d], labels, v))
 	})
 	number := layout.TenantOf("acme")
 	for _, want := range []string{"tenant_info[1 default] 1", fmt.Sprintf("tenant_info[%d acme] 1", number),
-		fmt.Sprintf("volume_info[1 v %d acme] 1", number), "tenant_usage[acme bytes] 4096"} {
+		fmt.Sprintf("volume_info[1 v %d acme] 1", number), "tenant_usage[acme bytes] 4096", "tenant_charged_bytes[acme removed] 0"} {
 		if !slices.Contains(series, want) {
 			t.Errorf("%s is not among %q", want, series)
 		}

@@ -9,6 +9,7 @@ import (
 	"strake/internal/qos"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
@@ -18,13 +19,14 @@ import (
 // Service implements pb.TenantsServer.
 type Service struct {
 	pb.UnimplementedTenantsServer
-	store *consensus.Store
-	audit *audit.Log
+	store   *consensus.Store
+	audit   *audit.Log
+	garbage space.Garbage
 }
 
 // NewService returns a Service.
-func NewService(store *consensus.Store, log *audit.Log) *Service {
-	return &Service{store: store, audit: log}
+func NewService(store *consensus.Store, log *audit.Log, garbage space.Garbage) *Service {
+	return &Service{store: store, audit: log, garbage: garbage}
 }
 
 func errNoTenant(name string) error {
@@ -40,7 +42,8 @@ func exists(view *state.View, name string) bool {
 }
 
 // All describes the tenants that exist, by name.
-func All(view *state.View) (list []*pb.Tenant) {
+func All(view *state.View, garbage space.Garbage) (list []*pb.Tenant) {
+	accounts := space.Accounts(view, garbage)
 	names := []string{layout.DefaultTenant}
 	for name := range tenant.Records.All(view, "") {
 		names = append(names, name)
@@ -51,17 +54,23 @@ func All(view *state.View) (list []*pb.Tenant) {
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
 		if exists(view, name) {
-			list = append(list, describe(view, name))
+			list = append(list, describe(view, name, accounts[name]))
 		}
 	}
 	return list
 }
 
-func describe(view *state.View, name string) *pb.Tenant {
+func (s *Service) describe(view *state.View, name string) *pb.Tenant {
+	return describe(view, name, space.AccountOf(view, name, s.garbage))
+}
+
+func describe(view *state.View, name string, a space.Account) *pb.Tenant {
 	r, _ := tenant.Records.Get(view, name)
 	u := view.Usage(name)
 	return &pb.Tenant{Name: name, QuotaBytes: r.QuotaBytes, QuotaVolumes: r.QuotaVolumes, Limit: wire.RateOut(r.Limit()), Classes: r.Classes,
-		Volumes: u.Volumes, Bytes: u.Bytes, RemovedVolumes: u.Removed, StoredBytes: u.StoredBytes}
+		Volumes: u.Volumes, Bytes: u.Bytes, RemovedVolumes: u.Removed, StoredBytes: u.StoredBytes,
+		QuotaStored: r.QuotaStored, StoredLimit: space.StoredLimit(r),
+		StoredLive: a.Live, StoredSnapshots: a.Snapshots, StoredRemoved: a.Removed, StoredCheckpoints: a.Checkpoints}
 }
 
 // GetTenant implements pb.TenantsServer.
@@ -73,7 +82,7 @@ func (s *Service) GetTenant(ctx context.Context, r *pb.GetTenantRequest) (*pb.Te
 	if Of(ctx) == "" && !exists(view, r.GetTenant()) {
 		return nil, errNoTenant(r.GetTenant())
 	}
-	return describe(view, r.GetTenant()), nil
+	return s.describe(view, r.GetTenant()), nil
 }
 
 // ListTenants implements pb.TenantsServer.
@@ -83,9 +92,9 @@ func (s *Service) ListTenants(ctx context.Context, _ *pb.ListTenantsRequest) (*p
 		return nil, err
 	}
 	if name := Of(ctx); name != "" {
-		return &pb.ListTenantsReply{Tenants: []*pb.Tenant{describe(view, name)}}, nil
+		return &pb.ListTenantsReply{Tenants: []*pb.Tenant{s.describe(view, name)}}, nil
 	}
-	return &pb.ListTenantsReply{Tenants: All(view)}, nil
+	return &pb.ListTenantsReply{Tenants: All(view, s.garbage)}, nil
 }
 
 // CreateTenant implements pb.TenantsServer.
@@ -127,13 +136,20 @@ func (s *Service) set(ctx context.Context, r *pb.SetTenantRequest, check func(*s
 	if err != nil {
 		return nil, err
 	}
-	return describe(s.store.View(), name), nil
+	return s.describe(s.store.View(), name), nil
 }
 
 // change applies the fields that a request has.
 func change(view *state.View, record *tenant.Record, r *pb.SetTenantRequest) error {
 	record.Removed = false
 	assign(&record.QuotaBytes, r.QuotaBytes)
+	assign(&record.QuotaStored, r.QuotaStored)
+	if quota := r.GetQuotaStored(); quota > 0 {
+		if reserved := space.ReservedBy(view, r.GetTenant()); quota < reserved {
+			return errs.New(errs.Conflict, "", "its volumes have reserved %s with parity, which is more than %s", layout.SizeText(reserved), layout.SizeText(quota)).
+				WithHint("end reservations first: strake volume set NAME --reserve-space=false")
+		}
+	}
 	assign(&record.QuotaVolumes, r.QuotaVolumes)
 	assign(&record.LimitBytes, r.LimitBytes)
 	assign(&record.LimitOps, r.LimitOps)

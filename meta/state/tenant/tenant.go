@@ -28,6 +28,8 @@ type Record struct {
 	Classes      []string `cbor:"5,keyasint,omitempty"` // that it may use; the first is its default
 	// Removed keeps the certificates of a removed tenant from working as those of a tenant without limits.
 	Removed bool `cbor:"6,keyasint,omitempty"`
+	// QuotaStored limits what its volumes store, with parity, snapshots and removed volumes.
+	QuotaStored uint64 `cbor:"7,keyasint,omitempty" since:"10"`
 }
 
 // Limit returns the tenant's rate limit.
@@ -42,12 +44,17 @@ func ErrRemoved(op, name string) error {
 // Admit refuses more volumes and bytes than a tenant's quotas leave. Errors: NoSpace,
 // PermissionDenied if the tenant was removed.
 func Admit(view catalog.View, op, name string, volumes, bytes uint64) error {
-	r, _ := Records.Get(&view, name)
-	u := view.Usage(name)
+	return admit(&view, op, name, volumes, bytes)
+}
+
+func admit(view volumeReader, op, name string, volumes, bytes uint64) error {
+	r, _ := Records.Get(view, name)
+	u, exempt := counted(view, name, bytes)
 	exceeds := func(quota, used, more uint64) bool { return quota > 0 && more > quota-min(quota, used) }
 	switch {
 	case r.Removed:
 		return ErrRemoved(op, name)
+	case exempt && volumes == 1:
 	case exceeds(r.QuotaVolumes, u.Volumes, volumes):
 		return errs.New(errs.NoSpace, op, "tenant %s has %s, and its quota is %d", name, layout.CountText(u.Volumes, "volume", "volumes"), r.QuotaVolumes).
 			WithHint("remove a volume, or have the quota raised: strake tenant set %s --quota-volumes N", name)

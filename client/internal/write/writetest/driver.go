@@ -98,6 +98,14 @@ func (d *Driver) Submit(w write.Write) error {
 	return err
 }
 
+// Relocate hands the core a relocation, for which it has just been ready.
+func (d *Driver) Relocate(id write.WriteID, r stripe.Range) {
+	t := &tracked{id: id, blocks: layout.BlockCount(r.Count)}
+	d.writes[id], d.order, d.held = t, append(d.order, t), d.held+t.blocks.Bytes()
+	d.Core.Relocate(d.Now, id, []stripe.Range{r})
+	d.take()
+}
+
 // Flush asks for a flush.
 func (d *Driver) Flush(id write.FlushID) {
 	d.flushes[id] = promise{writes: len(d.order)}

@@ -53,7 +53,7 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
     The checkpoint appears atomically when all ranks have written, and replaces an earlier one of
     the same step unless that is held. With keep, only that many of the run's most recent
     checkpoints remain, besides held ones and higher steps. What is freed or replaced of another
-    job's checkpoints causes a warning, and can be undeleted for 24 hours.
+    job's checkpoints causes a warning, and can be undeleted for 24 hours, or the cell's own setting.
 
     With buffered, each rank writes to its node's burst buffer, and the save returns before the
     cell has the data. state and wait then tell when the checkpoint is durable.

@@ -102,7 +102,7 @@ func (v *Volume) CheckSegment(s *Segment) error {
 	if s.Map || s.Unsealed() || s.State == Dropped {
 		return nil
 	}
-	if s.Seal.Last > v.LastSeq || s.Retired > uint64(v.Root.Covers) || s.Retired != 0 && s.Retired < uint64(s.Seal.Last) {
+	if s.Seal.Last > v.LastSeq || s.Retired > uint64(v.Root.Covers)+1 || s.Retired != 0 && s.Retired < uint64(s.Seal.Last) {
 		return broken("I7: segment %d ends at %d, retired at %d, in volume %d at seq %d", s.ID, s.Seal.Last, s.Retired, v.ID, v.LastSeq)
 	}
 	for _, c := range v.Cuts {
@@ -267,7 +267,7 @@ func (f *Frozen) Check() error {
 	switch {
 	case layout.CheckName("snapshot", f.Name) != nil || CheckSize("check", f.SizeBytes) != nil || f.Kind > AutomaticSnapshot:
 		return broken("I12: snapshot %d: name %q, size %d, kind %d", f.ID, f.Name, f.SizeBytes, f.Kind)
-	case f.Root.Covers > f.Seq || len(f.Root.Page) > MaxRootPage || (f.Root.Number == 0) != (len(f.Root.Page) == 0):
+	case f.Root.Covers > f.Seq || max(len(f.Root.Page), len(f.Compacted)) > MaxRootPage || (f.Root.Number == 0) != (len(f.Root.Page) == 0):
 		return broken("I12: snapshot %d at seq %d: root %d covers %d", f.ID, f.Seq, f.Root.Number, f.Root.Covers)
 	case len(f.Cuts) > MaxCuts || len(f.Holds) > MaxHolds || f.Kind != TagSnapshot && (len(f.Holds) > 0 || f.Digest != nil):
 		return broken("I12: snapshot %d has %d cuts and %d holds", f.ID, len(f.Cuts), len(f.Holds))

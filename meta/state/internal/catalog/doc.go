@@ -22,7 +22,7 @@
 //	    volume's and k is not above it.
 //	I7  A seal describes a possible list (see Seal) and never changes; an empty
 //	    segment is dropped. A retired data segment ends at or before its
-//	    `retired`, which is at or before the root's covers.
+//	    `retired`, which is at most one more than the root's covers.
 //	I8  Once an epoch is closed, no lower epoch has an unsealed segment. Before
 //	    that, only open data segments.
 //	I9  What is kept for retries is bounded, and in log order.

@@ -140,7 +140,7 @@ func (l LostSegments) Of(vol *Volume) (list []*Segment) {
 	}
 	for f, ok := t.Snapshots.Get(vol.Origin); ok; f, ok = t.Snapshots.Get(t.Volume(f.Volume).Origin) {
 		for _, s := range l.by[f.Volume] {
-			if !slices.Contains(own, s.Volume) && f.needs(s) {
+			if !slices.Contains(own, s.Volume) && f.Needs(s) {
 				list = append(list, s)
 			}
 		}
@@ -183,7 +183,7 @@ func (l LostSegments) Snapshots(vol *Volume) (names []string) {
 func (l LostSegments) inSnapshot(f *Frozen) (list []*Segment) {
 	for ok := true; ok; {
 		for _, s := range l.by[f.Volume] {
-			if !s.Unsealed() && f.needs(s) || s.Unsealed() && s.Epoch <= f.Epoch {
+			if !s.Unsealed() && f.Needs(s) || s.Unsealed() && s.Epoch <= f.Epoch {
 				list = append(list, s)
 			}
 		}

@@ -91,9 +91,10 @@ func (t *Tables) ancestor(f *Frozen, covers layout.Seq) Ancestor {
 // at it.
 func (t *Tables) OpenSnapshot(f *Frozen) *OpenVolume {
 	v := t.Volume(f.Volume)
-	o := &OpenVolume{Volume: *v, Cuts: f.Cuts, Clean: true, LastSeq: f.Seq}
-	o.Volume.Root, o.Volume.SizeBytes, o.Volume.Holder = f.Root, f.SizeBytes, 0
-	o.Ancestors = t.ancestors(f.ID, f.Root.Covers)
+	o := &OpenVolume{Volume: *v, Clean: true, LastSeq: f.Seq}
+	o.Volume.Root, o.Cuts = f.Map()
+	o.Volume.SizeBytes, o.Volume.Holder = f.SizeBytes, 0
+	o.Ancestors = t.ancestors(f.ID, o.Volume.Root.Covers)
 	return o
 }
 

@@ -61,6 +61,25 @@ type Frozen struct {
 	// cell stops relying on the archives that were made for an eviction.
 	Evicted       Eviction `cbor:"30,keyasint,omitempty" since:"9"`
 	EvictionEpoch uint64   `cbor:"31,keyasint,omitempty" since:"9"`
+
+	// Compacted is the root page of a map that covers Seq, and that replaces Root and Cuts for
+	// readers and clones. Root still says which segments the snapshot holds.
+	Compacted []byte `cbor:"32,keyasint,omitempty" since:"10"`
+}
+
+// Map returns the root from which a reader loads the snapshot, and the cuts after it.
+func (f *Frozen) Map() (Root, []Cut) {
+	root := f.Root
+	if len(f.Compacted) == 0 {
+		return root, f.Cuts
+	}
+	root.Number, root.Covers, root.Page = max(root.Number, 1), f.Seq, f.Compacted
+	return root, nil
+}
+
+// InUse reports whether a reader or a branch has a copy of a snapshot's map.
+func (t *Tables) InUse(id layout.SnapshotID) bool {
+	return t.Branches.Owns(uint64(id)) || t.Pinned.Owns(uint64(id))
 }
 
 // snapshotTree files the snapshots of branches in two orders: by seq, for what data

@@ -30,7 +30,7 @@ func (v *View) inherited(vol *Volume, root Root) uint64 {
 	}
 	bytes := v.inherited(v.t.Volume(origin.Volume), origin.Root)
 	v.eachRetired(origin.Volume, func(s *Segment, _ *Frozen) {
-		if origin.needs(s) {
+		if origin.Needs(s) {
 			bytes += s.Seal.StoredBytes()
 		}
 	})
@@ -40,9 +40,9 @@ func (v *View) inherited(vol *Volume, root Root) uint64 {
 	return min(bytes, vol.striped(root.Live-min(root.Live, root.Own)))
 }
 
-// needs reports whether a snapshot was taken while a sealed segment of its branch was in
+// Needs reports whether a snapshot was taken while a sealed segment of its branch was in
 // use.
-func (f *Frozen) needs(s *Segment) bool {
+func (f *Frozen) Needs(s *Segment) bool {
 	if s.Map {
 		return s.Born <= f.Root.Number && (s.Retired == 0 || uint64(f.Root.Number) < s.Retired)
 	}
@@ -52,7 +52,7 @@ func (f *Frozen) needs(s *Segment) bool {
 // Frees is what removing a snapshot gives back at once, and about what cleaning can
 // give back then, parity included. It reads all of its branch's segments.
 func (v *View) Frees(f *Frozen) (now, later uint64) {
-	if v.t.Branches.Owns(uint64(f.ID)) || v.t.Pinned.Owns(uint64(f.ID)) {
+	if v.t.InUse(f.ID) {
 		return 0, 0
 	}
 	now = v.Holds(f)

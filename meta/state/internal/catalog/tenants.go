@@ -12,12 +12,15 @@ type Usage struct {
 	Bytes       uint64 // the sum of their sizes
 	Removed     uint64 // volumes that undelete could bring back
 	StoredBytes uint64 // in sealed segments, including parity, snapshots and removed volumes
+	// ReservedBytes is the length of their unsealed segments, including parity.
+	ReservedBytes uint64
 }
 
 // countUsage adds a volume to its tenant's usage (one = 1) or takes it away (one = -1, wrapping).
 func (t *Tables) countUsage(v *Volume, one uint64) {
 	u, _ := t.usage.Get(v.Tenant)
 	u.StoredBytes += one * v.StoredBytes
+	u.ReservedBytes += one * v.ReservedBytes
 	switch {
 	case !v.Removed:
 		u.Volumes += one

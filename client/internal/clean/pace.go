@@ -1,0 +1,56 @@
+package clean
+
+import "time"
+
+const (
+	// Until a round has measured it, relocation is taken to run at firstRate bytes a second.
+	firstRate = 64 << 20
+	// roundOverhead is what a round takes besides its relocations.
+	roundOverhead = 50 * time.Millisecond
+	// measurable is the least that a round must move for its rate to count, in bytes.
+	measurable = 1 << 20
+	// The limit never falls below leastShare of what the collector frees, or below leastLimit
+	// bytes a second.
+	leastShare = 0.1
+	leastLimit = 1 << 20
+)
+
+// Pace works out how fast a volume may be written while its collector makes the room. The zero
+// value is ready.
+//
+// With half of the headroom free, writes may store as much as the collector frees. They get more
+// with more room, without bound as the shortage ends, and less with less. So the room settles
+// near the middle even if the estimates are wrong.
+type Pace struct {
+	moved, seconds  float64 // of recent rounds, decaying
+	payload, stored float64 // of recent writes, decaying
+}
+
+// Moved records a round that relocated so many bytes.
+func (p *Pace) Moved(bytes int64, took time.Duration) {
+	if bytes >= measurable {
+		p.moved, p.seconds = p.moved/2+float64(bytes), p.seconds/2+max(took-roundOverhead, took/2).Seconds()
+	}
+}
+
+// Wrote records writes of so much payload, which took so much space.
+func (p *Pace) Wrote(payload, stored int64) {
+	if payload > 0 {
+		p.payload, p.stored = p.payload/2+float64(payload), p.stored/2+float64(stored)
+	}
+}
+
+// Limit returns the bytes of payload a second that may be written during a round which moves
+// live bytes and frees gain. 0 means no limit.
+func (p *Pace) Limit(live, gain, room, headroom int64) int64 {
+	if room >= headroom || p.stored == 0 {
+		return 0
+	}
+	rate := float64(firstRate)
+	if p.seconds > 0 {
+		rate = p.moved / p.seconds
+	}
+	freed := float64(gain) / (roundOverhead.Seconds() + float64(live)/rate)
+	share := max(float64(room)/float64(headroom-room), leastShare)
+	return int64(min(max(freed*share*p.payload/p.stored, leastLimit), 1<<50))
+}

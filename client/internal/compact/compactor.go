@@ -1,0 +1,137 @@
+package compact
+
+import (
+	"context"
+	"math"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/clean"
+	"strake/client/internal/extent"
+	"strake/client/internal/fill"
+	"strake/client/internal/session"
+	"strake/client/internal/volmap"
+	"strake/client/internal/writer"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+// Config is what a Compactor works on. All fields are required.
+type Config struct {
+	Writer *writer.Writer
+	Map    *volmap.Map // the writer's
+	Log    *volmap.Log
+	Caller fill.Caller
+	// MapCap bounds the memory of a snapshot's map, in bytes. One is loaded at a time.
+	MapCap   int64
+	ReadPage func(ctx context.Context, dst []byte, where extent.Extent) error
+}
+
+// Reader reads a batch of live blocks and verifies their checksums.
+type Reader func(ctx context.Context, batch []clean.Live) (*buffer.Buffer, error)
+
+// Compactor compacts the segments of one volume that snapshots hold.
+type Compactor struct {
+	cfg   Config
+	lease session.Lease
+
+	// The last listing, and the version of the volume for which it is valid; 0: none.
+	snapshots []*pb.HoldingSnapshot
+	segments  []*pb.HeldSegment
+	covers    layout.Seq
+	stamp     uint64
+	version   uint64
+
+	measured map[uint64]measure                     // by data segment
+	pages    map[uint64]map[layout.SegmentID]uint64 // by snapshot: its blocks in each map segment
+	avoid    []layout.ServerID                      // that failed in the last round
+}
+
+// New returns a Compactor. It does nothing in the background.
+func New(cfg Config) *Compactor {
+	return &Compactor{cfg: cfg, lease: cfg.Writer.Lease(), measured: map[uint64]measure{}, pages: map[uint64]map[layout.SegmentID]uint64{}}
+}
+
+// list fetches the snapshots and the segments that they hold. If the snapshots change between
+// two pages, it starts again.
+func (c *Compactor) list(ctx context.Context) error {
+	c.version, c.segments = 0, nil
+	for after := uint64(0); ; {
+		r, err := c.lease.ListHeld(ctx, after)
+		if err != nil {
+			return err
+		}
+		if after != 0 && r.SnapshotsStamp != c.stamp {
+			after, c.segments = 0, nil
+			continue
+		}
+		c.snapshots, c.stamp, c.covers = r.Snapshots, r.SnapshotsStamp, layout.Seq(r.Covers)
+		c.segments = append(c.segments, r.Segments...)
+		if after = r.Next; after == 0 {
+			return nil
+		}
+	}
+}
+
+// newerSnapshots returns the snapshots that were taken after the one with an ID.
+func (c *Compactor) newerSnapshots(ctx context.Context, id uint64) (newer []*pb.HoldingSnapshot, err error) {
+	r, err := c.lease.ListHeld(ctx, math.MaxUint64)
+	for _, s := range r.GetSnapshots() {
+		if s.Id > id {
+			newer = append(newer, s)
+		}
+	}
+	return newer, err
+}
+
+// head is the index of the view that is the volume itself.
+func (c *Compactor) head() int { return len(c.snapshots) }
+
+// withView calls use with the map of a view.
+func (c *Compactor) withView(ctx context.Context, view int, use func(*volmap.Map) error) error {
+	if view == c.head() {
+		return use(c.cfg.Map)
+	}
+	return c.withSnapshot(ctx, c.snapshots[view], func(m *volmap.Map, _ bool) error { return use(m) })
+}
+
+// withSnapshot loads a private copy of a snapshot's map for use. covered means that loading it
+// replays no stripe.
+func (c *Compactor) withSnapshot(ctx context.Context, s *pb.HoldingSnapshot, use func(m *volmap.Map, covered bool) error) error {
+	open, err := c.lease.SnapshotMap(ctx, s.Id)
+	if err != nil {
+		return err
+	}
+	m := volmap.New(volmap.Config{Log: c.cfg.Log, Budget: &volmap.Budget{Limit: c.cfg.MapCap}, ReadPage: c.cfg.ReadPage}, open.Volume)
+	defer m.Close()
+	if err := m.LoadSnapshot(ctx, open, layout.Seq(s.Seq)); err != nil {
+		return err
+	}
+	return use(m, open.GetRoot().GetCovers() == s.Seq)
+}
+
+// holders returns the snapshots that hold a segment.
+func (c *Compactor) holders(s *pb.HeldSegment) []*pb.HoldingSnapshot {
+	return c.snapshots[s.FirstHolder:][:s.Holders]
+}
+
+// witnesses returns the views whose references to a data segment include all others': its holders
+// up to the first that is newer than its last stripe, or else all of them and the head. With next
+// it adds the view after those, which shows what the last of them alone refers to.
+func (c *Compactor) witnesses(s *pb.HeldSegment, next bool) (views []int) {
+	end := int(s.FirstHolder + s.Holders)
+	for view := int(s.FirstHolder); view < end; view++ {
+		if views = append(views, view); c.snapshots[view].Seq < s.LastSeq {
+			continue
+		}
+		if !next {
+			return views
+		}
+		if view+1 < end {
+			return append(views, view+1)
+		}
+	}
+	if end == c.head() {
+		views = append(views, end)
+	}
+	return views
+}

@@ -1,0 +1,20 @@
+// Package compact frees the garbage in segments that snapshots hold
+// (docs/architecture.md#compacting-snapshots). Package gc decides when, and which segments.
+//
+// The volume's snapshots and its head are its views, oldest first. A [Compactor] measures which
+// blocks of a held segment any view refers to. To empty segments, it copies those blocks once to
+// new segments, writes a new map for each snapshot that holds one of them, and has the writer
+// record all maps in one command. So blocks that views shared stay shared.
+//
+// # Invariants
+//
+//   - A sealed segment only loses references. Of the views that are newer than its last stripe,
+//     the oldest therefore refers to all that the others do.
+//   - A copy's stripe has a seq above that of the snapshot before the oldest view that refers to
+//     it, and at most that view's. That keeps the invariant above for copies, and keeps them from
+//     tenants with whom only an older tag is shared.
+//   - Nothing changes until the command is applied, so a Compactor may stop at any point. The
+//     metadata service refuses the command if a reader or a clone has a copy of an old map.
+//
+// A Compactor has one caller at a time. The package follows the rules of package task.
+package compact

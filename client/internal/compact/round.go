@@ -1,0 +1,196 @@
+package compact
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+
+	"strake/client/internal/clean"
+	"strake/client/internal/extent"
+	"strake/client/internal/volmap"
+	"strake/client/internal/writer"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+	"strake/proto/stripe"
+)
+
+// lateRounds bounds how often a round includes snapshots that were taken while it ran.
+const lateRounds = 3
+
+// Round says how to empty some segments of the last Survey.
+type Round struct {
+	Victims     []layout.SegmentID
+	Class       layout.Class      // of its writes
+	BatchBlocks layout.BlockCount // the most that one stripe holds
+	Read        Reader
+}
+
+// round is a Round in progress.
+type round struct {
+	*Compactor
+	Round
+	result      writer.Compaction
+	data, pages output
+}
+
+// Compact empties and frees the victims, or changes nothing. It returns the bytes that it copied.
+// Error: Busy if a snapshot was opened, cloned or taken at the wrong moment.
+func (c *Compactor) Compact(ctx context.Context, plan Round) (moved int64, err error) {
+	defer func() { c.version = 0 }()
+	caller := c.cfg.Caller
+	caller.Class = plan.Class
+	r := &round{Compactor: c, Round: plan}
+	r.data = output{ctx: ctx, caller: caller, lease: c.lease, avoid: c.avoid, copies: true}
+	r.pages = output{ctx: ctx, caller: caller, lease: c.lease, avoid: c.avoid}
+	err = r.prepare(ctx)
+	if c.avoid = slices.Concat(r.data.failed(), r.pages.failed()); err != nil {
+		c.cfg.Writer.Drop(slices.Concat(r.data.seals, r.pages.seals))
+		return 0, err
+	}
+	for _, s := range r.result.Snapshots {
+		delete(c.pages, s.Snapshot)
+	}
+	r.result.Copies, r.result.Pages = r.data.seals, r.pages.seals
+	if err := c.cfg.Writer.Compact(ctx, &r.result); err != nil {
+		return 0, err
+	}
+	for _, mv := range r.result.Moves {
+		moved += mv.From.Count.Bytes()
+	}
+	return moved, nil
+}
+
+// prepare writes the copies and the snapshots' new maps.
+func (r *round) prepare(ctx context.Context) error {
+	var data []*pb.HeldSegment
+	holding, newest := map[int]bool{}, r.snapshots[r.head()-1]
+	last := layout.Seq(newest.Seq)
+	for _, s := range r.segments {
+		switch id := layout.SegmentID(s.Id); {
+		case !slices.Contains(r.Victims, id):
+			continue
+		case s.Map:
+			r.result.ReleasedPages = append(r.result.ReleasedPages, id)
+		default:
+			data, last, r.result.Released = append(data, s), max(last, layout.Seq(s.LastSeq)), append(r.result.Released, id)
+		}
+		for i := range s.Holders {
+			holding[int(s.FirstHolder+i)] = true
+		}
+	}
+	if len(holding) > maxHolders {
+		return errs.New(errs.TooLarge, "", "%d snapshots hold the segments, the limit is %d", len(holding), maxHolders)
+	}
+	if r.cfg.Map.Covers() < last { // the copies reuse seqs up to there, which must not be replayed
+		if err := r.cfg.Writer.Checkpoint(ctx); err != nil {
+			return err
+		}
+	}
+	if err := r.copyAll(ctx, data, last); err != nil {
+		return err
+	}
+	var snapshots []*pb.HoldingSnapshot
+	for _, view := range slices.Sorted(maps.Keys(holding)) {
+		snapshots = append(snapshots, r.snapshots[view])
+	}
+	return r.rewriteAll(ctx, snapshots, newest.Id)
+}
+
+// copyAll copies the segments' live blocks, grouped by the oldest view that refers to them.
+// The head's get seqs up to last.
+func (r *round) copyAll(ctx context.Context, segments []*pb.HeldSegment, last layout.Seq) error {
+	traces, err := r.traceAll(ctx, segments, false)
+	if err != nil {
+		return err
+	}
+	groups := map[int][]clean.Live{}
+	for i := range traces {
+		traces[i].eachRun(func(run clean.Live, first, _ int) { groups[first] = append(groups[first], run) })
+	}
+	for _, view := range slices.Sorted(maps.Keys(groups)) {
+		seqs := seqRange{last: last}
+		if view > 0 {
+			seqs.after = layout.Seq(r.snapshots[view-1].Seq)
+		}
+		if view < r.head() {
+			seqs.last = layout.Seq(r.snapshots[view].Seq)
+		}
+		slices.SortStableFunc(groups[view], func(a, b clean.Live) int { return cmp.Compare(a.Start, b.Start) })
+		if err := r.copyGroup(ctx, groups[view], seqs); err != nil {
+			return err
+		}
+	}
+	return r.data.sync()
+}
+
+func (r *round) copyGroup(ctx context.Context, list []clean.Live, seqs seqRange) error {
+	for len(list) > 0 {
+		room, err := r.data.room(1, seqs)
+		if err != nil {
+			return err
+		}
+		var batch []clean.Live
+		var blocks layout.BlockCount
+		batch, blocks, list = clean.Batch(list, min(room, r.BatchBlocks))
+		buf, err := r.Read(ctx, batch)
+		if err != nil {
+			return err
+		}
+		h, index := r.data.place(blocks, seqs), uint32(0)
+		h.Flags = stripe.Relocation
+		for _, e := range batch {
+			h.Ranges = append(h.Ranges, stripe.Range{Start: e.Start, Count: uint32(e.Count), Kind: stripe.Write})
+			r.result.Moves = append(r.result.Moves, volmap.Move{From: e.Extent, To: extent.Place{Segment: h.Segment, Offset: h.Offset, Shape: h.Shape, Index: index}})
+			index += uint32(e.Count)
+		}
+		err = r.data.write(r.data.current(), h, [][]byte{buf.Bytes[:blocks.Bytes()]})
+		if buf.Release(); err != nil {
+			return err
+		}
+		if err := clean.SameSums(batch, h); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rewriteAll writes new maps for some snapshots, and then for those taken after the one with
+// the ID newest.
+func (r *round) rewriteAll(ctx context.Context, snapshots []*pb.HoldingSnapshot, newest uint64) (err error) {
+	for try := 0; len(snapshots) > 0 && try <= lateRounds; try++ {
+		for _, s := range snapshots {
+			// One that is gone needs no map. The metadata service checks that it is.
+			if err := r.rewrite(ctx, s); err != nil && errs.KindOf(err) != errs.NotFound {
+				return errs.Wrap(err, "snapshot %d", s.Id)
+			}
+			newest = max(newest, s.Id)
+		}
+		if err := r.pages.sync(); err != nil {
+			return err
+		}
+		if snapshots, err = r.newerSnapshots(ctx, newest); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// rewrite writes a snapshot's new map, unless its map needs nothing of the victims.
+func (r *round) rewrite(ctx context.Context, s *pb.HoldingSnapshot) error {
+	return r.withSnapshot(ctx, s, func(m *volmap.Map, covered bool) error {
+		if _, err := m.Remap(ctx, r.result.Moves); err != nil {
+			return err
+		}
+		var root extent.Root
+		unchanged, err := m.Unchanged(ctx, r.Victims)
+		if err == nil && !(covered && unchanged) {
+			root, err = m.Rewrite(ctx, r.Victims, &pageStore{out: &r.pages})
+		}
+		if err == nil {
+			r.result.Snapshots = append(r.result.Snapshots, &pb.SnapshotMap{Snapshot: s.Id, Page: root})
+		}
+		return err
+	})
+}

@@ -1,0 +1,259 @@
+package compact
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"strake/client/internal/clean"
+	"strake/client/internal/extent"
+	"strake/client/internal/volmap"
+	"strake/internal/layout"
+	"strake/proto/pb"
+)
+
+const (
+	// traceStep is how many segments are traced at once, which bounds the memory for that.
+	traceStep = 16
+	// maxHolders is how many snapshots one command can give new maps.
+	maxHolders = 1024
+)
+
+// Request is what the collector knows of the volume.
+type Request struct {
+	// Version changes whenever the snapshots do, or a segment that they hold is sealed.
+	Version     uint64
+	Data, Pages []extent.SegmentLive // the head's
+	Least       int64                // bytes of garbage that are not worth measuring
+	Busy        bool                 // the application writes: do not measure what that changes again
+}
+
+// Survey describes the segments that snapshots hold.
+type Survey struct {
+	// Segments can be compacted. Live counts the blocks that any view needs.
+	Segments []clean.Segment
+	// InUse cannot, because a reader or a clone has the map of one of their snapshots.
+	InUse map[layout.SegmentID]bool
+	// Exclusive is what each snapshot alone refers to, as of Stamp. It is nil if that is next to nothing.
+	Exclusive []*pb.SnapshotSpace
+	Stamp     uint64
+}
+
+// measure is what the views refer to in a data segment.
+type measure struct {
+	witnesses []uint64 // their IDs, which it depends on; 0 is the head
+	headLive  uint64   // and the head's count, if it is one of them
+	live      layout.BlockCount
+	exclusive map[uint64]layout.BlockCount // by snapshot
+}
+
+// Survey measures the segments that snapshots hold. It loads only the maps of snapshots whose
+// neighbours or segments have changed since the last call.
+func (c *Compactor) Survey(ctx context.Context, r Request) (s Survey, err error) {
+	if c.version != r.Version {
+		if err := c.list(ctx); err != nil {
+			return s, err
+		}
+		c.version = r.Version
+		c.forgetGone()
+	}
+	head, g := countsOf(slices.Concat(r.Data, r.Pages)), c.cfg.Writer.Geometry()
+	s.InUse, s.Stamp = map[layout.SegmentID]bool{}, c.stamp
+	var dataUnused, pagesUnused, stored int64
+	for _, seg := range c.segments {
+		if seg.Holders > maxHolders || slices.ContainsFunc(c.holders(seg), (*pb.HoldingSnapshot).GetInUse) {
+			s.InUse[layout.SegmentID(seg.Id)] = true
+		}
+		unused := max(0, int64(seg.Stored)-clean.Needs(layout.BlockCount(head[layout.SegmentID(seg.Id)]), g))
+		if stored += int64(seg.Stored); seg.Map {
+			pagesUnused += unused
+		} else {
+			dataUnused += unused
+		}
+	}
+	if dataUnused+pagesUnused <= r.Least {
+		return s, nil
+	}
+	if err := c.measureData(ctx, head, r.Busy); err != nil {
+		return s, err
+	}
+	withPages := pagesUnused > max(r.Least/2, stored/32)
+	if withPages {
+		err = c.measurePages(ctx)
+	}
+	s.Segments, s.Exclusive = c.compactable(s.InUse, head, withPages), c.exclusive(g)
+	if garbage, _ := clean.Garbage(s.Segments, g); garbage <= c.mapCost(r.Pages, g) {
+		s.Segments = nil
+	}
+	return s, err
+}
+
+func countsOf(list []extent.SegmentLive) map[layout.SegmentID]uint64 {
+	counts := make(map[layout.SegmentID]uint64, len(list))
+	for _, s := range list {
+		counts[s.Segment] = s.Blocks
+	}
+	return counts
+}
+
+// forgetGone drops what was measured of segments and snapshots that are no longer listed.
+func (c *Compactor) forgetGone() {
+	segments, snapshots := map[uint64]bool{}, map[uint64]bool{}
+	for _, s := range c.segments {
+		segments[s.Id] = true
+	}
+	for _, s := range c.snapshots {
+		snapshots[s.Id] = true
+	}
+	maps.DeleteFunc(c.measured, func(id uint64, _ measure) bool { return !segments[id] })
+	maps.DeleteFunc(c.pages, func(id uint64, _ map[layout.SegmentID]uint64) bool { return !snapshots[id] })
+}
+
+// mapCost returns the space that a copy of the volume's map for each snapshot takes. Snapshots
+// stop sharing the pages that a compaction changes, so less garbage than that is left alone.
+func (c *Compactor) mapCost(pages []extent.SegmentLive, g layout.Geometry) int64 {
+	var blocks uint64
+	for _, s := range pages {
+		blocks += s.Blocks
+	}
+	return int64(len(c.snapshots)) * clean.Needs(layout.BlockCount(blocks), g)
+}
+
+// measureData measures the data segments whose witnesses have changed. One that is older than
+// all its holders needs only their counts. The others must be traced.
+func (c *Compactor) measureData(ctx context.Context, head map[layout.SegmentID]uint64, busy bool) error {
+	var counted, traced []*pb.HeldSegment
+	for _, s := range c.segments {
+		old, now := c.measured[s.Id], c.unmeasured(s, head)
+		switch {
+		case s.Map || slices.Equal(old.witnesses, now.witnesses) && (busy || old.headLive == now.headLive):
+		case c.snapshots[s.FirstHolder].Seq >= s.LastSeq:
+			counted = append(counted, s)
+		default:
+			traced = append(traced, s)
+		}
+	}
+	for step := range slices.Chunk(traced, traceStep) {
+		traces, err := c.traceAll(ctx, step, true)
+		if err != nil {
+			return err
+		}
+		for i, s := range step {
+			m := c.unmeasured(s, head)
+			traces[i].eachRun(func(run clean.Live, first, last int) {
+				if m.live += run.Count; first == last && first != c.head() {
+					m.exclusive[c.snapshots[first].Id] += run.Count
+				}
+			})
+			c.measured[s.Id] = m
+		}
+	}
+	return c.count(ctx, counted, head)
+}
+
+// unmeasured returns an empty measure with what it will depend on.
+func (c *Compactor) unmeasured(s *pb.HeldSegment, head map[layout.SegmentID]uint64) measure {
+	m := measure{exclusive: map[uint64]layout.BlockCount{}}
+	for _, view := range c.witnesses(s, true) {
+		if view == c.head() {
+			m.witnesses, m.headLive = append(m.witnesses, 0), head[layout.SegmentID(s.Id)]
+		} else {
+			m.witnesses = append(m.witnesses, c.snapshots[view].Id)
+		}
+	}
+	return m
+}
+
+// count measures segments by the live counts of their oldest holder and the view after it.
+func (c *Compactor) count(ctx context.Context, segments []*pb.HeldSegment, head map[layout.SegmentID]uint64) error {
+	byView, counts := map[int][]uint64{}, map[uint64][]uint64{}
+	for _, s := range segments {
+		for _, view := range c.witnesses(s, true) {
+			byView[view] = append(byView[view], s.Id)
+		}
+	}
+	for _, view := range slices.Sorted(maps.Keys(byView)) {
+		live := head
+		err := c.withView(ctx, view, func(m *volmap.Map) (err error) {
+			if view != c.head() {
+				live, err = liveCounts(ctx, m)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		for _, id := range byView[view] {
+			counts[id] = append(counts[id], live[layout.SegmentID(id)])
+		}
+	}
+	for _, s := range segments {
+		m, n := c.unmeasured(s, head), append(counts[s.Id], 0)
+		m.live, m.exclusive[m.witnesses[0]] = layout.BlockCount(n[0]), layout.BlockCount(n[0]-min(n[0], n[1]))
+		c.measured[s.Id] = m
+	}
+	return nil
+}
+
+// liveCounts returns a snapshot's exact number of blocks in each data segment.
+func liveCounts(ctx context.Context, m *volmap.Map) (map[layout.SegmentID]uint64, error) {
+	if err := m.SettleAll(ctx); err != nil {
+		return nil, err
+	}
+	list, err := m.DataSegments(ctx)
+	return countsOf(list), err
+}
+
+// measurePages finds the map pages of the snapshots for which that is not known.
+func (c *Compactor) measurePages(ctx context.Context) error {
+	for _, s := range c.snapshots {
+		if c.pages[s.Id] != nil {
+			continue
+		}
+		err := c.withSnapshot(ctx, s, func(m *volmap.Map, _ bool) error {
+			list, err := m.MapSegments(ctx)
+			if err == nil {
+				c.pages[s.Id] = countsOf(list)
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compactable lists the measured segments that are not in use. A map page counts once for each
+// view that has it, because each gets its own copy.
+func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout.SegmentID]uint64, withPages bool) (list []clean.Segment) {
+	for _, s := range c.segments {
+		out := clean.Segment{ID: layout.SegmentID(s.Id), Live: c.measured[s.Id].live, Stored: int64(s.Stored), Last: layout.Seq(s.LastSeq), Compact: true}
+		if s.Map {
+			out.Live, out.Last = layout.BlockCount(head[out.ID]), c.covers
+			for _, holder := range c.holders(s) {
+				out.Live += layout.BlockCount(c.pages[holder.Id][out.ID])
+			}
+		}
+		if !inUse[out.ID] && (withPages || !s.Map) {
+			list = append(list, out)
+		}
+	}
+	return list
+}
+
+// exclusive adds up what each snapshot alone refers to. Removing one that is in use frees nothing.
+func (c *Compactor) exclusive(g layout.Geometry) (list []*pb.SnapshotSpace) {
+	sums := map[uint64]layout.BlockCount{}
+	for _, m := range c.measured {
+		for id, blocks := range m.exclusive {
+			sums[id] += blocks
+		}
+	}
+	for _, s := range c.snapshots {
+		if !s.InUse {
+			list = append(list, &pb.SnapshotSpace{Snapshot: s.Id, Bytes: uint64(clean.Needs(sums[s.Id], g))})
+		}
+	}
+	return list
+}

@@ -1,0 +1,86 @@
+package gc
+
+import (
+	"context"
+	"slices"
+
+	"strake/client/internal/buffer"
+	"strake/client/internal/clean"
+	"strake/client/internal/compact"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/planted"
+	"strake/proto/pb"
+)
+
+// maxCompacted bounds the segments that one compaction frees.
+const maxCompacted = 256
+
+// survey adds to a usage the segments that can be compacted, and takes them out of the
+// candidates. A failure only postpones that.
+func (c *Collector) survey(ctx context.Context, u *usage, s *state, info *pb.Volume) {
+	if info.SnapshotsStamp == 0 || planted.Is(planted.SnapshotsKeepGarbage) {
+		c.failedSurveys = 0
+		return
+	}
+	found, err := c.cfg.Compactor.Survey(ctx, compact.Request{Version: info.SnapshotsStamp, Data: u.data, Pages: u.allPages,
+		Least: c.leastGarbage(s), Busy: s.busy})
+	switch kind := errs.KindOf(err); {
+	case kind == errs.Version: // until all metadata servers are upgraded
+		return
+	case err == nil:
+		c.failedSurveys = 0
+	case ctx.Err() == nil:
+		if c.failedSurveys++; kind != errs.NotFound { // else a snapshot was just removed
+			c.cfg.Log.Warn("garbage in snapshots not measured", "volume", c.cfg.Volume, "err", err)
+		}
+		found = compact.Survey{}
+	}
+	u.survey = found
+	// Moving the head's blocks alone stores them twice, so it is only for what is in use.
+	u.candidates = slices.DeleteFunc(u.candidates, func(segment clean.Segment) bool {
+		held := segment.Held && !found.InUse[segment.ID]
+		if held {
+			u.held = append(u.held, segment)
+		}
+		return held
+	})
+}
+
+// compact runs a round whose victims are held by snapshots.
+func (c *Collector) compact(ctx context.Context, s *state, r *round, report *Report) (moved int64, err error) {
+	moved, err = c.cfg.Compactor.Compact(ctx, compact.Round{Victims: r.victims, Class: c.class(r), BatchBlocks: c.batchBlocks(),
+		Read: func(ctx context.Context, batch []clean.Live) (*buffer.Buffer, error) {
+			var bytes int64
+			for _, e := range batch {
+				bytes += e.Count.Bytes()
+			}
+			if err := c.pause(ctx, r, bytes); err != nil {
+				return nil, err
+			}
+			return c.read(ctx, r, batch)
+		}})
+	switch kind := errs.KindOf(err); {
+	case err == nil:
+		report.Moved, report.Segments = report.Moved+moved, report.Segments+len(r.victims)
+		r.Emptied = len(r.victims)
+		c.cfg.RoundDone(r.Round)
+	case kind == errs.Busy || kind == errs.NotFound: // the snapshots have changed
+		return 0, nil
+	case kind == errs.NoSpace:
+		s.oneByOne = true
+	case len(r.victims) > 1 && (kind == errs.TooLarge || unreadable(kind)):
+		s.oneByOne = true // to find the one at fault
+		c.failures++
+		return 0, nil
+	default:
+		err = c.skip(ctx, r.victims[0], err)
+		report.Unreadable += c.failures
+	}
+	return moved, err
+}
+
+// batchBlocks returns how many blocks one relocation holds at most.
+func (c *Collector) batchBlocks() layout.BlockCount {
+	return layout.BlockCount(c.cfg.Geometry.K) * c.cfg.BatchRows
+}

@@ -1,0 +1,86 @@
+package write
+
+import (
+	"slices"
+	"time"
+
+	"strake/internal/layout"
+)
+
+// spaceWait says what becomes of pending writes when their segment is refused for lack of space.
+type spaceWait struct {
+	enabled bool // they wait; otherwise they fail
+	// After StopWaiting, the refusal of a request after this one fails them, as long as the log
+	// still ends at lastSeq. 0: it was not called.
+	after   RequestID
+	lastSeq layout.Seq
+}
+
+// WaitForSpace sets whether writes wait when a segment is refused for lack of space. If so,
+// the caller must free space or call StopWaiting whenever Starved is true.
+func (c *Core) WaitForSpace(wait bool) { c.space = spaceWait{enabled: wait} }
+
+// Starved reports whether a stripe waits for a segment that was refused for lack of space.
+func (c *Core) Starved() bool { return c.need && c.noRoom && c.err == nil }
+
+// Pending reports whether a write has not been cut yet.
+func (c *Core) Pending() bool { return c.pending.Len() > 0 }
+
+// StopWaiting reports that no space is being freed, as of the log up to seq. The core asks for
+// a segment once more, and fails the pending writes if that is refused.
+func (c *Core) StopWaiting(now time.Duration, seq layout.Seq) {
+	if c.Starved() && (c.space.after == 0 || c.space.lastSeq != seq) {
+		c.space.after, c.space.lastSeq, c.asking = c.requests, seq, backoff{}
+		c.step(now)
+	}
+}
+
+// keepsWaiting reports whether pending writes outlast the refusal of a request.
+func (c *Core) keepsWaiting(refused *Allocation) bool {
+	s := &c.space
+	if !s.enabled || s.after != 0 && refused.Request > s.after && s.lastSeq == c.lastSeq {
+		s.after = 0
+		return false
+	}
+	return true
+}
+
+// SyncAll makes the core flush every stripe that has a seq, and returns the last. Unlike Flush
+// it does not wait for pending writes, which may themselves wait for space.
+func (c *Core) SyncAll(now time.Duration) layout.Seq {
+	c.selfGoal = c.lastSeq
+	c.step(now)
+	return c.selfGoal
+}
+
+// Unsealed describes a segment that the core holds. Sizes are in bytes on all shards.
+type Unsealed struct {
+	ID              layout.SegmentID
+	Written, Unused int64
+	Ended           bool // it takes no more stripes, and its seal is not recorded yet
+}
+
+// Unsealed lists the core's segments, except the one for relocations.
+func (c *Core) Unsealed() (list []Unsealed) {
+	for _, s := range slices.Concat(c.closed, c.open, c.spares) {
+		if shards := int64(len(s.shards)); s != c.cold.segment {
+			list = append(list, Unsealed{s.pub.ID, int64(s.end) * shards, int64(s.pub.Length-s.end) * shards, s.state >= full})
+		}
+	}
+	return list
+}
+
+// Unsealed lists the map writer's segments.
+func (w *MapWriter) Unsealed() []Unsealed { return w.c.Unsealed() }
+
+// Sealing reports whether a map segment has ended and its seal is not recorded yet.
+func (w *MapWriter) Sealing(id layout.SegmentID) bool { return w.c.Sealing(id) }
+
+// Consumed counts the stripes of the application's writes, in bytes.
+type Consumed struct {
+	Payload int64
+	Stored  int64 // their rows, on all shards
+}
+
+// Consumed returns the totals since the core was made.
+func (c *Core) Consumed() Consumed { return c.consumed }

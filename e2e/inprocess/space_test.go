@@ -1,0 +1,159 @@
+package inprocess
+
+import (
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"strake/client"
+	"strake/internal/layout"
+)
+
+// smallDisk is the size of each device in the cells of these tests.
+const smallDisk = 96 * mib
+
+// smallCell starts a cell of three small devices. It returns the size of a 2+1 volume that
+// takes so many percent of them.
+func smallCell(t *testing.T) (c *Cell, cell *client.Cell, sizeFor func(percent int) int) {
+	c = start(t, Options{Chunkds: 3, DiskBytes: smallDisk})
+	return c, c.Dial(), func(percent int) int { return 2 * smallDisk * percent / 100 / mib * mib }
+}
+
+// filledVolume creates a 2+1 volume, writes all of it, and returns it with its content.
+func filledVolume(t *testing.T, cell *client.Cell, name string, size int) (*client.Volume, []byte) {
+	t.Helper()
+	create(t, cell, name, int64(size), 2, 1)
+	v, model := open(t, cell, name, writing), pattern(uint64(size), size)
+	write(t, v, model, 0)
+	flush(t, v)
+	return v, model
+}
+
+// overwriteRandomly writes so many bytes in random pieces, sixteen at a time, and calls each after every batch.
+func overwriteRandomly(t *testing.T, v *client.Volume, model []byte, seed uint64, bytes, piece int, each func()) {
+	t.Helper()
+	r, source := rand.New(rand.NewPCG(seed, 0)), pattern(seed, mib+piece)
+	for done := 0; done < bytes; {
+		var batch []*client.Completion
+		for ; len(batch) < 16; done += piece {
+			at := r.IntN(len(model)/piece) * piece
+			copy(model[at:], source[r.IntN(mib):][:piece])
+			batch = append(batch, v.WriteAsync(model[at:][:piece], int64(at)))
+		}
+		for _, w := range batch {
+			if err := w.Wait(t.Context()); err != nil {
+				t.Fatalf("an overwrite after %d MiB: %v", done/mib, err)
+			}
+		}
+		if each != nil {
+			each()
+		}
+	}
+	flush(t, v)
+}
+
+func TestOverwritesInANearlyFullCellAreSlowedAndNeverFail(t *testing.T) {
+	for _, piece := range []int{128 << 10, 16 << 10} {
+		t.Run(layout.SizeText(uint64(piece)), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				long(t)
+				_, cell, sizeFor := smallCell(t)
+				v, model := filledVolume(t, cell, "v", sizeFor(66))
+				neighbour, theirs := filledVolume(t, cell, "neighbour", sizeFor(4))
+				var said string
+				batches := 0
+				overwriteRandomly(t, v, model, 1, len(model), piece, func() {
+					if batches++; batches%4 != 0 {
+						return
+					}
+					write(t, neighbour, theirs[:block], 0)
+					flush(t, neighbour)
+					if s, err := cell.Status(t.Context()); err == nil {
+						said += strings.Join(s.Warnings, "\n")
+					}
+				})
+				if !strings.Contains(said, "writes to volume v are slowed to") || strings.Contains(said, "volume neighbour are slowed") {
+					t.Errorf("status must say that v is slowed, and not its neighbour: %.500s", said)
+				}
+				holds(t, v, model, 0)
+				holds(t, neighbour, theirs, 0)
+			})
+		})
+	}
+}
+
+func TestAWriteWaitsForTheGarbageOfOtherVolumes(t *testing.T) {
+	for name, leave := range map[string]func(*testing.T, *client.Cell, *client.Volume){
+		"open":   func(*testing.T, *client.Cell, *client.Volume) {},
+		"closed": func(t *testing.T, _ *client.Cell, v *client.Volume) { closed(t, v) },
+		"discarded": func(t *testing.T, _ *client.Cell, v *client.Volume) {
+			if err := v.Discard(t.Context(), 0, v.Size()); err != nil {
+				t.Fatal(err)
+			}
+			closed(t, v)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				long(t)
+				_, cell, sizeFor := smallCell(t)
+				old, model := filledVolume(t, cell, "old", sizeFor(35))
+				overwriteRandomly(t, old, model, 1, len(model), 128<<10, nil)
+				leave(t, cell, old)
+				v, want := filledVolume(t, cell, "v", sizeFor(40))
+				holds(t, v, want, 0)
+			})
+		})
+	}
+}
+
+func TestNoSpaceMeansThatLiveDataDoesNotFit(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		long(t)
+		_, cell, sizeFor := smallCell(t)
+		create(t, cell, "v", int64(sizeFor(99)), 2, 1)
+		v, p := open(t, cell, "v", writing), pattern(1, mib)
+		var fits int64
+		_, err := v.WriteAt(p, 0)
+		for ; err == nil; _, err = v.WriteAt(p, fits) {
+			fits += mib
+		}
+		if !errors.Is(err, client.ErrNoSpace) || fits < int64(sizeFor(80)) {
+			t.Fatalf("%d MiB of %d fit: %v", fits/mib, sizeFor(100)/mib, err)
+		}
+		for at := int64(0); at < fits; at += mib { // half of every segment
+			if err := v.Discard(t.Context(), at, mib/2); err != nil {
+				t.Fatalf("a discard in a full cell: %v", err)
+			}
+		}
+		for at := int64(0); at < fits*3/4; at += mib {
+			write(t, v, p[:mib/2], at)
+		}
+		holds(t, v, p, 0)
+	})
+}
+
+// storesWhatItRefersTo waits until the volume v stores at most 1.3 times the distinct blocks of some
+// versions of it, with the parity of 2+1.
+func storesWhatItRefersTo(t *testing.T, c *Cell, cell *client.Cell, versions map[string][]byte) {
+	t.Helper()
+	distinct := map[string]bool{}
+	for _, content := range versions {
+		for at := 0; at < len(content); at += block {
+			distinct[fmt.Sprint(at, content[at:][:16])] = true
+		}
+	}
+	needed := uint64(len(distinct) * block * 3 / 2)
+	c.Eventually("the volume stores only what it and its snapshots refer to", func() error {
+		info, err := cell.Volume(t.Context(), "v")
+		if err == nil && info.StoredBytes > needed*13/10+4*mib {
+			err = fmt.Errorf("%d MiB are stored, and %d are needed", info.StoredBytes/mib, needed/mib)
+		}
+		if err == nil && info.StoredBytes < needed {
+			err = fmt.Errorf("only %d of %d MiB are in sealed segments", info.StoredBytes/mib, needed/mib)
+		}
+		return err
+	})
+}

@@ -1,0 +1,102 @@
+package sim
+
+import (
+	"fmt"
+	"strake/client/simclient"
+	"strake/e2e/sim/disk"
+	"strake/e2e/sim/oracle"
+	"strake/e2e/sim/workload"
+	"strake/internal/layout"
+	"strake/meta/state"
+	"strake/meta/state/table"
+	"strake/meta/state/tenant"
+)
+
+// Nearly full cells and quotas: no write that fits is refused. The faults excuse a refusal, because
+// they take devices and their space away. So the check comes when they have ended: it overwrites
+// the volumes with more than the cell has room for.
+
+const (
+	// churnRooms is how many times the room the check overwrites.
+	churnRooms = 2
+	// churnReserve is the room that the check does not count on, in bytes with parity: that of
+	// open segments, map pages, and the garbage that is not worth collecting.
+	churnReserve = 4 << 20
+)
+
+// limitSpace leaves the volumes room for a few times their size, as if others had filled the cell,
+// or by a quota.
+func (s *Sim) limitSpace() {
+	if !s.habits.full && !s.habits.quota {
+		return
+	}
+	s.room = uint64(s.Between(2<<20, 8<<20)) + 3*uint64(s.Blocks)*layout.BlockSize*uint64(1+s.Rand.IntN(3))
+	if s.habits.full {
+		s.filler = disk.Bytes - layout.ForData.Kept(disk.Bytes) - s.room/uint64(len(s.chunks))
+		return
+	}
+	var batch table.Batch
+	tenant.Records.Put(&batch, layout.DefaultTenant, tenant.Record{QuotaStored: s.room})
+	rows, needs, _ := batch.Changes() // the record is valid
+	s.meta.submit(state.UpdateTables{Rows: rows, Needs: needs}, func(r state.Result) {
+		if r.Err != nil {
+			s.Fail("set the quota: %v", r.Err)
+		}
+	})
+}
+
+// freeRoom returns what new data may take in a settled cell, in bytes with parity.
+func (s *Sim) freeRoom() int64 {
+	if s.habits.quota {
+		return int64(s.room) - int64(s.meta.view().Usage(layout.DefaultTenant).StoredBytes)
+	}
+	var fullest, devices int64
+	for _, c := range s.chunks {
+		if d, _ := s.meta.view().Device(c.device); !c.lost && d.State == state.DeviceUp {
+			fullest, devices = max(fullest, int64(c.stored())), devices+1
+		}
+	}
+	return devices * (int64(s.room)/int64(len(s.chunks)) - fullest)
+}
+
+// checkWhatFits overwrites one volume after the other, and leaves each open with its garbage. A
+// volume takes part if a new copy of all its blocks fits.
+func (s *Sim) checkWhatFits() {
+	s.settle()
+	left := s.freeRoom() - churnReserve
+	var fit []*oracle.History
+	for _, h := range s.heads() {
+		v, _ := s.meta.view().Volume(h.ID)
+		k := int64(s.widest(v.Geometry))
+		if left -= int64(s.Blocks) * layout.BlockSize * (k + int64(v.Geometry.M)) / k; left >= 0 {
+			fit = append(fit, h)
+		}
+	}
+	if len(fit) == 0 || s.Err != nil {
+		return
+	}
+	s.Rare("a nearly full cell overwritten")
+	blocks := int(churnRooms * s.freeRoom() / 2 / layout.BlockSize / int64(len(fit)))
+	s.asClient(simclient.Options{Owner: "checker", Clean: s.habits.lazy()}, func(x *workload.Script) {
+		for _, h := range fit {
+			x.Overwrite(h, blocks)
+		}
+	})
+	if s.Err != nil {
+		s.Err = fmt.Errorf("%w; of %d KiB:%s", s.Err, s.room>>10, s.spaceText())
+	}
+}
+
+// spaceText says what the volumes and the devices hold, in KiB.
+func (s *Sim) spaceText() (text string) {
+	s.meta.view().EachVolume(func(v *state.Volume) {
+		text += fmt.Sprintf(" volume %d (%v, %d blocks, held to %d) stores %d, retired %d, unsealed %d;", v.ID, v.Geometry, s.Blocks,
+			s.meta.view().FrozenSeq(v.ID), v.StoredBytes>>10, v.RetiredBytes>>10, v.ReservedBytes>>10)
+	})
+	for _, c := range s.chunks {
+		if c.store != nil {
+			text += fmt.Sprintf(" %d/%d", c.stored()>>10, c.store.Usage().Reserved>>10)
+		}
+	}
+	return text
+}

@@ -1,0 +1,129 @@
+package space
+
+import (
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/state"
+	"strake/meta/state/tenant"
+)
+
+const (
+	// headroomShare is the part of a tier that collectors try to keep free for data. Any more
+	// would come out of the garbage, and less garbage makes collecting it dearer.
+	headroomShare = 25
+	// EmergencyShare is the part of each device, in thousandths, that the emergency reserve has.
+	EmergencyShare = 15
+	// payerShare says which volumes pay for a shortage: those that can reclaim at least this part
+	// of what any can. They also leave this part of the headroom to the others.
+	payerShare = 8
+	// segmentShare is the part of a volume's room that one new segment takes at most.
+	segmentShare = 8
+	// deviceShare is the part of a device that one shard takes at most. The reserve then holds
+	// the live blocks of several segments, so collectors can always empty one.
+	deviceShare = 128
+	// shortestShard holds the largest map page.
+	shortestShard = 64 << 10
+)
+
+// limit is the space that one scope leaves to a volume, in bytes with parity.
+type limit struct {
+	scope    scope
+	pool     pool
+	free     int64 // may be allocated now; negative if it is overdrawn
+	room     int64 // and once the segments that are being deleted are gone
+	headroom int64
+	binding  bool // only the leader enforces it: the devices may have more
+}
+
+func (l *limit) short() bool { return l.room < l.headroom }
+
+// limits returns a volume's limits, that of its tier first. The caller holds g.mu.
+func (g *Governor) limits(view *state.View, v *state.Volume) []limit {
+	s := g.survey(view)
+	list := []limit{g.tierLimit(s, view, v)}
+	if record, _ := tenant.Records.Get(view, v.Tenant); record.QuotaStored > 0 {
+		list = append(list, quotaLimit(s, view, v.Tenant, record.QuotaStored))
+	}
+	return list
+}
+
+func (g *Governor) tierLimit(s *survey, view *state.View, v *state.Volume) limit {
+	l := limit{scope: scope{tier: v.Tier}}
+	l.pool = s.pool(l.scope)
+	own, reserved := s.unused[v.ID]
+	l.free, l.headroom, l.binding = l.pool.free-(l.pool.reserved-own), l.pool.total/headroomShare, l.pool.reserved > own
+	if reserved { // its slack may be all the room there is
+		l.headroom = min(l.headroom, int64(slack(v.SizeBytes))/2)
+	}
+	if g.emergency(view, v) {
+		l.free = max(l.free, 0) + l.pool.total/1000*EmergencyShare
+	}
+	l.room = l.free + l.pool.coming
+	return l
+}
+
+func (g *Governor) emergency(view *state.View, v *state.Volume) bool {
+	settings, _ := VolumeSettings.Get(view, Key(v))
+	return settings.Emergency(g.store.Runtime.Now())
+}
+
+// quotaLimit lets a tenant exceed its quota by its garbage, up to the slack.
+func quotaLimit(s *survey, view *state.View, name string, quota uint64) limit {
+	quota = min(quota, layout.MaxVolumeBytes)
+	l := limit{scope: scope{tenant: name}, headroom: int64(slack(quota)) / 2, binding: true}
+	l.pool = s.pool(l.scope)
+	usage := view.Usage(name)
+	left := int64(quota) - int64(usage.StoredBytes+usage.ReservedBytes)
+	l.free, l.room = left+min(l.pool.garbage, int64(slack(quota))), left+int64(slack(quota))+l.pool.coming
+	return l
+}
+
+// tightest returns the limit with the least room for its headroom.
+func tightest(list []limit) limit {
+	if last := list[len(list)-1]; float64(last.room)*float64(list[0].headroom) < float64(list[0].room)*float64(last.headroom) {
+		return last
+	}
+	return list[0]
+}
+
+// pays reports whether a volume that can reclaim so much must do so now.
+func (l *limit) pays(reclaimable int64) bool {
+	return l.short() && reclaimable > 0 && reclaimable*payerShare >= l.pool.largest
+}
+
+// leastShard returns the shard length below which a shortage does not shorten segments.
+func (l *limit) leastShard(g layout.Geometry) layout.ShardOffset {
+	return wholeBlocks(min(max(l.headroom/segmentShare/segmentShare/int64(g.Shards()), shortestShard), layout.FirstShardLength))
+}
+
+// leastSegment returns the room that the shortest segment takes.
+func (l *limit) leastSegment(g layout.Geometry) int64 {
+	return int64(l.leastShard(g)) * int64(g.Shards())
+}
+
+func wholeBlocks(n int64) layout.ShardOffset {
+	return layout.ShardOffset(n / layout.BlockSize * layout.BlockSize)
+}
+
+// refusal says what holds the space, and how to free it. The caller does not hold g.mu.
+func (g *Governor) refusal(view *state.View, l limit) error {
+	switch {
+	case l.scope.tenant != "":
+		return g.errQuota(view, l.scope.tenant)
+	case l.binding:
+		return errs.New(errs.NoSpace, "place segment", "%s are free, and %s are reserved for volumes",
+			layout.SizeText(uint64(l.pool.free)), layout.SizeText(uint64(l.pool.reserved))).
+			WithHint("delete data, add devices, or end a reservation: strake volume set NAME --reserve-space=false")
+	}
+	return errWaitForGarbage()
+}
+
+func errWaitForGarbage() error {
+	return errs.New(errs.NoSpace, "place segment", "the cell is nearly full, and garbage is being collected").
+		WithHint("writes continue by themselves; for more speed, delete data or add devices")
+}
+
+func (g *Governor) errQuota(view *state.View, name string) error {
+	record, _ := tenant.Records.Get(view, name)
+	return errStored("place segment", name, record, AccountOf(view, name, g.Garbage))
+}

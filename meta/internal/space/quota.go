@@ -1,0 +1,74 @@
+package space
+
+import (
+	"fmt"
+	"strings"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/state"
+	"strake/meta/state/tenant"
+)
+
+const (
+	// sizeMultiple bounds a tenant that has a size quota and no stored quota, in size quotas.
+	sizeMultiple = 4
+	// finishingSnapshots is how many snapshots a restore or a checkpoint takes of one volume.
+	finishingSnapshots = 6
+)
+
+// StoredLimit returns the stored bytes from which a tenant gets no new volumes and snapshots, or 0.
+func StoredLimit(r tenant.Record) uint64 {
+	if r.QuotaStored > 0 {
+		return r.QuotaStored
+	}
+	return min(r.QuotaBytes, layout.MaxVolumeBytes) * sizeMultiple
+}
+
+// Admit refuses a new volume, clone, snapshot or import of a tenant that has reached its
+// StoredLimit. Error: NoSpace.
+func (g *Governor) Admit(view *state.View, name string) error {
+	record, _ := tenant.Records.Get(view, name)
+	most := StoredLimit(record)
+	if most == 0 || view.Usage(name).StoredBytes < most {
+		return nil
+	}
+	if a := AccountOf(view, name, g.Garbage); a.Total() >= most {
+		return errStored("", name, record, a)
+	}
+	return nil
+}
+
+// Finishing reports whether a snapshot of a volume completes a restore or a checkpoint. It needs
+// no admission: the data is stored already, and a refusal would lose the work.
+func Finishing(view *state.View, v *state.Volume) bool {
+	special := layout.IsScratchVolume(v.Name) || strings.HasPrefix(v.Name, checkpointPrefix)
+	return special && view.CountSnapshots(v.FamilyID()) < finishingSnapshots
+}
+
+// errStored says what holds a tenant's space, and how to free it.
+func errStored(op, name string, record tenant.Record, a Account) *errs.Error {
+	var ways []string
+	for _, way := range []struct {
+		bytes uint64
+		text  string
+	}{
+		{a.Removed, "purge removed volumes (strake volume ls --removed; strake volume rm NAME --now --yes)"},
+		{a.Snapshots, "remove snapshots (strake snapshot ls VOLUME shows what each frees)"},
+		{a.Checkpoints, "remove checkpoints (strake checkpoint rm)"},
+		{a.Live, "delete files and run fstrim, remove volumes with --now"},
+	} {
+		if way.bytes > 0 {
+			ways = append(ways, way.text+", ")
+		}
+	}
+	return errs.New(errs.NoSpace, op, "tenant %s stores %s with parity (%v), and %s", name, layout.SizeText(a.Total()), a, limitText(record)).
+		WithHint("%sor have the quota raised: strake tenant set %s --quota-stored SIZE", strings.Join(ways, ""), name)
+}
+
+func limitText(r tenant.Record) string {
+	if r.QuotaStored > 0 {
+		return "its stored quota is " + layout.SizeText(r.QuotaStored)
+	}
+	return fmt.Sprintf("its limit is %s, %d times its size quota", layout.SizeText(StoredLimit(r)), sizeMultiple)
+}

@@ -1,0 +1,161 @@
+package space
+
+import (
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/placement"
+	"strake/meta/state"
+	"strake/meta/state/tenant"
+)
+
+// EmergencyHint says how to free space in a full cell from within a file system.
+const EmergencyHint = "to delete files and run fstrim in a full cell, an administrator first runs: strake volume set NAME --emergency-reserve 1h"
+
+// WithEmergencyHint adds that to a refusal whose advice is to delete data.
+func WithEmergencyHint(err error) error {
+	if hint := errs.HintOf(err); errs.KindOf(err) == errs.NoSpace && strings.HasPrefix(hint, "delete data") {
+		return &errs.Error{Kind: errs.NoSpace, Cause: err, Hint: hint + "; " + EmergencyHint}
+	}
+	return err
+}
+
+// Settled iterates over the volumes that have settings and are not removed.
+func Settled(view *state.View) iter.Seq2[*state.Volume, Settings] {
+	return func(yield func(*state.Volume, Settings) bool) {
+		for key, settings := range VolumeSettings.All(view, "") {
+			if v, ok := view.VolumeByName(settings.Tenant, settings.Name); ok && Key(&v) == key && !yield(&v, settings) {
+				return
+			}
+		}
+	}
+}
+
+// Emergencies iterates over the volumes that may use the emergency reserve, with the time left.
+func Emergencies(view *state.View, now time.Time) iter.Seq2[*state.Volume, time.Duration] {
+	return func(yield func(*state.Volume, time.Duration) bool) {
+		for v, settings := range Settled(view) {
+			if settings.Emergency(now) && !yield(v, time.Unix(settings.EmergencyUntil, 0).Sub(now)) {
+				return
+			}
+		}
+	}
+}
+
+// withParity returns what a volume stores when it is full.
+func withParity(v *state.Volume) uint64 {
+	return v.SizeBytes / uint64(v.Geometry.K) * uint64(v.Geometry.Shards())
+}
+
+// ReservedBy returns what a tenant's volumes with reserved space store when they are full.
+func ReservedBy(view *state.View, name string) (bytes uint64) {
+	for v, settings := range Settled(view) {
+		if settings.Reserved && v.Tenant == name {
+			bytes += withParity(v)
+		}
+	}
+	return bytes
+}
+
+// CheckReservation refuses a reservation that the tier cannot guarantee, or that does not fit
+// the tenant's quota. want is the volume as it would be; its ID is 0 if it does not exist yet.
+// Error: NoSpace.
+func (g *Governor) CheckReservation(view *state.View, want *state.Volume) error {
+	var used, usedInTier uint64
+	if was, ok := view.Volume(want.ID); ok {
+		if used = g.live(&was); was.Tier == want.Tier {
+			usedInTier = used
+		}
+	}
+	var inTier, ofTenant uint64 // what the other reservations have not used yet
+	for v, settings := range Settled(view) {
+		if !settings.Reserved || v.ID == want.ID {
+			continue
+		}
+		if v.Tier == want.Tier {
+			inTier += less(Reservation(v.SizeBytes, v.Geometry), g.live(v))
+		}
+		if v.Tenant == want.Tenant {
+			ofTenant += less(withParity(v), g.live(v))
+		}
+	}
+	if err := g.checkQuota(view, want.Tenant, less(withParity(want), used), ofTenant); err != nil {
+		return err
+	}
+	need, free := less(Reservation(want.SizeBytes, want.Geometry), usedInTier), g.guaranteed(view, want)
+	if need > less(free, inTier) {
+		return errs.New(errs.NoSpace, "reserve space", "it needs %s more with parity and room for garbage collection; the %v tier has %s free for %v segments, and %s reserved for other volumes",
+			layout.SizeText(need), want.Tier, layout.SizeText(free), want.Geometry, layout.SizeText(inTier)).
+			WithHint("choose a smaller size, delete data, add devices, or end a reservation: strake volume set NAME --reserve-space=false")
+	}
+	return nil
+}
+
+func (g *Governor) checkQuota(view *state.View, name string, need, others uint64) error {
+	record, _ := tenant.Records.Get(view, name)
+	if StoredLimit(record) == 0 {
+		return nil
+	}
+	a := AccountOf(view, name, g.Garbage)
+	if need <= less(StoredLimit(record), a.Total()+others) {
+		return nil
+	}
+	err := errStored("reserve space", name, record, a)
+	err.Message = "it needs " + layout.SizeText(need) + " more, other volumes have " + layout.SizeText(others) + " reserved and unused, " + err.Message
+	return err
+}
+
+func (g *Governor) live(v *state.Volume) uint64 {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return uint64(max(g.needed(v), 0))
+}
+
+// guaranteed returns how much a volume's tier can still store in full-width segments, once all
+// garbage is collected.
+func (g *Governor) guaranteed(view *state.View, want *state.Volume) uint64 {
+	g.mu.Lock()
+	coming := uint64(max(g.survey(view).pool(scope{tier: want.Tier}).coming, 0))
+	g.mu.Unlock()
+	view.EachVolume(func(v *state.Volume) {
+		if v.Tier == want.Tier {
+			coming += g.Garbage(v)
+		}
+	})
+	servers := map[layout.ServerID]uint64{}
+	for _, d := range placement.Of(view, g.alive.Present, g.alive.Usage).Devices {
+		if d.Tier == want.Tier && d.Up && (d.State == state.DeviceUp || d.State == state.DeviceLimping) {
+			servers[d.Server] += less(d.Free(), layout.ForData.Kept(d.Total))
+		}
+	}
+	free := slices.Sorted(maps.Values(servers))
+	for i := range free {
+		free[i] += coming / uint64(len(free))
+	}
+	return placeable(free, want.Geometry.Shards())
+}
+
+// placeable returns how much fits on servers with so much free, in ascending order, if each
+// segment puts equal shards on width of them. The largest servers may be of no full use.
+func placeable(free []uint64, width int) uint64 {
+	if len(free) < width {
+		return 0
+	}
+	var sum uint64
+	for _, bytes := range free {
+		sum += bytes
+	}
+	most := sum
+	for large := 1; large < width; large++ {
+		sum -= free[len(free)-large]
+		most = min(most, sum/uint64(width-large)*uint64(width))
+	}
+	return most
+}
+
+func less(a, b uint64) uint64 { return a - min(a, b) }

@@ -1,0 +1,98 @@
+package space
+
+import (
+	"time"
+
+	"strake/internal/planted"
+	"strake/meta/state"
+)
+
+const (
+	// answerWithin is how long a shortage waits for the writers' reports. Clients of older
+	// releases send none.
+	answerWithin = 10 * time.Second
+	// maxPurgedScan limits the segments of purged volumes that one answer reads.
+	maxPurgedScan = 1 << 16
+)
+
+// shortage is a time in which writers wait for space that their own collectors cannot free.
+// Every other writer then returns its unused space, measures its garbage again, and reports
+// with the shortage's ID.
+type shortage struct {
+	id            uint64
+	began, waited time.Time
+}
+
+func (s *shortage) over(now time.Time) bool { return now.Sub(s.waited) >= shortFor }
+
+// extendShortage notes that a writer waits, and reports whether a shortage begins. The caller
+// holds g.mu.
+func (g *Governor) extendShortage(of scope) (began bool) {
+	now, s := g.store.Runtime.Now(), g.shortages[of]
+	if began = s.id == 0 || s.over(now); began {
+		s = shortage{id: uint64(now.UnixNano()), began: now}
+	}
+	s.waited = now
+	g.shortages[of], g.shortAt[of] = s, now
+	return began
+}
+
+// shortageOf returns the ID of the newest shortage that concerns a volume, or 0. The caller
+// holds g.mu.
+func (g *Governor) shortageOf(v *state.Volume) (id uint64) {
+	for _, of := range []scope{{tier: v.Tier}, {tenant: v.Tenant}} {
+		if s := g.shortages[of]; !s.over(g.store.Runtime.Now()) {
+			id = max(id, s.id)
+		}
+	}
+	return id
+}
+
+// reclaiming reports whether a writer that a limit has refused may still get a segment.
+func (g *Governor) reclaiming(view *state.View, waiter *state.Volume, l *limit) (yes bool) {
+	if planted.Is(planted.RefusedWhileReclaiming) {
+		return false
+	}
+	ahead := l.pool.coming + l.pool.reclaimable
+	if ahead > 0 && l.free+ahead >= l.leastSegment(waiter.Geometry) || freeing(view, l.scope) {
+		return true
+	}
+	g.mu.Lock()
+	s := g.shortages[l.scope]
+	g.mu.Unlock()
+	view.EachVolume(func(v *state.Volume) {
+		switch {
+		case yes || !l.scope.has(v) || v.Removed:
+		case v.Holder == 0:
+			yes = v.Unsealed > 0 && v.Undecided == "" || g.willClean(view, v)
+		default:
+			r, ok := g.reportOf(v)
+			yes = (!ok || r.shortage < s.id) && g.store.Runtime.Now().Sub(s.began) < answerWithin
+		}
+	})
+	return yes
+}
+
+// freeing reports whether removed snapshots or purged volumes have left segments that are not
+// listed as deletable.
+func freeing(view *state.View, of scope) bool {
+	volumes, _ := view.Freeing(0, state.MaxPage)
+	for i := range volumes {
+		if of.has(&volumes[i]) {
+			return true
+		}
+	}
+	volumes, _ = view.Purged(0, state.MaxPage)
+	scanned := 0
+	for i := range volumes {
+		if !of.has(&volumes[i]) {
+			continue
+		}
+		for s := range view.AllOfVolume(volumes[i].ID) {
+			if scanned++; scanned > maxPurgedScan || !view.Needed(s) {
+				return scanned <= maxPurgedScan
+			}
+		}
+	}
+	return false
+}

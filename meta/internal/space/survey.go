@@ -1,0 +1,143 @@
+package space
+
+import (
+	"strake/internal/layout"
+	"strake/meta/placement"
+	"strake/meta/state"
+)
+
+// maxPending limits the segments on their way out that a survey counts.
+const maxPending = 256
+
+// scope is a set of volumes that compete for space: those of a tier, or of a tenant with a quota.
+type scope struct {
+	tier   layout.Tier
+	tenant string // empty for a tier
+}
+
+func (s scope) has(v *state.Volume) bool {
+	return s.tenant == v.Tenant || s.tenant == "" && s.tier == v.Tier
+}
+
+// pool adds up a scope, in bytes with parity.
+type pool struct {
+	coming      int64 // about to be freed, or freed since the last heartbeats
+	garbage     int64 // by the collectors' reports
+	reclaimable int64 // of that
+	largest     int64 // the most that one volume can reclaim
+
+	// Of a tier only.
+	devices     int64
+	total, free int64 // free is what data may take
+	reserved    int64 // for volumes that have not used it yet
+}
+
+// survey has the pools of all scopes at one moment.
+type survey struct {
+	pools  map[scope]*pool
+	unused map[layout.VolumeID]int64 // of each volume's reservation
+}
+
+func (s *survey) pool(of scope) pool {
+	if p := s.pools[of]; p != nil {
+		return *p
+	}
+	return pool{}
+}
+
+func (s *survey) change(of scope, change func(*pool)) {
+	if s.pools[of] == nil {
+		s.pools[of] = &pool{}
+	}
+	change(s.pools[of])
+}
+
+// count changes the pools of a volume's tier and tenant.
+func (s *survey) count(v *state.Volume, change func(*pool)) {
+	s.change(scope{tier: v.Tier}, change)
+	s.change(scope{tenant: v.Tenant}, change)
+}
+
+// survey returns a recent survey; see fleet.Summary. The caller holds g.mu.
+func (g *Governor) survey(view *state.View) *survey {
+	return g.summary.Get(view, g.store.Runtime.Now(), func() *survey {
+		s := &survey{pools: map[scope]*pool{}, unused: map[layout.VolumeID]int64{}}
+		g.countDevices(s, view)
+		countPending(s, view)
+		g.countReports(s, view)
+		g.countReservations(s, view)
+		return s
+	})
+}
+
+func (g *Governor) countDevices(s *survey, view *state.View) {
+	for _, d := range placement.Of(view, g.alive.Present, g.alive.Usage).Devices {
+		if !d.Up || d.State != state.DeviceUp && d.State != state.DeviceLimping {
+			continue
+		}
+		stats, _ := g.alive.Stats(d.ID)
+		free := int64(d.Free()) - int64(layout.ForData.Kept(d.Total))
+		s.change(scope{tier: d.Tier}, func(p *pool) {
+			p.devices, p.total, p.free = p.devices+1, p.total+int64(d.Total), p.free+max(free, 0)
+			p.coming += max(free+int64(stats.Freed), 0) - max(free, 0)
+		})
+	}
+}
+
+// countPending counts the segments that wait to be deleted, and the unused ends of those that
+// wait to be finalized.
+func countPending(s *survey, view *state.View) {
+	deletable, _ := view.Deletable(0, maxPending)
+	for i := range deletable {
+		v, _ := view.Volume(deletable[i].Volume)
+		s.change(scope{tier: v.Tier}, func(p *pool) { p.coming += charged(&deletable[i]) })
+		s.change(scope{tenant: v.Tenant}, func(p *pool) { p.coming += int64(deletable[i].Seal.StoredBytes()) })
+	}
+	unfinalized, _ := view.Unfinalized(0, maxPending)
+	for i := range unfinalized {
+		v, _ := view.Volume(unfinalized[i].Volume)
+		s.change(scope{tier: v.Tier}, func(p *pool) { p.coming += charged(&unfinalized[i]) - int64(unfinalized[i].Seal.StoredBytes()) })
+	}
+}
+
+// charged returns what a segment takes on its devices.
+func charged(s *state.Segment) int64 {
+	if s.State == state.Finalized {
+		return int64(s.Seal.StoredBytes())
+	}
+	return int64(s.ShardLength) * int64(s.Geometry.Shards())
+}
+
+// countReports also drops the reports of writers that are gone. The order does not matter.
+func (g *Governor) countReports(s *survey, view *state.View) {
+	for id, r := range g.reports {
+		v, ok := view.Volume(id)
+		if !ok || !r.current(&v) {
+			delete(g.reports, id)
+			continue
+		}
+		s.count(&v, func(p *pool) {
+			p.garbage, p.reclaimable, p.largest = p.garbage+r.garbage, p.reclaimable+r.reclaimable, max(p.largest, r.reclaimable)
+		})
+	}
+}
+
+func (g *Governor) countReservations(s *survey, view *state.View) {
+	for key, settings := range VolumeSettings.All(view, "") {
+		v, ok := view.VolumeByName(settings.Tenant, settings.Name)
+		if !ok || !settings.Reserved || Key(&v) != key {
+			continue
+		}
+		unused := max(0, int64(Reservation(v.SizeBytes, v.Geometry))-g.needed(&v))
+		s.unused[v.ID] = unused
+		s.change(scope{tier: v.Tier}, func(p *pool) { p.reserved += unused })
+	}
+}
+
+// needed returns what a volume's live blocks take. Its garbage does not use up its reservation.
+func (g *Governor) needed(v *state.Volume) int64 {
+	if r, ok := g.reports[v.ID]; ok {
+		return r.needed
+	}
+	return int64(v.StoredBytes - v.RetiredBytes - v.Garbage())
+}

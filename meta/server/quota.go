@@ -1,0 +1,124 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/space"
+	"strake/meta/state"
+	"strake/meta/state/tenant"
+	"strake/proto/pb"
+)
+
+// maxRestores bounds a tenant's scratch volumes that its size and volume quotas do not count.
+const maxRestores = 64
+
+// admitStored refuses something new of a tenant that stores too much. The leader checks this, and
+// not the command, because only it knows the garbage. A repeated command passes.
+func (s *Server) admitStored(command uint64, name string) error {
+	view := s.store.View()
+	if view.Remembers(state.CommandID(command)) {
+		return nil
+	}
+	return s.leader.Space.Admit(view, cmp.Or(name, layout.DefaultTenant))
+}
+
+// admitSnapshots is admitStored for snapshots. It leaves unknown volumes to the command.
+func (s *Server) admitSnapshots(cmd state.CreateSnapshots) error {
+	view := s.store.View()
+	if view.Remembers(cmd.ID) {
+		return nil
+	}
+	admitted := map[string]bool{}
+	for _, item := range cmd.Items {
+		v, err := view.Resolve(item.Volume)
+		if err != nil || admitted[v.Tenant] || space.Finishing(view, &v) {
+			continue
+		}
+		if err := s.leader.Space.Admit(view, v.Tenant); err != nil {
+			return err
+		}
+		admitted[v.Tenant] = true
+	}
+	return nil
+}
+
+func (p spaceService) GetImportAdmission(ctx context.Context, r *pb.GetImportAdmissionRequest) (*pb.GetImportAdmissionReply, error) {
+	view, err := p.s.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.GetImportAdmissionReply{}, p.s.leader.Space.Admit(view, cmp.Or(r.GetTenant(), layout.DefaultTenant))
+}
+
+// proposeVolume creates a volume. The scratch volume of a restore into an existing volume is
+// exempt from the size and volume quotas, once all metadata servers can record that.
+func (s *Server) proposeVolume(ctx context.Context, cmd state.CreateVolume) (layout.VolumeID, error) {
+	name := cmp.Or(cmd.Tenant, layout.DefaultTenant)
+	if !restoresIntoVolume(s.store.View(), name, cmd) || s.store.CheckVersion(ctx, version10) != nil {
+		result, err := s.store.Propose(ctx, cmd)
+		return result.Volume, err
+	}
+	key, restore := name+"/"+cmd.Name, tenant.Restore{Name: cmd.Name, Bytes: cmd.SizeBytes, AtUnix: int64(s.nowUnix())}
+	record := func(pending bool, also state.Command) error {
+		return s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+			restore.Pending, tx.Also = pending, also
+			tenant.Restores.Put(tx, key, restore)
+			return nil
+		})
+	}
+	if err := record(true, nil); err != nil {
+		return 0, err
+	}
+	if err := record(false, cmd); err != nil {
+		_ = record(false, nil) // or else the sweep ends the exemption
+		return 0, err
+	}
+	v, err := s.store.View().Resolve(state.VolumeRef{Tenant: name, Name: cmd.Name})
+	return v.ID, errs.Wrap(err, "look up the new volume")
+}
+
+// restoresIntoVolume reports whether a command creates a new scratch volume for an existing
+// volume of a tenant with quotas. Its name has the first 40 characters of that volume's.
+func restoresIntoVolume(view *state.View, name string, cmd state.CreateVolume) bool {
+	record, _ := tenant.Records.Get(view, name)
+	if !layout.IsScratchVolume(cmd.Name) || record.QuotaBytes == 0 && record.QuotaVolumes == 0 ||
+		record.QuotaBytes > 0 && cmd.SizeBytes > record.QuotaBytes || tenant.Restores.Count(view, name+"/") >= maxRestores {
+		return false
+	}
+	if _, exists := view.VolumeByName(name, cmd.Name); exists || layout.CheckName("volume", cmd.Name) != nil {
+		return false
+	}
+	target := strings.TrimPrefix(cmd.Name, layout.ScratchPrefix)
+	target = target[:max(strings.LastIndex(target, "."), 0)]
+	if _, ok := view.VolumeByName(name, target); ok {
+		return true
+	}
+	next, _ := view.Volumes(name, name+"/"+target, 1)
+	return len(next) > 0 && fmt.Sprintf("%.40s", next[0].Name) == target
+}
+
+// archives is the Archives service with the quota check of a finished restore.
+type archives struct {
+	pb.ArchivesServer
+	s *Server
+}
+
+// AdoptSnapshot checks the quotas if an exempt scratch volume is to become a volume after all.
+func (a archives) AdoptSnapshot(ctx context.Context, r *pb.AdoptSnapshotRequest) (*pb.AdoptSnapshotReply, error) {
+	view, name := a.s.store.View(), cmp.Or(r.GetTenant(), layout.DefaultTenant)
+	f, _ := view.SnapshotByID(layout.SnapshotID(r.GetSnapshot()))
+	scratch, _ := view.Volume(f.Volume)
+	restore, exempt := tenant.Restores.Get(view, name+"/"+scratch.Name)
+	if _, exists := view.VolumeByName(name, r.GetVolume()); exempt && !exists {
+		if err := restore.Admit(view, "restore as a new volume", name); err != nil {
+			return nil, err
+		}
+	}
+	return a.ArchivesServer.AdoptSnapshot(ctx, r)
+}

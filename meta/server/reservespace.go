@@ -1,0 +1,190 @@
+package server
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/internal/consensus"
+	"strake/meta/internal/space"
+	"strake/meta/internal/wire"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// maxEmergency bounds the time for which the emergency reserve is released.
+const maxEmergency = 24 * time.Hour
+
+// version10 stands for any change of the tables about space, in a version check.
+var version10 = state.UpdateTables{Needs: 10}
+
+func (p spaceService) ReserveSpace(ctx context.Context, r *pb.ReserveSpaceRequest) (*pb.VolumeSpaceReply, error) {
+	if err := p.s.reserving.Acquire(ctx); err != nil {
+		return nil, err
+	}
+	defer p.s.reserving.Release()
+	ref := wire.RefIn(r.GetTenant(), r.GetName(), 0)
+	if err := p.s.setReserved(ctx, ref, r.GetReserve()); err != nil {
+		return nil, err
+	}
+	return p.describe(ref)
+}
+
+func (p spaceService) ReleaseEmergencyReserve(ctx context.Context, r *pb.ReleaseEmergencyReserveRequest) (*pb.VolumeSpaceReply, error) {
+	if r.GetSeconds() > uint64(maxEmergency/time.Second) {
+		return nil, errs.New(errs.InvalidArgument, "", "the emergency reserve can be released for at most %s", layout.DurationText(maxEmergency))
+	}
+	ref := wire.RefIn(r.GetTenant(), r.GetName(), 0)
+	err := p.s.changeSettings(ctx, ref, func(_ *state.View, _ *state.Volume, s *space.Settings) error {
+		if s.EmergencyUntil = 0; r.GetSeconds() > 0 {
+			s.EmergencyUntil = int64(p.s.nowUnix() + r.GetSeconds())
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return p.describe(ref)
+}
+
+func (p spaceService) describe(ref state.VolumeRef) (*pb.VolumeSpaceReply, error) {
+	view := p.s.store.View()
+	v, err := view.Resolve(ref)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.VolumeSpaceReply{Volume: p.s.status.Volume(view, &v, true)}, nil
+}
+
+// setReserved begins or ends a reservation. The caller holds s.reserving.
+func (s *Server) setReserved(ctx context.Context, ref state.VolumeRef, reserve bool) error {
+	return s.changeSettings(ctx, ref, func(view *state.View, v *state.Volume, settings *space.Settings) error {
+		was := settings.Reserved
+		if settings.Reserved = reserve; was || !reserve {
+			return nil
+		}
+		if layout.IsScratchVolume(v.Name) { // it is about to be renamed
+			return errs.New(errs.InvalidArgument, "reserve space", "the name is that of a restore's scratch volume")
+		}
+		return s.leader.Space.CheckReservation(view, v)
+	})
+}
+
+func (s *Server) changeSettings(ctx context.Context, ref state.VolumeRef, change func(*state.View, *state.Volume, *space.Settings) error) error {
+	return s.store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		v, err := tx.Resolve(ref)
+		if err != nil {
+			return err
+		}
+		was, _ := space.VolumeSettings.Get(tx, space.Key(&v))
+		settings := was
+		if err := change(tx.View, &v, &settings); err != nil || settings == was {
+			return err
+		}
+		settings.Tenant, settings.Name = v.Tenant, v.Name
+		space.VolumeSettings.Put(tx, space.Key(&v), settings)
+		return nil
+	})
+}
+
+// createReserved creates a volume with reserved space, or leaves none.
+func (s *Server) createReserved(ctx context.Context, cmd state.CreateVolume) (layout.VolumeID, error) {
+	if err := s.store.CheckVersion(ctx, version10); err != nil {
+		return 0, err
+	}
+	if err := s.reserving.Acquire(ctx); err != nil {
+		return 0, err
+	}
+	defer s.reserving.Release()
+	result, err := s.store.Propose(ctx, cmd) // it chooses the geometry, and the ID that is the key
+	if err != nil {
+		return 0, err
+	}
+	ref := state.VolumeRef{ID: result.Volume}
+	err = s.setReserved(ctx, ref, true)
+	if v, _ := s.store.View().Volume(result.Volume); err != nil && !errs.KindOf(err).Retryable() && v.Epoch == 0 {
+		undo := state.RemoveVolume{ID: ^cmd.ID, Volume: ref, Now: true, AtUnix: s.nowUnix()}
+		if failure := s.store.Do(ctx, undo); failure != nil {
+			err = errors.Join(err, errs.Wrap(failure, "remove the new volume"))
+		}
+	}
+	return result.Volume, err
+}
+
+// proposeReserved proposes a command that may need more space for a volume with a reservation.
+// after returns the volume as the command leaves it, and false if that needs no check.
+func (s *Server) proposeReserved(ctx context.Context, cmd state.Command, after func(*state.View) (state.Volume, bool)) (state.Result, error) {
+	if err := s.reserving.Acquire(ctx); err != nil {
+		return state.Result{}, err
+	}
+	defer s.reserving.Release()
+	view := s.store.View()
+	if v, check := after(view); check && !view.Remembers(cmd.CommandID()) {
+		if settings, _ := space.VolumeSettings.Get(view, space.Key(&v)); settings.Reserved {
+			if err := s.leader.Space.CheckReservation(view, &v); err != nil {
+				return state.Result{}, err
+			}
+		}
+	}
+	return s.store.Propose(ctx, cmd)
+}
+
+func resized(ref state.VolumeRef, size uint64) func(*state.View) (state.Volume, bool) {
+	return func(view *state.View) (state.Volume, bool) {
+		v, err := view.Resolve(ref)
+		grows := size > v.SizeBytes && size <= layout.MaxVolumeBytes
+		v.SizeBytes = size
+		return v, err == nil && grows
+	}
+}
+
+func rolledBack(ref state.VolumeRef, snapshot string) func(*state.View) (state.Volume, bool) {
+	return func(view *state.View) (state.Volume, bool) {
+		f, _ := view.FindSnapshot(ref, snapshot) // without it, the size is 0
+		return resized(ref, f.SizeBytes)(view)
+	}
+}
+
+func moved(ref state.VolumeRef, to layout.Tier) func(*state.View) (state.Volume, bool) {
+	return func(view *state.View) (state.Volume, bool) {
+		v, err := view.Resolve(ref)
+		moves := v.Tier != to
+		v.Tier = to
+		return v, err == nil && moves
+	}
+}
+
+// undeleted finds the volume of an undelete.
+func undeleted(view *state.View, ref state.VolumeRef) (state.Volume, bool) {
+	if ref.ID != 0 {
+		v, ok := view.Volume(ref.ID)
+		return v, ok && v.Removed && !v.Purged
+	}
+	if list := space.RemovedAs(view, cmp.Or(ref.Tenant, layout.DefaultTenant), ref.Name); len(list) == 1 {
+		return list[0], true
+	}
+	return state.Volume{}, false
+}
+
+// proposeUndelete brings a volume back. If its reservation no longer fits, it ends that and
+// returns a warning: the data matters more.
+func (s *Server) proposeUndelete(ctx context.Context, cmd state.UndeleteVolume) (result state.Result, warnings []string, err error) {
+	if err := s.reserving.Acquire(ctx); err != nil {
+		return result, nil, err
+	}
+	defer s.reserving.Release()
+	view := s.store.View()
+	v, ok := undeleted(view, cmd.Volume)
+	if settings, _ := space.VolumeSettings.Get(view, space.Key(&v)); ok && settings.Reserved {
+		if refusal := s.leader.Space.CheckReservation(view, &v); refusal != nil {
+			warnings = []string{"its space is no longer reserved: " + refusal.Error()}
+		}
+	}
+	if result, err = s.store.Propose(ctx, cmd); err == nil && warnings != nil {
+		err = s.setReserved(ctx, state.VolumeRef{ID: result.Volume}, false)
+	}
+	return result, warnings, err
+}

@@ -1,0 +1,85 @@
+package server
+
+import (
+	"context"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/internal/space"
+	"strake/meta/internal/wire"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// versionTimeout bounds the question whether all metadata servers can record a compaction.
+const versionTimeout = 500 * time.Millisecond
+
+// spaceService implements pb.SpaceServer.
+type spaceService struct {
+	pb.UnimplementedSpaceServer
+	s *Server
+}
+
+func (p spaceService) ReportSpace(_ context.Context, r *pb.ReportSpaceRequest) (*pb.ReportSpaceReply, error) {
+	id, err := p.s.checkWriter(r)
+	if err != nil {
+		return nil, err
+	}
+	view := p.s.store.View()
+	v, _ := view.Volume(id)
+	return p.s.leader.Space.Report(view, &v, r), nil
+}
+
+func (p spaceService) ListHeldSegments(ctx context.Context, r *pb.ListHeldSegmentsRequest) (*pb.ListHeldSegmentsReply, error) {
+	view, err := p.s.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	v, err := view.Resolve(state.VolumeRef{ID: layout.VolumeID(r.GetVolume())})
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := p.s.opts.Runtime.WithTimeout(ctx, versionTimeout)
+	defer cancel()
+	if err := p.s.store.CheckVersion(ctx, state.CompactSnapshots{}); err != nil {
+		return nil, errs.As(err, errs.Version, "compact snapshots") // not Unavailable: the collector has other work
+	}
+	return space.ListHeld(view, &v, layout.SegmentID(r.GetAfter())), nil
+}
+
+func (p spaceService) GetSnapshotMap(ctx context.Context, r *pb.GetSnapshotMapRequest) (*pb.OpenVolumeReply, error) {
+	view, err := p.s.store.Read(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f, ok := view.SnapshotByID(layout.SnapshotID(r.GetSnapshot()))
+	if !ok || f.Volume != layout.VolumeID(r.GetVolume()) {
+		return nil, errs.New(errs.NotFound, "", "volume %d has no snapshot %d", r.GetVolume(), r.GetSnapshot())
+	}
+	open, err := view.OpenSnapshot(f.ID)
+	if err != nil {
+		return nil, err
+	}
+	return p.s.openOut(view, &open), nil
+}
+
+// withCompaction returns the command that records a root, and with it the compaction if there is one.
+func withCompaction(root state.RecordRoot, c *pb.Compaction) (state.Command, error) {
+	if c == nil {
+		return root, nil
+	}
+	cmd := state.CompactSnapshots{Root: root, Released: wire.SegmentIDsIn(c.GetReleased())}
+	for _, s := range c.GetSnapshots() {
+		cmd.Snapshots = append(cmd.Snapshots, state.SnapshotMap{Snapshot: layout.SnapshotID(s.GetSnapshot()), Page: s.GetPage()})
+	}
+	var err error
+	if cmd.Shared, err = wire.SealsIn(c.GetShared()); err != nil {
+		return nil, err
+	}
+	if cmd.Unshared, err = wire.SealsIn(c.GetUnshared()); err != nil {
+		return nil, err
+	}
+	cmd.Pages, err = wire.SealsIn(c.GetPages())
+	return cmd, err
+}

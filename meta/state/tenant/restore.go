@@ -1,0 +1,45 @@
+package tenant
+
+import (
+	"strake/meta/state/internal/catalog"
+	"strake/meta/state/table"
+)
+
+// Restores lists the scratch volumes that Admit does not count, by "tenant/name". Each is about
+// to become a snapshot of an existing volume, and snapshots have no size.
+const Restores table.Table[Restore] = "quota-restores"
+
+// Restore is the exemption of one scratch volume. The leader records it as pending, and clears
+// that in the entry that creates the volume.
+type Restore struct {
+	Name    string `cbor:"1,keyasint,omitempty" since:"10"`
+	Bytes   uint64 `cbor:"2,keyasint,omitempty" since:"10"`
+	Pending bool   `cbor:"3,keyasint,omitempty" since:"10"`
+	AtUnix  int64  `cbor:"4,keyasint,omitempty" since:"10"`
+}
+
+// volumeReader is a view of the state.
+type volumeReader interface {
+	table.Reader
+	Usage(tenant string) catalog.Usage
+	VolumeByName(tenant, name string) (catalog.Volume, bool)
+}
+
+// Admit checks the quotas for an exempt scratch volume that is to become a volume after all.
+func (r Restore) Admit(view volumeReader, op, name string) error {
+	return admit(view, op, name, 1, r.Bytes)
+}
+
+// counted returns a tenant's usage without its exempt scratch volumes, and whether a new volume
+// of so many bytes is one.
+func counted(view volumeReader, name string, bytes uint64) (u catalog.Usage, exempt bool) {
+	u = view.Usage(name)
+	for _, r := range Restores.All(view, name+"/") {
+		if v, ok := view.VolumeByName(name, r.Name); ok {
+			u.Volumes, u.Bytes = u.Volumes-1, u.Bytes-min(r.Bytes, v.SizeBytes)
+		} else if r.Pending && r.Bytes == bytes {
+			exempt = true
+		}
+	}
+	return u, exempt
+}
