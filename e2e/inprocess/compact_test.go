@@ -3,6 +3,7 @@ package inprocess
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"strake/client"
@@ -34,7 +35,8 @@ func (h *versioned) burst(times float64) {
 
 func (h *versioned) snapshot(name string) {
 	freeze(h.T, h.cell, name)
-	h.versions[name] = slices.Clone(h.versions["v"])
+	volume, _, _ := strings.Cut(name, "@")
+	h.versions[name] = slices.Clone(h.versions[volume])
 }
 
 func (h *versioned) remove(name string) {
@@ -110,6 +112,55 @@ func TestACompactedSnapshotCanBeClonedAndRolledBackTo(t *testing.T) {
 			t.Fatal(err)
 		}
 		holds(t, open(t, h.cell, "v", writing), h.versions["v@s"], 0)
+	})
+}
+
+// clone clones a snapshot, overwrites a little of the clone, and returns it open.
+func (h *versioned) clone(snapshot, name string) *client.Volume {
+	succeeds(h.T, errOf(h.cell.CloneVolume(h.Context(), snapshot, name)))
+	v := open(h.T, h.cell, name, writing)
+	h.versions[name] = slices.Clone(h.versions[snapshot])
+	h.seed++
+	overwriteRandomly(h.T, v, h.versions[name], h.seed, mib/4, 16<<10, nil)
+	return v
+}
+
+func TestClonesDoNotKeepTheGarbageOfTheirOrigin(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newVersioned(t, Options{Chunkds: 3})
+		h.burst(5)
+		h.snapshot("v@s")
+		attached := h.clone("v@s", "attached")
+		h.snapshot("attached@s")
+		closed(t, h.clone("attached@s", "nested"))
+		closed(t, h.clone("v@s", "removed"))
+		removed, follower := h.versions["removed"], open(t, h.cell, "nested", client.OpenOptions{})
+		succeeds(t, h.cell.RemoveVolume(t.Context(), "removed", false))
+		delete(h.versions, "removed")
+		closed(t, h.v)
+		h.check()
+		holds(t, attached, h.versions["attached"], 0)
+		holds(t, follower, h.versions["nested"], 0)
+		succeeds(t, errOf(h.cell.UndeleteVolume(t.Context(), "removed", 0)))
+		holds(t, open(t, h.cell, "removed", writing), removed, 0)
+	})
+}
+
+func TestRollbacksDoNotKeepGarbage(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newVersioned(t, Options{Chunkds: 3})
+		for _, name := range []string{"v@first", "v@second"} {
+			h.burst(3)
+			h.snapshot(name)
+			h.burst(3)
+			closed(t, h.v)
+			_, kept, err := h.cell.RollbackVolume(t.Context(), name, false)
+			succeeds(t, err)
+			h.versions[kept.Name], h.versions["v"] = h.versions["v"], slices.Clone(h.versions[name])
+			h.v = open(t, h.cell, "v", writing)
+		}
+		h.check()
+		holds(t, h.v, h.versions["v"], 0)
 	})
 }
 

@@ -69,6 +69,36 @@ func TestATenantPastItsStoredQuotaGetsNothingNewUntilItFreesSpace(t *testing.T) 
 	})
 }
 
+func TestATenantCanFillItsStoredQuotaAndOverwriteIt(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		long(t)
+		c := start(t, Options{Chunkds: 3})
+		succeeds(t, errOf(c.Dial().CreateTenant(t.Context(), "acme", client.TenantChange{QuotaStored: new(uint64(24 * mib))})))
+		v, model := filledVolume(t, dialTenant(t, c, "acme"), "v", 16*mib)
+		overwriteRandomly(t, v, model, 1, 2*len(model), 16<<10, nil)
+		holds(t, v, model, 0)
+	})
+}
+
+func TestAReservationIsKeptFromTheTenantsOtherVolumes(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		long(t)
+		c, ctx := start(t, Options{Chunkds: 3}), t.Context()
+		admin, acme := c.Dial(), dialTenant(t, c, "acme")
+		succeeds(t, errOf(admin.CreateTenant(ctx, "acme", client.TenantChange{QuotaStored: new(uint64(24 * mib))})),
+			errOf(acme.CreateVolume(ctx, "v", client.VolumeOptions{Size: 8 * mib, K: 2, M: 1, ReserveSpace: true})))
+		create(t, acme, "w", 64*mib, 2, 1)
+		w := exportedAs(t, acme, "w")
+		failsSaying(t, "a write", writeUntilRefused(ctx, w, 64*mib), client.ErrNoSpace, "have reserved 12", "--emergency-reserve")
+		for seed := range uint64(3) {
+			rewriteAll(t, acme, "v", seed, 8*mib)
+		}
+		// A file system at its tenant's quota needs a few writes to delete files.
+		succeeds(t, errOf(admin.ReleaseEmergencyReserve(ctx, "acme/w", time.Hour)))
+		diskWrite(t, w, pattern(1, 3*mib), 60*mib, true)
+	})
+}
+
 func TestASizeQuotaBoundsStoredBytesButNeverOverwrites(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, ctx := start(t, Options{Chunkds: 3, Client: unattended}), t.Context()

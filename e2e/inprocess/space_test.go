@@ -6,18 +6,19 @@ import (
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"time"
 
 	"strake/client"
 	"strake/internal/layout"
 )
 
-// smallDisk is the size of each device in the cells of these tests.
-const smallDisk = 96 * mib
+// Each device in the cells of these tests has smallDisk bytes for data, beside its log and index.
+const smallDisk, diskOverhead = 48 * mib, 34 * mib
 
 // smallCell starts a cell of three small devices. It returns the size of a 2+1 volume that
 // takes so many percent of them.
 func smallCell(t *testing.T) (c *Cell, cell *client.Cell, sizeFor func(percent int) int) {
-	c = start(t, Options{Chunkds: 3, DiskBytes: smallDisk})
+	c = start(t, Options{Chunkds: 3, DiskBytes: smallDisk + diskOverhead})
 	return c, c.Dial(), func(percent int) int { return 2 * smallDisk * percent / 100 / mib * mib }
 }
 
@@ -88,6 +89,10 @@ func TestAWriteWaitsForTheGarbageOfOtherVolumes(t *testing.T) {
 	for name, leave := range map[string]func(*testing.T, *client.Cell, *client.Volume){
 		"open":   func(*testing.T, *client.Cell, *client.Volume) {},
 		"closed": func(t *testing.T, _ *client.Cell, v *client.Volume) { closed(t, v) },
+		"removed": func(t *testing.T, cell *client.Cell, v *client.Volume) {
+			closed(t, v)
+			succeeds(t, cell.RemoveVolume(t.Context(), "old", false))
+		},
 		"discarded": func(t *testing.T, _ *client.Cell, v *client.Volume) {
 			if err := v.Discard(t.Context(), 0, v.Size()); err != nil {
 				t.Fatal(err)
@@ -135,8 +140,20 @@ func TestNoSpaceMeansThatLiveDataDoesNotFit(t *testing.T) {
 	})
 }
 
-// storesWhatItRefersTo waits until the volume v stores at most 1.3 times the distinct blocks of some
-// versions of it, with the parity of 2+1.
+func TestOverwritesInANearlyFullCellOutlastTheOutageOfAServer(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		long(t)
+		c, cell, sizeFor := smallCell(t)
+		v, model := filledVolume(t, cell, "v", sizeFor(70))
+		c.Chunkds[0].Kill()
+		defer time.AfterFunc(time.Minute, c.Chunkds[0].Restart).Stop()
+		overwriteRandomly(t, v, model, 1, len(model)/2, 128<<10, nil)
+		holds(t, v, model, 0)
+	})
+}
+
+// storesWhatItRefersTo waits until the cell stores at most 1.3 times the distinct blocks of some
+// versions of a volume, with the parity of 2+1.
 func storesWhatItRefersTo(t *testing.T, c *Cell, cell *client.Cell, versions map[string][]byte) {
 	t.Helper()
 	distinct := map[string]bool{}
@@ -146,8 +163,9 @@ func storesWhatItRefersTo(t *testing.T, c *Cell, cell *client.Cell, versions map
 		}
 	}
 	needed := uint64(len(distinct) * block * 3 / 2)
-	c.Eventually("the volume stores only what it and its snapshots refer to", func() error {
-		info, err := cell.Volume(t.Context(), "v")
+	c.Within(10*time.Minute, "the volume stores only what it and its snapshots refer to", func() error {
+		time.Sleep(time.Second) // of the bubble's clock
+		info, err := cell.LookUpTenant(t.Context(), layout.DefaultTenant)
 		if err == nil && info.StoredBytes > needed*13/10+4*mib {
 			err = fmt.Errorf("%d MiB are stored, and %d are needed", info.StoredBytes/mib, needed/mib)
 		}

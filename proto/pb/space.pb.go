@@ -38,6 +38,9 @@ type ReportSpaceRequest struct {
 	// What removing each snapshot would free, as of the snapshots that the stamp stands for.
 	Exclusive      []*SnapshotSpace `protobuf:"bytes,10,rep,name=exclusive,proto3" json:"exclusive,omitempty"`
 	SnapshotsStamp uint64           `protobuf:"varint,11,opt,name=snapshots_stamp,json=snapshotsStamp,proto3" json:"snapshots_stamp,omitempty"`
+	Unmeasured     bool             `protobuf:"varint,12,opt,name=unmeasured,proto3" json:"unmeasured,omitempty"`                      // the snapshots could not be read this time, and may hold more garbage
+	DataShards     uint32           `protobuf:"varint,13,opt,name=data_shards,json=dataShards,proto3" json:"data_shards,omitempty"`    // of the segments for relocated blocks, as the measurement assumed
+	VolumeStamp    uint64           `protobuf:"varint,14,opt,name=volume_stamp,json=volumeStamp,proto3" json:"volume_stamp,omitempty"` // Volume.snapshots_stamp, when the measurement began
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -149,6 +152,27 @@ func (x *ReportSpaceRequest) GetSnapshotsStamp() uint64 {
 	return 0
 }
 
+func (x *ReportSpaceRequest) GetUnmeasured() bool {
+	if x != nil {
+		return x.Unmeasured
+	}
+	return false
+}
+
+func (x *ReportSpaceRequest) GetDataShards() uint32 {
+	if x != nil {
+		return x.DataShards
+	}
+	return 0
+}
+
+func (x *ReportSpaceRequest) GetVolumeStamp() uint64 {
+	if x != nil {
+		return x.VolumeStamp
+	}
+	return 0
+}
+
 type SnapshotSpace struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Snapshot      uint64                 `protobuf:"varint,1,opt,name=snapshot,proto3" json:"snapshot,omitempty"`
@@ -203,11 +227,12 @@ func (x *SnapshotSpace) GetBytes() uint64 {
 
 type ReportSpaceReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Room          uint64                 `protobuf:"varint,1,opt,name=room,proto3" json:"room,omitempty"`             // that the volume may still take, counting segments that are being deleted
-	Headroom      uint64                 `protobuf:"varint,2,opt,name=headroom,proto3" json:"headroom,omitempty"`     // space is short while the room is less than this
-	Collect       bool                   `protobuf:"varint,3,opt,name=collect,proto3" json:"collect,omitempty"`       // space is short, and this volume has a large share of the garbage
-	Shortage      uint64                 `protobuf:"varint,4,opt,name=shortage,proto3" json:"shortage,omitempty"`     // not 0 while writes wait for other volumes: return all unused space
-	Reclaiming    bool                   `protobuf:"varint,5,opt,name=reclaiming,proto3" json:"reclaiming,omitempty"` // for a waiting writer: space is being freed elsewhere
+	Room          uint64                 `protobuf:"varint,1,opt,name=room,proto3" json:"room,omitempty"`                               // that the volume may still take, counting segments that are being deleted
+	Headroom      uint64                 `protobuf:"varint,2,opt,name=headroom,proto3" json:"headroom,omitempty"`                       // space is short while the room is less than this
+	Collect       bool                   `protobuf:"varint,3,opt,name=collect,proto3" json:"collect,omitempty"`                         // space is short, and this volume has a large share of the garbage
+	Shortage      uint64                 `protobuf:"varint,4,opt,name=shortage,proto3" json:"shortage,omitempty"`                       // not 0 while writes wait for other volumes: return all unused space
+	Reclaiming    bool                   `protobuf:"varint,5,opt,name=reclaiming,proto3" json:"reclaiming,omitempty"`                   // for a waiting writer: space is being freed elsewhere
+	DataShards    uint32                 `protobuf:"varint,6,opt,name=data_shards,json=dataShards,proto3" json:"data_shards,omitempty"` // that the servers which are up allow a new segment
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -275,6 +300,13 @@ func (x *ReportSpaceReply) GetReclaiming() bool {
 		return x.Reclaiming
 	}
 	return false
+}
+
+func (x *ReportSpaceReply) GetDataShards() uint32 {
+	if x != nil {
+		return x.DataShards
+	}
+	return 0
 }
 
 type ListHeldSegmentsRequest struct {
@@ -473,6 +505,7 @@ type HeldSegment struct {
 	LastSeq       uint64                 `protobuf:"varint,4,opt,name=last_seq,json=lastSeq,proto3" json:"last_seq,omitempty"`
 	FirstHolder   uint32                 `protobuf:"varint,5,opt,name=first_holder,json=firstHolder,proto3" json:"first_holder,omitempty"` // index of the oldest snapshot that holds it
 	Holders       uint32                 `protobuf:"varint,6,opt,name=holders,proto3" json:"holders,omitempty"`                            // how many consecutive snapshots do
+	Shards        uint32                 `protobuf:"varint,7,opt,name=shards,proto3" json:"shards,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -545,6 +578,13 @@ func (x *HeldSegment) GetFirstHolder() uint32 {
 func (x *HeldSegment) GetHolders() uint32 {
 	if x != nil {
 		return x.Holders
+	}
+	return 0
+}
+
+func (x *HeldSegment) GetShards() uint32 {
+	if x != nil {
+		return x.Shards
 	}
 	return 0
 }
@@ -990,7 +1030,7 @@ var File_space_proto protoreflect.FileDescriptor
 const file_space_proto_rawDesc = "" +
 	"\n" +
 	"\vspace.proto\x12\tstrake.v1\x1a\n" +
-	"meta.proto\"\xe8\x02\n" +
+	"meta.proto\"\xcc\x03\n" +
 	"\x12ReportSpaceRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x14\n" +
@@ -1004,10 +1044,16 @@ const file_space_proto_rawDesc = "" +
 	"\bshortage\x18\t \x01(\x04R\bshortage\x126\n" +
 	"\texclusive\x18\n" +
 	" \x03(\v2\x18.strake.v1.SnapshotSpaceR\texclusive\x12'\n" +
-	"\x0fsnapshots_stamp\x18\v \x01(\x04R\x0esnapshotsStamp\"A\n" +
+	"\x0fsnapshots_stamp\x18\v \x01(\x04R\x0esnapshotsStamp\x12\x1e\n" +
+	"\n" +
+	"unmeasured\x18\f \x01(\bR\n" +
+	"unmeasured\x12\x1f\n" +
+	"\vdata_shards\x18\r \x01(\rR\n" +
+	"dataShards\x12!\n" +
+	"\fvolume_stamp\x18\x0e \x01(\x04R\vvolumeStamp\"A\n" +
 	"\rSnapshotSpace\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x14\n" +
-	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\x98\x01\n" +
+	"\x05bytes\x18\x02 \x01(\x04R\x05bytes\"\xb9\x01\n" +
 	"\x10ReportSpaceReply\x12\x12\n" +
 	"\x04room\x18\x01 \x01(\x04R\x04room\x12\x1a\n" +
 	"\bheadroom\x18\x02 \x01(\x04R\bheadroom\x12\x18\n" +
@@ -1015,7 +1061,9 @@ const file_space_proto_rawDesc = "" +
 	"\bshortage\x18\x04 \x01(\x04R\bshortage\x12\x1e\n" +
 	"\n" +
 	"reclaiming\x18\x05 \x01(\bR\n" +
-	"reclaiming\"G\n" +
+	"reclaiming\x12\x1f\n" +
+	"\vdata_shards\x18\x06 \x01(\rR\n" +
+	"dataShards\"G\n" +
 	"\x17ListHeldSegmentsRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\"\xda\x01\n" +
@@ -1028,14 +1076,15 @@ const file_space_proto_rawDesc = "" +
 	"\x0fHoldingSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x15\n" +
-	"\x06in_use\x18\x03 \x01(\bR\x05inUse\"\x9f\x01\n" +
+	"\x06in_use\x18\x03 \x01(\bR\x05inUse\"\xb7\x01\n" +
 	"\vHeldSegment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03map\x18\x02 \x01(\bR\x03map\x12\x16\n" +
 	"\x06stored\x18\x03 \x01(\x04R\x06stored\x12\x19\n" +
 	"\blast_seq\x18\x04 \x01(\x04R\alastSeq\x12!\n" +
 	"\ffirst_holder\x18\x05 \x01(\rR\vfirstHolder\x12\x18\n" +
-	"\aholders\x18\x06 \x01(\rR\aholders\"K\n" +
+	"\aholders\x18\x06 \x01(\rR\aholders\x12\x16\n" +
+	"\x06shards\x18\a \x01(\rR\x06shards\"K\n" +
 	"\x15GetSnapshotMapRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x1a\n" +
 	"\bsnapshot\x18\x02 \x01(\x04R\bsnapshot\"[\n" +

@@ -23,8 +23,9 @@ type Segment struct {
 	ID     layout.SegmentID
 	Live   layout.BlockCount // that the map names
 	Stored int64             // bytes on all shards, parity included
-	Last   layout.Seq        // of its stripes
-	Held   bool              // a snapshot needs it for now
+	Shards int
+	Last   layout.Seq // of its stripes
+	Held   bool       // a snapshot needs it for now
 	// Compact: snapshots hold it, and Live includes their blocks. Package compact empties it.
 	Compact bool
 }

@@ -228,7 +228,7 @@ func (c *Compactor) measurePages(ctx context.Context) error {
 // view that has it, because each gets its own copy.
 func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout.SegmentID]uint64, withPages bool) (list []clean.Segment) {
 	for _, s := range c.segments {
-		out := clean.Segment{ID: layout.SegmentID(s.Id), Live: c.measured[s.Id].live, Stored: int64(s.Stored), Last: layout.Seq(s.LastSeq), Compact: true}
+		out := clean.Segment{ID: layout.SegmentID(s.Id), Live: c.measured[s.Id].live, Stored: int64(s.Stored), Shards: int(s.Shards), Last: layout.Seq(s.LastSeq), Compact: true}
 		if s.Map {
 			out.Live, out.Last = layout.BlockCount(head[out.ID]), c.covers
 			for _, holder := range c.holders(s) {

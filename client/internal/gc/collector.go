@@ -24,8 +24,6 @@ const (
 	// times in a row, for the segments that earlier roots retired.
 	spaceTries = 100
 	spaceDelay = 100 * time.Millisecond
-	// maxFutileRounds ends a collection whose rounds free nothing.
-	maxFutileRounds = 2
 )
 
 // Catalog looks up volumes and segments in the metadata service.
@@ -198,16 +196,15 @@ func (c *Collector) collect(ctx context.Context, s state) (r Report, err error) 
 	defer c.cfg.Writer.CloseCold()
 	defer c.setLimit(0)
 	s.busy = s.periodic && (c.wroteWithin(c.cfg.Interval) || s.busy)
-	if err = c.runRounds(ctx, &s, &r); errs.KindOf(err) == errs.NoSpace {
+	if err = c.runRounds(ctx, &s, &r); errs.KindOf(err) == errs.NoSpace || s.periodic && s.pass.number > maxPasses {
 		c.giveUp(ctx, s.measured)
 	}
 	return r, err
 }
 
-// runRounds runs rounds until there is nothing left to do, or they free nothing.
+// runRounds runs rounds until there is nothing left to do.
 func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
-	least, futile, noSpace := int64(-1), 0, 0
-	for {
+	for noSpace := 0; ; {
 		if !s.busy && !s.reordered && !c.pressure.short() {
 			interrupted, err := c.reorder(ctx, r)
 			if err != nil {
@@ -215,46 +212,31 @@ func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
 			}
 			// The idle goal would move blocks that the rest of the scan moves again.
 			s.busy = interrupted && s.periodic
-			s.reordered, least = !s.busy, -1
+			s.reordered, s.pass = !s.busy, pass{}
 		}
-		began, writes := c.cfg.RT.Now(), c.cfg.Writer.Consumed()
-		next, fallback, err := c.plan(ctx, s, r)
-		if err != nil {
-			return err
-		}
-		if least < 0 || r.Garbage < least || c.failures > 0 {
-			least, futile = r.Garbage, 0
-		}
-		if futile >= maxFutileRounds && !next.isEmpty() {
-			c.giveUp(ctx, s.measured)
-		}
-		if next.isEmpty() || futile >= maxFutileRounds {
-			if fallback == nil {
-				return s.lacksSpace
-			}
-			next = *fallback
+		began := c.cfg.RT.Now()
+		next, err := c.plan(ctx, s, r)
+		if next == nil {
+			return cmp.Or(err, s.undone)
 		}
 		s.started = true
-		c.limitWrites(&next)
-		moved, err := c.runRound(ctx, s, &next, r)
+		s.pass.mark(next, true)
+		c.limitWrites(next)
+		moved, err := c.runRound(ctx, s, next, r)
 		if s.busy = s.busy && c.wroteWithin(c.cfg.Interval); next.urgent {
 			c.pressure.pace.Moved(moved, c.cfg.RT.Now().Sub(began))
 		}
 		if noSpace++; err == nil || moved > 0 {
 			noSpace = 0
 		}
-		switch {
-		case err == nil:
-			c.pressure.stuck = c.pressure.stuck && next.Emptied == 0
-			if futile++; s.periodic && next.Emptied > 0 && c.cfg.Writer.Consumed() != writes {
-				least = -1 // new garbage hides what the round has freed
-			}
-		case errs.KindOf(err) == errs.NoSpace && noSpace < spaceTries:
-			s.retry(&next)
-			_ = c.cfg.RT.Sleep(ctx, spaceDelay) // the next call sees that ctx has ended
-		default:
+		if err == nil {
+			continue
+		}
+		if errs.KindOf(err) != errs.NoSpace || noSpace == spaceTries {
 			return err
 		}
+		s.retry(next)
+		_ = c.cfg.RT.Sleep(ctx, spaceDelay) // the next call sees that ctx has ended
 	}
 }
 

@@ -245,11 +245,11 @@ func TestLiveBlocksInOpenSegmentsCountAsNeeded(t *testing.T) {
 	c := newModel().start(0)
 	var u usage
 	u.add(extent.SegmentLive{Segment: 1, Blocks: blocks / 4}, segmentInfo{own: true, sealed: true, first: 1, stored: clean.Needs(blocks, geometry)}, layout.Held{})
-	if r := c.planCleaning(&u, &state{busy: true}, nil); len(r.victims) != 1 {
+	if r := c.planCleaning(&u, &state{busy: true}, nil, &pass{newest: 2}); len(r.victims) != 1 {
 		t.Errorf("victims %v of a volume that is three quarters garbage", r.victims)
 	}
 	u.add(extent.SegmentLive{Segment: 2, Blocks: blocks * 3 / 4}, segmentInfo{own: true}, layout.Held{})
-	if r := c.planCleaning(&u, &state{busy: true}, nil); len(r.victims) != 0 {
+	if r := c.planCleaning(&u, &state{busy: true}, nil, &pass{newest: 2}); len(r.victims) != 0 {
 		t.Errorf("victims %v though there is less garbage than live data", r.victims)
 	}
 }

@@ -34,7 +34,9 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *state, info *pb.Vol
 		if c.failedSurveys++; kind != errs.NotFound { // else a snapshot was just removed
 			c.cfg.Log.Warn("garbage in snapshots not measured", "volume", c.cfg.Volume, "err", err)
 		}
-		found = compact.Survey{}
+		if found = (compact.Survey{}); !s.periodic && len(info.LostSegments) == 0 && kind != errs.NotFound {
+			s.undone = errs.Wrap(err, "measure the garbage in snapshots")
+		}
 	}
 	u.survey = found
 	// Moving the head's blocks alone stores them twice, so it is only for what is in use.
@@ -71,7 +73,7 @@ func (c *Collector) compact(ctx context.Context, s *state, r *round, report *Rep
 		s.oneByOne = true
 	case len(r.victims) > 1 && (kind == errs.TooLarge || unreadable(kind)):
 		s.oneByOne = true // to find the one at fault
-		c.failures++
+		s.retry(r)
 		return 0, nil
 	default:
 		err = c.skip(ctx, r.victims[0], err)

@@ -1,7 +1,6 @@
 package gc
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -37,21 +36,24 @@ func (r *round) isEmpty() bool { return len(r.victims)+len(r.dead)+len(r.mapSegm
 
 // state is what one collection carries from round to round.
 type state struct {
-	periodic   bool                      // nobody waits for the result
-	reordered  bool                      // reordering has had its turn
-	busy       bool                      // the application writes, so more garbage is tolerated
-	lowSpace   bool                      // writes depend on this collection
-	pressed    bool                      // the cell is filling up
-	oneByOne   bool                      // a compaction of several segments has failed
-	sealed     bool                      // wasteful open segments have been sealed
-	measured   layout.Seq                // where the log ended when the last measurement began
-	lacksSpace error                     // why the last plan had to leave work undone, or nil
-	started    bool                      // a round has run: continue down to the goal's Stop
-	evacuated  map[layout.SegmentID]bool // lost segments that were tried
+	periodic  bool       // nobody waits for the result
+	reordered bool       // reordering has had its turn
+	busy      bool       // the application writes, so more garbage is tolerated
+	lowSpace  bool       // writes depend on this collection
+	pressed   bool       // the cell is filling up
+	oneByOne  bool       // a compaction of several segments has failed
+	sealed    bool       // wasteful open segments have been sealed
+	measured  layout.Seq // where the log ended when the last measurement began
+	undone    error      // why the last plan had to leave work undone, or nil
+	started   bool       // a round has run: continue down to the goal's Stop
+	pass      pass
+	version   version                   // of the volume, when the last measurement began
+	evacuated map[layout.SegmentID]bool // lost segments that were tried
 }
 
 // retry lets the collection choose the segments of a round again.
 func (s *state) retry(r *round) {
+	s.pass.mark(r, false)
 	for _, id := range slices.Concat(r.victims, r.dead) {
 		delete(s.evacuated, id)
 	}
@@ -68,29 +70,31 @@ func (c *Collector) maxBytes(s *state) int64 {
 	return roundBytes
 }
 
-// plan measures the volume, updates report and chooses the next cleaning round. fallback is
-// the round to run when there is nothing to clean: an evacuation, else a step of flattening,
-// else nil.
-func (c *Collector) plan(ctx context.Context, s *state, report *Report) (next round, fallback *round, err error) {
+// plan measures the volume, updates report and chooses the next round: cleaning, else an
+// evacuation, else a step of flattening, else nil.
+func (c *Collector) plan(ctx context.Context, s *state, report *Report) (*round, error) {
+	before := s.version
+	s.undone = nil
 	info, u, err := c.assess(ctx, s)
 	if err != nil {
-		return next, nil, err
+		return nil, err
 	}
-	s.lowSpace, s.pressed, s.lacksSpace = c.pressure.Collect || !s.periodic && c.pressure.short(), info.Pressed, nil
-	if info.Flattening && info.Origin != 0 {
-		fallback = c.planFlattening(&u, s)
+	if s.periodic && s.version != before { // only a background collection may go on for ever
+		s.pass = pass{}
 	}
+	s.lowSpace, s.pressed = c.pressure.Collect || !s.periodic && c.pressure.short(), info.Pressed
+	next := c.planInPass(&u, s, info)
 	// The gain depends on the geometry that relocated blocks get, and a cell that lacks
-	// servers may grant a narrow one. So ask for their segment before moving anything.
-	if next = c.planCleaning(&u, s, info); len(next.victims) > 0 && !next.Compacted {
+	// servers or space may grant a narrow one. So ask for their segment before moving anything.
+	if len(next.victims) > 0 && !next.Compacted {
 		g, _, err := c.cfg.Writer.RelocationRoom(ctx)
 		if err != nil && (errs.KindOf(err) != errs.NoSpace || c.writerStopped()) {
-			return next, nil, err
+			return nil, err
 		}
 		if err == nil && g != c.geometry {
 			c.geometry = g
-			if next = c.planCleaning(&u, s, info); next.isEmpty() && s.lowSpace {
-				s.lacksSpace = errs.New(errs.NoSpace, "", "too few devices have room to move live blocks").WithHint("delete data, or add devices")
+			if next = c.planInPass(&u, s, info); next.isEmpty() && s.lowSpace {
+				s.undone = errs.New(errs.NoSpace, "", "too few devices have room to move live blocks").WithHint("delete data, or add devices")
 			}
 		}
 	}
@@ -99,19 +103,38 @@ func (c *Collector) plan(ctx context.Context, s *state, report *Report) (next ro
 	for _, segment := range u.inherited {
 		report.Inherits += segment.Live.Bytes()
 	}
-	if next.isEmpty() {
-		fallback = cmp.Or(c.planEvacuation(&u, s, info), fallback)
+	if !next.isEmpty() {
+		return &next, nil
 	}
-	return next, fallback, nil
+	if r := c.planEvacuation(&u, s, info); r != nil || !info.Flattening || info.Origin == 0 {
+		return r, nil
+	}
+	return c.planFlattening(&u, s), nil
+}
+
+// planInPass is planCleaning that begins another pass when the current one has nothing left.
+func (c *Collector) planInPass(u *usage, s *state, info *pb.Volume) round {
+	r := c.planCleaning(u, s, info, &s.pass)
+	if r.isEmpty() {
+		next := s.pass.next(u)
+		if r = c.planCleaning(u, s, info, &next); !r.isEmpty() {
+			s.pass = next
+		}
+	}
+	if s.pass.number > maxPasses {
+		return round{}
+	}
+	return r
 }
 
 // planCleaning chooses the segments to empty for the goal of the moment.
-func (c *Collector) planCleaning(u *usage, s *state, info *pb.Volume) round {
+func (c *Collector) planCleaning(u *usage, s *state, info *pb.Volume, p *pass) round {
 	goal, fresh := c.goal(u, s)
 	r := round{urgent: s.lowSpace, pressed: s.pressed}
-	list := c.skipped.filter(u.emptiable(info, s.lowSpace), c.cfg.RT.Now(), s.lowSpace)
+	list := c.skipped.filter(c.emptiable(u, info, s.lowSpace), c.cfg.RT.Now(), s.lowSpace)
 	garbage, needed := clean.Garbage(list, c.geometry)
 	excess, most := goal.Excess(garbage, needed+fresh), layout.Blocks(c.maxBytes(s))
+	list = slices.DeleteFunc(list, func(v clean.Segment) bool { return p.skips(v.ID) })
 	if best := clean.Choose(list, c.geometry, u.head, excess, 0); len(best) > 0 { // a round has victims of one kind
 		r.Compacted = best[0].Compact
 		list = slices.DeleteFunc(list, func(v clean.Segment) bool { return v.Compact != r.Compacted })
@@ -128,7 +151,7 @@ func (c *Collector) planCleaning(u *usage, s *state, info *pb.Volume) round {
 		}
 	}
 	if !r.Compacted {
-		r.mapSegments = clean.Vacate(u.pages, c.geometry, extent.MaxMapSegments/2, goal.Least)
+		r.mapSegments = slices.DeleteFunc(clean.Vacate(u.pages, c.geometry, extent.MaxMapSegments/2, goal.Least), p.skips)
 	}
 	return r
 }
@@ -174,7 +197,7 @@ func (c *Collector) planFlattening(u *usage, s *state) *round {
 	}
 	// Unlike cleaning, this adds data, so it must stay out of the collectors' reserve.
 	if p := &c.pressure; p.Headroom > 0 && len(r.victims) > 0 && uint64(clean.Needs(live, c.geometry)) > p.Room {
-		s.lacksSpace = errs.New(errs.NoSpace, "flatten", "the volume has room for only %s", layout.SizeText(p.Room)).WithHint("delete data, or add devices")
+		s.undone = errs.New(errs.NoSpace, "flatten", "the volume has room for only %s", layout.SizeText(p.Room)).WithHint("delete data, or add devices")
 		return nil
 	}
 	if r.Flat = r.isEmpty(); r.Flat && len(u.inherited) > 0 {

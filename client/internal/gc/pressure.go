@@ -21,24 +21,25 @@ type pressure struct {
 
 	report   *pb.ReportSpaceRequest // the last
 	returned uint64                 // the shortage for which all unused space was returned
-	stuck    bool                   // the last collection could not free what it had reported
-	stuckAt  uint64                 // what was reclaimable before that
 	pace     clean.Pace
 	consumed write.Consumed // when the pace was last updated
 }
 
 func (p *pressure) short() bool { return p.GetRoom() < p.GetHeadroom() || p.GetShortage() != 0 }
 
+// geometry returns the widest geometry that the servers which are up allow a volume.
+func (p *pressure) geometry(g layout.Geometry) layout.Geometry {
+	if k := p.GetDataShards(); k > 0 && k < uint32(g.K) {
+		g.K = uint8(k)
+	}
+	return g
+}
+
 // report sends the volume's garbage to the metadata service, and learns how urgent it is. If
 // writes wait for space that nothing is going to free as of the log up to seq, it fails them.
 func (c *Collector) report(ctx context.Context, r *pb.ReportSpaceRequest, seq layout.Seq, pressed bool) error {
 	p := &c.pressure
-	if p.stuck = p.stuck && r.Reclaimable <= p.stuckAt+p.stuckAt/8; !p.stuck { // more garbage deserves another try
-		p.stuckAt = r.Reclaimable
-	}
-	if r.Waiting, r.Shortage = c.cfg.Writer.Starved(), p.returned; p.stuck {
-		r.Reclaimable = 0
-	}
+	r.Waiting, r.Shortage = c.cfg.Writer.Starved(), p.returned
 	reply, err := c.cfg.Space.ReportSpace(ctx, r)
 	if errs.KindOf(err) == errs.Version {
 		reply, err = &pb.ReportSpaceReply{Collect: pressed || r.Waiting}, nil
@@ -48,7 +49,7 @@ func (c *Collector) report(ctx context.Context, r *pb.ReportSpaceRequest, seq la
 	}
 	p.ReportSpaceReply, p.report = reply, r
 	c.short.Store(p.short())
-	if r.Waiting && r.Reclaimable == 0 && !reply.Reclaiming {
+	if r.Waiting && r.Reclaimable == 0 && !r.Unmeasured && !reply.Reclaiming {
 		c.cfg.Writer.StopWaiting(seq)
 	}
 	return nil
@@ -56,8 +57,9 @@ func (c *Collector) report(ctx context.Context, r *pb.ReportSpaceRequest, seq la
 
 // giveUp reports that the garbage cannot be freed now, so that no writer waits for it.
 func (c *Collector) giveUp(ctx context.Context, seq layout.Seq) {
-	if c.pressure.stuck = true; c.pressure.report.GetReclaimable() > 0 {
-		_ = c.report(ctx, c.pressure.report, seq, false) // the next collection reports again
+	if r := c.pressure.report; r.GetReclaimable() > 0 {
+		r.Reclaimable = 0
+		_ = c.report(ctx, r, seq, false) // the next collection reports again
 	}
 }
 

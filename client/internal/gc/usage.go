@@ -33,10 +33,10 @@ type usage struct {
 // assess measures the volume and reports its garbage. It first seals the segments whose unused
 // space others need, or whose garbage would otherwise stay for as long as the volume is idle.
 func (c *Collector) assess(ctx context.Context, s *state) (info *pb.Volume, u usage, err error) {
-	c.geometry = c.cfg.Geometry
 	for seal, again := c.unneeded(), true; again; {
 		shortage := c.pressure.GetShortage()
-		s.measured = c.cfg.Map.Applied()
+		c.geometry = c.pressure.geometry(c.cfg.Geometry)
+		s.measured, s.version.consumed = c.cfg.Map.Applied(), c.cfg.Writer.Consumed()
 		if len(seal) > 0 {
 			if err := c.cfg.Writer.Seal(ctx, seal); err != nil {
 				return nil, u, err
@@ -46,6 +46,7 @@ func (c *Collector) assess(ctx context.Context, s *state) (info *pb.Volume, u us
 		if info, err = c.cfg.Catalog.Volume(ctx, c.cfg.Volume); err != nil {
 			return nil, u, err
 		}
+		s.version.snapshots = info.SnapshotsStamp
 		if u, err = c.measure(ctx, layout.Held{Newest: layout.Seq(info.FrozenSeq), Outlived: layout.Seq(info.OutlivedSeq)}); err != nil {
 			return nil, u, err
 		}
@@ -61,41 +62,47 @@ func (c *Collector) assess(ctx context.Context, s *state) (info *pb.Volume, u us
 		if again = c.pressure.Shortage != 0 && c.pressure.Shortage != shortage; again {
 			seal = c.unneeded()
 		}
+		again = again || c.geometry != c.pressure.geometry(c.cfg.Geometry)
 	}
 	return info, u, nil
 }
 
 // describe returns the report of a usage.
 func (c *Collector) describe(u *usage, info *pb.Volume) *pb.ReportSpaceRequest {
-	garbage, _ := clean.Garbage(slices.Concat(clean.Free(u.candidates), u.survey.Segments), c.geometry)
+	g := c.cfg.Geometry
+	garbage, _ := clean.Garbage(slices.Concat(clean.Free(u.candidates), u.survey.Segments), g)
 	live := u.unsealed + u.unsealedPages
 	for _, segment := range slices.Concat(u.candidates, u.held) {
 		live += segment.Live
 	}
 	for _, p := range u.pages {
-		live, garbage = live+p.Live, garbage+max(0, p.Stored-clean.Needs(p.Live, c.geometry))
+		live, garbage = live+p.Live, garbage+max(0, p.Stored-clean.Needs(p.Live, g))
 	}
-	reclaimable := clean.Reclaimable(c.skipped.readable(u.emptiable(info, true)), c.geometry)
+	reclaimable := clean.Reclaimable(c.skipped.readable(c.emptiable(u, info, true)), c.geometry)
 	if reclaimable <= min(c.cfg.Idle.Least, clean.Short.Least) {
 		reclaimable = 0
 	}
-	if c.failedSurveys > 0 && c.failedSurveys <= transientFailures { // it may well find some
-		reclaimable = max(reclaimable, u.blocked, 1)
-	}
-	return &pb.ReportSpaceRequest{Needed: uint64(clean.Needs(live, c.geometry)), Garbage: uint64(garbage), Reclaimable: uint64(reclaimable),
+	return &pb.ReportSpaceRequest{Needed: uint64(clean.Needs(live, g)), Garbage: uint64(garbage), Reclaimable: uint64(reclaimable),
+		Unmeasured: c.failedSurveys > 0 && c.failedSurveys <= transientFailures, DataShards: uint32(c.geometry.K), VolumeStamp: info.SnapshotsStamp,
 		WriteLimit: uint64(c.limit), Exclusive: u.survey.Exclusive, SnapshotsStamp: u.survey.Stamp}
 }
 
-// emptiable returns the segments that a round may choose from; with now, only those whose space
-// comes back at once.
-func (u *usage) emptiable(info *pb.Volume, now bool) []clean.Segment {
-	list := u.candidates
-	if now {
-		list = clean.Free(list)
-	}
-	return slices.Concat(list, slices.DeleteFunc(slices.Clone(u.survey.Segments), func(s clean.Segment) bool {
+// emptiable returns the segments that a round may choose from. With now it counts only the space
+// that writes can use soon: none that a snapshot keeps, and none on servers that are down.
+func (c *Collector) emptiable(u *usage, info *pb.Volume, now bool) []clean.Segment {
+	list := slices.Concat(u.candidates, slices.DeleteFunc(slices.Clone(u.survey.Segments), func(s clean.Segment) bool {
 		return slices.Contains(info.GetLostSegments(), uint64(s.ID))
 	}))
+	if !now {
+		return list
+	}
+	up := c.pressure.geometry(c.cfg.Geometry).Shards()
+	for i := range list {
+		if s := &list[i]; s.Shards > up {
+			s.Stored = s.Stored / int64(s.Shards) * int64(up)
+		}
+	}
+	return clean.Free(list)
 }
 
 // measure counts the volume's live blocks by segment.
@@ -138,7 +145,7 @@ func (c *Collector) measure(ctx context.Context, held layout.Held) (u usage, err
 // add files a data segment. One that a snapshot holds is needed however little of it is
 // live, unless the snapshot is likely to be removed.
 func (u *usage) add(s extent.SegmentLive, info segmentInfo, held layout.Held) {
-	segment := clean.Segment{ID: s.Segment, Live: layout.BlockCount(s.Blocks), Stored: info.stored, Last: info.last}
+	segment := clean.Segment{ID: s.Segment, Live: layout.BlockCount(s.Blocks), Stored: info.stored, Shards: info.shards, Last: info.last}
 	switch {
 	case !info.own:
 		if s.Blocks > 0 {
@@ -167,6 +174,7 @@ type segmentInfo struct {
 	sealed      bool
 	isMap       bool
 	first, last layout.Seq
+	shards      int
 	stored      int64 // bytes on all shards
 }
 
@@ -198,7 +206,7 @@ func (c *Collector) updateCache(ctx context.Context, list []extent.SegmentLive) 
 }
 
 func infoOf(volume layout.VolumeID, s *pb.Segment) segmentInfo {
-	info := segmentInfo{own: layout.VolumeID(s.Volume) == volume, sealed: s.Seal != nil, isMap: s.Map,
+	info := segmentInfo{own: layout.VolumeID(s.Volume) == volume, sealed: s.Seal != nil, isMap: s.Map, shards: len(s.GetSeal().GetShards()),
 		first: layout.Seq(s.GetSeal().GetFirstSeq()), last: layout.Seq(s.GetSeal().GetLastSeq())}
 	for _, shard := range s.GetSeal().GetShards() {
 		info.stored += int64(shard.Length)

@@ -58,6 +58,7 @@ func (c *Core) cut(now time.Duration, s *segment) {
 		shape = s.pub.Geometry.ShapeFor(layout.BlockCount(st.Header.Blocks), seq)
 	}
 	c.freed = false
+	c.consumed.Stripes++
 	c.consumed.Payload += layout.BlockCount(st.Header.Blocks).Bytes()
 	c.consumed.Stored += int64(shape.Unit) * int64(len(s.shards))
 	c.enter(now, st, s, shape)

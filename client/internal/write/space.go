@@ -76,10 +76,11 @@ func (w *MapWriter) Unsealed() []Unsealed { return w.c.Unsealed() }
 // Sealing reports whether a map segment has ended and its seal is not recorded yet.
 func (w *MapWriter) Sealing(id layout.SegmentID) bool { return w.c.Sealing(id) }
 
-// Consumed counts the stripes of the application's writes, in bytes.
+// Consumed counts the stripes of the application's writes and discards.
 type Consumed struct {
-	Payload int64
-	Stored  int64 // their rows, on all shards
+	Stripes int64
+	Payload int64 // bytes
+	Stored  int64 // bytes of their rows, on all shards
 }
 
 // Consumed returns the totals since the core was made.

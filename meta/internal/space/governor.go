@@ -43,8 +43,9 @@ type report struct {
 	epoch                        layout.Epoch
 	needed, garbage, reclaimable int64
 	writeLimit                   int64
-	waiting                      bool
-	shortage                     uint64
+	waiting, unmeasured          bool
+	shortage, stamp              uint64
+	dataShards                   uint32
 }
 
 // current reports whether the report is from the volume's writer.
@@ -69,13 +70,15 @@ func (g *Governor) Begin() {
 func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRequest) *pb.ReportSpaceReply {
 	bounded := func(n uint64) int64 { return int64(min(n, v.StoredBytes+v.ReservedBytes)) }
 	own := report{at: g.store.Runtime.Now(), epoch: v.Epoch, needed: bounded(r.GetNeeded()), garbage: bounded(r.GetGarbage()),
-		reclaimable: bounded(r.GetReclaimable()), writeLimit: int64(r.GetWriteLimit()), waiting: r.GetWaiting(), shortage: r.GetShortage()}
+		reclaimable: bounded(r.GetReclaimable()), writeLimit: int64(r.GetWriteLimit()), waiting: r.GetWaiting(), shortage: r.GetShortage(),
+		unmeasured: r.GetUnmeasured(), stamp: r.GetVolumeStamp(), dataShards: r.GetDataShards()}
 	g.mu.Lock()
 	g.reports[v.ID] = own
 	g.noteExclusive(v, r)
 	limits := g.limits(view, v)
 	l := tightest(limits)
-	reply := &pb.ReportSpaceReply{Room: uint64(max(l.room, 0)), Headroom: uint64(l.headroom), Collect: l.pays(own.reclaimable)}
+	reply := &pb.ReportSpaceReply{Room: uint64(max(l.room, 0)), Headroom: uint64(l.headroom), Collect: l.pays(own.reclaimable),
+		DataShards: limits[0].pool.dataShards(v.Geometry)}
 	stuck := own.waiting && own.reclaimable == 0
 	refusing := limits[0]
 	if last := limits[len(limits)-1]; last.free < last.leastSegment(v.Geometry) {
@@ -88,7 +91,7 @@ func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRe
 	if began {
 		g.wakeWriters(view, []scope{refusing.scope}, 0)
 	}
-	reply.Reclaiming = stuck && g.reclaiming(view, v, &refusing)
+	reply.Reclaiming = stuck && g.reclaiming(view, v, &refusing, &limits[0].pool)
 	return reply
 }
 

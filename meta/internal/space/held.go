@@ -77,7 +77,7 @@ func heldBy(list []*state.Frozen, s *state.Segment) *pb.HeldSegment {
 	for end < len(list) && list[end].Needs(s) {
 		end++
 	}
-	return &pb.HeldSegment{Id: uint64(s.ID), Map: s.Map, Stored: s.Seal.StoredBytes(), LastSeq: uint64(s.Seal.Last),
+	return &pb.HeldSegment{Id: uint64(s.ID), Map: s.Map, Stored: s.Seal.StoredBytes(), LastSeq: uint64(s.Seal.Last), Shards: uint32(s.Geometry.Shards()),
 		FirstHolder: uint32(first), Holders: uint32(end - first)}
 }
 

@@ -21,6 +21,9 @@ const (
 	// deviceShare is the part of a device that one shard takes at most. The reserve then holds
 	// the live blocks of several segments, so collectors can always empty one.
 	deviceShare = 128
+	// marginShare is the part of a quota's slack that needs no garbage. The first overwrite of a
+	// tenant whose data fills its quota goes there.
+	marginShare = 8
 	// shortestShard holds the largest map page.
 	shortestShard = 64 << 10
 )
@@ -42,7 +45,7 @@ func (g *Governor) limits(view *state.View, v *state.Volume) []limit {
 	s := g.survey(view)
 	list := []limit{g.tierLimit(s, view, v)}
 	if record, _ := tenant.Records.Get(view, v.Tenant); record.QuotaStored > 0 {
-		list = append(list, quotaLimit(s, view, v.Tenant, record.QuotaStored))
+		list = append(list, g.quotaLimit(s, view, v, record.QuotaStored))
 	}
 	return list
 }
@@ -51,7 +54,7 @@ func (g *Governor) tierLimit(s *survey, view *state.View, v *state.Volume) limit
 	l := limit{scope: scope{tier: v.Tier}}
 	l.pool = s.pool(l.scope)
 	own, reserved := s.unused[v.ID]
-	l.free, l.headroom, l.binding = l.pool.free-(l.pool.reserved-own), l.pool.total/headroomShare, l.pool.reserved > own
+	l.free, l.headroom, l.binding = l.pool.free-(l.pool.reserved-own.tier), l.pool.total/headroomShare, l.pool.reserved > own.tier
 	if reserved { // its slack may be all the room there is
 		l.headroom = min(l.headroom, int64(slack(v.SizeBytes))/2)
 	}
@@ -67,14 +70,25 @@ func (g *Governor) emergency(view *state.View, v *state.Volume) bool {
 	return settings.Emergency(g.store.Runtime.Now())
 }
 
-// quotaLimit lets a tenant exceed its quota by its garbage, up to the slack.
-func quotaLimit(s *survey, view *state.View, name string, quota uint64) limit {
+// quotaLimit lets a tenant exceed its quota by a margin and its garbage, up to the slack.
+func (g *Governor) quotaLimit(s *survey, view *state.View, v *state.Volume, quota uint64) limit {
 	quota = min(quota, layout.MaxVolumeBytes)
-	l := limit{scope: scope{tenant: name}, headroom: int64(slack(quota)) / 2, binding: true}
+	extra, usage := int64(slack(quota)), view.Usage(v.Tenant)
+	l := limit{scope: scope{tenant: v.Tenant}, headroom: extra / 2, binding: true}
 	l.pool = s.pool(l.scope)
-	usage := view.Usage(name)
-	left := int64(quota) - int64(usage.StoredBytes+usage.ReservedBytes)
-	l.free, l.room = left+min(l.pool.garbage, int64(slack(quota))), left+int64(slack(quota))+l.pool.coming
+	own, reserved := s.unused[v.ID]
+	left := int64(quota) - int64(usage.StoredBytes+usage.ReservedBytes) - (l.pool.reserved - own.quota)
+	allowed := extra/marginShare + l.pool.garbage
+	if reserved { // the tenant's other volumes may have filled the margin
+		allowed += extra / marginShare
+	}
+	if left < extra {
+		allowed += g.idleGarbage(s, view, v.Tenant)
+	}
+	if g.emergency(view, v) {
+		allowed = extra
+	}
+	l.free, l.room = left+min(allowed, extra), left+extra+l.pool.coming
 	return l
 }
 
@@ -125,5 +139,10 @@ func errWaitForGarbage() error {
 
 func (g *Governor) errQuota(view *state.View, name string) error {
 	record, _ := tenant.Records.Get(view, name)
-	return errStored("place segment", name, record, AccountOf(view, name, g.Garbage))
+	err := errStored("place segment", name, record, AccountOf(view, name, g.Garbage))
+	if reserved := ReservedBy(view, name); reserved > 0 {
+		err.Message += ", of which volumes have reserved " + layout.SizeText(reserved)
+	}
+	err.Hint += "; " + EmergencyHint
+	return err
 }

@@ -15,7 +15,7 @@ import (
 )
 
 // EmergencyHint says how to free space in a full cell from within a file system.
-const EmergencyHint = "to delete files and run fstrim in a full cell, an administrator first runs: strake volume set NAME --emergency-reserve 1h"
+const EmergencyHint = "to delete files and run fstrim without space, an administrator first runs: strake volume set NAME --emergency-reserve 1h"
 
 // WithEmergencyHint adds that to a refusal whose advice is to delete data.
 func WithEmergencyHint(err error) error {

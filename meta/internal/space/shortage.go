@@ -11,6 +11,8 @@ const (
 	// answerWithin is how long a shortage waits for the writers' reports. Clients of older
 	// releases send none.
 	answerWithin = 10 * time.Second
+	// silentAfter is the age of a report from which no writer waits for the next one.
+	silentAfter = time.Minute
 	// maxPurgedScan limits the segments of purged volumes that one answer reads.
 	maxPurgedScan = 1 << 16
 )
@@ -49,28 +51,46 @@ func (g *Governor) shortageOf(v *state.Volume) (id uint64) {
 }
 
 // reclaiming reports whether a writer that a limit has refused may still get a segment.
-func (g *Governor) reclaiming(view *state.View, waiter *state.Volume, l *limit) (yes bool) {
+func (g *Governor) reclaiming(view *state.View, waiter *state.Volume, l *limit, tier *pool) bool {
 	if planted.Is(planted.RefusedWhileReclaiming) {
 		return false
 	}
 	ahead := l.pool.coming + l.pool.reclaimable
+	if l.pool.outage { // garbage may be of no use until the servers return
+		ahead = max(ahead, l.pool.garbage-l.pool.total/headroomShare)
+	}
 	if ahead > 0 && l.free+ahead >= l.leastSegment(waiter.Geometry) || freeing(view, l.scope) {
 		return true
 	}
 	g.mu.Lock()
 	s := g.shortages[l.scope]
 	g.mu.Unlock()
-	view.EachVolume(func(v *state.Volume) {
-		switch {
-		case yes || !l.scope.has(v) || v.Removed:
-		case v.Holder == 0:
-			yes = v.Unsealed > 0 && v.Undecided == "" || g.willClean(view, v)
-		default:
-			r, ok := g.reportOf(v)
-			yes = (!ok || r.shortage < s.id) && g.store.Runtime.Now().Sub(s.began) < answerWithin
+	for v := range branches(view, l.scope.tenant) {
+		if l.scope.has(v) && g.mayFreeMore(view, v, &s) {
+			return true
 		}
-	})
-	return yes
+	}
+	own, _ := g.reportOf(waiter)
+	return own.dataShards != tier.dataShards(waiter.Geometry)
+}
+
+// mayFreeMore reports whether a volume may have garbage or unused space that no report shows yet.
+func (g *Governor) mayFreeMore(view *state.View, v *state.Volume, s *shortage) bool {
+	if v.Holder == 0 {
+		return v.Unsealed > 0 && v.Undecided == "" && !v.Purged || g.willClean(view, v)
+	}
+	if holder, _ := view.Session(v.Holder); holder.Janitor && !v.Flattening {
+		return true
+	}
+	now := g.store.Runtime.Now()
+	r, ok := g.reportOf(v)
+	if ok && now.Sub(r.at) < silentAfter && (r.unmeasured || r.stamp != HeldStamp(view, v)) {
+		if now.Sub(r.at) >= time.Second {
+			g.wake(v)
+		}
+		return true
+	}
+	return (!ok || r.shortage < s.id) && now.Sub(s.began) < answerWithin
 }
 
 // freeing reports whether removed snapshots or purged volumes have left segments that are not

@@ -25,18 +25,32 @@ type pool struct {
 	garbage     int64 // by the collectors' reports
 	reclaimable int64 // of that
 	largest     int64 // the most that one volume can reclaim
+	reserved    int64 // for volumes that have not used it yet
 
 	// Of a tier only.
 	devices     int64
+	servers     int
+	outage      bool  // a device is down, and has not been given up
 	total, free int64 // free is what data may take
-	reserved    int64 // for volumes that have not used it yet
+}
+
+// dataShards returns the k that the tier's servers allow a new segment.
+func (p *pool) dataShards(g layout.Geometry) uint32 {
+	if p.servers <= int(g.M) { // a cell of one server, or one that takes no writes
+		return uint32(g.K)
+	}
+	return uint32(min(int(g.K), p.servers-int(g.M)))
 }
 
 // survey has the pools of all scopes at one moment.
 type survey struct {
 	pools  map[scope]*pool
-	unused map[layout.VolumeID]int64 // of each volume's reservation
+	unused map[layout.VolumeID]unusedReservation
+	idle   map[string]int64 // see idleGarbage; guarded by Governor.mu
 }
+
+// unusedReservation is what a volume may still need of its tier, and of its tenant's quota.
+type unusedReservation struct{ tier, quota int64 }
 
 func (s *survey) pool(of scope) pool {
 	if p := s.pools[of]; p != nil {
@@ -61,7 +75,7 @@ func (s *survey) count(v *state.Volume, change func(*pool)) {
 // survey returns a recent survey; see fleet.Summary. The caller holds g.mu.
 func (g *Governor) survey(view *state.View) *survey {
 	return g.summary.Get(view, g.store.Runtime.Now(), func() *survey {
-		s := &survey{pools: map[scope]*pool{}, unused: map[layout.VolumeID]int64{}}
+		s := &survey{pools: map[scope]*pool{}, unused: map[layout.VolumeID]unusedReservation{}, idle: map[string]int64{}}
 		g.countDevices(s, view)
 		countPending(s, view)
 		g.countReports(s, view)
@@ -71,9 +85,22 @@ func (g *Governor) survey(view *state.View) *survey {
 }
 
 func (g *Governor) countDevices(s *survey, view *state.View) {
+	type member struct {
+		tier   layout.Tier
+		server layout.ServerID
+	}
+	seen := map[member]bool{}
 	for _, d := range placement.Of(view, g.alive.Present, g.alive.Usage).Devices {
-		if !d.Up || d.State != state.DeviceUp && d.State != state.DeviceLimping {
+		usable := d.State == state.DeviceUp || d.State == state.DeviceLimping
+		if usable && !d.Up || d.State == state.DeviceDown {
+			s.change(scope{tier: d.Tier}, func(p *pool) { p.outage = true })
+		}
+		if !usable || !d.Up {
 			continue
+		}
+		if m := (member{d.Tier, d.Server}); !seen[m] {
+			seen[m] = true
+			s.change(scope{tier: d.Tier}, func(p *pool) { p.servers++ })
 		}
 		stats, _ := g.alive.Stats(d.ID)
 		free := int64(d.Free()) - int64(layout.ForData.Kept(d.Total))
@@ -123,15 +150,31 @@ func (g *Governor) countReports(s *survey, view *state.View) {
 }
 
 func (g *Governor) countReservations(s *survey, view *state.View) {
-	for key, settings := range VolumeSettings.All(view, "") {
-		v, ok := view.VolumeByName(settings.Tenant, settings.Name)
-		if !ok || !settings.Reserved || Key(&v) != key {
+	for v, settings := range Settled(view) {
+		if !settings.Reserved {
 			continue
 		}
-		unused := max(0, int64(Reservation(v.SizeBytes, v.Geometry))-g.needed(&v))
+		unused := unusedReservation{max(0, int64(Reservation(v.SizeBytes, v.Geometry))-g.needed(v)), max(0, int64(withParity(v))-g.needed(v))}
 		s.unused[v.ID] = unused
-		s.change(scope{tier: v.Tier}, func(p *pool) { p.reserved += unused })
+		s.change(scope{tier: v.Tier}, func(p *pool) { p.reserved += unused.tier })
+		s.change(scope{tenant: v.Tenant}, func(p *pool) { p.reserved += unused.quota })
 	}
+}
+
+// idleGarbage returns the garbage of a tenant's volumes that no collector reports. It reads them
+// once for each survey. The caller holds g.mu.
+func (g *Governor) idleGarbage(s *survey, view *state.View, name string) int64 {
+	bytes, known := s.idle[name]
+	if known {
+		return bytes
+	}
+	for v := range branches(view, name) {
+		if _, reported := g.reports[v.ID]; !reported && !v.Purged && view.FrozenSeq(v.ID) == 0 {
+			bytes += int64(v.Garbage())
+		}
+	}
+	s.idle[name] = bytes
+	return bytes
 }
 
 // needed returns what a volume's live blocks take. Its garbage does not use up its reservation.

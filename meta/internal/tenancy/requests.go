@@ -136,6 +136,9 @@ func (c *call) closeEpoch(r *pb.CloseEpochRequest) error {
 
 func (c *call) recordRoot(r *pb.RecordRootRequest) error {
 	r.MapLists = c.ownSeals(r.MapLists)
+	if k := r.Compaction; k != nil {
+		k.Released = slices.DeleteFunc(k.Released, func(id uint64) bool { return !c.ownsSegment(id) })
+	}
 	return nil
 }
 
