@@ -18,7 +18,7 @@ const smallDisk, diskOverhead = 48 * mib, 34 * mib
 // smallCell starts a cell of three small devices. It returns the size of a 2+1 volume that
 // takes so many percent of them.
 func smallCell(t *testing.T) (c *Cell, cell *client.Cell, sizeFor func(percent int) int) {
-	c = start(t, Options{Chunkds: 3, DiskBytes: smallDisk + diskOverhead})
+	c = start(t, Options{Chunkds: 3, DiskBytes: smallDisk + diskOverhead, Network: slowNetwork()})
 	return c, c.Dial(), func(percent int) int { return 2 * smallDisk * percent / 100 / mib * mib }
 }
 

@@ -30,6 +30,7 @@ const (
 	FirstRotOnly                // of several wrong places in a reply only the first is decoded
 	RefusedWhileReclaiming      // a write fails for lack of space while other volumes' garbage can be collected
 	SnapshotsKeepGarbage        // segments that snapshots hold are never compacted
+	FreedUnderAClone            // a compaction frees segments before the clones have caught up
 	last
 )
 
@@ -38,7 +39,7 @@ var names = [...]string{"none", "ack before fsync", "fence not persisted", "fenc
 	"delete before proof", "padding not zeroed", "lease by wall clock", "flush error dropped", "what was decided is not looked for",
 	"map root before flush", "barrier answered before flush", "freed while reachable", "an open snapshot freed", "relocation over a newer write",
 	"sync covers later appends", "log freed before the data file is synced", "half-covered segment not replayed", "only the first rot is decoded",
-	"refused while space is reclaimed", "snapshots keep garbage"}
+	"refused while space is reclaimed", "snapshots keep garbage", "freed under a clone"}
 
 // String names it.
 func (b Bug) String() string { return names[b] }

@@ -17,10 +17,13 @@ const shortFactor = 8
 
 // cleaning is what is known of volumes that janitors clean.
 type cleaning struct {
-	idle  sightings[layout.VolumeID]     // that want it and have no writer
-	ended map[layout.VolumeID]bool       // cleaned since the last plan
-	left  map[layout.VolumeID]cleanState // as their last cleaning left them: nothing more is to be had
-	after string                         // a name: where the next plan goes on
+	idle  sightings[layout.VolumeID]       // that want it and have no writer
+	ended map[layout.VolumeID]bool         // cleaned since the last plan
+	left  map[layout.VolumeID]cleanState   // as their last cleaning left them: nothing more is to be had
+	began map[layout.VolumeID]compactState // when their cleaning was first planned
+	// Where the next plan goes on, and which of the three lists have ended since idle.passed.
+	after  [3]state.Volume
+	passed [3]bool
 	// outlived are the seqs of the newest snapshots that were removed in this term as
 	// the oldest of their branches. What is not known here is not cleaned: a leader that
 	// is new knows with the next removal.
@@ -35,20 +38,29 @@ type cleanState struct {
 	last       layout.Seq
 	held       layout.Held // a snapshot more holds back more, one less may not
 	flattening bool
-	evacuate   int // lost segments
-	snapshots  int // that no reader or clone uses; the others cannot be compacted
-	newest     layout.SnapshotID
+	evacuate   int  // lost segments
 	short      bool // it was collected as far as a shortage of space requires
+	compact    compactState
+}
+
+// compactState is what the compaction of a branch depends on. Other branches and readers change it
+// while a janitor works, so it counts as of when that began.
+type compactState struct {
+	movable int               // snapshots
+	newest  layout.SnapshotID // of those
+	cloned  layout.SegmentID  // changes when a snapshot with clones, or the branch's origin, gets a new map
+	release string            // of the server that cleans it; older ones do not compact
 }
 
 func (c cleanState) stands(now cleanState) bool {
+	firstSnapshot := c.held.Newest == 0 && now.held.Newest == c.last && c.compact.cloned == now.compact.cloned // it holds no garbage
 	return c.root == now.root && c.last == now.last && c.held.Newest <= now.held.Newest && c.held.Outlived == now.held.Outlived && c.flattening == now.flattening &&
-		c.evacuate >= now.evacuate && (c.short || !now.short) && (c.snapshots == now.snapshots && c.newest == now.newest || c.held.Newest == 0 && now.held.Newest == c.last)
+		c.evacuate >= now.evacuate && (c.short || !now.short) && (c.compact == now.compact || firstSnapshot)
 }
 
 func newCleaning() cleaning {
 	return cleaning{idle: newSightings[layout.VolumeID](), ended: map[layout.VolumeID]bool{}, left: map[layout.VolumeID]cleanState{},
-		outlived: map[layout.VolumeID]state.Outlived{}, weighed: map[layout.VolumeID]stand{}}
+		began: map[layout.VolumeID]compactState{}, outlived: map[layout.VolumeID]state.Outlived{}, weighed: map[layout.VolumeID]stand{}}
 }
 
 // SnapshotRemoved notes that a snapshot was removed, which hides one that something
@@ -82,15 +94,16 @@ func (pl *plan) cleans() {
 	c := &pl.p.cleaning
 	for id := range c.ended {
 		if v, ok := pl.view.Volume(id); ok {
-			c.left[id] = pl.cleanState(&v)
+			left := pl.cleanState(&v)
+			left.compact = c.began[id]
+			c.left[id] = left
 		}
+		delete(c.began, id)
 		delete(c.ended, id)
 	}
-	page, more := pl.view.Volumes("", c.after, pl.p.limits.Scan)
-	pl.flattens(page)
+	page := pl.nextToClean()
 	for i := range page {
 		v := &page[i]
-		c.after = v.Tenant + "/" + v.Name
 		reason := pl.wantsCleaning(v)
 		if reason == "" || pl.p.cleaning.idle.see(v.ID, pl.now) < pl.p.limits.CleanAfter && !pl.p.short(v) {
 			continue
@@ -98,24 +111,82 @@ func (pl *plan) cleans() {
 		t := Clean{Volume: v.ID, Reason: reason}
 		t.Server = up[(uint64(v.ID)+uint64(pl.failures(t)))%uint64(len(up))] // another one after a failure
 		pl.add(t)
+		if _, ok := c.began[v.ID]; !ok {
+			c.began[v.ID] = pl.compactState(v)
+		}
 	}
-	if !more {
-		c.after = ""
+	if c.passed == [3]bool{true, true, true} {
+		c.passed = [3]bool{}
 		c.idle.passed()
-		maps.DeleteFunc(c.outlived, func(id layout.VolumeID, _ state.Outlived) bool {
-			_, ok := pl.view.Volume(id)
-			return !ok
-		})
+		forgetGone(pl.view, c.outlived)
+		forgetGone(pl.view, c.began)
+		forgetGone(pl.view, c.left)
 	}
 }
 
-func (pl *plan) cleanState(v *state.Volume) cleanState {
-	s := cleanState{root: v.Root.Number, last: v.LastSeq, held: pl.p.Held(pl.view, v.ID), flattening: v.Flattening,
-		evacuate: len(pl.p.losses[v.ID].Evacuate), short: pl.p.short(v)}
-	for f := range pl.view.NewestFirst(v.ID) {
-		if branches, read := pl.view.StandOn(f.ID); !read && len(branches) == 0 {
-			s.snapshots, s.newest = s.snapshots+1, max(s.newest, f.ID)
+func forgetGone[T any](view *state.View, m map[layout.VolumeID]T) {
+	maps.DeleteFunc(m, func(id layout.VolumeID, _ T) bool {
+		_, ok := view.Volume(id)
+		return !ok
+	})
+}
+
+// nextToClean returns the next page of the volumes, of the removed ones and of the purged
+// branches. A list that has ended waits for the others.
+func (pl *plan) nextToClean() (all []state.Volume) {
+	c, most := &pl.p.cleaning, pl.p.limits.Scan
+	for i, next := range [...]func(last *state.Volume) ([]state.Volume, bool){
+		func(last *state.Volume) ([]state.Volume, bool) {
+			page, more := pl.view.Volumes("", keyAfter(last, last.Tenant+"/"+last.Name), most)
+			pl.flattens(page)
+			return page, more
+		},
+		func(last *state.Volume) ([]state.Volume, bool) {
+			return pl.view.RemovedVolumes("", keyAfter(last, last.RemovedKey()), most)
+		},
+		func(last *state.Volume) ([]state.Volume, bool) { return pl.view.Purged(last.ID, most) },
+	} {
+		if c.passed[i] {
+			continue
 		}
+		page, more := next(&c.after[i])
+		if c.after[i], c.passed[i] = (state.Volume{}), !more; more {
+			c.after[i] = page[len(page)-1]
+		}
+		all = append(all, page...)
+	}
+	return all
+}
+
+// keyAfter returns the key of a page's last volume, or the empty one before the first page.
+func keyAfter(last *state.Volume, key string) string {
+	if last.ID == 0 {
+		return ""
+	}
+	return key
+}
+
+func (pl *plan) cleanState(v *state.Volume) cleanState {
+	return cleanState{root: v.Root.Number, last: v.LastSeq, held: pl.p.Held(pl.view, v.ID), flattening: v.Flattening,
+		evacuate: len(pl.p.losses[v.ID].Evacuate), short: pl.p.short(v), compact: pl.compactState(v)}
+}
+
+func (pl *plan) compactState(v *state.Volume) (s compactState) {
+	if origin, _ := pl.view.SnapshotByID(v.Origin); v.Behind {
+		s.cloned = origin.LastCopy
+	}
+	for f := range pl.view.NewestFirst(v.ID) {
+		dependents, movable := pl.view.Dependents(f)
+		if movable {
+			s.movable, s.newest = s.movable+1, max(s.newest, f.ID)
+		}
+		if dependents > 0 {
+			s.cloned = max(s.cloned, f.LastCopy)
+		}
+	}
+	if s != (compactState{}) && len(pl.upServers()) > 0 {
+		server, _ := pl.view.Server(pl.up[uint64(v.ID)%uint64(len(pl.up))])
+		s.release = server.Version
 	}
 	return s
 }
@@ -143,13 +214,22 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	}
 	uncounted := (!v.Counted() || short && v.LastSeq > v.Root.Covers) && v.StoredBytes >= v.RetiredBytes+least
 	dirty := uncounted || garbage >= least && garbage >= v.StoredBytes/share
+	flattening, lost := v.Flattening && !v.Removed, !v.Removed && pl.mayBeReadable(v)
+	if v.Purged { // only its snapshots know
+		dirty = v.StoredBytes >= least && pl.compactState(v).movable > 0
+		uncounted = dirty
+	} else if v.Removed { // it is about to go anyway
+		dirty = dirty && short
+	}
 	switch left, cleaned := pl.p.cleaning.left[v.ID]; {
-	case !dirty && !v.Flattening && !pl.mayBeReadable(v):
+	case !dirty && !flattening && !lost && !v.Behind:
 		delete(pl.p.cleaning.left, v.ID)
 		return ""
 	case cleaned && left.stands(pl.cleanState(v)):
 		return ""
-	case v.Flattening:
+	case v.Behind:
+		return "its origin was compacted"
+	case flattening:
 		return "it is to be flattened"
 	case !dirty:
 		return "it may no longer need its lost segments"

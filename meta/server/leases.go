@@ -44,6 +44,9 @@ func (s *Server) AcquireLease(ctx context.Context, r *pb.AcquireLeaseRequest) (*
 	if !cmd.Resume && s.store.CheckVersion(ctx, cmd) != nil { // an older member can't record the token
 		cmd.Token, cmd.ResumeSeq = 0, 0
 	}
+	if v, _ := s.store.View().Volume(cmd.Volume.ID); v.Purged {
+		cmd.Hidden = r.GetHidden()
+	}
 	result, err := s.store.Propose(ctx, cmd)
 	if err != nil {
 		return nil, err

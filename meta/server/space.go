@@ -15,6 +15,9 @@ import (
 // versionTimeout bounds the question whether all metadata servers can record a compaction.
 const versionTimeout = 500 * time.Millisecond
 
+// recoveryPoll is how often a purge checks whether its volume has been recovered.
+const recoveryPoll = 100 * time.Millisecond
+
 // spaceService implements pb.SpaceServer.
 type spaceService struct {
 	pb.UnimplementedSpaceServer
@@ -54,7 +57,7 @@ func (p spaceService) GetSnapshotMap(ctx context.Context, r *pb.GetSnapshotMapRe
 		return nil, err
 	}
 	f, ok := view.SnapshotByID(layout.SnapshotID(r.GetSnapshot()))
-	if !ok || f.Volume != layout.VolumeID(r.GetVolume()) {
+	if v, _ := view.Volume(layout.VolumeID(r.GetVolume())); !ok || f.Volume != v.ID && !(v.Behind && v.Origin == f.ID) {
 		return nil, errs.New(errs.NotFound, "", "volume %d has no snapshot %d", r.GetVolume(), r.GetSnapshot())
 	}
 	open, err := view.OpenSnapshot(f.ID)
@@ -69,7 +72,7 @@ func withCompaction(root state.RecordRoot, c *pb.Compaction) (state.Command, err
 	if c == nil {
 		return root, nil
 	}
-	cmd := state.CompactSnapshots{Root: root, Released: wire.SegmentIDsIn(c.GetReleased())}
+	cmd := state.CompactSnapshots{Root: root, Released: wire.SegmentIDsIn(c.GetReleased()), Unused: wire.SegmentIDsIn(c.GetUnused()), Rebased: c.GetRebased()}
 	for _, s := range c.GetSnapshots() {
 		cmd.Snapshots = append(cmd.Snapshots, state.SnapshotMap{Snapshot: layout.SnapshotID(s.GetSnapshot()), Page: s.GetPage()})
 	}
@@ -82,4 +85,27 @@ func withCompaction(root state.RecordRoot, c *pb.Compaction) (state.Command, err
 	}
 	cmd.Pages, err = wire.SealsIn(c.GetPages())
 	return cmd, err
+}
+
+// endCleaning takes a removed volume from the chunk server that collects its garbage, and waits
+// until it can be purged. Clients do that themselves for a volume that has a name.
+func (s *Server) endCleaning(ctx context.Context, id layout.VolumeID) error {
+	for ended := false; ; {
+		view := s.store.View()
+		v, _ := view.Volume(id)
+		var err error
+		switch holder, _ := view.Session(v.Holder); {
+		case !v.Removed || v.Purged:
+			return nil
+		case holder.Janitor:
+			ended, err = true, s.store.Do(ctx, state.ExpireSession{Session: v.Holder})
+		case ended && (v.Holder != 0 || v.Unsealed > 0 && v.Undecided == "" && view.FrozenSeq(id) != 0):
+			err = s.opts.Runtime.Sleep(ctx, recoveryPoll)
+		default:
+			return nil
+		}
+		if err != nil {
+			return errs.Wrap(err, "end the garbage collection of volume %s", v.FullName())
+		}
+	}
 }

@@ -124,6 +124,9 @@ func (s *Server) ResizeVolume(ctx context.Context, r *pb.ResizeVolumeRequest) (*
 
 // RemoveVolume implements pb.MetaServer.
 func (s *Server) RemoveVolume(ctx context.Context, r *pb.RemoveVolumeRequest) (*pb.RemoveVolumeReply, error) {
+	if err := s.endCleaning(ctx, layout.VolumeID(r.GetId())); err != nil {
+		return nil, err
+	}
 	_, err := s.store.Propose(ctx, state.RemoveVolume{
 		ID: state.CommandID(r.GetCommand()), Volume: wire.RefIn(r.GetTenant(), r.GetName(), r.GetId()),
 		Now: r.GetNow(), AtUnix: s.nowUnix(),

@@ -221,6 +221,10 @@ type AcquireLease struct {
 	Token     uint64     `cbor:"5,keyasint,omitempty" since:"8"`
 	Resume    bool       `cbor:"6,keyasint,omitempty" since:"8"`
 	ResumeSeq layout.Seq `cbor:"7,keyasint,omitempty" since:"8"`
+
+	// Hidden leases a purged branch, such as a rollback leaves, to compact its snapshots. The
+	// holder finds an empty head, and cannot write data to it.
+	Hidden bool `cbor:"8,keyasint,omitempty" since:"10"`
 }
 
 // ReleaseLease ends an epoch in good order. All stripes up to LastSeq are in

@@ -7,12 +7,17 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/planted"
 	"strake/meta/state/internal/catalog"
 )
 
 // CompactSnapshots replaces segments that snapshots hold by copies of their live blocks, for the
 // volume and its snapshots at once. It is refused with Busy if a snapshot that holds one of them
-// has no new map, or if a reader or a clone has a copy of its old map.
+// has no new map, or is not movable (see View.Dependents).
+//
+// The clones of a snapshot that gets a new map are then Behind, and the segments that it holds
+// are kept for them. Each catches up by this command with Rebased. A later compaction finds those
+// segments Unused, and frees them.
 //
 // The new segments were allocated as map segments, so that no recovery takes them for a part of
 // the log. Copies become data segments here. Their stripes reuse seqs from the time when the
@@ -25,6 +30,11 @@ type CompactSnapshots struct {
 	Pages     []Seal             `cbor:"4,keyasint,omitempty" since:"10"` // the snapshots' new map pages
 	Snapshots []SnapshotMap      `cbor:"5,keyasint,omitempty" since:"10"`
 	Released  []layout.SegmentID `cbor:"6,keyasint,omitempty" since:"10"`
+	// Unused are those of Released that no snapshot's old map refers to or replays.
+	Unused []layout.SegmentID `cbor:"7,keyasint,omitempty" since:"10"`
+	// Rebased says that of its ancestors' segments, the branch and all its snapshots now need
+	// only those that the origin's map refers to.
+	Rebased bool `cbor:"8,keyasint,omitempty" since:"10"`
 }
 
 // SnapshotMap is a snapshot's new map, which covers its seq.
@@ -43,8 +53,10 @@ func (c CompactSnapshots) check() error {
 			return errs.New(errs.InvalidArgument, compactOp, "a root page of %d bytes, at most %d are allowed", len(s.Page), MaxRootPage)
 		}
 	}
-	return cmp.Or(c.Root.check(), checkSegmentList(compactOp, c.Released),
-		catalog.CheckSeals(compactOp, slices.Concat(c.Shared, c.Unshared, c.Pages, c.Root.MapLists)))
+	if n := max(len(c.Released), len(c.Unused)); n > MaxSegmentList {
+		return errs.New(errs.TooLarge, compactOp, "%d segments, at most %d are allowed", n, MaxSegmentList)
+	}
+	return cmp.Or(c.Root.check(), catalog.CheckSeals(compactOp, slices.Concat(c.Shared, c.Unshared, c.Pages, c.Root.MapLists)))
 }
 
 func (c CompactSnapshots) apply(t *machine, r *Result) error {
@@ -62,35 +74,75 @@ func (c CompactSnapshots) apply(t *machine, r *Result) error {
 	if err := cmp.Or(c.judgeNew(t, v), c.judgeReleased(t, v, snapshots)); err != nil {
 		return err
 	}
+	kept := c.keptForClones(t, snapshots)
 	if err := c.Root.apply(t, r); err != nil {
 		return err
 	}
 	v = t.Volume(v.ID)
 	c.adopt(t, v, snapshots, r)
 	for _, id := range c.Released {
-		if s := t.Segment(id); s != nil && s.State != Dropped {
+		switch s, until := t.Segment(id), kept[id]; {
+		case s == nil || s.State == Dropped:
+		case until == 0:
 			s.Retired = 0
 			t.setDropped(s, v, r)
+		case !s.Map && s.Retired != 0 && s.Retired < uint64(until): // nothing was written since the snapshot
+			s.Retired, v.KeptUntil = uint64(until), until
+			t.PutSegment(s, v)
 		}
 	}
+	v.Behind = v.Behind && !c.Rebased
 	t.PutVolume(v)
 	return nil
 }
 
+// keptForClones returns the released segments that a clone may refer to, each with the least
+// Retired by which the clones' origins hold a data segment.
+func (c CompactSnapshots) keptForClones(t *machine, changed map[layout.SnapshotID]*Frozen) map[layout.SegmentID]layout.Seq {
+	kept := map[layout.SegmentID]layout.Seq{}
+	for _, m := range c.Snapshots {
+		f := changed[m.Snapshot]
+		if f == nil || len(m.Page) == 0 || !t.Branches.Owns(uint64(f.ID)) || planted.Is(planted.FreedUnderAClone) {
+			continue
+		}
+		for _, id := range c.Released {
+			if s := t.Segment(id); s != nil && f.Needs(s) && !slices.Contains(c.Unused, id) {
+				kept[id] = max(kept[id], f.Root.Covers+1)
+			}
+		}
+	}
+	return kept
+}
+
+// dropKept drops the retired segments that a new snapshot would appear to hold, though their
+// deletion may have begun. The caller puts v.
+func (t *machine) dropKept(v *Volume, r *Result) {
+	if v.KeptUntil <= v.Root.Covers {
+		return
+	}
+	for _, id := range t.Members(t.Retired, uint64(v.ID)) {
+		if s := t.Segment(id); !t.Needed(s, v) {
+			s.Retired = 0
+			t.setDropped(s, v, r)
+		}
+	}
+}
+
 // judgeSnapshots returns the changed records of the snapshots that still exist.
 func (c CompactSnapshots) judgeSnapshots(t *machine, v *Volume) (map[layout.SnapshotID]*Frozen, error) {
-	changed := map[layout.SnapshotID]*Frozen{}
+	changed, view := map[layout.SnapshotID]*Frozen{}, t.View()
 	for _, s := range c.Snapshots {
 		f := t.SnapshotOf(s.Snapshot)
-		switch {
-		case f == nil || f.Volume != v.ID: // removed or evicted meanwhile
+		if f == nil || f.Volume != v.ID { // removed or evicted meanwhile
 			continue
-		case t.InUse(f.ID):
-			return nil, errs.New(errs.Busy, compactOp, "snapshot %s is open, or has a clone", f.Name)
+		}
+		switch _, movable := view.Dependents(f); {
+		case !movable:
+			return nil, errs.New(errs.Busy, compactOp, "a reader or a clone depends on the map of snapshot %s", f.Name)
 		case f.Seq > c.Root.Root.Covers || len(s.Page) == 0 && len(f.Compacted) == 0 && f.Root.Covers < f.Seq:
 			return nil, errs.New(errs.InvalidArgument, compactOp, "snapshot %s at seq %d has no map, or is newer than the volume's root", f.Name, f.Seq)
 		case len(s.Page) > 0:
-			f.Compacted, f.Last = bytes.Clone(s.Page), t.Last.Segment
+			f.Compacted, f.LastCopy = bytes.Clone(s.Page), t.Last.Segment
 		}
 		changed[f.ID] = f
 	}
@@ -122,7 +174,7 @@ func (c CompactSnapshots) judgeReleased(t *machine, v *Volume, changed map[layou
 		case s == nil || s.Volume == v.ID && s.State == Dropped:
 		case s.Volume != v.ID || s.Unsealed() || !s.Map && s.Seal.Last > v.Root.Covers:
 			return errs.New(errs.InvalidArgument, compactOp, "segment %d is not a sealed segment that the volume's root covers", id)
-		case s.Retired == 0 && !slices.Contains(c.Root.Retired, id) && !slices.Contains(c.Root.RetiredMap, id):
+		case s.Retired == 0 && !v.Purged && !slices.Contains(c.Root.Retired, id) && !slices.Contains(c.Root.RetiredMap, id):
 			return errs.New(errs.Busy, compactOp, "the volume still refers to segment %d", id)
 		default:
 			released = append(released, s)
@@ -130,7 +182,7 @@ func (c CompactSnapshots) judgeReleased(t *machine, v *Volume, changed map[layou
 	}
 	view := t.View()
 	for f := range view.NewestFirst(v.ID) {
-		if changed[f.ID] == nil && slices.ContainsFunc(released, f.Needs) {
+		if changed[f.ID] == nil && (c.Rebased || slices.ContainsFunc(released, f.Needs)) {
 			return errs.New(errs.Busy, compactOp, "snapshot %s was taken meanwhile", f.Name)
 		}
 	}
@@ -142,15 +194,21 @@ func (c CompactSnapshots) adopt(t *machine, v *Volume, changed map[layout.Snapsh
 	oldest, newest := v.Root.Number, Root{}
 	for _, s := range c.Snapshots {
 		if f := changed[s.Snapshot]; f != nil {
-			t.PutSnapshot(f)
+			if t.PutSnapshot(f); len(s.Page) > 0 {
+				t.markClonesBehind(f.ID)
+			}
 			oldest = min(oldest, f.Root.Number)
 			newest.Number, newest.Covers = max(newest.Number, f.Root.Number), max(newest.Covers, f.Root.Covers)
 		}
 	}
+	until := newest.Covers + 1
+	if !v.Purged { // a snapshot whose root covers as much as the head's refers to the same blocks
+		until = min(until, v.Root.Covers)
+	}
 	for i, seal := range slices.Concat(c.Shared, c.Unshared) {
 		s := t.Segment(seal.Segment)
 		if s.Map, s.Born = false, 0; i >= len(c.Shared) {
-			s.Retired = uint64(max(newest.Covers+1, seal.Last))
+			s.Retired = uint64(max(until, seal.Last))
 		}
 		t.sealSegment(s, seal, v, r)
 	}
@@ -158,5 +216,14 @@ func (c CompactSnapshots) adopt(t *machine, v *Volume, changed map[layout.Snapsh
 		s := t.Segment(seal.Segment)
 		s.Born, s.Retired = oldest, uint64(newest.Number+1)
 		t.sealSegment(s, seal, v, r)
+	}
+}
+
+func (t *machine) markClonesBehind(id layout.SnapshotID) {
+	view := t.View()
+	for _, clone := range slices.Collect(view.Clones(id)) {
+		v := *clone
+		v.Behind = true
+		t.PutVolume(&v)
 	}
 }

@@ -20,7 +20,7 @@ func (c ReleaseLease) check() error { return nil }
 //
 // When nothing is left, the epoch is closed at once.
 func (c AcquireLease) apply(t *machine, r *Result) error {
-	v, err := t.Resolve("acquire lease", c.Volume)
+	v, err := c.resolve(t)
 	if err != nil {
 		return err
 	}
@@ -51,9 +51,20 @@ func (c AcquireLease) apply(t *machine, r *Result) error {
 			catalog.AddCut(v, Cut{Before: v.Epoch, Seq: t.Vouched(v)})
 		}
 	}
+	if v.Purged { // an empty head replays nothing
+		v.Root.Covers, v.Flattening = v.LastSeq, false
+		t.forgetReplayed(v)
+	}
 	t.PutVolume(v)
 	r.Volume, r.Epoch, r.Open = v.ID, v.Epoch, t.Open(v)
 	return nil
+}
+
+func (c AcquireLease) resolve(t *machine) (*Volume, error) {
+	if v := t.Volume(c.Volume.ID); c.Hidden && v != nil && t.Newest(v.ID) != nil {
+		return v, nil
+	}
+	return t.Resolve("acquire lease", c.Volume)
 }
 
 // endUnsealed ends the unsealed segments that need no recovery, and with

@@ -108,6 +108,9 @@ func (c RecordRoot) judgeLists(t *machine, v *Volume) ([]Seal, error) {
 // that are not sealed yet, or that end above what the root covers are left out;
 // a later root may retire them. Those of a branch's ancestors are theirs.
 func (c RecordRoot) judgeRetired(t *machine, v *Volume) ([]*Segment, error) {
+	if v.Purged { // its empty head says nothing about what its newest snapshot refers to
+		return nil, nil
+	}
 	var out []*Segment
 	for i, id := range append(append([]layout.SegmentID(nil), c.Retired...), c.RetiredMap...) {
 		s, err := t.Named("record root", id)

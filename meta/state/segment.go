@@ -38,6 +38,9 @@ func (c AllocateSegments) apply(t *machine, r *Result) error {
 	if v.Holder == 0 || v.Holder != c.Session {
 		return errs.New(errs.LeaseLost, op, "session %d does not hold epoch %d", c.Session, c.Epoch).WithHint("reopen the volume")
 	}
+	if v.Purged && !c.Map {
+		return errs.New(errs.InvalidArgument, op, "a purged branch takes no writes")
+	}
 	if v.Unsealed+uint64(len(c.Placed)) > MaxUnsealed {
 		return errs.New(errs.Overloaded, op, "it has %d unsealed segments, at most %d are allowed", v.Unsealed, MaxUnsealed).
 			WithHint("seal segments that are full or abandoned")

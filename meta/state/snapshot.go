@@ -99,6 +99,7 @@ func (t *machine) freeze(v *Volume, name string, kind SnapshotKind, seq layout.S
 	if last := t.Newest(v.ID); last != nil {
 		seq = max(seq, last.Seq)
 	}
+	t.dropKept(v, r)
 	t.Last.Snapshot++
 	f := &Frozen{ID: t.Last.Snapshot, Volume: v.ID, Family: v.FamilyID(), Name: name, Kind: kind, Seq: seq, Epoch: v.Epoch,
 		Root: v.Root, SizeBytes: v.SizeBytes, Last: t.Last.Segment, AtUnix: at}
@@ -179,7 +180,7 @@ func (t *machine) settle(v *Volume, r *Result) {
 	has := t.SnapshotTree.BySeq.First(v.ID, 0, 0) != 0
 	if v.Origin != 0 && t.detached(v, has) {
 		origin := t.SnapshotOf(v.Origin)
-		v.Origin = 0
+		v.Origin, v.Behind = 0, false
 		t.PutVolume(v)
 		t.dropUnused(origin, r)
 	}

@@ -6633,6 +6633,7 @@ type AcquireLeaseRequest struct {
 	Token         uint64                 `protobuf:"varint,10,opt,name=token,proto3" json:"token,omitempty"`                          // makes the writer resumable
 	Resume        bool                   `protobuf:"varint,11,opt,name=resume,proto3" json:"resume,omitempty"`                        // only if the volume's last writer had this token; takes over from its old session
 	ResumeSeq     uint64                 `protobuf:"varint,12,opt,name=resume_seq,json=resumeSeq,proto3" json:"resume_seq,omitempty"` // with resume: refused if that writer's log was cut below this
+	Hidden        bool                   `protobuf:"varint,13,opt,name=hidden,proto3" json:"hidden,omitempty"`                        // the volume may be a purged branch, whose snapshots are to be compacted
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6728,6 +6729,13 @@ func (x *AcquireLeaseRequest) GetResumeSeq() uint64 {
 		return x.ResumeSeq
 	}
 	return 0
+}
+
+func (x *AcquireLeaseRequest) GetHidden() bool {
+	if x != nil {
+		return x.Hidden
+	}
+	return false
 }
 
 type AcquireLeaseReply struct {
@@ -7475,6 +7483,8 @@ type Compaction struct {
 	Pages         []*Seal                `protobuf:"bytes,3,rep,name=pages,proto3" json:"pages,omitempty"`         // the snapshots' new map pages
 	Snapshots     []*SnapshotMap         `protobuf:"bytes,4,rep,name=snapshots,proto3" json:"snapshots,omitempty"` // all that hold a released segment
 	Released      []uint64               `protobuf:"varint,5,rep,packed,name=released,proto3" json:"released,omitempty"`
+	Unused        []uint64               `protobuf:"varint,6,rep,packed,name=unused,proto3" json:"unused,omitempty"` // of released, those that no snapshot's old map needs
+	Rebased       bool                   `protobuf:"varint,7,opt,name=rebased,proto3" json:"rebased,omitempty"`      // the branch and all its snapshots have caught up with their origin
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7542,6 +7552,20 @@ func (x *Compaction) GetReleased() []uint64 {
 		return x.Released
 	}
 	return nil
+}
+
+func (x *Compaction) GetUnused() []uint64 {
+	if x != nil {
+		return x.Unused
+	}
+	return nil
+}
+
+func (x *Compaction) GetRebased() bool {
+	if x != nil {
+		return x.Rebased
+	}
+	return false
 }
 
 // SnapshotMap is a snapshot's new map. Without a page it keeps its map, which covers its seq.
@@ -11417,7 +11441,7 @@ const file_meta_proto_rawDesc = "" +
 	"\bAncestor\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x04R\x05limit\x12.\n" +
-	"\bsegments\x18\x03 \x03(\v2\x12.strake.v1.SegmentR\bsegments\"\xf0\x01\n" +
+	"\bsegments\x18\x03 \x03(\v2\x12.strake.v1.SegmentR\bsegments\"\x88\x02\n" +
 	"\x13AcquireLeaseRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x18\n" +
 	"\asession\x18\x02 \x01(\x04R\asession\x12\x16\n" +
@@ -11429,7 +11453,8 @@ const file_meta_proto_rawDesc = "" +
 	" \x01(\x04R\x05token\x12\x16\n" +
 	"\x06resume\x18\v \x01(\bR\x06resume\x12\x1d\n" +
 	"\n" +
-	"resume_seq\x18\f \x01(\x04R\tresumeSeq\"\xcc\x01\n" +
+	"resume_seq\x18\f \x01(\x04R\tresumeSeq\x12\x16\n" +
+	"\x06hidden\x18\r \x01(\bR\x06hidden\"\xcc\x01\n" +
 	"\x11AcquireLeaseReply\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12.\n" +
 	"\x04open\x18\x02 \x01(\v2\x1a.strake.v1.OpenVolumeReplyR\x04open\x12*\n" +
@@ -11492,14 +11517,16 @@ const file_meta_proto_rawDesc = "" +
 	"\x04flat\x18\b \x01(\bR\x04flat\x125\n" +
 	"\n" +
 	"compaction\x18\t \x01(\v2\x15.strake.v1.CompactionR\n" +
-	"compaction\"\xdb\x01\n" +
+	"compaction\"\x8d\x02\n" +
 	"\n" +
 	"Compaction\x12'\n" +
 	"\x06shared\x18\x01 \x03(\v2\x0f.strake.v1.SealR\x06shared\x12+\n" +
 	"\bunshared\x18\x02 \x03(\v2\x0f.strake.v1.SealR\bunshared\x12%\n" +
 	"\x05pages\x18\x03 \x03(\v2\x0f.strake.v1.SealR\x05pages\x124\n" +
 	"\tsnapshots\x18\x04 \x03(\v2\x16.strake.v1.SnapshotMapR\tsnapshots\x12\x1a\n" +
-	"\breleased\x18\x05 \x03(\x04R\breleased\"=\n" +
+	"\breleased\x18\x05 \x03(\x04R\breleased\x12\x16\n" +
+	"\x06unused\x18\x06 \x03(\x04R\x06unused\x12\x18\n" +
+	"\arebased\x18\a \x01(\bR\arebased\"=\n" +
 	"\vSnapshotMap\x12\x1a\n" +
 	"\bsnapshot\x18\x01 \x01(\x04R\bsnapshot\x12\x12\n" +
 	"\x04page\x18\x02 \x01(\fR\x04page\"+\n" +

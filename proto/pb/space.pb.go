@@ -368,6 +368,7 @@ type ListHeldSegmentsReply struct {
 	Next           uint64                 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`          // the next page's after; 0: this is the last page
 	SnapshotsStamp uint64                 `protobuf:"varint,4,opt,name=snapshots_stamp,json=snapshotsStamp,proto3" json:"snapshots_stamp,omitempty"`
 	Covers         uint64                 `protobuf:"varint,5,opt,name=covers,proto3" json:"covers,omitempty"` // of the volume's newest root
+	Origin         *HoldingSnapshot       `protobuf:"bytes,6,opt,name=origin,proto3" json:"origin,omitempty"`  // set if the branch must catch up with its new map
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -437,11 +438,19 @@ func (x *ListHeldSegmentsReply) GetCovers() uint64 {
 	return 0
 }
 
+func (x *ListHeldSegmentsReply) GetOrigin() *HoldingSnapshot {
+	if x != nil {
+		return x.Origin
+	}
+	return nil
+}
+
 type HoldingSnapshot struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Seq           uint64                 `protobuf:"varint,2,opt,name=seq,proto3" json:"seq,omitempty"`
-	InUse         bool                   `protobuf:"varint,3,opt,name=in_use,json=inUse,proto3" json:"in_use,omitempty"` // a reader or a clone has a copy of its map
+	InUse         bool                   `protobuf:"varint,3,opt,name=in_use,json=inUse,proto3" json:"in_use,omitempty"` // it cannot get a new map now, because of a reader or a clone
+	Dependents    uint32                 `protobuf:"varint,4,opt,name=dependents,proto3" json:"dependents,omitempty"`    // clones and their snapshots, whose maps must follow its own
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -495,6 +504,13 @@ func (x *HoldingSnapshot) GetInUse() bool {
 		return x.InUse
 	}
 	return false
+}
+
+func (x *HoldingSnapshot) GetDependents() uint32 {
+	if x != nil {
+		return x.Dependents
+	}
+	return 0
 }
 
 type HeldSegment struct {
@@ -1066,17 +1082,21 @@ const file_space_proto_rawDesc = "" +
 	"dataShards\"G\n" +
 	"\x17ListHeldSegmentsRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x14\n" +
-	"\x05after\x18\x02 \x01(\x04R\x05after\"\xda\x01\n" +
+	"\x05after\x18\x02 \x01(\x04R\x05after\"\x8e\x02\n" +
 	"\x15ListHeldSegmentsReply\x128\n" +
 	"\tsnapshots\x18\x01 \x03(\v2\x1a.strake.v1.HoldingSnapshotR\tsnapshots\x122\n" +
 	"\bsegments\x18\x02 \x03(\v2\x16.strake.v1.HeldSegmentR\bsegments\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\x04R\x04next\x12'\n" +
 	"\x0fsnapshots_stamp\x18\x04 \x01(\x04R\x0esnapshotsStamp\x12\x16\n" +
-	"\x06covers\x18\x05 \x01(\x04R\x06covers\"J\n" +
+	"\x06covers\x18\x05 \x01(\x04R\x06covers\x122\n" +
+	"\x06origin\x18\x06 \x01(\v2\x1a.strake.v1.HoldingSnapshotR\x06origin\"j\n" +
 	"\x0fHoldingSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03seq\x18\x02 \x01(\x04R\x03seq\x12\x15\n" +
-	"\x06in_use\x18\x03 \x01(\bR\x05inUse\"\xb7\x01\n" +
+	"\x06in_use\x18\x03 \x01(\bR\x05inUse\x12\x1e\n" +
+	"\n" +
+	"dependents\x18\x04 \x01(\rR\n" +
+	"dependents\"\xb7\x01\n" +
 	"\vHeldSegment\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x10\n" +
 	"\x03map\x18\x02 \x01(\bR\x03map\x12\x16\n" +
@@ -1156,28 +1176,29 @@ var file_space_proto_depIdxs = []int32{
 	1,  // 0: strake.v1.ReportSpaceRequest.exclusive:type_name -> strake.v1.SnapshotSpace
 	5,  // 1: strake.v1.ListHeldSegmentsReply.snapshots:type_name -> strake.v1.HoldingSnapshot
 	6,  // 2: strake.v1.ListHeldSegmentsReply.segments:type_name -> strake.v1.HeldSegment
-	16, // 3: strake.v1.VolumeSpaceReply.volume:type_name -> strake.v1.Volume
-	0,  // 4: strake.v1.Space.ReportSpace:input_type -> strake.v1.ReportSpaceRequest
-	3,  // 5: strake.v1.Space.ListHeldSegments:input_type -> strake.v1.ListHeldSegmentsRequest
-	7,  // 6: strake.v1.Space.GetSnapshotMap:input_type -> strake.v1.GetSnapshotMapRequest
-	8,  // 7: strake.v1.Space.ReserveSpace:input_type -> strake.v1.ReserveSpaceRequest
-	9,  // 8: strake.v1.Space.ReleaseEmergencyReserve:input_type -> strake.v1.ReleaseEmergencyReserveRequest
-	11, // 9: strake.v1.Space.GetImportAdmission:input_type -> strake.v1.GetImportAdmissionRequest
-	14, // 10: strake.v1.Space.GetCellSettings:input_type -> strake.v1.GetCellSettingsRequest
-	15, // 11: strake.v1.Space.SetCellSettings:input_type -> strake.v1.SetCellSettingsRequest
-	2,  // 12: strake.v1.Space.ReportSpace:output_type -> strake.v1.ReportSpaceReply
-	4,  // 13: strake.v1.Space.ListHeldSegments:output_type -> strake.v1.ListHeldSegmentsReply
-	17, // 14: strake.v1.Space.GetSnapshotMap:output_type -> strake.v1.OpenVolumeReply
-	10, // 15: strake.v1.Space.ReserveSpace:output_type -> strake.v1.VolumeSpaceReply
-	10, // 16: strake.v1.Space.ReleaseEmergencyReserve:output_type -> strake.v1.VolumeSpaceReply
-	12, // 17: strake.v1.Space.GetImportAdmission:output_type -> strake.v1.GetImportAdmissionReply
-	13, // 18: strake.v1.Space.GetCellSettings:output_type -> strake.v1.CellSettings
-	13, // 19: strake.v1.Space.SetCellSettings:output_type -> strake.v1.CellSettings
-	12, // [12:20] is the sub-list for method output_type
-	4,  // [4:12] is the sub-list for method input_type
-	4,  // [4:4] is the sub-list for extension type_name
-	4,  // [4:4] is the sub-list for extension extendee
-	0,  // [0:4] is the sub-list for field type_name
+	5,  // 3: strake.v1.ListHeldSegmentsReply.origin:type_name -> strake.v1.HoldingSnapshot
+	16, // 4: strake.v1.VolumeSpaceReply.volume:type_name -> strake.v1.Volume
+	0,  // 5: strake.v1.Space.ReportSpace:input_type -> strake.v1.ReportSpaceRequest
+	3,  // 6: strake.v1.Space.ListHeldSegments:input_type -> strake.v1.ListHeldSegmentsRequest
+	7,  // 7: strake.v1.Space.GetSnapshotMap:input_type -> strake.v1.GetSnapshotMapRequest
+	8,  // 8: strake.v1.Space.ReserveSpace:input_type -> strake.v1.ReserveSpaceRequest
+	9,  // 9: strake.v1.Space.ReleaseEmergencyReserve:input_type -> strake.v1.ReleaseEmergencyReserveRequest
+	11, // 10: strake.v1.Space.GetImportAdmission:input_type -> strake.v1.GetImportAdmissionRequest
+	14, // 11: strake.v1.Space.GetCellSettings:input_type -> strake.v1.GetCellSettingsRequest
+	15, // 12: strake.v1.Space.SetCellSettings:input_type -> strake.v1.SetCellSettingsRequest
+	2,  // 13: strake.v1.Space.ReportSpace:output_type -> strake.v1.ReportSpaceReply
+	4,  // 14: strake.v1.Space.ListHeldSegments:output_type -> strake.v1.ListHeldSegmentsReply
+	17, // 15: strake.v1.Space.GetSnapshotMap:output_type -> strake.v1.OpenVolumeReply
+	10, // 16: strake.v1.Space.ReserveSpace:output_type -> strake.v1.VolumeSpaceReply
+	10, // 17: strake.v1.Space.ReleaseEmergencyReserve:output_type -> strake.v1.VolumeSpaceReply
+	12, // 18: strake.v1.Space.GetImportAdmission:output_type -> strake.v1.GetImportAdmissionReply
+	13, // 19: strake.v1.Space.GetCellSettings:output_type -> strake.v1.CellSettings
+	13, // 20: strake.v1.Space.SetCellSettings:output_type -> strake.v1.CellSettings
+	13, // [13:21] is the sub-list for method output_type
+	5,  // [5:13] is the sub-list for method input_type
+	5,  // [5:5] is the sub-list for extension type_name
+	5,  // [5:5] is the sub-list for extension extendee
+	0,  // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_space_proto_init() }

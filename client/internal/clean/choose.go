@@ -28,6 +28,8 @@ type Segment struct {
 	Held   bool       // a snapshot needs it for now
 	// Compact: snapshots hold it, and Live includes their blocks. Package compact empties it.
 	Compact bool
+	// Cloned: one of those snapshots has clones, so it is freed only once they have caught up.
+	Cloned bool
 }
 
 // Needs is what n blocks take on all shards when they lie in full stripes.

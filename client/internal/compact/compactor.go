@@ -36,6 +36,7 @@ type Compactor struct {
 
 	// The last listing, and the version of the volume for which it is valid; 0: none.
 	snapshots []*pb.HoldingSnapshot
+	origin    *pb.HoldingSnapshot // nil unless the volume is behind it
 	segments  []*pb.HeldSegment
 	covers    layout.Seq
 	stamp     uint64
@@ -51,6 +52,19 @@ func New(cfg Config) *Compactor {
 	return &Compactor{cfg: cfg, lease: cfg.Writer.Lease(), measured: map[uint64]measure{}, pages: map[uint64]map[layout.SegmentID]uint64{}}
 }
 
+// refresh makes the listing valid for a version of the volume.
+func (c *Compactor) refresh(ctx context.Context, version uint64) error {
+	if c.version == version {
+		return nil
+	}
+	err := c.list(ctx)
+	if err == nil {
+		c.version = version
+		c.forgetGone()
+	}
+	return err
+}
+
 // list fetches the snapshots and the segments that they hold. If the snapshots change between
 // two pages, it starts again.
 func (c *Compactor) list(ctx context.Context) error {
@@ -64,7 +78,7 @@ func (c *Compactor) list(ctx context.Context) error {
 			after, c.segments = 0, nil
 			continue
 		}
-		c.snapshots, c.stamp, c.covers = r.Snapshots, r.SnapshotsStamp, layout.Seq(r.Covers)
+		c.snapshots, c.origin, c.stamp, c.covers = r.Snapshots, r.Origin, r.SnapshotsStamp, layout.Seq(r.Covers)
 		c.segments = append(c.segments, r.Segments...)
 		if after = r.Next; after == 0 {
 			return nil

@@ -14,7 +14,10 @@
 //     it, and at most that view's. That keeps the invariant above for copies, and keeps them from
 //     tenants with whom only an older tag is shared.
 //   - Nothing changes until the command is applied, so a Compactor may stop at any point. The
-//     metadata service refuses the command if a reader or a clone has a copy of an old map.
+//     metadata service refuses the command if a reader has a copy of an old map.
+//   - Of its ancestors' segments, a clone needs only those that its origin's map refers to, unless
+//     it is marked as behind. The origin then keeps its map and the replaced segments until the
+//     clone's own Compactor has caught up.
 //
 // A Compactor has one caller at a time. The package follows the rules of package task.
 package compact

@@ -36,30 +36,41 @@ type round struct {
 }
 
 // Compact empties and frees the victims, or changes nothing. It returns the bytes that it copied.
-// Error: Busy if a snapshot was opened, cloned or taken at the wrong moment.
+// Error: Busy if a snapshot was opened or taken at the wrong moment.
 func (c *Compactor) Compact(ctx context.Context, plan Round) (moved int64, err error) {
-	defer func() { c.version = 0 }()
-	caller := c.cfg.Caller
-	caller.Class = plan.Class
-	r := &round{Compactor: c, Round: plan}
-	r.data = output{ctx: ctx, caller: caller, lease: c.lease, avoid: c.avoid, copies: true}
-	r.pages = output{ctx: ctx, caller: caller, lease: c.lease, avoid: c.avoid}
-	err = r.prepare(ctx)
-	if c.avoid = slices.Concat(r.data.failed(), r.pages.failed()); err != nil {
-		c.cfg.Writer.Drop(slices.Concat(r.data.seals, r.pages.seals))
-		return 0, err
-	}
-	for _, s := range r.result.Snapshots {
-		delete(c.pages, s.Snapshot)
-	}
-	r.result.Copies, r.result.Pages = r.data.seals, r.pages.seals
-	if err := c.cfg.Writer.Compact(ctx, &r.result); err != nil {
+	r := c.newRound(ctx, plan)
+	if err := r.finish(ctx, r.prepare(ctx)); err != nil {
 		return 0, err
 	}
 	for _, mv := range r.result.Moves {
 		moved += mv.From.Count.Bytes()
 	}
 	return moved, nil
+}
+
+func (c *Compactor) newRound(ctx context.Context, plan Round) *round {
+	caller := c.cfg.Caller
+	caller.Class = plan.Class
+	return &round{Compactor: c, Round: plan,
+		data:  output{ctx: ctx, caller: caller, lease: c.lease, avoid: c.avoid, copies: true},
+		pages: output{ctx: ctx, caller: caller, lease: c.lease, avoid: c.avoid}}
+}
+
+// finish records the round, or drops its segments if preparing it has failed with err.
+func (r *round) finish(ctx context.Context, err error) error {
+	r.version = 0
+	if r.avoid = slices.Concat(r.data.failed(), r.pages.failed()); err != nil {
+		r.cfg.Writer.Drop(slices.Concat(r.data.seals, r.pages.seals))
+		return err
+	}
+	for _, s := range r.result.Snapshots {
+		delete(r.Compactor.pages, s.Snapshot)
+	}
+	for _, id := range r.Victims { // they may be kept for clones
+		delete(r.measured, uint64(id))
+	}
+	r.result.Copies, r.result.Pages = r.data.seals, r.pages.seals
+	return r.cfg.Writer.Compact(ctx, &r.result)
 }
 
 // prepare writes the copies and the snapshots' new maps.
@@ -95,7 +106,10 @@ func (r *round) prepare(ctx context.Context) error {
 	for _, view := range slices.Sorted(maps.Keys(holding)) {
 		snapshots = append(snapshots, r.snapshots[view])
 	}
-	return r.rewriteAll(ctx, snapshots, newest.Id)
+	r.result.Unused = slices.Clone(r.Victims)
+	return r.rewriteAll(ctx, snapshots, newest.Id, func(context.Context, []layout.SegmentID) ([]layout.SegmentID, []volmap.Move, error) {
+		return r.Victims, r.result.Moves, nil
+	})
 }
 
 // copyAll copies the segments' live blocks, grouped by the oldest view that refers to them.
@@ -156,13 +170,17 @@ func (r *round) copyGroup(ctx context.Context, list []clean.Live, seqs seqRange)
 	return nil
 }
 
+// change returns, for a map that refers to some segments, which segments it must leave, and where
+// their blocks are now.
+type change func(ctx context.Context, used []layout.SegmentID) (leave []layout.SegmentID, moves []volmap.Move, err error)
+
 // rewriteAll writes new maps for some snapshots, and then for those taken after the one with
 // the ID newest.
-func (r *round) rewriteAll(ctx context.Context, snapshots []*pb.HoldingSnapshot, newest uint64) (err error) {
+func (r *round) rewriteAll(ctx context.Context, snapshots []*pb.HoldingSnapshot, newest uint64, how change) (err error) {
 	for try := 0; len(snapshots) > 0 && try <= lateRounds; try++ {
 		for _, s := range snapshots {
 			// One that is gone needs no map. The metadata service checks that it is.
-			if err := r.rewrite(ctx, s); err != nil && errs.KindOf(err) != errs.NotFound {
+			if err := r.rewrite(ctx, s, how); err != nil && errs.KindOf(err) != errs.NotFound {
 				return errs.Wrap(err, "snapshot %d", s.Id)
 			}
 			newest = max(newest, s.Id)
@@ -177,16 +195,24 @@ func (r *round) rewriteAll(ctx context.Context, snapshots []*pb.HoldingSnapshot,
 	return nil
 }
 
-// rewrite writes a snapshot's new map, unless its map needs nothing of the victims.
-func (r *round) rewrite(ctx context.Context, s *pb.HoldingSnapshot) error {
+// rewrite writes a snapshot's new map, unless its map needs nothing of the segments to leave.
+func (r *round) rewrite(ctx context.Context, s *pb.HoldingSnapshot, how change) error {
 	return r.withSnapshot(ctx, s, func(m *volmap.Map, covered bool) error {
-		if _, err := m.Remap(ctx, r.result.Moves); err != nil {
+		used, err := m.Segments(ctx)
+		if err != nil {
 			return err
 		}
+		leave, moves, err := how(ctx, used)
+		if err != nil {
+			return err
+		}
+		needs := func(id layout.SegmentID) bool { return !covered || slices.Contains(used, id) }
+		r.result.Unused = slices.DeleteFunc(r.result.Unused, needs)
 		var root extent.Root
-		unchanged, err := m.Unchanged(ctx, r.Victims)
-		if err == nil && !(covered && unchanged) {
-			root, err = m.Rewrite(ctx, r.Victims, &pageStore{out: &r.pages})
+		if !covered || slices.ContainsFunc(leave, needs) {
+			if _, err = m.Remap(ctx, moves); err == nil {
+				root, err = m.Rewrite(ctx, leave, &pageStore{out: &r.pages})
+			}
 		}
 		if err == nil {
 			r.result.Snapshots = append(r.result.Snapshots, &pb.SnapshotMap{Snapshot: s.Id, Page: root})

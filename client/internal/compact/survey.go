@@ -32,7 +32,7 @@ type Request struct {
 type Survey struct {
 	// Segments can be compacted. Live counts the blocks that any view needs.
 	Segments []clean.Segment
-	// InUse cannot, because a reader or a clone has the map of one of their snapshots.
+	// InUse cannot, because one of their snapshots may not get a new map now.
 	InUse map[layout.SegmentID]bool
 	// Exclusive is what each snapshot alone refers to, as of Stamp. It is nil if that is next to nothing.
 	Exclusive []*pb.SnapshotSpace
@@ -50,12 +50,8 @@ type measure struct {
 // Survey measures the segments that snapshots hold. It loads only the maps of snapshots whose
 // neighbours or segments have changed since the last call.
 func (c *Compactor) Survey(ctx context.Context, r Request) (s Survey, err error) {
-	if c.version != r.Version {
-		if err := c.list(ctx); err != nil {
-			return s, err
-		}
-		c.version = r.Version
-		c.forgetGone()
+	if err := c.refresh(ctx, r.Version); err != nil {
+		return s, err
 	}
 	head, g := countsOf(slices.Concat(r.Data, r.Pages)), c.cfg.Writer.Geometry()
 	s.InUse, s.Stamp = map[layout.SegmentID]bool{}, c.stamp
@@ -109,14 +105,20 @@ func (c *Compactor) forgetGone() {
 	maps.DeleteFunc(c.pages, func(id uint64, _ map[layout.SegmentID]uint64) bool { return !snapshots[id] })
 }
 
-// mapCost returns the space that a copy of the volume's map for each snapshot takes. Snapshots
-// stop sharing the pages that a compaction changes, so less garbage than that is left alone.
+// mapCost returns the space that a copy of the volume's map for each snapshot and clone takes.
+// They stop sharing the pages that a compaction changes, so less garbage than that is left alone.
 func (c *Compactor) mapCost(pages []extent.SegmentLive, g layout.Geometry) int64 {
 	var blocks uint64
 	for _, s := range pages {
 		blocks += s.Blocks
 	}
-	return int64(len(c.snapshots)) * clean.Needs(layout.BlockCount(blocks), g)
+	var views int64
+	for _, s := range c.snapshots {
+		if !s.InUse {
+			views += 1 + int64(s.Dependents)
+		}
+	}
+	return views * clean.Needs(layout.BlockCount(blocks), g)
 }
 
 // measureData measures the data segments whose witnesses have changed. One that is older than
@@ -235,6 +237,7 @@ func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout
 				out.Live += layout.BlockCount(c.pages[holder.Id][out.ID])
 			}
 		}
+		out.Cloned = slices.ContainsFunc(c.holders(s), func(h *pb.HoldingSnapshot) bool { return h.Dependents > 0 })
 		if !inUse[out.ID] && (withPages || !s.Map) {
 			list = append(list, out)
 		}
@@ -251,7 +254,7 @@ func (c *Compactor) exclusive(g layout.Geometry) (list []*pb.SnapshotSpace) {
 		}
 	}
 	for _, s := range c.snapshots {
-		if !s.InUse {
+		if !s.InUse && s.Dependents == 0 {
 			list = append(list, &pb.SnapshotSpace{Snapshot: s.Id, Bytes: uint64(clean.Needs(sums[s.Id], g))})
 		}
 	}

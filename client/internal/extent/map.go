@@ -32,6 +32,13 @@ func New() *Map {
 	return m
 }
 
+// NewAfter returns an empty map whose log continues after a seq.
+func NewAfter(seq layout.Seq) *Map {
+	m := New()
+	m.covers, m.applied = seq, seq
+	return m
+}
+
 // Open is the map that root describes. No page is loaded yet; the first call
 // that needs one asks for it. The headers after Covers are to be applied next.
 // Errors are of kind Corrupt or Version.

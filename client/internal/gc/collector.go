@@ -77,6 +77,7 @@ type Space interface {
 
 // Compactor empties segments that snapshots hold. See compact.Compactor.
 type Compactor interface {
+	CatchUp(ctx context.Context, version uint64, class layout.Class) (done bool, err error)
 	Survey(ctx context.Context, r compact.Request) (compact.Survey, error)
 	Compact(ctx context.Context, r compact.Round) (moved int64, err error)
 }

@@ -17,24 +17,33 @@ import (
 const maxCompacted = 256
 
 // survey adds to a usage the segments that can be compacted, and takes them out of the
-// candidates. A failure only postpones that.
-func (c *Collector) survey(ctx context.Context, u *usage, s *state, info *pb.Volume) {
+// candidates. A failure only postpones that. If the volume has first caught up with its origin, the
+// usage is outdated instead.
+func (c *Collector) survey(ctx context.Context, u *usage, s *state, info *pb.Volume) (outdated bool) {
 	if info.SnapshotsStamp == 0 || planted.Is(planted.SnapshotsKeepGarbage) {
 		c.failedSurveys = 0
-		return
+		return false
 	}
-	found, err := c.cfg.Compactor.Survey(ctx, compact.Request{Version: info.SnapshotsStamp, Data: u.data, Pages: u.allPages,
-		Least: c.leastGarbage(s), Busy: s.busy})
+	var found compact.Survey
+	outdated, err := c.cfg.Compactor.CatchUp(ctx, info.SnapshotsStamp, c.cfg.Class)
+	if outdated {
+		return true
+	}
+	if err == nil {
+		found, err = c.cfg.Compactor.Survey(ctx, compact.Request{Version: info.SnapshotsStamp, Data: u.data, Pages: u.allPages,
+			Least: c.leastGarbage(s), Busy: s.busy})
+	}
+	changed := errs.KindOf(err) == errs.NotFound || errs.KindOf(err) == errs.Busy // a snapshot was just removed, taken or opened
 	switch kind := errs.KindOf(err); {
 	case kind == errs.Version: // until all metadata servers are upgraded
-		return
+		return false
 	case err == nil:
 		c.failedSurveys = 0
 	case ctx.Err() == nil:
-		if c.failedSurveys++; kind != errs.NotFound { // else a snapshot was just removed
+		if c.failedSurveys++; !changed {
 			c.cfg.Log.Warn("garbage in snapshots not measured", "volume", c.cfg.Volume, "err", err)
 		}
-		if found = (compact.Survey{}); !s.periodic && len(info.LostSegments) == 0 && kind != errs.NotFound {
+		if found = (compact.Survey{}); !s.periodic && len(info.LostSegments) == 0 && !changed {
 			s.undone = errs.Wrap(err, "measure the garbage in snapshots")
 		}
 	}
@@ -47,6 +56,7 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *state, info *pb.Vol
 		}
 		return held
 	})
+	return false
 }
 
 // compact runs a round whose victims are held by snapshots.

@@ -55,7 +55,9 @@ func (c *Collector) assess(ctx context.Context, s *state) (info *pb.Volume, u us
 				continue
 			}
 		}
-		c.survey(ctx, &u, s, info)
+		if c.survey(ctx, &u, s, info) {
+			continue
+		}
 		if err := c.report(ctx, c.describe(&u, info), s.measured, info.Pressed); err != nil {
 			return nil, u, err
 		}
@@ -91,7 +93,8 @@ func (c *Collector) describe(u *usage, info *pb.Volume) *pb.ReportSpaceRequest {
 // that writes can use soon: none that a snapshot keeps, and none on servers that are down.
 func (c *Collector) emptiable(u *usage, info *pb.Volume, now bool) []clean.Segment {
 	list := slices.Concat(u.candidates, slices.DeleteFunc(slices.Clone(u.survey.Segments), func(s clean.Segment) bool {
-		return slices.Contains(info.GetLostSegments(), uint64(s.ID))
+		// Copies for clones stay out of the collectors' reserve, because a clone may be slow to catch up.
+		return slices.Contains(info.GetLostSegments(), uint64(s.ID)) || s.Cloned && uint64(clean.Needs(s.Live, c.geometry)) > c.pressure.GetRoom()
 	}))
 	if !now {
 		return list

@@ -105,8 +105,8 @@ func (l *Log) replay(ctx context.Context, view *pb.OpenVolumeReply) (r replayed,
 
 // rootTree returns the extent tree of a map root, or an empty one if there is no root.
 func rootTree(root *pb.Root) (*extent.Map, error) {
-	if root.GetNumber() == 0 {
-		return extent.New(), nil
+	if len(root.GetPage()) == 0 { // a new volume, or the head of a purged branch
+		return extent.NewAfter(layout.Seq(root.GetCovers())), nil
 	}
 	tree, err := extent.Open(extent.Root(root.Page))
 	return tree, errs.Wrap(err, "read map root %d", root.Number)

@@ -88,17 +88,20 @@ func (m *Map) Unmap(moves []Move, copies []layout.SegmentID) {
 	m.Forget(copies...)
 }
 
-// Unchanged reports whether a snapshot's map is still that of its root, and has nothing in the
-// released segments.
-func (m *Map) Unchanged(ctx context.Context, released []layout.SegmentID) (bool, error) {
-	if m.tree.Dirty().Runs > 0 {
-		return false, nil
+// Segments returns the data and map segments that the map refers to. Unless the map is settled,
+// they may include some that it no longer does.
+func (m *Map) Segments(ctx context.Context) (ids []layout.SegmentID, err error) {
+	data, err := m.DataSegments(ctx)
+	if err != nil {
+		return nil, err
 	}
-	err := m.checkReleased(ctx, released)
-	if errs.KindOf(err) == errs.Busy {
-		return false, nil
+	pages, err := m.MapSegments(ctx)
+	for _, s := range slices.Concat(data, pages) {
+		if s.Blocks > 0 {
+			ids = append(ids, s.Segment)
+		}
 	}
-	return err == nil, err
+	return ids, err
 }
 
 // PageStore stores the pages of a map that is rewritten.
@@ -135,19 +138,15 @@ func (m *Map) Rewrite(ctx context.Context, released []layout.SegmentID, store Pa
 		return nil, err
 	}
 	m.tree.Committed(c)
-	return c.Root(), m.checkReleased(ctx, released)
+	return c.Root(), m.CheckReleased(ctx, released)
 }
 
-// checkReleased fails if the map has a block or a page in one of the segments.
-func (m *Map) checkReleased(ctx context.Context, released []layout.SegmentID) error {
-	data, err := m.DataSegments(ctx)
-	if err != nil {
-		return err
-	}
-	pages, err := m.MapSegments(ctx)
-	for _, s := range slices.Concat(data, pages) {
-		if s.Blocks > 0 && slices.Contains(released, s.Segment) {
-			return errs.New(errs.Busy, "", "%d blocks of segment %d were not copied", s.Blocks, s.Segment)
+// CheckReleased fails if the map has a block or a page in one of the segments.
+func (m *Map) CheckReleased(ctx context.Context, released []layout.SegmentID) error {
+	ids, err := m.Segments(ctx)
+	for _, id := range ids {
+		if slices.Contains(released, id) {
+			return errs.New(errs.Busy, "", "the map still refers to segment %d", id)
 		}
 	}
 	return err

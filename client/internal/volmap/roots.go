@@ -50,6 +50,10 @@ func (r *Roots) MovePages(segments []layout.SegmentID, flat bool) {
 	r.flat = r.flat || flat
 }
 
+// Rebased makes the next root find out again which segments belong to ancestors. No checkpoint
+// may be in progress.
+func (r *Roots) Rebased() { r.foreign = nil }
+
 // MayBeEmpty makes the next root retire those of some data segments that have no live block.
 func (r *Roots) MayBeEmpty(segments []layout.SegmentID) {
 	r.m.mu.Lock()

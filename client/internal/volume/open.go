@@ -120,7 +120,7 @@ func (s *Set) openLeased(ctx context.Context, request *pb.AcquireLeaseRequest, f
 // Collect opens a volume that has no writer, collects its garbage in the background class,
 // and closes it.
 func (s *Set) Collect(ctx context.Context, id layout.VolumeID) (gc.Report, error) {
-	h, err := s.openLeased(ctx, &pb.AcquireLeaseRequest{Volume: uint64(id)}, Flow{Class: layout.ClassBackground})
+	h, err := s.openLeased(ctx, &pb.AcquireLeaseRequest{Volume: uint64(id), Hidden: true}, Flow{Class: layout.ClassBackground})
 	if err != nil {
 		return gc.Report{}, errs.Wrap(err, "open volume %d", id)
 	}

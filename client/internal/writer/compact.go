@@ -20,6 +20,9 @@ type Compaction struct {
 	Snapshots     []*pb.SnapshotMap
 	// The data and map segments that are replaced.
 	Released, ReleasedPages []layout.SegmentID
+	// See state.CompactSnapshots for these.
+	Unused  []layout.SegmentID
+	Rebased bool
 }
 
 // Compact points the volume's map at a compaction's copies, and records its root together with
@@ -52,8 +55,12 @@ func (w *Writer) tryCompact(c *Compaction) error {
 	}
 	w.checkpoints.roots.MovePages(c.ReleasedPages, false)
 	w.checkpoints.roots.MayBeEmpty(c.Released)
+	if c.Rebased {
+		w.checkpoints.roots.Rebased()
+	}
 	err = w.tryCheckpoint(w.ctx, func(r *pb.RecordRootRequest) {
-		r.Compaction = &pb.Compaction{Snapshots: c.Snapshots, Released: session.IDs(slices.Concat(c.Released, c.ReleasedPages))}
+		r.Compaction = &pb.Compaction{Snapshots: c.Snapshots, Released: session.IDs(slices.Concat(c.Released, c.ReleasedPages)),
+			Unused: session.IDs(c.Unused), Rebased: c.Rebased}
 		for _, seal := range c.Pages {
 			r.Compaction.Pages = append(r.Compaction.Pages, session.SealToPB(seal))
 		}

@@ -90,7 +90,13 @@ func (o *Oracle) Committed(cmd state.Command, r *state.Result, view *state.View)
 	}
 	switch c := cmd.(type) {
 	case state.AcquireLease:
-		o.leaseTaken(r)
+		if o.leaseTaken(r); c.Hidden {
+			o.Rare("a purged branch leased")
+		}
+	case state.CompactSnapshots:
+		if c.Rebased {
+			o.Rare("a clone caught up with its origin")
+		}
 	case state.ChangeDevices:
 		if c.Change == state.GiveUpDevice {
 			o.Rare("a device given up")

@@ -52,9 +52,10 @@ func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state
 			held = heldOf(view, v)
 		}
 		a, total := all[v.Tenant], own+held
-		if !v.Removed { // nothing collects the garbage of the others
-			total = min(less(total, garbage(v)), most(view, v))
+		if !v.Purged {
+			total = less(total, garbage(v))
 		}
+		total = min(total, most(view, v))
 		switch {
 		case v.Purged:
 			a.Snapshots += total
@@ -75,8 +76,10 @@ func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state
 
 // most returns what a volume and its snapshots can refer to. The rest is garbage, even if no map
 // checkpoint has counted it yet.
-func most(view *state.View, v *state.Volume) uint64 {
-	bytes := withParity(v)
+func most(view *state.View, v *state.Volume) (bytes uint64) {
+	if !v.Purged {
+		bytes = withParity(v)
+	}
 	for f := range view.NewestFirst(v.ID) {
 		if bytes >= v.StoredBytes {
 			break

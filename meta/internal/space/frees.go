@@ -14,7 +14,10 @@ type Freed struct{ Now, Later uint64 }
 
 // FreesEach is [Governor.Frees] for every snapshot of a branch, in one pass over its segments.
 func (g *Governor) FreesEach(view *state.View, id layout.VolumeID) map[layout.SnapshotID]Freed {
-	bySeq, inUse, stamp := holders(view, id)
+	bySeq, described, stamp := holders(view, id)
+	if len(bySeq) == 0 {
+		return nil
+	}
 	alone := heldAlone(view, id, bySeq)
 	g.mu.Lock()
 	m := g.exclusive[id]
@@ -25,7 +28,7 @@ func (g *Governor) FreesEach(view *state.View, id layout.VolumeID) map[layout.Sn
 		switch {
 		case i == len(bySeq)-1: // only the newest has an estimate of what follows
 			freed.Now, freed.Later = view.Frees(f)
-		case !inUse[i]:
+		case !described[i].InUse && described[i].Dependents == 0:
 			freed.Now = alone[f.ID]
 		}
 		if bytes, ok := m.bytes[f.ID]; ok && m.stamp == stamp {

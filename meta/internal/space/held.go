@@ -16,25 +16,28 @@ const heldPage = 8192
 
 // holders returns a branch's snapshots, oldest first, and a stamp that changes with them and
 // their use. The stamp is 0 if there are none.
-func holders(view *state.View, id layout.VolumeID) (list []*state.Frozen, inUse []bool, stamp uint64) {
+func holders(view *state.View, id layout.VolumeID) (list []*state.Frozen, described []*pb.HoldingSnapshot, stamp uint64) {
 	list = slices.Collect(view.NewestFirst(id))
 	slices.Reverse(list)
 	hash := fnv.New64a()
 	for _, f := range list {
-		branches, read := view.StandOn(f.ID)
-		used := read || len(branches) > 0
-		inUse = append(inUse, used)
-		_ = binary.Write(hash, binary.LittleEndian, f.ID) // a hash takes any write
-		_ = binary.Write(hash, binary.LittleEndian, used)
+		n, movable := view.Dependents(f)
+		described = append(described, &pb.HoldingSnapshot{Id: uint64(f.ID), Seq: uint64(f.Seq), InUse: !movable, Dependents: uint32(n)})
+		_ = binary.Write(hash, binary.LittleEndian, []uint64{uint64(f.ID), uint64(n)}) // a hash takes any write
+		_ = binary.Write(hash, binary.LittleEndian, movable)
 		stamp = hash.Sum64() | 1
 	}
-	return list, inUse, stamp
+	return list, described, stamp
 }
 
 // HeldStamp returns a number that changes with a branch's snapshots, with their use, and when a
-// segment is sealed that was open at the newest. It is 0 if there are none.
+// segment is sealed that was open at the newest. It is 0 if there are none, unless the branch is
+// behind its origin.
 func HeldStamp(view *state.View, v *state.Volume) uint64 {
 	list, _, stamp := holders(view, v.ID)
+	if v.Behind {
+		stamp += 1 << 32
+	}
 	for s := range view.AllUnsealed(v.ID) {
 		if len(list) > 0 && s.ID <= list[len(list)-1].Last {
 			stamp += 2
@@ -45,10 +48,10 @@ func HeldStamp(view *state.View, v *state.Volume) uint64 {
 
 // ListHeld returns a page of the sealed segments that a volume's snapshots hold.
 func ListHeld(view *state.View, v *state.Volume, after layout.SegmentID) *pb.ListHeldSegmentsReply {
-	list, inUse, stamp := holders(view, v.ID)
-	reply := &pb.ListHeldSegmentsReply{SnapshotsStamp: stamp, Covers: uint64(v.Root.Covers)}
-	for i, f := range list {
-		reply.Snapshots = append(reply.Snapshots, &pb.HoldingSnapshot{Id: uint64(f.ID), Seq: uint64(f.Seq), InUse: inUse[i]})
+	list, described, stamp := holders(view, v.ID)
+	reply := &pb.ListHeldSegmentsReply{Snapshots: described, SnapshotsStamp: stamp, Covers: uint64(v.Root.Covers)}
+	if origin, _ := view.SnapshotByID(v.Origin); v.Behind {
+		reply.Origin = &pb.HoldingSnapshot{Id: uint64(origin.ID), Seq: uint64(origin.Seq)}
 	}
 	for read, more := 0, true; more; read += state.MaxPage {
 		if read >= heldPage {

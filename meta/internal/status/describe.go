@@ -42,6 +42,11 @@ func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Vol
 	})
 	if full {
 		out.SnapshotBytes, out.OffTierBytes = view.HeldBySnapshots(v), view.BytesOffTier(v)
+		var exclusive uint64 // measured, where HeldBySnapshots estimates
+		for _, freed := range rp.Space.FreesEach(view, v.ID) {
+			exclusive += freed.Now + freed.Later
+		}
+		out.SnapshotBytes = max(out.SnapshotBytes, exclusive)
 		rp.addLoss(view, view.Lost(rp.Alive.Present), v, out)
 	}
 	return out

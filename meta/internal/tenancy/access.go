@@ -36,7 +36,7 @@ func Access(view *state.View, name string, id layout.VolumeID) (r Rights, ok boo
 
 // Covers reports whether the rights to a segment's volume include the segment.
 func (r Rights) Covers(s *state.Segment) bool {
-	return r.Write || r.Upto != nil && s.ID <= r.Upto.Last && (s.Map || s.Unsealed() || s.Seal.First <= r.Upto.Seq)
+	return r.Write || r.Upto != nil && s.ID <= max(r.Upto.Last, r.Upto.LastCopy) && (s.Map || s.Unsealed() || s.Seal.First <= r.Upto.Seq)
 }
 
 // MayRead reports whether a tenant may read a segment.

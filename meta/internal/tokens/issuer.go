@@ -65,7 +65,7 @@ func allClaims(view *state.View, tenant string, r *pb.GetTokensRequest) (list []
 				c.Tenant = layout.TenantOf(tenant)
 			}
 			if f := rights.Upto; f != nil {
-				c.Limit = token.Limit{Snapshot: f.ID, Seq: f.Seq, Segment: f.Last}
+				c.Limit = token.Limit{Snapshot: f.ID, Seq: f.Seq, Segment: max(f.Last, f.LastCopy)}
 			}
 			if rights.Write && v.Holder != 0 && v.Holder == layout.SessionID(r.GetSession()) {
 				c.WriteEpoch = v.Epoch

@@ -74,7 +74,7 @@ func (v *Volume) Check() error {
 	switch {
 	case layout.CheckName("volume", v.Name) != nil || layout.CheckName("tenant", v.Tenant) != nil || !v.Geometry.Valid() || CheckSize("check", v.SizeBytes) != nil:
 		return broken("I3: volume %d: name %q/%q, geometry %v, size %d", v.ID, v.Tenant, v.Name, v.Geometry, v.SizeBytes)
-	case v.Purged && !v.Removed || v.Purged && v.Holder != 0 || v.Epoch == 0 && (v.Holder != 0 || !v.Closed):
+	case v.Purged && !v.Removed || v.Behind && v.Origin == 0 || v.Epoch == 0 && (v.Holder != 0 || !v.Closed):
 		return broken("I3: volume %d: removed %v, purged %v, epoch %d, holder %d, closed %v", v.ID, v.Removed, v.Purged, v.Epoch, v.Holder, v.Closed)
 	case v.Undecided != "" && v.Closed || len(v.Undecided) > MaxUndecided:
 		return broken("I3: volume %d is undecided though its epochs are closed", v.ID)
@@ -115,7 +115,7 @@ func (v *Volume) CheckSegment(s *Segment) error {
 
 // checkNeeded judges in the slow and obvious way what a segment is needed for.
 func (t *Tables) checkNeeded(s *Segment, v *Volume) error {
-	want := s.State != Dropped && s.Retired == 0 && !v.Purged
+	want := s.State != Dropped && s.Retired == 0 && v.hasHead(s)
 	t.Snapshots.Scan(func(_ layout.SnapshotID, f *Frozen) bool {
 		switch {
 		case f.Volume != v.ID || s.State == Dropped:

@@ -11,7 +11,7 @@
 //	I1  No id is above the highest handed out, and none is handed out twice.
 //	I2  Each device is listed by exactly one server, the one its record names.
 //	I3  A volume's record is possible: name, size, geometry; a holder is a
-//	    session that exists; purged implies removed and not held; undecided
+//	    session that exists; purged implies removed; only a branch is behind; undecided
 //	    implies an epoch that is not closed. Epochs only grow.
 //	I4  A root covers no more than seals, cuts and roots vouch for; root
 //	    numbers grow by one, covers never falls.

@@ -90,7 +90,7 @@ func (t *Tables) MoveToEmptyBranch(f Frozen, head *Volume, to Eviction) {
 // takePlace gives a snapshot the data of another.
 func (f *Frozen) takePlace(of *Frozen) {
 	f.Volume, f.Seq, f.Epoch, f.Root, f.Cuts, f.First, f.Last = of.Volume, of.Seq, of.Epoch, of.Root, of.Cuts, of.First, of.Last
-	f.Compacted = of.Compacted
+	f.Compacted, f.LastCopy = of.Compacted, of.LastCopy
 }
 
 // MakeBranch makes v a hidden branch of head, and puts both.

@@ -31,7 +31,7 @@ func AddCut(v *Volume, c Cut) {
 func (t *Tables) Current(op string, id layout.VolumeID, e layout.Epoch) (*Volume, error) {
 	v := t.Volume(id)
 	switch {
-	case v == nil || v.Purged:
+	case v == nil || v.Purged && (v.Holder == 0 || e != v.Epoch):
 		return nil, errs.New(errs.NotFound, op, "there is no volume %d", id)
 	case e < v.Epoch:
 		return nil, errs.New(errs.StaleEpoch, op, "epoch %d of volume %s has ended: epoch %d belongs to %s", e, v.FullName(), v.Epoch, t.writer(v)).

@@ -29,6 +29,9 @@ type Ancestor struct {
 func (t *Tables) Open(v *Volume) *OpenVolume {
 	// What is unsealed in a closed epoch with a holder is the holder's own.
 	o := &OpenVolume{Volume: *v, Clean: v.Closed && (v.Holder != 0 || v.Unsealed == 0), LastSeq: v.LastCut()}
+	if v.Purged {
+		o.Volume.Root.Page = nil // its head is empty
+	}
 	if !v.Closed {
 		o.LastSeq = t.Vouched(v)
 	}

@@ -204,6 +204,12 @@ type Volume struct {
 	Writer Resumable   `cbor:"30,keyasint,omitempty" since:"8"`
 	Tier   layout.Tier `cbor:"50,keyasint,omitempty" since:"9"` // where its shards belong
 
+	// Behind: the origin has a new map, and the branch or its snapshots may still refer to
+	// segments that only the old one did.
+	Behind bool `cbor:"51,keyasint,omitempty" since:"10"`
+	// KeptUntil is the highest Retired that a compaction gave a segment which it kept for clones.
+	KeptUntil layout.Seq `cbor:"52,keyasint,omitempty" since:"10"`
+
 	Segments      uint64 `cbor:"-"` // that hold or may hold data: not given back, not deleted
 	Unsealed      uint64 `cbor:"-"` // of these, allocated or open
 	StoredBytes   uint64 `cbor:"-"` // in sealed segments, parity included

@@ -65,6 +65,8 @@ type Frozen struct {
 	// Compacted is the root page of a map that covers Seq, and that replaces Root and Cuts for
 	// readers and clones. Root still says which segments the snapshot holds.
 	Compacted []byte `cbor:"32,keyasint,omitempty" since:"10"`
+	// LastCopy is the highest ID of a segment that Compacted may refer to.
+	LastCopy layout.SegmentID `cbor:"33,keyasint,omitempty" since:"10"`
 }
 
 // Map returns the root from which a reader loads the snapshot, and the cuts after it.
@@ -81,6 +83,36 @@ func (f *Frozen) Map() (Root, []Cut) {
 func (t *Tables) InUse(id layout.SnapshotID) bool {
 	return t.Branches.Owns(uint64(id)) || t.Pinned.Owns(uint64(id))
 }
+
+// maxDependents bounds the maps that must follow when one snapshot is compacted.
+const maxDependents = 256
+
+// Dependents counts the branches that descend from a snapshot, and their snapshots. movable
+// means that the snapshot may get a new map: no reader has it or one of those open, and each of
+// the branches has caught up with its origin and has tokens for the copies.
+func (v *View) Dependents(f *Frozen) (n int, movable bool) {
+	var visit func(f *Frozen) bool
+	visit = func(f *Frozen) bool {
+		for branch := range v.Clones(f.ID) {
+			parent, _ := v.t.Volumes.Get(f.Volume)
+			if n++; n > maxDependents || branch.Behind || branch.Tenant != parent.Tenant {
+				return false
+			}
+			for own := range v.NewestFirst(branch.ID) {
+				if n++; n > maxDependents || !visit(own) {
+					return false
+				}
+			}
+		}
+		return !v.t.Pinned.Owns(uint64(f.ID))
+	}
+	movable = visit(f)
+	return n, movable
+}
+
+// hasHead reports whether the head may refer to a segment that is not retired. A purged branch
+// has an empty head while it is leased, for which the holder writes map pages.
+func (v *Volume) hasHead(s *Segment) bool { return !v.Purged || v.Holder != 0 && s.Epoch == v.Epoch }
 
 // snapshotTree files the snapshots of branches in two orders: by seq, for what data
 // segments are needed, and by root number, for what map segments are. Both rise
@@ -129,7 +161,7 @@ func (t *Tables) Needed(s *Segment, v *Volume) bool {
 	switch {
 	case s.State == Dropped:
 		return false
-	case s.Retired == 0 && !v.Purged:
+	case s.Retired == 0 && v.hasHead(s):
 		return true
 	}
 	return t.neededBy(s) != nil

@@ -83,6 +83,9 @@ func (v *View) VolumeByName(tenant, name string) (Volume, bool) {
 // Resolve finds the volume that a reference names: removed ones by id alone,
 // purged ones never. The error is NotFound.
 func (v *View) Resolve(ref VolumeRef) (Volume, error) {
+	if leased, ok := v.t.Volumes.Get(ref.ID); ok && leased.Holder != 0 { // even if it is purged
+		return *leased, nil
+	}
 	found, err := v.t.Resolve("look up volume", ref)
 	if err != nil {
 		return Volume{}, err
