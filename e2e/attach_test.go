@@ -50,7 +50,7 @@ func awaitAttachment(t *testing.T, c *cluster.Cluster, name, what string, ok fun
 	}
 }
 
-func mounted(t *testing.T, device string) string {
+func mounted(t testing.TB, device string) string {
 	t.Helper()
 	dir := t.TempDir()
 	tool(t, "mount", device, dir)

@@ -1,12 +1,14 @@
 package compat
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
+	"strake/client"
 	"strake/client/checkpoint"
 	"strake/e2e/archive/s3test"
 	"strake/e2e/release"
@@ -21,6 +23,7 @@ var storedCases = []struct {
 	since release.Release
 	store func(c *cell) (check func())
 }{
+	{release.First, storeGarbage},
 	{release.Second, storeDataset},
 	{release.Second, storeCheckpoints},
 	{release.Second, storeArchives},
@@ -52,6 +55,24 @@ func (c *cell) prints(want, format string, args ...any) {
 	c.t.Helper()
 	if got := c.run(c.current, format, args...); got != want {
 		c.t.Errorf("%s: got %d bytes that differ from the %d stored", fmt.Sprintf(format, args...), len(got), len(want))
+	}
+}
+
+// storeGarbage leaves garbage in a snapshot with a clone, which the releases never free.
+func storeGarbage(c *cell) func() {
+	c.create(c.old, "aged", "--k 4 --m 2")
+	for i := range 4 {
+		c.write(c.old, "aged", 0, volumeSize-i*100_000)
+	}
+	c.snapshot(c.old, "snapshot", "aged@kept")
+	c.clone(c.old, "aged@kept", "aged-clone")
+	c.write(c.old, "aged-clone", mib, 5000)
+	return func() {
+		c.eventually(func() bool {
+			var info client.VolumeInfo
+			must(c.t, json.Unmarshal([]byte(c.run(c.current, "volume show aged -o json")), &info))
+			return info.StoredBytes <= volumeSize*3/2+8*mib
+		})
 	}
 }
 

@@ -58,6 +58,9 @@ func TestATenantPastItsStoredQuotaGetsNothingNewUntilItFreesSpace(t *testing.T) 
 		} {
 			failsSaying(t, what, err, client.ErrNoSpace, "MiB in removed volumes", "quota is 22", "--now", "--quota-stored")
 		}
+		if said, err := acme.ExplainVolume(ctx, "v"); err != nil || said.Healthy || !strings.Contains(fmt.Sprint(said.Findings), "quota is 22") {
+			t.Errorf("explain does not name the quota: %+v, %v", said, err)
+		}
 		create(t, admin, "neighbour", mib, 2, 1)
 		_, _, rollback := acme.RollbackVolume(ctx, "v@s", false)
 		succeeds(t, rollback, errOf(acme.UndeleteVolume(ctx, "gone", 0)), errOf(acme.CreateSnapshots(ctx, "ckpt.run.s1.x@data")))

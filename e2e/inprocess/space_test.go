@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -75,8 +76,8 @@ func TestOverwritesInANearlyFullCellAreSlowedAndNeverFail(t *testing.T) {
 						said += strings.Join(s.Warnings, "\n")
 					}
 				})
-				if !strings.Contains(said, "writes to volume v are slowed to") || strings.Contains(said, "volume neighbour are slowed") {
-					t.Errorf("status must say that v is slowed, and not its neighbour: %.500s", said)
+				if !strings.Contains(said, "writes to volume v ") || strings.Contains(said, "volume neighbour are slowed") {
+					t.Errorf("status must say that v is slowed or waits, and not that its neighbour is slowed: %.500s", said)
 				}
 				holds(t, v, model, 0)
 				holds(t, neighbour, theirs, 0)
@@ -112,6 +113,26 @@ func TestAWriteWaitsForTheGarbageOfOtherVolumes(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestARemovedVolumeCanBePurgedWhileItIsCleaned(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		h := newVersioned(t, Options{Chunkds: 3, Network: slowNetwork()})
+		h.snapshot("v@s")
+		h.burst(3)
+		closed(t, h.v)
+		id := got[client.VolumeInfo](t)(h.cell.Volume(t.Context(), "v")).ID
+		succeeds(t, h.cell.RemoveVolume(t.Context(), "v", false))
+		var cleaning sync.WaitGroup
+		defer cleaning.Wait()
+		cleaning.Go(func() { h.c.janitor.CleanVolume(t.Context(), layout.VolumeID(id), "a test") })
+		for try := 0; got[[]client.VolumeInfo](t)(h.cell.RemovedVolumes(t.Context(), "v"))[0].ReservedBytes == 0; try++ {
+			if try == 10_000 {
+				t.Fatal("the cleaning allocates no segment")
+			}
+		}
+		succeeds(t, errOf(h.cell.PurgeVolume(t.Context(), "v", 0)))
+	})
 }
 
 func TestNoSpaceMeansThatLiveDataDoesNotFit(t *testing.T) {

@@ -191,6 +191,9 @@ func (s *Sim) unsettled() (what string) {
 	if id := s.outlived(); id != 0 {
 		what += fmt.Sprintf(" segment %d of a purged volume is needed no more", id)
 	}
+	if id := s.behind(); id != 0 {
+		what += fmt.Sprintf(" volume %d is behind its origin", id)
+	}
 	if id := s.pinning(); id != 0 {
 		what += fmt.Sprintf(" session %d keeps a snapshot open", id)
 	}

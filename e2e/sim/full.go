@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+
 	"strake/client/simclient"
 	"strake/e2e/sim/disk"
 	"strake/e2e/sim/oracle"

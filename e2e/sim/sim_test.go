@@ -53,6 +53,7 @@ func (b *batch) add(seed uint64, r *Result) {
 		b.rare[what] += n
 	}
 	if r.Err != nil {
+		fmt.Printf("seed %d failed: %.400s\n", seed, r.Err) // at once, because a batch may take an hour
 		b.failed = append(b.failed, failure(seed, r))
 		if !*goOn {
 			b.end = min(b.end, b.next) // what is under way ends

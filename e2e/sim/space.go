@@ -20,7 +20,20 @@ func (s *Sim) settled() bool {
 	orphans, _ := v.Unrecovered(0, 1)
 	freeing, _ := v.Freeing(0, 1)
 	return len(unfinalized)+len(deletable)+len(allocated)+len(orphans)+len(freeing) == 0 &&
-		s.lingering() == nil && s.lacking() == 0 && s.strays() == 0 && s.outlived() == 0 && s.pinning() == 0
+		s.lingering() == nil && s.lacking() == 0 && s.strays() == 0 && s.outlived() == 0 && s.pinning() == 0 && s.behind() == 0
+}
+
+// behind returns a branch that has not caught up with its origin, or 0.
+func (s *Sim) behind() layout.VolumeID {
+	view := s.meta.view()
+	list, _ := view.Purged(0, 0)
+	view.EachVolume(func(v *state.Volume) { list = append(list, *v) })
+	for i := range list {
+		if list[i].Behind {
+			return list[i].ID
+		}
+	}
+	return 0
 }
 
 // pinning gives a session that keeps a snapshot open; 0: none. That of a dead reader

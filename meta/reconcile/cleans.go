@@ -104,7 +104,13 @@ func (pl *plan) cleans() {
 	page := pl.nextToClean()
 	for i := range page {
 		v := &page[i]
+		if began, ok := c.began[v.ID]; ok && began != pl.compactState(v) {
+			c.began[v.ID] = compactState{movable: -1} // it may change back, and the janitor would not know
+		}
 		reason := pl.wantsCleaning(v)
+		if reason != "" {
+			delete(c.left, v.ID)
+		}
 		if reason == "" || pl.p.cleaning.idle.see(v.ID, pl.now) < pl.p.limits.CleanAfter && !pl.p.short(v) {
 			continue
 		}

@@ -3,8 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"strings"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -18,14 +16,17 @@ import (
 // maxRestores bounds a tenant's scratch volumes that its size and volume quotas do not count.
 const maxRestores = 64
 
-// admitStored refuses something new of a tenant that stores too much. The leader checks this, and
+// admitStored refuses a new volume of a tenant that stores too much. The leader checks this, and
 // not the command, because only it knows the garbage. A repeated command passes.
-func (s *Server) admitStored(command uint64, name string) error {
-	view := s.store.View()
+func (s *Server) admitStored(command uint64, name, volume string) error {
+	view, name := s.store.View(), cmp.Or(name, layout.DefaultTenant)
 	if view.Remembers(state.CommandID(command)) {
 		return nil
 	}
-	return s.leader.Space.Admit(view, cmp.Or(name, layout.DefaultTenant))
+	if _, ok := space.RestoreTarget(view, name, volume); ok {
+		return s.leader.Space.AdmitRestore(view, name)
+	}
+	return s.leader.Space.Admit(view, name)
 }
 
 // admitSnapshots is admitStored for snapshots. It leaves unknown volumes to the command.
@@ -84,7 +85,7 @@ func (s *Server) proposeVolume(ctx context.Context, cmd state.CreateVolume) (lay
 }
 
 // restoresIntoVolume reports whether a command creates a new scratch volume for an existing
-// volume of a tenant with quotas. Its name has the first 40 characters of that volume's.
+// volume of a tenant with quotas.
 func restoresIntoVolume(view *state.View, name string, cmd state.CreateVolume) bool {
 	record, _ := tenant.Records.Get(view, name)
 	if !layout.IsScratchVolume(cmd.Name) || record.QuotaBytes == 0 && record.QuotaVolumes == 0 ||
@@ -94,13 +95,8 @@ func restoresIntoVolume(view *state.View, name string, cmd state.CreateVolume) b
 	if _, exists := view.VolumeByName(name, cmd.Name); exists || layout.CheckName("volume", cmd.Name) != nil {
 		return false
 	}
-	target := strings.TrimPrefix(cmd.Name, layout.ScratchPrefix)
-	target = target[:max(strings.LastIndex(target, "."), 0)]
-	if _, ok := view.VolumeByName(name, target); ok {
-		return true
-	}
-	next, _ := view.Volumes(name, name+"/"+target, 1)
-	return len(next) > 0 && fmt.Sprintf("%.40s", next[0].Name) == target
+	_, ok := space.RestoreTarget(view, name, cmd.Name)
+	return ok
 }
 
 // archives is the Archives service with the quota check of a finished restore.

@@ -146,7 +146,7 @@ func (s *Server) FlattenVolume(ctx context.Context, r *pb.FlattenVolumeRequest) 
 
 // CloneVolume implements pb.MetaServer.
 func (s *Server) CloneVolume(ctx context.Context, r *pb.CloneVolumeRequest) (*pb.CloneVolumeReply, error) {
-	if err := s.admitStored(r.GetCommand(), r.GetToTenant()); err != nil {
+	if err := s.admitStored(r.GetCommand(), r.GetToTenant(), r.GetToName()); err != nil {
 		return nil, err
 	}
 	result, err := s.store.Propose(ctx, state.CloneVolume{ID: state.CommandID(r.GetCommand()), Volume: wire.RefIn(r.GetTenant(), r.GetVolume(), 0),

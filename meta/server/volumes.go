@@ -37,7 +37,7 @@ func (s *Server) CreateVolume(ctx context.Context, r *pb.CreateVolumeRequest) (*
 	if err := s.status.CheckNewVolume(r, geometry, tier); err != nil {
 		return nil, err
 	}
-	if err := s.admitStored(r.GetCommand(), r.GetTenant()); err != nil {
+	if err := s.admitStored(r.GetCommand(), r.GetTenant(), r.GetName()); err != nil {
 		return nil, err
 	}
 	create := s.proposeVolume

@@ -86,6 +86,9 @@ func (a *app) withTenant(ctx context.Context, name string, f func(context.Contex
 				{"  live volumes", layout.SizeText(t.Charged.Live)}, {"  snapshots", layout.SizeText(t.Charged.Snapshots)},
 				{"  removed volumes", layout.SizeText(t.Charged.Removed)}, {"  checkpoints", layout.SizeText(t.Charged.Checkpoints)},
 				{"rate limit", limitText(t)}, {"classes", classesText(t)}})
+			if t.StoredLimit > 0 && t.Charged.Total >= t.StoredLimit {
+				cli.PrintWarnings(w, []string{"it is charged its limit or more: nothing is deleted, but new volumes, snapshots and imports are refused"})
+			}
 		})
 	})
 }

@@ -172,6 +172,8 @@ func (j *importJob) importInto(ctx context.Context, vol *client.Volume) error {
 			j.printCreated(w, r.Created)
 			r.text(w, "imported")
 		})
+	case !cli.Interrupted(ctx, err) && r.Flushed == 0 && j.creates():
+		return j.failed(err, r, "then start again: ")
 	case !cli.Interrupted(ctx, err):
 		return j.failed(err, r, "then resume: ")
 	case cli.Terminated(ctx):

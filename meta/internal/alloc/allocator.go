@@ -217,7 +217,6 @@ func (a *allocation) create(ctx context.Context, view *state.View, ids []layout.
 		return nil, errs.Wrap(cmp.Or(ctx.Err(), context.DeadlineExceeded), "create shards")
 	}
 	a.prober.Created(todo, failed)
-	a.space.Allocated(view, todo)
 	for _, f := range failed {
 		a.store.Log.Warn("shard creation failed", "segment", f.Segment.ID, "shard", f.Index, "device", f.Placement.Device, "err", f.Err)
 		a.note(f)
@@ -225,6 +224,7 @@ func (a *allocation) create(ctx context.Context, view *state.View, ids []layout.
 			dead = append(dead, f.Segment.ID)
 		}
 	}
+	a.space.Allocated(view, todo, a.purpose == layout.ForData && len(dead) < len(todo))
 	return dead, nil
 }
 

@@ -36,9 +36,6 @@ func (a *allocation) fromReserve(view *state.View, v *state.Volume, req *placeme
 	cluster := placement.Of(view, a.alive.Up, a.alive.Usage).In(v.Tier)
 	for i := range cluster.Devices {
 		d := &cluster.Devices[i]
-		if stats, _ := a.alive.Stats(d.ID); to.above == 0 { // the chunk server refuses if this is too hopeful
-			d.Used -= min(d.Used, stats.Freed)
-		}
 		d.Other += d.Total / 1000 * to.above
 	}
 	try, least := *req, min(req.ShardLength, max(a.grant.Least, a.cmd.ShardLength))

@@ -37,7 +37,6 @@ type Liveness struct {
 type DeviceStats struct {
 	state.DeviceUpdate
 	Other uint64 // bytes on the disk that are neither stored nor reserved
-	Freed uint64 // about how many bytes the leader has had deleted since
 
 	FileSystem *pb.FileSystem // nil: unknown
 	Fault      string         // why it is down, or cannot create shards
@@ -174,9 +173,13 @@ func (l *Liveness) Charge(id layout.DeviceID, bytes uint64) {
 	l.adjust(id, func(d *DeviceStats) { d.Reserved += bytes })
 }
 
-// Free notes that a device has freed space, until its next heartbeat.
+// Free notes that a device has freed space, until its next heartbeat. If the last one already showed
+// that, the chunk server refuses what does not fit.
 func (l *Liveness) Free(id layout.DeviceID, bytes uint64) {
-	l.adjust(id, func(d *DeviceStats) { d.Freed += bytes })
+	l.adjust(id, func(d *DeviceStats) {
+		reserved := min(d.Reserved, bytes) // only their sum matters
+		d.Reserved, d.Used = d.Reserved-reserved, d.Used-min(d.Used, bytes-reserved)
+	})
 }
 
 func (l *Liveness) adjust(id layout.DeviceID, change func(*DeviceStats)) {

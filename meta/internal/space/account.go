@@ -44,7 +44,7 @@ func Accounts(view *state.View, garbage Garbage) map[string]Account {
 }
 
 func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state.View, *state.Volume) uint64) map[string]Account {
-	all := map[string]Account{}
+	all, restored := map[string]Account{}, map[string]copies{}
 	for v := range branches(view, name) {
 		own, held := v.StoredBytes-unnamed(v), uint64(0)
 		snapshots := view.FrozenSeq(v.ID) != 0
@@ -56,8 +56,11 @@ func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state
 			total = less(total, garbage(v))
 		}
 		total = min(total, most(view, v))
+		if restored[v.Tenant] == nil {
+			restored[v.Tenant] = copies{}
+		}
 		switch {
-		case v.Purged:
+		case restored[v.Tenant].add(view, v) || v.Purged:
 			a.Snapshots += total
 		case v.Removed:
 			a.Removed += total
@@ -70,6 +73,10 @@ func accounts(view *state.View, name string, garbage Garbage, heldOf func(*state
 			a.Live += total
 		}
 		all[v.Tenant] = a
+	}
+	for name, a := range all { // the order does not matter
+		a.Snapshots = less(a.Snapshots, restored[name].uncharged(view, name))
+		all[name] = a
 	}
 	return all
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/planted"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/session"
@@ -45,6 +46,7 @@ type report struct {
 	writeLimit                   int64
 	waiting, unmeasured          bool
 	shortage, stamp              uint64
+	fullSince                    time.Time // see settling
 	dataShards                   uint32
 }
 
@@ -72,14 +74,17 @@ func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRe
 	own := report{at: g.store.Runtime.Now(), epoch: v.Epoch, needed: bounded(r.GetNeeded()), garbage: bounded(r.GetGarbage()),
 		reclaimable: bounded(r.GetReclaimable()), writeLimit: int64(r.GetWriteLimit()), waiting: r.GetWaiting(), shortage: r.GetShortage(),
 		unmeasured: r.GetUnmeasured(), stamp: r.GetVolumeStamp(), dataShards: r.GetDataShards()}
+	stuck := own.waiting && own.reclaimable == 0
 	g.mu.Lock()
+	if last := g.reports[v.ID]; last.current(v) {
+		own.fullSince = last.fullSince
+	}
 	g.reports[v.ID] = own
 	g.noteExclusive(v, r)
 	limits := g.limits(view, v)
 	l := tightest(limits)
 	reply := &pb.ReportSpaceReply{Room: uint64(max(l.room, 0)), Headroom: uint64(l.headroom), Collect: l.pays(own.reclaimable),
 		DataShards: limits[0].pool.dataShards(v.Geometry)}
-	stuck := own.waiting && own.reclaimable == 0
 	refusing := limits[0]
 	if last := limits[len(limits)-1]; last.free < last.leastSegment(v.Geometry) {
 		refusing = last
@@ -91,7 +96,7 @@ func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRe
 	if began {
 		g.wakeWriters(view, []scope{refusing.scope}, 0)
 	}
-	reply.Reclaiming = stuck && g.reclaiming(view, v, &refusing, &limits[0].pool)
+	reply.Reclaiming = stuck && !planted.Is(planted.RefusedWhileReclaiming) && (g.reclaiming(view, v, &refusing, &limits[0].pool) || g.settling(v))
 	return reply
 }
 

@@ -2,6 +2,7 @@ package space
 
 import (
 	"math"
+	"time"
 
 	"strake/internal/layout"
 	"strake/meta/state"
@@ -56,8 +57,9 @@ func (g *Governor) Grant(view *state.View, v *state.Volume) Grant {
 // earlyHeadrooms is the room, in headrooms, below which each allocation wakes the volume's collector.
 const earlyHeadrooms = 3
 
-// Allocated accounts for segments whose shards were just created, until heartbeats do.
-func (g *Governor) Allocated(view *state.View, segments []state.Segment) {
+// Allocated accounts for segments whose shards were just created, until heartbeats do. forWrites
+// means that the application can write to one of them.
+func (g *Governor) Allocated(view *state.View, segments []state.Segment, forWrites bool) {
 	for i := range segments {
 		for _, p := range segments[i].Placements {
 			g.alive.Charge(p.Device, uint64(segments[i].ShardLength))
@@ -68,6 +70,10 @@ func (g *Governor) Allocated(view *state.View, segments []state.Segment) {
 	}
 	v, _ := view.Volume(segments[0].Volume)
 	g.mu.Lock()
+	if r, ok := g.reports[v.ID]; ok && forWrites {
+		r.fullSince = time.Time{}
+		g.reports[v.ID] = r
+	}
 	l := tightest(g.limits(view, &v))
 	g.mu.Unlock()
 	if l.room < earlyHeadrooms*l.headroom {

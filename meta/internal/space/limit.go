@@ -83,7 +83,8 @@ func (g *Governor) quotaLimit(s *survey, view *state.View, v *state.Volume, quot
 		allowed += extra / marginShare
 	}
 	if left < extra {
-		allowed += g.idleGarbage(s, view, v.Tenant)
+		u := g.uncharged(s, view, v.Tenant)
+		allowed, left = allowed+u.garbage, left+u.copies
 	}
 	if g.emergency(view, v) {
 		allowed = extra

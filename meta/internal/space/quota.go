@@ -29,7 +29,26 @@ func StoredLimit(r tenant.Record) uint64 {
 // StoredLimit. Error: NoSpace.
 func (g *Governor) Admit(view *state.View, name string) error {
 	record, _ := tenant.Records.Get(view, name)
-	most := StoredLimit(record)
+	return g.admit(view, name, record, StoredLimit(record))
+}
+
+// AdmitRestore is Admit for a restore into an existing volume, which may add nothing to the
+// charge. It is refused only past what the tenant could have written.
+func (g *Governor) AdmitRestore(view *state.View, name string) error {
+	record, _ := tenant.Records.Get(view, name)
+	if most := min(StoredLimit(record), layout.MaxVolumeBytes); most > 0 {
+		return g.admit(view, name, record, most+slack(most))
+	}
+	return nil
+}
+
+// UsedUp is Admit for a stored quota alone, which also limits writes.
+func (g *Governor) UsedUp(view *state.View, name string) error {
+	record, _ := tenant.Records.Get(view, name)
+	return g.admit(view, name, record, record.QuotaStored)
+}
+
+func (g *Governor) admit(view *state.View, name string, record tenant.Record, most uint64) error {
 	if most == 0 || view.Usage(name).StoredBytes < most {
 		return nil
 	}

@@ -3,7 +3,6 @@ package space
 import (
 	"time"
 
-	"strake/internal/planted"
 	"strake/meta/state"
 )
 
@@ -11,6 +10,8 @@ const (
 	// answerWithin is how long a shortage waits for the writers' reports. Clients of older
 	// releases send none.
 	answerWithin = 10 * time.Second
+	// settleFor is how long the figures of free space may lag: a heartbeat, and a survey.
+	settleFor = 2500 * time.Millisecond
 	// silentAfter is the age of a report from which no writer waits for the next one.
 	silentAfter = time.Minute
 	// maxPurgedScan limits the segments of purged volumes that one answer reads.
@@ -52,9 +53,6 @@ func (g *Governor) shortageOf(v *state.Volume) (id uint64) {
 
 // reclaiming reports whether a writer that a limit has refused may still get a segment.
 func (g *Governor) reclaiming(view *state.View, waiter *state.Volume, l *limit, tier *pool) bool {
-	if planted.Is(planted.RefusedWhileReclaiming) {
-		return false
-	}
 	ahead := l.pool.coming + l.pool.reclaimable
 	if l.pool.outage { // garbage may be of no use until the servers return
 		ahead = max(ahead, l.pool.garbage-l.pool.total/headroomShare)
@@ -72,6 +70,20 @@ func (g *Governor) reclaiming(view *state.View, waiter *state.Volume, l *limit, 
 	}
 	own, _ := g.reportOf(waiter)
 	return own.dataShards != tier.dataShards(waiter.Geometry)
+}
+
+// settling keeps a writer waiting for settleFor after the first sign that no space is left. Until
+// it has a segment again, later writes fail at once.
+func (g *Governor) settling(v *state.Volume) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := g.store.Runtime.Now()
+	r, ok := g.reports[v.ID]
+	if ok && r.fullSince.IsZero() {
+		r.fullSince = now
+		g.reports[v.ID] = r
+	}
+	return now.Sub(r.fullSince) < settleFor
 }
 
 // mayFreeMore reports whether a volume may have garbage or unused space that no report shows yet.

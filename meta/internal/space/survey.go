@@ -21,7 +21,7 @@ func (s scope) has(v *state.Volume) bool {
 
 // pool adds up a scope, in bytes with parity.
 type pool struct {
-	coming      int64 // about to be freed, or freed since the last heartbeats
+	coming      int64 // about to be freed
 	garbage     int64 // by the collectors' reports
 	reclaimable int64 // of that
 	largest     int64 // the most that one volume can reclaim
@@ -44,9 +44,9 @@ func (p *pool) dataShards(g layout.Geometry) uint32 {
 
 // survey has the pools of all scopes at one moment.
 type survey struct {
-	pools  map[scope]*pool
-	unused map[layout.VolumeID]unusedReservation
-	idle   map[string]int64 // see idleGarbage; guarded by Governor.mu
+	pools     map[scope]*pool
+	unused    map[layout.VolumeID]unusedReservation
+	uncharged map[string]uncharged // filled on demand, under Governor.mu
 }
 
 // unusedReservation is what a volume may still need of its tier, and of its tenant's quota.
@@ -75,7 +75,7 @@ func (s *survey) count(v *state.Volume, change func(*pool)) {
 // survey returns a recent survey; see fleet.Summary. The caller holds g.mu.
 func (g *Governor) survey(view *state.View) *survey {
 	return g.summary.Get(view, g.store.Runtime.Now(), func() *survey {
-		s := &survey{pools: map[scope]*pool{}, unused: map[layout.VolumeID]unusedReservation{}, idle: map[string]int64{}}
+		s := &survey{pools: map[scope]*pool{}, unused: map[layout.VolumeID]unusedReservation{}, uncharged: map[string]uncharged{}}
 		g.countDevices(s, view)
 		countPending(s, view)
 		g.countReports(s, view)
@@ -102,11 +102,9 @@ func (g *Governor) countDevices(s *survey, view *state.View) {
 			seen[m] = true
 			s.change(scope{tier: d.Tier}, func(p *pool) { p.servers++ })
 		}
-		stats, _ := g.alive.Stats(d.ID)
 		free := int64(d.Free()) - int64(layout.ForData.Kept(d.Total))
 		s.change(scope{tier: d.Tier}, func(p *pool) {
 			p.devices, p.total, p.free = p.devices+1, p.total+int64(d.Total), p.free+max(free, 0)
-			p.coming += max(free+int64(stats.Freed), 0) - max(free, 0)
 		})
 	}
 }
@@ -161,20 +159,24 @@ func (g *Governor) countReservations(s *survey, view *state.View) {
 	}
 }
 
-// idleGarbage returns the garbage of a tenant's volumes that no collector reports. It reads them
-// once for each survey. The caller holds g.mu.
-func (g *Governor) idleGarbage(s *survey, view *state.View, name string) int64 {
-	bytes, known := s.idle[name]
+// uncharged is what a tenant stores without being charged for it, and no collector reports.
+type uncharged struct{ garbage, copies int64 }
+
+// uncharged reads a tenant's volumes, once for each survey. The caller holds g.mu.
+func (g *Governor) uncharged(s *survey, view *state.View, name string) uncharged {
+	u, known := s.uncharged[name]
 	if known {
-		return bytes
+		return u
 	}
+	restored := copies{}
 	for v := range branches(view, name) {
-		if _, reported := g.reports[v.ID]; !reported && !v.Purged && view.FrozenSeq(v.ID) == 0 {
-			bytes += int64(v.Garbage())
+		if _, reported := g.reports[v.ID]; !restored.add(view, v) && !reported && !v.Purged && view.FrozenSeq(v.ID) == 0 {
+			u.garbage += int64(v.Garbage())
 		}
 	}
-	s.idle[name] = bytes
-	return bytes
+	u.copies = int64(restored.uncharged(view, name))
+	s.uncharged[name] = u
+	return u
 }
 
 // needed returns what a volume's live blocks take. Its garbage does not use up its reservation.

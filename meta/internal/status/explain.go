@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/internal/session"
 	"strake/meta/internal/wire"
@@ -24,6 +25,9 @@ func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeR
 	rp.addLoss(view, view.Lost(rp.Alive.Present), &v, reply.Volume)
 	if w, ok := rp.Blocked.Of(v.ID, time.Now()); ok {
 		reply.Blocked = e.blocked(w)
+	}
+	if err := rp.Space.UsedUp(view, v.Tenant); err != nil {
+		e.wrong(errs.HintOf(err), "writes that need more space are refused: %v", err)
 	}
 	e.recovery()
 	e.segments(reply.Volume)
