@@ -98,7 +98,7 @@ func TestAReservationIsKeptFromTheTenantsOtherVolumes(t *testing.T) {
 		}
 		// A file system at its tenant's quota needs a few writes to delete files.
 		succeeds(t, errOf(admin.ReleaseEmergencyReserve(ctx, "acme/w", time.Hour)))
-		diskWrite(t, w, pattern(1, 3*mib), 60*mib, true)
+		diskWrite(t, w, pattern(1, mib), 60*mib, true)
 	})
 }
 
@@ -220,6 +220,45 @@ func TestAnAdministratorReleasesTheEmergencyReserveForATime(t *testing.T) {
 		if warned() {
 			t.Error("status still warns")
 		}
+	})
+}
+
+func TestWaitingWritesCannotUseUpTheEmergencyReserve(t *testing.T) {
+	for name, quota := range map[string]uint64{"cell": 0, "quota": 16 * mib} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				long(t)
+				c, ctx := start(t, Options{Chunkds: 2, DiskBytes: 128 * mib}), t.Context()
+				cell := c.Dial()
+				succeeds(t, errOf(cell.CreateTenant(ctx, "acme", client.TenantChange{QuotaStored: &quota})))
+				create(t, cell, "acme/v", 100*mib, 1, 1)
+				release := func() error { return errOf(cell.ReleaseEmergencyReserve(ctx, "acme/v", time.Hour)) }
+				succeeds(t, release())
+				d := exportedAs(t, cell, "acme/v")
+				failsSaying(t, "a write", writeUntilRefused(ctx, d, 100*mib), client.ErrNoSpace, "detach acme/v --force")
+				if s := got[client.CellStatus](t)(cell.Status(ctx)); !strings.Contains(fmt.Sprint(s.Problems, s.Warnings), "acme/v get no space") {
+					t.Errorf("status does not name the volume: %q %q", s.Problems, s.Warnings)
+				}
+				fails(t, "a second release under the same writer", release(), client.ErrConflict)
+				succeeds(t, d.Close(ctx), release())
+				diskWrite(t, exportedAs(t, cell, "acme/v"), pattern(1, mib*3/4), 99*mib, true)
+			})
+		})
+	}
+}
+
+func TestAReservationOutlastsSnapshots(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		long(t)
+		c, ctx := start(t, Options{Chunkds: 2, DiskBytes: 96 * mib}), t.Context()
+		cell := c.Dial()
+		succeeds(t, errOf(cell.CreateVolume(ctx, "v", client.VolumeOptions{Size: 16 * mib, K: 1, M: 1, ReserveSpace: true})))
+		rewriteAll(t, cell, "v", 1, 16*mib)
+		freeze(t, cell, "v@fits")
+		fillCell(t, cell, "filler")
+		rewriteAll(t, cell, "v", 2, 16*mib)
+		failsSaying(t, "a snapshot", errOf(cell.CreateSnapshots(ctx, "v@s")), client.ErrNoSpace, "could not keep its reservation")
+		rewriteAll(t, cell, "v", 3, 16*mib)
 	})
 }
 

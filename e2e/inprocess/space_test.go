@@ -173,6 +173,22 @@ func TestOverwritesInANearlyFullCellOutlastTheOutageOfAServer(t *testing.T) {
 	})
 }
 
+func TestOverwritesDoNotWaitForASpareServerThatIsDown(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		long(t)
+		c := start(t, Options{Chunkds: 4, DiskBytes: smallDisk + diskOverhead})
+		v, model := filledVolume(t, c.Dial(), "v", smallDisk*4/3)
+		c.Chunkds[0].Kill()
+		last := time.Now() // of the bubble's clock
+		overwriteRandomly(t, v, model, 1, len(model), 128<<10, func() {
+			if waited := time.Since(last); waited > 15*time.Second {
+				t.Errorf("writes waited for %v", waited)
+			}
+			last = time.Now()
+		})
+	})
+}
+
 // storesWhatItRefersTo waits until the cell stores at most 1.3 times the distinct blocks of some
 // versions of a volume, with the parity of 2+1.
 func storesWhatItRefersTo(t *testing.T, c *Cell, cell *client.Cell, versions map[string][]byte) {

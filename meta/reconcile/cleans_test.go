@@ -216,8 +216,8 @@ func TestSnapshotsThatRollHaveAVolumeCleanedAgain(t *testing.T) {
 		t.Errorf("after a removal in the middle: %+v of %v", held, seqs)
 	}
 	w.plans(60)
-	if len(w.cleaned) != cleaned {
-		t.Errorf("cleaned again though nothing can be had: %+v", w.cleaned)
+	if cleaned++; len(w.cleaned) != cleaned {
+		t.Errorf("not compacted once after a removal in the middle: %+v", w.cleaned)
 	}
 	if held := remove("a"); held != (layout.Held{Newest: seqs[3], Outlived: seqs[0]}) {
 		t.Errorf("after the oldest was removed: %+v of %v", held, seqs)

@@ -111,15 +111,19 @@ func (pl *plan) delete(s *state.Segment) {
 }
 
 // othersGone tells whether all of a segment's devices but those of some shards have
-// been gone for DeleteAfter, or for good.
+// been gone for DeleteAfter, or for good. Writers that are short of space cannot wait that long.
 func (pl *plan) othersGone(s *state.Segment, but []Shard) bool {
+	after := pl.p.limits.DeleteAfter
+	if v, _ := pl.view.Volume(s.Volume); pl.p.short(&v) {
+		after = 0
+	}
 	for i, place := range s.Placements {
 		if slices.ContainsFunc(but, func(sh Shard) bool { return int(sh.Index) == i }) {
 			continue
 		}
 		d, _ := pl.view.Device(place.Device)
 		since, gone := pl.p.gone.since[place.Device]
-		if d.State != state.DeviceDead && !(gone && pl.now-since >= pl.p.limits.DeleteAfter) {
+		if d.State != state.DeviceDead && !(gone && pl.now-since >= after) {
 			return false
 		}
 	}

@@ -38,7 +38,13 @@ func (s *Server) admitSnapshots(cmd state.CreateSnapshots) error {
 	admitted := map[string]bool{}
 	for _, item := range cmd.Items {
 		v, err := view.Resolve(item.Volume)
-		if err != nil || admitted[v.Tenant] || space.Finishing(view, &v) {
+		if err != nil {
+			continue
+		}
+		if err := s.leader.Space.CheckSnapshot(view, &v); err != nil {
+			return err
+		}
+		if admitted[v.Tenant] || space.Finishing(view, &v) {
 			continue
 		}
 		if err := s.leader.Space.Admit(view, v.Tenant); err != nil {

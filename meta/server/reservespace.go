@@ -38,11 +38,8 @@ func (p spaceService) ReleaseEmergencyReserve(ctx context.Context, r *pb.Release
 		return nil, errs.New(errs.InvalidArgument, "", "the emergency reserve can be released for at most %s", layout.DurationText(maxEmergency))
 	}
 	ref := wire.RefIn(r.GetTenant(), r.GetName(), 0)
-	err := p.s.changeSettings(ctx, ref, func(_ *state.View, _ *state.Volume, s *space.Settings) error {
-		if s.EmergencyUntil = 0; r.GetSeconds() > 0 {
-			s.EmergencyUntil = int64(p.s.nowUnix() + r.GetSeconds())
-		}
-		return nil
+	err := p.s.changeSettings(ctx, ref, func(view *state.View, v *state.Volume, s *space.Settings) error {
+		return p.s.leader.Space.Release(view, v, s, time.Duration(r.GetSeconds())*time.Second)
 	})
 	if err != nil {
 		return nil, err

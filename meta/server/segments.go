@@ -5,7 +5,6 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
-	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -17,7 +16,7 @@ const maxSegmentIDs = 1024
 func (s *Server) AllocateSegments(ctx context.Context, r *pb.AllocateSegmentsRequest) (*pb.AllocateSegmentsReply, error) {
 	ids, err := s.leader.Allocator.Allocate(ctx, r)
 	if err != nil {
-		return nil, space.WithEmergencyHint(err)
+		return nil, s.leader.Space.WithEmergencyHint(s.store.View(), layout.VolumeID(r.GetVolume()), err)
 	}
 	view, reply := s.store.View(), &pb.AllocateSegmentsReply{}
 	reply.Segments, reply.Servers = s.located(view, existing(view, ids))

@@ -74,7 +74,7 @@ func (c *Collector) describe(u *usage, info *pb.Volume) *pb.ReportSpaceRequest {
 	g := c.cfg.Geometry
 	garbage, _ := clean.Garbage(slices.Concat(clean.Free(u.candidates), u.survey.Segments), g)
 	live := u.unsealed + u.unsealedPages
-	for _, segment := range slices.Concat(u.candidates, u.held) {
+	for _, segment := range clean.Free(u.candidates) {
 		live += segment.Live
 	}
 	for _, p := range u.pages {
@@ -103,6 +103,8 @@ func (c *Collector) emptiable(u *usage, info *pb.Volume, now bool) []clean.Segme
 	for i := range list {
 		if s := &list[i]; s.Shards > up {
 			s.Stored = s.Stored / int64(s.Shards) * int64(up)
+		} else if up == c.cfg.Geometry.Shards() { // on average
+			s.Stored -= s.Stored / 1000 * int64(c.pressure.GetDownPermille())
 		}
 	}
 	return clean.Free(list)

@@ -47,7 +47,7 @@ func TestWritesSurviveCheckpointsAndReopening(t *testing.T) {
 			expect(t, w, 0, image)
 			for i := range 60 {
 				off, n := rnd.IntN(200*block), 1+rnd.IntN(48*block)
-				if i%7 == 0 {
+				if i%7 == 0 && (i < 30 || epoch == 3) {
 					check(t, w.Clear(t.Context(), int64(off), int64(n+block), stripe.Discard))
 					clear(image[(off+block-1)/block*block : (off+n+block)/block*block])
 				} else {
@@ -60,7 +60,8 @@ func TestWritesSurviveCheckpointsAndReopening(t *testing.T) {
 			}
 			expect(t, w, 0, image)
 			check(t, w.Close(t.Context()))
-			if c.root.GetNumber() != uint64(epoch) || c.root.Covers >= uint64(c.last) {
+			// Only discards after the last root make Close record another.
+			if c.root.GetNumber() != uint64(epoch+epoch/3) || (c.root.Covers == uint64(c.last)) != (epoch == 3) {
 				t.Fatalf("epoch %d: root %d covers seq %d of %d", epoch, c.root.GetNumber(), c.root.GetCovers(), c.last)
 			}
 		}

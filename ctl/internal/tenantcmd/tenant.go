@@ -87,7 +87,7 @@ func (a *app) withTenant(ctx context.Context, name string, f func(context.Contex
 				{"  removed volumes", layout.SizeText(t.Charged.Removed)}, {"  checkpoints", layout.SizeText(t.Charged.Checkpoints)},
 				{"rate limit", limitText(t)}, {"classes", classesText(t)}})
 			if t.StoredLimit > 0 && t.Charged.Total >= t.StoredLimit {
-				cli.PrintWarnings(w, []string{"it is charged its limit or more: nothing is deleted, but new volumes, snapshots and imports are refused"})
+				cli.PrintWarnings(w, []string{"it is charged its limit or more: nothing is deleted, but new volumes, snapshots and imports are refused, and past a stored quota also writes"})
 			}
 		})
 	})
@@ -113,7 +113,7 @@ func (a *app) set() *cobra.Command {
 	var s settings
 	c := &cobra.Command{
 		Use: "set TENANT", Short: "change a tenant's quotas, rate limits or classes", Args: cli.ExactArgs(1),
-		Long:    "Change the settings that are given. A quota below the usage keeps all volumes, and refuses growth." + settingsHelp,
+		Long:    "Change the settings that are given. A quota below the usage keeps all volumes, and refuses growth.\nA stored quota below the usage also refuses overwrites, until space is freed." + settingsHelp,
 		Example: "  strake tenant set vision --quota-bytes 200TiB\n  strake tenant set vision --classes training,checkpoint --limit 0",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			change := s.change(cmd.Flags())

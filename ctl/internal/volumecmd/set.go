@@ -23,7 +23,8 @@ func (a *app) volumeSet() *cobra.Command {
 
 --emergency-reserve lets one volume of a full cell write a little more, so that its file system can
 be mounted, files deleted and fstrim run. Stop the programs that filled it first, or they use up the
-reserve too. Only an administrator can release it.`,
+reserve too. The first release gives a third of it, and one after that is used up gives the rest.
+Only an administrator can release it.`,
 		Example: "  strake volume set db --reserve-space\n  strake volume set db --reserve-space=false\n  strake volume set train --emergency-reserve 1h",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			setsReserve, setsEmergency := cmd.Flags().Changed("reserve-space"), cmd.Flags().Changed("emergency-reserve")

@@ -34,6 +34,8 @@ type Governor struct {
 	mu        sync.Mutex
 	reports   map[layout.VolumeID]report   // guarded by mu
 	exclusive map[layout.VolumeID]measured // guarded by mu
+	unheld    map[layout.VolumeID]unheld   // guarded by mu
+	downAt    [len(layout.Tiers)]time.Time // guarded by mu: when a survey last found a device down
 	shortAt   map[scope]time.Time          // guarded by mu: when each was last short
 	shortages map[scope]shortage           // guarded by mu
 }
@@ -65,6 +67,7 @@ func (g *Governor) Begin() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.reports, g.exclusive = map[layout.VolumeID]report{}, map[layout.VolumeID]measured{}
+	g.unheld = map[layout.VolumeID]unheld{}
 	g.shortAt, g.shortages = map[scope]time.Time{}, map[scope]shortage{}
 }
 
@@ -85,10 +88,8 @@ func (g *Governor) Report(view *state.View, v *state.Volume, r *pb.ReportSpaceRe
 	l := tightest(limits)
 	reply := &pb.ReportSpaceReply{Room: uint64(max(l.room, 0)), Headroom: uint64(l.headroom), Collect: l.pays(own.reclaimable),
 		DataShards: limits[0].pool.dataShards(v.Geometry)}
-	refusing := limits[0]
-	if last := limits[len(limits)-1]; last.free < last.leastSegment(v.Geometry) {
-		refusing = last
-	}
+	reply.DownPermille = uint32(l.pool.down / max((l.pool.down+l.pool.total)/1000, 1))
+	refusing := refusing(limits, v)
 	began := stuck && g.extendShortage(refusing.scope)
 	reply.Shortage = g.shortageOf(v)
 	reply.Collect = reply.Collect || own.reclaimable > 0 && (own.waiting || reply.Shortage != 0)

@@ -30,7 +30,7 @@ func (g *Governor) Grant(view *state.View, v *state.Volume) Grant {
 	defer g.mu.Unlock()
 	limits, own := g.limits(view, v), g.reports[v.ID]
 	tier := &limits[0]
-	out := Grant{Bytes: math.MaxInt64, Ahead: math.MaxInt64, Emergency: g.emergency(view, v),
+	out := Grant{Bytes: math.MaxInt64, Ahead: math.MaxInt64, Emergency: g.released(view, v, tier.reserve) > 0,
 		Longest: wholeBlocks(max(tier.pool.total/max(tier.pool.devices, 1)/deviceShare, layout.MaxUnit))}
 	out.Data, out.Least = out.Longest, out.Longest
 	for _, l := range limits {
@@ -44,11 +44,11 @@ func (g *Governor) Grant(view *state.View, v *state.Volume) Grant {
 		out.Least = min(out.Least, l.leastShard(v.Geometry))
 		out.Data = min(out.Data, max(wholeBlocks(free/segmentShare/int64(v.Geometry.Shards())), l.leastShard(v.Geometry)))
 		out.Ahead = min(out.Ahead, 2*free/segmentShare)
-		if l.short() {
+		if l.tight() {
 			g.shortAt[l.scope] = g.store.Runtime.Now()
 		}
 	}
-	if own.current(v) && tier.short() && tier.pool.reclaimable+tier.pool.coming >= tier.leastSegment(v.Geometry) {
+	if own.current(v) && tier.free < tier.headroom && tier.pool.reclaimable+tier.pool.coming >= tier.leastSegment(v.Geometry) {
 		out.Narrowed = errWaitForGarbage()
 	}
 	return out
@@ -83,6 +83,9 @@ func (g *Governor) Allocated(view *state.View, segments []state.Segment, forWrit
 
 // Deleted accounts for a segment whose shards were just deleted, until heartbeats do.
 func (g *Governor) Deleted(s *state.Segment) {
+	if s.State == state.Dropped { // its shards may have been short, or never created
+		return
+	}
 	for _, p := range s.Placements {
 		g.alive.Free(p.Device, uint64(charged(s))/uint64(len(s.Placements)))
 	}

@@ -11,8 +11,6 @@ const (
 	// headroomShare is the part of a tier that collectors try to keep free for data. Any more
 	// would come out of the garbage, and less garbage makes collecting it dearer.
 	headroomShare = 25
-	// EmergencyShare is the part of each device, in thousandths, that the emergency reserve has.
-	EmergencyShare = 15
 	// payerShare says which volumes pay for a shortage: those that can reclaim at least this part
 	// of what any can. They also leave this part of the headroom to the others.
 	payerShare = 8
@@ -35,10 +33,15 @@ type limit struct {
 	free     int64 // may be allocated now; negative if it is overdrawn
 	room     int64 // and once the segments that are being deleted are gone
 	headroom int64
-	binding  bool // only the leader enforces it: the devices may have more
+	// reserve is the size of the emergency reserve, and drawn how much of it is in use.
+	reserve, drawn int64
+	binding        bool // only the leader enforces it: the devices may have more
 }
 
 func (l *limit) short() bool { return l.room < l.headroom }
+
+// tight is short without the segments that are being deleted, which a server that is down delays.
+func (l *limit) tight() bool { return l.short() || l.pool.down > 0 && l.free < l.headroom }
 
 // limits returns a volume's limits, that of its tier first. The caller holds g.mu.
 func (g *Governor) limits(view *state.View, v *state.Volume) []limit {
@@ -55,19 +58,18 @@ func (g *Governor) tierLimit(s *survey, view *state.View, v *state.Volume) limit
 	l.pool = s.pool(l.scope)
 	own, reserved := s.unused[v.ID]
 	l.free, l.headroom, l.binding = l.pool.free-(l.pool.reserved-own.tier), l.pool.total/headroomShare, l.pool.reserved > own.tier
+	if l.binding {
+		l.free -= l.pool.unheard
+	}
 	if reserved { // its slack may be all the room there is
 		l.headroom = min(l.headroom, int64(slack(v.SizeBytes))/2)
 	}
-	if g.emergency(view, v) {
-		l.free = max(l.free, 0) + l.pool.total/1000*EmergencyShare
+	l.reserve, l.drawn = l.pool.total/1000*EmergencyShare, l.pool.overdrawn+max(0, -l.free)
+	if released := g.released(view, v, l.reserve); released > 0 {
+		l.free, l.binding = max(l.free, l.free-l.pool.overdrawn+released), true
 	}
 	l.room = l.free + l.pool.coming
 	return l
-}
-
-func (g *Governor) emergency(view *state.View, v *state.Volume) bool {
-	settings, _ := VolumeSettings.Get(view, Key(v))
-	return settings.Emergency(g.store.Runtime.Now())
 }
 
 // quotaLimit lets a tenant exceed its quota by a margin and its garbage, up to the slack.
@@ -86,16 +88,22 @@ func (g *Governor) quotaLimit(s *survey, view *state.View, v *state.Volume, quot
 		u := g.uncharged(s, view, v.Tenant)
 		allowed, left = allowed+u.garbage, left+u.copies
 	}
-	if g.emergency(view, v) {
-		allowed = extra
-	}
-	l.free, l.room = left+min(allowed, extra), left+extra+l.pool.coming
+	l.reserve, l.drawn = extra-extra/marginShare, max(0, -left-allowed)
+	l.free, l.room = left+min(allowed+g.released(view, v, l.reserve), extra), left+extra+l.pool.coming
 	return l
 }
 
 // tightest returns the limit with the least room for its headroom.
 func tightest(list []limit) limit {
 	if last := list[len(list)-1]; float64(last.room)*float64(list[0].headroom) < float64(list[0].room)*float64(last.headroom) {
+		return last
+	}
+	return list[0]
+}
+
+// refusing returns the limit that has refused a volume a segment.
+func refusing(list []limit, v *state.Volume) limit {
+	if last := list[len(list)-1]; last.free < last.leastSegment(v.Geometry) {
 		return last
 	}
 	return list[0]
@@ -125,10 +133,12 @@ func (g *Governor) refusal(view *state.View, l limit) error {
 	switch {
 	case l.scope.tenant != "":
 		return g.errQuota(view, l.scope.tenant)
-	case l.binding:
+	case l.pool.reserved > 0:
 		return errs.New(errs.NoSpace, "place segment", "%s are free, and %s are reserved for volumes",
 			layout.SizeText(uint64(l.pool.free)), layout.SizeText(uint64(l.pool.reserved))).
 			WithHint("delete data, add devices, or end a reservation: strake volume set NAME --reserve-space=false")
+	case l.pool.reclaimable+l.pool.coming == 0:
+		return errs.New(errs.NoSpace, "place segment", "the cell is full").WithHint("delete data, or add devices")
 	}
 	return errWaitForGarbage()
 }
@@ -144,6 +154,5 @@ func (g *Governor) errQuota(view *state.View, name string) error {
 	if reserved := ReservedBy(view, name); reserved > 0 {
 		err.Message += ", of which volumes have reserved " + layout.SizeText(reserved)
 	}
-	err.Hint += "; " + EmergencyHint
 	return err
 }

@@ -4,8 +4,6 @@ import (
 	"iter"
 	"maps"
 	"slices"
-	"strings"
-	"time"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -14,33 +12,11 @@ import (
 	"strake/meta/state/tenant"
 )
 
-// EmergencyHint says how to free space in a full cell from within a file system.
-const EmergencyHint = "to delete files and run fstrim without space, an administrator first runs: strake volume set NAME --emergency-reserve 1h"
-
-// WithEmergencyHint adds that to a refusal whose advice is to delete data.
-func WithEmergencyHint(err error) error {
-	if hint := errs.HintOf(err); errs.KindOf(err) == errs.NoSpace && strings.HasPrefix(hint, "delete data") {
-		return &errs.Error{Kind: errs.NoSpace, Cause: err, Hint: hint + "; " + EmergencyHint}
-	}
-	return err
-}
-
 // Settled iterates over the volumes that have settings and are not removed.
 func Settled(view *state.View) iter.Seq2[*state.Volume, Settings] {
 	return func(yield func(*state.Volume, Settings) bool) {
 		for key, settings := range VolumeSettings.All(view, "") {
 			if v, ok := view.VolumeByName(settings.Tenant, settings.Name); ok && Key(&v) == key && !yield(&v, settings) {
-				return
-			}
-		}
-	}
-}
-
-// Emergencies iterates over the volumes that may use the emergency reserve, with the time left.
-func Emergencies(view *state.View, now time.Time) iter.Seq2[*state.Volume, time.Duration] {
-	return func(yield func(*state.Volume, time.Duration) bool) {
-		for v, settings := range Settled(view) {
-			if settings.Emergency(now) && !yield(v, time.Unix(settings.EmergencyUntil, 0).Sub(now)) {
 				return
 			}
 		}
@@ -68,20 +44,37 @@ func ReservedBy(view *state.View, name string) (bytes uint64) {
 func (g *Governor) CheckReservation(view *state.View, want *state.Volume) error {
 	var used, usedInTier uint64
 	if was, ok := view.Volume(want.ID); ok {
-		if used = g.live(&was); was.Tier == want.Tier {
+		if used = g.live(view, &was); was.Tier == want.Tier {
 			usedInTier = used
 		}
 	}
+	return g.checkReservation(view, want, used, usedInTier)
+}
+
+// CheckSnapshot refuses a snapshot of a volume with reserved space, if there would be no room to
+// overwrite all of the volume afterwards. Error: NoSpace.
+func (g *Governor) CheckSnapshot(view *state.View, v *state.Volume) error {
+	if settings, _ := VolumeSettings.Get(view, Key(v)); !settings.Reserved {
+		return nil
+	}
+	if err := g.checkReservation(view, v, 0, 0); err != nil {
+		return &errs.Error{Kind: errs.NoSpace, Message: v.FullName() + " could not keep its reservation beside this snapshot", Cause: err,
+			Hint: "free space, or end the reservation: strake volume set " + v.FullName() + " --reserve-space=false"}
+	}
+	return nil
+}
+
+func (g *Governor) checkReservation(view *state.View, want *state.Volume, used, usedInTier uint64) error {
 	var inTier, ofTenant uint64 // what the other reservations have not used yet
 	for v, settings := range Settled(view) {
 		if !settings.Reserved || v.ID == want.ID {
 			continue
 		}
 		if v.Tier == want.Tier {
-			inTier += less(Reservation(v.SizeBytes, v.Geometry), g.live(v))
+			inTier += less(Reservation(v.SizeBytes, v.Geometry), g.live(view, v))
 		}
 		if v.Tenant == want.Tenant {
-			ofTenant += less(withParity(v), g.live(v))
+			ofTenant += less(withParity(v), g.live(view, v))
 		}
 	}
 	if err := g.checkQuota(view, want.Tenant, less(withParity(want), used), ofTenant); err != nil {
@@ -110,10 +103,10 @@ func (g *Governor) checkQuota(view *state.View, name string, need, others uint64
 	return err
 }
 
-func (g *Governor) live(v *state.Volume) uint64 {
+func (g *Governor) live(view *state.View, v *state.Volume) uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return uint64(max(g.needed(v), 0))
+	return uint64(max(g.needed(view, v), 0))
 }
 
 // guaranteed returns how much a volume's tier can still store in full-width segments, once all

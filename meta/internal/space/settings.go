@@ -21,6 +21,8 @@ type Settings struct {
 	Reserved bool `cbor:"3,keyasint,omitempty" since:"10"`
 	// EmergencyUntil is the Unix time until which the volume may use the emergency reserve.
 	EmergencyUntil int64 `cbor:"4,keyasint,omitempty" since:"10"`
+	// EmergencyAll releases all of it, instead of the first part.
+	EmergencyAll bool `cbor:"5,keyasint,omitempty" since:"10"`
 }
 
 // Key returns a volume's key in VolumeSettings. A rollback keeps it, and a new volume of the

@@ -12,6 +12,8 @@ const (
 	answerWithin = 10 * time.Second
 	// settleFor is how long the figures of free space may lag: a heartbeat, and a survey.
 	settleFor = 2500 * time.Millisecond
+	// sweptWithin is how long a server that has returned takes to delete the shards that were freed without it.
+	sweptWithin = 20 * time.Second
 	// silentAfter is the age of a report from which no writer waits for the next one.
 	silentAfter = time.Minute
 	// maxPurgedScan limits the segments of purged volumes that one answer reads.
@@ -54,15 +56,18 @@ func (g *Governor) shortageOf(v *state.Volume) (id uint64) {
 // reclaiming reports whether a writer that a limit has refused may still get a segment.
 func (g *Governor) reclaiming(view *state.View, waiter *state.Volume, l *limit, tier *pool) bool {
 	ahead := l.pool.coming + l.pool.reclaimable
-	if l.pool.outage { // garbage may be of no use until the servers return
+	if l.pool.down > 0 { // garbage may be of no use until the servers return
 		ahead = max(ahead, l.pool.garbage-l.pool.total/headroomShare)
 	}
 	if ahead > 0 && l.free+ahead >= l.leastSegment(waiter.Geometry) || freeing(view, l.scope) {
 		return true
 	}
 	g.mu.Lock()
-	s := g.shortages[l.scope]
+	s, downAt := g.shortages[l.scope], g.downAt
 	g.mu.Unlock()
+	if l.scope.tenant == "" && l.pool.down == 0 && g.store.Runtime.Now().Sub(downAt[l.scope.tier]) < sweptWithin {
+		return true
+	}
 	for v := range branches(view, l.scope.tenant) {
 		if l.scope.has(v) && g.mayFreeMore(view, v, &s) {
 			return true

@@ -7,6 +7,22 @@ import (
 	"strake/meta/state"
 )
 
+// Refusal returns why the writes of a volume's writer are being refused, or nil. byQuota means that
+// the cell has the space.
+func (g *Governor) Refusal(view *state.View, v *state.Volume) (byQuota bool, err error) {
+	r, ok := g.reportOf(v)
+	if !ok || r.fullSince.IsZero() || r.reclaimable > 0 {
+		return false, nil
+	}
+	g.mu.Lock()
+	l := refusing(g.limits(view, v), v)
+	g.mu.Unlock()
+	if l.free >= l.leastSegment(v.Geometry) {
+		return false, nil
+	}
+	return l.scope.tenant != "", g.WithEmergencyHint(view, v.ID, g.refusal(view, l))
+}
+
 // Slowdown says how and why a volume's writes are slowed for lack of space, and what would help.
 // text is empty if they are not.
 func (g *Governor) Slowdown(view *state.View, v *state.Volume) (text, hint string) {
@@ -17,14 +33,18 @@ func (g *Governor) Slowdown(view *state.View, v *state.Volume) (text, hint strin
 	g.mu.Lock()
 	l := tightest(g.limits(view, v))
 	g.mu.Unlock()
-	where, hint := "the cell has", "for more speed, delete data or add devices"
+	where, hint := "the cell", "for more speed, delete data or add devices"
 	if l.scope.tenant != "" {
-		where, hint = "the quota of tenant "+l.scope.tenant+" leaves", "for more speed, delete data or have the quota raised"
+		where, hint = "the quota of tenant "+l.scope.tenant, "for more speed, delete data or have the quota raised"
+	} else if l.pool.down > 0 {
+		hint = "start the servers that are down; " + hint
 	}
-	how := "are slowed to " + layout.SizeText(uint64(r.writeLimit)) + "/s"
+	how, why := "are slowed to "+layout.SizeText(uint64(r.writeLimit))+"/s", ""
 	if r.waiting {
 		how = "wait for space"
 	}
-	return fmt.Sprintf("writes to volume %s %s: %s room for %s, and %s of its garbage is being collected",
-		v.FullName(), how, where, layout.SizeText(uint64(max(l.room, 0))), layout.SizeText(uint64(r.reclaimable))), hint
+	if r.reclaimable > 0 {
+		why = ", and " + layout.SizeText(uint64(r.reclaimable)) + " of the volume's garbage is being collected"
+	}
+	return fmt.Sprintf("writes to volume %s %s: %s is nearly full%s", v.FullName(), how, where, why), hint
 }

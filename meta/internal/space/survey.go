@@ -29,8 +29,10 @@ type pool struct {
 
 	// Of a tier only.
 	devices     int64
+	unheard     int64 // of free, on devices without a heartbeat in this term, which may have much less
+	overdrawn   int64 // what devices hold beyond the limit for data
 	servers     int
-	outage      bool  // a device is down, and has not been given up
+	down        int64 // on devices that are down, and have not been given up
 	total, free int64 // free is what data may take
 }
 
@@ -93,7 +95,8 @@ func (g *Governor) countDevices(s *survey, view *state.View) {
 	for _, d := range placement.Of(view, g.alive.Present, g.alive.Usage).Devices {
 		usable := d.State == state.DeviceUp || d.State == state.DeviceLimping
 		if usable && !d.Up || d.State == state.DeviceDown {
-			s.change(scope{tier: d.Tier}, func(p *pool) { p.outage = true })
+			g.downAt[d.Tier] = g.store.Runtime.Now()
+			s.change(scope{tier: d.Tier}, func(p *pool) { p.down += int64(d.Total) })
 		}
 		if !usable || !d.Up {
 			continue
@@ -105,6 +108,10 @@ func (g *Governor) countDevices(s *survey, view *state.View) {
 		free := int64(d.Free()) - int64(layout.ForData.Kept(d.Total))
 		s.change(scope{tier: d.Tier}, func(p *pool) {
 			p.devices, p.total, p.free = p.devices+1, p.total+int64(d.Total), p.free+max(free, 0)
+			p.overdrawn += max(-free, 0)
+			if _, heard := g.alive.Stats(d.ID); !heard {
+				p.unheard += max(free, 0)
+			}
 		})
 	}
 }
@@ -152,7 +159,8 @@ func (g *Governor) countReservations(s *survey, view *state.View) {
 		if !settings.Reserved {
 			continue
 		}
-		unused := unusedReservation{max(0, int64(Reservation(v.SizeBytes, v.Geometry))-g.needed(v)), max(0, int64(withParity(v))-g.needed(v))}
+		used := g.needed(view, v)
+		unused := unusedReservation{max(0, int64(Reservation(v.SizeBytes, v.Geometry))-used), max(0, int64(withParity(v))-used)}
 		s.unused[v.ID] = unused
 		s.change(scope{tier: v.Tier}, func(p *pool) { p.reserved += unused.tier })
 		s.change(scope{tenant: v.Tenant}, func(p *pool) { p.reserved += unused.quota })
@@ -179,10 +187,33 @@ func (g *Governor) uncharged(s *survey, view *state.View, name string) uncharged
 	return u
 }
 
-// needed returns what a volume's live blocks take. Its garbage does not use up its reservation.
-func (g *Governor) needed(v *state.Volume) int64 {
+// needed returns how much of its reservation a volume uses: what its live blocks take, without those
+// that snapshots hold, since overwriting them frees nothing. The caller holds g.mu.
+func (g *Governor) needed(view *state.View, v *state.Volume) int64 {
+	bytes := int64(v.StoredBytes - v.RetiredBytes - v.Garbage())
 	if r, ok := g.reports[v.ID]; ok {
-		return r.needed
+		bytes = r.needed
 	}
-	return int64(v.StoredBytes - v.RetiredBytes - v.Garbage())
+	now := unheld{frozen: view.FrozenSeq(v.ID), stored: v.StoredBytes, root: v.Root.Number}
+	if now.frozen == 0 {
+		return bytes
+	}
+	if last := g.unheld[v.ID]; last.frozen == now.frozen && last.stored == now.stored && last.root == now.root {
+		now = last
+	} else {
+		for s := range view.AllOfVolume(v.ID) {
+			if sealed(s) && !s.Map && s.Retired == 0 && s.Seal.First > now.frozen {
+				now.bytes += s.Seal.StoredBytes()
+			}
+		}
+		g.unheld[v.ID] = now
+	}
+	return min(bytes, int64(now.bytes+v.ReservedBytes))
+}
+
+// unheld caches what a volume stores in sealed segments that no snapshot holds.
+type unheld struct {
+	frozen        layout.Seq
+	root          layout.RootNumber
+	stored, bytes uint64
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/meta/internal/space"
 	"strake/meta/internal/wire"
@@ -81,9 +82,15 @@ func (rp *Reporter) checkBlocked(view *state.View, c *conditions) {
 	})
 }
 
-// checkSlowed reports a volume whose writes are slowed to the pace of garbage collection.
+// checkSlowed reports a volume whose writes are refused, or slowed to the pace of garbage collection.
+// A tenant at its quota is no problem of the cell.
 func (rp *Reporter) checkSlowed(view *state.View, v *state.Volume, c *conditions) {
-	if text, hint := rp.Space.Slowdown(view, v); text != "" {
+	const refused = "writes to volume %s get no space: %v\n%s"
+	if byQuota, err := rp.Space.Refusal(view, v); byQuota {
+		c.warning(kindWritesSlowed, refused, v.FullName(), err, errs.HintOf(err))
+	} else if err != nil {
+		c.problem(kindNoSpace, refused, v.FullName(), err, errs.HintOf(err))
+	} else if text, hint := rp.Space.Slowdown(view, v); text != "" {
 		c.warning(kindWritesSlowed, "%s\n%s", text, hint)
 	}
 }
@@ -114,8 +121,8 @@ func (o *overview) checkRoom(tier layout.Tier, geometries []layout.Geometry, c *
 	}
 	for _, g := range geometries {
 		if need := int(g.M) + 1; t.room < need {
-			c.problem(kindNoSpace, "no room for a new %v segment%s: %d of %s can take a shard, %d are needed; writes are refused\n"+
-				"start servers that are down, delete data or add devices; "+space.EmergencyHint, g, where, t.room, layout.CountText(t.servers, "server", "servers"), need)
+			c.problem(kindNoSpace, "no room for a new %v segment%s: %d of %s can take a shard, %d are needed; writes are refused unless garbage can be collected\n"+
+				"start servers that are down, delete data or add devices", g, where, t.room, layout.CountText(t.servers, "server", "servers"), need)
 		}
 	}
 }

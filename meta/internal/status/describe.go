@@ -42,7 +42,8 @@ func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Vol
 	})
 	if full {
 		out.SnapshotBytes, out.OffTierBytes = view.HeldBySnapshots(v), view.BytesOffTier(v)
-		var exclusive uint64 // measured, where HeldBySnapshots estimates
+		out.GarbageBytes = rp.Space.Garbage(v) // a root does not count what was written after it
+		var exclusive uint64                   // measured, where HeldBySnapshots estimates
 		for _, freed := range rp.Space.FreesEach(view, v.ID) {
 			exclusive += freed.Now + freed.Later
 		}

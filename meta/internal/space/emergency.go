@@ -1,0 +1,80 @@
+package space
+
+import (
+	"fmt"
+	"iter"
+	"slices"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/state"
+)
+
+// The emergency reserve is released in two steps. The writes that wait in a host's page cache may
+// take all that they are given, and something must be left to replay the journal and delete files.
+const (
+	// EmergencyShare is the part of each device, in thousandths, that the emergency reserve has.
+	EmergencyShare = 15
+	// firstShare is the part of it that the first release gives.
+	firstShare = 3
+)
+
+const secondReleaseHint = "give up the writes that wait (strake detach %[1]s --force, and unmount it), " +
+	"then release the rest of the emergency reserve: strake volume set %[1]s --emergency-reserve 1h"
+
+// released returns how much of a reserve a volume may use now.
+func (g *Governor) released(view *state.View, v *state.Volume, reserve int64) int64 {
+	switch s, _ := VolumeSettings.Get(view, Key(v)); {
+	case !s.Emergency(g.store.Runtime.Now()):
+		return 0
+	case s.EmergencyAll:
+		return reserve
+	}
+	return reserve / firstShare
+}
+
+// Release changes a volume's settings so that it may use the emergency reserve for a time, or no
+// longer if that is 0. Error: Conflict if its waiting writes have used up the first part.
+func (g *Governor) Release(view *state.View, v *state.Volume, s *Settings, d time.Duration) error {
+	now := g.store.Runtime.Now()
+	if s.EmergencyAll = s.EmergencyAll && s.Emergency(now) && d > 0; d == 0 {
+		s.EmergencyUntil = 0
+		return nil
+	}
+	g.mu.Lock()
+	needsRest := slices.ContainsFunc(g.limits(view, v), func(l limit) bool { return l.drawn > l.reserve/firstShare/2 })
+	g.mu.Unlock()
+	if _, refused := g.Refusal(view, v); needsRest && refused != nil && !s.EmergencyAll {
+		return errs.New(errs.Conflict, "", "the first part of the emergency reserve is used up, and the volume's waiting writes could take the rest").
+			WithHint(secondReleaseHint, v.FullName())
+	}
+	s.EmergencyUntil, s.EmergencyAll = now.Add(d).Unix(), s.EmergencyAll || needsRest
+	return nil
+}
+
+// WithEmergencyHint adds to the refusal of a segment how a file system on the volume can free space.
+func (g *Governor) WithEmergencyHint(view *state.View, id layout.VolumeID, err error) error {
+	v, ok := view.Volume(id)
+	if !ok || errs.KindOf(err) != errs.NoSpace {
+		return err
+	}
+	hint := "to delete files and run fstrim, an administrator first runs: strake volume set %s --emergency-reserve 1h"
+	if s, _ := VolumeSettings.Get(view, Key(&v)); s.Emergency(g.store.Runtime.Now()) {
+		if hint = "or " + secondReleaseHint; s.EmergencyAll {
+			hint = "%s has used up the emergency reserve"
+		}
+	}
+	return &errs.Error{Kind: errs.NoSpace, Cause: err, Hint: errs.HintOf(err) + "; " + fmt.Sprintf(hint, v.FullName())}
+}
+
+// Emergencies iterates over the volumes that may use the emergency reserve, with the time left.
+func Emergencies(view *state.View, now time.Time) iter.Seq2[*state.Volume, time.Duration] {
+	return func(yield func(*state.Volume, time.Duration) bool) {
+		for v, settings := range Settled(view) {
+			if settings.Emergency(now) && !yield(v, time.Unix(settings.EmergencyUntil, 0).Sub(now)) {
+				return
+			}
+		}
+	}
+}
