@@ -7,10 +7,10 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"strake/client/dataset/internal/index"
 	"strake/client/dataset/internal/packed"
-	"strake/client/dataset/internal/tarfmt"
 	"strake/internal/errs"
 )
 
@@ -117,8 +117,7 @@ func readRegular(f *os.File, info fs.FileInfo, tempDir string, add func(item) er
 		it.single = true
 		return add(it)
 	}
-	head := make([]byte, tarfmt.Block)
-	if n, _ := f.ReadAt(head, 0); packed.IsZip(head[:n]) { // readArchive reports an error
+	if strings.EqualFold(filepath.Ext(f.Name()), ".zip") && packed.ClassifyZip(f, info.Size()) != packed.NotZip {
 		return readZip(f, info.Size(), add)
 	}
 	return readArchive(f, tempDir, add)

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/ulikunitz/xz"
@@ -71,6 +72,37 @@ func TestAFileIsUnpackedOnlyIfItIsAnArchive(t *testing.T) {
 	for _, name := range []string{"page.tar.gz", "page.zip"} { // a download that went wrong
 		_, err := Import(t.Context(), cell, "ds@v2", ImportOptions{}, Path(tree{name: "<html>404</html>"}.dir(t)+"/"+name))
 		wantError(t, err, client.ErrInvalidArgument, "not a tar or zip archive")
+	}
+}
+
+func TestAZipIsImportedWholeOrRefused(t *testing.T) {
+	cell := startCell(t)
+	files := tree{"a": "1"}
+	plain := files.zip(t)
+	lastPart := slices.Clone(plain)
+	lastPart[len(plain)-18] = 2 // the number of its disk
+	for name, c := range map[string]struct {
+		data    []byte
+		want    tree
+		refusal string
+	}{
+		"self-extracting.zip": {data: slices.Concat([]byte("#!/bin/sh\n"), plain), want: files},
+		"only-part.zip":       {data: slices.Concat([]byte("PK00"), plain), want: files},
+		"tar.zip":             {data: tree{"in.zip": string(plain)}.tar(t), want: tree{"in.zip": string(plain)}},
+		"best.pth.tar":        {data: []byte("\x80\x02pickle"), want: tree{"best.pth.tar": "\x80\x02pickle"}},
+		"checkpoint.tar":      {data: plain, want: tree{"checkpoint.tar": string(plain)}},
+		"split.zip":           {data: lastPart[5:], refusal: "split"},
+		"concatenated.zip":    {data: slices.Concat(plain, tree{"b": "2"}.zip(t)), refusal: "concatenated"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			_, err := Import(t.Context(), cell, name+"@v1", ImportOptions{}, Path(tree{name: string(c.data)}.dir(t)+"/"+name))
+			if c.refusal != "" {
+				wantError(t, err, client.ErrInvalidArgument, "is "+c.refusal)
+				return
+			}
+			must(t, err)
+			check(t, cell, name+"@v1", c.want)
+		})
 	}
 }
 

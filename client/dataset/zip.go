@@ -19,6 +19,7 @@ import (
 
 	"strake/client/dataset/internal/extsort"
 	"strake/client/dataset/internal/index"
+	"strake/client/dataset/internal/packed"
 	"strake/internal/errs"
 )
 
@@ -51,6 +52,13 @@ func spoolZip(r io.Reader, tempDir string, add func(item) error) error {
 
 // readZip calls add for every member of a zip archive.
 func readZip(r io.ReaderAt, size int64, add func(item) error) error {
+	if kind := packed.ClassifyZip(r, size); kind == packed.SplitZip {
+		return errs.New(errs.InvalidArgument, "", "the zip archive is split into several files").
+			WithHint("join them with `zip -s 0 NAME.zip --out whole.zip`, and import that")
+	} else if kind == packed.ConcatenatedZip {
+		return errs.New(errs.InvalidArgument, "", "the zip archive is concatenated with another, or truncated").
+			WithHint("name each complete zip file as a source of its own")
+	}
 	z, err := zip.NewReader(r, size)
 	var host *fs.PathError
 	if errors.As(err, &host) {

@@ -13,6 +13,7 @@ import (
 	"strake/client/dataset"
 	"strake/client/dataset/internal/packed"
 	"strake/client/s3"
+	"strake/internal/archivename"
 	"strake/internal/errs"
 )
 
@@ -25,7 +26,7 @@ func New(ctx context.Context, bucket *s3.Bucket, key string) (dataset.Input, err
 		return dataset.Tree(bucket.URL(key), &tree{bucket: bucket, prefix: s3.URL{Key: key}.Dir().Key}), nil
 	}
 	open := func(ctx context.Context) io.ReadCloser { return bucket.Stream(ctx, object, 0) }
-	if err != nil || packed.NamedArchive(key) {
+	if err != nil || archivename.Match(key) {
 		return dataset.OpenTar(bucket.URL(key), open), err
 	}
 	head := open(ctx)

@@ -90,6 +90,7 @@ func TestCommands(t *testing.T) {
 	setUp(t, nil)
 	shell(t, makeSource+`
 		tar czf s-08.tgz -C src/train cat; tar czf s-09.tgz -C src/train dog; mkdir tars; cp s-0?.tgz tars
+		cp s-08.tgz s.tbz; cp src/weights p.zip.001
 		strake volume create raw --size 1MiB; strake volume import raw src/weights; strake tag create raw@v1`)
 	for _, c := range []struct {
 		line string
@@ -108,6 +109,8 @@ func TestCommands(t *testing.T) {
 		{"import shards@v1 s-{08..09}.tgz --subdirs", 0, "2 files"},
 		{"ls shards@v1", 0, "s-08/cat/1.jpg\ns-09/dog/1.jpg\n"},
 		{"import shards@v2 s-{08..10}.tgz", 1, "s-10.tgz: no such file"},
+		{"import parts@v1 s.tbz p.zip.001 --subdirs", 0, "p.zip.001 was stored as it is"},
+		{"ls parts@v1", 0, "s/cat/1.jpg"},
 		{"import packed@v1 tars/", 0, "use a new tag and the source tars/*"},
 		{"import ds@v1 src", 1, "the tag exists"},
 		{"import raw@v2 src", 1, "holds data that is not a dataset"},

@@ -20,6 +20,7 @@ import (
 	"strake/client/s3"
 	"strake/ctl/hostio"
 	"strake/ctl/internal/cli"
+	"strake/internal/archivename"
 	"strake/internal/errs"
 )
 
@@ -102,9 +103,8 @@ func (a *app) importCommand() *cobra.Command {
 }
 
 var (
-	shardRange    = regexp.MustCompile(`^(.*)\{(\d{1,9})\.\.(\d{1,9})\}(.*)$`)
-	archiveSuffix = regexp.MustCompile(`(?i)\.(tar(\.(gz|zst|zstd|bz2|xz))?|tgz|tzst|tbz2|txz|zip)$`)
-	otherArchive  = regexp.MustCompile(`(?i)\.(7z|rar)$`)
+	shardRange   = regexp.MustCompile(`^(.*)\{(\d{1,9})\.\.(\d{1,9})\}(.*)$`)
+	otherArchive = regexp.MustCompile(`(?i)\.(7z|rar|z\d\d+|(zip|7z)\.\d+)$`)
 )
 
 // sources turns arguments into inputs.
@@ -133,7 +133,7 @@ func (s *sources) parse(ctx context.Context, args []string, stdin io.Reader) (in
 				return nil, err
 			}
 			if abs, err := filepath.Abs(path); s.subdirs && err == nil {
-				in = in.Under(archiveSuffix.ReplaceAllString(filepath.Base(abs), ""))
+				in = in.Under(archivename.Trim(filepath.Base(abs)))
 			}
 			inputs = append(inputs, in)
 		}
@@ -234,7 +234,7 @@ func holdsOnlyArchives(source string) (found bool) {
 			if e.Name()[0] == '.' {
 				continue
 			}
-			if e.IsDir() || !archiveSuffix.MatchString(e.Name()) {
+			if e.IsDir() || !archivename.Match(e.Name()) {
 				return false
 			}
 			found = true

@@ -7,32 +7,33 @@ import (
 	"compress/bzip2"
 	"errors"
 	"io"
+	"path"
 	"regexp"
+	"strings"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 	"github.com/ulikunitz/xz"
 
 	"strake/client/dataset/internal/tarfmt"
+	"strake/internal/archivename"
 )
 
 // maxZstdWindow bounds the decoder's memory. It is also the zstd command's default limit.
 const maxZstdWindow = 128 << 20
 
-var (
-	archiveSuffix    = regexp.MustCompile(`(?i)\.(tar(\.(gz|zstd?|bz2|xz|lz4?|lzma|br|z))?|tgz|tzst|tbz2?|txz|zip)$`)
-	compressedSuffix = regexp.MustCompile(`(?i)\.(gz|zstd?|bz2|xz)$`)
-)
+var compressedSuffix = regexp.MustCompile(`(?i)\.(gz|zstd?|bz2|xz)$`)
 
 // IsArchive reports whether a file's members are imported, rather than the file itself. A file
 // that is named like an archive is one, so that a damaged archive is refused and not stored.
 // So is any tar. A zip file with another name, such as a PyTorch model, is not.
 func IsArchive(name string, r io.Reader) (bool, error) {
-	if NamedArchive(name) {
-		return true, nil
-	}
 	source := &watched{r: r}
 	in := bufio.NewReader(source)
+	if archivename.Match(name) {
+		head, _ := in.Peek(tarfmt.Block)
+		return !IsZip(head) || strings.EqualFold(path.Ext(name), ".zip"), source.err
+	}
 	plain, err := Decompress(in)
 	if err == nil && plain != nil {
 		defer plain.Close()
@@ -52,11 +53,6 @@ func IsArchive(name string, r io.Reader) (bool, error) {
 	return err == nil || errors.Is(err, tar.ErrInsecurePath), source.err
 }
 
-// NamedArchive reports whether a name ends in the suffix of a tar or a zip file.
-func NamedArchive(name string) bool {
-	return archiveSuffix.MatchString(name)
-}
-
 // watched tells a reader's own error from that of a decoder on top of it.
 type watched struct {
 	r   io.Reader
@@ -73,11 +69,6 @@ func (w *watched) Read(p []byte) (int, error) {
 
 func hasTarMagic(head []byte) bool {
 	return len(head) == tarfmt.Block && string(head[257:262]) == "ustar"
-}
-
-// IsZip reports whether the first block of a file is that of a zip archive.
-func IsZip(head []byte) bool {
-	return !hasTarMagic(head) && (bytes.HasPrefix(head, []byte("PK\x03\x04")) || bytes.HasPrefix(head, []byte("PK\x05\x06")))
 }
 
 // Decompress returns a decoder for r, or nil if r is not compressed.

@@ -1,0 +1,2 @@
+// Package archivename recognizes the file names of tar and zip archives.
+package archivename

@@ -1,0 +1,15 @@
+package archivename
+
+import "regexp"
+
+var (
+	suffix = regexp.MustCompile(`(?i)\.(tar(\.(gz|zstd?|bz2|xz|lz4?|lzma|br|z))?|tgz|tzst|tbz2?|txz|zip)$`)
+	// PyTorch's checkpoints are often named like this, although they are not tar files.
+	model = regexp.MustCompile(`(?i)\.(pth?|ckpt)\.tar$`)
+)
+
+// Match reports whether a name says that its file is an archive.
+func Match(name string) bool { return suffix.MatchString(name) && !model.MatchString(name) }
+
+// Trim returns a name without an archive's suffix.
+func Trim(name string) string { return suffix.ReplaceAllString(name, "") }
