@@ -1,6 +1,7 @@
 """The sampler, against that of torch and inside real DataLoaders."""
 
 import copy
+import itertools
 import pickle
 
 import pytest
@@ -67,6 +68,24 @@ class Eager(DistributedSampler):
         return iter(list(super().__iter__()))
 
 
+class Reversed(DistributedSampler):
+    def __iter__(self):
+        return reversed(list(super().__iter__()))
+
+
+class Advancing(DistributedSampler):
+    def __iter__(self):
+        indices = super().__iter__()
+        self.epoch += 1
+        return indices
+
+
+def buckets(sampler, window):
+    indices = iter(sampler)
+    while pool := sorted(itertools.islice(indices, window)):
+        yield from (pool[at:at + 5] for at in range(0, len(pool), 5))
+
+
 class Growing:
     """Batches of 1, 2, 3, ... samples."""
 
@@ -87,6 +106,9 @@ class Growing:
     (DistributedSampler, lambda s: dict(sampler=s, batch_size=None, num_workers=1)),
     (DistributedSampler, lambda s: dict(batch_sampler=Growing(s), num_workers=1)),
     (Eager, lambda s: dict(sampler=s, batch_size=7, num_workers=1)),
+    (Eager, lambda s: dict(sampler=s, batch_size=None, num_workers=1)),
+    (Eager, lambda s: dict(batch_sampler=Growing(s))),
+    (Advancing, lambda s: dict(sampler=s, batch_size=7)),
 ])
 def test_the_state_leaves_out_what_was_fetched_ahead(cls, options):
     sampler = cls(range(100))
@@ -98,6 +120,49 @@ def test_the_state_leaves_out_what_was_fetched_ahead(cls, options):
             seen += flat([batch])
             assert sorted(seen + list(resumed(sampler.state_dict()))) == list(range(100))
             assert pickle.loads(pickle.dumps(sampler)).state_dict() == sampler.state_dict()
+
+
+@pytest.mark.parametrize("cls, ranks, options", [
+    (Reversed, 1, lambda s: dict(sampler=s, batch_size=5)),
+    (DistributedSampler, 1, lambda s: dict(batch_sampler=buckets(s, 20))),
+    (DistributedSampler, 1, lambda s: dict(batch_sampler=buckets(s, 100), num_workers=1)),
+    (DistributedSampler, 1, lambda s: dict(batch_sampler=list(buckets(s, 100)))),
+    (DistributedSampler, 1, lambda s: dict(sampler=buckets(s, 20), batch_size=None)),
+    (DistributedSampler, 2, lambda s: dict(batch_sampler=Growing(s))),  # the other rank's batches may be smaller
+])
+def test_a_pass_that_no_position_describes_is_repeated(cls, ranks, options):
+    sampler = cls(range(100), ranks, 0)
+    batches = iter(DataLoader(torch.arange(100), **options(sampler)))
+    seen = flat(itertools.islice(batches, 3))
+    with pytest.warns(UserWarning, match="will repeat"):
+        assert sampler.state_dict()["position"] == sampler.state_dict(consumed=len(seen))["position"] == 0
+    list(batches)
+    assert sampler.state_dict()["position"] == 100
+
+
+def test_counting_the_samples_does_not_move_the_position():
+    sampler = DistributedSampler(range(100))
+    for n, _ in enumerate(DataLoader(range(100), 10, sampler=sampler), 1):
+        assert sum(1 for _ in sampler) == 100  # as in the __len__ of many batch samplers
+        assert sampler.state_dict()["position"] == 10 * n
+
+
+def test_the_state_does_not_follow_the_workers_into_the_next_epoch():
+    def endless():
+        for epoch in itertools.count():
+            sampler.set_epoch(epoch)
+            yield from sampler
+
+    sampler = DistributedSampler(range(100))
+    for n, _ in zip(range(1, 40), DataLoader(range(100), 7, sampler=endless(), num_workers=1)):
+        state = sampler.state_dict()
+        assert 7 * (n - 2) <= 100 * state["epoch"] + state["position"] <= 7 * n
+
+
+def test_a_position_applies_only_to_the_order_that_it_was_taken_in():
+    sampler = resumed({"size": 100, "seed": 0, "epoch": 0, "position": 60})
+    sampler.epoch += 1
+    assert len(list(sampler)) == 100
 
 
 def test_the_state_outlives_the_loop_and_the_workers_do_not():

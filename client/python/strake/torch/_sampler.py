@@ -9,7 +9,9 @@ import torch
 import torch.utils.data
 
 from .. import errors
-from ._job import LoaderProgress, called_by_lightning, process_group
+from .._diagnostics import warn
+from ._job import called_by_lightning, process_group
+from ._progress import Progress, calling_loader, smallest_batch
 
 _CHUNK = 4096
 
@@ -23,9 +25,10 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     """
 
     _awaits_group = False
-    _exhausted = False  # the current pass has yielded its last index
-    _loader: LoaderProgress | None = None  # of the current pass
-    _pass: object = None  # identifies the iterator that the state describes
+    _pass: Progress | None = None  # the one that the state describes
+    _order: tuple[int, int] | None = None  # the seed and the epoch of that pass, or of the loaded state
+    # If a loader has fetched past the end of a pass: that pass, its number of batches, and its state at the time.
+    _earlier: tuple[Progress, int, dict[str, int]] | None = None
 
     def __init__(
         self, dataset: Sized, num_replicas: int | None = None, rank: int | None = None, shuffle: bool = True,
@@ -40,11 +43,11 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         super().__init__(cast(Any, dataset), num_replicas, rank, shuffle, seed, drop_last)
         self._size = len(dataset)
         self._start = 0  # the position at which the current pass began
-        self._yielded = 0  # by this rank, in the current pass
+        self._yielded = 0  # what the pass had delivered when the sampler was pickled
         self._resuming = False  # the next pass begins at _start
 
     def __getstate__(self) -> dict[str, Any]:
-        return {**vars(self), "_yielded": self._delivered(), "_loader": None, "_pass": None}
+        return {**vars(self), "_yielded": self._delivered(), "_pass": None, "_earlier": None}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         vars(self).update(state)
@@ -66,8 +69,12 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
             self._divide()
 
     def _reset(self, start: int, resuming: bool) -> None:
+        if self._pass and self._pass.fetching:
+            self._earlier = self._pass, self._pass.fetched_batches(), self._state(self._delivered())
+        elif self._earlier and not self._earlier[0].fetching:
+            self._earlier = None
         self._start, self._resuming = start, resuming
-        self._yielded, self._exhausted, self._loader, self._pass = 0, False, None, None
+        self._yielded, self._pass, self._order = 0, None, None
 
     def set_epoch(self, epoch: int) -> None:
         """Select the order of the next pass. Setting the epoch that was just loaded keeps its position."""
@@ -78,7 +85,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
     def __len__(self) -> int:
         """The length of a resumed pass until it is over, and otherwise that of a whole one."""
         self._join_group()
-        over = self._exhausted and not (self._loader and self._loader.running)
+        over = self._pass and self._pass.exhausted and not self._pass.running
         # Lightning counts the batches before the checkpoint itself, and keeps the first length for all epochs.
         return self._pass_length(0 if over or self._start and called_by_lightning() else self._start)
 
@@ -87,34 +94,37 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
 
     def __iter__(self) -> Iterator[int]:
         self._join_group()
-        return self._indices(self.seed + self.epoch)
+        return self._indices(self.seed, self.epoch)
 
-    def _indices(self, seed: int) -> Iterator[int]:
+    def _indices(self, seed: int, epoch: int) -> Iterator[int]:
         # A DataLoader makes iterators that it never uses, so a pass begins only with its first index.
-        loader, start = LoaderProgress.of_caller(), self._start if self._resuming else 0
-        if start and self._pass_length(start) < (loader.smallest_batch if loader else 1) and called_by_lightning():
+        loader, last = calling_loader(), self._pass
+        if loader is None and last and last.running and not last.finished:  # such as a wrapper's __len__
+            yield from self._share_of_order(seed + epoch, 0).tolist()
+            return
+        resuming = self._resuming or last and last.unused_by(loader)
+        start = self._start if resuming and self._order in (None, (seed, epoch)) else 0
+        if start and self._pass_length(start) < smallest_batch(loader) and called_by_lightning():
             # After a finished epoch, Lightning starts the workers first and calls set_epoch later.
-            self.epoch, seed, start = self.epoch + 1, seed + 1, 0
+            self.epoch, epoch, start = self.epoch + 1, epoch + 1, 0
         self._reset(start, resuming=False)
-        self._pass = this = object()
-        self._loader = loader
-        count = self._pass_length(self._start)
-        # Positions past the end wrap around, so that all ranks get the same number of samples.
-        mine = (self._start + self.rank + self.num_replicas * torch.arange(count)) % max(self._size, 1)
-        if self.shuffle:
-            mine = torch.randperm(self._size, generator=torch.Generator().manual_seed(seed))[mine]
-        for first in range(0, count, _CHUNK):
-            for index in mine[first:first + _CHUNK].tolist():
-                if self._pass is this:
-                    if self._loader is not None:
-                        self._loader.draw(self._yielded)
-                    self._yielded += 1
+        mine = self._share_of_order(seed + epoch, start)
+        progress = Progress(mine, self.num_replicas, loader)
+        self._pass, self._order = progress, (seed, epoch)
+        del loader, last  # the loader's workers end with the last reference to it
+        for chunk in mine.split(_CHUNK):
+            for index in chunk.tolist():
+                progress.drawn += 1
                 yield index
-        if self._pass is this:
-            self._exhausted = True
+        progress.exhaust(self._size)
+
+    def _share_of_order(self, seed: int, start: int) -> torch.Tensor:
+        # Positions past the end wrap around, so that all ranks get the same number of samples.
+        mine = (start + self.rank + self.num_replicas * torch.arange(self._pass_length(start))) % max(self._size, 1)
+        return torch.randperm(self._size, generator=torch.Generator().manual_seed(seed))[mine] if self.shuffle else mine
 
     def _delivered(self) -> int:
-        return self._yielded if self._loader is None else self._loader.delivered(self._yielded)
+        return self._pass.delivered() if self._pass else self._yielded
 
     def state_dict(self, consumed: int | None = None) -> dict[str, int]:
         """Return the state after the batches that the DataLoader has delivered, without those that it fetched ahead.
@@ -124,20 +134,32 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         after a resume the samples before it.
         """
         self._join_group()
-        position = self._start + self._consumed(consumed) * self.num_replicas
-        return {"size": self._size, "seed": self.seed, "epoch": self.epoch, "position": min(position, self._size)}
+        if self._pass and self._pass.lost:
+            warn(
+                "a resume will repeat samples of this epoch: the DataLoader's batches do not follow the sampler's "
+                "order, or there are several ranks and the batch sampler has no batch_size",
+            )
+            consumed = min(self._consumed(consumed), self._delivered())
+        return self._state(self._consumed(consumed))
+
+    def _state(self, consumed: int) -> dict[str, int]:
+        if self._earlier and not self._earlier[0].finished and self._earlier[0].delivered_batches() <= self._earlier[1]:
+            return dict(self._earlier[2])
+        seed, epoch = self._order or (self.seed, self.epoch)
+        position = min(self._start + consumed * self.num_replicas, self._size)
+        return {"size": self._size, "seed": seed, "epoch": epoch, "position": position}
 
     def _consumed(self, given: int | None) -> int:
-        delivered = self._delivered()
+        delivered, drawn = self._delivered(), self._pass.drawn if self._pass else self._yielded
         if given is None:
             return delivered
-        if given > delivered and self._start and (self._loader is not None or not self._yielded):
+        if given > delivered and self._start and (self._pass and self._pass.has_loader or not drawn):
             return delivered
-        if given > self._yielded == self._pass_length(self._start):
-            return self._yielded
-        consumed = given - self._start // self.num_replicas if given > self._yielded else given
-        if not 0 <= consumed <= self._yielded:
-            raise errors.InvalidArgumentError(f"consumed is {given}, and this pass has yielded {self._yielded}")
+        if given > drawn == self._pass_length(self._start):
+            return drawn
+        consumed = given - self._start // self.num_replicas if given > drawn else given
+        if not 0 <= consumed <= drawn:
+            raise errors.InvalidArgumentError(f"consumed is {given}, and this pass has yielded {drawn}")
         return consumed
 
     def load_state_dict(self, state: Mapping[str, int]) -> None:
@@ -147,5 +169,5 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
                 f"the state is for {state['size']} samples, and the dataset has {self._size}",
                 "resume with the same version of the dataset, or begin a new epoch",
             )
-        self.seed, self.epoch = state["seed"], state["epoch"]
         self._reset(state["position"], resuming=True)
+        self.seed, self.epoch = self._order = state["seed"], state["epoch"]

@@ -1,0 +1,160 @@
+"""Tells how many of a sampler's indices a DataLoader has delivered, and not just fetched ahead.
+
+PyTorch has no interface for this. So this module reads the counters of the loader's iterator, and
+wraps its _next_index to see the batches that subclasses, wrappers and batch samplers make of the indices.
+"""
+
+from __future__ import annotations
+
+import collections
+import weakref
+from collections.abc import Sized
+from typing import Any
+
+import torch
+from torch.utils.data import IterableDataset
+from torch.utils.data.dataloader import _BaseDataLoaderIter
+
+from .._diagnostics import callers
+
+_FOLLOWERS = "_strake_progress"  # the attribute of an iterator that holds the passes that feed it
+# Passes that ended outside a loader, as in list(sampler), each with its dataset's length. The
+# next loader of such a dataset, or of a Subset with the indices, is taken to deliver them.
+_listed: weakref.WeakKeyDictionary[Progress, int] = weakref.WeakKeyDictionary()
+
+
+def calling_loader() -> _BaseDataLoaderIter | None:
+    """Find the iterator of the DataLoader that is asking for an index."""
+    for module, frame in callers():
+        if module == _BaseDataLoaderIter.__module__:
+            if isinstance(iterator := frame.f_locals.get("self"), _BaseDataLoaderIter):
+                return iterator if _can_follow(iterator) else None
+    return None
+
+
+def _can_follow(iterator: _BaseDataLoaderIter) -> bool:
+    # torchdata's loader takes the sampler's state with each batch that it fetches, and keeps the
+    # one that belongs to the last batch delivered.
+    return not hasattr(iterator, "state_dict") and not isinstance(iterator._dataset, IterableDataset)
+
+
+def smallest_batch(iterator: _BaseDataLoaderIter | None) -> int:
+    batches = None if iterator is None else iterator._index_sampler
+    return (getattr(batches, "batch_size", None) or 1) if getattr(batches, "drop_last", False) else 1
+
+
+class Progress:
+    """One rank's pass over its indices. Without a loader, an index is delivered when it is drawn."""
+
+    def __init__(self, indices: torch.Tensor, ranks: int, iterator: _BaseDataLoaderIter | None) -> None:
+        self._indices, self._ranks = indices, ranks
+        self.drawn = 0
+        self.exhausted = False
+        self.fetching = False  # the loader is asking for a batch after its first
+        self.has_loader = False
+        self._in_order = True  # the batches so far hold the first indices, on every rank
+        self._batched = 0  # the indices in the batches that were in order
+        self._ended = False  # the loader has found no further batch
+        # The numbers of the batches in flight, each with the value of _batched before it.
+        self._starts: collections.deque[tuple[int, int]] = collections.deque()
+        if iterator is not None:
+            self._follow(iterator)
+
+    def _follow(self, iterator: _BaseDataLoaderIter) -> None:
+        # A reference to the iterator would keep its workers running after the loop has ended.
+        self._counters: dict[str, Any] = vars(iterator)
+        this = weakref.ref(self)  # a cycle would keep the indices of earlier passes in memory
+        self._iterator = weakref.ref(iterator, lambda _: alive._keep_counters() if (alive := this()) else None)
+        self._counters.setdefault(_FOLLOWERS, weakref.WeakSet()).add(self)
+        self.has_loader = True
+
+    def _keep_counters(self) -> None:
+        self._counters = {key: value for key, value in self._counters.items() if isinstance(value, int)}
+
+    def exhaust(self, size: int) -> None:
+        self.exhausted = True
+        if not self.has_loader:
+            _listed[self] = size
+
+    @property
+    def running(self) -> bool:
+        return self.has_loader and self._iterator() is not None
+
+    @property
+    def finished(self) -> bool:
+        return self._ended and self.delivered_batches() >= self.fetched_batches()
+
+    @property
+    def lost(self) -> bool:
+        """Whether the loader may have delivered more than delivered() says."""
+        return not self._in_order and not self.finished
+
+    def unused_by(self, iterator: _BaseDataLoaderIter | None) -> bool:
+        return self.running and self._iterator() is iterator and not self._starts and not self._ended
+
+    def fetched_batches(self) -> int:
+        return _count(self._counters, "_send_idx")
+
+    def delivered_batches(self) -> int:
+        return _count(self._counters, "_rcvd_idx")
+
+    def delivered(self) -> int:
+        """Return how many of the first indices have all reached the training loop."""
+        if not self.has_loader or self.finished and not self._in_order:
+            return self.drawn
+        batches = self.delivered_batches()
+        return next((start for batch, start in list(self._starts) if batch >= batches), self._batched)
+
+    def _add(self, iterator: _BaseDataLoaderIter, batch: Any) -> None:
+        self._starts.append((self.fetched_batches(), self._batched))
+        while self._starts[0][0] < self.delivered_batches():
+            self._starts.popleft()
+        batch = batch.tolist() if hasattr(batch, "tolist") else batch
+        if not iterator._auto_collation and not isinstance(batch, list):
+            batch = [batch]
+        elif self._ranks > 1 and not getattr(iterator._index_sampler, "batch_size", None):
+            self._in_order = False  # other ranks may have had fewer samples
+        self._in_order = self._in_order and isinstance(batch, Sized) and self._is_next(batch)
+        if self._in_order:
+            self._batched = min(self._batched + len(batch), self.drawn)
+
+    def _is_next(self, batch: Any) -> bool:
+        end = self._batched + len(batch)
+        if end >= self.drawn:  # nothing is held back, even if a wrapper translates the indices
+            return True
+        return all(isinstance(i, int) for i in batch) and set(batch) == set(self._indices[self._batched:end].tolist())
+
+
+def _count(counters: dict[str, Any], with_workers: str) -> int:
+    return int(counters.get(with_workers, counters.get("_num_yielded", 0)))
+
+
+def _adopt_listed(iterator: _BaseDataLoaderIter) -> None:
+    for progress, size in list(_listed.items()):
+        if not isinstance(iterator._dataset, Sized) or len(iterator._dataset) in (size, progress.drawn):
+            _listed.pop(progress, None)
+            progress._follow(iterator)
+
+
+def _next_index(iterator: _BaseDataLoaderIter, original: Any = _BaseDataLoaderIter._next_index) -> Any:
+    attributes = vars(iterator)
+    first = not _count(attributes, "_send_idx")
+    if first and _listed and _can_follow(iterator):
+        _adopt_listed(iterator)
+    for progress in attributes.get(_FOLLOWERS, ()):
+        progress.fetching = not first
+    try:
+        batch = original(iterator)
+    except StopIteration:
+        for progress in attributes.get(_FOLLOWERS, ()):
+            progress._ended = True
+        raise
+    finally:
+        for progress in attributes.get(_FOLLOWERS, ()):
+            progress.fetching = False
+    for progress in attributes.get(_FOLLOWERS, ()):
+        progress._add(iterator, batch)
+    return batch
+
+
+setattr(_BaseDataLoaderIter, "_next_index", _next_index)
