@@ -14,7 +14,7 @@ import weakref
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
-from . import _agent, _caller, _wait, errors
+from . import _agent, _caller, _signals, _wait, errors
 from ._connection import Connection, Disconnected
 from ._values import StrPath, parse_size
 from ._wait import Wait
@@ -175,6 +175,9 @@ class Cell:
 
     def _retry(self, run: Callable[[Connection], T], idempotent: bool = True) -> T:
         """Call run, and again on a new connection if the agent goes away."""
+        if self in _signals.thread.using or self._current in _signals.thread.using:
+            with self._aside() as cell:
+                return cell._retry(run, idempotent)
         for _ in range(_ATTEMPTS - 1):
             connection = self._connection()
             try:
@@ -188,6 +191,14 @@ class Cell:
         connection = self._current
         if connection is not None and connection.alive:
             return connection
+        using = _signals.thread.using
+        try:
+            _signals.thread.using = *using, self
+            return self._reconnect()
+        finally:
+            _signals.thread.using = using
+
+    def _reconnect(self) -> Connection:
         wait, lock = _wait.current(), self._lock
         wait.acquire(lock, "another thread is connecting to the agent")
         try:
@@ -270,7 +281,7 @@ def connect(
     global _default
     cell = _shared(address, agent, job, timeout)
     with cell._bounded("connect", {"name": cell.address}):
-        cell._connection()
+        cell._retry(lambda connection: None)
     _default = cell
     return cell
 
@@ -298,6 +309,11 @@ def resolve(url: StrPath, cell: Cell | str | None) -> tuple[Cell, str, str]:
             "write [HOST:PORT/][tenant/]volume[@snapshot]; a path in a dataset follows the @snapshot",
         )
     return cell, "/".join(parts) + at + snapshot, path.strip("/")
+
+
+def whole_call(what: str, cell: Cell | str | None, timeout: float | None = None) -> Wait:
+    """Return the Wait for a call that consists of other calls. timeout defaults to the cell's."""
+    return Wait(resolve("", cell)[0].timeout if timeout is None else timeout, what)
 
 
 def _volume_size(size: int | str) -> int:

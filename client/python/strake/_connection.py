@@ -17,7 +17,7 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-from . import _wait, errors
+from . import _signals, _wait, errors
 from ._buffer import Buffer
 from ._wait import Wait
 
@@ -106,12 +106,21 @@ class Connection:
 
         undo gets the reply if the request succeeds after it was abandoned.
         """
-        wait = _wait.current()
-        if self._abandoned and self.alive:
-            self._guarded(False, self._await, None, wait)
-        if self._deferred:
-            self._run_deferred(wait)
-        status, value, reply = self._exchange(op, body, handle, buffer, flags, qos, fd, wait, undo)
+        wait, using = _wait.current(), _signals.thread.using
+        if self in using:
+            raise errors.BusyError(
+                f"{wait.what}: a signal handler has interrupted another call on the same file",
+                "set a flag in the handler, and use the file after the handler has returned",
+            )
+        try:
+            _signals.thread.using = *using, self
+            if self._abandoned and self.alive:
+                self._guarded(False, self._await, None, wait)
+            if self._deferred:
+                self._run_deferred(wait)
+            status, value, reply = self._exchange(op, body, handle, buffer, flags, qos, fd, wait, undo)
+        finally:
+            _signals.thread.using = using
         if status == _CANCELED:  # the agent is shutting down
             self.close()
             raise _disconnected(sent=True)

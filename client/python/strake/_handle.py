@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import copy
 import io
 import operator
 import os
@@ -9,7 +10,7 @@ import struct
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, TypeVar
 
-from . import _heap, errors
+from . import _heap, _signals, errors
 from ._buffer import Buffer, locate
 from ._cell import Cell, Record
 from ._connection import (
@@ -76,6 +77,8 @@ class Handle:
     def run(self, request: Callable[[Connection, int], T], timeout: float | None = None) -> T:
         """Call request with a connection and the handle's number on it."""
         self.check_open()
+        if self._open is not None and self._open[0] in _signals.thread.using and not self.exclusive:
+            return copy.copy(self).run(request, timeout)  # the copy opens itself on another connection
         with self.bounded("write" if self.exclusive else "read", timeout):
             try:
                 if self._open is not None and self._open[0].alive:
@@ -157,12 +160,12 @@ class Handle:
             self._transfer(READ, *shared, ranges, qos, timeout)
             return
 
-        def copy(scratch: Buffer, at: int, length: int, position: int) -> None:
+        def deliver(scratch: Buffer, at: int, length: int, position: int) -> None:
             view[position:position + length] = memoryview(scratch)[at:at + length]
 
         with self.bounded("read", timeout):
             for batch in _batches(ranges, SCRATCH_BYTES):
-                self._read_staged(batch, copy, qos)
+                self._read_staged(batch, deliver, qos)
 
     def _read_staged(
         self, batch: list[Placed], deliver: Callable[[Buffer, int, int, int], None], qos: str | None,
@@ -216,7 +219,7 @@ class Handle:
             if current is not None:
                 with self.bounded("close"):
                     current[0].call("close", {"handle": current[1]})
-        except errors.DeadlineError:
+        except (errors.DeadlineError, errors.BusyError):
             if self.exclusive:
                 raise
             if current is not None:  # the request may not have been sent

@@ -5,10 +5,11 @@ Data passes through two buffers in turn, so that the I/O of one overlaps the cop
 
 from __future__ import annotations
 
+import contextlib
 import itertools
 import math
+import os
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 
 import torch
@@ -17,6 +18,7 @@ from . import errors
 from ._buffer import Buffer
 from ._file import File
 from ._handle import Placed
+from ._signals import Task
 
 STAGE_BYTES = 32 << 20
 # Reading this many unwanted bytes between two rows costs less than another range.
@@ -151,22 +153,27 @@ def _batches(loads: Iterable[Load]) -> Iterator[_Batch]:
 
 
 class Reader:
-    """Loads tensors, and keeps its buffers between calls. It is for one thread."""
+    """Loads tensors, and keeps its buffers between calls."""
 
     def __init__(self) -> None:
-        self._buffers = Buffer(STAGE_BYTES), Buffer(STAGE_BYTES)
+        # The buffers that no call is using, by process: a forked child shares their memory with its parent.
+        self._idle: dict[int, tuple[Buffer, Buffer]] = {}
 
     def load(self, loads: Iterable[Load]) -> None:
         previous: tuple[_Batch, Buffer] | None = None
-        with ThreadPoolExecutor(1) as pool, torch.no_grad():
-            for batch, buffer in zip(_batches(loads), itertools.cycle(self._buffers)):
-                reading = pool.submit(batch.read, buffer)
+        buffers = self._idle.pop(os.getpid(), None) or (Buffer(STAGE_BYTES), Buffer(STAGE_BYTES))
+        with torch.no_grad():
+            for batch, buffer in zip(_batches(loads), itertools.cycle(buffers)):
                 if previous:
+                    reading = Task(batch.read, buffer)
                     previous[0].deliver(previous[1])
-                reading.result()
+                    reading.wait()
+                else:
+                    batch.read(buffer)
                 previous = batch, buffer
             if previous:
                 previous[0].deliver(previous[1])
+        self._idle[os.getpid()] = buffers
 
 
 class Writer:
@@ -177,17 +184,18 @@ class Writer:
         self._filling, self._other = Buffer(STAGE_BYTES), Buffer(STAGE_BYTES)
         self._start = 0  # where _filling goes in the file
         self._used = 0
-        self._pool = ThreadPoolExecutor(1)
-        self._writing: Future[int] | None = None
+        self._writing: Task | None = None
 
     def __enter__(self) -> Writer:
         return self
 
     def __exit__(self, failure: object, *rest: object) -> None:
-        with self._pool:
-            if failure is None:
+        if failure is None:
+            self._wait()
+            self._file.pwrite(self._start, self._filling.view(0, self._used))
+        else:
+            with contextlib.suppress(errors.Error):
                 self._wait()
-                self._file.pwrite(self._start, self._filling.view(0, self._used))
 
     def append(self, tensor: torch.Tensor) -> int:
         """Store a tensor's elements in row-major order, and return their offset."""
@@ -207,13 +215,10 @@ class Writer:
 
     def _send(self) -> None:
         self._wait()
-        try:
-            self._writing = self._pool.submit(self._file.pwrite, self._start, self._filling)
-        except RuntimeError:  # the interpreter is exiting while an asynchronous save still runs
-            self._file.pwrite(self._start, self._filling)
+        self._writing = Task(self._file.pwrite, self._start, self._filling)
         self._filling, self._other = self._other, self._filling
         self._start, self._used = self._start + STAGE_BYTES, 0
 
     def _wait(self) -> None:
         if self._writing is not None:
-            self._writing.result()
+            self._writing.wait()

@@ -100,6 +100,14 @@ class Wait:
             pass
 
 
+class Independent(Wait):
+    """A Wait that no outer one bounds, such as that of a call that a signal has interrupted."""
+
+    def __enter__(self) -> Wait:
+        self._outer, _thread.wait = _thread.wait, self
+        return self
+
+
 def current() -> Wait:
     """Return the Wait of the call that this thread is in."""
     return _thread.wait or Wait(None, "request")

@@ -147,7 +147,7 @@ def test_bad_input(name, monkeypatch):
 @pytest.mark.parametrize("storage", [CheckpointWriter, CheckpointReader])
 @pytest.mark.parametrize("run", ["Llama-7B", "", "run1/", "a/b/c", "run:1", "_run", "x" * 64])
 def test_a_bad_run_name_fails_at_construction(storage, run):
-    with pytest.raises(strake.InvalidArgumentError, match="not the name of a run\n.*a-z"):
+    with pytest.raises(strake.InvalidArgumentError, match="not the name of a run.*\n.*a-z"):
         storage(run, 1)
 
 

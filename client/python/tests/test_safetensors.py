@@ -7,7 +7,7 @@ import safetensors.torch
 import torch
 
 import strake.safetensors
-from conftest import import_files
+from conftest import import_files, in_child
 from strake import _tensors
 
 torch.manual_seed(0)
@@ -167,3 +167,16 @@ def test_every_type_of_torch_survives_the_tensor_writer_and_reader(name):
             stored = _tensors.Stored(f, offset, got.dtype, tuple(got.shape))
             _tensors.Reader().load([_tensors.Load(stored, (0, 0), got)])
             assert bits(got) == bits(tensor)
+
+
+def test_a_forked_worker_does_not_read_into_its_parents_memory(model, monkeypatch):
+    deliver = _tensors._Batch.deliver
+
+    def after_a_worker(*args):
+        monkeypatch.undo()
+        in_child(f.get_tensor, "wide")
+        deliver(*args)
+
+    with strake.safetensors.safe_open(f"{model}/model.safetensors") as f:
+        monkeypatch.setattr(_tensors._Batch, "deliver", after_a_worker)
+        assert_equal(f.get_tensor("cube"), TENSORS["cube"])

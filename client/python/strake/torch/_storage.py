@@ -18,7 +18,7 @@ from .._connection import Connection
 from .._file import File
 from .._handle import Handle
 from .._values import StrPath
-from .._wait import Wait, check_timeout
+from .._wait import Independent, Wait, check_timeout
 
 T = TypeVar("T")
 
@@ -35,7 +35,7 @@ class Deadline:
         self._at = math.inf if timeout is None else time.monotonic() + timeout
 
     def wait(self) -> Wait:
-        wait = Wait(self._timeout, self._what)
+        wait = Independent(self._timeout, self._what)
         wait.deadline = self._at
         return wait
 
@@ -128,8 +128,9 @@ def _resolve_run(name: StrPath, cell: Cell | str | None) -> tuple[Cell, str]:
         cell, run, _ = resolve(name, cell)
         if _RUN.fullmatch(run):
             return cell, run.removeprefix("default/")
+    valid = "-".join(re.findall(r"[a-z0-9._-]+", os.fspath(name).removeprefix("strake://").lower())).lstrip("._-")[:63]
     raise errors.InvalidArgumentError(
-        f"{os.fspath(name)!r} is not the name of a run",
+        f"{os.fspath(name)!r} is not the name of a run" + (valid and f"; a valid name is {valid}"),
         "write [tenant/]run, each 1 to 63 of a-z, 0-9 and, after the first, . _ -; "
         "pass the step separately, or in a checkpoint_id as strake://run@step-N",
     )
