@@ -50,7 +50,11 @@ func parseRun(op, tenant, name string) (run, error) {
 		if strings.HasSuffix(name, "/") {
 			hint = "leave out the final slash; a slash separates the tenant from the run"
 		}
-		return run{}, client.NewError(client.ErrInvalidArgument, op, "%q is not the name of a run", name).WithHint("%s", hint)
+		valid, _, _ := strings.Cut(layout.SuggestName(name), "@")
+		if valid != "" {
+			valid = "; a valid name is " + valid
+		}
+		return run{}, client.NewError(client.ErrInvalidArgument, op, "%q is not the name of a run%s", name, valid).WithHint("%s", hint)
 	}
 	if n.Snapshot != "" {
 		return run{}, client.NewError(client.ErrInvalidArgument, op, "the name of a run has no @").

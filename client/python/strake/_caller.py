@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import itertools
 import os
+import threading
 import warnings
+import weakref
 from collections.abc import Callable
 from typing import Any, NamedTuple, TypeVar
 
@@ -22,6 +24,7 @@ class Call(NamedTuple):
 
 _process = os.urandom(16).hex()
 _numbers = itertools.count(1)
+_of_thread: weakref.WeakKeyDictionary[threading.Thread, int] = weakref.WeakKeyDictionary()
 
 
 def _forked() -> None:
@@ -33,7 +36,12 @@ os.register_at_fork(after_in_child=_forked)
 
 
 def next_call() -> Call:
-    return Call(_process, next(_numbers))
+    # Given only a URL, recent releases of async_save reach this package only in the background. But
+    # each call starts a thread of its own, and threads are listed in the order in which they started.
+    for thread in threading.enumerate():
+        if thread.name.startswith("AsyncCheckpointExecutor"):
+            _of_thread.setdefault(thread, next(_numbers))
+    return Call(_process, _of_thread.get(threading.current_thread()) or next(_numbers))
 
 
 def with_extras(request: Callable[[dict[str, Any]], T], params: dict[str, Any], **extras: Any) -> T:

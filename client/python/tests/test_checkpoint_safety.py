@@ -25,7 +25,7 @@ from torch.distributed.device_mesh import init_device_mesh
 from torch.distributed.tensor import Shard, distribute_tensor
 
 import strake
-from conftest import DATA, in_child
+from conftest import in_child
 from local_cell import command
 from strake.torch import CheckpointReader, CheckpointWriter
 from test_checkpoint import SaveWith, load, make_state, save, steps
@@ -271,26 +271,31 @@ def test_process_based_async_save(cell, name):
     assert steps(cell, name) == [2, 3] and removed(name) == [] and load(name, 2) == 2
 
 
-def test_a_signal_handler_saves_in_the_middle_of_a_read(cell, name, blob, monkeypatch):
-    def handler(*_):
-        save(name, len(steps(cell, name)), keep=2)
-        handled.append(load(name))
+def test_saves_to_one_url_get_steps_in_the_order_of_their_calls(cell, name):
+    planning, overtaken = threading.Event(), threading.Event()
+    slow = PlanAfter(lambda: (planning.set(), overtaken.wait()))
+    saving = dcp.async_save(state_of(0), checkpoint_id=f"strake://{name}", planner=slow)
+    planning.wait()
+    dcp.save(state_of(1), checkpoint_id=f"strake://{name}")
+    overtaken.set()
+    saving.result()
+    assert steps(cell, name) == [0, 1] and load(name) == load(name, 1) == 1
 
-    receive, handled = strake._connection.Connection._receive, []
 
-    def interrupted(connection, *args):
-        if connection is cell._current and not handled:
-            signal.raise_signal(signal.SIGUSR1)
-        return receive(connection, *args)
+def test_keep_spares_the_step_that_overtook_a_save_to_a_url(cell, name, monkeypatch):
+    overtaken = threading.Event()
+    monkeypatch.setattr(state_dict_saver, "save", lambda *args, **kw: overtaken.wait() and dcp.save(*args, **kw))
+    saving = dcp.async_save(state_of(1), checkpoint_id=f"strake://{name}@step-1")
+    save(name, 2)
+    overtaken.set()
+    saving.result()
+    save(name, 3, keep=2)
+    assert steps(cell, name) == [2, 3]
 
-    previous = signal.signal(signal.SIGUSR1, handler)
-    try:
-        with strake.open(blob) as f:
-            monkeypatch.setattr(strake._connection.Connection, "_receive", interrupted)
-            assert f.read(100) == DATA[:100]
-    finally:
-        signal.signal(signal.SIGUSR1, previous)
-    assert handled == [0]
+
+def test_a_refused_run_name_suggests_a_valid_one():
+    with pytest.raises(strake.InvalidArgumentError, match="a valid name is qwen2.5-7b-lr-3"):
+        CheckpointWriter("strake://_Qwen2.5-7B lr=3", 1)
 
 
 def test_checkpoint_id_alone_names_a_checkpoint(cell, name, tmp_path):

@@ -88,7 +88,7 @@ func TestListAndRemove(t *testing.T) {
 		{"ls other -o json", 0, "[]"},
 		{"ls a b", 2, "argument"},
 		{"ls run1/", 1, "leave out the final slash"},
-		{"ls Run1", 1, "not the name of a run"},
+		{"ls Run1", 1, "not the name of a run; a valid name is run1"},
 		{"rm run1 --step 0010 --yes", 1, "no checkpoint of step 10"},
 		{"rm run1", 1, "steps [1 2 3 4]"},
 		{"rm run1 --keep 3", 1, "steps [1]"},

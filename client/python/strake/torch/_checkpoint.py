@@ -7,7 +7,6 @@ import copy
 import dataclasses
 import functools
 import io
-import itertools
 import math
 import os
 import pickle
@@ -15,7 +14,6 @@ import tempfile
 import threading
 import time
 import warnings
-import weakref
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import IO, Any
 
@@ -38,13 +36,12 @@ from .._tensors import Load, Reader, Stored, Writer, align
 from .._values import StrPath
 from ._assignment import Assignment, assignment_of
 from ._layout import Location, find_missing
+from ._steps import Claim
 from ._storage import CLASS, Deadline, Storage, TimedHandle, completed, split_step
 
 # The version of the layout of the ranks' data and of Metadata.storage_data.
 _VERSION = 1
 _POLL_SECONDS = 0.25
-# The writers that have chosen their own step, by cell and run.
-_steps_taken: dict[tuple[str | None, str], weakref.WeakValueDictionary[int, CheckpointWriter]] = {}
 
 
 class CheckpointWriter(Storage, StorageWriter, AsyncStager):
@@ -63,6 +60,7 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
 
     _synchronize_after_execute = False
     _takes_next_step = False
+    _claim: Claim | None = None  # of the last save, if it takes the next step
     _save: str | None = None  # the ID of the last save
     # The next save's place in the order, if it does not begin in the thread that called it.
     _call: _caller.Call | None = None
@@ -90,7 +88,7 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
             with contextlib.suppress(OSError):  # only state and wait need it
                 self._receipt = tempfile.NamedTemporaryFile(prefix="strake-save-")
                 self._receipt_path = self._receipt.name
-        return {**super().__getstate__(), "_receipt": None, "_calling_thread": None}
+        return {**super().__getstate__(), "_receipt": None, "_calling_thread": None, "_claim": None}
 
     def state(self) -> str:
         """Return the state of the last save: "writing", "buffered", "durable" or "gone"."""
@@ -132,10 +130,16 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
 
     def _note_call(self) -> None:
         self._call, self._calling_thread = _caller.next_call(), threading.current_thread()
+        self._claim = None
+
+    def _claim_step(self) -> None:
+        if self._takes_next_step and self._call is not None and self._claim is None:
+            self._claim = Claim((self.cell.address, self.name), self._call.number)
 
     def stage(self, state_dict: dict[str, Any]) -> dict[str, Any]:
         """Copy the state to host memory, so that training may change it during an asynchronous save."""
         self._note_call()
+        self._claim_step()
         self._note_save(None)
         return {key: _copy_to_host(value) for key, value in state_dict.items()}
 
@@ -154,14 +158,15 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
         self._deadline = Deadline(self.timeout, f"save {self._what()}")
         if self._call is None or self._calling_thread is threading.current_thread():
             self._note_call()
+        self._claim_step()
         self._this_call, self._call = self._call, None
 
     def prepare_local_plan(self, plan: SavePlan) -> SavePlan:
         return plan
 
     def prepare_global_plan(self, plans: list[SavePlan]) -> list[SavePlan]:
-        if self._takes_next_step:
-            self.step = self._next_step()
+        if self._claim is not None:
+            self.step = self._claim.step(self._next_step)
         self._handle = _caller.with_extras(
             lambda params: TimedHandle(self._deadline, self.cell, params, "checkpoint.begin", exclusive=True),
             {"name": self.name, "step": self.step}, caller=self.cell._identity(self._this_call),
@@ -173,11 +178,8 @@ class CheckpointWriter(Storage, StorageWriter, AsyncStager):
         ]
 
     def _next_step(self) -> int:
-        """Return a step above the run's, and above those of this process's saves that are in progress."""
         listed = self._request(self._deadline, "checkpoint.list", {"name": self.name})["checkpoints"]
-        lowest = max((c["step"] + 1 for c in listed), default=0)
-        taken = _steps_taken.setdefault((self.cell.address, self.name), weakref.WeakValueDictionary())
-        return next(step for step in itertools.count(lowest) if taken.setdefault(step, self) is self)
+        return int(max((c["step"] + 1 for c in listed), default=0))
 
     def write_data(self, plan: SavePlan, planner: SavePlanner) -> Future[list[WriteResult]]:
         try:
