@@ -79,9 +79,23 @@ class BufferedFile(_Taken, AbstractBufferedFile):  # type: ignore[misc]
             length = self._clip(self._position, self.size if size is None or size < 0 else size)[1]
             if not length or self._bypasses_cache(length):
                 return super().read(length)
-            data = bytes(self.cache._fetch(self._position, self._position + length))
+            data = self._read_cached(self._position, self._position + length)
             self._position += len(data)
             return data
+
+    def _read_cached(self, start: int, end: int) -> bytes:
+        cache = self.cache
+        if not isinstance(cache, fsspec.caching.MMapCache):
+            return bytes(cache._fetch(start, end))
+        # This cache's own _fetch marks blocks that it failed to read or that lie past the end, and then
+        # serves zeros. It also reads by name, and so mixes the versions of a tag.
+        size = cache.blocksize
+        missing = [n for n in range(start // size, (end - 1) // size + 1) if n not in cache.blocks]
+        ranges = [(n * size, min(size, self.size - n * size)) for n in missing]
+        for (at, length), data in zip(ranges, self.readv(ranges) if ranges else ()):
+            cache.cache[at:at + length] = data
+        cache.blocks.update(missing)
+        return bytes(cache.cache[start:end])
 
     def readinto(self, buffer: Any) -> int:
         view = bytes_of(buffer, writable=True)

@@ -16,14 +16,13 @@ from typing import Any, TypeVar, cast
 
 import fsspec
 
-from . import _dcp, _file, errors
-from ._cell import Cell, resolve
+from . import _dcp, _file, _fsspec_cache, errors
+from ._cell import Cell, resolve, whole_call
 from ._dataset import Dataset, Entry
 from ._diagnostics import warn
 from ._fsspec_file import BufferedFile, open_for_writing
 from ._handle import Handle, Range
 from ._tree import basename, contains, resolve_link
-from ._wait import Wait
 
 _MAX_OPEN_DATASETS = 64
 # The errors that mean that a path names nothing. fsspec takes any error for that, an outage included.
@@ -37,9 +36,8 @@ def _bounded(method: _Method) -> _Method:
     """Apply the file system's timeout to all requests of a method together."""
     @functools.wraps(method)
     def run(self: StrakeFileSystem, *args: Any, **options: Any) -> Any:
-        timeout = self._options["timeout"]
         what = f"{method.__name__.lstrip('_')} {args[0] if args and isinstance(args[0], str) else 'strake://'}"
-        with Wait(resolve("", self._cell)[0].timeout if timeout is None else timeout, what):
+        with whole_call(what, self._cell, self._options["timeout"]):
             return method(self, *args, **options)
 
     return cast(_Method, run)
@@ -77,12 +75,11 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
     def _record(self, cell: Cell, name: str) -> dict[str, Any]:
         return cell.snapshot(name) if "@" in name else cell.volume(name)
 
-    def _version(self, cell: Cell, name: str) -> str:
-        """Return a text that changes whenever the content of a volume or a snapshot may have changed."""
+    def _version(self, cell: Cell, name: str, while_written: str = "") -> str:
+        """Return a text that changes with the content. It includes while_written if a volume has a writer."""
         record = self._record(cell, name)
-        if record.get("state", "idle") != "idle":  # it has a writer
-            return str(uuid.uuid4())
-        return str([record.get(field) for field in ("id", "created_at", "epoch", "size_bytes")])
+        version = str([record.get(field) for field in ("id", "created_at", "epoch", "size_bytes")])
+        return version if record.get("state", "idle") == "idle" else version + while_written
 
     @_bounded
     def _find(self, path: str, checked: set[_Key] | None = None) -> tuple[Dataset | None, str]:
@@ -135,6 +132,7 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
     def isfile(self, path: str) -> bool:
         return self._type(path) == "file"
 
+    @_bounded
     def modified(self, path: str) -> datetime.datetime:
         """Return a file's modification time, or when a snapshot was taken."""
         info = self.info(path)
@@ -151,11 +149,14 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         zone = "+00:00" if text.endswith("Z") else text[-6:]  # Python 3.10 parses neither Z nor nanoseconds
         return datetime.datetime.fromisoformat(text[:19] + zone).astimezone(datetime.timezone.utc)
 
-    @_bounded
     def ukey(self, path: str) -> str:
+        return self._key(path, while_written=str(uuid.uuid4()))
+
+    @_bounded
+    def _key(self, path: str, while_written: str) -> str:
         info = self.info(path)
         cell, name, _ = resolve(info["name"], self._cell)
-        return hashlib.sha256(f"{info} {name and self._version(cell, name)}".encode()).hexdigest()
+        return hashlib.sha256(f"{info} {name and self._version(cell, name, while_written)}".encode()).hexdigest()
 
     def checksum(self, path: str) -> int:
         return int(self.ukey(path), 16)
@@ -244,6 +245,7 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
                 raise result
         return ordered
 
+    @_bounded
     def get_file(self, rpath: str, lpath: Any = None, *args: Any, **options: Any) -> None:
         dataset, inner = self._find(self._strip_protocol(rpath))
         if dataset is not None and inner:
@@ -251,8 +253,20 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
             entry = dataset.stat(f"{dataset.stat(parent).path}/{name}", follow_symlinks=False)
             if _follow(dataset, parent, entry).type == "symlink" and self.isdir(rpath):
                 warn(f"{rpath} is a link to a directory that contains it, and is not followed")
-        super().get_file(rpath, lpath, *args, **options)
+        is_new = isinstance(lpath, (str, os.PathLike)) and not os.path.lexists(lpath) and not options.get("outfile")
+        if not is_new or dataset is not None and dataset.stat(inner).type == "directory":
+            super().get_file(rpath, lpath, *args, **options)
+            return
+        # The caching wrappers take any file that exists for a whole one.
+        partial = os.path.join(os.path.dirname(os.path.abspath(lpath)), f".strake-{uuid.uuid4().hex}")
+        try:
+            super().get_file(rpath, partial, *args, **options)
+            os.rename(partial, lpath)
+        finally:
+            with contextlib.suppress(OSError):
+                os.remove(partial)
 
+    @_bounded
     def put_file(
         self, lpath: str, rpath: str, callback: Any = fsspec.callbacks.NoOpCallback(), mode: str = "overwrite",
         **options: Any,
@@ -260,6 +274,7 @@ class StrakeFileSystem(fsspec.AbstractFileSystem):  # type: ignore[misc]
         if os.path.isdir(lpath):
             self.makedirs(rpath, exist_ok=True)
             return
+        _fsspec_cache.invalidate(lpath)  # the write may be refused, and otherwise zeros follow it
         if mode == "create" and self.exists(rpath):
             raise errors.ExistsError(f"{rpath} exists")
         with open(lpath, "rb") as source:
@@ -315,5 +330,9 @@ def _follow(dataset: Dataset, directory: str, entry: Entry) -> Entry:
     return target or entry
 
 
+# These methods of fsspec make several calls each.
+for _name in "cat du expand_path find get glob head pipe pipe_file put read_block read_text sizes tail touch".split():
+    setattr(StrakeFileSystem, _name, _bounded(getattr(StrakeFileSystem, _name)))
+_fsspec_cache.install(StrakeFileSystem)
 # An installed package is found by its entry point. This serves one that is only on the path.
 fsspec.register_implementation("strake", StrakeFileSystem, clobber=True)

@@ -154,6 +154,53 @@ def test_a_replaced_tag_is_not_served_stale(fs, cell, name, tmp_path):
     assert len(checksums) == 2 and not fs.exists(path)
 
 
+@pytest.fixture(params=["blockcache", "filecache", "simplecache"])
+def cached(request, fs, tmp_path):
+    """Returns a function that makes a caching wrapper, always with the same directory."""
+    return lambda: fsspec.filesystem(request.param, fs=fs, cache_storage=str(tmp_path), skip_instance_cache=True)
+
+
+@pytest.mark.filterwarnings("ignore:removed")
+def test_a_cache_notices_a_replaced_tag(cached, cell, name):
+    path, first = f"{name}@v1/file", cached()
+    for content in DATA[:600_000], DATA[1:700_000]:
+        import_files(f"{name}@v1", {"file": content})
+        with cached().open(path, block_size=256 << 10) as f:
+            assert f.read(5) == content[:5]
+        assert first.cat(path) == cached().cat_file(path) == content
+        cell.remove_snapshot(f"{name}@v1")
+    with pytest.raises(FileNotFoundError):
+        first.open(path)
+
+
+def test_a_cache_serves_only_what_was_written_to_the_volume(cached, fs, full):
+    cache = cached()
+    before = cache.cat(full)
+    with pytest.raises(strake.ReadOnlyError), cache.open(full, "wb") as f:
+        f.write(b"refused")
+    assert cache.cat(full) == before
+    with cache.open(full, "r+b") as f:
+        assert cache.cat_file(full) == before
+        f.write(b"new")
+    assert cache.cat(full) == fs.cat(full) == b"new" + before[3:]
+
+
+def test_a_cache_keeps_nothing_of_a_failed_read(cached, blob, monkeypatch):
+    def fail(*_):
+        raise strake.DeadlineError("timed out")
+
+    cache = cached()
+    with monkeypatch.context() as patch, pytest.raises(strake.DeadlineError):
+        patch.setattr(strake._handle.Handle, "send", fail)
+        cache.cat_file(blob)
+    assert cache.cat_file(blob) == DATA
+
+
+def test_a_cache_that_lacks_one_block_is_not_complete(cached, blob):
+    cached().cat_file(blob, 256 << 10)
+    assert cached().cat_file(blob, 0, 5) == DATA[:5]
+
+
 def test_a_volumes_key_changes_with_its_content(fs, full):
     keys = [fs.ukey(full), fs.ukey(full)]
     with fs.open(full, "r+b") as f:
