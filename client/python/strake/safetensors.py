@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 import torch
 
 from . import _file, errors
-from ._cell import Cell, resolve
+from ._cell import Cell, resolve, whole_call
 from ._dataset import Dataset
 from ._tensors import Load, Reader, Shape, Stored
 from ._tree import basename
@@ -54,17 +54,18 @@ def load(
     goes in brackets: integers, slices with step 1, and `...`. Only the selected parts are read.
     """
     name = os.fspath(name)
-    if not name.endswith((_INDEX, ".safetensors")):
-        name = _model_in(name, cell)
-    if not name.endswith(_INDEX):
-        with safe_open(name, device=device, qos=qos, cell=cell) as file:
-            return file.load(tensors)
-    shard_of = _read_index(name, qos, cell)
-    wanted = _select(name, tensors, shard_of)
-    loaded = {}
-    for shard in sorted({shard_of[key] for key in wanted}):
-        part = {key: index for key, index in wanted.items() if shard_of[key] == shard}
-        loaded.update(load(f"{name.rpartition('/')[0]}/{shard}", part, device=device, qos=qos, cell=cell))
+    with whole_call(f"load {name}", cell):
+        if not name.endswith((_INDEX, ".safetensors")):
+            name = _model_in(name, cell)
+        if not name.endswith(_INDEX):
+            with safe_open(name, device=device, qos=qos, cell=cell) as file:
+                return file.load(tensors)
+        shard_of = _read_index(name, qos, cell)
+        wanted = _select(name, tensors, shard_of)
+        loaded = {}
+        for shard in sorted({shard_of[key] for key in wanted}):
+            part = {key: index for key, index in wanted.items() if shard_of[key] == shard}
+            loaded.update(load(f"{name.rpartition('/')[0]}/{shard}", part, device=device, qos=qos, cell=cell))
     return {key: loaded[key] for key in wanted}
 
 
@@ -109,13 +110,14 @@ class safe_open:
     ) -> None:
         if framework not in ("pt", "torch", "pytorch"):
             raise errors.InvalidArgumentError(f"framework {framework!r} is not supported", 'use "pt"')
-        self._file, self._device, self._reader = _file.open(name, qos=qos, cell=cell), device, Reader()
-        try:
-            self._tensors, self._metadata = _read_header(self._file)
-        except errors.Error:
-            with self._file:
-                _refuse_dataset(self._file)
-            raise
+        with whole_call(f"open {name}", cell):
+            self._file, self._device, self._reader = _file.open(name, qos=qos, cell=cell), device, Reader()
+            try:
+                self._tensors, self._metadata = _read_header(self._file)
+            except errors.Error:
+                with self._file:
+                    _refuse_dataset(self._file)
+                raise
 
     def __enter__(self) -> safe_open:
         return self
@@ -157,7 +159,8 @@ class safe_open:
             target = torch.empty(lengths, dtype=source.dtype, device=self._device)
             loads.append(Load(source, starts, target))
             loaded[key] = target.view(shape)
-        self._reader.load(sorted(loads, key=lambda load: load.source.offset))
+        with self._file._handle.bounded("read"):
+            self._reader.load(sorted(loads, key=lambda load: load.source.offset))
         return loaded
 
 

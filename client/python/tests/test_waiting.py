@@ -12,9 +12,11 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+import safetensors.torch
+import torch
 
 import strake
-from conftest import DATA, FILES
+from conftest import DATA, FILES, import_files
 from local_cell import command, daemon, wait_until
 
 SHORT = 0.2
@@ -105,6 +107,33 @@ def test_a_timeout_covers_opening_while_the_metadata_server_hangs(small):
             with pytest.raises(strake.DeadlineError):
                 call()
     assert strake.open("v@1", cell=small.cell).read(4) == b"data"
+
+
+def test_all_requests_of_a_call_have_one_deadline(name, pets, blob, tmp_path, monkeypatch):
+    model = import_files(f"{name}@v1", {"model.safetensors": safetensors.torch.save({"w": torch.arange(100)})})
+    cell, deadlines = strake.Cell(timeout=1000), set()
+    fs, records = strake.fsspec.StrakeFileSystem(cell), strake.torch.RecordDataset([blob, blob], 1, cell=cell)
+    weights = strake.safetensors.safe_open(f"{model}/model.safetensors", cell=cell)
+    monkeypatch.setattr("strake._tensors.STAGE_BYTES", 256)
+    monkeypatch.setattr("strake._wait.Wait.milliseconds", lambda wait: deadlines.add(wait.deadline) or 0)
+    counts = []
+    for call in (
+        lambda: strake.torch.Dataset(f"{pets}/train", labels=True, cell=cell),
+        lambda: strake.torch.RecordDataset(f"{pets}/shards/*.cls", 1, timeout=1000),
+        lambda: strake.torch.ShardDataset(f"{pets}/shards/*.cls", timeout=1000),
+        lambda: records.__getitems__([0, -1]),
+        lambda: strake.safetensors.load(model, cell=cell),
+        lambda: strake.safetensors.safe_open(f"{model}/model.safetensors", cell=cell),
+        weights.get_tensors,
+        lambda: fs.cat(f"{pets}/shards/*"),
+        lambda: fs.du(pets),
+        lambda: fs.get(f"{pets}/train", str(tmp_path), recursive=True),
+        lambda: fs.pipe(f"{name}-new", b"data", size=4096),
+    ):
+        deadlines.clear()
+        call()
+        counts.append(len(deadlines))
+    assert counts == [1] * len(counts)
 
 
 def test_a_call_names_the_metadata_server_that_it_waits_for(small, notices):

@@ -14,7 +14,7 @@ from typing import Any, Generic, TypeVar, cast
 from torch.utils.data import DataLoader, RandomSampler, SequentialSampler, get_worker_info
 
 from .. import _dataset, _tar, errors
-from .._cell import Cell, resolve
+from .._cell import Cell, resolve, whole_call
 from .._diagnostics import warn
 from .._tree import Tree, is_hidden, join
 from .._values import StrPath
@@ -53,12 +53,8 @@ class Dataset(BatchedDataset):
         qos: str | None = None, timeout: float | None = None, cell: Cell | str | None = None,
     ) -> None:
         self._strake_cell, tag, self.root = resolve(name, cell)
-        self.files = _dataset.Dataset(tag, qos=qos, timeout=timeout, cell=self._strake_cell)
         self.transform, self.target_transform = transform, target_transform
         self.extensions = None if extensions is None else endings_of(extensions)
-        top = self.files.stat(self.root)
-        if top.type != "directory":
-            raise errors.InvalidArgumentError(f"{name} is not a directory")
         self.classes: list[str] = []
         self.class_to_idx: dict[str, int] = {}
         # Large tables are arrays, whose pages forked workers share instead of copying them.
@@ -67,11 +63,16 @@ class Dataset(BatchedDataset):
         self._class_labels: list[int] = []  # and its index
         self._linked: dict[int, str] = {}  # the paths with a link in them, by position in _numbers
         self._groups = Groups() if group else None
-        tree = Tree(self.files, follow=labels if follow_links is None else follow_links)
-        if labels:
-            self._add_classes(name, tree, top)
-        else:
-            self._add_directory(name, tree, top, quiet=follow_links is not None)
+        with whole_call(f"open {tag}", cell, timeout):
+            self.files = _dataset.Dataset(tag, qos=qos, timeout=timeout, cell=self._strake_cell)
+            top = self.files.stat(self.root)
+            if top.type != "directory":
+                raise errors.InvalidArgumentError(f"{name} is not a directory")
+            tree = Tree(self.files, follow=labels if follow_links is None else follow_links)
+            if labels:
+                self._add_classes(name, tree, top)
+            else:
+                self._add_directory(name, tree, top, quiet=follow_links is not None)
         tree.warn_of_skipped()
         if not self._numbers:
             raise errors.InvalidArgumentError(

@@ -12,11 +12,12 @@ from typing import Any
 import torch
 
 from .. import errors
-from .._cell import Cell
+from .._cell import Cell, whole_call
 from .._diagnostics import warn
 from .._file import File
 from .._handle import Handle, Range, integer
 from .._selection import Names, select_files
+from .._wait import Wait
 from ._batched import BatchedDataset, check_index, transformed
 
 _NPY_MAGIC = b"\x93NUMPY"
@@ -46,9 +47,10 @@ class RecordDataset(BatchedDataset):
             raise errors.InvalidArgumentError(f"length {self.length} and stride {self.stride} must be positive")
         self.dtype, self.transform = None if dtype is None else _torch_dtype(dtype), transform
         self._itemsize = 1 if self.dtype is None else self.dtype.itemsize
-        self._files = select_files(name, None, qos, timeout, cell)
+        with whole_call("open records", cell, timeout):
+            self._files = select_files(name, None, qos, timeout, cell)
+            self._headers = [self._header(f) if header is None else integer("header", header) for f in self._files]
         self._strake_cell = self._files[0]._handle.cell
-        self._headers = [self._header(file) if header is None else integer("header", header) for file in self._files]
         self._starts = [0, *itertools.accumulate(map(self._count, self._files, self._headers))]
         if not len(self):
             raise errors.InvalidArgumentError(f"{name} has no file as long as a record of {self.length} elements")
@@ -99,8 +101,9 @@ class RecordDataset(BatchedDataset):
         for i, (file, offset) in enumerate(map(self._locate, indices)):
             batches.setdefault(file._handle, {})[i] = file._translate(offset, self.length * self._itemsize)
         records: dict[int, Any] = {}
-        for handle, batch in batches.items():
-            records.update(zip(batch, handle.read_ranges(list(batch.values()))))
+        with Wait(self._files[0]._handle.timeout, "read records"):
+            for handle, batch in batches.items():
+                records.update(zip(batch, handle.read_ranges(list(batch.values()))))
         if self.dtype is not None:
             records = {i: torch.frombuffer(bytearray(data), dtype=self.dtype) for i, data in records.items()}
         return [

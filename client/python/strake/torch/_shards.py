@@ -13,7 +13,7 @@ import torch
 from torch.utils.data import IterableDataset, get_worker_info
 
 from .. import _tar, errors
-from .._cell import Cell
+from .._cell import Cell, whole_call
 from .._file import File
 from .._handle import integer
 from .._selection import Names, select_files
@@ -60,7 +60,8 @@ class ShardDataset(IterableDataset[Any]):
         self._given = None if num_replicas is None or rank is None else (num_replicas, rank)
         self._inherited: tuple[int, int] | None = None  # the process group of the process that pickled it
         self._endings = endings_of(extensions)
-        self._shards = select_files(name, _tar.ENDINGS, qos, timeout, cell)
+        with whole_call("open shards", cell, timeout):
+            self._shards = select_files(name, _tar.ENDINGS, qos, timeout, cell)
         self._strake_cell = self._shards[0]._handle.cell
         # It is in shared memory, so that set_epoch reaches persistent workers.
         self._epoch = torch.zeros((), dtype=torch.int64, device="cpu").share_memory_()
