@@ -11,9 +11,17 @@ step() {
   timeout 1200 "$@" || { echo "FAIL: $*"; failed=1; }
 }
 
-step flake8 . ../../examples
-step mypy --cache-dir ~/.cache/mypy
+# The tests mostly wait for servers, so the other steps run beside them.
+log=$(mktemp) || exit 1
+trap 'rm -f "$log"' EXIT
+{
+  step flake8 . ../../examples
+  step mypy --cache-dir ~/.cache/mypy
+  step python3 ../../examples/train.py
+  step python3 ../../examples/checkpoint.py
+  exit $failed
+} >"$log" 2>&1 &
 step python3 -m pytest -q -p no:cacheprovider
-step python3 ../../examples/train.py
-step python3 ../../examples/checkpoint.py
+wait $! || failed=1
+cat "$log"
 exit $failed

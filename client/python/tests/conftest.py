@@ -32,6 +32,8 @@ FILES = {
 assert list(FILES) == sorted(FILES)
 
 _numbers = itertools.count()
+# From Python 3.14, a DataLoader's workers come from a fork server, and would each import torch.
+multiprocessing.set_forkserver_preload(["torch"])
 
 
 @pytest.fixture(scope="session")
