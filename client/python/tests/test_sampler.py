@@ -57,6 +57,15 @@ def test_a_subclass_behaves_as_one_of_torchs():
     assert run(BOTH[0]) == run(BOTH[1])
 
 
+def test_it_loads_what_an_earlier_release_pickled_during_a_pass():
+    sampler = DistributedSampler.__new__(DistributedSampler)
+    sampler.__setstate__(dict(
+        num_replicas=1, rank=0, shuffle=True, seed=0, epoch=0, drop_last=False,
+        _size=10, _start=0, _yielded=4, _resuming=False, _pass=object(),
+    ))
+    assert sampler.state_dict()["position"] == 4 and len(list(sampler)) == 10
+
+
 def test_it_adopts_a_process_group_that_begins_later(two_ranks):
     sampler = DistributedSampler(range(10))
     two_ranks()

@@ -47,8 +47,10 @@ def test_webdataset_grouping(pets):
 
 
 def test_a_workers_error_keeps_its_type(pets):
+    batches = iter(DataLoader(Dataset(pets), sampler=[1000], num_workers=1))
     with pytest.raises(strake.OutOfRangeError):
-        list(DataLoader(Dataset(pets), sampler=[1000], num_workers=1))
+        next(batches)
+    assert not list(batches)  # this stops the worker, for which the garbage collector would wait 5 s
 
 
 @pytest.mark.parametrize("drop_last", [False, True])

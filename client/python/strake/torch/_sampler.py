@@ -50,7 +50,7 @@ class DistributedSampler(torch.utils.data.DistributedSampler[int]):
         return {**vars(self), "_yielded": self._delivered(), "_pass": None, "_earlier": None}
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        vars(self).update(state)
+        vars(self).update(state, _pass=None)
         if "num_samples" not in state:  # pickled by an earlier release
             self._divide()
 
