@@ -4,6 +4,8 @@ import "regexp"
 
 var (
 	suffix = regexp.MustCompile(`(?i)\.(tar(\.(gz|zstd?|bz2|xz|lz4?|lzma|br|z))?|tgz|tzst|tbz2?|txz|zip)$`)
+	// Paths in datasets depend on this list, so it never gains a suffix that a release could import.
+	trimmed = regexp.MustCompile(`(?i)\.(tar(\.(gz|zstd?|bz2|xz))?|tgz|tzst|tbz2|txz|zip)$`)
 	// PyTorch's checkpoints are often named like this, although they are not tar files.
 	model = regexp.MustCompile(`(?i)\.(pth?|ckpt)\.tar$`)
 )
@@ -11,5 +13,5 @@ var (
 // Match reports whether a name says that its file is an archive.
 func Match(name string) bool { return suffix.MatchString(name) && !model.MatchString(name) }
 
-// Trim returns a name without an archive's suffix.
-func Trim(name string) string { return suffix.ReplaceAllString(name, "") }
+// Trim returns a name without the usual suffix of an archive.
+func Trim(name string) string { return trimmed.ReplaceAllString(name, "") }

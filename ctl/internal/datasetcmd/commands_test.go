@@ -110,7 +110,7 @@ func TestCommands(t *testing.T) {
 		{"ls shards@v1", 0, "s-08/cat/1.jpg\ns-09/dog/1.jpg\n"},
 		{"import shards@v2 s-{08..10}.tgz", 1, "s-10.tgz: no such file"},
 		{"import parts@v1 s.tbz p.zip.001 --subdirs", 0, "p.zip.001 was stored as it is"},
-		{"ls parts@v1", 0, "s/cat/1.jpg"},
+		{"ls parts@v1", 0, "s.tbz/cat/1.jpg"},
 		{"import packed@v1 tars/", 0, "use a new tag and the source tars/*"},
 		{"import ds@v1 src", 1, "the tag exists"},
 		{"import raw@v2 src", 1, "holds data that is not a dataset"},
