@@ -45,6 +45,11 @@ func TestDatasetImportPagesRetriesAndReadsTars(t *testing.T) {
 	s.proxy.Inject(nil)
 	s.run("dataset import e@v2 --base e@v1 s3://bucket/in/1/1099 s3://bucket/in/empty --subdirs")
 	s.wantOutput("dataset cat e@v2 1099", []byte("1099"))
+
+	model := []byte("PK\x03\x04 is how a file of torch.save begins")
+	s.must(s.bucket.Put(t.Context(), "model.tar", model))
+	s.run("dataset import m@v1 s3://bucket/model.tar")
+	s.wantOutput("dataset cat m@v1 model.tar", model)
 }
 
 func TestDatasetImportResumesAndNoticesChanges(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 
 	"strake/client/dataset"
 	"strake/client/dataset/internal/packed"
+	"strake/client/dataset/internal/tarfmt"
 	"strake/client/s3"
 	"strake/internal/archivename"
 	"strake/internal/errs"
@@ -26,15 +27,23 @@ func New(ctx context.Context, bucket *s3.Bucket, key string) (dataset.Input, err
 		return dataset.Tree(bucket.URL(key), &tree{bucket: bucket, prefix: s3.URL{Key: key}.Dir().Key}), nil
 	}
 	open := func(ctx context.Context) io.ReadCloser { return bucket.Stream(ctx, object, 0) }
-	if err != nil || archivename.Match(key) {
-		return dataset.OpenTar(bucket.URL(key), open), err
+	var archive bool
+	if err == nil {
+		archive, err = isArchive(ctx, bucket, object)
 	}
-	head := open(ctx)
-	defer head.Close()
-	if isArchive, err := packed.IsArchive(key, head); isArchive || err != nil {
+	if archive || err != nil {
 		return dataset.OpenTar(bucket.URL(key), open), err
 	}
 	return dataset.Tree(bucket.URL(key), single{bucket, object}), nil
+}
+
+func isArchive(ctx context.Context, bucket *s3.Bucket, object s3.Object) (bool, error) {
+	if archivename.Match(object.Key) { // one block decides, and a stream would read far ahead in each shard
+		object.Size = min(object.Size, tarfmt.Block)
+	}
+	head := bucket.Stream(ctx, object, 0)
+	defer head.Close()
+	return packed.IsArchive(object.Key, head)
 }
 
 // single implements dataset.Remote for one object.
