@@ -27,6 +27,7 @@ func TestNVMeGateway(t *testing.T) {
 	runSteps(t,
 		step{name: "Resize", run: m.script(resizeNamespace)},
 		step{name: "Snapshot", run: m.script(serveSnapshot)},
+		step{name: "Full", run: m.script(waitForSpace)},
 		step{name: "Hosts", run: m.script(admitHosts)},
 		step{name: "Refusals", run: m.script(refuseToServe)},
 	)
@@ -116,6 +117,24 @@ holds "$snapshot" $((191 << 20)) $((1 << 20))
 mount -t ext4 -o ro,noload "$snapshot" /mnt
 cmp -n 2M /mnt/churn "$(pattern)"
 umount /mnt
+nvme disconnect-all
+stop_gateway
+`
+
+const waitForSpace = `
+strake tenant create small --quota-stored 4MiB
+strake volume create small/v --size 64MiB
+serve small/v
+eval "$(exported connect)"
+dev=$(namespace "$(exported uuid)")
+head -c 24M /dev/urandom >/tmp/large
+dd if=/tmp/large of="$dev" bs=1M oflag=direct conv=fsync &
+writer=$!
+await grep -q "wait.* for space" /tmp/gateway.log
+strake tenant set small --quota-stored 1GiB
+wait $writer
+cmp -n 24M /tmp/large "$dev"
+rm /tmp/large
 nvme disconnect-all
 stop_gateway
 `
