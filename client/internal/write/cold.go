@@ -18,7 +18,7 @@ type cold struct {
 	segment    *segment    // open, or nil
 	allocation *Allocation // under way
 	refused    error       // why the last request was refused; nil when it was not
-	asking     backoff
+	retry      backoff
 }
 
 // RelocationRoom returns how many blocks the next relocation may hold, in which geometry, and
@@ -37,7 +37,7 @@ func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout
 		return s.pub.Geometry, s.room(), ready, nil
 	}
 	err, c.cold.refused = c.cold.refused, nil
-	if c.cold.allocation == nil && err == nil && c.cold.asking.passed(now) {
+	if c.cold.allocation == nil && err == nil && c.cold.retry.passed(now) {
 		c.requests++
 		c.cold.allocation = &Allocation{Request: c.requests, Cold: true, Count: 1, Avoid: c.peers.avoided(now), failures: c.failures}
 		c.do(Action{Kind: Allocate, Allocation: c.cold.allocation})
@@ -85,15 +85,15 @@ func (c *Core) grantedCold(now time.Duration, id RequestID, segments []Segment, 
 	switch {
 	case err == nil:
 		s := c.newSegment(segments[0])
-		s.asked, s.cold, s.state = a.failures, true, open
+		s.knownFailures, s.cold, s.state = a.failures, true, open
 		c.open = append(c.open, s)
-		c.cold.segment, c.cold.asking = s, backoff{}
-	case metaEnds(err):
+		c.cold.segment, c.cold.retry = s, backoff{}
+	case fatalMetaError(err):
 		c.end(errs.Wrap(err, "allocate a segment for relocations"))
 		return true
 	default:
 		c.cold.refused = err
-		c.cold.asking.refused(now, retryMost)
+		c.cold.retry.refused(now, retryMax)
 	}
 	c.step(now)
 	return true

@@ -40,12 +40,12 @@ const (
 	MaxSpare            = 64                    // and never more, used or not
 	maxAllocations      = 4                     // under way at once, the cold one not counted
 	MaxSegmentStripes   = 1 << 16               // a segment with so many is full
-	moveAgain           = time.Second / 4       // longest wait before a move is asked for again
+	maxMoveRetry        = time.Second / 4       // longest wait before a move is asked for again
 	AvoidFor            = 10 * time.Second      // a failed server gets no new segment
 	scanEvery           = 5 * time.Millisecond  // between two looks for late participants
 	openAfter           = 20 * time.Millisecond // a segment that limits so long gets a second
 	retryFirst          = 10 * time.Millisecond // first wait after a refusal
-	retryMost           = 2 * time.Second       // longest wait
+	retryMax            = 2 * time.Second       // longest wait
 	freeMoves           = 3                     // moves without progress before the writer pauses
 	overloadedWait      = 2 * time.Millisecond  // before an Overloaded append goes again
 	blocksPerUnit       = layout.MaxUnit / layout.BlockSize

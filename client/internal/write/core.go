@@ -17,18 +17,18 @@ type Core struct {
 	err    error // why the writer ended; nil while it works
 
 	// What waits to be cut, and who waits for what.
-	pending    fifo.Queue[part]
-	pendBlocks layout.BlockCount
-	begun      bool   // a part of the first pending write is cut
-	ordSubmit  uint64 // number of the last write submitted
-	ordCut     uint64 // number of the last write that is cut (or refused) as a whole
-	acks       fifo.Queue[waiter]
-	durables   fifo.Queue[waiter]
-	flushes    fifo.Queue[flush]
-	ackFlushes fifo.Queue[flush] // of what is acknowledged; ascending targets
-	unresolved int               // flushes at the end of the queue whose target is not known
-	habit      habit
-	crowd      crowd
+	pending      fifo.Queue[part]
+	pendBlocks   layout.BlockCount
+	begun        bool   // a part of the first pending write is cut
+	ordSubmit    uint64 // number of the last write submitted
+	ordCut       uint64 // number of the last write that is cut (or refused) as a whole
+	acks         fifo.Queue[waiter]
+	durables     fifo.Queue[waiter]
+	flushes      fifo.Queue[flush]
+	ackFlushes   fifo.Queue[flush] // of what is acknowledged; ascending targets
+	unresolved   int               // flushes at the end of the queue whose target is not known
+	flushHistory flushHistory
+	groupCommit  groupCommit
 
 	// The log: stripes that are cut and not flushed, flushed+1 to lastSeq.
 	log                     fifo.Queue[*entry]
@@ -51,22 +51,22 @@ type Core struct {
 	lastLength           layout.ShardOffset // of the last grant
 	lastK                uint8              // of the last grant
 	allocations          []*Allocation      // under way, the oldest first
-	asking               backoff            // for what is needed
-	askingAhead          backoff            // for what isn't yet
+	retry                backoff            // for what is needed
+	spareRetry           backoff            // for what isn't yet
 	requests             RequestID
 	rate                 rate
 
 	// Syncs.
 	syncID   SyncID
 	round    []*device  // whose syncs are not answered
-	selfGoal layout.Seq // to be flushed by our own wish
+	autoGoal layout.Seq // to be flushed by our own wish
 
 	// Moves.
-	moves      int           // since the last progress
-	failures   int           // of servers, so far
-	pauseUntil time.Duration // nothing is placed before
-	patience   patience
-	scanAt     time.Duration // next look for late participants
+	moves        int           // since the last progress
+	failures     int           // of servers, so far
+	pauseUntil   time.Duration // nothing is placed before
+	timeoutFloor timeoutFloor
+	scanAt       time.Duration // next look for late participants
 
 	waiting    bool // Wait was said
 	releasing  bool
@@ -126,7 +126,7 @@ func (c *Core) step(now time.Duration) {
 	c.advance(now)
 	c.place(now)
 	c.sync(now)
-	c.stock(now)
+	c.allocate(now)
 	c.sealAll(now)
 	c.gate()
 	c.finish(now)
@@ -144,7 +144,7 @@ func (c *Core) advance(now time.Duration) {
 		waiting := c.acks.Len()
 		c.ackWrites()
 		if e := c.entry(c.acked); e.stripe.Durable {
-			c.crowd.left(now, waiting-c.acks.Len(), now-e.sentAt)
+			c.groupCommit.acked(now, waiting-c.acks.Len(), now-e.sentAt)
 		}
 	}
 	for c.flushed < c.acked && c.err == nil && (*c.log.At(0)).flushable() {

@@ -26,7 +26,7 @@ func (c *Core) due(now time.Duration, g layout.Geometry) bool {
 		return true
 	case c.pendBlocks >= fullStripe(g), c.freed && c.pendBlocks.Bytes() >= GatherLeast:
 		return true
-	case c.crowd.awaited(now):
+	case c.groupCommit.shouldWait(now):
 		return false
 	case len(c.flight) == 0:
 		return true
@@ -36,8 +36,8 @@ func (c *Core) due(now time.Duration, g layout.Geometry) bool {
 
 // dueAt is when time alone makes due look different.
 func (c *Core) dueAt() time.Duration {
-	if c.crowd.missing > 0 {
-		return c.crowd.until
+	if c.groupCommit.missing > 0 {
+		return c.groupCommit.until
 	}
 	return c.pending.At(0).at + CutAfter
 }
@@ -71,15 +71,15 @@ func (c *Core) enter(now time.Duration, st *Stripe, s *segment, shape layout.Sha
 	e.cutAt = now
 	c.log.Push(e)
 	c.resolve()
-	c.lay(now, e, st, s, shape)
+	c.assign(now, e, st, s, shape)
 	c.do(Action{Kind: Cut, Stripe: st, Shards: e.parts})
 }
 
 // gather moves as much of what is pending into st as s has room for.
 func (c *Core) gather(s *segment, st *Stripe) {
 	h, room := st.Header, s.room()
-	most := int(fullStripe(s.pub.Geometry)) + maxDiscardsInStripe
-	for c.pending.Len() > 0 && len(h.Ranges) < most {
+	limit := int(fullStripe(s.pub.Geometry)) + maxDiscardsInStripe
+	for c.pending.Len() > 0 && len(h.Ranges) < limit {
 		p := c.pending.At(0)
 		if p.r.Kind == stripe.Write && layout.BlockCount(h.Blocks) == room {
 			return

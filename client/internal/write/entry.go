@@ -8,18 +8,18 @@ import (
 
 // entry is a stripe that was cut and is not flushed.
 type entry struct {
-	stripe  *Stripe     // the current copy
-	seg     *segment    // where it lies; nil: displaced, waits in moving
-	parts   layout.Mask // participants of the current copy
-	stored  layout.Mask // of these, that answered
-	durable layout.Mask // of these, durable by the append itself
-	again   layout.Mask // refused as overloaded, to be sent again at againAt
-	againAt time.Duration
-	sentAt  time.Duration // of the current copy
-	cutAt   time.Duration
-	owing   layout.ServerID          // for which a copy was given up last; 0: none was
-	owedAt  time.Duration            // since when that server owes an answer
-	at      [layout.MaxShards]uint32 // the shard's stored count, this one included
+	stripe    *Stripe     // the current copy
+	seg       *segment    // where it lies; nil: displaced, waits in moving
+	parts     layout.Mask // participants of the current copy
+	stored    layout.Mask // of these, that answered
+	durable   layout.Mask // of these, durable by the append itself
+	resend    layout.Mask // refused as overloaded, to be sent again at againAt
+	resendAt  time.Duration
+	sentAt    time.Duration // of the current copy
+	cutAt     time.Duration
+	blocker   layout.ServerID          // for which a copy was given up last; 0: none was
+	blockedAt time.Duration            // since when that server owes an answer
+	at        [layout.MaxShards]uint32 // the shard's stored count, this one included
 }
 
 // complete tells whether all participants of the current copy have it.
@@ -29,19 +29,19 @@ func (e *entry) complete() bool { return e.seg != nil && e.stored == e.parts }
 // one that was given up for several copies in turn, since the first of them. Server 0:
 // it was displaced, and nobody owed it anything. ok is false when all participants have
 // the current copy.
-func (e *entry) owes() (server layout.ServerID, since time.Duration, ok bool) {
-	if e.seg == nil && e.owing == 0 {
+func (e *entry) blockedOn() (server layout.ServerID, since time.Duration, ok bool) {
+	if e.seg == nil && e.blocker == 0 {
 		return 0, e.sentAt, true
 	}
 	if e.seg == nil {
-		return e.owing, e.owedAt, true
+		return e.blocker, e.blockedAt, true
 	}
 	i, ok := (e.parts &^ e.stored).Nth(0)
 	if !ok {
 		return 0, 0, false
 	}
-	if server = e.seg.shards[i].Server; server == e.owing {
-		return server, e.owedAt, true
+	if server = e.seg.shards[i].Server; server == e.blocker {
+		return server, e.blockedAt, true
 	}
 	return server, e.sentAt, true
 }

@@ -11,13 +11,13 @@ import (
 // known by then, whatever the budget says.
 func (c *Core) scan(now time.Duration) {
 	c.scanAt = now + scanEvery
-	c.eachDebt(func(d debt) {
+	c.eachOutstanding(func(d outstanding) {
 		switch v, late := d.server, c.overdue(now, d); {
 		case v.asked:
 		case late && now >= v.moveAt:
 			v.asked = true
 			c.do(Action{Kind: RequestMove, Server: v.id})
-		case !late && now-d.turn > MaxLate-PingTimeout && !v.pinged && now >= v.pingAt:
+		case !late && now-d.start > MaxLate-PingTimeout && !v.pinged && now >= v.pingAt:
 			v.pinged = true
 			c.do(Action{Kind: Ping, Server: v.id})
 		}
@@ -25,46 +25,46 @@ func (c *Core) scan(now time.Duration) {
 }
 
 // debt is an answer that a participant owes.
-type debt struct {
-	owed
-	server       *server
-	usual        *replyTimes // of such answers
-	sentAt, turn time.Duration
+type outstanding struct {
+	requestKey
+	server        *server
+	times         *replyTimes // of such answers
+	sentAt, start time.Duration
 }
 
 // eachDebt calls f with all answers that are waited for.
-func (c *Core) eachDebt(f func(debt)) {
+func (c *Core) eachOutstanding(f func(outstanding)) {
 	for _, e := range c.flight {
 		for p := e.parts &^ e.stored; p != 0; p &= p - 1 {
 			i, _ := p.Nth(0)
-			d, o := e.seg.shards[i].device, owed{append: Reply{Seq: e.stripe.Header.Seq, Copy: e.stripe.Copy, Shard: i}}
-			f(debt{o, d.server, &d.server.appends, e.sentAt, d.turnOf(e.sentAt)})
+			d, o := e.seg.shards[i].device, requestKey{append: Reply{Seq: e.stripe.Header.Seq, Copy: e.stripe.Copy, Shard: i}}
+			f(outstanding{o, d.server, &d.server.appends, e.sentAt, d.timerStart(e.sentAt)})
 		}
 	}
 	for _, d := range c.round {
-		f(debt{owed{sync: d.sync.ID}, d.server, &d.server.syncs, d.sentAt, max(d.sentAt, d.syncBehind)})
+		f(outstanding{requestKey{sync: d.sync.ID}, d.server, &d.server.syncs, d.sentAt, max(d.sentAt, d.syncBehind)})
 	}
 }
 
 // leaveIfLate leaves a server that owes an answer for longer than it may.
-func (c *Core) leaveIfLate(now time.Duration, v *server) {
+func (c *Core) abandonIfLate(now time.Duration, v *server) {
 	late := false
-	c.eachDebt(func(d debt) {
+	c.eachOutstanding(func(d outstanding) {
 		if d.server == v && !late && c.overdue(now, d) {
-			late, c.patience.left, c.patience.sentAt = true, d.owed, d.sentAt
+			late, c.timeoutFloor.timedOut, c.timeoutFloor.sentAt = true, d.requestKey, d.sentAt
 		}
 	})
 	if late {
-		c.leaveServer(now, v)
+		c.abandonServer(now, v)
 	}
 }
 
 // overdue: a few times the server's recent p99 past its turn, or MaxBehind past its
 // sending, provided that others have answered since (else we or the network are slow, and
 // a move wouldn't help); MaxLate past its turn in any case.
-func (c *Core) overdue(now time.Duration, d debt) bool {
-	age := now - d.turn
-	slow := age > c.patience.least(now) && age > d.usual.limit() || now-d.sentAt > MaxBehind
+func (c *Core) overdue(now time.Duration, d outstanding) bool {
+	age := now - d.start
+	slow := age > c.timeoutFloor.current(now) && age > d.times.limit() || now-d.sentAt > MaxBehind
 	return age > MaxLate || slow && c.peers.othersAnswered(d.server, d.sentAt)
 }
 
@@ -77,9 +77,9 @@ func (c *Core) MoveGranted(now time.Duration, id layout.ServerID, granted bool, 
 	}
 	s.asked = false
 	if granted {
-		c.leaveIfLate(now, s)
+		c.abandonIfLate(now, s)
 	} else {
-		s.moveAt = now + min(max(retryAfter, retryFirst), moveAgain)
+		s.moveAt = now + min(max(retryAfter, retryFirst), maxMoveRetry)
 	}
 	c.step(now)
 }
@@ -90,9 +90,9 @@ func (c *Core) Pinged(now time.Duration, id layout.ServerID, silent bool) {
 	if c.err != nil || s == nil || !s.pinged {
 		return
 	}
-	s.pinged, s.pingAt = false, now+moveAgain
+	s.pinged, s.pingAt = false, now+maxMoveRetry
 	if silent {
-		c.leaveIfLate(now, s)
+		c.abandonIfLate(now, s)
 	}
 	c.step(now)
 }
@@ -106,7 +106,7 @@ func (c *Core) Blocked(now time.Duration) (server layout.ServerID, wait time.Dur
 	if e == nil {
 		return 0, 0, false
 	}
-	server, since, ok := e.owes()
+	server, since, ok := e.blockedOn()
 	if e.seg == nil && c.noRoom {
 		server = 0
 	}

@@ -8,7 +8,7 @@ import (
 
 const (
 	latencyAge = 10 * time.Second // samples lose half their weight in this time
-	latencyFew = 16               // fewer samples say nothing
+	minSamples = 16               // fewer samples say nothing
 	lateFactor = 4                // a reply is late after this many times the recent p99
 )
 
@@ -28,7 +28,7 @@ func (l *replyTimes) add(now, d time.Duration) {
 
 // p99 is 0 while there are too few samples.
 func (l *replyTimes) p99() time.Duration {
-	if l.recent.Len() < latencyFew {
+	if l.recent.Len() < minSamples {
 		return 0
 	}
 	return l.recent.P99()

@@ -108,7 +108,7 @@ func (w *MapWriter) Recorded(now time.Duration, err error) {
 	if w.c.err != nil || w.state != mapRecording {
 		return
 	}
-	if err != nil && metaEnds(err) {
+	if err != nil && fatalMetaError(err) {
 		w.c.end(errs.Wrap(err, "record map root"))
 		return
 	}
@@ -134,7 +134,7 @@ func (c *Core) record() {
 func (w *MapWriter) step(now time.Duration) {
 	c := w.c
 	if w.state == mapFinishing && c.pending.Len() == 0 {
-		c.selfGoal = c.lastSeq
+		c.autoGoal = c.lastSeq
 	}
 	c.step(now)
 	switch {
@@ -170,10 +170,10 @@ func (c *Core) abort(err error) {
 	c.moving.Reset()
 	c.flight = c.flight[:0]
 	c.pendBlocks, c.held, c.need, c.unrecorded = 0, 0, false, false
-	c.flushed, c.acked, c.selfGoal = c.lastSeq, c.lastSeq, c.lastSeq
+	c.flushed, c.acked, c.autoGoal = c.lastSeq, c.lastSeq, c.lastSeq
 	for i := len(c.open) - 1; i >= 0; i-- {
 		if s := c.open[i]; s.stripes != int(s.recorded.Count) {
-			c.close(s, left)
+			c.close(s, abandoned)
 		}
 	}
 	for _, list := range [][]*segment{c.open, c.closed} {

@@ -11,13 +11,13 @@ import (
 type fault uint8
 
 const (
-	none      fault = iota
-	later           // ask again; lateness decides
-	gone            // this shard takes no more: the segment ends
-	restarted       // the device lost what was not synced: its segments end
-	broken          // the device: its segments end, its server is avoided
-	away            // the server: its segments end, it is avoided
-	ends            // the writer
+	none            fault = iota
+	retryable             // ask again; lateness decides
+	shardGone             // this shard takes no more: the segment ends
+	deviceRestarted       // the device lost what was not synced: its segments end
+	deviceFailed          // the device: its segments end, its server is avoided
+	serverFailed          // the server: its segments end, it is avoided
+	fatal                 // the writer
 )
 
 func faultOf(err error) fault {
@@ -26,36 +26,36 @@ func faultOf(err error) fault {
 	}
 	switch errs.KindOf(err) {
 	case errs.StaleEpoch, errs.LeaseLost, errs.Conflict, errs.InvalidArgument, errs.PermissionDenied:
-		return ends
+		return fatal
 	case errs.Overloaded, errs.Deadline, errs.Busy:
-		return later
+		return retryable
 	case errs.NotHere, errs.StaleGeneration, errs.Sealed:
-		return gone
+		return shardGone
 	case errs.IncarnationMoved:
-		return restarted
+		return deviceRestarted
 	case errs.NoSpace, errs.Corrupt:
-		return broken
+		return deviceFailed
 	}
-	return away
+	return serverFailed
 }
 
 // fault ends the segments that an error concerns.
 func (c *Core) fault(now time.Duration, f fault, sh *shard, seg *segment) {
 	switch f {
-	case gone:
-		c.leaveAll(now, func(s *segment) bool { return s == seg })
-	case restarted:
-		c.leaveAll(now, func(s *segment) bool { return s.stores(sh.device) })
-	case broken:
+	case shardGone:
+		c.abandonSegments(now, func(s *segment) bool { return s == seg })
+	case deviceRestarted:
+		c.abandonSegments(now, func(s *segment) bool { return s.onDevice(sh.device) })
+	case deviceFailed:
 		c.avoid(now, sh.device.server)
-		c.leaveAll(now, func(s *segment) bool { return s.stores(sh.device) })
-	case away:
-		c.leaveServer(now, sh.device.server)
+		c.abandonSegments(now, func(s *segment) bool { return s.onDevice(sh.device) })
+	case serverFailed:
+		c.abandonServer(now, sh.device.server)
 	}
 }
 
 // stores tells whether a shard of the segment is on d.
-func (s *segment) stores(d *device) bool {
+func (s *segment) onDevice(d *device) bool {
 	for i := range s.shards {
 		if s.shards[i].device == d {
 			return true
@@ -71,7 +71,7 @@ func (c *Core) avoid(now time.Duration, s *server) {
 
 // leaveServer ends the volume's segments on a server. Its syncs under way are
 // forgotten: their answers tell nothing that counts.
-func (c *Core) leaveServer(now time.Duration, v *server) {
+func (c *Core) abandonServer(now time.Duration, v *server) {
 	c.avoid(now, v)
 	for i := 0; i < len(c.round); {
 		if d := c.round[i]; d.server == v {
@@ -81,30 +81,30 @@ func (c *Core) leaveServer(now time.Duration, v *server) {
 		}
 		i++
 	}
-	c.leaveAll(now, func(s *segment) bool { return s.onServer(v) })
+	c.abandonSegments(now, func(s *segment) bool { return s.onServer(v) })
 }
 
 // leaveAll ends the segments in use that match: what is not flushed there goes
 // again elsewhere, and they are sealed at what is flushed.
-func (c *Core) leaveAll(now time.Duration, match func(*segment) bool) {
+func (c *Core) abandonSegments(now time.Duration, match func(*segment) bool) {
 	hit := false
 	for i := len(c.open) - 1; i >= 0; i-- {
 		if s := c.open[i]; match(s) {
 			hit = true
-			c.close(s, left)
+			c.close(s, abandoned)
 		}
 	}
 	for _, s := range c.closed {
 		if s.state == full && s.live > 0 && match(s) {
 			hit = true
-			s.state = left
+			s.state = abandoned
 		}
 	}
 	if !hit {
 		return
 	}
 	if c.moves++; c.moves > freeMoves {
-		c.pauseUntil = now + min(retryFirst<<min(c.moves-freeMoves-1, 10), retryMost)
+		c.pauseUntil = now + min(retryFirst<<min(c.moves-freeMoves-1, 10), retryMax)
 	}
 	c.displace()
 }
@@ -114,7 +114,7 @@ func (c *Core) leaveAll(now time.Duration, match func(*segment) bool) {
 func (c *Core) displace() {
 	keep := c.flight[:0]
 	for _, e := range c.flight {
-		if e.seg.state != left {
+		if e.seg.state != abandoned {
 			keep = append(keep, e)
 		}
 	}
@@ -123,9 +123,9 @@ func (c *Core) displace() {
 	c.moving.Reset()
 	for i := 0; i < c.log.Len(); i++ {
 		e := *c.log.At(i)
-		if e.seg != nil && e.seg.state == left {
-			if server, since, ok := e.owes(); ok {
-				e.owing, e.owedAt = server, since
+		if e.seg != nil && e.seg.state == abandoned {
+			if server, since, ok := e.blockedOn(); ok {
+				e.blocker, e.blockedAt = server, since
 			}
 			e.seg.live, e.seg.flight, e.seg = 0, 0, nil
 		}
@@ -140,7 +140,7 @@ func (c *Core) displace() {
 // connection, says that a server is down.
 func (c *Core) ServerDown(now time.Duration, id layout.ServerID) {
 	if s := c.peers.servers[id]; s != nil && c.err == nil {
-		c.leaveServer(now, s)
+		c.abandonServer(now, s)
 		c.step(now)
 	}
 }

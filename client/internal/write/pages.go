@@ -124,22 +124,22 @@ func (w *MapWriter) Ready(now time.Duration, blocks layout.BlockCount) bool {
 	}
 	var room layout.BlockCount
 	for _, s := range c.open {
-		room += s.left()
+		room += s.freeBlocks()
 	}
 	for _, s := range c.spares {
 		if s.healthy(now) {
-			room += s.left()
+			room += s.freeBlocks()
 		}
 	}
 	if room >= blocks {
 		return true
 	}
 	c.need, c.needLength = true, 0
-	c.stock(now)
+	c.allocate(now)
 	return false
 }
 
 // left is how many blocks the rows that are not taken hold.
-func (s *segment) left() layout.BlockCount {
+func (s *segment) freeBlocks() layout.BlockCount {
 	return layout.BlockCount(s.pub.Length-s.end) / layout.BlockSize * layout.BlockCount(s.pub.Geometry.K)
 }

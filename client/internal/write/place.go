@@ -23,7 +23,7 @@ func (c *Core) place(now time.Duration) {
 			return
 		}
 		c.moving.Pop()
-		c.again(now, e, s)
+		c.move(now, e, s)
 	}
 	c.build(now)
 	if c.limited(now) {
@@ -134,17 +134,17 @@ func (c *Core) limited(now time.Duration) bool {
 }
 
 // again makes the next copy of a displaced stripe: same epoch, seq and content.
-func (c *Core) again(now time.Duration, e *entry, s *segment) {
+func (c *Core) move(now time.Duration, e *entry, s *segment) {
 	old := e.stripe
 	old.shared = true
 	st := &Stripe{Copy: old.Copy + 1, Header: &stripe.Header{Flags: old.Header.Flags, Seq: old.Header.Seq,
 		Blocks: old.Header.Blocks, Ranges: old.Header.Ranges}, Pieces: old.Pieces, Durable: old.Durable, shared: true}
-	c.lay(now, e, st, s, s.pub.Geometry.ShapeFor(e.blocks(), st.Header.Seq))
+	c.assign(now, e, st, s, s.pub.Geometry.ShapeFor(e.blocks(), st.Header.Seq))
 	c.do(Action{Kind: Move, Stripe: st, Shards: e.parts, From: old.Header.Segment})
 }
 
 // lay gives a copy its place in s and counts it as in flight.
-func (c *Core) lay(now time.Duration, e *entry, st *Stripe, s *segment, shape layout.Shape) {
+func (c *Core) assign(now time.Duration, e *entry, st *Stripe, s *segment, shape layout.Shape) {
 	h := st.Header
 	h.Cell, h.Volume, h.Epoch = c.cfg.Cell, c.cfg.Volume, c.cfg.Epoch
 	h.Segment, h.Geometry, h.Shape = s.pub.ID, s.pub.Geometry, shape
@@ -154,7 +154,7 @@ func (c *Core) lay(now time.Duration, e *entry, st *Stripe, s *segment, shape la
 	h.Offset = s.take(h.Seq, shape.Unit)
 	st.Segment = s.pub
 	e.stripe, e.seg, e.parts = st, s, h.Participants()
-	e.stored, e.durable, e.again, e.sentAt = 0, 0, 0, now
+	e.stored, e.durable, e.resend, e.sentAt = 0, 0, 0, now
 	c.flight = append(c.flight, e)
 	if !s.cold {
 		c.rate.add(now, layout.ShardOffset(shape.Unit))

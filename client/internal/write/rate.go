@@ -24,7 +24,7 @@ type rate struct {
 }
 
 func (r *rate) add(now time.Duration, n layout.ShardOffset) {
-	r.turn(now)
+	r.rotate(now)
 	if !r.any {
 		r.begun, r.any = r.at, true
 	}
@@ -36,7 +36,7 @@ func (r *rate) add(now time.Duration, n layout.ShardOffset) {
 // ten of the last minute did on average, whichever is more. A writer that is
 // younger than that is taken to go on as it began.
 func (r *rate) tenSeconds(now time.Duration) layout.ShardOffset {
-	r.turn(now)
+	r.rotate(now)
 	if !r.any {
 		return 0
 	}
@@ -53,7 +53,7 @@ func per(n layout.ShardOffset, slots int64) layout.ShardOffset {
 	return n * recentSlots / layout.ShardOffset(slots)
 }
 
-func (r *rate) turn(now time.Duration) {
+func (r *rate) rotate(now time.Duration) {
 	at := int64(now / rateSlot)
 	for i := 0; r.at < at && i < rateSlots; i++ {
 		r.at++

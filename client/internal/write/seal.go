@@ -33,7 +33,7 @@ func (c *Core) Sealing(id layout.SegmentID) bool {
 // never holds a stripe that isn't. A segment that was left has none by then.
 func (c *Core) sealAll(now time.Duration) {
 	for _, s := range c.closed {
-		if c.sealable(s) && s.asking.passed(now) {
+		if c.sealable(s) && s.retry.passed(now) {
 			s.sealing = true
 			seal := c.sealOf(s).Clone()
 			c.do(Action{Kind: SealSegment, Seal: &seal})
@@ -66,10 +66,10 @@ func (c *Core) Sealed(now time.Duration, id layout.SegmentID, err error) {
 		switch {
 		case err == nil:
 			c.closed = remove(c.closed, s)
-		case metaEnds(err):
+		case fatalMetaError(err):
 			c.end(errs.Wrap(err, "seal segment %d", id))
 		default: // the metadata service is away: move on first, seal later
-			s.asking.refused(now, retryMost)
+			s.retry.refused(now, retryMax)
 		}
 		break
 	}
@@ -79,7 +79,7 @@ func (c *Core) Sealed(now time.Duration, id layout.SegmentID, err error) {
 // metaEnds tells whether a refusal of the metadata service ends the writer:
 // another one took the volume, or a command was refused as wrong. All else is
 // asked again.
-func metaEnds(err error) bool {
+func fatalMetaError(err error) bool {
 	switch errs.KindOf(err) {
 	case errs.StaleEpoch, errs.LeaseLost, errs.Conflict, errs.InvalidArgument, errs.NotFound, errs.PermissionDenied:
 		return true

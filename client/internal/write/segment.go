@@ -12,10 +12,10 @@ import (
 type segState uint8
 
 const (
-	spare segState = iota // granted, never used
-	open                  // takes appends
-	full                  // takes none; sealed when its stripes are flushed
-	left                  // a participant failed, or given back unused; its un-flushed stripes went elsewhere
+	spare     segState = iota // granted, never used
+	open                      // takes appends
+	full                      // takes none; sealed when its stripes are flushed
+	abandoned                 // a participant failed, or given back unused; its un-flushed stripes went elsewhere
 )
 
 // shard is one shard of a segment as the core sees it. Stores are counted as
@@ -30,21 +30,21 @@ type shard struct {
 
 // segment is a granted segment as the core sees it.
 type segment struct {
-	pub     *Segment
-	state   segState
-	cold    bool               // takes relocations alone
-	end     layout.ShardOffset // where the next row begins
-	last    layout.Seq         // highest seq placed here; later ones are higher
-	asked   int                // failures known when it was asked for
-	stripes int                // placed here, moved away ones included
-	live    int                // un-flushed stripes whose current copy is here
-	flight  int                // of these, not answered by all participants
-	shards  []shard
+	pub           *Segment
+	state         segState
+	cold          bool               // takes relocations alone
+	end           layout.ShardOffset // where the next row begins
+	last          layout.Seq         // highest seq placed here; later ones are higher
+	knownFailures int                // failures known when it was asked for
+	stripes       int                // placed here, moved away ones included
+	live          int                // un-flushed stripes whose current copy is here
+	flight        int                // of these, not answered by all participants
+	shards        []shard
 
 	seal     stripe.Seal // flushed stripes
 	recorded stripe.Seal // map segments: what the last recorded root holds
 	sealing  bool        // a SealSegment is under way
-	asking   backoff     // for its seal
+	retry    backoff     // for its seal
 }
 
 func (c *Core) newSegment(g Segment) *segment {
@@ -81,7 +81,7 @@ func (s *segment) onServer(v *server) bool {
 // not yet when the segment was asked for: else there was no better one.
 func (s *segment) healthy(now time.Duration) bool {
 	for i := range s.shards {
-		if v := s.shards[i].device.server; v.avoidUntil > now && s.asked < v.failure {
+		if v := s.shards[i].device.server; v.avoidUntil > now && s.knownFailures < v.failure {
 			return false
 		}
 	}

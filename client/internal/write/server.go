@@ -23,12 +23,12 @@ type server struct {
 
 // device is what the core knows of one device.
 type device struct {
-	id     layout.DeviceID
-	server *server
-	inc    layout.Incarnation // highest one seen; 0: none yet
-	sync   *Sync              // under way or waiting to go again
-	sentAt time.Duration      // of sync
-	again  time.Duration      // when sync goes again; 0: it is under way
+	id       layout.DeviceID
+	server   *server
+	inc      layout.Incarnation // highest one seen; 0: none yet
+	sync     *Sync              // under way or waiting to go again
+	sentAt   time.Duration      // of sync
+	resendAt time.Duration      // when sync goes again; 0: it is under way
 
 	// The last append that it stored: when that was sent, and answered.
 	lastSent, lastStored time.Duration
@@ -46,7 +46,7 @@ func (d *device) stored(now, sentAt time.Duration) {
 // turnOf is since when an append waits for nothing that the writer sent before it. A
 // device that works those off is not late until MaxBehind: a move sends all that
 // is not flushed at once, and would else bring about the next.
-func (d *device) turnOf(sentAt time.Duration) time.Duration {
+func (d *device) timerStart(sentAt time.Duration) time.Duration {
 	if d.lastSent <= sentAt {
 		return max(sentAt, d.lastStored)
 	}

@@ -30,7 +30,7 @@ func (c *Core) Pending() bool { return c.pending.Len() > 0 }
 // a segment once more, and fails the pending writes if that is refused.
 func (c *Core) StopWaiting(now time.Duration, seq layout.Seq) {
 	if c.Starved() && (c.space.after == 0 || c.space.lastSeq != seq) {
-		c.space.after, c.space.lastSeq, c.asking = c.requests, seq, backoff{}
+		c.space.after, c.space.lastSeq, c.retry = c.requests, seq, backoff{}
 		c.step(now)
 	}
 }
@@ -48,9 +48,9 @@ func (c *Core) keepsWaiting(refused *Allocation) bool {
 // SyncAll makes the core flush every stripe that has a seq, and returns the last. Unlike Flush
 // it does not wait for pending writes, which may themselves wait for space.
 func (c *Core) SyncAll(now time.Duration) layout.Seq {
-	c.selfGoal = c.lastSeq
+	c.autoGoal = c.lastSeq
 	c.step(now)
-	return c.selfGoal
+	return c.autoGoal
 }
 
 // Unsealed describes a segment that the core holds. Sizes are in bytes on all shards.

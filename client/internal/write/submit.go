@@ -46,9 +46,9 @@ func (c *Core) Submit(now time.Duration, w Write) error {
 		return err
 	}
 	c.ordSubmit++
-	c.habit.wrote()
-	c.crowd.came()
-	eager := w.Durable || blocks.Bytes() <= EagerMost && c.habit.flushesEach()
+	c.flushHistory.wrote()
+	c.groupCommit.submitted()
+	eager := w.Durable || blocks.Bytes() <= EagerMost && c.flushHistory.flushesEach()
 	c.held += blocks.Bytes()
 	c.pendBlocks += blocks
 	var first layout.BlockCount
@@ -95,7 +95,7 @@ func (c *Core) Flush(now time.Duration, id FlushID) {
 		c.do(Action{Kind: FlushDone, Flush: id, Err: c.err})
 		return
 	}
-	c.habit.flushed()
+	c.flushHistory.flushed()
 	c.flushes.Push(flush{id: id, ord: c.ordSubmit})
 	c.unresolved++
 	c.resolve()
@@ -106,7 +106,7 @@ func (c *Core) Flush(now time.Duration, id FlushID) {
 // no stripe of what is pending and waits for none in flight, so that many
 // writers who flush do not cut each other's stripes short.
 func (c *Core) FlushAcked(now time.Duration, id FlushID) {
-	c.habit.flushed()
+	c.flushHistory.flushed()
 	if c.err != nil || c.acked <= c.flushed {
 		c.do(Action{Kind: FlushDone, Flush: id, Err: c.err})
 		return
@@ -168,7 +168,7 @@ func (c *Core) flushWaiters() {
 // that nothing refers to its buffers after its answer if it is durable.
 func (c *Core) refuse(err error, all bool) {
 	for whole := true; c.pending.Len() > 0; {
-		if whole && !all && c.bare() {
+		if whole && !all && c.noPayload() {
 			break
 		}
 		p := c.pending.Pop()
@@ -192,7 +192,7 @@ func (c *Core) refuse(err error, all bool) {
 
 // bare tells whether the first pending write, or what is left of it, has no
 // payload: a discard takes no room.
-func (c *Core) bare() bool {
+func (c *Core) noPayload() bool {
 	if c.mapped || c.pending.Len() == 0 {
 		return false
 	}

@@ -13,7 +13,7 @@ import (
 // stripes up to there are stored: one Sync to each device with stores that are
 // not durable. One round at a time: what comes meanwhile shares the next.
 func (c *Core) sync(now time.Duration) {
-	c.ownWish(now)
+	c.autoFlush(now)
 	goal := c.goal()
 	if goal == 0 || len(c.round) > 0 || !c.storedThrough(goal) {
 		return
@@ -27,19 +27,19 @@ func (c *Core) sync(now time.Duration) {
 		}
 	}
 	for _, d := range c.round {
-		d.sentAt, d.again = now, 0
+		d.sentAt, d.resendAt = now, 0
 		c.do(Action{Kind: SendSync, Sync: d.sync})
 	}
 }
 
 // ownWish makes the writer flush by itself at SyncBytes or half of its cap, or when
 // the oldest stripe is a second old.
-func (c *Core) ownWish(now time.Duration) {
-	if c.selfGoal > c.flushed || c.log.Len() == 0 {
+func (c *Core) autoFlush(now time.Duration) {
+	if c.autoGoal > c.flushed || c.log.Len() == 0 {
 		return
 	}
 	if c.held >= min(c.cfg.MemoryCap/2, SyncBytes) || now-(*c.log.At(0)).cutAt >= SyncAfter || c.releasing {
-		c.selfGoal = c.lastSeq
+		c.autoGoal = c.lastSeq
 	}
 }
 
@@ -51,7 +51,7 @@ func (c *Core) goal() layout.Seq {
 			goal = seq
 		}
 	}
-	want(c.selfGoal)
+	want(c.autoGoal)
 	if c.durables.Len() > 0 {
 		want(c.durables.At(0).seq)
 	}
@@ -113,20 +113,20 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 		return
 	}
 	f := faultOf(err)
-	if planted.Is(planted.FlushErrorDropped) && f != ends {
+	if planted.Is(planted.FlushErrorDropped) && f != fatal {
 		f = none
 	}
-	if f == ends {
+	if f == fatal {
 		c.end(errs.Wrap(err, "sync"))
 		return
 	}
 	d := c.syncing(id)
 	if d == nil {
-		c.patience.belated(now, owed{sync: id}, f)
+		c.timeoutFloor.staleReply(now, requestKey{sync: id}, f)
 		return // of a server that was left meanwhile
 	}
-	if f == later {
-		d.again = now + overloadedWait
+	if f == retryable {
+		d.resendAt = now + overloadedWait
 		return
 	}
 	s := d.sync
@@ -134,7 +134,7 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 	first := s.covers[0]
 	if f == none {
 		c.peers.answered(d.server, d.sentAt)
-		c.patience.answered(now, d.sentAt)
+		c.timeoutFloor.answered(now, d.sentAt)
 		d.server.syncs.add(now, now-d.sentAt)
 		for _, m := range s.covers {
 			sh := &m.seg.shards[m.shard]

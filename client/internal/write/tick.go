@@ -11,7 +11,7 @@ func (c *Core) Tick(now time.Duration) {
 		c.scan(now)
 	}
 	c.resend(now)
-	c.cold.asking.passed(now) // the caller of RelocationRoom asks again
+	c.cold.retry.passed(now) // the caller of RelocationRoom asks again
 	c.step(now)
 }
 
@@ -29,25 +29,25 @@ func (c *Core) NextTick() (at time.Duration, ok bool) {
 		want(c.scanAt)
 	}
 	for _, e := range c.flight {
-		if e.again != 0 {
-			want(e.againAt)
+		if e.resend != 0 {
+			want(e.resendAt)
 		}
 	}
 	for _, d := range c.round {
-		if d.again != 0 {
-			want(d.again)
+		if d.resendAt != 0 {
+			want(d.resendAt)
 		}
 	}
-	if c.log.Len() > 0 && c.selfGoal <= c.flushed {
+	if c.log.Len() > 0 && c.autoGoal <= c.flushed {
 		want((*c.log.At(0)).cutAt + SyncAfter)
 	}
 	c.placeTick(want)
-	if c.cold.asking.at != 0 {
-		want(c.cold.asking.at)
+	if c.cold.retry.at != 0 {
+		want(c.cold.retry.at)
 	}
 	for _, s := range c.closed {
 		if c.sealable(s) {
-			want(s.asking.at)
+			want(s.retry.at)
 		}
 	}
 	return at, ok
@@ -55,8 +55,8 @@ func (c *Core) NextTick() (at time.Duration, ok bool) {
 
 // placeTick: what pending and displaced stripes wait for.
 func (c *Core) placeTick(want func(time.Duration)) {
-	for _, b := range []*backoff{&c.asking, &c.askingAhead} {
-		if b.at != 0 && c.mayAsk() {
+	for _, b := range []*backoff{&c.retry, &c.spareRetry} {
+		if b.at != 0 && c.mayAllocate() {
 			want(b.at)
 		}
 	}
@@ -79,14 +79,14 @@ func (c *Core) placeTick(want func(time.Duration)) {
 // resend sends again what was refused as overloaded a while ago.
 func (c *Core) resend(now time.Duration) {
 	for _, e := range c.flight {
-		if e.again != 0 && now >= e.againAt {
-			c.do(Action{Kind: Retry, Stripe: e.stripe, Shards: e.again})
-			e.again = 0
+		if e.resend != 0 && now >= e.resendAt {
+			c.do(Action{Kind: Retry, Stripe: e.stripe, Shards: e.resend})
+			e.resend = 0
 		}
 	}
 	for _, d := range c.round {
-		if d.again != 0 && now >= d.again {
-			d.again = 0
+		if d.resendAt != 0 && now >= d.resendAt {
+			d.resendAt = 0
 			c.do(Action{Kind: SendSync, Sync: d.sync})
 		}
 	}

@@ -23,16 +23,16 @@ func (b *backoff) passed(now time.Duration) bool {
 }
 
 // refused doubles the wait, up to most.
-func (b *backoff) refused(now, most time.Duration) {
-	b.wait = min(max(2*b.wait, retryFirst), most)
+func (b *backoff) refused(now, limit time.Duration) {
+	b.wait = min(max(2*b.wait, retryFirst), limit)
 	b.at = now + b.wait
 }
 
 // stock asks for segments: for what waits now, and ahead of need. What is needed
 // doesn't wait for what was refused ahead of need.
-func (c *Core) stock(now time.Duration) {
-	spare := c.askingAhead.passed(now)
-	if !c.mayAsk() || !c.asking.passed(now) {
+func (c *Core) allocate(now time.Duration) {
+	spare := c.spareRetry.passed(now)
+	if !c.mayAllocate() || !c.retry.passed(now) {
 		return
 	}
 	needed, ahead := 0, 0
@@ -44,11 +44,11 @@ func (c *Core) stock(now time.Duration) {
 		want := c.wantSpares(now, healthy, length)
 		ahead = max(0, want-healthy)
 		if healthy >= want || len(c.spares)+needed+ahead > MaxSpare {
-			c.giveBack(now)
+			c.returnUnhealthy(now)
 		}
 	}
 	if c.need && c.spareRoom() == 0 && len(c.spares) > 0 { // none of them fits
-		c.close(c.spares[0], left)
+		c.close(c.spares[0], abandoned)
 	}
 	count := min(needed+ahead, c.spareRoom())
 	if count == 0 {
@@ -59,7 +59,7 @@ func (c *Core) stock(now time.Duration) {
 		Avoid: c.peers.avoided(now), failures: c.failures}
 	if c.urgent() {
 		a.Urgent, a.Count, a.Ahead = true, 1, 0
-		a.MinLength = max(c.needLength, min(c.displaced(), mostUrgent))
+		a.MinLength = max(c.needLength, min(c.displaced(), maxUrgentLength))
 		a.unsynced = c.log.Len() > 0 && c.moving.Len() == 0
 	}
 	c.allocations = append(c.allocations, a)
@@ -69,7 +69,7 @@ func (c *Core) stock(now time.Duration) {
 // mayAsk tells whether a request for segments may go. They go one at a time, but what is
 // needed does not wait behind those that went before a server failed: they don't avoid
 // it, and creating a shard on one that stands still takes seconds.
-func (c *Core) mayAsk() bool {
+func (c *Core) mayAllocate() bool {
 	n := len(c.allocations)
 	return n == 0 || c.need && n < maxAllocations && c.allocations[n-1].failures < c.failures
 }
@@ -86,11 +86,11 @@ func (c *Core) spareRoom() int {
 // urgent tells whether what needs a segment may have it from the reserve: the cell
 // is full, and it has a seq already or brings no payload.
 func (c *Core) urgent() bool {
-	return c.need && c.noRoom && (c.moving.Len() > 0 || c.bare())
+	return c.need && c.noRoom && (c.moving.Len() > 0 || c.noPayload())
 }
 
 // mostUrgent bounds the shards of an urgent segment, beyond the longest unit.
-const mostUrgent = 16 << 20
+const maxUrgentLength = 16 << 20
 
 // displaced is the length of all units that wait for a new place.
 func (c *Core) displaced() (sum layout.ShardOffset) {
@@ -124,10 +124,10 @@ func (c *Core) healthySpares(now time.Duration) (n int, length layout.ShardOffse
 }
 
 // giveBack seals spares on servers to be avoided, empty: others are there.
-func (c *Core) giveBack(now time.Duration) {
+func (c *Core) returnUnhealthy(now time.Duration) {
 	for i := len(c.spares) - 1; i >= 0; i-- {
 		if s := c.spares[i]; !s.healthy(now) {
-			c.close(s, left)
+			c.close(s, abandoned)
 		}
 	}
 }
@@ -148,17 +148,17 @@ func (c *Core) Granted(now time.Duration, id RequestID, segments []Segment, err 
 		c.step(now)
 		return
 	}
-	c.asking = backoff{}
+	c.retry = backoff{}
 	switch short := asked.Count - len(segments); {
 	case short > 0: // the cell has no room to spare
-		c.askingAhead.refused(now, retryMost)
+		c.spareRetry.refused(now, retryMax)
 	case asked.Ahead > 0:
-		c.askingAhead = backoff{}
+		c.spareRetry = backoff{}
 	}
 	c.noRoom, c.space.after = c.noRoom && asked.Urgent, 0
 	for _, g := range segments {
 		s := c.newSegment(g)
-		s.asked = asked.failures
+		s.knownFailures = asked.failures
 		c.spares = append(c.spares, s)
 		c.lastLength, c.lastK = g.Length, g.Geometry.K
 	}
@@ -170,13 +170,13 @@ func (c *Core) Granted(now time.Duration, id RequestID, segments []Segment, err 
 // again at once, from the reserve: a stripe that has a seq is completed, and a
 // discard may be what makes room.
 func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
-	most := retryMost
+	limit := retryMax
 	switch {
-	case metaEnds(err):
+	case fatalMetaError(err):
 		c.end(errs.Wrap(err, "allocate segments"))
 		return
 	case asked.Ahead == asked.Count:
-		c.askingAhead.refused(now, most)
+		c.spareRetry.refused(now, limit)
 		return
 	case errs.KindOf(err) != errs.NoSpace || !c.need:
 	case c.mapped:
@@ -184,19 +184,19 @@ func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
 	default:
 		c.noRoom = true
 		if asked.unsynced { // servers count a unit as reserved and as used until it is synced
-			c.selfGoal = c.lastSeq
+			c.autoGoal = c.lastSeq
 		}
 		if c.keepsWaiting(asked) {
-			c.selfGoal = c.lastSeq // only a sealed segment can be collected
+			c.autoGoal = c.lastSeq // only a sealed segment can be collected
 		} else {
 			c.refuse(errs.Wrap(err, "write"), asked.Urgent && !asked.unsynced)
 		}
-		if most = retryMost / 20; c.urgent() && !asked.Urgent {
-			c.asking = backoff{}
+		if limit = retryMax / 20; c.urgent() && !asked.Urgent {
+			c.retry = backoff{}
 			return
 		}
 	}
-	c.asking.refused(now, most)
+	c.retry.refused(now, limit)
 }
 
 // checkGrant refuses what no metadata service should send.
