@@ -72,7 +72,7 @@ func (s *Server) admit(ctx context.Context) error {
 		req.Devices = append(req.Devices, found)
 	}
 	var reply *pb.CheckDevicesReply
-	err := s.persist(ctx, "join the cell", func(ctx context.Context, m pb.MetaClient) (err error) {
+	err := s.retryMeta(ctx, "join the cell", func(ctx context.Context, m pb.MetaClient) (err error) {
 		reply, err = m.CheckDevices(ctx, req)
 		if errs.KindOf(pb.FromStatus(err)) == errs.Version {
 			reply, err = checkWithOldLeader(ctx, m, req)
@@ -82,11 +82,11 @@ func (s *Server) admit(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.obeyVerdicts(reply)
+	return s.applyVerdicts(reply)
 }
 
 // obeyVerdicts takes over the leader's decision.
-func (s *Server) obeyVerdicts(reply *pb.CheckDevicesReply) (err error) {
+func (s *Server) applyVerdicts(reply *pb.CheckDevicesReply) (err error) {
 	if len(reply.Devices) != len(s.devices) {
 		return errs.New(errs.Internal, "join the cell", "the leader answered for %d devices, not for %d", len(reply.Devices), len(s.devices))
 	}

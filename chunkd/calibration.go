@@ -16,8 +16,8 @@ import (
 const (
 	// calibrateMost bounds a calibration that somebody asked for, with what is under
 	// way at its end it takes less than ten seconds; joinMost one at a start.
-	calibrateMost = 8 * time.Second
-	joinMost      = time.Second
+	maxCalibration   = 8 * time.Second
+	startCalibration = time.Second
 )
 
 // calibrations keeps what devices were measured to do on purpose, in this life of
@@ -75,8 +75,8 @@ func (c *calibrations) Calibrate(ctx context.Context, r *pb.CalibrateRequest) (*
 		devices = slices.DeleteFunc(devices, func(d measurable) bool { return !slices.Contains(r.GetDevices(), uint64(d.id)) })
 	}
 	most := time.Duration(r.GetMostMs()) * time.Millisecond
-	if most <= 0 || most > calibrateMost {
-		most = calibrateMost
+	if most <= 0 || most > maxCalibration {
+		most = maxCalibration
 	}
 	reply := &pb.CalibrateReply{Devices: make([]*pb.Calibration, len(devices))}
 	var wg sync.WaitGroup
@@ -126,9 +126,9 @@ func (c *calibrations) end(id layout.DeviceID, r calibrate.Result, err error) {
 }
 
 // join measures all devices, in short, one after the other.
-func (s *Server) join(ctx context.Context) {
+func (s *Server) calibrateAll(ctx context.Context) {
 	for _, d := range s.calibrations.devices() {
-		if out := s.calibrations.measure(ctx, d, joinMost); out.Kind != 0 && ctx.Err() == nil {
+		if out := s.calibrations.measure(ctx, d, startCalibration); out.Kind != 0 && ctx.Err() == nil {
 			s.log.Warn("device not calibrated", "device", d.id, "err", out.Message)
 		}
 	}

@@ -46,8 +46,8 @@ type Server struct {
 
 	restored atomic.Uint64 // the latest restore of the cell that it knows of
 
-	metas  []string // noted on the devices; of start, then of noting alone
-	noting bounded.Call
+	metas      []string // noted on the devices; of start, then of noting alone
+	noteWriter bounded.Call
 
 	plane        *server.Server
 	classes      *classes
@@ -144,7 +144,7 @@ func (s *Server) start(ctx context.Context) (err error) {
 		s.log.Error("cannot use a device, continuing without it", "path", b.dir, "err", b.err, "hint", errs.HintOf(b.err))
 	}
 	s.learnMetas(nil)
-	s.noting.Run(&s.done, s.cfg.DiskTimeout, s.keepNotes)
+	s.noteWriter.Run(&s.done, s.cfg.DiskTimeout, s.keepNotes)
 	s.serve()
 	if s.cfg.Metrics != "" {
 		s.metrics, err = telemetry.Listen(ctx, s.cfg.Policy, s.cfg.Metrics, s.log, s.Figures())
@@ -192,8 +192,8 @@ func (s *Server) serve() {
 
 	ctx, cancel := context.WithCancel(context.Background())
 	s.stop = cancel
-	s.done.Go(func() { s.unless("data plane", s.plane.Serve(s.data)) })
-	s.done.Go(func() { s.unless("control service", s.grpc.Serve(s.control)) })
+	s.done.Go(func() { s.logListenerExit("data plane", s.plane.Serve(s.data)) })
+	s.done.Go(func() { s.logListenerExit("control service", s.grpc.Serve(s.control)) })
 	for _, d := range s.devices {
 		s.done.Go(func() { s.watch(ctx, d) })
 		p := newProber(d)
@@ -206,7 +206,7 @@ func (s *Server) serve() {
 		s.done.Go(func() { steady.Run(ctx, len(s.devices), s.blocksMoved) })
 	}
 	if s.cfg.Calibrate {
-		s.done.Go(func() { s.join(ctx) })
+		s.done.Go(func() { s.calibrateAll(ctx) })
 	}
 }
 
@@ -269,7 +269,7 @@ func (c *control) ChunkStatus(ctx context.Context, r *pb.ChunkStatusRequest) (*p
 }
 
 // unless logs why a listener ended, unless it was asked to.
-func (s *Server) unless(what string, err error) {
+func (s *Server) logListenerExit(what string, err error) {
 	if err != nil && !errors.Is(err, grpc.ErrServerStopped) { // stopped before it began to serve
 		s.log.Error("listener failed", "listener", what, "err", err)
 	}

@@ -41,11 +41,11 @@ func (p diskPart) Usage() (vfs.Usage, error) { return vfs.NewShare(p.FS, int(p.p
 
 // oneAtATime serializes calls of open, except that none waits longer than a second.
 func oneAtATime(open func(string) (vfs.FS, error)) func(string) (vfs.FS, error) {
-	turn := make(chan struct{}, 1)
+	sem := make(chan struct{}, 1)
 	return func(dir string) (vfs.FS, error) {
 		select {
-		case turn <- struct{}{}:
-			defer func() { <-turn }()
+		case sem <- struct{}{}:
+			defer func() { <-sem }()
 		case <-time.After(time.Second):
 		}
 		return open(dir)

@@ -22,10 +22,10 @@ import (
 //	HOST:PORT, one a line, 1 to maxMetas
 //	CRC32C of all bytes before, 8 hexadecimal digits
 const (
-	metasFile  = "METAS"
-	metasFirst = "strake metadata servers 1\n"
-	maxMetas   = 64
-	maxMetasAt = 64 << 10 // bytes of the file
+	metasFile    = "METAS"
+	metasFirst   = "strake metadata servers 1\n"
+	maxMetas     = 64
+	maxNoteBytes = 64 << 10 // bytes of the file
 )
 
 func encodeMetas(list []string) []byte {
@@ -71,7 +71,7 @@ func readNote(fsys vfs.FS, name string) []byte {
 	}
 	defer f.Close()
 	size, err := f.Size()
-	if err != nil || size > maxMetasAt {
+	if err != nil || size > maxNoteBytes {
 		return nil
 	}
 	b := make([]byte, size)

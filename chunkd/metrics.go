@@ -14,7 +14,7 @@ import (
 
 // figures makes metrics of what the data plane's schedulers counted. Classes are
 // named as the metadata leader names them.
-type figures struct {
+type collector struct {
 	plane *server.Server
 	name  func(layout.Class) string
 
@@ -27,18 +27,18 @@ type figures struct {
 	volDevice *prometheus.Desc
 	objective *prometheus.Desc
 
-	reads, upkeep prometheus.CollectorFunc // both may be nil
+	reads, maintenance prometheus.CollectorFunc // both may be nil
 }
 
 // Figures gives the server's metrics, for a process that has an endpoint of its own.
 func (s *Server) Figures() prometheus.Collector {
-	f := newFigures(s.plane, s.classes.name)
-	f.reads, f.upkeep = newReadFigures(s), newUpkeepFigures(s)
+	f := newCollector(s.plane, s.classes.name)
+	f.reads, f.maintenance = newReadMetrics(s), newMaintenanceMetrics(s)
 	return f
 }
 
-func newFigures(plane *server.Server, name func(layout.Class) string) *figures {
-	f := &figures{plane: plane, name: name, byClass: map[string]*prometheus.Desc{}, byDevice: map[string]*prometheus.Desc{}}
+func newCollector(plane *server.Server, name func(layout.Class) string) *collector {
+	f := &collector{plane: plane, name: name, byClass: map[string]*prometheus.Desc{}, byDevice: map[string]*prometheus.Desc{}}
 	class := func(key, name, help string, more ...string) {
 		f.byClass[key] = prometheus.NewDesc("strake_"+name, help, append([]string{"device", "class", "tenant"}, more...), nil)
 	}
@@ -71,7 +71,7 @@ func newFigures(plane *server.Server, name func(layout.Class) string) *figures {
 }
 
 // Describe implements prometheus.Collector.
-func (f *figures) Describe(ch chan<- *prometheus.Desc) {
+func (f *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, list := range []map[string]*prometheus.Desc{f.byClass, f.byDevice} {
 		for _, d := range list {
 			ch <- d
@@ -85,15 +85,15 @@ func (f *figures) Describe(ch chan<- *prometheus.Desc) {
 	ch <- f.objective
 	if f.reads != nil {
 		f.reads.Describe(ch)
-		f.upkeep.Describe(ch)
+		f.maintenance.Describe(ch)
 	}
 }
 
 // Collect implements prometheus.Collector.
-func (f *figures) Collect(ch chan<- prometheus.Metric) {
+func (f *collector) Collect(ch chan<- prometheus.Metric) {
 	if f.reads != nil {
 		f.reads(ch)
-		f.upkeep(ch)
+		f.maintenance(ch)
 	}
 	for _, d := range f.plane.Stats() {
 		device := strconv.FormatUint(uint64(d.Device), 10)
@@ -121,7 +121,7 @@ func (f *figures) Collect(ch chan<- prometheus.Metric) {
 }
 
 // newReadFigures returns the metrics of device reads and the read cache.
-func newReadFigures(s *Server) prometheus.CollectorFunc {
+func newReadMetrics(s *Server) prometheus.CollectorFunc {
 	desc := func(name, help string, labels ...string) *prometheus.Desc {
 		return prometheus.NewDesc("strake_"+name, help, labels, nil)
 	}
@@ -145,7 +145,7 @@ func newReadFigures(s *Server) prometheus.CollectorFunc {
 }
 
 // flow gives one tenant's work in a class on a device.
-func (f *figures) flow(ch chan<- prometheus.Metric, device string, s *mclock.FlowStats) {
+func (f *collector) flow(ch chan<- prometheus.Metric, device string, s *mclock.FlowStats) {
 	labels := []string{device, f.name(s.Class), strconv.FormatUint(uint64(s.Tenant), 10)}
 	with := func(more string) []string { return append(labels[:len(labels):len(labels)], more) }
 	ch <- counter(f.byClass["ops"], s.Reads+uint64(s.Hits.Ops), with("read")...)

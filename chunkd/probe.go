@@ -30,19 +30,19 @@ const (
 // beside whatever the device does. The metadata leader compares that with other
 // servers' devices.
 type prober struct {
-	device *device
-	asked  chan struct{} // a place for one: measure now
+	device    *device
+	triggered chan struct{} // a place for one: measure now
 
-	mu      sync.Mutex
-	write   time.Duration // guarded by mu: of the last probe
-	read    time.Duration // guarded by mu: the same
-	begun   time.Time     // guarded by mu: of the probe under way; zero: none is
-	news    bool          // guarded by mu: measured since it was last reported
-	counted uint64        // guarded by mu: bytes moved when last reported
-	at      time.Time     // guarded by mu: when that was
+	mu         sync.Mutex
+	write      time.Duration // guarded by mu: of the last probe
+	read       time.Duration // guarded by mu: the same
+	begun      time.Time     // guarded by mu: of the probe under way; zero: none is
+	unreported bool          // guarded by mu: measured since it was last reported
+	counted    uint64        // guarded by mu: bytes moved when last reported
+	at         time.Time     // guarded by mu: when that was
 }
 
-func newProber(d *device) *prober { return &prober{device: d, asked: make(chan struct{}, 1)} }
+func newProber(d *device) *prober { return &prober{device: d, triggered: make(chan struct{}, 1)} }
 
 // run measures until ctx ends, or the device does.
 func (p *prober) run(ctx context.Context) {
@@ -55,38 +55,38 @@ func (p *prober) run(ctx context.Context) {
 		}
 	}()
 	b := vfs.AlignedBytes(probeBytes)
-	for turn := int64(0); ; turn++ {
+	for round := int64(0); ; round++ {
 		select {
 		case <-ctx.Done():
 			return
 		case <-p.device.store.Failed():
 			return
 		case <-ticker.C:
-		case <-p.asked:
+		case <-p.triggered:
 		}
-		p.begins(time.Now())
+		p.setStart(time.Now())
 		p.device.store.CheckDirectory()
 		p.device.condition.tryCreate(p.device.dir)
 		if trial == nil {
 			var err error
 			if trial, err = p.device.store.NewTrial(probeFile, func() bool { return false }); err != nil {
-				p.begins(time.Time{})
+				p.setStart(time.Time{})
 				continue // full: its latency is nobody's trouble then
 			}
 		}
-		p.probe(trial, b, turn*probeBytes%probeFile)
+		p.probe(trial, b, round*probeBytes%probeFile)
 	}
 }
 
 // begins notes when the probe under way began; zero: none is.
-func (p *prober) begins(at time.Time) {
+func (p *prober) setStart(at time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.begun = at
 }
 
 // hangs is for how long the probe under way has been so.
-func (p *prober) hangs(now time.Time) time.Duration {
+func (p *prober) inFlightFor(now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.begun.IsZero() {
@@ -97,7 +97,7 @@ func (p *prober) hangs(now time.Time) time.Duration {
 
 func (p *prober) probe(t *store.Trial, b []byte, at int64) {
 	begun := time.Now()
-	p.begins(begun)
+	p.setStart(begun)
 	err := t.Write(b, at, true)
 	wrote := time.Now()
 	if err == nil {
@@ -108,7 +108,7 @@ func (p *prober) probe(t *store.Trial, b []byte, at int64) {
 	defer p.mu.Unlock()
 	p.begun = time.Time{}
 	if err == nil { // an error is told by the device
-		p.write, p.read, p.news = wrote.Sub(begun), read, true
+		p.write, p.read, p.unreported = wrote.Sub(begun), read, true
 	}
 }
 
@@ -118,12 +118,12 @@ func (p *prober) report(now time.Time) *pb.DeviceLatency {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	out := &pb.DeviceLatency{Device: uint64(p.device.store.Superblock().Device), ReadNs: uint64(p.read), WriteNs: uint64(p.write)}
-	if hangs := now.Sub(p.begun); !p.begun.IsZero() && hangs > overdue {
-		out.ReadNs, out.WriteNs = 0, uint64(hangs)
-	} else if !p.news {
+	if inFlightFor := now.Sub(p.begun); !p.begun.IsZero() && inFlightFor > overdue {
+		out.ReadNs, out.WriteNs = 0, uint64(inFlightFor)
+	} else if !p.unreported {
 		return nil
 	}
-	p.news = false
+	p.unreported = false
 	bytes := moved.DataBytes + moved.LogBytes + moved.ReadBytes
 	if seconds := now.Sub(p.at).Seconds(); !p.at.IsZero() && seconds > 0 {
 		out.BytesPerS = uint64(float64(bytes-p.counted) / seconds)
@@ -133,9 +133,9 @@ func (p *prober) report(now time.Time) *pb.DeviceLatency {
 }
 
 // ask has the device measured now.
-func (p *prober) ask() {
+func (p *prober) trigger() {
 	select {
-	case p.asked <- struct{}{}:
+	case p.triggered <- struct{}{}:
 	default:
 	}
 }

@@ -27,11 +27,11 @@ func TestADeviceThatHangsIsDownUntilItAnswers(t *testing.T) {
 		}
 	}
 	said("up")
-	p.begins(time.Now().Add(-hungAfter / 2))
+	p.setStart(time.Now().Add(-hungAfter / 2))
 	said("up")
-	p.begins(time.Now().Add(-2 * hungAfter))
+	p.setStart(time.Now().Add(-2 * hungAfter))
 	said("down")
-	p.begins(time.Time{})
+	p.setStart(time.Time{})
 	said("up")
 }
 

@@ -19,19 +19,19 @@ import (
 // device is asked for. What a class has for itself is shared by the tenants that use it
 // on a device; what a tenant's jobs leave unused of their reservations is its own. All but name is the heartbeats' goroutine's alone.
 type classes struct {
-	plane   *server.Server
-	found   func(layout.DeviceID) (calibrated, bool)
-	version uint64                     // of known
-	known   map[layout.Class]qos.Class // as the leader said; empty: as built in
-	set     map[workOn]qos.Params      // what schedulers have, where it is not built in
-	before  map[workOn]done            // at the last heartbeat
-	active  map[workOn]bool            // tenants that had work between the last two
-	own     map[workOn]bool            // tenants with shares of their own
-	jobs    jobs
-	peaks   map[layout.DeviceID]peak
-	can     map[layout.DeviceID]qos.Rate            // what each device was measured to do
-	names   atomic.Pointer[map[layout.Class]string] // for whoever asks
-	at      time.Time                               // of the last heartbeat
+	plane      *server.Server
+	found      func(layout.DeviceID) (calibrated, bool)
+	version    uint64                     // of known
+	known      map[layout.Class]qos.Class // as the leader said; empty: as built in
+	set        map[workOn]qos.Params      // what schedulers have, where it is not built in
+	before     map[workOn]done            // at the last heartbeat
+	active     map[workOn]bool            // tenants that had work between the last two
+	own        map[workOn]bool            // tenants with shares of their own
+	jobs       jobs
+	peaks      map[layout.DeviceID]peak
+	capacities map[layout.DeviceID]qos.Rate            // what each device was measured to do
+	names      atomic.Pointer[map[layout.Class]string] // for whoever asks
+	at         time.Time                               // of the last heartbeat
 }
 
 // workOn is the work of a class on a device, all of it or one tenant's.
@@ -61,8 +61,8 @@ type peak struct {
 }
 
 func newClasses(plane *server.Server, found func(layout.DeviceID) (calibrated, bool)) *classes {
-	c := &classes{plane: plane, found: found, known: map[layout.Class]qos.Class{}, set: map[workOn]qos.Params{}, before: map[workOn]done{}, peaks: map[layout.DeviceID]peak{}, can: map[layout.DeviceID]qos.Rate{}}
-	c.renamed()
+	c := &classes{plane: plane, found: found, known: map[layout.Class]qos.Class{}, set: map[workOn]qos.Params{}, before: map[workOn]done{}, peaks: map[layout.DeviceID]peak{}, capacities: map[layout.DeviceID]qos.Rate{}}
+	c.publish()
 	return c
 }
 
@@ -94,7 +94,7 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 		}
 		if capacity := c.capacity(d, total, now); capacity != nil {
 			r.Capacities = append(r.Capacities, capacity)
-			c.can[d.Device] = rateIn(capacity.Rate)
+			c.capacities[d.Device] = rateIn(capacity.Rate)
 		}
 	}
 }
@@ -158,7 +158,7 @@ func (c *classes) learn(r *pb.HeartbeatReply) error {
 			}
 		}
 		c.version = r.QosVersion
-		c.renamed()
+		c.publish()
 		c.plane.SetJobs(reservedJobs(r.Jobs))
 	}
 	want, own := map[workOn]qos.Params{}, map[workOn]*pb.ClassShare{}
@@ -185,7 +185,7 @@ func (c *classes) learn(r *pb.HeartbeatReply) error {
 	}
 	c.share(want, own, jobs)
 	for _, d := range c.plane.Stats() {
-		want[workOn{d.Device, sched.UrgentKey.Class, sched.UrgentKey.Tenant}] = urgent(c.can[d.Device])
+		want[workOn{d.Device, sched.UrgentKey.Class, sched.UrgentKey.Tenant}] = urgent(c.capacities[d.Device])
 	}
 	return cmp.Or(c.apply(want), c.jobs.apply(c.plane, jobs))
 }
@@ -195,8 +195,8 @@ func (c *classes) learn(r *pb.HeartbeatReply) error {
 const urgentPart = 10
 
 // urgent is what such rebuilds have on a device that can do so much.
-func urgent(can qos.Rate) qos.Params {
-	return qos.Params{Weight: qos.DefaultWeight, Reservation: qos.Rate{Bytes: can.Bytes / urgentPart}}
+func urgent(capacity qos.Rate) qos.Params {
+	return qos.Params{Weight: qos.DefaultWeight, Reservation: qos.Rate{Bytes: capacity.Bytes / urgentPart}}
 }
 
 // share gives tenants their parts: each with work in a class an even one of what the
@@ -262,7 +262,7 @@ func withinTenantLimit(p qos.Params, jobs []jobShare, limit qos.Rate) qos.Params
 
 // evenPart is one of n parts of a reserved figure. It is not rounded down to 0, with
 // which a reservation has no bound in that unit.
-func evenPart(figure, n int64) int64 { return max(figure/n, min(figure, 1)) }
+func evenPart(total, n int64) int64 { return max(total/n, min(total, 1)) }
 
 // paramsOf is what work is to have, or its class has by itself.
 func paramsOf(want map[workOn]qos.Params, k workOn) qos.Params {
@@ -285,7 +285,7 @@ func limitAbove(p qos.Params) qos.Params {
 }
 
 // renamed tells on which classes there are, their names and objectives.
-func (c *classes) renamed() {
+func (c *classes) publish() {
 	names, all := map[layout.Class]string{}, []layout.Class{}
 	for _, b := range qos.Builtin() {
 		all = append(all, b.Number)
@@ -331,7 +331,7 @@ func (c *classes) apply(want map[workOn]qos.Params) error {
 		if was, ok := c.set[k]; ok && was == p || !ok && k.tenant == 0 && p == qos.Defaults(k.class) {
 			continue
 		}
-		if err := c.give(k, p); err != nil {
+		if err := c.setParams(k, p); err != nil {
 			return err
 		}
 		c.set[k] = p
@@ -339,7 +339,7 @@ func (c *classes) apply(want map[workOn]qos.Params) error {
 	return nil
 }
 
-func (c *classes) give(k workOn, p qos.Params) error {
+func (c *classes) setParams(k workOn, p qos.Params) error {
 	if k.tenant == 0 {
 		return c.plane.SetDeviceClass(k.device, k.class, p)
 	}

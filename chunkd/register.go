@@ -14,10 +14,10 @@ import (
 
 const (
 	// attempt bounds one round of calls at the metadata servers.
-	attempt = 3 * time.Second
+	attemptTimeout = 3 * time.Second
 	// firstPause and lastPause are the waits between rounds; each is twice the one before.
-	firstPause = 100 * time.Millisecond
-	lastPause  = 2 * time.Second
+	minBackoff = 100 * time.Millisecond
+	maxBackoff = 2 * time.Second
 	// defaultInterval is the heartbeat's until the leader tells another, shortest
 	// and longest are what a leader can tell.
 	defaultInterval  = time.Second
@@ -28,8 +28,8 @@ const (
 	diskWait = 100 * time.Millisecond
 	// firstTelling and longestTelling bound the times between two log lines about a
 	// metadata service that can't be reached.
-	firstTelling   = 5 * time.Second
-	longestTelling = time.Minute
+	minLogInterval = 5 * time.Second
+	maxLogInterval = time.Minute
 )
 
 // errRenumbered says that a server was given other ids than those that it serves under.
@@ -38,16 +38,16 @@ var errRenumbered = errors.New("the metadata service gave this server or one of 
 // persist calls the metadata service until it answers or ctx ends; the first
 // failure is logged, and what it waits for again after 5 s, 10 s, 20 s and so on, then
 // once a minute. Answers other than unavailable come back at once.
-func (s *Server) persist(ctx context.Context, what string, call func(context.Context, pb.MetaClient) error) error {
-	begun, tell := time.Now(), time.Duration(0)
-	for pause := firstPause; ; pause = min(2*pause, lastPause) {
+func (s *Server) retryMeta(ctx context.Context, what string, call func(context.Context, pb.MetaClient) error) error {
+	begun, nextLog := time.Now(), time.Duration(0)
+	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
 		err := s.once(ctx, call)
 		if kind := errs.KindOf(err); kind != errs.Unavailable && kind != errs.Deadline || ctx.Err() != nil {
 			return errs.Wrap(err, "%s", what)
 		}
-		if waited := time.Since(begun); waited >= tell {
+		if waited := time.Since(begun); waited >= nextLog {
 			s.log.Warn("metadata service is unreachable, retrying", "task", what, "dur", waited.Round(time.Second), "err", err)
-			tell = max(waited+min(waited, longestTelling), firstTelling)
+			nextLog = max(waited+min(waited, maxLogInterval), minLogInterval)
 		}
 		select {
 		case <-ctx.Done():
@@ -58,14 +58,14 @@ func (s *Server) persist(ctx context.Context, what string, call func(context.Con
 }
 
 func (s *Server) once(ctx context.Context, call func(context.Context, pb.MetaClient) error) error {
-	ctx, cancel := context.WithTimeout(ctx, attempt)
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
 	return s.meta.Do(ctx, call)
 }
 
 // findCell learns the cell's id, which exists once the cell has formed.
 func (s *Server) findCell(ctx context.Context) (cell layout.CellID, err error) {
-	err = s.persist(ctx, "find the cell", func(ctx context.Context, m pb.MetaClient) error {
+	err = s.retryMeta(ctx, "find the cell", func(ctx context.Context, m pb.MetaClient) error {
 		reply, err := m.Peek(ctx, &pb.PeekRequest{})
 		if err != nil {
 			return err
@@ -105,7 +105,7 @@ func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused b
 		ControlAddress: s.controlAddress, Domain: s.cfg.Domain, Version: s.cfg.Version, Devices: s.report(), Restored: s.restored.Load()}
 	var reply *pb.RegisterServerReply
 	uncertain := false
-	err = s.persist(ctx, "register", func(ctx context.Context, m pb.MetaClient) (err error) {
+	err = s.retryMeta(ctx, "register", func(ctx context.Context, m pb.MetaClient) (err error) {
 		reply, err = m.RegisterServer(ctx, req)
 		uncertain = uncertain || !slices.Contains(refusals, errs.KindOf(pb.FromStatus(err)))
 		return err
@@ -137,7 +137,7 @@ func (s *Server) report() []*pb.Device {
 	for i, d := range s.devices {
 		super, usage := d.store.Superblock(), s.usage(d)
 		state := "up"
-		if d.store.Err() != nil || i < len(s.probers) && s.probers[i].hangs(time.Now()) > hungAfter {
+		if d.store.Err() != nil || i < len(s.probers) && s.probers[i].inFlightFor(time.Now()) > hungAfter {
 			state = "down"
 		}
 		list = append(list, &pb.Device{Id: uint64(super.Device), Uuid: super.UUID[:], TotalBytes: usage.Total, UsedBytes: usage.Stored,
@@ -163,11 +163,11 @@ func (s *Server) heartbeats(ctx context.Context) {
 			return
 		case <-time.After(interval):
 		}
-		told, err := s.heartbeat(ctx)
+		requested, err := s.heartbeat(ctx)
 		switch {
 		case err == nil:
-			interval = told
-			s.noting.Run(&s.done, diskWait, s.keepNotes)
+			interval = requested
+			s.noteWriter.Run(&s.done, diskWait, s.keepNotes)
 			if failure != errs.OK {
 				s.log.Info("metadata service answers again")
 			}
@@ -213,7 +213,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 			s.plane.SetTime(time.UnixMilli(reply.NowUnixMs))
 		}
 		s.learnMetas(reply.Members)
-		s.obey(reply.Refused)
+		s.stopRefused(reply.Refused)
 		s.probe(reply.Probe)
 		s.janitor.Restored(reply.Restored)
 		s.learnRestored(reply.Restored)
@@ -229,13 +229,13 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 func (s *Server) probe(ids []uint64) {
 	for _, p := range s.probers {
 		if slices.Contains(ids, uint64(p.device.store.Superblock().Device)) {
-			p.ask()
+			p.trigger()
 		}
 	}
 }
 
 // obey stops the devices of which a later life is registered.
-func (s *Server) obey(refused []*pb.RefusedDevice) {
+func (s *Server) stopRefused(refused []*pb.RefusedDevice) {
 	for _, r := range refused {
 		if st := s.device(layout.DeviceID(r.Device)); st != nil && st.Err() == nil {
 			st.Refuse(errs.New(errs.Kind(r.Kind), "", "%s", r.Message).WithHint("%s", r.Hint))

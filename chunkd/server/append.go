@@ -20,7 +20,7 @@ func (c *conn) append(r *request) error {
 		}
 		return c.refuse(r, err)
 	}
-	slow := r.Payload > smallAppend || c.lane.active() || r.dev.writes.expects(r.Payload) > inlineWrite || !r.free(true, r.Payload)
+	slow := r.Payload > smallAppend || c.lane.active() || r.dev.writes.estimate(r.Payload) > inlineWrite || !r.canDispatch(true, r.Payload)
 	r.unit.Ref, r.unit.Epoch, r.unit.Header = body.Shard, r.Epoch, body.Header
 	if slow {
 		r.header = append(r.header[:0], body.Header...)
@@ -31,13 +31,13 @@ func (c *conn) append(r *request) error {
 		return err
 	}
 	if slow {
-		return c.enlist()
+		return c.enqueue()
 	}
 	switch err := c.store(r); {
 	case err != nil:
 		return c.refuse(r, err)
 	case r.Flags&frame.Durable != 0:
-		return c.spawn((*conn).syncAside)
+		return c.spawn((*conn).serveSync)
 	}
 	return c.answer(r, nil)
 }
@@ -47,11 +47,11 @@ func (c *conn) append(r *request) error {
 func (c *conn) store(r *request) error {
 	var err error
 	if r.Payload > r.dev.Sched.Quantum(true) {
-		r.unit.Turns = r.turns.begin(c, r)
+		r.unit.Turns = r.pieceSched.begin(c, r)
 		err = r.dev.Store.Append(r.unit)
-		r.turns.end()
+		r.pieceSched.end()
 	} else {
-		err = r.turn(c.srv.ctx, r.tag(true, r.Payload), r.storeWork)
+		err = r.schedule(c.srv.ctx, r.tag(true, r.Payload), r.storeWork)
 	}
 	if err == nil {
 		r.reply.Generation = r.unit.Ref.Generation
@@ -80,7 +80,7 @@ func (c *conn) release(r *request) {
 func (r *request) storeUnit() {
 	from := r.started()
 	r.err = r.dev.Store.Append(r.unit)
-	r.dev.writes.measured(r.Payload, r.ended(from))
+	r.dev.writes.observe(r.Payload, r.ended(from))
 }
 
 // admit decides, before the payload is read, whether it will be wanted, and
@@ -112,8 +112,8 @@ func (c *conn) enter(r *request) error {
 	if err := c.flush(&c.out); err != nil {
 		return err
 	}
-	if patience := time.Now().Add(c.srv.limits.Gate); tag.Deadline.IsZero() || patience.Before(tag.Deadline) {
-		tag.Deadline = patience
+	if gateDeadline := time.Now().Add(c.srv.limits.Gate); tag.Deadline.IsZero() || gateDeadline.Before(tag.Deadline) {
+		tag.Deadline = gateDeadline
 	}
 	err := r.dev.Sched.Admit(c.srv.ctx, tag)
 	if errs.KindOf(err) == errs.Deadline && r.late() == nil {
@@ -150,7 +150,7 @@ func (c *conn) payload(r *request, keep bool) error {
 // sumUp takes the checksums of the blocks that p, the payload as far as it has
 // come, has more of than before: right after the copy from the socket they are in
 // the processor's cache, a mebibyte later they are not.
-func (r *request) sumUp(p []byte) {
+func (r *request) checksumBlocks(p []byte) {
 	for at := len(r.sums) * layout.BlockSize; at+layout.BlockSize <= len(p); at += layout.BlockSize {
 		r.sums = append(r.sums, stripe.BlockCRC(p[at:at+layout.BlockSize]))
 	}

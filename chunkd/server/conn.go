@@ -93,7 +93,7 @@ func (c *conn) receive() error {
 		return err
 	}
 	n := frame.HeaderLen + h.Meta
-	c.in.sparing = n+h.Payload > bufferLen
+	c.in.noReadAhead = n+h.Payload > bufferLen
 	if err := c.in.need(n); err != nil {
 		return noEOF(err)
 	}

@@ -32,8 +32,8 @@ type device struct {
 	engine   func() *vfs.Engine
 	plug     plug
 	lookups  lookups
-	writes   pace         // decides whether appends are stored where they are received, or aside
-	lastRead atomic.Int64 // ns since made: a read that is no background work
+	writes   latencyEstimate // decides whether appends are stored where they are received, or aside
+	lastRead atomic.Int64    // ns since made: a read that is no background work
 	made     time.Time
 	yield    *yield.Yielder // the server's
 }
@@ -76,17 +76,17 @@ func (d *device) reading(now time.Time) bool {
 const inlineWrite = time.Millisecond
 
 // pace is the recent time of one kind of work, in ns for each started 64 KiB.
-type pace struct{ ns atomic.Int64 }
+type latencyEstimate struct{ ns atomic.Int64 }
 
-const paceUnit = 64 << 10
+const estimateUnit = 64 << 10
 
-func steps(n int) int64 { return max(1, int64(n+paceUnit-1)/paceUnit) }
+func steps(n int) int64 { return max(1, int64(n+estimateUnit-1)/estimateUnit) }
 
 // expects is how long work on n bytes will probably take.
-func (p *pace) expects(n int) time.Duration { return time.Duration(p.ns.Load() * steps(n)) }
+func (p *latencyEstimate) estimate(n int) time.Duration { return time.Duration(p.ns.Load() * steps(n)) }
 
 // measured takes in how long work took. Lost updates do no harm.
-func (p *pace) measured(n int, took time.Duration) {
+func (p *latencyEstimate) observe(n int, took time.Duration) {
 	old := p.ns.Load()
 	p.ns.Store(old + (int64(took)/steps(n)-old)/8)
 }

@@ -73,7 +73,7 @@ func (c *conn) answer(r *request, meta []byte) error {
 		return err
 	}
 	r.served()
-	c.judge(r, nil)
+	c.recordOutcome(r, nil)
 	c.out.add(&r.reply, meta, nil)
 	return nil
 }
@@ -84,7 +84,7 @@ func (c *conn) refuse(r *request, err error) error {
 		return err
 	}
 	r.served()
-	c.judge(r, err)
+	c.recordOutcome(r, err)
 	c.out.addError(&r.reply, err)
 	return nil
 }
@@ -101,7 +101,7 @@ func (c *conn) room(n int) error {
 func (c *conn) spawn(run func(c *conn, r *request, out *batch)) error {
 	r, err := c.handOver()
 	if err == nil {
-		c.aside(r, run)
+		c.runAsync(r, run)
 	}
 	return err
 }
@@ -125,7 +125,7 @@ func (c *conn) handOver() (*request, error) {
 }
 
 // aside runs a request that has a slot on a goroutine of its own.
-func (c *conn) aside(r *request, run func(c *conn, r *request, out *batch)) {
+func (c *conn) runAsync(r *request, run func(c *conn, r *request, out *batch)) {
 	c.jobs.Go(func() { c.complete(r, run) })
 }
 
@@ -142,7 +142,7 @@ func (c *conn) complete(r *request, run func(c *conn, r *request, out *batch)) {
 // finish adds the reply of a request that was served on its own goroutine.
 func (c *conn) finish(r *request, out *batch, meta []byte, err error) {
 	r.served()
-	c.judge(r, err)
+	c.recordOutcome(r, err)
 	if err != nil {
 		out.addError(&r.reply, err)
 		return

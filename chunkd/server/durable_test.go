@@ -25,7 +25,7 @@ func TestDurableAppendSurvivesAPowerCut(t *testing.T) {
 				shard(t, s, ref(9, 0), 4<<20)
 				c := start(t, Limits{}, s)
 				if slow {
-					c.devices.all[0].writes.measured(1, time.Minute)
+					c.devices.all[0].writes.observe(1, time.Minute)
 				}
 				meta, payload := unit(ref(9, 0), 1, 0, n)
 				c.connect(t).refused(errs.OK, frame.Request{Kind: frame.Append, Epoch: 1, Flags: frame.Durable}, meta, payload)

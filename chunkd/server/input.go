@@ -42,12 +42,12 @@ type input struct {
 	idle     time.Duration
 	stopping atomic.Bool
 
-	small    [smallLen]byte
-	big      *buffer // nil: small is in use
-	r, w     int     // bytes r..w of the buffer in use wait to be consumed
-	sparing  bool    // read no further than needed: a large payload should not pass through here
-	received time.Time
-	deadline time.Time
+	small       [smallLen]byte
+	big         *buffer // nil: small is in use
+	r, w        int     // bytes r..w of the buffer in use wait to be consumed
+	noReadAhead bool    // read no further than needed: a large payload should not pass through here
+	received    time.Time
+	deadline    time.Time
 }
 
 func (in *input) buf() []byte {
@@ -74,7 +74,7 @@ func (in *input) need(n int) error {
 	for in.w-in.r < n {
 		in.makeRoom(n)
 		end := len(in.buf())
-		if in.sparing {
+		if in.noReadAhead {
 			end = min(end, max(in.r+n, smallLen))
 		}
 		if err := in.fill(end); err != nil {
@@ -110,7 +110,7 @@ func (in *input) fill(end int) error {
 	if in.w += n; n > 0 {
 		return nil
 	}
-	return in.verdict(err)
+	return in.handleReadError(err)
 }
 
 // read reads once, waits at most for limit, and takes the time of receipt.
@@ -123,7 +123,7 @@ func (in *input) read(p []byte, limit time.Duration) (int, error) {
 
 // verdict turns a failed read into the connection's end, or nil: a pooled buffer
 // was given back and the wait goes on.
-func (in *input) verdict(err error) error {
+func (in *input) handleReadError(err error) error {
 	switch {
 	case err == io.EOF && in.w > in.r:
 		return io.ErrUnexpectedEOF

@@ -63,7 +63,7 @@ func (l *lane) pop() *request {
 }
 
 // enlist puts the current request into the lane.
-func (c *conn) enlist() error {
+func (c *conn) enqueue() error {
 	r, err := c.handOver()
 	if err != nil {
 		c.release(c.current)
@@ -85,7 +85,7 @@ func (c *conn) runLane() {
 		}
 		await(l.window[l.newest])
 		if r.Kind == frame.Sync {
-			c.aside(r, (*conn).syncAside)
+			c.runAsync(r, (*conn).serveSync)
 		} else {
 			c.stored(r, c.store(r))
 		}
@@ -125,7 +125,7 @@ func await(done chan struct{}) {
 // stored answers an append of the lane, or starts its sync.
 func (c *conn) stored(r *request, err error) {
 	if err == nil && r.Flags&frame.Durable != 0 {
-		c.aside(r, (*conn).syncAside)
+		c.runAsync(r, (*conn).serveSync)
 		return
 	}
 	c.complete(r, func(c *conn, r *request, out *batch) { c.finish(r, out, nil, err) })

@@ -155,7 +155,7 @@ func (p *part) completed(n int, err error) (reply func()) {
 // readBlocking reads a part that is not simply in a data file.
 func (p *part) readBlocking() {
 	r, read := p.r, Store.Read
-	if r.upkeep() {
+	if r.isMaintenance() {
 		read = Store.ReadDirect
 	}
 	p.one[0] = frame.ReadRange{Offset: layout.ShardOffset(p.io.Off), Length: uint32(len(p.io.Buf))}
@@ -185,7 +185,7 @@ func (p *part) finish(err error) (reply func()) {
 		r.dev.Sched.Submit(p.tickets[:]...)
 		return nil
 	}
-	return r.letGo(nil)
+	return r.dropHold(nil)
 }
 
 func (p *part) next() bool {
@@ -207,7 +207,7 @@ func (r *request) hold() bool {
 }
 
 // release gives up a hold, with the holder's error. The caller must not use r afterwards.
-func (r *request) release(err error) { spawn(r.letGo(err)) }
+func (r *request) release(err error) { spawn(r.dropHold(err)) }
 
 // spawn runs work on a goroutine, unless it is nil.
 func spawn(work func()) {
@@ -218,7 +218,7 @@ func spawn(work func()) {
 
 // letGo is release, except that it leaves it to the caller to run the connection's writer of replies,
 // if one has to be started.
-func (r *request) letGo(err error) (reply func()) {
+func (r *request) dropHold(err error) (reply func()) {
 	r.mu.Lock()
 	r.holds--
 	r.failure = cmp.Or(r.failure, err)

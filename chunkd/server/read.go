@@ -208,7 +208,7 @@ func (c *conn) replyToRead(r *request, out *batch) error {
 		return nil
 	}
 	r.servedIn(r.state)
-	c.judge(r, nil)
+	c.recordOutcome(r, nil)
 	r.offerToCache()
 	r.encodeReply(out, inSlab, meta)
 	return nil

@@ -37,7 +37,7 @@ type request struct {
 	listed      frame.ListBody
 	reply       frame.Reply
 	began       bool // a turn at the device has begun
-	turns       turns
+	pieceSched  pieceScheduler
 	err         error // of the work
 
 	// Work for the scheduler, made once so that no call of it allocates.
@@ -47,7 +47,7 @@ type request struct {
 
 func newRequest() *request {
 	r := &request{}
-	r.storeWork, r.sumWork = r.storeUnit, r.sumUp
+	r.storeWork, r.sumWork = r.storeUnit, r.checksumBlocks
 	return r
 }
 
@@ -77,28 +77,28 @@ func (r *request) late() error {
 
 // tag tells the scheduler about n bytes of this request.
 func (r *request) tag(write bool, n int) sched.Tag {
-	return sched.Tag{Class: r.Class, Tenant: cmp.Or(r.Tenant, layout.DefaultTenantID), Job: r.Job, Write: write, Service: r.service(), Upkeep: r.upkeep(), Bytes: n, Deadline: r.deadline()}
+	return sched.Tag{Class: r.Class, Tenant: cmp.Or(r.Tenant, layout.DefaultTenantID), Job: r.Job, Write: write, Service: r.isService(), Upkeep: r.isMaintenance(), Bytes: n, Deadline: r.deadline()}
 }
 
 // service tells a request that no user of its class made: lists of headers, which
 // every volume's opening asks for, and reads that nobody will look at, which probe a
 // server. They come in the class for inference, to be served soon; would they count
 // as use of it, whoever writes beside would do so in the shortest pieces for a while.
-func (r *request) service() bool {
+func (r *request) isService() bool {
 	return r.Kind == frame.List || r.Kind == frame.Read && r.Flags&frame.NoCRCs != 0
 }
 
 // upkeep tells a read of another server's janitor, which has the checksums already.
-func (r *request) upkeep() bool {
+func (r *request) isMaintenance() bool {
 	return r.Kind == frame.Read && r.Flags == frame.NoCRCs && r.Class == layout.ClassBackground
 }
 
 // free tells whether n bytes would have the device's turn at once. Work that has
 // to wait does so aside, where it holds up no other request of its connection.
-func (r *request) free(write bool, n int) bool { return r.dev.Sched.Free(r.tag(write, n)) }
+func (r *request) canDispatch(write bool, n int) bool { return r.dev.Sched.Free(r.tag(write, n)) }
 
 // turn runs work when the device's turn comes, and gives its error.
-func (r *request) turn(ctx context.Context, tag sched.Tag, work func()) error {
+func (r *request) schedule(ctx context.Context, tag sched.Tag, work func()) error {
 	if err := r.dev.Sched.Do(ctx, tag, work); err != nil {
 		return errs.Wrap(err, "%v", r.Kind)
 	}
@@ -133,7 +133,7 @@ func (r *request) served() {
 func (r *request) servedIn(state sched.State) {
 	r.reply.Incarnation = r.dev.Store.Incarnation()
 	r.reply.Load, r.reply.Quick = uint32(state.Load), state.Quick
-	if r.Kind == frame.Read && r.Class != layout.ClassBackground && !r.service() {
+	if r.Kind == frame.Read && r.Class != layout.ClassBackground && !r.isService() {
 		r.dev.noteRead(r.received)
 	}
 	r.reply.Reading = r.dev.reading(r.received)

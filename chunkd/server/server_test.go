@@ -260,7 +260,7 @@ func TestSlowAppendsStayInOrderAndHoldNobodyUp(t *testing.T) {
 	c := start(t, Limits{})
 	c.store.holdAppend, c.store.entered = make(chan struct{}), make(chan struct{}, 16)
 	shard(t, c.store, ref(9, 0), 4<<20)
-	c.devices.all[0].writes.measured(1, time.Minute)
+	c.devices.all[0].writes.observe(1, time.Minute)
 	p := c.connect(t)
 	var flags frame.Flags
 	for seq := layout.Seq(1); seq <= 6; seq++ {

@@ -36,7 +36,7 @@ func (k *Kept) add(o Kept) { k.Judged, k.Late = k.Judged+o.Judged, k.Late+o.Late
 
 // judge counts a request of n bytes that was received then and is answered now, in
 // vain if it failed.
-func (s *slo) judge(n int, received, now time.Time, failed bool) {
+func (s *slo) recordOutcome(n int, received, now time.Time, failed bool) {
 	goal := s.goal.Load()
 	if goal == nil || goal.Bytes > 0 && int64(n) > goal.Bytes {
 		return
@@ -47,13 +47,13 @@ func (s *slo) judge(n int, received, now time.Time, failed bool) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.turn(now.Unix() / 60)
+	s.advance(now.Unix() / 60)
 	s.minutes[s.minute%sloMinutes].add(one)
 	s.total.add(one)
 }
 
 // turn clears the minutes that passed since the newest. mu is held.
-func (s *slo) turn(minute int64) {
+func (s *slo) advance(minute int64) {
 	if minute-s.minute >= sloMinutes {
 		s.minutes, s.minute = [sloMinutes]Kept{}, minute
 	}
@@ -67,7 +67,7 @@ func (s *slo) turn(minute int64) {
 func (s *slo) kept(minutes int, now time.Time) (sum Kept) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.turn(now.Unix() / 60)
+	s.advance(now.Unix() / 60)
 	for i := range int64(minutes) {
 		if m := s.minute - i; m >= 0 {
 			sum.add(s.minutes[m%sloMinutes])
@@ -113,8 +113,8 @@ func (s *slo) all() Kept {
 // appends (durable ones with their sync) and flushes. What the server refuses or fails
 // to do has missed it; what the caller asked wrongly, or of the wrong server, is not
 // judged, nor is what no user of the class asked for. What succeeded counts for its volume.
-func (c *conn) judge(r *request, err error) {
-	if r.Kind != frame.Read && r.Kind != frame.Append && r.Kind != frame.Sync || r.service() {
+func (c *conn) recordOutcome(r *request, err error) {
+	if r.Kind != frame.Read && r.Kind != frame.Append && r.Kind != frame.Sync || r.isService() {
 		return
 	}
 	n := r.Payload
@@ -123,9 +123,9 @@ func (c *conn) judge(r *request, err error) {
 	}
 	switch now := time.Now(); errs.KindOf(err) {
 	case errs.OK:
-		c.srv.slos[r.Class].judge(n, r.received, now, false)
+		c.srv.slos[r.Class].recordOutcome(n, r.received, now, false)
 		c.srv.volumes.of(r.volume(), now).count(r, n, now)
 	case errs.Deadline, errs.Overloaded, errs.Unavailable, errs.NoSpace, errs.Corrupt, errs.Internal:
-		c.srv.slos[r.Class].judge(n, r.received, now, true)
+		c.srv.slos[r.Class].recordOutcome(n, r.received, now, true)
 	}
 }

@@ -26,9 +26,9 @@ func TestObjectivesAreJudgedByMinute(t *testing.T) {
 	begin := time.Unix(1_000_000_000, 0)
 	for minute := range 90 {
 		now := begin.Add(time.Duration(minute) * time.Minute)
-		s.judge(4096, now.Add(-time.Microsecond), now, false)   // in time
-		s.judge(4096, now.Add(-2*time.Millisecond), now, false) // late
-		s.judge(8192, now.Add(-time.Hour), now, false)          // larger than the objective is for
+		s.recordOutcome(4096, now.Add(-time.Microsecond), now, false)   // in time
+		s.recordOutcome(4096, now.Add(-2*time.Millisecond), now, false) // late
+		s.recordOutcome(8192, now.Add(-time.Hour), now, false)          // larger than the objective is for
 	}
 	now := begin.Add(89 * time.Minute)
 	if k := s.kept(shortSLO, now); k != (Kept{10, 5}) {

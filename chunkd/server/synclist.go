@@ -17,14 +17,14 @@ func (c *conn) sync(r *request) error {
 	}
 	r.shards, r.incarnation = body.Shards, body.Incarnation
 	if c.lane.active() {
-		return c.enlist()
+		return c.enqueue()
 	}
-	return c.spawn((*conn).syncAside)
+	return c.spawn((*conn).serveSync)
 }
 
 // syncAside waits for the device outside of the scheduler: many syncs wait for
 // one write of the store, and would hold turns without using the device.
-func (c *conn) syncAside(r *request, out *batch) {
+func (c *conn) serveSync(r *request, out *batch) {
 	err := r.dev.err()
 	if err == nil {
 		from := r.started()
@@ -43,10 +43,10 @@ func (c *conn) list(r *request) (err error) {
 		return c.refuse(r, err)
 	}
 	r.read.Shard = r.listed.Shard
-	return c.spawn((*conn).listAside)
+	return c.spawn((*conn).serveList)
 }
 
-func (c *conn) listAside(r *request, out *batch) {
+func (c *conn) serveList(r *request, out *batch) {
 	l := r.listed
 	most := int(min(l.Most, maxListBytes))
 	if err := c.srv.memory.wait(c.srv.ctx, maxListBytes); err != nil {
@@ -56,7 +56,7 @@ func (c *conn) listAside(r *request, out *batch) {
 	out.owed += maxListBytes
 	var headers []byte
 	var answer frame.ListReply
-	err := r.turn(c.srv.ctx, r.tag(false, most), func() {
+	err := r.schedule(c.srv.ctx, r.tag(false, most), func() {
 		from := r.started()
 		if r.err = r.permitted(); r.err == nil {
 			var n int

@@ -14,55 +14,55 @@ import (
 // helper, which lives as long as the unit, always has its next piece waiting, and the
 // store's own goroutine takes the others. Else the two would begin and end together, and
 // leave the device idle in between.
-type turns struct {
-	conn    *conn
-	r       *request
-	running sync.WaitGroup // of the helper
-	pieces  chan piecework // to the helper; made once
-	helped  bool           // there is one
+type pieceScheduler struct {
+	conn      *conn
+	r         *request
+	running   sync.WaitGroup // of the helper
+	pieces    chan pieceJob  // to the helper; made once
+	hasHelper bool           // there is one
 
 	mu    sync.Mutex // guards all below
 	begun bool
 	err   error // the first
 }
 
-var _ store.Turns = (*turns)(nil)
+var _ store.Turns = (*pieceScheduler)(nil)
 
 // piecework is what the helper is handed; without work it ends.
-type piecework struct {
+type pieceJob struct {
 	n    int
 	work func() error
 }
 
 // begin starts anew, for the next unit.
-func (t *turns) begin(c *conn, r *request) *turns {
+func (t *pieceScheduler) begin(c *conn, r *request) *pieceScheduler {
 	if t.pieces == nil {
-		t.pieces = make(chan piecework, 1)
+		t.pieces = make(chan pieceJob, 1)
 	}
-	t.conn, t.r, t.begun, t.err, t.helped = c, r, false, nil, false
+	t.conn, t.r, t.begun, t.err, t.hasHelper = c, r, false, nil, false
 	return t
 }
 
 // end checks that the store let no piece outlive its unit, whose memory is used
 // again from here on.
-func (t *turns) end() {
-	if t.helped {
+func (t *pieceScheduler) end() {
+	if t.hasHelper {
 		panic("the store returned from a unit without waiting for its pieces")
 	}
 }
 
 // Piece implements store.Turns.
-func (t *turns) Piece() int { return t.r.dev.Sched.Quantum(true) }
+func (t *pieceScheduler) Piece() int { return t.r.dev.Sched.Quantum(true) }
 
 // Turn implements store.Turns.
-func (t *turns) Turn(n int, work func() error) error {
-	if n < sched.Quantum && !t.helped {
-		t.helped = true
+func (t *pieceScheduler) Turn(n int, work func() error) error {
+	if n < sched.Quantum && !t.hasHelper {
+		t.hasHelper = true
 		t.running.Go(t.help)
 	}
-	if t.helped {
+	if t.hasHelper {
 		select {
-		case t.pieces <- piecework{n, work}:
+		case t.pieces <- pieceJob{n, work}:
 			return t.failed()
 		default: // it has one waiting
 		}
@@ -72,23 +72,23 @@ func (t *turns) Turn(n int, work func() error) error {
 }
 
 // help does what it is handed until there is no more.
-func (t *turns) help() {
+func (t *pieceScheduler) help() {
 	for p := <-t.pieces; p.work != nil; p = <-t.pieces {
 		t.run(p.n, p.work)
 	}
 }
 
 // Wait implements store.Turns.
-func (t *turns) Wait() error {
-	if t.helped {
-		t.pieces <- piecework{}
+func (t *pieceScheduler) Wait() error {
+	if t.hasHelper {
+		t.pieces <- pieceJob{}
 		t.running.Wait()
-		t.helped = false
+		t.hasHelper = false
 	}
 	return t.failed()
 }
 
-func (t *turns) failed() error {
+func (t *pieceScheduler) failed() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.err
@@ -96,7 +96,7 @@ func (t *turns) failed() error {
 
 // run does one piece in its turn. The first stands for the operation and keeps its
 // deadline; a unit that was begun is ended.
-func (t *turns) run(n int, work func() error) {
+func (t *pieceScheduler) run(n int, work func() error) {
 	r := t.r
 	tag := r.tag(true, n)
 	t.mu.Lock()
@@ -122,7 +122,7 @@ func (t *turns) run(n int, work func() error) {
 }
 
 // took adds a piece's time to the request's.
-func (t *turns) took(n int, from time.Time, first bool) {
+func (t *pieceScheduler) took(n int, from time.Time, first bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if first {
@@ -130,5 +130,5 @@ func (t *turns) took(n int, from time.Time, first bool) {
 	}
 	took := time.Since(from)
 	t.r.reply.Service += took
-	t.r.dev.writes.measured(n, took)
+	t.r.dev.writes.observe(n, took)
 }

@@ -84,7 +84,7 @@ func TestTwoPiecesOfAUnitAreUnderWay(t *testing.T) {
 		r.dev = &device{Device: Device{Sched: sched.NewQoS(mclock.Options{})}}
 		r.received = time.Now()
 		for unit := range 2 {
-			turns, now, most := r.turns.begin(c, r), atomic.Int64{}, atomic.Int64{}
+			turns, now, most := r.pieceSched.begin(c, r), atomic.Int64{}, atomic.Int64{}
 			from := time.Now()
 			for range pieces {
 				if err := turns.Turn(16<<10, func() error {

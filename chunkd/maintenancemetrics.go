@@ -11,7 +11,7 @@ import (
 
 // newUpkeepFigures returns the metrics of each device's space and scrubs. They come from
 // memory, so a disk that hangs does not hold up a scrape.
-func newUpkeepFigures(s *Server) prometheus.CollectorFunc {
+func newMaintenanceMetrics(s *Server) prometheus.CollectorFunc {
 	desc := func(name, help string, more ...string) *prometheus.Desc {
 		return prometheus.NewDesc("strake_"+name, help, append([]string{"device"}, more...), nil)
 	}
