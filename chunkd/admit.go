@@ -10,8 +10,8 @@ import (
 	"strake/proto/pb"
 )
 
-// chooseCell decides which cell the server belongs to, and leaves out the devices of
-// others. If the devices name no cell or several, the metadata servers that it was given decide.
+// chooseCell decides which cell the server belongs to, and leaves out devices of other cells. It asks the
+// configured metadata servers unless the devices name exactly one cell and AllowFormat has nothing to format.
 func (s *Server) chooseCell(ctx context.Context) (err error) {
 	var cells []layout.CellID
 	for _, d := range s.devices {
@@ -85,7 +85,7 @@ func (s *Server) admit(ctx context.Context) error {
 	return s.applyVerdicts(reply)
 }
 
-// obeyVerdicts takes over the leader's decision.
+// applyVerdicts adopts the server identity that the leader chose and leaves out the devices that it refused.
 func (s *Server) applyVerdicts(reply *pb.CheckDevicesReply) (err error) {
 	if len(reply.Devices) != len(s.devices) {
 		return errs.New(errs.Internal, "join the cell", "the leader answered for %d devices, not for %d", len(reply.Devices), len(s.devices))

@@ -14,14 +14,13 @@ import (
 )
 
 const (
-	// calibrateMost bounds a calibration that somebody asked for, with what is under
-	// way at its end it takes less than ten seconds; joinMost one at a start.
+	// maxCalibration bounds a requested calibration, so that it takes under ten seconds including the I/O
+	// still in flight at its end. startCalibration bounds the calibration of a device at startup.
 	maxCalibration   = 8 * time.Second
 	startCalibration = time.Second
 )
 
-// calibrations keeps what devices were measured to do on purpose, in this life of
-// the process. Safe for concurrent use.
+// calibrations runs device calibrations and keeps their results in memory. It is safe for concurrent use.
 type calibrations struct {
 	devices func() []measurable
 
@@ -36,13 +35,13 @@ type measurable struct {
 	calibrate.Device
 }
 
-// calibrated is a device's figure and when it was found.
+// calibrated is a device's measured capacity and the time of the measurement.
 type calibrated struct {
 	rate qos.Rate
 	at   time.Time
 }
 
-// trial makes a file to measure the device by.
+// trial creates a scratch file for measuring the device.
 func (d *device) trial(size int64, enough func() bool) (calibrate.File, error) {
 	t, err := d.store.NewTrial(size, enough)
 	if err != nil {
@@ -55,7 +54,7 @@ func newCalibrations(devices func() []measurable) *calibrations {
 	return &calibrations{devices: devices, found: map[layout.DeviceID]calibrated{}, running: map[layout.DeviceID]bool{}}
 }
 
-// of gives a device's figure; false: it was not calibrated.
+// of returns a device's latest calibration, or false if it has none.
 func (c *calibrations) of(id layout.DeviceID) (calibrated, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,7 +62,7 @@ func (c *calibrations) of(id layout.DeviceID) (calibrated, bool) {
 	return f, ok
 }
 
-// Calibrate implements pb.ChunkServer: devices are measured beside each other.
+// Calibrate implements pb.ChunkServer. It measures the devices in parallel.
 func (c *calibrations) Calibrate(ctx context.Context, r *pb.CalibrateRequest) (*pb.CalibrateReply, error) {
 	devices := c.devices()
 	for _, id := range r.GetDevices() {
@@ -87,7 +86,7 @@ func (c *calibrations) Calibrate(ctx context.Context, r *pb.CalibrateRequest) (*
 	return reply, nil
 }
 
-// measure measures a device, unless somebody does so already.
+// measure calibrates a device. It reports Busy if the device is already being calibrated.
 func (c *calibrations) measure(ctx context.Context, d measurable, most time.Duration) *pb.Calibration {
 	out := &pb.Calibration{Device: uint64(d.id)}
 	r, err := calibrate.Result{}, error(nil)
@@ -125,7 +124,7 @@ func (c *calibrations) end(id layout.DeviceID, r calibrate.Result, err error) {
 	}
 }
 
-// join measures all devices, in short, one after the other.
+// calibrateAll briefly calibrates each device, one at a time.
 func (s *Server) calibrateAll(ctx context.Context) {
 	for _, d := range s.calibrations.devices() {
 		if out := s.calibrations.measure(ctx, d, startCalibration); out.Kind != 0 && ctx.Err() == nil {

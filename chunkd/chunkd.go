@@ -34,24 +34,24 @@ type Server struct {
 	meta     *rpc.Meta
 	identity identity
 	devices  []*device
-	unused   []broken // directories that it runs without; fixed once it serves
+	unused   []broken // directories left out at startup; constant once serving
 
 	dataAddress, controlAddress string // as advertised
 	data, control               net.Listener
-	id                          layout.ServerID // written at start, then by heartbeats alone
-	renumbered                  chan struct{}   // closed when the ids that it serves under count no more
+	id                          layout.ServerID // written at startup, then only by the heartbeat loop
+	renumbered                  chan struct{}   // closed when the leader gives the server or a device a new ID
 
-	failures atomic.Int32  // devices that have failed
-	failed   chan struct{} // closed when all have
+	failures atomic.Int32  // number of failed devices
+	failed   chan struct{} // closed when all devices have failed
 
-	restored atomic.Uint64 // the latest restore of the cell that it knows of
+	restored atomic.Uint64 // number of the latest known restore of the cell
 
-	metas      []string // noted on the devices; of start, then of noting alone
+	metas      []string // metadata addresses saved on the devices; after startup only noteWriter uses it
 	noteWriter bounded.Call
 
 	plane        *server.Server
 	classes      *classes
-	probers      []*prober // one for each device, in their order; none before it serves
+	probers      []*prober // parallel to devices; empty until serve
 	calibrations *calibrations
 	metrics      *telemetry.Endpoint // nil: none
 	grpc         *grpc.Server
@@ -84,7 +84,7 @@ func Run(ctx context.Context, cfg Config) error {
 		case <-ctx.Done():
 			return s.Close()
 		case <-s.renumbered:
-			_ = s.Close() // a device that failed is the next start's to tell of
+			_ = s.Close() // the next Start reports any failed device
 		case <-cfg.stalls.ended:
 			s.log.Info("restarting to add a device whose disk responds again")
 			_ = s.Close() // as above
@@ -96,9 +96,8 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 }
 
-// Start starts a chunk server and returns once it is registered and serves. It
-// waits for the metadata service as long as ctx lasts; a started server runs on
-// after ctx until Close.
+// Start starts a chunk server and returns once it is registered and serving. It waits for the metadata service
+// until ctx ends. Once started, the server ignores ctx and runs until Close.
 func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err := cfg.check(); err != nil {
 		return nil, err
@@ -152,7 +151,7 @@ func (s *Server) start(ctx context.Context) (err error) {
 	return err
 }
 
-// listen opens both listeners; nobody is answered yet.
+// listen opens both listeners. Requests are not answered until serve.
 func (s *Server) listen(ctx context.Context) (err error) {
 	if s.data, err = s.cfg.Policy.ListenFor(ctx, s.cfg.Listen, network.Port{Protocol: network.Private}); err != nil {
 		return err
@@ -210,7 +209,7 @@ func (s *Server) serve() {
 	}
 }
 
-// measurables are the devices that serve.
+// measurables returns the devices that have not failed.
 func (s *Server) measurables() (list []measurable) {
 	for _, d := range s.devices {
 		if id := d.store.Superblock().Device; d.store.Err() == nil {
@@ -220,8 +219,7 @@ func (s *Server) measurables() (list []measurable) {
 	return list
 }
 
-// ready tells whether a device serves. Before the server is registered nobody is
-// answered at all.
+// ready is the health check. It returns nil if at least one device has not failed.
 func (s *Server) ready() (err error) {
 	for _, d := range s.devices {
 		if err = d.store.Err(); err == nil {
@@ -231,7 +229,7 @@ func (s *Server) ready() (err error) {
 	return errs.Wrap(err, "all devices have failed")
 }
 
-// device gives the store of a device.
+// device returns the store of a device, or nil if the server has no such device.
 func (s *Server) device(id layout.DeviceID) *store.Store {
 	for _, d := range s.devices {
 		if d.store.Superblock().Device == id {
@@ -251,8 +249,8 @@ type control struct {
 	restored *atomic.Uint64
 }
 
-// ChunkStatus implements pb.ChunkServer. It asks no disk, for one may hang: a device's
-// fill is what the last heartbeat told.
+// ChunkStatus implements pb.ChunkServer. It does no disk I/O, because a disk may hang. Space usage comes from
+// the measurement for the last heartbeat.
 func (c *control) ChunkStatus(ctx context.Context, r *pb.ChunkStatusRequest) (*pb.ChunkStatusReply, error) {
 	reply, err := c.Control.ChunkStatus(ctx, r)
 	if err != nil {
@@ -268,14 +266,14 @@ func (c *control) ChunkStatus(ctx context.Context, r *pb.ChunkStatusRequest) (*p
 	return reply, nil
 }
 
-// unless logs why a listener ended, unless it was asked to.
+// logListenerExit logs the error that ended a listener, unless it was stopped deliberately.
 func (s *Server) logListenerExit(what string, err error) {
 	if err != nil && !errors.Is(err, grpc.ErrServerStopped) { // stopped before it began to serve
 		s.log.Error("listener failed", "listener", what, "err", err)
 	}
 }
 
-// watch logs a device's failure; the others go on.
+// watch waits for a device to fail and logs the failure. It closes s.failed if no healthy device is left.
 func (s *Server) watch(ctx context.Context, d *device) {
 	st := d.store
 	select {
@@ -294,11 +292,10 @@ func (s *Server) DataAddress() string { return s.dataAddress }
 // ControlAddress is where the control service is reached.
 func (s *Server) ControlAddress() string { return s.controlAddress }
 
-// ID is what the metadata service calls the server.
+// ID returns the ID that the metadata service assigned to the server.
 func (s *Server) ID() layout.ServerID { return s.plane.ID() }
 
-// Stored is what the units on all its devices take at this moment; a heartbeat told
-// the metadata service a while ago.
+// Stored returns the bytes that units now occupy on all devices. The metadata service's value lags behind.
 func (s *Server) Stored() (n uint64) {
 	for _, d := range s.devices {
 		n += d.store.Usage().Stored
@@ -306,9 +303,8 @@ func (s *Server) Stored() (n uint64) {
 	return n
 }
 
-// Close stops the server: requests that were received are answered within
-// Config.Drain, then all is made durable and closed. It gives the first error of
-// a device; a second Close gives the same again.
+// Close stops the server. It answers received requests for up to Config.Drain, then syncs and closes the
+// devices. It returns the joined errors of all devices. Later calls return the same result.
 func (s *Server) Close() error {
 	s.ended.Do(func() {
 		s.stop()
@@ -322,7 +318,7 @@ func (s *Server) Close() error {
 	return s.endErr
 }
 
-// drain ends both services.
+// drain stops the janitor and all listeners. Requests in flight may finish until ctx ends.
 func (s *Server) drain(ctx context.Context) {
 	if s.plane == nil { // never served
 		for _, l := range []net.Listener{s.data, s.control} {

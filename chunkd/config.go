@@ -22,36 +22,35 @@ import (
 )
 
 const (
-	// controlOffset is how far the control plane's default port lies above the
-	// data plane's.
+	// controlOffset is added to the data port to get the default control port.
 	controlOffset = 1000
-	// defaultDrain bounds how long a stop waits for requests under way.
+	// defaultDrain bounds how long shutdown waits for requests in flight.
 	defaultDrain = 10 * time.Second
 	maxDevices   = 64
 )
 
-// Recoverer does the leader's jobs as a client of the cell.
+// Recoverer runs jobs for the metadata leader, acting as a client of the cell.
 type Recoverer interface {
 	server.Recoverer
-	// Follow tells it its cell, and where that is now, in the form of Config.Cell.
+	// Follow sets the cell's ID and its current metadata addresses, in the format of Config.Cell.
 	Follow(cell layout.CellID, addresses string)
 }
 
-// Config is what a chunk server runs with.
+// Config configures a chunk server.
 type Config struct {
 	Cell             string      // metadata addresses, comma-separated
 	Listen           string      // address to listen on for data
-	Control          string      // control plane's; empty: the data plane's host, its port + 1000 (any port for port 0)
+	Control          string      // control address; empty: Listen's host and port + 1000 (any port for port 0)
 	Advertise        string      // data address to advertise to clients; empty: the one listened on
 	AdvertiseControl string      // the same for the control plane
 	Domain           string      // failure domain, zone/rack/host, outermost first; empty: the host's name
 	Devices          []string    // directories
-	Tier             layout.Tier // of all its devices
+	Tier             layout.Tier // tier of all devices
 	Emulate          string      // a vfs.Shape's spec for each device; empty: none
 	FIFO             bool        // no quality of service: devices serve in the order of arrival
-	Calibrate        bool        // measure what each device can do, within a second, once it serves
+	Calibrate        bool        // calibrate each device for up to a second after startup
 
-	// AllowFormat has empty directories formatted even where the cell misses a device.
+	// AllowFormat permits formatting empty directories even if the cell is missing a device.
 	AllowFormat bool
 	// AcceptStale lists devices to use although the cell has seen a later incarnation.
 	AcceptStale []uint64
@@ -70,27 +69,26 @@ type Config struct {
 	Limits    server.Limits
 	Upkeep    Upkeep
 	Tuning    Tuning
-	Drain     time.Duration // bound of a clean stop; default 10 s
-	Version   string        // of the program, for people
+	Drain     time.Duration // timeout for requests in flight at shutdown; default 10 s
+	Version   string        // program version, for display
 	Logger    *slog.Logger  // nil: no log lines
 
 	// FS opens a device's directory; nil: the real file system. Tests put another
 	// in its place. Calls overlap only if one blocks for a second.
 	FS func(dir string) (vfs.FS, error)
 
-	yield  *yield.Yielder // of all bulk work; made by Start
+	yield  *yield.Yielder // shared by all bulk work; created by Start
 	stalls *stalls        // outlives a restart by Run
 	files  fileBudget
 	cache  *readcache.Cache
 }
 
-// Upkeep says how fast shards are made again, checked and cleared away; zero
-// fields take janitor's defaults.
+// Upkeep sets the pace of rebuild, scrub and orphan removal. Zero fields take package janitor's defaults.
 type Upkeep struct {
-	RebuildRate int64         // ceiling, bytes written a second by this server; 0: none
-	ScrubRate   int64         // of scrubs that are asked for, bytes read a second of each device
-	ScrubCycle  time.Duration // in which each device is read once; negative: never
-	SweepEvery  time.Duration // how often shards that nothing needs are looked for
+	RebuildRate int64         // maximum bytes per second that this server's rebuilds write; 0: no limit
+	ScrubRate   int64         // bytes per second that a requested scrub reads from each device
+	ScrubCycle  time.Duration // period in which each device is scrubbed once; negative: never
+	SweepEvery  time.Duration // interval between scans for orphaned shards
 }
 
 // Check returns the error with which Start would refuse the configuration on this machine, and
@@ -121,7 +119,7 @@ func (c Config) Check(capacity int64) error {
 	return err
 }
 
-// check fills in defaults and refuses what can't work.
+// check validates the configuration and fills in defaults.
 func (c *Config) check() error {
 	const op = "start chunk server"
 	if len(c.Devices) == 0 || len(c.Devices) > maxDevices {
@@ -167,7 +165,7 @@ func (c *Config) check() error {
 	return c.shaped()
 }
 
-// shaped makes FS give file systems of the emulated device's speed.
+// shaped sets the default FS, serializes calls to it, and adds device emulation if Emulate is set.
 func (c *Config) shaped() error {
 	if c.FS == nil {
 		c.FS = shared()
@@ -208,7 +206,7 @@ func controlFor(data string) (string, error) {
 	return net.JoinHostPort(host, strconv.Itoa(port)), nil
 }
 
-// advertised is what others dial: what was configured, else where it listens.
+// advertised returns the address that peers should dial: the configured one, or else the listener's.
 func advertised(configured string, l net.Listener) (string, error) {
 	if configured != "" {
 		return configured, nil

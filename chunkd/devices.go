@@ -22,8 +22,8 @@ import (
 	"strake/internal/vfs"
 )
 
-// lockFile is the store's; held while a directory is looked at and formatted,
-// so that two processes do not both find it empty.
+// lockFile is the store's lock file. It is also held while a superblock is read and while a directory is
+// formatted, so that two processes cannot both format the same directory.
 const lockFile = "LOCK"
 
 // device is one directory and, once it is open, its store.
@@ -32,7 +32,7 @@ type device struct {
 	fs    vfs.FS
 	super format.Superblock // as found; zero: not formatted
 	store *store.Store
-	sched sched.Scheduler // of the store that is open
+	sched sched.Scheduler // set when the store is opened
 	// closeStore closes the store once. The store stays set: a measurement may still be using it.
 	closeStore func() error
 
@@ -52,7 +52,7 @@ type device struct {
 	id         layout.DeviceID    // 0 until this start is registered
 
 	measuring bounded.Call
-	usage     atomic.Pointer[store.Usage] // the latest that the disk told
+	usage     atomic.Pointer[store.Usage] // latest measurement
 	condition condition
 }
 
@@ -64,8 +64,8 @@ type identity struct {
 	server layout.UUID
 }
 
-// broken is a directory that the server runs without. The registration leaves it out, so
-// the metadata service takes a device that was there for down.
+// broken is a directory that the server runs without. The registration omits it, so the metadata service
+// considers any device that was in it to be down.
 type broken struct {
 	dir string
 	err error
@@ -113,7 +113,7 @@ func (s *Server) inspect(ctx context.Context) error {
 	return nil
 }
 
-// look opens a device's directory and reads what it says about itself.
+// look opens a device's directory and reads its superblock and its METAS and RESTORED files.
 func (d *device) look(cfg *Config) (err error) {
 	if d.fs, err = cfg.FS(d.dir); err != nil {
 		return errs.As(err, errs.NotFound, "open device %s", d.dir).(*errs.Error).WithHint("make the directory, or mount the device")
@@ -131,7 +131,7 @@ func (d *device) look(cfg *Config) (err error) {
 	return errs.Wrap(err, "open device %s", d.dir)
 }
 
-// superblock reads a superblock; zero when there is none. Error: Busy, if the device is in use.
+// superblock returns a device's superblock, or zero if it has none. Error: Busy, if the device is in use.
 func superblock(fsys vfs.FS) (format.Superblock, error) {
 	if _, err := store.Inspect(fsys); errors.Is(err, fs.ErrNotExist) {
 		return format.Superblock{}, nil // locking would leave a file behind
@@ -227,7 +227,7 @@ func (d *device) close() error {
 	return errs.Wrap(d.closeStore(), "close device %s", d.dir)
 }
 
-// closeAll closes the stores that are open, and gives every error.
+// closeAll closes the open stores and joins their errors.
 func closeAll(devices []*device) (err error) {
 	for _, d := range devices {
 		err = errors.Join(err, d.close())
@@ -235,7 +235,7 @@ func closeAll(devices []*device) (err error) {
 	return err
 }
 
-// withdraw closes devices whose new incarnations were not registered, and takes those back.
+// withdraw closes devices whose new incarnations were not registered, and restores the previous incarnations.
 func withdraw(devices []*device) (err error) {
 	for _, d := range devices {
 		if d.store == nil {

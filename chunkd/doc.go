@@ -1,10 +1,9 @@
-// Package chunkd is the chunk server's process: it puts devices, the data plane
-// and the control service together and keeps the metadata service informed.
+// Package chunkd is the chunk server process. It assembles the devices, the data plane and the control
+// service, and reports to the metadata service.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// It owns the order of start and stop, and nothing else: bytes on disk belong to
-// package store, connections to package server.
+// It owns the order of startup and shutdown. Package store owns data on disk; package server owns connections.
 //
 // Invariants:
 //
@@ -12,23 +11,21 @@
 //	    raised and synced) and the metadata leader has recorded the registration.
 //	I2  Nothing is written to a directory before the metadata leader has accepted it.
 //	    A device of another cell is left out; one of another server moves to this one.
-//	I3  Only an empty directory is formatted, and where the cell misses a device
-//	    only with Config.AllowFormat.
-//	I4  A device of which the metadata leader knows a later incarnation answers
-//	    nothing any more: this process runs on a copy, or its disk went elsewhere.
-//	I5  A stop answers what was received, then makes everything durable.
+//	I3  Only an empty directory is formatted. If the cell is missing a device that was
+//	    expected here, formatting also requires Config.AllowFormat.
+//	I4  A device stops serving if the metadata leader knows a later incarnation of it.
+//	    Either this process runs on a copy, or the disk has moved to another server.
+//	I5  Shutdown answers the requests already received, then makes everything durable.
 //
-// Start. Listen (so that addresses are known) → read the superblocks → learn the
-// cell's id, from them or from the metadata service → have the leader check the
-// directories → format the empty ones → open the stores → register → serve. Each step runs
-// on all disks in parallel, and leaves out those that fail or hang. While the metadata service can't be
-// reached the start waits, as long as its context lasts.
+// Startup. Listen (so that addresses are known) → read the superblocks → get the cell's ID from them or from
+// the metadata service → have the leader check the directories → format the empty ones → open the stores →
+// register → serve. Each step runs on all disks in parallel, and leaves out those that fail or hang. If the
+// metadata service is unreachable, startup retries until its context ends.
 //
-// Concurrency. A Server has these goroutines, all ended by Close, which waits for
-// them: the data plane's accept loop, the gRPC server's, the janitor's, one that sends
-// heartbeats and registers again when it is told that it is unknown, and one for
-// each device that waits for the device's failure to log it. A heartbeat reads
-// the stores' accounts and writes nothing.
+// Concurrency. Close stops and waits for the goroutines that Server.serve starts. The main ones are the data
+// plane's accept loop, the gRPC server, the janitor, the heartbeat loop, and a prober and a failure watcher
+// for each device. The heartbeat loop registers again if the leader does not know the server. It reads disk
+// usage and updates the METAS and RESTORED files on other goroutines, so a hung disk cannot block it.
 //
 // # Design notes
 //

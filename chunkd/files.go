@@ -42,7 +42,7 @@ func divideFiles(limit, devices int) (fileBudget, error) {
 	return b, nil
 }
 
-// ampleFiles is the limit from which on devices keep the default number of files open.
+// ampleFiles returns the lowest limit at which devices keep the default number of files open.
 func ampleFiles(devices int) int {
 	return ownFiles + leastConnections + devices*(2*store.MostFiles-store.LeastFiles)
 }

@@ -8,8 +8,8 @@ import (
 	"strake/proto/pb"
 )
 
-// jobs reports the demand of jobs to the metadata leader, and gives the schedulers the parts of
-// their reservations that come back. Only the heartbeats' goroutine uses it.
+// jobs reports the demand of jobs to the metadata leader, and applies the reservation shares in its reply to
+// the schedulers. Only the heartbeat goroutine uses it.
 type jobs struct {
 	served map[layout.DeviceID]map[mclock.Key]done // totals at the last heartbeat
 	set    map[jobOn]qos.Rate                      // reservations that the schedulers have

@@ -9,8 +9,8 @@ import (
 	"strake/proto/pb"
 )
 
-// newUpkeepFigures returns the metrics of each device's space and scrubs. They come from
-// memory, so a disk that hangs does not hold up a scrape.
+// newMaintenanceMetrics returns the metrics of each device's space and scrubs. They come from memory, so a
+// disk that hangs does not hold up a scrape.
 func newMaintenanceMetrics(s *Server) prometheus.CollectorFunc {
 	desc := func(name, help string, more ...string) *prometheus.Desc {
 		return prometheus.NewDesc("strake_"+name, help, append([]string{"device"}, more...), nil)

@@ -12,20 +12,19 @@ import (
 	"strake/internal/vfs"
 )
 
-// The addresses of the metadata servers, as etcd or else the leader told them last, stand
-// in each device's directory, so that a chunk server finds its cell that starts while etcd
-// is away, or after all metadata servers that it is given were replaced. They
-// are a hint: a file that is missing, damaged or of another version is passed over, and
-// what etcd says counts as soon as it answers.
+// The METAS file in each device directory holds the metadata server addresses last reported by etcd or,
+// without etcd, by the leader. It lets a chunk server find its cell when etcd is down at startup, or after all
+// configured metadata servers were replaced. The file is only a hint. It is ignored if it is missing, corrupt
+// or of another version, and etcd overrides it as soon as etcd responds.
 //
 //	strake metadata servers 1
-//	HOST:PORT, one a line, 1 to maxMetas
-//	CRC32C of all bytes before, 8 hexadecimal digits
+//	HOST:PORT, one per line, 1 to maxMetas
+//	CRC32C of all preceding bytes, 8 hexadecimal digits
 const (
 	metasFile    = "METAS"
 	metasFirst   = "strake metadata servers 1\n"
 	maxMetas     = 64
-	maxNoteBytes = 64 << 10 // bytes of the file
+	maxNoteBytes = 64 << 10 // largest file that readNote accepts
 )
 
 func encodeMetas(list []string) []byte {
@@ -33,7 +32,7 @@ func encodeMetas(list []string) []byte {
 	return fmt.Appendf(b, "%08x\n", crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)))
 }
 
-// decodeMetas gives the addresses; none for bytes that encodeMetas does not write.
+// decodeMetas returns the addresses in b, or nil if b is not a valid encoding.
 func decodeMetas(b []byte) []string {
 	lines := strings.Split(string(b), "\n")
 	if len(lines) < 4 || len(lines) > maxMetas+3 {
@@ -51,8 +50,7 @@ func decodeMetas(b []byte) []string {
 	return list
 }
 
-// recallMetas lets the first of the devices that remembers the metadata servers say
-// where they are.
+// recallMetas loads the saved metadata addresses from the first device that has them.
 func (s *Server) recallMetas() {
 	for _, d := range s.devices {
 		if d.metas != nil {
@@ -83,7 +81,7 @@ func readNote(fsys vfs.FS, name string) []byte {
 
 func readMetas(fsys vfs.FS) []string { return decodeMetas(readNote(fsys, metasFile)) }
 
-// learnMetas takes in the members that the leader names, for the recoverer too.
+// learnMetas passes the leader's list of members to the metadata client and the recoverer.
 func (s *Server) learnMetas(members []string) {
 	s.meta.Learn(members)
 	if s.cfg.Recoverer != nil {
@@ -91,8 +89,7 @@ func (s *Server) learnMetas(members []string) {
 	}
 }
 
-// keepMetas writes down where the metadata servers are, when it is told another thing
-// than before. A device that can't be written is another's to tell of.
+// keepMetas saves the metadata addresses on every device if they have changed. Write errors are only logged.
 func (s *Server) keepMetas() {
 	list := s.meta.Known()
 	if len(list) == 0 || len(list) > maxMetas || slices.Equal(list, s.metas) {

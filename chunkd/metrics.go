@@ -12,8 +12,7 @@ import (
 	"strake/internal/telemetry"
 )
 
-// figures makes metrics of what the data plane's schedulers counted. Classes are
-// named as the metadata leader names them.
+// collector exports the data plane's statistics as metrics. It uses the metadata leader's class names.
 type collector struct {
 	plane *server.Server
 	name  func(layout.Class) string
@@ -30,7 +29,7 @@ type collector struct {
 	reads, maintenance prometheus.CollectorFunc // both may be nil
 }
 
-// Figures gives the server's metrics, for a process that has an endpoint of its own.
+// Figures returns the server's metrics, for a process that has its own endpoint.
 func (s *Server) Figures() prometheus.Collector {
 	f := newCollector(s.plane, s.classes.name)
 	f.reads, f.maintenance = newReadMetrics(s), newMaintenanceMetrics(s)
@@ -144,7 +143,7 @@ func newReadMetrics(s *Server) prometheus.CollectorFunc {
 	}
 }
 
-// flow gives one tenant's work in a class on a device.
+// flow emits the metrics of one tenant and class on a device.
 func (f *collector) flow(ch chan<- prometheus.Metric, device string, s *mclock.FlowStats) {
 	labels := []string{device, f.name(s.Class), strconv.FormatUint(uint64(s.Tenant), 10)}
 	with := func(more string) []string { return append(labels[:len(labels):len(labels)], more) }

@@ -11,47 +11,44 @@ import (
 )
 
 const (
-	// probeEvery is how often a device is measured that nobody suspects of limping;
-	// others are with each heartbeat.
+	// probeEvery is the probe interval. A device suspected of being slow is also probed at each heartbeat.
 	probeEvery = 2 * time.Second
-	// probeBytes is what a probe writes and reads, and probeFile the file it does so
-	// in, a block further each time.
+	// A probe writes and reads probeBytes. Successive probes cycle through a file of probeFile bytes.
 	probeBytes = 4096
 	probeFile  = 16 * probeBytes
-	// overdue is after how long a probe under way counts as one that took so long.
+	// overdue is the age after which a probe in flight is reported, with its age as the latency.
 	overdue = time.Second
-	// hungAfter is after how long it tells that the device does not serve. Kernels give
-	// up on a local drive after 30 s, and its calls fail; others can hang for ever, and
-	// what they hold must be made again elsewhere. One that answers again is up again.
+	// hungAfter is the age after which a probe in flight marks the device down. The kernel fails I/O to a
+	// local drive after 30 s, but other devices can hang forever, and their shards must be rebuilt elsewhere.
+	// The device is reported up again once it responds.
 	hungAfter = 30 * time.Second
 )
 
-// prober measures one device: how long a small durable write and a small read take,
-// beside whatever the device does. The metadata leader compares that with other
-// servers' devices.
+// prober measures the latency of a small durable write and a small read on one device, under its current load.
+// The metadata leader compares the results with those of other servers' devices.
 type prober struct {
 	device    *device
-	triggered chan struct{} // a place for one: measure now
+	triggered chan struct{} // capacity 1: requests an immediate probe
 
 	mu         sync.Mutex
-	write      time.Duration // guarded by mu: of the last probe
-	read       time.Duration // guarded by mu: the same
-	begun      time.Time     // guarded by mu: of the probe under way; zero: none is
-	unreported bool          // guarded by mu: measured since it was last reported
-	counted    uint64        // guarded by mu: bytes moved when last reported
-	at         time.Time     // guarded by mu: when that was
+	write      time.Duration // guarded by mu: write latency of the last successful probe
+	read       time.Duration // guarded by mu: its read latency
+	begun      time.Time     // guarded by mu: start of the probe in flight; zero if none
+	unreported bool          // guarded by mu: a probe has succeeded since the last report
+	counted    uint64        // guarded by mu: total bytes transferred at the last report
+	at         time.Time     // guarded by mu: time of the last report
 }
 
 func newProber(d *device) *prober { return &prober{device: d, triggered: make(chan struct{}, 1)} }
 
-// run measures until ctx ends, or the device does.
+// run probes until ctx ends or the device fails.
 func (p *prober) run(ctx context.Context) {
 	ticker := time.NewTicker(probeEvery)
 	defer ticker.Stop()
 	var trial *store.Trial
 	defer func() {
 		if trial != nil {
-			_ = trial.Close() // it has no name and holds nothing
+			_ = trial.Close() // the file is unlinked and holds no data
 		}
 	}()
 	b := vfs.AlignedBytes(probeBytes)
@@ -71,21 +68,21 @@ func (p *prober) run(ctx context.Context) {
 			var err error
 			if trial, err = p.device.store.NewTrial(probeFile, func() bool { return false }); err != nil {
 				p.setStart(time.Time{})
-				continue // full: its latency is nobody's trouble then
+				continue // usually a full device, whose latency does not matter
 			}
 		}
 		p.probe(trial, b, round*probeBytes%probeFile)
 	}
 }
 
-// begins notes when the probe under way began; zero: none is.
+// setStart records when the probe in flight started. The zero time means that none is in flight.
 func (p *prober) setStart(at time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.begun = at
 }
 
-// hangs is for how long the probe under way has been so.
+// inFlightFor returns the age of the probe in flight, or 0 if there is none.
 func (p *prober) inFlightFor(now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -107,12 +104,12 @@ func (p *prober) probe(t *store.Trial, b []byte, at int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.begun = time.Time{}
-	if err == nil { // an error is told by the device
+	if err == nil { // a failed probe yields no sample; the store detects device failures itself
 		p.write, p.read, p.unreported = wrote.Sub(begun), read, true
 	}
 }
 
-// report gives what is new; nil: nothing.
+// report returns the latency for a heartbeat, or nil if there is no new result and no overdue probe.
 func (p *prober) report(now time.Time) *pb.DeviceLatency {
 	moved := p.device.store.Counters()
 	p.mu.Lock()
@@ -132,7 +129,7 @@ func (p *prober) report(now time.Time) *pb.DeviceLatency {
 	return out
 }
 
-// ask has the device measured now.
+// trigger requests an immediate probe. It does not block.
 func (p *prober) trigger() {
 	select {
 	case p.triggered <- struct{}{}:

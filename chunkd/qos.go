@@ -14,38 +14,37 @@ import (
 	"strake/proto/pb"
 )
 
-// classes keeps the devices' schedulers at what the metadata leader says of classes
-// and of each device's part of cell-wide figures, and tells the leader what each
-// device is asked for. What a class has for itself is shared by the tenants that use it
-// on a device; what a tenant's jobs leave unused of their reservations is its own. All but name is the heartbeats' goroutine's alone.
+// classes reports each device's demand to the metadata leader. It configures the schedulers with the leader's
+// class definitions and each device's share of cell-wide reservations and limits. A class's reservation on a
+// device is divided among the tenants that use it there. A tenant may use what its jobs leave of their
+// reservations. Only the heartbeat goroutine uses classes, except for the name method.
 type classes struct {
 	plane      *server.Server
 	found      func(layout.DeviceID) (calibrated, bool)
-	version    uint64                     // of known
-	known      map[layout.Class]qos.Class // as the leader said; empty: as built in
-	set        map[workOn]qos.Params      // what schedulers have, where it is not built in
-	before     map[workOn]done            // at the last heartbeat
-	active     map[workOn]bool            // tenants that had work between the last two
+	version    uint64                     // version of known
+	known      map[layout.Class]qos.Class // definitions from the leader; empty: built-in defaults
+	set        map[workOn]qos.Params      // parameters that were applied in place of the defaults
+	before     map[workOn]done            // totals at the last heartbeat
+	active     map[workOn]bool            // tenants that had work between the last two heartbeats
 	own        map[workOn]bool            // tenants with shares of their own
 	jobs       jobs
 	peaks      map[layout.DeviceID]peak
-	capacities map[layout.DeviceID]qos.Rate            // what each device was measured to do
-	names      atomic.Pointer[map[layout.Class]string] // for whoever asks
-	at         time.Time                               // of the last heartbeat
+	capacities map[layout.DeviceID]qos.Rate            // measured capacity of each device
+	names      atomic.Pointer[map[layout.Class]string] // read by name, from any goroutine
+	at         time.Time                               // time of the last heartbeat
 }
 
-// workOn is the work of a class on a device, all of it or one tenant's.
+// workOn identifies a class's work on a device, for one tenant or for all.
 type workOn struct {
 	device layout.DeviceID
 	class  layout.Class
-	tenant layout.TenantID // 0: all of it
+	tenant layout.TenantID // 0: all tenants
 }
 
-// done is what work adds up to. Hits in the read cache are reported as served, but ask nothing
-// of the device.
+// done holds work totals. Read cache hits are reported as served, but are not demand on the device.
 type done struct{ served, hits, waiting qos.Rate }
 
-// since returns the rates of the seconds since was. wanted is what the device served, and what waits.
+// since returns the rates over the seconds since was. wanted is the served work plus the queued work.
 func (d done) since(was done, seconds float64) (served, hits, wanted qos.Rate) {
 	rate := func(now, was qos.Rate) qos.Rate {
 		return qos.Rate{Bytes: perSecond(now.Bytes-was.Bytes, seconds), Ops: perSecond(now.Ops-was.Ops, seconds)}
@@ -54,7 +53,7 @@ func (d done) since(was done, seconds float64) (served, hits, wanted qos.Rate) {
 	return served, rate(d.hits, was.hits), served.Plus(rate(d.waiting, qos.Rate{}))
 }
 
-// peak is the most that a device did in a second, and when.
+// peak is the highest rate observed on a device, and when it was observed.
 type peak struct {
 	rate qos.Rate
 	at   time.Time
@@ -66,7 +65,7 @@ func newClasses(plane *server.Server, found func(layout.DeviceID) (calibrated, b
 	return c
 }
 
-// report fills in what the leader is told.
+// report adds the devices' demand and capacity to a heartbeat.
 func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 	r.QosVersion = c.version
 	seconds := now.Sub(c.at).Seconds()
@@ -103,7 +102,7 @@ func (c *classes) report(r *pb.HeartbeatRequest, now time.Time) {
 func (c *classes) sumUp(d server.DeviceStats) {
 	for _, f := range d.Flows {
 		if f.Key == sched.OwnKey || f.Key == sched.TrialKey || f.Key == sched.UrgentKey {
-			continue // no class's demand: what follows from them, measurements, and what has a share of its own
+			continue // the store's own I/O, calibration and urgent rebuilds are not a class's demand
 		}
 		for _, tenant := range slices.Compact([]layout.TenantID{0, f.Tenant}) {
 			k := workOn{d.Device, f.Class, tenant}
@@ -120,10 +119,9 @@ func perSecond(n int64, seconds float64) int64 { return int64(float64(max(0, n))
 
 func rateOut(r qos.Rate) *pb.Rate { return &pb.Rate{Bytes: r.Bytes, Ops: r.Ops} }
 
-// capacity is what a device was measured to do: on purpose, else by its scheduler
-// while it was saturated, else the most that it did in a second. (More than what was
-// measured in a second is no capacity: it may have come from the page cache.) nil: it
-// did nothing yet.
+// capacity estimates a device's capacity, or returns nil if the device has done no work. It prefers a
+// calibration, even to a higher peak rate, which may have come from the page cache. Otherwise it uses the
+// greater of the peak rate and what the scheduler measured, if anything, while the device was saturated.
 func (c *classes) capacity(d server.DeviceStats, total qos.Rate, now time.Time) *pb.DeviceCapacity {
 	p := c.peaks[d.Device]
 	if total.Bytes > p.rate.Bytes || total.Ops > p.rate.Ops {
@@ -147,8 +145,7 @@ func (c *classes) capacity(d server.DeviceStats, total qos.Rate, now time.Time) 
 	return out
 }
 
-// learn takes in what the leader said and changes the schedulers that have another
-// figure.
+// learn applies the classes and shares in a heartbeat reply to the schedulers.
 func (c *classes) learn(r *pb.HeartbeatReply) error {
 	if r.QosVersion != c.version {
 		c.known = map[layout.Class]qos.Class{}
@@ -165,7 +162,7 @@ func (c *classes) learn(r *pb.HeartbeatReply) error {
 	for _, d := range c.plane.Stats() {
 		for number, class := range c.known {
 			p := class.Params
-			p.Reservation, p.Limit = qos.Rate{}, qos.Rate{} // a device's part comes as its share
+			p.Reservation, p.Limit = qos.Rate{}, qos.Rate{} // cell-wide values; r.Shares has the device's part
 			want[workOn{d.Device, number, 0}] = p
 		}
 	}
@@ -190,18 +187,17 @@ func (c *classes) learn(r *pb.HeartbeatReply) error {
 	return cmp.Or(c.apply(want), c.jobs.apply(c.plane, jobs))
 }
 
-// urgentPart is the part of a device's bytes a second that rebuilds of data that may be
-// lost soon have before anybody's share.
+// A device reserves 1/urgentPart of its bandwidth for urgent rebuilds, whose data is close to being lost.
 const urgentPart = 10
 
-// urgent is what such rebuilds have on a device that can do so much.
+// urgent returns the parameters of urgent rebuilds on a device with the given capacity.
 func urgent(capacity qos.Rate) qos.Params {
 	return qos.Params{Weight: qos.DefaultWeight, Reservation: qos.Rate{Bytes: capacity.Bytes / urgentPart}}
 }
 
-// share gives tenants their parts: each with work in a class an even one of what the
-// class has on the device, besides what its jobs leave unused. A tenant that comes has all
-// of the class's until the next heartbeat.
+// share adds the tenants' parameters to want. Each active tenant gets an equal part of its class's reservation
+// on the device, plus its own share (what its jobs leave unused). A newly active tenant has the class's whole
+// reservation until the next heartbeat.
 func (c *classes) share(want map[workOn]qos.Params, own map[workOn]*pb.ClassShare, jobs map[workOn][]jobShare) {
 	users := map[workOn]int64{}
 	for k, yes := range c.active {
@@ -260,11 +256,10 @@ func withinTenantLimit(p qos.Params, jobs []jobShare, limit qos.Rate) qos.Params
 	return p
 }
 
-// evenPart is one of n parts of a reserved figure. It is not rounded down to 0, with
-// which a reservation has no bound in that unit.
+// evenPart divides a reservation by n. It never rounds down to 0, which would mean no bound in that unit.
 func evenPart(total, n int64) int64 { return max(total/n, min(total, 1)) }
 
-// paramsOf is what work is to have, or its class has by itself.
+// paramsOf returns want[k], or the defaults of k's class if there is no entry.
 func paramsOf(want map[workOn]qos.Params, k workOn) qos.Params {
 	if p, ok := want[k]; ok {
 		return p
@@ -272,7 +267,7 @@ func paramsOf(want map[workOn]qos.Params, k workOn) qos.Params {
 	return qos.Defaults(k.class)
 }
 
-// limitAbove raises a limit to what is reserved: what was admitted is kept.
+// limitAbove raises each limit to at least the reservation, so that an admitted reservation is honored.
 func limitAbove(p qos.Params) qos.Params {
 	raise := func(limit *int64, reserved int64) {
 		if *limit > 0 {
@@ -284,7 +279,7 @@ func limitAbove(p qos.Params) qos.Params {
 	return p
 }
 
-// renamed tells on which classes there are, their names and objectives.
+// publish passes the classes, their SLOs and their DSCP marks to the data plane, and updates c.names.
 func (c *classes) publish() {
 	names, all := map[layout.Class]string{}, []layout.Class{}
 	for _, b := range qos.Builtin() {
@@ -303,7 +298,7 @@ func (c *classes) publish() {
 	c.names.Store(&names)
 }
 
-// name gives a class's name; measurements have none. Safe for concurrent use.
+// name returns a class's name, or "" for the calibration flow. It is safe for concurrent use.
 func (c *classes) name(n layout.Class) string {
 	if n == sched.TrialKey.Class {
 		return ""
@@ -314,7 +309,7 @@ func (c *classes) name(n layout.Class) string {
 	return n.String()
 }
 
-// apply sets what differs, and puts back what nobody says any more.
+// apply sets the parameters that have changed, and resets those that are no longer in want.
 func (c *classes) apply(want map[workOn]qos.Params) error {
 	for k := range c.set {
 		if _, ok := want[k]; ok {

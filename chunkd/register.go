@@ -13,31 +13,29 @@ import (
 )
 
 const (
-	// attempt bounds one round of calls at the metadata servers.
+	// attemptTimeout bounds one round of calls to the metadata servers.
 	attemptTimeout = 3 * time.Second
-	// firstPause and lastPause are the waits between rounds; each is twice the one before.
+	// The wait between rounds doubles from minBackoff to maxBackoff.
 	minBackoff = 100 * time.Millisecond
 	maxBackoff = 2 * time.Second
-	// defaultInterval is the heartbeat's until the leader tells another, shortest
-	// and longest are what a leader can tell.
+	// defaultInterval is the heartbeat interval if the leader's reply names none. The leader's value is
+	// clamped between shortestInterval and longestInterval.
 	defaultInterval  = time.Second
 	shortestInterval = 10 * time.Millisecond
 	longestInterval  = 10 * time.Second
-	// diskWait is how long a heartbeat waits for a disk. It may hang, and the server's
-	// other devices would be taken for dead with it.
+	// diskWait bounds how long a heartbeat waits for a disk. Otherwise one hung disk would stop the
+	// heartbeats, and the server's other devices would be declared dead too.
 	diskWait = 100 * time.Millisecond
-	// firstTelling and longestTelling bound the times between two log lines about a
-	// metadata service that can't be reached.
+	// minLogInterval and maxLogInterval bound the time between warnings of an unreachable metadata service.
 	minLogInterval = 5 * time.Second
 	maxLogInterval = time.Minute
 )
 
-// errRenumbered says that a server was given other ids than those that it serves under.
+// errRenumbered means that registering again returned IDs that differ from those in use.
 var errRenumbered = errors.New("the metadata service gave this server or one of its devices a new id")
 
-// persist calls the metadata service until it answers or ctx ends; the first
-// failure is logged, and what it waits for again after 5 s, 10 s, 20 s and so on, then
-// once a minute. Answers other than unavailable come back at once.
+// retryMeta calls the metadata service, and retries Unavailable and Deadline errors until ctx ends. It logs
+// the first failure, then again after 5 s, 10 s, 20 s and so on, and finally once a minute.
 func (s *Server) retryMeta(ctx context.Context, what string, call func(context.Context, pb.MetaClient) error) error {
 	begun, nextLog := time.Now(), time.Duration(0)
 	for pause := minBackoff; ; pause = min(2*pause, maxBackoff) {
@@ -97,9 +95,9 @@ func (s *Server) enroll(ctx context.Context) error {
 	})
 }
 
-// register records address, devices and incarnations at the metadata leader, and returns
-// the devices' ids. An older leader lists after them the devices that the server once
-// had. refused means that the registration certainly was not recorded. Error: errRenumbered.
+// register records the addresses, devices and incarnations at the metadata leader, and returns the devices'
+// IDs. It ignores the server's former devices, which an older leader appends to the reply. refused means that
+// the registration certainly was not recorded. The error is errRenumbered if an ID in use has changed.
 func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused bool, err error) {
 	req := &pb.RegisterServerRequest{Cell: uint64(s.identity.cell), Uuid: s.identity.server[:], DataAddress: s.dataAddress,
 		ControlAddress: s.controlAddress, Domain: s.cfg.Domain, Version: s.cfg.Version, Devices: s.report(), Restored: s.restored.Load()}
@@ -131,7 +129,7 @@ func (s *Server) register(ctx context.Context) (ids []layout.DeviceID, refused b
 // refusals are the kinds of error with which a registration has certainly not taken effect.
 var refusals = []errs.Kind{errs.Conflict, errs.Busy, errs.WrongCell, errs.InvalidArgument, errs.Version}
 
-// report tells each device's identity and fill.
+// report returns each device's identity, state and space usage.
 func (s *Server) report() []*pb.Device {
 	var list []*pb.Device
 	for i, d := range s.devices {
@@ -147,14 +145,13 @@ func (s *Server) report() []*pb.Device {
 	return list
 }
 
-// usage is a device's fill; of one that hangs, what it was last.
+// usage measures a device's space usage. If the disk hangs, it returns the previous measurement.
 func (s *Server) usage(d *device) *store.Usage {
 	d.measuring.Run(&s.done, diskWait, d.measure)
 	return d.usage.Load()
 }
 
-// heartbeats tells the leader at its interval that the server lives. The first
-// one goes out soon: it tells the interval.
+// heartbeats sends heartbeats at the leader's interval. It uses shortestInterval until the first one succeeds.
 func (s *Server) heartbeats(ctx context.Context) {
 	interval, failure := shortestInterval, errs.OK
 	for {
@@ -225,7 +222,7 @@ func (s *Server) heartbeat(ctx context.Context) (interval time.Duration, err err
 	return min(max(interval, shortestInterval), longestInterval), err
 }
 
-// probe measures devices that are suspected of limping.
+// probe triggers a probe of each device that the leader suspects of being slow.
 func (s *Server) probe(ids []uint64) {
 	for _, p := range s.probers {
 		if slices.Contains(ids, uint64(p.device.store.Superblock().Device)) {
@@ -234,7 +231,7 @@ func (s *Server) probe(ids []uint64) {
 	}
 }
 
-// obey stops the devices of which a later life is registered.
+// stopRefused stops the devices for which the leader knows a later incarnation (I4).
 func (s *Server) stopRefused(refused []*pb.RefusedDevice) {
 	for _, r := range refused {
 		if st := s.device(layout.DeviceID(r.Device)); st != nil && st.Err() == nil {

@@ -29,10 +29,10 @@ func decodeRestored(b []byte) uint64 {
 	return n
 }
 
-// learnRestored notes a restore. It is called by the start, and then only by heartbeats.
+// learnRestored records a restore. Calls do not race: after startup only the heartbeat loop calls it.
 func (s *Server) learnRestored(n uint64) { s.restored.Store(max(s.restored.Load(), n)) }
 
-// keepNotes writes what has changed about the metadata service to the devices.
+// keepNotes updates the METAS and RESTORED files on the devices if they are out of date.
 func (s *Server) keepNotes() {
 	s.keepMetas()
 	n := s.restored.Load()

@@ -13,7 +13,7 @@ import (
 const (
 	// defaultDiskTimeout is how long a start waits for a disk once another is ready.
 	defaultDiskTimeout = 5 * time.Second
-	// longestStall bounds how much one late disk adds to the timeout of later starts.
+	// longestStall caps the timeout that stalls.end derives from a late disk's delay, but not its doubling.
 	longestStall = 5 * time.Minute
 )
 
@@ -62,7 +62,7 @@ func (s *stalls) end(dir string, took time.Duration, usable bool) {
 	}
 }
 
-// grace is how long to wait for the other disks when the first took so long.
+// grace returns how long to wait for the other disks, given the time that the first one took.
 func (s *stalls) grace(first time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -38,7 +38,7 @@ type Tuning struct {
 	OwnProcess bool
 }
 
-// checkTuning refuses what cannot work on any drive, before one is touched.
+// checkTuning rejects settings that are invalid for any drive. It runs before the drives are opened.
 func (c *Config) checkTuning() error {
 	t := c.Tuning
 	if min(t.Memory, t.ChecksumCache, t.IndexCache) < 0 {

@@ -33,7 +33,7 @@ func (s *Server) accessOf(nc net.Conn) access.Conn {
 	return access.Conn{Peer: access.PeerOf(s.policy, peer.Identity), Verifier: &s.tokens, Find: find}
 }
 
-// socketOf returns what moves a connection's frames.
+// socketOf returns the socket that carries a connection's frames, through TLS if they are encrypted.
 func (s *Server) socketOf(nc net.Conn) *socket.Socket {
 	raw := socket.New(network.Raw(nc), &s.Counters.Calls, s.yield)
 	if !network.Encrypted(nc) || network.Cleartext(nc) {

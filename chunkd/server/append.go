@@ -10,8 +10,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// append stores one unit. The connection's goroutine does so if the unit is small and the
-// device is fast, and otherwise its lane. The wait for durability always happens aside.
+// append stores one unit. It does so inline if the unit is small, the lane is empty and the device is fast and
+// has a free dispatch slot. Otherwise it uses the lane. The sync of a durable append is never inline.
 func (c *conn) append(r *request) error {
 	body, err := c.admit(r)
 	if err != nil {
@@ -42,8 +42,7 @@ func (c *conn) append(r *request) error {
 	return c.answer(r, nil)
 }
 
-// store hands the unit to the store when the device's turn comes, and prepares
-// the sync of a durable one.
+// store appends the unit under the device's scheduler, and records the shard and incarnation for serveSync.
 func (c *conn) store(r *request) error {
 	var err error
 	if r.Payload > r.dev.Sched.Quantum(true) {
@@ -63,7 +62,7 @@ func (c *conn) store(r *request) error {
 	return err
 }
 
-// release gives the payload's buffer and memory back, and its place at the device.
+// release frees an append's scheduler admission, payload buffer and memory budget.
 func (c *conn) release(r *request) {
 	if r.admitted {
 		r.admitted = false
@@ -76,15 +75,14 @@ func (c *conn) release(r *request) {
 	}
 }
 
-// storeUnit is the work of an append: it runs in the device's turn.
+// storeUnit appends the unit to the store. It runs in a dispatch slot.
 func (r *request) storeUnit() {
 	from := r.started()
 	r.err = r.dev.Store.Append(r.unit)
 	r.dev.writes.observe(r.Payload, r.ended(from))
 }
 
-// admit decides, before the payload is read, whether it will be wanted, and
-// waits while the device takes no more.
+// admit validates an append and waits for the scheduler to admit it, before the payload is read.
 func (c *conn) admit(r *request) (frame.AppendBody, error) {
 	if err := c.allowed(r); err != nil {
 		return frame.AppendBody{}, err
@@ -101,9 +99,9 @@ func (c *conn) admit(r *request) (frame.AppendBody, error) {
 	return body, err
 }
 
-// enter waits at the device's gate. The replies made so far do not wait with it. It does
-// not wait for long: the peer's kernel gives a connection up from which nothing is taken
-// for 5 s. Who is refused sends the payload again.
+// enter waits for the scheduler to admit an append, after flushing pending replies. It waits at most
+// Limits.Gate, because the peer's kernel drops a connection that accepts no data for 5 s. A client that is
+// refused sends the payload again.
 func (c *conn) enter(r *request) error {
 	tag := r.tag(true, r.Payload)
 	if r.dev.Sched.TryAdmit(tag) {
@@ -122,9 +120,8 @@ func (c *conn) enter(r *request) error {
 	return errs.Wrap(err, "%v", r.Kind)
 }
 
-// payload receives the unit. What fits beside its meta in the input stays there,
-// unless it is to be kept; more is read once, from the socket into a pooled
-// buffer, which is held until the store has it.
+// payload receives the unit. If it is fully buffered and keep is false, it is used in place. Otherwise it is
+// read into a pooled buffer, which the request holds until the store has the unit.
 func (c *conn) payload(r *request, keep bool) error {
 	n := r.Payload
 	if b := c.in.buffered(); !keep && len(b) >= n {
@@ -147,9 +144,8 @@ func (c *conn) payload(r *request, keep bool) error {
 	return nil
 }
 
-// sumUp takes the checksums of the blocks that p, the payload as far as it has
-// come, has more of than before: right after the copy from the socket they are in
-// the processor's cache, a mebibyte later they are not.
+// checksumBlocks checksums the newly completed blocks of p, the payload received so far. It runs after each
+// socket read, while the blocks are in the CPU cache. A mebibyte later they would have been evicted.
 func (r *request) checksumBlocks(p []byte) {
 	for at := len(r.sums) * layout.BlockSize; at+layout.BlockSize <= len(p); at += layout.BlockSize {
 		r.sums = append(r.sums, stripe.BlockCRC(p[at:at+layout.BlockSize]))

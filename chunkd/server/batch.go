@@ -9,34 +9,32 @@ import (
 )
 
 const (
-	// slabLen is room for the replies that are collected for one write.
+	// slabLen is the default size of a batch's slab.
 	slabLen = 128 << 10
-	// batchBytes ends a batch that large payloads made long.
+	// batchBytes is the size, including large payloads, at which a batch is full.
 	batchBytes = 1 << 20
 )
 
-// batch collects replies for one write. Headers and small payloads stand one
-// after another in the slab, so that many small replies are one write of one
-// run of bytes; large payloads are separate runs between them. It belongs to
-// one goroutine at a time.
+// batch collects replies for one socket write. Headers and small payloads are contiguous in the slab, so many
+// small replies form one run of bytes. Large payloads are separate runs between parts of the slab. Only one
+// goroutine uses a batch at a time.
 type batch struct {
 	pool   *buffers
 	memory *budget
 
 	slab  *buffer // nil while empty
-	used  int     // bytes of the slab
-	taken int     // bytes of the slab that stand in runs already
+	used  int     // committed bytes of the slab
+	taken int     // bytes of the slab that are already in runs
 	runs  net.Buffers
-	held  []*buffer // given back after the write
+	held  []*buffer // returned to the pool after the write
 	bytes int
-	owed  int64 // to memory, given back after the write
+	owed  int64 // bytes of the memory budget to release after the write
 }
 
-// fits tells whether n more bytes go into the slab.
+// fits reports whether the slab has room for n more bytes.
 func (b *batch) fits(n int) bool { return b.slab == nil || b.used+n <= len(b.slab.bytes) }
 
-// reserve gives the next n bytes of the slab to be filled; n must fit. They
-// count only once they are committed.
+// reserve returns the next n bytes of the slab, which must fit. The caller fills them and calls commit.
 func (b *batch) reserve(n int) []byte {
 	if b.slab == nil {
 		b.slab = b.pool.get(max(slabLen, n))
@@ -47,8 +45,8 @@ func (b *batch) reserve(n int) []byte {
 // commit makes the n bytes that were reserved last part of the batch.
 func (b *batch) commit(n int) { b.used, b.bytes = b.used+n, b.bytes+n }
 
-// add appends a reply whose payload is in pieces; the batch takes the buffers
-// over. The header and meta must fit; meta may stand in its place already.
+// add appends a reply whose payload is in pieces, and takes ownership of their buffers. The header and meta
+// must fit in the slab. meta may already be at its final position there.
 func (b *batch) add(rep *frame.Reply, meta []byte, pieces []piece) {
 	n := frame.HeaderLen + len(meta)
 	rep.Payload = 0
@@ -66,7 +64,7 @@ func (b *batch) add(rep *frame.Reply, meta []byte, pieces []piece) {
 	}
 }
 
-// addError appends a refusal. It must fit, see errorLen.
+// addError appends an error reply. The slab must have room for errorLen bytes.
 func (b *batch) addError(rep *frame.Reply, err error) {
 	rep.Status, rep.Payload = errs.KindOf(err), 0
 	at := b.reserve(errorLen)
@@ -86,10 +84,10 @@ func (b *batch) cut() {
 	}
 }
 
-// full tells whether the batch should be written before it takes more.
+// full reports whether the batch should be written before more is added.
 func (b *batch) full() bool { return b.bytes >= batchBytes }
 
-// clear gives all buffers back.
+// clear empties the batch and releases its buffers and memory budget.
 func (b *batch) clear() {
 	b.pool.put(b.slab)
 	for i, p := range b.held {
@@ -102,10 +100,10 @@ func (b *batch) clear() {
 	b.runs, b.held = b.runs[:0], b.held[:0]
 }
 
-// piece is a part of a payload that does not stand in the slab.
+// piece is a part of a payload that is stored outside the slab.
 type piece struct {
 	bytes  []byte
-	buf    *buffer            // that bytes is in; nil when it is not pooled, or an earlier piece's
-	offset layout.ShardOffset // of a read: where in the shard
-	cached bool               // of a read: it came from the cache
+	buf    *buffer            // backs bytes; nil if not pooled, or if an earlier piece owns it
+	offset layout.ShardOffset // for a read: offset in the shard
+	cached bool               // for a read: filled from the cache
 }

@@ -8,9 +8,8 @@ import (
 	"strake/internal/errs"
 )
 
-// budget bounds the memory of large payloads over all connections: those that
-// were read from a socket or a device and not yet handed on. Safe for
-// concurrent use.
+// budget bounds the memory, across all connections, of large payloads that have been read from a socket or a
+// device and not yet stored or sent. It is safe for concurrent use.
 type budget struct{ free *semaphore.Weighted }
 
 func newBudget(n int64) *budget { return &budget{semaphore.NewWeighted(n)} }
@@ -18,8 +17,8 @@ func newBudget(n int64) *budget { return &budget{semaphore.NewWeighted(n)} }
 // try takes n bytes if they are free.
 func (b *budget) try(n int64) bool { return b.free.TryAcquire(n) }
 
-// wait takes n bytes when they come free. Whoever waits must hold none, so that
-// two who wait for each other can't be. Error: Canceled when ctx ends.
+// wait blocks until it can take n bytes, or returns Canceled when ctx ends. The caller must hold none of the
+// budget. Otherwise two callers could deadlock, each waiting for the bytes that the other holds.
 func (b *budget) wait(ctx context.Context, n int64) error {
 	err := b.free.Acquire(ctx, n)
 	return errs.As(err, errs.Canceled, "wait for memory")

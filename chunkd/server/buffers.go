@@ -11,19 +11,18 @@ import (
 const (
 	smallestClass = 12 // log2 of the smallest pooled buffer: 4 KiB
 	classes       = 13 // up to 16 MiB, the longest payload
-	smallClasses  = 6  // up to 128 KiB: what each batch of small requests takes
+	smallClasses  = 6  // up to 128 KiB, the size of a batch's slab
 
-	// bufferLen is the least that get gives.
+	// bufferLen is the size of the smallest buffer that get returns.
 	bufferLen = 64 << 10
 	// longestBuffer is the length of the largest class.
 	longestBuffer = 1 << (smallestClass + classes - 1)
 )
 
-// A buffer that can't hold a frame's longest payload would not compile.
+// This fails to compile if the largest buffer cannot hold the largest payload.
 const _ = uint(longestBuffer - frame.MaxPayload)
 
-// buffer is a pooled run of bytes; its length is a power of two, at which Go also aligns it for
-// direct I/O.
+// buffer is a pooled byte slice. Its length is a power of two, so Go aligns it suitably for direct I/O.
 type buffer struct {
 	bytes []byte
 	class int
@@ -35,11 +34,10 @@ type buffers struct {
 	large [classes]spare.List[*buffer] // from smallClasses on
 }
 
-// get is fit for at least bufferLen bytes.
+// get is like fit, but returns at least bufferLen bytes.
 func (p *buffers) get(n int) *buffer { return p.fit(max(n, bufferLen)) }
 
-// fit gives the smallest buffer that holds n bytes, n at most frame.MaxPayload. Its
-// content is left over from an earlier use.
+// fit returns the smallest buffer that holds n bytes, for n up to frame.MaxPayload. It is not zeroed.
 func (p *buffers) fit(n int) *buffer {
 	class := max(0, bits.Len(uint(max(n, 1)-1))-smallestClass)
 	var b *buffer
@@ -54,7 +52,7 @@ func (p *buffers) fit(n int) *buffer {
 	return b
 }
 
-// put gives a buffer back; nil is allowed.
+// put returns b to the pool. b may be nil.
 func (p *buffers) put(b *buffer) {
 	switch {
 	case b == nil:

@@ -17,30 +17,30 @@ import (
 	"strake/proto/tlsconn"
 )
 
-// conn is one connection. All fields but those under writing belong to the
-// goroutine that runs serve.
+// conn is one connection. The goroutine that runs serve owns its mutable fields, except that slots, jobs, lane
+// and reads synchronize themselves, and writing guards socket writes.
 type conn struct {
 	srv     *Server
 	nc      net.Conn
 	sock    *socket.Socket // over nc
 	marker  network.Marker
 	in      input
-	out     batch // replies made on this goroutine, not yet written
+	out     batch // inline replies that are not yet written
 	current *request
 	access  access.Conn
 	job     qos.JobID // named by the first hello
 
-	slots chan struct{}  // one for each request that was handed over
-	jobs  sync.WaitGroup // what works on those
+	slots chan struct{}  // request slots: one element per request that was handed over
+	jobs  sync.WaitGroup // counts asynchronous reads and goroutines
 	lane  lane
 	reads reads
 
 	starting []*request      // reads that are prepared, see startReads
-	tickets  []*sched.Ticket // its scratch space, as is ios
+	tickets  []*sched.Ticket // scratch space for startReads, as is ios
 	ios      []*vfs.Read
 
-	// writing is held during writes, so that frames of several goroutines do not
-	// mix; a peer that takes nothing ends it with the write's deadline.
+	// writing is held across socket writes, so that frames from different goroutines do not interleave. If the
+	// peer stops reading, the write deadline bounds how long it is held.
 	writing  sync.Mutex
 	deadline time.Time // guarded by writing
 }
@@ -54,8 +54,8 @@ func newConn(s *Server, nc net.Conn) *conn {
 	return c
 }
 
-// serve answers requests until the peer leaves, errs or is idle, or the server
-// drains. It returns once no goroutine of the connection is left.
+// serve answers requests until the peer disconnects or is idle, an error occurs, or the server drains. It
+// returns after all of the connection's goroutines have exited.
 func (c *conn) serve() (err error) {
 	defer func() { c.end(err) }()
 	if err := tlsconn.ConfirmCleartext(c.nc); err != nil {
@@ -76,7 +76,7 @@ func (c *conn) serve() (err error) {
 	}
 }
 
-// receive takes the next request's header and meta. A payload stays where it is.
+// receive reads the next request's header and meta into c.current. It does not consume the payload.
 func (c *conn) receive() error {
 	err := c.in.need(frame.HeaderLen)
 	for err == errIdle && len(c.slots) > 0 { // the peer is waiting for a reply
@@ -109,8 +109,7 @@ func (c *conn) receive() error {
 	return nil
 }
 
-// checkLengths holds a frame's lengths against its kind, before memory is given
-// to it; a peer that has not said hello gets next to none.
+// checkLengths checks a frame's lengths against the limits of its kind, before memory is allocated (I2).
 func (c *conn) checkLengths(h *frame.Request) error {
 	meta, payload := metaCaps[h.Kind], 0
 	switch {
@@ -139,8 +138,8 @@ var metaCaps = [...]int{
 	frame.Ping:   0,
 }
 
-// flush writes a batch and gives its buffers back, whether or not it succeeds. The connection's
-// goroutine flushes its own batch before it waits for anything, which also starts its reads.
+// flush writes a batch and releases its buffers, even on error. The connection's goroutine flushes c.out
+// before it waits for anything. Flushing c.out also starts the prepared reads.
 func (c *conn) flush(b *batch) error {
 	if b == &c.out {
 		c.startReads()
@@ -169,8 +168,7 @@ func (c *conn) flush(b *batch) error {
 	return err
 }
 
-// end waits for the connection's goroutines. In good order (a drain) their
-// replies still go out; after an error there is nobody to read them.
+// end waits for the requests in flight and closes the connection. Their replies are sent only in a drain.
 func (c *conn) end(err error) {
 	if err == errDraining {
 		c.flush(&c.out)

@@ -15,13 +15,12 @@ import (
 
 // Recoverer recovers and seals volumes whose writer is gone, digests tags, and cleans.
 type Recoverer interface {
-	// RecoverVolume closes the volume's last epoch: cut is the last seq that
-	// stands, sealed counts the segments. undecided names what blocks it.
+	// RecoverVolume closes the volume's last epoch. cut is the last seq that is kept, and sealed is the number
+	// of segments sealed. If recovery cannot decide the cut, undecided says what blocks it.
 	RecoverVolume(ctx context.Context, volume layout.VolumeID, reason string) (cut layout.Seq, sealed int, undecided string, err error)
 	// DigestTag computes a tag's content digest and has it recorded.
 	DigestTag(ctx context.Context, tag layout.SnapshotID) error
-	// CleanVolume cleans a volume that nobody writes: moved bytes were relocated,
-	// garbage ones are left.
+	// CleanVolume cleans a volume that has no writer. It returns the bytes moved and the garbage left.
 	CleanVolume(ctx context.Context, volume layout.VolumeID, reason string) (moved, garbage uint64, err error)
 }
 
@@ -42,13 +41,12 @@ func NewControl(s *Server, recoverer Recoverer) *Control {
 const (
 	// maxShardsPerCall bounds the shards that one call names.
 	maxShardsPerCall = 4096
-	// shardsAtOnce bounds the shards that one call works at side by side.
+	// shardsAtOnce bounds the shards that one call processes concurrently.
 	shardsAtOnce = 16
 )
 
-// Typed gives errors that leave a call the status that carries their kind, the
-// same for every method, and refuses calls that this program must not serve. It is for
-// the gRPC server that Control is registered at.
+// Typed returns the interceptors for the gRPC server that serves Control. They refuse calls that are for
+// another cell or fail pb.CheckCall, and convert every method's errors to a status that carries their kind.
 func Typed(cell layout.CellID) []grpc.ServerOption {
 	unary := func(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 		if err := cmp.Or(meantFor(ctx, cell), pb.CheckCall(ctx, info.FullMethod, req)); err != nil {
@@ -66,8 +64,8 @@ func Typed(cell layout.CellID) []grpc.ServerOption {
 	return []grpc.ServerOption{grpc.UnaryInterceptor(unary), grpc.StreamInterceptor(stream)}
 }
 
-// meantFor refuses another cell's call as Unavailable: so is the server that it is for, which
-// had this address before.
+// meantFor refuses a call for another cell. The error is Unavailable, because the caller wants a server that
+// used to have this address and is no longer reachable here.
 func meantFor(ctx context.Context, cell layout.CellID) error {
 	if err := pb.CheckCell(ctx, uint64(cell)); err != nil {
 		return errs.New(errs.Unavailable, "", "%v", err)
@@ -104,8 +102,8 @@ func (c *Control) create(s *pb.ShardSpec) error {
 	return nil
 }
 
-// Finalize implements pb.ChunkServer. It goes on when its caller gives up: on a slow
-// device it outlasts the call, and the repeat finds it done.
+// Finalize implements pb.ChunkServer. It ignores cancellation, so that on a slow device the work outlasts the
+// call and a retry finds it done.
 func (c *Control) Finalize(_ context.Context, req *pb.FinalizeRequest) (*pb.FinalizeReply, error) {
 	if err := bounded(len(req.Shards)); err != nil {
 		return nil, err
@@ -189,8 +187,8 @@ func (c *Control) with(s *pb.ShardRef, do func(*device, frame.ShardRef) error) e
 	return do(d, ref)
 }
 
-// device gives the device that a reference names; it must be one of this
-// server's, because what is said of a shard binds a disk and not an address.
+// device returns the device that a reference names, which must be on this server. No other device may answer
+// for it, because a statement about a shard applies to a disk and not to an address.
 func (c *Control) device(s *pb.ShardRef) (*device, error) {
 	d := c.srv.devices.byID(layout.DeviceID(s.GetDevice()))
 	if d == nil {
@@ -199,8 +197,7 @@ func (c *Control) device(s *pb.ShardRef) (*device, error) {
 	return d, d.err()
 }
 
-// each runs do for every item, shardsAtOnce side by side since each waits for
-// its device, and gives the results in the items' order.
+// each calls do for all items, shardsAtOnce at a time since each blocks on I/O. Results are in item order.
 func each[In, Out any](items []In, do func(In) Out) []Out {
 	out := make([]Out, len(items))
 	var group errgroup.Group

@@ -15,14 +15,13 @@ import (
 	"strake/proto/pb"
 )
 
-// fencePiece is how many bytes of headers one message of a fence's stream holds,
-// so that a message stays under 1 MiB.
+// fencePiece bounds the header bytes in one FenceReply, so that the message stays under 1 MiB.
 const fencePiece = 768 << 10
 
-// Fence implements pb.ChunkServer. A shard's answer has one of three forms. An
-// error: it can't tell anything, not even that a stripe is missing. A stripe
-// with a kind: it can't tell of that one. All else is certain: stripes listed
-// are there, stripes not listed never were.
+// Fence implements pb.ChunkServer. Recovery must read each shard's answer as follows:
+//   - If the shard has an error, nothing is known about it, not even that a stripe is missing.
+//   - If a stripe has an error kind, the state of that stripe is unknown.
+//   - Everything else is certain: listed stripes are stored, and unlisted stripes never were.
 func (c *Control) Fence(req *pb.FenceRequest, stream grpc.ServerStreamingServer[pb.FenceReply]) error {
 	if err := bounded(len(req.Shards)); err != nil {
 		return err
@@ -31,7 +30,7 @@ func (c *Control) Fence(req *pb.FenceRequest, stream grpc.ServerStreamingServer[
 	if err != nil {
 		return errs.Wrap(err, "fence")
 	}
-	var sending sync.Mutex // a stream takes one message at a time; held over one shard's whole list
+	var sending sync.Mutex // serializes Send; held for all messages of one shard
 	group, ctx := errgroup.WithContext(stream.Context())
 	group.SetLimit(shardsAtOnce)
 	for _, s := range req.Shards {
@@ -48,7 +47,7 @@ func (c *Control) Fence(req *pb.FenceRequest, stream grpc.ServerStreamingServer[
 	return group.Wait()
 }
 
-// fenced is what one shard answers.
+// fenced is one shard's answer to a Fence.
 type fenced struct {
 	shard       *pb.ShardRef
 	incarnation layout.Incarnation
@@ -60,7 +59,7 @@ type fenced struct {
 func (c *Control) fence(grant *access.Grant, s *pb.ShardRef, epoch layout.Epoch) (answer fenced) {
 	answer.shard = s
 	if c.srv.devices.byID(layout.DeviceID(s.GetDevice())) == nil {
-		// A device that was formatted again has another id: what the shard held is gone.
+		// The device may have been reformatted, which changes its ID and destroys its shards.
 		answer.wiped = true
 	}
 	answer.err = c.with(s, func(d *device, ref frame.ShardRef) (err error) {
@@ -96,7 +95,7 @@ func (a *fenced) send(stream grpc.ServerStreamingServer[pb.FenceReply]) error {
 	return stream.Send(piece)
 }
 
-// fencedOverhead is what a stripe takes in a message beside its header.
+// fencedOverhead is the encoded size allowed for a stripe in addition to its header.
 const fencedOverhead = 32
 
 // StatShards implements pb.ChunkServer.
@@ -121,8 +120,7 @@ func (c *Control) StatShards(_ context.Context, req *pb.StatShardsRequest) (*pb.
 	return reply, nil
 }
 
-// ChunkStatus implements pb.ChunkServer, from memory: it leaves out the devices' fill,
-// which only a disk can tell.
+// ChunkStatus implements pb.ChunkServer. It omits space usage, which would require disk I/O.
 func (c *Control) ChunkStatus(context.Context, *pb.ChunkStatusRequest) (*pb.ChunkStatusReply, error) {
 	reply := &pb.ChunkStatusReply{Server: uint64(c.srv.id)}
 	for _, d := range c.srv.devices.all {

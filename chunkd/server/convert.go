@@ -9,7 +9,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// Conversions of the control service's messages, which end here.
+// This file converts the control service's protobuf messages, so that they do not reach the store.
 
 func shardRef(s *pb.ShardRef) (frame.ShardRef, error) {
 	if s.GetSegment() == 0 || s.GetShard() >= layout.MaxShards {
@@ -36,7 +36,7 @@ func shardSpec(s *pb.ShardSpec) (store.ShardSpec, error) {
 		Epoch: layout.Epoch(s.Epoch), Geometry: g, Length: layout.ShardOffset(s.Length), Map: s.Map, Purpose: purposeIn(s.Purpose)}, err
 }
 
-// purposeIn reads a purpose; one of a later version is the most modest.
+// purposeIn converts a purpose. An unknown one becomes ForData, which may not use the device's reserve.
 func purposeIn(p uint32) layout.Purpose {
 	if p > uint32(layout.ForNeed) {
 		return layout.ForData

@@ -18,7 +18,7 @@ import (
 // Device is one device that a server serves.
 type Device struct {
 	ID     layout.DeviceID
-	Path   string // for people
+	Path   string // for display
 	Store  Store
 	Sched  sched.Scheduler // nil: a QoS, or a FIFO under Config.FIFO, with defaults
 	Engine *vfs.Engine     // for its reads; nil: one of vfs.EngineAuto
@@ -27,13 +27,13 @@ type Device struct {
 // device is a Device and what the server keeps for it.
 type device struct {
 	Device
-	sources  sourceStore                 // Store, if it is one
-	hit      func(sched.Tag) sched.State // Sched.State, which a QoS also counts as a cache hit
+	sources  sourceStore                 // Store, if it implements sourceStore
+	hit      func(sched.Tag) sched.State // like Sched.State; a QoS also counts a cache hit
 	engine   func() *vfs.Engine
 	plug     plug
 	lookups  lookups
-	writes   latencyEstimate // decides whether appends are stored where they are received, or aside
-	lastRead atomic.Int64    // ns since made: a read that is no background work
+	writes   latencyEstimate // decides whether appends run inline or in the lane
+	lastRead atomic.Int64    // time of a recent foreground read, in ns since made
 	made     time.Time
 	yield    *yield.Yielder // the server's
 }
@@ -53,11 +53,10 @@ func newDevice(d Device, y *yield.Yielder) *device {
 	return &device{Device: d, sources: sources, hit: hit, engine: engine, made: time.Now(), yield: y}
 }
 
-// readingFor is how long after a read somebody counts as reading.
+// readingFor is how long a device counts as being read after a foreground read.
 const readingFor = time.Second
 
-// noteRead notes that somebody reads. It writes to memory that all connections share
-// now and then only.
+// noteRead records a foreground read. It updates lastRead only occasionally, as all connections share it.
 func (d *device) noteRead(now time.Time) {
 	at, last := now.Sub(d.made), time.Duration(d.lastRead.Load())
 	if last == 0 || at-last > readingFor/8 {
@@ -65,7 +64,7 @@ func (d *device) noteRead(now time.Time) {
 	}
 }
 
-// reading tells whether somebody read lately.
+// reading reports whether the device had a foreground read within readingFor.
 func (d *device) reading(now time.Time) bool {
 	last := d.lastRead.Load()
 	return last != 0 && now.Sub(d.made)-time.Duration(last) < readingFor
@@ -75,23 +74,23 @@ func (d *device) reading(now time.Time) bool {
 // inline. A hop to another goroutine costs some ten microseconds.
 const inlineWrite = time.Millisecond
 
-// pace is the recent time of one kind of work, in ns for each started 64 KiB.
+// latencyEstimate is a moving average of I/O time, in ns per 64 KiB. Sizes are rounded up.
 type latencyEstimate struct{ ns atomic.Int64 }
 
 const estimateUnit = 64 << 10
 
 func steps(n int) int64 { return max(1, int64(n+estimateUnit-1)/estimateUnit) }
 
-// expects is how long work on n bytes will probably take.
+// estimate returns the expected duration of an I/O of n bytes.
 func (p *latencyEstimate) estimate(n int) time.Duration { return time.Duration(p.ns.Load() * steps(n)) }
 
-// measured takes in how long work took. Lost updates do no harm.
+// observe adds a sample. Concurrent calls may lose an update, which is harmless.
 func (p *latencyEstimate) observe(n int, took time.Duration) {
 	old := p.ns.Load()
 	p.ns.Store(old + (int64(took)/steps(n)-old)/8)
 }
 
-// err tells why the device no longer answers, nil while it does.
+// err returns an Unavailable error if the device has failed, and nil otherwise.
 func (d *device) err() error {
 	select {
 	case <-d.Store.Failed():
@@ -102,8 +101,7 @@ func (d *device) err() error {
 	}
 }
 
-// devices finds the device of a shard. With one device that is all there is to
-// it; with several, an index is kept in step with creations and deletions.
+// devices maps shards to devices. With several devices it keeps an index, updated on creation and deletion.
 type devices struct {
 	all []*device
 
@@ -129,7 +127,7 @@ func newDevices(list []Device, fifo bool, y *yield.Yielder) *devices {
 	ds.where = map[frame.ShardRef]*device{}
 	for _, d := range ds.all {
 		d.Store.Each(func(s store.Stat) bool {
-			if ds.where[s.Ref] == nil || s.State == store.StateFinalized { // another may hold what a rebuild left
+			if ds.where[s.Ref] == nil || s.State == store.StateFinalized { // another device may hold an unfinished rebuild
 				ds.where[s.Ref] = d
 			}
 			return true
@@ -138,9 +136,8 @@ func newDevices(list []Device, fifo bool, y *yield.Yielder) *devices {
 	return ds
 }
 
-// find gives the device that serves a shard; a shard that no device has goes to
-// the one that has it in another generation, else to the first: its store says
-// what it knows of it.
+// find returns the device that has a shard. Failing that, it returns a device with another generation of the
+// shard, or else the first device. That device's store then reports the appropriate error.
 func (ds *devices) find(ref frame.ShardRef) (*device, error) {
 	if len(ds.all) == 0 {
 		return nil, errs.New(errs.NotHere, "", "the server has no device")
@@ -159,8 +156,8 @@ func (ds *devices) find(ref frame.ShardRef) (*device, error) {
 	return d, d.err()
 }
 
-// nearest is find for a shard that the index does not name. That names one device, and
-// a second may have had the shard too.
+// nearest searches the stores for a shard that is not in the index. The shard may still exist: the index
+// records only one device per shard, and a second device may have had a copy too.
 func (ds *devices) nearest(ref frame.ShardRef) *device {
 	near := ds.all[0]
 	for _, d := range ds.all {
@@ -174,7 +171,7 @@ func (ds *devices) nearest(ref frame.ShardRef) *device {
 	return near
 }
 
-// restraint tells what their limit does to such requests, of all devices together.
+// restraint returns the greatest Restraint that any device reports for r's flow.
 func (ds *devices) restraint(r *request) (most mclock.Restraint) {
 	for _, d := range ds.all {
 		most = max(most, d.Sched.State(r.tag(false, 0)).Restraint)
@@ -182,7 +179,7 @@ func (ds *devices) restraint(r *request) (most mclock.Restraint) {
 	return most
 }
 
-// byID gives a device by its id; nil when it is none of this server's.
+// byID returns the device with the given ID, or nil if it is not on this server.
 func (ds *devices) byID(id layout.DeviceID) *device {
 	for _, d := range ds.all {
 		if d.ID == id {
@@ -192,8 +189,7 @@ func (ds *devices) byID(id layout.DeviceID) *device {
 	return nil
 }
 
-// created and deleted keep the index. A shard may be on two devices, in two
-// generations, while it moves from one to the other.
+// created and deleted update the index. A shard that is moving may be on two devices, in two generations.
 func (ds *devices) created(ref frame.ShardRef, d *device) {
 	if ds.where != nil {
 		ds.mu.Lock()

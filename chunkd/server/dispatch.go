@@ -6,8 +6,7 @@ import (
 	"strake/proto/frame"
 )
 
-// dispatch serves one request. An error ends the connection; refusals are
-// replies.
+// dispatch serves one request. A returned error closes the connection; a refused request gets an error reply.
 func (c *conn) dispatch(r *request) error {
 	switch r.Kind {
 	case frame.Hello:
@@ -89,7 +88,7 @@ func (c *conn) refuse(r *request, err error) error {
 	return nil
 }
 
-// room makes sure that n bytes fit into the connection's batch.
+// room flushes the connection's batch unless n more bytes fit.
 func (c *conn) room(n int) error {
 	if c.out.fits(n) {
 		return nil
@@ -106,9 +105,8 @@ func (c *conn) spawn(run func(c *conn, r *request, out *batch)) error {
 	return err
 }
 
-// handOver takes the current request away from the connection's goroutine, with
-// a slot, and gives the connection another to receive into. It waits while all
-// slots are taken; the replies made so far do not wait with it.
+// handOver acquires a request slot and detaches the current request, which it replaces with a fresh one. If
+// all slots are taken, it flushes the pending replies and then waits.
 func (c *conn) handOver() (*request, error) {
 	select {
 	case c.slots <- struct{}{}:
@@ -124,7 +122,7 @@ func (c *conn) handOver() (*request, error) {
 	return r, nil
 }
 
-// aside runs a request that has a slot on a goroutine of its own.
+// runAsync calls complete on a new goroutine. r must hold a request slot.
 func (c *conn) runAsync(r *request, run func(c *conn, r *request, out *batch)) {
 	c.jobs.Go(func() { c.complete(r, run) })
 }
@@ -139,7 +137,7 @@ func (c *conn) complete(r *request, run func(c *conn, r *request, out *batch)) {
 	<-c.slots
 }
 
-// finish adds the reply of a request that was served on its own goroutine.
+// finish records a request's outcome and adds its reply to out.
 func (c *conn) finish(r *request, out *batch, meta []byte, err error) {
 	r.served()
 	c.recordOutcome(r, err)

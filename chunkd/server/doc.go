@@ -1,50 +1,45 @@
-// Package server is what clients and the metadata service talk to in a chunk
-// server: the data plane (Server, frames over TCP) and the control service
-// (Control, gRPC). It owns connections, buffers and the order of replies. It does
-// not own devices: stores are handed in, and it opens no file.
+// Package server implements a chunk server's network services: the data plane (Server, frames over TCP) and
+// the control service (Control, gRPC). It owns connections, buffers and the order of replies. It does not own
+// devices: the caller passes in the stores, and the package opens no file.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
 // Invariants:
 //
-//	I1  Each request that was received whole is answered exactly once, or its
-//	    connection is closed.
-//	I2  No length from a peer is used for memory before it was held against its
-//	    cap, which is next to nothing before the peer has said hello.
+//	I1  Each fully received request is answered exactly once, or its connection is closed.
+//	I2  A length from a peer is checked against its limit before memory is allocated for
+//	    it. Until the peer's first Hello, the limit is very small (firstMeta).
 //	I3  A malformed frame ends its own connection and nothing else.
 //	I4  An append is answered or synced, and a Sync begins, only after the store has
 //	    every earlier append of that connection. Large appends may reach it in any order.
 //	I5  Large payloads in memory stay within Limits.Memory over all connections.
-//	    Whoever waits for memory keeps none from coming free: a connection writes
-//	    its replies before it waits.
-//	I6  A quiet connection holds no pooled buffer.
-//	I7  Whoever waits for the device's turn, memory or the peer is bounded: by a
-//	    queue's length, or by a deadline.
+//	    A goroutine that waits for memory must not keep any from being released, so a
+//	    connection writes its pending replies before it waits.
+//	I6  An idle connection holds no pooled buffer.
+//	I7  Every wait for a dispatch slot, memory or the peer is bounded by a queue length or a deadline.
 //	I8  Nothing is read, written or scheduled for a request before conn.allowed has
 //	    checked it against its block token (package access).
 //
-// The life of a request. Each connection has one goroutine. It reads as much as the socket gives
-// into one buffer, and takes requests out of it one after another. A read that the cache answers
-// and a small append are served on the spot, without an allocation. When no whole request is left
-// in the buffer, their replies go out in one write, and the other reads go to their devices in one
-// batch.
+// Request handling. Each connection has one goroutine, which reads all available bytes into one buffer and
+// handles the requests in order. It serves cache hits and small appends inline, without allocating. When no
+// complete request is left in the buffer, it submits the other reads to their devices in one batch and sends
+// the inline replies in one write.
 //
-// Everything else is handed over whole, at most Limits.ConnRequests for a connection, and the
-// connection goes on. A read then has no goroutine: see reading. Sync, the wait for durability of an
-// Append, and List each get one, which writes the reply. Large appends, and those to a slow
-// (device.writes) or busy device, go through the connection's lane, and so do syncs behind them.
-// Replies of one connection are therefore in no order, and conn.writing keeps their bytes apart.
+// All other requests are handed over to run asynchronously. Each holds one of the connection's
+// Limits.ConnRequests request slots. A read has no goroutine: see reading. A Sync, a List and the sync of a
+// durable Append each get a goroutine, which writes the reply. Large appends, appends to a slow
+// (device.writes) or busy device, and the appends and syncs behind them go through the connection's lane.
+// Replies can therefore be sent in any order. conn.writing keeps their bytes from interleaving.
 //
-// The device's turn. All device reads and appends run in a turn that the device's
-// scheduler gives by tenant and class (package sched). Whoever waits holds up nobody. A
-// large read takes a turn for each quantum. An append is admitted before its
-// payload is read: while its tenant has too much waiting, the connection stops
-// reading, and the peer feels it. Syncs take no turn, see syncAside.
+// Scheduling. Every device read and append runs in a dispatch slot, which the device's scheduler grants by
+// tenant and class (package sched). Requests wait for dispatch off the connection's goroutine. A large read
+// takes one dispatch slot per quantum. An append must be admitted before its payload is read. While its
+// tenant has too much queued, the connection stops reading, which applies back-pressure to the peer. Syncs
+// take no dispatch slot: see serveSync.
 //
-// Ends. A connection's goroutine ends with the peer, with an error, after
-// Limits.Idle of silence, or when Close drains it; it waits for the goroutines it
-// started. Close waits for all connections.
+// Shutdown. A connection's goroutine exits when the peer disconnects, on an error, after Limits.Idle without
+// a request, or when Close drains it. It waits for the goroutines it started. Close waits for all connections.
 //
-// Times in replies. Queue runs from the receipt of a request's bytes to its first
-// turn at the device; Service is the time in such turns.
+// Times in replies. Queue is the time from the receipt of a request to its first dispatch. Service is the
+// time spent in dispatch slots and in Store.Sync.
 package server

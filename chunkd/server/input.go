@@ -14,13 +14,11 @@ import (
 )
 
 const (
-	// smallLen is the buffer that every connection has; it holds the requests of
-	// a client that sends small ones one at a time.
+	// smallLen is the size of each connection's built-in buffer, enough for one small request at a time.
 	smallLen = 512
-	// receiveStep is how much of a large payload is received at a time: what a
-	// processor's cache holds, see request.sumUp.
+	// receiveStep bounds one read of a large payload to fit the CPU cache. See request.checksumBlocks.
 	receiveStep = 256 << 10
-	// linger is how long a quiet connection keeps a pooled buffer.
+	// linger is how long an idle connection keeps a pooled buffer.
 	linger = time.Second
 )
 
@@ -29,23 +27,21 @@ var (
 	errDraining = errors.New("the server is shutting down")
 )
 
-// input is the receiving half of a connection, a buffered reader that holds next
-// to nothing while its connection is quiet: it reads into a small array until
-// that overflows, then into a pooled buffer, which it gives back after a second
-// of silence. Only the connection's goroutine uses it; stop may be called by
-// others.
+// input is a connection's buffered reader, designed to hold little memory while idle. It reads into a small
+// array until that overflows, then into a pooled buffer, which it releases after being idle for linger. Only
+// the connection's goroutine uses it, except that any goroutine may call stop.
 type input struct {
 	nc       net.Conn
 	sock     *socket.Socket // over nc
 	pool     *buffers
-	copied   *atomic.Uint64 // bytes, of payloads, for all connections
+	copied   *atomic.Uint64 // payload bytes copied out of the buffer; shared by all connections
 	idle     time.Duration
 	stopping atomic.Bool
 
 	small       [smallLen]byte
 	big         *buffer // nil: small is in use
-	r, w        int     // bytes r..w of the buffer in use wait to be consumed
-	noReadAhead bool    // read no further than needed: a large payload should not pass through here
+	r, w        int     // buf()[r:w] is received but not consumed
+	noReadAhead bool    // read only what is needed, to keep a large payload out of the buffer
 	received    time.Time
 	deadline    time.Time
 }
@@ -57,8 +53,7 @@ func (in *input) buf() []byte {
 	return in.small[:]
 }
 
-// buffered gives what has been received and not consumed. It is valid until the
-// next need.
+// buffered returns the bytes received but not consumed. They are valid until the next call to need.
 func (in *input) buffered() []byte { return in.buf()[in.r:in.w] }
 
 // consume drops the first n buffered bytes.
@@ -68,8 +63,8 @@ func (in *input) consume(n int) {
 	}
 }
 
-// need returns once at least n bytes are buffered, n at most what a frame's
-// header and meta take. The error is io.EOF only between frames.
+// need reads until at least n bytes are buffered. n must not exceed the size of a frame's header and meta. It
+// returns io.EOF only if the buffer is empty.
 func (in *input) need(n int) error {
 	for in.w-in.r < n {
 		in.makeRoom(n)
@@ -84,8 +79,7 @@ func (in *input) need(n int) error {
 	return nil
 }
 
-// makeRoom gives the buffer room for n bytes from r on, and more room when the
-// small one turns out too small.
+// makeRoom ensures space for n bytes starting at r. It switches to a pooled buffer if the small one is full.
 func (in *input) makeRoom(n int) {
 	room := len(in.buf())
 	if n > room || in.big == nil && in.w == room {
@@ -99,8 +93,7 @@ func (in *input) makeRoom(n int) {
 	}
 }
 
-// fill reads once, up to the buffer's offset end. It may give the pooled buffer
-// back instead, and read nothing.
+// fill reads once into the buffer, up to offset end. If idle, it may release the pooled buffer instead.
 func (in *input) fill(end int) error {
 	limit := in.idle
 	if in.big != nil && in.w == in.r {
@@ -113,7 +106,7 @@ func (in *input) fill(end int) error {
 	return in.handleReadError(err)
 }
 
-// read reads once, waits at most for limit, and takes the time of receipt.
+// read reads from the socket once, with limit as the timeout, and records the time of receipt.
 func (in *input) read(p []byte, limit time.Duration) (int, error) {
 	in.arm(limit)
 	n, err := in.sock.Read(p)
@@ -121,8 +114,8 @@ func (in *input) read(p []byte, limit time.Duration) (int, error) {
 	return n, err
 }
 
-// verdict turns a failed read into the connection's end, or nil: a pooled buffer
-// was given back and the wait goes on.
+// handleReadError returns the error that a failed read means for the connection. After a timeout with an empty
+// pooled buffer, it releases the buffer and returns nil, so that the caller keeps waiting.
 func (in *input) handleReadError(err error) error {
 	switch {
 	case err == io.EOF && in.w > in.r:
@@ -139,9 +132,9 @@ func (in *input) handleReadError(err error) error {
 	return errIdle
 }
 
-// arm sets the deadline of the next read; it moves seldom, because that costs. It
-// counts from now: since the last read this goroutine may have waited long for
-// something else, at the device's gate above all, which is not the peer's silence.
+// arm keeps the read deadline between limit/2 and limit from now, because moving it on every read is costly.
+// It counts from now rather than from the last read. This goroutine may since have waited for something else,
+// usually admission, and that is not idle time of the peer.
 func (in *input) arm(limit time.Duration) {
 	now := time.Now()
 	if left := in.deadline.Sub(now); left < limit/2 || left > limit {
@@ -153,14 +146,14 @@ func (in *input) arm(limit time.Duration) {
 	}
 }
 
-// stop makes the next read, and one that waits, end with errDraining.
+// stop makes a blocked read, or the next one, fail with errDraining.
 func (in *input) stop() {
 	in.stopping.Store(true)
 	in.nc.SetReadDeadline(time.Unix(1, 0))
 }
 
-// readFull fills p, first with what is buffered, then straight from the socket.
-// grown is told of what p holds so far, each time that it is more.
+// readFull fills p from the buffer and then directly from the socket. After each step it calls grown with the
+// prefix of p that is filled.
 func (in *input) readFull(p []byte, grown func(p []byte)) error {
 	n := copy(p, in.buffered())
 	in.copied.Add(uint64(n))
@@ -183,7 +176,7 @@ func (in *input) readFull(p []byte, grown func(p []byte)) error {
 	return nil
 }
 
-// skip drops n bytes of a payload that nobody wants.
+// skip discards the n payload bytes of a refused request.
 func (in *input) skip(n int) error {
 	for n > 0 {
 		m := min(n, len(in.buffered()))
@@ -199,8 +192,7 @@ func (in *input) skip(n int) error {
 	return nil
 }
 
-// complete tells whether the next whole request is buffered, so far as it will
-// be buffered at all: a large payload is waited for.
+// complete reports whether the next request is fully buffered, including its payload, or has a bad header.
 func (in *input) complete() bool {
 	b := in.buffered()
 	if len(b) < frame.HeaderLen {
@@ -210,7 +202,7 @@ func (in *input) complete() bool {
 	return err != nil || frame.HeaderLen+h.Meta+h.Payload <= len(b)
 }
 
-// release gives the pooled buffer back for good.
+// release returns the pooled buffer when the connection ends.
 func (in *input) release() {
 	in.pool.put(in.big)
 	in.big, in.r, in.w = nil, 0, 0
@@ -223,7 +215,7 @@ func noEOF(err error) error {
 	return err
 }
 
-// isMalformed tells errors of the frames from those of the link.
+// isMalformed reports whether err is due to a bad or truncated frame rather than a network failure.
 func isMalformed(err error) bool {
 	k := errs.KindOf(err)
 	return k == errs.Corrupt || k == errs.TooLarge || k == errs.Version || errors.Is(err, io.ErrUnexpectedEOF)

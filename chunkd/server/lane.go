@@ -13,34 +13,34 @@ const (
 	smallAppend = 64 << 10
 )
 
-// lane is where a connection's appends go if they are large or their device is slow, so that they
-// hold up nothing else. Syncs that come after them go through it too. The connection's goroutine
-// puts requests in; one goroutine, which lives while there are any, takes them out. Each holds one
-// of the connection's slots, which bounds the queue.
+// lane queues a connection's appends that are large or go to a slow or busy device, so that they do not block
+// its other requests. While it is active, later appends and syncs join it too (I4). The connection's goroutine
+// pushes requests. One worker goroutine pops them, and exits when the queue is empty. Each request holds one
+// of the connection's request slots, which bounds the queue.
 //
-// Large appends overlap, each on a goroutine, because a write to a sparse file may block while it
-// allocates. Everything else waits for all that came before it, and so does the reply or the sync
-// of a large append.
+// Large appends run concurrently, each on a goroutine, because a write to a sparse file may block while it
+// allocates. A small append, a sync, and the reply or sync of a large append all wait until every earlier
+// append is stored.
 type lane struct {
 	mu    sync.Mutex
 	queue []*request // guarded by mu
-	busy  bool       // guarded by mu: the goroutine lives
+	busy  bool       // guarded by mu: the worker is running
 	large int        // guarded by mu: large appends that have left the queue and are not yet stored
 
-	// These belong to the goroutine.
-	window [laneWidth]chan struct{} // of the last large appends; closed once it and all before it are stored
+	// Only the worker uses these.
+	window [laneWidth]chan struct{} // one per recent large append; closed once it and all earlier are stored
 	newest int                      // index in window
 }
 
-// active tells whether a request is in the lane. Only the connection's goroutine
-// asks, and only it puts requests in.
+// active reports whether a request is in the lane. Only the connection's goroutine calls active and push, so a
+// false result stays valid until that goroutine pushes.
 func (l *lane) active() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.busy || l.large > 0
 }
 
-// push appends a request; start tells the caller to start the goroutine.
+// push queues a request and reports whether the caller must start the worker.
 func (l *lane) push(r *request) (start bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -49,7 +49,7 @@ func (l *lane) push(r *request) (start bool) {
 	return start
 }
 
-// pop takes the first request; nil ends the goroutine.
+// pop removes the first request. If it returns nil, the worker must exit.
 func (l *lane) pop() *request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -62,7 +62,7 @@ func (l *lane) pop() *request {
 	return r
 }
 
-// enlist puts the current request into the lane.
+// enqueue hands the current request over to the lane.
 func (c *conn) enqueue() error {
 	r, err := c.handOver()
 	if err != nil {

@@ -27,31 +27,31 @@ const (
 //  1. The connection's goroutine opens its source and copies what the cache has. If opening takes
 //     I/O, one of the device's lookup goroutines does this.
 //  2. The rest is cut into parts of at most a quantum. Each part waits for the scheduler as a
-//     ticket, and its turn submits it to the device's engine.
-//  3. The engine completes a part, which then goes on with the next quantum.
-//  4. When the last part is done, the connection's reads reply.
+//     ticket, and is submitted to the device's engine when it gets a dispatch slot.
+//  3. When the engine completes a part, the part is reused for the next quantum.
+//  4. When the last part is done, conn.reads writes the reply.
 type reading struct {
 	conn    *conn
 	source  store.Source
 	headers []byte // the reply's meta, if the request asked for stripe headers
 	pieces  []piece
-	owed    int64           // taken of the server's memory
-	limited bool            // pieces from the cache take turns too
+	owed    int64           // bytes held of the server's memory budget
+	limited bool            // the flow has a limit, so cached pieces are scheduled too
 	parts   *[maxParts]part // see makeParts
-	place   int             // in conn.reads.active, and guarded by its lock
+	place   int             // index in conn.reads.active; guarded by conn.reads.mu
 
 	mu sync.Mutex // guards all below, and the times of the reply
-	// holds counts the parts in use, and whoever else works on the read. At zero it is finished.
+	// holds is a reference count of the parts in use and other users of the read. At zero it is finished.
 	holds     int
-	failure   error // the first; no part is begun after it
+	failure   error // first error; no part starts after it
 	piece, at int   // where the next part begins
 	claimed   bool  // a part has been begun
-	running   int   // parts that have their turn
+	running   int   // parts that hold a dispatch slot
 	since     time.Time
-	state     sched.State // the latest
+	state     sched.State // latest scheduler state
 }
 
-// begin starts anew, with one hold for the caller.
+// begin resets the state for a new read, with one hold for the caller.
 func (g *reading) begin(c *conn) {
 	g.conn, g.holds, g.failure, g.piece, g.at, g.claimed = c, 1, nil, 0, 0, false
 }
@@ -67,8 +67,8 @@ type part struct {
 	blocking func() // readBlocking
 }
 
-// makeParts gives a request its parts with its first miss, so that an idle connection has none. Their
-// callbacks are made once, so that later reads allocate nothing.
+// makeParts allocates a request's parts on its first asynchronous read, so that an idle connection has none.
+// Their callbacks are bound once, so that later reads allocate nothing.
 func (r *request) makeParts() {
 	if r.parts != nil {
 		return
@@ -123,7 +123,7 @@ func (r *request) claim(p *part, quantum int) bool {
 	return true
 }
 
-// ready is called by the scheduler when the part's turn has come, or never will.
+// ready is called when the part gets a dispatch slot, or with an error if it never will.
 func (p *part) ready(err error) {
 	r := p.r
 	if err != nil {
@@ -152,7 +152,7 @@ func (p *part) completed(n int, err error) (reply func()) {
 	return p.finish(p.r.source.Check(p.io.Buf, n, err))
 }
 
-// readBlocking reads a part that is not simply in a data file.
+// readBlocking reads a part through the Store, when the source has no file for the engine to read.
 func (p *part) readBlocking() {
 	r, read := p.r, Store.Read
 	if r.isMaintenance() {
@@ -168,8 +168,7 @@ func (p *part) readBlocking() {
 	}
 }
 
-// finish ends the part's turn, and reuses the part for the read's next quantum. Its result is
-// that of letGo.
+// finish frees the part's dispatch slot and reuses the part for the next quantum. For reply, see dropHold.
 func (p *part) finish(err error) (reply func()) {
 	r := p.r
 	p.io.Buf, p.io.File = nil, nil
@@ -206,7 +205,7 @@ func (r *request) hold() bool {
 	return true
 }
 
-// release gives up a hold, with the holder's error. The caller must not use r afterwards.
+// release drops a hold and records the holder's error. The caller must not use r afterwards.
 func (r *request) release(err error) { spawn(r.dropHold(err)) }
 
 // spawn runs work on a goroutine, unless it is nil.
@@ -216,8 +215,7 @@ func spawn(work func()) {
 	}
 }
 
-// letGo is release, except that it leaves it to the caller to run the connection's writer of replies,
-// if one has to be started.
+// dropHold is like release, but does not start the reply writer. The caller must run reply unless it is nil.
 func (r *request) dropHold(err error) (reply func()) {
 	r.mu.Lock()
 	r.holds--

@@ -9,32 +9,31 @@ import (
 	"strake/internal/errs"
 )
 
-// turns is the device's scheduler as the store sees it, for one large unit. Short
-// pieces are on their way two at a time, for the reason that quanta of reads are: a
-// helper, which lives as long as the unit, always has its next piece waiting, and the
-// store's own goroutine takes the others. Else the two would begin and end together, and
-// leave the device idle in between.
+// pieceScheduler runs each piece of one large unit in a dispatch slot. It keeps two short pieces in flight,
+// because the device would idle between single pieces (compare fewParts). A helper goroutine, which lasts
+// until the unit is written, always has its next piece queued. The goroutine that calls Turn runs the other
+// pieces. Without that queue the two would start and finish together, and leave the device idle in between.
 type pieceScheduler struct {
 	conn      *conn
 	r         *request
-	running   sync.WaitGroup // of the helper
-	pieces    chan pieceJob  // to the helper; made once
-	hasHelper bool           // there is one
+	running   sync.WaitGroup // waits for the helper
+	pieces    chan pieceJob  // the helper's queue; allocated once
+	hasHelper bool           // the helper is running
 
 	mu    sync.Mutex // guards all below
 	begun bool
-	err   error // the first
+	err   error // first error
 }
 
 var _ store.Turns = (*pieceScheduler)(nil)
 
-// piecework is what the helper is handed; without work it ends.
+// pieceJob is a piece for the helper to write. A nil work stops the helper.
 type pieceJob struct {
 	n    int
 	work func() error
 }
 
-// begin starts anew, for the next unit.
+// begin resets t for the next unit.
 func (t *pieceScheduler) begin(c *conn, r *request) *pieceScheduler {
 	if t.pieces == nil {
 		t.pieces = make(chan pieceJob, 1)
@@ -43,8 +42,7 @@ func (t *pieceScheduler) begin(c *conn, r *request) *pieceScheduler {
 	return t
 }
 
-// end checks that the store let no piece outlive its unit, whose memory is used
-// again from here on.
+// end panics if the store may have left a piece in flight, because the unit's buffer is about to be reused.
 func (t *pieceScheduler) end() {
 	if t.hasHelper {
 		panic("the store returned from a unit without waiting for its pieces")
@@ -64,14 +62,14 @@ func (t *pieceScheduler) Turn(n int, work func() error) error {
 		select {
 		case t.pieces <- pieceJob{n, work}:
 			return t.failed()
-		default: // it has one waiting
+		default: // the helper already has a piece queued
 		}
 	}
 	t.run(n, work)
 	return t.failed()
 }
 
-// help does what it is handed until there is no more.
+// help is the helper goroutine. It runs pieces until Wait stops it.
 func (t *pieceScheduler) help() {
 	for p := <-t.pieces; p.work != nil; p = <-t.pieces {
 		t.run(p.n, p.work)
@@ -94,8 +92,8 @@ func (t *pieceScheduler) failed() error {
 	return t.err
 }
 
-// run does one piece in its turn. The first stands for the operation and keeps its
-// deadline; a unit that was begun is ended.
+// run writes one piece in a dispatch slot. Only the first piece counts as an operation and carries the
+// deadline, so that a deadline never interrupts a partly written unit.
 func (t *pieceScheduler) run(n int, work func() error) {
 	r := t.r
 	tag := r.tag(true, n)

@@ -6,8 +6,7 @@ import (
 	"strake/proto/frame"
 )
 
-// Sched gives a device's scheduler, which background work shares; nil when the
-// device is none of this server's.
+// Sched returns a device's scheduler for background work to share, or nil if the device is not on this server.
 func (s *Server) Sched(device layout.DeviceID) sched.Scheduler {
 	if d := s.devices.byID(device); d != nil {
 		return d.Sched
@@ -15,15 +14,14 @@ func (s *Server) Sched(device layout.DeviceID) sched.Scheduler {
 	return nil
 }
 
-// Made and Gone tell the server of shards that came to a device, or left it, by
-// another way than its control service.
+// Made records that a shard was created on a device other than through Control.
 func (s *Server) Made(ref frame.ShardRef, device layout.DeviceID) {
 	if d := s.devices.byID(device); d != nil {
 		s.devices.created(ref, d)
 	}
 }
 
-// Gone is Made's counterpart.
+// Gone records that a shard was deleted from a device other than through Control.
 func (s *Server) Gone(ref frame.ShardRef, device layout.DeviceID) {
 	if d := s.devices.byID(device); d != nil {
 		s.devices.deleted(ref, d)

@@ -20,16 +20,14 @@ type classed interface {
 
 var _ classed = (*sched.QoS)(nil)
 
-// SetClass gives a class its parameters on every device of the server, from now
-// on. Devices that serve in the order of arrival have none, and ignore it.
-// Errors: InvalidArgument.
+// SetClass sets a class's parameters on every device. FIFO devices ignore it. Errors: InvalidArgument.
 func (s *Server) SetClass(class layout.Class, p mclock.Params) error {
 	return s.eachClasses(func(c classed) error { return c.SetClass(class, p) })
 }
 
-// SetClasses tells which classes there are. Requests that name another, because it was
-// removed or made up, or none, count as training's, which has its own limit: nobody
-// gets rid of one by a number that has none. Until it is called any will do.
+// SetClasses sets the valid classes. A request with any other class, or none, runs in the training class and
+// under its limit, so a client cannot evade limits with a removed or invented class. Until the first call,
+// every class is valid.
 func (s *Server) SetClasses(list []layout.Class) {
 	known := &[256]bool{}
 	for _, class := range list {
@@ -38,7 +36,7 @@ func (s *Server) SetClasses(list []layout.Class) {
 	s.known.Store(known)
 }
 
-// classOf is the class that a request's work is done in.
+// classOf returns the class in which a request for class is scheduled.
 func (s *Server) classOf(class layout.Class) layout.Class {
 	if known := s.known.Load(); known != nil && !known[class] {
 		return layout.ClassTraining
@@ -46,8 +44,8 @@ func (s *Server) classOf(class layout.Class) layout.Class {
 	return class
 }
 
-// SetJobs tells which jobs have a reservation. Only they get flows of their own, so a client
-// gains nothing by inventing jobs. The server keeps the map.
+// SetJobs sets the jobs that have a reservation. Only they get flows of their own, so a client gains nothing
+// by inventing jobs. The server keeps the map.
 func (s *Server) SetJobs(reserved map[mclock.Key]bool) { s.jobs.Store(&reserved) }
 
 // reservedJob returns job if it has a reservation in the request's tenant and class, and else 0.
@@ -61,8 +59,7 @@ func (s *Server) reservedJob(r *request, job qos.JobID) qos.JobID {
 	return 0
 }
 
-// SetDeviceClass gives a class its parameters on one device, from now on. Errors:
-// InvalidArgument, NotHere.
+// SetDeviceClass sets a class's parameters on one device. Errors: InvalidArgument, NotHere.
 func (s *Server) SetDeviceClass(id layout.DeviceID, class layout.Class, p mclock.Params) error {
 	d := s.devices.byID(id)
 	if d == nil {
@@ -74,8 +71,8 @@ func (s *Server) SetDeviceClass(id layout.DeviceID, class layout.Class, p mclock
 	return nil
 }
 
-// SetFlow gives one tenant's work in a class parameters of its own on a device, such
-// as its part of a reservation. Errors: InvalidArgument, Overloaded, NotHere.
+// SetFlow overrides the class's parameters for one flow on a device, for example to give a tenant its share of
+// a reservation. Errors: InvalidArgument, Overloaded, NotHere.
 func (s *Server) SetFlow(id layout.DeviceID, k mclock.Key, p mclock.Params) error {
 	d := s.devices.byID(id)
 	if d == nil {
@@ -87,7 +84,7 @@ func (s *Server) SetFlow(id layout.DeviceID, k mclock.Key, p mclock.Params) erro
 	return nil
 }
 
-// ResetFlow gives it its class's again.
+// ResetFlow undoes SetFlow, so that the flow uses its class's parameters again.
 func (s *Server) ResetFlow(id layout.DeviceID, k mclock.Key) {
 	if d := s.devices.byID(id); d != nil {
 		if c, ok := d.Sched.(classed); ok {
@@ -114,8 +111,7 @@ type DeviceStats struct {
 	mclock.Stats
 }
 
-// Stats gives the figures of all devices: by tenant and class, with histograms of
-// the time in the queue and at the device.
+// Stats returns each device's statistics by tenant and class, with histograms of queue and service time.
 func (s *Server) Stats() []DeviceStats {
 	var list []DeviceStats
 	for _, d := range s.devices.all {
@@ -124,10 +120,9 @@ func (s *Server) Stats() []DeviceStats {
 	return list
 }
 
-// Background runs a piece of the server's own work (rebuild, scrub, cleaning) in
-// the turn of a device, as the class of that name: it gets what others leave. n
-// is what the piece transfers, at most BackgroundQuantum. Errors: the scheduler's,
-// NotHere.
+// Background runs a piece of the server's own work (rebuild, scrub, cleaning) in a dispatch slot of the
+// background class, which gets the capacity that other classes leave. n is the number of bytes that work
+// transfers, at most BackgroundQuantum. Errors: the scheduler's, NotHere.
 func (s *Server) Background(ctx context.Context, id layout.DeviceID, write bool, n int, work func()) error {
 	d := s.devices.byID(id)
 	if d == nil {
@@ -137,8 +132,7 @@ func (s *Server) Background(ctx context.Context, id layout.DeviceID, write bool,
 	return errs.Wrap(d.Sched.Do(ctx, tag, work), "background work")
 }
 
-// BackgroundQuantum is how much a piece of background work on a device should
-// transfer now.
+// BackgroundQuantum returns how many bytes a piece of background work on a device should transfer now.
 func (s *Server) BackgroundQuantum(id layout.DeviceID, write bool) int {
 	if d := s.devices.byID(id); d != nil {
 		return d.Sched.Quantum(write)

@@ -10,8 +10,8 @@ import (
 	"strake/proto/frame"
 )
 
-// smallRead is the longest read whose reply is copied into the batch's slab, to be sent in one
-// run with its neighbours. It takes nothing of Limits.Memory.
+// smallRead is the largest read whose reply is copied into the batch's slab, to be sent contiguously with
+// other replies. Such a read does not count against Limits.Memory.
 const smallRead = 32 << 10
 
 const crcLen = 4
@@ -151,7 +151,7 @@ func (r *request) fromCache() bool {
 	return !hit.Part && !r.limited
 }
 
-// permitted holds the request's epoch against the shard's fence.
+// permitted checks the request's epoch against the shard's fence.
 func (r *request) permitted() error {
 	if r.Flags&frame.Recovery != 0 {
 		return r.dev.Store.CheckRecovery(r.read.Shard, r.Epoch)
@@ -183,8 +183,7 @@ func (r *request) encodeHeaders() ([]byte, error) {
 	return meta, nil
 }
 
-// replyToRead adds the reply of a finished read to a batch, which it first writes if there is no
-// room. An error is that write's.
+// replyToRead adds a finished read's reply to out, flushing first if needed. It returns only flush errors.
 func (c *conn) replyToRead(r *request, out *batch) error {
 	defer r.dropRead()
 	n, meta := r.read.Bytes(), len(r.headers)

@@ -9,9 +9,9 @@ import (
 	"strake/internal/vfs"
 )
 
-// reads are a connection's reads that were handed over and are not yet answered. Each has one of
-// the connection's slots. One goroutine, which lives while there are finished reads, writes their
-// replies in batches; so a peer that is slow to take them holds up neither a device nor its engine.
+// reads tracks a connection's reads that were handed over and are not yet answered. Each holds a request slot.
+// One writer goroutine sends the replies in batches, and exits when no finished read is left. A peer that
+// receives slowly therefore blocks neither a device nor its engine.
 type reads struct {
 	conn  *conn
 	write func() // writeReplies, bound once
@@ -21,7 +21,7 @@ type reads struct {
 	done    []*request
 	spare   []*request // the previous done, for reuse
 	aborted bool
-	writing bool // the goroutine lives
+	writing bool // the writer goroutine is running
 	// One timer serves the deadlines of all active reads, so that a read does not have to set one.
 	timer *time.Timer
 	due   time.Time // when it fires; zero: it is not set
@@ -40,7 +40,7 @@ func (s *reads) add(r *request) {
 
 func connClosed() error { return errs.New(errs.Canceled, "", "the connection was closed") }
 
-// watch has the timer fire by a deadline, unless that is zero. mu is held.
+// watch makes the timer fire no later than deadline, unless that is zero. mu is held.
 func (s *reads) watch(deadline time.Time) {
 	if deadline.IsZero() || !s.due.IsZero() && !deadline.Before(s.due) {
 		return
@@ -72,7 +72,7 @@ func (s *reads) expire() {
 	}
 }
 
-// abort fails all active and later reads, as soon as what they have at the device is done.
+// abort fails all active and future reads. Each finishes once its I/O in flight has completed.
 func (s *reads) abort() {
 	var held []*request
 	s.mu.Lock()
@@ -99,8 +99,7 @@ func (s *reads) stop() {
 	}
 }
 
-// finished queues a read for its reply. If no goroutine is writing replies, it returns the function
-// that the caller must have one run.
+// finished queues a read for its reply. If no writer is running, it returns one, which the caller must run.
 func (s *reads) finished(r *request) (write func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -117,7 +116,7 @@ func (s *reads) finished(r *request) (write func()) {
 	return s.write
 }
 
-// take returns the finished reads. None ends the goroutine.
+// take returns the finished reads. If it returns nil, the writer must exit.
 func (s *reads) take() []*request {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -148,8 +147,7 @@ func (s *reads) writeReplies() {
 	}
 }
 
-// startReads submits the reads that the connection's goroutine has prepared since it last did:
-// those of one device with one call to its scheduler, and one to its engine.
+// startReads submits the reads in c.starting, with one scheduler call and one engine call per device.
 func (c *conn) startReads() {
 	for rest := c.starting; len(rest) > 0; {
 		dev, others := rest[0].dev, rest[:0]
@@ -176,7 +174,7 @@ type plug struct {
 	held    []*vfs.Read
 }
 
-// submit gives a read whose turn has come to the device's engine.
+// submit passes a dispatched read to the device's engine, or adds it to the plug while that is held.
 func (d *device) submit(io *vfs.Read) {
 	d.plug.mu.Lock()
 	plugged := d.plug.holders > 0
@@ -189,8 +187,8 @@ func (d *device) submit(io *vfs.Read) {
 	}
 }
 
-// submitTogether submits tickets, and gives the engine those whose turn comes at once as one batch.
-// room is an empty slice to use, and one is returned.
+// submitTogether submits tickets to the scheduler, and passes the reads that are dispatched immediately to the
+// engine as one batch. It takes ownership of the empty slice room, and returns another for reuse.
 func (d *device) submitTogether(tickets []*sched.Ticket, room []*vfs.Read) []*vfs.Read {
 	d.plug.mu.Lock()
 	d.plug.holders++
@@ -236,7 +234,7 @@ func (l *lookups) work(first *request) {
 	}
 }
 
-// next returns the next request. Nil ends the worker.
+// next returns the next request. If it returns nil, the worker must exit.
 func (l *lookups) next() *request {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -21,26 +21,26 @@ type request struct {
 	frame.Request
 	named    layout.Class // the class in the frame; Class differs if this server does not know it
 	received time.Time
-	grant    *access.Grant // of its token; nil: the peer needs none
+	grant    *access.Grant // what its token permits; nil if the peer needs no token
 	meta     []byte        // in the connection's input; valid on its goroutine until the next request
 
 	dev  *device
 	read frame.ReadBody // Ranges is reused
 	reading
-	shards      []frame.ShardRef // of a sync
+	shards      []frame.ShardRef // shards to sync
 	incarnation layout.Incarnation
-	admitted    bool    // the scheduler was told of the unit and is to be told of its end
-	held        *buffer // that the unit's payload is in, when it is not in the input
+	admitted    bool    // the scheduler admitted the unit, so Sched.Release must be called
+	held        *buffer // holds the unit's payload, unless that is in the input buffer
 	header      []byte  // copy of the unit's header, for the lane
 	unit        store.Append
-	sums        []uint32 // of the unit's blocks
+	sums        []uint32 // checksums of the unit's blocks
 	listed      frame.ListBody
 	reply       frame.Reply
-	began       bool // a turn at the device has begun
+	began       bool // started has been called, so reply.Queue is set
 	pieceSched  pieceScheduler
-	err         error // of the work
+	err         error // result of the work passed to schedule
 
-	// Work for the scheduler, made once so that no call of it allocates.
+	// These method values are bound once, so that passing them as callbacks does not allocate.
 	storeWork func()
 	sumWork   func(p []byte)
 }
@@ -59,7 +59,7 @@ func (r *request) begin(h frame.Request, received time.Time) {
 	r.began, r.admitted = false, false
 }
 
-// deadline is when an answer has become useless; zero: never.
+// deadline returns the request's absolute deadline, or the zero time if it has none.
 func (r *request) deadline() time.Time {
 	if r.Deadline == 0 {
 		return time.Time{}
@@ -67,7 +67,7 @@ func (r *request) deadline() time.Time {
 	return r.received.Add(r.Deadline)
 }
 
-// late refuses a request whose deadline has passed before anything was done.
+// late returns a Deadline error if the request's deadline has passed.
 func (r *request) late() error {
 	if r.Deadline == 0 || time.Since(r.received) <= r.Deadline {
 		return nil
@@ -75,29 +75,28 @@ func (r *request) late() error {
 	return errs.New(errs.Deadline, r.Kind.String(), "the deadline of %v passed in the server's queue", r.Deadline)
 }
 
-// tag tells the scheduler about n bytes of this request.
+// tag returns the scheduler tag for n bytes of this request.
 func (r *request) tag(write bool, n int) sched.Tag {
 	return sched.Tag{Class: r.Class, Tenant: cmp.Or(r.Tenant, layout.DefaultTenantID), Job: r.Job, Write: write, Service: r.isService(), Upkeep: r.isMaintenance(), Bytes: n, Deadline: r.deadline()}
 }
 
-// service tells a request that no user of its class made: lists of headers, which
-// every volume's opening asks for, and reads that nobody will look at, which probe a
-// server. They come in the class for inference, to be served soon; would they count
-// as use of it, whoever writes beside would do so in the shortest pieces for a while.
+// isService reports whether r is internal rather than application I/O: a List, which every volume open sends,
+// or a read without checksums, such as a probe. Lists and probes use the inference class to be served quickly.
+// If they counted as use of that class, concurrent writes would be cut into the smallest pieces for a while.
 func (r *request) isService() bool {
 	return r.Kind == frame.List || r.Kind == frame.Read && r.Flags&frame.NoCRCs != 0
 }
 
-// upkeep tells a read of another server's janitor, which has the checksums already.
+// isMaintenance reports whether r is a rebuild or scrub read by another server, which has the checksums.
 func (r *request) isMaintenance() bool {
 	return r.Kind == frame.Read && r.Flags == frame.NoCRCs && r.Class == layout.ClassBackground
 }
 
-// free tells whether n bytes would have the device's turn at once. Work that has
-// to wait does so aside, where it holds up no other request of its connection.
+// canDispatch reports whether an I/O of n bytes would get a dispatch slot immediately. Work that has to wait
+// should be handed over, so that it does not block the connection's other requests.
 func (r *request) canDispatch(write bool, n int) bool { return r.dev.Sched.Free(r.tag(write, n)) }
 
-// turn runs work when the device's turn comes, and gives its error.
+// schedule runs work in a dispatch slot. It returns the scheduler's error, or else r.err, which work sets.
 func (r *request) schedule(ctx context.Context, tag sched.Tag, work func()) error {
 	if err := r.dev.Sched.Do(ctx, tag, work); err != nil {
 		return errs.Wrap(err, "%v", r.Kind)
@@ -105,8 +104,7 @@ func (r *request) schedule(ctx context.Context, tag sched.Tag, work func()) erro
 	return r.err
 }
 
-// started takes the time when the device's turn came; the first turn ends the
-// time in the queue.
+// started marks the start of device work and returns the time. The first call sets the reply's queue time.
 func (r *request) started() time.Time {
 	now := time.Now()
 	if !r.began {
@@ -115,14 +113,14 @@ func (r *request) started() time.Time {
 	return now
 }
 
-// ended adds the turn that started at from to the time at the device.
+// ended adds the time since from to the reply's service time, and returns the amount added.
 func (r *request) ended(from time.Time) time.Duration {
 	took := time.Since(from)
 	r.reply.Service += took
 	return took
 }
 
-// served fills in what a reply says of the device.
+// served sets the reply fields that describe the device's state.
 func (r *request) served() {
 	if r.dev != nil {
 		r.servedIn(r.dev.Sched.State(r.tag(false, 0)))
@@ -143,7 +141,7 @@ func (r *request) servedIn(state sched.State) {
 	r.restrained(state.Restraint)
 }
 
-// restrained fills in what a reply says of its class's limit.
+// restrained sets the reply flags that say whether the flow is limited or throttled.
 func (r *request) restrained(by mclock.Restraint) {
 	r.reply.Limited, r.reply.Throttled = by != mclock.Unlimited, by == mclock.Throttled
 }

@@ -18,14 +18,14 @@ import (
 	"strake/internal/yield"
 )
 
-// Limits bound what peers can take; zero stands for the default of each.
+// Limits bounds the resources that peers can use. Zero fields take their defaults.
 type Limits struct {
 	Connections  int           // open at once; default 16384
-	ConnRequests int           // of one connection in flight; default 64
+	ConnRequests int           // requests in flight per connection; default 64
 	Memory       int64         // bytes of large payloads in memory; default 256 MiB, at least two payloads
-	Idle         time.Duration // a connection without a request for so long is closed; default 60 s
-	Gate         time.Duration // a payload waits in the socket for so long, then it is refused; default 1 s
-	Write        time.Duration // a peer that takes no reply for so long is cut off; default 30 s
+	Idle         time.Duration // timeout after which a connection without requests is closed; default 60 s
+	Gate         time.Duration // timeout after which an append waiting for admission is refused; default 1 s
+	Write        time.Duration // timeout for writing replies, after which the connection is closed; default 30 s
 }
 
 func (l Limits) orDefaults() Limits {
@@ -52,7 +52,7 @@ func (l Limits) orDefaults() Limits {
 	return l
 }
 
-// Config is what a server is made of.
+// Config configures a Server.
 type Config struct {
 	Cell    layout.CellID
 	Server  layout.ServerID
@@ -61,7 +61,7 @@ type Config struct {
 	Limits  Limits
 	Policy  network.Policy // of the listeners; clients need block tokens if it requires TLS
 	Logger  *slog.Logger   // nil: no log lines
-	// Yield is asked while a class with a latency target uses one of the devices; may be nil.
+	// Yield makes bulk work yield the CPU while a class with a latency target uses a device. It may be nil.
 	Yield *yield.Yielder
 }
 
@@ -70,8 +70,8 @@ type Counters struct {
 	Connections atomic.Int64  // open now
 	Refused     atomic.Uint64 // connections over the limit
 	BadFrames   atomic.Uint64 // connections that a malformed frame ended
-	Calls       atomic.Uint64 // system calls on connections, those too that found nothing to move
-	CopiedBytes atomic.Uint64 // of payloads that came with a header: they are copied to their own memory
+	Calls       atomic.Uint64 // system calls on connections, including those that transferred nothing
+	CopiedBytes atomic.Uint64 // payload bytes that were buffered with a header and had to be copied out
 }
 
 // Server is the data plane of a chunk server.
@@ -93,10 +93,10 @@ type Server struct {
 	volumes  volumes
 	slos     slos
 	dscp     [256]atomic.Uint32                  // by class
-	known    atomic.Pointer[[256]bool]           // the cell's classes; nil: nobody said
-	jobs     atomic.Pointer[map[mclock.Key]bool] // those with a reservation
+	known    atomic.Pointer[[256]bool]           // the cell's classes; nil until SetClasses
+	jobs     atomic.Pointer[map[mclock.Key]bool] // jobs with a reservation
 
-	ctx    context.Context // ends when connections must not wait any longer
+	ctx    context.Context // canceled by Close to abort waits for memory and the schedulers
 	cancel context.CancelFunc
 
 	mu      sync.Mutex
@@ -143,7 +143,7 @@ func (s *Server) Serve(l net.Listener) error {
 		if errors.Is(err, net.ErrClosed) {
 			return errs.As(err, errs.Closed, "accept on %s", l.Addr())
 		}
-		// Out of descriptors, or the peer left already: both pass.
+		// Other errors are temporary: no descriptor is free, or the peer has already disconnected.
 		pause = min(max(2*pause, 5*time.Millisecond), time.Second)
 		select {
 		case <-time.After(pause):
@@ -170,7 +170,7 @@ func (s *Server) isClosing() bool {
 	return s.closing
 }
 
-// start gives a connection its goroutine, or closes it: over the limit, or too late.
+// start serves a connection on a new goroutine, or closes it if the server is closing or at its limit.
 func (s *Server) start(nc net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,7 +185,7 @@ func (s *Server) start(nc net.Conn) {
 	s.running.Go(func() { c.serve() })
 }
 
-// ended forgets a connection and says why it ended, if anybody would care.
+// ended unregisters a connection and logs why it ended, unless the peer closed it cleanly.
 func (s *Server) ended(c *conn, err error) {
 	s.mu.Lock()
 	delete(s.conns, c)
@@ -199,9 +199,8 @@ func (s *Server) ended(c *conn, err error) {
 	}
 }
 
-// Close stops accepting and drains: requests that were received are answered.
-// When ctx ends first, connections are cut. It returns once no goroutine of the
-// server is left.
+// Close stops accepting connections and answers the requests already received. If ctx ends first, it closes
+// the connections immediately. It returns after all of the server's goroutines have exited.
 func (s *Server) Close(ctx context.Context) {
 	s.mu.Lock()
 	s.closing = true

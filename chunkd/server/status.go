@@ -9,7 +9,7 @@ import (
 	"strake/proto/pb"
 )
 
-// telemetry fills in what a status says beside the devices' fill.
+// telemetry adds the scheduler, volume, SLO and process statistics to a status reply.
 func (s *Server) telemetry(reply *pb.ChunkStatusReply) {
 	for i, d := range s.Stats() {
 		out := reply.Devices[i]

@@ -5,7 +5,7 @@ import (
 	"strake/proto/frame"
 )
 
-// sync makes shards durable, aside and after the appends that came before it.
+// sync starts an asynchronous Sync, which runs after the connection's earlier appends are stored (I4).
 func (c *conn) sync(r *request) error {
 	body, err := frame.DecodeSync(r.meta)
 	if err != nil {
@@ -22,8 +22,8 @@ func (c *conn) sync(r *request) error {
 	return c.spawn((*conn).serveSync)
 }
 
-// syncAside waits for the device outside of the scheduler: many syncs wait for
-// one write of the store, and would hold turns without using the device.
+// serveSync makes r.shards durable and adds the reply to out. It bypasses the scheduler: many syncs wait for
+// one write of the store, and they would hold dispatch slots without using the device.
 func (c *conn) serveSync(r *request, out *batch) {
 	err := r.dev.err()
 	if err == nil {
@@ -34,7 +34,7 @@ func (c *conn) serveSync(r *request, out *batch) {
 	c.finish(r, out, nil, err)
 }
 
-// list gives stripe headers, aside.
+// list starts an asynchronous List of a shard's stripe headers.
 func (c *conn) list(r *request) (err error) {
 	if r.listed, err = frame.DecodeList(r.meta); err != nil {
 		return c.refuse(r, err)
@@ -77,6 +77,5 @@ func (c *conn) serveList(r *request, out *batch) {
 	out.add(&r.reply, answer.AppendTo(nil), []piece{{bytes: headers}})
 }
 
-// maxListBytes caps the headers of one List's reply; the store gives at least
-// one header, which is shorter.
+// maxListBytes caps the headers in a List reply. The store returns at least one header, which always fits.
 const maxListBytes = 1 << 20

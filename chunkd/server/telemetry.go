@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	// sloMinutes is how far back objectives are looked at.
+	// sloMinutes and shortSLO are the lengths of the long and short SLO windows, in minutes.
 	sloMinutes = 60
 	shortSLO   = 5
 )
 
-// slos hold the objectives of classes and how they are kept.
+// slos holds each class's latency objective and compliance counters.
 type slos [256]slo
 
 type slo struct {
@@ -25,17 +25,16 @@ type slo struct {
 
 	mu      sync.Mutex
 	minutes [sloMinutes]Kept // guarded by mu; by minute modulo the length
-	minute  int64            // guarded by mu: the newest
+	minute  int64            // guarded by mu: newest minute, counted from the Unix epoch
 	total   Kept             // guarded by mu
 }
 
-// Kept counts requests that an objective is for, and those that took longer or failed.
+// Kept counts the requests that an objective covers (Judged), and those that were too slow or failed (Late).
 type Kept struct{ Judged, Late uint64 }
 
 func (k *Kept) add(o Kept) { k.Judged, k.Late = k.Judged+o.Judged, k.Late+o.Late }
 
-// judge counts a request of n bytes that was received then and is answered now, in
-// vain if it failed.
+// recordOutcome counts a request of n bytes if the objective covers it. A failed request counts as late.
 func (s *slo) recordOutcome(n int, received, now time.Time, failed bool) {
 	goal := s.goal.Load()
 	if goal == nil || goal.Bytes > 0 && int64(n) > goal.Bytes {
@@ -52,7 +51,7 @@ func (s *slo) recordOutcome(n int, received, now time.Time, failed bool) {
 	s.total.add(one)
 }
 
-// turn clears the minutes that passed since the newest. mu is held.
+// advance moves the window forward to minute, clearing the buckets that it reuses. mu is held.
 func (s *slo) advance(minute int64) {
 	if minute-s.minute >= sloMinutes {
 		s.minutes, s.minute = [sloMinutes]Kept{}, minute
@@ -63,7 +62,7 @@ func (s *slo) advance(minute int64) {
 	}
 }
 
-// kept sums up the last minutes, the present one among them.
+// kept sums the given number of most recent minutes, including the current one.
 func (s *slo) kept(minutes int, now time.Time) (sum Kept) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -76,7 +75,7 @@ func (s *slo) kept(minutes int, now time.Time) (sum Kept) {
 	return sum
 }
 
-// SetSLO gives a class its objective; the zero value takes it away.
+// SetSLO sets a class's latency objective. The zero value removes it.
 func (s *Server) SetSLO(class layout.Class, goal qos.SLO) {
 	if goal == (qos.SLO{}) {
 		s.slos[class].goal.Store(nil)
@@ -85,14 +84,14 @@ func (s *Server) SetSLO(class layout.Class, goal qos.SLO) {
 	s.slos[class].goal.Store(&goal)
 }
 
-// SLOStats is how a class's objective is kept.
+// SLOStats describes how well a class meets its objective.
 type SLOStats struct {
 	Class            layout.Class
 	Goal             qos.SLO
-	Short, Hour, All Kept // of 5 minutes, of an hour, since the start
+	Short, Hour, All Kept // last 5 minutes, last hour, and since startup
 }
 
-// SLOs gives the classes that have an objective.
+// SLOs returns the statistics of the classes that have an objective.
 func (s *Server) SLOs(now time.Time) (list []SLOStats) {
 	for i := range s.slos {
 		o := &s.slos[i]
@@ -109,10 +108,9 @@ func (s *slo) all() Kept {
 	return s.total
 }
 
-// judge holds a request that is answered now against its class's objective: reads,
-// appends (durable ones with their sync) and flushes. What the server refuses or fails
-// to do has missed it; what the caller asked wrongly, or of the wrong server, is not
-// judged, nor is what no user of the class asked for. What succeeded counts for its volume.
+// recordOutcome counts a finished read, append (including its sync, if durable) or sync against its class's
+// objective. A refusal or failure caused by the server is a miss. Invalid, misdirected and service requests
+// (see isService) are not counted. A successful request is also added to its volume's counters.
 func (c *conn) recordOutcome(r *request, err error) {
 	if r.Kind != frame.Read && r.Kind != frame.Append && r.Kind != frame.Sync || r.isService() {
 		return

@@ -12,24 +12,24 @@ import (
 )
 
 const (
-	// maxVolumes bounds the volumes that are counted apart; the others count as 0.
+	// maxVolumes bounds the volumes with their own counters. The rest are counted under volume 0.
 	maxVolumes = 4096
-	// volumeIdle is how often volumes are forgotten that had no request in all that time.
+	// volumeIdle is the interval between sweeps, which drop the counters of volumes idle for that long.
 	volumeIdle = time.Hour
 )
 
-// VolumeCounters count the requests that succeeded on a volume's segments: what a clone
-// reads of its ancestor's counts for the ancestor. Safe for concurrent use.
+// VolumeCounters counts the successful requests on a volume's segments. A clone's reads of an ancestor's
+// segments count for the ancestor. It is safe for concurrent use.
 type VolumeCounters struct {
 	Reads, Writes, ReadBytes, WroteBytes atomic.Uint64
-	// Of reads, writes and flushes: from receipt to reply, to the first turn at the
-	// device, and in turns there.
+	// Latencies of reads, writes and flushes. Whole is from receipt to reply, Queue is from receipt to the
+	// first dispatch, and Service is the time at the device.
 	Whole, Queue, Service Times
 
 	used time.Time // guarded by volumes.mu
 }
 
-// count notes a request on n bytes that is answered now.
+// count records a successful request of n bytes that finished at now.
 func (c *VolumeCounters) count(r *request, n int, now time.Time) {
 	switch r.Kind {
 	case frame.Read:
@@ -44,7 +44,7 @@ func (c *VolumeCounters) count(r *request, n int, now time.Time) {
 	c.Service.add(r.reply.Service)
 }
 
-// Times counts durations. The zero value is ready; safe for concurrent use.
+// Times is a histogram of durations. The zero value is ready to use. It is safe for concurrent use.
 type Times struct {
 	counts [mclock.Buckets]atomic.Uint64
 	sum    atomic.Int64
@@ -55,7 +55,7 @@ func (t *Times) add(d time.Duration) {
 	t.sum.Add(int64(d))
 }
 
-// Histogram gives what was counted so far.
+// Histogram returns a copy of the current counts.
 func (t *Times) Histogram() (h mclock.Histogram) {
 	for i := range h.Counts {
 		h.Counts[i] = t.counts[i].Load()
@@ -64,7 +64,7 @@ func (t *Times) Histogram() (h mclock.Histogram) {
 	return h
 }
 
-// volumes gives each volume its counters. The zero value is ready.
+// volumes holds the counters of each volume. The zero value is ready to use.
 type volumes struct {
 	mu    sync.Mutex // guards all below
 	all   map[layout.VolumeID]*VolumeCounters
@@ -95,7 +95,7 @@ func (v *volumes) of(id layout.VolumeID, now time.Time) *VolumeCounters {
 	return c
 }
 
-// each visits all volumes in no order. Requests do not wait for it.
+// each visits all volumes in unspecified order. It calls visit without the lock, so requests do not wait.
 func (v *volumes) each(visit func(layout.VolumeID, *VolumeCounters)) {
 	v.mu.Lock()
 	all := maps.Clone(v.all)
@@ -105,12 +105,11 @@ func (v *volumes) each(visit func(layout.VolumeID, *VolumeCounters)) {
 	}
 }
 
-// EachVolume visits the volumes that had requests lately, in no order; 0 stands for
-// those beyond a bound.
+// EachVolume visits the recently used volumes in unspecified order. Volume 0 sums those beyond maxVolumes.
 func (s *Server) EachVolume(visit func(layout.VolumeID, *VolumeCounters)) { s.volumes.each(visit) }
 
-// volume is whose shard a read, append or sync was for that succeeded. A connection
-// serves all volumes of its client, so it can't tell.
+// volume returns the volume of a successful read, append or sync. It looks up the shard's volume in the store,
+// because one connection serves all volumes of its client.
 func (r *request) volume() layout.VolumeID {
 	switch {
 	case r.Kind == frame.Read:
