@@ -6,21 +6,19 @@ import (
 	"strake/proto/stripe"
 )
 
-// Write is what a caller hands in: ranges in order, the later one wins where
-// two overlap. Its payload is the Write ranges' blocks one after another; it
-// stays with the shell, which keeps it until every stripe that holds a piece of
-// it is flushed (Action Flushed).
+// Write is a list of ranges to apply in order. Where two overlap, the later one wins. Its payload is the
+// concatenated blocks of the ranges of kind Write. The shell keeps the payload until every stripe that holds
+// a piece of it is flushed (see Flushed).
 type Write struct {
 	ID     WriteID
 	Ranges []stripe.Range // at least one; copied by Submit
-	// Durable asks for FUA: the appends carry the Durable flag, and WriteDone
-	// comes when the write is flushed, not when it is acknowledged. Borrowed
-	// buffers go this way: after WriteDone nothing refers to them.
+	// Durable requests FUA: the appends carry the Durable flag, and WriteDone waits until the write is
+	// flushed. Writes from borrowed buffers use it, because nothing refers to the payload after WriteDone.
 	Durable bool
 }
 
-// Shard is one shard's placement in a granted segment. Incarnation is 0 while
-// unknown; the first reply tells it then.
+// Shard is one shard's placement in a granted segment. Incarnation is 0 if unknown, in which case the core
+// learns it from the first reply.
 type Shard struct {
 	Server      layout.ServerID
 	Device      layout.DeviceID
@@ -28,7 +26,7 @@ type Shard struct {
 	Incarnation layout.Incarnation
 }
 
-// Segment is a segment that the metadata service granted. Never changed after.
+// Segment is a segment that the metadata service granted. It is immutable.
 type Segment struct {
 	ID       layout.SegmentID
 	Geometry layout.Geometry
@@ -39,19 +37,17 @@ type Segment struct {
 // Piece is a run of one write's payload blocks within a stripe's payload.
 type Piece struct {
 	Write  WriteID
-	First  layout.BlockCount // of the write's payload
+	First  layout.BlockCount // offset in the write's payload
 	Blocks layout.BlockCount
-	At     layout.BlockCount // of the stripe's payload
+	At     layout.BlockCount // offset in the stripe's payload
 }
 
-// Stripe is one copy of a stripe: content and place. The core never changes it
-// after it was handed out; a move makes another one (same Seq, next Copy) that
-// shares Ranges and Pieces.
+// Stripe is one copy of a stripe: its content and location. The core never modifies a Stripe that it has
+// handed out. A move creates a new one with the same Seq and the next Copy, which shares Ranges and Pieces.
 type Stripe struct {
 	Copy Copy
-	// Header is complete but for CRCs and Shard. The shell fills in CRCs while it
-	// encodes, before it reports the first Appended of this copy: the core reads
-	// them when the stripe is flushed, for the segment's seal.
+	// Header is complete except for CRCs and Shard. The shell must fill in CRCs before it reports the first
+	// Appended of this copy. The core reads them for the segment's seal when the stripe is flushed.
 	Header  *stripe.Header
 	Segment *Segment
 	Pieces  []Piece // in payload order; writes without payload have none
@@ -70,7 +66,7 @@ func (s *Stripe) reset() *Stripe {
 	return s
 }
 
-// Seq is the stripe's number.
+// Seq returns the stripe's sequence number.
 func (s *Stripe) Seq() layout.Seq { return s.Header.Seq }
 
 // Sync is one Sync request to one device, to be answered by Synced.
@@ -81,10 +77,10 @@ type Sync struct {
 	Incarnation layout.Incarnation
 	Shards      []frame.ShardRef // valid until Synced
 
-	covers []mark // stores that a success makes durable
+	covers []mark // the appends that are durable if the sync succeeds
 }
 
-// mark is a shard and how many stores it had.
+// mark records a shard's stored count at the time a sync was built.
 type mark struct {
 	seg    *segment
 	shard  layout.ShardIndex
@@ -95,55 +91,52 @@ type mark struct {
 type Kind uint8
 
 const (
-	// Cut: a new stripe. Update the extent map as pending, encode, send the unit
-	// to every shard of Shards (all participants). Each send is answered by one
-	// Appended. Fields: Stripe, Shards.
+	// Cut announces a new stripe. The shell adds it to the extent map as pending, encodes it, and sends a
+	// unit to each of Shards (all participants). It reports each result with Appended. Fields: Stripe,
+	// Shards.
 	Cut Kind = 1 + iota
-	// Move: a stripe goes again to another segment. Tell the extent map (From is
-	// the place it leaves), encode for the new geometry (a unit may exceed 1 MiB),
-	// send to Shards. Replies for older copies are still reported, and ignored.
-	// Fields: Stripe, Shards, From.
+	// Move announces a new copy of a stripe that was in segment From. The shell updates the extent map,
+	// encodes the stripe for the new geometry (a unit may exceed 1 MiB), and sends it to Shards. It still
+	// reports replies for older copies, which no longer count. Fields: Stripe, Shards, From.
 	Move
-	// Retry: send a copy again to Shards, which refused it as overloaded.
-	// Fields: Stripe, Shards.
+	// Retry: resend a copy to Shards, which returned a retryable error. Fields: Stripe, Shards.
 	Retry
 	// SendSync: send Sync, report Synced. Field: Sync.
 	SendSync
 	// Allocate: call AllocateSegments, report Granted. Field: Allocation.
 	Allocate
-	// SealSegment: call SealSegments with Seal, report Sealed. Not before
-	// stripes; the core asks again until it is done. Field: Seal.
+	// SealSegment: call SealSegments with Seal, report Sealed. Stripes must not wait for the call. The core
+	// retries until it succeeds. Field: Seal.
 	SealSegment
-	// RequestMove: ask the metadata service's budget for a move by time-out,
-	// report MoveGranted (refused, when it can't be asked). Field: Server.
+	// RequestMove: ask the metadata service's budget for a failover on timeout, report MoveGranted. If the
+	// service is unreachable, report a refusal. Field: Server.
 	RequestMove
 	// Ping: see whether Server answers within PingTimeout, report Pinged. Field: Server.
 	Ping
 	// Acked: all stripes up to Seq are acknowledged. Field: Seq.
 	Acked
-	// Flushed: all stripes up to Seq are flushed: their payload buffers may go,
-	// and the map's places of them are final. Field: Seq.
+	// Flushed: all stripes up to Seq are flushed. Their payload buffers may be freed, and their locations in
+	// the extent map are final. Field: Seq.
 	Flushed
 	// WriteDone: a write is done, or failed with Err. Exactly one for each
 	// Submit that returned nil. Fields: Write, Err.
 	WriteDone
 	// FlushDone: a flush is done, or failed with Err. Fields: Flush, Err.
 	FlushDone
-	// Wait: the memory cap is reached: let no write in before Resume.
+	// Wait: the memory cap is reached. Submit no writes until Resume.
 	Wait
-	// Resume: writes may come again.
+	// Resume: writes may be submitted again.
 	Resume
-	// Fail: the writer has ended with Err; every write and flush has had its
-	// answer. Nothing follows, but a FlushDone for each later Flush. Field: Err.
+	// Fail: the writer has stopped with Err, and every write and flush has completed. No action follows,
+	// except a FlushDone for each later Flush. Field: Err.
 	Fail
-	// Released: all is flushed and sealed; call ReleaseLease with Seq as the last
-	// seq, which also gives unused segments back. As after Fail, nothing follows. Field: Seq.
+	// Released: everything is flushed and sealed. Call ReleaseLease with Seq as the last seq, which also
+	// returns the unused segments. As after Fail, only FlushDone can follow. Field: Seq.
 	Released
 	// Checkpointed (MapWriter): all pages are flushed; call RecordRoot with Lists,
 	// report Recorded. Field: Lists.
 	Checkpointed
-	// Aborted (MapWriter): a participant failed; begin the map checkpoint again
-	// from its first page. Field: Err.
+	// Aborted (MapWriter): the checkpoint failed and must restart from its first page. Field: Err.
 	Aborted
 )
 
@@ -154,14 +147,14 @@ type Allocation struct {
 	Copies    bool               // with Map: for the blocks that a compaction copies; may come from the reserve
 	Cold      bool               // for relocations: may come from the reserve
 	Count     int                // 1 to MaxSpare
-	Ahead     int                // of these, so many are ahead of need: only where there is room to spare
-	MinLength layout.ShardOffset // per shard, at least; 0: any
-	Avoid     []layout.ServerID  // not on these, if that can be; what failed last first
-	// Urgent: the cell is full, and what waits must go on: short, from the reserve.
+	Ahead     int                // how many of Count are spares, granted only if space is plentiful
+	MinLength layout.ShardOffset // minimum shard length; 0 means any
+	Avoid     []layout.ServerID  // servers to avoid if possible, most recent failure first
+	// Urgent asks for a short segment from the reserve, for stripes that must proceed in a full cell.
 	Urgent bool
 
-	failures int
-	unsynced bool // urgent, and asked for while stripes waited for nothing but a sync
+	failures int  // Core.failures at the time of the request
+	unsynced bool // urgent, and requested while there were unflushed stripes, none of them displaced
 }
 
 // Action is one thing for the shell to do. Which fields are set depends on Kind.

@@ -8,12 +8,12 @@ import (
 	"strake/internal/layout"
 )
 
-// backoff spaces requests that are refused. The zero value lets the first one go.
+// backoff spaces out retries exponentially. The zero value allows a request immediately.
 type backoff struct {
-	at, wait time.Duration // not before; the wait after the last refusal
+	at, wait time.Duration // earliest time of the next request; current delay
 }
 
-// passed tells whether it is time for the next request.
+// passed reports whether the next request may be sent, and if so clears the timer.
 func (b *backoff) passed(now time.Duration) bool {
 	if now < b.at {
 		return false
@@ -22,14 +22,14 @@ func (b *backoff) passed(now time.Duration) bool {
 	return true
 }
 
-// refused doubles the wait, up to most.
+// refused doubles the delay, up to limit, and starts the timer.
 func (b *backoff) refused(now, limit time.Duration) {
 	b.wait = min(max(2*b.wait, retryFirst), limit)
 	b.at = now + b.wait
 }
 
-// stock asks for segments: for what waits now, and ahead of need. What is needed
-// doesn't wait for what was refused ahead of need.
+// allocate requests a segment for a waiting stripe, and spares. Spares have their own backoff, so a refused
+// request for them does not delay a segment that is needed now.
 func (c *Core) allocate(now time.Duration) {
 	spare := c.spareRetry.passed(now)
 	if !c.mayAllocate() || !c.retry.passed(now) {
@@ -47,7 +47,7 @@ func (c *Core) allocate(now time.Duration) {
 			c.returnUnhealthy(now)
 		}
 	}
-	if c.need && c.spareRoom() == 0 && len(c.spares) > 0 { // none of them fits
+	if c.need && c.spareRoom() == 0 && len(c.spares) > 0 { // no spare fits, so make room for one that does
 		c.close(c.spares[0], abandoned)
 	}
 	count := min(needed+ahead, c.spareRoom())
@@ -66,15 +66,15 @@ func (c *Core) allocate(now time.Duration) {
 	c.do(Action{Kind: Allocate, Allocation: a})
 }
 
-// mayAsk tells whether a request for segments may go. They go one at a time, but what is
-// needed does not wait behind those that went before a server failed: they don't avoid
-// it, and creating a shard on one that stands still takes seconds.
+// mayAllocate reports whether an allocation may be sent. Normally only one is in flight. But a needed segment
+// does not wait for requests sent before the last server failure. They do not avoid that server, and creating
+// a shard on an unresponsive server takes seconds.
 func (c *Core) mayAllocate() bool {
 	n := len(c.allocations)
 	return n == 0 || c.need && n < maxAllocations && c.allocations[n-1].failures < c.failures
 }
 
-// spareRoom is how many segments may be asked for beside those that are there or under way.
+// spareRoom returns how many more segments may be requested without exceeding MaxSpare.
 func (c *Core) spareRoom() int {
 	n := MaxSpare - len(c.spares)
 	for _, a := range c.allocations {
@@ -83,16 +83,16 @@ func (c *Core) spareRoom() int {
 	return n
 }
 
-// urgent tells whether what needs a segment may have it from the reserve: the cell
-// is full, and it has a seq already or brings no payload.
+// urgent reports whether the needed segment may come from the reserve. It may if the cell is full and the
+// waiting stripe either has a seq already or has no payload.
 func (c *Core) urgent() bool {
 	return c.need && c.noRoom && (c.moving.Len() > 0 || c.noPayload())
 }
 
-// mostUrgent bounds the shards of an urgent segment, beyond the longest unit.
+// maxUrgentLength bounds the shard length requested for an urgent segment, unless a single unit is longer.
 const maxUrgentLength = 16 << 20
 
-// displaced is the length of all units that wait for a new place.
+// displaced returns the shard length that all displaced stripes need together.
 func (c *Core) displaced() (sum layout.ShardOffset) {
 	for i := 0; i < c.moving.Len(); i++ {
 		e := *c.moving.At(i)
@@ -101,12 +101,12 @@ func (c *Core) displaced() (sum layout.ShardOffset) {
 	return sum
 }
 
-// wantSpares is how many spares hold ten seconds of writing, within bounds, when
-// those that are there hold so much ahead.
+// wantSpares returns how many spares ten seconds of writing need, between MinSpare and MaxSpare. The
+// arguments are the number of healthy spares and their total shard length.
 func (c *Core) wantSpares(now time.Duration, healthy int, ahead layout.ShardOffset) int {
 	n, length := healthy, max(c.lastLength, layout.FirstShardLength)
 	for lacking := c.rate.tenSeconds(now) - ahead; lacking > 0 && n < MaxSpare; n++ {
-		length = min(2*length, layout.MaxShardLength) // the next is twice as long; where it isn't, more are asked for then
+		length = min(2*length, layout.MaxShardLength) // assume doubling; a later call corrects a shortfall
 		lacking -= length
 	}
 	return min(max(n, MinSpare), MaxSpare)
@@ -123,7 +123,7 @@ func (c *Core) healthySpares(now time.Duration) (n int, length layout.ShardOffse
 	return n, length
 }
 
-// giveBack seals spares on servers to be avoided, empty: others are there.
+// returnUnhealthy closes the spares on avoided servers, so that they are sealed empty.
 func (c *Core) returnUnhealthy(now time.Duration) {
 	for i := len(c.spares) - 1; i >= 0; i-- {
 		if s := c.spares[i]; !s.healthy(now) {
@@ -165,10 +165,9 @@ func (c *Core) Granted(now time.Duration, id RequestID, segments []Segment, err 
 	c.step(now)
 }
 
-// notGranted waits and asks again; the writer ends when its lease is gone. With
-// no space left, payload that is not cut yet waits or is refused, and the rest is asked for
-// again at once, from the reserve: a stripe that has a seq is completed, and a
-// discard may be what makes room.
+// notGranted handles a failed allocation. It stops the writer on a fatal error, and otherwise backs off. If
+// the cell is full, uncut payload waits or is refused. Displaced stripes and discards retry immediately from
+// the reserve: a stripe that has a seq must complete, and a discard may free space.
 func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
 	limit := retryMax
 	switch {
@@ -199,7 +198,7 @@ func (c *Core) notGranted(now time.Duration, asked *Allocation, err error) {
 	c.retry.refused(now, limit)
 }
 
-// checkGrant refuses what no metadata service should send.
+// checkGrant rejects an empty or invalid grant.
 func (c *Core) checkGrant(segments []Segment) error {
 	bad := func(g Segment, format string, args ...any) error {
 		args = append([]any{g.ID}, args...)

@@ -7,7 +7,7 @@ import (
 	"strake/internal/layout"
 )
 
-// Appended answers one shard's part of a Cut, Move or Retry, once each.
+// Appended reports one shard's reply to a Cut, Move or Retry. Call it once for each append sent.
 func (c *Core) Appended(now time.Duration, r Reply, err error) {
 	if c.err != nil {
 		return
@@ -20,7 +20,7 @@ func (c *Core) Appended(now time.Duration, r Reply, err error) {
 	e := c.entry(r.Seq)
 	if e == nil || e.seg == nil || e.stripe.Copy != r.Copy || r.Shard >= layout.MaxShards || !(e.parts &^ e.stored).Has(r.Shard) {
 		c.timeoutFloor.staleReply(now, requestKey{append: r}, f)
-		return // of a copy that counts no more
+		return // the reply is for a copy that no longer counts
 	}
 	sh := &e.seg.shards[r.Shard]
 	switch {
@@ -30,7 +30,7 @@ func (c *Core) Appended(now time.Duration, r Reply, err error) {
 		c.fault(now, f, sh, e.seg)
 	case !c.checkIncarnation(now, sh, r.Incarnation):
 		c.abandonSegments(now, func(s *segment) bool { return s == e.seg })
-	case e.seg != nil: // not left just now, on the news of another segment's device
+	case e.seg != nil: // checkIncarnation may have just abandoned the segment
 		c.peers.answered(sh.device.server, e.sentAt)
 		c.timeoutFloor.answered(now, e.sentAt)
 		sh.device.server.appends.add(now, now-e.sentAt)
@@ -58,9 +58,10 @@ func (c *Core) store(e *entry, sh *shard, i layout.ShardIndex) {
 	}
 }
 
-// sameLife compares the incarnation of a reply with that of all stores counted
-// for the shard. A shard without stores takes the reply's. A device's news goes
-// to all its segments: what they stored in an older life may be lost.
+// checkIncarnation reports whether a reply is from the device's newest known incarnation, and that
+// incarnation stored all of the shard's counted appends. A shard with none adopts the reply's incarnation. A
+// higher incarnation means that the device restarted and may have lost unsynced appends. In that case, every
+// segment in use that has appends from an older incarnation of the device is abandoned.
 func (c *Core) checkIncarnation(now time.Duration, sh *shard, inc layout.Incarnation) bool {
 	d := sh.device
 	if inc == 0 || inc < d.inc {
@@ -76,7 +77,7 @@ func (c *Core) checkIncarnation(now time.Duration, sh *shard, inc layout.Incarna
 	return sh.Incarnation == inc
 }
 
-// olderLife tells whether the segment has stores of an older life of d.
+// hasStaleStores reports whether the segment has appends that an older incarnation of d stored.
 func (s *segment) hasStaleStores(d *device) bool {
 	for i := range s.shards {
 		sh := &s.shards[i]

@@ -7,8 +7,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// Check verifies the invariants of doc.go and names the first broken one. It
-// walks everything: for tests, and for a build that wants it.
+// Check verifies the invariants in doc.go and names the first that is broken. It walks all state, so it is
+// meant for tests and debug builds.
 func (c *Core) Check() error {
 	for _, f := range []func() error{c.checkLog, c.checkSegments, c.checkHeld, c.checkBounds} {
 		if err := f(); err != nil {

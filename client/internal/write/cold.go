@@ -8,15 +8,14 @@ import (
 	"strake/proto/stripe"
 )
 
-// Relocated blocks are cold: they outlived what was written with them. So they go
-// to a segment of their own, and are not mixed with blocks that will soon be
-// overwritten. It comes from the reserve where space is short, which client writes
-// must not eat up; that is the other reason.
+// Relocated blocks are cold: they have outlived the blocks written with them. They get their own segment for
+// two reasons. It keeps them apart from blocks that will soon be overwritten. And when space is short it
+// comes from the reserve, which client writes must not consume.
 
 // cold is the open segment for relocations, and the request for one.
 type cold struct {
 	segment    *segment    // open, or nil
-	allocation *Allocation // under way
+	allocation *Allocation // in flight, or nil
 	refused    error       // why the last request was refused; nil when it was not
 	retry      backoff
 }
@@ -45,9 +44,8 @@ func (c *Core) RelocationRoom(now time.Duration) (g layout.Geometry, room layout
 	return g, 0, false, err
 }
 
-// Relocate cuts a stripe of relocated blocks, for which RelocationRoom has just been ready. It
-// overtakes the pending writes, which may be waiting for the space that it helps to free. One
-// WriteDone answers it.
+// Relocate cuts a stripe of relocated blocks. RelocationRoom must have just reported ready. The stripe
+// overtakes pending writes, which may be waiting for the space that it helps to free. One WriteDone follows.
 func (c *Core) Relocate(now time.Duration, id WriteID, ranges []stripe.Range) {
 	s, st := c.cold.segment, c.newStripe()
 	h := st.Header
@@ -72,7 +70,7 @@ func (c *Core) CloseCold(now time.Duration) {
 	}
 }
 
-// grantedCold answers the request for a cold segment; false: it was another's.
+// grantedCold handles the reply to a cold allocation. It returns false if id is a different request.
 func (c *Core) grantedCold(now time.Duration, id RequestID, segments []Segment, err error) bool {
 	a := c.cold.allocation
 	if a == nil || a.Request != id {
@@ -99,7 +97,7 @@ func (c *Core) grantedCold(now time.Duration, id RequestID, segments []Segment, 
 	return true
 }
 
-// warm counts the open segments that take what clients write.
+// warm returns the number of open segments for client writes.
 func (c *Core) warm() int {
 	if c.cold.segment != nil {
 		return len(c.open) - 1

@@ -6,12 +6,11 @@ import (
 	"strake/internal/layout"
 )
 
-// Identifiers that the shell draws (WriteID, FlushID) or that a core numbers
-// from 1 (SyncID, RequestID, Copy).
+// The shell chooses WriteID and FlushID. The core numbers SyncID, RequestID and Copy from 1.
 type (
-	// WriteID names one submitted write; of the shell's choosing, unique.
+	// WriteID identifies a submitted write. It must be unique.
 	WriteID uint64
-	// FlushID names one flush; of the shell's choosing, unique.
+	// FlushID identifies a flush. It must be unique.
 	FlushID uint64
 	// SyncID names one Sync request.
 	SyncID uint64
@@ -21,46 +20,46 @@ type (
 	Copy uint32
 )
 
-// Bounds and defaults. Every one of them is a named bound of a queue or timer.
+// Limits and defaults of the core's queues and timers.
 const (
-	SyncBytes           = 32 << 20              // un-flushed payload at which the writer syncs by itself
+	SyncBytes           = 32 << 20              // held payload that triggers an automatic flush
 	DefaultMemoryCap    = 256 << 20             // payload bytes held until flushed
 	DefaultInFlight     = 16                    // stripes in flight per open segment
-	CutAfter            = time.Millisecond      // pending bytes wait no longer
-	SyncAfter           = time.Second           // un-flushed stripes wait no longer
-	MinLate             = 20 * time.Millisecond // a participant is never late before
-	MaxLate             = 2 * time.Second       // and always after, counted from a request's turn
-	MaxBehind           = 2 * MaxLate           // counted from its sending, however much stands before it
-	PingTimeout         = time.Second           // a server that answers no ping for so long is silent
-	GatherLeast         = 256 << 10             // bytes pending that are cut when a place in flight comes free
-	EagerMost           = 256 << 10             // bytes of a write that is made durable ahead of its Flush
-	MaxOpen             = 4                     // open segments of one volume, the cold one not counted
-	coldInFlight        = 2                     // relocations in flight: the log waits for them as for any stripe
-	MinSpare            = 2                     // segments allocated ahead
-	MaxSpare            = 64                    // and never more, used or not
-	maxAllocations      = 4                     // under way at once, the cold one not counted
-	MaxSegmentStripes   = 1 << 16               // a segment with so many is full
-	maxMoveRetry        = time.Second / 4       // longest wait before a move is asked for again
-	AvoidFor            = 10 * time.Second      // a failed server gets no new segment
-	scanEvery           = 5 * time.Millisecond  // between two looks for late participants
-	openAfter           = 20 * time.Millisecond // a segment that limits so long gets a second
-	retryFirst          = 10 * time.Millisecond // first wait after a refusal
-	retryMax            = 2 * time.Second       // longest wait
-	freeMoves           = 3                     // moves without progress before the writer pauses
-	overloadedWait      = 2 * time.Millisecond  // before an Overloaded append goes again
+	CutAfter            = time.Millisecond      // longest time that pending writes are batched
+	SyncAfter           = time.Second           // stripe age that triggers an automatic flush
+	MinLate             = 20 * time.Millisecond // shortest request timeout
+	MaxLate             = 2 * time.Second       // longest request timeout, counted from timerStart
+	MaxBehind           = 2 * MaxLate           // timeout from sending, however many requests are ahead
+	PingTimeout         = time.Second           // after this, a pinged server counts as unresponsive
+	GatherLeast         = 256 << 10             // pending bytes that are cut when an in-flight slot frees up
+	EagerMost           = 256 << 10             // largest write that is made durable ahead of its Flush
+	MaxOpen             = 4                     // open segments per volume, excluding the cold one
+	coldInFlight        = 2                     // relocations in flight; they delay later acknowledgements
+	MinSpare            = 2                     // fewest spare segments to aim for
+	MaxSpare            = 64                    // most spare segments, usable or not
+	maxAllocations      = 4                     // allocations in flight, excluding the cold one
+	MaxSegmentStripes   = 1 << 16               // stripes at which a segment is full
+	maxMoveRetry        = time.Second / 4       // longest wait before a RequestMove is retried
+	AvoidFor            = 10 * time.Second      // how long new segments avoid a failed server
+	scanEvery           = 5 * time.Millisecond  // interval between scans for late participants
+	openAfter           = 20 * time.Millisecond // how long open segments are saturated before another opens
+	retryFirst          = 10 * time.Millisecond // initial backoff
+	retryMax            = 2 * time.Second       // maximum backoff
+	freeMoves           = 3                     // failovers without progress that cause no pause
+	overloadedWait      = 2 * time.Millisecond  // delay before an append or sync is retried
 	blocksPerUnit       = layout.MaxUnit / layout.BlockSize
 	maxDiscardsInStripe = 1024
 )
 
-// Config is what a core is made with. Zero limits take their defaults.
+// Config configures a core. Limits that are zero take their defaults.
 type Config struct {
 	Cell     layout.CellID
 	Volume   layout.VolumeID
 	Epoch    layout.Epoch
-	LastSeq  layout.Seq      // the cut: the first stripe gets the next one
-	Geometry layout.Geometry // wanted; a segment may be narrower or have more parity, never less
-	// MemoryCap bounds payload bytes that are pending or not flushed. At SyncBytes, or
-	// half of it, the core syncs by itself, at all of it Submit is refused.
+	LastSeq  layout.Seq      // end of the existing log; the first stripe gets the next seq
+	Geometry layout.Geometry // preferred; a segment may have a smaller k or a larger m, never a smaller m
+	// MemoryCap bounds the payload bytes that are pending or unflushed. At the cap, Submit fails. The core
+	// flushes automatically at half the cap or at SyncBytes, whichever is less.
 	MemoryCap int64
 	// InFlight bounds the stripes per open segment that not all participants
 	// have answered.

@@ -14,19 +14,19 @@ type Core struct {
 	cfg    Config
 	mapped bool // writes map pages for a MapWriter
 	out    []Action
-	err    error // why the writer ended; nil while it works
+	err    error // why the writer stopped; nil while it runs
 
-	// What waits to be cut, and who waits for what.
+	// Writes that are not cut yet, and writes and flushes that await completion.
 	pending      fifo.Queue[part]
 	pendBlocks   layout.BlockCount
-	begun        bool   // a part of the first pending write is cut
-	ordSubmit    uint64 // number of the last write submitted
-	ordCut       uint64 // number of the last write that is cut (or refused) as a whole
+	begun        bool   // the first pending write is partly cut
+	ordSubmit    uint64 // ordinal of the last write submitted
+	ordCut       uint64 // ordinal of the last write that is fully cut or refused
 	acks         fifo.Queue[waiter]
 	durables     fifo.Queue[waiter]
 	flushes      fifo.Queue[flush]
-	ackFlushes   fifo.Queue[flush] // of what is acknowledged; ascending targets
-	unresolved   int               // flushes at the end of the queue whose target is not known
+	ackFlushes   fifo.Queue[flush] // FlushAcked calls, by ascending target
+	unresolved   int               // how many at the end of flushes have no target yet
 	flushHistory flushHistory
 	groupCommit  groupCommit
 
@@ -35,42 +35,42 @@ type Core struct {
 	flushed, acked, lastSeq layout.Seq
 	flight                  []*entry           // not answered by all participants
 	moving                  fifo.Queue[*entry] // displaced, ascending by seq
-	held                    int64              // bytes pending and not flushed
-	freed                   bool               // a place in flight came free since the last cut
+	held                    int64              // payload bytes that are pending or unflushed
+	freed                   bool               // an in-flight slot has just freed up
 
 	// Segments, by state; each in the order granted or opened.
 	spares, open, closed []*segment
 	peers                peers
-	limitedSince         time.Duration // the open segments limit the writer since; -1: they don't
-	need                 bool          // no segment takes the next stripe
-	noRoom               bool          // the last segment that was needed was refused for want of space
+	limitedSince         time.Duration // when the open segments became saturated; -1 if they are not
+	need                 bool          // the next stripe needs a new segment
+	noRoom               bool          // the last needed segment was refused for lack of space
 	space                spaceWait
 	consumed             Consumed
 	cold                 cold
 	needLength           layout.ShardOffset
 	lastLength           layout.ShardOffset // of the last grant
 	lastK                uint8              // of the last grant
-	allocations          []*Allocation      // under way, the oldest first
-	retry                backoff            // for what is needed
-	spareRetry           backoff            // for what isn't yet
+	allocations          []*Allocation      // in flight, oldest first
+	retry                backoff            // delays all allocations except the cold one
+	spareRetry           backoff            // delays the allocation of spares
 	requests             RequestID
 	rate                 rate
 
 	// Syncs.
 	syncID   SyncID
-	round    []*device  // whose syncs are not answered
-	autoGoal layout.Seq // to be flushed by our own wish
+	round    []*device  // devices with an outstanding sync
+	autoGoal layout.Seq // seq up to which the core flushes without a Flush call
 
-	// Moves.
-	moves        int           // since the last progress
-	failures     int           // of servers, so far
-	pauseUntil   time.Duration // nothing is placed before
+	// Failover.
+	moves        int           // failovers since acked or flushed last advanced
+	failures     int           // server failures so far
+	pauseUntil   time.Duration // no stripe is placed before this time
 	timeoutFloor timeoutFloor
-	scanAt       time.Duration // next look for late participants
+	scanAt       time.Duration // time of the next scan for late participants
 
-	waiting    bool // Wait was said
+	waiting    bool // Wait was emitted, and no Resume since
 	releasing  bool
-	unrecorded bool // map: stripes that no recorded root names yet
+	unrecorded bool // a map checkpoint has begun and is neither recorded nor aborted
 
 	freeEntries []*entry
 	freeStripes []*Stripe
@@ -100,14 +100,14 @@ func (c *Core) FlushedSeq() layout.Seq { return c.flushed }
 // LastSeq is the last seq that was cut.
 func (c *Core) LastSeq() layout.Seq { return c.lastSeq }
 
-// Held is the payload in bytes that the shell must keep: pending and not flushed.
+// Held returns the payload bytes that the shell must keep: those that are pending or unflushed.
 func (c *Core) Held() int64 { return c.held }
 
-// Full tells whether Submit would refuse for memory.
+// Full reports whether the memory cap is reached, so that Submit would fail.
 func (c *Core) Full() bool { return c.held >= c.cfg.MemoryCap }
 
-// Free hands a Stripe's memory back for reuse: optional, once the shell has
-// dealt with the Flushed that covers it and keeps no reference to it.
+// Free returns a Stripe's memory for reuse. Calling it is optional. The shell must have handled the Flushed
+// action that covers the stripe, and must keep no reference to it.
 func (c *Core) Free(s *Stripe) {
 	if !s.shared && len(c.freeStripes) < 2*c.cfg.InFlight {
 		c.freeStripes = append(c.freeStripes, s.reset())
@@ -116,9 +116,9 @@ func (c *Core) Free(s *Stripe) {
 
 func (c *Core) do(a Action) { c.out = append(c.out, a) }
 
-// step does all that an input, or time, has made possible. The order matters:
-// what is answered frees places in flight, displaced stripes go before new
-// ones, and a segment is left before it is sealed.
+// step does all the work that an input or the passage of time has made possible. The order matters: replies
+// are accounted for before stripes are placed, displaced stripes go before new ones, and a segment is closed
+// before it is sealed.
 func (c *Core) step(now time.Duration) {
 	if c.err != nil {
 		return
@@ -132,7 +132,7 @@ func (c *Core) step(now time.Duration) {
 	c.finish(now)
 }
 
-// advance moves the acknowledged and the flushed seq up and tells who waited.
+// advance raises the acknowledged and flushed seqs, and completes the writes and flushes that they cover.
 func (c *Core) advance(now time.Duration) {
 	acked, flushed := c.acked, c.flushed
 	for c.acked < c.lastSeq && c.entry(c.acked+1).complete() {
@@ -157,8 +157,7 @@ func (c *Core) advance(now time.Duration) {
 	c.flushWaiters()
 }
 
-// flushOne makes the oldest stripe flushed: its place is final now and counts
-// in its segment's seal.
+// flushOne marks the oldest stripe flushed. Its location is now final, so it joins its segment's seal.
 func (c *Core) flushOne() {
 	e := *c.log.At(0)
 	h := e.stripe.Header
@@ -174,7 +173,7 @@ func (c *Core) flushOne() {
 	c.freeEntry(e)
 }
 
-// gate tells the shell when the memory cap is reached and when it is not.
+// gate emits Wait when the held payload reaches the memory cap, and Resume when it drops below.
 func (c *Core) gate() {
 	if full := c.Full(); full != c.waiting && !c.mapped && c.err == nil {
 		c.waiting = full

@@ -7,8 +7,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// build cuts stripes of what is pending, as long as one is due and a segment
-// takes it.
+// build cuts stripes from the pending writes while one is due and a segment can accept it.
 func (c *Core) build(now time.Duration) {
 	for c.pending.Len() > 0 {
 		s := c.forNew(now)
@@ -19,7 +18,7 @@ func (c *Core) build(now time.Duration) {
 	}
 }
 
-// due tells whether what is pending is to be cut now.
+// due reports whether the pending writes should be cut now.
 func (c *Core) due(now time.Duration, g layout.Geometry) bool {
 	switch {
 	case c.unresolved > 0, c.releasing, c.mapped:
@@ -34,7 +33,7 @@ func (c *Core) due(now time.Duration, g layout.Geometry) bool {
 	return now-c.pending.At(0).at >= CutAfter
 }
 
-// dueAt is when time alone makes due look different.
+// dueAt returns when the result of due may change without any input.
 func (c *Core) dueAt() time.Duration {
 	if c.groupCommit.missing > 0 {
 		return c.groupCommit.until
@@ -44,7 +43,7 @@ func (c *Core) dueAt() time.Duration {
 
 func fullStripe(g layout.Geometry) layout.BlockCount { return layout.BlockCount(g.K) * blocksPerUnit }
 
-// cut makes the next stripe of what is pending and places it in s.
+// cut builds the next stripe from the pending writes and places it in s.
 func (c *Core) cut(now time.Duration, s *segment) {
 	st := c.newStripe()
 	seq := c.lastSeq + 1

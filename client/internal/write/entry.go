@@ -9,26 +9,25 @@ import (
 // entry is a stripe that was cut and is not flushed.
 type entry struct {
 	stripe    *Stripe     // the current copy
-	seg       *segment    // where it lies; nil: displaced, waits in moving
+	seg       *segment    // the current copy's segment; nil while displaced and queued in Core.moving
 	parts     layout.Mask // participants of the current copy
-	stored    layout.Mask // of these, that answered
-	durable   layout.Mask // of these, durable by the append itself
-	resend    layout.Mask // refused as overloaded, to be sent again at againAt
+	stored    layout.Mask // participants that have stored it
+	durable   layout.Mask // participants on which the append itself was durable
+	resend    layout.Mask // participants to retry at resendAt
 	resendAt  time.Duration
 	sentAt    time.Duration // of the current copy
 	cutAt     time.Duration
-	blocker   layout.ServerID          // for which a copy was given up last; 0: none was
-	blockedAt time.Duration            // since when that server owes an answer
-	at        [layout.MaxShards]uint32 // the shard's stored count, this one included
+	blocker   layout.ServerID          // the last server whose reply an abandoned copy lacked; 0 if none
+	blockedAt time.Duration            // when the stripe began to wait for blocker
+	at        [layout.MaxShards]uint32 // each shard's stored count just after it stored this copy
 }
 
-// complete tells whether all participants of the current copy have it.
+// complete reports whether all participants have the current copy.
 func (e *entry) complete() bool { return e.seg != nil && e.stored == e.parts }
 
-// owes tells which server the stripe waits for, and since when it owes an answer: of
-// one that was given up for several copies in turn, since the first of them. Server 0:
-// it was displaced, and nobody owed it anything. ok is false when all participants have
-// the current copy.
+// blockedOn returns the server that the stripe is waiting for, and since when. If consecutive copies waited
+// for the same server, the time is that of the first. The server is 0 if the stripe was displaced with no
+// reply outstanding. ok is false if all participants have the current copy.
 func (e *entry) blockedOn() (server layout.ServerID, since time.Duration, ok bool) {
 	if e.seg == nil && e.blocker == 0 {
 		return 0, e.sentAt, true
@@ -46,8 +45,8 @@ func (e *entry) blockedOn() (server layout.ServerID, since time.Duration, ok boo
 	return server, e.sentAt, true
 }
 
-// flushable tells whether all participants have it durably, in the incarnation
-// that stored it (a shard's count begins anew in no other one: see sameLife).
+// flushable reports whether the stripe is durable on all participants, in the incarnation that stored it.
+// Comparing counts is enough, because a shard's counts never span two incarnations (see checkIncarnation).
 func (e *entry) flushable() bool {
 	if !e.complete() {
 		return false
@@ -63,7 +62,7 @@ func (e *entry) flushable() bool {
 
 func (e *entry) blocks() layout.BlockCount { return layout.BlockCount(e.stripe.Header.Blocks) }
 
-// entry finds a stripe that is not flushed.
+// entry returns the unflushed stripe with the given seq, or nil.
 func (c *Core) entry(seq layout.Seq) *entry {
 	if seq <= c.flushed || seq > c.lastSeq {
 		return nil
@@ -85,7 +84,7 @@ func (c *Core) freeEntry(e *entry) {
 	c.freeEntries = append(c.freeEntries, e)
 }
 
-// newStripe takes a freed one, with its slices emptied.
+// newStripe returns an empty Stripe, reusing a freed one if possible.
 func (c *Core) newStripe() *Stripe {
 	if n := len(c.freeStripes); n > 0 {
 		s := c.freeStripes[n-1]

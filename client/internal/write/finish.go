@@ -7,14 +7,14 @@ import (
 	"strake/internal/errs"
 )
 
-// Release flushes, seals all and ends in Released. No write is taken any more.
+// Release stops accepting writes, flushes everything, seals the used segments, and then emits Released.
 func (c *Core) Release(now time.Duration) {
 	c.releasing = true
 	c.step(now)
 }
 
-// finish ends a release: once all is flushed, segments with stripes are
-// sealed; unused ones go back with the lease.
+// finish completes a release. Once everything is flushed, it seals the open segments. Spares are returned
+// with the lease.
 func (c *Core) finish(now time.Duration) {
 	if !c.releasing || c.pending.Len() > 0 || c.log.Len() > 0 || c.err != nil {
 		return
@@ -30,14 +30,14 @@ func (c *Core) finish(now time.Duration) {
 	c.do(Action{Kind: Released, Seq: c.lastSeq})
 }
 
-// LeaseLost ends the writer: another one took the volume, or the session is gone.
+// LeaseLost stops the writer because another writer took the volume or the session has ended.
 func (c *Core) LeaseLost(_ time.Duration, err error) {
 	if c.err == nil {
 		c.end(errs.As(err, errs.LeaseLost, "write"))
 	}
 }
 
-// end answers everything with err: the writer has ended.
+// end stops the writer and fails all incomplete writes and flushes with err.
 func (c *Core) end(err error) {
 	if err == nil {
 		err = errs.LeaseLost
@@ -63,5 +63,5 @@ func (c *Core) end(err error) {
 	c.do(Action{Kind: Fail, Err: err})
 }
 
-// errClosed is what a released writer answers.
+// errClosed is the error that a released writer returns.
 var errClosed = errs.New(errs.Closed, "write", "the volume was released")

@@ -2,30 +2,29 @@ package write
 
 import "time"
 
-// crowdLeast is how many writes, acknowledged together, make a crowd.
+// minGroupWrites is how many writes must be acknowledged together to start a group commit.
 const minGroupWrites = 8
 
-// crowd is group commit for callers who each flush their writes. Those who were answered
-// together come back together, within microseconds; a stripe that is cut for the first of
-// them costs a round of syncs for one write, and has all others wait for it. So the next
-// cut waits until as many writes have come as were answered, but no longer than half of
-// what their stripe took, nor than CutAfter. The zero value awaits nobody.
+// groupCommit batches the writes of callers that flush after each write. Callers that were acknowledged
+// together write again within microseconds of each other. A stripe cut for the first of them would spend a
+// round of syncs on one write, and make the others wait. So the next cut waits for as many writes as were
+// acknowledged, for at most half their stripe's latency and at most CutAfter. The zero value does not wait.
 type groupCommit struct {
-	missing int
-	until   time.Duration // while missing is not 0
+	missing int           // writes still expected
+	until   time.Duration // deadline, valid while missing > 0
 }
 
-// left notes that so many writes were acknowledged, whose stripe took so long.
+// acked records how many writes were acknowledged together, and their stripe's latency.
 func (c *groupCommit) acked(now time.Duration, writes int, took time.Duration) {
 	if writes >= minGroupWrites {
 		*c = groupCommit{missing: writes, until: now + min(took/2, CutAfter)}
 	}
 }
 
-// came counts a write.
+// submitted counts a new write.
 func (c *groupCommit) submitted() { c.missing = max(0, c.missing-1) }
 
-// awaited tells whether more are about to come; those who are too late are forgotten.
+// shouldWait reports whether more writes are expected. After the deadline, it resets the count.
 func (c *groupCommit) shouldWait(now time.Duration) bool {
 	if now >= c.until {
 		c.missing = 0
@@ -33,14 +32,13 @@ func (c *groupCommit) shouldWait(now time.Duration) bool {
 	return c.missing > 0
 }
 
-// How many writes and flushes a habit looks back on, and how many flushes make one.
+// A flushHistory decays at historyWindow events, and needs minFlushes flushes to detect a pattern.
 const (
 	historyWindow = 256
 	minFlushes    = 4
 )
 
-// habit tells whether the volume's writer flushes each of its writes. It counts
-// recent writes and flushes; older ones count half, and half again.
+// flushHistory counts recent writes and flushes, with exponential decay.
 type flushHistory struct{ writes, flushes uint16 }
 
 func (h *flushHistory) wrote() {
@@ -59,8 +57,8 @@ func (h *flushHistory) age() {
 	}
 }
 
-// flushesEach: the flushes are at least three for five writes. Many writers at
-// once write in a bunch before they flush in a bunch, so it is not one for one.
+// flushesEach reports whether the application seems to flush after each write. Three flushes per five writes
+// are enough, because concurrent callers write in a burst before they flush in a burst.
 func (h *flushHistory) flushesEach() bool {
 	return h.flushes >= minFlushes && 5*h.flushes >= 3*h.writes
 }

@@ -12,7 +12,7 @@ import (
 func TestCallersWhoFlushEachWriteShareOneStripe(t *testing.T) {
 	const callers, roundTrip = 32, 400 * time.Microsecond
 	s := newSteady(t)
-	for range 200 { // the habit
+	for range 200 { // build up the flush history
 		s.round()
 	}
 	submit := func(n int) (stripes int) {

@@ -6,9 +6,8 @@ import (
 	"strake/internal/layout"
 )
 
-// scan looks for participants that are late and asks for a move from their
-// servers. One that may take up to MaxLate is pinged before, so that its silence is
-// known by then, whatever the budget says.
+// scan requests a failover from each server that is late. It pings a server whose request is approaching
+// MaxLate. If that server is unresponsive, the core then knows in time and can leave it without the budget.
 func (c *Core) scan(now time.Duration) {
 	c.scanAt = now + scanEvery
 	c.eachOutstanding(func(d outstanding) {
@@ -24,15 +23,15 @@ func (c *Core) scan(now time.Duration) {
 	})
 }
 
-// debt is an answer that a participant owes.
+// outstanding is a request that a participant has not answered.
 type outstanding struct {
 	requestKey
 	server        *server
-	times         *replyTimes // of such answers
-	sentAt, start time.Duration
+	times         *replyTimes   // the server's latency for this kind of request
+	sentAt, start time.Duration // the timeout runs from start
 }
 
-// eachDebt calls f with all answers that are waited for.
+// eachOutstanding calls f for each outstanding append and sync.
 func (c *Core) eachOutstanding(f func(outstanding)) {
 	for _, e := range c.flight {
 		for p := e.parts &^ e.stored; p != 0; p &= p - 1 {
@@ -46,7 +45,7 @@ func (c *Core) eachOutstanding(f func(outstanding)) {
 	}
 }
 
-// leaveIfLate leaves a server that owes an answer for longer than it may.
+// abandonIfLate abandons a server if it has an overdue request.
 func (c *Core) abandonIfLate(now time.Duration, v *server) {
 	late := false
 	c.eachOutstanding(func(d outstanding) {
@@ -59,17 +58,18 @@ func (c *Core) abandonIfLate(now time.Duration, v *server) {
 	}
 }
 
-// overdue: a few times the server's recent p99 past its turn, or MaxBehind past its
-// sending, provided that others have answered since (else we or the network are slow, and
-// a move wouldn't help); MaxLate past its turn in any case.
+// overdue reports whether a request has timed out. It always has at MaxLate after d.start. It times out
+// sooner if it exceeds both the server's latency limit and the floor, or was sent over MaxBehind ago. Those
+// two cases apply only if another server has answered a request that is no older. Otherwise the client or the
+// network is slow, and a failover would not help.
 func (c *Core) overdue(now time.Duration, d outstanding) bool {
 	age := now - d.start
 	slow := age > c.timeoutFloor.current(now) && age > d.times.limit() || now-d.sentAt > MaxBehind
 	return age > MaxLate || slow && c.peers.othersAnswered(d.server, d.sentAt)
 }
 
-// MoveGranted answers a RequestMove. One that is refused is asked for again soon,
-// whenever the budget has something: a server that is gone by then needs none.
+// MoveGranted answers a RequestMove. A refused request is retried within maxMoveRetry even if retryAfter is
+// longer, because a server that has become unresponsive by then can be left without the budget.
 func (c *Core) MoveGranted(now time.Duration, id layout.ServerID, granted bool, retryAfter time.Duration) {
 	s := c.peers.servers[id]
 	if c.err != nil || s == nil || !s.asked {
@@ -84,7 +84,7 @@ func (c *Core) MoveGranted(now time.Duration, id layout.ServerID, granted bool, 
 	c.step(now)
 }
 
-// Pinged answers a Ping. A server that is silent is left if it is late, without the budget.
+// Pinged answers a Ping. A server that is unresponsive and late is abandoned without using the budget.
 func (c *Core) Pinged(now time.Duration, id layout.ServerID, silent bool) {
 	s := c.peers.servers[id]
 	if c.err != nil || s == nil || !s.pinged {
@@ -97,10 +97,9 @@ func (c *Core) Pinged(now time.Duration, id layout.ServerID, silent bool) {
 	c.step(now)
 }
 
-// Blocked names the server that the oldest acknowledgement waits for, and since how
-// long. A stripe that was taken off a segment because a server did not answer waits for
-// that server also while no other segment can be had. Server 0: it waits for a segment,
-// or for room. ok is false when nothing waits.
+// Blocked returns the server that the oldest unacknowledged stripe is waiting for, and for how long. A stripe
+// that was displaced with a reply outstanding is attributed to that server until it has a new segment. Server
+// 0 means that the stripe waits for a segment or for space. ok is false if no stripe waits.
 func (c *Core) Blocked(now time.Duration) (server layout.ServerID, wait time.Duration, ok bool) {
 	e := c.entry(c.acked + 1)
 	if e == nil {

@@ -8,7 +8,7 @@ import (
 
 const (
 	latencyAge = 10 * time.Second // samples lose half their weight in this time
-	minSamples = 16               // fewer samples say nothing
+	minSamples = 16               // samples needed to estimate the p99
 	lateFactor = 4                // a reply is late after this many times the recent p99
 )
 

@@ -10,15 +10,14 @@ import (
 	"strake/proto/stripe"
 )
 
-// MapWriter writes a volume's map checkpoints: pages in stripes with the
-// MapPage flag, in map segments, under a seq space of their own
-// (Config.LastSeq is its last seq, 0 in a new epoch). One checkpoint at a time:
-// Begin, Place as often as needed, Finish, then Checkpointed and Recorded. A
-// participant that fails aborts it: the shell gets Aborted and begins again.
+// MapWriter writes a volume's map checkpoints. Pages go to map segments, in stripes with the MapPage flag.
+// These have their own seq space, which continues from Config.LastSeq (0 in a new epoch). One checkpoint runs
+// at a time: Begin, any number of Place calls, Finish, then Checkpointed and Recorded. If a participant
+// fails, the shell gets Aborted and starts over.
 //
-// Inside it is a Core that cuts pages instead of writes, never displaces, and
-// seals a segment at what the last recorded root holds there: stripes of an
-// aborted checkpoint are never in a list, so their segments end with it.
+// It wraps a Core that cuts pages instead of writes and never moves a stripe. A segment is sealed as of the
+// last recorded root. The stripes of an aborted checkpoint must never appear in a root's lists, so an abort
+// closes the segments that hold them.
 type MapWriter struct {
 	c     *Core
 	state mapState
@@ -31,7 +30,7 @@ const (
 	mapIdle      mapState = iota
 	mapPlacing            // between Begin and Finish
 	mapFinishing          // waits for the last page to be flushed
-	mapRecording          // Checkpointed was said
+	mapRecording          // between Checkpointed and Recorded
 )
 
 // NewMap makes a map writer.
@@ -55,14 +54,13 @@ func (w *MapWriter) Begin(time.Duration) error {
 	return nil
 }
 
-// Place lays out the next pages (blocks of each, 1 to 256; together at most
-// MaxPlace) and emits a Cut for each stripe, at once or when a segment is
-// granted. The stripe's Pieces name the pages (Write is the page's number) and
-// where each lies: header, first payload block At; blocks between pages are
-// zeros. No page spans two units. The shell takes all Cuts of the call before
-// it encodes, so that parents can name their children's places; children come
-// before parents, in this call or an earlier one. Busy: the pages of the last
-// call wait for a segment.
+// Place lays out the next pages, given their sizes in blocks: 1 to 256 each, at most MaxPlace in total. It
+// emits a Cut for each stripe, immediately or once a segment is available. Each Piece is one page: Write is
+// its number, and At is its first block in the stripe's payload. Blocks between pages are zeros, and no page
+// spans two units. Place returns Busy while pages of the previous call wait for a segment.
+//
+// Children must precede their parents, in this call or an earlier one. The shell takes all Cuts of a call
+// before it encodes any, so that parents can refer to their children's locations.
 func (w *MapWriter) Place(now time.Duration, pages []layout.BlockCount) error {
 	c := w.c
 	var total layout.BlockCount
@@ -94,7 +92,7 @@ func (w *MapWriter) MaxPlace() layout.BlockCount {
 	return layout.BlockCount(w.c.cfg.InFlight) * fullStripe(w.c.cfg.Geometry)
 }
 
-// Finish ends the placing: when every page is flushed, Checkpointed comes.
+// Finish declares that all pages are placed. Checkpointed follows once they are flushed.
 func (w *MapWriter) Finish(now time.Duration) {
 	if w.state == mapPlacing {
 		w.state = mapFinishing
@@ -102,8 +100,8 @@ func (w *MapWriter) Finish(now time.Duration) {
 	}
 }
 
-// Recorded answers Checkpointed: RecordRoot is done (its outcome must be known:
-// the shell repeats the command until it is), or failed for good.
+// Recorded answers Checkpointed with the result of RecordRoot. The result must be definite: the shell retries
+// the command until it knows whether the root was recorded.
 func (w *MapWriter) Recorded(now time.Duration, err error) {
 	if w.c.err != nil || w.state != mapRecording {
 		return
@@ -120,7 +118,7 @@ func (w *MapWriter) Recorded(now time.Duration, err error) {
 	w.step(now)
 }
 
-// record makes what is flushed what the root holds.
+// record notes that the recorded root now covers all flushed stripes.
 func (c *Core) record() {
 	c.unrecorded = false
 	for _, list := range [][]*segment{c.open, c.closed} {
@@ -130,7 +128,7 @@ func (c *Core) record() {
 	}
 }
 
-// step follows a core's step with the checkpoint's.
+// step runs the core's step and then advances the checkpoint's state.
 func (w *MapWriter) step(now time.Duration) {
 	c := w.c
 	if w.state == mapFinishing && c.pending.Len() == 0 {
@@ -140,14 +138,14 @@ func (w *MapWriter) step(now time.Duration) {
 	switch {
 	case c.err != nil:
 	case !c.unrecorded:
-		w.state = mapIdle // recorded, or aborted by a participant
+		w.state = mapIdle // recorded or aborted
 	case w.state == mapFinishing && c.pending.Len() == 0 && c.log.Len() == 0:
 		w.state = mapRecording
 		c.do(Action{Kind: Checkpointed, Lists: c.lists()})
 	}
 }
 
-// lists is what each unsealed map segment holds, ascending by segment.
+// lists returns the seal so far of each unsealed map segment that has flushed stripes, in segment order.
 func (c *Core) lists() (out []stripe.Seal) {
 	for _, list := range [][]*segment{c.open, c.closed} {
 		for _, s := range list {
@@ -160,8 +158,8 @@ func (c *Core) lists() (out []stripe.Seal) {
 	return out
 }
 
-// abort drops a map checkpoint: its stripes count no more, and the segments
-// that hold any end at what the last recorded root holds.
+// abort drops the current map checkpoint and its stripes. Segments that hold any of them are closed, and will
+// be sealed as of the last recorded root.
 func (c *Core) abort(err error) {
 	for c.log.Len() > 0 {
 		c.freeEntry(c.log.Pop())
@@ -184,7 +182,7 @@ func (c *Core) abort(err error) {
 	c.do(Action{Kind: Aborted, Err: err})
 }
 
-// abortMap aborts a map checkpoint that lost its place.
+// abortMap aborts a map checkpoint if any of its stripes was displaced.
 func (c *Core) abortMap() {
 	if c.mapped && c.moving.Len() > 0 {
 		c.abort(errs.New(errs.Unavailable, "write map pages", "a participant of a map segment failed"))

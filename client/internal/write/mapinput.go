@@ -42,13 +42,13 @@ func (w *MapWriter) Pinged(now time.Duration, server layout.ServerID, silent boo
 	w.step(now)
 }
 
-// ServerDown tells that a server is down.
+// ServerDown reports that a server is down.
 func (w *MapWriter) ServerDown(now time.Duration, server layout.ServerID) {
 	w.c.ServerDown(now, server)
 	w.step(now)
 }
 
-// Vacate ends segments as if they were full; a checkpoint under way goes on.
+// Vacate closes segments as if they were full. A checkpoint in progress continues.
 func (w *MapWriter) Vacate(now time.Duration, ids []layout.SegmentID) {
 	w.c.Vacate(now, ids)
 	w.step(now)
@@ -57,9 +57,8 @@ func (w *MapWriter) Vacate(now time.Duration, ids []layout.SegmentID) {
 // LeaseLost ends the map writer.
 func (w *MapWriter) LeaseLost(now time.Duration, err error) { w.c.LeaseLost(now, err) }
 
-// Release seals all map segments at what the last recorded root holds and ends
-// in Released. A checkpoint under way is aborted, unless its root is being
-// recorded: Release waits for Recorded then.
+// Release seals the used map segments as of the last recorded root, and then emits Released. It aborts a
+// checkpoint in progress, unless its root is being recorded. In that case the release waits for Recorded.
 func (w *MapWriter) Release(now time.Duration) {
 	if w.c.err == nil && w.c.unrecorded && w.state != mapRecording {
 		w.c.abort(errClosed)
@@ -68,7 +67,7 @@ func (w *MapWriter) Release(now time.Duration) {
 	w.step(now)
 }
 
-// Tick does what time has made due.
+// Tick runs the timers that have expired.
 func (w *MapWriter) Tick(now time.Duration) {
 	w.c.Tick(now)
 	w.step(now)
@@ -89,9 +88,9 @@ func (w *MapWriter) LastSeq() layout.Seq { return w.c.lastSeq }
 // Check verifies the invariants.
 func (w *MapWriter) Check() error { return w.c.Check() }
 
-// Abort drops the map checkpoint that is under way, for a reason of the shell's
-// own: a page could not be loaded, or its caller gave up. Aborted comes. Between
-// Checkpointed and Recorded it does nothing: the outcome must be known first.
+// Abort drops the checkpoint in progress and emits Aborted. The shell calls it if a page could not be loaded
+// or its caller canceled. Between Checkpointed and Recorded it does nothing, because the root may already be
+// recorded.
 func (w *MapWriter) Abort(now time.Duration, err error) {
 	if w.c.err == nil && (w.state == mapPlacing || w.state == mapFinishing) {
 		w.c.abort(err)

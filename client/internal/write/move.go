@@ -7,17 +7,17 @@ import (
 	"strake/internal/layout"
 )
 
-// fault is what an error of a participant means for the writer.
+// fault classifies a participant's error by how the writer reacts.
 type fault uint8
 
 const (
 	none            fault = iota
-	retryable             // ask again; lateness decides
-	shardGone             // this shard takes no more: the segment ends
-	deviceRestarted       // the device lost what was not synced: its segments end
-	deviceFailed          // the device: its segments end, its server is avoided
-	serverFailed          // the server: its segments end, it is avoided
-	fatal                 // the writer
+	retryable             // retry until the request is overdue
+	shardGone             // the shard accepts no more appends: abandon its segment
+	deviceRestarted       // the device lost unsynced data: abandon its segments
+	deviceFailed          // abandon the device's segments and avoid its server
+	serverFailed          // abandon the server's segments and avoid it
+	fatal                 // stop the writer
 )
 
 func faultOf(err error) fault {
@@ -39,7 +39,7 @@ func faultOf(err error) fault {
 	return serverFailed
 }
 
-// fault ends the segments that an error concerns.
+// fault abandons the segments that an error affects.
 func (c *Core) fault(now time.Duration, f fault, sh *shard, seg *segment) {
 	switch f {
 	case shardGone:
@@ -54,7 +54,7 @@ func (c *Core) fault(now time.Duration, f fault, sh *shard, seg *segment) {
 	}
 }
 
-// stores tells whether a shard of the segment is on d.
+// onDevice reports whether the segment has a shard on d.
 func (s *segment) onDevice(d *device) bool {
 	for i := range s.shards {
 		if s.shards[i].device == d {
@@ -69,8 +69,8 @@ func (c *Core) avoid(now time.Duration, s *server) {
 	s.failure, s.avoidUntil = c.failures, now+AvoidFor
 }
 
-// leaveServer ends the volume's segments on a server. Its syncs under way are
-// forgotten: their answers tell nothing that counts.
+// abandonServer avoids a server and abandons the segments in use on it. It drops the server's outstanding
+// syncs from the round, because they cover only copies that no longer count.
 func (c *Core) abandonServer(now time.Duration, v *server) {
 	c.avoid(now, v)
 	for i := 0; i < len(c.round); {
@@ -84,8 +84,8 @@ func (c *Core) abandonServer(now time.Duration, v *server) {
 	c.abandonSegments(now, func(s *segment) bool { return s.onServer(v) })
 }
 
-// leaveAll ends the segments in use that match: what is not flushed there goes
-// again elsewhere, and they are sealed at what is flushed.
+// abandonSegments abandons the matching segments that are open, or full with unflushed stripes. Their
+// unflushed stripes are displaced, and their seals will hold only the flushed ones.
 func (c *Core) abandonSegments(now time.Duration, match func(*segment) bool) {
 	hit := false
 	for i := len(c.open) - 1; i >= 0; i-- {
@@ -109,8 +109,8 @@ func (c *Core) abandonSegments(now time.Duration, match func(*segment) bool) {
 	c.displace()
 }
 
-// displace takes all un-flushed stripes off the segments that were left. What
-// is stored there counts no more, not even when all of it is.
+// displace queues all unflushed stripes of abandoned segments for a move. Their copies in those segments no
+// longer count, even if every participant has stored them.
 func (c *Core) displace() {
 	keep := c.flight[:0]
 	for _, e := range c.flight {
@@ -136,8 +136,7 @@ func (c *Core) displace() {
 	c.abortMap()
 }
 
-// ServerDown tells that the metadata service, or a refused or reset
-// connection, says that a server is down.
+// ServerDown reports that a server is down, according to the metadata service or a failed connection.
 func (c *Core) ServerDown(now time.Duration, id layout.ServerID) {
 	if s := c.peers.servers[id]; s != nil && c.err == nil {
 		c.abandonServer(now, s)

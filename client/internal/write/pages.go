@@ -7,9 +7,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// gatherPages moves as many pending pages into st as one stripe takes, none
-// across two units. Units are as small as that allows; a short stripe has fewer
-// of them, so the shape is not always the one that ShapeFor gives.
+// gatherPages moves as many pending pages into st as fit, with no page spanning two units. Units are as small
+// as that allows, and a short stripe has fewer of them, so the shape may differ from ShapeFor's.
 func (c *Core) gatherPages(s *segment, st *Stripe) layout.Shape {
 	k := layout.BlockCount(s.pub.Geometry.K)
 	unit := c.pageUnit(k, s.rows())
@@ -51,8 +50,8 @@ func pageAt(end, n, unit layout.BlockCount) layout.BlockCount {
 	return end
 }
 
-// pageUnit is the smallest unit (nearly: it grows by eighths) that holds all
-// pending pages, at most rows.
+// pageUnit returns roughly the smallest unit size at which k units hold all pending pages. It searches in
+// steps of an eighth, and returns at most rows.
 func (c *Core) pageUnit(k, rows layout.BlockCount) layout.BlockCount {
 	unit := (min(c.pendBlocks, k*rows) + k - 1) / k
 	for i := 0; i < c.pending.Len() && i < int(k*rows); i++ {
@@ -66,7 +65,7 @@ func (c *Core) pageUnit(k, rows layout.BlockCount) layout.BlockCount {
 	return rows
 }
 
-// packs tells whether all pending pages fit in k units.
+// packs reports whether all pending pages fit in k units.
 func (c *Core) packs(k, unit layout.BlockCount) bool {
 	end := layout.BlockCount(0)
 	for i := 0; i < c.pending.Len(); i++ {
@@ -78,7 +77,7 @@ func (c *Core) packs(k, unit layout.BlockCount) bool {
 	return true
 }
 
-// pageShape takes the given number of data shards, from one that rotates on.
+// pageShape returns a shape with the given number of data units. The first data shard rotates with seq.
 func pageShape(seq layout.Seq, k, units, unit layout.BlockCount) layout.Shape {
 	var data layout.Mask
 	for i := layout.BlockCount(0); i < units; i++ {
@@ -87,13 +86,12 @@ func pageShape(seq layout.Seq, k, units, unit layout.BlockCount) layout.Shape {
 	return layout.Shape{Unit: uint32(unit * layout.BlockSize), Data: data}
 }
 
-// rows is how many rows one stripe can still take.
+// rows returns the largest unit, in blocks, that the segment's next stripe can have.
 func (s *segment) rows() layout.BlockCount {
 	return min(layout.BlockCount(s.pub.Length-s.end)/layout.BlockSize, blocksPerUnit)
 }
 
-// forPage closes map segments that the next page doesn't fit in, and opens
-// one that it does.
+// forPage returns a map segment that fits the next page, or nil. It closes open segments that are too full.
 func (c *Core) forPage(now time.Duration) *segment {
 	page := layout.BlockCount(c.pending.At(0).r.Count)
 	for len(c.open) > 0 {
@@ -102,7 +100,7 @@ func (c *Core) forPage(now time.Duration) *segment {
 		}
 		c.close(c.open[0], full)
 	}
-	for _, s := range c.spares { // a whole unit of the page's size
+	for _, s := range c.spares { // the page must fit in one unit
 		if s.healthy(now) && s.rows() >= page {
 			return c.openSpare(now, page*layout.BlockCount(s.pub.Geometry.K), c.lastSeq+1, 0)
 		}
@@ -111,9 +109,9 @@ func (c *Core) forPage(now time.Duration) *segment {
 	return nil
 }
 
-// Ready tells whether pages of so many blocks in all, padding included, would
-// be cut at once by Place. When not, it asks for a segment; call it again after
-// each event. It is also true when Place would refuse: that says why.
+// Ready reports whether the segments have room for pages of the given total size, including padding. If not,
+// it requests a segment; call it again after each event. It also returns true if the writer has stopped or no
+// checkpoint accepts pages, so that the caller gets the error from Place.
 func (w *MapWriter) Ready(now time.Duration, blocks layout.BlockCount) bool {
 	c := w.c
 	if c.err != nil || w.state != mapPlacing {
@@ -139,7 +137,7 @@ func (w *MapWriter) Ready(now time.Duration, blocks layout.BlockCount) bool {
 	return false
 }
 
-// left is how many blocks the rows that are not taken hold.
+// freeBlocks returns how many payload blocks the segment's unused rows hold.
 func (s *segment) freeBlocks() layout.BlockCount {
 	return layout.BlockCount(s.pub.Length-s.end) / layout.BlockSize * layout.BlockCount(s.pub.Geometry.K)
 }

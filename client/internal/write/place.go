@@ -8,8 +8,7 @@ import (
 	"strake/proto/stripe"
 )
 
-// place gives displaced stripes a new place, in seq order, and only then new
-// ones: in any segment seqs ascend.
+// place moves displaced stripes in seq order, and only then cuts new ones, so seqs ascend in every segment.
 func (c *Core) place(now time.Duration) {
 	c.need, c.needLength = false, 0
 	if now < c.pauseUntil {
@@ -32,10 +31,9 @@ func (c *Core) place(now time.Duration) {
 	c.freed = false
 }
 
-// forMoved finds a segment for a displaced stripe: an open one whose last seq
-// is lower, else a fresh one; younger than the one it leaves, as of several copies
-// readers and recovery take the youngest segment's. Nil: it waits, for a place in
-// flight or a grant.
+// forMoved returns a segment for a displaced stripe: an open one whose last seq is lower, or else a spare. It
+// must be newer than the stripe's previous segment, because readers and recovery use the copy in the newest
+// segment. forMoved returns nil if the stripe must wait for an in-flight slot or a grant.
 func (c *Core) forMoved(now time.Duration, e *entry) *segment {
 	seq, from, busy := e.stripe.Seq(), e.stripe.Segment.ID, false
 	for _, s := range c.open {
@@ -58,15 +56,15 @@ func (c *Core) forMoved(now time.Duration, e *entry) *segment {
 	if c.lastK != 0 {
 		g.K = min(g.K, c.lastK)
 	}
-	for i := 0; i < c.moving.Len(); i++ { // one that any of those that wait fits in
+	for i := 0; i < c.moving.Len(); i++ { // request a length that fits the largest displaced stripe
 		d := *c.moving.At(i)
 		c.needLength = max(c.needLength, layout.ShardOffset(g.ShapeFor(d.blocks(), d.stripe.Seq()).Unit))
 	}
 	return nil
 }
 
-// forNew finds a segment for a new stripe: of the open ones the one with the
-// fewest stripes in flight; a fresh one when none is open.
+// forNew returns the open segment with the fewest stripes in flight, or opens a spare if none is open. It
+// returns nil if a new stripe must wait.
 func (c *Core) forNew(now time.Duration) *segment {
 	if c.mapped {
 		return c.forPage(now)
@@ -84,11 +82,11 @@ func (c *Core) forNew(now time.Duration) *segment {
 	return best
 }
 
-// takes tells whether s takes a new stripe of clients now. (A map checkpoint is not
-// bounded here: Place is.)
+// takes reports whether s can accept a new stripe of client writes now. Map checkpoints are bounded by
+// MaxPlace instead.
 func (c *Core) takes(s *segment) bool { return !s.cold && s.flight < c.cfg.InFlight }
 
-// oldestWarm is the oldest open segment that takes what clients write; there is one.
+// oldestWarm returns the oldest open segment for client writes. One must exist.
 func (c *Core) oldestWarm() *segment {
 	if c.open[0].cold {
 		return c.open[1]
@@ -96,8 +94,7 @@ func (c *Core) oldestWarm() *segment {
 	return c.open[0]
 }
 
-// openSpare opens the first healthy spare, of those granted after a segment, that
-// holds a stripe of n blocks.
+// openSpare opens the first healthy spare that is newer than segment after and fits a stripe of n blocks.
 func (c *Core) openSpare(now time.Duration, n layout.BlockCount, seq layout.Seq, after layout.SegmentID) *segment {
 	for i, s := range c.spares {
 		if s.pub.ID < after || !s.healthy(now) || !s.fits(n, seq) {
@@ -114,8 +111,8 @@ func (c *Core) openSpare(now time.Duration, n layout.BlockCount, seq layout.Seq,
 	return nil
 }
 
-// limited opens one segment more when the open ones have limited the writer for
-// a while: all their places in flight are taken and a full stripe is pending.
+// limited opens another segment if the open ones have been saturated for openAfter, and reports whether it
+// did. They are saturated when all their in-flight slots are taken and a full stripe is pending.
 func (c *Core) limited(now time.Duration) bool {
 	limited := c.warm() > 0 && !c.mapped && c.pendBlocks >= fullStripe(c.oldestWarm().pub.Geometry)
 	for _, s := range c.open {
@@ -133,7 +130,7 @@ func (c *Core) limited(now time.Duration) bool {
 	return false
 }
 
-// again makes the next copy of a displaced stripe: same epoch, seq and content.
+// move places the next copy of a displaced stripe in s. The copy has the same epoch, seq and content.
 func (c *Core) move(now time.Duration, e *entry, s *segment) {
 	old := e.stripe
 	old.shared = true
@@ -143,7 +140,7 @@ func (c *Core) move(now time.Duration, e *entry, s *segment) {
 	c.do(Action{Kind: Move, Stripe: st, Shards: e.parts, From: old.Header.Segment})
 }
 
-// lay gives a copy its place in s and counts it as in flight.
+// assign gives a copy its location in s and counts it as in flight.
 func (c *Core) assign(now time.Duration, e *entry, st *Stripe, s *segment, shape layout.Shape) {
 	h := st.Header
 	h.Cell, h.Volume, h.Epoch = c.cfg.Cell, c.cfg.Volume, c.cfg.Epoch

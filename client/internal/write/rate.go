@@ -9,12 +9,11 @@ import (
 const (
 	rateSlot  = time.Second
 	rateSlots = 60
-	// recentSlots are those of the latest rate.
+	// recentSlots is the window of the short-term rate.
 	recentSlots = 10
 )
 
-// rate counts the bytes of shard length that were used in the last minute, by
-// the second.
+// rate tracks the bytes of shard length used in the last minute, in one-second slots.
 type rate struct {
 	slots [rateSlots]layout.ShardOffset
 	at    int64 // number of the slot being filled
@@ -32,9 +31,8 @@ func (r *rate) add(now time.Duration, n layout.ShardOffset) {
 	r.sum += n
 }
 
-// tenSeconds is what the next ten seconds take: as much as the last ten, or as
-// ten of the last minute did on average, whichever is more. A writer that is
-// younger than that is taken to go on as it began.
+// tenSeconds estimates the shard length that the next ten seconds will use. It takes the rate of the last ten
+// seconds or the last minute, whichever is higher. Time before the first write is not counted.
 func (r *rate) tenSeconds(now time.Duration) layout.ShardOffset {
 	r.rotate(now)
 	if !r.any {
@@ -48,7 +46,7 @@ func (r *rate) tenSeconds(now time.Duration) layout.ShardOffset {
 	return max(per(recent, min(age, recentSlots)), per(r.sum, min(age, rateSlots)))
 }
 
-// per is what ten seconds take of what so many slots took.
+// per scales n, which was used over the given number of slots, to ten seconds.
 func per(n layout.ShardOffset, slots int64) layout.ShardOffset {
 	return n * recentSlots / layout.ShardOffset(slots)
 }
@@ -62,6 +60,6 @@ func (r *rate) rotate(now time.Duration) {
 	}
 	r.at = max(r.at, at)
 	if r.sum == 0 {
-		r.any = false // a writer that paused for a minute begins anew
+		r.any = false // after an idle minute, the estimate starts over
 	}
 }

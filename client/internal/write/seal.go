@@ -9,9 +9,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// Vacate ends segments as if they were full, since a device of theirs is to be emptied.
-// It still serves, so no stripe is displaced and no server avoided. Segments that are
-// neither open nor spare here are passed over.
+// Vacate closes segments as if they were full, for example to drain one of their devices. The device still
+// works, so no stripe is displaced and no server is avoided. Segments that are not open or spare are ignored.
 func (c *Core) Vacate(now time.Duration, ids []layout.SegmentID) {
 	if c.err != nil {
 		return
@@ -29,8 +28,8 @@ func (c *Core) Sealing(id layout.SegmentID) bool {
 	return slices.ContainsFunc(c.closed, func(s *segment) bool { return s.pub.ID == id })
 }
 
-// sealAll seals closed segments whose current stripes are all flushed: a seal
-// never holds a stripe that isn't. A segment that was left has none by then.
+// sealAll requests a seal for each closed segment that has no unflushed stripes (I4). An abandoned segment
+// qualifies immediately, because its unflushed stripes were displaced.
 func (c *Core) sealAll(now time.Duration) {
 	for _, s := range c.closed {
 		if c.sealable(s) && s.retry.passed(now) {
@@ -45,7 +44,7 @@ func (c *Core) sealable(s *segment) bool {
 	return s.live == 0 && !s.sealing && (!c.unrecorded || s.recorded.Count == s.seal.Count)
 }
 
-// sealOf: a map segment holds what the last recorded root holds.
+// sealOf returns the seal to record for s. A map segment is sealed as of the last recorded root.
 func (c *Core) sealOf(s *segment) stripe.Seal {
 	if c.mapped {
 		return s.recorded
@@ -68,7 +67,7 @@ func (c *Core) Sealed(now time.Duration, id layout.SegmentID, err error) {
 			c.closed = remove(c.closed, s)
 		case fatalMetaError(err):
 			c.end(errs.Wrap(err, "seal segment %d", id))
-		default: // the metadata service is away: move on first, seal later
+		default: // the metadata service is unavailable: keep writing and retry the seal later
 			s.retry.refused(now, retryMax)
 		}
 		break
@@ -76,9 +75,8 @@ func (c *Core) Sealed(now time.Duration, id layout.SegmentID, err error) {
 	c.step(now)
 }
 
-// metaEnds tells whether a refusal of the metadata service ends the writer:
-// another one took the volume, or a command was refused as wrong. All else is
-// asked again.
+// fatalMetaError reports whether an error from the metadata service stops the writer: another writer took the
+// volume, or the command was rejected as invalid. All other errors are retried.
 func fatalMetaError(err error) bool {
 	switch errs.KindOf(err) {
 	case errs.StaleEpoch, errs.LeaseLost, errs.Conflict, errs.InvalidArgument, errs.NotFound, errs.PermissionDenied:

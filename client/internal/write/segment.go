@@ -8,43 +8,43 @@ import (
 	"strake/proto/stripe"
 )
 
-// segState is where a segment is in its life, in this order.
+// segState is a segment's lifecycle state. It only increases.
 type segState uint8
 
 const (
 	spare     segState = iota // granted, never used
-	open                      // takes appends
-	full                      // takes none; sealed when its stripes are flushed
-	abandoned                 // a participant failed, or given back unused; its un-flushed stripes went elsewhere
+	open                      // accepts new stripes
+	full                      // accepts no new stripes; sealed once its stripes are flushed
+	abandoned                 // failed, or returned unused; its unflushed stripes were displaced
 )
 
-// shard is one shard of a segment as the core sees it. Stores are counted as
-// their replies come; a sync covers those up to the count when it was sent.
+// shard is the core's state for one shard of a segment. Successful appends are counted in the order of their
+// replies. A sync covers only those that were counted before it was sent.
 type shard struct {
-	Shard  // Incarnation: that of all stores counted
+	Shard  // Incarnation is the one that stored all counted appends
 	device *device
-	stored uint32 // appends answered
-	dirty  uint32 // stored at the last append that was not durable by itself
-	synced uint32 // all stores up to this count are durable
+	stored uint32 // number of successful appends
+	dirty  uint32 // value of stored after the last append without the Durable flag
+	synced uint32 // all appends up to this count are durable
 }
 
 // segment is a granted segment as the core sees it.
 type segment struct {
 	pub           *Segment
 	state         segState
-	cold          bool               // takes relocations alone
+	cold          bool               // opened for relocations; accepts no new client writes
 	end           layout.ShardOffset // where the next row begins
 	last          layout.Seq         // highest seq placed here; later ones are higher
-	knownFailures int                // failures known when it was asked for
-	stripes       int                // placed here, moved away ones included
-	live          int                // un-flushed stripes whose current copy is here
-	flight        int                // of these, not answered by all participants
+	knownFailures int                // Core.failures when the segment was requested
+	stripes       int                // stripes placed here, including those that moved away
+	live          int                // unflushed stripes whose current copy is here
+	flight        int                // live stripes that some participant has not stored yet
 	shards        []shard
 
 	seal     stripe.Seal // flushed stripes
-	recorded stripe.Seal // map segments: what the last recorded root holds
-	sealing  bool        // a SealSegment is under way
-	retry    backoff     // for its seal
+	recorded stripe.Seal // for a map segment, the seal as of the last recorded root
+	sealing  bool        // a SealSegment is in flight
+	retry    backoff     // delays SealSegment
 }
 
 func (c *Core) newSegment(g Segment) *segment {
@@ -57,12 +57,12 @@ func (c *Core) newSegment(g Segment) *segment {
 	return s
 }
 
-// room is how many payload blocks one stripe can still take.
+// room returns the most payload blocks that the segment's next stripe can hold.
 func (s *segment) room() layout.BlockCount {
 	return layout.BlockCount(s.pub.Geometry.K) * s.rows()
 }
 
-// fits tells whether a stripe of n payload blocks that is cut already fits.
+// fits reports whether a stripe with n payload blocks and the given seq can be appended to s.
 func (s *segment) fits(n layout.BlockCount, seq layout.Seq) bool {
 	unit := layout.ShardOffset(s.pub.Geometry.ShapeFor(n, seq).Unit)
 	return s.last < seq && s.stripes < MaxSegmentStripes && s.end+unit <= s.pub.Length
@@ -77,8 +77,8 @@ func (s *segment) onServer(v *server) bool {
 	return false
 }
 
-// healthy tells whether no shard is on a server that is to be avoided, and was
-// not yet when the segment was asked for: else there was no better one.
+// healthy reports whether no shard is on an avoided server. It ignores failures from before the segment was
+// requested: the request listed those servers, so the metadata service had no better placement.
 func (s *segment) healthy(now time.Duration) bool {
 	for i := range s.shards {
 		if v := s.shards[i].device.server; v.avoidUntil > now && s.knownFailures < v.failure {
@@ -88,7 +88,7 @@ func (s *segment) healthy(now time.Duration) bool {
 	return true
 }
 
-// take gives the next row to a stripe.
+// take reserves the next row for a stripe and returns its offset.
 func (s *segment) take(seq layout.Seq, unit uint32) layout.ShardOffset {
 	at := s.end
 	s.end += layout.ShardOffset(unit)
@@ -99,14 +99,14 @@ func (s *segment) take(seq layout.Seq, unit uint32) layout.ShardOffset {
 	return at
 }
 
-// Appendable tells whether a stripe may still get a place in a segment, also one whose
-// seq was given before. Once it is false it stays so.
+// Appendable reports whether a stripe, new or displaced, may still be placed in a granted segment. Once
+// false, it stays false.
 func (c *Core) Appendable(id layout.SegmentID) bool {
 	is := func(s *segment) bool { return s.pub.ID == id }
 	return slices.ContainsFunc(c.open, is) || slices.ContainsFunc(c.spares, is)
 }
 
-// spent tells whether the segment takes no more.
+// spent reports whether the segment has reached its length or its stripe limit.
 func (s *segment) spent() bool {
 	return s.end+layout.BlockSize > s.pub.Length || s.stripes >= MaxSegmentStripes
 }

@@ -14,11 +14,11 @@ type server struct {
 	appends    replyTimes
 	syncs      replyTimes
 	avoidUntil time.Duration
-	failure    int           // number of its last failure, of all servers
-	asked      bool          // a RequestMove is under way
-	moveAt     time.Duration // no RequestMove before
-	pinged     bool          // a Ping is under way
-	pingAt     time.Duration // no Ping before
+	failure    int           // Core.failures as of this server's last failure
+	asked      bool          // a RequestMove is in flight
+	moveAt     time.Duration // earliest time of the next RequestMove
+	pinged     bool          // a Ping is in flight
+	pingAt     time.Duration // earliest time of the next Ping
 }
 
 // device is what the core knows of one device.
@@ -26,16 +26,16 @@ type device struct {
 	id       layout.DeviceID
 	server   *server
 	inc      layout.Incarnation // highest one seen; 0: none yet
-	sync     *Sync              // under way or waiting to go again
-	sentAt   time.Duration      // of sync
-	resendAt time.Duration      // when sync goes again; 0: it is under way
+	sync     *Sync              // in flight or awaiting a retry
+	sentAt   time.Duration      // when sync was first sent
+	resendAt time.Duration      // when to retry sync; 0 while it is in flight
 
-	// The last append that it stored: when that was sent, and answered.
+	// When the most recently stored append was sent, and when its reply arrived.
 	lastSent, lastStored time.Duration
-	syncBehind           time.Duration // when it last stored one that was sent before sync
+	syncBehind           time.Duration // time of the last reply to an append that was sent before sync
 }
 
-// stored notes the answer to an append.
+// stored records a successful append.
 func (d *device) stored(now, sentAt time.Duration) {
 	d.lastSent, d.lastStored = sentAt, now
 	if sentAt <= d.sentAt {
@@ -43,9 +43,9 @@ func (d *device) stored(now, sentAt time.Duration) {
 	}
 }
 
-// turnOf is since when an append waits for nothing that the writer sent before it. A
-// device that works those off is not late until MaxBehind: a move sends all that
-// is not flushed at once, and would else bring about the next.
+// timerStart returns when the timeout of an append sent at sentAt starts to run. Each reply to an earlier
+// append restarts it, so a device that is working through the writer's backlog is not late until MaxBehind. A
+// failover sends all unflushed stripes at once, and would otherwise trigger the next failover.
 func (d *device) timerStart(sentAt time.Duration) time.Duration {
 	if d.lastSent <= sentAt {
 		return max(sentAt, d.lastStored)
@@ -57,11 +57,11 @@ func (d *device) timerStart(sentAt time.Duration) time.Duration {
 type peers struct {
 	servers map[layout.ServerID]*server
 	devices map[layout.DeviceID]*device
-	order   []*server // ascending, for walks in a fixed order
+	order   []*server // sorted by ID, for deterministic iteration
 	newest  [2]answer // the two servers that answered the latest requests
 }
 
-// answer is a server and when the latest request that it answered was sent.
+// answer holds the send time of the newest request that a server has answered.
 type answer struct {
 	server *server
 	sentAt time.Duration
@@ -97,7 +97,7 @@ func (p *peers) server(id layout.ServerID) *server {
 	return s
 }
 
-// avoided gives the servers that get no new segment now, what failed last first.
+// avoided returns the servers that new segments should avoid, most recent failure first.
 func (p *peers) avoided(now time.Duration) (out []layout.ServerID) {
 	for _, s := range p.order {
 		if s.avoidUntil > now {
@@ -108,9 +108,8 @@ func (p *peers) avoided(now time.Duration) (out []layout.ServerID) {
 	return out
 }
 
-// othersAnswered tells whether another server answered something that was sent
-// at or after at: only then does silence say something of this server, and not
-// of ourselves or of the network.
+// othersAnswered reports whether a server other than s has answered a request sent at or after at. Only then
+// does a missing reply point to s, rather than to the client or the network.
 func (p *peers) othersAnswered(s *server, at time.Duration) bool {
 	for _, a := range p.newest {
 		if a.server != nil && a.server != s && a.sentAt >= at {
@@ -120,7 +119,7 @@ func (p *peers) othersAnswered(s *server, at time.Duration) bool {
 	return false
 }
 
-// answered notes that s answered what was sent at sentAt.
+// answered records that s replied to a request sent at sentAt.
 func (p *peers) answered(s *server, sentAt time.Duration) {
 	first, second := &p.newest[0], &p.newest[1]
 	switch {

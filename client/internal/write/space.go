@@ -10,8 +10,8 @@ import (
 // spaceWait says what becomes of pending writes when their segment is refused for lack of space.
 type spaceWait struct {
 	enabled bool // they wait; otherwise they fail
-	// After StopWaiting, the refusal of a request after this one fails them, as long as the log
-	// still ends at lastSeq. 0: it was not called.
+	// StopWaiting sets after to the latest request; otherwise it is 0. If a later request is refused while
+	// the log still ends at lastSeq, the pending writes fail.
 	after   RequestID
 	lastSeq layout.Seq
 }

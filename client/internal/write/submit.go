@@ -8,38 +8,36 @@ import (
 	"strake/proto/stripe"
 )
 
-// part is one range of a pending write, or what is left of it; for a map writer
-// one page.
+// part is the uncut remainder of one range of a pending write. For a map writer it is one page.
 type part struct {
 	r       stripe.Range
 	write   WriteID
 	ord     uint64
 	at      time.Duration     // when it was submitted
-	first   layout.BlockCount // of the write's payload, for Write ranges
+	first   layout.BlockCount // offset in the write's payload, for Write ranges
 	last    bool              // the write's last range
-	durable bool              // the write's
+	durable bool              // Write.Durable
 	eager   bool              // its appends carry the Durable flag
 }
 
-// waiter is a write that is cut as a whole and waits for seq.
+// waiter is a write with nothing left to cut. It waits for its last stripe, seq.
 type waiter struct {
 	write   WriteID
 	seq     layout.Seq
 	durable bool
-	err     error // cut short: what it ends with
+	err     error // the write's result if its remainder was refused
 }
 
-// flush is a Flush that waits. Its target is known once the writes before it
-// are cut.
+// flush is an incomplete flush. Its target seq is known once all earlier writes are cut.
 type flush struct {
 	id     FlushID
 	ord    uint64
 	target layout.Seq
 }
 
-// Submit takes a write in. An error means that it was not taken: Overloaded at
-// the memory cap (wait for Resume), TooLarge past MaxWrite, InvalidArgument,
-// Closed after Release, or the error that ended the writer.
+// Submit queues a write. An error means that the write was not accepted: Overloaded at the memory cap (wait
+// for Resume), TooLarge above MaxWrite, InvalidArgument, Closed after Release, or the error that stopped the
+// writer.
 func (c *Core) Submit(now time.Duration, w Write) error {
 	blocks, err := c.admit(w)
 	if err != nil {
@@ -102,9 +100,8 @@ func (c *Core) Flush(now time.Duration, id FlushID) {
 	c.step(now)
 }
 
-// FlushAcked asks that all writes acknowledged so far become flushed. It makes
-// no stripe of what is pending and waits for none in flight, so that many
-// writers who flush do not cut each other's stripes short.
+// FlushAcked requests a flush of all writes acknowledged so far. It neither cuts pending writes nor waits for
+// unacknowledged stripes, so concurrent callers that flush do not shorten each other's stripes.
 func (c *Core) FlushAcked(now time.Duration, id FlushID) {
 	c.flushHistory.flushed()
 	if c.err != nil || c.acked <= c.flushed {
@@ -127,7 +124,7 @@ func (c *Core) resolve() {
 	}
 }
 
-// cutWhole notes that the last block of a write is cut.
+// cutWhole records that a write has nothing left to cut, and queues it to complete with err at seq.
 func (c *Core) cutWhole(p part, seq layout.Seq, err error) {
 	c.begun = false
 	c.ordCut = p.ord
@@ -136,8 +133,7 @@ func (c *Core) cutWhole(p part, seq layout.Seq, err error) {
 	}
 }
 
-// ackWrites answers the writes whose stripes are acknowledged; durable ones
-// wait on for the flush.
+// ackWrites completes the writes whose stripes are acknowledged. Durable writes go on to wait for the flush.
 func (c *Core) ackWrites() {
 	for c.acks.Len() > 0 && c.acks.At(0).seq <= c.acked {
 		w := c.acks.Pop()
@@ -149,7 +145,7 @@ func (c *Core) ackWrites() {
 	}
 }
 
-// flushWaiters answers durable writes and flushes up to the flushed seq.
+// flushWaiters completes durable writes and flushes up to the flushed seq.
 func (c *Core) flushWaiters() {
 	for c.durables.Len() > 0 && c.durables.At(0).seq <= c.flushed {
 		w := c.durables.Pop()
@@ -163,9 +159,9 @@ func (c *Core) flushWaiters() {
 	}
 }
 
-// refuse answers writes that are not cut with err, in order, all of them or up to
-// the first that is bare. One that is cut in part waits for what is cut of it, so
-// that nothing refers to its buffers after its answer if it is durable.
+// refuse fails pending writes with err, in order. Unless all is set, it stops at the first write without
+// payload. A partly cut write first waits for the stripes that it already has. This ensures that nothing
+// refers to a durable write's buffers after its WriteDone.
 func (c *Core) refuse(err error, all bool) {
 	for whole := true; c.pending.Len() > 0; {
 		if whole && !all && c.noPayload() {
@@ -190,8 +186,7 @@ func (c *Core) refuse(err error, all bool) {
 	c.flushWaiters()
 }
 
-// bare tells whether the first pending write, or what is left of it, has no
-// payload: a discard takes no room.
+// noPayload reports whether the rest of the first pending write has no payload, as with a discard.
 func (c *Core) noPayload() bool {
 	if c.mapped || c.pending.Len() == 0 {
 		return false

@@ -9,9 +9,9 @@ import (
 	"strake/proto/frame"
 )
 
-// sync starts a round of syncs when something is to be flushed and all
-// stripes up to there are stored: one Sync to each device with stores that are
-// not durable. One round at a time: what comes meanwhile shares the next.
+// sync starts a round of syncs once all stripes up to the flush goal are stored. A round sends one Sync to
+// each device that has non-durable appends. Only one round runs at a time, and flushes that arrive during it
+// share the next.
 func (c *Core) sync(now time.Duration) {
 	c.autoFlush(now)
 	goal := c.goal()
@@ -32,8 +32,8 @@ func (c *Core) sync(now time.Duration) {
 	}
 }
 
-// ownWish makes the writer flush by itself at SyncBytes or half of its cap, or when
-// the oldest stripe is a second old.
+// autoFlush starts a flush of the whole log when the held payload reaches SyncBytes or half the memory cap,
+// when the oldest stripe is SyncAfter old, or during a release.
 func (c *Core) autoFlush(now time.Duration) {
 	if c.autoGoal > c.flushed || c.log.Len() == 0 {
 		return
@@ -43,7 +43,7 @@ func (c *Core) autoFlush(now time.Duration) {
 	}
 }
 
-// goal is the next seq that somebody wants flushed, 0 when nobody does.
+// goal returns the lowest seq for which a flush is wanted, or 0 if there is none.
 func (c *Core) goal() layout.Seq {
 	goal := layout.Seq(0)
 	want := func(seq layout.Seq) {
@@ -64,8 +64,7 @@ func (c *Core) goal() layout.Seq {
 	return goal
 }
 
-// storedThrough tells whether all participants have the current copies of all
-// stripes up to seq.
+// storedThrough reports whether all participants have the current copies of all stripes up to seq.
 func (c *Core) storedThrough(seq layout.Seq) bool {
 	if c.moving.Len() > 0 && (*c.moving.At(0)).stripe.Seq() <= seq {
 		return false
@@ -78,7 +77,7 @@ func (c *Core) storedThrough(seq layout.Seq) bool {
 	return true
 }
 
-// mark adds a segment's shards that need it to the syncs of the round.
+// mark adds a segment's shards that have non-durable appends to the round.
 func (c *Core) mark(s *segment) {
 	for i := range s.shards {
 		sh := &s.shards[i]
@@ -123,7 +122,7 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 	d := c.syncing(id)
 	if d == nil {
 		c.timeoutFloor.staleReply(now, requestKey{sync: id}, f)
-		return // of a server that was left meanwhile
+		return // the server was abandoned in the meantime
 	}
 	if f == retryable {
 		d.resendAt = now + overloadedWait

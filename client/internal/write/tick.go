@@ -2,7 +2,7 @@ package write
 
 import "time"
 
-// Tick does what time has made due.
+// Tick runs the timers that have expired.
 func (c *Core) Tick(now time.Duration) {
 	if c.err != nil {
 		return
@@ -11,11 +11,11 @@ func (c *Core) Tick(now time.Duration) {
 		c.scan(now)
 	}
 	c.resend(now)
-	c.cold.retry.passed(now) // the caller of RelocationRoom asks again
+	c.cold.retry.passed(now) // only clears the timer; the next RelocationRoom call retries
 	c.step(now)
 }
 
-// NextTick is when Tick is next due; ok is false when nothing waits for time.
+// NextTick returns when Tick is next due. ok is false if no timer is set.
 func (c *Core) NextTick() (at time.Duration, ok bool) {
 	if c.err != nil {
 		return 0, false
@@ -53,7 +53,7 @@ func (c *Core) NextTick() (at time.Duration, ok bool) {
 	return at, ok
 }
 
-// placeTick: what pending and displaced stripes wait for.
+// placeTick calls want with each timer that allocations, pending writes and displaced stripes wait for.
 func (c *Core) placeTick(want func(time.Duration)) {
 	for _, b := range []*backoff{&c.retry, &c.spareRetry} {
 		if b.at != 0 && c.mayAllocate() {
@@ -76,7 +76,7 @@ func (c *Core) placeTick(want func(time.Duration)) {
 	}
 }
 
-// resend sends again what was refused as overloaded a while ago.
+// resend retries the appends and syncs whose retry delay has passed.
 func (c *Core) resend(now time.Duration) {
 	for _, e := range c.flight {
 		if e.resend != 0 && now >= e.resendAt {

@@ -3,29 +3,29 @@ package write
 import "time"
 
 const (
-	// Patience is how long a participant may take while the writer is patient.
+	// Patience is the minimum request timeout after a timeout has proved spurious.
 	Patience = MaxLate / 2
-	// patientFor is how long it is, after the last sign that servers are merely busy.
+	// raisedFloorFor is how long that minimum applies after the last sign that servers are merely busy.
 	raisedFloorFor = time.Minute
 )
 
-// owed names an answer: to a sync, or to an append.
+// requestKey identifies a sync or an append.
 type requestKey struct {
 	sync   SyncID
 	append Reply // without the incarnation
 }
 
-// patience keeps a writer from running from one busy server to the next, at the price of
-// some seals each time. If the answer for which a server was left comes after all, and
-// soon, the time-out was spurious (as for TCP in RFC 3522 and RFC 4015). From then on
-// nobody is late before Patience, for as long as answers take longer than MinLate.
+// timeoutFloor keeps a writer from failing over from one busy server to the next, which costs seals each
+// time. If the request that caused a failover is answered within [Patience] after all, the timeout was
+// spurious (as for TCP in RFC 3522 and RFC 4015). The minimum timeout then rises from [MinLate] to
+// [Patience], and stays there while replies keep taking longer than MinLate.
 type timeoutFloor struct {
-	timedOut requestKey // for which a server was left last
+	timedOut requestKey // the request that caused the last failover on timeout
 	sentAt   time.Duration
 	until    time.Duration
 }
 
-// least is the time before which no participant is late.
+// current returns the minimum timeout.
 func (p *timeoutFloor) current(now time.Duration) time.Duration {
 	if now < p.until {
 		return Patience
@@ -33,7 +33,8 @@ func (p *timeoutFloor) current(now time.Duration) time.Duration {
 	return MinLate
 }
 
-// belated takes in an answer that counts no more. It may be that the shard is sealed by now.
+// staleReply raises the floor if a reply that no longer counts shows that the timeout was spurious. shardGone
+// also shows that, because the abandoned shard may have been sealed in the meantime.
 func (p *timeoutFloor) staleReply(now time.Duration, o requestKey, f fault) {
 	responsive := f == none || f == retryable || f == shardGone
 	if o.append.Incarnation = 0; responsive && o == p.timedOut && now-p.sentAt < Patience {
@@ -41,7 +42,7 @@ func (p *timeoutFloor) staleReply(now time.Duration, o requestKey, f fault) {
 	}
 }
 
-// answered takes in a good answer that counts.
+// answered records a successful reply. A slow one keeps a raised floor up.
 func (p *timeoutFloor) answered(now, sentAt time.Duration) {
 	if now < p.until && now-sentAt > MinLate {
 		p.until = now + raisedFloorFor

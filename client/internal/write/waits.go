@@ -6,9 +6,9 @@ import (
 	"strake/internal/layout"
 )
 
-// Waits tells what holds the writer up, and since how long: the server that the
-// oldest acknowledgement waits for or, when none does, the oldest sync; server 0: it
-// waits for a segment. ok is false when nothing waits.
+// Waits returns the server that is holding the writer up, and for how long. It checks the oldest
+// unacknowledged stripe, then the pending writes, then the oldest sync. Server 0 means that the writer is
+// waiting for a segment. ok is false if nothing waits.
 func (c *Core) Waits(now time.Duration) (server layout.ServerID, wait time.Duration, ok bool) {
 	if c.err != nil {
 		return 0, 0, false

@@ -9,21 +9,21 @@ import (
 	"strake/proto/stripe"
 )
 
-// Cell is servers, a metadata service and the messages under way.
+// Cell simulates chunk servers, a metadata service and the messages in flight.
 type Cell struct {
 	Rand     *rand.Rand
 	Servers  []*Server // one device each
 	Segments map[layout.SegmentID]*Segment
-	Order    []layout.SegmentID // of creation
+	Order    []layout.SegmentID // in order of creation
 	Epoch    layout.Epoch       // of the volume, in the metadata service
 	Away     bool               // the metadata service can't be reached
-	Full     bool               // and answers allocations with NoSpace, but urgent ones
+	Full     bool               // allocations fail with NoSpace, unless urgent or cold
 	Rows     int                // blocks per shard of new segments: 1 to Rows
-	Faults   int                // of 1000 requests to servers fail for a reason of their own
+	Faults   int                // injected failures per 1000 requests to servers
 	tasks    []task
 }
 
-// Segment is what the metadata service knows of one.
+// Segment is the metadata service's record of a segment.
 type Segment struct {
 	write.Segment
 	Epoch layout.Epoch
@@ -42,14 +42,14 @@ type Server struct {
 	ID     layout.ServerID
 	Inc    layout.Incarnation
 	Down   bool // refuses connections
-	Hung   bool // what is sent to it stays under way
-	Lost   bool // for ever
+	Hung   bool // messages to it stay in flight
+	Lost   bool // permanently gone, with its data
 	Fence  layout.Epoch
 	Shards map[layout.ShardKey]map[layout.Seq]*Record
 }
 
 type task struct {
-	server *Server // that must not hang
+	server *Server // if not nil, delivery waits while this server is hung
 	run    func()
 }
 
@@ -67,7 +67,7 @@ func (c *Cell) Server(id layout.ServerID) *Server { return c.Servers[id-1] }
 
 func (c *Cell) send(s *Server, run func()) { c.tasks = append(c.tasks, task{s, run}) }
 
-// Waiting counts the messages under way.
+// Waiting returns the number of messages in flight.
 func (c *Cell) Waiting() int { return len(c.tasks) }
 
 // Deliver runs one of the oldest messages that are not stuck at a hung server.
@@ -88,7 +88,7 @@ func (c *Cell) Deliver() bool {
 	return true
 }
 
-// fault is a reason of its own, seldom.
+// fault returns a random error with probability Faults/1000.
 func (c *Cell) fault() error {
 	if c.Rand.IntN(1000) >= c.Faults {
 		return nil
@@ -113,7 +113,7 @@ func (s *Server) Append(key layout.ShardKey, h *stripe.Header, durable bool) (la
 	return s.Inc, nil
 }
 
-// Sync makes shards durable, in the incarnation that is named.
+// Sync makes shards durable. It fails if the request names another incarnation.
 func (s *Server) Sync(y *write.Sync, epoch layout.Epoch) error {
 	if err := s.refuses(epoch); err != nil {
 		return err
@@ -139,7 +139,7 @@ func (s *Server) refuses(epoch layout.Epoch) error {
 	return nil
 }
 
-// Crash restarts a server: what is not durable is lost, all or in part.
+// Crash restarts a server, which loses a random subset, or all, of its non-durable records.
 func (s *Server) Crash(r *rand.Rand) {
 	all := r.IntN(2) == 0
 	for _, key := range sortedKeys(s.Shards) {
@@ -152,10 +152,10 @@ func (s *Server) Crash(r *rand.Rand) {
 	s.Inc++
 }
 
-// Lose takes a server away for ever.
+// Lose removes a server and its data permanently.
 func (s *Server) Lose() { s.Lost, s.Shards = true, nil }
 
-// Readable tells whether a stripe's copy can be decoded from what servers have.
+// Readable reports whether the servers hold enough units to decode a copy of a stripe.
 func (c *Cell) Readable(seg *Segment, h *stripe.Header) bool {
 	n := 0
 	for i, sh := range seg.Shards {

@@ -125,7 +125,7 @@ func (d *Driver) onSeal(seal *stripe.Seal) {
 	})
 }
 
-// sealOf makes the seal anew: the flushed stripes whose current copy is there.
+// sealOf computes the expected seal from the flushed stripes whose current copy is in the segment.
 func (d *Driver) sealOf(id layout.SegmentID) stripe.Seal {
 	want := stripe.NewSeal(id, d.Cell.Segments[id].Geometry)
 	for q := d.First; q <= d.Flushed; q++ {
@@ -188,7 +188,7 @@ func (d *Driver) onReleased(seq layout.Seq) {
 	}
 }
 
-// Settled tells what is still owed: every write and flush gets one answer.
+// Settled returns an error if any write or flush has not completed.
 func (d *Driver) Settled() error {
 	for _, t := range d.order {
 		if !t.done {

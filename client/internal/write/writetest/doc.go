@@ -1,7 +1,6 @@
-// Package writetest is a cell in memory for tests of the write path and of
-// recovery: shards that store, lose, sync and crash, a metadata service that
-// grants, seals and goes away, messages in any order, and a driver that runs a
-// real write.Core on them and checks what it does.
+// Package writetest is an in-memory cell for tests of the write path and recovery. Its servers can crash and
+// lose data, its metadata service can become unreachable, and its messages are reordered. A Driver runs a
+// real write.Core against the cell and checks every action.
 //
-// All of it depends on one random source: a seed makes one history.
+// All randomness comes from one source, so a seed determines the history.
 package writetest

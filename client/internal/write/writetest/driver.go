@@ -10,8 +10,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// Driver is a shell without bytes: it runs a core on a cell and checks each
-// action against what it knows (see check.go).
+// Driver is a shell that carries no payload. It runs a core against a Cell and checks each action against its
+// own model (see check.go).
 type Driver struct {
 	Cell  *Cell
 	Core  *write.Core
@@ -22,7 +22,7 @@ type Driver struct {
 	Acked, Flushed layout.Seq
 	Stripes        []*Stripe // by seq - first
 	First          layout.Seq
-	Ended          error // Fail's, or Closed once released
+	Ended          error // the error of Fail, or Closed once released
 	Broken         error // the first rule that was broken
 	Log            func(string)
 
@@ -38,7 +38,7 @@ type Driver struct {
 	overload int  // percent of appends refused
 }
 
-// Stripe is what the driver knows of one.
+// Stripe is the driver's record of a stripe.
 type Stripe struct {
 	Now    *write.Stripe // the current copy
 	Header *stripe.Header
@@ -47,8 +47,8 @@ type Stripe struct {
 
 // promise is what must be flushed when a flush is done.
 type promise struct {
-	writes int        // that were submitted before it
-	seq    layout.Seq // and up to here
+	writes int        // the first this many writes of Driver.order
+	seq    layout.Seq // all stripes up to this seq
 }
 
 type tracked struct {
@@ -62,7 +62,7 @@ type tracked struct {
 	err     error
 }
 
-// NewDriver starts a writer after seq last.
+// NewDriver starts a writer whose log continues after cfg.LastSeq.
 func NewDriver(c *Cell, cfg write.Config) *Driver {
 	cfg.Cell, cfg.Volume = 1, 1
 	return &Driver{Cell: c, Core: write.New(cfg), Epoch: cfg.Epoch, Want: cfg.Geometry, First: cfg.LastSeq + 1,
@@ -74,7 +74,7 @@ func NewDriver(c *Cell, cfg write.Config) *Driver {
 // Overload sets the percentage of appends that are refused as overloaded.
 func (d *Driver) Overload(percent int) { d.overload = percent }
 
-// Budget says whether moves by time-out are granted.
+// Budget sets whether failovers on timeout are granted.
 func (d *Driver) Budget(granted bool) { d.granted = granted }
 
 // Submit hands a write to the core.
@@ -98,7 +98,7 @@ func (d *Driver) Submit(w write.Write) error {
 	return err
 }
 
-// Relocate hands the core a relocation, for which it has just been ready.
+// Relocate submits a relocation. RelocationRoom must have just reported ready.
 func (d *Driver) Relocate(id write.WriteID, r stripe.Range) {
 	t := &tracked{id: id, blocks: layout.BlockCount(r.Count)}
 	d.writes[id], d.order, d.held = t, append(d.order, t), d.held+t.blocks.Bytes()
@@ -120,7 +120,7 @@ func (d *Driver) FlushAcked(id write.FlushID) {
 	d.take()
 }
 
-// Tick moves time on, by a random step or to the next thing due.
+// Tick advances time by a random step, but not past the core's next timer.
 func (d *Driver) Tick(most time.Duration) {
 	step := time.Duration(d.Cell.Rand.Int64N(int64(most)))
 	if at, ok := d.Core.NextTick(); ok && at < d.Now+step {
@@ -167,8 +167,8 @@ func (d *Driver) take() {
 	}
 }
 
-// cutShort is the payload of writes that are cut in part: the core may have
-// dropped the rest of it, for want of space, before it answers them.
+// cutShort returns the uncut payload bytes of writes that may be partly cut. If space ran out, the core may
+// have dropped those bytes before it completes the writes.
 func (d *Driver) cutShort() (n int64) {
 	for _, t := range d.order {
 		if !t.done && (t.cut > 0 || t.bare) {
@@ -265,7 +265,7 @@ func (d *Driver) onAllocate(a *write.Allocation) {
 	})
 }
 
-// onPing finds a server silent at random: when to move is no matter of safety.
+// onPing reports a server as unresponsive at random, because safety must not depend on failover timing.
 func (d *Driver) onPing(id layout.ServerID) {
 	d.Cell.send(nil, func() {
 		d.Core.Pinged(d.Now, id, d.granted && d.Cell.Rand.IntN(2) == 0)

@@ -11,8 +11,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// Grant places segments on servers that are up, not on avoided ones if that can
-// be; k narrows when servers are few, m doesn't.
+// Grant places segments on servers that are up, and uses avoided servers only if it must. With too few
+// servers it reduces k, never m.
 func (c *Cell) Grant(epoch layout.Epoch, want layout.Geometry, a *write.Allocation) ([]write.Segment, error) {
 	if err := c.metaRefuses(epoch); err != nil {
 		return nil, err
