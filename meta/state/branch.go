@@ -26,7 +26,7 @@ func (t *machine) branch(f *Frozen, epoch layout.Epoch) *Volume {
 }
 
 func (c CloneVolume) check() error {
-	if err := checkFrozenRef("clone volume", c.Volume, c.Snapshot); err != nil {
+	if err := checkSnapshotRef("clone volume", c.Volume, c.Snapshot); err != nil {
 		return err
 	}
 	if err := layout.CheckName("tenant", cmp.Or(c.Tenant, layout.DefaultTenant)); err != nil {
@@ -59,7 +59,7 @@ func (c CloneVolume) apply(t *machine, r *Result) error {
 }
 
 func (c RollbackVolume) check() error {
-	return checkFrozenRef("roll back volume", c.Volume, c.Snapshot)
+	return checkSnapshotRef("roll back volume", c.Volume, c.Snapshot)
 }
 
 // apply lets a branch from the snapshot take the volume's name. What the volume
@@ -95,7 +95,7 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 	case old.Unsealed > 0:
 		return errs.New(errs.Busy, op, "its writer has exited and it is not recovered yet").WithHint("retry later")
 	}
-	kept := t.freeze(old, name, AutomaticSnapshot, old.LastSeq, c.AtUnix, r)
+	kept := t.takeSnapshot(old, name, AutomaticSnapshot, old.LastSeq, c.AtUnix, r)
 	v := t.branch(f, max(old.Epoch, f.Epoch))
 	v.Tenant, v.Name, v.Class, v.Family = old.Tenant, old.Name, old.Class, old.FamilyID()
 	old.Removed, old.Purged, old.Undecided = true, true, ""
@@ -110,7 +110,7 @@ func (c PinSnapshot) check() error {
 	if c.Snapshot != 0 {
 		return nil
 	}
-	return checkFrozenRef("open snapshot", c.Volume, c.Name)
+	return checkSnapshotRef("open snapshot", c.Volume, c.Name)
 }
 
 // apply lets a session read a snapshot for as long as it wants, also when the

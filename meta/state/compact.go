@@ -67,11 +67,11 @@ func (c CompactSnapshots) apply(t *machine, r *Result) error {
 	if c.Root.Root.Number <= v.Root.Number { // a repeat, or an error
 		return c.Root.apply(t, r)
 	}
-	snapshots, err := c.judgeSnapshots(t, v)
+	snapshots, err := c.checkSnapshots(t, v)
 	if err != nil {
 		return err
 	}
-	if err := cmp.Or(c.judgeNew(t, v), c.judgeReleased(t, v, snapshots)); err != nil {
+	if err := cmp.Or(c.checkNew(t, v), c.checkReleased(t, v, snapshots)); err != nil {
 		return err
 	}
 	kept := c.keptForClones(t, snapshots)
@@ -129,7 +129,7 @@ func (t *machine) dropKept(v *Volume, r *Result) {
 }
 
 // judgeSnapshots returns the changed records of the snapshots that still exist.
-func (c CompactSnapshots) judgeSnapshots(t *machine, v *Volume) (map[layout.SnapshotID]*Frozen, error) {
+func (c CompactSnapshots) checkSnapshots(t *machine, v *Volume) (map[layout.SnapshotID]*Frozen, error) {
 	changed, view := map[layout.SnapshotID]*Frozen{}, t.View()
 	for _, s := range c.Snapshots {
 		f := t.SnapshotOf(s.Snapshot)
@@ -150,7 +150,7 @@ func (c CompactSnapshots) judgeSnapshots(t *machine, v *Volume) (map[layout.Snap
 }
 
 // judgeNew checks that the new segments are the writer's own, and that no root refers to them.
-func (c CompactSnapshots) judgeNew(t *machine, v *Volume) error {
+func (c CompactSnapshots) checkNew(t *machine, v *Volume) error {
 	for i, seal := range slices.Concat(c.Shared, c.Unshared, c.Pages) {
 		s, isCopy := t.Segment(seal.Segment), i < len(c.Shared)+len(c.Unshared)
 		switch {
@@ -167,7 +167,7 @@ func (c CompactSnapshots) judgeNew(t *machine, v *Volume) error {
 }
 
 // judgeReleased checks that nothing will refer to the released segments.
-func (c CompactSnapshots) judgeReleased(t *machine, v *Volume, changed map[layout.SnapshotID]*Frozen) error {
+func (c CompactSnapshots) checkReleased(t *machine, v *Volume, changed map[layout.SnapshotID]*Frozen) error {
 	var released []*Segment
 	for _, id := range c.Released {
 		switch s := t.Segment(id); {

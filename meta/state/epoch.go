@@ -88,8 +88,8 @@ func (c CloseEpoch) apply(t *machine, r *Result) error {
 	if c.Undecided != "" {
 		return c.block(t, v, r)
 	}
-	if stands := t.Vouched(v); !v.Closed && c.Cut < stands {
-		return errs.New(errs.Conflict, op, "volume %s: cut %d, but seals, cuts, root and snapshots require seq %d", v.FullName(), c.Cut, stands).
+	if minCut := t.Vouched(v); !v.Closed && c.Cut < minCut {
+		return errs.New(errs.Conflict, op, "volume %s: cut %d, but seals, cuts, root and snapshots require seq %d", v.FullName(), c.Cut, minCut).
 			WithHint("the log cannot end before data that is sealed or in a snapshot")
 	}
 	todo, err := t.JudgeSeals(op, v, c.Seals, c.allow)

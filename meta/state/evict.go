@@ -47,9 +47,9 @@ func (c EvictTag) apply(t *machine, r *Result) error {
 	}
 	t.MoveToEmptyBranch(*f, head, c.Archive)
 	v := t.Volume(f.Volume) // the branch that the tag has left
-	t.looseEnds(v)
+	t.scheduleFreeing(v)
 	t.PutVolume(v)
-	t.settle(v, r)
+	t.releaseUnused(v, r)
 	r.Volume = head.ID
 	r.emit(SnapshotGone{Snapshot: f.ID, Volume: v.ID})
 	return nil
@@ -80,8 +80,8 @@ func (c AdoptSnapshot) apply(t *machine, r *Result) error {
 		if err != nil {
 			return err
 		}
-		t.removeFrozen(f, r)
-		t.settle(t.Volume(placeholder), r)
+		t.removeSnapshot(f, r)
+		t.releaseUnused(t.Volume(placeholder), r)
 		return nil
 	case err != nil || head.ID == scratch.ID:
 		scratch.Name = c.Volume

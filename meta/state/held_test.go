@@ -45,7 +45,7 @@ func TestWhatARemovalFreesIsWhatWasTold(t *testing.T) {
 				}
 				told, _ := view.Frees(f)
 				after := &State{t: &machine{s.t.Clone()}}
-				after.t.removeFrozen(after.t.SnapshotOf(id), &Result{})
+				after.t.removeSnapshot(after.t.SnapshotOf(id), &Result{})
 				if freed := before - neededBytes(after.t); freed != told {
 					t.Fatalf("seed %d index %d: removing %+v frees %d bytes, told were %d", seed, view.Applied(), f, freed, told)
 				}

@@ -70,13 +70,13 @@ func (c AcquireLease) resolve(t *machine) (*Volume, error) {
 // endUnsealed ends the unsealed segments that need no recovery, and with
 // givenBack also open data segments, which their writer says are empty. It
 // tells how many are left.
-func (t *machine) endUnsealed(v *Volume, r *Result, givenBack bool) (left int) {
+func (t *machine) endUnsealed(v *Volume, r *Result, releasing bool) (left int) {
 	for _, id := range t.Members(t.Unsealed, uint64(v.ID)) {
 		s := t.Segment(id)
 		switch {
 		case s.State == Open && s.Map && s.Listed:
 			t.sealSegment(s, s.Seal, v, r)
-		case s.State == Open && !s.Map && !givenBack:
+		case s.State == Open && !s.Map && !releasing:
 			left++
 		default:
 			t.setDropped(s, v, r)
@@ -138,12 +138,12 @@ func (t *machine) abandonLease(v *Volume, session layout.SessionID, r *Result) e
 		r.Repeat = true
 		return nil
 	}
-	t.letGo(v, r)
+	t.clearHolder(v, r)
 	return nil
 }
 
 // letGo takes a lease from its holder and leaves the epoch as it is.
-func (t *machine) letGo(v *Volume, r *Result) {
+func (t *machine) clearHolder(v *Volume, r *Result) {
 	session := v.Holder
 	v.Holder = 0
 	t.PutVolume(v)
@@ -214,7 +214,7 @@ func (t *machine) endSession(id layout.SessionID, expired bool, r *Result) error
 	var volumes []layout.VolumeID
 	t.Held.Ascend(uint64(id), 0, func(v uint64) bool { volumes = append(volumes, layout.VolumeID(v)); return true })
 	for _, volume := range volumes {
-		t.letGo(t.Volume(volume), r)
+		t.clearHolder(t.Volume(volume), r)
 	}
 	t.dropSession(session, r)
 	r.emit(SessionEnded{Session: id, Expired: expired})

@@ -9,7 +9,7 @@ import (
 )
 
 // memorable tells whether repeats of the command must be looked up.
-func memorable(c Command) bool {
+func needsDedup(c Command) bool {
 	switch c.Type() {
 	case TypeOpenSession, TypeCreateVolume, TypeResizeVolume, TypeRemoveVolume, TypeUndeleteVolume, TypeAcquireLease,
 		TypeSetClass, TypeRemoveClass, TypeRenewReservation,
@@ -35,7 +35,7 @@ func fingerprint(c Command) uint64 {
 // unequal one. ok is false when the command is new.
 func (t *machine) repeated(c Command) (r Result, ok bool) {
 	was, found := t.Recent.Get(c.CommandID())
-	if !found || !memorable(c) {
+	if !found || !needsDedup(c) {
 		return Result{}, false
 	}
 	if was.Print != fingerprint(c) {
@@ -51,7 +51,7 @@ func (t *machine) repeated(c Command) (r Result, ok bool) {
 
 // remember keeps a command for its repeats and forgets the oldest past the bound.
 func (t *machine) remember(c Command, r *Result) {
-	if !memorable(c) {
+	if !needsDedup(c) {
 		return
 	}
 	t.PutRemembered(&catalog.Remembered{ID: c.CommandID(), Index: t.Applied, Print: fingerprint(c),

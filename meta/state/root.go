@@ -35,11 +35,11 @@ func (c RecordRoot) apply(t *machine, r *Result) error {
 	if err := c.checkRoot(v); err != nil {
 		return err
 	}
-	lists, err := c.judgeLists(t, v)
+	lists, err := c.checkMapLists(t, v)
 	if err != nil {
 		return err
 	}
-	retired, err := c.judgeRetired(t, v)
+	retired, err := c.toRetire(t, v)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func (c RecordRoot) apply(t *machine, r *Result) error {
 	}
 	t.PutVolume(v)
 	r.emit(RootRecorded{Volume: v.ID, Number: v.Root.Number, Covers: v.Root.Covers})
-	t.settle(v, r)
+	t.releaseUnused(v, r)
 	return nil
 }
 
@@ -86,7 +86,7 @@ func (c RecordRoot) checkRoot(v *Volume) error {
 // judgeLists checks what the root says of unsealed map segments. Lists only
 // grow, because a page that a root names must stay readable. Lists of segments
 // that were sealed meanwhile must be their seals; empty ones say nothing.
-func (c RecordRoot) judgeLists(t *machine, v *Volume) ([]Seal, error) {
+func (c RecordRoot) checkMapLists(t *machine, v *Volume) ([]Seal, error) {
 	lists, err := t.JudgeSeals("record root", v, c.MapLists, func(s *Segment, _ *Seal) error {
 		if !s.Map || s.State != Open {
 			return errs.New(errs.InvalidArgument, "record root", "segment %d is %v, not an open map segment", s.ID, s.State)
@@ -107,7 +107,7 @@ func (c RecordRoot) judgeLists(t *machine, v *Volume) ([]Seal, error) {
 // names, not which of them are sealed. Those that are retired or gone already,
 // that are not sealed yet, or that end above what the root covers are left out;
 // a later root may retire them. Those of a branch's ancestors are theirs.
-func (c RecordRoot) judgeRetired(t *machine, v *Volume) ([]*Segment, error) {
+func (c RecordRoot) toRetire(t *machine, v *Volume) ([]*Segment, error) {
 	if v.Purged { // its empty head says nothing about what its newest snapshot refers to
 		return nil, nil
 	}

@@ -127,7 +127,7 @@ func (c MarkDeleted) check() error { return checkSegmentList("mark deleted", c.S
 
 // judge looks at each named segment before any is changed: false skips it, an
 // error refuses the whole command.
-func (t *machine) judge(op string, ids []layout.SegmentID, ok func(s *Segment) (bool, error)) (todo []layout.SegmentID, err error) {
+func (t *machine) selectSegments(op string, ids []layout.SegmentID, ok func(s *Segment) (bool, error)) (todo []layout.SegmentID, err error) {
 	seen := make(map[layout.SegmentID]bool, len(ids))
 	for _, id := range ids {
 		s, err := t.Named(op, id)
@@ -158,7 +158,7 @@ func (t *machine) change(ids []layout.SegmentID, fn func(s *Segment, v *Volume))
 
 func (c OpenSegments) apply(t *machine, r *Result) error {
 	op := "open segments"
-	todo, err := t.judge(op, c.Segments, func(s *Segment) (bool, error) {
+	todo, err := t.selectSegments(op, c.Segments, func(s *Segment) (bool, error) {
 		if s == nil || s.State == Dropped {
 			return false, errs.New(errs.StaleEpoch, op, "a segment was released before its shards were created").WithHint("do not use it; allocate again")
 		}
@@ -180,7 +180,7 @@ func (c OpenSegments) apply(t *machine, r *Result) error {
 
 func (c DropSegments) apply(t *machine, r *Result) error {
 	op := "drop segments"
-	todo, err := t.judge(op, c.Segments, func(s *Segment) (bool, error) {
+	todo, err := t.selectSegments(op, c.Segments, func(s *Segment) (bool, error) {
 		if s != nil && s.State != Allocated && s.State != Dropped {
 			return false, errs.New(errs.Conflict, op, "segment %d is %v: a writer may have stripes there", s.ID, s.State).
 				WithHint("seal it")

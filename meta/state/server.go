@@ -57,7 +57,7 @@ func (c RegisterServer) apply(t *machine, r *Result) error {
 	for _, report := range c.Devices {
 		s.Devices = append(s.Devices, t.registerDevice(s.ID, report, r))
 	}
-	t.leaveOut(s, old, r)
+	t.markMissingDown(s, old, r)
 	t.PutServer(s)
 	r.Cell, r.Server, r.Devices = t.Cell.ID, s.ID, slices.Clone(s.Devices)
 	return nil
@@ -133,7 +133,7 @@ func (t *machine) takeDevice(from, to layout.ServerID, id layout.DeviceID) {
 }
 
 // leaveOut keeps the devices that a registration no longer names, as down.
-func (t *machine) leaveOut(s *Server, old []layout.DeviceID, r *Result) {
+func (t *machine) markMissingDown(s *Server, old []layout.DeviceID, r *Result) {
 	for _, id := range old {
 		d, _ := t.Devices.Get(id)
 		if d.Server != s.ID || slices.Contains(s.Devices, id) {

@@ -9,7 +9,7 @@ import (
 
 func (c MarkFinalized) apply(t *machine, r *Result) error {
 	op := "mark finalized"
-	todo, err := t.judge(op, c.Segments, func(s *Segment) (bool, error) {
+	todo, err := t.selectSegments(op, c.Segments, func(s *Segment) (bool, error) {
 		if s != nil && s.Unsealed() {
 			return false, errs.New(errs.Conflict, op, "segment %d is %v", s.ID, s.State).WithHint("seal it first")
 		}
@@ -80,7 +80,7 @@ func (c ReplaceShard) apply(t *machine, r *Result) error {
 
 func (c MarkDeleted) apply(t *machine, r *Result) error {
 	op := "mark deleted"
-	todo, err := t.judge(op, c.Segments, func(s *Segment) (bool, error) {
+	todo, err := t.selectSegments(op, c.Segments, func(s *Segment) (bool, error) {
 		if s == nil {
 			return false, nil
 		}
@@ -101,7 +101,7 @@ func (c MarkDeleted) apply(t *machine, r *Result) error {
 	})
 	for _, id := range touched {
 		if v := t.Volume(id); v != nil {
-			t.settle(v, r)
+			t.releaseUnused(v, r)
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ func (c CreateSnapshots) apply(t *machine, r *Result) error {
 	seen := map[string]bool{}
 	volumes := make([]*Volume, len(c.Items))
 	for i, item := range c.Items {
-		v, err := item.judge(t)
+		v, err := item.resolve(t)
 		if err != nil {
 			return err
 		}
@@ -48,7 +48,7 @@ func (c CreateSnapshots) apply(t *machine, r *Result) error {
 	}
 	for i, item := range c.Items {
 		v := t.Volume(volumes[i].ID) // two snapshots of one volume: the first changed it
-		t.freeze(v, item.Name, kind, item.Seq, c.AtUnix, r)
+		t.takeSnapshot(v, item.Name, kind, item.Seq, c.AtUnix, r)
 	}
 	r.Volume = volumes[0].ID
 	return nil
@@ -56,7 +56,7 @@ func (c CreateSnapshots) apply(t *machine, r *Result) error {
 
 // judge refuses an item that can't be frozen now. StaleEpoch and Conflict say
 // that the writer must be asked again.
-func (i SnapshotItem) judge(t *machine) (*Volume, error) {
+func (i SnapshotItem) resolve(t *machine) (*Volume, error) {
 	v, err := t.Resolve("create snapshot", i.Volume)
 	if err != nil {
 		return nil, err
@@ -92,7 +92,7 @@ func (t *machine) nameFree(op string, v *Volume, name string) error {
 // freeze makes a snapshot at seq, or at the newest snapshot's seq when that is
 // higher: what was flushed later than asked for is in it then. Without a writer
 // it is the end of the log.
-func (t *machine) freeze(v *Volume, name string, kind SnapshotKind, seq layout.Seq, at uint64, r *Result) *Frozen {
+func (t *machine) takeSnapshot(v *Volume, name string, kind SnapshotKind, seq layout.Seq, at uint64, r *Result) *Frozen {
 	if v.Holder == 0 {
 		seq = v.LastSeq
 	}
@@ -115,9 +115,9 @@ func (t *machine) freeze(v *Volume, name string, kind SnapshotKind, seq layout.S
 	return f
 }
 
-func (c RemoveSnapshot) check() error { return checkFrozenRef("remove snapshot", c.Volume, c.Name) }
+func (c RemoveSnapshot) check() error { return checkSnapshotRef("remove snapshot", c.Volume, c.Name) }
 
-func checkFrozenRef(op string, v VolumeRef, name string) error {
+func checkSnapshotRef(op string, v VolumeRef, name string) error {
 	if err := catalog.CheckRef(v, op); err != nil {
 		return err
 	}
@@ -133,13 +133,13 @@ func (c RemoveSnapshot) apply(t *machine, r *Result) error {
 	if len(f.Holds) > 0 {
 		return errs.New(errs.Busy, "remove tag "+c.Name, "it is held by %s", f.Holds[0]).WithHint("release the hold with `strake tag release`")
 	}
-	t.removeFrozen(f, r)
+	t.removeSnapshot(f, r)
 	return nil
 }
 
 // removeFrozen takes a snapshot away, or hides it while something stands on it.
 // The space comes back with FreeSegments.
-func (t *machine) removeFrozen(f *Frozen, r *Result) {
+func (t *machine) removeSnapshot(f *Frozen, r *Result) {
 	if !f.Removed {
 		r.emit(SnapshotRemoved{Snapshot: f.ID, Volume: f.Volume})
 	}
@@ -157,14 +157,14 @@ func (t *machine) dropUnused(f *Frozen, r *Result) {
 	t.UnfileSnapshot(f)
 	r.emit(SnapshotGone{Snapshot: f.ID, Volume: f.Volume})
 	v := t.Volume(f.Volume)
-	t.looseEnds(v)
+	t.scheduleFreeing(v)
 	t.PutVolume(v)
-	t.settle(v, r)
+	t.releaseUnused(v, r)
 }
 
 // looseEnds has the volume's retired segments looked at again: some may not be
 // needed any more. A purged volume's are looked at all the time.
-func (t *machine) looseEnds(v *Volume) {
+func (t *machine) scheduleFreeing(v *Volume) {
 	switch {
 	case v.Purged || !t.Retired.Owns(uint64(v.ID)):
 	case v.Freeing:
@@ -176,7 +176,7 @@ func (t *machine) looseEnds(v *Volume) {
 
 // settle lets go of what a volume no longer stands on, and forgets a purged one
 // that has nothing left. v is a copy of its record as it is.
-func (t *machine) settle(v *Volume, r *Result) {
+func (t *machine) releaseUnused(v *Volume, r *Result) {
 	has := t.SnapshotTree.BySeq.First(v.ID, 0, 0) != 0
 	if v.Origin != 0 && t.detached(v, has) {
 		origin := t.SnapshotOf(v.Origin)
@@ -235,7 +235,7 @@ func (c FreeSegments) apply(t *machine, r *Result) error {
 }
 
 func (c HoldTag) check() error {
-	if err := checkFrozenRef("hold tag", c.Volume, c.Name); err != nil {
+	if err := checkSnapshotRef("hold tag", c.Volume, c.Name); err != nil {
 		return err
 	}
 	return errs.As(layout.CheckName("holder", c.By), errs.InvalidArgument, "hold tag")

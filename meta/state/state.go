@@ -55,7 +55,7 @@ func (t *machine) dispatch(c Command) Result {
 	if err := c.check(); err != nil {
 		return refused(err)
 	}
-	if memorable(c) && c.CommandID() == 0 {
+	if needsDedup(c) && c.CommandID() == 0 {
 		return refused(errs.New(errs.InvalidArgument, "apply command", "a command that creates something needs a command id").
 			WithHint("generate a random command id, and reuse it for each retry"))
 	}

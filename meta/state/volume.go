@@ -117,7 +117,7 @@ func (c RemoveVolume) apply(t *machine, r *Result) error {
 	if v.Holder != 0 {
 		return t.LeaseHeld("remove volume "+v.FullName(), v)
 	}
-	if err := t.mayGo("remove volume "+v.FullName(), v, c.Now); err != nil {
+	if err := t.checkRemovable("remove volume "+v.FullName(), v, c.Now); err != nil {
 		return err
 	}
 	r.Volume = v.ID
@@ -167,7 +167,7 @@ func (c PurgeVolume) apply(t *machine, r *Result) error {
 	if v.Holder != 0 {
 		return t.LeaseHeld("purge volume "+v.FullName(), v)
 	}
-	if err := t.mayGo("purge volume "+v.FullName(), v, true); err != nil {
+	if err := t.checkRemovable("purge volume "+v.FullName(), v, true); err != nil {
 		return err
 	}
 	t.purge(v, r)
@@ -176,14 +176,14 @@ func (c PurgeVolume) apply(t *machine, r *Result) error {
 
 // mayGo refuses to remove a volume with a tag that is held, or, for ever, one
 // with snapshots that is not recovered: clones may need what its writer left.
-func (t *machine) mayGo(op string, v *Volume, ever bool) error {
+func (t *machine) checkRemovable(op string, v *Volume, purging bool) error {
 	for _, id := range t.SnapshotsOf(v.FamilyID()) {
 		f, _ := t.Snapshots.Get(id)
 		if len(f.Holds) > 0 {
 			return errs.New(errs.Busy, op, "its tag %s is held by %s", f.Name, f.Holds[0]).WithHint("release it with `strake tag release`")
 		}
 	}
-	if ever && v.Unsealed > 0 && t.Newest(v.ID) != nil {
+	if purging && v.Unsealed > 0 && t.Newest(v.ID) != nil {
 		return errs.New(errs.Busy, op, "its writer has exited, it is not recovered yet, and it has snapshots").WithHint("retry later")
 	}
 	return nil
@@ -197,9 +197,9 @@ func (t *machine) purge(v *Volume, r *Result) {
 	t.PutVolume(v)
 	r.emit(VolumePurged{Volume: v.ID})
 	for _, id := range t.SnapshotsOf(v.FamilyID()) {
-		t.removeFrozen(t.SnapshotOf(id), r)
+		t.removeSnapshot(t.SnapshotOf(id), r)
 	}
 	if v := t.Volume(v.ID); v != nil {
-		t.settle(v, r)
+		t.releaseUnused(v, r)
 	}
 }

@@ -16,7 +16,7 @@ func (t *Tables) LoadSegments() *SegmentLoader {
 // Put records a segment whose id is above all others; record is what it was unpacked from.
 func (l *SegmentLoader) Put(s *Segment, record string, v *Volume) {
 	l.t.Segments.Load(s.ID, record)
-	l.t.fileSegment(s, v)
+	l.t.indexSegment(s, v)
 	l.byVolume.Add(uint64(s.Volume), uint64(s.ID))
 	for _, p := range s.Placements {
 		l.byDevice.Add(uint64(p.Device), uint64(s.ID))

@@ -158,8 +158,8 @@ func (u *unpacker) byte() byte {
 }
 
 const (
-	mostID     = ^uint64(0)
-	mostBlocks = layout.MaxShardLength / layout.BlockSize
+	maxID     = ^uint64(0)
+	maxBlocks = layout.MaxShardLength / layout.BlockSize
 )
 
 // Unpack reads the record of segment id from outside. It refuses records that
@@ -184,13 +184,13 @@ func ParseSegment(id layout.SegmentID, record string) (*Segment, error) {
 	if u.bad || !s.Geometry.Valid() || s.State > Dropped {
 		return nil, badRecord(id)
 	}
-	s.Volume = layout.VolumeID(u.uvarint(mostID))
-	s.Epoch = layout.Epoch(u.uvarint(mostID))
+	s.Volume = layout.VolumeID(u.uvarint(maxID))
+	s.Epoch = layout.Epoch(u.uvarint(maxID))
 	s.Command = u.command()
-	s.ShardLength = layout.ShardOffset(u.uvarint(mostBlocks) * layout.BlockSize)
+	s.ShardLength = layout.ShardOffset(u.uvarint(maxBlocks) * layout.BlockSize)
 	s.Placements = make([]Placement, s.Geometry.Shards())
 	for i := range s.Placements {
-		s.Placements[i].Device = layout.DeviceID(u.uvarint(mostID))
+		s.Placements[i].Device = layout.DeviceID(u.uvarint(maxID))
 		s.Placements[i].Generation = layout.Generation(u.uvarint(1<<32 - 1))
 	}
 	if flags&flagSeal != 0 {
@@ -198,13 +198,13 @@ func ParseSegment(id layout.SegmentID, record string) (*Segment, error) {
 		s.Listed = s.State < Sealed
 	}
 	if flags&flagRetired != 0 {
-		s.Retired = u.uvarint(mostID)
+		s.Retired = u.uvarint(maxID)
 	}
 	if flags&flagLost != 0 {
 		s.Lost = layout.Mask(u.uvarint(1<<layout.MaxShards - 1))
 	}
 	if flags&flagBorn != 0 {
-		s.Born = layout.RootNumber(u.uvarint(mostID))
+		s.Born = layout.RootNumber(u.uvarint(maxID))
 	}
 	if u.bad || u.b != "" {
 		return nil, badRecord(id)
@@ -217,8 +217,8 @@ func ParseSegment(id layout.SegmentID, record string) (*Segment, error) {
 func CommandOf(record string) CommandID {
 	u := unpacker{b: record}
 	u.take(2)
-	u.uvarint(mostID) // volume
-	u.uvarint(mostID) // epoch
+	u.uvarint(maxID) // volume
+	u.uvarint(maxID) // epoch
 	return u.command()
 }
 
@@ -228,8 +228,8 @@ func badRecord(id layout.SegmentID) error {
 
 func (u *unpacker) seal(id layout.SegmentID, g layout.Geometry) Seal {
 	s := Seal{Segment: id, Shards: make([]ShardSeal, g.Shards())}
-	s.First = layout.Seq(u.uvarint(mostID))
-	s.Last = s.First + layout.Seq(u.uvarint(mostID))
+	s.First = layout.Seq(u.uvarint(maxID))
+	s.Last = s.First + layout.Seq(u.uvarint(maxID))
 	s.Count = uint32(u.uvarint(1<<32 - 1))
 	whole := ShardSeal{Count: s.Count, Length: u.length(), Digest: u.digest()}
 	for i := range s.Shards {
@@ -251,7 +251,7 @@ func (u *unpacker) seal(id layout.SegmentID, g layout.Geometry) Seal {
 }
 
 func (u *unpacker) length() layout.ShardOffset {
-	return layout.ShardOffset(u.uvarint(mostBlocks) * layout.BlockSize)
+	return layout.ShardOffset(u.uvarint(maxBlocks) * layout.BlockSize)
 }
 
 // checkRecord is what holds of every segment by itself (I6, I7).

@@ -31,27 +31,27 @@ func removedKey(v *Volume) string {
 func (t *Tables) PutVolume(v *Volume) {
 	c := *v
 	old, _ := t.Volumes.Set(v.ID, &c)
-	if old != nil && filedAlike(old, &c) { // as after most commands on segments
+	if old != nil && sameIndexes(old, &c) { // as after most commands on segments
 		t.countUsage(&c, 1)
 		t.countUsage(old, ^uint64(0))
 		return
 	}
-	t.unfileVolume(old)
-	t.fileVolume(&c)
+	t.unindexVolume(old)
+	t.indexVolume(&c)
 }
 
 // filedAlike reports whether two records of a volume are in the same indexes.
-func filedAlike(a, b *Volume) bool {
+func sameIndexes(a, b *Volume) bool {
 	return a.Tenant == b.Tenant && a.Name == b.Name && a.Removed == b.Removed && a.Purged == b.Purged &&
 		a.Holder == b.Holder && a.orphaned() == b.orphaned() && a.Freeing == b.Freeing && a.Origin == b.Origin
 }
 
 func (t *Tables) DropVolume(id layout.VolumeID) {
 	old, _ := t.Volumes.Delete(id)
-	t.unfileVolume(old)
+	t.unindexVolume(old)
 }
 
-func (t *Tables) unfileVolume(v *Volume) {
+func (t *Tables) unindexVolume(v *Volume) {
 	if v == nil {
 		return
 	}
@@ -74,7 +74,7 @@ func (t *Tables) unfileVolume(v *Volume) {
 	}
 }
 
-func (t *Tables) fileVolume(v *Volume) {
+func (t *Tables) indexVolume(v *Volume) {
 	t.countUsage(v, 1)
 	switch {
 	case v.Purged:
@@ -106,10 +106,10 @@ func (v *Volume) orphaned() bool { return v.Holder == 0 && v.Unsealed > 0 && !v.
 func (t *Tables) PutSegment(s *Segment, v *Volume) {
 	old := t.Segment(s.ID)
 	if old != nil {
-		t.unfileSegment(old, v)
+		t.unindexSegment(old, v)
 	}
 	t.Segments.Set(s.ID, packSegment(s))
-	t.fileSegment(s, v)
+	t.indexSegment(s, v)
 	if old == nil {
 		t.ByVolume.Add(uint64(s.Volume), uint64(s.ID))
 	}
@@ -128,13 +128,13 @@ func (t *Tables) PutSegment(s *Segment, v *Volume) {
 // Refile puts a segment where it belongs now that fewer snapshots need it. v is a
 // copy of the volume's record that the caller puts afterwards.
 func (t *Tables) Refile(s *Segment, v *Volume) {
-	t.unfileSegment(s, v)
-	t.fileSegment(s, v)
+	t.unindexSegment(s, v)
+	t.indexSegment(s, v)
 }
 
 func (t *Tables) DropSegment(s *Segment, v *Volume) {
 	t.Segments.Delete(s.ID)
-	t.unfileSegment(s, v)
+	t.unindexSegment(s, v)
 	t.ByVolume.Remove(uint64(s.Volume), uint64(s.ID))
 	for _, p := range s.Placements {
 		t.byDevice.Remove(uint64(p.Device), uint64(s.ID))
@@ -142,7 +142,7 @@ func (t *Tables) DropSegment(s *Segment, v *Volume) {
 }
 
 // segmentPlaces are the indexes that change with a segment's state.
-func (t *Tables) segmentPlaces(s *Segment, v *Volume) (places [7]struct {
+func (t *Tables) segmentIndexes(s *Segment, v *Volume) (places [7]struct {
 	in    bool
 	of    index.Set
 	owner uint64
@@ -171,8 +171,8 @@ func (s *Segment) Replayed(v *Volume) bool {
 
 // fileSegment and unfileSegment leave byVolume and byDevice alone: most changes
 // keep them.
-func (t *Tables) fileSegment(s *Segment, v *Volume) {
-	for _, p := range t.segmentPlaces(s, v) {
+func (t *Tables) indexSegment(s *Segment, v *Volume) {
+	for _, p := range t.segmentIndexes(s, v) {
 		if p.in {
 			p.of.Add(p.owner, uint64(s.ID))
 		}
@@ -183,8 +183,8 @@ func (t *Tables) fileSegment(s *Segment, v *Volume) {
 	v.count(s, 1)
 }
 
-func (t *Tables) unfileSegment(s *Segment, v *Volume) {
-	for _, p := range t.segmentPlaces(s, v) {
+func (t *Tables) unindexSegment(s *Segment, v *Volume) {
+	for _, p := range t.segmentIndexes(s, v) {
 		p.of.Remove(p.owner, uint64(s.ID)) // also where the root moved past it since
 	}
 	if s.State == Dropped {

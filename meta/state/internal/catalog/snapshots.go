@@ -137,11 +137,11 @@ func (x snapshotTree) drop(s *Frozen) {
 
 // Newest returns a branch's newest snapshot, nil when it has none; newestBut the newest
 // other than one.
-func (t *Tables) Newest(volume layout.VolumeID) *Frozen { return t.newestBut(volume, 0) }
+func (t *Tables) Newest(volume layout.VolumeID) *Frozen { return t.newestExcept(volume, 0) }
 
-func (t *Tables) newestBut(volume layout.VolumeID, but layout.SnapshotID) (newest *Frozen) {
+func (t *Tables) newestExcept(volume layout.VolumeID, except layout.SnapshotID) (newest *Frozen) {
 	for id := range t.SnapshotTree.BySeq.Backward(volume) {
-		if id != but {
+		if id != except {
 			newest, _ = t.Snapshots.Get(id)
 			break
 		}
@@ -169,11 +169,11 @@ func (t *Tables) Needed(s *Segment, v *Volume) bool {
 
 // neededBy returns a snapshot that needs the segment, nil when none does; neededBut one
 // other than `but`.
-func (t *Tables) neededBy(s *Segment) *Frozen { return t.neededBut(s, 0) }
+func (t *Tables) neededBy(s *Segment) *Frozen { return t.neededByOther(s, 0) }
 
-func (t *Tables) neededBut(s *Segment, but layout.SnapshotID) *Frozen {
+func (t *Tables) neededByOther(s *Segment, except layout.SnapshotID) *Frozen {
 	if s.Map {
-		f, _ := t.Snapshots.Get(t.SnapshotTree.ByRoot.First(s.Volume, uint64(s.Born), but))
+		f, _ := t.Snapshots.Get(t.SnapshotTree.ByRoot.First(s.Volume, uint64(s.Born), except))
 		if f != nil && (s.Retired == 0 || uint64(f.Root.Number) < s.Retired) {
 			return f
 		}
@@ -183,7 +183,7 @@ func (t *Tables) neededBut(s *Segment, but layout.SnapshotID) *Frozen {
 	if planted.Is(planted.FreedWhileReachable) {
 		first = s.Seal.Last
 	}
-	f, _ := t.Snapshots.Get(t.SnapshotTree.BySeq.First(s.Volume, uint64(first), but))
+	f, _ := t.Snapshots.Get(t.SnapshotTree.BySeq.First(s.Volume, uint64(first), except))
 	if f != nil && (s.Retired == 0 || uint64(f.Root.Covers) < s.Retired) {
 		return f
 	}

@@ -61,7 +61,7 @@ func (v *View) Frees(f *Frozen) (now, later uint64) {
 	if !ok || vol.Purged || newest == nil || newest.ID != f.ID {
 		return now, 0 // what it has below a newer one can't be cleaned for that one
 	}
-	if before := v.t.newestBut(f.Volume, f.ID); before != nil {
+	if before := v.t.newestExcept(f.Volume, f.ID); before != nil {
 		of = before.Seq
 	}
 	return now, v.uncleaned(vol, of, f.Seq)
@@ -71,7 +71,7 @@ func (v *View) Frees(f *Frozen) (now, later uint64) {
 // included, whatever depends on it. It reads all of the branch's retired segments.
 func (v *View) Holds(f *Frozen) (bytes uint64) {
 	v.eachRetired(f.Volume, func(s *Segment, needed *Frozen) {
-		if needed != nil && v.t.neededBut(s, f.ID) == nil {
+		if needed != nil && v.t.neededByOther(s, f.ID) == nil {
 			bytes += s.Seal.StoredBytes()
 		}
 	})

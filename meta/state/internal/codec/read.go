@@ -144,7 +144,7 @@ func (s *restorer) record(b []byte) (rest []byte, err error) {
 	case SectionVolumes:
 		return restoreAs(b, s.putVolume)
 	case SectionFrozen:
-		return restoreAs(b, s.putFrozen)
+		return restoreAs(b, s.putSnapshot)
 	case SectionSegments:
 		return s.putSegment(b)
 	case SectionRecent:
@@ -308,7 +308,7 @@ func (s *restorer) putRow(r *catalog.Row) error {
 
 // putFrozen: the volumes that depend on snapshots came before; CheckRecords looks
 // at them when all are in.
-func (s *restorer) putFrozen(r *catalog.Frozen) error {
+func (s *restorer) putSnapshot(r *catalog.Frozen) error {
 	last, _, _ := s.t.Snapshots.Max()
 	v := s.volumes[r.Volume]
 	if r.ID <= last || r.ID > s.t.Last.Snapshot || v == nil || r.Check() != nil {
