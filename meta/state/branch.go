@@ -11,14 +11,14 @@ import (
 	"strake/meta/state/tenant"
 )
 
-// branch makes the record of a branch from a snapshot; the caller names it.
+// branch returns the record of a new branch that starts at snapshot f. The caller sets its name.
 func (t *machine) branch(f *Frozen, epoch layout.Epoch) *Volume {
 	parent := t.Volume(f.Volume)
 	t.Last.Volume++
 	v := &Volume{ID: t.Last.Volume, SizeBytes: f.SizeBytes, Geometry: parent.Geometry, Class: parent.Class, Tier: parent.Tier,
 		Epoch: epoch, Closed: true, LastSeq: f.Seq, Origin: f.ID}
 	v.Root, v.Cuts = f.Map()
-	v.Root.Own, v.Root.Pages = 0, 0 // all of it is its ancestors'
+	v.Root.Own, v.Root.Pages = 0, 0 // all blocks are inherited
 	if f.Seq > 0 {
 		catalog.AddCut(v, Cut{Before: epoch + 1, Seq: f.Seq})
 	}
@@ -62,8 +62,8 @@ func (c RollbackVolume) check() error {
 	return checkSnapshotRef("roll back volume", c.Volume, c.Snapshot)
 }
 
-// apply lets a branch from the snapshot take the volume's name. What the volume
-// was stays as an automatic snapshot of its old branch.
+// apply gives the volume's name to a new branch of the snapshot. The previous contents are kept as an
+// automatic snapshot of the old branch.
 func (c RollbackVolume) apply(t *machine, r *Result) error {
 	f, err := t.ResolveOnFlash("roll back volume", c.Volume, c.Snapshot)
 	if err != nil {
@@ -88,7 +88,7 @@ func (c RollbackVolume) apply(t *machine, r *Result) error {
 	if err := tenant.AdmitResize(t.View(), op, old, f.SizeBytes); err != nil {
 		return err
 	}
-	// Last what the caller can help: whoever shuts a writer out must not find that in vain.
+	// Check for a writer last, so that a caller does not evict one only to be refused for another reason.
 	switch {
 	case old.Holder != 0:
 		return t.LeaseHeld(op, old)
@@ -113,8 +113,7 @@ func (c PinSnapshot) check() error {
 	return checkSnapshotRef("open snapshot", c.Volume, c.Name)
 }
 
-// apply lets a session read a snapshot for as long as it wants, also when the
-// snapshot is removed meanwhile.
+// apply pins a snapshot. The session can then read it even if it is removed.
 func (c PinSnapshot) apply(t *machine, r *Result) error {
 	op := "open snapshot " + c.Name
 	f := t.SnapshotOf(c.Snapshot)
@@ -169,7 +168,7 @@ func (c UnpinSnapshot) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// unpinned ends a removed snapshot whose last reader this was.
+// unpinned deletes a removed snapshot that is no longer in use after losing a pin.
 func (t *machine) unpinned(id layout.SnapshotID, r *Result) {
 	if f := t.SnapshotOf(id); f != nil {
 		t.dropUnused(f, r)
@@ -184,9 +183,8 @@ func (t *machine) dropSession(s *Session, r *Result) {
 	}
 }
 
-// FlattenVolume wants a branch made independent of its origin, or, with Stop, no
-// more. Whoever holds its lease next copies what it still names of its ancestors;
-// the root that says so (RecordRoot.Flat) ends the wish.
+// FlattenVolume requests that a branch become independent of its origin. Stop cancels the request. The next
+// lease holder copies the inherited blocks. A RecordRoot with Flat set completes the request.
 type FlattenVolume struct {
 	ID     CommandID `cbor:"1,keyasint,omitempty"`
 	Volume VolumeRef `cbor:"2,keyasint"`
@@ -195,7 +193,7 @@ type FlattenVolume struct {
 
 func (c FlattenVolume) check() error { return catalog.CheckRef(c.Volume, "flatten volume") }
 
-// apply leaves a volume alone that names nothing of another.
+// apply does nothing to a volume that has no origin or is already flat.
 func (c FlattenVolume) apply(t *machine, r *Result) error {
 	v, err := t.Resolve("flatten volume", c.Volume)
 	if err != nil {

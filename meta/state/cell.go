@@ -40,19 +40,17 @@ func (c FormCell) apply(t *machine, r *Result) error {
 }
 
 const (
-	// restoreIDs and restoreEpochs are left out after a backup was restored: more
-	// than any cell hands out between two backups.
+	// A restore skips restoreIDs IDs and restoreEpochs epochs: more than any cell uses between two backups.
 	restoreIDs    = 1 << 40
 	restoreEpochs = 1 << 32
-	// perMs is more ids of a kind, or epochs of a volume, than a cell uses in a millisecond,
-	// and few enough for the numbers to stay exact in JSON's floats.
+	// perMs exceeds the IDs of one kind, or the epochs of one volume, that a cell uses in a millisecond. It is
+	// small enough that the counters stay exact as JSON floats.
 	perMs = 1 << 10
 )
 
 func (c RestoreCell) check() error { return nil }
 
-// apply ends everything that was under way when the backup was made, and leaves out
-// the ids and epochs that may have been used since.
+// apply ends all sessions in the backup, and skips the IDs and epochs that may have been used since.
 func (c RestoreCell) apply(t *machine, r *Result) error {
 	if t.Cell.ID == 0 {
 		return errs.New(errs.InvalidArgument, "restore the cell", "the backup is of a cell that had not formed")
@@ -87,9 +85,9 @@ func (c RestoreCell) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// skip takes a counter to a number that grows with the time, faster than any cell counts:
-// a fixed step would lead two restorations of one backup to the same numbers. The step
-// remains for a clock that is behind the backup's counter.
+// skip advances a counter to a value derived from the clock, which grows faster than any cell counts. With
+// only a fixed step, two restores of one backup would issue the same numbers. The fixed step is the fallback
+// for a clock that is behind the backup's counter.
 func skip[N ~uint64](last *N, step N, atUnixMs uint64) {
 	if byClock := step + N(atUnixMs*perMs); byClock > *last {
 		*last = byClock
@@ -98,7 +96,7 @@ func skip[N ~uint64](last *N, step N, atUnixMs uint64) {
 	}
 }
 
-// skipEpochs begins a later epoch that nobody writes, as taking the lease would.
+// skipEpochs begins a much later epoch as AcquireLease would, but without a holder.
 func (t *machine) skipEpochs(id layout.VolumeID, atUnixMs uint64, r *Result) {
 	v := t.Volume(id)
 	skip(&v.Epoch, restoreEpochs, atUnixMs)
@@ -122,8 +120,8 @@ func (c RecordMember) check() error {
 	return nil
 }
 
-// apply keeps the list in the order of addresses. An earlier life of the same
-// directory is refused: it is an old copy.
+// apply keeps the members sorted by address. It refuses a known directory with a lower Life, which must be a
+// stale copy.
 func (c RecordMember) apply(t *machine, r *Result) error {
 	known := t.Cell.Member(c.Member.Address)
 	if known == c.Member || known == (Member{}) && c.Member.Life == 0 {

@@ -10,28 +10,26 @@ import (
 	"strake/meta/state/internal/codec"
 )
 
-// SetClass changes a class as a whole, or with Add makes one, which gets the
-// next free number. Seen is the Changed of the class that the change was made
-// from: another change in between is a conflict. Capacity is Reserve's: where the
-// class's reservation grows, it is admitted like a job's. Commands of older programs
-// have none, and are not held against it.
+// SetClass replaces a class. With Add it creates one, which gets the next free number. Seen is the Changed
+// value that the caller read, and any change since then is a conflict. The capacity is as in Reserve: a
+// larger class reservation must pass the same admission check as a job's. Commands from older releases carry
+// no capacity and skip that check.
 type SetClass struct {
 	ID            CommandID   `cbor:"1,keyasint"`
 	Class         ClassRecord `cbor:"2,keyasint"`
 	Add           bool        `cbor:"3,keyasint,omitempty"`
 	Seen          uint64      `cbor:"4,keyasint,omitempty"`
-	CapacityBytes int64       `cbor:"5,keyasint,omitempty" since:"3"` // the leader's part
+	CapacityBytes int64       `cbor:"5,keyasint,omitempty" since:"3"` // set by the leader
 	CapacityOps   int64       `cbor:"6,keyasint,omitempty" since:"3"`
 }
 
-// RemoveClass ends a class that was added. No volume may have it as its default.
+// RemoveClass removes a class that is not built in. No volume or reservation may be using it.
 type RemoveClass struct {
 	ID   CommandID `cbor:"1,keyasint"`
 	Name string    `cbor:"2,keyasint"`
 }
 
-// since: version 3 numbers classes in a round, so that a class that is added puts its
-// number on record.
+// since returns 3 for Add. Version 3 assigns class numbers cyclically, so it stores the last one assigned.
 func (c SetClass) since() uint32 {
 	if c.Add {
 		return 3
@@ -85,8 +83,7 @@ func (c SetClass) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// admitResume holds a reservation that grows against what is not reserved. had is what the
-// class has now.
+// admit checks an increased reservation against the unreserved capacity. had is the current reservation.
 func (c SetClass) admit(t *machine, op string, had qos.Rate) error {
 	capacity, want := qos.Rate{Bytes: c.CapacityBytes, Ops: c.CapacityOps}, c.Class.Reserved()
 	if capacity.IsZero() || want.Bytes <= had.Bytes && want.Ops <= had.Ops {

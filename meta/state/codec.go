@@ -9,20 +9,19 @@ import (
 	"strake/meta/state/internal/codec"
 )
 
-// Encode gives a command's bytes: version (1 byte, see Since), type (1 byte), and the
-// command's fields as deterministic CBOR with the numbers of their tags for
-// keys (a geometry's keys are "K" and "M"). The same command gives the same bytes.
+// Encode returns a command's encoding: the version (1 byte, see Since), the type (1 byte), and the fields as
+// deterministic CBOR. Keys are the numbers in the field tags, except that a geometry uses "K" and "M". Equal
+// commands have equal encodings.
 func Encode(cmd Command) []byte {
 	body, err := codec.Marshal(cmd)
 	if err != nil {
-		panic(fmt.Sprintf("encode command %T: %v", cmd, err)) // only a type that CBOR can't carry: a bug
+		panic(fmt.Sprintf("encode command %T: %v", cmd, err)) // a bug: CBOR cannot encode the type
 	}
 	return append([]byte{byte(Since(cmd)), byte(cmd.Type())}, body...)
 }
 
-// Decode reads a command. Unknown types, versions and fields are refused, never
-// skipped: a server that does not know a command must not apply the log past
-// it. So is every form that Encode would not have chosen.
+// Decode parses a command. It rejects unknown types, versions and fields, because a server must not apply the
+// log past a command that it does not understand. It also rejects non-canonical encodings.
 func Decode(b []byte) (Command, error) {
 	const op = "decode command"
 	if len(b) > MaxCommandBytes {
@@ -48,11 +47,11 @@ func Decode(b []byte) (Command, error) {
 	return cmd, nil
 }
 
-// kind is what the codec knows of one type of command.
+// kind describes one command type to the codec.
 type kind struct {
 	decode func([]byte) (Command, error)
 	zero   Command
-	marked bool // fields of it came with later versions
+	marked bool // some field has a since tag
 }
 
 func of[T Command]() kind {
@@ -60,7 +59,7 @@ func of[T Command]() kind {
 	return kind{decode: decodeAs[T], zero: zero, marked: codec.HasMarks(reflect.TypeFor[T]())}
 }
 
-// kinds are all commands by their type. Immutable.
+// kinds lists all commands by type. It is immutable.
 var kinds = [1 << 8]kind{
 	TypeFormCell:         of[FormCell](),
 	TypeRegisterServer:   of[RegisterServer](),

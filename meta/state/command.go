@@ -63,13 +63,13 @@ const (
 	TypeCompactSnapshots Type = 54
 )
 
-// Command is one of the command structs below, by value.
+// Command is one of this package's command structs, passed by value.
 type Command interface {
-	// Type numbers the command's kind.
+	// Type returns the command's type.
 	Type() Type
-	// CommandID is the command's id, 0 when it is not remembered.
+	// CommandID returns the ID that identifies retries, or 0 if there is none.
 	CommandID() CommandID
-	// check refuses what no state would accept; it needs no state.
+	// check does the validation that needs no state.
 	check() error
 	// apply changes the tables, or refuses and changes nothing.
 	apply(t *machine, r *Result) error
@@ -82,7 +82,7 @@ type FormCell struct {
 	ShardLength layout.ShardOffset `cbor:"3,keyasint,omitempty"` // 0: layout.DefaultShardLength
 }
 
-// DeviceReport is what a starting server says of one device.
+// DeviceReport describes one device of a registering server.
 type DeviceReport struct {
 	UUID        layout.UUID        `cbor:"1,keyasint"`
 	Path        string             `cbor:"2,keyasint,omitempty"`
@@ -94,9 +94,8 @@ type DeviceReport struct {
 	Tier        layout.Tier        `cbor:"8,keyasint,omitempty" since:"9"`
 }
 
-// RegisterServer is a chunk server's first call of each start. The same UUID
-// registers again with new addresses and higher incarnations; devices that it
-// does not name any more go down.
+// RegisterServer is a chunk server's first call after each start. A restarted server has the same UUID and
+// higher incarnations, and may have new addresses. Devices that it no longer lists are marked down.
 type RegisterServer struct {
 	ID             CommandID      `cbor:"1,keyasint,omitempty"`
 	Cell           layout.CellID  `cbor:"2,keyasint,omitempty"` // 0 when all devices are new
@@ -106,12 +105,12 @@ type RegisterServer struct {
 	Domain         string         `cbor:"6,keyasint,omitempty"`
 	Version        string         `cbor:"7,keyasint,omitempty"`
 	Devices        []DeviceReport `cbor:"8,keyasint,omitempty"`
-	// Moves lets it take devices from servers that are up: the leader found that
-	// those no longer serve them.
+	// Moves lets the server take devices from other servers that are up. The leader sets it after finding that
+	// they no longer serve those devices.
 	Moves bool `cbor:"9,keyasint,omitempty" since:"8"`
 }
 
-// DeviceUpdate is one device's coarse figures and state.
+// DeviceUpdate is one device's approximate usage and its state.
 type DeviceUpdate struct {
 	Device   layout.DeviceID `cbor:"1,keyasint"`
 	Total    uint64          `cbor:"2,keyasint,omitempty"`
@@ -120,7 +119,7 @@ type DeviceUpdate struct {
 	State    DeviceState     `cbor:"5,keyasint,omitempty"`
 }
 
-// UpdateDevices records figures that changed much since the last record.
+// UpdateDevices records significant changes in the usage or state of devices.
 type UpdateDevices struct {
 	ID      CommandID      `cbor:"1,keyasint,omitempty"`
 	Devices []DeviceUpdate `cbor:"2,keyasint"`
@@ -131,37 +130,36 @@ type SetServerState struct {
 	ID     CommandID       `cbor:"1,keyasint,omitempty"`
 	Server layout.ServerID `cbor:"2,keyasint"`
 	Up     bool            `cbor:"3,keyasint,omitempty"`
-	// Registered is the life that the sender judged (Server.Registered); the
-	// command is refused when the server registered again since. 0: any.
+	// Registered is the Server.Registered that the sender observed. The command is refused if the server has
+	// registered again since. 0 skips the check.
 	Registered uint64 `cbor:"4,keyasint,omitempty"`
 }
 
-// OpenSession gives a client its standing.
+// OpenSession opens a client session.
 type OpenSession struct {
 	ID    CommandID `cbor:"1,keyasint"`
 	Owner string    `cbor:"2,keyasint,omitempty"`
-	// Janitor marks a session that recovers or cleans volumes by order of the
-	// leader: any other session takes its leases without force.
+	// Janitor marks a maintenance session, which recovers or cleans volumes for the leader. An ordinary
+	// session can take its leases without Force.
 	Janitor bool `cbor:"3,keyasint,omitempty"`
 	// Tenant is the tenant that the client is confined to, if any.
 	Tenant string `cbor:"4,keyasint,omitempty" since:"9"`
 }
 
-// CloseSession ends a session by its own wish; its leases end as by ExpireSession.
+// CloseSession ends a session at the client's request. Its leases end as in ExpireSession.
 type CloseSession struct {
 	ID      CommandID        `cbor:"1,keyasint,omitempty"`
 	Session layout.SessionID `cbor:"2,keyasint"`
 }
 
-// ExpireSession ends a session that was silent too long. Its volumes lose
-// their holder and keep their epoch.
+// ExpireSession ends a session that has timed out. Its volumes lose their holder and keep their epoch.
 type ExpireSession struct {
 	ID      CommandID        `cbor:"1,keyasint,omitempty"`
 	Session layout.SessionID `cbor:"2,keyasint"`
 }
 
-// CreateVolume makes a volume. A zero geometry takes the widest of 4+2, 2+2,
-// 2+1, 1+1 that the cell holds.
+// CreateVolume creates a volume. A zero geometry selects the widest of 4+2, 2+2, 2+1 and 1+1 that fits the
+// volume's tier.
 type CreateVolume struct {
 	ID        CommandID       `cbor:"1,keyasint"`
 	Tenant    string          `cbor:"2,keyasint,omitempty"`
@@ -174,9 +172,8 @@ type CreateVolume struct {
 	Tier       layout.Tier `cbor:"20,keyasint,omitempty" since:"9"`
 }
 
-// ResizeVolume changes a volume's size. Growing is allowed at any time;
-// shrinking wants the flag and the lease: its holder has discarded what lies
-// beyond, which would come to light again when the volume grows.
+// ResizeVolume changes a volume's size. Growing needs no lease. Shrinking requires Shrink and the lease. The
+// holder must first discard the data beyond the new size, or it would reappear when the volume grows.
 type ResizeVolume struct {
 	ID        CommandID        `cbor:"1,keyasint"`
 	Volume    VolumeRef        `cbor:"2,keyasint"`
@@ -203,7 +200,7 @@ type UndeleteVolume struct {
 	Volume VolumeRef `cbor:"2,keyasint"`
 }
 
-// PurgeVolume ends a removed volume for ever: its segments become deletable.
+// PurgeVolume permanently deletes a removed volume. Its segments become deletable unless clones need them.
 type PurgeVolume struct {
 	ID     CommandID       `cbor:"1,keyasint,omitempty"`
 	Volume layout.VolumeID `cbor:"2,keyasint"`
@@ -227,10 +224,9 @@ type AcquireLease struct {
 	Hidden bool `cbor:"8,keyasint,omitempty" since:"10"`
 }
 
-// ReleaseLease ends an epoch in good order. All stripes up to LastSeq are in
-// sealed segments; segments that are still unsealed were never appended to and
-// go back. With Abandon it ends nothing: the session lets go of the lease, as it
-// would by its own end, and the next AcquireLease decides what is left to recover.
+// ReleaseLease ends an epoch cleanly. The writer guarantees that all stripes up to LastSeq are in sealed
+// segments, and that it never appended to the unsealed data segments, which are dropped. With Abandon, only
+// the holder is cleared, as when its session ends. The next AcquireLease determines what needs recovery.
 type ReleaseLease struct {
 	ID      CommandID        `cbor:"1,keyasint,omitempty"`
 	Session layout.SessionID `cbor:"2,keyasint"`
@@ -247,18 +243,17 @@ type PlacedSegment struct {
 	Devices     []layout.DeviceID  `cbor:"3,keyasint"` // k+m, by shard
 }
 
-// AllocateSegments records segments that the leader placed. Equality of
-// repeats is judged by the client's part alone: a repeat gives the segments of
-// the first one, whatever the leader chose this time.
+// AllocateSegments records segments that the leader placed. Only the client's fields identify a retry. A
+// retry returns the original segments, even if the leader chose other placements for it.
 type AllocateSegments struct {
 	ID          CommandID          `cbor:"1,keyasint"`
 	Session     layout.SessionID   `cbor:"2,keyasint"`
 	Volume      layout.VolumeID    `cbor:"3,keyasint"`
 	Epoch       layout.Epoch       `cbor:"4,keyasint"`
 	Map         bool               `cbor:"5,keyasint,omitempty"`
-	Count       uint32             `cbor:"6,keyasint"`           // asked for; Placed has as many or fewer
-	ShardLength layout.ShardOffset `cbor:"7,keyasint,omitempty"` // asked for, 0: the service chooses
-	Placed      []PlacedSegment    `cbor:"8,keyasint,omitempty"` // the leader's part
+	Count       uint32             `cbor:"6,keyasint"`           // requested; Placed may have fewer
+	ShardLength layout.ShardOffset `cbor:"7,keyasint,omitempty"` // requested; 0 lets the leader choose
+	Placed      []PlacedSegment    `cbor:"8,keyasint,omitempty"` // set by the leader
 }
 
 // OpenSegments records that all shards of the segments were created.
@@ -267,13 +262,13 @@ type OpenSegments struct {
 	Segments []layout.SegmentID `cbor:"2,keyasint"`
 }
 
-// DropSegments gives back allocated segments whose shards could not be created.
+// DropSegments drops allocated segments whose shards could not be created.
 type DropSegments struct {
 	ID       CommandID          `cbor:"1,keyasint,omitempty"`
 	Segments []layout.SegmentID `cbor:"2,keyasint"`
 }
 
-// SealSegments ends segments of the current epoch. All of them or none.
+// SealSegments atomically seals segments of the current epoch.
 type SealSegments struct {
 	ID     CommandID       `cbor:"1,keyasint,omitempty"`
 	Volume layout.VolumeID `cbor:"2,keyasint"`
@@ -281,9 +276,8 @@ type SealSegments struct {
 	Seals  []Seal          `cbor:"4,keyasint"`
 }
 
-// CloseEpoch ends a recovery in one entry: the cut, and a seal for each segment
-// that lower epochs left unsealed. The first one committed decides. With
-// Undecided set it carries no seals and records only why recovery stands.
+// CloseEpoch commits a recovery in one entry: the cut, and a seal for each segment that lower epochs left
+// unsealed. The first commit wins. With Undecided set, it only records why recovery is blocked.
 type CloseEpoch struct {
 	ID        CommandID       `cbor:"1,keyasint,omitempty"`
 	Volume    layout.VolumeID `cbor:"2,keyasint"`
@@ -291,12 +285,12 @@ type CloseEpoch struct {
 	Cut       layout.Seq      `cbor:"4,keyasint,omitempty"`
 	Seals     []Seal          `cbor:"5,keyasint,omitempty"`
 	Undecided string          `cbor:"6,keyasint,omitempty"`
-	// AcceptLoss says that people gave up what can't be decided, so that the log
-	// may end at the cut, which is AcceptAfter or later. It is put on record.
+	// AcceptLoss means that an operator agreed to lose the undecided stripes, so that the log can end at Cut.
+	// Cut must be at least AcceptAfter. The loss is recorded in Volume.Losses.
 	AcceptLoss  bool       `cbor:"7,keyasint,omitempty"`
 	AcceptAfter layout.Seq `cbor:"8,keyasint,omitempty"`
 	AtUnix      uint64     `cbor:"9,keyasint,omitempty"` // the leader's clock, for display only
-	// From is where the leader saw the one who accepted it, whatever he calls himself.
+	// From is the address of the client that accepted the loss, as observed by the leader.
 	From string `cbor:"10,keyasint,omitempty" since:"5"`
 }
 
@@ -307,103 +301,99 @@ type RecordRoot struct {
 	Epoch      layout.Epoch       `cbor:"3,keyasint"`
 	Root       Root               `cbor:"4,keyasint"`
 	MapLists   []Seal             `cbor:"5,keyasint,omitempty"` // what each unsealed map segment holds up to this root
-	Retired    []layout.SegmentID `cbor:"6,keyasint,omitempty"` // data segments that this root no longer names
+	Retired    []layout.SegmentID `cbor:"6,keyasint,omitempty"` // data segments that this root no longer refers to
 	RetiredMap []layout.SegmentID `cbor:"7,keyasint,omitempty"`
-	Flat       bool               `cbor:"8,keyasint,omitempty"` // the root names nothing of the branch's origin
+	Flat       bool               `cbor:"8,keyasint,omitempty"` // the root no longer refers to the branch's origin
 }
 
-// MarkFinalized records that all shards that could be reached took their seal.
+// MarkFinalized records that all reachable shards of the segments have received their seal.
 type MarkFinalized struct {
 	ID       CommandID          `cbor:"1,keyasint,omitempty"`
 	Segments []layout.SegmentID `cbor:"2,keyasint"`
 }
 
-// ReplaceShard moves one shard of a finalized segment: compare and set of its
-// placement. The new generation is Generation+1.
+// ReplaceShard moves one shard of a finalized segment, by compare-and-swap on its placement. The new
+// generation is Generation+1.
 type ReplaceShard struct {
 	ID         CommandID         `cbor:"1,keyasint,omitempty"`
 	Segment    layout.SegmentID  `cbor:"2,keyasint"`
 	Shard      layout.ShardIndex `cbor:"3,keyasint,omitempty"`
-	Generation layout.Generation `cbor:"4,keyasint"` // expected now
-	Device     layout.DeviceID   `cbor:"5,keyasint"` // the new place
+	Generation layout.Generation `cbor:"4,keyasint"` // the expected current generation
+	Device     layout.DeviceID   `cbor:"5,keyasint"` // the new device
 	// Incomplete: the new shard lacks blocks that could not be decoded, and is marked lost.
 	Incomplete bool `cbor:"6,keyasint,omitempty" since:"8"`
 }
 
-// MarkDeleted records that all shards of the segments are gone; the segments
-// leave the state.
+// MarkDeleted removes the records of segments whose shards have all been deleted.
 type MarkDeleted struct {
 	ID       CommandID          `cbor:"1,keyasint,omitempty"`
 	Segments []layout.SegmentID `cbor:"2,keyasint"`
 }
 
-// ShardAt names a shard at the placement that the sender judged.
+// ShardAt identifies a shard at the generation that the sender observed.
 type ShardAt struct {
 	Segment    layout.SegmentID  `cbor:"1,keyasint"`
 	Shard      layout.ShardIndex `cbor:"2,keyasint,omitempty"`
 	Generation layout.Generation `cbor:"3,keyasint"`
 }
 
-// MarkLost records shards of sealed segments that must be made again although
-// their devices live: incomplete, corrupt, or not there. Shards that moved
-// since, and segments that are gone, are passed over.
+// MarkLost marks shards of sealed segments for rebuild although their devices are alive, because they are
+// incomplete, corrupt or missing. It ignores shards that have since moved, and deleted segments.
 type MarkLost struct {
 	ID     CommandID `cbor:"1,keyasint,omitempty"`
 	Shards []ShardAt `cbor:"2,keyasint"`
 }
 
-// MarkSound takes MarkLost back for shards that were repaired in place.
+// MarkSound undoes MarkLost for shards that were repaired in place.
 type MarkSound struct {
 	ID     CommandID `cbor:"1,keyasint,omitempty"`
 	Shards []ShardAt `cbor:"2,keyasint"`
 }
 
-// DeviceChange numbers what ChangeDevices does. Numbers are frozen.
+// DeviceChange selects what ChangeDevices does. The numbers are stored, and never change.
 type DeviceChange uint8
 
 // Changes of devices.
 const (
 	DrainDevice   DeviceChange = 1 // move its shards away; it takes no new ones
-	UndrainDevice DeviceChange = 2 // take Drain back
+	UndrainDevice DeviceChange = 2 // undo DrainDevice
 	RemoveDevice  DeviceChange = 3 // it will never come back; its shards are lost
-	GiveUpDevice  DeviceChange = 4 // it was gone for too long; its shards are lost unless it comes back
+	GiveUpDevice  DeviceChange = 4 // it was down too long; its shards are lost unless it comes back
 )
 
-// ChangeDevices changes what devices may be used for. All of them or none.
+// ChangeDevices atomically applies one change to several devices.
 type ChangeDevices struct {
 	ID      CommandID         `cbor:"1,keyasint,omitempty"`
 	Devices []layout.DeviceID `cbor:"2,keyasint"`
 	Change  DeviceChange      `cbor:"3,keyasint"`
-	// Registered is, with GiveUpDevice, the life of the server that was judged
-	// (Server.Registered); the command is refused when it registered again since.
+	// Registered applies to GiveUpDevice. It is the Server.Registered that the sender observed. The command is
+	// refused if the server has registered again since.
 	Registered uint64 `cbor:"4,keyasint,omitempty"`
 }
 
-// RemoveServer forgets a server that is down, and its devices, which hold no
-// shard any more.
+// RemoveServer deletes the records of a server and its devices. It must be down and hold no shards.
 type RemoveServer struct {
 	ID     CommandID       `cbor:"1,keyasint,omitempty"`
 	Server layout.ServerID `cbor:"2,keyasint"`
 }
 
-// RestoreCell follows a state that was read from a backup. What happened after the
-// backup is not known any more, so no id or epoch of that time may come again.
+// RestoreCell is applied to a state that was loaded from a backup. The history after the backup is unknown,
+// so it skips every ID and epoch that may have been issued in that time.
 type RestoreCell struct {
 	ID CommandID `cbor:"1,keyasint,omitempty"`
-	// AtUnixMs is all that tells this restoration from earlier ones that the backup does
-	// not know of.
+	// AtUnixMs alone distinguishes this restore from earlier ones that the backup does not record.
 	AtUnixMs uint64 `cbor:"2,keyasint,omitempty" since:"6"`
 }
 
-// RecordMember records that a metadata server runs: the directory that it runs on,
-// and how often that was opened. Life 0 forgets the server.
+// RecordMember records a running metadata server's data directory, and how many times that has been opened. A
+// Life of 0 removes the record.
 type RecordMember struct {
 	ID     CommandID `cbor:"1,keyasint,omitempty"`
 	Member Member    `cbor:"2,keyasint"`
 }
 
-// SnapshotItem is one volume of a CreateSnapshots. Epoch and Seq are the writer's
-// answer to a barrier: all up to Seq is flushed. They count while there is one.
+// SnapshotItem is one volume of a CreateSnapshots. Epoch and Seq are the writer's reply to a barrier: every
+// stripe up to Seq is flushed. Both are ignored if the volume has no writer.
 type SnapshotItem struct {
 	Volume VolumeRef    `cbor:"1,keyasint"`
 	Name   string       `cbor:"2,keyasint"`
@@ -411,7 +401,7 @@ type SnapshotItem struct {
 	Seq    layout.Seq   `cbor:"4,keyasint,omitempty"`
 }
 
-// CreateSnapshots freezes volumes as they are, all of them or none.
+// CreateSnapshots atomically takes snapshots of one or more volumes.
 type CreateSnapshots struct {
 	ID     CommandID      `cbor:"1,keyasint"`
 	Items  []SnapshotItem `cbor:"2,keyasint"`
@@ -419,15 +409,15 @@ type CreateSnapshots struct {
 	AtUnix uint64         `cbor:"4,keyasint,omitempty"` // the leader's clock, for display only
 }
 
-// RemoveSnapshot removes a snapshot or a tag that is not held. While branches or
-// readers stand on it, it is hidden only.
+// RemoveSnapshot removes a snapshot, or a tag without holds. While branches or readers depend on the
+// snapshot, it is only hidden.
 type RemoveSnapshot struct {
 	ID     CommandID `cbor:"1,keyasint"`
 	Volume VolumeRef `cbor:"2,keyasint"`
 	Name   string    `cbor:"3,keyasint"`
 }
 
-// CloneVolume makes a volume that begins as a snapshot.
+// CloneVolume creates a volume from a snapshot.
 type CloneVolume struct {
 	ID       CommandID `cbor:"1,keyasint"`
 	Volume   VolumeRef `cbor:"2,keyasint"`
@@ -438,7 +428,7 @@ type CloneVolume struct {
 	Origin layout.SnapshotID `cbor:"6,keyasint,omitempty" since:"9"`
 }
 
-// RollbackVolume makes a volume what a snapshot of it is. Nobody may be writing it.
+// RollbackVolume reverts a volume to one of its snapshots. The volume must have no writer.
 type RollbackVolume struct {
 	ID       CommandID `cbor:"1,keyasint"`
 	Volume   VolumeRef `cbor:"2,keyasint"`
@@ -446,8 +436,8 @@ type RollbackVolume struct {
 	AtUnix   uint64    `cbor:"4,keyasint,omitempty"` // the leader's clock, for display only
 }
 
-// PinSnapshot lets a session read a snapshot until UnpinSnapshot or its end. The
-// snapshot is named by volume and name, or by its id.
+// PinSnapshot keeps a snapshot readable until UnpinSnapshot or the end of the session. The snapshot is
+// identified by volume and name, or by ID.
 type PinSnapshot struct {
 	ID       CommandID         `cbor:"1,keyasint,omitempty"`
 	Session  layout.SessionID  `cbor:"2,keyasint"`
@@ -456,14 +446,14 @@ type PinSnapshot struct {
 	Snapshot layout.SnapshotID `cbor:"5,keyasint,omitempty"`
 }
 
-// UnpinSnapshot takes PinSnapshot back.
+// UnpinSnapshot undoes PinSnapshot.
 type UnpinSnapshot struct {
 	ID       CommandID         `cbor:"1,keyasint,omitempty"`
 	Session  layout.SessionID  `cbor:"2,keyasint"`
 	Snapshot layout.SnapshotID `cbor:"3,keyasint"`
 }
 
-// HoldTag keeps a tag from being removed, in the name of By; Release takes that back.
+// HoldTag adds a hold named By, which prevents the tag's removal. With Release it removes that hold.
 type HoldTag struct {
 	ID      CommandID `cbor:"1,keyasint,omitempty"`
 	Volume  VolumeRef `cbor:"2,keyasint"`
@@ -478,13 +468,12 @@ type MarkTagReady struct {
 	Snapshot layout.SnapshotID `cbor:"2,keyasint"`
 	Digest   []byte            `cbor:"3,keyasint"`
 	Blocks   uint64            `cbor:"4,keyasint,omitempty"`
-	// The same by version 2 of the digest; see Frozen.
+	// DigestV2 and BlocksV2 are the results for version 2 of the digest; see Frozen.
 	DigestV2 []byte `cbor:"5,keyasint,omitempty" since:"8"`
 	BlocksV2 uint64 `cbor:"6,keyasint,omitempty" since:"8"`
 }
 
-// FreeSegments goes on with a volume's retired segments, some at a time, after
-// snapshots were removed.
+// FreeSegments checks the next batch of a volume's retired segments after a snapshot was deleted.
 type FreeSegments struct {
 	ID     CommandID       `cbor:"1,keyasint,omitempty"`
 	Volume layout.VolumeID `cbor:"2,keyasint"`

@@ -40,7 +40,7 @@ type CompactSnapshots struct {
 // SnapshotMap is a snapshot's new map, which covers its seq.
 type SnapshotMap struct {
 	Snapshot layout.SnapshotID `cbor:"1,keyasint,omitempty" since:"10"`
-	Page     []byte            `cbor:"2,keyasint,omitempty" since:"10"` // empty: it keeps its map, which does
+	Page     []byte            `cbor:"2,keyasint,omitempty" since:"10"` // empty keeps a map that already covers its seq
 }
 
 const compactOp = "compact snapshots"
@@ -96,8 +96,8 @@ func (c CompactSnapshots) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// keptForClones returns the released segments that a clone may refer to, each with the least
-// Retired by which the clones' origins hold a data segment.
+// keptForClones returns the released segments that a clone may refer to. Each value is the lowest Retired at
+// which the clones' origins still hold the segment, if it is a data segment.
 func (c CompactSnapshots) keptForClones(t *machine, changed map[layout.SnapshotID]*Frozen) map[layout.SegmentID]layout.Seq {
 	kept := map[layout.SegmentID]layout.Seq{}
 	for _, m := range c.Snapshots {
@@ -128,7 +128,7 @@ func (t *machine) dropKept(v *Volume, r *Result) {
 	}
 }
 
-// judgeSnapshots returns the changed records of the snapshots that still exist.
+// checkSnapshots validates the new maps, and returns updated records for the snapshots that still exist.
 func (c CompactSnapshots) checkSnapshots(t *machine, v *Volume) (map[layout.SnapshotID]*Frozen, error) {
 	changed, view := map[layout.SnapshotID]*Frozen{}, t.View()
 	for _, s := range c.Snapshots {
@@ -149,7 +149,7 @@ func (c CompactSnapshots) checkSnapshots(t *machine, v *Volume) (map[layout.Snap
 	return changed, nil
 }
 
-// judgeNew checks that the new segments are the writer's own, and that no root refers to them.
+// checkNew checks that the new segments are the writer's own, and that no root refers to them.
 func (c CompactSnapshots) checkNew(t *machine, v *Volume) error {
 	for i, seal := range slices.Concat(c.Shared, c.Unshared, c.Pages) {
 		s, isCopy := t.Segment(seal.Segment), i < len(c.Shared)+len(c.Unshared)
@@ -166,7 +166,7 @@ func (c CompactSnapshots) checkNew(t *machine, v *Volume) error {
 	return nil
 }
 
-// judgeReleased checks that nothing will refer to the released segments.
+// checkReleased checks that nothing will refer to the released segments.
 func (c CompactSnapshots) checkReleased(t *machine, v *Volume, changed map[layout.SnapshotID]*Frozen) error {
 	var released []*Segment
 	for _, id := range c.Released {

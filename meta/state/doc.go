@@ -3,15 +3,13 @@
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// It owns every decision that must be the same on all metadata servers: who
-// may write a volume and under which epoch, where segments lie and how they
-// ended, what may be deleted. It does not own placement (the leader chooses and
-// the command carries the choice), failure detection, time, or any I/O: Apply
-// reads no clock and no randomness, and no map order reaches a result. Every
-// state that is reached is reached bit for bit by all servers that apply the
-// same log.
+// It makes every decision that must be the same on all metadata servers: which session may write a volume and
+// in which epoch, where segments are and how they were sealed, and what may be deleted. It does no placement
+// (the leader chooses, and the command carries the choice), failure detection or I/O. Apply reads no clock
+// and no randomness, and no result depends on map order. Servers that apply the same log therefore reach the
+// same state, bit for bit.
 //
-// # A segment's life
+// # Segment lifecycle
 //
 //	AllocateSegments   OpenSegments    SealSegments, CloseEpoch,  MarkFinalized
 //	                                   AcquireLease (map)
@@ -23,24 +21,22 @@
 //	               ReleaseLease                 |                     |
 //	                                            +---- MarkDeleted ----+--> gone
 //
-// # A shard's loss
+// # Lost shards
 //
-// A shard is lost when its device is dead, or when MarkLost says so of one whose
-// device lives: it was incomplete when it was finalized, or found corrupt or
-// missing. Finalizing and deleting go on without lost shards. ReplaceShard gives
-// a lost shard another place and generation, MarkSound ends its loss in place.
-// AdoptShards does what the moves did that a restored cell has forgotten.
-// A device that was given up because its server was gone for long is alive again
-// when the server registers, with every shard that was not replaced meanwhile.
+// A shard is lost if its device is dead. MarkLost also marks a shard on a live device as lost, if it was
+// incomplete when finalized, or was found corrupt or missing. Finalization and deletion do not wait for lost
+// shards. ReplaceShard gives a lost shard a new device and generation, and MarkSound records a repair in
+// place. After a restore, AdoptShards records the moves that happened since the backup. A device that was
+// marked dead because its server was down too long is revived when the server registers. It keeps every shard
+// that was not replaced in the meantime.
 //
-// # An epoch's life
+// # Epoch lifecycle
 //
-// AcquireLease begins it. If lower epochs left open data segments, the epoch
-// is not closed: the holder recovers and sends CloseEpoch, one entry that has
-// the cut and every missing seal. Only then are roots accepted. It ends with
-// ReleaseLease, or with the session, or when its holder abandons it; then the next AcquireLease decides what
-// is left to recover. An epoch outlives its session on purpose: time alone
-// decides nothing, a writer is out only once a higher epoch began.
+// AcquireLease begins an epoch. If lower epochs left open data segments, Volume.Closed is false. The holder
+// then runs recovery and sends CloseEpoch, a single entry with the cut and all missing seals. Roots are
+// accepted only after that. The lease ends when the holder releases or abandons it, or when its session ends.
+// The next AcquireLease determines what needs recovery. An epoch deliberately outlives its session: a writer
+// is excluded only by a higher epoch, never by a timeout alone.
 //
 // # Packages
 //
@@ -50,20 +46,18 @@
 // Package table stores the records of features that need no commands of their own,
 // and package tenant those of tenants, with the quota rule.
 //
-// # Repeats
+// # Retries
 //
-// A repeat of a command with the same id gives the first result, an unequal
-// one is a conflict. What a command made carries the proof where it can:
-// seals, roots, cuts, placements and the command id in each segment. For the
-// rest the newest MaxRecent commands are remembered. Refusals are not: a
-// refused command changed nothing, and its repeat is tried again.
+// A retry of a command returns the first result. A different command with the same ID is a conflict. Where
+// possible, a retry is recognized from what the command recorded: seals, roots, cuts, placements, and the
+// command ID in each segment. Of the other commands, the newest MaxRecent are remembered. A refused command
+// changes nothing and is not remembered, so its retry is evaluated again.
 //
 // # Concurrency
 //
-// State has one writer. A View or Snapshot is a copy in O(1) of copy-on-write
-// trees and is read from any goroutine. A View taken between any two commands
-// makes the second copy the tree paths that it touches, some tens of KiB: take
-// one per batch of commands rather than one per command.
+// State has one writer. A View or Snapshot is an O(1) copy of copy-on-write trees, and any goroutine may read
+// it. After a View is taken, the next command must copy the tree paths that it touches, some tens of KiB.
+// Take one View per batch of commands, not one per command.
 //
 // # Design notes
 //

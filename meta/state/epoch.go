@@ -48,7 +48,7 @@ func (t *machine) sealAll(seals []Seal, v *Volume, r *Result) {
 	}
 }
 
-// sealSegment ends a segment. An empty one holds nothing and is dropped.
+// sealSegment seals a segment, or drops it if it is empty.
 func (t *machine) sealSegment(s *Segment, seal Seal, v *Volume, r *Result) {
 	if seal.Count == 0 {
 		t.setDropped(s, v, r)
@@ -114,7 +114,7 @@ func (c CloseEpoch) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// recordLoss puts on record who gave up what.
+// recordLoss adds an accepted loss to v.Losses, with the client that accepted it.
 func (c CloseEpoch) recordLoss(t *machine, v *Volume, r *Result) {
 	loss := Loss{Epoch: c.Epoch, Cut: c.Cut, After: c.AcceptAfter, AtUnix: c.AtUnix}
 	if holder, ok := t.Sessions.Get(v.Holder); ok {
@@ -157,8 +157,8 @@ func (c CloseEpoch) allow(s *Segment, seal *Seal) error {
 	return nil
 }
 
-// repeat: the first CloseEpoch decided. An equal one succeeds; one that cuts
-// elsewhere is a rival's.
+// repeat handles a CloseEpoch after the first one has committed. An identical one succeeds. One with a
+// different cut comes from a competing recovery, and is a conflict.
 func (c CloseEpoch) repeat(v *Volume, todo []Seal, r *Result) error {
 	was := layout.Seq(0)
 	for _, cut := range v.Cuts {

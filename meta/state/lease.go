@@ -10,15 +10,14 @@ func (c AcquireLease) check() error { return catalog.CheckRef(c.Volume, "acquire
 
 func (c ReleaseLease) check() error { return nil }
 
-// apply begins the next epoch. Everything that lower epochs may still append
-// to is ended here or is left to CloseEpoch:
+// apply begins the next epoch. It handles each segment that lower epochs left unsealed:
 //
-//   - allocated segments, which no writer was told of, are dropped;
-//   - open map segments are sealed at the list attached to the newest root, and
-//     dropped where there is none: what is beyond it no root names;
-//   - open data segments stay unsealed: only their shards can tell what counts.
+//   - An allocated segment is dropped, because no writer has received it.
+//   - An open map segment is sealed at the stripe list recorded with the newest root, because no root refers
+//     to later stripes. Without such a list it is dropped.
+//   - An open data segment is left for CloseEpoch, because only its shards know which stripes it has.
 //
-// When nothing is left, the epoch is closed at once.
+// If no unsealed segment remains, the lower epochs are closed immediately.
 func (c AcquireLease) apply(t *machine, r *Result) error {
 	v, err := c.resolve(t)
 	if err != nil {
@@ -67,9 +66,8 @@ func (c AcquireLease) resolve(t *machine) (*Volume, error) {
 	return t.Resolve("acquire lease", c.Volume)
 }
 
-// endUnsealed ends the unsealed segments that need no recovery, and with
-// givenBack also open data segments, which their writer says are empty. It
-// tells how many are left.
+// endUnsealed seals or drops the unsealed segments that need no recovery, and returns how many remain. If
+// releasing is set it also drops open data segments, which the writer has declared empty.
 func (t *machine) endUnsealed(v *Volume, r *Result, releasing bool) (left int) {
 	for _, id := range t.Members(t.Unsealed, uint64(v.ID)) {
 		s := t.Segment(id)
@@ -85,9 +83,8 @@ func (t *machine) endUnsealed(v *Volume, r *Result, releasing bool) (left int) {
 	return left
 }
 
-// repeatedLease completes a remembered AcquireLease. The epoch is the first
-// result's; the segments are as they are now, which is what a writer that
-// never saw the first answer needs.
+// repeatedLease completes the result of a retried AcquireLease. It returns the original epoch with the
+// current segments, which is what a writer needs if it missed the first reply.
 func (t *machine) repeatedLease(r Result) Result {
 	v := t.Volume(r.Volume)
 	if v == nil || v.Epoch != r.Epoch {
@@ -131,8 +128,7 @@ func (c ReleaseLease) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// abandonLease lets a session go of a lease and leaves the epoch as it is. One that
-// is gone already is a success.
+// abandonLease ends a session's lease but not the epoch. It succeeds if the lease has already ended.
 func (t *machine) abandonLease(v *Volume, session layout.SessionID, r *Result) error {
 	if v.Holder != session || session == 0 {
 		r.Repeat = true
@@ -142,7 +138,7 @@ func (t *machine) abandonLease(v *Volume, session layout.SessionID, r *Result) e
 	return nil
 }
 
-// letGo takes a lease from its holder and leaves the epoch as it is.
+// clearHolder ends a volume's lease without changing its epoch.
 func (t *machine) clearHolder(v *Volume, r *Result) {
 	session := v.Holder
 	v.Holder = 0
@@ -199,9 +195,9 @@ func (c CloseSession) apply(t *machine, r *Result) error { return t.endSession(c
 
 func (c ExpireSession) apply(t *machine, r *Result) error { return t.endSession(c.Session, true, r) }
 
-// endSession ends a session and its leases. The epochs stay: a writer that is
-// only cut off from the metadata service may go on until it is fenced, and may
-// still seal. Ending a session that has ended is a success.
+// endSession ends a session and its leases. The epochs do not change: a writer that has only lost contact
+// with the metadata service may keep writing until it is fenced, and may still seal. Ending a session twice
+// succeeds.
 func (t *machine) endSession(id layout.SessionID, expired bool, r *Result) error {
 	if id == 0 || id > t.Last.Session {
 		return errs.New(errs.NotFound, "end session", "session %d never existed", id)

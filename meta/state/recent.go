@@ -8,7 +8,7 @@ import (
 	"strake/meta/state/internal/catalog"
 )
 
-// memorable tells whether repeats of the command must be looked up.
+// needsDedup reports whether retries of the command are detected by looking up its ID in Recent.
 func needsDedup(c Command) bool {
 	switch c.Type() {
 	case TypeOpenSession, TypeCreateVolume, TypeResizeVolume, TypeRemoveVolume, TypeUndeleteVolume, TypeAcquireLease,
@@ -21,7 +21,7 @@ func needsDedup(c Command) bool {
 	return false
 }
 
-// fingerprint is a fingerprint of what the client asked for.
+// fingerprint hashes the part of a command that the client chose.
 func fingerprint(c Command) uint64 {
 	if r, ok := c.(completed); ok {
 		c = r.request()
@@ -31,8 +31,8 @@ func fingerprint(c Command) uint64 {
 	return h.Sum64()
 }
 
-// repeated gives the first result of an equal command, or the conflict with an
-// unequal one. ok is false when the command is new.
+// repeated looks up the command's ID. It returns the original result for a retry, and a conflict if a
+// different command used the ID. ok is false if the command is new.
 func (t *machine) repeated(c Command) (r Result, ok bool) {
 	was, found := t.Recent.Get(c.CommandID())
 	if !found || !needsDedup(c) {
@@ -49,7 +49,7 @@ func (t *machine) repeated(c Command) (r Result, ok bool) {
 	return r, true
 }
 
-// remember keeps a command for its repeats and forgets the oldest past the bound.
+// remember records a command's result for retries, and evicts the oldest entries beyond MaxRecent.
 func (t *machine) remember(c Command, r *Result) {
 	if !needsDedup(c) {
 		return
@@ -75,8 +75,7 @@ func (c Reserve) request() Command          { c.CapacityBytes, c.CapacityOps, c.
 func (c RollbackVolume) request() Command   { c.AtUnix = 0; return c }
 func (c SetClass) request() Command         { c.CapacityBytes, c.CapacityOps = 0, 0; return c }
 
-// request leaves out what the leader learned from writers: a repeat may bring other
-// barriers.
+// request omits the time and the writers' barrier replies, which may differ in a retry.
 func (c CreateSnapshots) request() Command {
 	c.AtUnix, c.Items = 0, slices.Clone(c.Items)
 	for i := range c.Items {

@@ -11,30 +11,29 @@ import (
 	"strake/meta/state/internal/catalog"
 )
 
-// Reserve keeps bandwidth for a job, or with Renew begins its time anew. An equal
-// repeat for the same job is a success whatever the command id, an unequal one a
-// conflict. Capacity is what the leader measured, less one server; the sum of all
-// reservations, those of classes among them, may not exceed it.
+// Reserve reserves bandwidth for a job. If the job already has a reservation, an identical request succeeds
+// regardless of its command ID, and a different one is a conflict. The capacity is the leader's measurement,
+// minus one server. The sum of all job and class reservations may not exceed it.
 type Reserve struct {
 	ID            CommandID   `cbor:"1,keyasint,omitempty"`
 	Reservation   Reservation `cbor:"2,keyasint"`
-	CapacityBytes int64       `cbor:"3,keyasint,omitempty"` // the leader's part
+	CapacityBytes int64       `cbor:"3,keyasint,omitempty"` // set by the leader
 	CapacityOps   int64       `cbor:"4,keyasint,omitempty"`
-	// Joint: bytes and operations take the devices' time from each other (qos.Part),
-	// and classes' reservations count. Older programs' commands, which counted jobs'
-	// bytes and operations apart, are applied as they were.
+	// Joint means that bytes and operations share device time (qos.Part), and that class reservations count.
+	// Commands from older releases lack it, and are still applied by their own rule: only jobs count, and
+	// bytes and operations are checked separately.
 	Joint bool `cbor:"5,keyasint,omitempty" since:"3"`
 }
 
-// RenewReservation begins a reservation's time anew; a TTL of 0 keeps the one it has.
+// RenewReservation restarts a reservation's TTL. A TTLNs of 0 keeps the current duration.
 type RenewReservation struct {
 	ID    CommandID `cbor:"1,keyasint"`
 	Job   string    `cbor:"2,keyasint"`
 	TTLNs int64     `cbor:"3,keyasint,omitempty"`
 }
 
-// EndReservation gives a job's reservation back. With Renewed set it is its
-// expiry: refused when it was renewed since.
+// EndReservation releases a job's reservation. If Renewed is set, the command is an expiry, and is refused if
+// the reservation has been renewed since that log index.
 type EndReservation struct {
 	ID      CommandID `cbor:"1,keyasint,omitempty"`
 	Job     string    `cbor:"2,keyasint"`
@@ -65,8 +64,7 @@ func (c Reserve) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// repeats tells whether the job has exactly this reservation; with other figures it is
-// a conflict.
+// repeats reports whether the job already has exactly this reservation. A different one is a conflict.
 func (c Reserve) repeats(t *catalog.Tables) (bool, error) {
 	was, ok := t.Reservations.Of(c.Reservation.Job)
 	if !ok {
@@ -82,7 +80,7 @@ func (c Reserve) repeats(t *catalog.Tables) (bool, error) {
 	return true, nil
 }
 
-// admitResume refuses what does not fit beside what is reserved. Error: NoSpace.
+// admit returns NoSpace if the reservation exceeds the unreserved capacity.
 func (c Reserve) admit(t *machine, op string) error {
 	capacity, want := qos.Rate{Bytes: c.CapacityBytes, Ops: c.CapacityOps}, c.Reservation.Rate()
 	if c.Joint {
@@ -95,7 +93,7 @@ func (c Reserve) admit(t *machine, op string) error {
 	return nil
 }
 
-// admitted refuses what does not fit beside what is reserved.
+// admitted returns NoSpace unless want and reserved together fit in capacity.
 func admitted(op string, want, capacity, reserved qos.Rate) error {
 	if qos.Short(want, capacity, reserved).IsZero() {
 		return nil
@@ -143,5 +141,5 @@ func (c EndReservation) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// CheckReserve is what Reserve refuses whatever the state. Errors: InvalidArgument.
+// CheckReserve does the validation of c that needs no state. Errors: InvalidArgument.
 func CheckReserve(c Reserve) error { return c.check() }

@@ -83,9 +83,9 @@ func (c RecordRoot) checkRoot(v *Volume) error {
 	return nil
 }
 
-// judgeLists checks what the root says of unsealed map segments. Lists only
-// grow, because a page that a root names must stay readable. Lists of segments
-// that were sealed meanwhile must be their seals; empty ones say nothing.
+// checkMapLists validates the stripe lists of unsealed map segments, and returns those to record. A list may
+// only grow, because every page that a root refers to must stay readable. If a segment was sealed in the
+// meantime, its list must equal the seal. Empty lists are ignored.
 func (c RecordRoot) checkMapLists(t *machine, v *Volume) ([]Seal, error) {
 	lists, err := t.JudgeSeals("record root", v, c.MapLists, func(s *Segment, _ *Seal) error {
 		if !s.Map || s.State != Open {
@@ -102,11 +102,10 @@ func (c RecordRoot) checkMapLists(t *machine, v *Volume) ([]Seal, error) {
 	return kept, err
 }
 
-// judgeRetired gives the segments that this root retires, with Retired set.
-// The lists are the writer's wish: it knows which segments its map no longer
-// names, not which of them are sealed. Those that are retired or gone already,
-// that are not sealed yet, or that end above what the root covers are left out;
-// a later root may retire them. Those of a branch's ancestors are theirs.
+// toRetire returns the segments that this root retires, with Retired set. The command lists only candidates:
+// the writer knows which segments its map no longer refers to, but not which are sealed. toRetire skips
+// segments that are already retired or deleted, and those of ancestors. It also skips unsealed segments and
+// data segments that end above Root.Covers, which a later root may retire.
 func (c RecordRoot) toRetire(t *machine, v *Volume) ([]*Segment, error) {
 	if v.Purged { // its empty head says nothing about what its newest snapshot refers to
 		return nil, nil
@@ -135,11 +134,10 @@ func (c RecordRoot) toRetire(t *machine, v *Volume) ([]*Segment, error) {
 	return out, nil
 }
 
-// isGone tells whether the head no longer names the segment.
+// isGone reports whether the segment is dropped or retired.
 func isGone(s *Segment) bool { return s.State == Dropped || s.Retired != 0 }
 
-// retiredOf gives those of both lists that are retired, gone, or never were the
-// volume's own.
+// retiredOf returns the IDs in Retired and RetiredMap that are retired, dropped, deleted or not the volume's.
 func (c RecordRoot) retiredOf(t *machine) (out []layout.SegmentID) {
 	for _, id := range append(append([]layout.SegmentID(nil), c.Retired...), c.RetiredMap...) {
 		if s := t.Segment(id); s == nil || s.Volume != c.Volume || isGone(s) {
@@ -149,8 +147,8 @@ func (c RecordRoot) retiredOf(t *machine) (out []layout.SegmentID) {
 	return out
 }
 
-// forgetCuts drops cuts that the root covers, but for the newest, which tells
-// the next writer's first seq.
+// forgetCuts drops the cuts that the root covers. It keeps the newest cut, which determines the next writer's
+// first seq.
 func forgetCuts(v *Volume) {
 	var cuts []Cut
 	for i, c := range v.Cuts {
@@ -161,7 +159,7 @@ func forgetCuts(v *Volume) {
 	v.Cuts = cuts
 }
 
-// forgetReplayed takes the segments that the new root covers out of replay.
+// forgetReplayed removes the segments that the new root covers from the Replayed index.
 func (t *machine) forgetReplayed(v *Volume) {
 	for _, id := range t.Members(t.Replayed, uint64(v.ID)) {
 		if s := t.Segment(id); !s.Replayed(v) {

@@ -67,9 +67,8 @@ func (c AllocateSegments) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// allocatedBy finds the segments that an equal command allocated, by the id
-// that they carry. Where they were dropped meanwhile, because their shards
-// could not be created, the repeat allocates again.
+// allocatedBy detects a retry by finding the unsealed segments that carry the command's ID. If those were
+// dropped because their shards could not be created, the retry allocates new ones.
 func (t *machine) allocatedBy(op string, c AllocateSegments, r *Result) (done bool, err error) {
 	if c.ID == 0 {
 		return false, errs.New(errs.InvalidArgument, op, "a command that creates something needs a command id")
@@ -89,9 +88,8 @@ func (t *machine) allocatedBy(op string, c AllocateSegments, r *Result) (done bo
 	return r.Repeat, nil
 }
 
-// checkPlaced holds the leader to the rules that no placement may break: m
-// never shrinks, k never grows, and shards stand on distinct devices, on
-// distinct servers where the cell has more than one.
+// checkPlaced validates the leader's placement: m must equal the volume's, and k must not exceed the
+// volume's. Shards must be on distinct devices, and on distinct servers if the cell has more than one.
 func (t *machine) checkPlaced(op string, v *Volume, p PlacedSegment) error {
 	if p.Geometry.M != v.Geometry.M || p.Geometry.K > v.Geometry.K {
 		return errs.New(errs.InvalidArgument, op, "geometry %v for a volume of %v: k may narrow, m never changes", p.Geometry, v.Geometry)
@@ -125,8 +123,8 @@ func (c MarkFinalized) check() error { return checkSegmentList("mark finalized",
 
 func (c MarkDeleted) check() error { return checkSegmentList("mark deleted", c.Segments) }
 
-// judge looks at each named segment before any is changed: false skips it, an
-// error refuses the whole command.
+// selectSegments calls ok for each segment before any is changed, with nil for a deleted one. A false result
+// skips the segment, and an error refuses the whole command.
 func (t *machine) selectSegments(op string, ids []layout.SegmentID, ok func(s *Segment) (bool, error)) (todo []layout.SegmentID, err error) {
 	seen := make(map[layout.SegmentID]bool, len(ids))
 	for _, id := range ids {
@@ -146,7 +144,7 @@ func (t *machine) selectSegments(op string, ids []layout.SegmentID, ok func(s *S
 	return todo, nil
 }
 
-// change carries out a command on the segments that were judged.
+// change calls fn with each segment and its volume, and then stores the volume.
 func (t *machine) change(ids []layout.SegmentID, fn func(s *Segment, v *Volume)) {
 	for _, id := range ids {
 		s := t.Segment(id)
@@ -194,7 +192,7 @@ func (c DropSegments) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// setDropped gives a segment up: nothing that it holds counts.
+// setDropped marks a segment as dropped, which discards its contents.
 func (t *machine) setDropped(s *Segment, v *Volume, r *Result) {
 	s.State, s.Listed, s.Seal, s.Lost = Dropped, false, Seal{}, 0
 	t.PutSegment(s, v)

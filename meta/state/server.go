@@ -63,7 +63,7 @@ func (c RegisterServer) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// serverOf gives a copy of the server with this uuid, a new one when there is none.
+// serverOf returns a copy of the record of the server with this UUID, or a new record if there is none.
 func (t *machine) serverOf(uuid layout.UUID) (s *Server, isNew bool) {
 	if id, ok := t.ServerByUUID.Get(string(uuid[:])); ok {
 		was, _ := t.Servers.Get(id)
@@ -74,10 +74,9 @@ func (t *machine) serverOf(uuid layout.UUID) (s *Server, isNew bool) {
 	return &Server{ID: t.Last.Server, UUID: uuid}, true
 }
 
-// checkReport refuses a device whose store went back in time, one that another
-// living server has, and a second process in the same incarnation: a process
-// keeps its address for life, and whoever opens a device later raises its
-// incarnation, so that one runs on a copy.
+// checkReport refuses a device whose incarnation has decreased, or that another live server owns. It also
+// refuses the same incarnation from another server or address. A process never changes its address, and
+// opening a device raises its incarnation, so one of the two processes must be running on a copy.
 func (t *machine) checkReport(c *RegisterServer, d DeviceReport) error {
 	id, known := t.DeviceByUUID.Get(string(d.UUID[:]))
 	if !known {
@@ -132,7 +131,7 @@ func (t *machine) takeDevice(from, to layout.ServerID, id layout.DeviceID) {
 	t.PutServer(&s)
 }
 
-// leaveOut keeps the devices that a registration no longer names, as down.
+// markMissingDown keeps the devices that a registration no longer lists, and marks them down unless dead.
 func (t *machine) markMissingDown(s *Server, old []layout.DeviceID, r *Result) {
 	for _, id := range old {
 		d, _ := t.Devices.Get(id)
@@ -250,7 +249,6 @@ func (c ChangeDevices) allowed(t *machine, id layout.DeviceID) error {
 	return nil
 }
 
-// change carries one change out.
 func (c ChangeDevices) change(d *Device, r *Result) {
 	switch c.Change {
 	case DrainDevice:
@@ -305,21 +303,20 @@ func (c RemoveServer) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// Rebalance begins or ends the moving of sealed segments from full devices to
-// empty ones. The leader ends it when devices are even, or can't become more so.
+// Rebalance starts or stops moving sealed segments from full devices to empty ones. The leader stops it when
+// usage is balanced or cannot be improved.
 type Rebalance struct {
 	ID CommandID `cbor:"1,keyasint,omitempty"`
 	On bool      `cbor:"2,keyasint,omitempty"`
-	// Began is, with On false and not 0, the rebalance that is meant: that of this
-	// log index. Another one goes on.
+	// Began, if nonzero, restricts a stop to the rebalance that started at this log index.
 	Began uint64 `cbor:"3,keyasint,omitempty"`
-	// Why is told when the leader ends it.
+	// Why is the leader's reason for stopping, which RebalanceEnded reports.
 	Why string `cbor:"4,keyasint,omitempty"`
 }
 
 func (c Rebalance) check() error { return nil }
 
-// apply never refuses: to begin what goes on already changes nothing.
+// apply never fails. Starting a rebalance while one is running does nothing.
 func (c Rebalance) apply(t *machine, r *Result) error {
 	began := t.Cell.Rebalancing
 	switch {

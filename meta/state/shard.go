@@ -147,8 +147,8 @@ func (c MarkSound) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// markShards calls mark for each shard that is still where the sender saw it, in
-// a segment that is sealed; mark tells whether it changed the segment.
+// markShards calls mark for each shard of a sealed or finalized segment that still has the generation that
+// the sender observed. mark reports whether it changed the segment.
 func (t *machine) markShards(list []ShardAt, mark func(*Segment, layout.ShardIndex) bool) {
 	for _, at := range list {
 		s := t.Segment(at.Segment)
@@ -193,9 +193,9 @@ func (c MarkBadParity) apply(t *machine, _ *Result) error {
 	return nil
 }
 
-// AdoptShards places shards of a finalized segment where they were moved in the time that
-// a restored cell has forgotten. It takes all or none, since they may have changed places
-// with each other. Lost shards make way for them, see withStrays.
+// AdoptShards records, in a restored cell, that shards of a finalized segment moved after the backup. It is
+// atomic, because shards may have swapped devices. It may displace lost shards; see Tables.WithStrays in
+// package catalog.
 type AdoptShards struct {
 	ID      CommandID        `cbor:"1,keyasint,omitempty" since:"7"`
 	Segment layout.SegmentID `cbor:"2,keyasint,omitempty" since:"7"`

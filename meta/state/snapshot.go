@@ -27,7 +27,7 @@ func (c CreateSnapshots) check() error {
 	return nil
 }
 
-// apply freezes all of the volumes or none.
+// apply validates every item before it takes any snapshot.
 func (c CreateSnapshots) apply(t *machine, r *Result) error {
 	seen := map[string]bool{}
 	volumes := make([]*Volume, len(c.Items))
@@ -47,15 +47,15 @@ func (c CreateSnapshots) apply(t *machine, r *Result) error {
 		kind = TagSnapshot
 	}
 	for i, item := range c.Items {
-		v := t.Volume(volumes[i].ID) // two snapshots of one volume: the first changed it
+		v := t.Volume(volumes[i].ID) // an earlier item may have changed the same volume
 		t.takeSnapshot(v, item.Name, kind, item.Seq, c.AtUnix, r)
 	}
 	r.Volume = volumes[0].ID
 	return nil
 }
 
-// judge refuses an item that can't be frozen now. StaleEpoch and Conflict say
-// that the writer must be asked again.
+// resolve returns the item's volume, or an error if the snapshot cannot be taken now. StaleEpoch means that
+// the leader must ask the writer for a new barrier.
 func (i SnapshotItem) resolve(t *machine) (*Volume, error) {
 	v, err := t.Resolve("create snapshot", i.Volume)
 	if err != nil {
@@ -77,7 +77,7 @@ func (i SnapshotItem) resolve(t *machine) (*Volume, error) {
 	return v, t.nameFree(op, v, i.Name)
 }
 
-// nameFree refuses a snapshot's name that is taken, and one too many.
+// nameFree checks that the snapshot name is unused, and that the family has fewer than MaxSnapshots.
 func (t *machine) nameFree(op string, v *Volume, name string) error {
 	if id, taken := t.SnapshotNames.Get(catalog.SnapshotKey(v.FamilyID(), name)); taken {
 		f, _ := t.Snapshots.Get(id)
@@ -89,9 +89,8 @@ func (t *machine) nameFree(op string, v *Volume, name string) error {
 	return nil
 }
 
-// freeze makes a snapshot at seq, or at the newest snapshot's seq when that is
-// higher: what was flushed later than asked for is in it then. Without a writer
-// it is the end of the log.
+// takeSnapshot records a snapshot at seq, or at the end of the log if the volume has no writer. If the
+// branch's newest snapshot has a higher seq, it uses that seq, and so includes later flushed writes.
 func (t *machine) takeSnapshot(v *Volume, name string, kind SnapshotKind, seq layout.Seq, at uint64, r *Result) *Frozen {
 	if v.Holder == 0 {
 		seq = v.LastSeq
@@ -137,8 +136,8 @@ func (c RemoveSnapshot) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// removeFrozen takes a snapshot away, or hides it while something stands on it.
-// The space comes back with FreeSegments.
+// removeSnapshot deletes a snapshot, or hides it while a branch or reader depends on it. FreeSegments
+// reclaims the space later.
 func (t *machine) removeSnapshot(f *Frozen, r *Result) {
 	if !f.Removed {
 		r.emit(SnapshotRemoved{Snapshot: f.ID, Volume: f.Volume})
@@ -148,7 +147,7 @@ func (t *machine) removeSnapshot(f *Frozen, r *Result) {
 	t.dropUnused(f, r)
 }
 
-// dropUnused ends a removed snapshot that nothing stands on.
+// dropUnused deletes a removed snapshot's record if no branch or reader depends on it.
 func (t *machine) dropUnused(f *Frozen, r *Result) {
 	if !f.Removed || t.Branches.Owns(uint64(f.ID)) || t.Pinned.Owns(uint64(f.ID)) && !planted.Is(planted.PinForgotten) {
 		return
@@ -162,8 +161,8 @@ func (t *machine) dropUnused(f *Frozen, r *Result) {
 	t.releaseUnused(v, r)
 }
 
-// looseEnds has the volume's retired segments looked at again: some may not be
-// needed any more. A purged volume's are looked at all the time.
+// scheduleFreeing schedules a FreeSegments pass over the volume's retired segments, some of which may no
+// longer be needed. A purged volume needs no pass, because the leader keeps checking all its segments.
 func (t *machine) scheduleFreeing(v *Volume) {
 	switch {
 	case v.Purged || !t.Retired.Owns(uint64(v.ID)):
@@ -174,8 +173,8 @@ func (t *machine) scheduleFreeing(v *Volume) {
 	}
 }
 
-// settle lets go of what a volume no longer stands on, and forgets a purged one
-// that has nothing left. v is a copy of its record as it is.
+// releaseUnused detaches a volume from an origin that it no longer needs. It also deletes the record of a
+// purged volume that has no snapshots or segments left. v must be a current copy of the record.
 func (t *machine) releaseUnused(v *Volume, r *Result) {
 	has := t.SnapshotTree.BySeq.First(v.ID, 0, 0) != 0
 	if v.Origin != 0 && t.detached(v, has) {
@@ -190,8 +189,8 @@ func (t *machine) releaseUnused(v *Volume, r *Result) {
 	}
 }
 
-// detached tells whether neither the head nor a snapshot of a branch names
-// anything of the branch's origin.
+// detached reports whether neither the head nor any snapshot of a branch refers to its origin's data. has is
+// true if the branch has snapshots.
 func (t *machine) detached(v *Volume, has bool) bool {
 	switch {
 	case v.Purged && !has:
@@ -207,10 +206,8 @@ func (t *machine) detached(v *Volume, has bool) bool {
 
 func (c FreeSegments) check() error { return nil }
 
-// apply looks at the next retired segments of a volume whose snapshots became
-// fewer, and files those that are needed no more with the deletable ones. What
-// it changes is derived: who restores the state from its records has them there
-// already.
+// apply checks the next batch of retired segments, and indexes those that are no longer needed as deletable.
+// That index is derived, so a server that rebuilt it in Restore already has them there.
 func (c FreeSegments) apply(t *machine, r *Result) error {
 	v := t.Volume(c.Volume)
 	if v == nil || !v.Freeing {
@@ -277,8 +274,7 @@ func (c MarkTagReady) check() error {
 	return nil
 }
 
-// apply records a tag's digests. Two computations of one tag agree, or one of
-// them is wrong.
+// apply records a tag's digests. A second computation must match the first, or one of them is wrong.
 func (c MarkTagReady) apply(t *machine, r *Result) error {
 	f := t.SnapshotOf(c.Snapshot)
 	if f == nil || f.Removed {

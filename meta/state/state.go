@@ -9,24 +9,21 @@ import (
 	"strake/meta/state/internal/codec"
 )
 
-// State is the whole machine. It has one writer: the caller serialises Apply,
-// View and Snapshot. What View and Snapshot return is immutable and may be read
-// from any goroutine while Apply goes on.
+// State is the state machine. The caller must serialize calls to Apply, View and Snapshot. The results of
+// View and Snapshot are immutable, and any goroutine may read them concurrently with Apply.
 type State struct {
 	t    *machine
-	view *View // of the current tables; nil once they changed
+	view *View // cached; Apply resets it to nil
 }
 
 // machine applies commands to the tables.
 type machine struct{ *catalog.Tables }
 
-// New gives the empty state, before FormCell.
+// New returns the empty state, before FormCell.
 func New() *State { return &State{t: &machine{catalog.New()}} }
 
-// Apply carries out the command that stands at index of the log. It either
-// changes the state and says what happened, or refuses and changes nothing but
-// the index. The same commands at the same indexes give the same state and the
-// same results, bit for bit.
+// Apply applies the command at a log index. A refused command changes nothing but the applied index. The same
+// commands at the same indexes produce the same state and results, bit for bit.
 func (s *State) Apply(index uint64, cmd Command) Result {
 	s.view = nil
 	if index <= s.t.Applied {
@@ -36,8 +33,8 @@ func (s *State) Apply(index uint64, cmd Command) Result {
 	return s.t.dispatch(cmd)
 }
 
-// View gives the state as it is now, unchanging. It costs a few allocations
-// whatever the size, and nothing while no command was applied in between.
+// View returns an immutable view of the current state. It costs a few allocations regardless of the state's
+// size, and none if no command has been applied since the last call.
 func (s *State) View() *View {
 	if s.view == nil {
 		s.view = newView(s.t.Clone())
@@ -45,12 +42,11 @@ func (s *State) View() *View {
 	return s.view
 }
 
-// Snapshot gives what WriteTo needs to write the state as it is now. O(1).
+// Snapshot captures the current state for WriteTo, in O(1).
 func (s *State) Snapshot() *Snapshot { return s.View().Snapshot() }
 
-// dispatch carries out one command: what no state would accept is refused
-// first, then repeats are answered, then the command decides. A command that was carried
-// out gives the state its version.
+// dispatch validates a command, answers it if it is a remembered retry, and otherwise applies it. A
+// successful command raises the state's version to at least its own.
 func (t *machine) dispatch(c Command) Result {
 	if err := c.check(); err != nil {
 		return refused(err)
@@ -75,20 +71,19 @@ func (t *machine) dispatch(c Command) Result {
 	return r
 }
 
-// Result is what a command gave. Only the fields that belong to the command
-// are set.
+// Result is the outcome of a command. Only the fields that apply to the command are set.
 type Result struct {
-	Err    error // nil or *errs.Error: nothing was changed
+	Err    error // nil or *errs.Error; if set, nothing was changed
 	Repeat bool  // an equal command was applied before; this is its result
 
 	Cell     layout.CellID      // FormCell, RegisterServer, OpenSession
 	Server   layout.ServerID    // RegisterServer
-	Devices  []layout.DeviceID  // RegisterServer: in the command's order
+	Devices  []layout.DeviceID  // RegisterServer: in the command's order, then those it omitted
 	Session  layout.SessionID   // OpenSession
 	Volume   layout.VolumeID    // every command on a volume
 	Epoch    layout.Epoch       // AcquireLease
-	Snapshot layout.SnapshotID  // PinSnapshot; RollbackVolume: what the volume was
-	Segments []layout.SegmentID // AllocateSegments; RecordRoot: of both lists, those retired or gone
+	Snapshot layout.SnapshotID  // PinSnapshot; RollbackVolume: the previous contents (0 in a retry)
+	Segments []layout.SegmentID // AllocateSegments; RecordRoot: those listed that are retired or gone
 	Open     *OpenVolume        // AcquireLease: as of this command
 
 	Events []Event

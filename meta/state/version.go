@@ -6,32 +6,28 @@ import (
 	"strake/meta/state/internal/codec"
 )
 
-// Version counts what a program knows of commands and of the state. The first type,
-// field or value that is added after a release raises it by one. All that is new is marked with that number:
+// Version is the newest version of commands and state that this program understands. The first type, field or
+// value added after a release raises it by one. Every addition is marked with that number:
 //
-//   - a type of command has a method `since() uint32`; so has one with a new value in
-//     an old field, which gives the number when the value is set;
-//   - a field, of a command or of a record of the state, has the tag `since:"N"`, and
-//     is left out while it is zero;
-//   - the new shapes are listed in testdata (`go test ./meta/state -rewrite`).
+//   - A new command type has a method `since() uint32`. So does a command with a new value in an old field;
+//     its method returns the number only when that value is set.
+//   - A new field of a command or record has the tag `since:"N"`, and is omitted while it is zero.
+//   - The new shapes are listed in testdata (`go test ./meta/state -rewrite`).
 //
-// What stands is never changed otherwise: a command that is to do something else is a
-// new type, or has a field that says so.
+// Released commands never change in any other way. New behavior needs a new type, or a field that selects it.
 //
-// A command is written under the lowest version that knows all that is in it, and the
-// state takes the highest version of the commands that changed it, which its snapshots
-// carry. So a program of version N reads all that programs of lower versions wrote, and
-// refuses, with the kind Version, exactly what it does not know. A leader proposes a
-// command of a version that the state does not have yet only when all members read it.
+// A command is encoded with the lowest version that supports all its contents. The state has the highest
+// version of the commands that changed it, and its snapshots record that version. A program therefore reads
+// everything that older programs wrote, and returns a Version error only for what it does not understand. The
+// leader proposes a command above the state's version only if all members can read it.
 //
-// Version 1 grew until 2 began to be counted: commands of both are under 1.
+// Versioning began at 2. Commands of versions 1 and 2 are both encoded as version 1.
 const Version = 10
 
-// newer is a command that programs of lower versions don't know, by its type or by a
-// value in it.
+// newer is implemented by commands whose type, or one of whose values, was added in a later version.
 type newer interface{ since() uint32 }
 
-// Since gives the lowest version whose programs know all that is in the command.
+// Since returns the lowest version that supports everything in the command.
 func Since(cmd Command) uint32 {
 	v := uint32(codec.FirstVersion)
 	if n, ok := cmd.(newer); ok {

@@ -174,8 +174,8 @@ func (c PurgeVolume) apply(t *machine, r *Result) error {
 	return nil
 }
 
-// mayGo refuses to remove a volume with a tag that is held, or, for ever, one
-// with snapshots that is not recovered: clones may need what its writer left.
+// checkRemovable refuses to remove a volume that has a held tag. It also refuses to purge an unrecovered
+// volume that has snapshots, because clones may need stripes in its unsealed segments.
 func (t *machine) checkRemovable(op string, v *Volume, purging bool) error {
 	for _, id := range t.SnapshotsOf(v.FamilyID()) {
 		f, _ := t.Snapshots.Get(id)
@@ -189,9 +189,9 @@ func (t *machine) checkRemovable(op string, v *Volume, purging bool) error {
 	return nil
 }
 
-// purge makes all the volume's segments deletable that clones of it don't need,
-// in one step whatever their number, and its snapshots with it. The record stays
-// until the last of them is gone.
+// purge removes the volume's snapshots, and makes its segments deletable unless a clone or reader needs them.
+// It does not visit the segments, so their number does not matter. The volume's record remains until its last
+// segment and snapshot are gone.
 func (t *machine) purge(v *Volume, r *Result) {
 	v.Purged, v.Undecided = true, ""
 	t.PutVolume(v)

@@ -30,8 +30,8 @@ func (r Restore) Admit(view volumeReader, op, name string) error {
 	return admit(view, op, name, 1, r.Bytes)
 }
 
-// counted returns a tenant's usage without its exempt scratch volumes, and whether a new volume
-// of so many bytes is one.
+// counted returns a tenant's usage without its exempt scratch volumes, and whether a new volume of the given
+// size is exempt.
 func counted(view volumeReader, name string, bytes uint64) (u catalog.Usage, exempt bool) {
 	u = view.Usage(name)
 	for _, r := range Restores.All(view, name+"/") {

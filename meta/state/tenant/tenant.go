@@ -41,8 +41,8 @@ func ErrRemoved(op, name string) error {
 		WithHint("an administrator can create it again: strake tenant create %s", name)
 }
 
-// Admit refuses more volumes and bytes than a tenant's quotas leave. Errors: NoSpace,
-// PermissionDenied if the tenant was removed.
+// Admit checks that additional volumes and bytes fit a tenant's quotas. Errors: NoSpace, or PermissionDenied
+// if the tenant was removed.
 func Admit(view catalog.View, op, name string, volumes, bytes uint64) error {
 	return admit(&view, op, name, volumes, bytes)
 }

@@ -23,8 +23,8 @@ func CheckShardLength(op string, n layout.ShardOffset) error {
 	return nil
 }
 
-// CheckSize refuses a volume that a cell of total bytes could not hold. A geometry of
-// zero stands for the default; one that the cell cannot hold is not its concern.
+// CheckSize refuses a volume that would not fit in total bytes. A zero geometry means the default. If the
+// tier cannot support the geometry, CheckSize returns nil and leaves that error to the command.
 func (v *View) CheckSize(op string, size uint64, want layout.Geometry, tier layout.Tier, total uint64) error {
 	if g, err := v.t.GeometryFor(op, want, tier); err == nil && g.Valid() {
 		return checkFits(op, v.t.tierName(tier), size, g, total)
@@ -32,8 +32,8 @@ func (v *View) CheckSize(op string, size uint64, want layout.Geometry, tier layo
 	return nil
 }
 
-// width is how many shards of a segment a tier can keep apart: by server, or
-// by device in a cell of one server (a development cell).
+// width returns the maximum number of shards per segment in a tier: one per server, or one per device in a
+// single-server development cell.
 func (t *Tables) width(tier layout.Tier) (n int, what string) {
 	devices, servers, all := 0, 0, 0
 	t.Servers.Scan(func(_ layout.ServerID, s *Server) bool {
@@ -54,7 +54,7 @@ func (t *Tables) width(tier layout.Tier) (n int, what string) {
 	return servers, "servers"
 }
 
-// GeometryFor fits a wanted geometry to a tier; zero takes the widest usual one.
+// GeometryFor checks that a tier supports a geometry. For zero it returns the widest default that fits.
 func (t *Tables) GeometryFor(op string, want layout.Geometry, tier layout.Tier) (layout.Geometry, error) {
 	width, what := t.width(tier)
 	if want == (layout.Geometry{}) {
@@ -78,7 +78,7 @@ func (t *Tables) GeometryFor(op string, want layout.Geometry, tier layout.Tier) 
 	return want, nil
 }
 
-// CheckCapacity refuses a volume that its whole tier, empty, could not hold.
+// CheckCapacity refuses a volume that would not fit in its tier even if the tier were empty.
 func (t *Tables) CheckCapacity(op string, size uint64, g layout.Geometry, tier layout.Tier) error {
 	var total uint64
 	t.Devices.Scan(func(_ layout.DeviceID, d *Device) bool {

@@ -7,9 +7,8 @@ import (
 	"strake/internal/layout"
 )
 
-// Check verifies the invariants of the package comment and names the one that
-// broke. It reads everything; it is for tests, and for a server that doubts
-// its memory.
+// Check verifies the invariants in the package comment, and names the first one that is violated. It reads
+// the whole state. It is meant for tests, and for a server that suspects memory corruption.
 func (v *View) Check() error {
 	for _, check := range []func(*Tables) error{checkIDs, checkServers, checkVolumes, checkSegments, checkSnapshots, checkDerived, CheckQoS} {
 		if err := check(v.t); err != nil {
@@ -69,7 +68,7 @@ func checkVolumes(t *Tables) (err error) {
 	return err
 }
 
-// Check is what holds of a volume by itself.
+// Check verifies the invariants that involve only the volume's record.
 func (v *Volume) Check() error {
 	switch {
 	case layout.CheckName("volume", v.Name) != nil || layout.CheckName("tenant", v.Tenant) != nil || !v.Geometry.Valid() || CheckSize("check", v.SizeBytes) != nil:
@@ -91,7 +90,7 @@ func (v *Volume) Check() error {
 	return nil
 }
 
-// CheckSegment is what holds between a segment and its volume.
+// CheckSegment verifies the invariants between a segment and its volume.
 func (v *Volume) CheckSegment(s *Segment) error {
 	if s.Epoch > v.Epoch || s.Geometry.M != v.Geometry.M || s.Geometry.K > v.Geometry.K {
 		return broken("I6: segment %d of epoch %d, %v, in volume %d at epoch %d, %v", s.ID, s.Epoch, s.Geometry, v.ID, v.Epoch, v.Geometry)
@@ -113,7 +112,7 @@ func (v *Volume) CheckSegment(s *Segment) error {
 	return nil
 }
 
-// checkNeeded judges in the slow and obvious way what a segment is needed for.
+// checkNeeded compares Needed with a brute-force scan of all snapshots.
 func (t *Tables) checkNeeded(s *Segment, v *Volume) error {
 	want := s.State != Dropped && s.Retired == 0 && v.hasHead(s)
 	t.Snapshots.Scan(func(_ layout.SnapshotID, f *Frozen) bool {
@@ -157,7 +156,7 @@ func checkSegments(t *Tables) (err error) {
 	return err
 }
 
-// checkDerived builds every derived table again and compares.
+// checkDerived rebuilds the indexes and counters from the records, and compares them with those of t.
 func checkDerived(t *Tables) (err error) {
 	w := New()
 	w.Cell, w.Last, w.Applied = t.Cell, t.Last, t.Applied
@@ -211,8 +210,8 @@ func checkDerived(t *Tables) (err error) {
 	return nil
 }
 
-// settled returns the tables as they are once FreeSegments is through with all
-// volumes: until then some segments are filed as needed that are not.
+// settled returns the tables as they will be when FreeSegments has finished with all volumes. Until then,
+// some unneeded segments are still indexed as needed.
 func (t *Tables) settled() *Tables {
 	t = t.Clone()
 	var all []layout.SegmentID
@@ -262,7 +261,7 @@ func checkSnapshots(t *Tables) (err error) {
 	return err
 }
 
-// Check is what holds of a snapshot by itself.
+// Check verifies the invariants that involve only the snapshot's record.
 func (f *Frozen) Check() error {
 	switch {
 	case layout.CheckName("snapshot", f.Name) != nil || CheckSize("check", f.SizeBytes) != nil || f.Kind > AutomaticSnapshot:

@@ -7,7 +7,7 @@ import (
 	"strake/internal/layout"
 )
 
-// MayForget refuses what RemoveServer would refuse of a server that is known.
+// MayForget returns the error, if any, that RemoveServer would return for a known server.
 func (v *View) MayForget(s *Server) error { return v.t.MayForget(s) }
 
 func (t *Tables) MayForget(s *Server) error {
@@ -23,7 +23,7 @@ func (t *Tables) MayForget(s *Server) error {
 	return nil
 }
 
-// beforeRemoval says what is left to do for a server that is up with these devices.
+// beforeRemoval returns the steps that remain before a running server with these devices can be removed.
 func (t *Tables) beforeRemoval(devices []layout.DeviceID) string {
 	steps := "it is drained: stop it"
 	for _, id := range devices {
@@ -37,7 +37,7 @@ func (t *Tables) beforeRemoval(devices []layout.DeviceID) string {
 	return steps
 }
 
-// holdsShards refuses to forget a device, and advises nothing that was done already.
+// holdsShards returns the error for removing a device that has shards. Its hint omits completed steps.
 func (t *Tables) holdsShards(op string, id layout.DeviceID) error {
 	d, _ := t.Devices.Get(id)
 	err := errs.New(errs.Busy, op, "device %d of server %d holds shards", id, d.Server)
@@ -50,8 +50,8 @@ func (t *Tables) holdsShards(op string, id layout.DeviceID) error {
 	return err.WithHint("`strake server drain %d` moves them; `strake device replace %d` retires a device", d.Server, id)
 }
 
-// checkApart: the new place shares no device with another shard, and no server
-// where the cell has more than one.
+// CheckApart checks that a shard's new device holds no other shard of the segment. If the cell has more than
+// one server, the same goes for the device's server.
 func (t *Tables) CheckApart(op string, s *Segment, shard layout.ShardIndex, to layout.DeviceID) error {
 	d, _ := t.Devices.Get(to)
 	for i, p := range s.Placements {
@@ -66,14 +66,14 @@ func (t *Tables) CheckApart(op string, s *Segment, shard layout.ShardIndex, to l
 	return nil
 }
 
-// Stray is a shard that a device holds in a newer generation than the placed one.
+// Stray is a shard found on a device with a newer generation than its recorded placement.
 type Stray struct {
 	Shard layout.ShardIndex `cbor:"1,keyasint,omitempty" since:"7"`
 	At    Placement         `cbor:"2,keyasint,omitempty" since:"7"`
 }
 
-// Apart returns those of a segment's strays, one of a shard at most, that can be adopted
-// together: none comes to share a server with another shard.
+// Apart returns those strays of a segment that can be adopted together without putting two shards on one
+// server. The caller passes at most one stray per shard.
 func (v *View) Apart(s Segment, strays []Stray) []Stray {
 	then := v.t.WithStrays(s, strays)
 	for i, stray := range strays {
@@ -84,10 +84,10 @@ func (v *View) Apart(s Segment, strays []Stray) []Stray {
 	return strays
 }
 
-// WithStrays returns a segment with strays placed. A lost shard in their way is put down for a
-// device that they leave, still lost, and in its generation, so that its own stray stays the
-// newer one. What it may have of good bytes is then out of reach: it makes way only where k
-// healthy shards serve without it.
+// WithStrays returns a copy of s with the strays' placements. A lost shard that conflicts with one of them is
+// reassigned to a device that they vacate. It stays lost and keeps its generation, so that a stray of that
+// shard is still newer. Reassignment makes any intact blocks of the lost shard unreachable, so it happens
+// only if k healthy shards are available.
 func (t *Tables) WithStrays(s Segment, strays []Stray) *Segment {
 	var left []layout.DeviceID
 	s.Placements = slices.Clone(s.Placements)
@@ -110,7 +110,7 @@ func (t *Tables) WithStrays(s Segment, strays []Stray) *Segment {
 	return &s
 }
 
-// serving counts the shards of a segment that are not lost, on devices that serve.
+// serving counts the shards of a segment that are not lost and are on available devices.
 func (t *Tables) serving(s *Segment) (n int) {
 	for i, p := range s.Placements {
 		if !s.Lost.Has(layout.ShardIndex(i)) && t.serves(p.Device) {

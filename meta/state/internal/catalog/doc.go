@@ -6,34 +6,31 @@
 //
 // # Invariants
 //
-// View.Check verifies them and names the one that broke.
+// View.Check verifies them, and names the first one that is violated.
 //
-//	I1  No id is above the highest handed out, and none is handed out twice.
-//	I2  Each device is listed by exactly one server, the one its record names.
-//	I3  A volume's record is possible: name, size, geometry; a holder is a
-//	    session that exists; purged implies removed; only a branch is behind; undecided
-//	    implies an epoch that is not closed. Epochs only grow.
-//	I4  A root covers no more than seals, cuts and roots vouch for; root
-//	    numbers grow by one, covers never falls.
-//	I5  Cuts rise strictly in epoch and seq, and no sealed data segment of an
-//	    epoch below a cut ends beyond it. (So an old cut only repeats the seals.)
-//	I6  A segment's record is possible: its volume and devices exist, its shards
-//	    are on distinct devices, its epoch is none of the future, m is the
-//	    volume's and k is not above it.
-//	I7  A seal describes a possible list (see Seal) and never changes; an empty
-//	    segment is dropped. A retired data segment ends at or before its
-//	    `retired`, which is at most one more than the root's covers.
-//	I8  Once an epoch is closed, no lower epoch has an unsealed segment. Before
-//	    that, only open data segments.
-//	I9  What is kept for retries is bounded, and in log order.
+//	I1  No ID is above the highest one issued, and none is issued twice.
+//	I2  Each device is listed by exactly one server, the one in its record.
+//	I3  A volume has a valid name, size and geometry. Its holder is an existing session. Purged implies
+//	    Removed, Behind implies an origin, and Undecided implies not Closed. Epochs only grow.
+//	I4  A root covers at most LastSeq, the highest seq of any seal, cut or root. Root numbers grow by
+//	    one, and Covers never decreases.
+//	I5  Cuts increase strictly in epoch and seq. No sealed data segment of an epoch below a cut ends
+//	    beyond that cut. An old cut therefore adds nothing to the seals.
+//	I6  A segment's volume and devices exist, and its shards are on distinct devices. Its epoch and k are
+//	    at most the volume's, and its m equals the volume's.
+//	I7  A seal describes a valid stripe list (see Seal.Fits) and never changes. An empty segment is
+//	    dropped. A retired data segment has Seal.Last <= Retired <= Root.Covers+1.
+//	I8  Once a volume is Closed, no lower epoch has an unsealed segment. Before that, the only unsealed
+//	    segments of lower epochs are open data segments.
+//	I9  The commands remembered for retries are bounded in number, and in log order.
 //	I10 Every index and counter agrees with the records.
-//	I11 Every class and reservation is possible, of a name and number of its own;
-//	    a reservation's class exists.
-//	I12 A snapshot lies in its branch's history; of one branch's snapshots a later
-//	    one has no lower seq and no older root. A removed one exists as long as
-//	    something stands on it, and what a branch began as, or a session reads,
+//	I11 Every class and reservation is valid, with a unique name and number. A reservation's class
 //	    exists.
-//	I13 A segment that the head or a snapshot names is needed, and no other is.
+//	I12 A snapshot lies in its branch's history. Within a branch, a later snapshot never has a lower seq
+//	    or an older root. A removed snapshot exists only while a branch or reader depends on it. Every
+//	    branch's origin and every pinned snapshot exists.
+//	I13 A segment is needed if and only if the head (the volume's current contents) or a snapshot refers
+//	    to it.
 //
 // # Memory
 //

@@ -5,7 +5,7 @@ import (
 	"strake/internal/layout"
 )
 
-// CheckSeals bounds a list of seals and refuses a segment that stands twice.
+// CheckSeals refuses a list of seals that exceeds the limits or has a segment twice.
 func CheckSeals(op string, seals []Seal) error {
 	if len(seals) > MaxUnsealed {
 		return errs.New(errs.TooLarge, op, "%d seals, at most %d", len(seals), MaxUnsealed)
@@ -23,11 +23,10 @@ func CheckSeals(op string, seals []Seal) error {
 	return nil
 }
 
-// JudgeSeals looks at each seal before any segment is changed. An equal seal of
-// a sealed segment is a repeat and left out of todo; an unequal one conflicts.
-// A segment that left the state had ended, and nothing that it held counts: its
-// seal is left out too.
-// allow has the last word on unsealed segments.
+// JudgeSeals validates seals without changing any segment, and returns those still to be applied. For a
+// sealed segment, an identical seal is a retry and is skipped, and a different one is a conflict. The seal of
+// a deleted segment is skipped too, because its contents no longer matter. For an unsealed segment, allow
+// makes the final check.
 func (t *Tables) JudgeSeals(op string, v *Volume, seals []Seal, allow func(*Segment, *Seal) error) (todo []Seal, err error) {
 	for i := range seals {
 		seal := &seals[i]
@@ -35,7 +34,7 @@ func (t *Tables) JudgeSeals(op string, v *Volume, seals []Seal, allow func(*Segm
 		if err != nil {
 			return nil, err
 		}
-		if s == nil { // a repeat that comes after the segment was deleted
+		if s == nil { // a retry that arrived after the segment was deleted
 			continue
 		}
 		if s.Volume != v.ID {
@@ -63,7 +62,7 @@ func (t *Tables) JudgeSeals(op string, v *Volume, seals []Seal, allow func(*Segm
 	return todo, nil
 }
 
-// SealedAs tells whether the segment ended as the seal says.
+// SealedAs reports whether the segment has this seal. A dropped segment matches an empty seal.
 func SealedAs(s *Segment, seal *Seal) bool {
 	if s.State == Dropped {
 		return seal.Count == 0
@@ -71,7 +70,7 @@ func SealedAs(s *Segment, seal *Seal) bool {
 	return s.Seal.Equal(seal)
 }
 
-// checkComplete: every segment that lower epochs left unsealed has its seal here.
+// CheckComplete checks that seals includes every unsealed segment of the epochs below e.
 func (t *Tables) CheckComplete(op string, v *Volume, e layout.Epoch, seals []Seal) error {
 	sealed := make(map[layout.SegmentID]bool, len(seals))
 	for i := range seals {
@@ -86,8 +85,7 @@ func (t *Tables) CheckComplete(op string, v *Volume, e layout.Epoch, seals []Sea
 	return nil
 }
 
-// Named gives a segment that a command names. A segment that left the state
-// gives nil; an id that was never handed out is refused.
+// Named returns the segment with this ID, or nil if it was deleted. An ID that was never issued is an error.
 func (t *Tables) Named(op string, id layout.SegmentID) (*Segment, error) {
 	if id == 0 || id > t.Last.Segment {
 		return nil, errs.New(errs.NotFound, op, "segment %d never existed", id)

@@ -18,8 +18,7 @@ type Counts struct {
 	UnsealedWithoutWriter                int // segments
 }
 
-// Counts adds up the cell's counters, in the time of its servers, devices and
-// unrecovered volumes.
+// Counts sums the cell's counters. Its cost is linear in the servers, devices and unrecovered volumes.
 func (v *View) Counts() Counts {
 	c := Counts{Servers: v.t.Servers.Len(), Volumes: v.t.Names.Len(), Segments: v.t.Segments.Len() - v.t.dropped}
 	v.t.Servers.Scan(func(_ layout.ServerID, s *Server) bool {
@@ -44,16 +43,16 @@ func (v *View) Counts() Counts {
 	return c
 }
 
-// Health counts segments by the shards that they miss.
+// Health counts segments by their number of missing shards.
 type Health struct {
 	Degraded int // at least one shard missing
-	AtRisk   int // no shard more may be lost; counted as degraded too
+	AtRisk   int // exactly m shards missing; counted as degraded too
 	Lost     int // more than m shards missing; counted as degraded too
 }
 
-// Health counts the segments that hold data by the shards they miss: those on
-// servers that are not up by the predicate, on devices that are down or dead,
-// and those marked lost. It takes the time of the segments on such devices.
+// Health counts the needed segments that have missing shards. A shard is missing if up returns false for its
+// server, if its device is down or dead, or if it is marked lost. The cost is linear in the devices and the
+// affected segments.
 func (v *View) Health(up func(layout.ServerID) bool) Health {
 	var h Health
 	for s, n := range v.degraded(up, 1) { // sums only: the order does not matter
@@ -68,8 +67,8 @@ func (v *View) Health(up func(layout.ServerID) bool) Health {
 	return h
 }
 
-// degraded returns the segments that are needed and that miss at least so many shards, with how many,
-// in no order. A clone, or a volume that was rolled back, needs those of a purged record.
+// degraded yields, in no order, each needed segment with least or more missing shards, and their count. It
+// includes segments of purged records that a clone or a rolled-back volume needs.
 func (v *View) degraded(up func(layout.ServerID) bool, least uint8) iter.Seq2[*Segment, uint8] {
 	missing := make(map[layout.SegmentID]uint8)
 	v.t.Devices.Scan(func(id layout.DeviceID, d *Device) bool {
@@ -101,13 +100,13 @@ func (v *View) degraded(up func(layout.ServerID) bool, least uint8) iter.Seq2[*S
 	}
 }
 
-// LostSegments are those that Health counts as lost.
+// LostSegments is a set of segments, such as those that Health counts as lost.
 type LostSegments struct {
 	view *View
 	by   map[layout.VolumeID][]*Segment // by the record that wrote them, ascending
 }
 
-// Lost finds the segments that miss more than m shards, in the time of Health.
+// Lost returns the segments with more than m missing shards. It costs the same as Health.
 func (v *View) Lost(up func(layout.ServerID) bool) LostSegments {
 	l := LostSegments{v, map[layout.VolumeID][]*Segment{}}
 	for s, n := range v.degraded(up, 2) { // m is at least 1
@@ -121,7 +120,7 @@ func (v *View) Lost(up func(layout.ServerID) bool) LostSegments {
 	return l
 }
 
-// All lists them.
+// All lists the segments by volume and ID.
 func (l LostSegments) All() (list []*Segment) {
 	for _, id := range slices.Sorted(maps.Keys(l.by)) {
 		list = append(list, l.by[id]...)
@@ -129,7 +128,7 @@ func (l LostSegments) All() (list []*Segment) {
 	return list
 }
 
-// Of lists those of a volume and its snapshots, and those of what it is a clone of.
+// Of lists the segments that belong to a volume or its snapshots, or that it inherits as a clone.
 func (l LostSegments) Of(vol *Volume) (list []*Segment) {
 	if len(l.by) == 0 {
 		return nil
@@ -148,7 +147,7 @@ func (l LostSegments) Of(vol *Volume) (list []*Segment) {
 	return list
 }
 
-// Volumes lists the volumes that have any, removed ones too.
+// Volumes lists the affected volumes, including removed ones.
 func (l LostSegments) Volumes() (list []Volume) {
 	l.view.t.Volumes.Scan(func(_ layout.VolumeID, v *Volume) bool {
 		if !v.Purged && len(l.Of(v)) > 0 {
@@ -159,8 +158,8 @@ func (l LostSegments) Volumes() (list []Volume) {
 	return list
 }
 
-// InHead lists the segments that a volume's current content may need: its own that are not
-// retired, and those of what it began as, unless it has been flattened.
+// InHead lists the segments that a volume's current contents may need: its own that are not retired and,
+// unless it has been flattened, those of its origin.
 func (l LostSegments) InHead(vol *Volume) []*Segment {
 	list := slices.DeleteFunc(slices.Clone(l.by[vol.ID]), func(s *Segment) bool { return s.Retired != 0 })
 	if origin, ok := l.view.t.Snapshots.Get(vol.Origin); ok && vol.Flat == 0 && len(l.by) > 0 {
@@ -222,8 +221,7 @@ func (v *View) LostWithAHost(hostOf map[layout.DeviceID]int) (segments LostSegme
 	return segments, hosts
 }
 
-// BadParity finds the segments with wrong parity that are still needed, in the time of the
-// cell's volumes.
+// BadParity returns the needed segments that have wrong parity. It scans all volumes.
 func (v *View) BadParity() LostSegments {
 	l := LostSegments{v, map[layout.VolumeID][]*Segment{}}
 	v.t.Volumes.Scan(func(id layout.VolumeID, vol *Volume) bool {

@@ -5,16 +5,16 @@ import (
 	"strake/internal/layout"
 )
 
-// Yields tells whether the holder gives way without force: a janitor does, to
-// all but janitors.
+// Yields reports whether a session may take holder's lease without force. Only a maintenance session yields,
+// and only to an ordinary session.
 func (t *Tables) Yields(holder layout.SessionID, to *Session) bool {
 	h, _ := t.Sessions.Get(holder)
 	return h.Janitor && !to.Janitor
 }
 
-// AddCut appends a cut. One with the same seq says no more than the newer. Past
-// the bound the oldest goes: every sealed segment of its epochs ends at or
-// before it (I5), so it only repeats what the seals say.
+// AddCut appends a cut. It replaces the last cut if that has the same seq, because the new one implies it.
+// Beyond MaxCuts the oldest cut is dropped. That is safe because every sealed data segment of its epochs ends
+// at or before it (I5), so it adds nothing to the seals.
 func AddCut(v *Volume, c Cut) {
 	cuts := append([]Cut(nil), v.Cuts...)
 	if n := len(cuts); n > 0 && cuts[n-1].Seq == c.Seq {
@@ -26,8 +26,7 @@ func AddCut(v *Volume, c Cut) {
 	cutResumable(&v.Writer, c)
 }
 
-// Current gives a copy of a volume's record to a command of its writer, and
-// refuses one of another epoch.
+// Current returns a copy of a volume's record, or an error if e is not its current epoch.
 func (t *Tables) Current(op string, id layout.VolumeID, e layout.Epoch) (*Volume, error) {
 	v := t.Volume(id)
 	switch {
@@ -49,7 +48,7 @@ func (t *Tables) writer(v *Volume) string {
 	return t.Owner(v.Holder)
 }
 
-// LeaseHeld advises no force: only the caller knows whether it has any.
+// LeaseHeld returns the error for a leased volume. The hint omits force, which not every caller offers.
 func (t *Tables) LeaseHeld(op string, v *Volume) error {
 	owner := t.Owner(v.Holder)
 	err := errs.New(errs.LeaseHeld, op, "it is open for writing by %s (session %d, epoch %d)", owner, v.Holder, v.Epoch)
@@ -66,7 +65,7 @@ func cutResumable(w *Resumable, c Cut) {
 	}
 }
 
-// Owner gives a session's text for people.
+// Owner returns a description of a session for messages.
 func (t *Tables) Owner(id layout.SessionID) string {
 	if s, ok := t.Sessions.Get(id); ok && s.Owner != "" {
 		return s.Owner

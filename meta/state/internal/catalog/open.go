@@ -12,9 +12,9 @@ type OpenVolume struct {
 	Volume    Volume     // with Root
 	Cuts      []Cut      // those above Root.Covers
 	Segments  []Segment  // unsealed, or data with stripes above Root.Covers; in id order
-	Ancestors []Ancestor // whose stripes above Root.Covers come first, nearest first
+	Ancestors []Ancestor // nearest first; their stripes above Root.Covers precede the volume's own
 	Clean     bool       // nothing to recover: no lower epoch left a segment unsealed
-	LastSeq   layout.Seq // the cut of the last closed epoch; before a recovery: how far the log stands for sure
+	LastSeq   layout.Seq // the cut of the last closed epoch; before recovery, the highest seq known durable
 }
 
 // Ancestor is a branch that a volume or snapshot descends from. Its stripes up to Limit are
@@ -27,7 +27,7 @@ type Ancestor struct {
 
 // Open returns what a client needs to open the volume.
 func (t *Tables) Open(v *Volume) *OpenVolume {
-	// What is unsealed in a closed epoch with a holder is the holder's own.
+	// If the volume is Closed and has a holder, all unsealed segments belong to that holder.
 	o := &OpenVolume{Volume: *v, Clean: v.Closed && (v.Holder != 0 || v.Unsealed == 0), LastSeq: v.LastCut()}
 	if v.Purged {
 		o.Volume.Root.Page = nil // its head is empty
@@ -54,9 +54,8 @@ func (t *Tables) Open(v *Volume) *OpenVolume {
 	return o
 }
 
-// ancestors returns what a branch that began at a snapshot needs of its ancestors
-// to replay the log after covers, nearest first. Most need nothing: their root
-// is their own.
+// ancestors returns the ancestors' segments that a branch of origin needs to replay the log after covers,
+// nearest ancestor first. Most branches need none, because they have recorded a root of their own.
 func (t *Tables) ancestors(origin layout.SnapshotID, covers layout.Seq) (list []Ancestor) {
 	for origin != 0 {
 		f, _ := t.Snapshots.Get(origin)
@@ -90,8 +89,7 @@ func (t *Tables) ancestor(f *Frozen, covers layout.Seq) Ancestor {
 	return a
 }
 
-// OpenSnapshot returns what a reader of a snapshot needs: as of a branch that began
-// at it.
+// OpenSnapshot returns what a reader of a snapshot needs, in the form of a new branch of that snapshot.
 func (t *Tables) OpenSnapshot(f *Frozen) *OpenVolume {
 	v := t.Volume(f.Volume)
 	o := &OpenVolume{Volume: *v, Clean: true, LastSeq: f.Seq}
@@ -101,15 +99,14 @@ func (t *Tables) OpenSnapshot(f *Frozen) *OpenVolume {
 	return o
 }
 
-// Members returns the segments of one owner of an index that is bounded.
+// Members returns all segments of one owner in an index. Use it only where their number is bounded.
 func (t *Tables) Members(x index.Set, owner uint64) (ids []layout.SegmentID) {
 	x.Ascend(owner, 0, func(id uint64) bool { ids = append(ids, layout.SegmentID(id)); return true })
 	return ids
 }
 
-// Reach has snapshots that replay what a recovery may have copied look for it up to
-// the newest segment: the copies of stripes that they hold lie in one that is younger
-// than they are.
+// Reach extends Last to the newest segment in every snapshot whose seq is above the volume's root. Recovery
+// may have copied stripes that such a snapshot replays into a segment that is newer than the snapshot.
 func (t *Tables) Reach(v *Volume) {
 	for _, id := range slices.Collect(t.SnapshotTree.BySeq.From(v.ID, uint64(v.Root.Covers)+1)) {
 		f := t.SnapshotOf(id)
@@ -118,9 +115,9 @@ func (t *Tables) Reach(v *Volume) {
 	}
 }
 
-// Vouched is how far a volume's log stands for sure: its snapshots were flushed, in
-// segments that may not be sealed yet. A removed snapshot vouches for
-// nothing any more, so that a loss that reaches below it can be accepted.
+// Vouched returns the highest seq known to be durable. Snapshots count, because their stripes were flushed
+// even if the segments are not yet sealed. A snapshot stops counting once its record is deleted, so that an
+// operator can accept a loss below it. A removed snapshot that is still in use does count.
 func (t *Tables) Vouched(v *Volume) layout.Seq {
 	if f := t.Newest(v.ID); f != nil {
 		return max(v.LastSeq, f.Seq)

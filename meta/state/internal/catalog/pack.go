@@ -24,8 +24,8 @@ import (
 //	u  lost shards, a bit each, with bit 6
 //	u  born, with bit 7
 //
-// So a sealed 4+2 segment takes about 150 bytes. Seals are stored only after
-// they were found to fit, which is what lets parity share one list.
+// A sealed 4+2 segment takes about 150 bytes. The parity shards can share one list because every stored seal
+// has passed Seal.Fits.
 const (
 	flagMap     = 1 << 3
 	flagSeal    = 1 << 4
@@ -99,7 +99,7 @@ func packSeal(b []byte, g layout.Geometry, s *Seal) []byte {
 	return b
 }
 
-// unpacker reads a record; the first impossible byte latches bad.
+// unpacker reads a record. The first invalid byte sets bad, which stays set.
 type unpacker struct {
 	b   string
 	bad bool
@@ -162,8 +162,8 @@ const (
 	maxBlocks = layout.MaxShardLength / layout.BlockSize
 )
 
-// Unpack reads the record of segment id from outside. It refuses records that
-// pack never makes; it does not look at the rest of the state.
+// Unpack parses an untrusted segment record. It rejects invalid and non-canonical records, but does not check
+// them against the rest of the state.
 func Unpack(id layout.SegmentID, record string) (*Segment, error) {
 	s, err := ParseSegment(id, record)
 	if err != nil {
@@ -175,7 +175,7 @@ func Unpack(id layout.SegmentID, record string) (*Segment, error) {
 	return s, nil
 }
 
-// ParseSegment reads a record that pack made.
+// ParseSegment parses a record that packSegment produced.
 func ParseSegment(id layout.SegmentID, record string) (*Segment, error) {
 	u := unpacker{b: record}
 	flags, shape := u.byte(), u.byte()
@@ -212,8 +212,8 @@ func ParseSegment(id layout.SegmentID, record string) (*Segment, error) {
 	return s, nil
 }
 
-// CommandOf returns the command that allocated a segment, without reading the rest of
-// the record: each allocation looks for its own among all that a volume has open.
+// CommandOf returns the ID of the command that allocated a segment. It avoids parsing the whole record,
+// because every allocation searches the volume's unsealed segments for its ID.
 func CommandOf(record string) CommandID {
 	u := unpacker{b: record}
 	u.take(2)
@@ -254,7 +254,7 @@ func (u *unpacker) length() layout.ShardOffset {
 	return layout.ShardOffset(u.uvarint(maxBlocks) * layout.BlockSize)
 }
 
-// checkRecord is what holds of every segment by itself (I6, I7).
+// checkRecord verifies the invariants that involve only the segment's record (I6, I7).
 func (s *Segment) checkRecord() error {
 	op := "check segment record"
 	if s.Volume == 0 || s.Epoch == 0 || s.ShardLength <= 0 || s.Retired != 0 && s.State < Sealed {

@@ -95,7 +95,7 @@ func (v *View) page(x ordered, owner uint64, after layout.SegmentID, most int) (
 	return page, more
 }
 
-// Purged lists volumes that are being deleted for ever.
+// Purged lists volumes that are being deleted permanently.
 func (v *View) Purged(after layout.VolumeID, most int) (page []Volume, more bool) {
 	return v.volumesIn(v.t.purged, after, most)
 }

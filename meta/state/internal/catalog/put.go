@@ -27,11 +27,11 @@ func removedKey(v *Volume) string {
 	return fmt.Sprintf("%s/%020d", NameKey(v.Tenant, v.Name), uint64(v.ID))
 }
 
-// PutVolume puts a copy, so that the caller may go on changing its own.
+// PutVolume stores a copy of v, so the caller may keep changing v.
 func (t *Tables) PutVolume(v *Volume) {
 	c := *v
 	old, _ := t.Volumes.Set(v.ID, &c)
-	if old != nil && sameIndexes(old, &c) { // as after most commands on segments
+	if old != nil && sameIndexes(old, &c) { // true after most commands on segments
 		t.countUsage(&c, 1)
 		t.countUsage(old, ^uint64(0))
 		return
@@ -40,7 +40,7 @@ func (t *Tables) PutVolume(v *Volume) {
 	t.indexVolume(&c)
 }
 
-// filedAlike reports whether two records of a volume are in the same indexes.
+// sameIndexes reports whether two records of a volume are in the same indexes.
 func sameIndexes(a, b *Volume) bool {
 	return a.Tenant == b.Tenant && a.Name == b.Name && a.Removed == b.Removed && a.Purged == b.Purged &&
 		a.Holder == b.Holder && a.orphaned() == b.orphaned() && a.Freeing == b.Freeing && a.Origin == b.Origin
@@ -118,15 +118,15 @@ func (t *Tables) PutSegment(s *Segment, v *Volume) {
 			t.byDevice.Remove(uint64(old.Placements[i].Device), uint64(s.ID))
 		}
 	}
-	for i, p := range s.Placements { // only now: one shard may come where another has left
+	for i, p := range s.Placements { // after all removals: a shard may move to a device that another has left
 		if old == nil || old.Placements[i].Device != p.Device {
 			t.byDevice.Add(uint64(p.Device), uint64(s.ID))
 		}
 	}
 }
 
-// Refile puts a segment where it belongs now that fewer snapshots need it. v is a
-// copy of the volume's record that the caller puts afterwards.
+// Refile reindexes a segment after a snapshot was deleted. v is a copy of the volume's record that the caller
+// puts afterwards.
 func (t *Tables) Refile(s *Segment, v *Volume) {
 	t.unindexSegment(s, v)
 	t.indexSegment(s, v)
@@ -141,7 +141,7 @@ func (t *Tables) DropSegment(s *Segment, v *Volume) {
 	}
 }
 
-// segmentPlaces are the indexes that change with a segment's state.
+// segmentIndexes returns the indexes that depend on a segment's state, and whether s belongs in each.
 func (t *Tables) segmentIndexes(s *Segment, v *Volume) (places [7]struct {
 	in    bool
 	of    index.Set
@@ -169,8 +169,7 @@ func (s *Segment) Replayed(v *Volume) bool {
 	return !s.Map && (s.State == Sealed || s.State == Finalized) && s.Retired == 0 && s.Seal.Last > v.Root.Covers
 }
 
-// fileSegment and unfileSegment leave byVolume and byDevice alone: most changes
-// keep them.
+// indexSegment and unindexSegment do not update ByVolume and byDevice, which most changes do not affect.
 func (t *Tables) indexSegment(s *Segment, v *Volume) {
 	for _, p := range t.segmentIndexes(s, v) {
 		if p.in {
@@ -185,7 +184,7 @@ func (t *Tables) indexSegment(s *Segment, v *Volume) {
 
 func (t *Tables) unindexSegment(s *Segment, v *Volume) {
 	for _, p := range t.segmentIndexes(s, v) {
-		p.of.Remove(p.owner, uint64(s.ID)) // also where the root moved past it since
+		p.of.Remove(p.owner, uint64(s.ID)) // ignore p.in: the root may have advanced since s was indexed
 	}
 	if s.State == Dropped {
 		t.dropped--
@@ -193,8 +192,7 @@ func (t *Tables) unindexSegment(s *Segment, v *Volume) {
 	v.count(s, ^uint64(0))
 }
 
-// count adds (one = 1) or takes away (one = -1, wrapping) the segment's share
-// of the volume's counters.
+// count adds the segment to the volume's counters (one = 1) or subtracts it (one = -1, wrapping).
 func (v *Volume) count(s *Segment, one uint64) {
 	if s.State == Dropped {
 		return
@@ -211,9 +209,8 @@ func (v *Volume) count(s *Segment, one uint64) {
 	}
 }
 
-// Segment returns a copy of the segment's record, nil when there is none. The
-// state's own bytes can't be wrong unless memory or a rule broke, and then
-// carrying on would spread it.
+// Segment returns a copy of the segment's record, or nil if there is none. It panics on a malformed record.
+// That can only come from corrupt memory or a bug, and continuing would spread the damage.
 func (t *Tables) Segment(id layout.SegmentID) *Segment {
 	record, ok := t.Segments.Get(id)
 	if !ok {
@@ -226,8 +223,8 @@ func (t *Tables) Segment(id layout.SegmentID) *Segment {
 	return s
 }
 
-// Volume returns a copy of the volume's record to change and put, nil when there
-// is none. Cuts and root page are shared and are replaced, not changed.
+// Volume returns a copy of the volume's record to change and put, or nil if there is none. Slices such as
+// Cuts and Root.Page are shared: replace them, and never modify them in place.
 func (t *Tables) Volume(id layout.VolumeID) *Volume {
 	v, ok := t.Volumes.Get(id)
 	if !ok {
@@ -237,7 +234,7 @@ func (t *Tables) Volume(id layout.VolumeID) *Volume {
 	return &c
 }
 
-// PutSession and dropSession are the only functions that change sessions.
+// PutSession stores a session and indexes its pins. Only it and state's dropSession change sessions.
 func (t *Tables) PutSession(s *Session) {
 	if old, ok := t.Sessions.Get(s.ID); ok {
 		t.UnpinAll(old)

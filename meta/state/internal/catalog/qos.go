@@ -26,7 +26,7 @@ func (t *Tables) SetClass(c ClassRecord) {
 	t.Classes, t.QoSChanged = list, t.Applied
 }
 
-// CheckClass reports whether a class's number is known; 0 is each volume's default.
+// CheckClass refuses an unknown class number. It accepts 0, which means the volume's default.
 func (t *Tables) CheckClass(op string, n layout.Class) error {
 	if _, ok := t.Class(n); ok || n == layout.ClassDefault {
 		return nil
@@ -60,16 +60,16 @@ func (t *Tables) Class(n layout.Class) (ClassRecord, bool) {
 // QoSChanged is the log index of the last change of a class or reservation.
 func (v *View) QoSChanged() uint64 { return v.t.QoSChanged }
 
-// ReservationID numbers reservations; it is never used again.
+// ReservationID identifies a reservation. IDs are never reused.
 type ReservationID uint64
 
-// Reservation is bandwidth and operations that are kept for a job: for its tenant's
-// work in a class, and a time that the leader counts from the last renewal that it saw.
+// Reservation is the bandwidth and IOPS reserved for a job. It applies to the tenant's requests in one class.
+// The leader measures the TTL from the last renewal that it observed.
 type Reservation struct {
 	ID    ReservationID `cbor:"1,keyasint,omitempty"`
 	Job   string        `cbor:"2,keyasint"`
 	Class layout.Class  `cbor:"3,keyasint"`
-	Bytes int64         `cbor:"4,keyasint,omitempty"` // a second, cell-wide
+	Bytes int64         `cbor:"4,keyasint,omitempty"` // per second, cell-wide
 	Ops   int64         `cbor:"5,keyasint,omitempty"`
 	TTLNs int64         `cbor:"6,keyasint"`
 	// Renewed is the log index of the last renewal, or of the reservation itself.
@@ -78,10 +78,10 @@ type Reservation struct {
 	Tier    layout.Tier `cbor:"20,keyasint,omitempty" since:"9"` // whose capacity it is admitted against
 }
 
-// Rate is what is reserved.
+// Rate returns the reserved rate.
 func (r Reservation) Rate() qos.Rate { return qos.Rate{Bytes: r.Bytes, Ops: r.Ops} }
 
-// CheckRequested refuses a reservation that no job may request.
+// CheckRequested validates a reservation request.
 func CheckRequested(r Reservation) error {
 	op := "reserve for job " + r.Job
 	if err := CheckJob(r.Job); err != nil {
@@ -142,8 +142,7 @@ func NoReservation(op, job string) error {
 		WithHint("it was removed or has expired; `strake reserve ls` lists the active ones")
 }
 
-// ReservationTable are the reservations by id. It is replaced, never changed in
-// place: views share it.
+// ReservationTable lists the reservations by ID. Views share it, so it is never modified in place.
 type ReservationTable []Reservation
 
 func (list ReservationTable) Of(job string) (Reservation, bool) {
@@ -158,7 +157,7 @@ func (list ReservationTable) Without(job string) ReservationTable {
 	return slices.DeleteFunc(slices.Clone(list), func(r Reservation) bool { return r.Job == job })
 }
 
-// Sum is what all of them hold.
+// Sum returns the total reserved rate.
 func (list ReservationTable) Sum() (s qos.Rate) {
 	for _, r := range list {
 		s = s.Plus(r.Rate())
@@ -166,7 +165,7 @@ func (list ReservationTable) Sum() (s qos.Rate) {
 	return s
 }
 
-// ReservedIn is what jobs and classes hold of a tier. Classes reserve in the hot tier.
+// ReservedIn returns the rate that jobs and classes reserve in a tier. Classes reserve in the hot tier.
 func (t *Tables) ReservedIn(tier layout.Tier) (sum qos.Rate) {
 	if tier == layout.Hot {
 		sum = t.Classes.Reserved()
@@ -187,7 +186,7 @@ func (t *Tables) SetReservations(list ReservationTable) {
 	t.Reservations, t.QoSChanged = list, t.Applied
 }
 
-// check refuses a table that no commands make.
+// check verifies I11 for the reservations.
 func (list ReservationTable) check(t *Tables) error {
 	last, jobs := ReservationID(0), map[string]bool{}
 	for _, r := range list {
@@ -215,7 +214,7 @@ func CheckQoS(t *Tables) error {
 // Reservations returns all reservations by id.
 func (v *View) Reservations() []Reservation { return slices.Clone(v.t.Reservations) }
 
-// Reservation finds a job's. Error: NotFound.
+// Reservation returns a job's reservation. Error: NotFound.
 func (v *View) Reservation(job string) (Reservation, error) {
 	r, ok := v.t.Reservations.Of(job)
 	if !ok {
@@ -224,8 +223,8 @@ func (v *View) Reservation(job string) (Reservation, error) {
 	return r, nil
 }
 
-// Reserved is what all reservations, of jobs and of classes, hold together.
+// Reserved returns the rate that jobs and classes reserve in the hot tier.
 func (v *View) Reserved() qos.Rate { return v.t.ReservedIn(layout.Hot) }
 
-// ReservedIn is what jobs and classes hold of a tier.
+// ReservedIn returns the rate that jobs and classes reserve in a tier.
 func (v *View) ReservedIn(tier layout.Tier) qos.Rate { return v.t.ReservedIn(tier) }

@@ -5,10 +5,9 @@ import (
 	"strake/proto/stripe"
 )
 
-// CommandID names a command; the client draws it at random. An equal repeat of
-// a command gives its first result, an unequal command of the same id is a
-// conflict. Zero means that the command is idempotent by nature and is not
-// remembered; commands that make something refuse it.
+// CommandID identifies a command. The client chooses it at random. A retry returns the first result, and a
+// different command with the same ID is a conflict. Zero is for naturally idempotent commands, which are not
+// remembered. Commands that create something reject zero.
 type CommandID uint64
 
 // Cell is the cell's identity; ID is 0 before FormCell.
@@ -17,27 +16,25 @@ type Cell struct {
 	ShardLength layout.ShardOffset `cbor:"2,keyasint"`
 	Members     []Member           `cbor:"3,keyasint,omitempty"` // metadata servers that were seen, by address
 	Restored    []Gap              `cbor:"4,keyasint,omitempty"` // one for each restoration from a backup
-	// Rebalancing is the log index at which the rebalance in progress began; 0: none is.
+	// Rebalancing is the log index at which the running rebalance began, or 0 if none is running.
 	Rebalancing uint64 `cbor:"5,keyasint,omitempty"`
 }
 
-// Member is what is known of a metadata server's directory. An old copy of it has
-// the same number and was opened less often.
+// Member describes a metadata server's data directory. A stale copy has the same Directory and a lower Life.
 type Member struct {
 	Address   string `cbor:"1,keyasint"`
-	Directory uint64 `cbor:"2,keyasint"` // drawn when the directory was first used
-	Life      uint64 `cbor:"3,keyasint"` // how often it was opened
+	Directory uint64 `cbor:"2,keyasint"` // random ID, chosen at first use
+	Life      uint64 `cbor:"3,keyasint"` // how many times the directory has been opened
 }
 
-// Gap are the segment ids that may have been handed out after a backup was made and
-// before it was restored: those above After, up to Last. Their content is unknown.
+// Gap is the range (After, Last] of segment IDs that may have been issued between a backup and its restore.
+// The contents of those segments are unknown.
 type Gap struct {
 	After layout.SegmentID `cbor:"1,keyasint,omitempty"`
 	Last  layout.SegmentID `cbor:"2,keyasint"`
 }
 
-// Unknown reports whether a segment may be of the time between a backup and its
-// restoration.
+// Unknown reports whether a segment may have been allocated between a backup and its restore.
 func (c *Cell) Unknown(id layout.SegmentID) bool {
 	for _, g := range c.Restored {
 		if id > g.After && id <= g.Last {
@@ -47,13 +44,12 @@ func (c *Cell) Unknown(id layout.SegmentID) bool {
 	return false
 }
 
-// Older reports whether a segment is older than the last restoration: more may have
-// happened to it than the state knows.
+// Older reports whether a segment predates the last restore, so that its record may be out of date.
 func (c *Cell) Older(id layout.SegmentID) bool {
 	return len(c.Restored) > 0 && id <= c.Restored[len(c.Restored)-1].Last
 }
 
-// Member returns what is known of the server of an address; zero when nothing is.
+// Member returns the record of the metadata server at an address, or zero if there is none.
 func (c *Cell) Member(address string) Member {
 	for _, m := range c.Members {
 		if m.Address == address {
@@ -69,10 +65,10 @@ type DeviceState uint8
 // States of a device. The numbers are stored, and never change.
 const (
 	DeviceUp       DeviceState = 0 // takes new shards
-	DeviceLimping  DeviceState = 1 // serves, but takes no new shards
+	DeviceLimping  DeviceState = 1 // slow; serves, but takes no new shards
 	DeviceDraining DeviceState = 2 // being emptied, takes no new shards
 	DeviceDown     DeviceState = 3 // does not serve; may come back
-	DeviceDead     DeviceState = 4 // will not come back; its shards are lost
+	DeviceDead     DeviceState = 4 // its shards are lost; registering revives it, unless it was removed
 )
 
 // String returns the state's name as the command line prints it.
@@ -91,14 +87,13 @@ type Server struct {
 	DataAddress    string            `cbor:"3,keyasint,omitempty"`
 	ControlAddress string            `cbor:"4,keyasint,omitempty"`
 	Domain         string            `cbor:"5,keyasint,omitempty"` // zone/rack/host, outermost first
-	Version        string            `cbor:"6,keyasint,omitempty"` // of its program
+	Version        string            `cbor:"6,keyasint,omitempty"` // software version
 	Up             bool              `cbor:"7,keyasint,omitempty"`
-	Registered     uint64            `cbor:"8,keyasint,omitempty"` // log index of its last registration; names that life of it
+	Registered     uint64            `cbor:"8,keyasint,omitempty"` // log index of its last registration; identifies that run
 	Devices        []layout.DeviceID `cbor:"9,keyasint,omitempty"`
 }
 
-// Device is one device of a server. The byte counts are coarse: they change by
-// command only when they changed much.
+// Device is one device of a server. The byte counts are approximate: only large changes are recorded.
 type Device struct {
 	ID          layout.DeviceID    `cbor:"1,keyasint"`
 	UUID        layout.UUID        `cbor:"2,keyasint,omitempty"`
@@ -109,29 +104,28 @@ type Device struct {
 	Reserved    uint64             `cbor:"7,keyasint,omitempty"` // promised to shards beyond what is stored
 	Incarnation layout.Incarnation `cbor:"8,keyasint,omitempty"`
 	State       DeviceState        `cbor:"9,keyasint,omitempty"`
-	// Wish is what the administrator wants of it. It outlives the device's
-	// absences, which State does not.
+	// Wish is the state that the administrator requested. Unlike State, it persists while the device is down.
 	Wish DeviceWish  `cbor:"10,keyasint,omitempty"`
 	Tier layout.Tier `cbor:"11,keyasint,omitempty" since:"9"`
 }
 
-// DeviceWish is what the administrator wants of a device. The numbers are stored, and never change.
+// DeviceWish is the administrator's requested state for a device. The numbers are stored, and never change.
 type DeviceWish uint8
 
-// Wishes. A removed device is dead for ever.
+// Requested states. A removed device is permanently dead.
 const (
 	WishNone    DeviceWish = 0
 	WishDrained DeviceWish = 1
 	WishRemoved DeviceWish = 2
 )
 
-// Session is a client's standing with the metadata service.
+// Session is a client's session with the metadata service.
 type Session struct {
 	ID    layout.SessionID `cbor:"1,keyasint"`
-	Owner string           `cbor:"2,keyasint,omitempty"` // for people: host, pid, program
-	// Janitor: others take its leases without force.
+	Owner string           `cbor:"2,keyasint,omitempty"` // for display: host, pid, program
+	// Janitor marks a maintenance session. Ordinary sessions take its leases without force.
 	Janitor bool `cbor:"3,keyasint,omitempty"`
-	// Pins are the snapshots that it reads, in order.
+	// Pins lists the snapshots that the session has open, sorted by ID.
 	Pins []layout.SnapshotID `cbor:"4,keyasint,omitempty"`
 	// Tenant is the tenant that the client is confined to, if any.
 	Tenant string `cbor:"5,keyasint,omitempty" since:"9"`
@@ -142,15 +136,15 @@ type Root struct {
 	Number layout.RootNumber `cbor:"1,keyasint"`
 	Covers layout.Seq        `cbor:"2,keyasint,omitempty"`
 	Page   []byte            `cbor:"3,keyasint,omitempty"` // opaque, at most MaxRootPage bytes
-	// What the writer counted, for reports and for planning garbage collection: blocks that
-	// the map names, of these those in the volume's own segments, and blocks of its
-	// own map segments that are pages.
+	// The writer counts these blocks for reports and for planning garbage collection. Live counts all blocks
+	// that the map refers to. Own counts those of them in the volume's own segments. Pages counts the blocks
+	// of map pages in its own map segments.
 	Live  uint64 `cbor:"4,keyasint,omitempty"`
 	Own   uint64 `cbor:"5,keyasint,omitempty"`
 	Pages uint64 `cbor:"6,keyasint,omitempty"`
 }
 
-// Cut says that of epochs older than Before, replay takes stripes up to Seq only.
+// Cut limits replay: stripes of epochs below Before are part of the log only up to Seq.
 type Cut struct {
 	Before layout.Epoch `cbor:"1,keyasint"`
 	Seq    layout.Seq   `cbor:"2,keyasint,omitempty"`
@@ -160,7 +154,7 @@ type Cut struct {
 type Loss struct {
 	Epoch  layout.Epoch `cbor:"1,keyasint"`           // of the recovery
 	Cut    layout.Seq   `cbor:"2,keyasint,omitempty"` // where the log ended
-	After  layout.Seq   `cbor:"3,keyasint,omitempty"` // after which loss was accepted
+	After  layout.Seq   `cbor:"3,keyasint,omitempty"` // the operator accepted loss after this seq
 	By     string       `cbor:"4,keyasint,omitempty"` // the owner of the session
 	AtUnix uint64       `cbor:"5,keyasint,omitempty"` // for display only
 }
@@ -171,28 +165,28 @@ type Volume struct {
 	Tenant    string          `cbor:"2,keyasint,omitempty"`
 	Name      string          `cbor:"3,keyasint,omitempty"`
 	SizeBytes uint64          `cbor:"4,keyasint,omitempty"`
-	Geometry  layout.Geometry `cbor:"5,keyasint,omitempty"` // wanted; segments may be narrower
+	Geometry  layout.Geometry `cbor:"5,keyasint,omitempty"` // requested; segments may be narrower
 	Class     layout.Class    `cbor:"6,keyasint,omitempty"`
 
 	Epoch   layout.Epoch     `cbor:"7,keyasint,omitempty"`  // 0: never written
-	Holder  layout.SessionID `cbor:"8,keyasint,omitempty"`  // 0: nobody writes
+	Holder  layout.SessionID `cbor:"8,keyasint,omitempty"`  // 0: no writer
 	Closed  bool             `cbor:"9,keyasint,omitempty"`  // all epochs below Epoch are closed; true in a new volume
-	LastSeq layout.Seq       `cbor:"10,keyasint,omitempty"` // the highest seq that a sealed segment or a cut vouches for
+	LastSeq layout.Seq       `cbor:"10,keyasint,omitempty"` // the highest seq of any data seal, cut or root
 	Root    Root             `cbor:"11,keyasint,omitempty"`
 	Cuts    []Cut            `cbor:"12,keyasint,omitempty"` // oldest first, at most MaxCuts
 
 	Removed       bool   `cbor:"13,keyasint,omitempty"` // hidden; undelete brings it back
-	Purged        bool   `cbor:"14,keyasint,omitempty"` // being deleted for ever
+	Purged        bool   `cbor:"14,keyasint,omitempty"` // being deleted permanently
 	RemovedAtUnix uint64 `cbor:"15,keyasint,omitempty"`
-	Undecided     string `cbor:"16,keyasint,omitempty"` // why recovery stands: server, shard and reason; empty when it does not
-	Losses        []Loss `cbor:"17,keyasint,omitempty"` // that people accepted; oldest first, the newest MaxLosses
+	Undecided     string `cbor:"16,keyasint,omitempty"` // why recovery is blocked (server, shard, reason), or empty
+	Losses        []Loss `cbor:"17,keyasint,omitempty"` // the last MaxLosses accepted losses, oldest first
 
-	Family layout.VolumeID   `cbor:"18,keyasint,omitempty"` // whose snapshots' names it shares; 0: its own
-	Origin layout.SnapshotID `cbor:"19,keyasint,omitempty"` // what the branch began as, and may still name; 0: nothing
-	// Flat is the first root that names nothing of the origin, 0: none yet.
+	Family layout.VolumeID   `cbor:"18,keyasint,omitempty"` // see FamilyID; 0 means ID
+	Origin layout.SnapshotID `cbor:"19,keyasint,omitempty"` // the snapshot that it branched from and may refer to, or 0
+	// Flat is the first root that does not refer to the origin's data, or 0 if there is none yet.
 	Flat layout.RootNumber `cbor:"20,keyasint,omitempty"`
-	// Freeing: snapshots became fewer, and of the retired segments those above
-	// FreeAfter were not looked at since; with FreeAgain all are, once more.
+	// Freeing means that a snapshot was deleted, and FreeSegments has yet to check the retired segments above
+	// FreeAfter. FreeAgain requests another full pass after the current one.
 	Freeing   bool             `cbor:"21,keyasint,omitempty"`
 	FreeAgain bool             `cbor:"22,keyasint,omitempty"`
 	FreeAfter layout.SegmentID `cbor:"23,keyasint,omitempty"`
@@ -210,14 +204,14 @@ type Volume struct {
 	// KeptUntil is the highest Retired that a compaction gave a segment which it kept for clones.
 	KeptUntil layout.Seq `cbor:"52,keyasint,omitempty" since:"10"`
 
-	Segments      uint64 `cbor:"-"` // that hold or may hold data: not given back, not deleted
+	Segments      uint64 `cbor:"-"` // segments that are neither dropped nor deleted
 	Unsealed      uint64 `cbor:"-"` // of these, allocated or open
 	StoredBytes   uint64 `cbor:"-"` // in sealed segments, parity included
-	RetiredBytes  uint64 `cbor:"-"` // of these, in segments that the head no longer names
-	ReservedBytes uint64 `cbor:"-"` // in unsealed ones
+	RetiredBytes  uint64 `cbor:"-"` // of these, in retired segments
+	ReservedBytes uint64 `cbor:"-"` // in unsealed segments
 }
 
-// LastCut is the seq after which the next writer goes on, less one.
+// LastCut returns the seq of the newest cut, or 0 if there is none. The log continues at the next seq.
 func (v *Volume) LastCut() layout.Seq {
 	if len(v.Cuts) == 0 {
 		return 0
@@ -228,14 +222,14 @@ func (v *Volume) LastCut() layout.Seq {
 // SegmentState is a stage of a segment's lifecycle.
 type SegmentState uint8
 
-// States of a segment, in order. The numbers are stored, and never change. A segment leaves
-// the state when all its shards are confirmed gone.
+// States of a segment, in order. The numbers are stored, and never change. A segment's record is removed once
+// all its shards are confirmed deleted.
 const (
 	Allocated SegmentState = 0 // placed; its shards are being created; no writer knows it
 	Open      SegmentState = 1 // takes appends
-	Sealed    SegmentState = 2 // ended for ever by its seal
-	Finalized SegmentState = 3 // its shards compared themselves with the seal
-	Dropped   SegmentState = 4 // holds nothing that counts; its shards may be deleted
+	Sealed    SegmentState = 2 // immutable; its seal fixes the list of stripes
+	Finalized SegmentState = 3 // its shards have been checked against the seal
+	Dropped   SegmentState = 4 // its contents are discarded; its shards may be deleted
 )
 
 // String returns the state's name.
@@ -264,33 +258,31 @@ type Segment struct {
 	Map         bool // holds pages of the extent map
 	State       SegmentState
 	Placements  []Placement // k+m, by shard
-	// Seal is the seal of a sealed segment. In an unsealed map segment it is
-	// the list attached to the newest root, and Listed tells whether there is one.
+	// Seal is the seal of a sealed segment. In an unsealed map segment with Listed set, it is the stripe list
+	// recorded with the newest root.
 	Seal   Seal
 	Listed bool
-	// Retired is 0 while the head names the segment. Of a data segment it is
-	// covers of the first root that does not name it; of a map segment the
-	// number of that root.
+	// Retired is 0 while the head refers to the segment. It is then set from the first root that does not: to
+	// that root's Covers for a data segment, and to its Number for a map segment.
 	Retired uint64
-	// Born is, of a map segment, the first root that may name it; 0: not known.
+	// Born is the first root that may refer to a map segment, or 0 if unknown.
 	Born layout.RootNumber
-	// Lost are shards of a sealed segment that must be rebuilt although their
-	// devices may live. A shard on a dead device is lost too, and not noted here.
+	// Lost marks the shards of a sealed segment that must be rebuilt even if their devices are alive. A shard
+	// on a dead device is also lost, without being marked here.
 	Lost layout.Mask
 }
 
 // Unsealed reports whether the segment takes, or may soon take, appends.
 func (s *Segment) Unsealed() bool { return s.State == Allocated || s.State == Open }
 
-// ShardSeal is what a seal says of one shard.
+// ShardSeal is one shard's part of a seal.
 type ShardSeal struct {
 	Count  uint32             `cbor:"1,keyasint,omitempty"`
 	Length layout.ShardOffset `cbor:"2,keyasint,omitempty"`
 	Digest stripe.Digest      `cbor:"3,keyasint"`
 }
 
-// Seal ends a segment for ever at an agreed list of stripes. It is stripe.Seal
-// in the form that commands carry.
+// Seal permanently fixes a segment's list of stripes. It is stripe.Seal in the form that commands carry.
 type Seal struct {
 	Segment layout.SegmentID `cbor:"1,keyasint"`
 	First   layout.Seq       `cbor:"2,keyasint,omitempty"` // 0 when empty
@@ -317,9 +309,8 @@ func (s Seal) Stripe() stripe.Seal {
 	return out
 }
 
-// Reports is the device's state after its server reports one while it serves: the
-// administrator's wish stands above it, and a device that was marked lost comes back
-// by registering only.
+// Reports returns the device's new state when its running server reports one. Wish takes precedence over the
+// report. A dead device stays dead, because only a registration can revive it.
 func (d *Device) Reports(reported DeviceState) DeviceState {
 	if d.State == DeviceDead {
 		return DeviceDead
@@ -327,8 +318,8 @@ func (d *Device) Reports(reported DeviceState) DeviceState {
 	return Wished(d, reported)
 }
 
-// FamilyID is the volume whose snapshots' names this one shares: a rollback makes
-// another record, with the same name and the same snapshots.
+// FamilyID identifies the namespace of the volume's snapshots. A rollback creates a new volume record in the
+// same family, with the same name and snapshots.
 func (v *Volume) FamilyID() layout.VolumeID {
 	if v.Family != 0 {
 		return v.Family
@@ -341,13 +332,12 @@ func (v *Volume) FullName() string {
 	return layout.VolumeName{Tenant: v.Tenant, Volume: v.Name}.String()
 }
 
-// RemovedKey is the place of a volume in the order of RemovedVolumes.
+// RemovedKey returns the volume's sort key in RemovedVolumes.
 func (v *Volume) RemovedKey() string { return removedKey(v) }
 
-// Garbage is about what cleaning a volume would give back, in bytes on all shards:
-// what its own segments store beyond what its newest root's live blocks need in full
-// stripes. It knows neither what was overwritten since nor what snapshots need.
-// 0 before a writer has counted.
+// Garbage estimates the bytes that garbage collection would free, including parity. It compares what the
+// volume's unretired segments store with what the newest root's live blocks need in full stripes. It ignores
+// snapshots, and overwrites since that root. It returns 0 unless Counted is true.
 func (v *Volume) Garbage() uint64 {
 	if !v.Counted() {
 		return 0
@@ -355,8 +345,8 @@ func (v *Volume) Garbage() uint64 {
 	return v.StoredBytes - min(v.StoredBytes, v.RetiredBytes+v.needs())
 }
 
-// Counted reports whether the volume has had a root of its own, whose writer counted
-// live blocks: every root has a page.
+// Counted reports whether the volume has recorded a root of its own with block counts. Every such root has at
+// least one page.
 func (v *Volume) Counted() bool { return v.Root.Pages > 0 }
 
 // Resumable records a volume's last writer, so that it can continue after a crash or an
@@ -376,7 +366,7 @@ type VolumeRef struct {
 	Name   string          `cbor:"3,keyasint,omitempty"`
 }
 
-// Wished is the state of a device that reports one, under the administrator's wish.
+// Wished returns the state that results from applying d.Wish to a reported state.
 func Wished(d *Device, reported DeviceState) DeviceState {
 	switch {
 	case d.Wish == WishRemoved:

@@ -31,8 +31,7 @@ func PathOf(tenant, name string) string {
 	return layout.VolumeName{Tenant: tenant, Volume: name}.String()
 }
 
-// Resolve finds a volume by reference and gives a copy of its record: removed
-// ones by id alone, purged ones never.
+// Resolve returns a copy of a volume's record. It finds removed volumes only by ID, and never purged ones.
 func (t *Tables) Resolve(op string, ref VolumeRef) (*Volume, error) {
 	id, what := ref.ID, PathOf(ref.Tenant, ref.Name)
 	if id == 0 {
@@ -46,7 +45,7 @@ func (t *Tables) Resolve(op string, ref VolumeRef) (*Volume, error) {
 	return nil, errs.New(errs.NotFound, op, "there is no volume %s", what).WithHint("`strake volume ls` lists them")
 }
 
-// ResolveRemoved finds a removed volume; of several with the same name only by id.
+// ResolveRemoved finds a removed volume. If several have the same name, ref must give the ID.
 func (t *Tables) ResolveRemoved(ref VolumeRef) (*Volume, error) {
 	op := "undelete volume"
 	if ref.ID != 0 {
@@ -74,8 +73,7 @@ func (t *Tables) ResolveRemoved(ref VolumeRef) (*Volume, error) {
 		WithHint("choose one with --id; `strake volume ls --removed` shows when each was removed")
 }
 
-// ResolveSnapshot finds a snapshot by its volume's reference and its own name, and
-// gives a copy.
+// ResolveSnapshot returns a copy of the record of a volume's named snapshot.
 func (t *Tables) ResolveSnapshot(op string, ref VolumeRef, name string) (*Frozen, error) {
 	v, err := t.Resolve(op, ref)
 	if err != nil {

@@ -8,10 +8,9 @@ import (
 	"strake/proto/stripe"
 )
 
-// Fits reports whether the seal can be one of this segment. What it knows of any
-// list of stripes: each takes part in every parity shard and in at least one
-// data shard, so parity shards hold the whole list, end where the longest data
-// shard ends, and a data shard that counts as many stripes has the same digest.
+// Fits checks that the seal is valid for the segment. Every stripe is stored on all parity shards and on at
+// least one data shard. Each parity shard therefore holds the whole stripe list, and ends where the longest
+// data shard ends. A data shard that holds every stripe has the same digest as the parity shards.
 func (s *Seal) Fits(seg *Segment) error {
 	bad := func(format string, args ...any) error {
 		return errs.New(errs.InvalidArgument, "check seal", format, args...).
@@ -55,7 +54,7 @@ func (s *Seal) Fits(seg *Segment) error {
 	return nil
 }
 
-// sublist reports whether the shard's counters are possible beside the whole list's.
+// sublist reports whether sh can describe a subset of the stripes in whole.
 func (sh ShardSeal) sublist(whole ShardSeal) bool {
 	switch {
 	case sh.Count > whole.Count || sh.Length > whole.Length:
@@ -73,7 +72,7 @@ func (s *Seal) Equal(o *Seal) bool {
 		slices.Equal(s.Shards, o.Shards)
 }
 
-// StoredBytes is what the shards hold together.
+// StoredBytes returns the total length of the shards.
 func (s *Seal) StoredBytes() uint64 {
 	var n uint64
 	for _, sh := range s.Shards {

@@ -15,7 +15,7 @@ type SnapshotKind uint8
 const (
 	PlainSnapshot     SnapshotKind = 0
 	TagSnapshot       SnapshotKind = 1 // has a digest, and can be held
-	AutomaticSnapshot SnapshotKind = 2 // what a volume was before a rollback, or what a clone was made of
+	AutomaticSnapshot SnapshotKind = 2 // holds a volume's contents from before a rollback
 )
 
 // String returns the kind's name as the command line prints it.
@@ -27,30 +27,28 @@ func (k SnapshotKind) String() string {
 	return "unknown"
 }
 
-// Frozen is a volume's snapshot: what the volume was at Seq. Of one branch, Seq
-// and Root never fall from one snapshot to the next.
+// Frozen is the record of a snapshot: a volume's contents at Seq. Within a branch, Seq and Root never
+// decrease from one snapshot to the next.
 type Frozen struct {
 	ID     layout.SnapshotID `cbor:"1,keyasint"`
-	Volume layout.VolumeID   `cbor:"2,keyasint"` // the branch that it was taken of
-	Family layout.VolumeID   `cbor:"3,keyasint"` // in whose name space Name stands
+	Volume layout.VolumeID   `cbor:"2,keyasint"` // the branch that it belongs to
+	Family layout.VolumeID   `cbor:"3,keyasint"` // the namespace of Name
 	Name   string            `cbor:"4,keyasint"`
 	Kind   SnapshotKind      `cbor:"5,keyasint,omitempty"`
 
 	Seq       layout.Seq   `cbor:"6,keyasint,omitempty"` // flushed
 	Epoch     layout.Epoch `cbor:"7,keyasint,omitempty"` // of the volume when it was taken
 	Root      Root         `cbor:"8,keyasint"`           // the newest with covers <= Seq
-	Cuts      []Cut        `cbor:"9,keyasint,omitempty"` // those between
+	Cuts      []Cut        `cbor:"9,keyasint,omitempty"` // those between Root.Covers and Seq
 	SizeBytes uint64       `cbor:"10,keyasint"`
-	// The branch's segments with stripes above the root's covers, and none above
-	// Seq alone, have ids in [First, Last].
+	// The branch's segments with stripes in (Root.Covers, Seq] have IDs in [First, Last].
 	First layout.SegmentID `cbor:"11,keyasint,omitempty"`
 	Last  layout.SegmentID `cbor:"12,keyasint,omitempty"`
 
-	Removed bool     `cbor:"13,keyasint,omitempty"` // hidden; it goes when nothing stands on it any more
-	Holds   []string `cbor:"14,keyasint,omitempty"` // who wants a tag kept, in order, at most MaxHolds
+	Removed bool     `cbor:"13,keyasint,omitempty"` // hidden; deleted once no branch or reader depends on it
+	Holds   []string `cbor:"14,keyasint,omitempty"` // names of a tag's holds, sorted, at most MaxHolds
 	AtUnix  uint64   `cbor:"15,keyasint,omitempty"` // the leader's clock, for display only
-	// Digest is the content digest of a tag, once it was computed; Blocks are the
-	// blocks that are not zero.
+	// Digest is a tag's content digest, or nil until it is computed. Blocks counts the nonzero blocks.
 	Digest []byte `cbor:"16,keyasint,omitempty"`
 	Blocks uint64 `cbor:"17,keyasint,omitempty"`
 	// DigestV2 and BlocksV2 are the same over the data instead of its checksums. They are
@@ -114,9 +112,8 @@ func (v *View) Dependents(f *Frozen) (n int, movable bool) {
 // has an empty head while it is leased, for which the holder writes map pages.
 func (v *Volume) hasHead(s *Segment) bool { return !v.Purged || v.Holder != 0 && s.Epoch == v.Epoch }
 
-// snapshotTree files the snapshots of branches in two orders: by seq, for what data
-// segments are needed, and by root number, for what map segments are. Both rise
-// with the id within a branch.
+// snapshotTree indexes each branch's snapshots in two orders. BySeq finds those that need a data segment, and
+// ByRoot those that need a map segment. Within a branch, neither key decreases as the ID grows.
 type snapshotTree struct {
 	BySeq, ByRoot index.Order
 }
@@ -135,8 +132,7 @@ func (x snapshotTree) drop(s *Frozen) {
 	x.ByRoot.Remove(s.Volume, uint64(s.Root.Number), s.ID)
 }
 
-// Newest returns a branch's newest snapshot, nil when it has none; newestBut the newest
-// other than one.
+// Newest returns a branch's newest snapshot, even a hidden one, or nil if it has none.
 func (t *Tables) Newest(volume layout.VolumeID) *Frozen { return t.newestExcept(volume, 0) }
 
 func (t *Tables) newestExcept(volume layout.VolumeID, except layout.SnapshotID) (newest *Frozen) {
@@ -149,14 +145,14 @@ func (t *Tables) newestExcept(volume layout.VolumeID, except layout.SnapshotID) 
 	return newest
 }
 
-// Needed reports whether anything names the segment: the head, unless it was
-// purged, or a snapshot of its branch. Of a data segment a snapshot needs those
-// that begin at or before its seq and were not retired when its root was
-// recorded; the first in seq order that may is the one with the oldest root. Of
-// a map segment it needs those in whose span of roots its own lies.
+// Needed reports whether the head (see hasHead) or a snapshot of the segment's branch refers to it.
 //
-// Once a retired segment is needed no more, it never is again: a new snapshot's
-// root is newer than the one that retired it.
+// A snapshot needs a data segment that begins at or before its seq, and that was not yet retired at its root.
+// Only the first snapshot at or after the segment's first seq must be checked, because it has the oldest
+// root. A snapshot needs a map segment if its root number is in [Born, Retired).
+//
+// A retired segment never becomes needed again, because a new snapshot's root is at least as new as the root
+// that retired it. Compaction can set a higher Retired; dropKept in package state handles that case.
 func (t *Tables) Needed(s *Segment, v *Volume) bool {
 	switch {
 	case s.State == Dropped:
@@ -167,8 +163,7 @@ func (t *Tables) Needed(s *Segment, v *Volume) bool {
 	return t.neededBy(s) != nil
 }
 
-// neededBy returns a snapshot that needs the segment, nil when none does; neededBut one
-// other than `but`.
+// neededBy returns a snapshot that needs the segment, or nil if none does.
 func (t *Tables) neededBy(s *Segment) *Frozen { return t.neededByOther(s, 0) }
 
 func (t *Tables) neededByOther(s *Segment, except layout.SnapshotID) *Frozen {
@@ -190,7 +185,7 @@ func (t *Tables) neededByOther(s *Segment, except layout.SnapshotID) *Frozen {
 	return nil
 }
 
-// PutSnapshot puts a copy.
+// PutSnapshot stores and indexes a copy of f.
 func (t *Tables) PutSnapshot(f *Frozen) {
 	c := *f
 	if old, ok := t.Snapshots.Get(f.ID); ok {
@@ -240,12 +235,12 @@ func (t *Tables) SnapshotOf(id layout.SnapshotID) *Frozen {
 	return &c
 }
 
-// SnapshotKey is a snapshot's place among the names of its family.
+// SnapshotKey returns a snapshot's key in SnapshotNames.
 func SnapshotKey(family layout.VolumeID, name string) string {
 	return fmt.Sprintf("%020d/%s", uint64(family), name)
 }
 
-// digestKey is a tag's place among digests.
+// digestKey returns a tag's key in byDigest.
 func digestKey(digest []byte, id layout.SnapshotID) string {
 	return string(digest) + fmt.Sprintf("%020d", uint64(id))
 }

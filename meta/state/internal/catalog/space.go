@@ -2,9 +2,9 @@ package catalog
 
 import "strake/internal/layout"
 
-// HeldBySnapshots is about what a volume's snapshots keep from coming back, parity
-// included, those that are hidden too: what they alone need, and what cleaning would
-// give back but for them. It reads all of the volume's segments.
+// HeldBySnapshots estimates the bytes, including parity, that a volume's snapshots keep from being freed.
+// Hidden snapshots count too. It adds the segments that only snapshots need to the garbage that they keep
+// from being collected. It reads all of the volume's segments.
 func (v *View) HeldBySnapshots(vol *Volume) (bytes uint64) {
 	for _, id := range v.records(vol) {
 		v.eachRetired(id, func(s *Segment, needed *Frozen) {
@@ -20,9 +20,8 @@ func (v *View) HeldBySnapshots(vol *Volume) (bytes uint64) {
 	return bytes
 }
 
-// inherited is about what a record, as of one of its roots, still needs of the records
-// that it was rolled back from, parity included: all that its origin needs, until its
-// own writer has counted less.
+// inherited estimates the bytes, including parity, that vol at root needs from its pre-rollback branches.
+// That is everything its origin needs, unless a root of its own counts fewer inherited blocks.
 func (v *View) inherited(vol *Volume, root Root) uint64 {
 	origin, ok := v.t.Snapshots.Get(vol.Origin)
 	if !ok || origin.Family != vol.Family {
@@ -49,8 +48,8 @@ func (f *Frozen) Needs(s *Segment) bool {
 	return s.Seal.First <= f.Seq && (s.Retired == 0 || uint64(f.Root.Covers) < s.Retired)
 }
 
-// Frees is what removing a snapshot gives back at once, and about what cleaning can
-// give back then, parity included. It reads all of its branch's segments.
+// Frees returns the bytes that removing a snapshot frees immediately, and an estimate of what garbage
+// collection can free afterwards. Both include parity. It reads all of the branch's segments.
 func (v *View) Frees(f *Frozen) (now, later uint64) {
 	if v.t.InUse(f.ID) {
 		return 0, 0
@@ -59,7 +58,7 @@ func (v *View) Frees(f *Frozen) (now, later uint64) {
 	newest, of := v.t.Newest(f.Volume), layout.Seq(0)
 	vol, ok := v.t.Volumes.Get(f.Volume)
 	if !ok || vol.Purged || newest == nil || newest.ID != f.ID {
-		return now, 0 // what it has below a newer one can't be cleaned for that one
+		return now, 0 // the branch is purged, or a newer snapshot still prevents collection
 	}
 	if before := v.t.newestExcept(f.Volume, f.ID); before != nil {
 		of = before.Seq
@@ -67,8 +66,8 @@ func (v *View) Frees(f *Frozen) (now, later uint64) {
 	return now, v.uncleaned(vol, of, f.Seq)
 }
 
-// Holds is what no head and no other snapshot of its branch needs of a snapshot, parity
-// included, whatever depends on it. It reads all of the branch's retired segments.
+// Holds returns the bytes, including parity, that f needs and that neither the head nor another snapshot of
+// its branch does. It ignores clones and readers of f. It reads all of the branch's retired segments.
 func (v *View) Holds(f *Frozen) (bytes uint64) {
 	v.eachRetired(f.Volume, func(s *Segment, needed *Frozen) {
 		if needed != nil && v.t.neededByOther(s, f.ID) == nil {
@@ -78,8 +77,8 @@ func (v *View) Holds(f *Frozen) (bytes uint64) {
 	return bytes
 }
 
-// eachRetired calls fn with the segments that the head does not need and a
-// snapshot that needs them, if any.
+// eachRetired calls fn with each sealed segment that the head does not need. It also passes a snapshot that
+// needs the segment, or nil.
 func (v *View) eachRetired(id layout.VolumeID, fn func(s *Segment, needed *Frozen)) {
 	list := v.t.Retired
 	if vol, _ := v.t.Volumes.Get(id); vol != nil && vol.Purged {
@@ -93,9 +92,8 @@ func (v *View) eachRetired(id layout.VolumeID, fn func(s *Segment, needed *Froze
 	})
 }
 
-// uncleaned is about how much garbage lies in the segments that the head names and that
-// begin above one seq and at or below another: their part of the garbage that the newest
-// root's counts tell of. 0 before anybody counted.
+// uncleaned estimates the garbage in the head's data segments whose first seq is in (above, upTo]. It
+// prorates the total garbage, as of the newest root, by stored bytes. It returns 0 unless vol is Counted.
 func (v *View) uncleaned(vol *Volume, above, upTo layout.Seq) uint64 {
 	if !vol.Counted() {
 		return 0
@@ -107,7 +105,7 @@ func (v *View) uncleaned(vol *Volume, above, upTo layout.Seq) uint64 {
 		case s.Retired != 0 || s.State != Sealed && s.State != Finalized:
 		case s.Map:
 			stored += s.Seal.StoredBytes()
-		case s.Seal.First <= vol.Root.Covers: // else the root knows nothing of it
+		case s.Seal.First <= vol.Root.Covers: // the root's counts exclude later segments
 			stored += s.Seal.StoredBytes()
 			if s.Seal.First > above && s.Seal.First <= upTo {
 				within += s.Seal.StoredBytes()
@@ -122,16 +120,16 @@ func (v *View) uncleaned(vol *Volume, above, upTo layout.Seq) uint64 {
 	return uint64(float64(garbage) * float64(within) / float64(stored))
 }
 
-// needs is what the blocks that the newest root counts take.
+// needs returns the bytes that the newest root's own blocks and map pages take in full stripes.
 func (v *Volume) needs() uint64 { return v.striped(v.Root.Own + v.Root.Pages) }
 
-// striped is what so many blocks take in full stripes, in bytes on all shards.
+// striped returns the bytes that a number of blocks take in full stripes, including parity.
 func (v *Volume) striped(blocks uint64) uint64 {
 	return blocks * layout.BlockSize / uint64(v.Geometry.K) * uint64(v.Geometry.Shards())
 }
 
-// records are the records of a volume as users see it: its own, and those that
-// rollbacks made of it and whose snapshots stand, hidden ones too.
+// records lists the records that make up a volume as users see it: its own first, then the pre-rollback
+// branches that still have snapshots, including hidden ones.
 func (v *View) records(vol *Volume) []layout.VolumeID {
 	list := []layout.VolumeID{vol.ID}
 	if vol.Family == 0 {
@@ -160,9 +158,8 @@ func (v *View) records(vol *Volume) []layout.VolumeID {
 	return list
 }
 
-// FrozenSeq is the highest seq that a snapshot of a volume's branch holds, a hidden
-// one too; 0: there is none. A segment that begins at or before it is needed,
-// whatever the head names.
+// FrozenSeq returns the seq of a branch's newest snapshot, even a hidden one, or 0 if it has none. A segment
+// of the head that begins at or before that seq stays needed even if the head retires it.
 func (v *View) FrozenSeq(id layout.VolumeID) layout.Seq {
 	if f := v.t.Newest(id); f != nil {
 		return f.Seq
@@ -170,14 +167,13 @@ func (v *View) FrozenSeq(id layout.VolumeID) layout.Seq {
 	return 0
 }
 
-// Outlived are the seqs of the newest snapshot, and of the newest tag, of a branch that
-// are known to have been removed as the oldest that there was; 0: none is.
+// Outlived tracks snapshot rotation in a branch. Any and Tag are the seqs of the newest snapshot and the
+// newest tag known to have been removed while they were the branch's oldest snapshot. 0 means none.
 type Outlived struct{ Any, Tag layout.Seq }
 
-// HeldOf says what the snapshots of a volume's branch hold. What was outlived counts as
-// long as what stands, hidden ones too, is newer. A tag is made to last: while one is
-// the oldest only tags that went before it tell that it will go, and nothing does while
-// it is held.
+// HeldOf returns the part of a branch's log that its snapshots hold. known applies only if all remaining
+// snapshots, including hidden ones, are newer. Tags are meant to last, so if the oldest snapshot is a tag,
+// only the removal of earlier tags predicts its removal. If it has a hold, no removal is predicted.
 func (v *View) HeldOf(id layout.VolumeID, known Outlived) layout.Held {
 	held := layout.Held{Newest: v.FrozenSeq(id), Outlived: known.Any}
 	oldest, ok := v.t.Snapshots.Get(v.t.SnapshotTree.BySeq.First(id, 0, 0))
@@ -193,15 +189,15 @@ func (v *View) HeldOf(id layout.VolumeID, known Outlived) layout.Held {
 	return held
 }
 
-// Oldest reports whether all other snapshots of its branch, hidden ones too, are newer
-// than one that stands or was removed.
+// Oldest reports whether all other snapshots of f's branch, including hidden ones, are newer than f. The
+// record of f may already have been deleted.
 func (v *View) Oldest(f *Frozen) bool {
 	first, ok := v.t.Snapshots.Get(v.t.SnapshotTree.BySeq.First(f.Volume, 0, f.ID))
 	return !ok || first.Seq > f.Seq
 }
 
-// StoredByFamily is what the sealed segments of a volume take, and of the records
-// that rollbacks made of it, whose snapshots stand: the volume as users see it.
+// StoredByFamily returns the bytes in the sealed segments of a volume as users see it, which includes the
+// pre-rollback branches that still have snapshots.
 func (v *View) StoredByFamily(vol *Volume) (bytes uint64) {
 	for _, id := range v.records(vol) {
 		if of, ok := v.t.Volumes.Get(id); ok {
@@ -211,16 +207,16 @@ func (v *View) StoredByFamily(vol *Volume) (bytes uint64) {
 	return bytes
 }
 
-// Space is what volumes hold, in bytes. Data that a clone shares counts where it lies.
+// Space is the space that volumes use, in bytes. Shared data counts toward the volume that owns its segment.
 type Space struct {
 	Live      uint64 // as of the newest roots, parity not counted
 	Stored    uint64 // in sealed segments of volumes whose live data was counted
-	Garbage   uint64 // of these
+	Garbage   uint64 // the part of Stored that is garbage
 	Uncounted uint64 // in sealed segments of volumes that had no root yet, and in those from before a rollback
-	Removed   uint64 // in sealed segments of volumes that were removed: kept for undelete, or on their way out
+	Removed   uint64 // in sealed segments of removed volumes: kept for undelete, or being deleted
 }
 
-// Space adds up what volumes hold.
+// Space sums the space that all volumes use.
 func (v *View) Space() (s Space) {
 	v.t.Volumes.Scan(func(_ layout.VolumeID, vol *Volume) bool {
 		switch {
@@ -238,7 +234,7 @@ func (v *View) Space() (s Space) {
 	return s
 }
 
-// rolledBack reports whether a record's volume lives on in a newer one.
+// rolledBack reports whether vol is a former branch of a volume that still exists.
 func (v *View) rolledBack(vol *Volume) bool {
 	if !vol.Purged {
 		return false

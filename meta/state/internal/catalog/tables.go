@@ -11,11 +11,11 @@ import (
 // they are in a table: a change puts a new record. So copying the trees, which
 // is O(1), copies the state.
 //
-// The first block is the state proper and is what a snapshot holds. The second
-// is derived from it by put and drop alone, and is built again by Restore.
+// The fields up to RowsChanged are the replicated state, which a Raft snapshot holds. The rest is derived
+// from them by the Put and Drop methods, and is rebuilt by state.Restore.
 type Tables struct {
 	Applied uint64
-	Version uint32 // the highest of the commands that changed it, at least FirstCounted; see Version
+	Version uint32 // the highest of any applied command, at least FirstCounted; see state.Version
 	Cell    Cell
 	Last    LastIDs
 
@@ -37,10 +37,10 @@ type Tables struct {
 	RecentOrder   *btree.Map[uint64, CommandID] // by log index
 	ServerByUUID  *btree.Map[string, layout.ServerID]
 	DeviceByUUID  *btree.Map[string, layout.DeviceID]
-	Names         *btree.Map[string, layout.VolumeID]   // nameKey, volumes that are not removed
-	removedNames  *btree.Map[string, layout.VolumeID]   // removedKey, removed ones until purged
-	SnapshotNames *btree.Map[string, layout.SnapshotID] // frozenKey, those not removed
-	byDigest      *btree.Map[string, layout.SnapshotID] // digestKey, those not removed
+	Names         *btree.Map[string, layout.VolumeID]   // by NameKey; volumes that are not removed
+	removedNames  *btree.Map[string, layout.VolumeID]   // by removedKey; removed volumes, until purged
+	SnapshotNames *btree.Map[string, layout.SnapshotID] // by SnapshotKey; snapshots that are not removed
+	byDigest      *btree.Map[string, layout.SnapshotID] // by digestKey; tags that are not removed
 	usage         *btree.Map[string, Usage]             // by tenant
 	SnapshotTree  snapshotTree
 	dropped       int    // segments in state Dropped
@@ -53,14 +53,14 @@ type Tables struct {
 	Held        index.Set   // session: volumes whose lease it holds
 	allocated   index.Set   // all: segments whose shards are being created
 	unfinalized index.Set   // all: sealed segments that are needed and not finalized
-	deletable   index.Set   // all: segments that are dropped or no longer needed; of a volume that is Freeing perhaps not all
+	deletable   index.Set   // all: segments that are dropped or no longer needed; incomplete while Freeing
 	Retired     index.Set   // volume: its retired segments
 	lost        index.Set   // all: finalized segments that are needed and have shards marked lost
-	purged      index.Set   // all: volumes being deleted for ever
+	purged      index.Set   // all: volumes being deleted permanently
 	orphaned    index.Set   // all: volumes without a holder that have unsealed segments
 	freeing     index.Set   // all: volumes that are Freeing
 	ofFamily    index.Set   // family: its snapshots that are not removed
-	Branches    index.Set   // snapshot: the volumes that began as it and may name what it names
+	Branches    index.Set   // snapshot: the volumes that have it as their Origin
 	Pinned      index.Set   // snapshot: sessions that read it
 	undigested  index.Set   // all: tags without a digest
 }
@@ -68,7 +68,7 @@ type Tables struct {
 // all is the owner in an index that has only one.
 const all = 0
 
-// LastIDs are the highest ids handed out. An id is never used again.
+// LastIDs holds the highest IDs issued. IDs are never reused, except for class numbers.
 type LastIDs struct {
 	Server  layout.ServerID  `cbor:"1,keyasint,omitempty"`
 	Device  layout.DeviceID  `cbor:"2,keyasint,omitempty"`
@@ -79,7 +79,7 @@ type LastIDs struct {
 	Snapshot layout.SnapshotID `cbor:"6,keyasint,omitempty"`
 
 	Reservation ReservationID `cbor:"20,keyasint,omitempty"`
-	Class       layout.Class  `cbor:"21,keyasint,omitempty" since:"3"` // of those that were added; these come round again
+	Class       layout.Class  `cbor:"21,keyasint,omitempty" since:"3"` // of the last class added; wraps around
 }
 
 func New() *Tables {
@@ -133,15 +133,13 @@ func (t *Tables) Clone() *Tables {
 	return &c
 }
 
-// Remembered is a command that was carried out, for its repeats. Only commands
-// whose repeat the state itself does not recognise are remembered, the newest
-// MaxRecent of them; refusals are not: a repeat of a refused command is tried
-// again. Seals, roots, cuts and allocations need no memory, because what they
-// made carries them.
+// Remembered is the result of an applied command, kept to answer retries. Only the newest MaxRecent are kept.
+// Refused commands are not remembered, so their retries are evaluated again. Nor are seals, roots, cuts and
+// allocations, whose retries are recognized from the records that they created.
 type Remembered struct {
 	ID      CommandID        `cbor:"1,keyasint"`
 	Index   uint64           `cbor:"2,keyasint"`
-	Print   uint64           `cbor:"3,keyasint"` // of the type and the client's part
+	Print   uint64           `cbor:"3,keyasint"` // fingerprint of the type and the client's fields
 	Session layout.SessionID `cbor:"4,keyasint,omitempty"`
 	Volume  layout.VolumeID  `cbor:"5,keyasint,omitempty"`
 	Epoch   layout.Epoch     `cbor:"6,keyasint,omitempty"`
@@ -152,5 +150,5 @@ func (t *Tables) PutRemembered(m *Remembered) {
 	t.RecentOrder.Set(m.Index, m.ID)
 }
 
-// FirstCounted is the lowest version that a state has: from there on they are counted.
+// FirstCounted is the lowest version that a state can have. Versioning began with it.
 const FirstCounted = 2

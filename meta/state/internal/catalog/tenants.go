@@ -6,7 +6,7 @@ import (
 	"strake/internal/layout"
 )
 
-// Usage is what the volumes of one tenant add up to.
+// Usage is the total usage of one tenant's volumes.
 type Usage struct {
 	Volumes     uint64 // that are not removed
 	Bytes       uint64 // the sum of their sizes
@@ -56,7 +56,7 @@ func (v *View) NewestFirst(volume layout.VolumeID) iter.Seq[*Frozen] {
 	}
 }
 
-// Clones returns the branches that began as a snapshot. The caller must not change them.
+// Clones returns the branches whose origin is the snapshot. The caller must not change them.
 func (v *View) Clones(id layout.SnapshotID) iter.Seq[*Volume] {
 	return func(yield func(*Volume) bool) {
 		v.t.Branches.Ascend(uint64(id), 0, func(branch uint64) bool {

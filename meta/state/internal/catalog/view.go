@@ -11,17 +11,17 @@ import (
 	"strake/internal/layout"
 )
 
-// View is the state at one moment; it never changes. What its methods return
-// is the caller's, but for the slices inside records, which are read only.
+// View is an immutable view of the state. The results of its methods belong to the caller, except for the
+// slices inside records, which are read-only.
 type View struct{ t *Tables }
 
-// View returns a View of tables that no longer change.
+// View returns a View of t without copying it. t must not change while the View is being read.
 func (t *Tables) View() View { return View{t} }
 
 // Applied is the log index of the last command.
 func (v *View) Applied() uint64 { return v.t.Applied }
 
-// Version is that of the program that can read this state; see the constant Version.
+// Version returns the lowest program version that can read this state; see state.Version.
 func (v *View) Version() uint32 { return v.t.Version }
 
 // Cell returns the cell's identity; ID 0 before FormCell.
@@ -71,7 +71,7 @@ func (v *View) Held(id layout.SessionID) (volumes []layout.VolumeID) {
 	return volumes
 }
 
-// Volume returns a volume's record, also of one that is removed or purged.
+// Volume returns a volume's record, even if it is removed or purged.
 func (v *View) Volume(id layout.VolumeID) (Volume, bool) { return value(v.t.Volumes, id) }
 
 // VolumeByName finds a volume that is not removed; tenant "" is "default".
@@ -80,8 +80,8 @@ func (v *View) VolumeByName(tenant, name string) (Volume, bool) {
 	return v.Volume(id)
 }
 
-// Resolve finds the volume that a reference names: removed ones by id alone,
-// purged ones never. The error is NotFound.
+// Resolve finds a volume. A removed volume is found only by ID, and a purged one only by ID while it is
+// leased. The error is NotFound.
 func (v *View) Resolve(ref VolumeRef) (Volume, error) {
 	if leased, ok := v.t.Volumes.Get(ref.ID); ok && leased.Holder != 0 { // even if it is purged
 		return *leased, nil
@@ -93,8 +93,7 @@ func (v *View) Resolve(ref VolumeRef) (Volume, error) {
 	return *found, nil
 }
 
-// FormerIDs are the ids that a volume had before rollbacks, while snapshots keep what
-// was written under them.
+// FormerIDs returns the IDs that a volume had before rollbacks, as long as snapshots keep their data.
 func (v *View) FormerIDs(vol *Volume) []layout.VolumeID { return v.records(vol)[1:] }
 
 // Open returns what a reader of the volume needs.
@@ -106,15 +105,15 @@ func (v *View) Open(ref VolumeRef) (OpenVolume, error) {
 	return *v.t.Open(found), nil
 }
 
-// Volumes returns a page of the volumes that are not removed, in order of
-// "tenant/name", those above after; tenant "" means all tenants.
+// Volumes returns a page of the volumes that are not removed, ordered by "tenant/name" and starting above
+// after. An empty tenant means all tenants.
 func (v *View) Volumes(tenant, after string, most int) (page []Volume, more bool) {
 	return v.volumePage(v.t.Names, tenant, after, most)
 }
 
-// RemovedVolumes returns a page of the volumes that undelete could bring back,
-// in order of "tenant/name" and then id. After "tenant/name" come the volumes
-// of later names; RemovedKey of a volume goes on right behind it.
+// RemovedVolumes returns a page of the volumes that can be undeleted, ordered by "tenant/name" and then ID.
+// If after is "tenant/name", the page starts at the next name. If it is a RemovedKey, the page starts at the
+// next volume.
 func (v *View) RemovedVolumes(tenant, after string, most int) (page []Volume, more bool) {
 	if strings.Count(after, "/") == 1 {
 		after += "/~" // above every id
@@ -152,7 +151,7 @@ func clampPage(most int) int {
 	return most
 }
 
-// key is what identifiers of records have in common.
+// key is the constraint for record IDs.
 type key interface{ ~uint64 }
 
 func value[K key, V any](m *btree.Map[K, *V], id K) (V, bool) {
@@ -173,19 +172,18 @@ func values[K key, V any](m *btree.Map[K, *V]) []V {
 // LastSegment is the highest id of a segment handed out so far.
 func (v *View) LastSegment() layout.SegmentID { return v.t.Last.Segment }
 
-// Needed reports whether the head, a snapshot, or a branch names the segment.
+// Needed reports whether the head, a snapshot or a branch refers to the segment.
 func (v *View) Needed(s *Segment) bool {
 	vol, ok := v.t.Volumes.Get(s.Volume)
 	return ok && v.t.Needed(s, vol)
 }
 
-// Freeing lists volumes whose retired segments must be looked at.
+// Freeing lists the volumes that need a FreeSegments command.
 func (v *View) Freeing(after layout.VolumeID, most int) (page []Volume, more bool) {
 	return v.volumesIn(v.t.freeing, after, most)
 }
 
-// Snapshots returns a page of a family's snapshots that are not removed, in the
-// order in which they were made, those above after.
+// Snapshots returns a page of a family's snapshots that are not removed, oldest first, with IDs above after.
 func (v *View) Snapshots(family layout.VolumeID, after layout.SnapshotID, most int) (page []Frozen, more bool) {
 	most = clampPage(most)
 	v.t.ofFamily.Ascend(uint64(family), uint64(after), func(id uint64) bool {
@@ -210,11 +208,10 @@ func (v *View) FindSnapshot(ref VolumeRef, name string) (Frozen, error) {
 	return *f, nil
 }
 
-// SnapshotByID returns a snapshot's record, also of one that is removed and not
-// isGone yet.
+// SnapshotByID returns a snapshot's record, even if it is removed but still in use.
 func (v *View) SnapshotByID(id layout.SnapshotID) (Frozen, bool) { return value(v.t.Snapshots, id) }
 
-// Undigested returns tags whose digest is not computed yet, those above after.
+// Undigested returns tags with IDs above after whose digest is not computed yet.
 func (v *View) Undigested(after layout.SnapshotID, most int) (list []Frozen) {
 	v.t.undigested.Ascend(all, uint64(after), func(id uint64) bool {
 		f, _ := v.t.Snapshots.Get(layout.SnapshotID(id))
@@ -224,8 +221,7 @@ func (v *View) Undigested(after layout.SnapshotID, most int) (list []Frozen) {
 	return list
 }
 
-// OpenSnapshot returns what a reader of a snapshot needs: the volume as it was,
-// and its log as that of a branch which began there.
+// OpenSnapshot returns what a reader of a snapshot needs, in the form of a new branch of that snapshot.
 func (v *View) OpenSnapshot(id layout.SnapshotID) (OpenVolume, error) {
 	f := v.t.SnapshotOf(id)
 	if f == nil {
@@ -234,8 +230,7 @@ func (v *View) OpenSnapshot(id layout.SnapshotID) (OpenVolume, error) {
 	return *v.t.OpenSnapshot(f), nil
 }
 
-// StandOn returns the volumes that began at a snapshot and may still name what it
-// names, and tells whether sessions read it.
+// StandOn returns up to MaxPage branches that depend on a snapshot, and whether any session has it open.
 func (v *View) StandOn(id layout.SnapshotID) (branches []Volume, read bool) {
 	v.t.Branches.Ascend(uint64(id), 0, func(b uint64) bool {
 		vol, _ := v.Volume(layout.VolumeID(b))
@@ -328,7 +323,8 @@ func (v *View) TagByDigest(tenant, volume string, digest []byte) (found Frozen, 
 	return found, false
 }
 
-// Serves reports whether the state has a device and its server as answering.
+// Serves reports whether a device is recorded as available: it is neither down nor dead, and its server is
+// up.
 func (v *View) Serves(id layout.DeviceID) bool { return v.t.serves(id) }
 
 func (t *Tables) serves(id layout.DeviceID) bool {

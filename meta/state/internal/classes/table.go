@@ -17,7 +17,7 @@ const FirstAdded layout.Class = 16
 type ClassRecord struct {
 	Number        layout.Class `cbor:"1,keyasint,omitempty"`
 	Name          string       `cbor:"2,keyasint"`
-	ReservedBytes int64        `cbor:"3,keyasint,omitempty"` // a second, cell-wide
+	ReservedBytes int64        `cbor:"3,keyasint,omitempty"` // per second, cell-wide
 	ReservedOps   int64        `cbor:"4,keyasint,omitempty"`
 	LimitBytes    int64        `cbor:"5,keyasint,omitempty"`
 	LimitOps      int64        `cbor:"6,keyasint,omitempty"`
@@ -25,7 +25,7 @@ type ClassRecord struct {
 	TargetNs      int64        `cbor:"8,keyasint,omitempty"`
 	SLONs         int64        `cbor:"9,keyasint,omitempty"`
 	SLOBytes      int64        `cbor:"10,keyasint,omitempty"`
-	Changed       uint64       `cbor:"11,keyasint,omitempty"` // log index of its last change; 0: as built in
+	Changed       uint64       `cbor:"11,keyasint,omitempty"` // log index of its last change; 0: an unchanged built-in
 	DSCP          int64        `cbor:"12,keyasint,omitempty" since:"9"`
 }
 
@@ -36,12 +36,12 @@ func RecordOf(c qos.Class) ClassRecord {
 		SLONs: int64(c.SLO.P99), SLOBytes: c.SLO.Bytes, DSCP: c.DSCP}
 }
 
-// Reserved is what the class keeps for itself, beside what jobs reserve in it.
+// Reserved returns the class's own reservation, which excludes those of its jobs.
 func (r ClassRecord) Reserved() qos.Rate { return qos.Rate{Bytes: r.ReservedBytes, Ops: r.ReservedOps} }
 
 // Class returns the class of a record.
 func (r ClassRecord) Class() qos.Class {
-	weight := int(min(max(r.Weight, math.MinInt32), math.MaxInt32)) // what does not fit an int is out of bounds too
+	weight := int(min(max(r.Weight, math.MinInt32), math.MaxInt32)) // clamp, so that overflow cannot make it valid
 	return qos.Class{Number: r.Number, Name: r.Name, DSCP: r.DSCP, SLO: qos.SLO{P99: time.Duration(r.SLONs), Bytes: r.SLOBytes},
 		Params: qos.Params{Reservation: qos.Rate{Bytes: r.ReservedBytes, Ops: r.ReservedOps}, Limit: qos.Rate{Bytes: r.LimitBytes, Ops: r.LimitOps},
 			Weight: weight, Target: time.Duration(r.TargetNs)}}
@@ -51,11 +51,10 @@ func Unknown(op, name string) error {
 	return errs.New(errs.NotFound, op, "there is no class of that name (%s)", name).WithHint("`strake class ls` lists them")
 }
 
-// Table are the classes that differ from what is built in, by number. It is
-// replaced, never changed in place: views share it.
+// Table lists the added and modified classes by number. Views share it, so it is never modified in place.
 type Table []ClassRecord
 
-// All returns every class, those as built in too, by number.
+// All returns every class by number, including unmodified built-in ones.
 func (list Table) All() []ClassRecord {
 	out := slices.Clone(list)
 	for _, b := range qos.Builtin() {
@@ -85,8 +84,7 @@ func (list Table) ByName(name string) (ClassRecord, bool) {
 	return all[i], true
 }
 
-// Reserved is what classes keep for themselves; none that is built in does unless it
-// was changed.
+// Reserved sums the classes' own reservations. Unmodified built-in classes have none.
 func (list Table) Reserved() (sum qos.Rate) {
 	for _, c := range list {
 		sum = sum.Plus(c.Reserved())
@@ -94,15 +92,14 @@ func (list Table) Reserved() (sum qos.Rate) {
 	return sum
 }
 
-// FreeNumber returns the next free number after the last that was given, round and round:
-// handles and caches that still have a removed class's number must not meet another
-// class by it soon.
+// FreeNumber returns the first free number after last, wrapping around. This delays reuse, because handles
+// and caches may still have the number of a removed class.
 func (list Table) FreeNumber(last layout.Class) (layout.Class, error) {
 	all := list.All()
 	if len(all) >= qos.MaxClasses {
 		return 0, errs.New(errs.Overloaded, "add class", "there are %d classes", len(all)).WithHint("remove an unused one")
 	}
-	next := func(n layout.Class) layout.Class { return max(n+1, FirstAdded) } // after 255 comes 0
+	next := func(n layout.Class) layout.Class { return max(n+1, FirstAdded) } // 255 wraps to FirstAdded
 	n := next(last)
 	for slices.ContainsFunc(all, func(c ClassRecord) bool { return c.Number == n }) {
 		n = next(n)
@@ -110,7 +107,7 @@ func (list Table) FreeNumber(last layout.Class) (layout.Class, error) {
 	return n, nil
 }
 
-// Check refuses a table that no commands make.
+// Check verifies the catalog's invariant I11 for the classes.
 func (list Table) Check() error {
 	names := map[string]bool{}
 	last := layout.Class(0)

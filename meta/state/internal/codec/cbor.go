@@ -8,11 +8,10 @@ import (
 	"strake/internal/errs"
 )
 
-// NewerProgram is what to do about bytes of a later version.
+// NewerProgram is the hint for data that a later version wrote.
 const NewerProgram = "a newer version of strake wrote this: run that version or a later one on this server"
 
-// DecodeError is the refusal of bytes that are no record this program knows: Version
-// for one with a field that it does not know, else Corrupt.
+// DecodeError wraps a decoding error. Its kind is Version for an unknown field, and Corrupt otherwise.
 func DecodeError(err error, op string) error {
 	if _, ok := errors.AsType[*cbor.UnknownFieldError](err); ok {
 		return errs.As(err, errs.Version, "%s", op).(*errs.Error).WithHint(NewerProgram)
@@ -47,5 +46,5 @@ func must[T any](mode T, err error) T {
 	return mode
 }
 
-// FirstVersion is that of the commands that were there before versions were counted.
+// FirstVersion is the version of the commands that predate versioning.
 const FirstVersion = 1

@@ -13,10 +13,9 @@ import (
 	"strake/proto/stripe"
 )
 
-// Read reads a snapshot of at most the newest version as a stream, holding one frame at a time. Errors are
-// of kind Corrupt or Version, or the reader's own. Every record is checked by
-// itself and against those before it, so that a restored state never refers to
-// what is not there.
+// Read reads a snapshot whose version is at most newest, buffering one frame at a time. It validates each
+// record alone and against the earlier ones, so a restored state has no dangling references. Errors: Corrupt,
+// Version, and the reader's own.
 func Read(r io.Reader, newest uint32) (*catalog.Tables, error) {
 	s := &restorer{t: catalog.New(), r: r, newest: newest}
 	if err := s.start(); err != nil {
@@ -51,7 +50,7 @@ type restorer struct {
 	counts  [sections]uint64
 	buf     []byte
 
-	// Volumes whose segments are being read; they are put when all are in.
+	// volumes accumulates the segment counters. putVolumes stores them after all segments are read.
 	volumes     map[layout.VolumeID]*catalog.Volume
 	lastVolume  layout.VolumeID
 	lastSegment layout.SegmentID
@@ -81,7 +80,7 @@ func (s *restorer) start() error {
 	return nil
 }
 
-// frame reads and verifies one frame and gives its payload, valid until the next.
+// frame reads and verifies one frame. The payload that it returns is valid until the next call.
 func (s *restorer) frame() ([]byte, error) {
 	var head [FrameHeader]byte
 	if _, err := io.ReadFull(s.r, head[:]); err != nil {
@@ -106,7 +105,7 @@ func (s *restorer) frame() ([]byte, error) {
 	return s.buf[:n], nil
 }
 
-// rank is a section's place in the order, -1 for none of this version.
+// rank returns a section's position in sectionOrder, or -1 if the snapshot's version has no such section.
 func (s *restorer) rank(section byte) int {
 	if int(section) >= sectionsOf(s.version) {
 		return -1
@@ -158,7 +157,7 @@ func (s *restorer) record(b []byte) (rest []byte, err error) {
 	return restoreAs(b, s.end)
 }
 
-// restoreAs reads one CBOR record in the form that is written, and no other.
+// restoreAs decodes one CBOR record and passes it to put. It rejects non-canonical encodings.
 func restoreAs[R any](b []byte, put func(*R) error) (rest []byte, err error) {
 	r := new(R)
 	rest, err = must(decMode, errDec).UnmarshalFirst(b, r)
@@ -255,7 +254,7 @@ func (s *restorer) putVolume(r *catalog.Volume) error {
 	}
 	s.lastVolume = r.ID
 	s.volumes[r.ID] = r
-	s.t.PutVolume(r) // its counters come with its segments
+	s.t.PutVolume(r) // putVolumes adds the segment counters later
 	return nil
 }
 
@@ -306,8 +305,8 @@ func (s *restorer) putRow(r *catalog.Row) error {
 	return nil
 }
 
-// putFrozen: the volumes that depend on snapshots came before; CheckRecords looks
-// at them when all are in.
+// putSnapshot restores a snapshot. Volumes are read earlier, so CheckRecords verifies their origins at the
+// end.
 func (s *restorer) putSnapshot(r *catalog.Frozen) error {
 	last, _, _ := s.t.Snapshots.Max()
 	v := s.volumes[r.Volume]
@@ -321,7 +320,7 @@ func (s *restorer) putSnapshot(r *catalog.Frozen) error {
 	return nil
 }
 
-// endOld reads the end of version 1.
+// endOld reads the end marker of a version 1 snapshot.
 func (s *restorer) endOld(counts *[SectionEnd]uint64) error {
 	return s.end(new(append(counts[:], 0)))
 }
@@ -333,7 +332,7 @@ func (s *restorer) end(counts *[]uint64) error {
 	return nil
 }
 
-// putVolumes files the volumes again, with the counters of their segments.
+// putVolumes stores the volumes again, now with their segment counters.
 func (s *restorer) putVolumes() {
 	s.t.Volumes.Copy().Scan(func(id layout.VolumeID, _ *catalog.Volume) bool {
 		s.t.PutVolume(s.volumes[id])

@@ -25,7 +25,7 @@ func NewestIn(v reflect.Value) (version uint32) {
 	return version
 }
 
-// HasMarks reports whether fields of a type, or of what it is made of, have versions.
+// HasMarks reports whether a type, or any type nested in it, has a field with a since tag.
 func HasMarks(t reflect.Type) bool {
 	switch t.Kind() {
 	case reflect.Slice, reflect.Array:
@@ -40,7 +40,7 @@ func HasMarks(t reflect.Type) bool {
 	return false
 }
 
-// SinceField is the version that brought a field.
+// SinceField returns the version that added a field.
 func SinceField(f reflect.StructField) uint32 {
 	n, err := strconv.ParseUint(f.Tag.Get("since"), 10, 32)
 	if err != nil {

@@ -10,11 +10,11 @@ import (
 	"strake/proto/stripe"
 )
 
-// A snapshot is a magic number and frames, little-endian, frozen:
+// A snapshot is a header followed by frames. Integers are little-endian. The format is frozen:
 //
 //	 0  8  magic "STRKMETA"
-//	 8  4  version: what the state holds, at least 2; see Version. Version 1 had no
-//	       sections above 8, and is read
+//	 8  4  version of the state, at least 2; see state.Version. Version 1, which has no
+//	       sections above 8, can still be read
 //	12  4  CRC32C of the 12 bytes before
 //	then frames:
 //	 0  1  section      1  3  zero
@@ -22,20 +22,18 @@ import (
 //	 8  n  payload
 //	 .. 4  CRC32C of all bytes of the frame before
 //
-// Sections come in the order below. A section may take many frames; a record
-// never crosses one.
+// Sections come in the order below. A section may span many frames, but a record is never split.
 //
 //	1  cell      CBOR: identity, last ids, applied index; one record
 //	2  servers   CBOR records by id       3  devices   the same
 //	4  sessions  the same                 5  volumes   the same
 //	9  snapshots of volumes: CBOR records by id
-//	6  segments  by id: u id, u length of the record, the record (see pack)
+//	6  segments  by id: uvarint id, uvarint length, the record (see catalog/pack.go)
 //	7  recent    CBOR: remembered commands by log index
 //	10 rows      since version 9: CBOR records by key
 //	8  end       CBOR: how many records each section had, by its number
 //
-// Everything else is derived. There is no compression and no time, so the same
-// state returns the same bytes.
+// Everything else is derived. There is no compression and no timestamp, so equal states have equal bytes.
 const (
 	snapshotMagic = "STRKMETA"
 	FrameHeader   = 8
@@ -76,7 +74,7 @@ type CellRecord struct {
 	Last    catalog.LastIDs `cbor:"2,keyasint"`
 	Applied uint64          `cbor:"3,keyasint"`
 
-	// Since version 1 these may be left out, and are while they are empty.
+	// These fields are optional in every version, and are omitted when empty.
 	Classes      catalog.ClassTable       `cbor:"4,keyasint,omitempty"`
 	Reservations catalog.ReservationTable `cbor:"5,keyasint,omitempty"`
 	QoSChanged   uint64                   `cbor:"6,keyasint,omitempty"`
@@ -106,7 +104,7 @@ func Write(w io.Writer, t *catalog.Tables) (int64, error) {
 	return f.written, f.err
 }
 
-// frameWriter gathers records into frames. The first error latches.
+// frameWriter gathers records into frames. It writes nothing after the first error.
 type frameWriter struct {
 	w       io.Writer
 	section byte
@@ -121,7 +119,7 @@ func (f *frameWriter) start(version uint32) {
 	f.write(binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, stripe.Castagnoli)))
 }
 
-// record adds a CBOR record; false once writing failed.
+// record adds a CBOR record. It returns false once an error has occurred.
 func (f *frameWriter) record(section byte, r any) bool {
 	b, err := Marshal(r)
 	if err != nil && f.err == nil {

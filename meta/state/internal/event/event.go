@@ -22,7 +22,7 @@ type (
 		New    bool
 	}
 	ServerWentUp       struct{ Server layout.ServerID }
-	ServerWentDown     struct{ Server layout.ServerID } // sessions with open segments there move on
+	ServerWentDown     struct{ Server layout.ServerID } // writers with open segments there fail over
 	DeviceStateChanged struct {
 		Device   layout.DeviceID
 		Old, New catalog.DeviceState
@@ -50,9 +50,9 @@ type (
 	}
 	VolumeRolledBack struct {
 		Volume, Old    layout.VolumeID
-		Snapshot, Kept layout.SnapshotID // what it is now, what it was
+		Snapshot, Kept layout.SnapshotID // the rollback's target, and the previous contents
 	}
-	VolumeFlattened struct{ Volume layout.VolumeID } // it names nothing of its origin any more
+	VolumeFlattened struct{ Volume layout.VolumeID } // its head no longer refers to its origin
 	SnapshotCreated struct {
 		Snapshot layout.SnapshotID
 		Volume   layout.VolumeID
@@ -62,7 +62,7 @@ type (
 		Snapshot layout.SnapshotID
 		Volume   layout.VolumeID
 	}
-	SnapshotGone struct { // nothing stands on it any more
+	SnapshotGone struct { // it no longer holds any segments
 		Snapshot layout.SnapshotID
 		Volume   layout.VolumeID
 	}
@@ -76,7 +76,7 @@ type (
 		Volume  layout.VolumeID
 		Epoch   layout.Epoch
 		Session layout.SessionID
-		Old     layout.SessionID // whom to tell that the lease is lost; 0: nobody held it
+		Old     layout.SessionID // the previous holder, which must be notified; 0 if none
 	}
 	LeaseReleased struct {
 		Volume layout.VolumeID
@@ -86,7 +86,7 @@ type (
 		Volume   layout.VolumeID
 		Epoch    layout.Epoch
 		Session  layout.SessionID
-		Unsealed uint64 // segments that a janitor must recover
+		Unsealed uint64 // segments that need recovery
 	}
 	SegmentAllocated struct {
 		Segment layout.SegmentID
@@ -112,7 +112,7 @@ type (
 		Epoch  layout.Epoch
 		Reason string
 	}
-	LossAccepted struct { // by people: what could not be decided is given up
+	LossAccepted struct { // an operator agreed to lose the undecided stripes
 		Volume layout.VolumeID
 		Epoch  layout.Epoch
 		Cut    layout.Seq
@@ -127,12 +127,12 @@ type (
 		Shard    layout.ShardKey
 		Old, New catalog.Placement
 	}
-	ShardLost       struct{ Shard layout.ShardKey } // its device lives
+	ShardLost       struct{ Shard layout.ShardKey } // marked by MarkLost, not by a device's death
 	ShardRepaired   struct{ Shard layout.ShardKey } // in place
 	RebalanceBegan  struct{}
-	RebalanceEnded  struct{ Why string }             // empty: people ended it
-	DrainBegun      struct{ Device layout.DeviceID } // by wish; it is emptied from now on
-	DeviceRemoved   struct{ Device layout.DeviceID } // by wish, for ever
+	RebalanceEnded  struct{ Why string }             // empty if an operator stopped it
+	DrainBegun      struct{ Device layout.DeviceID } // by an administrator
+	DeviceRemoved   struct{ Device layout.DeviceID } // permanently, by an administrator
 	ServerForgotten struct{ Server layout.ServerID }
 	ClassChanged    struct {
 		Class layout.Class

@@ -132,7 +132,7 @@ func (x Set) Ascend(owner, after uint64, fn func(member uint64) bool) {
 	})
 }
 
-// First returns the owner's lowest member, the highest number when it has none.
+// First returns the owner's lowest member, or the maximum uint64 if it has none.
 func (x Set) First(owner uint64) uint64 {
 	lowest := ^uint64(0)
 	x.Ascend(owner, 0, func(member uint64) bool { lowest = member; return false })
@@ -197,8 +197,8 @@ func (r run) each(fn func(uint64) bool) bool {
 	return false
 }
 
-// seek finds the lowest member at or above one within the run's bounds. It also returns the
-// member before that, and where the gap between the two is.
+// seek finds the lowest member at or above member, which must be within the run's bounds. It also returns the
+// preceding member, and the byte range of the gap between the two.
 func (r run) seek(member uint64) (before, after uint64, from, to int) {
 	for after = r.first; after < member; {
 		gap, end := gapAt(r.gaps, to)

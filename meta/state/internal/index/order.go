@@ -57,7 +57,7 @@ func (o Order) Backward(volume layout.VolumeID) iter.Seq[layout.SnapshotID] {
 	}
 }
 
-// First returns the first snapshot of From other than but; 0 if there is none.
+// First returns the first snapshot of From other than except, or 0 if there is none.
 func (o Order) First(volume layout.VolumeID, at uint64, except layout.SnapshotID) layout.SnapshotID {
 	for id := range o.From(volume, at) {
 		if id != except {
