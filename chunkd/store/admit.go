@@ -78,12 +78,12 @@ func staleEpoch(r *shardtable.Row, epoch layout.Epoch) error {
 // late one. That look-up is done with sh.mu held, so that no rival for the same
 // place can pass meanwhile.
 func (s *Store) fits(sh *shardtable.Shard, i int, a *Append, e shardtable.Entry) (repeat bool, err error) {
-	if i > 0 && !ascend(sh.Entries[i-1].Offset, sh.Entries[i-1].End(), sh.Entries[i-1].Seq, e.Offset, e.Seq) ||
-		i < len(sh.Entries) && !ascend(e.Offset, e.End(), e.Seq, sh.Entries[i].Offset, sh.Entries[i].Seq) {
+	if i > 0 && !inOrder(sh.Entries[i-1].Offset, sh.Entries[i-1].End(), sh.Entries[i-1].Seq, e.Offset, e.Seq) ||
+		i < len(sh.Entries) && !inOrder(e.Offset, e.End(), e.Seq, sh.Entries[i].Offset, sh.Entries[i].Seq) {
 		return false, misplaced(&e)
 	}
 	if !sh.TailKnown {
-		if err := s.learnTail(sh); err != nil {
+		if err := s.loadTail(sh); err != nil {
 			return false, err
 		}
 	}
@@ -94,7 +94,7 @@ func (s *Store) fits(sh *shardtable.Shard, i int, a *Append, e shardtable.Entry)
 }
 
 // ascend: a stripe at (offset, end, seq) may stand before one at (next, nextSeq).
-func ascend(offset, end layout.ShardOffset, seq layout.Seq, next layout.ShardOffset, nextSeq layout.Seq) bool {
+func inOrder(offset, end layout.ShardOffset, seq layout.Seq, next layout.ShardOffset, nextSeq layout.Seq) bool {
 	return end <= next && seq < nextSeq && offset <= next
 }
 
@@ -104,7 +104,7 @@ func misplaced(e *shardtable.Entry) error {
 
 // learnTail reads the end of what the index has. Called with sh.mu held, once in
 // a shard's active life.
-func (s *Store) learnTail(sh *shardtable.Shard) error {
+func (s *Store) loadTail(sh *shardtable.Shard) error {
 	it, err := s.index.KeysOf(format.KindStripe, sh.Ref.ShardKey)
 	if err != nil {
 		return err
@@ -140,7 +140,7 @@ func (s *Store) fitsIndex(key layout.ShardKey, header []byte, e *shardtable.Entr
 		if v.Offset == e.Offset && v.Seq == e.Seq {
 			return sameBytes(it.Value(), header)
 		}
-		if !ascend(e.Offset, e.End(), e.Seq, v.Offset, v.Seq) {
+		if !inOrder(e.Offset, e.End(), e.Seq, v.Offset, v.Seq) {
 			return false, misplaced(e)
 		}
 	}
@@ -149,7 +149,7 @@ func (s *Store) fitsIndex(key layout.ShardKey, header []byte, e *shardtable.Entr
 		if err != nil {
 			return false, err
 		}
-		if !ascend(v.Offset, v.End(), v.Seq, e.Offset, e.Seq) {
+		if !inOrder(v.Offset, v.End(), v.Seq, e.Offset, e.Seq) {
 			return false, misplaced(e)
 		}
 	}

@@ -136,12 +136,12 @@ func (s *Store) appendLarge(sh *shardtable.Shard, a *Append, h *stripe.Header) e
 		// What arrived of it must not be read: no stripe covers it.
 		_ = file.PunchHole(int64(h.Offset), int64(h.Shape.Unit))
 	}
-	s.landed(sh, h, file, err)
+	s.finishWrite(sh, h, file, err)
 	return err
 }
 
 // landed ends the writing state of a large entry: whole, or forgotten.
-func (s *Store) landed(sh *shardtable.Shard, h *stripe.Header, file *datafile.File, err error) {
+func (s *Store) finishWrite(sh *shardtable.Shard, h *stripe.Header, file *datafile.File, err error) {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
 	i, _ := sh.Search(h.Offset, h.Seq)

@@ -167,7 +167,7 @@ func TestHotPathsAllocateLittle(t *testing.T) {
 	})
 	_, err := s.Fence(st.a.Ref, 6)
 	ok(t, err)
-	own, _, _, err := s.sumUp(st.a.Ref.ShardKey, st.h.Seq)
+	own, _, _, err := s.computeSeal(st.a.Ref.ShardKey, st.h.Seq)
 	ok(t, err)
 	ok(t, s.Finalize(st.a.Ref, st.h.Seq, own))
 	var src Source

@@ -24,7 +24,7 @@ const (
 //
 // Where they can't be written they stay for the log, which has its space already.
 func (s *Store) bypass(w *shardtable.SyncWork) {
-	if !streams(w.Small, max(device.LeastBatch, s.opts.LogBytes/bypassShare)) {
+	if !hasLongRuns(w.Small, max(device.LeastBatch, s.opts.LogBytes/bypassShare)) {
 		return
 	}
 	if w.File == nil {
@@ -45,7 +45,7 @@ func (s *Store) bypass(w *shardtable.SyncWork) {
 }
 
 // streams tells whether records in ascending order have more than least bytes, in long runs.
-func streams(records []*applog.Record, least int64) bool {
+func hasLongRuns(records []*applog.Record, least int64) bool {
 	var bytes, runs int64
 	end := layout.ShardOffset(-1)
 	for _, r := range records {

@@ -38,7 +38,7 @@ func (s *Store) Check() error {
 	if t := s.table; charged != t.Charged || stored != t.Stored {
 		return errs.New(errs.Internal, "check account", "I7: charged %d and stored %d, the shards sum up to %d and %d", t.Charged, t.Stored, charged, stored)
 	}
-	if err := s.checkStrays(); err != nil {
+	if err := s.checkOrphans(); err != nil {
 		return err
 	}
 	return s.log.Check()
@@ -90,7 +90,7 @@ func (s *Store) checkList(i shardtable.Slot, r *shardtable.Row) (list []shardtab
 		return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Seq, b.Seq))
 	})
 	for j := 1; j < len(list) && err == nil; j++ {
-		if a, b := &list[j-1], &list[j]; !ascend(a.Offset, a.End(), a.Seq, b.Offset, b.Seq) {
+		if a, b := &list[j-1], &list[j]; !inOrder(a.Offset, a.End(), a.Seq, b.Offset, b.Seq) {
 			err = errs.New(errs.Internal, "", "I4: stripe %d at %d and stripe %d at %d", a.Seq, a.Offset, b.Seq, b.Offset)
 		}
 	}
@@ -158,7 +158,7 @@ func checkZeros(file *datafile.File, from, to int64) error {
 }
 
 // checkStrays: no record and no file without its shard.
-func (s *Store) checkStrays() error {
+func (s *Store) checkOrphans() error {
 	for _, kind := range [...]byte{format.KindStripe, format.KindDoubt} {
 		it, err := s.index.KeysOfKind(kind)
 		if err != nil {

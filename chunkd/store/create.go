@@ -133,6 +133,6 @@ func (s *Store) writeShard(spec *ShardSpec) error {
 	return nil
 }
 
-func goneFromIndex(key layout.ShardKey) error {
+func missingRecord(key layout.ShardKey) error {
 	return errs.New(errs.Corrupt, "read index", "the record of shard %v is missing", key)
 }

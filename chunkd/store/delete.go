@@ -47,15 +47,15 @@ func (s *Store) remove(ref frame.ShardRef, tombstone bool) error {
 		return err
 	}
 	if err != nil {
-		return s.forbid(ref, err)
+		return s.deleteAbsent(ref, err)
 	}
 	defer s.table.Unpin(sh)
 	if err := sh.EnterExclusive(func() error { return nil }); err != nil {
 		return nil // deleted meanwhile
 	}
-	defer s.kick()
+	defer s.wakeMover()
 	defer sh.LeaveExclusive()
-	if err := s.bury(ref, tombstone); err != nil {
+	if err := s.deleteRecords(ref, tombstone); err != nil {
 		return err
 	}
 	s.forget(sh)
@@ -63,7 +63,7 @@ func (s *Store) remove(ref frame.ShardRef, tombstone bool) error {
 }
 
 // forbid deals with a shard that is not here, for the reason why: it never comes.
-func (s *Store) forbid(ref frame.ShardRef, why error) error {
+func (s *Store) deleteAbsent(ref frame.ShardRef, why error) error {
 	lock := s.creatingLock(ref.ShardKey)
 	lock.Lock()
 	defer lock.Unlock()
@@ -76,14 +76,14 @@ func (s *Store) forbid(ref frame.ShardRef, why error) error {
 	case errs.KindOf(err) != errs.NotHere:
 		return err
 	}
-	if err := s.bury(ref, true); err != nil {
+	if err := s.deleteRecords(ref, true); err != nil {
 		return err
 	}
 	return why
 }
 
 // bury takes the shard's records away, for a tombstone where one is wanted.
-func (s *Store) bury(ref frame.ShardRef, tombstone bool) (err error) {
+func (s *Store) deleteRecords(ref frame.ShardRef, tombstone bool) (err error) {
 	k := ref.ShardKey
 	b := s.index.NewBatch()
 	if tombstone {
@@ -105,7 +105,7 @@ func (s *Store) forget(sh *shardtable.Shard) {
 	defer sh.Mu.Unlock()
 	sh.Gone = true
 	sh.Drop(func(e *shardtable.Entry) bool {
-		s.giveBack(e)
+		s.releaseRecord(e)
 		return true
 	})
 	if sh.Dirty != nil {

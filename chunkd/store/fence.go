@@ -47,9 +47,9 @@ func (s *Store) fence(ref frame.ShardRef, epoch layout.Epoch) ([]Fenced, error) 
 	if err := sh.EnterExclusive(func() error { return s.raiseFence(sh, epoch) }); err != nil {
 		return nil, err
 	}
-	defer s.kick()
+	defer s.wakeMover()
 	defer sh.LeaveExclusive()
-	err = s.settle(sh, func(b *pebble.Batch) error { return s.putFence(b, sh, epoch) })
+	err = s.flushShard(sh, func(b *pebble.Batch) error { return s.putFence(b, sh, epoch) })
 	if err != nil {
 		return nil, err
 	}

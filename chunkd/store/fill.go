@@ -37,7 +37,7 @@ type Unit struct {
 // the header the shard), OutOfRange, NoSpace. Data is written in turns, nil: at
 // once; nobody else is inside the shard meanwhile.
 func (s *Store) Fill(ref frame.ShardRef, units []Unit, turns Turns) error {
-	err := s.admitted(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
+	err := s.withCheckedUnits(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
 		return s.writeUnits(sh, file, units, views, turns)
 	})
 	return device.Wrap(err, "fill shard %v", ref.ShardKey)
@@ -47,7 +47,7 @@ func (s *Store) Fill(ref frame.ShardRef, units []Unit, turns Turns) error {
 // then one synced batch with the records (I1). It needs their headers alone. An equal record
 // is left as it is. Errors are Fill's.
 func (s *Store) Record(ref frame.ShardRef, units []Unit) error {
-	err := s.admitted(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
+	err := s.withCheckedUnits(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
 		if err := file.Sync(); err != nil {
 			return err
 		}
@@ -58,15 +58,15 @@ func (s *Store) Record(ref frame.ShardRef, units []Unit) error {
 }
 
 // admitted runs do alone in a shard, if it admits all the units.
-func (s *Store) admitted(ref frame.ShardRef, units []Unit, do func(*shardtable.Shard, *datafile.File, []format.View) error) error {
-	return s.alone(ref, func(sh *shardtable.Shard) error {
+func (s *Store) withCheckedUnits(ref frame.ShardRef, units []Unit, do func(*shardtable.Shard, *datafile.File, []format.View) error) error {
+	return s.withExclusive(ref, func(sh *shardtable.Shard) error {
 		rec, err := s.loadShard(ref.ShardKey)
 		if err != nil {
 			return err
 		}
 		views := make([]format.View, len(units))
 		for i := range units {
-			if views[i], err = admits(&rec, &units[i]); err != nil {
+			if views[i], err = validateUnit(&rec, &units[i]); err != nil {
 				return err
 			}
 		}
@@ -81,7 +81,7 @@ func (s *Store) admitted(ref frame.ShardRef, units []Unit, do func(*shardtable.S
 
 // alone runs do while nobody else is inside the shard, with all that it had in
 // memory or in the log in its data file.
-func (s *Store) alone(ref frame.ShardRef, do func(sh *shardtable.Shard) error) error {
+func (s *Store) withExclusive(ref frame.ShardRef, do func(sh *shardtable.Shard) error) error {
 	if err := s.dev.Err(); err != nil {
 		return err
 	}
@@ -93,14 +93,14 @@ func (s *Store) alone(ref frame.ShardRef, do func(sh *shardtable.Shard) error) e
 	if err := sh.EnterExclusive(func() error { return nil }); err != nil {
 		return err
 	}
-	defer s.kick()
+	defer s.wakeMover()
 	defer sh.LeaveExclusive()
 	defer s.table.Renew(sh.Slot)
 	if err := s.ensureFile(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation}); err != nil {
 		return err
 	}
 	if len(sh.Entries) > 0 || sh.Dirty != nil {
-		if err := s.settle(sh, func(*pebble.Batch) error { return nil }); err != nil {
+		if err := s.flushShard(sh, func(*pebble.Batch) error { return nil }); err != nil {
 			return err
 		}
 	}
@@ -125,7 +125,7 @@ func (s *Store) ensureFile(name datafile.Name) error {
 }
 
 // admits checks a unit against the shard and the unit's header.
-func admits(r *format.Shard, u *Unit) (format.View, error) {
+func validateUnit(r *format.Shard, u *Unit) (format.View, error) {
 	v, err := format.ParseView(u.Header)
 	if err != nil {
 		return v, err
@@ -203,7 +203,7 @@ func (s *Store) putRecords(sh *shardtable.Shard, units []Unit, views []format.Vi
 // shard is then finalized and without doubts. Else it is incomplete and the
 // error Corrupt. It also ends a finalized shard earlier, for a restored cell.
 func (s *Store) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
-	err := s.alone(ref, func(sh *shardtable.Shard) error {
+	err := s.withExclusive(ref, func(sh *shardtable.Shard) error {
 		rec, err := s.loadShard(ref.ShardKey)
 		if err != nil {
 			return err

@@ -41,7 +41,7 @@ func (s *Store) finalize(ref frame.ShardRef, last layout.Seq, seal stripe.ShardS
 	if err := sh.EnterExclusive(func() error { return nil }); err != nil {
 		return err
 	}
-	defer s.kick()
+	defer s.wakeMover()
 	defer sh.LeaveExclusive()
 	defer s.table.Renew(sh.Slot)
 	rec, err := s.loadShard(ref.ShardKey)
@@ -57,7 +57,7 @@ func (s *Store) finalize(ref frame.ShardRef, last layout.Seq, seal stripe.ShardS
 	case format.ShardIncomplete:
 		return incomplete("it did not match its seal before")
 	}
-	if err := s.settle(sh, func(*pebble.Batch) error { return nil }); err != nil {
+	if err := s.flushShard(sh, func(*pebble.Batch) error { return nil }); err != nil {
 		return err
 	}
 	return s.match(sh, &rec, last, seal)
@@ -65,7 +65,7 @@ func (s *Store) finalize(ref frame.ShardRef, last layout.Seq, seal stripe.ShardS
 
 // match compares the list with the seal and records the outcome.
 func (s *Store) match(sh *shardtable.Shard, rec *format.Shard, last layout.Seq, seal stripe.ShardSeal) error {
-	own, stored, beyond, err := s.sumUp(sh.Ref.ShardKey, last)
+	own, stored, beyond, err := s.computeSeal(sh.Ref.ShardKey, last)
 	if dead := s.dev.Err(); dead != nil {
 		return dead
 	}
@@ -95,9 +95,9 @@ func (s *Store) match(sh *shardtable.Shard, rec *format.Shard, last layout.Seq, 
 		return err
 	}
 	s.table.Update(sh.Slot, func(r *shardtable.Row) {
-		doubted := shardtable.RowOf(rec)
-		doubted.Fenced = r.Fenced
-		*r = doubted
+		finalized := shardtable.RowOf(rec)
+		finalized.Fenced = r.Fenced
+		*r = finalized
 	})
 	return s.trim(rec, sh)
 }
@@ -121,7 +121,7 @@ func (s *Store) saveState(sh *shardtable.Shard, rec *format.Shard) error {
 
 // sumUp seals the own list up to last. beyond is the key of the first stripe
 // after it, nil when there is none.
-func (s *Store) sumUp(key layout.ShardKey, last layout.Seq) (own stripe.ShardSeal, stored int64, beyond []byte, err error) {
+func (s *Store) computeSeal(key layout.ShardKey, last layout.Seq) (own stripe.ShardSeal, stored int64, beyond []byte, err error) {
 	err = s.index.StripesOf(key, func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
 		if beyond != nil {
 			return nil

@@ -31,7 +31,7 @@ func (s *Store) mover() {
 }
 
 // kick asks the mover for a move.
-func (s *Store) kick() {
+func (s *Store) wakeMover() {
 	select {
 	case s.wake <- struct{}{}:
 	default:
@@ -79,7 +79,7 @@ func (s *Store) startLog() error {
 // last units of a quiet device stay there, where no read would notice that they rot.
 func (s *Store) MoveLog() {
 	s.log.Retire()
-	s.kick()
+	s.wakeMover()
 }
 
 // moveAll empties the log.
@@ -127,7 +127,7 @@ func (s *Store) moveFile(f *applog.File) (freed bool, err error) {
 			return false, err
 		}
 	}
-	return freed, s.switchPlaces(f, moves, b, freed)
+	return freed, s.commitMove(f, moves, b, freed)
 }
 
 // shardMove is what one shard has in a log file.
@@ -184,7 +184,7 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 }
 
 // switchPlaces commits the batch: from here on the index knows the stripes.
-func (s *Store) switchPlaces(f *applog.File, moves []shardMove, b *pebble.Batch, freed bool) error {
+func (s *Store) commitMove(f *applog.File, moves []shardMove, b *pebble.Batch, freed bool) error {
 	if freed {
 		s.log.SetFreed(f)
 	}

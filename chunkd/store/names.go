@@ -29,13 +29,13 @@ func (s *Store) CheckFile(ref frame.ShardRef) error {
 func (s *Store) findFile(name datafile.Name) error {
 	if file := s.files.Share(name); file != nil {
 		defer s.files.Release(file)
-		return named(file)
+		return checkLinked(file)
 	}
 	_, err := s.data.Stat(name.Path())
 	return err
 }
 
-func named(f vfs.File) error {
+func checkLinked(f vfs.File) error {
 	ok, err := f.Named()
 	if err == nil && !ok {
 		err = fmt.Errorf("removed or replaced while it was open: %w", fs.ErrNotExist)
@@ -47,7 +47,7 @@ func named(f vfs.File) error {
 // empty one. A repair begins with it.
 func (s *Store) Reopen(ref frame.ShardRef) error {
 	name := datafile.Name{Key: ref.ShardKey, Generation: ref.Generation}
-	err := s.alone(ref, func(*shardtable.Shard) error {
+	err := s.withExclusive(ref, func(*shardtable.Shard) error {
 		s.files.Forget(name)
 		return s.ensureFile(name)
 	})
@@ -67,7 +67,7 @@ func (s *Store) findDirectory() error {
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(named(super), super.Close()); err != nil {
+	if err := errors.Join(checkLinked(super), super.Close()); err != nil {
 		return err
 	}
 	for _, dir := range [...]string{device.ShardDir, device.LogDir} {

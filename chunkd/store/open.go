@@ -103,7 +103,7 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 	s.files = datafile.NewCache(s.data, dataFiles)
 	s.reader = &shardread.Reader{Device: dev, Table: s.table, Files: s.files, Checksums: crccache.New(opts.HeaderCacheBytes), Cache: opts.Cache}
 	dev.CloseIdle = s.files.CloseIdle
-	s.log = applog.New(dev.Guard(fsys, device.LogTraffic, nil), dev, opts.Queue, sb.LogKey, s.kick)
+	s.log = applog.New(dev.Guard(fsys, device.LogTraffic, nil), dev, opts.Queue, sb.LogKey, s.wakeMover)
 	s.ballast = device.NewBallast(s.data, s.logger, sb.UUID, opts.ReserveBytes)
 	if sb, err = Inspect(fsys); err != nil { // again, now that it can't change
 		s.abandon()
@@ -128,7 +128,7 @@ func (s *Store) start() error {
 	sb := s.Superblock()
 	fresh := sb.Incarnation == 0
 	if fresh {
-		if err := s.makeFolders(); err != nil {
+		if err := s.makeDirs(); err != nil {
 			return err
 		}
 	}
@@ -170,7 +170,7 @@ func (s *Store) start() error {
 	return nil
 }
 
-func (s *Store) makeFolders() error {
+func (s *Store) makeDirs() error {
 	for _, dir := range [...]string{device.ShardDir, device.LogDir, device.IndexDir} {
 		if err := s.data.MkdirAll(dir); err != nil {
 			return err

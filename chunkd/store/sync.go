@@ -195,7 +195,7 @@ func (s *Store) indexed(sh *shardtable.Shard, moved func(e *shardtable.Entry) bo
 		if e.End() >= sh.TailEnd {
 			sh.TailEnd, sh.TailSeq = e.End(), max(sh.TailSeq, e.Seq)
 		}
-		s.giveBack(e)
+		s.releaseRecord(e)
 		return true
 	})
 	s.table.Update(sh.Slot, func(r *shardtable.Row) {
@@ -205,7 +205,7 @@ func (s *Store) indexed(sh *shardtable.Shard, moved func(e *shardtable.Entry) bo
 }
 
 // giveBack gives the memory of a small entry back that is dropped.
-func (s *Store) giveBack(e *shardtable.Entry) {
+func (s *Store) releaseRecord(e *shardtable.Entry) {
 	if e.Record == nil {
 		return
 	}
@@ -228,7 +228,7 @@ func (s *Store) syncSmall(work []shardtable.SyncWork) error {
 	err := s.log.Commit(records)
 	for i := range work {
 		if len(work[i].Small) > 0 {
-			s.nowLogged(work[i].Sh, work[i].Small)
+			s.markLogged(work[i].Sh, work[i].Small)
 		}
 	}
 	return err
@@ -237,7 +237,7 @@ func (s *Store) syncSmall(work []shardtable.SyncWork) error {
 // nowLogged notes where entries are in the log, those that got there. The units
 // stay in memory as well until they are moved: reads of what was just written and
 // the move itself then need not read the log.
-func (s *Store) nowLogged(sh *shardtable.Shard, records []*applog.Record) {
+func (s *Store) markLogged(sh *shardtable.Shard, records []*applog.Record) {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
 	for _, r := range records {

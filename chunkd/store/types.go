@@ -143,12 +143,12 @@ const (
 	// the log files (two each, for direct I/O), the index's log and manifest, and trial files.
 	fixedFiles = 2*applog.FileCount + 16
 	// mostIndexFiles bounds the open tables of the index.
-	mostIndexFiles = 256
+	maxIndexFiles = 256
 
 	// LeastFiles is the fewest file descriptors that a store works with.
 	LeastFiles = fixedFiles + 16
 	// MostFiles is the default. Descriptors beyond it all go to data files.
-	MostFiles = fixedFiles + mostIndexFiles + 2*datafile.MaxOpen
+	MostFiles = fixedFiles + maxIndexFiles + 2*datafile.MaxOpen
 )
 
 // divideFiles divides a store's descriptors between index tables and data files. A data
@@ -158,7 +158,7 @@ func divideFiles(limit int) (index, data int) {
 		limit = MostFiles
 	}
 	spare := min(max(limit, LeastFiles), MostFiles) - fixedFiles
-	index = spare * mostIndexFiles / (MostFiles - fixedFiles)
+	index = spare * maxIndexFiles / (MostFiles - fixedFiles)
 	return index, (max(limit, LeastFiles) - fixedFiles - index) / 2
 }
 

@@ -23,7 +23,7 @@ const (
 )
 
 // wanted is one stripe of a batch: what is at hand of it.
-type wanted struct {
+type stripeFetch struct {
 	sealed
 	units []([]byte)  // by shard; those in have are right
 	have  layout.Mask // checked against the header
@@ -40,10 +40,10 @@ type wanted struct {
 }
 
 // needs is how many units decode the stripe.
-func (w *wanted) needs() int { return w.header.Shape.Data.Count() }
+func (w *stripeFetch) needs() int { return w.header.Shape.Data.Count() }
 
 // damaged counts the units of which some blocks may be good.
-func (w *wanted) damaged() int {
+func (w *stripeFetch) damaged() int {
 	if w.ownUnreadable {
 		return len(w.damagedUnits) + len(w.unreadable) + 1
 	}
@@ -51,22 +51,22 @@ func (w *wanted) damaged() int {
 }
 
 // zero are the data shards that take no part in it.
-func (w *wanted) zero() layout.Mask { return w.header.Geometry.DataMask() &^ w.header.Shape.Data }
+func (w *stripeFetch) zero() layout.Mask { return w.header.Geometry.DataMask() &^ w.header.Shape.Data }
 
 // gather reads units until each stripe of a batch can be decoded, or has the
 // unit that is wanted itself (by index; MaxShards: none is). Sources that don't
 // answer, or hold wrong bytes, are replaced by others as long as there are any. After
 // that flawed units count towards one that is wanted, see salvage.
-func (t *operation) gather(ctx context.Context, batch []*wanted, itself layout.ShardIndex) error {
+func (t *operation) gather(ctx context.Context, batch []*stripeFetch, target layout.ShardIndex) error {
 	for round := 0; ; round++ {
-		plan, err := t.choose(batch, itself)
+		plan, err := t.choose(batch, target)
 		if err != nil || len(plan) == 0 {
 			return err
 		}
 		var reads []func()
-		for _, src := range t.line {
+		for _, src := range t.queue {
 			if list := plan[src]; len(list) > 0 {
-				reads = append(reads, func() { t.read(ctx, src, list); t.answered(src) })
+				reads = append(reads, func() { t.read(ctx, src, list); t.requeue(src) })
 			}
 		}
 		t.Together(reads)
@@ -85,15 +85,15 @@ func (t *operation) gather(ctx context.Context, batch []*wanted, itself layout.S
 }
 
 // choose decides which source is read for which stripes.
-func (t *operation) choose(batch []*wanted, itself layout.ShardIndex) (map[*source][]*wanted, error) {
-	plan := map[*source][]*wanted{}
+func (t *operation) choose(batch []*stripeFetch, target layout.ShardIndex) (map[*source][]*stripeFetch, error) {
+	plan := map[*source][]*stripeFetch{}
 	for _, w := range batch {
-		if w.done || w.header.Shape.Unit == 0 || itself < layout.MaxShards && w.have.Has(itself) || w.have.Count() >= w.needs() {
+		if w.done || w.header.Shape.Unit == 0 || target < layout.MaxShards && w.have.Has(target) || w.have.Count() >= w.needs() {
 			continue
 		}
-		if s := t.holder(w, itself); s != nil {
+		if s := t.holder(w, target); s != nil {
 			plan[s] = append(plan[s], w)
-			w.tried = w.tried.With(itself)
+			w.tried = w.tried.With(target)
 			continue
 		}
 		missing := w.needs() - w.have.Count()
@@ -105,7 +105,7 @@ func (t *operation) choose(batch []*wanted, itself layout.ShardIndex) (map[*sour
 			w.tried = w.tried.With(s.ref.Shard)
 			missing--
 		}
-		if missing > w.damaged() && (w.unanswered != 0 || !t.partial) || missing > 0 && itself == layout.MaxShards {
+		if missing > w.damaged() && (w.unanswered != 0 || !t.partial) || missing > 0 && target == layout.MaxShards {
 			return nil, errs.New(errs.Unavailable, "", "stripe %d of segment %d: %d good units of %d", w.header.Seq, w.header.Segment, w.needs()-missing, w.needs()).
 				WithHint("bring back the servers that hold its shards")
 		}
@@ -114,9 +114,9 @@ func (t *operation) choose(batch []*wanted, itself layout.ShardIndex) (map[*sour
 }
 
 // holder returns the source that has the wanted unit itself, while it is worth a try.
-func (t *operation) holder(w *wanted, itself layout.ShardIndex) *source {
+func (t *operation) holder(w *stripeFetch, target layout.ShardIndex) *source {
 	for _, s := range t.sources {
-		if s.ref.Shard == itself && !s.failed && !w.tried.Has(itself) {
+		if s.ref.Shard == target && !s.failed && !w.tried.Has(target) {
 			return s
 		}
 	}
@@ -125,9 +125,9 @@ func (t *operation) holder(w *wanted, itself layout.ShardIndex) *source {
 
 // order returns the sources that can be tried for a stripe: whole ones that answer
 // first, and else as they stand in line.
-func (t *operation) order(w *wanted) (list []*source) {
+func (t *operation) order(w *stripeFetch) (list []*source) {
 	for _, doubtful := range []bool{false, true} {
-		for _, s := range t.line {
+		for _, s := range t.queue {
 			worse := s.suspect || s.failed
 			if worse == doubtful && w.header.Participants().Has(s.ref.Shard) && !w.tried.Has(s.ref.Shard) {
 				list = append(list, s)
@@ -139,14 +139,14 @@ func (t *operation) order(w *wanted) (list []*source) {
 
 // answered puts a source at the end of the line. So equal sources are read alike, and
 // where there are more than are needed, the busiest is left out of the next batch.
-func (t *operation) answered(src *source) {
+func (t *operation) requeue(src *source) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.line = append(slices.DeleteFunc(t.line, func(s *source) bool { return s == src }), src)
+	t.queue = append(slices.DeleteFunc(t.queue, func(s *source) bool { return s == src }), src)
 }
 
 // read reads one source's units of stripes, and keeps those that are right.
-func (t *operation) read(ctx context.Context, src *source, list []*wanted) {
+func (t *operation) read(ctx context.Context, src *source, list []*stripeFetch) {
 	for len(list) > 0 {
 		n, bytes := 0, 0
 		for n < len(list) && n < readUnits && (n == 0 || bytes+int(list[n].header.Shape.Unit) <= batchBytes) {
@@ -155,10 +155,10 @@ func (t *operation) read(ctx context.Context, src *source, list []*wanted) {
 		}
 		buf := t.memory.bytes(bytes)
 		if err := t.readRanges(ctx, src, list[:n], buf); err != nil {
-			t.note(src, err)
+			t.recordFailure(src, err)
 			if n > 1 && !t.hasFailed(src) { // find out which ones it can give
 				for _, w := range list[:n] {
-					t.read(ctx, src, []*wanted{w})
+					t.read(ctx, src, []*stripeFetch{w})
 				}
 			} else {
 				t.missed(src, list[:n], err)
@@ -171,7 +171,7 @@ func (t *operation) read(ctx context.Context, src *source, list []*wanted) {
 }
 
 // readRanges reads the units of stripes, neighbours as one range.
-func (t *operation) readRanges(ctx context.Context, src *source, list []*wanted, buf []byte) error {
+func (t *operation) readRanges(ctx context.Context, src *source, list []*stripeFetch, buf []byte) error {
 	var ranges []frame.ReadRange
 	for _, w := range list {
 		g := frame.ReadRange{Offset: w.header.Offset, Length: w.header.Shape.Unit}
@@ -185,7 +185,7 @@ func (t *operation) readRanges(ctx context.Context, src *source, list []*wanted,
 }
 
 // note remembers that a source failed. Guarded, as sources are read side by side.
-func (t *operation) note(src *source, err error) {
+func (t *operation) recordFailure(src *source, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.last = err
@@ -198,7 +198,7 @@ func (t *operation) note(src *source, err error) {
 }
 
 // missed records why a source did not deliver the units of some stripes.
-func (t *operation) missed(src *source, list []*wanted, err error) {
+func (t *operation) missed(src *source, list []*stripeFetch, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, w := range list {
@@ -225,7 +225,7 @@ func (t *operation) hasFailed(src *source) bool {
 }
 
 // keep checks units against their headers.
-func (t *operation) keep(src *source, list []*wanted, buf []byte) {
+func (t *operation) keep(src *source, list []*stripeFetch, buf []byte) {
 	bad := false
 	for _, w := range list {
 		unit := buf[:w.header.Shape.Unit:w.header.Shape.Unit]

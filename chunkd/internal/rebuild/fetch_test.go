@@ -20,7 +20,7 @@ func TestTheSourceThatAnsweredLastIsAskedLast(t *testing.T) {
 	task := newOperation(b, w)
 	list, err := task.list(t.Context())
 	r.Must(err)
-	stripe := &wanted{sealed: list[0]}
+	stripe := &stripeFetch{sealed: list[0]}
 	slowest := task.order(stripe)[0]
 	_, err = task.make(t.Context(), list, false)
 	r.Must(err)

@@ -37,7 +37,7 @@ func (b *job) ref() frame.ShardRef {
 }
 
 // goal is what the seal says of the shard.
-func (b *job) goal() stripe.ShardSeal { return b.seal.Shards[b.spec.Key.Shard] }
+func (b *job) targetSeal() stripe.ShardSeal { return b.seal.Shards[b.spec.Key.Shard] }
 
 // jobOf reads a request. Error: InvalidArgument.
 func jobOf(r *pb.RebuildShard) (*job, error) {

@@ -22,7 +22,7 @@ type sealed struct {
 // order. They come from a parity shard, which holds the whole list, or else from
 // all data shards together; in both cases what comes is checked against the seal.
 func (t *operation) list(ctx context.Context) ([]sealed, error) {
-	if t.goal().Count == 0 {
+	if t.targetSeal().Count == 0 {
 		return nil, nil
 	}
 	var last error
@@ -101,8 +101,8 @@ func (t *operation) listFrom(ctx context.Context, from []*source) (list []sealed
 			return nil, errs.New(errs.Corrupt, "", "the list of shard %v has %d stripes, the seal says %d", c.src.ref.ShardKey, c.sum.Count, want.Count)
 		}
 	}
-	if own != t.goal() {
-		return nil, errs.New(errs.Corrupt, "", "%d stripes of shard %v are listed, the seal says %d", own.Count, t.spec.Key, t.goal().Count)
+	if own != t.targetSeal() {
+		return nil, errs.New(errs.Corrupt, "", "%d stripes of shard %v are listed, the seal says %d", own.Count, t.spec.Key, t.targetSeal().Count)
 	}
 	return list, nil
 }

@@ -34,16 +34,16 @@ func (w Work) CheckParity(ctx context.Context, r *pb.RebuildShard, compared func
 	}
 	t := newOperation(b, w)
 	defer t.memory.release()
-	odd := make([]Mismatch, t.spec.Geometry.Shards())
+	mismatches := make([]Mismatch, t.spec.Geometry.Shards())
 	list, err := t.list(ctx)
 	for batch := range parts(list, batchBytes) {
 		if err != nil {
 			break
 		}
-		err = t.compareBatch(ctx, batch, odd, compared)
+		err = t.compareBatch(ctx, batch, mismatches, compared)
 	}
 	for _, src := range t.sources {
-		checks = append(checks, ShardCheck{RefToPB(src.ref, src.device), src.corrupt, odd[src.ref.Shard]})
+		checks = append(checks, ShardCheck{RefToPB(src.ref, src.device), src.corrupt, mismatches[src.ref.Shard]})
 	}
 	why := errs.KindOf(t.last)
 	return checks, err != nil && (why == errs.NotHere || why == errs.StaleGeneration), err
@@ -51,14 +51,14 @@ func (w Work) CheckParity(ctx context.Context, r *pb.RebuildShard, compared func
 
 // compareBatch compares some stripes. Where wrong bytes keep one from being read,
 // the others are compared one by one. Error: a source that does not answer.
-func (t *operation) compareBatch(ctx context.Context, list []sealed, odd []Mismatch, compared func(uint64)) error {
-	batch := make([]*wanted, len(list))
+func (t *operation) compareBatch(ctx context.Context, list []sealed, mismatches []Mismatch, compared func(uint64)) error {
+	batch := make([]*stripeFetch, len(list))
 	var bytes int64
 	parity := t.spec.Geometry.ParityMask()
 	t.memory.release()
 	for i := range list {
 		// Parity counts as tried: what is compared must come from data alone.
-		batch[i] = &wanted{sealed: list[i], units: make([][]byte, t.spec.Geometry.Shards()), tried: parity}
+		batch[i] = &stripeFetch{sealed: list[i], units: make([][]byte, t.spec.Geometry.Shards()), tried: parity}
 		bytes += int64(list[i].header.Shape.Unit) * int64(list[i].header.Shape.Data.Count())
 	}
 	if err := t.Pace(ctx, bytes); err != nil {
@@ -73,7 +73,7 @@ func (t *operation) compareBatch(ctx context.Context, list []sealed, odd []Misma
 			return nil // it can't be compared before its shard is repaired
 		}
 		for i := range list {
-			if err := t.compareBatch(ctx, list[i:i+1], odd, compared); err != nil {
+			if err := t.compareBatch(ctx, list[i:i+1], mismatches, compared); err != nil {
 				return err
 			}
 		}
@@ -83,7 +83,7 @@ func (t *operation) compareBatch(ctx context.Context, list []sealed, odd []Misma
 		if w.header.Shape.Unit == 0 {
 			continue
 		}
-		if err := t.compare(w, odd); err != nil {
+		if err := t.compare(w, mismatches); err != nil {
 			return err
 		}
 		compared(uint64(w.header.Shape.Unit) * uint64(t.spec.Geometry.M))
@@ -93,7 +93,7 @@ func (t *operation) compareBatch(ctx context.Context, list []sealed, odd []Misma
 
 // compare encodes a stripe's data again and counts the parity units that differ
 // from what its header says.
-func (t *operation) compare(w *wanted, odd []Mismatch) error {
+func (t *operation) compare(w *stripeFetch, mismatches []Mismatch) error {
 	parity := t.spec.Geometry.ParityMask()
 	if err := t.encode(w, parity); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (t *operation) compare(w *wanted, odd []Mismatch) error {
 		if unitMatches(w.header, s, w.units[s]) {
 			continue
 		}
-		o := &odd[s]
+		o := &mismatches[s]
 		if o.Stripes++; o.Stripes == 1 {
 			o.First, o.At = w.header.Seq, w.header.Offset
 		}

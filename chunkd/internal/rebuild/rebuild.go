@@ -24,14 +24,14 @@ type operation struct {
 	firstHole error                // why not
 
 	mu        sync.Mutex
-	line      []*source // guarded by mu while sources are read: the first is asked first, see answered
+	queue     []*source // guarded by mu while sources are read: the first is asked first, see answered
 	readBytes uint64    // guarded by mu while sources are read
 	last      error     // guarded by mu while sources are read: why one failed
 }
 
 func newOperation(b *job, w Work) *operation {
 	first := uint64(b.spec.Key.Segment) % uint64(max(1, len(b.sources)))
-	return &operation{job: b, Work: w, memory: memory{slabs: w.Slabs}, holes: map[layout.Seq][]int{}, line: slices.Concat(b.sources[first:], b.sources[:first])}
+	return &operation{job: b, Work: w, memory: memory{slabs: w.Slabs}, holes: map[layout.Seq][]int{}, queue: slices.Concat(b.sources[first:], b.sources[:first])}
 }
 
 func (t *operation) run(ctx context.Context) error {
@@ -61,7 +61,7 @@ func (t *operation) run(ctx context.Context) error {
 	if err := t.verifyWritten(ctx, list); err != nil {
 		return err
 	}
-	return t.Device.Store.Mend(t.ref(), t.seal.Last, t.goal())
+	return t.Device.Store.Mend(t.ref(), t.seal.Last, t.targetSeal())
 }
 
 // missingBlocks counts the holes.
@@ -158,11 +158,11 @@ func (t *operation) batch(ctx context.Context, list []sealed) error {
 // make makes the target's units of some stripes from the sources, and with own from what
 // the target has. They are there until it is called again.
 func (t *operation) make(ctx context.Context, list []sealed, own bool) ([]store.Unit, error) {
-	batch := make([]*wanted, len(list))
+	batch := make([]*stripeFetch, len(list))
 	target := t.spec.Key.Shard
 	t.memory.release()
 	for i := range list {
-		batch[i] = &wanted{sealed: list[i], units: make([][]byte, t.spec.Geometry.Shards())}
+		batch[i] = &stripeFetch{sealed: list[i], units: make([][]byte, t.spec.Geometry.Shards())}
 		if t.inPlace {
 			batch[i].tried = batch[i].tried.With(target)
 		}
@@ -197,7 +197,7 @@ func (t *operation) throttle(ctx context.Context, n int) error {
 
 // unit returns the target's unit of a stripe; nil when it is right where it is, or
 // there is none.
-func (t *operation) unit(ctx context.Context, w *wanted) ([]byte, error) {
+func (t *operation) unit(ctx context.Context, w *stripeFetch) ([]byte, error) {
 	target := t.spec.Key.Shard
 	switch {
 	case w.done || w.header.Shape.Unit == 0:
@@ -218,7 +218,7 @@ func (t *operation) unit(ctx context.Context, w *wanted) ([]byte, error) {
 }
 
 // encode computes units from those at hand.
-func (t *operation) encode(w *wanted, want layout.Mask) error {
+func (t *operation) encode(w *stripeFetch, want layout.Mask) error {
 	coder, err := t.Coders.For(t.spec.Geometry)
 	if err != nil {
 		return err
@@ -232,7 +232,7 @@ func (t *operation) encode(w *wanted, want layout.Mask) error {
 
 // readOwn reads the shard's own units and marks the stripes whose bytes are
 // right: their records alone are looked at.
-func (t *operation) readOwn(ctx context.Context, batch []*wanted) error {
+func (t *operation) readOwn(ctx context.Context, batch []*stripeFetch) error {
 	var buf []byte
 	for _, w := range batch {
 		n := int(w.header.Shape.Unit)

@@ -93,7 +93,7 @@ const (
 
 // claimSoon retries Claim briefly, because a canceled rebuild of the shard may still be
 // ending.
-func (rb *Rebuilder) claimSoon(ctx context.Context, key layout.ShardKey) (end func(), err error) {
+func (rb *Rebuilder) claimWithRetry(ctx context.Context, key layout.ShardKey) (end func(), err error) {
 	for range claimTries {
 		if end, err = rb.Claim(key); errs.KindOf(err) != errs.Busy || task.Real.Sleep(ctx, claimPause) != nil {
 			break
@@ -146,7 +146,7 @@ func (rb *Rebuilder) rebuild(ctx context.Context, r *pb.RebuildShard) *pb.Rebuil
 			return refused(err)
 		}
 	}
-	end, err := rb.claimSoon(ctx, b.spec.Key)
+	end, err := rb.claimWithRetry(ctx, b.spec.Key)
 	if err != nil {
 		return refused(err)
 	}
@@ -171,10 +171,10 @@ func (rb *Rebuilder) Work(d *Device, urgent bool) Work {
 		own.tenant, from.tenant = layout.UrgentTenantID, layout.UrgentTenantID
 		d = &own
 	}
-	return Work{Device: d, Coders: &rb.coders, Slabs: &rb.slabs, Yield: rb.cfg.Yield, Remote: from, Pace: rb.limiter.Wait, Together: together}
+	return Work{Device: d, Coders: &rb.coders, Slabs: &rb.slabs, Yield: rb.cfg.Yield, Remote: from, Pace: rb.limiter.Wait, Together: runConcurrently}
 }
 
-func together(list []func()) {
+func runConcurrently(list []func()) {
 	var wait sync.WaitGroup
 	for _, f := range list {
 		wait.Go(f)

@@ -15,7 +15,7 @@ func TestARebuildWaitsAMomentForTheTaskBeforeIt(t *testing.T) {
 		end, _ := j.Claim(key)
 		time.AfterFunc(3*claimPause, end)
 		for _, want := range []errs.Kind{errs.OK, errs.Busy} { // the second task never ends
-			if _, err := j.claimSoon(t.Context(), key); errs.KindOf(err) != want {
+			if _, err := j.claimWithRetry(t.Context(), key); errs.KindOf(err) != want {
 				t.Errorf("got %v, want %v", err, want)
 			}
 		}

@@ -12,10 +12,10 @@ import (
 
 // maxRefused is after how many unreadable blocks in a row a source is no longer read block
 // by block: more than a few sectors are gone.
-const maxRefused = 1024
+const maxUnreadable = 1024
 
 // keepDamaged keeps a unit that has wrong blocks, for its others.
-func (t *operation) keepDamaged(w *wanted, shard layout.ShardIndex, unit []byte) {
+func (t *operation) keepDamaged(w *stripeFetch, shard layout.ShardIndex, unit []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if w.damagedUnits == nil {
@@ -60,7 +60,7 @@ func (r *rows) good(row int) (m layout.Mask) {
 // salvage decodes the target's unit row by row, as a reader does: damage in more than m
 // units loses nothing unless it meets in a row. Rows that no source can help with become
 // w.holes, if the job allows that and every source has answered.
-func (t *operation) salvage(ctx context.Context, w *wanted) ([]byte, error) {
+func (t *operation) salvage(ctx context.Context, w *stripeFetch) ([]byte, error) {
 	r, target := t.collect(ctx, w), t.spec.Key.Shard
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -95,9 +95,9 @@ func (r *rows) lost(row int, target layout.ShardIndex) error {
 
 // collect gathers every good block of a stripe: from sources not read yet, from around
 // unreadable sectors, and from older generations.
-func (t *operation) collect(ctx context.Context, w *wanted) *rows {
+func (t *operation) collect(ctx context.Context, w *stripeFetch) *rows {
 	for _, src := range t.order(w) {
-		t.read(ctx, src, []*wanted{w})
+		t.read(ctx, src, []*stripeFetch{w})
 	}
 	r := newRows(w.header)
 	for s, unit := range w.units {
@@ -117,7 +117,7 @@ func (t *operation) collect(ctx context.Context, w *wanted) *rows {
 			continue
 		}
 		unit := t.memory.bytes(int(w.header.Shape.Unit))
-		if err := t.readRanges(ctx, src, []*wanted{w}, unit); err == nil {
+		if err := t.readRanges(ctx, src, []*stripeFetch{w}, unit); err == nil {
 			r.add(src.ref.Shard, 0, unit)
 		} else {
 			src.failed = errs.KindOf(err) != errs.Corrupt || !t.readBlocks(ctx, src, r)
@@ -129,7 +129,7 @@ func (t *operation) collect(ctx context.Context, w *wanted) *rows {
 // readBlocks reads a source's unit block by block, and reports whether it answered.
 func (t *operation) readBlocks(ctx context.Context, src *source, r *rows) (answered bool) {
 	unit := t.memory.bytes(int(r.header.Shape.Unit))
-	for row := 0; row < len(r.blocks) && src.refused < maxRefused; row++ {
+	for row := 0; row < len(r.blocks) && src.refused < maxUnreadable; row++ {
 		one := []frame.ReadRange{{Offset: r.header.Offset + layout.ShardOffset(row*layout.BlockSize), Length: layout.BlockSize}}
 		switch err := t.Remote.Read(ctx, src.addr, src.ref, one, blockOf(unit, row)); {
 		case err == nil:
@@ -163,7 +163,7 @@ func (t *operation) ownBlocks(ctx context.Context, ref frame.ShardRef, r *rows) 
 // reconstructRow puts the target's block of a row into dst. Parity may match its checksum and
 // still not be the encoding of the data, so each choice of parity blocks is tried until the
 // result matches its own checksum.
-func (t *operation) reconstructRow(w *wanted, r *rows, row int, dst []byte) (done bool, _ error) {
+func (t *operation) reconstructRow(w *stripeFetch, r *rows, row int, dst []byte) (done bool, _ error) {
 	target, good := t.spec.Key.Shard, r.good(row)
 	if good.Has(target) {
 		copy(dst, r.blocks[row][target])

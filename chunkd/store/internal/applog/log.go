@@ -57,11 +57,11 @@ type File struct {
 // that wait, whatever their volumes. It never grows: when no file is free,
 // commit waits for the move.
 type Log struct {
-	fs    vfs.FS
-	dev   *device.Device
-	queue device.Queue
-	key   [16]byte
-	kick  func() // asks for a move
+	fs        vfs.FS
+	dev       *device.Device
+	queue     device.Queue
+	key       [16]byte
+	wakeMover func() // asks for a move
 
 	// writeMu is held across the write and its sync, on purpose: while one group
 	// is written the next forms in waiting.
@@ -148,7 +148,7 @@ func (l *Log) room(need int64) (*File, int64, error) {
 				return f, f.end, nil
 			}
 			f.state, l.active = logFull, nil
-			l.kick()
+			l.wakeMover()
 		}
 		if l.take() {
 			continue
@@ -174,7 +174,7 @@ func (l *Log) take() bool {
 // waitForMove waits until a move freed something or failed. Called with mu held.
 func (l *Log) waitForMove() error {
 	seen := l.moves
-	l.kick()
+	l.wakeMover()
 	for l.moves == seen && !l.stopped {
 		l.freed.Wait()
 	}
@@ -204,7 +204,7 @@ func (l *Log) batch(f *File, pos int64, records []*Record) (int, error) {
 	if err := l.put(f.File, whole, pos); err != nil {
 		return 0, l.dev.Fail(fmt.Errorf("write log: %w", err))
 	}
-	l.settled(f, pos+int64(len(whole)), records[:n])
+	l.markDurable(f, pos+int64(len(whole)), records[:n])
 	return n, nil
 }
 
@@ -235,7 +235,7 @@ func (l *Log) assemble(records []*Record, length int64) []byte {
 	return l.buf[:length]
 }
 
-func (l *Log) settled(f *File, end int64, records []*Record) {
+func (l *Log) markDurable(f *File, end int64, records []*Record) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	f.end, f.last = end, l.next-1
@@ -253,7 +253,7 @@ func (l *Log) Publish(f *File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if f.unpublished--; f.unpublished == 0 && f.state == logFull {
-		l.kick()
+		l.wakeMover()
 	}
 }
 
@@ -297,8 +297,8 @@ func (l *Log) Close() {
 	}
 }
 
-func New(fsys vfs.FS, dev *device.Device, own device.Queue, key [16]byte, kick func()) *Log {
-	l := &Log{fs: fsys, dev: dev, queue: own, key: key, kick: kick}
+func New(fsys vfs.FS, dev *device.Device, own device.Queue, key [16]byte, wakeMover func()) *Log {
+	l := &Log{fs: fsys, dev: dev, queue: own, key: key, wakeMover: wakeMover}
 	l.freed.L = &l.mu
 	return l
 }

@@ -26,8 +26,8 @@ func (n Name) Path() string { return device.ShardDir + "/" + format.ShardFileNam
 // that is synced.
 type File struct {
 	vfs.File
-	name   Name
-	spread atomic.Bool // the file was given its full length
+	name     Name
+	extended atomic.Bool // the file was given its full length
 	// Guarded by its partition's lock:
 	refs       int
 	dead       bool  // the file was removed: close with the last reference
@@ -49,7 +49,7 @@ func (f *File) unlink() {
 // Extend gives the file the length that its shard may reach, without allocating space. Writes
 // that lengthen a file block other writes and make syncs slower. It acts once per open.
 func (f *File) Extend(length int64) error {
-	if f.spread.Swap(true) {
+	if f.extended.Swap(true) {
 		return nil
 	}
 	return f.Truncate(length)

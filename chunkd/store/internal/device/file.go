@@ -10,7 +10,7 @@ import (
 // file is an open file behind a gate. Size, Named, Sector, Fd and Close pass unguarded.
 type file struct {
 	vfs.File
-	gate  *FS
+	fsys  *FS
 	dirty atomic.Int64 // bytes written that no sync or write-back was asked for
 }
 
@@ -24,111 +24,111 @@ func Unguarded(f vfs.File) vfs.File {
 }
 
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	if err := f.gate.dev.Err(); err != nil {
+	if err := f.fsys.dev.Err(); err != nil {
 		return 0, err
 	}
 	n, err := f.File.ReadAt(p, off)
-	f.gate.dev.Read.Add(uint64(n))
+	f.fsys.dev.Read.Add(uint64(n))
 	return n, err
 }
 
 func (f *file) ReadDirect(p []byte, off int64) (n int, err error) {
-	err = f.gate.query(func() (err error) { // the first direct transfer opens a descriptor
+	err = f.fsys.query(func() (err error) { // the first direct transfer opens a descriptor
 		n, err = f.File.ReadDirect(p, off)
 		return err
 	})
-	f.gate.dev.Read.Add(uint64(n))
+	f.fsys.dev.Read.Add(uint64(n))
 	return n, err
 }
 
 func (f *file) ReadvAt(bufs [][]byte, off int64) (int, error) {
-	if err := f.gate.dev.Err(); err != nil {
+	if err := f.fsys.dev.Err(); err != nil {
 		return 0, err
 	}
 	n, err := f.File.ReadvAt(bufs, off)
-	f.gate.dev.Read.Add(uint64(n))
+	f.fsys.dev.Read.Add(uint64(n))
 	return n, err
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
-	if sunk, err := f.gate.dropped(); sunk {
+	if drop, err := f.fsys.dropped(); drop {
 		return len(p), err
 	}
 	n, err := f.File.WriteAt(p, off)
-	if err != nil && f.gate.retryWithReserve(err) {
+	if err != nil && f.fsys.retryWithReserve(err) {
 		n, err = f.File.WriteAt(p, off)
 	}
-	f.gate.dev.Written[f.gate.kind].Add(uint64(n))
+	f.fsys.dev.Written[f.fsys.kind].Add(uint64(n))
 	dirty := f.dirty.Add(int64(n))
 	if err != nil {
-		if err = f.gate.reported(err); err == nil {
+		if err = f.fsys.reported(err); err == nil {
 			n = len(p)
 		}
-	} else if f.gate.queue != nil && dirty >= maxBatch(f.gate.queue) {
+	} else if f.fsys.queue != nil && dirty >= maxBatch(f.fsys.queue) {
 		err = f.Sync()
 	}
 	return n, err
 }
 
 func (f *file) WritevAt(bufs [][]byte, off int64) (int, error) {
-	if sunk, err := f.gate.dropped(); sunk {
+	if drop, err := f.fsys.dropped(); drop {
 		return 0, err // Pebble, which is told of success, has no vectors
 	}
 	n, err := f.File.WritevAt(bufs, off)
-	f.gate.dev.Written[f.gate.kind].Add(uint64(n))
+	f.fsys.dev.Written[f.fsys.kind].Add(uint64(n))
 	return n, err
 }
 
 func (f *file) WriteDirect(p []byte, off int64, durable bool) (n int, err error) {
-	if sunk, err := f.gate.dropped(); sunk {
+	if drop, err := f.fsys.dropped(); drop {
 		return 0, err
 	}
-	err = f.gate.withFiles(func() (err error) {
+	err = f.fsys.withFiles(func() (err error) {
 		n, err = f.File.WriteDirect(p, off, durable)
 		return err
 	})
-	f.gate.dev.Written[f.gate.kind].Add(uint64(n))
+	f.fsys.dev.Written[f.fsys.kind].Add(uint64(n))
 	if durable {
-		err = f.gate.dev.synced(err)
+		err = f.fsys.dev.synced(err)
 	}
 	return n, err
 }
 
 // WriteScattered is for vfs.WriteScattered.
 func (f *file) WriteScattered(extents []vfs.Extent) error {
-	if sunk, err := f.gate.dropped(); sunk {
+	if drop, err := f.fsys.dropped(); drop {
 		return err
 	}
 	for _, e := range extents {
-		f.gate.dev.Written[f.gate.kind].Add(uint64(len(e.Buf)))
+		f.fsys.dev.Written[f.fsys.kind].Add(uint64(len(e.Buf)))
 	}
-	return f.gate.withFiles(func() error { return vfs.WriteScattered(f.File, extents) })
+	return f.fsys.withFiles(func() error { return vfs.WriteScattered(f.File, extents) })
 }
 
 func (f *file) Sync() error {
-	if sunk, err := f.gate.dropped(); sunk {
+	if drop, err := f.fsys.dropped(); drop {
 		return err
 	}
 	var err error
-	f.gate.turn(f.dirty.Swap(0), func() { err = f.File.Sync() })
-	return f.gate.reported(f.gate.dev.synced(err))
+	f.fsys.dispatch(f.dirty.Swap(0), func() { err = f.File.Sync() })
+	return f.fsys.reported(f.fsys.dev.synced(err))
 }
 
 func (f *file) StartWriteback(off, n int64) error {
-	if sunk, err := f.gate.dropped(); sunk {
+	if drop, err := f.fsys.dropped(); drop {
 		return err
 	}
 	var err error
-	f.gate.turn(f.dirty.Swap(0), func() { err = f.File.StartWriteback(off, n) })
+	f.fsys.dispatch(f.dirty.Swap(0), func() { err = f.File.StartWriteback(off, n) })
 	return err
 }
 
 func (f *file) Truncate(size int64) error {
-	return f.gate.mutate(func() error { return f.File.Truncate(size) })
+	return f.fsys.mutate(func() error { return f.File.Truncate(size) })
 }
 
 func (f *file) PunchHole(off, n int64) error {
-	return f.gate.mutate(func() error { return f.File.PunchHole(off, n) })
+	return f.fsys.mutate(func() error { return f.File.PunchHole(off, n) })
 }
 
 // discardFile is a file that the index makes after the device failed. The gate keeps

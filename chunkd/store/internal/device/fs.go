@@ -36,7 +36,7 @@ func (d *Device) Guard(fsys vfs.FS, kind traffic, queue Queue) *FS {
 }
 
 // turn runs work that has the device write n bytes.
-func (g *FS) turn(n int64, work func()) {
+func (g *FS) dispatch(n int64, work func()) {
 	if g.queue == nil {
 		work()
 		return
@@ -47,7 +47,7 @@ func (g *FS) turn(n int64, work func()) {
 var _ vfs.FS = (*FS)(nil)
 
 // dropped reports whether a mutation shall go nowhere, and what to answer.
-func (g *FS) dropped() (sunk bool, err error) {
+func (g *FS) dropped() (drop bool, err error) {
 	err = g.dev.Err()
 	if err != nil && g.kind == IndexTraffic {
 		return true, nil
@@ -71,7 +71,7 @@ func (g *FS) reported(err error) error {
 }
 
 func (g *FS) mutate(call func() error) error {
-	if sunk, err := g.dropped(); sunk {
+	if drop, err := g.dropped(); drop {
 		return err
 	}
 	err := g.withFiles(call)
@@ -111,7 +111,7 @@ func (g *FS) Create(path string) (vfs.File, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return &file{File: f, gate: g}, nil
+	return &file{File: f, fsys: g}, nil
 }
 
 // ordered: the directory change is one that must not overtake another.
@@ -141,7 +141,7 @@ func (g *FS) Remove(path string) error {
 func (g *FS) Open(path string) (vfs.File, error) {
 	f, err := g.open(path, g.Below.Open)
 	if err != nil && g.reported(err) == nil {
-		return &file{File: discardFile{}, gate: g}, nil
+		return &file{File: discardFile{}, fsys: g}, nil
 	}
 	return f, err
 }
@@ -156,7 +156,7 @@ func (g *FS) open(path string, open func(string) (vfs.File, error)) (f vfs.File,
 	if err != nil {
 		return nil, err
 	}
-	return &file{File: f, gate: g}, nil
+	return &file{File: f, fsys: g}, nil
 }
 
 func (g *FS) Rename(from, to string) error {

@@ -70,18 +70,18 @@ type Shard struct {
 	// left to do. Several are locked in the order of their keys.
 	SyncMu sync.Mutex
 
-	Mu        sync.Mutex // guards all below; taken before table.mu
-	Changed   sync.Cond  // an entry left writing, inflight fell, exclusive ended
-	Exclusive bool       // an exclusive caller is pending: all but the mover wait
-	alone     bool       // and is
-	Inflight  int
-	Gone      bool    // deleted
-	Entries   []Entry // by (offset, seq)
-	TailKnown bool    // tail is known
-	TailEnd   layout.ShardOffset
-	TailSeq   layout.Seq     // end and last seq of what the index has
-	Drops     uint64         // times that units left memory or log for the data file
-	Dirty     *datafile.File // retained while the data file holds un-synced units
+	Mu            sync.Mutex // guards all below; taken before table.mu
+	Changed       sync.Cond  // an entry left writing, inflight fell, exclusive ended
+	Exclusive     bool       // an exclusive caller is pending: all but the mover wait
+	exclusiveHeld bool       // and is
+	Inflight      int
+	Gone          bool    // deleted
+	Entries       []Entry // by (offset, seq)
+	TailKnown     bool    // tail is known
+	TailEnd       layout.ShardOffset
+	TailSeq       layout.Seq     // end and last seq of what the index has
+	Drops         uint64         // times that units left memory or log for the data file
+	Dirty         *datafile.File // retained while the data file holds un-synced units
 }
 
 func newShard(i Slot, ref frame.ShardRef) *Shard {
@@ -167,14 +167,14 @@ func (sh *Shard) EnterExclusive(announce func() error) error {
 	for sh.Inflight > 0 {
 		sh.Changed.Wait()
 	}
-	sh.alone = true
+	sh.exclusiveHeld = true
 	return nil
 }
 
 func (sh *Shard) LeaveExclusive() {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
-	sh.Exclusive, sh.alone = false, false
+	sh.Exclusive, sh.exclusiveHeld = false, false
 	sh.Changed.Broadcast()
 }
 
@@ -183,7 +183,7 @@ func (sh *Shard) LeaveExclusive() {
 func (sh *Shard) TryEnter() bool {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
-	if sh.alone || sh.Gone {
+	if sh.exclusiveHeld || sh.Gone {
 		return false
 	}
 	sh.Inflight++

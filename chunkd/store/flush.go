@@ -12,14 +12,14 @@ import (
 // settle brings all that a shard holds to its data file and the index: data
 // written, fdatasync, then one synced batch with the records and what more adds.
 // The caller is alone in the shard.
-func (s *Store) settle(sh *shardtable.Shard, more func(b *pebble.Batch) error) error {
+func (s *Store) flushShard(sh *shardtable.Shard, more func(b *pebble.Batch) error) error {
 	file, err := s.files.Acquire(datafile.Name{Key: sh.Ref.ShardKey, Generation: sh.Ref.Generation})
 	if err != nil {
 		return err
 	}
 	defer s.files.Release(file)
 	b := s.index.NewBatch()
-	lost, err := s.settleEntries(sh, file, b)
+	lost, err := s.flushEntries(sh, file, b)
 	if err == nil {
 		err = s.syncDirty(sh, file)
 	}
@@ -40,7 +40,7 @@ func (s *Store) settle(sh *shardtable.Shard, more func(b *pebble.Batch) error) e
 
 // settleEntries writes what is in memory or in the log to the data file and adds
 // all records to the batch.
-func (s *Store) settleEntries(sh *shardtable.Shard, file *datafile.File, b *pebble.Batch) (lost []shardtable.Entry, err error) {
+func (s *Store) flushEntries(sh *shardtable.Shard, file *datafile.File, b *pebble.Batch) (lost []shardtable.Entry, err error) {
 	w := datafile.NewRunWriter(file, s.opts.Queue, s.runBufs)
 	for i := range sh.Entries { // nobody else is inside: no lock
 		e := &sh.Entries[i]
@@ -89,7 +89,7 @@ func (s *Store) loadShard(key layout.ShardKey) (format.Shard, error) {
 		return format.Shard{}, err
 	}
 	if !ok {
-		return format.Shard{}, goneFromIndex(key)
+		return format.Shard{}, missingRecord(key)
 	}
 	return format.DecodeShard(v)
 }
