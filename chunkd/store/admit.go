@@ -12,9 +12,8 @@ import (
 	"strake/proto/stripe"
 )
 
-// admit decides, under the shard's lock, whether a stripe may enter, and enters
-// it. repeat: an equal one is here already. An entry in state writing counts as
-// in flight until landed.
+// admit validates a stripe and adds its entry to the shard, under sh.Mu. repeat reports that the
+// shard already has an identical stripe. A Writing entry counts as in flight until finishWrite.
 func (s *Store) admit(sh *shardtable.Shard, a *Append, h *stripe.Header, e shardtable.Entry) (repeat bool, err error) {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
@@ -23,13 +22,15 @@ func (s *Store) admit(sh *shardtable.Shard, a *Append, h *stripe.Header, e shard
 			return false, err
 		}
 		if sh.Exclusive {
-			// To wait would end in the same answer. And who appends may have the device's
-			// turn, for which those wait whom the fence, finalize or delete waits for.
+			// Reject the append now. Waiting would end in the same error, and would close a cycle:
+			//   1. This append may hold the device's dispatch slot.
+			//   2. A sync, move or other append that is in flight on the shard may be waiting for that slot.
+			//   3. The fence, finalize or delete waits for everything in flight on the shard.
 			return false, errs.New(errs.Sealed, "", "the shard is being ended and takes no more appends")
 		}
 		i, found := sh.Search(e.Offset, e.Seq)
 		if found && sh.Entries[i].State == shardtable.Writing {
-			sh.Changed.Wait() // then look again: the first write may have failed
+			sh.Changed.Wait() // then search again, because the first write may have failed
 			continue
 		}
 		if found {
@@ -46,8 +47,8 @@ func (s *Store) admit(sh *shardtable.Shard, a *Append, h *stripe.Header, e shard
 	}
 }
 
-// mayAppend checks the stripe against the shard's row. Called with sh.mu held,
-// so that no fence comes between this and the entry.
+// mayAppend checks the stripe against the shard's row. The caller holds sh.Mu, so that a fence
+// cannot be raised between this check and the insertion of the entry.
 func (s *Store) mayAppend(sh *shardtable.Shard, epoch layout.Epoch, h *stripe.Header) error {
 	if sh.Gone {
 		return shardtable.GoneError(sh.Ref)
@@ -70,13 +71,11 @@ func staleEpoch(r *shardtable.Row, epoch layout.Epoch) error {
 	return errs.New(errs.StaleEpoch, "", "epoch %d is over: shard %v answers to %d and above", epoch, r.Key(), r.MinEpoch())
 }
 
-// fits checks order and place: stripes of a shard do not overlap, and their
-// offsets ascend with their seqs (I4), which is what lets the index sort by
-// offset and lists by seq. i is where e would stand among the entries.
+// fits checks I4: stripes do not overlap, and their offsets ascend with their seqs. This lets an
+// index that is sorted by offset be listed by seq. i is e's insertion point in sh.Entries.
 //
-// The index is asked only for a stripe that comes before the index's tail: a
-// late one. That look-up is done with sh.mu held, so that no rival for the same
-// place can pass meanwhile.
+// Only a late stripe, one that precedes the index's tail, is looked up in the index. sh.Mu stays
+// held during that I/O, so that a conflicting stripe cannot be admitted meanwhile.
 func (s *Store) fits(sh *shardtable.Shard, i int, a *Append, e shardtable.Entry) (repeat bool, err error) {
 	if i > 0 && !inOrder(sh.Entries[i-1].Offset, sh.Entries[i-1].End(), sh.Entries[i-1].Seq, e.Offset, e.Seq) ||
 		i < len(sh.Entries) && !inOrder(e.Offset, e.End(), e.Seq, sh.Entries[i].Offset, sh.Entries[i].Seq) {
@@ -93,7 +92,7 @@ func (s *Store) fits(sh *shardtable.Shard, i int, a *Append, e shardtable.Entry)
 	return s.fitsIndex(sh.Ref.ShardKey, a.Header, &e)
 }
 
-// ascend: a stripe at (offset, end, seq) may stand before one at (next, nextSeq).
+// inOrder reports whether a stripe at (offset, end, seq) may precede one at (next, nextSeq).
 func inOrder(offset, end layout.ShardOffset, seq layout.Seq, next layout.ShardOffset, nextSeq layout.Seq) bool {
 	return end <= next && seq < nextSeq && offset <= next
 }
@@ -102,8 +101,8 @@ func misplaced(e *shardtable.Entry) error {
 	return errs.New(errs.Conflict, "", "stripe %d at %d: another stripe has this place or this seq", e.Seq, e.Offset)
 }
 
-// learnTail reads the end of what the index has. Called with sh.mu held, once in
-// a shard's active life.
+// loadTail caches the end and seq of the shard's last indexed stripe. The caller holds sh.Mu. It
+// runs once while a shard is active, and again if putRecords invalidates the tail.
 func (s *Store) loadTail(sh *shardtable.Shard) error {
 	it, err := s.index.KeysOf(format.KindStripe, sh.Ref.ShardKey)
 	if err != nil {
@@ -156,8 +155,8 @@ func (s *Store) fitsIndex(key layout.ShardKey, header []byte, e *shardtable.Entr
 	return false, nil
 }
 
-// sameHeader tells whether an entry's header equals another: with its CRCs equal,
-// so is the unit.
+// sameHeader returns Conflict unless header equals the entry's. Headers contain the block
+// checksums, so equal headers imply equal units.
 func (s *Store) sameHeader(e *shardtable.Entry, header []byte) error {
 	if e.InMemory() {
 		_, err := sameBytes(e.HeaderBytes(), header)

@@ -12,13 +12,13 @@ import (
 	"strake/proto/stripe"
 )
 
-// Append stores one unit and its stripe header. It is durable after the next
-// Sync of the shard in the same incarnation (at once with Durable). Units of a
-// shard may come in any order, at the same time; an equal repeat succeeds.
+// Append stores one unit and its stripe header. The unit is durable after the next Sync of the
+// shard in the same incarnation, or on return if a.Durable is set. Units may be appended
+// concurrently and in any order. An identical retry succeeds.
 //
-// Refusals: NotHere and StaleGeneration (ask for the placement), StaleEpoch (a
-// newer writer), Sealed, Corrupt (the bytes do not fit the header), Conflict
-// (another stripe has this seq or this place), NoSpace, InvalidArgument.
+// Errors: NotHere and StaleGeneration (refresh the placement), StaleEpoch (there is a newer
+// writer), Sealed, Corrupt (the payload does not match the header), Conflict (another stripe has
+// this seq or offset), OutOfRange, NoSpace, InvalidArgument.
 func (s *Store) Append(a Append) error {
 	if err := s.append(&a); err != nil {
 		return device.Wrap(err, "append to shard %v", a.Ref.ShardKey)
@@ -57,8 +57,8 @@ func (s *Store) append(a *Append) error {
 	return err
 }
 
-// checkHeader checks what needs no shard: the header itself, the payload, and
-// that both belong to what the caller names.
+// checkHeader does the checks that need no shard state: the header is valid, the payload matches
+// it, and both belong to this cell and to the request's shard and epoch.
 func (s *Store) checkHeader(a *Append) (*stripe.Header, error) {
 	h, n, err := stripe.Decode(a.Header)
 	if err != nil {
@@ -133,14 +133,14 @@ func (s *Store) appendLarge(sh *shardtable.Shard, a *Append, h *stripe.Header) e
 		err = datafile.WriteUnit(file, a.Payload, int64(h.Offset), a.Turns)
 	}
 	if err != nil {
-		// What arrived of it must not be read: no stripe covers it.
+		// No stripe covers a partly written unit, so its range must read as zeros (I8).
 		_ = file.PunchHole(int64(h.Offset), int64(h.Shape.Unit))
 	}
 	s.finishWrite(sh, h, file, err)
 	return err
 }
 
-// landed ends the writing state of a large entry: whole, or forgotten.
+// finishWrite marks a large entry Written, or drops it if the write failed.
 func (s *Store) finishWrite(sh *shardtable.Shard, h *stripe.Header, file *datafile.File, err error) {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()

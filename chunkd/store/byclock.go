@@ -18,7 +18,7 @@ import (
 // lastAppends maps each shard to the time of its last append.
 type lastAppends struct{ sync.Map }
 
-// quietLease is for how long the shard must have been quiet.
+// quietLease is how long a shard must be idle before its lease is assumed to have expired.
 const quietLease = 1500 * time.Millisecond
 
 // note records the time of an append.

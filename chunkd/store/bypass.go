@@ -11,18 +11,18 @@ import (
 )
 
 const (
-	// bypassShare: what one sync of one shard brings passes the log by when it would take
-	// one part of so many of it (512 KiB by default), and more than LeastBatch.
+	// A shard's small units bypass the log if one sync has more than LogBytes/bypassShare of them
+	// (512 KiB by default), and more than device.LeastBatch.
 	bypassShare = 64
-	// bypassRuns is in how many separate runs that much may lie.
+	// Their runs must also average at least 1/bypassRuns of that threshold.
 	bypassRuns = 4
 )
 
-// bypass writes a shard's small units to its data file, to be synced like large ones, if
-// they make up long runs. The log saves one sync and costs writing everything twice, which
-// would leave a stream of small writes half of its device.
+// bypass writes a shard's small units to its data file if they form long runs. They are then synced
+// like large units. The log saves one sync but writes everything twice, which would halve the
+// throughput of a stream of small writes.
 //
-// Where they can't be written they stay for the log, which has its space already.
+// If the write fails, the units go to the log, whose space is preallocated.
 func (s *Store) bypass(w *shardtable.SyncWork) {
 	if !hasLongRuns(w.Small, max(device.LeastBatch, s.opts.LogBytes/bypassShare)) {
 		return
@@ -44,7 +44,7 @@ func (s *Store) bypass(w *shardtable.SyncWork) {
 	w.Small = nil
 }
 
-// streams tells whether records in ascending order have more than least bytes, in long runs.
+// hasLongRuns reports whether records, sorted by offset, hold more than least bytes in long runs.
 func hasLongRuns(records []*applog.Record, least int64) bool {
 	var bytes, runs int64
 	end := layout.ShardOffset(-1)

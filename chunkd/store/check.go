@@ -15,8 +15,8 @@ import (
 	"strake/internal/layout"
 )
 
-// Check verifies every invariant of doc.go over index, data files and log, and
-// reads every byte. The error names what is broken. No call may run beside it.
+// Check verifies the invariants of doc.go against the index, data files and log, reading every
+// byte. The error names the broken invariant. Check must not run concurrently with other calls.
 func (s *Store) Check() error {
 	if err := s.dev.Err(); err != nil {
 		return err
@@ -44,7 +44,7 @@ func (s *Store) Check() error {
 	return s.log.Check()
 }
 
-// checkShard: its record, its list, its bytes.
+// checkShard checks a shard's record, stripe list and data.
 func (s *Store) checkShard(i shardtable.Slot, r *shardtable.Row) error {
 	rec, err := s.loadShard(r.Key())
 	if err != nil {
@@ -57,7 +57,7 @@ func (s *Store) checkShard(i shardtable.Slot, r *shardtable.Row) error {
 		return errors.Join(err, errs.New(errs.Internal, "", "I6: generation %d is here, %d was deleted", rec.Generation, g))
 	}
 	if r.Flags&format.FlagDoubtful != 0 {
-		return nil // it says of itself that it can't tell
+		return nil // its stripe list is already known to be unreliable
 	}
 	list, err := s.checkList(i, r)
 	if err != nil {
@@ -66,7 +66,7 @@ func (s *Store) checkShard(i shardtable.Slot, r *shardtable.Row) error {
 	return s.checkFile(r, list)
 }
 
-// checkList: records and entries are what they say, in order, without overlap.
+// checkList checks that a shard's stripe records are valid, accounted for (I7) and in order (I4).
 func (s *Store) checkList(i shardtable.Slot, r *shardtable.Row) (list []shardtable.Entry, err error) {
 	var blocks, stripes uint32
 	err = s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
@@ -97,7 +97,7 @@ func (s *Store) checkList(i shardtable.Slot, r *shardtable.Row) (list []shardtab
 	return list, err
 }
 
-// checkFile: every unit's bytes are right, and all else in the file is zeros.
+// checkFile checks that every unit matches its checksums and that the rest of the file is zeros.
 func (s *Store) checkFile(r *shardtable.Row, list []shardtable.Entry) error {
 	file, err := s.files.Acquire(datafile.Name{Key: r.Key(), Generation: r.Generation})
 	if err != nil {
@@ -157,7 +157,7 @@ func checkZeros(file *datafile.File, from, to int64) error {
 	return nil
 }
 
-// checkStrays: no record and no file without its shard.
+// checkOrphans checks that every stripe record, doubt and data file belongs to a shard.
 func (s *Store) checkOrphans() error {
 	for _, kind := range [...]byte{format.KindStripe, format.KindDoubt} {
 		it, err := s.index.KeysOfKind(kind)

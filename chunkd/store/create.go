@@ -14,10 +14,9 @@ import (
 	"strake/internal/layout"
 )
 
-// Create makes a shard and accounts for its full length, durably. An equal
-// repeat succeeds; one that differs in anything is a Conflict, and so is a shard
-// that was deleted here in this generation or a later one. NoSpace is told
-// before anything is written.
+// Create durably creates a shard and reserves its full length. An identical retry succeeds. Create
+// returns Conflict if the shard exists with a different spec, or if this generation or a later one
+// was deleted here. It checks for space (NoSpace) before it writes anything.
 func (s *Store) Create(spec ShardSpec) error {
 	if err := s.create(&spec); err != nil {
 		return device.Wrap(err, "create shard %v", spec.Key)
@@ -32,8 +31,8 @@ func (s *Store) create(spec *ShardSpec) error {
 	if err := s.checkSpec(spec); err != nil {
 		return err
 	}
-	// Held across the I/O so that two creates of one shard can't both pass; others
-	// rarely share the lock, and creates are made ahead of need.
+	// The lock is held across the I/O so that two creates of one shard cannot both pass the checks.
+	// This costs little: shards rarely share a lock, and are created before they are needed.
 	lock := s.creatingLock(spec.Key)
 	lock.Lock()
 	defer lock.Unlock()
@@ -67,7 +66,7 @@ func (s *Store) checkSpec(spec *ShardSpec) error {
 	return nil
 }
 
-// sameSpec tells whether the shard exists, and a Conflict when it differs.
+// sameSpec reports whether the shard exists. It returns Conflict if its spec differs.
 func (s *Store) sameSpec(spec *ShardSpec) (exists bool, err error) {
 	i, exists := s.table.Lookup(spec.Key)
 	if !exists {
@@ -81,8 +80,8 @@ func (s *Store) sameSpec(spec *ShardSpec) (exists bool, err error) {
 	return true, nil
 }
 
-// checkTombstone refuses a shard that was deleted. A higher generation is
-// another placement of the shard, with a file of its own, and may come here.
+// checkTombstone rejects generations up to the deleted one. A higher generation is allowed, because
+// it is a new placement of the shard with its own file.
 func (s *Store) checkTombstone(spec *ShardSpec) error {
 	g, ok, err := s.tombstone(spec.Key)
 	if err != nil || !ok || spec.Generation > g {
@@ -100,8 +99,8 @@ func (s *Store) tombstone(key layout.ShardKey) (layout.Generation, bool, error) 
 	return g, true, err
 }
 
-// writeShard makes the data file, durably, and then the record that promises it.
-// A file without a record is removed by the next Open.
+// writeShard durably creates the data file and then commits the shard's record. A crash in between
+// leaves a file without a record, which the next Open removes.
 func (s *Store) writeShard(spec *ShardSpec) error {
 	path := datafile.Name{Key: spec.Key, Generation: spec.Generation}.Path()
 	if err := s.data.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -13,11 +13,11 @@ import (
 	"strake/proto/frame"
 )
 
-// Delete forgets a shard for ever: a synced tombstone in place of all its
-// records, then the file is unlinked and the folder synced. It needs no space of
-// clients. A repeat succeeds. NotHere: never created here; it leaves a tombstone
-// all the same, because the call that creates it may still be on its way, and
-// nobody would delete what it makes. StaleGeneration: another generation is here.
+// Delete removes a shard permanently. It replaces the shard's records with a synced tombstone, then unlinks
+// the file and syncs the directory. It works when there is no space for client data. A retry succeeds.
+//
+// If the shard was never created here, Delete returns NotHere but still writes the tombstone: a Create may be
+// in flight, and would leave an orphan. If another generation is here, it returns StaleGeneration.
 func (s *Store) Delete(ref frame.ShardRef) error {
 	if err := s.delete(ref); err != nil {
 		return device.Wrap(err, "delete shard %v", ref.ShardKey)
@@ -25,9 +25,8 @@ func (s *Store) Delete(ref frame.ShardRef) error {
 	return nil
 }
 
-// Discard removes a shard that no placement ever named: one that a rebuild made
-// and that came to nothing. It leaves no tombstone, since the same rebuild may be
-// begun again. A repeat succeeds.
+// Discard removes the shard of a failed rebuild, which no placement has ever named. It leaves no
+// tombstone, because the rebuild may be retried with the same generation. Discard is idempotent.
 func (s *Store) Discard(ref frame.ShardRef) error {
 	err := s.remove(ref, false)
 	if errs.KindOf(err) == errs.NotHere {
@@ -62,7 +61,8 @@ func (s *Store) remove(ref frame.ShardRef, tombstone bool) error {
 	return s.unlink(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation})
 }
 
-// forbid deals with a shard that is not here, for the reason why: it never comes.
+// deleteAbsent writes a tombstone for a shard that was not found, so that it cannot be created later. It
+// then returns why, the lookup's error. If a tombstone already covers ref, it returns nil.
 func (s *Store) deleteAbsent(ref frame.ShardRef, why error) error {
 	lock := s.creatingLock(ref.ShardKey)
 	lock.Lock()
@@ -82,7 +82,7 @@ func (s *Store) deleteAbsent(ref frame.ShardRef, why error) error {
 	return why
 }
 
-// bury takes the shard's records away, for a tombstone where one is wanted.
+// deleteRecords durably deletes a shard's records, and writes a tombstone if requested.
 func (s *Store) deleteRecords(ref frame.ShardRef, tombstone bool) (err error) {
 	k := ref.ShardKey
 	b := s.index.NewBatch()
@@ -99,7 +99,7 @@ func (s *Store) deleteRecords(ref frame.ShardRef, tombstone bool) (err error) {
 	return s.commit(b)
 }
 
-// forget drops what memory holds of a deleted shard.
+// forget drops the in-memory state of a deleted shard.
 func (s *Store) forget(sh *shardtable.Shard) {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
@@ -115,12 +115,11 @@ func (s *Store) forget(sh *shardtable.Shard) {
 	s.table.Remove(sh.Slot)
 }
 
-// unlink removes a data file. Should it fail, the next Open removes it: the
-// tombstone stands.
+// unlink removes a data file whose records were deleted. If that fails, the next Open removes it.
 func (s *Store) unlink(name datafile.Name) error {
 	var last *datafile.File
 	if s.opts.Yield.Asked() {
-		last, _ = s.files.Acquire(name) // without one the file goes at once
+		last, _ = s.files.Acquire(name) // without a handle, Remove frees the whole file at once
 	}
 	if last != nil {
 		defer s.files.Release(last)
@@ -135,15 +134,15 @@ func (s *Store) unlink(name datafile.Name) error {
 	return s.data.SyncDir(device.ShardDir)
 }
 
-// Removed files are freed by shrinkStep bytes each shrinkPause, about 400 MiB a second. Up
-// to maxShrinking wait for that; others go at once.
+// The shrinker frees shrinkStep bytes of a removed file every shrinkPause, about 400 MiB/s. Up to
+// maxShrinking files queue for it; any more are freed at once.
 const (
 	shrinkStep   = 512 << 10
 	shrinkPause  = time.Millisecond
 	maxShrinking = 16
 )
 
-// shrinkLater hands a removed file that nobody else uses to the shrinker.
+// shrinkLater queues a removed file for the shrinker. The file must have no other users.
 func (s *Store) shrinkLater(file *datafile.File) {
 	s.files.Retain(file)
 	select {
@@ -153,9 +152,9 @@ func (s *Store) shrinkLater(file *datafile.File) {
 	}
 }
 
-// shrinker frees removed files in steps, for as long as somebody waits for short answers.
-// The kernel keeps its processor for a millisecond for every few MiB of pages that it frees,
-// and many shards go at the same moment. What is left of a file goes when it is closed.
+// shrinker frees removed files in steps while latency-sensitive requests are being served. The
+// kernel occupies a CPU for a millisecond per few MiB of pages that it frees, and many shards are
+// deleted together. Closing a file frees the rest of it.
 func (s *Store) shrinker() {
 	for {
 		select {

@@ -1,26 +1,24 @@
-// Package store is the store of one device of a chunk server: shards, the units
-// appended to them, and what was promised of both, in one directory that it
-// reaches through package vfs alone.
+// Package store keeps the shards of one chunk server device: their units, stripe headers, fences
+// and seals. Everything is in one directory, which it accesses only through package vfs.
 //
 // This package is frozen and not for users: released names stay, and new code goes under internal.
 //
-// It does not know volumes' owners, tokens, classes or the network; it does not
-// verify what it reads for a client (the client does), nor repair.
+// The store knows nothing of volume owners, tokens, classes or the network. It does not verify the
+// data that it reads for a client (the client does), and does not start repairs.
 //
-// This package holds the operations. Its parts are under internal: device (access to the
-// disk), index, applog (the log of small appends), datafile, crccache, shardtable and shardread.
+// This package holds the operations. Its parts are under internal: device (access to the disk),
+// index, applog (the log of small appends), datafile, crccache, shardtable and shardread.
 //
 // # Where a unit is
 //
-// A large unit is written to the shard's data file at once, past the page cache
-// where that can be; Sync makes the file durable, then writes the records, in one
-// synced index batch. A small unit waits in memory; Sync writes all that wait, of
-// whatever shard, to the append log in one durable write, or in pieces and a sync.
-// That record is the truth, and needs no index write. In the background, when a
-// log file is full, its units are moved, out of memory: data files written,
-// fdatasync, one synced index batch, and only then is the log file free for use
-// again, and the memory. Small units that have grown into long runs by the time of
-// their Sync pass the log by, and go on as large ones do.
+// Append writes a large unit to the shard's data file, with direct I/O where possible. Sync makes
+// the file durable and then commits the stripe records in one synced index batch.
+//
+// Append keeps a small unit in memory. Sync writes the pending units of all its shards to the append log, in
+// one durable write or in pieces followed by a sync. The log record is authoritative, so no index write is
+// needed. When a log file is full, the mover writes its units from memory to the data files, syncs those, and
+// commits one synced index batch. Only then are the log file and the memory reused. Small units that form long
+// runs by the time of their Sync bypass the log and are handled like large ones.
 //
 //	            Append         Sync                          move
 //	large  ---> data file ---> fdatasync, record in index
@@ -28,54 +26,48 @@
 //
 // # Invariants
 //
-// Check verifies those of the stored state, and names the one that is broken.
+// Check verifies those that concern stored state. A doubt is an index record that marks a once durable
+// stripe as damaged. A doubtful shard may have lost durable stripes and does not know which.
 //
-//	I1  A stripe record is in the index only if its unit is durable in the data
-//	    file. So a stripe without a record was never durable (or is in the log,
-//	    I5), and a unit that does not fit its record is rot: "can't tell", never
-//	    "never had it".
-//	I2  The table in memory says what the index says of each shard. Only a fence
-//	    may be ahead in memory, which refuses more, never less.
-//	I3  A fence is durable, and all that the shard had is durable and in the index,
-//	    before the shard is listed; after that nothing enters it.
+//	I1  A stripe record is in the index only if its unit is durable in the data file. So a stripe
+//	    without a record was never durable (or is in the log, I5). A unit that does not match its
+//	    record is corrupt, and is reported to recovery as "unknown", not as "never had it".
+//	I2  The in-memory table agrees with the index on each shard. Only a fence may be higher in
+//	    memory, which can only reject more requests.
+//	I3  Before Fence lists a shard, the fence is durable and all the shard's stripes are durable
+//	    and in the index. No append is admitted afterwards.
 //	I4  The stripes of a shard do not overlap, and offsets ascend with seqs.
-//	I5  What the log holds for a shard and the index does not is known in memory;
-//	    a log file is used again only when nothing in it is needed, and the log
-//	    never exceeds its bound. A durable record that is missing or damaged
-//	    leaves a doubt: of its stripe, or of every shard that took appends.
-//	I6  A deleted shard has a tombstone and nothing else, and a generation that
-//	    was deleted is never created again.
-//	I7  The account is the sum over the shards: full length while a shard can
-//	    grow, what it stores once it is finalized.
-//	I8  A finalized shard's file ends where its seal says. What no stripe covers
-//	    reads as zeros.
-//	I9  The incarnation only rises: it is in the index and in both slots of the
-//	    superblock before Open returns. An index behind the superblock is refused.
-//	I10 After the first error of an fsync, of a log write or of the index nothing
-//	    is answered but Unavailable.
-//	I11 A data file gets direct I/O only, where its file system has that. Linux can
-//	    fail the sync of a healthy device if buffered and direct writes are mixed.
+//	I5  Every stripe that is in the log but not in the index has an entry in memory. A log file is
+//	    reused only when none of its records is needed, and the log never exceeds its size limit.
+//	    A damaged durable record leaves a doubt; a missing one makes every open shard doubtful.
+//	I6  A deleted shard leaves only a tombstone, and a deleted generation is never recreated.
+//	I7  The space charged is the sum over all shards: the full length while a shard can grow, and
+//	    the bytes stored once it is finalized.
+//	I8  A finalized shard's file has the length in its seal. Bytes outside stripes read as zeros.
+//	I9  The incarnation only increases. It is in the index and in both superblock slots before
+//	    Open returns. Open rejects an index that is behind the superblock.
+//	I10 After the first failed fsync, log write or index operation, all calls return Unavailable.
+//	I11 A data file gets only direct I/O, if its file system supports that. Linux can fail the
+//	    sync of a healthy device if buffered and direct writes are mixed.
 //
 // # Concurrency
 //
-// Locks are taken in this order: moveMu, Shard.SyncMu (by key), Shard.Mu, then the lock of
-// the table, the log or the file cache, which are leaves. Appends and reads of one shard run
-// concurrently; Shard.Mu is not held across I/O except where admit.go says so. A fence,
-// finalize or delete has its shard to itself. The goroutines are the mover and the shrinker;
-// Close waits for them.
+// Locks are taken in this order: moveMu, Shard.SyncMu (by key), Shard.Mu, then the lock of the table, the log
+// or the file cache, which are leaves. Appends and reads of one shard run concurrently. Shard.Mu is held
+// across I/O only in admit.go. A fence, finalize or delete has exclusive access to its shard, which excludes
+// everything but reads. The goroutines are the mover and the shrinker; Close waits for them.
 //
 // The store's own writes (log, index, moves and their syncs) wait for the device's scheduler
-// (Queue), in pieces, while they hold shards. An append that the scheduler has dispatched may
-// wait for such a shard, so the Queue's wait has a timeout; otherwise the two could deadlock.
+// (Queue), in pieces, while they hold shards. An append that the scheduler has dispatched may wait
+// for such a shard, so the Queue's wait has a timeout; otherwise the two could deadlock.
 //
 // # What is assumed of the disk
 //
-// Package vfs says it: un-synced writes may be lost, kept or torn by sectors, in
-// any order; synced ones survive.
+// As package vfs specifies, unsynced writes may be lost, kept or torn at sector boundaries, in any
+// order. Synced writes survive.
 //
 // # Known limits
 //
-// If the very last batch of the log rots between its sync and the next power
-// cut, it looks like a torn one, and its stripes are taken for never durable,
-// unless a later index batch recorded that it was durable.
+// If the log's last batch is corrupted between its sync and the next power cut, it looks torn. Its stripes are
+// then treated as never durable, unless a later index batch recorded that the batch was durable.
 package store

@@ -15,15 +15,15 @@ import (
 	"strake/proto/frame"
 )
 
-// Fence refuses epochs below the given one from now on and for ever, makes
-// durable what the shard has, and then lists it. In this order: newcomers of
-// lower epochs are refused; what is in flight ends; data is synced; records and
-// fence go to the index in one synced batch; the list is read back from the
-// disk and verified. So nothing can come to the list after it was given.
+// Fence permanently rejects epochs below the given one, makes the shard's stripes durable, and
+// lists them. The order of its steps ensures that no append can add to the list afterwards (I3):
+//  1. Reject new requests of lower epochs, and wait for those in flight.
+//  2. Sync the data file.
+//  3. Commit the stripe records and the fence in one synced index batch.
+//  4. Read the stripes back from the disk and verify them.
 //
-// A stripe that is not in the list was never durable here. One with an error is
-// one that the shard can't tell of. An error of the whole call means that it
-// can't tell of any. A repeat gives the list again.
+// A stripe that is not listed was never durable here. The state of a stripe with Err set is unknown. If
+// Fence itself fails, the state of every stripe is unknown. A retry returns the list again.
 func (s *Store) Fence(ref frame.ShardRef, epoch layout.Epoch) ([]Fenced, error) {
 	if s.quiet.leaseOver(s.opts.Clock, ref.ShardKey) {
 		return s.listUnfenced(ref)
@@ -66,7 +66,7 @@ func (s *Store) fence(ref frame.ShardRef, epoch layout.Epoch) ([]Fenced, error) 
 	return s.listFenced(sh)
 }
 
-// raiseFence refuses lower epochs, in memory. Called with sh.mu held.
+// raiseFence raises the fence in memory only. The caller holds sh.Mu.
 func (s *Store) raiseFence(sh *shardtable.Shard, epoch layout.Epoch) error {
 	r := s.table.Row(sh.Slot)
 	if epoch < r.MinEpoch() || epoch == 0 {
@@ -95,8 +95,8 @@ func (s *Store) putFence(b *pebble.Batch, sh *shardtable.Shard, epoch layout.Epo
 	return index.PutShard(b, &rec)
 }
 
-// CheckRecovery tells whether the shard is fenced, durably, at exactly this
-// epoch: only then may a recovery read or list it.
+// CheckRecovery returns an error unless the shard is durably fenced at exactly this epoch. Only
+// then may a recovery read or list it.
 func (s *Store) CheckRecovery(ref frame.ShardRef, epoch layout.Epoch) error {
 	const op = "recover from shard %v"
 	_, r, err := s.table.Find(ref)
@@ -113,8 +113,8 @@ func (s *Store) CheckRecovery(ref frame.ShardRef, epoch layout.Epoch) error {
 	return nil
 }
 
-// CheckReader refuses, with StaleEpoch, a reader under a writer's token of an
-// epoch below the fence; 0 is a reader without such a token.
+// CheckReader returns StaleEpoch for a read with a writer's token whose epoch is below the fence.
+// Epoch 0 means that the reader has no such token.
 func (s *Store) CheckReader(ref frame.ShardRef, epoch layout.Epoch) error {
 	_, r, err := s.table.Find(ref)
 	if err == nil && epoch != 0 && epoch < r.Fence {
@@ -126,8 +126,8 @@ func (s *Store) CheckReader(ref frame.ShardRef, epoch layout.Epoch) error {
 	return nil
 }
 
-// listFenced reads all stripes back and verifies them. The caller is alone in
-// the shard, and all it has is in the index.
+// listFenced reads all stripes back and verifies them. The caller has exclusive access to the
+// shard, and has flushed it to the index.
 func (s *Store) listFenced(sh *shardtable.Shard) (list []Fenced, err error) {
 	file, err := s.files.Acquire(datafile.Name{Key: sh.Ref.ShardKey, Generation: sh.Ref.Generation})
 	if err != nil {

@@ -22,20 +22,19 @@ import (
 // Unit is one stripe's part of a shard that is rebuilt or repaired.
 type Unit struct {
 	Header  []byte // the shard's own copy of the stripe header
-	Payload []byte // nil: the bytes that are there are right
+	Payload []byte // nil if the stored bytes are already correct
 	// Holes are blocks of Payload, ascending, that could not be decoded. They are neither
 	// checked nor written: what the file has there stays, and fails its checksum when read.
 	Holes []int
 }
 
-// Fill writes units of a sealed list to a shard's data file; Record makes them count. It
-// writes over what is there, which can only be wrong: a sealed stripe has one place and one
-// content, and the units are held against their headers' checksums first. It is for a shard
-// under rebuild, and for one whose bytes or records are damaged; Mend ends it.
+// Fill writes units of sealed stripes to the data file of a shard that is being rebuilt or repaired.
+// Record then makes them durable, and Mend completes the shard. Overwriting is safe: a sealed stripe has
+// only one offset and content, and Fill first verifies each unit against its header.
 //
-// Errors: NotHere, StaleGeneration, Corrupt (a unit does not fit its header, or
-// the header the shard), OutOfRange, NoSpace. Data is written in turns, nil: at
-// once; nobody else is inside the shard meanwhile.
+// Fill has exclusive access to the shard. It dispatches its writes through turns, or immediately if
+// that is nil. Errors: NotHere, StaleGeneration, Corrupt (a unit does not match its header, or the
+// header does not match the shard), OutOfRange, NoSpace.
 func (s *Store) Fill(ref frame.ShardRef, units []Unit, turns Turns) error {
 	err := s.withCheckedUnits(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
 		return s.writeUnits(sh, file, units, views, turns)
@@ -43,21 +42,21 @@ func (s *Store) Fill(ref frame.ShardRef, units []Unit, turns Turns) error {
 	return device.Wrap(err, "fill shard %v", ref.ShardKey)
 }
 
-// Record makes units durable that were given to Fill, in any number of calls: fdatasync,
-// then one synced batch with the records (I1). It needs their headers alone. An equal record
-// is left as it is. Errors are Fill's.
+// Record makes the units of any number of Fill calls durable. It syncs the data file and then
+// commits their records in one synced batch (I1). It needs only their headers, and skips records
+// that are unchanged. It returns the same errors as Fill.
 func (s *Store) Record(ref frame.ShardRef, units []Unit) error {
 	err := s.withCheckedUnits(ref, units, func(sh *shardtable.Shard, file *datafile.File, views []format.View) error {
 		if err := file.Sync(); err != nil {
 			return err
 		}
-		vfs.DropCached(file.File) // for who reads it back where the page cache can't be passed by
+		vfs.DropCached(file.File) // so that the read-back reaches the device even without direct I/O
 		return s.putRecords(sh, units, views)
 	})
 	return device.Wrap(err, "record stripes of shard %v", ref.ShardKey)
 }
 
-// admitted runs do alone in a shard, if it admits all the units.
+// withCheckedUnits validates all units and then runs do, with exclusive access to the shard.
 func (s *Store) withCheckedUnits(ref frame.ShardRef, units []Unit, do func(*shardtable.Shard, *datafile.File, []format.View) error) error {
 	return s.withExclusive(ref, func(sh *shardtable.Shard) error {
 		rec, err := s.loadShard(ref.ShardKey)
@@ -79,8 +78,8 @@ func (s *Store) withCheckedUnits(ref frame.ShardRef, units []Unit, do func(*shar
 	})
 }
 
-// alone runs do while nobody else is inside the shard, with all that it had in
-// memory or in the log in its data file.
+// withExclusive runs do with exclusive access to a shard. It first flushes the units that are in
+// memory or in the log to the data file.
 func (s *Store) withExclusive(ref frame.ShardRef, do func(sh *shardtable.Shard) error) error {
 	if err := s.dev.Err(); err != nil {
 		return err
@@ -107,7 +106,7 @@ func (s *Store) withExclusive(ref frame.ShardRef, do func(sh *shardtable.Shard) 
 	return do(sh)
 }
 
-// ensureFile makes a data file again that is missing.
+// ensureFile creates an empty data file if the file is missing.
 func (s *Store) ensureFile(name datafile.Name) error {
 	file, err := s.files.Acquire(name)
 	if err == nil {
@@ -124,7 +123,7 @@ func (s *Store) ensureFile(name datafile.Name) error {
 	return errors.Join(f.Close(), s.data.SyncDir(device.ShardDir))
 }
 
-// admits checks a unit against the shard and the unit's header.
+// validateUnit checks a unit's header against the shard, and its payload against the header.
 func validateUnit(r *format.Shard, u *Unit) (format.View, error) {
 	v, err := format.ParseView(u.Header)
 	if err != nil {
@@ -159,8 +158,7 @@ func (s *Store) writeUnits(sh *shardtable.Shard, file *datafile.File, units []Un
 	return nil
 }
 
-// putRecords puts the records that are missing or differ, and takes doubts about
-// the stripes back.
+// putRecords commits the stripe records that are missing or differ, and clears the stripes' doubts.
 func (s *Store) putRecords(sh *shardtable.Shard, units []Unit, views []format.View) error {
 	b := s.index.NewBatch()
 	var blocks, stripes uint32
@@ -198,10 +196,10 @@ func (s *Store) putRecords(sh *shardtable.Shard, units []Unit, views []format.Vi
 	return nil
 }
 
-// Mend ends a rebuild or repair whose caller has held every unit against its
-// header: the list must match the seal, whatever the shard was before, and the
-// shard is then finalized and without doubts. Else it is incomplete and the
-// error Corrupt. It also ends a finalized shard earlier, for a restored cell.
+// Mend completes a rebuild or repair. The caller must have verified every unit against its header.
+// If the stripe list matches the seal, Mend finalizes the shard and clears its doubts, whatever its
+// state was. Otherwise it marks the shard incomplete and returns Corrupt. In a cell that was
+// restored from a backup, Mend can also cut a finalized shard back to an earlier seal.
 func (s *Store) Mend(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
 	err := s.withExclusive(ref, func(sh *shardtable.Shard) error {
 		rec, err := s.loadShard(ref.ShardKey)

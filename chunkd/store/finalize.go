@@ -16,12 +16,10 @@ import (
 	"strake/proto/stripe"
 )
 
-// Finalize ends a shard at the sealed list: the stripes up to last must match
-// the seal's count, digest and length. Then what lies beyond is dropped and
-// truncated, durably, and the shard is immutable and a source for others. A list
-// that does not match makes the shard Incomplete, durably, and the error is
-// Corrupt: it is to be rebuilt. A repeat succeeds; with another seal it is a
-// Conflict.
+// Finalize makes a shard immutable, so that it can be a source for rebuilds. The stripes up to seq last
+// must match the seal's count, digest and length. Later stripes are durably dropped, and the file is
+// truncated. On a mismatch Finalize durably marks the shard incomplete and returns Corrupt; the shard
+// must then be rebuilt. A retry succeeds with the same seal, and returns Conflict with a different one.
 func (s *Store) Finalize(ref frame.ShardRef, last layout.Seq, seal stripe.ShardSeal) error {
 	if err := s.finalize(ref, last, seal); err != nil {
 		return device.Wrap(err, "finalize shard %v", ref.ShardKey)
@@ -80,7 +78,7 @@ func (s *Store) match(sh *shardtable.Shard, rec *format.Shard, last layout.Seq, 
 		return errs.As(err, errs.Corrupt, "compare with the seal")
 	}
 	rec.State, rec.Last, rec.Seal, rec.Stored = format.ShardFinalized, last, seal, stored
-	rec.Flags = rec.Flags&^format.FlagDoubtful | format.FlagUntrimmed // the digest proves the list
+	rec.Flags = rec.Flags&^format.FlagDoubtful | format.FlagUntrimmed // the digest proves the list complete
 	b := s.index.NewBatch()
 	k := sh.Ref.ShardKey
 	err = errors.Join(index.PutShard(b, rec),
@@ -106,7 +104,7 @@ func incomplete(why string) error {
 	return errs.New(errs.Corrupt, "", "the shard is incomplete: %s", why).WithHint("it is rebuilt from the other shards")
 }
 
-// saveState writes a shard's record and takes its state over into the row.
+// saveState commits a shard's record and copies its state and flags to the row.
 func (s *Store) saveState(sh *shardtable.Shard, rec *format.Shard) error {
 	b := s.index.NewBatch()
 	if err := index.PutShard(b, rec); err != nil {
@@ -119,8 +117,8 @@ func (s *Store) saveState(sh *shardtable.Shard, rec *format.Shard) error {
 	return nil
 }
 
-// sumUp seals the own list up to last. beyond is the key of the first stripe
-// after it, nil when there is none.
+// computeSeal computes the seal of the shard's stripes up to seq last. beyond is the key of the
+// first later stripe, or nil if there is none.
 func (s *Store) computeSeal(key layout.ShardKey, last layout.Seq) (own stripe.ShardSeal, stored int64, beyond []byte, err error) {
 	err = s.index.StripesOf(key, func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
 		if beyond != nil {
@@ -144,8 +142,8 @@ func (s *Store) computeSeal(key layout.ShardKey, last layout.Seq) (own stripe.Sh
 	return own, stored, beyond, err
 }
 
-// trim cuts what lies beyond the seal off the data file, durably, and clears the
-// flag that asked for it. A crash before that leaves the flag: Open trims again.
+// trim durably truncates the data file to the seal's length, and then clears FlagUntrimmed. A crash
+// in between leaves the flag set, so Open trims again.
 func (s *Store) trim(rec *format.Shard, sh *shardtable.Shard) error {
 	if rec.Flags&format.FlagUntrimmed == 0 {
 		return nil

@@ -9,9 +9,8 @@ import (
 	"strake/internal/layout"
 )
 
-// settle brings all that a shard holds to its data file and the index: data
-// written, fdatasync, then one synced batch with the records and what more adds.
-// The caller is alone in the shard.
+// flushShard writes all of a shard's entries to its data file and syncs it. It then commits their
+// records, and whatever more adds, in one synced batch. The caller has exclusive access to the shard.
 func (s *Store) flushShard(sh *shardtable.Shard, more func(b *pebble.Batch) error) error {
 	file, err := s.files.Acquire(datafile.Name{Key: sh.Ref.ShardKey, Generation: sh.Ref.Generation})
 	if err != nil {
@@ -38,11 +37,10 @@ func (s *Store) flushShard(sh *shardtable.Shard, more func(b *pebble.Batch) erro
 	return nil
 }
 
-// settleEntries writes what is in memory or in the log to the data file and adds
-// all records to the batch.
+// flushEntries writes the units in memory or in the log to the data file, and adds all records to b.
 func (s *Store) flushEntries(sh *shardtable.Shard, file *datafile.File, b *pebble.Batch) (lost []shardtable.Entry, err error) {
 	w := datafile.NewRunWriter(file, s.opts.Queue, s.runBufs)
-	for i := range sh.Entries { // nobody else is inside: no lock
+	for i := range sh.Entries { // exclusive access makes sh.Mu unnecessary
 		e := &sh.Entries[i]
 		header, payload := e.Large, []byte(nil)
 		if header == nil {

@@ -13,9 +13,9 @@ import (
 	"strake/proto/frame"
 )
 
-// List gives the headers of durable stripes from a seq on, ascending, up to most
-// bytes but at least one, and the seq to go on with (0: that was all). A header
-// that can't be read is an error, never left out.
+// List returns the headers of durable stripes in seq order, starting at from. It returns up to most
+// bytes, but at least one header. next is the seq to continue with, or 0 at the end. An unreadable
+// header is an error; it is never skipped.
 func (s *Store) List(ref frame.ShardRef, from layout.Seq, most int) (headers []byte, count int, next layout.Seq, err error) {
 	l := lister{store: s, ref: ref, from: from, most: most}
 	if err := l.run(); err != nil {
@@ -24,8 +24,8 @@ func (s *Store) List(ref frame.ShardRef, from layout.Seq, most int) (headers []b
 	return l.headers, l.count, l.next, nil
 }
 
-// lister merges what is in the log with the index. The log's share is taken
-// first, so that a stripe that moves meanwhile is in both, never in none.
+// lister merges the stripes in the log with those in the index. It collects the logged stripes
+// first, so a stripe that moves meanwhile may be seen twice but is never missed.
 type lister struct {
 	store *Store
 	ref   frame.ShardRef
@@ -85,8 +85,8 @@ func (l *lister) merge(it index.Iterator, length layout.ShardOffset) error {
 	return err
 }
 
-// fromLog adds the next stripe of the log. One that moved away is looked for in
-// the index anew, as it may be younger than the iterator.
+// fromLog adds the next logged stripe. If the stripe has moved, fromLog does a fresh index lookup,
+// because its record may be newer than the iterator.
 func (l *lister) fromLog(ok bool, v *format.View, it index.Iterator) (stillOK, more bool, err error) {
 	e := &l.logged[0]
 	if ok && e.Seq == v.Seq {
@@ -119,7 +119,7 @@ func (s *Store) indexedHeader(key layout.ShardKey, e *shardtable.Entry) ([]byte,
 	return header, err
 }
 
-// add takes a header into the answer; false when it is full.
+// add appends a header to the result. It returns false if the header does not fit.
 func (l *lister) add(seq layout.Seq, header []byte) bool {
 	if l.count > 0 && len(l.headers)+len(header) > l.most {
 		l.next = seq

@@ -46,9 +46,9 @@ func (s *Store) load() error {
 	return s.loadDoubts()
 }
 
-// count sums up what the index has of a shard that can still change. A shard
-// whose list can't be read can't tell; a record of another version is refused, with
-// Version: left out, it would count as a write that never came.
+// count totals the indexed stripes of a shard that is not finalized. If the list is unreadable, it
+// marks the shard doubtful. A record of another format version is a Version error, because skipping
+// it would make a durable write look as if it had never arrived.
 func (s *Store) count(r *shardtable.Row) error {
 	r.Stored, r.Stripes = 0, 0
 	err := s.index.StripesOf(r.Key(), func(offset layout.ShardOffset, seq layout.Seq, header []byte) error {
@@ -59,7 +59,7 @@ func (s *Store) count(r *shardtable.Row) error {
 		}
 		if err != nil {
 			s.logger.Error("a stripe's record is damaged", "segment", r.Segment, "shard", r.Shard, "seq", seq, "err", err)
-			return nil // known by its key: the stripe alone is in doubt
+			return nil // the key identifies the stripe, so no other is in doubt
 		}
 		r.Stored += v.Unit / layout.BlockSize
 		return nil
@@ -97,10 +97,9 @@ func (s *Store) withRow(k layout.ShardKey, change func(r *shardtable.Row)) {
 	}
 }
 
-// sweep brings the data files in line with the index: files without a shard go
-// (a create or delete was cut short), a shard without a file can't tell, and
-// bytes that no stripe covers (units that were never synced) are cut away, so
-// that they read as zeros.
+// sweep reconciles the data files with the index. It removes the orphans of interrupted creates and
+// deletes, and marks shards without a file doubtful. It also discards the bytes that no stripe
+// covers (units that were never synced), so that they read as zeros.
 func (s *Store) sweep() error {
 	names, err := s.data.List(device.ShardDir)
 	if err != nil {
@@ -146,7 +145,7 @@ func (s *Store) sweepShards(present map[layout.ShardKey]bool) error {
 	return nil
 }
 
-// clean cuts away what no stripe covers in one data file.
+// clean discards the bytes of one data file that no stripe covers.
 func (s *Store) clean(i shardtable.Slot, r *shardtable.Row) error {
 	name := datafile.Name{Key: r.Key(), Generation: r.Generation}
 	if r.State == format.ShardFinalized {

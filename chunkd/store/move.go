@@ -30,7 +30,7 @@ func (s *Store) mover() {
 	}
 }
 
-// kick asks the mover for a move.
+// wakeMover requests a move, without blocking.
 func (s *Store) wakeMover() {
 	select {
 	case s.wake <- struct{}{}:
@@ -48,7 +48,7 @@ func (s *Store) moveFull() error {
 			return s.startLog()
 		}
 		freed, err := s.moveFile(f)
-		if err == nil && !freed { // a shard is busy: its fence, finalize or delete kicks again
+		if err == nil && !freed { // a shard is held exclusively; its holder wakes the mover afterwards
 			return nil
 		}
 		s.log.Moved(err)
@@ -58,8 +58,8 @@ func (s *Store) moveFull() error {
 	}
 }
 
-// startLog opens the log for batches, once nothing of an earlier life is in it,
-// and says so in the index first.
+// startLog opens the log for writes. All records of earlier incarnations must have been moved. It
+// first commits a mark to the index that declares their LSNs freed.
 func (s *Store) startLog() error {
 	if s.log.Started() {
 		return nil
@@ -75,8 +75,8 @@ func (s *Store) startLog() error {
 	return nil
 }
 
-// MoveLog has all that the log holds moved to the data files, in the background. Else the
-// last units of a quiet device stay there, where no read would notice that they rot.
+// MoveLog starts moving all logged units to the data files in the background. Otherwise an idle
+// device's last units would stay in the log, where no read would detect their corruption.
 func (s *Store) MoveLog() {
 	s.log.Retire()
 	s.wakeMover()
@@ -88,10 +88,9 @@ func (s *Store) moveAll() error {
 	return s.moveFull()
 }
 
-// moveFile carries what a log file holds over to the data files: data written,
-// fdatasync, one synced batch with the records (I1, I5). Only then is the file
-// free. A reader that holds an old place finds another record there and looks
-// again. freed is false when a shard could not be entered.
+// moveFile moves a log file's units: it writes and syncs the data files, and then commits the
+// records in one synced batch (I1, I5). Only then may the log file be reused. A reader with a stale
+// log position detects the move and retries. freed is false if a shard could not be entered.
 func (s *Store) moveFile(f *applog.File) (freed bool, err error) {
 	live := s.log.LiveIn(f)
 	slices.SortFunc(live, func(a, b applog.LiveRecord) int {
@@ -130,11 +129,11 @@ func (s *Store) moveFile(f *applog.File) (freed bool, err error) {
 	return freed, s.commitMove(f, moves, b, freed)
 }
 
-// shardMove is what one shard has in a log file.
+// shardMove holds one shard's entries in a log file.
 type shardMove struct {
 	sh      *shardtable.Shard
 	entries []shardtable.Entry
-	lost    []shardtable.Entry // of these: what became a doubt
+	lost    []shardtable.Entry // the entries that were unreadable and became doubts
 }
 
 // moveShard writes a shard's units to its data file, syncs it, and adds their
@@ -183,7 +182,7 @@ func (s *Store) moveShard(m *shardMove, b *pebble.Batch) error {
 	return w.Sync()
 }
 
-// switchPlaces commits the batch: from here on the index knows the stripes.
+// commitMove commits a move's batch and drops the moved entries. If freed is set, it also frees f.
 func (s *Store) commitMove(f *applog.File, moves []shardMove, b *pebble.Batch, freed bool) error {
 	if freed {
 		s.log.SetFreed(f)
@@ -202,7 +201,7 @@ func (s *Store) commitMove(f *applog.File, moves []shardMove, b *pebble.Batch, f
 	return nil
 }
 
-// discount takes lost stripes out of the account again.
+// discount subtracts lost stripes, which indexed has counted, from the shard's totals.
 func (s *Store) discount(sh *shardtable.Shard, lost []shardtable.Entry) {
 	s.table.Update(sh.Slot, func(r *shardtable.Row) {
 		for i := range lost {
@@ -212,8 +211,8 @@ func (s *Store) discount(sh *shardtable.Shard, lost []shardtable.Entry) {
 	})
 }
 
-// putDoubt records that a stripe was durable here and is damaged: the shard
-// can't tell any more, and must never say that it never had it.
+// putDoubt records that a stripe was durable here and is damaged. The shard must then report it to
+// recovery as "unknown", not as "never had it".
 func (s *Store) putDoubt(sh *shardtable.Shard, b *pebble.Batch, e *shardtable.Entry, cause error) error {
 	if err := s.dev.Err(); err != nil {
 		return err // the device failed, which says nothing of the record
@@ -223,7 +222,7 @@ func (s *Store) putDoubt(sh *shardtable.Shard, b *pebble.Batch, e *shardtable.En
 	return b.Set(format.AppendStripeKey(nil, format.KindDoubt, sh.Ref.ShardKey, e.Offset, e.Seq), format.AppendDoubt(nil, e.Unit), nil)
 }
 
-// smallUnit gives a small entry's header and unit, from memory or from the log.
+// smallUnit returns a small entry's header and unit, from memory or from the log.
 func (s *Store) smallUnit(e *shardtable.Entry) (header, payload []byte, err error) {
 	if e.Record != nil {
 		return e.Record.Header(), e.Record.Payload(), nil

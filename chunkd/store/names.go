@@ -12,15 +12,15 @@ import (
 	"strake/proto/frame"
 )
 
-// A file that is open can be read, written and synced long after somebody removed it, or
-// put another in its place. Only its name tells what the next Open will find.
+// An open file can still be read, written and synced after it was removed or replaced. The checks
+// below therefore use paths, which determine what the next Open will find.
 
-// CheckFile answers Corrupt when a shard's data file is missing, or is not the one that the
-// store has open. That one goes on serving: it may be needed to repair other shards.
+// CheckFile returns Corrupt if a shard's data file is missing, or is not the file that the store
+// has open. The open file keeps serving reads, because it may be needed to repair other shards.
 // Other errors: NotHere, StaleGeneration, Unavailable.
 func (s *Store) CheckFile(ref frame.ShardRef) error {
 	err := s.findFile(datafile.Name{Key: ref.ShardKey, Generation: ref.Generation})
-	if _, _, gone := s.table.Find(ref); gone != nil { // afterwards: a delete takes the file last
+	if _, _, gone := s.table.Find(ref); gone != nil { // checked second: a delete removes the row first
 		err = gone
 	}
 	return device.Wrap(err, "look for the data file of shard %v", ref.ShardKey)
@@ -43,8 +43,8 @@ func checkLinked(f vfs.File) error {
 	return err
 }
 
-// Reopen lets go of a shard's open data file, for the one that has its name, or else an
-// empty one. A repair begins with it.
+// Reopen replaces a shard's open data file with the file now at its path, or with an empty one if
+// there is none. A repair calls it before writing.
 func (s *Store) Reopen(ref frame.ShardRef) error {
 	name := datafile.Name{Key: ref.ShardKey, Generation: ref.Generation}
 	err := s.withExclusive(ref, func(*shardtable.Shard) error {
@@ -54,8 +54,8 @@ func (s *Store) Reopen(ref frame.ShardRef) error {
 	return device.Wrap(err, "reopen shard %v", ref.ShardKey)
 }
 
-// CheckDirectory fails the device when its directory is gone, or a part that no Open can
-// do without: all that it acknowledged from then on would end with the process.
+// CheckDirectory fails the device if its directory, or a part that Open requires, is gone.
+// Otherwise the store would acknowledge writes that are lost when the process exits.
 func (s *Store) CheckDirectory() {
 	if err := s.findDirectory(); errors.Is(err, fs.ErrNotExist) {
 		_ = s.dev.Fail(fmt.Errorf("its directory: %w", err))

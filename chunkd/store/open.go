@@ -61,12 +61,12 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-// Open opens a device: it takes the lock, checks that the superblock is the one
-// that the caller wants (WrongCell; zero fields of want match all), loads the
-// index, replays the log, and raises the incarnation, durably, before it
-// returns. NotFound: not formatted. Busy: open in another process. Corrupt: the
-// index is missing, another device's, or went back in time: the device must not
-// answer for what it once had, and is to be replaced.
+// Open opens a device. It takes the lock, checks the superblock against the non-zero fields of
+// want, loads the index, replays the log, and durably raises the incarnation.
+//
+// Errors: WrongCell (the superblock does not match), NotFound (not formatted), Busy (open in
+// another process), Corrupt (the index is missing, is another device's, or was rolled back). After
+// Corrupt the device cannot be trusted to know what it stored, and must be replaced.
 func Open(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error) {
 	s, err := newStore(fsys, want, opts.withDefaults())
 	if err != nil {
@@ -79,7 +79,7 @@ func Open(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error) {
 	return s, nil
 }
 
-// newStore checks and locks the device, without a change to it.
+// newStore checks and locks the device without modifying it.
 func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error) {
 	sb, err := Inspect(fsys)
 	if err != nil {
@@ -105,7 +105,7 @@ func newStore(fsys vfs.FS, want format.Superblock, opts Options) (*Store, error)
 	dev.CloseIdle = s.files.CloseIdle
 	s.log = applog.New(dev.Guard(fsys, device.LogTraffic, nil), dev, opts.Queue, sb.LogKey, s.wakeMover)
 	s.ballast = device.NewBallast(s.data, s.logger, sb.UUID, opts.ReserveBytes)
-	if sb, err = Inspect(fsys); err != nil { // again, now that it can't change
+	if sb, err = Inspect(fsys); err != nil { // reread, now that the lock is held
 		s.abandon()
 		return nil, err
 	}
@@ -179,9 +179,8 @@ func (s *Store) makeDirs() error {
 	return s.data.SyncDir(".")
 }
 
-// loadMark reads the marks and checks that the index is this device's newest. A
-// life writes the index first and the superblock second, so an index that is
-// behind is an old one.
+// loadMark reads the marks and checks that the index is this device's and is current. Open writes a new
+// incarnation to the index before the superblock, so an index that is behind must be stale (I9).
 func (s *Store) loadMark(sb *format.Superblock, fresh bool) (format.Mark, error) {
 	var m format.Mark
 	for _, move := range [...]bool{true, false} {
@@ -211,8 +210,8 @@ func (s *Store) loadMark(sb *format.Superblock, fresh bool) (format.Mark, error)
 	return m, nil
 }
 
-// recover replays the log and makes this life known: to the index with what the
-// replay found, then to the superblock.
+// recover replays the log and records the new incarnation: first in the index, together with the
+// results of the replay, and then in the superblock.
 func (s *Store) recover(mark format.Mark, inc layout.Incarnation) error {
 	b := s.index.NewBatch()
 	if err := s.replay(mark, b); err != nil {

@@ -6,13 +6,12 @@ import (
 	"strake/proto/frame"
 )
 
-// Read fills dst with the ranges' bytes one after another and gives their
-// number. It sees units that were appended and not synced. A block that no
-// stripe covers reads as zeros. The bytes are not verified here: their CRCs are,
-// by the reader. A unit that is known to be damaged is Corrupt.
+// Read concatenates the ranges into dst and returns the number of bytes. It sees unsynced units. A
+// block that no stripe covers reads as zeros. Read does not verify checksums; the caller does. It
+// returns Corrupt for a unit that is known to be damaged.
 //
-// It bypasses the read cache and the page cache, so scrubs and rebuilds see what the device has.
-// A dst that is not aligned (vfs.AlignedBytes) costs a copy.
+// It bypasses the read cache and the page cache, so scrubs and rebuilds see what the device has. A
+// dst that is not aligned (vfs.AlignedBytes) costs a copy.
 func (s *Store) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
 	n, err := s.reader.Read(ref, ranges, dst)
 	if err != nil {
@@ -26,8 +25,7 @@ func (s *Store) ReadDirect(ref frame.ShardRef, ranges []frame.ReadRange, dst []b
 	return s.Read(ref, ranges, dst)
 }
 
-// Headers gives the encoded headers of the stripes that have bytes in the
-// ranges, ascending by offset, each once.
+// Headers returns the encoded header of each stripe that overlaps the ranges, once, in offset order.
 func (s *Store) Headers(ref frame.ShardRef, ranges []frame.ReadRange) ([][]byte, error) {
 	headers, err := s.reader.Headers(ref, ranges)
 	return headers, device.WrapRead(err, "read headers of shard %v", ref.ShardKey)

@@ -11,16 +11,15 @@ import (
 	"strake/chunkd/store/internal/shardtable"
 )
 
-// replay reads the log and puts what the index does not have yet back into the
-// shards. What it finds wrong is told apart (see format: logrecord.go):
+// replay scans the log and restores the entries that are not in the index yet. It distinguishes
+// three kinds of damage (see logrecord.go in package format):
 //
-//   - the last batch may be torn: it was never synced, nobody was told that it
-//     was durable, and its damaged records never were;
-//   - a damaged record below that was durable once: its stripe gets a doubt;
-//   - a missing LSN below that was durable once, for some stripe of some shard:
-//     every shard that took appends can't tell any more.
+//   - The last batch may be torn. Unless the index marks it durable, it is assumed never to have been
+//     synced or acknowledged, and its damaged records are ignored.
+//   - Any other damaged record was durable, so its stripe gets a doubt.
+//   - Any other missing LSN was durable too, but its shard is unknown. All open shards become doubtful.
 //
-// Fenced shards have nothing to gain: the fence put all into the index.
+// Fenced shards are skipped, because the fence put all their stripes in the index.
 func (s *Store) replay(mark format.Mark, b *pebble.Batch) error {
 	records, err := s.log.Scan(mark.Freed)
 	if err != nil {
@@ -54,7 +53,7 @@ func (s *Store) replay(mark format.Mark, b *pebble.Batch) error {
 	return nil
 }
 
-// restore puts one record back, unless the index has it or no shard wants it.
+// restore recreates a record's entry, unless the index has the stripe or its shard is no longer open.
 func (s *Store) restore(f *applog.Found, b *pebble.Batch) error {
 	h := &f.Head
 	i, ok := s.table.Lookup(h.Key)
@@ -86,7 +85,7 @@ func (s *Store) restore(f *applog.Found, b *pebble.Batch) error {
 	return nil
 }
 
-// doubtAll marks all shards that took appends: they can't tell.
+// doubtAll marks every open, unfenced shard doubtful.
 func (s *Store) doubtAll(b *pebble.Batch) error {
 	for k, i := range s.table.All() {
 		if r := s.table.Row(i); r.State != format.ShardOpen || r.Fence != 0 {

@@ -8,7 +8,7 @@ import (
 	"strake/proto/frame"
 )
 
-// Stat tells a shard's properties and fill.
+// Stat returns a shard's properties and how much it stores.
 func (s *Store) Stat(ref frame.ShardRef) (Stat, error) {
 	if err := s.dev.Err(); err != nil {
 		return Stat{}, errs.Wrap(err, "stat shard %v", ref.ShardKey)
@@ -20,7 +20,7 @@ func (s *Store) Stat(ref frame.ShardRef) (Stat, error) {
 	return s.stat(i, &r), nil
 }
 
-// Volume tells whose a shard is, 0 when it is not here. It costs one look at memory.
+// Volume returns a shard's volume, or 0 if the shard is not here. It does no I/O.
 func (s *Store) Volume(ref frame.ShardRef) layout.VolumeID {
 	_, r, _ := s.table.Find(ref)
 	return r.Volume
@@ -59,9 +59,8 @@ func (s *Store) stat(i shardtable.Slot, r *shardtable.Row) Stat {
 	return st
 }
 
-// Usage tells the device's account. Free follows the disk's own count, less what
-// is promised to shards and not yet written, less the reserve; so it is right
-// even when something else fills the disk.
+// Usage returns the device's space usage. Free is the file system's free space, less the unwritten part
+// of shard reservations and the reserve. It is therefore correct even if other files fill the disk.
 func (s *Store) Usage() Usage {
 	before := s.table.Account()
 	disk, err := s.data.Usage()
@@ -76,8 +75,7 @@ func (s *Store) Usage() Usage {
 	return u
 }
 
-// reserve charges the account, or refuses: the purpose leaves a part of the device
-// free.
+// reserve charges n bytes, or returns NoSpace. purpose determines how much of the device must stay free.
 func (s *Store) reserve(n int64, purpose layout.Purpose) error {
 	before := s.table.Account()
 	disk, err := s.data.Usage()

@@ -34,14 +34,14 @@ type Store struct {
 	files   *datafile.Cache
 	reader  *shardread.Reader
 	pool    applog.Pool
-	runBufs *spare.List[[]byte] // apart, or its timer would keep a closed store alive
+	runBufs *spare.List[[]byte] // a pointer, or its timer would keep a closed store alive
 	ballast *device.Ballast
 
 	creating [64]sync.Mutex // by key; see Create
 	quiet    lastAppends    // see byclock.go
 	trials   sync.Mutex     // see NewTrial
 
-	superMu sync.Mutex // held across the write of the superblock: writes must not mix
+	superMu sync.Mutex // serializes superblock writes; held across the I/O
 	super   atomic.Pointer[format.Superblock]
 	pending atomic.Int64 // bytes of records that wait for a sync
 
@@ -55,11 +55,11 @@ type Store struct {
 // Superblock is the device's identity.
 func (s *Store) Superblock() format.Superblock { return *s.super.Load() }
 
-// Incarnation is this life of the store.
+// Incarnation returns the store's incarnation, which every Open raises.
 func (s *Store) Incarnation() layout.Incarnation { return s.super.Load().Incarnation }
 
-// SetDevice records the id that the metadata service gave the device, durably. It gives
-// another when it was restored from a backup that is older than the device.
+// SetDevice durably records the ID that the metadata service assigned to the device. The service
+// assigns a new ID if it was restored from a backup that is older than the device.
 func (s *Store) SetDevice(id layout.DeviceID) error { return s.SetOwner(s.Superblock().Server, id) }
 
 // SetOwner is SetDevice that also records the device's server, which changes when the
@@ -80,18 +80,17 @@ func (s *Store) SetOwner(server layout.UUID, id layout.DeviceID) error {
 	return nil
 }
 
-// Failed is closed by the first error of an fsync or of the index. From then on
-// every call answers Unavailable.
+// Failed returns a channel that is closed when the device fails (I10). Later calls return Unavailable.
 func (s *Store) Failed() <-chan struct{} { return s.dev.Failed }
 
-// Refuse makes the device stop answering, as if it had failed: a later life of it
-// is registered, and what this one would say could be wrong.
+// Refuse takes the device out of service as if it had failed. It is used when a later incarnation
+// of the device is registered, so that replies from this one could be wrong.
 func (s *Store) Refuse(why error) { s.dev.Refuse(why) }
 
-// Err is why the device failed; nil while it has not.
+// Err returns the reason why the device failed, or nil.
 func (s *Store) Err() error { return s.dev.Err() }
 
-// Counters tells what was done to the device since Open.
+// Counters returns the device's I/O counters since Open.
 func (s *Store) Counters() Counters {
 	d := s.dev
 	return Counters{
@@ -101,8 +100,8 @@ func (s *Store) Counters() Counters {
 	}
 }
 
-// Close makes everything durable, empties the log and releases the device. It
-// gives the first error; the device is released all the same.
+// Close makes everything durable, empties the log and releases the device. It returns the first
+// error, but releases the device regardless.
 func (s *Store) Close() error {
 	err := s.syncAll()
 	close(s.stop)
@@ -140,8 +139,8 @@ func (s *Store) syncAll() error {
 	return nil
 }
 
-// commit makes a batch durable, and with it what is known of the log: each
-// synced batch tells later lives up to where log records were durable for sure.
+// commit makes a batch durable. It adds the log's marks, from which a later replay learns up to
+// which LSN the log is known to have been durable.
 func (s *Store) commit(b *pebble.Batch) error { return s.commitMark(b, false, s.Incarnation()) }
 
 func (s *Store) commitMark(b *pebble.Batch, move bool, inc layout.Incarnation) error {

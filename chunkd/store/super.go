@@ -14,9 +14,9 @@ import (
 	"strake/internal/vfs"
 )
 
-// Format makes a new device: a superblock with cell, server and device UUID,
-// durable. The rest is made by the first Open. It refuses with AlreadyExists a
-// directory that holds anything but what a format that was cut short left.
+// Format initializes a device by durably writing a superblock with the cell, server and device
+// UUID. The first Open creates the rest. Format returns AlreadyExists if the directory holds
+// anything other than lost+found and the files of an interrupted Format.
 func Format(fsys vfs.FS, id format.Superblock) error {
 	if id.Cell == 0 || id.UUID == (layout.UUID{}) {
 		return errs.New(errs.InvalidArgument, "format device", "cell and device UUID must be set")
@@ -33,7 +33,7 @@ func Format(fsys vfs.FS, id format.Superblock) error {
 	return errs.As(device.CreateSuperblock(fsys, id), errs.Unavailable, "format device")
 }
 
-// CheckEmpty answers AlreadyExists for a directory that Format would refuse.
+// CheckEmpty returns AlreadyExists for a directory that Format would refuse.
 func CheckEmpty(fsys vfs.FS) error {
 	names, err := fsys.List(".")
 	if err != nil {

@@ -20,12 +20,11 @@ import (
 // maxParallelSyncs bounds the fdatasyncs of one Sync that run at a time.
 const maxParallelSyncs = 8
 
-// Sync makes durable all units of the shards whose Append returned before.
-// Callers share the work: of one shard by queueing behind each other, of one log
-// by being written as one group, of the index by Pebble's group commit.
+// Sync makes durable every unit of the given shards whose Append has returned. Concurrent calls share
+// work: syncs of one shard queue behind each other, and the log and the index use group commit.
 //
-// Refusals: IncarnationMoved (the device restarted: un-synced units are gone),
-// StaleEpoch, NotHere, StaleGeneration, NoSpace (nothing is lost: try again).
+// Errors: IncarnationMoved (the device restarted, and unsynced units are gone), StaleEpoch,
+// NotHere, StaleGeneration, NoSpace (nothing is lost; retry).
 func (s *Store) Sync(epoch layout.Epoch, incarnation layout.Incarnation, refs []frame.ShardRef) error {
 	if err := s.dev.Err(); err != nil {
 		return errs.Wrap(err, "sync")
@@ -67,7 +66,7 @@ func (s *Store) pinSorted(refs []frame.ShardRef) ([]*shardtable.Shard, error) {
 	}), nil
 }
 
-// syncAt is syncShards for a writer: the fence is looked at before and after.
+// syncAt is syncShards for a writer. It checks the epoch against the fence both before and after.
 func (s *Store) syncAt(epoch layout.Epoch, shards []*shardtable.Shard) error {
 	if err := s.checkEpoch(epoch, shards); err != nil {
 		return err
@@ -87,8 +86,7 @@ func (s *Store) checkEpoch(epoch layout.Epoch, shards []*shardtable.Shard) error
 	return nil
 }
 
-// syncShards makes what was written durable. shards are pinned, sorted and
-// differ from each other.
+// syncShards makes the shards' written units durable. shards must be pinned, sorted and distinct.
 func (s *Store) syncShards(shards []*shardtable.Shard) error {
 	for i, sh := range shards {
 		if err := sh.Enter(); err != nil {
@@ -118,7 +116,7 @@ func leaveAll(shards []*shardtable.Shard) {
 	}
 }
 
-// syncFiled: data first, then the records in one synced batch (I1).
+// syncFiled syncs the data files, and then commits their units' records in one synced batch (I1).
 func (s *Store) syncFiled(work []shardtable.SyncWork) error {
 	var g errgroup.Group
 	g.SetLimit(maxParallelSyncs)
@@ -152,7 +150,7 @@ func (s *Store) syncFile(f *datafile.File) error {
 		return nil
 	}
 	var err error
-	s.opts.Queue.Turn(0, func() { err = f.Sync() }) // what was written directly is on the device
+	s.opts.Queue.Turn(0, func() { err = f.Sync() }) // 0 bytes: direct writes leave nothing to write back
 	return err
 }
 
@@ -175,13 +173,13 @@ func (s *Store) indexFiled(work []shardtable.SyncWork) error {
 	return nil
 }
 
-// has tells whether a sorted list holds an entry.
+// has reports whether a sorted list contains an entry.
 func has(list []shardtable.Entry, e *shardtable.Entry) bool {
 	_, found := slices.BinarySearchFunc(list, *e, shardtable.ByPlace)
 	return found
 }
 
-// indexed forgets entries that the index has by now, and counts them.
+// indexed drops the entries that moved selects, which are now in the index, and counts them in the row.
 func (s *Store) indexed(sh *shardtable.Shard, moved func(e *shardtable.Entry) bool) {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
@@ -204,7 +202,7 @@ func (s *Store) indexed(sh *shardtable.Shard, moved func(e *shardtable.Entry) bo
 	})
 }
 
-// giveBack gives the memory of a small entry back that is dropped.
+// releaseRecord returns a dropped entry's record, if any, to the pool.
 func (s *Store) releaseRecord(e *shardtable.Entry) {
 	if e.Record == nil {
 		return
@@ -215,7 +213,7 @@ func (s *Store) releaseRecord(e *shardtable.Entry) {
 	s.pool.Put(e.Record)
 }
 
-// syncSmall writes what waits in memory to the log, one group for all shards.
+// syncSmall writes the pending small units of all the shards to the log as one group.
 func (s *Store) syncSmall(work []shardtable.SyncWork) error {
 	var records []*applog.Record
 	for i := range work {
@@ -234,15 +232,14 @@ func (s *Store) syncSmall(work []shardtable.SyncWork) error {
 	return err
 }
 
-// nowLogged notes where entries are in the log, those that got there. The units
-// stay in memory as well until they are moved: reads of what was just written and
-// the move itself then need not read the log.
+// markLogged stores the log position in the entry of each record that was written. The units also
+// stay in memory until they are moved, so that neither reads nor the mover have to read the log.
 func (s *Store) markLogged(sh *shardtable.Shard, records []*applog.Record) {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
 	for _, r := range records {
 		if r.File == nil {
-			continue // the group failed before
+			continue // the group failed before this record was written
 		}
 		i, found := sh.Search(r.Head.Offset, r.Head.Seq)
 		if !found || sh.Entries[i].Record != r {

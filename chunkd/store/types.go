@@ -23,9 +23,9 @@ type Options struct {
 	HeaderCacheBytes int64            // bound of the cache of checksums; default 8 MiB
 	IndexCacheBytes  int64            // bound of the index's block cache; default 8 MiB
 	Cache            *readcache.Cache // of hot data, shared by a server's stores; nil: none
-	Queue            Queue            // the device's scheduler, for the store's own work; nil: it is done at once
-	Yield            *yield.Yielder   // while it is asked, files are freed in steps; may be nil
-	// Registered is the incarnation that the cell has on record; Open goes beyond it.
+	Queue            Queue            // schedules the store's own writes; nil: they run immediately
+	Yield            *yield.Yielder   // while Yield.Asked, removed files are freed in steps; may be nil
+	// Registered is the incarnation that the cell has on record. Open chooses a higher one.
 	Registered layout.Incarnation
 	// OpenFiles is how many file descriptors the store should stay within, at least
 	// LeastFiles; 0: MostFiles.
@@ -34,7 +34,7 @@ type Options struct {
 	ReserveBytes int64
 	// Engine opens the index in a folder; nil: Pebble.
 	Engine func(fsys vfs.FS, dir string) (Engine, error)
-	// Clock is a clock for a planted bug to trust; the store itself looks at none.
+	// Clock is used only by a planted bug (byclock.go). The store otherwise reads no clock.
 	Clock func() time.Duration
 }
 
@@ -54,17 +54,17 @@ type (
 // IndexVersion is the format version of the index's files.
 const IndexVersion = index.Version
 
-// ShardSpec is what a shard is made as.
+// ShardSpec describes a shard to create.
 type ShardSpec struct {
 	Key        layout.ShardKey
 	Generation layout.Generation
 	Cell       layout.CellID
 	Volume     layout.VolumeID
-	Epoch      layout.Epoch // that allocated the segment; lower ones are refused
+	Epoch      layout.Epoch // the epoch that allocated the segment; lower ones are rejected
 	Geometry   layout.Geometry
 	Length     layout.ShardOffset // a multiple of BlockSize, at most MaxShardLength
 	Map        bool
-	Purpose    layout.Purpose // how far into the reserve it may go; not kept
+	Purpose    layout.Purpose // determines how much of the reserve it may use; not stored
 }
 
 // Append is one unit and its stripe header. Header and Payload are not kept.
@@ -73,9 +73,9 @@ type Append struct {
 	Epoch   layout.Epoch
 	Header  []byte // one encoded stripe header
 	Payload []byte // the unit
-	// Sums are the checksums of Payload's blocks, for a caller that made them while
-	// it received the bytes, when they were still in the processor's cache. Nil: the
-	// store makes them. They are held against the header's either way.
+	// Sums are the checksums of Payload's blocks. A caller can compute them cheaply on receipt,
+	// while the bytes are in the CPU cache. If Sums is nil, the store computes them. Either way
+	// they are compared with the header's.
 	Sums    []uint32
 	Turns   Turns // the device's scheduler, for a large unit; nil: it is written at once
 	Durable bool  // return only when the unit is durable
@@ -85,7 +85,7 @@ type Append struct {
 type Fenced struct {
 	Seq    layout.Seq
 	Header []byte // encoded; empty when it can't be read
-	Err    error  // nil: the shard has it, durable and verified; else it can't tell
+	Err    error  // nil if the stripe is durable and verified; otherwise its state is unknown
 }
 
 // State is a shard's state.
@@ -99,31 +99,31 @@ const (
 	StateIncomplete State = 4 // its list does not match the seal: to be rebuilt
 )
 
-// String gives the state as the wire and the command line name it.
+// String returns the state's name in the protocol and on the command line.
 func (s State) String() string {
 	return [...]string{"none", "open", "fenced", "finalized", "incomplete"}[s]
 }
 
-// Stat tells a shard's properties and fill.
+// Stat describes a shard and how much it stores.
 type Stat struct {
 	Ref      frame.ShardRef
 	Volume   layout.VolumeID
-	Epoch    layout.Epoch // that allocated it
+	Epoch    layout.Epoch // the epoch that allocated the shard
 	Fence    layout.Epoch // lower epochs are refused; 0: not fenced
 	Geometry layout.Geometry
-	Length   layout.ShardOffset // promised; of a finalized shard: where its last unit ends
+	Length   layout.ShardOffset // reserved length; once finalized, the end of the last unit
 	Stored   int64              // bytes of durable units
-	Stripes  uint32             // durable ones
+	Stripes  uint32             // number of durable stripes
 	State    State
 	Map      bool
 }
 
-// Usage is the account of a device, in bytes.
+// Usage is a device's space usage, in bytes.
 type Usage struct {
 	Total    uint64
-	Stored   uint64 // in durable units
-	Reserved uint64 // promised to shards, stored bytes included
-	Other    uint64 // on the disk beside durable units: logs, index, what waits for a sync, others' files
+	Stored   uint64 // in durable units, except those still in the log
+	Reserved uint64 // reserved for shards, including Stored
+	Other    uint64 // all other used space: logs, index, unsynced units, unrelated files
 	Free     uint64 // for new shards of clients' data, after the reserve
 	Shards   uint64
 }
@@ -134,7 +134,7 @@ type Counters struct {
 	ReadBytes                       uint64
 	Fsyncs                          uint64
 	Copies                          uint64 // payloads copied in memory, once into a record each
-	CopiedBytes                     uint64 // of these, and of records copied into batches of the log
+	CopiedBytes                     uint64 // bytes of those payloads, and of records copied into log batches
 	CacheHitBytes, CacheMissBytes   uint64 // looked up in the read cache
 }
 
@@ -142,7 +142,7 @@ const (
 	// fixedFiles are the descriptors that a store always needs: its directory and lock,
 	// the log files (two each, for direct I/O), the index's log and manifest, and trial files.
 	fixedFiles = 2*applog.FileCount + 16
-	// mostIndexFiles bounds the open tables of the index.
+	// maxIndexFiles bounds the open tables of the index.
 	maxIndexFiles = 256
 
 	// LeastFiles is the fewest file descriptors that a store works with.

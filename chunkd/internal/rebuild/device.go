@@ -50,7 +50,7 @@ type Device struct {
 	Sched sched.Scheduler
 	Dir   vfs.FS // its directory, for the scrub's cursor and findings; nil: none are kept
 
-	tenant layout.TenantID // whose turns it takes; 0: the default tenant's
+	tenant layout.TenantID // the tenant that its I/O is scheduled under; 0: the default tenant
 }
 
 // Read fills buf from a shard one quantum at a time, so that other requests are dispatched in
@@ -67,8 +67,8 @@ func (d *Device) Read(ctx context.Context, ref frame.ShardRef, at layout.ShardOf
 	return cmp.Or(d.readQuanta(ctx, ref, at, buf[:half], false), second.Wait())
 }
 
-// readQuanta reads one quantum after the other; part tells that another piece stands
-// for the operation.
+// readQuanta reads buf one quantum at a time. If part is set, the scheduler counts even the first
+// quantum as part of another operation.
 func (d *Device) readQuanta(ctx context.Context, ref frame.ShardRef, at layout.ShardOffset, buf []byte, part bool) (err error) {
 	var one [1]frame.ReadRange
 	work := func() { _, err = d.Store.ReadDirect(ref, one[:], buf[:one[0].Length]) }
@@ -86,7 +86,7 @@ func (d *Device) readQuanta(ctx context.Context, ref frame.ShardRef, at layout.S
 // fillSlots dispatches the pieces of one Fill to the device's scheduler, in sequence.
 type fillSlots struct {
 	dev  *Device
-	do   func(tag sched.Tag, work func()) error // waits as long as the task lasts
+	do   func(tag sched.Tag, work func()) error // waits for a dispatch slot until the task is canceled
 	part bool
 }
 

@@ -11,35 +11,35 @@ import (
 )
 
 const (
-	// batchBytes bounds what a batch reads from its sources together, and
-	// batchStripes its stripes; a single stripe may be larger.
+	// batchBytes and batchStripes limit a batch's reads from all sources. Its last stripe may
+	// exceed batchBytes.
 	batchBytes   = 4 << 20
 	batchStripes = 512
-	// recordBytes is of how much data the units are made durable together: that takes two syncs.
+	// recordBytes is how much stripe data is processed per Store.Record, which costs two syncs.
 	recordBytes = 16 * batchBytes
-	// readUnits bounds the units of one request: the source may rest before each, and must
-	// be through within callTimeout.
+	// readUnits limits the units in one request. The source may be throttled before each unit, and
+	// must finish within callTimeout.
 	readUnits = min(128, frame.MaxReadRanges)
 )
 
-// wanted is one stripe of a batch: what is at hand of it.
+// stripeFetch tracks the units that have been read for one stripe of a batch.
 type stripeFetch struct {
 	sealed
-	units []([]byte)  // by shard; those in have are right
+	units []([]byte)  // by shard; those in have are verified
 	have  layout.Mask // checked against the header
 	tried layout.Mask
-	done  bool // nothing more is needed
+	done  bool // the target's own unit is already correct
 
-	// Guarded by task.mu while sources are read:
-	damagedUnits map[layout.ShardIndex][]byte // units with wrong blocks
-	unreadable   []*source                    // that could not read their unit as a whole
-	unanswered   layout.Mask                  // shards whose read failed in a way that a retry may not
+	// Guarded by operation.mu while sources are read:
+	damagedUnits map[layout.ShardIndex][]byte // units with corrupt blocks
+	unreadable   []*source                    // sources that could not read their whole unit
+	unanswered   layout.Mask                  // shards whose read failed, but might succeed on a retry
 
 	ownUnreadable bool  // the target could not read its own unit as a whole
 	holes         []int // blocks of the target's unit that could not be decoded
 }
 
-// needs is how many units decode the stripe.
+// needs returns the number of units required to decode the stripe.
 func (w *stripeFetch) needs() int { return w.header.Shape.Data.Count() }
 
 // damaged counts the units of which some blocks may be good.
@@ -50,13 +50,12 @@ func (w *stripeFetch) damaged() int {
 	return len(w.damagedUnits) + len(w.unreadable)
 }
 
-// zero are the data shards that take no part in it.
+// zero returns the data shards that the stripe does not use, which count as zeros.
 func (w *stripeFetch) zero() layout.Mask { return w.header.Geometry.DataMask() &^ w.header.Shape.Data }
 
-// gather reads units until each stripe of a batch can be decoded, or has the
-// unit that is wanted itself (by index; MaxShards: none is). Sources that don't
-// answer, or hold wrong bytes, are replaced by others as long as there are any. After
-// that flawed units count towards one that is wanted, see salvage.
+// gather reads units until each stripe of a batch can be decoded, or has the unit of shard target
+// itself. A target of MaxShards means none. Unresponsive or corrupt sources are replaced while
+// others remain. After that, if there is a target, damaged units count too; see salvage.
 func (t *operation) gather(ctx context.Context, batch []*stripeFetch, target layout.ShardIndex) error {
 	for round := 0; ; round++ {
 		plan, err := t.choose(batch, target)
@@ -113,7 +112,7 @@ func (t *operation) choose(batch []*stripeFetch, target layout.ShardIndex) (map[
 	return plan, nil
 }
 
-// holder returns the source that has the wanted unit itself, while it is worth a try.
+// holder returns a source with a copy of the target shard, unless it has failed or was tried already.
 func (t *operation) holder(w *stripeFetch, target layout.ShardIndex) *source {
 	for _, s := range t.sources {
 		if s.ref.Shard == target && !s.failed && !w.tried.Has(target) {
@@ -123,8 +122,7 @@ func (t *operation) holder(w *stripeFetch, target layout.ShardIndex) *source {
 	return nil
 }
 
-// order returns the sources that can be tried for a stripe: whole ones that answer
-// first, and else as they stand in line.
+// order returns a stripe's untried sources in queue order, with suspect and failed ones last.
 func (t *operation) order(w *stripeFetch) (list []*source) {
 	for _, doubtful := range []bool{false, true} {
 		for _, s := range t.queue {
@@ -137,15 +135,15 @@ func (t *operation) order(w *stripeFetch) (list []*source) {
 	return list
 }
 
-// answered puts a source at the end of the line. So equal sources are read alike, and
-// where there are more than are needed, the busiest is left out of the next batch.
+// requeue moves a source whose read has finished to the back of the queue. This spreads reads over
+// equally fast sources. If there are more sources than needed, the next batch skips the slowest.
 func (t *operation) requeue(src *source) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.queue = append(slices.DeleteFunc(t.queue, func(s *source) bool { return s == src }), src)
 }
 
-// read reads one source's units of stripes, and keeps those that are right.
+// read reads the stripes' units from one source and verifies them.
 func (t *operation) read(ctx context.Context, src *source, list []*stripeFetch) {
 	for len(list) > 0 {
 		n, bytes := 0, 0
@@ -156,7 +154,7 @@ func (t *operation) read(ctx context.Context, src *source, list []*stripeFetch) 
 		buf := t.memory.bytes(bytes)
 		if err := t.readRanges(ctx, src, list[:n], buf); err != nil {
 			t.recordFailure(src, err)
-			if n > 1 && !t.hasFailed(src) { // find out which ones it can give
+			if n > 1 && !t.hasFailed(src) { // retry one by one, to find the readable units
 				for _, w := range list[:n] {
 					t.read(ctx, src, []*stripeFetch{w})
 				}
@@ -170,7 +168,7 @@ func (t *operation) read(ctx context.Context, src *source, list []*stripeFetch) 
 	}
 }
 
-// readRanges reads the units of stripes, neighbours as one range.
+// readRanges reads the stripes' units, merging adjacent ones into one range.
 func (t *operation) readRanges(ctx context.Context, src *source, list []*stripeFetch, buf []byte) error {
 	var ranges []frame.ReadRange
 	for _, w := range list {
@@ -184,7 +182,7 @@ func (t *operation) readRanges(ctx context.Context, src *source, list []*stripeF
 	return t.Remote.Read(ctx, src.addr, src.ref, ranges, buf)
 }
 
-// note remembers that a source failed. Guarded, as sources are read side by side.
+// recordFailure records a source's error. It takes mu because sources are read concurrently.
 func (t *operation) recordFailure(src *source, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -14,9 +14,9 @@ type source struct {
 	ref     frame.ShardRef
 	device  layout.DeviceID
 	addr    string
-	suspect bool // a part of it may be wrong
-	failed  bool // it did not answer: asked only when there is no other
-	refused int  // single blocks that it could not read since it last read anything
+	suspect bool // the leader marked it as possibly corrupt
+	failed  bool // unresponsive, or lacks the shard: used only as a last resort
+	refused int  // consecutive single-block reads that failed
 	corrupt bool // wrong bytes were found in it, or its server says that it is corrupt
 }
 
@@ -36,7 +36,7 @@ func (b *job) ref() frame.ShardRef {
 	return frame.ShardRef{ShardKey: b.spec.Key, Generation: b.spec.Generation}
 }
 
-// goal is what the seal says of the shard.
+// targetSeal returns the target shard's part of the seal.
 func (b *job) targetSeal() stripe.ShardSeal { return b.seal.Shards[b.spec.Key.Shard] }
 
 // jobOf reads a request. Error: InvalidArgument.

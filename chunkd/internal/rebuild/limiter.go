@@ -14,7 +14,7 @@ const burst = 200 * time.Millisecond
 // Limiter limits work to a rate in bytes a second. The zero value has no limit.
 type Limiter struct {
 	mu   sync.Mutex
-	rate int64     // guarded by mu; 0: no ceiling
+	rate int64     // guarded by mu; 0: unlimited
 	next time.Time // guarded by mu: when the bytes taken so far are due
 }
 
@@ -25,7 +25,7 @@ func (p *Limiter) SetRate(rate int64) {
 	p.rate = rate
 }
 
-// Wait waits until n bytes are due. Error: ctx's.
+// Wait blocks until the rate allows n more bytes. If ctx ends first, it returns ctx's error.
 func (p *Limiter) Wait(ctx context.Context, n int64) error {
 	if wait := p.due(n, time.Now()); wait > 0 {
 		return task.Real.Sleep(ctx, wait)
@@ -33,7 +33,7 @@ func (p *Limiter) Wait(ctx context.Context, n int64) error {
 	return ctx.Err()
 }
 
-// due books n bytes and tells how long they must wait.
+// due reserves n bytes and returns how long the caller must wait.
 func (p *Limiter) due(n int64, now time.Time) time.Duration {
 	p.mu.Lock()
 	defer p.mu.Unlock()

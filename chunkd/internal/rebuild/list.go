@@ -8,11 +8,11 @@ import (
 	"strake/proto/stripe"
 )
 
-// listPage is how many bytes of headers one request asks for: a source charges
-// them as one piece, however few it has.
+// listPage is how many bytes of headers one request asks for. The source's scheduler charges the
+// full amount as one piece, even if the reply is shorter.
 const listPage = 64 << 10
 
-// sealed is one stripe of the agreed list, in which the target takes part.
+// sealed is a sealed stripe in which the target participates.
 type sealed struct {
 	header *stripe.Header
 	raw    []byte // the target's copy of the header

@@ -7,10 +7,10 @@ import (
 	"strake/internal/vfs"
 )
 
-// memory is the slabs of one batch. They are kept for the next ones: new ones cost more,
-// in page faults and clearing, than all else that is done with the bytes.
+// memory holds the buffers of one batch. Later batches reuse them, because faulting in and clearing
+// new ones costs more than all the other processing.
 type memory struct {
-	slabs *spare.Bytes // nil: none is kept, each is made
+	slabs *spare.Bytes // if nil, every buffer is newly allocated
 
 	mu   sync.Mutex
 	held [][]byte // guarded by mu
@@ -38,7 +38,7 @@ func (m *memory) release() {
 	m.held = nil
 }
 
-// aligned returns n bytes that a device can read into directly: buf's, if it has as many.
+// aligned returns n bytes that are aligned for direct I/O. It reuses buf if that is large enough.
 func aligned(buf []byte, n int) []byte {
 	if n > cap(buf) {
 		return vfs.AlignedBytes(n)

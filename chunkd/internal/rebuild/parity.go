@@ -49,15 +49,15 @@ func (w Work) CheckParity(ctx context.Context, r *pb.RebuildShard, compared func
 	return checks, err != nil && (why == errs.NotHere || why == errs.StaleGeneration), err
 }
 
-// compareBatch compares some stripes. Where wrong bytes keep one from being read,
-// the others are compared one by one. Error: a source that does not answer.
+// compareBatch checks the parity of some stripes. If corrupt data prevents reading the batch, it
+// checks the stripes one by one and skips the corrupt ones. It fails if a source is unresponsive.
 func (t *operation) compareBatch(ctx context.Context, list []sealed, mismatches []Mismatch, compared func(uint64)) error {
 	batch := make([]*stripeFetch, len(list))
 	var bytes int64
 	parity := t.spec.Geometry.ParityMask()
 	t.memory.release()
 	for i := range list {
-		// Parity counts as tried: what is compared must come from data alone.
+		// Mark parity as tried, so that only data shards are read.
 		batch[i] = &stripeFetch{sealed: list[i], units: make([][]byte, t.spec.Geometry.Shards()), tried: parity}
 		bytes += int64(list[i].header.Shape.Unit) * int64(list[i].header.Shape.Data.Count())
 	}

@@ -64,7 +64,7 @@ func (p *peers) do(ctx context.Context, addr string, call *transport.Call) error
 	return exchange(ctx, conn, call)
 }
 
-// exchange waits for one call, and closes the connection if it gives up.
+// exchange waits for one call. It closes the connection on timeout or cancellation.
 func exchange(ctx context.Context, conn transport.Conn, call *transport.Call) error {
 	done := make(chan struct{})
 	call.Request.Token, call.Request.Class = conn.Peer().Handle, layout.ClassBackground

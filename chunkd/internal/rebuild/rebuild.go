@@ -21,12 +21,12 @@ type operation struct {
 	stripes uint32
 
 	holes     map[layout.Seq][]int // blocks that could not be decoded, by stripe
-	firstHole error                // why not
+	firstHole error                // why the first hole could not be decoded
 
 	mu        sync.Mutex
-	queue     []*source // guarded by mu while sources are read: the first is asked first, see answered
+	queue     []*source // guarded by mu while sources are read: order of preference, see requeue
 	readBytes uint64    // guarded by mu while sources are read
-	last      error     // guarded by mu while sources are read: why one failed
+	last      error     // guarded by mu while sources are read: the latest source error
 }
 
 func newOperation(b *job, w Work) *operation {
@@ -100,7 +100,7 @@ func (t *operation) discard() {
 	}
 }
 
-// fill makes and writes the target's units of some stripes, batch by batch, and records them.
+// fill reconstructs and writes the target's units of some stripes in batches, then makes them durable.
 func (t *operation) fill(ctx context.Context, list []sealed) error {
 	for batch := range parts(list, batchBytes) {
 		if err := t.batch(ctx, batch); err != nil {
@@ -114,8 +114,7 @@ func (t *operation) fill(ctx context.Context, list []sealed) error {
 	return t.Device.Store.Record(t.ref(), units)
 }
 
-// parts cuts a list after each stripe that brings a part to so many bytes of data, or to
-// batchStripes.
+// parts splits a list. A part ends as soon as it has most bytes of data or batchStripes stripes.
 func parts(list []sealed, most int) iter.Seq[[]sealed] {
 	return func(yield func([]sealed) bool) {
 		from, bytes := 0, 0
@@ -131,7 +130,7 @@ func parts(list []sealed, most int) iter.Seq[[]sealed] {
 	}
 }
 
-// batch makes the target's units of some stripes, and writes them.
+// batch reconstructs and writes the target's units of some stripes.
 func (t *operation) batch(ctx context.Context, list []sealed) error {
 	units, err := t.make(ctx, list, t.inPlace)
 	if err != nil {
@@ -155,8 +154,8 @@ func (t *operation) batch(ctx context.Context, list []sealed) error {
 	return t.Device.Store.Fill(t.ref(), units, t.Device.slots(ctx))
 }
 
-// make makes the target's units of some stripes from the sources, and with own from what
-// the target has. They are there until it is called again.
+// make reconstructs the target's units of some stripes from the sources. If own is set, it also
+// uses the target's existing data. The units are valid until the next call.
 func (t *operation) make(ctx context.Context, list []sealed, own bool) ([]store.Unit, error) {
 	batch := make([]*stripeFetch, len(list))
 	target := t.spec.Key.Shard
@@ -187,7 +186,7 @@ func (t *operation) make(ctx context.Context, list []sealed, own bool) ([]store.
 	return units, nil
 }
 
-// throttle holds the task to the ceiling, unless it is urgent.
+// throttle applies the rate limit, unless the job is urgent.
 func (t *operation) throttle(ctx context.Context, n int) error {
 	if t.urgent {
 		return ctx.Err()
@@ -195,8 +194,7 @@ func (t *operation) throttle(ctx context.Context, n int) error {
 	return t.Pace(ctx, int64(n))
 }
 
-// unit returns the target's unit of a stripe; nil when it is right where it is, or
-// there is none.
+// unit returns the target's unit of a stripe, or nil if the unit is empty or already correct on the device.
 func (t *operation) unit(ctx context.Context, w *stripeFetch) ([]byte, error) {
 	target := t.spec.Key.Shard
 	switch {
@@ -210,14 +208,14 @@ func (t *operation) unit(ctx context.Context, w *stripeFetch) ([]byte, error) {
 	if err := t.encode(w, layout.Mask(0).With(target)); err != nil {
 		return nil, err
 	}
-	if !unitMatches(w.header, target, w.units[target]) { // wrong parity: other shards may do
+	if !unitMatches(w.header, target, w.units[target]) { // bad parity; other shards may decode correctly
 		w.units[target] = nil
 		return t.salvage(ctx, w)
 	}
 	return w.units[target], nil
 }
 
-// encode computes units from those at hand.
+// encode computes the units in want from the verified ones.
 func (t *operation) encode(w *stripeFetch, want layout.Mask) error {
 	coder, err := t.Coders.For(t.spec.Geometry)
 	if err != nil {
@@ -230,8 +228,8 @@ func (t *operation) encode(w *stripeFetch, want layout.Mask) error {
 	return coder.Reconstruct(w.units, w.have&^want, w.zero(), want)
 }
 
-// readOwn reads the shard's own units and marks the stripes whose bytes are
-// right: their records alone are looked at.
+// readOwn reads the target's existing units and marks the correct ones done. Those are not
+// rewritten, but their index records are still checked.
 func (t *operation) readOwn(ctx context.Context, batch []*stripeFetch) error {
 	var buf []byte
 	for _, w := range batch {

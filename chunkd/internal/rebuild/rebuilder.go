@@ -85,14 +85,13 @@ func (rb *Rebuilder) Claim(key layout.ShardKey) (end func(), err error) {
 	}, nil
 }
 
-// A rebuild looks so often, so far apart, whether its shard has come free.
+// A rebuild tries to claim its shard up to claimTries times, claimPause apart.
 const (
 	claimTries = 20
 	claimPause = 50 * time.Millisecond
 )
 
-// claimSoon retries Claim briefly, because a canceled rebuild of the shard may still be
-// ending.
+// claimWithRetry retries Claim briefly, because a canceled rebuild of the shard may still be ending.
 func (rb *Rebuilder) claimWithRetry(ctx context.Context, key layout.ShardKey) (end func(), err error) {
 	for range claimTries {
 		if end, err = rb.Claim(key); errs.KindOf(err) != errs.Busy || task.Real.Sleep(ctx, claimPause) != nil {

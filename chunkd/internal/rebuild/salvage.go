@@ -10,11 +10,11 @@ import (
 	"strake/proto/stripe"
 )
 
-// maxRefused is after how many unreadable blocks in a row a source is no longer read block
-// by block: more than a few sectors are gone.
+// maxUnreadable is the number of consecutive unreadable blocks after which a source is no longer
+// read block by block. Such a source has lost more than a few sectors.
 const maxUnreadable = 1024
 
-// keepDamaged keeps a unit that has wrong blocks, for its others.
+// keepDamaged keeps a unit with corrupt blocks, so that salvage can use its good ones.
 func (t *operation) keepDamaged(w *stripeFetch, shard layout.ShardIndex, unit []byte) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -47,7 +47,7 @@ func (r *rows) add(shard layout.ShardIndex, row int, blocks []byte) {
 	}
 }
 
-// good returns the shards of which a row has a block.
+// good returns the shards that have a verified block in a row.
 func (r *rows) good(row int) (m layout.Mask) {
 	for s, b := range r.blocks[row] {
 		if b != nil {
@@ -57,9 +57,9 @@ func (r *rows) good(row int) (m layout.Mask) {
 	return m
 }
 
-// salvage decodes the target's unit row by row, as a reader does: damage in more than m
-// units loses nothing unless it meets in a row. Rows that no source can help with become
-// w.holes, if the job allows that and every source has answered.
+// salvage decodes the target's unit row by row, as a reader does. Damage in more than m units loses
+// nothing unless it is in the same row. Rows that cannot be decoded become w.holes, if the job
+// allows that and every source has answered.
 func (t *operation) salvage(ctx context.Context, w *stripeFetch) ([]byte, error) {
 	r, target := t.collect(ctx, w), t.spec.Key.Shard
 	if err := ctx.Err(); err != nil {

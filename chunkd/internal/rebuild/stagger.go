@@ -9,19 +9,19 @@ import (
 const (
 	// staggerOver is the time over which the first rebuilds of a server are spread.
 	staggerOver = 2 * time.Second
-	// staggerAfter is after how long without a new one they count as the first again.
+	// staggerAfter is how long no rebuild must arrive before the next ones are staggered again.
 	staggerAfter = time.Minute
 )
 
-// stagger keeps the rebuilds that one loss sets off in the whole cell from beginning in the
-// same moment. Each connects, lists and finds new memory before any scheduler has seen a
-// piece of it. The zero value is ready; safe for concurrent use.
+// stagger spreads out the starts of the rebuilds that one failure triggers across the cell. Each of
+// them connects, lists and allocates memory before any scheduler can throttle it. The zero value is
+// ready; safe for concurrent use.
 type stagger struct {
 	mu          sync.Mutex
 	first, last time.Time // guarded by mu
 }
 
-// delay is how long a rebuild that comes now should wait.
+// delay returns how long a rebuild that arrives now should wait.
 func (s *stagger) delay(now time.Time) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()

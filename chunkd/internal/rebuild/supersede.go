@@ -9,17 +9,16 @@ import (
 	"strake/proto/frame"
 )
 
-// A device holds one generation of a shard. One that was marked lost and came back
-// holds an older one than the placement's, and keeps it until the segment is whole
-// without it. When it is the only device left for a shard that was lost meanwhile,
-// the older generation has to make way first. So has a damaged shard that can't be
-// repaired in its place, when no other device is left for it.
+// A device holds only one generation of a shard. A device that was marked lost and came back holds an
+// older generation than the placement's, and keeps it until the segment is complete without it. If that
+// device is the only target left for a rebuild of the shard, the older generation must be deleted first.
+// The same applies to a damaged shard that cannot be repaired in place and has no other device to go to.
 
-// supersede deletes an older generation of the shard and creates the new one in its
-// place. It is deleted only after the whole new shard was made from the sources once,
-// and checked against its checksums: what is deleted is needed no more. No placement
-// names it, now or later, but one that counts it as lost: generations only rise. refused is why the new shard could
-// not be created, and the answer when there is no older generation.
+// supersede deletes an older generation of the shard and creates the new one. The deletion is safe:
+//  1. A dry run has reconstructed and verified the whole shard from the sources.
+//  2. Generations only increase, so no placement names the old one, now or later, except as lost.
+//
+// refused is the error from create. supersede returns it if there is no older generation.
 func (t *operation) supersede(ctx context.Context, refused error) error {
 	old, ok := t.older()
 	if !ok {
@@ -34,8 +33,8 @@ func (t *operation) supersede(ctx context.Context, refused error) error {
 	return t.create()
 }
 
-// reopen gives up a data file that has lost its name, once that is shown to be needed no
-// more. Until then it may be what readers live on.
+// reopen drops an open data file that was removed or replaced. Readers may depend on that file, so
+// a dry run must first show that the sources can supply every block.
 func (t *operation) reopen(ctx context.Context) error {
 	if err := t.Device.Store.CheckFile(t.ref()); errs.KindOf(err) != errs.Corrupt {
 		return nil
@@ -46,9 +45,9 @@ func (t *operation) reopen(ctx context.Context) error {
 	return t.Device.Store.Reopen(t.ref())
 }
 
-// dryRun makes the whole shard from the sources alone, and writes nothing. It fails if
-// the sources cannot supply a block: the copy that is to be replaced may be the only one
-// with that block, even if its disk cannot read it at the moment.
+// dryRun reconstructs the whole shard from the sources alone, and writes nothing. It fails if the
+// sources cannot supply a block: the copy that is to be replaced may be the only one with that
+// block, even if its disk cannot read it at the moment.
 func (t *operation) dryRun(ctx context.Context) error {
 	list, err := t.list(ctx)
 	if err != nil {

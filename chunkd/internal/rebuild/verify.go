@@ -11,17 +11,15 @@ import (
 )
 
 const (
-	// verifyRead is the most that is read at once to be checked against headers, and
-	// verifyPage how many bytes of those are listed at once. Both fit a processor's cache,
-	// and keep it from requests for some tens of microseconds.
+	// verifyRead and verifyPage limit the bytes of data read, and of headers listed, in one step. Both
+	// fit in a CPU cache, and a step keeps the CPU from requests for only tens of microseconds.
 	verifyRead = 256 << 10
 	verifyPage = 32 << 10
 )
 
-// Verify checks every unit of a shard against its header. read reads the shard's
-// bytes from an offset on; units that lie next to each other are read together. n is
-// how many bytes were read, at where the first wrong one was found, or where those
-// begin that can't be read. Right bytes count only in a file that a restart would find.
+// Verify checks every unit of a shard against its header, and that a restart would find the data
+// file. It calls read for the shard's bytes, merging adjacent units. n is the number of bytes read.
+// After an error, at is the offset of the first corrupt block or of the failed read.
 func Verify(st Store, ref frame.ShardRef, read func(at layout.ShardOffset, buf []byte) error) (n int64, at layout.ShardOffset, err error) {
 	v := verifier{shard: ref.Shard, read: read}
 	for next := layout.Seq(1); next != 0 && err == nil; {
@@ -45,11 +43,11 @@ type verifier struct {
 	buf   []byte
 	done  int64 // bytes read
 
-	from layout.ShardOffset // where what was collected begins
-	crcs []uint32           // of its blocks
+	from layout.ShardOffset // offset of the collected blocks
+	crcs []uint32           // their expected checksums
 }
 
-// page takes a page of encoded headers.
+// page collects the units that a page of encoded headers describes.
 func (v *verifier) page(page []byte) (at layout.ShardOffset, err error) {
 	for len(page) > 0 {
 		h, size, err := stripe.Decode(page)
@@ -150,7 +148,7 @@ func (d *Device) VerifySealed(ctx context.Context, ref frame.ShardRef, seal *pb.
 	return err
 }
 
-// sealOfList returns what a seal would say of a shard's list.
+// sealOfList computes the seal of a shard's stripe list.
 func sealOfList(st Store, ref frame.ShardRef) (sum stripe.ShardSeal, err error) {
 	for next := layout.Seq(1); next != 0; {
 		var page []byte

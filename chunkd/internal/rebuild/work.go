@@ -16,11 +16,11 @@ import (
 type Work struct {
 	Device   *Device
 	Coders   *erasure.Set
-	Slabs    *spare.Bytes   // nil: none are kept
+	Slabs    *spare.Bytes   // buffer pool; may be nil
 	Yield    *yield.Yielder // may be nil
 	Remote   Remote
-	Pace     func(ctx context.Context, bytes int64) error // of what is written, unless it is urgent
-	Together func(list []func())                          // runs all, beside each other or not, and waits
+	Pace     func(ctx context.Context, bytes int64) error // rate limiter; urgent rebuilds skip it
+	Together func(list []func())                          // runs all, possibly concurrently, and waits
 }
 
 // Remote reads shards of other chunk servers.

@@ -7,8 +7,7 @@ import (
 	"strake/proto/frame"
 )
 
-// The life of a log file: free -> active (batches go there) -> full (waits for
-// the move) -> free.
+// A log file cycles through three states: free -> active (receives batches) -> full (awaits the mover).
 
 // OldestFull returns the full file with the lowest LSNs, once all its records are
 // published.
@@ -27,8 +26,8 @@ func (l *Log) OldestFull() *File {
 	return oldest
 }
 
-// Retire makes the active file full, so that a move takes it too. It waits for a batch that
-// is being written there: the move would free the file under it.
+// Retire marks the active file full, so that the mover empties it too. It waits for any batch in
+// flight, because the mover could otherwise free the file during that write.
 func (l *Log) Retire() {
 	l.writeMu.Lock()
 	defer l.writeMu.Unlock()
@@ -45,7 +44,7 @@ func (l *Log) LiveIn(f *File) []LiveRecord {
 	return slices.Clone(f.live)
 }
 
-// SetFreed raises the mark that the next batch of a move carries.
+// SetFreed advances the freed mark past f's records. The move's index batch then persists the mark.
 func (l *Log) SetFreed(f *File) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

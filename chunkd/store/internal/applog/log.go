@@ -15,14 +15,13 @@ import (
 )
 
 const (
-	FileCount = 8 // the log's bytes are divided among so many
-	// minRecordCharge bounds the number of records: a log file counts as full
-	// when it has a record for each so many bytes.
+	FileCount = 8 // number of files that the log is divided into
+	// minRecordCharge bounds the number of records: a file is full at size/minRecordCharge of them.
 	minRecordCharge = 2048
 )
 
-// LiveRecord is a record that a log file holds for a shard. It is a hint: the
-// shard's entries tell whether it is still needed.
+// LiveRecord identifies a record in a log file. It is only a hint: the shard's entries determine
+// whether the record is still needed.
 type LiveRecord struct {
 	Ref    frame.ShardRef
 	Offset layout.ShardOffset
@@ -37,52 +36,50 @@ const (
 	logFull                       // waits for the move
 )
 
-// File is one file of the log, of fixed length and written before its first
-// use, so that fdatasync has no length and no extents to write.
+// File is one file of the log. It has a fixed length and is zero-filled before its first use, so
+// that fdatasync has no metadata to write.
 type File struct {
 	Name string
 	File vfs.File
 	size int64
-	step int64 // batches begin at its multiples: format.LogStep to LogAlign
+	step int64 // alignment of batches, from format.LogStep to format.LogAlign
 
 	// Guarded by Log.mu:
 	state       logFileState
 	end         int64 // the next batch goes here
 	last        format.LSN
 	live        []LiveRecord
-	unpublished int // records whose shards do not know yet that they are here: see publish
+	unpublished int // written records for which Publish has not been called yet
 }
 
-// Log makes small appends durable: one write and one fdatasync for all
-// that wait, whatever their volumes. It never grows: when no file is free,
-// commit waits for the move.
+// Log makes small appends durable, with one write and one fdatasync for all waiting records of any
+// volume. It never grows: when no file is free, Commit waits for the mover.
 type Log struct {
 	fs        vfs.FS
 	dev       *device.Device
 	queue     device.Queue
 	key       [16]byte
-	wakeMover func() // asks for a move
+	wakeMover func() // requests a move
 
-	// writeMu is held across the write and its sync, on purpose: while one group
-	// is written the next forms in waiting.
+	// writeMu is deliberately held across a write and its sync. Meanwhile the next group forms in l.waiting.
 	writeMu sync.Mutex
 	buf     []byte // guarded by writeMu: the batch that is written
 
-	mu       sync.Mutex // guards all below
+	mu       sync.Mutex // guards all below, except that batch advances next under writeMu
 	freed    sync.Cond  // a file became free, or the move failed
 	waiting  *group
 	files    []*File
 	active   *File
 	next     format.LSN
-	durable  format.LSN // synced for sure up to here
-	freedLSN format.LSN // moved up to here
+	durable  format.LSN // records up to this LSN are known to be synced
+	freedLSN format.LSN // records up to this LSN have been moved
 	ready    bool       // everything of earlier incarnations was moved
-	moves    uint64     // attempts so far
-	moveErr  error      // of the last one
+	moves    uint64     // number of moves attempted
+	moveErr  error      // result of the last move
 	stopped  bool       // no more moves will come
 }
 
-// group is what one write makes durable.
+// group is a set of records that are committed together.
 type group struct {
 	records []*Record
 	done    chan struct{} // closed once err is set
@@ -138,7 +135,7 @@ func (l *Log) write(records []*Record) error {
 	return nil
 }
 
-// room returns the active file, one with space for a record, and where.
+// room returns an active file with need bytes free, and the write position. It may wait for the mover.
 func (l *Log) room(need int64) (*File, int64, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -184,9 +181,9 @@ func (l *Log) waitForMove() error {
 	return l.moveErr
 }
 
-// batch writes and syncs as many records as fit into f at pos, up to MaxRun. A
-// failed write latches: which LSNs are on the disk is then unknown, and the files
-// were written before, so that a disk that is merely full can't fail here.
+// batch writes and syncs as many records as fit into f at pos, up to MaxRun. A failed write fails
+// the device, because it is then unknown which LSNs are on the disk. The files are preallocated, so
+// a full disk cannot cause this.
 func (l *Log) batch(f *File, pos int64, records []*Record) (int, error) {
 	first, end, n := l.next, pos, 0
 	for ; n < len(records); n++ {
@@ -208,8 +205,7 @@ func (l *Log) batch(f *File, pos int64, records []*Record) (int, error) {
 	return n, nil
 }
 
-// put makes a batch durable: in one call, unless that would keep the device from others for
-// longer than a piece.
+// put writes a batch durably. It splits one that exceeds Queue.Piece, so that other I/O can interleave.
 func (l *Log) put(file vfs.File, batch []byte, pos int64) (err error) {
 	if len(batch) <= l.queue.Piece() {
 		l.queue.Turn(len(batch), func() { _, err = file.WriteDirect(batch, pos, !planted.Is(planted.AckBeforeFsync)) })
@@ -221,7 +217,7 @@ func (l *Log) put(file vfs.File, batch []byte, pos int64) (err error) {
 	return err
 }
 
-// assemble puts a batch together as it will stand in the log, padded to length.
+// assemble concatenates records into a batch, padded with zeros to length.
 func (l *Log) assemble(records []*Record, length int64) []byte {
 	if int64(len(l.buf)) < length {
 		l.buf = vfs.AlignedBytes(1 << bits.Len64(uint64(length-1)))
@@ -264,16 +260,15 @@ func (l *Log) Accepts(n int64) bool {
 	return l.ready && n <= l.files[0].size/2
 }
 
-// Marks is what a synced index batch says of the log.
+// Marks returns the freed and durable LSNs, which the store saves in every index batch.
 func (l *Log) Marks() (freed, durable format.LSN) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.freedLSN, l.durable
 }
 
-// Read reads a record and checks that it is the one that is meant, as a file may
-// be used again at any time. A read that fails is tried once more, because what
-// follows from a damaged record can't be taken back.
+// Read reads a record and checks its LSN, because the file may be reused at any time. It retries a
+// failed read once, because the store persists a doubt for an unreadable record.
 func (l *Log) Read(file *File, pos int64, lsn format.LSN, b []byte) (header, payload []byte, err error) {
 	_, err = file.File.ReadAt(b, pos)
 	if err != nil {

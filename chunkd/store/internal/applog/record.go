@@ -8,14 +8,14 @@ import (
 	"strake/proto/frame"
 )
 
-// Record is a small append between its arrival and its sync: laid out in memory
-// as it will stand in the log, so that the payload is copied once, on arrival.
+// Record holds a small append from its arrival until it is in the data file and the index. Bytes
+// has the log's layout, so the payload is copied into it once, on arrival.
 type Record struct {
 	Head  format.LogHead // LSN and First are set by the log
 	Ref   frame.ShardRef
 	Bytes []byte // the whole record, padding included
 	File  *File
-	Pos   int64 // file and pos are set by the log: where it went
+	Pos   int64 // offset in File; Commit sets both
 }
 
 func (r *Record) Length() int64 { return int64(len(r.Bytes)) }
@@ -29,13 +29,13 @@ func (r *Record) Payload() []byte {
 	return r.Bytes[at : at+r.Head.Payload]
 }
 
-// Pool keeps records for use again, by capacity: four classes for each power
-// of two, as they stay in memory for some time.
+// Pool recycles records by size class. Records stay in memory for some time, so it limits waste
+// with four classes for each power of two.
 type Pool struct {
 	classes [4 * 32]sync.Pool
 }
 
-// classOf returns the class that n bytes belong to, and what it holds.
+// classOf returns the size class for n bytes, and its capacity.
 func classOf(n int64) (class int, capacity int64) {
 	power := max(bits.Len64(uint64(n-1)), minPower)
 	step := int64(1) << (power - 3)

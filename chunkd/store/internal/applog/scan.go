@@ -13,7 +13,7 @@ import (
 	"strake/internal/vfs"
 )
 
-// check: the log keeps within its bound and its marks in order.
+// Check verifies that the log is within its size limit and that its marks are in order (I5).
 func (l *Log) Check() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -28,7 +28,7 @@ func (l *Log) Check() error {
 	return nil
 }
 
-// Found is a record that stands in the log.
+// Found is a record that Scan found in the log.
 type Found struct {
 	Head format.LogHead
 	File *File
@@ -36,16 +36,16 @@ type Found struct {
 	Err  error // what is wrong with its body
 }
 
-// Scan opens the log's files and gives all records above freed, by LSN. A file
-// is read at every LogStep, because a damaged head does not tell its length, and
-// an older record may stand between two batches; heads can't be forged.
+// Scan opens the log's files and returns all records above freed, in LSN order. It probes for a
+// head at every LogStep, because a damaged head has no reliable length and a stale record may lie
+// between two batches. This is safe because a payload cannot forge a head.
 func (l *Log) Scan(freed format.LSN) ([]Found, error) {
 	names, err := l.fs.List(device.LogDir)
 	if err != nil {
 		return nil, err
 	}
 	var records []Found
-	var b []byte // one file's bytes after another
+	var b []byte // reused for each file
 	for _, name := range names {
 		f := &File{Name: device.LogDir + "/" + name}
 		if f.File, err = l.fs.Open(f.Name); err != nil {
@@ -68,11 +68,11 @@ func (l *Log) Scan(freed format.LSN) ([]Found, error) {
 	return slices.CompactFunc(records, func(a, b Found) bool { return a.Head.LSN == b.Head.LSN }), nil
 }
 
-// OtherBuild is what to do about a record of another version.
+// OtherBuild is the error hint for a record of another format version.
 const OtherBuild = "start the build that wrote it"
 
-// scanFile returns a file's records above freed, b being its bytes. One of another
-// version is refused with Version: skipped, it would count as a write that never came.
+// scanFile returns the records above freed in b, the contents of f. A record of another format version
+// is a Version error, because skipping it would make a durable write look as if it had never arrived.
 func (l *Log) scanFile(f *File, b []byte, freed format.LSN) (records []Found, err error) {
 	for pos := int64(0); pos+format.LogHeadLen <= f.size; {
 		head, ok := format.DecodeLogHead(b[pos:], &l.key)
@@ -85,7 +85,7 @@ func (l *Log) scanFile(f *File, b []byte, freed format.LSN) (records []Found, er
 			continue
 		}
 		_, _, err := head.Body(b[pos:])
-		if errs.KindOf(err) == errs.Version { // its checksum holds: it is not torn, and not damaged
+		if errs.KindOf(err) == errs.Version { // the checksum matches, so it is neither torn nor damaged
 			return nil, errs.As(err, errs.Version, "read log %s", f.Name).(*errs.Error).WithHint(OtherBuild)
 		}
 		records = append(records, Found{head, f, pos, err})
@@ -99,9 +99,8 @@ func (l *Log) scanFile(f *File, b []byte, freed format.LSN) (records []Found, er
 	return records, nil
 }
 
-// read fills b from off on, a piece at a time. What can't be read is tried again in
-// short pieces, so that an unreadable place hides no more than itself, and then stays
-// zero: a missing record.
+// read fills b from offset off, piece bytes at a time. It retries a failed piece in shorter reads, so that a
+// bad sector hides little else. Bytes that still fail are left zero, and appear as missing records.
 func (f *File) read(b []byte, off int64, piece int) {
 	for at := 0; at < len(b); at += piece {
 		p := b[at:min(at+piece, len(b))]
@@ -112,21 +111,21 @@ func (f *File) read(b []byte, off int64, piece int) {
 	}
 }
 
-// shortRead is how many bytes of the log one unreadable place may hide.
+// shortRead is how many bytes of the log one bad sector may hide.
 const shortRead = 64 << 10
 
-// Resume sets where LSNs go on. durable was learned from what followed; all
-// that was restored counts as durable from here on.
+// Resume restores the marks after a replay. durable is the highest LSN that the index or a later
+// batch shows to have been synced. New records get LSNs above all three arguments.
 func (l *Log) Resume(freed, durable, last format.LSN) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.freedLSN, l.durable, l.next = freed, max(durable, freed), max(last, durable, freed)+1
 }
 
-// Prepare readies the log for batches, once nothing of an earlier incarnation is left in
-// it: from then on an LSN that is missing below a later batch means damage, and
-// the LSNs of torn records must not count. It makes the files that are missing
-// or have another size; without space for them small appends go to data files.
+// Prepare readies the log for writes once all records of earlier incarnations have been moved. It
+// marks all earlier LSNs freed, or a later replay would mistake torn records for lost durable ones.
+// It also creates the files that are missing or have the wrong size. If there is no space for them,
+// the log stays closed and small appends go to the data files.
 func (l *Log) Prepare(size int64) error {
 	l.mu.Lock()
 	l.freedLSN, l.durable = l.next-1, l.next-1
@@ -169,8 +168,7 @@ func (l *Log) makeFile(name string, size int64) (*File, error) {
 	return &File{Name: name, File: f, size: size, step: f.Sector()}, nil
 }
 
-// writeZeros fills a new file and syncs it, so that later writes find their
-// blocks and length on the disk.
+// writeZeros fills and syncs a new file, so that later writes neither allocate blocks nor extend it.
 func writeZeros(f vfs.File, size int64) error {
 	b := make([]byte, min(size, 1<<20))
 	for at := int64(0); at < size; at += int64(len(b)) {

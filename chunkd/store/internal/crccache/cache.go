@@ -11,8 +11,8 @@ import (
 	"strake/proto/frame"
 )
 
-// SpanBlocks is how many blocks' checksums stand together in the cache: 64 KiB
-// of data, so that a miss among 4 KiB stripes reads at most 16 headers.
+// SpanBlocks is the number of block checksums in a cache entry. It covers 64 KiB of data, so that a
+// miss among 4 KiB stripes reads at most 16 headers.
 const (
 	SpanBlocks = 16
 	SpanBytes  = SpanBlocks * layout.BlockSize
@@ -22,8 +22,8 @@ const (
 // checksums change gets another version.
 type span struct {
 	version readcache.Version // 0: the span is free
-	index   uint32            // the first block over SpanBlocks
-	used    bool              // since the hand came by
+	index   uint32            // number of the first block, divided by SpanBlocks
+	used    bool              // CLOCK reference bit
 	crcs    [SpanBlocks]uint32
 }
 
@@ -31,7 +31,7 @@ type span struct {
 const DataPerByte = SpanBytes / int64(unsafe.Sizeof(span{}))
 
 const (
-	spanWays  = 4  // places where a span may stand
+	spanWays  = 4  // spans per set
 	spanLocks = 64 // sets share locks
 )
 
@@ -39,7 +39,7 @@ const (
 // pointers, so that its bound is exact and the garbage collector has no work.
 type Cache struct {
 	sets  [][spanWays]span
-	hands []uint8 // of each set: where the search for a victim goes on
+	hands []uint8 // each set's CLOCK hand, where the search for a victim resumes
 	locks [spanLocks]sync.Mutex
 }
 
@@ -102,7 +102,7 @@ func (c *Cache) Put(version readcache.Version, from layout.ShardOffset, crcs []u
 	}
 }
 
-// put stores a span in place of one that was not used lately, unless it is there.
+// put inserts a span unless it is cached already. It evicts one that was not used recently.
 func (c *Cache) put(s span) {
 	set, held := c.lock(s.version, s.index)
 	defer held.Unlock()
@@ -126,7 +126,7 @@ func (c *Cache) PutUnit(version readcache.Version, v *format.View) {
 	}
 }
 
-// CopyCRCs fills in what a header knows of dst, the checksums of the blocks from an offset on.
+// CopyCRCs copies v's checksums to dst where they overlap. dst[0] is for the block at offset from.
 func CopyCRCs(dst []uint32, from layout.ShardOffset, v *format.View) {
 	end := from + layout.ShardOffset(len(dst))*layout.BlockSize
 	for o := max(from, v.Offset); o < min(end, v.End()); o += layout.BlockSize {

@@ -21,13 +21,12 @@ type Name struct {
 
 func (n Name) Path() string { return device.ShardDir + "/" + format.ShardFileName(n.Key, n.Generation) }
 
-// File is an open data file. A file with un-synced bytes is retained by its
-// shard, so that the descriptor that learns of a failed write-back is the one
-// that is synced.
+// File is an open data file. A shard retains its file while it has unsynced bytes, so that the sync
+// uses the descriptor to which the kernel reports a failed write-back.
 type File struct {
 	vfs.File
 	name     Name
-	extended atomic.Bool // the file was given its full length
+	extended atomic.Bool // Extend has been called
 	// Guarded by its partition's lock:
 	refs       int
 	dead       bool  // the file was removed: close with the last reference
@@ -67,7 +66,7 @@ const partitionFiles, maxPartitions = 512, 32
 
 // partition holds the files whose names hash to it.
 type partition struct {
-	most  int // files; those in use are never closed
+	most  int // limit on open files; files in use are never closed
 	mu    sync.Mutex
 	open  map[Name]*File
 	idle  File // the ring's head; oldest first
@@ -167,7 +166,7 @@ func (c *Cache) release(f *File) []*File {
 	return h.trimLocked(h.most)
 }
 
-// closeAll ignores errors: what mattered was synced.
+// closeAll ignores errors, because all acknowledged data has been synced.
 func closeAll(files []*File) {
 	for _, f := range files {
 		_ = f.Close()
@@ -185,8 +184,7 @@ func (c *Cache) CloseIdle() {
 	}
 }
 
-// trimLocked drops idle files, oldest first, until at most so many files are open. It returns
-// them, to be closed.
+// trimLocked drops idle files, oldest first, down to a total of most. The caller must close them.
 func (h *partition) trimLocked(most int) (dropped []*File) {
 	for h.idles > 0 && len(h.open) > most {
 		oldest := h.idle.next

@@ -7,9 +7,9 @@ import (
 	"strake/internal/vfs"
 )
 
-// RunWriter writes small units to a data file, as many in each turn as the queue allows. Units that
-// lie one after another become one write: a parity shard of narrow stripes is one long run, while
-// in a data shard they leave holes.
+// RunWriter writes small units to a data file, as many per dispatch slot as the queue allows. It
+// merges adjacent units into one write. Narrow stripes form one long run in a parity shard, but
+// leave holes in a data shard.
 //
 // Even a single block is written directly. A dirty page beside another unit's direct write can make
 // the kernel fail the next sync.
@@ -17,8 +17,8 @@ type RunWriter struct {
 	file  *File
 	queue device.Queue
 	bufs  *spare.List[[]byte]
-	buf   []byte // the runs of the next turn, one after another; nil when there are none
-	room  int    // bytes that the next turn may still take
+	buf   []byte // the pending runs, concatenated; nil if there are none
+	room  int    // bytes that still fit in the next dispatch slot
 	runs  []vfs.Extent
 }
 
@@ -48,7 +48,7 @@ func (w *RunWriter) Add(off int64, unit []byte) error {
 	return nil
 }
 
-// begin prepares the next turn.
+// begin prepares the buffer for the next dispatch slot.
 func (w *RunWriter) begin() {
 	w.room = min(max(w.queue.Piece()&^(layout.BlockSize-1), layout.BlockSize), device.MaxRun)
 	if w.buf, _ = w.bufs.Get(); cap(w.buf) < w.room {

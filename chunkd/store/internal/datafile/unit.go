@@ -2,9 +2,8 @@ package datafile
 
 import "strake/internal/layout"
 
-// WriteUnit writes a large unit piece by piece. What was written of a unit that
-// fails is taken back, since the bytes that no stripe covers read as zeros;
-// should that fail too, the next unit at this place covers them.
+// WriteUnit writes a large unit in pieces. After an error it punches out the range, because bytes that
+// no stripe covers must read as zeros. If that fails too, the next unit at this offset overwrites them.
 func WriteUnit(file *File, p []byte, off int64, turns Turns) error {
 	err := WritePieces(file, p, off, turns)
 	if err != nil {
@@ -13,8 +12,8 @@ func WriteUnit(file *File, p []byte, off int64, turns Turns) error {
 	return err
 }
 
-// WritePieces writes p at off, each piece in its turn; without turns, at once. No
-// piece is being written any more when it returns.
+// WritePieces writes p at off, one piece per dispatch slot, or in one call if turns is nil. No
+// write is in flight when it returns.
 func WritePieces(file *File, p []byte, off int64, turns Turns) (err error) {
 	if turns == nil {
 		_, err = file.WriteDirect(p, off, false)
@@ -35,15 +34,14 @@ func WritePieces(file *File, p []byte, off int64, turns Turns) (err error) {
 	return err
 }
 
-// Turns gives a large unit its turns at the device, so that no unit stands before
-// others for longer than a piece takes. Used by one unit at a time.
+// Turns dispatches the pieces of a large unit to the device, so that the unit delays other requests
+// by at most one piece. It serves one unit at a time.
 type Turns interface {
-	// Piece is how many bytes the next piece should have at most.
+	// Piece returns the maximum size of the next piece, in bytes.
 	Piece() int
-	// Turn runs work on n bytes when its turn has come, or has it run: it may return
-	// while work of several calls is in flight. The error is that of a turn that did
-	// not come, or of earlier work.
+	// Turn runs work, which writes n bytes, in a dispatch slot. It may return while the work of
+	// several calls is in flight. It returns an error if it got no slot or if earlier work failed.
 	Turn(n int, work func() error) error
-	// Wait waits for all work, and gives the first error.
+	// Wait waits for all work and returns the first error.
 	Wait() error
 }

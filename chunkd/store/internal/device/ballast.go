@@ -23,7 +23,7 @@ type Ballast struct {
 	uuid   layout.UUID
 
 	size int64
-	mu   sync.Mutex // held across the I/O: it is given up once
+	mu   sync.Mutex // held across the I/O, so that the file is released only once
 	gone atomic.Bool
 }
 
@@ -40,7 +40,7 @@ func NewBallast(data *FS, logger *slog.Logger, uuid layout.UUID, limit int64) *B
 	return b
 }
 
-// Prepare makes the file when there is room, and finds out how things stand.
+// Prepare creates the file if it is missing or short. Without room for it, the ballast counts as released.
 func (b *Ballast) Prepare() error {
 	u, err := b.data.Usage()
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"strake/internal/errs"
 )
 
-// traffic is what a gate's bytes are counted as.
+// traffic is the category in which an FS counts written bytes.
 type traffic uint8
 
 const (
@@ -18,18 +18,16 @@ const (
 	traffics
 )
 
-// Device is what all gates of a store share: the latch and the counters.
+// Device holds what every FS of a store shares: the failure latch and the counters.
 //
-// The latch. After a failed fsync the kernel may mark the pages clean, and the
-// next fsync would succeed for bytes that are lost. So the first error of a
-// Sync or SyncDir latches here, at the one place that every call passes, and
-// from then on nothing reaches the disk any more, not even Pebble's background
-// work.
+// After a failed fsync the kernel may mark the pages clean, so the next fsync would succeed
+// although data was lost. The first error of a Sync or SyncDir is therefore latched here, where
+// every call checks it. From then on nothing reaches the disk, not even Pebble's background work.
 type Device struct {
 	failure        atomic.Pointer[errs.Error]
 	Failed         chan struct{} // closed by the first failure that is not Close
 	once           sync.Once
-	releaseReserve func() bool // gives up the reserve; true when the call may be tried again
+	releaseReserve func() bool // releases the ballast; reports whether to retry the call
 	CloseIdle      func()      // closes idle files
 
 	Written                     [traffics]atomic.Uint64
@@ -50,14 +48,14 @@ func (d *Device) Fail(err error) error {
 	return d.failure.Load()
 }
 
-// Refuse latches a reason that is not the disk's.
+// Refuse takes the device out of service for a reason other than a disk error.
 func (d *Device) Refuse(why error) {
 	if d.failure.CompareAndSwap(nil, &errs.Error{Op: "device", Kind: errs.Unavailable, Message: "is out of service", Cause: why, Hint: errs.HintOf(why)}) {
 		d.once.Do(func() { close(d.Failed) })
 	}
 }
 
-// Close refuses every later call, without calling it a failure.
+// Close makes all later calls return Closed. It does not close Failed.
 func (d *Device) Close() {
 	d.failure.CompareAndSwap(nil, errs.New(errs.Closed, "device", "the store is closed"))
 }

@@ -8,9 +8,8 @@ import (
 	"strake/internal/errs"
 )
 
-// Wrap gives an error of the disk its kind and says what was being done: a
-// full disk is NoSpace, a missing file Corrupt (the index says that it exists),
-// any other untyped error Unavailable. Typed errors keep their kind.
+// Wrap adds an operation and a kind to a disk error. A full disk is NoSpace, a missing file is Corrupt (the
+// index says that it exists), and any other untyped error is Unavailable. Typed errors keep their kind.
 func Wrap(err error, op string, args ...any) error {
 	var e *errs.Error
 	switch {
@@ -26,8 +25,7 @@ func Wrap(err error, op string, args ...any) error {
 	return errs.As(err, errs.Unavailable, op, args...)
 }
 
-// WrapRead is typed for reads: whatever the disk says, the bytes can't be had,
-// and the caller should use the other shards.
+// WrapRead is Wrap for reads. An untyped disk error becomes Corrupt, so that the caller uses other shards.
 func WrapRead(err error, op string, args ...any) error {
 	var e *errs.Error
 	if err == nil || errors.As(err, &e) {

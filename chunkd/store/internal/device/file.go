@@ -7,15 +7,14 @@ import (
 	"strake/internal/vfs"
 )
 
-// file is an open file behind a gate. Size, Named, Sector, Fd and Close pass unguarded.
+// file is an open file of an FS. Size, Named, Sector, Fd and Close skip the failure latch.
 type file struct {
 	vfs.File
 	fsys  *FS
-	dirty atomic.Int64 // bytes written that no sync or write-back was asked for
+	dirty atomic.Int64 // bytes written since the last Sync or StartWriteback
 }
 
-// Unguarded returns the file behind a gate, for a caller that checks the latch and counts its
-// reads itself.
+// Unguarded returns the file that an FS wraps. The caller must check Device.Err and count its own reads.
 func Unguarded(f vfs.File) vfs.File {
 	if guarded, ok := f.(*file); ok {
 		return guarded.File
@@ -72,7 +71,7 @@ func (f *file) WriteAt(p []byte, off int64) (int, error) {
 
 func (f *file) WritevAt(bufs [][]byte, off int64) (int, error) {
 	if drop, err := f.fsys.dropped(); drop {
-		return 0, err // Pebble, which is told of success, has no vectors
+		return 0, err // only Pebble needs a faked success, and it does not call WritevAt
 	}
 	n, err := f.File.WritevAt(bufs, off)
 	f.fsys.dev.Written[f.fsys.kind].Add(uint64(n))
@@ -131,8 +130,8 @@ func (f *file) PunchHole(off, n int64) error {
 	return f.fsys.mutate(func() error { return f.File.PunchHole(off, n) })
 }
 
-// discardFile is a file that the index makes after the device failed. The gate keeps
-// all calls from it but these.
+// discardFile stands in for a file that the index opens after the device has failed. The file
+// wrapper intercepts all methods but the ones below.
 type discardFile struct{ vfs.File }
 
 func (discardFile) Size() (int64, error)              { return 0, nil }

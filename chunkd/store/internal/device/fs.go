@@ -24,8 +24,7 @@ type FS struct {
 	Below vfs.FS
 	dev   *Device
 	kind  traffic
-	// queue gives syncs their turns, where not nil: those of the index, whose callers
-	// know nothing of turns.
+	// queue, if not nil, schedules syncs. It is set for the index, because Pebble is unaware of the scheduler.
 	queue Queue
 }
 
@@ -35,7 +34,7 @@ func (d *Device) Guard(fsys vfs.FS, kind traffic, queue Queue) *FS {
 	return &FS{Below: fsys, dev: d, kind: kind, queue: queue}
 }
 
-// turn runs work that has the device write n bytes.
+// dispatch runs work, which writes n bytes to the device, through the queue if there is one.
 func (g *FS) dispatch(n int64, work func()) {
 	if g.queue == nil {
 		work()
@@ -46,7 +45,7 @@ func (g *FS) dispatch(n int64, work func()) {
 
 var _ vfs.FS = (*FS)(nil)
 
-// dropped reports whether a mutation shall go nowhere, and what to answer.
+// dropped reports whether to skip a mutation because the device is out of service, and what to return.
 func (g *FS) dropped() (drop bool, err error) {
 	err = g.dev.Err()
 	if err != nil && g.kind == IndexTraffic {
@@ -93,9 +92,9 @@ func (g *FS) syncDir(path string) error {
 	return g.mutate(func() error { return g.dev.synced(g.Below.SyncDir(path)) })
 }
 
-// Create makes a manifest of the index durable at once, and Remove first makes
-// durable what is to stand in place of a marker: Pebble relies on a directory's
-// changes to become durable in their order, which vfs does not promise.
+// Create syncs the directory after it creates an index manifest, and Remove syncs it before it
+// removes a marker, so that the new marker is durable first. Pebble relies on directory changes
+// becoming durable in order, which vfs does not guarantee.
 func (g *FS) Create(path string) (vfs.File, error) {
 	var f vfs.File = discardFile{}
 	err := g.mutate(func() error {
@@ -114,19 +113,19 @@ func (g *FS) Create(path string) (vfs.File, error) {
 	return &file{File: f, fsys: g}, nil
 }
 
-// ordered: the directory change is one that must not overtake another.
+// ordered reports whether path is an index file whose name starts with prefix. See Create.
 func (g *FS) ordered(path, prefix string) bool {
 	return g.kind == IndexTraffic && strings.HasPrefix(path, IndexDir+"/"+prefix)
 }
 
-// Remove: see Create.
+// Remove removes a file. See Create for why it syncs before removing a marker.
 func (g *FS) Remove(path string) error {
 	if g.ordered(path, "marker.") {
 		if err := g.syncDir(IndexDir); err != nil {
 			return err
 		}
 	}
-	var absent error // the one mutation for which that is no failure of the device
+	var absent error // ErrNotExist, which in any other index mutation fails the device
 	err := g.mutate(func() error {
 		err := g.Below.Remove(path)
 		if errors.Is(err, fs.ErrNotExist) {
@@ -137,7 +136,7 @@ func (g *FS) Remove(path string) error {
 	return cmp.Or(err, absent)
 }
 
-// Open is a mutation to the index, which uses an old log again by it.
+// Open handles errors as a mutation does, because the index calls it to recycle an old log.
 func (g *FS) Open(path string) (vfs.File, error) {
 	f, err := g.open(path, g.Below.Open)
 	if err != nil && g.reported(err) == nil {

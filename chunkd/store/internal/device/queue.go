@@ -5,17 +5,16 @@ import (
 	"strake/internal/vfs"
 )
 
-// Queue is the device's scheduler for what the store does by itself: it writes
-// the log and the index and moves units, in pieces between which others get their
-// turns. (A large unit's turns are its Append's.) Safe for concurrent use.
+// Queue is the device's scheduler for the store's own writes: log, index and moves. They are split into pieces
+// so that other requests can interleave. Large units use Append.Turns instead. Safe for concurrent use.
 //
-// The store asks for a turn while it is in shards, for which work that was given a
-// turn may wait: no turn may be waited for without bound.
+// The wait for a dispatch slot must have a timeout. The store waits while it holds shards, and a
+// request that already has a slot may be waiting for one of those shards.
 type Queue interface {
-	// Piece is how many bytes one turn should write at most.
+	// Piece returns the most bytes to write in one dispatch slot.
 	Piece() int
-	// Turn runs work, which writes n bytes to the device, on the caller's goroutine
-	// when its turn has come, or when that has taken too long.
+	// Turn waits for a dispatch slot or the timeout. In either case it then runs work, which writes
+	// n bytes, on the caller's goroutine.
 	Turn(n int, work func())
 }
 
@@ -25,7 +24,7 @@ type Unqueued struct{}
 func (Unqueued) Piece() int           { return MaxRun }
 func (Unqueued) Turn(_ int, w func()) { w() }
 
-// WriteInTurns writes p past the page cache, each piece in its turn.
+// WriteInTurns writes p with direct I/O, one piece per dispatch slot.
 func WriteInTurns(q Queue, file vfs.File, p []byte, at int64) (err error) {
 	for len(p) > 0 && err == nil {
 		n := min(len(p), max(layout.BlockSize, q.Piece()&^(layout.BlockSize-1)))
@@ -35,7 +34,7 @@ func WriteInTurns(q Queue, file vfs.File, p []byte, at int64) (err error) {
 	return err
 }
 
-// LeastBatch is how many bytes are worth a sync of their own, however short pieces are.
+// LeastBatch is the fewest bytes that justify a separate sync, however small Queue.Piece is.
 const LeastBatch = 32 << 10
 
 // maxBatch is how much the index may write now before it is synced.

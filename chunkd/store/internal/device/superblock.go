@@ -27,8 +27,8 @@ func CreateSuperblock(fsys vfs.FS, sb format.Superblock) error {
 	return fsys.SyncDir(".")
 }
 
-// writeSlots writes and syncs one slot, then the other, so that at any time one
-// is whole, and afterwards both say the same: corruption of one loses nothing.
+// writeSlots writes and syncs one slot, then the other, so that a crash always leaves one intact.
+// Afterwards both are identical, so corruption of one loses nothing.
 func writeSlots(f vfs.File, sb format.Superblock) error {
 	sb.Write++
 	b := sb.AppendTo(nil)

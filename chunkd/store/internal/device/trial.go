@@ -6,8 +6,7 @@ import (
 	"strake/internal/vfs"
 )
 
-// Trial is a file without a name on the device, to measure it by. It holds no data
-// and is gone after Close, or after a crash.
+// Trial is an unlinked file for measuring the device. It holds no data, and Close or a crash frees it.
 type Trial struct {
 	file vfs.File
 	size int64
@@ -39,14 +38,14 @@ func (t *Trial) extend(size int64, enough func() bool) error {
 // Size is the file's length in bytes.
 func (t *Trial) Size() int64 { return t.size }
 
-// Write writes p, from vfs.AlignedBytes, at off, past the page cache where that can
-// be. After an error of a durable write the device answers no more.
+// Write writes p, which must come from vfs.AlignedBytes, at off. It uses direct I/O where possible.
+// An error in a durable write fails the device.
 func (t *Trial) Write(p []byte, off int64, durable bool) error {
 	_, err := t.file.WriteDirect(p, off, durable)
 	return err
 }
 
-// Read reads p at off, past the page cache where that can be.
+// Read reads p at off, with direct I/O where possible.
 func (t *Trial) Read(p []byte, off int64) error {
 	_, err := t.file.ReadDirect(p, off)
 	return err
@@ -55,5 +54,5 @@ func (t *Trial) Read(p []byte, off int64) error {
 // Sync makes durable what was written.
 func (t *Trial) Sync() error { return t.file.Sync() }
 
-// Close gives the file's room back.
+// Close frees the file's space.
 func (t *Trial) Close() error { return t.file.Close() }

@@ -7,10 +7,9 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 )
 
-// Engine is the ordered map below a device's index. Pebble is the real one. A
-// test may hand in its own (Options.Engine), over the same folder: it keeps the
-// contract, what is committed outlives a power cut included. All methods are
-// safe for concurrent use, except that Close must come last.
+// Engine is the ordered map that holds a device's index, normally Pebble. A test may supply its own
+// for the same directory (Options.Engine). It must keep the same contract, including that commits
+// survive a power cut. All methods are safe for concurrent use, except that Close must come last.
 type Engine interface {
 	// Get returns a key's value, which is valid until the closer is closed, or
 	// pebble.ErrNotFound.
@@ -19,7 +18,7 @@ type Engine interface {
 	NewIter(lower, upper []byte) (Iterator, error)
 	// NewBatch starts a batch of sets, deletes and range deletes.
 	NewBatch() *pebble.Batch
-	// Commit applies a batch whole; it is durable when Commit returns.
+	// Commit applies a batch atomically. The batch is durable when Commit returns.
 	Commit(b *pebble.Batch) error
 	Close() error
 }

@@ -16,13 +16,11 @@ import (
 	"strake/internal/vfs/pebblefs"
 )
 
-// Index is the store of records, on Pebble. Payloads stay out of it.
+// Index stores a device's records in Pebble. It holds no payloads.
 //
-// Pebble's mutations never fail in its eyes (see gate). Where it can't go on for
-// another reason, an index that is corrupted under a compaction, it tries again for ever,
-// calls Fatalf, and expects not to come back from that, or panics: each latches
-// the device's failure here, and commit looks at the latch before it says that
-// anything is durable.
+// Pebble never sees a failed write (see device.FS). On other errors, such as corruption during a
+// compaction, it retries forever, panics, or calls Fatalf and expects no return. Each of these
+// fails the device, and Commit checks the device before it reports a batch as durable.
 type Index struct {
 	Db  Engine
 	dev *device.Device
@@ -41,7 +39,7 @@ const (
 	// MemTablesBytes is the memtable in use and the one that Pebble keeps for the next. It counts
 	// them against its cache.
 	MemTablesBytes = 2 * memTableBytes
-	// indexSyncBytes is how much of a table is written at a time, in one turn.
+	// indexSyncBytes is how much of a table is written back in one dispatch slot.
 	indexSyncBytes = 64 << 10
 )
 
@@ -66,20 +64,20 @@ func Open(fsys vfs.FS, dev *device.Device, o *Config, fresh bool) (*Index, error
 	return &Index{Db: PebbleEngine{db}, dev: dev}, nil
 }
 
-// openPebbles opens Pebble, a new one twice.
+// openPebbles opens Pebble. It closes and reopens a new database.
 func openPebbles(fsys vfs.FS, dev *device.Device, o *Config, fresh bool) (*pebble.DB, error) {
 	opts := indexOptions(fsys, dev, o)
 	opts.MaxOpenFiles = o.OpenFiles
 	opts.ErrorIfNotExists = !fresh
 	defer func() {
-		if dev.Err() == nil { // else Pebble may still be at it
+		if dev.Err() == nil { // otherwise Pebble may still be using the cache
 			opts.Cache.Unref()
 		}
 	}()
 	db, err := openPebble(opts, dev)
 	if err == nil && fresh {
-		// A new Pebble begins its log before it raises its format, and without the
-		// sync offsets that tell corruption from a torn tail. The second log has them.
+		// A new database starts its first log before it raises its format. That log lacks the sync
+		// offsets that distinguish corruption from a torn tail. The second log has them.
 		if err = db.Close(); err == nil {
 			db, err = openPebble(opts, dev)
 		}
@@ -87,12 +85,11 @@ func openPebbles(fsys vfs.FS, dev *device.Device, o *Config, fresh bool) (*pebbl
 	return db, err
 }
 
-// openPebble gives up once the device failed, and then closes what may still be
-// opened.
+// openPebble returns early if the device fails. If Pebble still opens, it is closed in the background.
 func openPebble(opts *pebble.Options, dev *device.Device) (*pebble.DB, error) {
-	// Pebble's usual scheduler has a goroutine that an Open that fails leaves behind. It
-	// only looks whether more compactions at a time are allowed than before, and here it is
-	// always one. This is the same scheduler without it; each Open needs its own.
+	// A failed Open leaks the goroutine of Pebble's default scheduler. That goroutine only polls
+	// for a higher compaction concurrency, which is always one here. This is the same scheduler
+	// without the goroutine. Each Open needs its own.
 	opts = opts.Clone()
 	opts.Experimental.CompactionScheduler = pebble.NewConcurrencyLimitSchedulerWithNoPeriodicGrantingForTest()
 	var db *pebble.DB
@@ -151,7 +148,7 @@ func (x *Index) Close() error {
 	return errors.Join(x.Db.Close(), x.dev.Err())
 }
 
-// closeQuietly ends what Pebble runs, whatever it says of a failed device.
+// closeQuietly closes the engine of a failed device, ignoring errors and panics.
 func closeQuietly(db Engine) {
 	defer func() { _ = recover() }()
 	_ = db.Close()
@@ -266,8 +263,7 @@ func (x *Index) StripesOf(k layout.ShardKey, visit func(offset layout.ShardOffse
 	})
 }
 
-// DoubtsOf visits the stripes that were durable in a shard and are damaged
-// beyond their record.
+// DoubtsOf visits a shard's doubts: stripes that were durable, but whose log records were damaged.
 func (x *Index) DoubtsOf(key layout.ShardKey, visit func(offset layout.ShardOffset, seq layout.Seq, unit uint32) error) error {
 	it, err := x.KeysOf(format.KindDoubt, key)
 	if err != nil {
@@ -288,7 +284,7 @@ func Doubtful(key layout.ShardKey, seq layout.Seq) error {
 	return errs.New(errs.Corrupt, "", "stripe %d of shard %v was durable here and is damaged", seq, key)
 }
 
-// pebbleLogger hands Pebble's words on.
+// pebbleLogger forwards Pebble's errors to the store's logger.
 type pebbleLogger struct {
 	dev    *device.Device
 	logger *slog.Logger
@@ -300,7 +296,7 @@ func (l pebbleLogger) Errorf(format string, args ...any) {
 	l.logger.Warn("index reports an error", "err", fmt.Sprintf(format, args...))
 }
 
-// Fatalf latches. See index.
+// Fatalf fails the device instead of exiting. See Index.
 func (l pebbleLogger) Fatalf(format string, args ...any) {
 	_ = l.dev.Fail(fmt.Errorf("index: "+format, args...))
 }

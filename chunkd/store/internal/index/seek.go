@@ -50,8 +50,8 @@ func CheckRecord(key layout.ShardKey, offset layout.ShardOffset, seq layout.Seq,
 	return v, nil
 }
 
-// SeekSeq moves to the first stripe with a seq from `from` on. The keys are
-// sorted by offset; as seqs ascend with offsets (I4), it halves the offsets.
+// SeekSeq moves to the first stripe whose seq is at least from. Keys are sorted by offset and seqs
+// ascend with offsets (I4), so it does a binary search over offsets.
 func SeekSeq(it Iterator, key layout.ShardKey, length layout.ShardOffset, from layout.Seq) (ok bool, err error) {
 	seek := func(offset layout.ShardOffset, seq layout.Seq) (layout.ShardOffset, layout.Seq, bool) {
 		if !it.SeekGE(format.AppendStripeKey(nil, format.KindStripe, key, offset, seq)) {

@@ -13,16 +13,15 @@ import (
 	"strake/proto/stripe"
 )
 
-// CheckLogs looks for corruption in Pebble's write-ahead logs before Pebble reads
-// them. Pebble takes a damaged chunk for the torn end of a log unless a chunk in
-// a later 32 KiB block says that its place was synced; so corruption in the last block
-// would silently drop synced batches: stripes, and fences. This check looks at
-// every byte behind the damage. If the very last chunk is corrupted, nothing tells.
-// The same holds for the batch before it if the last one followed at once: Pebble
-// reports a sync before it updates the offset that it writes into new chunks.
+// CheckLogs looks for corruption in Pebble's write-ahead logs before Pebble reads them. Pebble treats a
+// damaged chunk as a torn tail unless a chunk in a later 32 KiB block shows that its offset was synced.
+// Corruption in the last block would thus silently drop synced stripes and fences. CheckLogs searches
+// every byte after the damage for such a chunk. It cannot detect corruption of the very last chunk. The
+// same holds for the batch before it if the last one followed at once: Pebble reports a sync before it
+// updates the offset that it writes into new chunks.
 //
-// A log is a row of chunks that do not cross blocks of 32 KiB. A chunk, of the
-// encodings 9 to 12 (Pebble's record package, frozen by its format version):
+// A log is a sequence of chunks that do not cross 32 KiB blocks. Chunks of encodings 9 to 12 have
+// this layout (Pebble's record package, frozen by its format version):
 //
 //	 0  4  CRC32C of all from byte 6 on, rotated and offset
 //	 4  2  length of the payload
@@ -82,8 +81,8 @@ const (
 	chunkCRCStartAt = 6
 )
 
-// corruptChunk finds the first invalid chunk, and a valid one after it which says
-// that the place of the first was synced.
+// corruptChunk finds the first invalid chunk. damaged reports whether a later valid chunk shows
+// that it had been synced.
 func corruptChunk(b []byte, log uint32) (at int, damaged bool) {
 	for at < len(b) {
 		left := min(chunkBlock-at%chunkBlock, len(b)-at)
@@ -121,7 +120,7 @@ func chunkAt(b []byte, log uint32) (n int, synced uint64, ok bool) {
 	return n, le.Uint64(b[11:]), c+chunkCRCOffset == le.Uint32(b)
 }
 
-// isTrailer: a closed log ends with a chunk that bears the next number.
+// isTrailer reports whether b starts with the last chunk of a closed log, which has the next log number.
 func isTrailer(b []byte, log uint32) bool {
 	return len(b) >= chunkTrailer && binary.LittleEndian.Uint32(b[7:]) == log+1
 }

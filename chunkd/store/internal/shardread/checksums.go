@@ -12,7 +12,7 @@ import (
 	"strake/proto/frame"
 )
 
-// visitor is shown a stripe's header, decoded and encoded. Both are valid only during the call.
+// visitor receives a stripe's header, decoded and encoded. Both are valid only during the call.
 type visitor func(v *format.View, header []byte)
 
 // Headers returns the encoded headers of the stripes with bytes in the ranges, by offset.
@@ -71,7 +71,7 @@ func (r *Reader) rangeCRCs(sh *Pinned, g frame.ReadRange, dst []uint32) ([]uint3
 		return dst, nil
 	}
 	load, final := g, sh.Row.State == format.ShardFinalized
-	if final { // its holes are for good, so whole spans can be cached
+	if final { // its holes are permanent, so whole spans can be cached
 		load = crccache.Widen(g)
 	}
 	crcs := make([]uint32, load.Length/layout.BlockSize)
@@ -89,9 +89,8 @@ func (r *Reader) rangeCRCs(sh *Pinned, g frame.ReadRange, dst []uint32) ([]uint3
 	return append(dst, crcs[(g.Offset-load.Offset)/layout.BlockSize:][:g.Length/layout.BlockSize]...), nil
 }
 
-// cover visits the headers of all stripes with bytes in a range. First those in
-// memory and in the log, then the index: one that moves meanwhile is visited
-// twice, never missed.
+// cover visits the headers of all stripes that overlap a range. It visits those in memory and in the log
+// before the index, so a stripe that moves meanwhile may be visited twice but is never missed.
 func (r *Reader) cover(sh *Pinned, g frame.ReadRange, pending, indexed visitor) error {
 	end := g.Offset + layout.ShardOffset(g.Length)
 	if sh.Active != nil {

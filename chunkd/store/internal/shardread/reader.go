@@ -53,8 +53,8 @@ func (r *Reader) Pin(ref frame.ShardRef) (Pinned, error) {
 	return sh, nil
 }
 
-// fileOf gives the data file of a shard that nothing keeps from being deleted. A delete knows
-// only of those who have the file already: who opens it looks again.
+// fileOf returns the data file of a shard that may be deleted concurrently. A delete invalidates
+// only files that are already open, so after opening one fileOf checks that the shard still exists.
 func (r *Reader) fileOf(ref frame.ShardRef) (*datafile.File, error) {
 	name := datafile.Name{Key: ref.ShardKey, Generation: ref.Generation}
 	if file := r.Files.Share(name); file != nil {
@@ -93,7 +93,7 @@ func (r *Reader) check(row *shardtable.Row, g frame.ReadRange) error {
 	})
 }
 
-// Read fills dst with the ranges' bytes, past all caches, and returns their number.
+// Read concatenates the ranges into dst, bypassing all caches, and returns the number of bytes.
 func (r *Reader) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) (int, error) {
 	sh, err := r.Pin(ref)
 	if err != nil {
@@ -116,9 +116,8 @@ func (r *Reader) Read(ref frame.ShardRef, ranges []frame.ReadRange, dst []byte) 
 	return n, nil
 }
 
-// read reads one range. A unit may move from memory to the log to the data
-// file while it is read; drops counts the moves, and when one came between, the
-// range is read again.
+// read reads one range. A unit may move from memory or the log to the data file during the read.
+// Shard.Drops counts those moves, and read retries if it has changed.
 func (sh *Pinned) read(off layout.ShardOffset, p []byte) error {
 	if sh.Active == nil {
 		return sh.readFile(off, p)
@@ -151,9 +150,9 @@ func zeroPastEnd(p []byte, n int, err error) error {
 	return err
 }
 
-// overlay puts the units that are not in the data file over p. same is false
-// when one moved meanwhile. Units in memory are copied under the lock, as their
-// memory is used again once they are in the log; at most SmallAppend each.
+// overlay copies the units that are not in the data file over p. same is false if a unit moved
+// meanwhile. Units in memory are copied under the lock, because their buffers are reused once they
+// have moved to the data file. Each is at most SmallAppend bytes.
 func overlay(sh *shardtable.Shard, drops uint64, off layout.ShardOffset, p []byte) (same bool, err error) {
 	var few [4]shardtable.Entry
 	inLog := few[:0]

@@ -5,28 +5,28 @@ import (
 	"strake/internal/layout"
 )
 
-// account is the table's account at one moment.
+// account is a snapshot of the table's space totals.
 type account struct {
 	Charged, Stored int64
-	Removed         int64 // bytes of stored units that were taken out, ever
+	Removed         int64 // cumulative bytes of stored units that were removed
 	Shards          int
 }
 
-// Free is what is free for new shards, the reserve included, when the disk said so
-// much between two moments. It is never more than there is: what was written in
-// between is still counted as promised, and what was deleted as not yet gone.
+// Free returns the space available for new shards, including the reserve. disk is the file system's
+// free space, read between the snapshots before and now. Free never overestimates: bytes written in
+// between still count as reserved, and bytes deleted in between as not yet freed.
 func (before account) Free(disk uint64, now account) int64 {
 	return int64(disk) - (now.Charged - before.Stored) - (now.Removed - before.Removed)
 }
 
-// Account reads the account.
+// Account returns a snapshot of the space totals.
 func (t *Table) Account() account {
 	t.mu.RLock()
 	defer t.mu.RUnlock()
 	return t.sums()
 }
 
-// sums is account with mu held.
+// sums is Account for a caller that holds mu.
 func (t *Table) sums() account {
 	return account{Charged: t.Charged, Stored: t.Stored, Removed: t.removed, Shards: len(t.slots)}
 }
@@ -44,7 +44,7 @@ func (t *Table) Reserve(n int64, before account, diskFree, kept uint64) error {
 	return nil
 }
 
-// Unreserve undoes reserve.
+// Unreserve undoes Reserve.
 func (t *Table) Unreserve(n int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -12,7 +12,7 @@ func (r *Row) LengthBytes() layout.ShardOffset {
 	return layout.ShardOffset(r.Length) * layout.BlockSize
 }
 
-// RowOf returns the row of a record; what an open shard stores is counted apart.
+// RowOf returns the row for a record. Unless the shard is finalized, the caller counts Stored and Stripes.
 func RowOf(rec *format.Shard) Row {
 	return Row{
 		Volume: rec.Volume, Epoch: rec.Epoch, Fence: rec.Fence, Segment: rec.Key.Segment, Shard: rec.Key.Shard,
@@ -34,19 +34,18 @@ func (r *Row) Ref() frame.ShardRef {
 	return frame.ShardRef{ShardKey: r.Key(), Generation: r.Generation}
 }
 
-// Row is a shard at rest: 80 bytes without a pointer, so that 100,000 shards
-// cost a few MiB and the garbage collector nothing. With the map's 20 bytes an
-// entry it stays under 128 bytes a shard.
+// Row is the state kept for every shard. It has 80 bytes and no pointers, so 100,000 shards take a few MiB
+// that the garbage collector need not scan. With its 20-byte map entry, a shard takes under 128 bytes.
 type Row struct {
-	Version    readcache.Version // under which its blocks and checksums are cached; the Table sets it
+	Version    readcache.Version // cache key for its blocks and checksums; set by the Table
 	Volume     layout.VolumeID
-	Epoch      layout.Epoch // that allocated it
+	Epoch      layout.Epoch // the epoch that allocated the shard
 	Fence      layout.Epoch // refuse lower epochs; may be ahead of the disk
 	Segment    layout.SegmentID
-	Length     uint32 // promised, blocks
-	End        uint32 // finalized: where the last unit ends, blocks
-	Stored     uint32 // durable units, blocks
-	Stripes    uint32 // durable ones
+	Length     uint32 // reserved length, in blocks
+	End        uint32 // once finalized, the end of the last unit, in blocks
+	Stored     uint32 // size of the indexed units, in blocks
+	Stripes    uint32 // number of indexed stripes
 	Generation layout.Generation
 	Shard      layout.ShardIndex
 	Geometry   layout.Geometry
@@ -58,7 +57,7 @@ type Row struct {
 
 func (r *Row) Key() layout.ShardKey { return layout.ShardKey{Segment: r.Segment, Shard: r.Shard} }
 
-// MinEpoch is the lowest epoch that the shard answers to.
+// MinEpoch returns the lowest epoch that the shard accepts.
 func (r *Row) MinEpoch() layout.Epoch { return max(r.Epoch, r.Fence) }
 
 // Charge is what the shard costs in the device's account, in bytes: its full

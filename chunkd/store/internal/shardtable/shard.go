@@ -14,16 +14,16 @@ import (
 	"strake/proto/frame"
 )
 
-// entryState is where an entry stands on its way to the index.
+// entryState is an entry's progress toward the index.
 type entryState uint8
 
 const (
-	Writing entryState = iota // a large unit on its way to the data file
-	Written                   // whole, not synced: in the data file, or in buf when small
+	Writing entryState = iota // a large unit whose write to the data file is in flight
+	Written                   // complete but unsynced: in the data file, or in Record if small
 	Logged                    // durable in the append log
 )
 
-// Entry is a stripe that the index does not have yet. Its life:
+// Entry is a stripe that is not in the index yet. Its state transitions are:
 //
 //	large: writing -> written -> (fdatasync, index batch) -> gone
 //	small: written -> (log write, fdatasync) -> logged -> (move) -> gone
@@ -34,8 +34,8 @@ type Entry struct {
 	Unit      uint32
 	HeaderLen uint32 // length of the stripe header, bytes
 	State     entryState
-	File      *applog.File // logged: where
-	Pos       int64        // logged: where in file
+	File      *applog.File // Logged: the log file
+	Pos       int64        // Logged: the offset in File
 	LSN       format.LSN
 	Record    *applog.Record // small: the unit in memory; nil for one that a replay found in the log
 	Large     []byte         // large: the stripe header
@@ -43,8 +43,8 @@ type Entry struct {
 
 func (e *Entry) End() layout.ShardOffset { return e.Offset + layout.ShardOffset(e.Unit) }
 
-// InMemory reports whether the stripe header, and of a small unit the payload, is in
-// memory: of all but those that a replay found in the log.
+// InMemory reports whether the stripe header, and a small unit's payload, are in memory. It is
+// false only for entries that a replay restored from the log.
 func (e *Entry) InMemory() bool { return e.State != Logged || e.Record != nil }
 
 // HeaderBytes is the stripe header of an entry that is in memory.
@@ -57,30 +57,29 @@ func (e *Entry) HeaderBytes() []byte {
 
 // Shard is the in-memory state of a shard that is in use.
 //
-// Appends, syncs and the mover call Enter and run concurrently. A fence, finalize or delete
-// calls EnterExclusive, which blocks new callers and waits until Inflight is zero. It then
-// owns Entries, and does its I/O without holding Mu.
+// Large appends, syncs (Enter) and the mover (TryEnter) run concurrently and count in Inflight. A fence,
+// finalize, delete or repair calls EnterExclusive, which keeps new callers out and waits until Inflight is
+// zero. Only it can then change Entries, so it does its I/O without holding Mu. Reads are never excluded.
 type Shard struct {
 	Slot Slot
 	Ref  frame.ShardRef
 	refs int // guarded by table.mu
 
-	// SyncMu is held across the I/O of a sync, on purpose: syncs of one shard
-	// queue here, the first takes all that was written, the others find nothing
-	// left to do. Several are locked in the order of their keys.
+	// SyncMu is deliberately held across the I/O of a sync. Syncs of one shard queue here: the first
+	// takes all written units, and the others find them done. Multiple shards are locked in key order.
 	SyncMu sync.Mutex
 
 	Mu            sync.Mutex // guards all below; taken before table.mu
-	Changed       sync.Cond  // an entry left writing, inflight fell, exclusive ended
-	Exclusive     bool       // an exclusive caller is pending: all but the mover wait
-	exclusiveHeld bool       // and is
+	Changed       sync.Cond  // signaled when an entry leaves Writing, Inflight falls or Exclusive ends
+	Exclusive     bool       // exclusive access is pending or held: syncs wait and appends fail
+	exclusiveHeld bool       // exclusive access is held: the mover is kept out too
 	Inflight      int
 	Gone          bool    // deleted
 	Entries       []Entry // by (offset, seq)
-	TailKnown     bool    // tail is known
+	TailKnown     bool    // TailEnd and TailSeq are valid
 	TailEnd       layout.ShardOffset
-	TailSeq       layout.Seq     // end and last seq of what the index has
-	Drops         uint64         // times that units left memory or log for the data file
+	TailSeq       layout.Seq     // with TailEnd, the seq and end of the last indexed stripe
+	Drops         uint64         // number of small entries dropped; lets reads detect a move
 	Dirty         *datafile.File // retained while the data file holds un-synced units
 }
 
@@ -90,14 +89,14 @@ func newShard(i Slot, ref frame.ShardRef) *Shard {
 	return sh
 }
 
-// held reports whether the shard has a reason to stay active.
+// held reports whether the shard must stay active, because it has entries or unsynced data.
 func (sh *Shard) held() bool {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
 	return len(sh.Entries) > 0 || sh.Dirty != nil
 }
 
-// Search finds the place of a stripe among the entries. Called with mu held.
+// Search returns a stripe's position or insertion point in Entries. The caller holds Mu.
 func (sh *Shard) Search(offset layout.ShardOffset, seq layout.Seq) (i int, found bool) {
 	if n := len(sh.Entries); n > 0 {
 		if last := &sh.Entries[n-1]; last.Offset < offset || last.Offset == offset && last.Seq < seq {
@@ -111,7 +110,7 @@ func ByPlace(a, b Entry) int {
 	return cmp.Or(cmp.Compare(a.Offset, b.Offset), cmp.Compare(a.Seq, b.Seq))
 }
 
-// Drop removes the entries that gone selects. Called with mu held.
+// Drop removes the entries that gone selects. The caller holds Mu.
 func (sh *Shard) Drop(gone func(e *Entry) bool) {
 	kept := sh.Entries[:0]
 	for i := range sh.Entries {
@@ -128,7 +127,7 @@ func (sh *Shard) Drop(gone func(e *Entry) bool) {
 	}
 }
 
-// Enter lets a caller in that may run beside others.
+// Enter acquires shared access, after any exclusive caller has finished. Leave releases it.
 func (sh *Shard) Enter() error {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
@@ -201,7 +200,7 @@ func (sh *Shard) LoggedFrom(from layout.Seq) []Entry {
 	var list []Entry
 	for i := range sh.Entries {
 		if e := sh.Entries[i]; e.State == Logged && e.Seq >= from {
-			if e.Record != nil { // its memory is used again after the move
+			if e.Record != nil { // copy the header, because the record is reused after the move
 				e.Large, e.Record = slices.Clone(e.Record.Header()), nil
 			}
 			list = append(list, e)
@@ -210,7 +209,7 @@ func (sh *Shard) LoggedFrom(from layout.Seq) []Entry {
 	return list
 }
 
-// LoggedIn returns the entries that stand in a log file.
+// LoggedIn returns the entries whose records are in log file f.
 func (sh *Shard) LoggedIn(f *applog.File) []Entry {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
@@ -223,8 +222,7 @@ func (sh *Shard) LoggedIn(f *applog.File) []Entry {
 	return list
 }
 
-// Look tells the count of drops, and whether one unit outside the data file
-// covers the whole range.
+// Look returns Drops, and whether a single unit in memory or in the log covers the whole range.
 func (sh *Shard) Look(off layout.ShardOffset, n int) (drops uint64, covered bool) {
 	sh.Mu.Lock()
 	defer sh.Mu.Unlock()
@@ -246,7 +244,7 @@ func (sh *Shard) Filed(off layout.ShardOffset, n int) bool {
 	return true
 }
 
-// FirstAt finds the first entry that ends after off. Called with mu held.
+// FirstAt finds the first entry that ends after off. The caller holds Mu.
 func (sh *Shard) FirstAt(off layout.ShardOffset) int {
 	return sort.Search(len(sh.Entries), func(i int) bool { return sh.Entries[i].End() > off })
 }
@@ -259,8 +257,8 @@ type SyncWork struct {
 	Small []*applog.Record // for the log, ascending
 }
 
-// Unsynced takes a shard's work. The caller holds SyncMu, so that what is taken
-// is nobody else's.
+// Unsynced collects the shard's Written entries and takes over its reference to Dirty. The caller
+// holds SyncMu, so no other sync is working on them.
 func (sh *Shard) Unsynced() SyncWork {
 	w := SyncWork{Sh: sh}
 	sh.Mu.Lock()

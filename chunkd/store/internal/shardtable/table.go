@@ -25,9 +25,9 @@ type Table struct {
 	free    []Slot
 	used    int               // slots ever given out
 	active  map[Slot]*Shard   // with appends, or lately used
-	Charged int64             // sum of charge over all rows, and of what is being created
-	Stored  int64             // sum of stored over all rows, bytes
-	removed int64             // bytes by which stored ever fell
+	Charged int64             // sum of Row.Charge, plus reservations for creates in flight
+	Stored  int64             // sum of Row.Stored, in bytes
+	removed int64             // cumulative decrease of Stored, in bytes
 	version readcache.Version // the last one given out
 }
 
@@ -74,7 +74,7 @@ func (t *Table) Remove(i Slot) {
 	t.free = append(t.free, i)
 }
 
-// Update changes a row and keeps the account.
+// Update changes a row and adjusts the space totals.
 func (t *Table) Update(i Slot, change func(r *Row)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -147,8 +147,7 @@ func (t *Table) Pin(ref frame.ShardRef) (*Shard, error) {
 	return sh, nil
 }
 
-// PinActive is pin for a shard that may hold entries in memory; nil when it
-// doesn't.
+// PinActive is Pin for a shard that is already active. Any other shard has no entries, and it returns nil.
 func (t *Table) PinActive(i Slot, ref frame.ShardRef) *Shard {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -166,7 +165,7 @@ func (t *Table) Unpin(sh *Shard) {
 	sh.refs--
 }
 
-// maxActive bounds the shards that stay active without a reason.
+// maxActive is the number of active shards at which Pin starts to drop idle ones.
 const maxActive = 4096
 
 // shrink drops idle active shards when there are too many. mu is held. A shard without
