@@ -99,6 +99,10 @@ func (s *Store) syncShards(shards []*shardtable.Shard) error {
 		sh.SyncMu.Lock()
 		defer sh.SyncMu.Unlock()
 	}
+	// A sync that failed while this one waited took the dirty files along, so nothing would be left to fail on.
+	if err := s.dev.Err(); err != nil {
+		return err
+	}
 	work := make([]shardtable.SyncWork, len(shards))
 	for i, sh := range shards {
 		work[i] = sh.Unsynced()
