@@ -75,7 +75,7 @@ func (c RestoreCell) apply(t *machine, r *Result) error {
 	t.Cell.Restored = append(slices.Clone(t.Cell.Restored), gap)
 	t.Cell.Members = nil
 	t.Volumes.Copy().Scan(func(_ layout.VolumeID, v *Volume) bool {
-		if !v.Purged {
+		if !v.Purged || t.Newest(v.ID) != nil { // see AcquireLease.Hidden
 			t.skipEpochs(v.ID, c.AtUnixMs, r)
 		}
 		return true

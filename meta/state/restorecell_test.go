@@ -51,6 +51,31 @@ func TestARestoredStateUsesNothingTwice(t *testing.T) {
 	}
 }
 
+func TestARestoreSkipsTheEpochsOfABranchFromBeforeARollback(t *testing.T) {
+	s, old := New(), VolumeRef{ID: 1}
+	device := func(n byte) DeviceReport {
+		return DeviceReport{UUID: layout.UUID{1, n}, Total: 1 << 30, Incarnation: 1}
+	}
+	for i, c := range []Command{
+		FormCell{Cell: 1},
+		RegisterServer{UUID: layout.UUID{1}, DataAddress: "d", ControlAddress: "c", Domain: "a", Devices: []DeviceReport{device(1), device(2)}},
+		CreateVolume{ID: 1, Name: "v", SizeBytes: 1 << 20},
+		CreateSnapshots{ID: 2, Items: []SnapshotItem{{Volume: old, Name: "s"}}},
+		RollbackVolume{ID: 3, Volume: old, Snapshot: "s"},
+		RestoreCell{},
+	} {
+		if r := s.Apply(uint64(i+1), c); r.Err != nil {
+			t.Fatalf("%T: %v", c, r.Err)
+		}
+	}
+	if v, _ := s.View().Volume(old.ID); !v.Purged || v.Epoch < restoreEpochs {
+		t.Errorf("the next compaction could reuse an epoch of the lost cell: %+v", v)
+	}
+	if err := s.View().Check(); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestAnOlderLifeOfADirectoryIsNotRecorded(t *testing.T) {
 	s := New()
 	at := uint64(0)
