@@ -32,6 +32,7 @@ func TestTree(t *testing.T) {
 	check("PackagesAreSmall", rulePackagesAreSmall(all))
 	check("DependenciesAreTold", ruleDependenciesAreTold(all))
 	check("NothingIsPutOff", ruleNothingIsPutOff(all))
+	check("CommentsUseStandardTerms", ruleCommentsUseStandardTerms(all))
 	check("OnlyMainExits", ruleOnlyMainExits(all))
 	check("NoInit", ruleNoInit(all))
 	check("BugsArePlantedOnce", ruleBugsArePlantedOnce(all))
@@ -81,6 +82,7 @@ func TestEveryRuleCatches(t *testing.T) {
 		{"a long file", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", maxFileLines), ruleFilesAreShort, "501 lines"},
 		{"a large package", "ctl/x.go", "package ctl\n" + strings.Repeat("\n", maxPackageLines), rulePackagesAreSmall, "4001 lines"},
 		{"work put off", "ctl/x.go", "package ctl\n\n// " + unfinishedMark + ": later\n", ruleNothingIsPutOff, unfinishedMark},
+		{"a private term", "chunkd/store/x.go", "package store\n\n// A sync is under\n// way.\n", ruleCommentsUseStandardTerms, "in flight"},
 		{"a library exits", "ctl/x.go", "package ctl\nimport \"os\"\nfunc f() { os.Exit(1) }\n", ruleOnlyMainExits, "only main exits"},
 		{"a bug in the simulator", "e2e/sim/x.go", "package sim\nvar _ = planted.Is(planted.X)\n", ruleBugsArePlantedOnce, "in the simulator"},
 		{"a bug that is not planted", "internal/planted/bugs.go", "package planted\nconst X = 1\n", ruleBugsArePlantedOnce, "in 0 packages"},

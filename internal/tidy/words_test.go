@@ -3,6 +3,7 @@ package tidy
 import (
 	"fmt"
 	"go/ast"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -26,6 +27,32 @@ func ruleNothingIsPutOff(t *tree) (bad []string) {
 		for i, line := range strings.Split(text, "\n") {
 			if m := unfinished.FindString(line); m != "" {
 				bad = append(bad, fmt.Sprintf("%s:%d: %s: finish it, or open an issue", path, i+1, m))
+			}
+		}
+	}
+	return bad
+}
+
+// standardTerms maps words that comments must avoid to what they should say.
+var standardTerms = map[string]string{
+	"under way": "in flight", "anew": "again", "made again": "rebuilt", "remake": "rebuild", "rot": "corruption", "rots": "is corrupted",
+	"rotten": "corrupt", "patience": "timeout", "upkeep": "maintenance", "rouse": "wake", "nudge": "wake", "crew": "goroutines",
+	"census": "usage", "nobody": "no caller, no writer", "somebody": "a caller, a writer", "whoever": "the caller that", "whom": "which",
+}
+
+// plainPackages matches the packages in which a misread comment can lose data.
+var plainPackages = regexp.MustCompile(`^(chunkd|chunkd/(server|internal/rebuild)|(chunkd/store|client/internal/write|meta/state)(/.*)?)$`)
+
+// ruleCommentsUseStandardTerms matches only lower case, because some released names have these words.
+func ruleCommentsUseStandardTerms(t *tree) (bad []string) {
+	banned := regexp.MustCompile(`\b(` + strings.Join(slices.Sorted(maps.Keys(standardTerms)), "|") + `)\b`)
+	for _, f := range t.product() {
+		if !plainPackages.MatchString(f.dir) {
+			continue
+		}
+		for _, group := range f.ast.Comments {
+			for _, word := range banned.FindAllString(strings.Join(strings.Fields(group.Text()), " "), -1) {
+				bad = append(bad, t.at(group, "%q: use a standard term, such as %q", word, standardTerms[word]))
 			}
 		}
 	}
