@@ -15,6 +15,8 @@ WITH_SHARE = share=$$(mktemp -d) && trap 'rm -rf "$$share"' EXIT && export SOURC
 # Every target compiles with the flags of the released binary, so they share a build cache.
 export CGO_ENABLED = 0
 export GOFLAGS += -trimpath
+# By default the race detector maps fresh shadow memory for each large buffer, and sleeps at exit.
+export GORACE ?= clear_shadow_mmap_threshold=16777216 atexit_sleep_ms=0
 # The packages whose tests start strake processes, and wait on real time.
 PROCESS_TESTS = strake/e2e strake/e2e/quickstart strake/ctl/bench%
 # The packages with slow tests and no concurrency, in which the race detector can find nothing.

@@ -112,6 +112,9 @@ func (w apiWalk) visitNamed(where string, typ *types.Named) {
 }
 
 func TestUsersCanNameEveryTypeAndKind(t *testing.T) {
+	if testing.Short() {
+		t.Skip("compiles every dependency of the client")
+	}
 	public := publicPackages(t)
 	w := apiWalk{t, map[types.Type]bool{}, map[*types.Named]bool{}}
 	var all []types.Object

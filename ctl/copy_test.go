@@ -91,6 +91,9 @@ func pipeOf(t *testing.T, content []byte) string {
 }
 
 func TestHolesAndZerosReplaceOldContentAndTakeNoSpace(t *testing.T) {
+	if testing.Short() {
+		t.Skip("moves much data")
+	}
 	c := newCopyCell(t)
 	old := noise(10 << 20)
 	must(t, os.WriteFile("old", old, 0o644))
@@ -156,6 +159,9 @@ func TestHugeHolesTakeNoTime(t *testing.T) {
 }
 
 func TestImportCreatesTheVolumeAtTheSizeNeeded(t *testing.T) {
+	if testing.Short() {
+		t.Skip("moves much data")
+	}
 	c := newCopyCell(t)
 	data := noise(5<<20 + 1)
 	must(t, os.Mkdir("dir", 0o755))

@@ -86,6 +86,9 @@ func TestANameKeepsItsData(t *testing.T) {
 }
 
 func TestOnePercentOfScatteredBlocksMovesUnderTwo(t *testing.T) {
+	if testing.Short() {
+		t.Skip("moves much data")
+	}
 	inWorld(t, func(w *world) {
 		const size = 2 * chunk
 		w.tag("v@1", size, writes{0: random(1, size)})
@@ -286,6 +289,9 @@ func TestInterruptedRestoreResumes(t *testing.T) {
 }
 
 func TestCellThatFillsDuringARestore(t *testing.T) {
+	if testing.Short() {
+		t.Skip("moves much data")
+	}
 	inWorld(t, func(w *world) {
 		w.tag("v@1", 64*chunk, writes{0: random(1, chunk)})
 		w.create("v@1")

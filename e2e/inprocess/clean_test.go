@@ -28,6 +28,7 @@ func storedOf(t *testing.T, cell *client.Cell) uint64 {
 // TestWhatWasOverwrittenHereAndThereComesBack overwrites blocks of a volume at random,
 // so that no segment is without a live block, and cleans.
 func TestWhatWasOverwrittenHereAndThereComesBack(t *testing.T) {
+	long(t)
 	bubble(t, func(t *testing.T) {
 		const size = 48 * mib
 		c := start(t, Options{Client: unattended})
@@ -64,6 +65,7 @@ func TestWhatWasOverwrittenHereAndThereComesBack(t *testing.T) {
 // A writer that opens a volume and overwrites all of it counts what it overwrote as
 // garbage, though it had none of the map's pages when it wrote.
 func TestARootCountsWhatWasOverwrittenUnseen(t *testing.T) {
+	long(t)
 	bubble(t, func(t *testing.T) {
 		const size = 48 * mib
 		c := start(t, Options{Client: unattended})

@@ -105,6 +105,7 @@ func (h *chain) scan(t testing.TB, v *client.Volume, want []byte, piece int) uin
 // TestA64thCloneIsReadAsAVolumeOfItsOwn counts the calls that an open, single blocks and
 // long reads take of a chain of clones, and of a volume that was written alike.
 func TestA64thCloneIsReadAsAVolumeOfItsOwn(t *testing.T) {
+	long(t)
 	bubble(t, func(t *testing.T) {
 		c := start(t, Options{Direct: true, Client: unattended})
 		h := newChain(c)

@@ -83,6 +83,7 @@ func TestEqualChecksumsAreNotEqualData(t *testing.T) {
 }
 
 func TestTheDigestOfAThinVolumeReadsOnlyItsData(t *testing.T) {
+	long(t)
 	bubble(t, func(t *testing.T) {
 		c := start(t, Options{Chunkds: 3})
 		cell, small := volume(t, c, 64*mib, 2, 1)

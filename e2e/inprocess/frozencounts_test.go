@@ -24,6 +24,7 @@ func counting(t *testing.T) (cell *client.Cell, calls func(f func()) uint64) {
 // TestOpeningASnapshotAsksNoMoreOfALargerVolume opens snapshots of a volume with 512
 // extents in one segment, and of one with 16 times as many in eight.
 func TestOpeningASnapshotAsksNoMoreOfALargerVolume(t *testing.T) {
+	long(t)
 	bubble(t, func(t *testing.T) {
 		cell, calls := counting(t)
 		var asked []uint64

@@ -157,6 +157,7 @@ func TestTheTimeForRemovedVolumesIsASetting(t *testing.T) {
 }
 
 func TestReservedSpaceIsCheckedAndKept(t *testing.T) {
+	long(t)
 	bubble(t, func(t *testing.T) {
 		c, ctx := start(t, Options{Chunkds: 2, DiskBytes: 128 * mib}), t.Context()
 		cell := c.Dial()

@@ -69,6 +69,7 @@ func TestAnIdleVolumeIsPutBackInOrder(t *testing.T) {
 }
 
 func TestSharedBlocksAreNotReordered(t *testing.T) {
+	long(t)
 	bubble(t, func(t *testing.T) {
 		const half = 8 * mib
 		c := start(t, Options{Direct: true, Client: unattended})

@@ -277,6 +277,7 @@ func spoilers(d protoreflect.MessageDescriptor) (list []func(protoreflect.Messag
 }
 
 func TestMalformedRequestsOfATenantHarmNobodyElse(t *testing.T) {
+	long(t)
 	bubble(t, func(t *testing.T) {
 		c := start(t, Options{Chunkds: 3})
 		_, writer := furnish(t, c, "victim", "target")

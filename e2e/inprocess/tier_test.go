@@ -144,6 +144,7 @@ func TestEachTierAdmitsOnlyWhatItCanHold(t *testing.T) {
 }
 
 func TestReservationsAreAdmittedAgainstTheirTier(t *testing.T) {
+	long(t)
 	c := start(t, Options{Chunkds: 2}) // on real time, which a calibration measures
 	c.AddChunkdIn(layout.Warm)
 	c.AddChunkdIn(layout.Warm)

@@ -72,6 +72,7 @@ func TestATenantsVolumeWorksThroughItsWholeLife(t *testing.T) {
 }
 
 func TestTokensOutlastAMetadataOutage(t *testing.T) {
+	long(t)
 	bubble(t, func(t *testing.T) {
 		c := start(t, Options{TLS: true, Chunkds: 3, Timing: patient})
 		_, _, v := tenantVolume(t, c, "a")
