@@ -44,6 +44,9 @@ var found = []struct {
 	{101537, "the same, while the rebuild waited for a timeout"},
 	{103651, "the checker confused a shard that was rebuilt with holes and a complete one of the same generation on another device"},
 	{300895, "the checker heard of a flush before it heard that an earlier write was refused for lack of space"},
+	{12012454, "an origin rewrote its snapshots' maps for no gain, and its clones caught up with it, without end"},
+	{12016730, "the same"},
+	{12018107, "the same"},
 }
 
 func TestFoundSeedsPass(t *testing.T) {

@@ -238,6 +238,11 @@ func (c *Compactor) compactable(inUse map[layout.SegmentID]bool, head map[layout
 			}
 		}
 		out.Cloned = slices.ContainsFunc(c.holders(s), func(h *pb.HoldingSnapshot) bool { return h.Dependents > 0 })
+		// Each block of a rewritten page may take a whole row again. Catching up the clones starts another
+		// collection, so a rewrite that gains nothing would be repeated for ever.
+		if s.Map && out.Cloned && out.Stored <= out.Live.Bytes()*int64(out.Shards) {
+			continue
+		}
 		if !inUse[out.ID] && (withPages || !s.Map) {
 			list = append(list, out)
 		}
