@@ -20,7 +20,10 @@ func TestADeviceThatIsFull(t *testing.T) {
 	c := start(t, container.Options{Meta: 1, Chunkds: 7, Dirs: map[string]string{"chunkd-1": dir}})
 	l, fight := startLoad(t, c), startFight(t, c)
 	c.Note("fill the device of chunkd-1")
+	// A running server would release its reserve meanwhile, and Fill would take that too.
+	must(t, c.Chunkds[0].Pause(t.Context()))
 	must(t, fault.Fill(dir))
+	must(t, c.Chunkds[0].Resume(t.Context()))
 	l.progress(300)
 	must(t, fault.Free(dir))
 	l.progress(100)
