@@ -47,6 +47,7 @@ var found = []struct {
 	{12012454, "an origin rewrote its snapshots' maps for no gain, and its clones caught up with it, without end"},
 	{12016730, "the same"},
 	{12018107, "the same"},
+	{12015040, "the checker counted as garbage what a snapshot had held until the cleaning was over"},
 }
 
 func TestFoundSeedsPass(t *testing.T) {

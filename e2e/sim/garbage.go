@@ -23,6 +23,7 @@ func (s *Sim) cleanAll(x *workload.Script) {
 			return
 		}
 		s.Opened(v)
+		held := s.meta.view().FrozenSeq(h.ID)
 		r, rounds, err := v.Clean()
 		if err != nil || rounds > mostRounds {
 			s.Fail("garbage: volume %d: cleaning ended after %d rounds with %d bytes of garbage: %v", h.ID, rounds, r.Garbage, err)
@@ -30,13 +31,15 @@ func (s *Sim) cleanAll(x *workload.Script) {
 		if err := v.Close(); err != nil {
 			s.Fail("volume %d can't be closed after cleaning: %v", h.ID, err)
 		}
-		s.checkGarbage(h)
+		s.checkGarbage(h, held)
 		s.checkHeld(x, h)
 	}
 }
 
-// checkGarbage compares what a volume's own segments store with what its content needs.
-func (s *Sim) checkGarbage(h *oracle.History) {
+// checkGarbage compares what a volume's own segments store with what its content needs. It leaves
+// out what snapshots held when the cleaning began: a removed one goes as soon as its last clone is
+// flattened, which may be too late for this cleaning.
+func (s *Sim) checkGarbage(h *oracle.History, held layout.Seq) {
 	v := s.meta.view()
 	vol, _ := v.Volume(h.ID)
 	live := h.LiveBlocks()
@@ -45,7 +48,7 @@ func (s *Sim) checkGarbage(h *oracle.History) {
 	page, _ := v.SegmentsOfVolume(h.ID, 0, 0)
 	for i := range page {
 		g := &page[i]
-		if g.Map || g.Retired != 0 || g.State != state.Sealed && g.State != state.Finalized || g.Seal.First <= v.FrozenSeq(h.ID) {
+		if g.Map || g.Retired != 0 || g.State != state.Sealed && g.State != state.Finalized || g.Seal.First <= held {
 			continue
 		}
 		rounding += row

@@ -57,7 +57,7 @@ func (s *Sim) checkAllIsLive() {
 				s.Fail("garbage: segment %d of volume %d is retired and still there (map %v, %v)", g.ID, h.ID, g.Map, g.State)
 			}
 		}
-		s.checkGarbage(h)
+		s.checkGarbage(h, 0)
 	}
 	s.Rare("nothing left but what is live")
 }
