@@ -6,6 +6,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hanwen/go-fuse/v2/fuse"
+
 	"strake/client/dataset"
 	"strake/client/internal/ahead"
 	"strake/internal/layout"
@@ -42,13 +44,14 @@ type chunkKey struct {
 
 // chunk is an aligned part of a file that is being prefetched, or has been.
 type chunk struct {
+	key   chunkKey
 	buf   *[chunkBytes]byte
 	began time.Time
 	done  chan struct{} // closed when err is set
 	err   error
 
 	unread int // bytes; guarded by readAhead.mu
-	users  int // the prefetch, and reads that wait or copy; guarded by readAhead.mu
+	users  int // the prefetch, and reads that have not been answered; guarded by readAhead.mu
 }
 
 func newReadAhead(d *dataset.Dataset, begin func() (context.Context, context.CancelFunc)) *readAhead {
@@ -56,23 +59,36 @@ func newReadAhead(d *dataset.Dataset, begin func() (context.Context, context.Can
 		buffers: sync.Pool{New: func() any { return new([chunkBytes]byte) }}}
 }
 
-// read is like dataset.Dataset.ReadAt.
-func (a *readAhead) read(ctx context.Context, file dataset.Entry, p []byte, offset int64) (int, error) {
+// read returns len(p) bytes of a file, or fewer at its end. It uses p for those not prefetched.
+func (a *readAhead) read(ctx context.Context, file dataset.Entry, p []byte, offset int64) (fuse.ReadResult, error) {
 	if file.Size <= chunkBytes || offset >= file.Size {
-		return a.data.ReadAt(ctx, file, p, offset)
+		return a.readThrough(ctx, file, p, offset)
 	}
 	p = p[:min(int64(len(p)), file.Size-offset)]
 	a.follow(file, offset, len(p))
-	for done := 0; done < len(p); {
-		at := offset + int64(done)
-		part := p[done:min(len(p), done+chunkBytes-int(at%chunkBytes))]
-		if !a.take(ctx, chunkKey{file.ID, at / chunkBytes}, part, at%chunkBytes) {
-			_, err := a.data.ReadAt(ctx, file, p[done:], at)
-			return len(p), err
+	r := &reply{ahead: a, size: len(p)}
+	for len(p) > 0 {
+		at := int(offset % chunkBytes)
+		n := min(len(p), chunkBytes-at)
+		c := a.take(ctx, chunkKey{file.ID, offset / chunkBytes})
+		if c == nil {
+			if _, err := a.data.ReadAt(ctx, file, p, offset); err != nil {
+				r.Done()
+				return nil, err
+			}
+			r.parts = append(r.parts, p)
+			break
 		}
-		done += len(part)
+		r.chunks, r.parts = append(r.chunks, c), append(r.parts, c.buf[at:at+n])
+		p, offset = p[n:], offset+int64(n)
 	}
-	return len(p), nil
+	return r, nil
+}
+
+// readThrough is read without prefetching.
+func (a *readAhead) readThrough(ctx context.Context, file dataset.Entry, p []byte, offset int64) (fuse.ReadResult, error) {
+	n, err := a.data.ReadAt(ctx, file, p, offset)
+	return fuse.ReadResultData(p[:n]), err
 }
 
 // follow records a read, and starts the prefetches that should follow it.
@@ -110,24 +126,36 @@ func (a *readAhead) prefetch(file dataset.Entry, key chunkKey) {
 	if len(a.chunks) == maxChunks || a.chunks[key] != nil {
 		return
 	}
-	c := &chunk{buf: a.buffers.Get().(*[chunkBytes]byte), began: time.Now(), done: make(chan struct{}), users: 1,
+	c := &chunk{key: key, buf: a.buffers.Get().(*[chunkBytes]byte), began: time.Now(), done: make(chan struct{}), users: 1,
 		unread: int(min(chunkBytes, file.Size-key.index*chunkBytes))}
 	a.chunks[key] = c
 	a.running.Go(func() {
 		ctx, cancel := a.begin()
 		defer cancel()
-		_, c.err = a.data.ReadAt(ctx, file, c.buf[:], key.index*chunkBytes) // a reader fetches what has failed, and reports it
+		c.err = a.fetch(ctx, file, c) // a reader fetches what has failed, and reports it
 		close(c.done)
 		if c.err != nil {
-			a.release(key, c, chunkBytes)
+			a.release(c, chunkBytes)
 		} else {
-			a.release(key, c, 0)
+			a.release(c, 0)
 		}
 	})
 }
 
-// take fills p from a chunk, and reports whether it could.
-func (a *readAhead) take(ctx context.Context, key chunkKey, p []byte, at int64) bool {
+// fetch reads a chunk as a batch of two halves. For a single range the client would prefetch
+// too, and copy all data once more.
+func (a *readAhead) fetch(ctx context.Context, file dataset.Entry, c *chunk) error {
+	from := c.key.index * chunkBytes
+	n := min(chunkBytes, file.Size-from)
+	first, second := file, file
+	first.Offset, first.Size = file.Offset+from, n/2
+	second.Offset, second.Size = first.Offset+first.Size, n-first.Size
+	return a.data.ReadFiles(ctx, []dataset.Entry{first, second}, [][]byte{c.buf[:first.Size], c.buf[first.Size:]})
+}
+
+// take waits for a chunk, which the caller must release. It returns nil if the chunk is not
+// being prefetched, or that fails.
+func (a *readAhead) take(ctx context.Context, key chunkKey) *chunk {
 	a.mu.Lock()
 	c := a.chunks[key]
 	if c != nil {
@@ -135,24 +163,26 @@ func (a *readAhead) take(ctx context.Context, key chunkKey, p []byte, at int64) 
 	}
 	a.mu.Unlock()
 	if c == nil {
-		return false
+		return nil
 	}
-	defer a.release(key, c, len(p))
 	select {
 	case <-c.done:
-		return c.err == nil && copy(p, c.buf[at:]) == len(p)
+		if c.err == nil {
+			return c
+		}
 	case <-ctx.Done():
-		return false
 	}
+	a.release(c, 0)
+	return nil
 }
 
 // release ends one use of a chunk. The last one frees it, once the kernel has all of its data.
-func (a *readAhead) release(key chunkKey, c *chunk, read int) {
+func (a *readAhead) release(c *chunk, read int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	c.users--
 	if c.unread -= read; c.users == 0 && c.unread <= 0 {
-		delete(a.chunks, key)
+		delete(a.chunks, c.key)
 		a.buffers.Put(c.buf)
 	}
 }

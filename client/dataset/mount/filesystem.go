@@ -139,19 +139,19 @@ func (f *fileSystem) Open(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) 
 func (f *fileSystem) Flush(<-chan struct{}, *fuse.FlushIn) fuse.Status { return fuse.ENOSYS }
 
 func (f *fileSystem) Read(_ <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.ReadResult, fuse.Status) {
-	var n int
+	var result fuse.ReadResult
 	status := f.withNode(&in.InHeader, func(ctx context.Context, e dataset.Entry) (err error) {
 		read := f.ahead.read
 		if in.Flags&syscall.O_DIRECT != 0 { // the program chooses its own sizes
-			read = f.data.ReadAt
+			read = f.ahead.readThrough
 		}
-		n, err = read(ctx, e, buf[:in.Size], int64(in.Offset))
+		result, err = read(ctx, e, buf[:in.Size], int64(in.Offset))
 		return err
 	})
 	if status != fuse.OK {
 		return nil, status // go-fuse ignores the status if there is a result
 	}
-	return fuse.ReadResultData(buf[:n]), fuse.OK
+	return result, fuse.OK
 }
 
 func (f *fileSystem) OpenDir(_ <-chan struct{}, _ *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {

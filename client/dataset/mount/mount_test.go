@@ -180,9 +180,12 @@ func TestSequentialReadersShareLargePrefetches(t *testing.T) {
 	buf := make([]byte, 252<<10) // some reads span two chunks
 	for at := 0; at < len(data); at += len(buf) {
 		for i, file := range files {
-			n, err := a.read(t.Context(), file, buf, int64(at))
-			if want := data[i:][at:min(at+len(buf), len(data)-i)]; err != nil || !bytes.Equal(buf[:n], want) {
-				t.Fatalf("%s has other data at %d: %v", file.Name, at, err)
+			result, err := a.read(t.Context(), file, buf, int64(at))
+			must(t, err)
+			got, _ := result.Bytes(buf)
+			result.Done()
+			if want := data[i:][at:min(at+len(buf), len(data)-i)]; !bytes.Equal(got, want) {
+				t.Fatalf("%s has other data at %d", file.Name, at)
 			}
 		}
 	}
