@@ -48,6 +48,7 @@ var found = []struct {
 	{12016730, "the same"},
 	{12018107, "the same"},
 	{12015040, "the checker counted as garbage what a snapshot had held until the cleaning was over"},
+	{13000171, "a reader came and went between two plans, and the clone that it had kept from catching up stayed behind"},
 }
 
 func TestFoundSeedsPass(t *testing.T) {

@@ -3,6 +3,7 @@ package reconcile
 import (
 	"fmt"
 	"maps"
+	"time"
 
 	"strake/internal/layout"
 	"strake/meta/state"
@@ -76,6 +77,25 @@ func (p *Planner) SnapshotRemoved(view *state.View, f *state.Frozen) {
 	p.cleaning.outlived[f.Volume] = o
 }
 
+// SnapshotOpened notes that a reader has opened a snapshot, which keeps its branch and that one's
+// ancestors from being compacted. The reader may be gone before the next plan.
+func (p *Planner) SnapshotOpened(view *state.View, id layout.SnapshotID, now time.Duration) {
+	pl := &plan{p: p, view: view, now: now}
+	for f, ok := view.SnapshotByID(id); ok; {
+		v, _ := view.Volume(f.Volume)
+		pl.noteChange(&v)
+		f, ok = view.SnapshotByID(v.Origin)
+	}
+}
+
+// noteChange has a volume cleaned once more if its compactState changes during a cleaning. The
+// state may change back, and the janitor would not know.
+func (pl *plan) noteChange(v *state.Volume) {
+	if began, ok := pl.p.cleaning.began[v.ID]; ok && began.movable >= 0 && began != pl.compactState(v) {
+		pl.p.cleaning.began[v.ID] = compactState{movable: -1}
+	}
+}
+
 // Held says what snapshots hold of a volume.
 func (p *Planner) Held(view *state.View, id layout.VolumeID) layout.Held {
 	return view.HeldOf(id, p.cleaning.outlived[id])
@@ -104,9 +124,7 @@ func (pl *plan) cleans() {
 	page := pl.nextToClean()
 	for i := range page {
 		v := &page[i]
-		if began, ok := c.began[v.ID]; ok && began != pl.compactState(v) {
-			c.began[v.ID] = compactState{movable: -1} // it may change back, and the janitor would not know
-		}
+		pl.noteChange(v)
 		reason := pl.wantsCleaning(v)
 		if reason != "" {
 			delete(c.left, v.ID)

@@ -125,6 +125,7 @@ func (s *Server) OpenSnapshot(ctx context.Context, r *pb.OpenSnapshotRequest) (*
 	if err != nil || !ok {
 		return nil, err
 	}
+	s.leader.Planner.SnapshotOpened(view, f.ID)
 	s.tiering.NoteOpened(view, layout.SessionID(r.GetSession()), &f)
 	return &pb.OpenSnapshotReply{Open: s.openOut(view, &open), Snapshot: wire.SnapshotOut(view, &f)}, nil
 }

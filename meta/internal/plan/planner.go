@@ -75,6 +75,11 @@ func (c *Planner) SnapshotRemoved(view *state.View, f *state.Frozen) {
 	c.With(func(p *reconcile.Planner, _ time.Duration) { p.SnapshotRemoved(view, f) })
 }
 
+// SnapshotOpened records that a reader has opened a snapshot.
+func (c *Planner) SnapshotOpened(view *state.View, id layout.SnapshotID) {
+	c.With(func(p *reconcile.Planner, now time.Duration) { p.SnapshotOpened(view, id, now) })
+}
+
 // Held returns what snapshots hold of a volume.
 func (c *Planner) Held(view *state.View, id layout.VolumeID) (held layout.Held) {
 	c.With(func(p *reconcile.Planner, _ time.Duration) { held = p.Held(view, id) })
