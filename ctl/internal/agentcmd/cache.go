@@ -76,7 +76,7 @@ func (a *app) unpinCommand() *cobra.Command {
 	return a.withAgent(&cobra.Command{
 		Use: "unpin NAME@TAG", Short: "let the cache evict a pinned snapshot or tag", Args: cli.ExactArgs(1), Example: "  strake cache unpin imagenet@v1",
 	}, func(ctx context.Context, conn *agent.Conn, args []string) error {
-		name := withoutScheme(args[0])
+		name := a.NameForAgent(withoutScheme(args[0]))
 		if err := conn.Call(ctx, "cache.unpin", map[string]string{"name": name}, nil); err != nil {
 			return err
 		}
@@ -108,7 +108,7 @@ cache that is not pinned. With --pin it stays cached until 'strake cache unpin'.
 	cli.JobFlag(c)
 	c.Flags().String("class", "", "QoS class of the reads (default: the volume's)")
 	return a.withAgent(c, func(ctx context.Context, conn *agent.Conn, args []string) error {
-		result, err := a.prefetch(ctx, conn, withoutScheme(args[0]), *pin)
+		result, err := a.prefetch(ctx, conn, a.NameForAgent(withoutScheme(args[0])), *pin)
 		if err != nil {
 			return err
 		}

@@ -133,7 +133,7 @@ func (r removal) refuse(ctx context.Context, cell *client.Cell) error {
 	list = slices.DeleteFunc(list, func(c checkpoint.Info) bool {
 		return c.Held || r.step != checkpoint.All && c.Step != r.step || r.keep > 0 && !slices.Contains(surplus.Steps, c.Step)
 	})
-	op := "remove checkpoint " + r.run
+	op := "remove checkpoint " + cli.NameIn(cell, r.run)
 	if len(list) == 0 {
 		return errs.New(errs.NotFound, op, "no checkpoint matches").WithHint("held ones stay; list them with `strake checkpoint ls`; --yes still frees what failed saves have left")
 	}
@@ -159,5 +159,5 @@ func (a *app) carryOut(ctx context.Context, cell *client.Cell, r removal) (err e
 	} else {
 		steps, err = checkpoint.Remove(ctx, cell, r.run, r.step)
 	}
-	return a.printSteps(r.run, "removed", steps, err)
+	return a.printSteps(cell, r.run, "removed", steps, err)
 }

@@ -74,13 +74,13 @@ unless you hold them.`,
 			}
 			err = errors.Join(err, failure)
 		}
-		return a.printSteps(run, "undeleted", steps, err)
+		return a.printSteps(cell, run, "undeleted", steps, err)
 	})
 }
 
 // purge frees removed checkpoints, or says which it would.
 func (a *app) purge(ctx context.Context, cell *client.Cell, r removal, yes bool) error {
-	op := "purge checkpoint " + r.run
+	op := "purge checkpoint " + cli.NameIn(cell, r.run)
 	list, err := selectRemoved(ctx, cell, op, r.run, r.step, "")
 	steps := []int64{}
 	for _, c := range list {
@@ -95,11 +95,11 @@ func (a *app) purge(ctx context.Context, cell *client.Cell, r removal, yes bool)
 	if !yes && err == nil {
 		return errs.New(errs.InvalidArgument, op, "steps %v could no longer be undeleted", steps).WithHint("add --yes to free them")
 	}
-	return a.printSteps(r.run, "removed", steps, err)
+	return a.printSteps(cell, r.run, "removed", steps, err)
 }
 
 // printSteps reports what a command has done to some steps before it ended with err.
-func (a *app) printSteps(run, done string, steps []int64, err error) error {
+func (a *app) printSteps(cell *client.Cell, run, done string, steps []int64, err error) error {
 	if err != nil && len(steps) == 0 {
 		return err
 	}
@@ -108,7 +108,7 @@ func (a *app) printSteps(run, done string, steps []int64, err error) error {
 			fmt.Fprintln(w, "no checkpoint was", done)
 		}
 		for _, step := range steps {
-			fmt.Fprintf(w, "%s %s step %d\n", done, run, step)
+			fmt.Fprintf(w, "%s %s step %d\n", done, cli.NameIn(cell, run), step)
 		}
 	}))
 }

@@ -117,6 +117,7 @@ Import a directory:                   tar c DIR | strake volume import demo -`,
 	flags := root.PersistentFlags()
 	flags.StringVarP(&a.Format, "output", "o", "text", "output format: text or json")
 	flags.String("cell", "", "metadata servers, HOST:PORT[,HOST:PORT...], or etcd://HOST:PORT[,HOST:PORT...]/CELL (default "+DefaultCell+"; STRAKE_CELL)")
+	flags.String("tenant", "", "tenant to act for, and of names without one (default: the certificate's, else default; STRAKE_TENANT)")
 	flags.String("credentials", "", "directory with the certificate for TLS, or none (default ~/.config/strake/credentials, then "+identity.SystemDir+"; "+identity.Variable+")")
 	flags.Bool("trusted-fabric", false, "with TLS, leave the payload of data connections unencrypted if both ends agree (STRAKE_TRUSTED_FABRIC)")
 	flags.String("config", "", "configuration file (default "+defaultConfig+"; STRAKE_CONFIG)")
@@ -142,8 +143,10 @@ func (a *App) prepare(cmd *cobra.Command) (err error) {
 	if a.Format = strings.ToLower(a.Format); a.Format != "text" && a.Format != "json" {
 		return usageError{errs.New(errs.InvalidArgument, "", "unknown output format %q", a.Format).WithHint("use -o text or -o json")}
 	}
-	a.Config, err = loadConfig(cmd, os.Getenv)
-	return err
+	if a.Config, err = loadConfig(cmd, os.Getenv); err != nil {
+		return err
+	}
+	return a.checkTenantFlag()
 }
 
 // markBegin has a verb record that it runs, after the command line

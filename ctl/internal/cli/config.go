@@ -51,8 +51,8 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	c.Cell = c.choose(cmd.Flags(), getenv, "cell", strings.Join(texts(values.Cell), ","), DefaultCell)
 	c.Class = c.choose(cmd.Flags(), getenv, "class", strings.TrimSpace(values.Class), "")
 	c.Job = strings.TrimSpace(c.choose(cmd.Flags(), getenv, "job", "", ""))
-	// The --tenant flags of some commands have other meanings.
-	c.Tenant = c.choose(&pflag.FlagSet{}, getenv, "tenant", strings.TrimSpace(values.Tenant), "")
+	// Some commands have a --tenant of their own, with another meaning.
+	c.Tenant = strings.TrimSpace(c.choose(cmd.Root().PersistentFlags(), getenv, "tenant", values.Tenant, ""))
 	if err := c.chooseSecurity(cmd.Flags(), getenv, values); err != nil {
 		return c, err
 	}

@@ -124,7 +124,7 @@ func (a *app) openForMount(ctx, session context.Context, o mountOptions, f func(
 		}
 		options := agent.Options{Cell: a.Config.Cell, AnyCell: !a.CellChosen(), Job: cmp.Or(a.Config.Job, "mount"), Class: o.class,
 			SkipPrivate: true, WaitForAgent: true, Logger: a.Logger().With("dataset", o.name)}
-		switch shared, err := agent.OpenShared(ctx, o.name, options); {
+		switch shared, err := agent.OpenShared(ctx, a.NameForAgent(o.name), options); {
 		case err == nil: // the process ends with the mount, which closes the connections
 			d, err := dataset.Open(ctx, shared, dataset.Options{Name: o.name, CacheBytes: indexCacheBytes})
 			if err != nil {

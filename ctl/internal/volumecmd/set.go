@@ -31,6 +31,9 @@ Only an administrator can release it.`,
 			if !setsReserve && !setsEmergency {
 				return cli.Usagef("nothing to change: give --reserve-space or --emergency-reserve")
 			}
+			if setsEmergency {
+				args[0] = a.AsAdministrator(args[0])
+			}
 			return a.WithVolume(cmd.Context(), "set volume", args[0], func(ctx context.Context, cell *client.Cell) (err error) {
 				var v client.VolumeInfo
 				if setsEmergency {

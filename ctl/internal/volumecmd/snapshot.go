@@ -210,15 +210,16 @@ the volume has a writer, unless --force is given.`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := "roll back to " + args[0]
 			return a.withSnapshots(cmd.Context(), op, args, func(ctx context.Context, cell *client.Cell) error {
+				name := cli.NameIn(cell, args[0])
 				if !yes {
-					return errs.New(errs.InvalidArgument, op, "writes since the snapshot would leave the volume and be kept only in an automatic snapshot").WithHint("add --yes to roll back")
+					return errs.New(errs.InvalidArgument, "roll back to "+name, "writes since the snapshot would leave the volume and be kept only in an automatic snapshot").WithHint("add --yes to roll back")
 				}
-				v, kept, err := cell.RollbackVolume(ctx, args[0], force)
+				v, kept, err := cell.RollbackVolume(ctx, name, force)
 				if err != nil {
-					return cli.TakeOverHint(err, "snapshot rollback "+args[0]+" --yes")
+					return cli.TakeOverHint(err, "snapshot rollback "+name+" --yes")
 				}
 				return a.Print(map[string]any{"volume": v, "kept": kept}, func(w io.Writer) {
-					fmt.Fprintf(w, "rolled %s back to %s\n\n", v.Name, args[0])
+					fmt.Fprintf(w, "rolled %s back to %s\n\n", v.Name, name)
 					cli.Pairs(w, [][2]string{{"previous content:", kept.Name}})
 				})
 			})

@@ -127,10 +127,13 @@ func (a *app) volumeList() *cobra.Command {
 	c := &cobra.Command{
 		Use: "ls", Short: "list volumes", Args: cli.ExactArgs(0), Example: "  strake volume ls\n  strake volume ls --removed",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if tenant != "" && a.ConfinedTo() != "" {
+				a.Config.Tenant = tenant
+			}
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				if own := cell.Tenant(); own != "" && tenant != "" && tenant != own {
 					return errs.New(errs.PermissionDenied, "list the volumes of "+tenant, "this command acts for tenant %s", own).
-						WithHint("if your certificate names both, set STRAKE_TENANT=%s", tenant)
+						WithHint("use a certificate that names this tenant")
 				}
 				list, err := cell.Volumes(ctx, tenant, removed)
 				if err != nil {

@@ -27,7 +27,7 @@ func (a *app) volumeResize() *cobra.Command {
 				return err
 			}
 			return a.WithVolume(cmd.Context(), op, args[0], func(ctx context.Context, cell *client.Cell) error {
-				err := a.resize(ctx, cell, op, args[0], client.ResizeOptions{Size: bytes.WholeBlocks(), Shrink: yes, Overcommit: overcommit})
+				err := a.resize(ctx, cell, args[0], client.ResizeOptions{Size: bytes.WholeBlocks(), Shrink: yes, Overcommit: overcommit})
 				if err == nil && !a.JSON() {
 					bytes.NoteRounding(a.Out)
 				}
@@ -42,13 +42,13 @@ func (a *app) volumeResize() *cobra.Command {
 	return c
 }
 
-func (a *app) resize(ctx context.Context, cell *client.Cell, op, name string, o client.ResizeOptions) error {
+func (a *app) resize(ctx context.Context, cell *client.Cell, name string, o client.ResizeOptions) error {
 	old, err := cell.Volume(ctx, name)
 	if err != nil {
 		return err
 	}
 	if o.Size < old.Size && !o.Shrink {
-		return errs.New(errs.InvalidArgument, op, "the last %s of %s would be lost",
+		return errs.New(errs.InvalidArgument, "resize volume "+old.Name, "the last %s of %s would be lost",
 			layout.SizeText(uint64(old.Size-o.Size)), layout.SizeText(uint64(old.Size))).WithHint("add --yes to shrink the volume and discard that data")
 	}
 	v, err := cell.ResizeVolumeWith(ctx, name, o)
@@ -108,7 +108,7 @@ func (a *app) remove(ctx context.Context, cell *client.Cell, name string, id uin
 	}
 	keep, read := settings.KeepRemoved, tagsBeingRead(ctx, cell, &v)
 	if !yes {
-		return errs.New(errs.InvalidArgument, "remove volume "+name, "%s", lostWith(&v, keep)+beingReadText(read)).WithHint("add --yes to remove it")
+		return errs.New(errs.InvalidArgument, "remove volume "+v.Name, "%s", lostWith(&v, keep)+beingReadText(read)).WithHint("add --yes to remove it")
 	}
 	if before {
 		_, err = cell.PurgeVolume(ctx, name, v.ID)

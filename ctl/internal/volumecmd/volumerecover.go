@@ -36,7 +36,7 @@ shards than parity covers; it reports them, with the next steps.`,
 				return cli.Usagef("--yes requires --accept-loss-after SEQ, where SEQ is 0 or more")
 			}
 			return a.WithVolume(cmd.Context(), "recover volume", args[0], func(ctx context.Context, cell *client.Cell) error {
-				return a.recoverVolume(ctx, cell, args[0], o)
+				return a.recoverVolume(ctx, cell, cli.NameIn(cell, args[0]), o)
 			})
 		},
 	}
