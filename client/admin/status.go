@@ -28,6 +28,8 @@ type CellStatus struct {
 	Problems         []string       `json:"problems"`        // each makes the cell unhealthy; advice follows after a newline
 	Warnings         []string       `json:"warnings"`        // the same form; they do not affect Health
 	Tiers            []TierStatus   `json:"tiers,omitempty"` // empty while all devices are hot
+	// Tenant is set for a confined caller. Volumes, segments, and used and reserved bytes are then its own.
+	Tenant string `json:"tenant,omitempty"`
 }
 
 // MemberStatus is one metadata server.
@@ -79,7 +81,7 @@ func (c *Client) Status(ctx context.Context) (CellStatus, error) {
 		Cell: fmt.Sprintf("%016x", r.Cell), Health: "healthy", ServersUp: r.ServersUp, ServersDown: r.ServersDown,
 		Volumes: r.Volumes, Segments: r.Segments, SegmentsDegraded: r.SegmentsDegraded, SegmentsAtRisk: r.SegmentsAtRisk,
 		SegmentsLost: r.SegmentsLost, TotalBytes: r.TotalBytes, UsedBytes: r.UsedBytes, ReservedBytes: r.ReservedBytes, OtherBytes: r.OtherBytes,
-		Problems: append([]string{}, r.Problems...), Warnings: append([]string{}, r.Warnings...), Tiers: tiersFromPB(r.Tiers),
+		Problems: append([]string{}, r.Problems...), Warnings: append([]string{}, r.Warnings...), Tiers: tiersFromPB(r.Tiers), Tenant: r.Tenant,
 	}
 	for _, m := range r.Members {
 		s.Members = append(s.Members, MemberStatus{m.Address, m.Leader, m.Voter, m.Reachable, m.Lag})

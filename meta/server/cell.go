@@ -20,6 +20,9 @@ func (s *Server) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRep
 	if err != nil {
 		return nil, err
 	}
+	if tenant := tenancy.Of(ctx); tenant != "" {
+		return s.status.Tenant(view, tenant), nil
+	}
 	return s.status.Cell(view), nil
 }
 

@@ -48,11 +48,13 @@ func (s *Server) ListSegments(ctx context.Context, r *pb.ListSegmentsRequest) (*
 		return nil, err
 	}
 	id := layout.VolumeID(r.GetVolume())
-	if _, ok := view.Volume(id); !ok {
+	v, ok := view.Volume(id)
+	if !ok {
 		return nil, errs.New(errs.NotFound, "list segments", "volume %d does not exist", id)
 	}
 	page, more := view.SegmentsOfVolume(id, layout.SegmentID(r.GetAfter()), pageOf(r.GetMost()))
-	reply := &pb.ListSegmentsReply{More: more}
+	origin, _ := view.SnapshotByID(v.Origin)
+	reply := &pb.ListSegmentsReply{More: more, OriginVolume: uint64(origin.Volume), OriginSeq: uint64(origin.Seq)}
 	reply.Segments, reply.Servers = s.located(view, page)
 	return reply, nil
 }

@@ -80,7 +80,7 @@ func (a *app) unpinCommand() *cobra.Command {
 		if err := conn.Call(ctx, "cache.unpin", map[string]string{"name": name}, nil); err != nil {
 			return err
 		}
-		return a.Print(map[string]any{"name": name, "pinned": false}, func(w io.Writer) { fmt.Fprintln(w, "unpinned", name) })
+		return a.Print(map[string]any{"name": withoutScheme(args[0]), "pinned": false}, func(w io.Writer) { fmt.Fprintln(w, "unpinned", name) })
 	})
 }
 

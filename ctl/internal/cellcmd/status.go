@@ -67,12 +67,19 @@ func (a *app) noQuorum(ctx context.Context, err error) error {
 }
 
 func statusText(w io.Writer, s client.CellStatus) {
+	space := fmt.Sprintf("%s used, %s reserved and %s other of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.OtherBytes), layout.SizeText(s.TotalBytes))
+	scope := ""
+	if s.Tenant != "" {
+		scope = s.Tenant + "; the next three lines count only its data"
+		space = fmt.Sprintf("%s used and %s reserved, in a cell of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.TotalBytes))
+	}
 	cli.Pairs(w, [][2]string{
 		{"cell", s.Cell}, {"health", s.Health},
 		{"chunk servers", fmt.Sprintf("%d up, %d down", s.ServersUp, s.ServersDown)},
+		{"tenant", scope},
 		{"volumes", strconv.FormatUint(s.Volumes, 10)},
 		{"segments", fmt.Sprintf("%d: %d degraded, %d at risk, %d lost", s.Segments, s.SegmentsDegraded, s.SegmentsAtRisk, s.SegmentsLost)},
-		{"space", fmt.Sprintf("%s used, %s reserved and %s other of %s", layout.SizeText(s.UsedBytes), layout.SizeText(s.ReservedBytes), layout.SizeText(s.OtherBytes), layout.SizeText(s.TotalBytes))},
+		{"space", space},
 	})
 	tierTable(w, s.Tiers)
 	var rows [][]string

@@ -104,11 +104,11 @@ func dateText(t time.Time) string {
 // tone returns the CSS class for the state of a server, a device or a volume.
 func tone(state string) string {
 	switch state {
-	case "up", "open":
+	case "up", "open", "healthy":
 		return "good"
-	case "limping", "draining", "recovering", "impaired":
+	case "limping", "draining", "recovering", "impaired", "degraded":
 		return "warn"
-	case "down", "dead", "lost", "undecided":
+	case "down", "dead", "lost", "undecided", "at-risk":
 		return "bad"
 	}
 	return "plain"

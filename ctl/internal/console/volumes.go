@@ -22,7 +22,7 @@ func (p *page) volumes() []volumeRow {
 }
 
 func volumesView(p *page) any {
-	return paginate(p, "page", pageRows, filter(p.volumes(), func(v volumeRow) bool { return p.matches(v.Name, v.State, v.Class, v.Tier, v.Holder) }))
+	return paginate(p, "page", pageRows, filter(p.volumes(), func(v volumeRow) bool { return p.matches(v.Name, v.Health, v.State, v.Class, v.Tier, v.Holder) }))
 }
 
 type volumeDetail struct {

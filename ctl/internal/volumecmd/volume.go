@@ -164,13 +164,13 @@ func volumeTable(w io.Writer, list []client.VolumeInfo, removed bool) {
 			continue
 		}
 		rows = append(rows, []string{v.Name, layout.SizeText(uint64(v.Size)), fmt.Sprintf("%d+%d", v.K, v.M), v.Class,
-			v.State, liveColumn(v), layout.SizeText(v.StoredBytes), v.Holder})
+			v.State, liveColumn(v), layout.SizeText(v.StoredBytes), cmp.Or(v.Health, "-"), v.Holder})
 	}
 	if removed {
 		cli.Table(w, []string{"NAME", "ID", "SIZE", "STORED", "REMOVED (UTC)"}, rows)
 		return
 	}
-	cli.Table(w, []string{"NAME", "SIZE", "GEOMETRY", "CLASS", "STATE", "LIVE", "STORED", "WRITER"}, rows)
+	cli.Table(w, []string{"NAME", "SIZE", "GEOMETRY", "CLASS", "STATE", "LIVE", "STORED", "HEALTH", "WRITER"}, rows)
 }
 
 func (a *app) volumeShow() *cobra.Command {
@@ -196,7 +196,7 @@ func volumePairs(w io.Writer, v client.VolumeInfo) {
 		{"name", v.Name}, {"id", strconv.FormatUint(v.ID, 10)},
 		{"size", fmt.Sprintf("%s (%d bytes)", layout.SizeText(uint64(v.Size)), v.Size)},
 		{"geometry", fmt.Sprintf("%d+%d: up to %d of a segment's %d servers may be lost", v.K, v.M, v.M, v.K+v.M)},
-		{"class", v.Class}, {"tier", tierText(v)}, {"state", v.State}, {"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
+		{"class", v.Class}, {"tier", tierText(v)}, {"state", v.State}, {"health", v.Health}, {"undecided", v.Undecided}, {"blocked", v.Blocked}, {"writer", v.Holder},
 		{"epoch", strconv.FormatUint(v.Epoch, 10)},
 		{"segments", fmt.Sprintf("%d (%d unsealed)", v.Segments, v.Unsealed)},
 		{"live", liveText(v)},

@@ -75,10 +75,12 @@ func (rp *Reporter) checkBlocked(view *state.View, c *conditions) {
 		if v.Holder == 0 {
 			return
 		}
-		if w, ok := rp.Blocked.Of(v.ID, now); ok && w.Wait >= longBlocked {
-			c.problem(kindWritesBlocked, "writes to volume %s have been blocked %s", v.FullName(), w.Text(view))
-		}
-		rp.checkSlowed(view, v, c)
+		c.about(v.Tenant, func() {
+			if w, ok := rp.Blocked.Of(v.ID, now); ok && w.Wait >= longBlocked {
+				c.problem(kindWritesBlocked, "writes to volume %s have been blocked %s", v.FullName(), w.Text(view))
+			}
+			rp.checkSlowed(view, v, c)
+		})
 	})
 }
 

@@ -8,6 +8,7 @@ const (
 	kindAtRisk                = "segments_at_risk"
 	kindDegraded              = "segments_degraded"
 	kindBadShards             = "bad_shards"
+	kindBadParity             = "bad_parity"
 	kindRebuildStuck          = "rebuild_stuck"
 	kindRecoveryBlocked       = "recovery_blocked"
 	kindWritesBlocked         = "writes_blocked"
@@ -28,6 +29,7 @@ const (
 
 	kindWritesSlowed       = "writes_slowed"
 	kindEmergencyReserve   = "emergency_reserve"
+	kindServerReplaced     = "server_replaced"
 	kindNoServers          = "no_servers"
 	kindSingleHost         = "single_host"
 	kindSharedFileSystem   = "shared_file_system"
@@ -47,18 +49,29 @@ var (
 type conditions struct {
 	problems []condition // make the cell degraded: status exits 1
 	warnings []condition // leave its health alone
+	tenant   string      // during about
 }
 
 // condition is one finding. Its kind is a fixed word in snake_case, and becomes a
 // metric's label.
-type condition struct{ kind, text string }
+type condition struct {
+	kind, text string
+	tenant     string // that it concerns, and that may see it; empty: only administrators may
+}
+
+// about runs a check whose findings a tenant may see.
+func (c *conditions) about(tenant string, check func()) {
+	c.tenant = tenant
+	check()
+	c.tenant = ""
+}
 
 func (c *conditions) problem(kind, format string, args ...any) {
-	c.problems = append(c.problems, condition{kind, fmt.Sprintf(format, args...)})
+	c.problems = append(c.problems, condition{kind, fmt.Sprintf(format, args...), c.tenant})
 }
 
 func (c *conditions) warning(kind, format string, args ...any) {
-	c.warnings = append(c.warnings, condition{kind, fmt.Sprintf(format, args...)})
+	c.warnings = append(c.warnings, condition{kind, fmt.Sprintf(format, args...), c.tenant})
 }
 
 // summarize returns the texts of the first conditions of a list, and counts the rest.

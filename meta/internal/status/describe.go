@@ -48,17 +48,17 @@ func (rp *Reporter) Volume(view *state.View, v *state.Volume, full bool) *pb.Vol
 			exclusive += freed.Now + freed.Later
 		}
 		out.SnapshotBytes = max(out.SnapshotBytes, exclusive)
-		rp.addLoss(view, view.Lost(rp.Alive.Present), v, out)
+		rp.addHealth(view, rp.damage(view), v, out)
 	}
 	return out
 }
 
 // Volumes describes a page of volumes.
 func (rp *Reporter) Volumes(view *state.View, page []state.Volume) (list []*pb.Volume) {
-	lost := view.Lost(rp.Alive.Present)
+	d := rp.damage(view)
 	for i := range page {
 		list = append(list, rp.Brief(view, &page[i]))
-		rp.addLoss(view, lost, &page[i], list[i])
+		rp.addHealth(view, d, &page[i], list[i])
 	}
 	return list
 }

@@ -22,7 +22,8 @@ const maxExplained = 1 << 17
 func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeReply {
 	e := &explanation{view: view, up: rp.Alive.Up, v: &v, name: v.FullName()}
 	reply := &pb.ExplainVolumeReply{Volume: wire.VolumeOut(view, &v)}
-	rp.addLoss(view, view.Lost(rp.Alive.Present), &v, reply.Volume)
+	d := rp.damage(view)
+	rp.addHealth(view, d, &v, reply.Volume)
 	if w, ok := rp.Blocked.Of(v.ID, time.Now()); ok {
 		reply.Blocked = e.blocked(w)
 	}
@@ -30,7 +31,7 @@ func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeR
 		e.wrong(errs.HintOf(err), "writes that need more space are refused: %v", err)
 	}
 	e.recovery()
-	e.segments(reply.Volume)
+	e.segments(reply.Volume, d)
 	own, o := &conditions{}, rp.overview(view)
 	rp.checkSlowed(view, &v, own)
 	rp.checkHostsOf(view, o, &v, own)
@@ -39,7 +40,7 @@ func (rp *Reporter) Explain(view *state.View, v state.Volume) *pb.ExplainVolumeR
 		o.checkRoom(v.Tier, []layout.Geometry{v.Geometry}, own)
 	}
 	e.conditions(own, &o.placement)
-	e.damage(view.Lost(rp.Alive.Present))
+	e.damage(d.lost)
 	e.writer()
 	e.losses()
 	reply.Findings, reply.Healthy = slices.Concat(e.bad, e.warnings, e.good), len(e.bad) == 0
@@ -87,9 +88,9 @@ func (e *explanation) recovery() {
 	}
 }
 
-// segments counts the segments with missing shards, and the missing shards by server. The lost
-// segments come from the volume's description, which includes what a clone has inherited.
-func (e *explanation) segments(described *pb.Volume) {
+// segments counts the segments with missing shards, and the missing shards by server. described
+// and d include what a clone has inherited.
+func (e *explanation) segments(described *pb.Volume, d damage) {
 	var degraded, risk, lost, looked int
 	missing := map[layout.ServerID]int{}
 	for seg := range e.view.AllOfVolume(e.v.ID) {
@@ -109,14 +110,15 @@ func (e *explanation) segments(described *pb.Volume) {
 			degraded++
 		}
 	}
+	risk, degraded = max(risk, len(d.atRisk.Of(e.v))), max(degraded, len(d.degraded.Of(e.v)))
 	if described.Lost != "" {
 		e.wrong(described.LostHint, "%s", described.Lost)
 	}
 	if risk > 0 {
-		e.wrong("strake rebuild status", "%s no redundancy left", layout.CountText(risk, "segment has", "segments have"))
+		e.wrong("strake rebuild status", "%s", atRiskText(risk))
 	}
 	if degraded > 0 {
-		e.wrong("strake rebuild status", "%s missing a shard", layout.CountText(degraded, "segment is", "segments are"))
+		e.wrong("strake rebuild status", "%s", degradedText(degraded))
 	}
 	if lost+risk+degraded == 0 && described.Lost == "" {
 		e.well("all its segments have all their shards")

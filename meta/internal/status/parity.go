@@ -16,15 +16,9 @@ const badParityRemedy = "the data is readable, but has less redundancy than it s
 // checkParity reports wrong parity, with the volumes that it affects.
 func (rp *Reporter) checkParity(view *state.View, c *conditions) {
 	bad := view.BadParity()
-	all := bad.All()
-	if len(all) == 0 {
-		return
+	if all := bad.All(); len(all) > 0 {
+		c.problem(kindBadParity, "%s%s\n%s", badParityText(len(all)), inVolumes(bad), badParityRemedy)
 	}
-	text := badParityText(len(all))
-	if _, list := affected(bad); len(list) > 0 {
-		text += ", in " + names(list)
-	}
-	c.problem("bad_parity", "%s\n%s", text, badParityRemedy)
 }
 
 func badParityText(segments int) string {

@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"strake/internal/layout"
@@ -53,7 +54,7 @@ func (rp *Reporter) status(view *state.View) (*pb.StatusReply, *conditions) {
 	for _, srv := range view.Servers() {
 		if srv.Up && rp.Alive.Up(srv.ID) {
 			r.ServersUp++
-		} else {
+		} else if successor(view, &srv) == 0 {
 			r.ServersDown++
 		}
 	}
@@ -69,7 +70,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 		c.problem(kindLost, "%s", rp.cellLoss(view))
 	}
 	if r.SegmentsAtRisk > 0 {
-		c.problem(kindAtRisk, "%s no redundancy left", layout.CountText(r.SegmentsAtRisk, "segment has", "segments have"))
+		c.problem(kindAtRisk, "%s%s", atRiskText(int(r.SegmentsAtRisk)), inVolumes(rp.damage(view).atRisk))
 	}
 	if n := rp.unplaceable(); n > 0 && r.SegmentsDegraded > 0 { // the planner's count is from its last round
 		c.problem(kindRebuildStuck, "the rebuild is stuck: no device can take the missing shards of %s; add servers or devices", layout.CountText(n, "segment", "segments"))
@@ -94,7 +95,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 		c.problem(kindBadShards, "clients and scrubs found %s missing or corrupt since this server became leader", layout.CountText(n, "shard", "shards"))
 	}
 	if r.SegmentsDegraded > r.SegmentsAtRisk+r.SegmentsLost {
-		c.problem(kindDegraded, "%s missing a shard", layout.CountText(r.SegmentsDegraded, "segment is", "segments are"))
+		c.problem(kindDegraded, "%s", degradedText(int(r.SegmentsDegraded)))
 	}
 	return c
 }
@@ -118,13 +119,33 @@ func (rp *Reporter) checkServers(view *state.View, loss bool, c *conditions) {
 		c.warning(kindNoServers, "the cell has no chunk servers\nstart one: strake chunkd serve --help")
 	}
 	for _, srv := range servers {
-		switch {
+		switch next := successor(view, &srv); {
+		case next != 0:
+			c.warning(kindServerReplaced, "chunk server %d has no devices left, and server %d has taken its place\nremove it from the list: strake server rm %[1]d --yes", srv.ID, next)
 		case !srv.Up || !rp.Alive.Present(srv.ID):
 			c.problem(kindServerDown, "chunk server %d at %s is down%s", srv.ID, srv.DataAddress, afterServer(view, &srv, loss))
 		case !rp.Alive.Up(srv.ID):
 			c.problem(kindServerDown, "chunk server %d at %s has not sent a heartbeat to the new leader yet", srv.ID, srv.DataAddress)
 		}
 	}
+}
+
+// successor returns the server that has taken the place of one whose devices were all replaced,
+// or 0. A server's identity is on its drives, so with only new ones it joins as a new server.
+func successor(view *state.View, old *state.Server) layout.ServerID {
+	inService := func(id layout.DeviceID) bool {
+		d, _ := view.Device(id)
+		return !replaced(view, &d)
+	}
+	if old.Up || slices.ContainsFunc(old.Devices, inService) {
+		return 0
+	}
+	for _, s := range slices.Backward(view.Servers()) {
+		if s.ID > old.ID && (s.DataAddress == old.DataAddress || s.Domain == old.Domain) {
+			return s.ID
+		}
+	}
+	return 0
 }
 
 func (rp *Reporter) checkDevices(view *state.View, loss bool, c *conditions) {
@@ -183,7 +204,9 @@ func checkRecoveries(view *state.View, c *conditions) {
 	page, _ := view.Unrecovered(0, maxProblems)
 	for _, v := range page {
 		if v.Undecided != "" {
-			c.problem(kindRecoveryBlocked, "volume %s/%s can't be recovered: %s", v.Tenant, v.Name, v.Undecided)
+			c.about(v.Tenant, func() {
+				c.problem(kindRecoveryBlocked, "volume %s/%s can't be recovered: %s", v.Tenant, v.Name, v.Undecided)
+			})
 		}
 	}
 }

@@ -15,8 +15,6 @@ func (c *call) filter(reply proto.Message) {
 	switch r := reply.(type) {
 	case *pb.GetSegmentsReply, *pb.ListSegmentsReply, *pb.AllocateSegmentsReply:
 		return // large, and decided by their requests
-	case *pb.StatusReply:
-		c.filterStatus(r)
 	case *pb.ListReservationsReply:
 		r.Reservations = slices.DeleteFunc(r.Reservations, func(one *pb.Reservation) bool { return one.Tenant != c.tenant })
 	}
@@ -29,16 +27,6 @@ func (c *call) filter(reply proto.Message) {
 		}
 		return nil
 	})
-}
-
-// filterStatus keeps the state of the servers. Counts and problems would describe others' volumes.
-func (c *call) filterStatus(r *pb.StatusReply) {
-	usage, degraded := c.view.Usage(c.tenant), len(r.Problems) > 0
-	*r = pb.StatusReply{Cell: r.Cell, Members: r.Members, ServersUp: r.ServersUp, ServersDown: r.ServersDown,
-		ShardLength: r.ShardLength, TotalBytes: r.TotalBytes, Volumes: usage.Volumes, UsedBytes: usage.StoredBytes}
-	if degraded {
-		r.Problems = []string{"the cell needs an administrator's attention\nsee whether a volume of yours is affected: strake explain volume NAME"}
-	}
 }
 
 func (c *call) filterVolume(v *pb.Volume) {

@@ -11,7 +11,7 @@ type rule func(*call, proto.Message) error
 
 // rules has the RPCs that a confined caller may use. The table is immutable.
 var rules = map[string]rule{
-	pb.Meta_Status_FullMethodName:      unchecked, // see filter
+	pb.Meta_Status_FullMethodName:      unchecked, // its handler calls Of
 	pb.Meta_ListEvents_FullMethodName:  unchecked, // its handler calls Of
 	pb.Meta_ListClasses_FullMethodName: unchecked,
 	pb.Trust_GetTrust_FullMethodName:   unchecked,

@@ -108,16 +108,27 @@ type LostSegments struct {
 
 // Lost returns the segments with more than m missing shards. It costs the same as Health.
 func (v *View) Lost(up func(layout.ServerID) bool) LostSegments {
-	l := LostSegments{v, map[layout.VolumeID][]*Segment{}}
-	for s, n := range v.degraded(up, 2) { // m is at least 1
-		if n > s.Geometry.M {
-			l.by[s.Volume] = append(l.by[s.Volume], s)
+	_, _, lost := v.classify(v.degraded(up, 2)) // m is at least 1
+	return lost
+}
+
+// Damage returns the segments that miss fewer than m shards, exactly m, and more. It costs the same as Health.
+func (v *View) Damage(up func(layout.ServerID) bool) (degraded, atRisk, lost LostSegments) {
+	return v.classify(v.degraded(up, 1))
+}
+
+func (v *View) classify(missing iter.Seq2[*Segment, uint8]) (degraded, atRisk, lost LostSegments) {
+	sets := [3]map[layout.VolumeID][]*Segment{{}, {}, {}}
+	for s, n := range missing {
+		by := sets[1+cmp.Compare(n, s.Geometry.M)]
+		by[s.Volume] = append(by[s.Volume], s)
+	}
+	for _, by := range sets {
+		for _, list := range by {
+			slices.SortFunc(list, func(a, b *Segment) int { return cmp.Compare(a.ID, b.ID) })
 		}
 	}
-	for _, list := range l.by {
-		slices.SortFunc(list, func(a, b *Segment) int { return cmp.Compare(a.ID, b.ID) })
-	}
-	return l
+	return LostSegments{v, sets[0]}, LostSegments{v, sets[1]}, LostSegments{v, sets[2]}
 }
 
 // All lists the segments by volume and ID.

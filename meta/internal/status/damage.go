@@ -1,0 +1,45 @@
+package status
+
+import (
+	"strake/internal/layout"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// damage is the cell's segments with missing shards.
+type damage struct{ degraded, atRisk, lost state.LostSegments }
+
+func (rp *Reporter) damage(view *state.View) (d damage) {
+	d.degraded, d.atRisk, d.lost = view.Damage(rp.Alive.Present)
+	return d
+}
+
+// addHealth adds to a volume's description how missing shards affect it and its snapshots.
+func (rp *Reporter) addHealth(view *state.View, d damage, v *state.Volume, out *pb.Volume) {
+	switch rp.addLoss(view, d.lost, v, out); {
+	case len(d.lost.Of(v)) > 0:
+		out.Health = "lost"
+	case len(d.atRisk.Of(v)) > 0:
+		out.Health = "at-risk"
+	case len(d.degraded.Of(v)) > 0 || len(v.BadParity) > 0 && len(view.BadParity().Of(v)) > 0:
+		out.Health = "degraded"
+	default:
+		out.Health = "healthy"
+	}
+}
+
+func atRiskText(segments int) string {
+	return layout.CountText(segments, "segment has", "segments have") + " no redundancy left"
+}
+
+func degradedText(segments int) string {
+	return layout.CountText(segments, "segment is", "segments are") + " missing a shard"
+}
+
+// inVolumes continues a sentence about segments with the volumes and snapshots that need them.
+func inVolumes(segments state.LostSegments) string {
+	if _, list := affected(segments); len(list) > 0 {
+		return ", in " + names(list)
+	}
+	return ""
+}
