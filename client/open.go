@@ -62,6 +62,8 @@ func (c *Cell) open(ctx context.Context, name string, o OpenOptions) (*Volume, e
 	switch {
 	case n.Snapshot != "" && o.Write:
 		return nil, errs.New(errs.ReadOnly, op, "a snapshot is read-only").WithHint("clone it to get a writable volume: `strake volume clone %s NAME`", name)
+	case n.Snapshot != "" && o.salvage != nil && !layout.IsDigest(n.Snapshot):
+		h, o.salvage.Cut, err = c.volumes.OpenDamagedSnapshot(ctx, &pb.OpenSnapshotRequest{Tenant: n.Tenant, Volume: n.Volume, Name: n.Snapshot}, flow)
 	case n.Snapshot != "":
 		h, err = c.openSnapshot(ctx, n, flow)
 	case o.Write:

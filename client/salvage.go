@@ -5,6 +5,7 @@ import (
 	"iter"
 
 	"strake/client/internal/salvage"
+	"strake/client/internal/volmap"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -13,9 +14,11 @@ import (
 // It neither asks servers that the cell knows to be down nor waits for any. Safe for
 // concurrent use.
 type Salvage struct {
-	v *Volume
-	// Cut is nil unless part of the log is unreadable or its end is unknown. The blocks that
-	// this part wrote are then unknown, so the volume is read as it was at this seq.
+	v      *Volume
+	source *salvage.Source
+	// Cut is nil unless part of the log or the map is unreadable, or the log's end is unknown.
+	// Writes after this seq may then be missing. Blocks are read as they were at this seq; those
+	// that had no data then are read from the newest stripe that survives.
 	Cut *uint64
 }
 
@@ -34,7 +37,35 @@ func (c *Cell) Salvage(ctx context.Context, name, class string) (*Salvage, error
 		return nil, err
 	}
 	s.v, v.h.Reader.Salvage = v, true
+	s.source = &salvage.Source{Map: v.h.Map, Places: c.session.Places, Fetch: v.h.Fetch, LacksEnd: s.Cut != nil}
+	if err := s.findRemains(ctx); err != nil {
+		_ = v.Close() // the first error is the cause
+		return nil, errs.Wrap(err, "salvage %s", v.Name())
+	}
 	return s, nil
+}
+
+// findRemains reads all surviving stripe headers if the log or the map is incomplete.
+func (s *Salvage) findRemains(ctx context.Context) error {
+	for _, err := range s.v.Extents(ctx, 0, s.Size()) {
+		if salvage.BeyondParity(err) {
+			s.Cut = new(uint64)
+		} else if err != nil {
+			return err
+		}
+	}
+	if s.Cut == nil {
+		return nil
+	}
+	id, last := s.v.h.ID, volmap.WholeLog
+	if snapshot := s.v.h.Snapshot; snapshot != nil {
+		id, last = layout.VolumeID(snapshot.Volume), layout.Seq(snapshot.Seq)
+	}
+	remains, err := s.v.cell.volumes.Log.Remains(ctx, id, last)
+	if err == nil {
+		s.source.Remains = remains.Lookup
+	}
+	return err
 }
 
 // Name is the volume's name.
@@ -77,9 +108,7 @@ func (s *Salvage) Read(ctx context.Context, p []byte, off int64) (unreadable []S
 }
 
 // scan returns a new scan of the volume.
-func (s *Salvage) scan() *salvage.Scan {
-	return &salvage.Scan{Source: salvage.Source{Map: s.v.h.Map, Places: s.v.cell.session.Places, Fetch: s.v.h.Fetch}}
-}
+func (s *Salvage) scan() *salvage.Scan { return &salvage.Scan{Source: *s.source} }
 
 // Extents is Volume.Extents for what is left of a volume. Where the map cannot be read,
 // the range counts as allocated, so that Read reports it as unreadable. Neighbouring

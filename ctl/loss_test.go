@@ -199,7 +199,7 @@ func TestSalvageEndsWhereTheLogCannotBeListed(t *testing.T) {
 			}
 		}
 		c.says("volume clone v@s w", 0)
-		for _, name := range []string{"v", "w"} {
+		for _, name := range []string{"v", "v@s", "w"} {
 			if r := c.salvaged(name, content, 0, 0); r.Cut == nil || *r.Cut != before.Seal.LastSeq {
 				t.Errorf("%s is copied as of %v, want seq %d", name, r.Cut, before.Seal.LastSeq)
 			}

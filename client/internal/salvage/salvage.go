@@ -28,6 +28,10 @@ type Placements interface {
 type Source struct {
 	Map    Map
 	Places Placements
+	// Remains, if not nil, locates the blocks whose map page is lost. If Map lacks the end of the
+	// log, it also locates those that are holes in Map.
+	Remains  func(layout.Range) []extent.Extent
+	LacksEnd bool
 	// Fetch reads an extent into dst without waiting for servers that are down.
 	Fetch func(ctx context.Context, dst []byte, e extent.Extent) error
 }
@@ -62,13 +66,39 @@ func (s *Scan) Read(ctx context.Context, buf []byte, whole layout.Range) (lost [
 		found = append(found, list...)
 		return err
 	})
-	for _, e := range found {
+	for _, e := range append(found, s.locateLost()...) {
 		if err == nil && !e.Zero {
 			err = s.readExtent(ctx, buf[layout.BlockCount(e.Start-whole.Start).Bytes():], e)
 		}
 	}
 	slices.SortFunc(s.lost, func(a, b layout.Range) int { return cmp.Compare(a.Start, b.Start) })
 	return s.lost, cmp.Or(err, ctx.Err())
+}
+
+// locateLost returns the extents that Remains has for the lost blocks, which are then not lost.
+func (s *Scan) locateLost() (found []extent.Extent) {
+	if s.Remains == nil {
+		return nil
+	}
+	var merged []layout.Range
+	for _, r := range s.lost {
+		if n := len(merged) - 1; n >= 0 && merged[n].End() == r.Start {
+			merged[n].Count += r.Count
+		} else {
+			merged = append(merged, r)
+		}
+	}
+	s.lost = nil
+	for _, r := range merged {
+		for _, e := range s.Remains(r) {
+			if e.Zero {
+				s.lost = append(s.lost, e.Range)
+			} else {
+				found = append(found, e)
+			}
+		}
+	}
+	return found
 }
 
 // Allocated returns the blocks of r that hold data, or all of r if its map is unreadable.
@@ -97,7 +127,18 @@ func (s *Scan) lookup(ctx context.Context, r layout.Range) ([]extent.Extent, err
 	if missing := s.Map.Missing(r); BeyondParity(err) && len(missing) == 1 {
 		s.badPages = append(s.badPages, missing[0])
 	}
-	return list, err
+	if !s.LacksEnd {
+		return list, err
+	}
+	var filled []extent.Extent
+	for _, e := range list {
+		if e.Zero {
+			filled = append(filled, s.Remains(e.Range)...)
+		} else {
+			filled = append(filled, e)
+		}
+	}
+	return filled, err
 }
 
 // readExtent reads an extent unit by unit, because a unit whose shard is left needs no other.

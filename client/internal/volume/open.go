@@ -52,13 +52,35 @@ func (s *Set) OpenDamaged(ctx context.Context, n layout.VolumeName, flow Flow) (
 // OpenSnapshot opens a snapshot and pins it in the session. Segments may be sealed or moved
 // while their headers are read, so it tries again with a fresh view.
 func (s *Set) OpenSnapshot(ctx context.Context, request *pb.OpenSnapshotRequest, flow Flow) (*Handle, error) {
+	return s.openSnapshot(ctx, request, flow, (*volmap.Map).LoadSnapshot)
+}
+
+// OpenDamagedSnapshot is OpenDamaged for a snapshot.
+func (s *Set) OpenDamagedSnapshot(ctx context.Context, request *pb.OpenSnapshotRequest, flow Flow) (h *Handle, cut *uint64, err error) {
+	if h, err = s.OpenSnapshot(ctx, request, flow); !salvage.BeyondParity(err) {
+		return h, nil, err
+	}
+	h, err = s.openSnapshot(ctx, request, flow, func(m *volmap.Map, ctx context.Context, view *pb.OpenVolumeReply, last layout.Seq) error {
+		err := m.LoadSnapshot(ctx, view, last)
+		if salvage.BeyondParity(err) {
+			if err = m.LoadPrefix(ctx, view); err == nil {
+				cut = new(uint64(m.Applied()))
+			}
+		}
+		return err
+	})
+	return h, cut, err
+}
+
+func (s *Set) openSnapshot(ctx context.Context, request *pb.OpenSnapshotRequest, flow Flow,
+	load func(*volmap.Map, context.Context, *pb.OpenVolumeReply, layout.Seq) error) (*Handle, error) {
 	for try := 1; ; try++ {
 		r, err := s.Session.Pin(ctx, request)
 		if err != nil {
 			return nil, err
 		}
 		h := s.newHandle(r.Open.Volume, r.Snapshot, flow)
-		err = h.load(ctx, flow.Class, func() error { return h.Map.LoadSnapshot(ctx, r.Open, layout.Seq(r.Snapshot.Seq)) })
+		err = h.load(ctx, flow.Class, func() error { return load(h.Map, ctx, r.Open, layout.Seq(r.Snapshot.Seq)) })
 		if err == nil {
 			return h, nil
 		}

@@ -70,7 +70,7 @@ func salvageHint(err error, name string) error {
 // gaps is what a salvaged copy lacks.
 type gaps struct {
 	Unreadable []client.Span `json:"unreadable,omitempty"` // ascending, each as long as can be
-	Cut        *uint64       `json:"as_of_seq,omitempty"`  // later writes are missing, wherever they went
+	Cut        *uint64       `json:"as_of_seq,omitempty"`  // later writes may be missing, wherever they went
 }
 
 // add takes ranges behind those that it has.
@@ -102,11 +102,11 @@ func (g *gaps) failure(name string) error {
 		bytes += s.Bytes
 	}
 	text := "the copy was written"
-	if g.Cut != nil {
-		text += fmt.Sprintf(", without the writes after seq %d, where the log becomes unreadable", *g.Cut)
-	}
 	if bytes > 0 {
 		text += fmt.Sprintf(", with zeros for %s in %s that can't be read", layout.SizeText(uint64(bytes)), layout.CountText(len(g.Unreadable), "range", "ranges"))
+	}
+	if g.Cut != nil {
+		text += fmt.Sprintf("; its log or map is damaged, so writes after seq %d may be missing", *g.Cut)
 	}
 	return errs.New(errs.Unavailable, "export "+name, "%s", text).WithHint("run `strake status` to see how the rest could be restored")
 }

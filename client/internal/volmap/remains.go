@@ -1,0 +1,97 @@
+package volmap
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"slices"
+	"sync"
+
+	"strake/client/internal/extent"
+	"strake/client/internal/session"
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/proto/pb"
+	"strake/proto/stripe"
+)
+
+// Remains locates the blocks of a damaged volume without its map, from whichever stripe headers
+// survive. A block may be out of date, because the stripe that replaced or discarded it may be
+// gone. It is safe for concurrent use.
+type Remains struct {
+	mu   sync.Mutex
+	tree *extent.Map // guarded by mu; it has no pages to load
+}
+
+// WholeLog is the last seq of a volume, as opposed to that of a snapshot.
+const WholeLog = layout.Seq(math.MaxUint64)
+
+// Remains reads the headers up to seq last from all segments of a volume and of those ancestors
+// that the caller may list.
+func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, last layout.Seq) (*Remains, error) {
+	var all []*stripe.Header
+	for request := (&pb.ListSegmentsRequest{Volume: uint64(volume)}); request.Volume != 0; {
+		page, err := session.Call(ctx, l.Session, "list segments", pb.MetaClient.ListSegments, request)
+		if errs.KindOf(err) == errs.NotFound { // another tenant's
+			break
+		} else if err != nil {
+			return nil, err
+		}
+		l.Session.Places.Learn(page.Segments, page.Servers)
+		lists := make([][]*stripe.Header, len(page.Segments))
+		if err := l.forEach(ctx, len(lists), SegmentParallel, func(ctx context.Context, i int) error {
+			lists[i] = l.survivingHeaders(ctx, session.SegmentFromPB(page.Segments[i]), last)
+			return ctx.Err()
+		}); err != nil {
+			return nil, err
+		}
+		if all = append(all, slices.Concat(lists...)...); page.More {
+			request.After = page.Segments[len(page.Segments)-1].Id
+		} else {
+			request.Volume, request.After, last = page.OriginVolume, 0, min(last, layout.Seq(page.OriginSeq))
+		}
+	}
+	slices.SortFunc(all, func(a, b *stripe.Header) int {
+		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(a.Segment, b.Segment))
+	})
+	tree := extent.NewAfter(0)
+	for _, h := range all {
+		h.Seq = tree.Applied() + 1 // the tree accepts no gaps
+		if err := tree.Apply(h); err != nil {
+			return nil, err
+		}
+	}
+	return &Remains{tree: tree}, nil
+}
+
+// survivingHeaders returns the headers up to seq last that any shard of a data segment lists.
+func (l *Log) survivingHeaders(ctx context.Context, s *session.Segment, last layout.Seq) (found []*stripe.Header) {
+	if s.Sealed {
+		last = min(last, s.Last)
+	}
+	if s.IsMap || last == 0 {
+		return nil
+	}
+	seen, down := map[layout.Seq]bool{}, l.Session.Places.Down(s)
+	for i := range layout.ShardIndex(len(s.Shards)) {
+		if down.Has(i) {
+			continue
+		}
+		list, _ := l.list(ctx, s, i, last) // the other shards may have them
+		for _, h := range list {
+			if !seen[h.Seq] {
+				h.CRCs = nil // most of its memory
+				seen[h.Seq], found = true, append(found, h)
+			}
+		}
+	}
+	return found
+}
+
+// Lookup returns the extents of a range. Blocks that no header names are Zero.
+func (r *Remains) Lookup(blocks layout.Range) []extent.Extent {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	list, _ := r.tree.Lookup(blocks, nil)
+	return list
+}
