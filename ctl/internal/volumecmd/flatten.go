@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -77,8 +78,21 @@ func lookAgain(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (cli
 	case <-ctx.Done():
 		return v, errs.Wrap(ctx.Err(), "wait for the flatten of %s, which continues in the background", v.Name)
 	case <-time.After(flattenLook):
-		return cell.Volume(ctx, v.Name)
 	}
+	now, err := sameVolume(ctx, cell, v)
+	if err == nil && !now.Flattening && now.Origin != "" && (now.Inherited > 0 || now.MapRoot == 0) {
+		err = errs.New(errs.Conflict, "flatten volume "+v.Name, "another command has stopped it, or rolled the volume back").WithHint("run this command again")
+	}
+	return now, err
+}
+
+// sameVolume describes a volume again. It fails if the name now belongs to another one.
+func sameVolume(ctx context.Context, cell *client.Cell, v client.VolumeInfo) (client.VolumeInfo, error) {
+	now, err := cell.Volume(ctx, v.Name)
+	if err == nil && now.ID != v.ID && !slices.Contains(now.FormerIDs, v.ID) {
+		err = errs.New(errs.NotFound, "wait for volume "+v.Name, "it was removed, and a new volume has its name")
+	}
+	return now, err
 }
 
 // toCopyText returns what a flatten has left to do.

@@ -132,14 +132,22 @@ func (j *importJob) trim(ctx context.Context, now, end int64) (int64, error) {
 }
 
 // removeIfUnused removes a volume that this run created and failed to fill, so that the
-// same command can be run again. It leaves one that another writer has taken.
+// same command can be run again. It leaves one that another writer has opened, and another
+// volume that has its name by now.
 func (j *importJob) removeIfUnused(ctx context.Context, cause error) {
 	if j.created == nil || errors.Is(cause, errs.LeaseHeld) || errors.Is(cause, errs.LeaseLost) || errors.Is(cause, errs.StaleEpoch) {
 		return
 	}
 	limit, cancel := j.app.AfterSignal(ctx, cli.StopStep)
 	defer cancel()
-	if err := j.cell.RemoveVolume(limit, j.name, true); err != nil {
+	v, err := j.cell.Volume(limit, j.name)
+	if err == nil && (v.ID != j.created.ID || v.Epoch > j.created.Epoch+1) {
+		return
+	}
+	if err == nil {
+		err = j.cell.RemoveVolume(limit, j.name, true)
+	}
+	if err != nil {
 		j.notes.Add(fmt.Sprintf("the new volume %s is left behind: %v", j.name, err))
 		return
 	}

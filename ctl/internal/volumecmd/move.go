@@ -61,7 +61,7 @@ func (a *app) awaitMove(ctx context.Context, cell *client.Cell, v client.VolumeI
 			return v, errs.Wrap(ctx.Err(), "wait for the move of %s, which continues in the background", name)
 		case <-time.After(movePoll):
 		}
-		if v, err = cell.Volume(ctx, name); err != nil {
+		if v, err = sameVolume(ctx, cell, v); err != nil {
 			return v, err
 		}
 		if v.Tier != tier {
