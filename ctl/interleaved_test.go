@@ -31,7 +31,6 @@ func TestAFlattenThatIsUndoneDoesNotSucceed(t *testing.T) {
 		}
 		during("has stopped it", "volume flatten w --stop")
 		during("a new volume has its name", "volume rm w --yes", "volume clone v@s w")
-		c.says("scrub start", 1, "no device")
 	})
 }
 

@@ -33,7 +33,8 @@ func TestSalvageFindsDataWithoutTheMap(t *testing.T) {
 		cell, err := client.Dial(ctx, client.Config{Network: testNet, Addresses: c.address, Tuning: client.Tuning{MapHeaders: 1}})
 		must(t, err)
 		defer cell.Close()
-		const blocks = 1024
+		const blocks = 8192
+		c.says("volume resize v --size 32MiB", 0)
 		overwrite := func(version byte) []byte {
 			vol, err := cell.Open(ctx, "v", client.OpenOptions{Write: true})
 			must(t, err)

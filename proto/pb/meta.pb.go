@@ -538,6 +538,7 @@ type StatusReply struct {
 	OtherBytes            uint64                 `protobuf:"varint,17,opt,name=other_bytes,json=otherBytes,proto3" json:"other_bytes,omitempty"` // neither stored nor promised: logs, indexes, others' files
 	Warnings              []string               `protobuf:"bytes,18,rep,name=warnings,proto3" json:"warnings,omitempty"`                        // one sentence each; they do not make the cell unhealthy
 	Tiers                 []*TierStatus          `protobuf:"bytes,50,rep,name=tiers,proto3" json:"tiers,omitempty"`                              // empty while all devices are hot
+	Tenant                string                 `protobuf:"bytes,73,opt,name=tenant,proto3" json:"tenant,omitempty"`                            // if set, the volumes, segments, used and reserved bytes are only this tenant's
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -703,6 +704,13 @@ func (x *StatusReply) GetTiers() []*TierStatus {
 		return x.Tiers
 	}
 	return nil
+}
+
+func (x *StatusReply) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
 }
 
 type Member struct {
@@ -3353,6 +3361,7 @@ type Volume struct {
 	OffTierBytes       uint64                 `protobuf:"varint,51,opt,name=off_tier_bytes,json=offTierBytes,proto3" json:"off_tier_bytes,omitempty"`                   // sealed, with parity, that have yet to move to it; only from GetVolume by name and MoveVolume
 	GuaranteedBytes    uint64                 `protobuf:"varint,71,opt,name=guaranteed_bytes,json=guaranteedBytes,proto3" json:"guaranteed_bytes,omitempty"`            // reserved for its whole size; 0: no reservation
 	EmergencyUntilUnix uint64                 `protobuf:"varint,72,opt,name=emergency_until_unix,json=emergencyUntilUnix,proto3" json:"emergency_until_unix,omitempty"` // it may use the emergency reserve until then; 0: it may not
+	Health             string                 `protobuf:"bytes,73,opt,name=health,proto3" json:"health,omitempty"`                                                      // healthy, degraded, at-risk or lost, its snapshots included; set where lost is
 	unknownFields      protoimpl.UnknownFields
 	sizeCache          protoimpl.SizeCache
 }
@@ -3679,6 +3688,13 @@ func (x *Volume) GetEmergencyUntilUnix() uint64 {
 		return x.EmergencyUntilUnix
 	}
 	return 0
+}
+
+func (x *Volume) GetHealth() string {
+	if x != nil {
+		return x.Health
+	}
+	return ""
 }
 
 type Loss struct {
@@ -7946,6 +7962,8 @@ type ListSegmentsReply struct {
 	Segments      []*Segment             `protobuf:"bytes,1,rep,name=segments,proto3" json:"segments,omitempty"`
 	More          bool                   `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	Servers       []*ServerAddress       `protobuf:"bytes,3,rep,name=servers,proto3" json:"servers,omitempty"`
+	OriginVolume  uint64                 `protobuf:"varint,4,opt,name=origin_volume,json=originVolume,proto3" json:"origin_volume,omitempty"` // whose log the volume inherits; 0: none
+	OriginSeq     uint64                 `protobuf:"varint,5,opt,name=origin_seq,json=originSeq,proto3" json:"origin_seq,omitempty"`          // up to here
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -7999,6 +8017,20 @@ func (x *ListSegmentsReply) GetServers() []*ServerAddress {
 		return x.Servers
 	}
 	return nil
+}
+
+func (x *ListSegmentsReply) GetOriginVolume() uint64 {
+	if x != nil {
+		return x.OriginVolume
+	}
+	return 0
+}
+
+func (x *ListSegmentsReply) GetOriginSeq() uint64 {
+	if x != nil {
+		return x.OriginSeq
+	}
+	return 0
 }
 
 type ShardReport struct {
@@ -10903,7 +10935,7 @@ const file_meta_proto_rawDesc = "" +
 	"used_bytes\x18\x05 \x01(\x04R\tusedBytes\x12%\n" +
 	"\x0ereserved_bytes\x18\x06 \x01(\x04R\rreservedBytes\x12\x1f\n" +
 	"\vother_bytes\x18\a \x01(\x04R\n" +
-	"otherBytes\"\xaf\x05\n" +
+	"otherBytes\"\xc7\x05\n" +
 	"\vStatusReply\x12\x12\n" +
 	"\x04cell\x18\x01 \x01(\x04R\x04cell\x12+\n" +
 	"\amembers\x18\x02 \x03(\v2\x11.strake.v1.MemberR\amembers\x12\x1d\n" +
@@ -10928,7 +10960,8 @@ const file_meta_proto_rawDesc = "" +
 	"\vother_bytes\x18\x11 \x01(\x04R\n" +
 	"otherBytes\x12\x1a\n" +
 	"\bwarnings\x18\x12 \x03(\tR\bwarnings\x12+\n" +
-	"\x05tiers\x182 \x03(\v2\x15.strake.v1.TierStatusR\x05tiers\"\x80\x01\n" +
+	"\x05tiers\x182 \x03(\v2\x15.strake.v1.TierStatusR\x05tiers\x12\x16\n" +
+	"\x06tenant\x18I \x01(\tR\x06tenant\"\x80\x01\n" +
 	"\x06Member\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\x12\x16\n" +
 	"\x06leader\x18\x02 \x01(\bR\x06leader\x12\x14\n" +
@@ -11150,7 +11183,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x13CloseSessionRequest\x12\x18\n" +
 	"\asession\x18\x01 \x01(\x04R\asession\x12+\n" +
 	"\x06stalls\x18\x1e \x03(\v2\x13.strake.v1.JobStallR\x06stalls\"\x13\n" +
-	"\x11CloseSessionReply\"\xb0\n" +
+	"\x11CloseSessionReply\"\xc8\n" +
 	"\n" +
 	"\x06Volume\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -11204,7 +11237,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x04tier\x182 \x01(\rR\x04tier\x12$\n" +
 	"\x0eoff_tier_bytes\x183 \x01(\x04R\foffTierBytes\x12)\n" +
 	"\x10guaranteed_bytes\x18G \x01(\x04R\x0fguaranteedBytes\x120\n" +
-	"\x14emergency_until_unix\x18H \x01(\x04R\x12emergencyUntilUnix\"m\n" +
+	"\x14emergency_until_unix\x18H \x01(\x04R\x12emergencyUntilUnix\x12\x16\n" +
+	"\x06health\x18I \x01(\tR\x06health\"m\n" +
 	"\x04Loss\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\x10\n" +
 	"\x03cut\x18\x02 \x01(\x04R\x03cut\x12\x14\n" +
@@ -11548,11 +11582,14 @@ const file_meta_proto_rawDesc = "" +
 	"\x13ListSegmentsRequest\x12\x16\n" +
 	"\x06volume\x18\x01 \x01(\x04R\x06volume\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x12\x12\n" +
-	"\x04most\x18\x03 \x01(\rR\x04most\"\x8b\x01\n" +
+	"\x04most\x18\x03 \x01(\rR\x04most\"\xcf\x01\n" +
 	"\x11ListSegmentsReply\x12.\n" +
 	"\bsegments\x18\x01 \x03(\v2\x12.strake.v1.SegmentR\bsegments\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x122\n" +
-	"\aservers\x18\x03 \x03(\v2\x18.strake.v1.ServerAddressR\aservers\"|\n" +
+	"\aservers\x18\x03 \x03(\v2\x18.strake.v1.ServerAddressR\aservers\x12#\n" +
+	"\rorigin_volume\x18\x04 \x01(\x04R\foriginVolume\x12\x1d\n" +
+	"\n" +
+	"origin_seq\x18\x05 \x01(\x04R\toriginSeq\"|\n" +
 	"\vShardReport\x12)\n" +
 	"\x05shard\x18\x01 \x01(\v2\x13.strake.v1.ShardRefR\x05shard\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x16\n" +

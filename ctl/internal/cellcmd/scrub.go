@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"time"
 
@@ -12,7 +11,6 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/cli"
-	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
@@ -49,11 +47,7 @@ func (a *app) scrub(ctx context.Context, start, deep bool) error {
 		if start {
 			text = scrubStartText
 		}
-		err = a.Print(map[string]any{"devices": cli.OrEmpty(list)}, func(w io.Writer) { text(w, list) })
-		if err == nil && start && !slices.ContainsFunc(list, func(d client.ScrubInfo) bool { return d.Error == "" && !d.Failed }) {
-			err = errs.New(errs.Unavailable, "start a scrub", "no device is available").WithHint("strake status")
-		}
-		return err
+		return a.Print(map[string]any{"devices": cli.OrEmpty(list)}, func(w io.Writer) { text(w, list) })
 	})
 }
 
