@@ -2,9 +2,11 @@ package ctl
 
 import (
 	"bytes"
-	"context"
+	"fmt"
 	"os"
+	"slices"
 	"testing"
+	"time"
 
 	"strake/client"
 	"strake/internal/layout"
@@ -44,6 +46,8 @@ func TestSalvageFindsDataWithoutTheMap(t *testing.T) {
 				block[0], block[1] = version, byte(i/2)
 				vol.WriteAsync(block, int64(i)*layout.BlockSize)
 			}
+			must(t, vol.Flush(ctx))
+			time.Sleep(time.Second) // of the bubble's clock, for a map root
 			must(t, vol.Close())
 			return content
 		}
@@ -51,15 +55,21 @@ func TestSalvageFindsDataWithoutTheMap(t *testing.T) {
 		c.says("snapshot create v@s", 0)
 		c.says("volume clone v@s w", 0)
 		current := overwrite(2)
-		must(t, c.caller.Do(ctx, func(ctx context.Context, m pb.MetaClient) error {
-			r, err := m.ListSegments(ctx, &pb.ListSegmentsRequest{Volume: 1})
-			for _, s := range r.GetSegments() {
-				for shard := 0; s.Map && shard < len(s.GetSeal().GetShards()); shard++ {
-					must(t, os.WriteFile(c.shardFile(s, shard), bytes.Repeat([]byte{0xff}, int(s.Seal.Shards[shard].Length)), 0))
-				}
+		var pages []*pb.Segment
+		c.eventually("the map segments are finalized", func() string {
+			r, err := pb.NewMetaClient(c.caller.Leader()).ListSegments(ctx, &pb.ListSegmentsRequest{Volume: 1})
+			must(t, err)
+			pages = slices.DeleteFunc(r.Segments, func(s *pb.Segment) bool { return !s.Map || s.GetSeal().GetLastSeq() == 0 })
+			if len(pages) == 0 || slices.ContainsFunc(pages, func(s *pb.Segment) bool { return !s.Finalized }) {
+				return fmt.Sprint("they are ", pages)
 			}
-			return err
-		}))
+			return ""
+		})
+		for _, s := range pages {
+			for i, shard := range s.Seal.Shards {
+				must(t, os.WriteFile(c.shardFile(s, i), bytes.Repeat([]byte{0xff}, int(shard.Length)), 0))
+			}
+		}
 		for name, want := range map[string][]byte{"v": current, "v@s": old, "w": old} {
 			s, err := cell.Salvage(ctx, name, "")
 			must(t, err)

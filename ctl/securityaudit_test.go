@@ -72,7 +72,7 @@ func TestANodeChoosesAmongItsTenants(t *testing.T) {
 		c := startSecureCell(t, "90d")
 		c.ok("0", "volume create speech/mine --size 1MiB")
 		c.ok("gpu", "server join --name gpu --token "+c.ok("0", "ca token --role node --tenant vision,speech"))
-		c.refused("gpu", "volume ls --tenant speech", "permission-denied", "acts for tenant vision")
+		c.refused("gpu", "volume ls --tenant other", "permission-denied", "may not act for tenant other")
 		t.Setenv("STRAKE_TENANT", "speech")
 		c.says("gpu", "volume ls", "mine")
 		t.Setenv("STRAKE_TENANT", "robotics")
