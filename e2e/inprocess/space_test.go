@@ -173,6 +173,28 @@ func TestOverwritesInANearlyFullCellOutlastTheOutageOfAServer(t *testing.T) {
 	})
 }
 
+func TestOverwritesInANearlyFullCellGoOnAsSoonAsAStalledServerDoes(t *testing.T) {
+	for _, stall := range []time.Duration{1200 * time.Millisecond, 8 * time.Second} {
+		t.Run(stall.String(), func(t *testing.T) {
+			bubble(t, func(t *testing.T) {
+				long(t)
+				c, cell, sizeFor := smallCell(t)
+				v, model := filledVolume(t, cell, "v", sizeFor(70))
+				overwriteRandomly(t, v, model, 1, len(model)/3, 128<<10, nil)
+				c.Chunkds[0].Pause()
+				defer time.AfterFunc(stall, c.Chunkds[0].Resume).Stop()
+				last := time.Now() // of the bubble's clock
+				overwriteRandomly(t, v, model, 2, len(model)/4, 128<<10, func() {
+					if waited := time.Since(last); waited > stall+6*time.Second {
+						t.Errorf("a stall of %v held up writes for %v", stall, waited)
+					}
+					last = time.Now()
+				})
+			})
+		})
+	}
+}
+
 func TestOverwritesDoNotWaitForASpareServerThatIsDown(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		long(t)

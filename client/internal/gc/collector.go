@@ -67,6 +67,7 @@ type Writer interface {
 	CollectRequests() <-chan struct{}
 	WaitForSpace(wait bool)
 	Starved() bool
+	UseLateServers() (avoiding bool)
 	StopWaiting(seq layout.Seq)
 }
 

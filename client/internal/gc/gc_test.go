@@ -72,6 +72,7 @@ func (*model) Context() context.Context                                      { r
 func (m *model) Writes() uint64                                              { return m.writes }
 func (*model) Unsealed() (_, _ []write.Unsealed)                             { return nil, nil }
 func (*model) Consumed() write.Consumed                                      { return write.Consumed{} }
+func (*model) UseLateServers() bool                                          { return false }
 func (*model) SetWriteLimit(int64)                                           {}
 func (*model) CollectRequests() <-chan struct{}                              { return nil }
 func (*model) WaitForSpace(bool)                                             {}

@@ -19,6 +19,7 @@ const idleShare = 8
 type pressure struct {
 	*pb.ReportSpaceReply // the last; nil before the first
 
+	avoiding bool                   // at the last report, a failure kept the writer off a server, and so off its space
 	report   *pb.ReportSpaceRequest // the last
 	returned uint64                 // the shortage for which all unused space was returned
 	pace     clean.Pace
@@ -49,15 +50,17 @@ func (c *Collector) report(ctx context.Context, r *pb.ReportSpaceRequest, seq la
 	}
 	p.ReportSpaceReply, p.report = reply, r
 	c.short.Store(p.short())
+	p.avoiding = (p.short() || r.Waiting) && c.cfg.Writer.UseLateServers()
 	if r.Waiting && r.Reclaimable == 0 && !r.Unmeasured && !reply.Reclaiming {
 		c.cfg.Writer.StopWaiting(seq)
 	}
 	return nil
 }
 
-// giveUp reports that the garbage cannot be freed now, so that no writer waits for it.
+// giveUp reports that the garbage cannot be freed now, so that no writer waits for it. It does
+// not while a server is avoided, because that will end.
 func (c *Collector) giveUp(ctx context.Context, seq layout.Seq) {
-	if r := c.pressure.report; r.GetReclaimable() > 0 {
+	if r := c.pressure.report; r.GetReclaimable() > 0 && !c.pressure.avoiding {
 		r.Reclaimable = 0
 		_ = c.report(ctx, r, seq, false) // the next collection reports again
 	}

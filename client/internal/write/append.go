@@ -19,7 +19,7 @@ func (c *Core) Appended(now time.Duration, r Reply, err error) {
 	}
 	e := c.entry(r.Seq)
 	if e == nil || e.seg == nil || e.stripe.Copy != r.Copy || r.Shard >= layout.MaxShards || !(e.parts &^ e.stored).Has(r.Shard) {
-		c.timeoutFloor.staleReply(now, requestKey{append: r}, f)
+		c.staleReply(now, requestKey{append: r}, f)
 		return // the reply is for a copy that no longer counts
 	}
 	sh := &e.seg.shards[r.Shard]

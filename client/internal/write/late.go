@@ -55,7 +55,33 @@ func (c *Core) abandonIfLate(now time.Duration, v *server) {
 	})
 	if late {
 		c.abandonServer(now, v)
+		v.timedOut = c.timeoutFloor.timedOut
 	}
+}
+
+// staleReply notes what a reply that no longer counts says of a timeout. shardGone also shows
+// that the server works, because the abandoned shard may have been sealed in the meantime.
+func (c *Core) staleReply(now time.Duration, o requestKey, f fault) {
+	if o.append.Incarnation = 0; f != none && f != retryable && f != shardGone {
+		return
+	}
+	c.timeoutFloor.staleReply(now, o)
+	for _, s := range c.peers.order {
+		s.caughtUp = s.caughtUp || s.timedOut == o
+	}
+}
+
+// UseLateServers stops avoiding the servers that were only late and have answered since. That is
+// for a shortage of space, which narrower segments would make worse. It reports whether other
+// servers are still avoided.
+func (c *Core) UseLateServers(now time.Duration) (avoiding bool) {
+	for _, s := range c.peers.order {
+		if s.caughtUp {
+			s.avoidUntil = 0
+		}
+		avoiding = avoiding || s.avoidUntil > now
+	}
+	return avoiding
 }
 
 // overdue reports whether a request has timed out. It always has at MaxLate after d.start. It times out

@@ -66,7 +66,7 @@ func (s *segment) onDevice(d *device) bool {
 
 func (c *Core) avoid(now time.Duration, s *server) {
 	c.failures++
-	s.failure, s.avoidUntil = c.failures, now+AvoidFor
+	s.failure, s.avoidUntil, s.caughtUp = c.failures, now+AvoidFor, false
 }
 
 // abandonServer avoids a server and abandons the segments in use on it. It drops the server's outstanding

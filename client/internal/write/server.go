@@ -14,6 +14,8 @@ type server struct {
 	appends    replyTimes
 	syncs      replyTimes
 	avoidUntil time.Duration
+	timedOut   requestKey    // the last request for which it was abandoned as late
+	caughtUp   bool          // it has answered that request since its last failure
 	failure    int           // Core.failures as of this server's last failure
 	asked      bool          // a RequestMove is in flight
 	moveAt     time.Duration // earliest time of the next RequestMove

@@ -121,7 +121,7 @@ func (c *Core) Synced(now time.Duration, id SyncID, err error) {
 	}
 	d := c.syncing(id)
 	if d == nil {
-		c.timeoutFloor.staleReply(now, requestKey{sync: id}, f)
+		c.staleReply(now, requestKey{sync: id}, f)
 		return // the server was abandoned in the meantime
 	}
 	if f == retryable {

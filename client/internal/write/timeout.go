@@ -33,11 +33,9 @@ func (p *timeoutFloor) current(now time.Duration) time.Duration {
 	return MinLate
 }
 
-// staleReply raises the floor if a reply that no longer counts shows that the timeout was spurious. shardGone
-// also shows that, because the abandoned shard may have been sealed in the meantime.
-func (p *timeoutFloor) staleReply(now time.Duration, o requestKey, f fault) {
-	responsive := f == none || f == retryable || f == shardGone
-	if o.append.Incarnation = 0; responsive && o == p.timedOut && now-p.sentAt < Patience {
+// staleReply raises the floor if a reply that no longer counts shows that the timeout was spurious.
+func (p *timeoutFloor) staleReply(now time.Duration, o requestKey) {
+	if o == p.timedOut && now-p.sentAt < Patience {
 		p.until = now + raisedFloorFor
 	}
 }
