@@ -886,8 +886,9 @@ func (x *ListPoliciesReply) GetPolicies() []*Policy {
 
 type RunArchiveJobRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Policy        string                 `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"` // the volume whose policy to apply, or whose credentials to use
-	Stage         string                 `protobuf:"bytes,2,opt,name=stage,proto3" json:"stage,omitempty"`   // if set, stage this tag instead
+	Policy        string                 `protobuf:"bytes,1,opt,name=policy,proto3" json:"policy,omitempty"`   // the volume whose policy to apply, or whose credentials to use
+	Stage         string                 `protobuf:"bytes,2,opt,name=stage,proto3" json:"stage,omitempty"`     // if set, stage this tag instead
+	Inspect       *Policy                `protobuf:"bytes,3,opt,name=inspect,proto3" json:"inspect,omitempty"` // if set, only count the archives that this policy would manage
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -936,10 +937,18 @@ func (x *RunArchiveJobRequest) GetStage() string {
 	return ""
 }
 
+func (x *RunArchiveJobRequest) GetInspect() *Policy {
+	if x != nil {
+		return x.Inspect
+	}
+	return nil
+}
+
 type RunArchiveJobReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ArchivedUnix  uint64                 `protobuf:"varint,1,opt,name=archived_unix,json=archivedUnix,proto3" json:"archived_unix,omitempty"`
-	Failure       *ErrorDetail           `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"` // beside the result, because part of a policy may succeed
+	Failure       *ErrorDetail           `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"`    // beside the result, because part of a policy may succeed
+	Archives      uint64                 `protobuf:"varint,3,opt,name=archives,proto3" json:"archives,omitempty"` // with inspect
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -986,6 +995,13 @@ func (x *RunArchiveJobReply) GetFailure() *ErrorDetail {
 		return x.Failure
 	}
 	return nil
+}
+
+func (x *RunArchiveJobReply) GetArchives() uint64 {
+	if x != nil {
+		return x.Archives
+	}
+	return 0
 }
 
 var File_archive_proto protoreflect.FileDescriptor
@@ -1048,13 +1064,15 @@ const file_archive_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\tR\x06volume\"B\n" +
 	"\x11ListPoliciesReply\x12-\n" +
-	"\bpolicies\x18\x01 \x03(\v2\x11.strake.v1.PolicyR\bpolicies\"D\n" +
+	"\bpolicies\x18\x01 \x03(\v2\x11.strake.v1.PolicyR\bpolicies\"q\n" +
 	"\x14RunArchiveJobRequest\x12\x16\n" +
 	"\x06policy\x18\x01 \x01(\tR\x06policy\x12\x14\n" +
-	"\x05stage\x18\x02 \x01(\tR\x05stage\"k\n" +
+	"\x05stage\x18\x02 \x01(\tR\x05stage\x12+\n" +
+	"\ainspect\x18\x03 \x01(\v2\x11.strake.v1.PolicyR\ainspect\"\x87\x01\n" +
 	"\x12RunArchiveJobReply\x12#\n" +
 	"\rarchived_unix\x18\x01 \x01(\x04R\farchivedUnix\x120\n" +
-	"\afailure\x18\x02 \x01(\v2\x16.strake.v1.ErrorDetailR\afailure2\xda\x04\n" +
+	"\afailure\x18\x02 \x01(\v2\x16.strake.v1.ErrorDetailR\afailure\x12\x1a\n" +
+	"\barchives\x18\x03 \x01(\x04R\barchives2\xa8\x05\n" +
 	"\bArchives\x12@\n" +
 	"\bEvictTag\x12\x1a.strake.v1.EvictTagRequest\x1a\x18.strake.v1.EvictTagReply\x12R\n" +
 	"\x0eCancelEviction\x12 .strake.v1.CancelEvictionRequest\x1a\x1e.strake.v1.CancelEvictionReply\x12O\n" +
@@ -1064,7 +1082,8 @@ const file_archive_proto_rawDesc = "" +
 	"GetStaging\x12\x19.strake.v1.StagingRequest\x1a\x17.strake.v1.StagingReply\x12C\n" +
 	"\tSetPolicy\x12\x1b.strake.v1.SetPolicyRequest\x1a\x19.strake.v1.SetPolicyReply\x12L\n" +
 	"\fRemovePolicy\x12\x1e.strake.v1.RemovePolicyRequest\x1a\x1c.strake.v1.RemovePolicyReply\x12L\n" +
-	"\fListPolicies\x12\x1e.strake.v1.ListPoliciesRequest\x1a\x1c.strake.v1.ListPoliciesReply2^\n" +
+	"\fListPolicies\x12\x1e.strake.v1.ListPoliciesRequest\x1a\x1c.strake.v1.ListPoliciesReply\x12L\n" +
+	"\x0eGetPolicyStore\x12\x1b.strake.v1.SetPolicyRequest\x1a\x1d.strake.v1.RunArchiveJobReply2^\n" +
 	"\vArchiveJobs\x12O\n" +
 	"\rRunArchiveJob\x12\x1f.strake.v1.RunArchiveJobRequest\x1a\x1d.strake.v1.RunArchiveJobReplyB\x11Z\x0fstrake/proto/pbb\x06proto3"
 
@@ -1104,30 +1123,33 @@ var file_archive_proto_goTypes = []any{
 var file_archive_proto_depIdxs = []int32{
 	8,  // 0: strake.v1.SetPolicyRequest.policy:type_name -> strake.v1.Policy
 	8,  // 1: strake.v1.ListPoliciesReply.policies:type_name -> strake.v1.Policy
-	17, // 2: strake.v1.RunArchiveJobReply.failure:type_name -> strake.v1.ErrorDetail
-	0,  // 3: strake.v1.Archives.EvictTag:input_type -> strake.v1.EvictTagRequest
-	2,  // 4: strake.v1.Archives.CancelEviction:input_type -> strake.v1.CancelEvictionRequest
-	4,  // 5: strake.v1.Archives.AdoptSnapshot:input_type -> strake.v1.AdoptSnapshotRequest
-	6,  // 6: strake.v1.Archives.RequestStaging:input_type -> strake.v1.StagingRequest
-	6,  // 7: strake.v1.Archives.GetStaging:input_type -> strake.v1.StagingRequest
-	9,  // 8: strake.v1.Archives.SetPolicy:input_type -> strake.v1.SetPolicyRequest
-	11, // 9: strake.v1.Archives.RemovePolicy:input_type -> strake.v1.RemovePolicyRequest
-	13, // 10: strake.v1.Archives.ListPolicies:input_type -> strake.v1.ListPoliciesRequest
-	15, // 11: strake.v1.ArchiveJobs.RunArchiveJob:input_type -> strake.v1.RunArchiveJobRequest
-	1,  // 12: strake.v1.Archives.EvictTag:output_type -> strake.v1.EvictTagReply
-	3,  // 13: strake.v1.Archives.CancelEviction:output_type -> strake.v1.CancelEvictionReply
-	5,  // 14: strake.v1.Archives.AdoptSnapshot:output_type -> strake.v1.AdoptSnapshotReply
-	7,  // 15: strake.v1.Archives.RequestStaging:output_type -> strake.v1.StagingReply
-	7,  // 16: strake.v1.Archives.GetStaging:output_type -> strake.v1.StagingReply
-	10, // 17: strake.v1.Archives.SetPolicy:output_type -> strake.v1.SetPolicyReply
-	12, // 18: strake.v1.Archives.RemovePolicy:output_type -> strake.v1.RemovePolicyReply
-	14, // 19: strake.v1.Archives.ListPolicies:output_type -> strake.v1.ListPoliciesReply
-	16, // 20: strake.v1.ArchiveJobs.RunArchiveJob:output_type -> strake.v1.RunArchiveJobReply
-	12, // [12:21] is the sub-list for method output_type
-	3,  // [3:12] is the sub-list for method input_type
-	3,  // [3:3] is the sub-list for extension type_name
-	3,  // [3:3] is the sub-list for extension extendee
-	0,  // [0:3] is the sub-list for field type_name
+	8,  // 2: strake.v1.RunArchiveJobRequest.inspect:type_name -> strake.v1.Policy
+	17, // 3: strake.v1.RunArchiveJobReply.failure:type_name -> strake.v1.ErrorDetail
+	0,  // 4: strake.v1.Archives.EvictTag:input_type -> strake.v1.EvictTagRequest
+	2,  // 5: strake.v1.Archives.CancelEviction:input_type -> strake.v1.CancelEvictionRequest
+	4,  // 6: strake.v1.Archives.AdoptSnapshot:input_type -> strake.v1.AdoptSnapshotRequest
+	6,  // 7: strake.v1.Archives.RequestStaging:input_type -> strake.v1.StagingRequest
+	6,  // 8: strake.v1.Archives.GetStaging:input_type -> strake.v1.StagingRequest
+	9,  // 9: strake.v1.Archives.SetPolicy:input_type -> strake.v1.SetPolicyRequest
+	11, // 10: strake.v1.Archives.RemovePolicy:input_type -> strake.v1.RemovePolicyRequest
+	13, // 11: strake.v1.Archives.ListPolicies:input_type -> strake.v1.ListPoliciesRequest
+	9,  // 12: strake.v1.Archives.GetPolicyStore:input_type -> strake.v1.SetPolicyRequest
+	15, // 13: strake.v1.ArchiveJobs.RunArchiveJob:input_type -> strake.v1.RunArchiveJobRequest
+	1,  // 14: strake.v1.Archives.EvictTag:output_type -> strake.v1.EvictTagReply
+	3,  // 15: strake.v1.Archives.CancelEviction:output_type -> strake.v1.CancelEvictionReply
+	5,  // 16: strake.v1.Archives.AdoptSnapshot:output_type -> strake.v1.AdoptSnapshotReply
+	7,  // 17: strake.v1.Archives.RequestStaging:output_type -> strake.v1.StagingReply
+	7,  // 18: strake.v1.Archives.GetStaging:output_type -> strake.v1.StagingReply
+	10, // 19: strake.v1.Archives.SetPolicy:output_type -> strake.v1.SetPolicyReply
+	12, // 20: strake.v1.Archives.RemovePolicy:output_type -> strake.v1.RemovePolicyReply
+	14, // 21: strake.v1.Archives.ListPolicies:output_type -> strake.v1.ListPoliciesReply
+	16, // 22: strake.v1.Archives.GetPolicyStore:output_type -> strake.v1.RunArchiveJobReply
+	16, // 23: strake.v1.ArchiveJobs.RunArchiveJob:output_type -> strake.v1.RunArchiveJobReply
+	14, // [14:24] is the sub-list for method output_type
+	4,  // [4:14] is the sub-list for method input_type
+	4,  // [4:4] is the sub-list for extension type_name
+	4,  // [4:4] is the sub-list for extension extendee
+	0,  // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_archive_proto_init() }

@@ -29,6 +29,7 @@ const (
 	Archives_SetPolicy_FullMethodName      = "/strake.v1.Archives/SetPolicy"
 	Archives_RemovePolicy_FullMethodName   = "/strake.v1.Archives/RemovePolicy"
 	Archives_ListPolicies_FullMethodName   = "/strake.v1.Archives/ListPolicies"
+	Archives_GetPolicyStore_FullMethodName = "/strake.v1.Archives/GetPolicyStore"
 )
 
 // ArchivesClient is the client API for Archives service.
@@ -49,6 +50,8 @@ type ArchivesClient interface {
 	SetPolicy(ctx context.Context, in *SetPolicyRequest, opts ...grpc.CallOption) (*SetPolicyReply, error)
 	RemovePolicy(ctx context.Context, in *RemovePolicyRequest, opts ...grpc.CallOption) (*RemovePolicyReply, error)
 	ListPolicies(ctx context.Context, in *ListPoliciesRequest, opts ...grpc.CallOption) (*ListPoliciesReply, error)
+	// GetPolicyStore validates a policy that is not set yet, and has a chunk server list its store.
+	GetPolicyStore(ctx context.Context, in *SetPolicyRequest, opts ...grpc.CallOption) (*RunArchiveJobReply, error)
 }
 
 type archivesClient struct {
@@ -139,6 +142,16 @@ func (c *archivesClient) ListPolicies(ctx context.Context, in *ListPoliciesReque
 	return out, nil
 }
 
+func (c *archivesClient) GetPolicyStore(ctx context.Context, in *SetPolicyRequest, opts ...grpc.CallOption) (*RunArchiveJobReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RunArchiveJobReply)
+	err := c.cc.Invoke(ctx, Archives_GetPolicyStore_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ArchivesServer is the server API for Archives service.
 // All implementations must embed UnimplementedArchivesServer
 // for forward compatibility.
@@ -157,6 +170,8 @@ type ArchivesServer interface {
 	SetPolicy(context.Context, *SetPolicyRequest) (*SetPolicyReply, error)
 	RemovePolicy(context.Context, *RemovePolicyRequest) (*RemovePolicyReply, error)
 	ListPolicies(context.Context, *ListPoliciesRequest) (*ListPoliciesReply, error)
+	// GetPolicyStore validates a policy that is not set yet, and has a chunk server list its store.
+	GetPolicyStore(context.Context, *SetPolicyRequest) (*RunArchiveJobReply, error)
 	mustEmbedUnimplementedArchivesServer()
 }
 
@@ -190,6 +205,9 @@ func (UnimplementedArchivesServer) RemovePolicy(context.Context, *RemovePolicyRe
 }
 func (UnimplementedArchivesServer) ListPolicies(context.Context, *ListPoliciesRequest) (*ListPoliciesReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListPolicies not implemented")
+}
+func (UnimplementedArchivesServer) GetPolicyStore(context.Context, *SetPolicyRequest) (*RunArchiveJobReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetPolicyStore not implemented")
 }
 func (UnimplementedArchivesServer) mustEmbedUnimplementedArchivesServer() {}
 func (UnimplementedArchivesServer) testEmbeddedByValue()                  {}
@@ -356,6 +374,24 @@ func _Archives_ListPolicies_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Archives_GetPolicyStore_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetPolicyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ArchivesServer).GetPolicyStore(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Archives_GetPolicyStore_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ArchivesServer).GetPolicyStore(ctx, req.(*SetPolicyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Archives_ServiceDesc is the grpc.ServiceDesc for Archives service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -394,6 +430,10 @@ var Archives_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListPolicies",
 			Handler:    _Archives_ListPolicies_Handler,
+		},
+		{
+			MethodName: "GetPolicyStore",
+			Handler:    _Archives_GetPolicyStore_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

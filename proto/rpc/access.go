@@ -81,7 +81,7 @@ var access = []rule{
 		pb.Archives_EvictTag_FullMethodName, pb.Archives_CancelEviction_FullMethodName, pb.Archives_AdoptSnapshot_FullMethodName,
 		pb.Archives_RequestStaging_FullMethodName, pb.Archives_GetStaging_FullMethodName,
 	}},
-	{identity.Meta, admins, []string{pb.Archives_SetPolicy_FullMethodName, pb.Archives_RemovePolicy_FullMethodName}},
+	{identity.Meta, admins, []string{pb.Archives_SetPolicy_FullMethodName, pb.Archives_RemovePolicy_FullMethodName, pb.Archives_GetPolicyStore_FullMethodName}},
 	{identity.Meta, admins | identity.Chunk, []string{pb.Archives_ListPolicies_FullMethodName}},
 
 	{identity.Chunk, identity.Meta, []string{

@@ -37,7 +37,8 @@ func (t *Tables) OnFlash(op string, f *Frozen) error {
 		return nil
 	}
 	name := t.Volume(f.Volume).FullName() + "@" + f.Name
-	return errs.New(errs.Conflict, op, "the tag %s is evicted to %s", name, f.Evicted.URL).WithHint("bring it back with `strake stage %s --wait`", name)
+	// The error omits the store, because the caller may be another tenant that the tag is shared with.
+	return errs.New(errs.Conflict, op, "the tag %s is evicted to an archive", name).WithHint("bring it back with `strake stage %s --wait`", name)
 }
 
 // ResolveOnFlash is ResolveSnapshot that refuses an evicted tag.
