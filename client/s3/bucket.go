@@ -2,16 +2,12 @@ package s3
 
 import (
 	"context"
-	"crypto/x509"
-	"encoding/base64"
-	"encoding/binary"
-	"hash/crc32"
+	"fmt"
 	"io"
 	"iter"
-	"net"
+	"net/http"
 	"os"
-	"slices"
-	"sync"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -21,16 +17,16 @@ import (
 	"strake/internal/errs"
 )
 
-// maxIdleConnections exceeds the requests that one transfer has in flight.
-const maxIdleConnections = 256
-
 // Bucket is a bucket of a store. It is safe for concurrent use.
 type Bucket struct {
 	name, endpoint string
 	core           *minio.Core
 	closeIdle      func()
 	retryFor       time.Duration
-	reached        atomic.Bool // a request has succeeded
+	keys           *keys
+	encryption     map[string]string // headers of each write
+	reached        atomic.Bool       // a request has succeeded
+	useMD5         atomic.Bool       // writes carry Content-MD5 instead of a CRC32C
 }
 
 // Open returns a bucket. It reads the credentials, and sends no request. Errors:
@@ -45,23 +41,25 @@ func Open(bucket string, cfg Config) (*Bucket, error) {
 		return nil, err
 	}
 	secure := endpoint.Scheme == "https"
-	transport, err := minio.DefaultTransport(secure)
+	transport, err := newTransport(secure, s["ca_bundle"])
 	if err != nil {
 		return nil, err
 	}
-	transport.MaxIdleConnsPerHost = maxIdleConnections
-	if path := s["ca_bundle"]; path != "" && secure {
-		pem, err := readSmallFile(path)
-		if transport.TLSClientConfig.RootCAs = x509.NewCertPool(); err != nil || !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, &errs.Error{Op: "read the CA bundle " + path, Kind: errs.InvalidArgument, Message: "no PEM certificate found", Cause: err}
-		}
+	lookup, err := parseAddressingStyle(s[addressing])
+	if err != nil {
+		return nil, err
 	}
-	core, err := minio.NewCore(endpoint.Host, &minio.Options{Creds: credentials.NewStaticV4(s[accessKey], s[secretKey], s[sessionToken]),
+	b := &Bucket{name: bucket, endpoint: endpoint.String(), closeIdle: transport.CloseIdleConnections, retryFor: cfg.RetryFor, keys: newKeys(cfg, s)}
+	if b.encryption, err = encryptionHeaders(s[encryption], s[kmsKey]); err != nil {
+		return nil, err
+	}
+	b.useMD5.Store(strings.EqualFold(s[checksums], "when_required"))
+	b.core, err = minio.NewCore(endpoint.Host, &minio.Options{Creds: credentials.New(b.keys), BucketLookup: lookup,
 		Secure: secure, Region: s["region"], Transport: transport, MaxRetries: 1}) // retry also covers the bodies
 	if err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "use the S3 endpoint %s", endpoint)
 	}
-	return &Bucket{name: bucket, endpoint: endpoint.String(), core: core, closeIdle: transport.CloseIdleConnections, retryFor: cfg.RetryFor}, nil
+	return b, nil
 }
 
 // Close closes the idle connections.
@@ -74,7 +72,10 @@ func (b *Bucket) URL(key string) string { return URL{b.name, key}.String() }
 func (b *Bucket) Stat(ctx context.Context, key string) (o Object, err error) {
 	err = b.retry(ctx, "look up", key, func(ctx context.Context) error {
 		info, err := b.core.StatObject(ctx, b.name, key, minio.StatObjectOptions{})
-		o = Object{key, info.Size, info.ETag, info.LastModified}
+		if o = objectOf(info); err == nil && o.Size < 0 {
+			return errTranscoded()
+		}
+		o.Key = key
 		return err
 	})
 	return o, err
@@ -103,17 +104,17 @@ func (b *Bucket) get(ctx context.Context, o Object, off, n int64, read func(io.R
 			return err
 		}
 		defer stream.Close()
-		// The store may ignore the condition, or have no ETag.
-		if o.ETag != "" && info.ETag != o.ETag || o.ETag == "" && !o.ModTime.IsZero() && info.LastModified.Unix() != o.ModTime.Unix() {
-			return minio.ErrorResponse{Code: codeChanged}
-		}
-		if off > 0 && header.Get("Content-Range") == "" {
-			return minio.ErrorResponse{Code: "NotImplemented", Message: "the store ignores ranges"}
+		if err := checkReply(o, off, info, header); err != nil {
+			return err
 		}
 		body := &watchedReader{r: stream}
 		if result = read(body); result == nil {
-			_, _ = stream.Read(make([]byte, 1)) // a connection is reused only after the end was seen
-			return nil
+			// A connection is reused only after the end was seen.
+			if extra, _ := io.ReadFull(body, make([]byte, 1)); o.Size == 0 || off+n < o.Size {
+				return nil
+			} else if extra > 0 {
+				return errTranscoded()
+			}
 		}
 		return body.err
 	})
@@ -121,6 +122,33 @@ func (b *Bucket) get(ctx context.Context, o Object, off, n int64, read func(io.R
 		return err
 	}
 	return result
+}
+
+// checkReply refuses a reply that does not hold the stored bytes of o from off on.
+func checkReply(o Object, off int64, info minio.ObjectInfo, header http.Header) error {
+	first, size := int64(0), info.Size // -1: unknown
+	if text := header.Get("Content-Range"); text != "" {
+		size = -1
+		_, _ = fmt.Sscanf(text, "bytes %d-%d/%d", &first, new(int64), &size) // the size may be *
+	}
+	etag := func(text string) string { return strings.TrimPrefix(text, `W/"`) } // transcoding makes it weak
+	switch {
+	// The store may ignore the condition, or have no ETag.
+	case o.ETag != "" && etag(info.ETag) != etag(o.ETag), o.ETag == "" && !o.ModTime.IsZero() && info.LastModified.Unix() != o.ModTime.Unix():
+		return minio.ErrorResponse{Code: codeChanged}
+	case o.Size > 0 && size >= 0 && size != o.Size:
+		return errTranscoded()
+	case first != off:
+		return errs.New(errs.InvalidArgument, "", "the store ignores ranges, as some do for objects with Content-Encoding: gzip").WithHint(transcodedHint)
+	}
+	return nil
+}
+
+const transcodedHint = "download the object and import the file, or store it without Content-Encoding"
+
+func errTranscoded() error {
+	return errs.New(errs.InvalidArgument, "", "the store does not send the object with its stored size; it probably decompresses it (Content-Encoding: gzip)").
+		WithHint(transcodedHint)
 }
 
 // watchedReader tells a broken connection from an error of its consumer.
@@ -137,59 +165,9 @@ func (w *watchedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// Put stores the concatenation of parts as an object.
-func (b *Bucket) Put(ctx context.Context, key string, parts ...[]byte) error {
-	return b.put(ctx, key, false, parts)
-}
-
-// PutNew is Put for a key that must not exist. It fails with ErrConflict if it does, which
-// may also be the work of an attempt whose reply was lost.
-func (b *Bucket) PutNew(ctx context.Context, key string, data []byte) error {
-	return b.put(ctx, key, true, [][]byte{data})
-}
-
-func (b *Bucket) put(ctx context.Context, key string, exclusive bool, parts [][]byte) error {
-	var size int64
-	var crc uint32
-	for _, p := range parts {
-		size, crc = size+int64(len(p)), crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), p)
-	}
-	// The checksum lets the store refuse a damaged upload, at a fraction of the cost of signing the payload.
-	options := minio.PutObjectOptions{DisableContentSha256: true,
-		UserMetadata: map[string]string{"x-amz-checksum-crc32c": base64.StdEncoding.EncodeToString(binary.BigEndian.AppendUint32(nil, crc))}}
-	if exclusive {
-		options.SetMatchETagExcept("*")
-	}
-	return b.retry(ctx, "write", key, func(ctx context.Context) error {
-		body := &upload{rest: net.Buffers(slices.Clone(parts))}
-		defer body.end()
-		_, err := b.core.PutObject(ctx, b.name, key, body, size, "", "", options)
-		return err
-	})
-}
-
-// upload is the body of a request. net/http may still read it after the request has returned,
-// when the caller is reusing the buffers.
-type upload struct {
-	mu   sync.Mutex
-	rest net.Buffers // guarded by mu
-}
-
-func (u *upload) Read(p []byte) (int, error) {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.rest.Read(p)
-}
-
-func (u *upload) end() {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.rest = nil
-}
-
 // Delete removes an object. One that does not exist is no error.
 func (b *Bucket) Delete(ctx context.Context, key string) error {
-	err := b.retry(ctx, "delete", key, func(ctx context.Context) error {
+	err := b.retry(ctx, verbDelete, key, func(ctx context.Context) error {
 		return b.core.RemoveObject(ctx, b.name, key, minio.RemoveObjectOptions{})
 	})
 	if IsMissing(err) {
@@ -233,7 +211,7 @@ func (b *Bucket) listPage(ctx context.Context, prefix, after string, recursive b
 		if o.Err != nil {
 			return nil, false, o.Err
 		}
-		if page = append(page, Object{o.Key, o.Size, o.ETag, o.LastModified}); recursive && len(page) == pageObjects {
+		if page = append(page, objectOf(o)); recursive && len(page) == pageObjects {
 			return page, true, nil
 		}
 	}

@@ -39,6 +39,14 @@ type Config struct {
 	Anonymous bool
 	// RetryFor is how long a failing request is retried. Default: a minute.
 	RetryFor time.Duration
+	// AddressingStyle is "virtual" for the bucket in the host name, "path" or "auto". Default:
+	// the profile's addressing_style, or auto.
+	AddressingStyle string
+	// Encryption asks the store to encrypt new objects: "AES256", "aws:kms" or "aws:kms:dsse".
+	// Default: the profile's server_side_encryption, or aws:kms if a KMS key is named.
+	Encryption string
+	// KMSKeyID defaults to the profile's sse_kms_key_id, or the bucket's key.
+	KMSKeyID string
 }
 
 // settings are a Config with its defaults applied, under the names of the AWS files.
@@ -48,6 +56,10 @@ const (
 	accessKey    = "aws_access_key_id"
 	secretKey    = "aws_secret_access_key"
 	sessionToken = "aws_session_token"
+	addressing   = "addressing_style"
+	encryption   = "server_side_encryption"
+	kmsKey       = "sse_kms_key_id"
+	checksums    = "request_checksum_calculation"
 	// otherProfiles lists the profiles that exist, if the default one does not. No file can set it.
 	otherProfiles = "=profiles"
 )
@@ -69,6 +81,8 @@ func (c Config) resolve(getenv func(string) string) (settings, error) {
 	s["endpoint_url"] = cmp.Or(c.Endpoint, env("AWS_ENDPOINT_URL_S3"), env("AWS_ENDPOINT_URL"), s["endpoint_url"], awsEndpoint)
 	s["region"] = cmp.Or(c.Region, env("AWS_REGION"), env("AWS_DEFAULT_REGION"), s["region"], defaultRegion)
 	s["ca_bundle"] = cmp.Or(env("AWS_CA_BUNDLE"), s["ca_bundle"])
+	s[addressing], s[checksums] = cmp.Or(c.AddressingStyle, s[addressing]), cmp.Or(env("AWS_REQUEST_CHECKSUM_CALCULATION"), s[checksums])
+	s[encryption], s[kmsKey] = cmp.Or(c.Encryption, s[encryption]), cmp.Or(c.KMSKeyID, s[kmsKey])
 	switch {
 	case c.Anonymous:
 		s[accessKey], s[secretKey], s[sessionToken] = "", "", ""

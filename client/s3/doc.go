@@ -5,5 +5,5 @@
 //
 // Every call retries throttling, server errors and broken connections, and returns errors of
 // package client: ErrUnauthenticated, ErrPermissionDenied, ErrNotFound (see [IsMissing]),
-// ErrConflict (an object has changed), ErrOverloaded and ErrUnavailable.
+// ErrConflict (an object has changed, or see [ErrCold]), ErrOverloaded and ErrUnavailable.
 package s3

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+
 	"strake/internal/errs"
 )
 
@@ -19,6 +21,11 @@ type Object struct {
 	Size    int64
 	ETag    string // some stores have none for files that were put there directly
 	ModTime time.Time
+	Cold    bool // List found it in a storage class that needs a restore before each read
+}
+
+func objectOf(info minio.ObjectInfo) Object {
+	return Object{info.Key, info.Size, info.ETag, info.LastModified, info.StorageClass == "GLACIER" || info.StorageClass == "DEEP_ARCHIVE"}
 }
 
 // ErrDirectory is the cause of an error of Find for a key that only has objects below it.
@@ -28,18 +35,24 @@ var ErrDirectory = errors.New("it is a directory of objects")
 // a missing bucket and wrong credentials, which takes another request.
 func (b *Bucket) Find(ctx context.Context, key string) (Object, error) {
 	dir := URL{Key: key}.Dir().Key
-	var failure error
+	var o Object
+	var failure error = errs.NotFound
 	if key != dir {
-		o, err := b.Stat(ctx, key)
-		if failure = err; !errors.Is(err, errs.NotFound) && !errors.Is(err, errs.PermissionDenied) {
-			return o, err
-		}
+		o, failure = b.Stat(ctx, key)
+	}
+	empty := failure == nil && o.Size == 0 // it may only mark a directory
+	if !empty && !errors.Is(failure, errs.NotFound) && !errors.Is(failure, errs.PermissionDenied) {
+		return o, failure
 	}
 	for _, err := range b.List(ctx, dir, true) {
-		if err != nil {
+		if err == nil {
+			return Object{}, errs.As(ErrDirectory, errs.InvalidArgument, "read %s", b.URL(key))
+		} else if !empty || !errors.Is(err, errs.PermissionDenied) {
 			return Object{}, err
 		}
-		return Object{}, errs.As(ErrDirectory, errs.InvalidArgument, "read %s", b.URL(key))
+	}
+	if empty {
+		return o, nil
 	}
 	if errors.Is(failure, errs.PermissionDenied) {
 		return Object{}, failure

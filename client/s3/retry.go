@@ -26,10 +26,16 @@ const (
 	unreachableTries = 4
 
 	codeChanged = "PreconditionFailed"
+
+	verbWrite  = "write"
+	verbDelete = "delete"
 )
 
 // ErrMissing is the cause of the ErrNotFound for an object, as opposed to that for a bucket.
 var ErrMissing = errors.New("there is no such object")
+
+// ErrCold is the cause of the ErrConflict for an object that the store must restore before it can be read.
+var ErrCold = errors.New("the object is in a cold storage class, such as Glacier")
 
 // IsMissing reports whether an error says that an object does not exist.
 func IsMissing(err error) bool { return errors.Is(err, ErrMissing) }
@@ -40,6 +46,7 @@ func (b *Bucket) retry(ctx context.Context, verb, key string, request func(conte
 	var giveUp time.Time
 	for n := 1; ; n++ {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
+		used := b.keys.current.Load()
 		err := request(attempt)
 		cancel()
 		if err == nil {
@@ -52,9 +59,12 @@ func (b *Bucket) retry(ctx context.Context, verb, key string, request func(conte
 		if n == 1 {
 			giveUp = time.Now().Add(cmp.Or(b.retryFor, defaultRetryFor))
 		}
-		failure := b.explain(err)
+		failure := b.explain(verb, err)
 		failure.Op = verb + " " + b.URL(key)
-		if !failure.Kind.Retryable() || time.Now().After(giveUp) || n >= unreachableTries && isUnreachable(err) && !b.reached.Load() {
+		// The reply to a HEAD has no error code, so only its status can show that the keys have expired.
+		status := minio.ToErrorResponse(err).StatusCode
+		rotated := status >= http.StatusBadRequest && status <= http.StatusForbidden && b.keys.reload(used)
+		if !failure.Kind.Retryable() && !rotated || time.Now().After(giveUp) || n >= unreachableTries && isUnreachable(err) && !b.reached.Load() {
 			return failure
 		}
 		delay := backoff.Delay(n) / 2
@@ -69,7 +79,10 @@ func isUnreachable(err error) bool {
 
 // explain gives an error its kind and hint. It leaves out the store's message about credentials,
 // which may quote them.
-func (b *Bucket) explain(err error) *errs.Error {
+func (b *Bucket) explain(verb string, err error) *errs.Error {
+	if explained, ok := err.(*errs.Error); ok {
+		return explained
+	}
 	var r minio.ErrorResponse
 	if !errors.As(err, &r) {
 		return b.explainConnection(err)
@@ -83,7 +96,20 @@ func (b *Bucket) explain(err error) *errs.Error {
 		return errs.New(errs.Conflict, "", "the object has changed").WithHint("stop the program that writes it, then run the command again")
 	case "InvalidRange":
 		return errs.New(errs.Corrupt, "", "the object is truncated")
-	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken":
+	case "InvalidObjectState":
+		return &errs.Error{Kind: errs.Conflict, Cause: ErrCold,
+			Hint: "restore the objects in the store, as with `aws s3api restore-object`, and keep its lifecycle rules away from this prefix"}
+	case "PathStyleRequestNotAllowed", "SecondLevelDomainForbidden", "VirtualHostDomainRequired":
+		return errs.New(errs.InvalidArgument, "", "%s needs the bucket in the host name (%s)", b.endpoint, r.Code).
+			WithHint("use --addressing-style virtual, or addressing_style = virtual in the profile")
+	case "RequestTimeTooSkewed":
+		return errs.New(errs.PermissionDenied, "", "this machine's clock differs too much from that of %s (%s)", b.endpoint, r.Code).WithHint("synchronize the clocks")
+	case "QuotaExceeded", "XMinioAdminBucketQuotaExceeded":
+		return errs.New(errs.NoSpace, "", "the quota at %s is used up (%s)", b.endpoint, r.Code).WithHint("raise the store's quota, or remove archives")
+	case "ExpiredToken":
+		return errs.New(errs.Unauthenticated, "", "%s rejected the credentials (%s): the session token has expired", b.endpoint, r.Code).
+			WithHint("renew it; a running transfer picks up new keys from a credentials file, but not from the environment")
+	case "InvalidAccessKeyId", "SignatureDoesNotMatch", "InvalidToken":
 		return errs.New(errs.Unauthenticated, "", "%s rejected the credentials (%s)", b.endpoint, r.Code).
 			WithHint("check the access key, the secret key and the session token")
 	case "AuthorizationHeaderMalformed", "PermanentRedirect", "InvalidRegion":
@@ -93,8 +119,7 @@ func (b *Bucket) explain(err error) *errs.Error {
 	}
 	switch status := r.StatusCode; {
 	case status == http.StatusForbidden || status == http.StatusUnauthorized:
-		return errs.New(errs.PermissionDenied, "", "%s denied access (%s)", b.endpoint, r.Code).
-			WithHint("check the credentials, the bucket's policy and this machine's clock")
+		return errs.New(errs.PermissionDenied, "", "%s denied access (%s)", b.endpoint, r.Code).WithHint("%s", deniedHint(verb))
 	case status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests:
 		return errs.New(errs.Overloaded, "", "%s keeps throttling requests (HTTP %d)", b.endpoint, status).WithHint("run the command again later")
 	case status == http.StatusInsufficientStorage:
@@ -105,6 +130,16 @@ func (b *Bucket) explain(err error) *errs.Error {
 	return errs.New(errs.InvalidArgument, "", "%s refused the request (%s): %.200q", b.endpoint, r.Code, r.Message)
 }
 
+func deniedHint(verb string) string {
+	switch verb {
+	case verbDelete:
+		return "use keys that may delete objects, and check the bucket's object lock"
+	case verbWrite:
+		return "use keys that may write here; if the bucket's policy requires encryption, use --sse, or server_side_encryption in the profile"
+	}
+	return "check the credentials, the bucket's policy and this machine's clock"
+}
+
 func (b *Bucket) explainConnection(err error) *errs.Error {
 	var request *url.Error
 	if errors.As(err, &request) {
@@ -113,7 +148,7 @@ func (b *Bucket) explainConnection(err error) *errs.Error {
 	var certificate *tls.CertificateVerificationError
 	if errors.As(err, &certificate) || errors.Is(err, http.ErrSchemeMismatch) {
 		return errs.New(errs.InvalidArgument, "", "TLS with %s failed: %v", b.endpoint, err).
-			WithHint("set AWS_CA_BUNDLE for a private CA, or write http:// for a server without TLS")
+			WithHint("set AWS_CA_BUNDLE or the profile's ca_bundle for a private CA, or write http:// for a server without TLS")
 	}
 	return errs.New(errs.Unavailable, "", "the connection to %s failed: %v", b.endpoint, err).WithHint("check the endpoint and the network, then run the command again")
 }

@@ -1,6 +1,7 @@
 package s3input
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -39,7 +40,11 @@ func New(ctx context.Context, bucket *s3.Bucket, key string) (dataset.Input, err
 
 func isArchive(ctx context.Context, bucket *s3.Bucket, object s3.Object) (bool, error) {
 	if archivename.Match(object.Key) { // one block decides, and a stream would read far ahead in each shard
-		object.Size = min(object.Size, tarfmt.Block)
+		block := make([]byte, min(object.Size, tarfmt.Block))
+		if err := bucket.ReadAt(ctx, object, block, 0); err != nil {
+			return false, err
+		}
+		return packed.IsArchive(object.Key, bytes.NewReader(block))
 	}
 	head := bucket.Stream(ctx, object, 0)
 	defer head.Close()
@@ -81,7 +86,7 @@ type tree struct {
 func (t *tree) Files(ctx context.Context) iter.Seq2[dataset.RemoteFile, error] {
 	return func(yield func(dataset.RemoteFile, error) bool) {
 		listing := sha256.New()
-		for o, err := range t.bucket.List(ctx, t.prefix, true) {
+		for o, err := range t.objects(ctx) {
 			fmt.Fprintf(listing, "%q %d %q %d\n", o.Key, o.Size, o.ETag, o.ModTime.Unix())
 			if err == nil && o.Size > 0 && strings.HasSuffix(o.Key, "/") {
 				err = errs.New(errs.InvalidArgument, "", "the object %q has data, and the name of a directory", o.Key).WithHint("rename it")
