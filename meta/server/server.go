@@ -103,6 +103,7 @@ func New(opts Options) *Server {
 	s := &Server{opts: opts, store: store, leader: l, status: status.New(l), tiering: tiering.New(l), audit: audit.New(store),
 		admission: admission.New(store, l.Alive, l.Chunks, &l.Journal), changing: task.NewSemaphore(opts.Runtime, 1),
 		reserving: task.NewSemaphore(opts.Runtime, 1)}
+	s.status.Policies = s.tiering
 	s.issuer = &issuer.Service{Store: store, Policy: opts.Policy, Leading: s.leading, Record: s.recordIssue, RenewExpired: opts.RenewExpired}
 	return s
 }

@@ -24,12 +24,14 @@ const (
 	kindDeviceCopied          = "device_copied"
 	kindDeviceRefusing        = "device_refusing"
 	kindDeviceUnused          = "device_unused"
+	kindBackupFailing         = "backup_failing"
 	kindHostLoss              = "host_loss"
 	kindUnsupportedFileSystem = "unsupported_file_system"
 
 	kindWritesSlowed       = "writes_slowed"
 	kindEmergencyReserve   = "emergency_reserve"
 	kindServerReplaced     = "server_replaced"
+	kindPolicyIncomplete   = "policy_incomplete"
 	kindNoServers          = "no_servers"
 	kindSingleHost         = "single_host"
 	kindSharedFileSystem   = "shared_file_system"
@@ -40,8 +42,8 @@ const (
 var (
 	problemKinds = []string{kindLost, kindAtRisk, kindDegraded, kindBadShards, kindRebuildStuck, kindRecoveryBlocked, kindWritesBlocked,
 		kindNoSpace, kindDeviceFull, kindMemberDown, kindMemberBehind, kindServerDown, kindServerRejected, kindServerUnreachable,
-		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem}
-	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem}
+		kindDeviceFailed, kindDeviceSlow, kindDeviceCopied, kindDeviceRefusing, kindDeviceUnused, kindHostLoss, kindUnsupportedFileSystem, kindBackupFailing}
+	warningKinds = []string{kindWritesSlowed, kindEmergencyReserve, kindNoServers, kindSingleHost, kindSharedFileSystem, kindUntestedFileSystem, kindPolicyIncomplete}
 )
 
 // conditions collects what is wrong with a cell, for status and for the metrics.

@@ -23,6 +23,7 @@ const (
 // Reporter builds reports. It is safe for concurrent use.
 type Reporter struct {
 	*leader.Leader
+	Policies Policies // set before the first report; nil: none
 	surveyor surveyor
 	summary  fleet.Summary[*overview]
 }
@@ -97,6 +98,7 @@ func (rp *Reporter) conditions(view *state.View, r *pb.StatusReply) *conditions 
 	if r.SegmentsDegraded > r.SegmentsAtRisk+r.SegmentsLost {
 		c.problem(kindDegraded, "%s", degradedText(int(r.SegmentsDegraded)))
 	}
+	rp.checkBackups(view, c)
 	return c
 }
 

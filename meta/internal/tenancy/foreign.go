@@ -110,3 +110,12 @@ func (c *call) cloneVolume(r *pb.CloneVolumeRequest) error {
 	}
 	return err
 }
+
+// stageTag lets a tenant stage any tag that it may read. The copy uses the owner's policy.
+func (c *call) stageTag(r *pb.StagingRequest) error {
+	if r.Tenant == c.tenant {
+		return nil
+	}
+	_, err := c.sharedTag(r.Tenant, r.Volume, r.Name)
+	return err
+}

@@ -73,8 +73,8 @@ var rules = map[string]rule{
 	pb.Archives_EvictTag_FullMethodName:       ownVolume,
 	pb.Archives_CancelEviction_FullMethodName: ownVolume,
 	pb.Archives_AdoptSnapshot_FullMethodName:  ownVolume,
-	pb.Archives_RequestStaging_FullMethodName: ownVolume,
-	pb.Archives_GetStaging_FullMethodName:     ownVolume,
+	pb.Archives_RequestStaging_FullMethodName: typed((*call).stageTag),
+	pb.Archives_GetStaging_FullMethodName:     typed((*call).stageTag),
 
 	pb.Tenants_GetTenant_FullMethodName:      ownTenant,
 	pb.Tenants_ListAudit_FullMethodName:      ownTenant,

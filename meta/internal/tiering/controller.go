@@ -54,14 +54,15 @@ const (
 
 // job is what this term knows of recurring work.
 type job struct {
-	running  bool
-	server   layout.ServerID // that runs it; 0: the leader
-	cancel   context.CancelFunc
-	input    string // what the last run started from
-	err      error  // of the last run
-	failures int    // in a row
-	retryAt  time.Time
-	wanted   bool // in this round
+	running   bool
+	server    layout.ServerID // that runs it; 0: the leader
+	cancel    context.CancelFunc
+	input     string // what the last run started from
+	err       error  // of the last run
+	failures  int    // in a row
+	retryAt   time.Time
+	wanted    bool // in this round
+	announced bool // an event says that it is failing
 }
 
 // New returns a Controller. It is idle until Run.
@@ -84,7 +85,11 @@ func (c *Controller) Run(ctx context.Context) {
 		view := c.store.View()
 		c.startStagings(ctx, running, view)
 		for _, p := range policies.All(view, "") {
-			c.startPolicy(ctx, running, view, p)
+			if p.isOrphan(view) {
+				c.dropOrphan(ctx, p)
+			} else {
+				c.startPolicy(ctx, running, view, p)
+			}
 		}
 		c.dropUnwanted(view)
 	}
@@ -117,7 +122,11 @@ func (c *Controller) startPolicy(ctx context.Context, running *task.Group, view 
 		})
 	}
 	c.start(ctx, running, view, jobKey{policyJob, p.key()}, fmt.Sprint(p.settings(), newest.ID, c.idleTags(view, p)), func(ctx context.Context, server layout.ServerID) error {
-		archived, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name()})
+		reply, err := c.call(ctx, server, &pb.RunArchiveJobRequest{Policy: p.name()})
+		archived := reply.GetArchivedUnix()
+		if err != nil && archived != 0 && archived >= newest.AtUnix {
+			err = fmt.Errorf("%s%w", afterBackup, err)
+		}
 		return cmp.Or(c.recordOutcome(ctx, p, archived, err), err)
 	})
 }
@@ -139,6 +148,9 @@ func problemText(err error) string {
 		return ""
 	}
 	text := err.Error()
+	if hint := errs.HintOf(err); hint != "" {
+		text += "; try: " + hint
+	}
 	return strings.ToValidUTF8(text[:min(len(text), maxText)], "")
 }
 
@@ -183,6 +195,7 @@ func (c *Controller) finish(key jobKey, j *job, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	j.cancel()
+	c.announce(key, j, err)
 	if j.running, j.err, j.failures = false, err, j.failures+1; err == nil {
 		j.failures = 0
 	}
@@ -226,18 +239,18 @@ func (c *Controller) dropUnwanted(view *state.View) {
 }
 
 // call runs a job on a chunk server.
-func (c *Controller) call(ctx context.Context, id layout.ServerID, r *pb.RunArchiveJobRequest) (archivedUnix uint64, _ error) {
+func (c *Controller) call(ctx context.Context, id layout.ServerID, r *pb.RunArchiveJobRequest) (*pb.RunArchiveJobReply, error) {
 	server, _ := c.store.View().Server(id)
 	conn, err := c.store.Dial(server.ControlAddress)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	reply, err := pb.NewArchiveJobsClient(conn).RunArchiveJob(ctx, r)
 	if err != nil {
-		return 0, errs.As(pb.FromStatus(err), errs.Unavailable, "chunk server %d", id)
+		return nil, errs.As(pb.FromStatus(err), errs.Unavailable, "chunk server %d", id)
 	}
 	if f := reply.GetFailure(); f != nil {
 		err = &errs.Error{Op: fmt.Sprint("chunk server ", id), Kind: errs.Kind(f.GetKind()), Message: f.GetMessage(), Hint: f.GetHint()}
 	}
-	return reply.GetArchivedUnix(), err
+	return reply, err
 }

@@ -36,7 +36,7 @@ func (m metrics) Collect(ch chan<- prometheus.Metric) {
 	if !m.c.leader.Leading() {
 		return
 	}
-	for _, p := range policies.All(m.c.store.View(), "") {
+	for p := range listed(m.c.store.View()) {
 		gauge := func(d *prometheus.Desc, v float64) {
 			ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, p.name())
 		}

@@ -101,12 +101,15 @@ func (p policy) check() error {
 	return errs.New(errs.InvalidArgument, "set the policy of "+p.name(), "%s", why).WithHint("see `strake policy set --help`")
 }
 
-// SetPolicy implements pb.ArchivesServer.
-func (c *Controller) SetPolicy(ctx context.Context, r *pb.SetPolicyRequest) (*pb.SetPolicyReply, error) {
-	in := r.GetPolicy()
-	p := policy{Tenant: cmp.Or(in.GetTenant(), layout.DefaultTenant), Volume: in.GetVolume(), Every: time.Duration(in.GetEveryNs()), Keep: in.GetKeep(),
+func (c *Controller) policyIn(in *pb.Policy) policy {
+	return policy{Tenant: cmp.Or(in.GetTenant(), layout.DefaultTenant), Volume: in.GetVolume(), Every: time.Duration(in.GetEveryNs()), Keep: in.GetKeep(),
 		URL: in.GetUrl(), Endpoint: in.GetEndpoint(), Region: in.GetRegion(), Profile: in.GetProfile(), Credentials: in.GetCredentialsFile(),
 		KeepArchives: in.GetKeepArchives(), EvictAfter: time.Duration(in.GetEvictAfterNs()), SetUnix: c.nowUnix()}
+}
+
+// SetPolicy implements pb.ArchivesServer.
+func (c *Controller) SetPolicy(ctx context.Context, r *pb.SetPolicyRequest) (*pb.SetPolicyReply, error) {
+	p := c.policyIn(r.GetPolicy())
 	if err := p.check(); err != nil {
 		return nil, err
 	}
@@ -142,7 +145,7 @@ func (c *Controller) RemovePolicy(ctx context.Context, r *pb.RemovePolicyRequest
 
 func findPolicy(view *state.View, tenant, volume string) (policy, error) {
 	p, ok := policies.Get(view, policyKey(tenant, volume))
-	if !ok {
+	if !ok || p.isOrphan(view) {
 		return p, errs.New(errs.NotFound, "", "the volume has no policy").WithHint("list the policies with `strake policy ls`")
 	}
 	return p, nil
@@ -156,7 +159,7 @@ func (c *Controller) ListPolicies(ctx context.Context, r *pb.ListPoliciesRequest
 	}
 	reply := &pb.ListPoliciesReply{}
 	if r.GetVolume() == "" {
-		for _, p := range policies.All(view, "") {
+		for p := range listed(view) {
 			reply.Policies = append(reply.Policies, c.policyOut(p))
 		}
 		return reply, nil

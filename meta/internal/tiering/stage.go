@@ -9,6 +9,7 @@ import (
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/meta/internal/consensus"
+	"strake/meta/internal/tenancy"
 	"strake/meta/state"
 	"strake/meta/state/table"
 	"strake/proto/pb"
@@ -83,11 +84,11 @@ func (c *Controller) AdoptSnapshot(ctx context.Context, r *pb.AdoptSnapshotReque
 // administrator has thereby chosen every file and endpoint that a tenant's request can reach.
 func policyFor(view *state.View, f *state.Frozen) (policy, bool) {
 	v, _ := view.Volume(f.Volume)
-	if p, _ := policies.Get(view, policyKey(v.Tenant, v.Name)); p.URL == f.Evicted.URL {
+	if p, _ := policies.Get(view, policyKey(v.Tenant, v.Name)); p.URL == f.Evicted.URL && !p.isOrphan(view) {
 		return p, true
 	}
 	for _, p := range policies.All(view, policyKey(v.Tenant, "")) {
-		if p.URL == f.Evicted.URL {
+		if p.URL == f.Evicted.URL && !p.isOrphan(view) {
 			return p, true
 		}
 	}
@@ -124,6 +125,9 @@ func (c *Controller) GetStaging(ctx context.Context, r *pb.StagingRequest) (*pb.
 		return &pb.StagingReply{Ready: true}, err
 	}
 	s, queued := stagings.Get(view, tagKey(f.ID))
+	if caller := tenancy.Of(ctx); s.Problem != "" && caller != "" && caller != r.GetTenant() { // it names the owner's store
+		s.Problem = "the cell could not copy it; its owner, tenant " + r.GetTenant() + ", can see why with `strake stage`"
+	}
 	if s.failed() {
 		return nil, errs.New(s.Kind, "", "%s", s.Problem).WithHint("fix the cause, and stage the tag again")
 	}

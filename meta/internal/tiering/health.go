@@ -1,0 +1,56 @@
+package tiering
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/meta/state"
+)
+
+const (
+	// afterBackup starts the problem of a job that failed only in retention or eviction.
+	afterBackup = "its newest snapshot is archived, but: "
+	// A backup is overdue after overduePeriods, and not before minOverdue.
+	overduePeriods = 3
+	minOverdue     = 10 * time.Minute
+)
+
+// Health describes the policies that make no backups, and those that have a lesser problem.
+func (c *Controller) Health(view *state.View) (failing, warnings []string) {
+	for p := range listed(view) {
+		_, replaced := p.volume(view)
+		age := c.rt.Now().Sub(time.Unix(int64(cmp.Or(p.ArchivedUnix, p.SetUnix)), 0))
+		switch problem := c.problemOf(p); {
+		case problem != "" && p.Every > 0 && replaced == nil && !strings.HasPrefix(problem, afterBackup):
+			failing = append(failing, fmt.Sprintf("the backup policy of %s is failing: %s", p.name(), problem))
+		case problem != "":
+			warnings = append(warnings, fmt.Sprintf("the policy of %s: %s", p.name(), problem))
+		case p.Every > 0 && p.URL != "" && age/overduePeriods > p.Every && age > minOverdue:
+			warnings = append(warnings, fmt.Sprintf("the policy of %s has archived nothing from the last %s", p.name(), layout.DurationText(age)))
+		}
+	}
+	return failing, warnings
+}
+
+// announce adds an event when a job begins to fail, and when it works again. The caller holds mu.
+func (c *Controller) announce(key jobKey, j *job, err error) {
+	if errs.KindOf(err) == errs.Canceled || j.announced == (err != nil) {
+		return
+	}
+	j.announced = err != nil
+	switch {
+	case key.kind == stagingJob && err != nil:
+		c.leader.Journal.Add("staging-failed", fmt.Sprintf("snapshot %s: %s", key.key, oneLine(err)))
+	case key.kind == stagingJob:
+	case err != nil:
+		c.leader.Journal.Add("policy-failed", fmt.Sprintf("the policy of %s: %s", key.key, oneLine(err)))
+	default:
+		c.leader.Journal.Add("policy-recovered", fmt.Sprintf("the policy of %s works again", key.key))
+	}
+}
+
+func oneLine(err error) string { return strings.ReplaceAll(problemText(err), "\n", "; ") }
