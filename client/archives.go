@@ -11,6 +11,7 @@ import (
 type (
 	Eviction      = admin.Eviction
 	Policy        = admin.Policy
+	PolicyStore   = admin.PolicyStore
 	StagingStatus = admin.StagingStatus
 )
 

@@ -104,18 +104,51 @@ type Policy struct {
 	IdleTags   []string  `json:"idle_tags,omitempty"`  // due for eviction; set only by Client.Policy
 }
 
-// SetPolicy creates or replaces a volume's policy. Errors: ErrInvalidArgument, ErrNotFound, ErrTooLarge.
+// SetPolicy creates or replaces a volume's policy. The new retention applies at once, and
+// archive.PreviewPolicy tells what it deletes. Errors: ErrInvalidArgument, ErrNotFound, ErrTooLarge.
 func (c *Client) SetPolicy(ctx context.Context, p Policy) error {
+	_, err := sendPolicy(ctx, c, pb.NewArchivesClient(c.session.Conn.Leader()).SetPolicy, p)
+	return err
+}
+
+func sendPolicy[R any](ctx context.Context, c *Client, call func(context.Context, *pb.SetPolicyRequest, ...grpc.CallOption) (*R, error), p Policy) (*R, error) {
 	op := "set the policy of " + p.Volume
 	n, err := c.session.ParseVolume(op, p.Volume)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	count := func(n int) uint32 { return uint32(min(uint64(n), 1<<32-1)) } // a negative one is too large
-	_, err = callArchives(ctx, c, op, pb.ArchivesClient.SetPolicy, &pb.SetPolicyRequest{Policy: &pb.Policy{Tenant: n.Tenant, Volume: n.Volume,
+	reply, err := call(ctx, &pb.SetPolicyRequest{Policy: &pb.Policy{Tenant: n.Tenant, Volume: n.Volume,
 		EveryNs: int64(p.Every), Keep: count(p.Keep), Url: p.URL, Endpoint: p.Endpoint, Region: p.Region, Profile: p.Profile,
 		CredentialsFile: p.CredentialsFile, KeepArchives: count(p.KeepArchives), EvictAfterNs: int64(p.EvictAfter)}})
-	return err
+	return reply, errs.Wrap(err, "%s", op)
+}
+
+// PolicyStore is what a chunk server has found in a policy's store.
+type PolicyStore struct {
+	Archives   int       // that the policy's retention applies to
+	ArchivedAt time.Time // when the snapshot of the newest was taken
+	Err        error     // why the store could not be listed, or ErrConflict if it is another cell's
+}
+
+// InspectPolicy validates a policy without setting it, and has the cell list its store, if it has
+// one. Applications use archive.PreviewPolicy. Errors are those of SetPolicy.
+func (c *Client) InspectPolicy(ctx context.Context, p Policy) (found PolicyStore, _ error) {
+	const attemptTimeout = 12 * time.Second // the leader gives up on the store before
+	r, err := sendPolicy(ctx, c, pb.NewArchivesClient(c.session.Conn.LeaderWithin(attemptTimeout)).GetPolicyStore, p)
+	if errs.KindOf(err) == errs.Version {
+		if p.URL != "" {
+			found.Err = errs.New(errs.Version, "", "the metadata servers run an older release")
+		}
+		return found, nil
+	}
+	if f := r.GetFailure(); f != nil {
+		found.Err = &errs.Error{Kind: errs.Kind(f.Kind), Message: f.Message, Hint: f.Hint}
+	}
+	if found.Archives = int(r.GetArchives()); found.Archives > 0 {
+		found.ArchivedAt = time.Unix(int64(r.ArchivedUnix), 0).UTC()
+	}
+	return found, err
 }
 
 // RemovePolicy removes a volume's policy. Its snapshots and archives stay. Error: ErrNotFound.

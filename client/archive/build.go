@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"slices"
 
 	"strake/client"
@@ -12,7 +11,6 @@ import (
 	"strake/client/archive/internal/repo"
 	"strake/client/internal/content"
 	"strake/client/internal/pipeline"
-	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
@@ -101,12 +99,12 @@ func (b *builder) startLeaf(ctx context.Context, p *pipeline.Pipeline, offset in
 	})
 }
 
-// baseLeaf returns the base's leaf at an offset. It leaves out the chunks with missing or
-// truncated objects, so that their data is uploaded again.
+// baseLeaf returns the base's leaf at an offset. It leaves out the chunks with missing,
+// damaged or cold objects, so that their data is uploaded again.
 func (b *builder) baseLeaf(ctx context.Context, offset int64) (_ format.Leaf, err error) {
 	if at := offset - offset%format.PageBytes; b.basePage == nil || b.basePageAt != at {
 		b.basePageAt = at
-		if b.basePage, err = b.repo.Page(ctx, b.base, at); errors.Is(err, errs.Corrupt) {
+		if b.basePage, err = b.repo.Page(ctx, b.base, at); repo.IsUnreadable(err) {
 			b.basePage = &format.Page{}
 			b.base.Pages = slices.DeleteFunc(slices.Clone(b.base.Pages), func(p format.PageRef) bool { return p.Offset == at })
 		} else if err != nil {
@@ -154,7 +152,7 @@ func (b *builder) storeChunk(ctx context.Context, old []format.Layer, buf []byte
 		hashes[at/format.BlockBytes] = format.HashBlock(buf[at:][:format.BlockBytes])
 	}
 	overlay, err := b.repo.Overlay(ctx, old)
-	if errors.Is(err, errs.Corrupt) {
+	if repo.IsUnreadable(err) {
 		overlay = &format.Overlay{}
 	} else if err != nil {
 		return nil, err

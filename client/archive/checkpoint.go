@@ -121,5 +121,5 @@ func restoreRank(ctx context.Context, r repo.Repo, image format.Image, cell *cli
 	if err != nil {
 		return err
 	}
-	return closeVolume(ctx, vol, download(ctx, r, image, vol, meter))
+	return closeVolume(ctx, vol, download(ctx, r, image, readStrictly(r), vol, meter))
 }

@@ -25,6 +25,8 @@ type CreateOptions struct {
 	// Class is the QoS class of the reads; "" is background.
 	Class    string
 	Progress Progress
+	// SharedPrefix allows a cell's first archive in a store that has those of another cell.
+	SharedPrefix bool
 }
 
 // source is what an archive is made of.
@@ -40,10 +42,10 @@ type source struct {
 
 // Create archives a snapshot or a tag. It uploads only the blocks that differ from the volume's
 // newest archive. If the store has the same data under this name, it does nothing, unless objects
-// of that archive are missing: then it uploads them again.
+// of that archive are missing or known to be damaged: then it uploads them again.
 //
 // Errors: ErrExists (the name has other data), ErrNotFound, ErrConflict (the archive was removed
-// meanwhile), and those of package s3.
+// meanwhile, or the store belongs to another cell), and those of package s3.
 func (s *Store) Create(ctx context.Context, cell *client.Cell, name string, o CreateOptions) (Result, error) {
 	src, err := snapshotSource(ctx, cell, name)
 	if err != nil {
@@ -85,6 +87,11 @@ func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.
 	existing, err := s.find(ctx, src.name, "")
 	switch {
 	case errors.Is(err, errNoArchive) || errors.Is(err, errUnfinished):
+		if !o.SharedPrefix {
+			if err := s.checkOwner(ctx, src.cell.ID(), src.name); err != nil {
+				return repo.Record{}, Result{}, err
+			}
+		}
 		return s.upload(ctx, src, o)
 	case err == nil:
 		if keep, err := s.canKeep(ctx, src, existing, o); keep || err != nil {
@@ -95,10 +102,13 @@ func (s *Store) create(ctx context.Context, src *source, o CreateOptions) (repo.
 		return repo.Record{}, Result{}, err
 	}
 	record, result, err := s.upload(ctx, src, o)
-	if err == nil {
-		err = removeReplaced(ctx, r, record)
+	if err != nil {
+		return record, result, err
 	}
-	return record, result, err
+	if err := removeReplaced(ctx, r, record); err != nil {
+		result.Warning = "the archive that it replaces still uses space: " + err.Error()
+	}
+	return record, result, nil
 }
 
 // removeReplaced removes the older archives of a record's name, except for holds.
@@ -116,7 +126,7 @@ func removeReplaced(ctx context.Context, r repo.Repo, by repo.Record) error {
 // upload creates an archive, whether or not its name exists.
 func (s *Store) upload(ctx context.Context, src *source, o CreateOptions) (repo.Record, Result, error) {
 	r := s.repo(src.name)
-	plan := repo.Plan{Resume: true}
+	plan := repo.Plan{Resume: true, Cell: src.cell.ID()}
 	var err error
 	if !o.Full {
 		plan.Base, err = newest(ctx, r)

@@ -10,13 +10,13 @@ import (
 
 // download writes an image to a volume of its size, checks its digest, and flushes it. The
 // volume is empty, or holds part of the same image.
-func download(ctx context.Context, r repo.Repo, image format.Image, vol *client.Volume, meter *meter) error {
+func download(ctx context.Context, r repo.Repo, image format.Image, read fetchFunc, vol *client.Volume, meter *meter) error {
 	err := scan(ctx, r, image, meter, func(ctx context.Context, chunk format.Chunk, buf []byte) error {
 		data := buf[:min(format.ChunkBytes, image.Size-chunk.Offset)]
 		if done, err := resumeChunk(ctx, r, chunk, vol, data); done || err != nil {
 			return err
 		}
-		if err := r.ReadChunk(ctx, chunk.Layers, buf); err != nil {
+		if err := read(ctx, chunk, buf); err != nil {
 			return err
 		}
 		return writeThin(ctx, vol, data, chunk.Offset)
@@ -34,7 +34,9 @@ func resumeChunk(ctx context.Context, r repo.Repo, chunk format.Chunk, vol *clie
 		return false, err
 	}
 	overlay, err := r.Overlay(ctx, chunk.Layers)
-	if err == nil {
+	if repo.IsUnreadable(err) { // a salvage continues
+		return false, vol.Discard(ctx, chunk.Offset, int64(len(data)))
+	} else if err == nil {
 		_, err = vol.ReadAtContext(ctx, data, chunk.Offset)
 	}
 	for i := 0; err == nil && i < len(data)/format.BlockBytes; i++ {

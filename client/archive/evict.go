@@ -43,6 +43,9 @@ func (s *Store) evict(ctx context.Context, cell *client.Cell, name string, o Cre
 	if err != nil {
 		return e, err
 	}
+	if isForeign(cell, src.name) {
+		return e, errs.New(errs.PermissionDenied, "", "only its owner, tenant %s, can evict it", src.name.Tenant)
+	}
 	if tag.Evicted != nil {
 		record, err := s.find(ctx, src.name, tag.Evicted.Digest)
 		if err != nil {

@@ -5,11 +5,13 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"strake/client"
 	"strake/client/archive/internal/format"
+	"strake/client/archive/internal/repo"
 	"strake/client/s3"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -44,17 +46,13 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 	if store == nil {
 		return archived, removeSnapshots(ctx, cell, snapshots[:expired])
 	}
-	stored, err := store.List(ctx, p.Volume)
+	stored, err := store.List(ctx, volume.Name)
 	if err != nil {
 		return archived, err
 	}
 	var failures []error
 	for i, snapshot := range snapshots {
-		var err error
-		// An existing archive is compared with its snapshot before that is removed.
-		if i < expired || !slices.ContainsFunc(stored, func(a Info) bool { return a.Name == snapshot.Name && a.TakenAt.Equal(snapshot.CreatedAt) }) {
-			_, err = store.Create(ctx, cell, snapshot.Name, CreateOptions{})
-		}
+		err := store.archiveScheduled(ctx, cell, snapshot, stored, i < expired)
 		if err == nil && i < expired {
 			err = removeSnapshots(ctx, cell, snapshots[i:i+1])
 		}
@@ -68,6 +66,43 @@ func ApplyPolicy(ctx context.Context, cell *client.Cell, p client.Policy, store 
 		}
 	}
 	return archived, errors.Join(append(failures, store.prune(ctx, cell, p, volume, snapshots[expired:]), store.evictIdle(ctx, cell, p))...)
+}
+
+// archiveScheduled makes sure that a policy's snapshot has an archive. With recheck, it compares
+// an existing one with the snapshot and repairs it.
+//
+// The snapshot's name may belong to another archive, such as that of an earlier volume in the
+// same period. The new archive is then named SNAPSHOT.ID.
+func (s *Store) archiveScheduled(ctx context.Context, cell *client.Cell, snapshot client.SnapshotInfo, stored []Info, recheck bool) error {
+	own := slices.IndexFunc(stored, func(a Info) bool { return a.origin.Cell == cell.ID() && a.origin.Snapshot == snapshot.ID })
+	if own >= 0 && !recheck && !stored[own].Damaged {
+		return nil
+	}
+	src, err := snapshotSource(ctx, cell, snapshot.Name)
+	if err != nil {
+		return err
+	}
+	taken := own >= 0 && stored[own].Name != src.name.String() ||
+		slices.ContainsFunc(stored, func(a Info) bool { return a.Name == src.name.String() && a.State == StateUnreadable })
+	if !taken {
+		_, _, err = s.create(ctx, src, CreateOptions{})
+	}
+	if taken || errors.Is(err, errs.AlreadyExists) {
+		src.name.Snapshot += idSuffix(snapshot.ID)
+		_, _, err = s.create(ctx, src, CreateOptions{})
+	}
+	return errs.Wrap(err, "archive %s", snapshot.Name)
+}
+
+func idSuffix(snapshot uint64) string { return "." + strconv.FormatUint(snapshot, 10) }
+
+// snapshotName returns the name of the scheduled snapshot that an archive was made of.
+func (a Info) snapshotName() string { return strings.TrimSuffix(a.Name, idSuffix(a.origin.Snapshot)) }
+
+// scheduledArchives lists the archives that a volume's retention applies to, oldest first.
+func (s *Store) scheduledArchives(ctx context.Context, cell *client.Cell, volume client.VolumeInfo) ([]Info, error) {
+	list, err := s.List(ctx, volume.Name)
+	return slices.DeleteFunc(archivesOf(list, cell.ID(), volume), func(a Info) bool { return !isScheduled(a.snapshotName(), a.Kind) }), err
 }
 
 // scheduledSnapshots lists the snapshots that are named like those of a policy, oldest first.
@@ -124,21 +159,24 @@ func (s *Store) prune(ctx context.Context, cell *client.Cell, p client.Policy, v
 	if p.Every == 0 {
 		return nil
 	}
-	list, err := s.List(ctx, p.Volume)
+	list, err := s.scheduledArchives(ctx, cell, volume)
 	if err != nil {
 		return err
 	}
-	list = slices.DeleteFunc(archivesOf(list, cell.ID(), volume), func(a Info) bool { return !isScheduled(a.Name, a.Kind) })
 	for _, old := range list[:max(len(list)-max(p.KeepArchives, p.Keep), 0)] {
-		if slices.ContainsFunc(kept, func(s client.SnapshotInfo) bool { return s.Name == old.Name }) {
+		if slices.ContainsFunc(kept, func(s client.SnapshotInfo) bool { return s.Name == old.snapshotName() }) {
 			continue
 		}
-		_, err := s.Remove(ctx, old.Name, InCell(cell))
-		if err != nil && !errors.Is(err, errs.Busy) && !errors.Is(err, errNoArchive) {
-			return err
+		switch _, failure := s.Remove(ctx, old.Name, InCell(cell)); {
+		case repo.IsUnreadable(failure): // another archive blocks the sweep, and may be the next to go
+			err = failure
+		case failure == nil:
+			err = nil
+		case !errors.Is(failure, errs.Busy) && !errors.Is(failure, errNoArchive):
+			return failure
 		}
 	}
-	return nil
+	return err
 }
 
 // evictIdle evicts the tags that the cell lists as idle, unless they are read meanwhile.

@@ -1,6 +1,7 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -17,15 +18,30 @@ type fetchFunc func(ctx context.Context, chunk format.Chunk, buf []byte) error
 
 // scan fetches every chunk of an image, and compares the data with the image's digest.
 func scan(ctx context.Context, r repo.Repo, image format.Image, meter *meter, fetch fetchFunc) error {
+	got, err := digestOf(ctx, r, image, meter, fetch)
+	if err != nil {
+		return err
+	}
+	return checkDigest(image, got)
+}
+
+func checkDigest(image format.Image, got format.Hash) error {
+	if got != image.Digest {
+		return format.Corrupt("the data has the digest %s, but the archive records %s", got, image.Digest)
+	}
+	return nil
+}
+
+func digestOf(ctx context.Context, r repo.Repo, image format.Image, meter *meter, fetch fetchFunc) (format.Hash, error) {
 	if image.Size == 0 {
-		return nil // a rank without data
+		return image.Digest, nil // a rank without data
 	}
 	var digest content.DigestV2
 	err := pipeline.Run(ctx, workers, format.ChunkBytes, func(p *pipeline.Pipeline) error {
 		for _, ref := range image.Pages {
 			page, err := r.Page(ctx, image, ref.Offset)
 			if err != nil {
-				return err
+				return r.RecordDamage(ctx, ref.Ref, err)
 			}
 			for chunk := range page.Chunks() {
 				err := p.Go(func(ctx context.Context, buf []byte) error { return fetch(ctx, chunk, buf) }, func(buf []byte) error {
@@ -39,10 +55,15 @@ func scan(ctx context.Context, r repo.Repo, image format.Image, meter *meter, fe
 		}
 		return nil
 	})
-	if got, _ := digest.Sum(); err == nil && got != image.Digest {
-		return format.Corrupt("the data has the digest %x, but the archive records %s", got, image.Digest)
+	got, _ := digest.Sum()
+	return got, err
+}
+
+// readStrictly fails on any damage in a chunk.
+func readStrictly(r repo.Repo) fetchFunc {
+	return func(ctx context.Context, chunk format.Chunk, buf []byte) error {
+		return r.ReadChunk(ctx, chunk.Layers, buf)
 	}
-	return err
 }
 
 func contentOf(images []format.Image) (bytes int64) {
@@ -53,7 +74,8 @@ func contentOf(images []format.Image) (bytes int64) {
 }
 
 // Verify downloads an archive and compares every block with its SHA-256, and the whole with its
-// digest. It needs no cell. Errors: ErrCorrupt, ErrVersion, ErrNotFound, and those of package s3.
+// digest. It needs no cell. It records all damaged objects in the store, so that new archives do
+// not share them. Errors: ErrCorrupt, ErrVersion, ErrNotFound, and those of package s3.
 func (s *Store) Verify(ctx context.Context, name string, progress Progress) (Result, error) {
 	n, record, err := s.lookUp(ctx, name)
 	if err == nil {
@@ -65,14 +87,18 @@ func (s *Store) Verify(ctx context.Context, name string, progress Progress) (Res
 	return Result{Info: infoOf(n, record), Transferred: contentOf(record.Manifest.Images)}, nil
 }
 
-func verify(ctx context.Context, r repo.Repo, m *format.Manifest, progress Progress) (err error) {
+func verify(ctx context.Context, r repo.Repo, m *format.Manifest, progress Progress) (damage error) {
 	meter := &meter{report: progress, phase: "verifying", total: contentOf(m.Images)}
-	for i := 0; err == nil && i < len(m.Images); i++ {
-		err = scan(ctx, r, m.Images[i], meter, func(ctx context.Context, chunk format.Chunk, buf []byte) error {
-			return r.ReadChunk(ctx, chunk.Layers, buf)
-		})
+	for _, image := range m.Images {
+		s, err := surveyImage(ctx, r, image, meter)
+		if damage = cmp.Or(damage, s.damage); err != nil {
+			return cmp.Or(damage, err)
+		}
 	}
-	return err
+	if damage == nil {
+		_ = r.ClearDamage(ctx, m) // the keys may be read-only
+	}
+	return damage
 }
 
 // Reader reads parts of an archived snapshot, and checks each block against its SHA-256. It is a

@@ -87,7 +87,7 @@ func (s *Store) unlist(ctx context.Context, n layout.VolumeName, o RemoveOptions
 // release gets the cell's promise that no tag is evicted under a hold, and never will be.
 func release(ctx context.Context, n layout.VolumeName, record repo.Record, o RemoveOptions) error {
 	refusal := &errs.Error{Kind: errs.Busy, Message: "it may hold the only copy of an evicted tag", Cause: record.Err,
-		Hint: "name the tag's cell with --cell; if that cell no longer exists, use --force"}
+		Hint: "name the tag's cell with --cell; if that cell no longer exists, restore the tag and archive it elsewhere before you use --force"}
 	if record.Err != nil || record.Manifest.Hold == nil || o.WithCell == nil {
 		return refusal
 	}

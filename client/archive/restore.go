@@ -44,36 +44,51 @@ type RestoreOptions struct {
 //
 // Errors: ErrExists (the snapshot), ErrNoSpace, and those of Verify.
 func (s *Store) Restore(ctx context.Context, cell *client.Cell, name string, o RestoreOptions) (Result, error) {
-	result, err := s.restore(ctx, cell, name, o)
+	var result Result
+	job, err := s.newRestorer(ctx, cell, name, o)
+	if err == nil {
+		result, err = job.restore(ctx)
+	}
 	return result, errs.Wrap(err, "restore %s", name)
 }
 
-func (s *Store) restore(ctx context.Context, cell *client.Cell, name string, o RestoreOptions) (Result, error) {
+func (s *Store) newRestorer(ctx context.Context, cell *client.Cell, name string, o RestoreOptions) (*restorer, error) {
 	to, err := layout.ParseVolumeNameIn(cell.Tenant(), cmp.Or(o.As, name))
 	if err != nil {
-		return Result{}, errs.As(err, errs.InvalidArgument, "")
+		return nil, errs.As(err, errs.InvalidArgument, "")
+	}
+	if isForeign(cell, to) {
+		return nil, errs.New(errs.NotFound, "", "tenant %s has no access to the volumes of tenant %s", cell.Tenant(), to.Tenant).
+			WithHint("restore it into your own tenant with --as %s", to.Volume)
 	}
 	if n, err := layout.ParseVolumeNameIn(cell.Tenant(), name); err == nil {
 		name = n.String() // as Create has named it
 	}
 	n, record, err := s.lookUp(ctx, name)
 	if err != nil {
-		return Result{}, err
+		return nil, err
 	}
-	m := record.Manifest
-	result := Result{Info: infoOf(n, record), Transferred: contentOf(m.Images)}
 	to.Snapshot = cmp.Or(to.Snapshot, n.Snapshot)
-	result.Name = to.String()
+	return &restorer{repo: s.repo(n), read: readStrictly(s.repo(n)), manifest: record.Manifest, cell: cell, to: to, o: o}, nil
+}
+
+// isForeign reports whether the caller is confined to another tenant than that of a name.
+func isForeign(cell *client.Cell, n layout.VolumeName) bool {
+	return cell.Tenant() != "" && cell.Tenant() != n.Tenant
+}
+
+func (j *restorer) restore(ctx context.Context) (result Result, err error) {
+	m := j.manifest
+	result = Result{Info: infoOf(j.to, repo.Record{Root: repo.Root{Snapshot: j.to.Snapshot}, Manifest: m}), Transferred: contentOf(m.Images)}
 	if m.Checkpoint != nil {
-		err := restoreCheckpoint(ctx, s.repo(n), m, cell, to, o, &result)
+		err := restoreCheckpoint(ctx, j.repo, m, j.cell, j.to, j.o, &result)
 		return result, err
 	}
-	job := &restorer{repo: s.repo(n), manifest: m, cell: cell, to: to, o: o}
-	if result.Existed, err = job.check(ctx); result.Existed || err != nil {
+	if result.Existed, err = j.check(ctx); result.Existed || err != nil {
 		result.Transferred = 0
 		return result, err
 	}
-	return result, job.run(ctx)
+	return result, j.run(ctx)
 }
 
 // restorer fills a scratch volume, and has the cell adopt it. The scratch volume's name follows
@@ -81,6 +96,7 @@ func (s *Store) restore(ctx context.Context, cell *client.Cell, name string, o R
 // them write.
 type restorer struct {
 	repo     repo.Repo
+	read     fetchFunc
 	manifest *format.Manifest
 	cell     *client.Cell
 	to       layout.VolumeName
@@ -107,20 +123,30 @@ func (j *restorer) check(ctx context.Context) (done bool, _ error) {
 		return false, err
 	}
 	digest := j.manifest.Images[0].Digest.String()
+	justStaged := j.staging // by another process, and the cell has then read the data
 	if j.staging = target.Evicted != nil && target.Evicted.Digest == digest; j.staging {
 		return false, nil
 	}
-	if target.DigestVersion != 2 && target.Evicted == nil {
-		b, err := (&source{cell: j.cell, snapshots: []string{target.Name}}).images(ctx, j.repo, nil, nil, CreateOptions{Class: j.o.Class, Progress: j.o.Progress})
-		if err != nil {
+	// A recorded digest can prove that the data differs, but not that it is still readable.
+	if target.Evicted == nil && (target.DigestVersion != 2 || target.Digest == digest && !justStaged) {
+		if target.Digest, err = readDigest(ctx, j.cell, target.Name, CreateOptions{Class: j.o.Class, Progress: j.o.Progress}); err != nil {
 			return false, err
 		}
-		target.Digest = b[0].Digest.String()
 	}
 	if target.Digest != digest || target.Size != j.manifest.Images[0].Size {
 		return false, errs.New(errs.AlreadyExists, "", "%s exists, and has other data", j.to).WithHint("restore under another name with --as")
 	}
 	return true, nil
+}
+
+// readDigest computes the digest of a snapshot on flash.
+func readDigest(ctx context.Context, cell *client.Cell, name string, o CreateOptions) (string, error) {
+	images, err := (&source{cell: cell, snapshots: []string{name}}).images(ctx, repo.Repo{}, nil, nil, o)
+	if err != nil {
+		return "", &errs.Error{Kind: errs.KindOf(err), Message: "the cell has " + name + ", but cannot read it", Cause: err,
+			Hint: "check `strake status`; if the data is lost, use `strake archive restore` with --as, or after you have removed the snapshot"}
+	}
+	return images[0].Digest.String(), nil
 }
 
 // errRetry says that another process is at work on the scratch volume.
@@ -202,7 +228,7 @@ func (j *restorer) fill(ctx context.Context) (complete client.SnapshotInfo, err 
 	if complete, err = j.cell.Snapshot(ctx, j.scratch()+completeSuffix); !errors.Is(err, errs.NotFound) {
 		return complete, err
 	}
-	if err := download(ctx, j.repo, image, vol, &meter{report: j.o.Progress, phase: "restoring", total: image.Content}); err != nil {
+	if err := download(ctx, j.repo, image, j.read, vol, &meter{report: j.o.Progress, phase: "restoring", total: image.Content}); err != nil {
 		return complete, err
 	}
 	freeze := j.cell.CreateSnapshots

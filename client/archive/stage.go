@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"strake/client"
 	"strake/client/s3"
@@ -32,7 +33,8 @@ type Staging struct {
 var ErrNoPolicy = errors.New("no policy gives the cell access to the archive")
 
 // Stage brings an evicted tag back to flash, in the background class. However many processes
-// ask, the data is copied once. A snapshot or tag that is on flash is ready at once.
+// ask, the data is copied once. A snapshot or tag that is on flash is ready at once;
+// with Wait or Local, it is an error if the cell has lost its data.
 //
 // Errors: ErrNotFound, ErrUnavailable with the cause ErrNoPolicy, and those of Store.Restore.
 func Stage(ctx context.Context, cell *client.Cell, name string, o StageOptions) (Staging, error) {
@@ -42,6 +44,9 @@ func Stage(ctx context.Context, cell *client.Cell, name string, o StageOptions) 
 
 func stage(ctx context.Context, cell *client.Cell, name string, o StageOptions) (Staging, error) {
 	tag, err := cell.Snapshot(ctx, name)
+	if err == nil && tag.Evicted == nil && (o.Wait || o.Local != nil) {
+		err = checkReadable(ctx, cell, tag.Name)
+	}
 	if err != nil || tag.Evicted == nil {
 		return Staging{Name: tag.Name, Ready: err == nil}, err
 	}
@@ -59,6 +64,10 @@ func stage(ctx context.Context, cell *client.Cell, name string, o StageOptions) 
 	if err != nil || status.Ready || status.Queued {
 		return Staging{Name: tag.Name, Ready: status.Ready, Problem: status.Problem}, err
 	}
+	if isForeign(cell, n) {
+		return Staging{}, &errs.Error{Kind: errs.Unavailable, Cause: ErrNoPolicy,
+			Hint: "ask its owner, tenant " + n.Tenant + ", to stage it, or an administrator to add a policy for its store"}
+	}
 	if o.Local == nil {
 		return Staging{}, &errs.Error{Kind: errs.Unavailable, Message: tag.Evicted.URL, Cause: ErrNoPolicy,
 			Hint: "run `strake stage` with S3 credentials, or have an administrator add a policy for this store with `strake policy set`"}
@@ -72,13 +81,24 @@ func stage(ctx context.Context, cell *client.Cell, name string, o StageOptions) 
 	return Staging{Name: tag.Name, Ready: err == nil}, err
 }
 
+// checkReadable reads a snapshot if the cell has lost some data of its volume.
+func checkReadable(ctx context.Context, cell *client.Cell, name string) error {
+	head, _, _ := strings.Cut(name, "@")
+	if volume, _ := cell.Volume(ctx, head); volume.Lost == "" { // the volume of a shared tag is not visible
+		return nil
+	}
+	_, err := readDigest(ctx, cell, name, CreateOptions{})
+	return err
+}
+
 // Stage copies an evicted tag from this store, or waits for the process that does. Errors are
 // those of Restore.
 func (s *Store) Stage(ctx context.Context, cell *client.Cell, name string, progress Progress) error {
 	err := s.stage(ctx, cell, name, progress)
 	if errors.Is(err, errs.Corrupt) {
 		return &errs.Error{Kind: errs.Corrupt, Cause: err,
-			Hint: "keep the archive, which is the tag's only copy; recover the object from the bucket's versions or a replica, and stage the tag again"}
+			Hint: "keep the archive, which is the tag's only copy; recover the object from the bucket's versions or a replica, and stage the tag again; " +
+				"`strake archive restore --salvage` copies what is intact to a new tag"}
 	}
 	return err
 }
@@ -96,6 +116,6 @@ func (s *Store) stage(ctx context.Context, cell *client.Cell, name string, progr
 	if err != nil {
 		return err
 	}
-	job := &restorer{repo: s.repo(n), manifest: record.Manifest, cell: cell, to: n, staging: true, o: RestoreOptions{Class: backgroundClass, Progress: progress}}
+	job := &restorer{repo: s.repo(n), read: readStrictly(s.repo(n)), manifest: record.Manifest, cell: cell, to: n, staging: true, o: RestoreOptions{Class: backgroundClass, Progress: progress}}
 	return job.run(ctx)
 }

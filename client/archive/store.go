@@ -56,10 +56,10 @@ func (s *Store) repo(n layout.VolumeName) repo.Repo {
 const (
 	StateComplete   = "complete"
 	StateUnfinished = "unfinished" // it is being created, or that was interrupted
-	StateUnreadable = "unreadable" // its manifest is corrupt, or of a newer version
+	StateUnreadable = "unreadable" // its manifest is corrupt, cold, or of a newer version
 )
 
-// Info describes an archive. Unless it is complete, only Name, State and Problem are set.
+// Info describes an archive. Unless it is complete, only Name, State, Problem and Cell are set.
 type Info struct {
 	Name      string    `json:"name"` // [tenant/]volume@snapshot, or [tenant/]run@step-N
 	State     string    `json:"state"`
@@ -70,6 +70,11 @@ type Info struct {
 	Size      int64     `json:"size_bytes"`
 	Content   int64     `json:"content_bytes"`    // in blocks that are not zero
 	Digest    string    `json:"digest,omitempty"` // the version 2 content digest; checkpoints have none
+	Cell      string    `json:"cell,omitempty"`   // the ID of the cell that it came from
+
+	// Only List sets the remaining fields.
+	Damaged bool `json:"damaged,omitempty"` // a reader has found one of its objects damaged
+	Evicted bool `json:"evicted,omitempty"` // a tag was evicted to it, so it may be the only copy
 
 	origin format.Origin
 }
@@ -78,7 +83,7 @@ func infoOf(volume layout.VolumeName, r repo.Record) Info {
 	volume.Snapshot = r.Snapshot
 	info := Info{Name: volume.String(), State: StateComplete}
 	if r.Manifest != nil {
-		info.origin = r.Manifest.Origin
+		info.origin, info.Cell = r.Manifest.Origin, r.Manifest.Origin.Cell
 	}
 	switch m := r.Manifest; {
 	case r.Draft:
@@ -146,20 +151,46 @@ func (s *Store) listVolume(ctx context.Context, n layout.VolumeName) (list []Inf
 		return nil, err
 	}
 	records, err := s.repo(n).Load(ctx, roots)
+	if err != nil {
+		return nil, err
+	}
+	damaged, err := s.repo(n).Damage(ctx)
+	if err != nil {
+		return nil, err
+	}
 	position := map[string]int{}
 	for _, r := range records {
-		switch i, seen := position[r.Snapshot]; {
-		case n.Snapshot != "" && r.Snapshot != n.Snapshot:
-		case !seen:
-			position[r.Snapshot], list = len(list), append(list, infoOf(n, r))
-		case isComplete(r):
-			list[i] = infoOf(n, r)
+		i, seen := position[r.Snapshot]
+		if n.Snapshot != "" && r.Snapshot != n.Snapshot {
+			continue
+		} else if !seen {
+			i, position[r.Snapshot], list = len(list), len(list), append(list, infoOf(n, r))
 		}
+		evicted := list[i].Evicted || r.IsHold() && !r.Draft
+		if isComplete(r) || list[i].State == StateUnfinished {
+			if list[i], err = s.describe(ctx, n, r, damaged); err != nil {
+				return nil, err
+			}
+		}
+		list[i].Evicted = evicted
 	}
 	slices.SortStableFunc(list, func(a, b Info) int {
 		return cmp.Or(a.TakenAt.Compare(b.TakenAt), cmp.Compare(a.origin.Snapshot, b.origin.Snapshot))
 	})
-	return list, err
+	return list, nil
+}
+
+// describe is infoOf with the damage that is known.
+func (s *Store) describe(ctx context.Context, n layout.VolumeName, r repo.Record, damaged repo.Damage) (Info, error) {
+	info := infoOf(n, r)
+	if !isComplete(r) {
+		return info, nil
+	}
+	found, err := s.repo(n).DamageOf(ctx, r.Manifest, damaged)
+	if info.Damaged = len(found) > 0; info.Damaged {
+		info.Problem = info.Name + " has " + layout.CountText(len(found), "damaged object", "damaged objects")
+	}
+	return info, err
 }
 
 // volumes returns the volumes that a pattern of List names.

@@ -87,6 +87,7 @@ func FuzzHeader(f *testing.F) {
 	f.Add(EncodeHeader([]Entry{{Block: 1}, {2047, Hash{1}}}))
 	f.Fuzz(func(t *testing.T, p []byte) {
 		l := Layer{Ref: Ref{SHA256: sha256.Sum256(p)}, Entries: len(p) / entryBytes}
+		_, _ = SalvageHeader(p, Layer{Entries: 1})
 		entries, err := DecodeHeader(p, l)
 		if err != nil {
 			return

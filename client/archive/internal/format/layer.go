@@ -70,6 +70,26 @@ func DecodeHeader(p []byte, l Layer) ([]Entry, error) {
 	return entries, nil
 }
 
+// SalvageHeader is DecodeHeader for a whole object. It returns the entries even with an error
+// if it can restore the header by hashing the blocks again.
+func SalvageHeader(object []byte, l Layer) ([]Entry, error) {
+	if int64(len(object)) < l.HeaderBytes() {
+		return nil, Corrupt("the object is truncated")
+	}
+	header, data := bytes.Clone(object[:l.HeaderBytes()]), object[l.HeaderBytes():]
+	entries, err := DecodeHeader(header, l)
+	if err == nil {
+		return entries, nil
+	}
+	for raw := range slices.Chunk(header[copy(header, layerMagic):], entryBytes) {
+		if Hash(raw[2:]) != (Hash{}) && len(data) >= BlockBytes {
+			*(*Hash)(raw[2:]), data = HashBlock(data[:BlockBytes]), data[BlockBytes:]
+		}
+	}
+	entries, _ = DecodeHeader(header, l) // nil if that did not help
+	return entries, err
+}
+
 var zeroBlock [BlockBytes]byte
 
 // IsZero reports whether a block is all zeros.

@@ -204,5 +204,6 @@ func (a *ascending) next(offset int64) bool {
 // Corrupt returns the error for a damaged archive.
 func Corrupt(format string, args ...any) error {
 	return errs.New(errs.Corrupt, "", format, args...).
-		WithHint("if the snapshot is still on flash, repair the archive with `strake archive create --full`; otherwise use another archive")
+		WithHint("if the snapshot is still on flash, repair the archive with `strake archive create --full`; " +
+			"otherwise use another archive, or restore what is intact with `strake archive restore --salvage`")
 }

@@ -5,6 +5,7 @@
 //	archives/ID@SNAPSHOT.draft     an unfinished archive, and the objects that it may reuse
 //	archives/ID@SNAPSHOT.manifest  a complete archive, or the mark that its draft was aborted
 //	data/ID/SHA256                 the pages and layers that the draft ID uploaded
+//	damaged/ID/SHA256              says that a reader found that page or layer damaged
 //
 // Drafts and manifests are the roots. A sweep deletes the objects that no root reaches.
 //

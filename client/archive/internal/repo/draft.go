@@ -44,6 +44,7 @@ type Plan struct {
 	Base   *Record // a complete archive, or nil
 	Resume bool    // the uploads of the snapshot's other drafts
 	Hold   bool    // the result protects an evicted tag
+	Cell   string  // that writes the archive
 }
 
 // Begin starts an archive of a snapshot. If the base has been removed meanwhile, the draft has none.
@@ -57,18 +58,19 @@ func (r Repo) Begin(ctx context.Context, snapshot string, plan Plan) (*Draft, er
 	}
 	d := &Draft{repo: r, root: Root{newID(roots, plan.Hold), snapshot, true}}
 	for _, root := range slices.Backward(roots) {
-		if plan.Resume && root.Draft && root.Snapshot == snapshot {
+		// Keys that may not delete leave the draft of a complete archive behind, which a repair must not reuse.
+		if plan.Resume && root.Draft && root.Snapshot == snapshot && !slices.Contains(roots, Root{ID: root.ID, Snapshot: snapshot}) {
 			d.resumes = append(d.resumes, root.ID)
 		}
 	}
 	if plan.Base != nil {
 		d.Base = plan.Base.Manifest.Images
 	}
-	encoded, err := (&format.Manifest{ID: d.root.ID, Images: d.Base, Resumes: d.resumes}).Encode()
+	encoded, err := (&format.Manifest{ID: d.root.ID, Origin: format.Origin{Cell: plan.Cell}, Images: d.Base, Resumes: d.resumes}).Encode()
 	if err == nil {
-		err = r.Objects.Put(ctx, r.rootKey(d.root), encoded)
+		err = r.Objects.PutNew(ctx, r.rootKey(d.root), encoded) // a store that would refuse the commit fails before the upload
 	}
-	if err == nil {
+	if err == nil || errors.Is(err, errs.Conflict) { // only this process writes the key (I1)
 		roots, err = r.Roots(ctx) // I3
 	}
 	if err != nil {
@@ -88,10 +90,17 @@ func (r Repo) Begin(ctx context.Context, snapshot string, plan Plan) (*Draft, er
 
 func (d *Draft) listLeftovers(ctx context.Context) error {
 	d.resumed = map[format.Hash]leftover{}
+	if len(d.resumes) == 0 {
+		return nil
+	}
+	damaged, err := d.repo.Damage(ctx)
+	if err != nil {
+		return err
+	}
 	for attempt, id := range d.resumes {
-		err := d.repo.eachObject(ctx, id, func(ref format.Ref, size int64) {
-			if len(d.resumed) < maxResumed {
-				d.resumed[ref.SHA256] = leftover{int32(attempt), int32(size)}
+		err := d.repo.eachObject(ctx, dataDir, id, func(ref format.Ref, o s3.Object) {
+			if len(d.resumed) < maxResumed && !o.Cold && !damaged[ref] {
+				d.resumed[ref.SHA256] = leftover{int32(attempt), int32(o.Size)}
 			}
 		})
 		if err != nil {
@@ -177,7 +186,8 @@ func (d *Draft) Commit(ctx context.Context, m *format.Manifest) (Record, error) 
 	} else if !intact {
 		return Record{}, errors.Join(errs.As(ErrAborted, errs.Conflict, ""), d.repo.Objects.Delete(ctx, d.repo.rootKey(root)))
 	}
-	return Record{Root: root, Manifest: m}, d.Discard(ctx)
+	_ = d.Discard(ctx) // the archive is complete even if the keys may not delete; Remove deletes the draft too
+	return Record{Root: root, Manifest: m}, nil
 }
 
 // Discard deletes the draft. The process must not commit it afterwards.
@@ -203,10 +213,17 @@ func (r Repo) decide(ctx context.Context, root Root, m *format.Manifest) error {
 
 // Abort ends another process's draft, unless that has committed it.
 func (r Repo) Abort(ctx context.Context, draft Root) error {
-	err := r.decide(ctx, Root{ID: draft.ID, Snapshot: draft.Snapshot}, &format.Manifest{ID: draft.ID, Aborted: true})
+	// Look first, because some stores ignore the condition and would overwrite a manifest.
+	root := Root{ID: draft.ID, Snapshot: draft.Snapshot}
+	m, err := r.readManifest(ctx, root)
+	if err == nil && !m.Aborted {
+		return nil
+	} else if s3.IsMissing(err) {
+		err = r.decide(ctx, root, &format.Manifest{ID: draft.ID, Aborted: true})
+	}
 	if errors.Is(err, ErrAborted) {
 		return nil
-	} else if err != nil {
+	} else if err != nil && !errors.Is(err, errors.ErrUnsupported) { // such a store refuses the commit too
 		return err
 	}
 	return r.Objects.Delete(ctx, r.rootKey(draft))

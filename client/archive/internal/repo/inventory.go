@@ -2,30 +2,27 @@ package repo
 
 import (
 	"context"
-	"errors"
-	"path"
 	"slices"
 
 	"strake/client/archive/internal/format"
-	"strake/internal/errs"
+	"strake/client/s3"
 )
 
 // Inventory has the sizes of a volume's pages and layers, by fingerprint.
 type Inventory map[uint64]int64
 
-// Inventory lists the objects that exist now.
+// Inventory lists the objects that exist now, except for those that are cold or known to be damaged.
 func (r Repo) Inventory(ctx context.Context) (Inventory, error) {
+	damaged, err := r.Damage(ctx)
+	if err != nil {
+		return nil, err
+	}
 	inventory := Inventory{}
-	for o, err := range r.Objects.List(ctx, r.Dir+"data/", true) {
-		if err != nil {
-			return nil, err
-		}
-		ref := format.Ref{Upload: path.Base(path.Dir(o.Key))}
-		if ref.SHA256.UnmarshalText([]byte(path.Base(o.Key))) == nil && r.dataKey(ref) == o.Key {
+	return inventory, r.eachObject(ctx, dataDir, "", func(ref format.Ref, o s3.Object) {
+		if !o.Cold && !damaged[ref] {
 			inventory[fingerprint(ref)] = o.Size
 		}
-	}
-	return inventory, nil
+	})
 }
 
 // Lacks reports whether a layer of a chunk is missing, or has the wrong size.
@@ -42,7 +39,7 @@ func (r Repo) IsWhole(ctx context.Context, m *format.Manifest) (bool, error) {
 	for _, image := range m.Images {
 		for _, ref := range image.Pages {
 			page, err := r.Page(ctx, image, ref.Offset)
-			if errors.Is(err, errs.Corrupt) {
+			if IsUnreadable(err) {
 				return false, nil
 			} else if err != nil {
 				return false, err

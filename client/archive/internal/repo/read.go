@@ -36,13 +36,14 @@ func (r Repo) mustExist(key string, err error) error {
 // readLayer passes n bytes at off of a layer to read, or all of it if n is 0.
 func (r Repo) readLayer(ctx context.Context, l format.Layer, off, n int64, read func(io.Reader) error) error {
 	key := r.dataKey(l.Ref)
-	return r.mustExist(key, r.Objects.Get(ctx, key, off, n, func(body io.Reader) error {
+	err := r.Objects.Get(ctx, key, off, n, func(body io.Reader) error {
 		err := read(body)
 		if err == io.EOF || err == io.ErrUnexpectedEOF {
 			err = format.Corrupt("the object is truncated")
 		}
 		return errs.Wrap(err, "read %s", r.Objects.URL(key))
-	}))
+	})
+	return r.RecordDamage(ctx, l.Ref, r.mustExist(key, err))
 }
 
 func readHeader(body io.Reader, l format.Layer) ([]format.Entry, error) {

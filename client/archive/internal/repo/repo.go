@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"iter"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -59,8 +60,31 @@ func (r Repo) rootKey(root Root) string {
 	return r.Dir + "archives/" + root.ID + "@" + root.Snapshot + suffix
 }
 
-func (r Repo) dataKey(ref format.Ref) string {
-	return r.Dir + "data/" + ref.Upload + "/" + ref.SHA256.String()
+// The directories whose keys end in ID/SHA256.
+const (
+	dataDir    = "data/"
+	damagedDir = "damaged/"
+)
+
+func (r Repo) refKey(dir string, ref format.Ref) string {
+	return r.Dir + dir + ref.Upload + "/" + ref.SHA256.String()
+}
+
+func (r Repo) dataKey(ref format.Ref) string { return r.refKey(dataDir, ref) }
+
+// eachObject lists the objects of an upload in a directory, or those of all uploads if it is
+// empty. It ignores keys of any other form.
+func (r Repo) eachObject(ctx context.Context, dir, upload string, visit func(format.Ref, s3.Object)) error {
+	for o, err := range r.Objects.List(ctx, r.Dir+path.Join(dir, upload)+"/", true) {
+		if err != nil {
+			return err
+		}
+		ref := format.Ref{Upload: path.Base(path.Dir(o.Key))}
+		if ref.SHA256.UnmarshalText([]byte(path.Base(o.Key))) == nil && r.refKey(dir, ref) == o.Key && format.IsID(ref.Upload) {
+			visit(ref, o)
+		}
+	}
+	return nil
 }
 
 // Roots lists the roots, oldest first.
@@ -82,7 +106,7 @@ func (r Repo) Roots(ctx context.Context) (roots []Root, _ error) {
 type Record struct {
 	Root
 	Manifest *format.Manifest // nil if Err is set
-	Err      error            // of kind Corrupt or Version
+	Err      error            // of kind Version, or see IsUnreadable
 }
 
 // Load reads roots. It leaves out those that have been deleted, and the marks of aborted drafts.
@@ -93,7 +117,7 @@ func (r Repo) Load(ctx context.Context, roots []Root) ([]Record, error) {
 	for i, root := range roots {
 		group.Go(func() error {
 			switch m, err := r.readManifest(ctx, root); {
-			case errors.Is(err, errs.Corrupt) || errors.Is(err, errs.Version):
+			case IsUnreadable(err) || errors.Is(err, errs.Version):
 				records[i] = Record{Root: root, Err: err}
 			case err == nil && !m.Aborted:
 				records[i] = Record{Root: root, Manifest: m}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"strake/client/archive/internal/format"
+	"strake/client/s3"
 	"strake/internal/errs"
 )
 
@@ -31,11 +32,17 @@ func fingerprint(ref format.Ref) uint64 {
 func (r Repo) Sweep(ctx context.Context) (freed int64, _ error) {
 	// The uploads are listed first: each of them then had its draft before the roots are listed (I2).
 	var uploads []string
-	for o, err := range r.Objects.List(ctx, r.Dir+"data/", false) {
+	for o, err := range r.Objects.List(ctx, r.Dir+dataDir, false) {
 		if err != nil {
 			return 0, err
 		}
-		uploads = append(uploads, path.Base(o.Key))
+		if id := path.Base(o.Key); format.IsID(id) {
+			uploads = append(uploads, id)
+		}
+	}
+	damaged, err := r.Damage(ctx)
+	if err != nil {
+		return 0, err
 	}
 	m, err := r.mark(ctx)
 	if err != nil {
@@ -43,10 +50,15 @@ func (r Repo) Sweep(ctx context.Context) (freed int64, _ error) {
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(smallRequests)
+	for ref := range damaged {
+		if _, needed := m.objects[fingerprint(ref)]; !needed && !m.uploads[ref.Upload] {
+			group.Go(func() error { return r.Objects.Delete(ctx, r.refKey(damagedDir, ref)) })
+		}
+	}
 	for _, upload := range slices.DeleteFunc(uploads, func(id string) bool { return m.uploads[id] }) {
-		err := r.eachObject(ctx, upload, func(ref format.Ref, size int64) {
+		err := r.eachObject(ctx, dataDir, upload, func(ref format.Ref, o s3.Object) {
 			if _, needed := m.objects[fingerprint(ref)]; !needed {
-				freed += size
+				freed += o.Size
 				group.Go(func() error { return r.Objects.Delete(ctx, r.dataKey(ref)) })
 			}
 		})
@@ -55,20 +67,6 @@ func (r Repo) Sweep(ctx context.Context) (freed int64, _ error) {
 		}
 	}
 	return freed, group.Wait()
-}
-
-// eachObject lists the pages and layers of an upload. It ignores keys of any other form.
-func (r Repo) eachObject(ctx context.Context, upload string, visit func(ref format.Ref, size int64)) error {
-	for o, err := range r.Objects.List(ctx, r.Dir+"data/"+upload+"/", true) {
-		if err != nil {
-			return err
-		}
-		ref := format.Ref{Upload: upload}
-		if ref.SHA256.UnmarshalText([]byte(path.Base(o.Key))) == nil && r.dataKey(ref) == o.Key && format.IsID(upload) {
-			visit(ref, o.Size)
-		}
-	}
-	return nil
 }
 
 // mark reads the roots until a listing has no new one. A root that is deleted before it is read

@@ -1,0 +1,157 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"strake/client"
+	"strake/client/archive/internal/format"
+	"strake/internal/errs"
+	"strake/internal/layout"
+)
+
+// RestoreAll restores the newest archive of each volume, and then every tag and checkpoint in
+// their original order. If a volume's newest archive is corrupt, it takes the one before.
+// pattern is as for List; a caller who is confined to a tenant gets only that tenant's.
+//
+// It continues after a failure, and calls report for each archive that it has restored or could
+// not restore. The same call skips what is already there.
+//
+// Errors: ErrNotFound (there is no archive), or the kind of the first failure.
+func (s *Store) RestoreAll(ctx context.Context, cell *client.Cell, pattern string, o RestoreOptions, report func(Result, error)) error {
+	op := "restore " + s.URL() + pattern
+	if o.As != "" {
+		return errs.New(errs.InvalidArgument, op, "several archives cannot have one new name")
+	}
+	if n, err := layout.ParseVolumeNameIn(cell.Tenant(), pattern); err == nil {
+		pattern = n.String()
+	} else if pattern == "" && cell.Tenant() != "" {
+		pattern = cell.Tenant() + "/"
+	}
+	volumes, err := s.volumes(ctx, pattern)
+	if err != nil {
+		return errs.Wrap(err, "%s", op)
+	}
+	r := &recovery{store: s, cell: cell, o: o, report: report}
+	var rest [][]Info
+	for i := 0; i < len(volumes) && ctx.Err() == nil; i++ { // volumes come first, in case the cell fills up
+		rest = append(rest, r.restoreVolume(ctx, volumes[i]))
+	}
+	for i := 0; i < len(rest) && ctx.Err() == nil; i++ {
+		r.restoreRest(ctx, rest[i])
+	}
+	switch {
+	case ctx.Err() != nil:
+		return errs.Wrap(ctx.Err(), "%s", op)
+	case r.failed > 0:
+		return errs.New(r.kind, op, "%d of %s could not be restored", r.failed, layout.CountText(r.total, "archive", "archives")).
+			WithHint("fix the causes and run the command again; keep the store until then")
+	case r.total == 0:
+		return errs.New(errs.NotFound, "restore "+s.URL()+pattern, "there are no archives").WithHint("check the bucket, the prefix and the tenant")
+	}
+	return nil
+}
+
+// recovery is a call of RestoreAll.
+type recovery struct {
+	store  *Store
+	cell   *client.Cell
+	o      RestoreOptions
+	report func(Result, error)
+
+	total, failed int
+	kind          errs.Kind // of the first failure
+}
+
+func (r *recovery) finish(result Result, err error) {
+	if r.total++; err != nil {
+		if r.failed++; r.failed == 1 {
+			r.kind = errs.KindOf(err)
+		}
+	}
+	r.report(result, err)
+}
+
+func (r *recovery) restore(ctx context.Context, a Info, warning string) error {
+	o := r.o
+	if a.Kind == format.KindCheckpoint {
+		o.K, o.M, o.Tier = 0, 0, ""
+	}
+	n, _ := parseName(a.Name) // Restore reports an invalid name
+	result, err := r.store.Restore(ctx, r.cell, n.In(r.cell.Tenant()), o)
+	if err != nil {
+		result = Result{Info: a}
+	} else if warning != "" && !result.Existed {
+		result.Warning = warning
+	}
+	r.finish(result, err)
+	return err
+}
+
+// skip reports archives that must not be restored before one that has failed.
+func (r *recovery) skip(list []Info, failed Info) {
+	for _, a := range list {
+		r.finish(Result{Info: a}, errs.New(errs.Conflict, "restore "+a.Name, "skipped, because %s must come first", failed.Name))
+	}
+}
+
+// restoreVolume restores the archive that gives a volume its content. It returns the tags and
+// checkpoints that remain.
+func (r *recovery) restoreVolume(ctx context.Context, n layout.VolumeName) (rest []Info) {
+	list := r.completeArchives(ctx, n)
+	rest = slices.DeleteFunc(slices.Clone(list), func(a Info) bool { return a.Kind == format.KindSnapshot })
+	_, absent := r.cell.Volume(ctx, headOf(n))
+	var warning string
+	for _, a := range slices.Backward(list) {
+		switch {
+		case a.Kind == format.KindCheckpoint:
+			continue
+		case absent == nil:
+			warning = fmt.Sprintf("the volume %s already existed and keeps its content; to replace that, run `strake snapshot rollback %s`", headOf(n), a.Name)
+		case warning == "" && slices.ContainsFunc(list, func(b Info) bool { return b.Cell != a.Cell }):
+			warning = fmt.Sprintf("several cells have archived %s; it now has the content from cell %s", headOf(n), a.Cell)
+		}
+		rest = slices.DeleteFunc(rest, func(b Info) bool { return b.Name == a.Name })
+		switch err := r.restore(ctx, a, warning); {
+		case errors.Is(err, errs.Corrupt):
+			warning = fmt.Sprintf("the volume %s has older content, because %s is damaged", headOf(n), a.Name)
+		case err != nil && absent != nil: // an older tag would create the volume, and the next run could not correct that
+			r.skip(rest, a)
+			return nil
+		default:
+			return rest
+		}
+	}
+	return rest
+}
+
+// completeArchives lists a volume's complete archives, and reports the others as failures. An
+// unfinished archive of a policy is none if an earlier one is complete: a cell can be lost at any time.
+func (r *recovery) completeArchives(ctx context.Context, n layout.VolumeName) []Info {
+	list, err := r.store.listVolume(ctx, n)
+	if err != nil {
+		r.finish(Result{Info: Info{Name: n.String(), State: StateUnreadable}}, errs.Wrap(err, "list the archives of %s", n))
+	}
+	complete := slices.DeleteFunc(slices.Clone(list), func(a Info) bool { return a.State != StateComplete })
+	for _, a := range list {
+		if a.State == StateComplete || a.State == StateUnfinished && len(complete) > 0 && isScheduled(a.Name, format.KindSnapshot) {
+			continue
+		}
+		if _, _, err := r.store.lookUp(ctx, a.Name); err != nil {
+			r.finish(Result{Info: a}, errs.Wrap(err, "restore %s", a.Name))
+		}
+	}
+	return complete
+}
+
+func (r *recovery) restoreRest(ctx context.Context, list []Info) {
+	for i, a := range list {
+		// The checkpoint that is restored last becomes the most recent, so none may overtake one that the next run restores.
+		if err := r.restore(ctx, a, ""); err != nil && a.Kind == format.KindCheckpoint && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.AlreadyExists) {
+			r.skip(list[i+1:], a)
+			return
+		}
+	}
+}
