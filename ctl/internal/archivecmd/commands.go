@@ -1,8 +1,10 @@
 package archivecmd
 
 import (
+	"io"
 	"os"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -32,6 +34,8 @@ func Commands(shared *cli.App) []*cobra.Command {
 func withStore(c *cobra.Command, run func(c *cobra.Command, store *archive.Store, args []string) error) *cobra.Command {
 	var cfg s3.Config
 	cli.S3Flags(c, &cfg)
+	c.Flags().StringVar(&cfg.Encryption, "sse", "", "server-side encryption of what it writes: AES256, aws:kms or aws:kms:dsse (default: the profile's)")
+	c.Flags().StringVar(&cfg.KMSKeyID, "sse-kms-key-id", "", "KMS key for that encryption (default: the profile's, or the bucket's)")
 	c.RunE = func(c *cobra.Command, args []string) error {
 		var urls, rest []string
 		for _, arg := range args {
@@ -75,16 +79,37 @@ func (p *phases) finish() {
 	if p.bar != nil {
 		p.bar.Finish()
 	}
+	p.bar, p.phase = nil, ""
 }
 
 // withProgress runs a transfer under progress bars, and within memoryLimit.
 func withProgress[R any](a *app, transfer func(archive.Progress) (R, error)) (R, error) {
 	p := &phases{app: a}
 	defer p.finish()
-	if os.Getenv("GOMEMLIMIT") == "" {
-		defer debug.SetMemoryLimit(debug.SetMemoryLimit(memoryLimit))
-	}
+	defer limitMemory()()
 	return transfer(p.update)
 }
 
+func limitMemory() (undo func()) {
+	if os.Getenv("GOMEMLIMIT") != "" {
+		return func() {}
+	}
+	previous := debug.SetMemoryLimit(memoryLimit)
+	return func() { debug.SetMemoryLimit(previous) }
+}
+
 func sizeText(n int64) string { return layout.SizeText(uint64(n)) }
+
+// qualified adds the tenant to a name from a result, which omits only default.
+func qualified(name string) string {
+	if strings.Contains(name, "/") {
+		return name
+	}
+	return layout.DefaultTenant + "/" + name
+}
+
+func printWarning(w io.Writer, r archive.Result) {
+	if r.Warning != "" {
+		cli.PrintWarnings(w, []string{r.Warning})
+	}
+}

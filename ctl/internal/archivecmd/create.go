@@ -27,7 +27,7 @@ func (a *app) create() *cobra.Command {
 	var step int64
 	c := withStore(&cobra.Command{
 		Use: "create NAME@SNAPSHOT s3://BUCKET/PREFIX", Short: "archive a snapshot, a tag or a checkpoint", Long: createHelp, Args: cli.ExactArgs(2),
-		Example: "  strake archive create train@monday s3://backup/cell1\n  strake archive create imagenet@v1 s3://cold/datasets --evict\n" +
+		Example: "  strake archive create train@monday s3://backup/cell1\n  strake archive create imagenet@v1 s3://archive/datasets --evict\n" +
 			"  strake archive create run1 s3://backup/cell1 --checkpoint --step 1000",
 	}, func(c *cobra.Command, store *archive.Store, args []string) error {
 		switch hasStep := c.Flags().Changed("step"); {
@@ -62,6 +62,7 @@ func (a *app) create() *cobra.Command {
 	c.Flags().BoolVar(&isRun, "checkpoint", false, "the name is a training run: archive its newest checkpoint as RUN@step-N")
 	c.Flags().Int64Var(&step, "step", 0, "with --checkpoint: archive this step")
 	c.Flags().BoolVar(&o.Full, "full", false, "upload all data, and share none with other archives; repairs an existing archive")
+	c.Flags().BoolVar(&o.SharedPrefix, "shared-prefix", false, "use a prefix that has another cell's archives; needed only for this cell's first")
 	c.Flags().StringVar(&o.Class, "class", "", "class of its reads (default: background)")
 	return a.WithMetrics(c)
 }
@@ -72,6 +73,7 @@ func printCreated(w io.Writer, store *archive.Store, r archive.Result) {
 		return
 	}
 	fmt.Fprintf(w, "archived %s to %s: %s of data, %s uploaded\n", r.Name, store.URL(), sizeText(r.Content), sizeText(r.Transferred))
+	printWarning(w, r)
 }
 
 func (a *app) evict(ctx context.Context, cell *client.Cell, store *archive.Store, name string, o archive.CreateOptions) error {
@@ -84,7 +86,7 @@ func (a *app) evict(ctx context.Context, cell *client.Cell, store *archive.Store
 	}
 	return a.Print(e, func(w io.Writer) {
 		printCreated(w, store, e.Result)
-		fmt.Fprintf(w, "evicted %s; bring it back with: strake stage %[1]s --wait\n", e.Name)
+		fmt.Fprintf(w, "evicted %s; bring it back with: strake stage %[1]s --wait\n", qualified(e.Name))
 		if e.HeadEmptied {
 			fmt.Fprintln(w, "the volume held the same dataset, and is now empty")
 		} else if e.HeadBytes > 0 {
@@ -97,7 +99,7 @@ const stageHelp = `Bring an evicted tag back to flash, in the background class. 
 
 If a policy of the tag's tenant names the tag's store, the cell copies it, and the command returns at
 once unless --wait is given. Otherwise the command copies it with your S3 credentials, and returns
-when that is done.`
+when that is done. A tag that another tenant shares with you needs such a policy.`
 
 func (a *app) stage() *cobra.Command {
 	o := archive.StageOptions{Local: &s3.Config{}}

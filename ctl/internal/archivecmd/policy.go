@@ -5,31 +5,41 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/client/archive"
 	"strake/client/s3"
 	"strake/ctl/internal/cli"
+	"strake/internal/errs"
+	"strake/internal/layout"
 )
 
 const policyHelp = `Create or replace a volume's policy. The cell then takes a snapshot auto-DATE-TIME in every period,
 archives each, keeps the newest, and evicts the volume's tags that nobody has opened for a while.
 A snapshot is not removed before it is archived.
 
+Settings that you omit return to their defaults. If that or a lower number would delete snapshots
+or archives, the command needs --yes.
+
 --s3-credentials is a file on every chunk server, in the format of ~/.aws/credentials. The cell stores
-only its path. A policy with a store also lets the cell stage that tenant's tags from the store.`
+only its path. It may also set addressing_style, server_side_encryption and sse_kms_key_id.
+A policy with a store also lets the cell stage that tenant's tags from the store.`
 
 func (a *app) policySet() *cobra.Command {
 	var p client.Policy
+	var yes bool
 	c := &cobra.Command{
 		Use: "set VOLUME", Short: "create or replace a volume's policy", Long: policyHelp, Args: cli.ExactArgs(1),
 		Example: "  strake policy set train --every 30m --keep 4 --to s3://backup/cell1 --s3-credentials /etc/strake/s3 --keep-archives 48\n" +
-			"  strake policy set imagenet --evict-after 14d --to s3://cold/datasets --s3-credentials /etc/strake/s3",
+			"  strake policy set imagenet --evict-after 14d --to s3://archive/datasets --s3-credentials /etc/strake/s3",
 		RunE: func(c *cobra.Command, args []string) error {
-			if p.Volume = args[0]; p.URL != "" {
+			if p.Volume = a.policyName(args[0]); p.URL != "" {
 				u, err := s3.ParseURL(p.URL)
 				if err != nil {
 					return cli.Usage(err)
@@ -44,14 +54,12 @@ func (a *app) policySet() *cobra.Command {
 				p.Endpoint = u.String()
 			}
 			return a.WithVolume(c.Context(), "set policy", p.Volume, func(ctx context.Context, cell *client.Cell) error {
-				if err := cell.SetPolicy(ctx, p); err != nil {
-					return cli.InvalidAsUsage(err)
-				}
-				return a.Print(p, func(w io.Writer) { printPolicies(w, []client.Policy{p}) })
+				return a.setPolicy(ctx, cell, p, yes)
 			})
 		},
 	}
 	f := c.Flags()
+	f.BoolVar(&yes, "yes", false, "confirm that the new retention deletes snapshots or archives")
 	f.DurationVar(&p.Every, "every", 0, "time between snapshots")
 	f.IntVar(&p.Keep, "keep", 0, "number of snapshots to keep on flash")
 	f.StringVar(&p.URL, "to", "", "store for the archives, s3://BUCKET/PREFIX")
@@ -64,15 +72,95 @@ func (a *app) policySet() *cobra.Command {
 	return c
 }
 
+// policyName applies --tenant to the name instead of the connection, because the cell refuses
+// policies to callers who are confined to a tenant.
+func (a *app) policyName(name string) string {
+	if a.TenantFlagGiven() {
+		return a.AsAdministrator(name)
+	}
+	return name
+}
+
+// adminHint explains the refusal for an administrator whose environment names a tenant.
+func (a *app) adminHint(err error) error {
+	if errs.KindOf(err) != errs.PermissionDenied || a.Config.Tenant == "" {
+		return err
+	}
+	return &errs.Error{Kind: errs.PermissionDenied, Cause: err, Hint: "ask an administrator; if you are one, add --tenant " + a.Config.Tenant}
+}
+
+func (a *app) setPolicy(ctx context.Context, cell *client.Cell, p client.Policy, yes bool) error {
+	effect, err := archive.PreviewPolicy(ctx, cell, p)
+	if err != nil {
+		return cli.InvalidAsUsage(a.adminHint(err))
+	}
+	old, _ := cell.Policy(ctx, p.Volume) // zero if there is none
+	loss := lossText(effect)
+	if loss != "" && !yes {
+		keep := "raise --keep and --keep-archives"
+		if old.Every > 0 {
+			keep = "repeat the current settings (" + strings.Join(settingsOf(old, client.Policy{}), " ") + ")"
+		}
+		return errs.New(errs.InvalidArgument, "set the policy of "+qualified(p.Volume), "it would delete %s", loss).WithHint("%s, or add --yes", keep)
+	}
+	if err := cell.SetPolicy(ctx, p); err != nil {
+		return cli.InvalidAsUsage(err)
+	}
+	notes := a.NewNotes()
+	if loss != "" {
+		notes.Add("the policy of " + qualified(p.Volume) + " now deletes " + loss)
+	}
+	if dropped := settingsOf(old, p); len(dropped) > 0 {
+		notes.Add("these settings of the previous policy no longer apply: " + strings.Join(dropped, " "))
+	}
+	if effect.StoreError != nil {
+		notes.Add("the policy is set, but the cell could not check its store: " + effect.StoreError.Error())
+	}
+	return a.Print(p, func(w io.Writer) { printPolicies(w, []client.Policy{p}) })
+}
+
+func lossText(e archive.PolicyEffect) string {
+	var parts []string
+	if e.Snapshots > 0 {
+		parts = append(parts, layout.CountText(e.Snapshots, "snapshot", "snapshots"))
+	}
+	if e.Archives > 0 {
+		parts = append(parts, layout.CountText(e.Archives, "archive", "archives"))
+	} else if e.Archives < 0 {
+		parts = append(parts, fmt.Sprintf("any archives beyond the new limit (the store could not be listed: %v)", e.StoreError))
+	}
+	return strings.Join(parts, " and ")
+}
+
+// settingsOf returns the flags for the schedule, store and retention that p sets and except does not.
+func settingsOf(p, except client.Policy) (flags []string) {
+	add := func(only bool, flag string, value any) {
+		if only {
+			flags = append(flags, fmt.Sprintf("--%s %v", flag, value))
+		}
+	}
+	add(p.Every > 0 && except.Every == 0, "every", p.Every)
+	add(p.Keep > 0 && except.Keep == 0, "keep", p.Keep)
+	add(p.URL != "" && except.URL == "", "to", p.URL)
+	add(p.KeepArchives > 0 && except.KeepArchives == 0, "keep-archives", p.KeepArchives)
+	add(p.EvictAfter > 0 && except.EvictAfter == 0, "evict-after", p.EvictAfter)
+	return flags
+}
+
 func (a *app) policyList() *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Short: "list the policies, their newest archives and their problems", Args: cli.ExactArgs(0), Example: "  strake policy ls",
 		RunE: func(c *cobra.Command, _ []string) error {
+			var prefix string
+			if a.TenantFlagGiven() { // as in policyName
+				prefix, a.Config.Tenant = a.Tenant()+"/", ""
+			}
 			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
 				list, err := cell.Policies(ctx)
 				if err != nil {
-					return err
+					return a.adminHint(err)
 				}
+				list = slices.DeleteFunc(list, func(p client.Policy) bool { return !strings.HasPrefix(qualified(p.Volume), prefix) })
 				return a.Print(map[string]any{"policies": cli.OrEmpty(list)}, func(w io.Writer) { printPolicies(w, list) })
 			})
 		},
@@ -112,11 +200,12 @@ func (a *app) policyRemove() *cobra.Command {
 	return &cobra.Command{
 		Use: "rm VOLUME", Short: "remove a volume's policy; its snapshots and archives stay", Args: cli.ExactArgs(1), Example: "  strake policy rm train",
 		RunE: func(c *cobra.Command, args []string) error {
+			name := a.policyName(args[0])
 			return a.WithCell(c.Context(), func(ctx context.Context, cell *client.Cell) error {
-				if err := cell.RemovePolicy(ctx, args[0]); err != nil {
-					return err
+				if err := cell.RemovePolicy(ctx, name); err != nil {
+					return a.adminHint(err)
 				}
-				return a.Print(map[string]string{"removed": args[0]}, func(w io.Writer) { fmt.Fprintf(w, "removed the policy of %s\n", args[0]) })
+				return a.Print(map[string]string{"removed": name}, func(w io.Writer) { fmt.Fprintf(w, "removed the policy of %s\n", qualified(name)) })
 			})
 		},
 	}
