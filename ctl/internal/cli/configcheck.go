@@ -19,6 +19,20 @@ import (
 // addressFlags are the daemons' flags that take HOST:PORT.
 var addressFlags = []string{"listen", "control", "advertise", "advertise-control", "metrics", "pprof"}
 
+// DeferConfigError lets a command run with a configuration that does not load. The returned
+// function then reports why.
+func (a *App) DeferConfigError(c *cobra.Command) func() error {
+	var err error
+	c.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		err = a.prepare(cmd)
+		if _, wrongUsage := err.(usageError); wrongUsage {
+			return err
+		}
+		return nil
+	}
+	return func() error { return err }
+}
+
 // OnConfigCheck tells `config check` how to check a daemon's flags. check must refuse the values
 // that the daemon refuses, and must not open a directory, a port or credentials.
 func (a *App) OnConfigCheck(daemon *cobra.Command, check func(warnings *slog.Logger) error) {
