@@ -1,7 +1,7 @@
 -- strake's hooks for Slurm's burst_buffer/lua plugin. Put this file beside slurm.conf.
 -- Each hook runs one `strake slurm` command; see docs/slurm.md.
 --
--- Only a job's ID and the path of its script are passed to the shell. Both come from Slurm.
+-- Only a job's ID and the paths of its files are passed to the shell. All come from Slurm.
 -- Releases of Slurm differ in the further arguments of the hooks, which are not used.
 
 -- It must lead to strake, squeue and scontrol.
@@ -45,6 +45,10 @@ end
 -- Tells the task prolog that the job must not run without its storage.
 function slurm_bb_paths(job_id, _, path_file)
   local file, problem = io.open(path_file, "w")
+  if not file then -- from 24.11 on, Slurm creates the directory only for the last task of an array
+    os.execute("umask 077; PATH=" .. quote(path) .. " mkdir -p -- " .. quote(path_file:match("^(.*)/")))
+    file, problem = io.open(path_file, "w")
+  end
   if not (file and file:write("STRAKE_SLURM_JOB=", job_id, "\n") and file:close()) then
     return slurm.ERROR, problem or "cannot write " .. path_file
   end

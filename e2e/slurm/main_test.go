@@ -37,6 +37,7 @@ echo 127.0.0.1 localhost head >/etc/hosts
 mount --bind /run/usr/usr/local/bin /usr/local/bin
 mkdir -m 755 /etc/slurm /etc/strake
 cp /run/usr/usr/local/share/strake/slurm/* /etc/slurm
+ln -s strake-job-submit.lua /etc/slurm/job_submit.lua
 TMPDIR=/run/tmp "$@"
 exit`
 
@@ -63,9 +64,9 @@ func TestMain(m *testing.M) {
 var foreign = regexp.MustCompile(`^(STRAKE|SLURM|SBATCH|SQUEUE|AWS)_`)
 
 func requirements() error {
-	for _, program := range []string{"slurmctld", "slurmd", "sbatch", "munged", "mkfs.ext4", "ip", "useradd"} {
+	for _, program := range []string{"slurmctld", "slurmd", "sbatch", "munged", "mkfs.ext4", "ip", "useradd", "lua5.1"} {
 		if _, err := exec.LookPath(program); err != nil {
-			return fmt.Errorf("%w: install slurmctld, slurmd, slurm-client, munge, e2fsprogs and iproute2", err)
+			return fmt.Errorf("%w: install slurmctld, slurmd, slurm-client, munge, lua5.1, e2fsprogs and iproute2", err)
 		}
 	}
 	_, err := attach.Local(nil).Driver("loop")

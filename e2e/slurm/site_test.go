@@ -35,7 +35,7 @@ MpiDefault=none
 SelectType=select/cons_tres
 SelectTypeParameters=CR_CPU
 SlurmdParameters=config_overrides
-SchedulerParameters=sched_interval=1,batch_sched_delay=0
+SchedulerParameters=sched_interval=1,batch_sched_delay=0,bf_interval=1
 ReturnToService=2
 KillWait=300
 MessageTimeout=100
@@ -44,6 +44,7 @@ NodeName=n1 NodeHostname=head NodeAddr=127.0.0.1 Port=7001 CPUs=16
 NodeName=n2 NodeHostname=head NodeAddr=127.0.0.1 Port=7002 CPUs=16
 PartitionName=all Nodes=n1,n2 Default=YES
 Include /etc/slurm/strake.conf
+JobSubmitPlugins=lua
 `
 
 // accounts sets up alice of tenant vision, bob of tenant speech, and carol of none.
@@ -156,9 +157,10 @@ func (s *site) admin(t testing.TB, args ...string) string {
 	return run(t, append([]string{"strake", "--credentials", caDir}, args...)...)
 }
 
-// on returns the command line that runs a program in a node's mount namespace.
+// on returns the command line that runs a program in a node's namespaces.
 func (s *site) on(node string, args ...string) []string {
-	return append([]string{"nsenter", "--target", strconv.Itoa(s.nodes[node].Pid()), "--mount", "--"}, args...)
+	pid := strconv.Itoa(s.nodes[node].Pid())
+	return append([]string{"nsenter", "--target", pid, "--mount", "--pid=/proc/" + pid + "/ns/pid_for_children", "--"}, args...)
 }
 
 // dataset imports a dataset whose file "name" holds its name, and that only its owner may read.

@@ -30,6 +30,8 @@ func TestSlurm(t *testing.T) {
 			"ScancelFreesEverything":                s.scancel,
 			"AFailedMountFailsOnlyItsJob":           s.failedMount,
 			"ArraysAndInteractiveJobs":              s.arraysAndSrun,
+			"HeterogeneousJobs":                     s.heterogeneous,
+			"TheOptionNeedsNoPrefix":                s.bareOption,
 		} {
 			t.Run(name, func(t *testing.T) { t.Parallel(); test(t) })
 		}
@@ -38,7 +40,7 @@ func TestSlurm(t *testing.T) {
 		return
 	}
 	s.awaitIdle(t)
-	if t.Run("ANodeFails", s.nodeFailure) && t.Run("SlurmctldIsKilled", s.controllerRestart) && t.Run("TheCellIsDown", s.cellDown) {
+	if t.Run("StrakeIsBrokenOnANode", s.brokenNode) && t.Run("ANodeFails", s.nodeFailure) && t.Run("SlurmctldIsKilled", s.controllerRestart) && t.Run("TheCellIsDown", s.cellDown) {
 		s.awaitIdle(t)
 	}
 }
@@ -69,11 +71,14 @@ sbatch --parsable --output=%j.out --wrap 'echo nested: ${STRAKE_JOB-none} ${STRA
 		if again.Fetched > 0 || again.Cached < 4<<20 {
 			t.Errorf("%s: after the job's prefetch, another finds %+v", node, again)
 		}
-		for _, file := range []string{"/datasets/faces@v1/big", "/scratch/mine"} {
+		for _, file := range []string{"/datasets/faces@v1/big", "/scratch/mine", "/environment"} {
 			out, _ := try(s.on(node, as("bob", "wc", "-c", dir+file)...)...)
 			wantText(t, out, "Permission denied")
 		}
 	}
+	// PrologFlags=RunInJob can give a job a mount namespace that is older than its mounts.
+	out, _ := try(s.on("n1", "unshare", "--mount", "sh", "-c", "umount -l $0/datasets/* $0/scratch; SLURM_JOB_ID=$1 /etc/slurm/strake-task-prolog", dir, j.id)...)
+	wantText(t, out, "does not see its mounts")
 	job{s, t, run(t, "cat", "nested")}.await("nested: none none")
 	j.finish()
 	j.awaitFreed()

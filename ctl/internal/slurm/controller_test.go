@@ -348,3 +348,18 @@ func testSync(f *fixture, first string) {
 	}
 	f.holds(kept...)
 }
+
+func TestSyncIsNotMisledByAReusedIDOrAUsersClone(t *testing.T) {
+	run(t, func(f *fixture) {
+		f.ok(<-f.submit(1, alice, "bandwidth=1MiB scratch=64MiB"))
+		f.volume("vision/slurm.lab.1.n1")
+		_, err := f.admin.CreateSnapshots(f.Context(), "vision/slurm.lab.1.n1@end")
+		f.ok(err)
+		_, err = f.admin.CloneVolume(f.Context(), "vision/slurm.lab.1.n1@end", "vision/slurm.lab.1.results")
+		f.ok(err)
+		f.queue.change(1, func(j *Job) { *j = Job{ID: 1, State: running, UID: bob} })
+		f.sync()
+		f.sync()
+		f.holds("vision/slurm.lab.1.results")
+	})
+}

@@ -12,8 +12,8 @@
 //   - I1. Directives never reach a shell. Only values that have been parsed are passed on.
 //   - I2. Whatever a directive names is looked up as the job's tenant, so the cell checks access.
 //   - I3. Check, which runs while slurmctld holds its locks, calls neither Slurm nor the cell.
-//   - I4. Sync frees nothing of a job unless Slurm has said that the job is over or held.
-//   - I5. A fault of the job or the cell fails the job, and does not drain its nodes.
+//   - I4. Sync frees nothing of a job unless Slurm has said that the job is over, is held or has no directives.
+//   - I5. A fault fails only jobs with directives. The scripts in deploy/slurm never drain a node.
 //   - I6. A job's user can create or rename nothing in the job's directory, except inside the
 //     scratch file system. Root mounts, unmounts and deletes there by path.
 package slurm

@@ -59,6 +59,15 @@ func writeLines(path, prefix string, lines []string) error {
 	return os.Rename(path+".new", path)
 }
 
+// readLines undoes writeLines. It returns nil for a file that can't be read.
+func readLines(path, prefix string) (lines []string) {
+	text, _ := os.ReadFile(path)
+	for line := range strings.Lines(string(text)) {
+		lines = append(lines, strings.TrimPrefix(strings.TrimSuffix(line, "\n"), prefix))
+	}
+	return lines
+}
+
 // startDetached starts a command as the job's user, to outlive the prolog. Its output goes to
 // BASE.log, and its PID and start time to BASE.pid.
 func startDetached(cmd *exec.Cmd, base string, job Job, groups []uint32) error {

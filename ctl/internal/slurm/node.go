@@ -1,6 +1,7 @@
 package slurm
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,8 @@ const (
 	prefetchDir     = "prefetch"         // a PID file for each prefetch
 )
 
+const exportPrefix = "export " // of the lines in environmentFile
+
 // prologTimeout bounds the wait for a cell that stops answering during the prolog.
 const prologTimeout = 5 * time.Minute
 
@@ -40,6 +43,8 @@ type Node struct {
 	Dir      string // JobsDir
 	Host     attach.Host
 	Launcher launcher.Local
+	// BadConfig is why the configuration did not load. It fails only jobs with directives.
+	BadConfig error
 }
 
 // Prepared is the result of Prolog.
@@ -49,36 +54,56 @@ type Prepared struct {
 	Failure string `json:"failure,omitempty"`
 }
 
-// Prolog mounts a job's datasets and scratch space, and starts to prefetch. It returns an error,
-// for which Slurm drains the node, only if the node is at fault (I5).
+// Prolog mounts a job's datasets and scratch space, and starts to prefetch. It returns an error
+// only if the job has directives and the node is at fault (I5).
 func (n Node) Prolog(ctx context.Context, id JobID) (Prepared, error) {
-	result := Prepared{Environment: []string{}}
+	none := Prepared{Environment: []string{}}
 	var job Job
 	if err := retry(ctx, func() (err error) { job, err = n.job(ctx, id); return err }); err != nil {
 		// Most jobs need nothing. The task prolog stops those that do.
 		n.Logger.Warn("looking up the job failed", "job", id, "err", err)
 	}
 	// The job may have run here before it was requeued, or Slurm may have used its ID before.
-	if err := n.Epilog(ctx, id); err != nil || job.Directives == "" {
-		return result, err
+	if job.Directives == "" || job.owner() != id || n.ownerOf(id) != id {
+		n.warnOfLeftovers(id, n.release(ctx, id))
 	}
-	n.releaseStale(ctx, id)
-	if err := makeDirs(filepath.Dir(n.Dir), n.Dir, n.path(id)); err != nil {
-		return result, err
+	if job.Directives == "" {
+		return none, nil
 	}
+	n.releaseStale(ctx, job.owner())
+	if err := makeDirs(filepath.Dir(n.Dir), n.Dir); err != nil {
+		return none, err
+	}
+	unlock, err := n.lock(job.owner())
+	if err != nil {
+		return none, err
+	}
+	defer unlock()
+	if environment := n.sharedEnvironment(job); environment != nil {
+		return Prepared{Environment: environment}, n.join(job)
+	}
+	if err := errors.Join(n.release(ctx, job.owner()), makeDirs(n.path(job.owner())), n.join(job)); err != nil {
+		return none, err
+	}
+	job.ID = job.owner()
 	environment, err := n.prepare(ctx, job)
-	if err == nil {
-		result.Environment = environment
-		return result, writeLines(n.path(id, environmentFile), "export ", environment)
+	if err != nil {
+		return n.fail(job.ID, err)
 	}
-	if errors.As(err, &nodeFault{}) {
-		return result, err
+	return Prepared{Environment: environment}, writeLines(n.path(job.ID, environmentFile), exportPrefix, environment)
+}
+
+// fail has the job's tasks print the cause instead of starting.
+func (n Node) fail(id JobID, cause error) (Prepared, error) {
+	text := fmt.Sprintf("strake: job %s did not get its storage on %s: %v", id, n.Name, cause)
+	if hint := errs.HintOf(cause); hint != "" {
+		text += "\n  try: " + hint
 	}
-	result.Failure = fmt.Sprintf("strake: job %s did not get its storage on %s: %v", id, n.Name, err)
-	if hint := errs.HintOf(err); hint != "" {
-		result.Failure += "\n  try: " + hint
+	err := writeLines(n.path(id, failureFile), "print ", strings.Split(text, "\n"))
+	if errors.As(cause, &nodeFault{}) {
+		err = cause
 	}
-	return result, writeLines(n.path(id, failureFile), "print ", strings.Split(result.Failure, "\n"))
+	return Prepared{Environment: []string{}, Failure: text}, err
 }
 
 // nodeFault marks an error that any other job would get on this node too.
@@ -92,6 +117,9 @@ func (n Node) path(id JobID, elem ...string) string {
 
 // prepare returns the job's environment.
 func (n Node) prepare(ctx context.Context, job Job) ([]string, error) {
+	if err := cmp.Or(n.BadConfig, grant(n.path(job.ID), job.UID, mayRead|mayEnter)); err != nil {
+		return nil, err
+	}
 	ctx, cancel := context.WithTimeout(ctx, prologTimeout)
 	defer cancel()
 	cluster, err := n.Slurm.Cluster(ctx)
@@ -178,7 +206,28 @@ func (n Node) Epilog(ctx context.Context, id JobID) error {
 	if _, err := os.Lstat(n.path(id)); errors.Is(err, os.ErrNotExist) {
 		return nil
 	}
-	err := errors.Join(stopDetached(n.path(id, prefetchDir)), n.discardScratch(ctx, id), unmountAll(n.path(id, scratchDir)))
+	owner := n.ownerOf(id)
+	unlock, err := n.lock(owner)
+	if err != nil {
+		return errs.As(err, errs.Unavailable, "release the storage of job %s", id)
+	}
+	defer unlock()
+	if !n.leave(owner, id) {
+		return nil
+	}
+	return n.release(ctx, owner)
+}
+
+// release removes a job's directory with all that is mounted there, or a component's link.
+func (n Node) release(ctx context.Context, id JobID) error {
+	if info, err := os.Lstat(n.path(id)); errors.Is(err, os.ErrNotExist) {
+		return nil
+	} else if err == nil && !info.IsDir() {
+		return os.Remove(n.path(id))
+	}
+	// These go first, so that a later job with this ID is not affected by what remains.
+	err := errors.Join(os.RemoveAll(n.path(id, environmentFile)), os.RemoveAll(n.path(id, failureFile)))
+	err = errors.Join(err, stopDetached(n.path(id, prefetchDir)), n.discardScratch(ctx, id), unmountAll(n.path(id, scratchDir)))
 	datasets, _ := os.ReadDir(n.path(id, datasetsDir)) // it may have none
 	for _, d := range datasets {
 		err = errors.Join(err, unmountAll(n.path(id, datasetsDir, d.Name())))
@@ -201,11 +250,15 @@ func (n Node) releaseStale(ctx context.Context, except JobID) {
 			continue
 		}
 		job, err := n.job(ctx, id)
-		if err == nil && job.over() {
-			err = n.Epilog(ctx, id)
+		if err == nil && job.abandoned() {
+			err = n.release(ctx, id)
 		}
-		if err != nil {
-			n.Logger.Warn("cleaning up after an earlier job failed", "job", id, "err", err)
-		}
+		n.warnOfLeftovers(id, err)
+	}
+}
+
+func (n Node) warnOfLeftovers(id JobID, err error) {
+	if err != nil {
+		n.Logger.Warn("cleaning up after an earlier job failed", "job", id, "err", err)
 	}
 }

@@ -40,11 +40,15 @@ type Plan struct {
 // job returns the zero Job if Slurm does not know it.
 func (s Site) job(ctx context.Context, id JobID) (Job, error) {
 	jobs, err := s.Slurm.Jobs(ctx, id)
+	if leader := jobs[id].Leader; leader != 0 && leader != id {
+		jobs, err = s.Slurm.Jobs(ctx, leader)
+	}
+	mergeComponents(jobs)
 	return jobs[id], err
 }
 
 func (s Site) plan(ctx context.Context, cluster string, job Job) (p Plan, err error) {
-	p.Job = jobName(cluster, job.ID)
+	p.Job = jobName(cluster, job.owner())
 	if p.Request, err = ParseRequest(strings.NewReader(job.Directives)); err != nil {
 		return p, err
 	}

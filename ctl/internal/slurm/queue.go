@@ -36,12 +36,15 @@ type Job struct {
 	Priority     uint32
 	AdminComment string
 	Directives   string // "" if it has none
+	Leader       JobID  // the first component of its heterogeneous job, or 0
+	Submitted    string // changes when it is requeued
 }
 
 // The states that are treated specially.
 const (
 	pending    = "PENDING"
 	running    = "RUNNING"
+	suspended  = "SUSPENDED"
 	completing = "COMPLETING"
 )
 
@@ -51,13 +54,18 @@ func (j Job) over() bool {
 		"OUT_OF_MEMORY", "PREEMPTED", "REVOKED", "SPECIAL_EXIT", "TIMEOUT"}, j.State)
 }
 
+// abandoned reports whether storage under the job's ID has no user. A job without directives
+// has the ID of an earlier one, since Slurm reuses them.
+func (j Job) abandoned() bool { return j.over() || j.Directives == "" }
+
 func (j Job) held() bool { return j.State == pending && j.Priority == 0 }
 
 // Scheduler is the part of Slurm that this package uses.
 type Scheduler interface {
 	// Cluster returns ClusterName.
 	Cluster(ctx context.Context) (string, error)
-	// Jobs returns all jobs for 0, and otherwise at least that job, if Slurm knows it.
+	// Jobs returns all jobs for 0, and otherwise at least that job, if Slurm knows it. For the
+	// leader of a heterogeneous job, it returns all components.
 	Jobs(ctx context.Context, id JobID) (map[JobID]Job, error)
 	// SetAdminComment replaces a job's AdminComment.
 	SetAdminComment(ctx context.Context, id JobID, text string) error
@@ -101,7 +109,7 @@ func clusterOf(config string, uid int) (string, error) {
 }
 
 // jobFields are squeue's names of the fields of Job.
-var jobFields = []string{"JobID", "State", "UserID", "GroupID", "PriorityLong", "Admin_Comment", "BurstBuffer"}
+var jobFields = []string{"JobID", "State", "UserID", "GroupID", "PriorityLong", "Admin_Comment", "BurstBuffer", "HetJobID", "SubmitTime"}
 
 // Jobs implements Scheduler.
 func (Commands) Jobs(ctx context.Context, id JobID) (map[JobID]Job, error) {
@@ -131,7 +139,9 @@ func parseJobs(out, end string) (map[JobID]Job, error) {
 			return nil, errs.New(errs.Version, "read the output of squeue", "unexpected fields: %.200q", f[:5])
 		}
 		text := func(field string) string { return strings.TrimPrefix(field, "(null)") }
-		jobs[JobID(n[0])] = Job{ID: JobID(n[0]), State: f[1], UID: n[1], GID: n[2], Priority: n[3], AdminComment: text(f[5]), Directives: text(f[6])}
+		leader, _ := ParseJobID(f[7]) // "N/A" for an ordinary job
+		jobs[JobID(n[0])] = Job{ID: JobID(n[0]), State: f[1], UID: n[1], GID: n[2], Priority: n[3], AdminComment: text(f[5]), Directives: text(f[6]),
+			Leader: leader, Submitted: f[8]}
 	}
 	return jobs, nil
 }

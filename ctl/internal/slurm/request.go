@@ -46,7 +46,7 @@ type Request struct {
 // before the first line that is neither empty nor a comment. ParseRequest refuses others among
 // the leading comments or after them, because the job would silently run without them.
 func ParseRequest(script io.Reader) (Request, error) {
-	p := parser{seen: map[string]bool{}}
+	p := parser{seen: map[string]string{}}
 	limited := &io.LimitedReader{R: script, N: maxHeaderBytes + 1}
 	lines := bufio.NewReader(limited)
 	for number, end := 1, false; !end; number++ {
@@ -54,13 +54,13 @@ func ParseRequest(script io.Reader) (Request, error) {
 		if end = err != nil; end && err != io.EOF {
 			return Request{}, errs.As(err, errs.InvalidArgument, "read the script")
 		}
-		line = strings.TrimRight(line, "\r\n")
 		if number == 1 {
 			if err := checkEncoding(line); err != nil {
 				return Request{}, err
 			}
 			line = strings.TrimPrefix(line, byteOrderMark)
 		}
+		line = strings.TrimRight(line, "\r\n")
 		if text := trim(line); p.command == 0 && text != "" && text[0] != '#' {
 			p.command = number
 		}
@@ -80,12 +80,16 @@ func ParseRequest(script io.Reader) (Request, error) {
 	return p.Request, nil
 }
 
-// checkEncoding recognizes, by its first line, a file in which Slurm finds no directives.
+// checkEncoding recognizes, by its first line, a file that sbatch refuses or finds no directives in.
 func checkEncoding(line string) error {
 	switch {
 	case strings.HasPrefix(line, "\xff\xfe"), strings.HasPrefix(line, "\xfe\xff"):
 		return errs.New(errs.InvalidArgument, "", "the script is in UTF-16").WithHint("save it as UTF-8")
-	case strings.Contains(line, "\r"):
+	case strings.HasPrefix(line, byteOrderMark+"#!"):
+		return errs.New(errs.InvalidArgument, "", "the script starts with a byte order mark, which sbatch refuses").WithHint("run dos2unix on it")
+	case strings.HasPrefix(line, "#!") && strings.HasSuffix(line, "\r\n"): // a file for --bbf may have them
+		return errs.New(errs.InvalidArgument, "", "the script has DOS line breaks (CRLF), which sbatch refuses").WithHint("run dos2unix on it")
+	case strings.Contains(strings.TrimRight(line, "\r\n"), "\r"):
 		return errs.New(errs.InvalidArgument, "", "the script's lines end with CR alone").WithHint("save it with Unix line breaks")
 	}
 	return nil
@@ -99,10 +103,10 @@ var nestedPattern = regexp.MustCompile(`<<|#!|"""|'''`)
 
 type parser struct {
 	Request
-	seen      map[string]bool // keys
-	indented  int             // the first line that starts with a space, where Slurm stops reading
-	command   int             // the line of the first command
-	continued bool            // the previous line is a directive that ends with a backslash
+	seen      map[string]string // values by key
+	indented  int               // the first line that starts with a space, where Slurm stops reading
+	command   int               // the line of the first command
+	continued bool              // the previous line is a directive that ends with a backslash
 }
 
 func (p *parser) line(number int, line string) error {
@@ -156,13 +160,14 @@ func (p *parser) settings(text string) error {
 	}
 	for i, match := range keys {
 		key, value := strings.ToLower(match[1]), strings.Trim(values[i+1], quotesAndSeparators)
-		if p.seen[key] && key != "dataset" {
-			return fmt.Errorf("%s is set twice", key)
+		// Each component of a heterogeneous job may repeat a setting.
+		if old, ok := p.seen[key]; ok && key != "dataset" && !strings.EqualFold(old, value) {
+			return fmt.Errorf("%s is set twice, to different values; a job has one, also if it is heterogeneous", key)
 		}
 		if value == "" {
 			return fmt.Errorf("%.64q has no value", key)
 		}
-		p.seen[key] = true
+		p.seen[key] = value
 		if err := p.set(key, value); err != nil {
 			return fmt.Errorf("%.64q: %w", key, err)
 		}
@@ -223,6 +228,8 @@ func (r *Request) addDataset(name string) error {
 		return err
 	case n.Snapshot == "":
 		return fmt.Errorf("%q has no tag; name a version, such as %s@v1", name, name)
+	case slices.Contains(r.Datasets, name):
+		return nil
 	case slices.ContainsFunc(r.Datasets, func(other string) bool { return mountName(other) == mountName(name) }):
 		return fmt.Errorf("%s is named twice", mountName(name))
 	case len(r.Datasets) == maxDatasets:

@@ -18,6 +18,7 @@ func TestSpellingsOfOneRequest(t *testing.T) {
 	want := Request{Rate: client.Rate{Bytes: 2 << 30}, Class: "training", Datasets: []string{"imagenet@v1"}, Scratch: 500 << 30}
 	for _, script := range []string{
 		fullDirective,
+		fullDirective + "\n#SBATCH hetjob\n" + fullDirective,
 		"#!/bin/sh\n#SBATCH -N2\n\n# strake is our storage\n" + fullDirective + "\nsrun train\n#STRAKE nonsense",
 		"\ufeff" + fullDirective + " \t\r\n\r\n",
 		fullDirective + " # for the first epoch: iops=1",
@@ -99,6 +100,8 @@ func TestScriptsWithoutUsableDirectivesAreRefused(t *testing.T) {
 		"#STRAKE iops=1 \\\n  scratch=1G":                     "must also start with #STRAKE",
 		"#STRAKE iops=1 \\\n# scratch=1G":                     "must also start with #STRAKE",
 		"\xff\xfe#\x00!\x00":                                  "UTF-16",
+		"#!/bin/sh\r\n#STRAKE iops=1\r\n":                     "DOS line breaks",
+		"\ufeff#!/bin/sh\n#STRAKE iops=1":                     "byte order mark",
 		"#!/bin/sh\r#STRAKE iops=1\r":                         "CR alone",
 		"#STRAKE iops=1\n \n#STRAKE tier=hot":                 "line 2 starts with a space",
 		strings.Repeat("#\n", maxHeaderBytes) + fullDirective: "more than 256",
@@ -147,12 +150,12 @@ func TestNamesAreValidDistinctAndLeadBackToTheirJob(t *testing.T) {
 }
 
 func TestUnexpectedOutputOfSqueueIsNotAnEmptyQueue(t *testing.T) {
-	jobs, err := parseJobs("7|RUNNING|5|6|1|(null)|#STRAKE iops=1\n#STRAKE tier=hot|\n8|PENDING|5|6|0|x|(null)|\n", "|")
-	want := map[JobID]Job{7: {7, running, 5, 6, 1, "", "#STRAKE iops=1\n#STRAKE tier=hot"}, 8: {8, pending, 5, 6, 0, "x", ""}}
+	jobs, err := parseJobs("7|RUNNING|5|6|1|(null)|#STRAKE iops=1\n#STRAKE tier=hot|N/A|t|\n8|PENDING|5|6|0|x|(null)|8|t|\n", "|")
+	want := map[JobID]Job{7: {7, running, 5, 6, 1, "", "#STRAKE iops=1\n#STRAKE tier=hot", 0, "t"}, 8: {8, pending, 5, 6, 0, "x", "", 8, "t"}}
 	if err != nil || !reflect.DeepEqual(jobs, want) {
 		t.Errorf("got %+v, %v", jobs, err)
 	}
-	for _, out := range []string{"7 RUNNING\n", "7|RUNNING|\n", "7_1|RUNNING|5|6|1|||\n", "7||5|6|1|||\n"} {
+	for _, out := range []string{"7 RUNNING\n", "7|RUNNING|\n", "7_1|RUNNING|5|6|1|||||\n", "7||5|6|1|||||\n"} {
 		if jobs, err := parseJobs(out, "|"); err == nil {
 			t.Errorf("%q: got %+v", out, jobs)
 		}

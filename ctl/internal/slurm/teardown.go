@@ -54,7 +54,7 @@ func listHoldings(ctx context.Context, cell *client.Cell, cluster string) (holdi
 	}
 	volumes, err := cell.Volumes(ctx, cell.Tenant(), false)
 	for _, v := range volumes {
-		if id := jobOf(cluster, v.Name, true); id != 0 {
+		if id := jobOf(cluster, v.Name, true); id != 0 && v.Origin == "" { // a clone is a user's copy
 			h.volumes[id] = append(h.volumes[id], v.Name)
 		}
 	}
@@ -130,6 +130,12 @@ func (c Controller) Teardown(ctx context.Context, id JobID, hurry bool) (Changes
 	if err != nil {
 		return done, err
 	}
+	if job.Leader != 0 && job.Leader != id {
+		if job.State == running || job.State == suspended { // the other components still use the storage
+			return done, nil
+		}
+		id = job.Leader
+	}
 	free := func(h holdings) error { return errors.Join(h.release(ctx, id, &done), h.removeVolumes(ctx, id, &done)) }
 	if p, unknown := c.plan(ctx, cluster, job); unknown == nil { // the usual case needs no search of all tenants
 		err = c.visit(ctx, cluster, p.Tenant, free)
@@ -154,13 +160,14 @@ func (c Controller) Sync(ctx context.Context) (Changes, error) {
 		if jobs, err = c.Slurm.Jobs(ctx, 0); err != nil {
 			return err
 		}
+		mergeComponents(jobs)
 		for id := range h.reservations {
 			reserved[id] = true
 		}
 		return h.sync(ctx, jobs, &done)
 	})
 	for id, job := range jobs {
-		if job.State == running && !reserved[id] {
+		if job.State == running && id == job.owner() && !reserved[id] {
 			err = errors.Join(err, errs.Wrap(c.restore(ctx, cluster, job, &done), "restore the reservation of job %s", id))
 		}
 	}
@@ -170,7 +177,7 @@ func (c Controller) Sync(ctx context.Context) (Changes, error) {
 // sync does the reservations first, because removing a volume can take long.
 func (h holdings) sync(ctx context.Context, jobs map[JobID]Job, done *Changes) (err error) {
 	for id, list := range h.reservations {
-		if jobs[id].over() || jobs[id].held() {
+		if jobs[id].abandoned() || jobs[id].held() {
 			err = errors.Join(err, h.release(ctx, id, done))
 			continue
 		}
@@ -182,7 +189,7 @@ func (h holdings) sync(ctx context.Context, jobs map[JobID]Job, done *Changes) (
 		}
 	}
 	for id := range h.volumes {
-		if jobs[id].over() || jobs[id].held() {
+		if jobs[id].abandoned() || jobs[id].held() {
 			err = errors.Join(err, h.removeVolumes(ctx, id, done))
 		}
 	}

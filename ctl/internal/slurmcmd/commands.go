@@ -1,6 +1,7 @@
 package slurmcmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -79,21 +80,28 @@ func (a *app) site(cmd *cobra.Command) (slurm.Site, error) {
 	return slurm.Site{Slurm: slurm.Commands{}, Dial: dial, Tenants: tenants, Tenant: a.Config.Tenant, Logger: a.Logger()}, err
 }
 
-// forJob completes a command whose argument is a job's ID.
-func (a *app) forJob(c *cobra.Command, run func(*cobra.Command, slurm.Site, slurm.JobID) error) *cobra.Command {
+// withJobID completes a command whose argument is a job's ID.
+func withJobID(c *cobra.Command, run func(*cobra.Command, slurm.JobID) error) *cobra.Command {
 	c.Args, c.Example = cli.ExactArgs(1), "  strake slurm "+c.Name()+" 4711"
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		id, err := slurm.ParseJobID(args[0])
 		if err != nil {
 			return cli.Usage(err)
 		}
+		return run(cmd, id)
+	}
+	return c
+}
+
+// forJob completes a command that a hook runs for a job.
+func (a *app) forJob(c *cobra.Command, run func(*cobra.Command, slurm.Site, slurm.JobID) error) *cobra.Command {
+	return withJobID(c, func(cmd *cobra.Command, id slurm.JobID) error {
 		site, err := a.site(cmd)
 		if err != nil {
 			return err
 		}
 		return run(cmd, site, id)
-	}
-	return c
+	})
 }
 
 func (a *app) stageInCommand() *cobra.Command {
@@ -171,18 +179,28 @@ func (a *app) printChanges(c slurm.Changes, err error) error {
 	})
 }
 
+// onNode completes a command that also runs with a configuration that does not load: such a
+// mistake must stop neither jobs without directives nor an unmount.
+func (a *app) onNode(c *cobra.Command, run func(*cobra.Command, slurm.Node, slurm.JobID) error) *cobra.Command {
+	badConfig := a.DeferConfigError(c)
+	return withJobID(c, func(cmd *cobra.Command, id slurm.JobID) error {
+		site, err := a.site(cmd)
+		return run(cmd, slurm.Node{Site: site, Name: os.Getenv("SLURMD_NODENAME"), Cell: a.Config.Cell, Dir: slurm.JobsDir,
+			Host: attach.Local(site.Logger), BadConfig: cmp.Or(badConfig(), err)}, id)
+	})
+}
+
 func (a *app) prologCommand() *cobra.Command {
-	return a.forJob(&cobra.Command{
+	return a.onNode(&cobra.Command{
 		Use: "prolog JOB", Short: "mount a job's datasets and scratch space on this node",
 		Long: `Mount a job's datasets and scratch space below ` + slurm.JobsDir + `/JOB, and start to prefetch.
-Slurm's prolog runs this command, as root. It fails, which drains the node, only if the node is at
-fault. After any other failure, the job's tasks print the cause and do not start.`,
-	}, func(cmd *cobra.Command, site slurm.Site, id slurm.JobID) (err error) {
-		n := a.node(site)
+Slurm's prolog runs this command, as root. After a failure, the job's tasks print the cause and
+do not start. The command itself fails only if the node is at fault.`,
+	}, func(cmd *cobra.Command, n slurm.Node, id slurm.JobID) (err error) {
 		if n.Name == "" {
 			return cli.Usagef("SLURMD_NODENAME is not set: this command is for Slurm's prolog")
 		}
-		if n.Launcher, err = launcher.Self(cmd, site.Logger); err != nil {
+		if n.Launcher, err = launcher.Self(cmd, n.Logger); err != nil {
 			return err
 		}
 		p, err := n.Prolog(cmd.Context(), id)
@@ -194,18 +212,14 @@ fault. After any other failure, the job's tasks print the cause and do not start
 }
 
 func (a *app) epilogCommand() *cobra.Command {
-	return a.forJob(&cobra.Command{
+	return a.onNode(&cobra.Command{
 		Use: "epilog JOB", Short: "unmount a job's datasets and scratch space on this node",
 		Long: `Stop a job's prefetching, unmount its datasets and discard its scratch space. It does not wait
 for the cell. Slurm's epilog runs this command, as root.`,
-	}, func(cmd *cobra.Command, site slurm.Site, id slurm.JobID) error {
-		if err := a.node(site).Epilog(cmd.Context(), id); err != nil {
+	}, func(cmd *cobra.Command, n slurm.Node, id slurm.JobID) error {
+		if err := n.Epilog(cmd.Context(), id); err != nil {
 			return err
 		}
 		return a.Print(map[string]slurm.JobID{"released": id}, func(w io.Writer) { fmt.Fprintf(w, "job %s has no storage on this node\n", id) })
 	})
-}
-
-func (a *app) node(site slurm.Site) slurm.Node {
-	return slurm.Node{Site: site, Name: os.Getenv("SLURMD_NODENAME"), Cell: a.Config.Cell, Dir: slurm.JobsDir, Host: attach.Local(site.Logger)}
 }
