@@ -103,7 +103,7 @@ func (n *node) stopPod(v volume) {
 
 // problem returns the reason why the node finds a volume unhealthy, or "".
 func (n *node) problem(v volume) string {
-	r, err := n.NodeGetVolumeHealth(n.t.Context(), &spec.NodeGetVolumeHealthRequest{VolumeId: v.id, VolumePublishPath: n.target(v)})
+	r, err := n.NodeGetVolumeHealth(n.t.Context(), &spec.NodeGetVolumeHealthRequest{VolumeId: v.id, VolumePublishPath: n.target(v), StagingTargetPath: n.staging(v)})
 	check(n.t, err)
 	for _, s := range r.VolumeHealth.HealthStatuses {
 		return s.Reason

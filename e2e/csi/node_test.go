@@ -160,7 +160,7 @@ func TestReadersOfASnapshotSeeEverySyncedFile(t *testing.T) {
 		shared := w.create(form+"-shared", 320*mib, capability(form, readMany), w.snapshot(source, "before-"+form))
 		check(t, writeDurably(dir+"/file", "changed afterwards"))
 		check(t, a.assign(shared))
-		a.killDuring(shared, "umount", "") // while it replays the journal
+		a.killDuring(shared, "mount", `mount "$@"`) // while it replays the journal
 		wantCode(t, errors.Join(b.assign(shared), b.stage(shared)), codes.FailedPrecondition, "open for writing")
 		for _, n := range []*node{a, b} {
 			dir := n.startPod(shared)

@@ -80,7 +80,7 @@ func checkWritable(v id, readOnly bool) error {
 	return nil
 }
 
-// GetCapacity reports the cell's free space, less the parity that a StorageClass's volumes need.
+// GetCapacity reports a tier's free space, less the parity that a StorageClass's volumes need.
 func (c *controller) GetCapacity(ctx context.Context, r *spec.GetCapacityRequest) (*spec.GetCapacityResponse, error) {
 	var p parameters
 	if err := p.read(r.Parameters, storageClassKeys); err != nil {
@@ -93,14 +93,25 @@ func (c *controller) GetCapacity(ctx context.Context, r *spec.GetCapacityRequest
 	servers := int(s.ServersUp + s.ServersDown)
 	for _, g := range [][2]int{{p.k, p.m}, {4, 2}, {2, 2}, {2, 1}, {1, 1}} { // the defaults of client.VolumeOptions
 		if k, m := g[0], g[1]; k > 0 && m > 0 && k+m <= servers {
-			free := s.TotalBytes - min(s.TotalBytes, s.UsedBytes+s.ReservedBytes+s.OtherBytes)
-			return &spec.GetCapacityResponse{AvailableCapacity: int64(free) / int64(k+m) * int64(k)}, nil
+			return &spec.GetCapacityResponse{AvailableCapacity: int64(freeBytes(s, p.tier)) / int64(k+m) * int64(k)}, nil
 		}
 		if p.k != 0 || p.m != 0 {
 			break
 		}
 	}
 	return &spec.GetCapacityResponse{}, nil
+}
+
+func freeBytes(s client.CellStatus, tier string) uint64 {
+	if len(s.Tiers) == 0 {
+		s.Tiers = []client.TierStatus{{Tier: "hot", TotalBytes: s.TotalBytes, UsedBytes: s.UsedBytes, ReservedBytes: s.ReservedBytes, OtherBytes: s.OtherBytes}}
+	}
+	for _, t := range s.Tiers {
+		if t.Tier == cmp.Or(tier, "hot") {
+			return t.TotalBytes - min(t.TotalBytes, t.UsedBytes+t.ReservedBytes+t.OtherBytes)
+		}
+	}
+	return 0
 }
 
 func (c *controller) ControllerGetVolume(ctx context.Context, r *spec.ControllerGetVolumeRequest) (*spec.ControllerGetVolumeResponse, error) {

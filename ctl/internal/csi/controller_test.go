@@ -19,6 +19,7 @@ import (
 	"strake/client/admin"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
+	"strake/internal/layout"
 	"strake/internal/network/memnet"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
@@ -240,6 +241,39 @@ func TestClaimsStayWithinTheirTenant(t *testing.T) {
 		if b, _ := f.cell.Volume(f.ctx, "speech/b"); b.K != 1 || b.M != 1 {
 			f.Errorf("geometry %d+%d, want 1+1", b.K, b.M)
 		}
+	})
+}
+
+func TestABackupToolClonesAnyTenantsSnapshot(t *testing.T) {
+	run(t, func(f fixture) {
+		f.tenants.Backup = []string{"velero"}
+		f.ok(errors.Join(f.create("v", mib, "", values{claimNamespaceKey: "vision"}), f.snapshot("vision/v", "s")))
+		f.ok(f.create("copy", mib, "vision/v@s", values{claimNamespaceKey: "velero"}))
+		f.ok(f.create("of-restored", mib, "velero/copy", values{claimNamespaceKey: "vision"}))
+		f.refused(f.create("c", mib, "vision/v@s", values{claimNamespaceKey: "speech"}), codes.InvalidArgument, "tenant vision")
+		f.refused(second(f.tenants.dataset("speech", "velero/copy@s")), codes.PermissionDenied, "")
+	})
+}
+
+func TestAStorageClassChoosesTheTier(t *testing.T) {
+	run(t, func(f fixture) {
+		warm := values{"tier": "Warm", "bandwidth": "4KiB"}
+		if r, err := f.GetCapacity(f.ctx, &spec.GetCapacityRequest{Parameters: warm}); err != nil || r.AvailableCapacity != 0 {
+			f.Fatalf("an empty tier has %v, %v", r, err)
+		}
+		for range 3 {
+			f.cluster.AddChunkdIn(layout.Warm)
+		}
+		f.cluster.WaitUp(f.cell, 6)
+		f.calibrate()
+		f.ok(errors.Join(f.create("hot", mib, "", nil), f.create("new", mib, "", warm), f.create("clone", mib, "hot", warm)))
+		for _, name := range []string{"new", "clone"} {
+			f.ok(f.publish(name, "a", writeOnce))
+			if list, _, err := f.cell.Reservations(f.ctx, "csi:"+name); err != nil || list[0].Tier != "warm" {
+				f.Errorf("%s reserves %+v, %v", name, list, err)
+			}
+		}
+		f.refused(f.create("hot", mib, "", warm), codes.AlreadyExists, "another tier")
 	})
 }
 

@@ -4,8 +4,8 @@
 // A volume's ID is its name, [tenant/]volume, or [tenant/]volume@snapshot for one that an
 // administrator provisioned. Neither service keeps state in memory. The controller has a
 // record for each ID in an annotation of the volume, and the node plugin reads the mount
-// table and the state of package attach. Every call can therefore be interrupted at any
-// point and repeated.
+// table, its notes and the state of package attach. Every call can therefore be interrupted at
+// any point and repeated.
 //
 // # Invariants
 //
@@ -16,6 +16,10 @@
 //   - I4. Only a volume without any data is formatted.
 //   - I5. A volume is removed only when it is deleted and its last snapshot is gone.
 //   - I6. The node plugin serves no I/O. Package launcher starts the daemons that do.
+//   - I7. The node plugin starts, registers and unmounts without the cell.
+//   - I8. A new pod never gets an earlier snapshot of the same name.
+//   - I9. Only a volume that the driver has created or published is deleted. Its record proves
+//     that, because another volume with the same name does not inherit it.
 //
 // # Concurrency
 //

@@ -19,28 +19,29 @@ import (
 )
 
 // mountFileSystem mounts a device, after formatting it if it is empty.
-func (n *node) mountFileSystem(ctx context.Context, device attach.Attachment, dir string, a access) error {
-	mounted, err := n.isMounted(dir)
-	if err != nil {
-		return err
-	}
-	formatted := false
-	if !mounted {
+func (n *node) mountFileSystem(ctx context.Context, device attach.Attachment, dir string, a access) (err error) {
+	formatted, writable := false, !device.ReadOnly && !slices.Contains(a.flags, "ro")
+	if !isOn(dir, device) {
+		if err := unmount(dir); err != nil { // a device that was detached by force leaves its mount
+			return err
+		}
 		if formatted, err = n.formatIfEmpty(ctx, device, a.form); err != nil {
 			return err
+		}
+		if writable && !formatted && a.form == formExt4 {
+			n.preen(device)
 		}
 		if err := n.mount(device, dir, a.form, a.flags); err != nil {
 			return err
 		}
 	}
-	if formatted || device.ReadOnly || slices.Contains(a.flags, "ro") {
-		return nil
+	if writable && !formatted { // a clone can be larger than its source
+		_ = n.growFileSystem(device, dir) // the pod can work without, and the volume's health reports it
 	}
-	return n.growFileSystem(device.Device, dir) // a clone can be larger than its source
+	return nil
 }
 
-// mount leaves repairs to the journal and the operator. It does not use FormatAndMount,
-// which formats whatever blkid does not recognize.
+// mount does not use FormatAndMount, which formats whatever blkid does not recognize.
 func (n *node) mount(device attach.Attachment, dir, form string, flags []string) error {
 	flags = slices.Clone(flags)
 	if device.ReadOnly {
@@ -52,7 +53,10 @@ func (n *node) mount(device attach.Attachment, dir, form string, flags []string)
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
-	return n.mounter.Mount(device.Device, dir, form, flags)
+	if err := n.mounter.Mount(device.Device, dir, form, flags); err != nil {
+		return explainMount(device, form, err)
+	}
+	return nil
 }
 
 // replayJournal leaves a file system clean, by mounting and unmounting it.
@@ -64,7 +68,7 @@ func (n *node) replayJournal(device attach.Attachment, dir, form string) error {
 	if err := n.mount(device, dir, form, nil); err != nil {
 		return err
 	}
-	return n.unmount(dir)
+	return unmount(dir)
 }
 
 func wrongFormat(found, form string) error {
@@ -139,7 +143,8 @@ func (n *node) endFormat(device attach.Attachment) error {
 	return nil
 }
 
-func (n *node) growFileSystem(device, dir string) error {
-	_, err := mountutils.NewResizeFs(n.mounter.Exec).Resize(device, dir)
+func (n *node) growFileSystem(device attach.Attachment, dir string) error {
+	_, err := mountutils.NewResizeFs(n.mounter.Exec).Resize(device.Device, dir)
+	n.report(resizeNote, device, errs.Wrap(err, "grow the file system"))
 	return err
 }

@@ -1,6 +1,7 @@
 package csi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -61,12 +62,21 @@ func (n *node) NodeGetVolumeHealth(_ context.Context, r *spec.NodeGetVolumeHealt
 	case device.State == attach.Paused:
 		h.add(spec.VolumeHealthErrorType_INACCESSIBLE, "DevicePaused", device.Problem)
 	case device.State == attach.Attached:
-		h.add(spec.VolumeHealthErrorType_DEGRADED, "ResizeFailed", device.Problem)
+		h.add(spec.VolumeHealthErrorType_DEGRADED, "ResizeFailed", cmp.Or(device.Problem, n.note(resizeNote, device.Name).text()))
+		h.add(spec.VolumeHealthErrorType_DEGRADED, "FileSystemDamaged", n.note(damageNote, device.Name).text())
 		h.add(spec.VolumeHealthErrorType_DEGRADED, "WaitingForSpace", device.NoSpace)
 	case daemonGone(r.VolumePublishPath) || daemonGone(r.StagingTargetPath):
 		h.add(spec.VolumeHealthErrorType_INACCESSIBLE, "MountFailed", "the process that served the dataset has ended")
+	case r.StagingTargetPath != "" && n.lostItsDevice(r.VolumePublishPath):
+		h.add(spec.VolumeHealthErrorType_INACCESSIBLE, "DeviceFailed", "the device was detached while the pod used it")
 	}
 	return &spec.NodeGetVolumeHealthResponse{VolumeHealth: h.VolumeHealth}, nil
+}
+
+// lostItsDevice reports whether a volume without an attachment was published from a device.
+func (n *node) lostItsDevice(path string) bool {
+	var st unix.Statfs_t
+	return path != "" && n.isLive(path) && (isDevice(path) || unix.Statfs(path, &st) != nil || st.Type == unix.EXT4_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC)
 }
 
 // daemonGone reports whether path is a dataset's mount without its process.
@@ -75,15 +85,19 @@ func daemonGone(path string) bool { return unix.Statfs(path, new(unix.Statfs_t))
 // NodeGetStorageHealth reports how the cell looks from this node.
 func (n *node) NodeGetStorageHealth(ctx context.Context, _ *spec.NodeGetStorageHealthRequest) (*spec.NodeGetStorageHealthResponse, error) {
 	problem := &spec.NodeGetStorageHealthResponse_StorageBackendHealth{}
-	servers, err := n.cell.Servers(ctx) // a node's credentials do not allow Status
+	var servers []client.ServerInfo
+	err := n.connect(ctx)
+	if err == nil {
+		servers, err = n.cell.Servers(ctx) // a node's credentials do not allow Status
+	}
 	down := slices.IndexFunc(servers, func(s client.ServerInfo) bool { return s.State == "down" })
 	switch {
-	case errs.KindOf(err) == errs.Unavailable:
+	case err != nil:
 		problem.Status, problem.Reason, problem.Message = spec.StorageHealthErrorType_STORAGE_UNREACHABLE, "CellUnreachable", err.Error()
 	case down >= 0:
 		problem.Status, problem.Reason, problem.Message = spec.StorageHealthErrorType_STORAGE_DEGRADED, "ServerDown", "chunk server "+servers[down].Address+" is down"
 	default:
-		return &spec.NodeGetStorageHealthResponse{}, err
+		return &spec.NodeGetStorageHealthResponse{}, nil
 	}
 	return &spec.NodeGetStorageHealthResponse{BackendHealth: []*spec.NodeGetStorageHealthResponse_StorageBackendHealth{problem}}, nil
 }

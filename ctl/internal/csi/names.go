@@ -78,6 +78,14 @@ type Tenants struct {
 	ByNamespace map[string]string
 	// Shared are the tenants whose datasets every namespace may mount.
 	Shared []string
+	// Backup are the tenants of backup tools, which copy the claims of all namespaces.
+	Backup []string
+}
+
+// mayClone also allows a backup tool's tenant as the source, since the claims that the tool has
+// restored belong to that. Kubernetes passes only sources from a claim's own namespace.
+func (t Tenants) mayClone(from, to string) bool {
+	return from == to || slices.Contains(t.Shared, from) || slices.Contains(t.Backup, to) || slices.Contains(t.Backup, from)
 }
 
 func (t Tenants) of(namespace string) string {

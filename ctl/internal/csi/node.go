@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -26,10 +27,12 @@ const pollInterval = 100 * time.Millisecond
 // node is the node service.
 type node struct {
 	spec.UnimplementedNodeServer
-	id       string
+	name     string
 	driver   string
-	cell     *client.Cell
-	records  records
+	dial     func(context.Context) (*client.Cell, error)
+	cell     *client.Cell // valid once connect has succeeded
+	cellFile string
+	log      *slog.Logger
 	tenants  Tenants
 	host     attach.Host
 	launcher launcher.Launcher
@@ -38,12 +41,8 @@ type node struct {
 }
 
 func newNode(cfg Config) *node {
-	return &node{id: nodeID(cfg.Cell.ID(), cfg.Node), driver: cfg.Driver, cell: cfg.Cell, records: records{cfg.Cell}, tenants: cfg.Tenants,
+	return &node{name: cfg.Node, driver: cfg.Driver, dial: cfg.Dial, cellFile: cfg.CellFile, log: cfg.Logger, tenants: cfg.Tenants,
 		host: cfg.Host, launcher: cfg.Launcher, mounter: mountutils.NewSafeFormatAndMount(mountutils.NewWithoutSystemd(""), exec.New())}
-}
-
-func (n *node) NodeGetInfo(context.Context, *spec.NodeGetInfoRequest) (*spec.NodeGetInfoResponse, error) {
-	return &spec.NodeGetInfoResponse{NodeId: n.id}, nil
 }
 
 func (*node) NodeGetCapabilities(context.Context, *spec.NodeGetCapabilitiesRequest) (*spec.NodeGetCapabilitiesResponse, error) {
@@ -80,11 +79,18 @@ func (n *node) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolumeR
 	if inline {
 		return &spec.NodePublishVolumeResponse{}, n.publishInline(ctx, r.TargetPath, r.VolumeContext)
 	}
+	if !n.isLive(r.TargetPath) {
+		if err := cmp.Or(unmount(r.TargetPath), n.restage(ctx, r, a)); err != nil {
+			return nil, err
+		}
+	} else if a.form == formDataset { // the pod keeps its mount, even if a newer one is staged
+		return &spec.NodePublishVolumeResponse{}, nil
+	}
+	a.readOnly = a.readOnly || r.Readonly
 	source, err := n.stagedSource(r.VolumeId, r.StagingTargetPath, a)
 	if err != nil {
 		return nil, err
 	}
-	a.readOnly = a.readOnly || r.Readonly
 	return &spec.NodePublishVolumeResponse{}, n.bind(source, r.TargetPath, a)
 }
 
@@ -98,6 +104,9 @@ func (n *node) publishInline(ctx context.Context, target string, attributes map[
 	if err != nil {
 		return err
 	}
+	if err := n.connect(ctx); err != nil {
+		return err
+	}
 	return n.mountDataset(ctx, dataset, target, p)
 }
 
@@ -107,7 +116,7 @@ func (n *node) stagedSource(volumeID, staging string, a access) (string, error) 
 	if err := required("staging path", staging); err != nil {
 		return "", err
 	}
-	notStaged := errs.New(errs.Conflict, "", "volume %s is not staged on this node", volumeID)
+	notStaged := errs.New(errs.Conflict, "", "volume %s is not staged on this node", volumeID).WithHint(deletePods)
 	if mounted, err := n.isMounted(staging); a.form != formBlock && (!mounted || daemonGone(staging)) {
 		return "", cmp.Or[error](err, notStaged)
 	}
@@ -119,8 +128,12 @@ func (n *node) stagedSource(volumeID, staging string, a access) (string, error) 
 		return "", cmp.Or[error](ignore(errs.NotFound, err), notStaged)
 	case device.State == attach.Failed:
 		return "", deviceFailed(device)
+	case a.form == formBlock && a.readOnly && !device.ReadOnly:
+		return n.readOnlyView(device)
 	case a.form == formBlock:
 		return device.Device, nil
+	case !isOn(staging, device):
+		return "", notStaged
 	}
 	return staging, nil
 }
@@ -185,7 +198,7 @@ func (n *node) NodeUnpublishVolume(ctx context.Context, r *spec.NodeUnpublishVol
 		return nil, err
 	}
 	defer unlock()
-	if err := n.unmount(r.TargetPath); err != nil {
+	if err := unmount(r.TargetPath); err != nil {
 		return nil, err
 	}
 	if err := os.Remove(r.TargetPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -203,11 +216,17 @@ func (n *node) isMounted(path string) (bool, error) {
 	return mounted, err
 }
 
-func (n *node) unmount(path string) error {
-	if mounted, err := n.isMounted(path); !mounted {
-		return err
+// unmount does not examine path first, since that would wait for a daemon that hangs.
+func unmount(path string) error {
+	for {
+		switch err := unix.Unmount(path, 0); err {
+		case nil:
+		case unix.EINVAL, unix.ENOENT: // nothing is left
+			return nil
+		default:
+			return errs.Wrap(err, "unmount %s", path)
+		}
 	}
-	return n.mounter.Unmount(path)
 }
 
 // checkPublished checks the fields of a request about a volume in use.
@@ -256,9 +275,11 @@ func (n *node) NodeExpandVolume(ctx context.Context, r *spec.NodeExpandVolumeReq
 	}
 	defer unlock()
 	device, err := n.awaitSize(ctx, r.VolumeId, r.CapacityRange.GetRequiredBytes())
-	if err == nil && !isDevice(r.VolumePath) {
+	if err == nil && isDevice(r.VolumePath) {
+		err = n.changeViews("--set-capacity", device)
+	} else if err == nil {
 		// The pod's own path may be read-only.
-		err = n.growFileSystem(device.Device, cmp.Or(r.StagingTargetPath, r.VolumePath))
+		err = n.growFileSystem(device, cmp.Or(r.StagingTargetPath, r.VolumePath))
 	}
 	return &spec.NodeExpandVolumeResponse{CapacityBytes: device.Size}, err
 }

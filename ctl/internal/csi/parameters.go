@@ -18,7 +18,7 @@ import (
 // The parameters that each kind of object accepts.
 const (
 	attributesClassKeys = "class bandwidth iops"
-	storageClassKeys    = attributesClassKeys + " tenant k m overcommit " + onFullKey
+	storageClassKeys    = attributesClassKeys + " tenant tier k m overcommit " + onFullKey
 	staticVolumeKeys    = attributesClassKeys + " prefetch " + onFullKey
 	inlineVolumeKeys    = "dataset class job prefetch"
 
@@ -42,6 +42,7 @@ type service struct {
 type parameters struct {
 	service
 	tenant, dataset, job string
+	tier                 string
 	onFull               string // as for `strake attach`
 	k, m                 int
 	overcommit, prefetch bool
@@ -71,6 +72,9 @@ func (p *parameters) set(key, value string) (err error) {
 		p.Class, err = lower, layout.CheckName(key, lower)
 	case "tenant":
 		p.tenant, err = lower, layout.CheckName(key, lower)
+	case "tier":
+		p.tier = lower
+		_, err = layout.ParseTier(lower)
 	case "dataset":
 		p.dataset = value
 	case "job":

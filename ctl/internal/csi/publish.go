@@ -25,7 +25,7 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, r *spec.Contro
 	}
 	defer unlock()
 	if !strings.HasSuffix(r.NodeId, nodeID(c.cell.ID(), "")) {
-		return nil, errs.New(errs.NotFound, "", "node %s does not use cell %s", r.NodeId, c.cell.ID()).WithHint("give the node plugin and the controller the same --cell")
+		return nil, errs.New(errs.NotFound, "", "node %s does not use cell %s", r.NodeId, c.cell.ID()).WithHint("give the node plugin and the controller the same --cell, and restart the node plugin")
 	}
 	readOnly := a.readOnly || r.Readonly
 	_, err = c.records.live(ctx, v)
@@ -36,14 +36,13 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, r *spec.Contro
 		return nil, err
 	}
 	_, err = c.records.update(ctx, v, func(rec *record) error {
+		rec.adopt(v)
 		first := len(rec.Nodes) == 0
 		if err := rec.addNode(r.NodeId, readOnly); err != nil || !first {
 			return err
 		}
-		if v.Snapshot == "" { // readers get the content of today, not that of an earlier publication
-			if err := c.cell.RemoveSnapshot(ctx, v.frozen().String()); ignore(errs.NotFound, err) != nil {
-				return err
-			}
+		if err := c.thaw(ctx, v); err != nil { // readers get the content of today, not that of an earlier publication
+			return err
 		}
 		// If the call ends here, the reservation is reused, released by Unpublish, or expires.
 		rec.Active = cmp.Or(rec.Service, static.service)
@@ -51,6 +50,17 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, r *spec.Contro
 	})
 	return &spec.ControllerPublishVolumeResponse{}, errs.Wrap(err, "publish volume %s", v)
 }
+
+// thaw removes the snapshot that was taken for a volume's readers.
+func (c *controller) thaw(ctx context.Context, v id) error {
+	if v.Snapshot != "" {
+		return nil
+	}
+	return ignore(errs.NotFound, c.cell.RemoveSnapshot(ctx, v.frozen().String()))
+}
+
+// adopt allows the driver to delete a volume that it did not create (I9).
+func (r *record) adopt(v id) { r.Adopted = r.Name == "" && v.Snapshot == "" }
 
 // addNode enforces I1 and I2.
 func (r *record) addNode(node string, readOnly bool) error {
@@ -86,10 +96,16 @@ func (c *controller) ControllerUnpublishVolume(ctx context.Context, r *spec.Cont
 	}
 	defer unlock()
 	rec, err := c.records.update(ctx, v, func(rec *record) error {
-		rec.removeNode(r.NodeId)
+		if len(rec.Nodes) > 0 {
+			rec.adopt(v) // an older release may have published it
+		}
+		hadReaders := rec.ReadOnly
+		if rec.removeNode(r.NodeId); hadReaders && len(rec.Nodes) == 0 {
+			_ = c.thaw(ctx, v) // or else the next publication does
+		}
 		return nil
 	})
-	if err == nil && len(rec.Nodes) == 0 {
+	if ignore(errs.NotFound, err) == nil && len(rec.Nodes) == 0 { // a reservation can outlive its volume
 		err = cmp.Or(c.release(ctx, v), c.finishFencing(ctx, v))
 	}
 	return &spec.ControllerUnpublishVolumeResponse{}, ignore(errs.NotFound, err)

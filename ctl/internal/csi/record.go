@@ -20,6 +20,8 @@ type record struct {
 	Service service `json:"service,omitzero"`
 	// Overcommit lets the volume grow beyond the cell's capacity.
 	Overcommit bool `json:"overcommit,omitempty"`
+	// Adopted marks a volume that the driver did not create, once it has been published.
+	Adopted bool `json:"adopted,omitempty"`
 	// Deleted hides a volume that remains for the sake of its snapshots.
 	Deleted bool `json:"deleted,omitempty"`
 

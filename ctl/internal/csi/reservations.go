@@ -1,6 +1,7 @@
 package csi
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -26,15 +27,12 @@ func (c *controller) reserve(ctx context.Context, v id, s service) error {
 	if s.Rate == (client.Rate{}) {
 		return nil
 	}
-	if s.Class == "" {
-		info, err := c.cell.Volume(ctx, v.volume())
-		if err != nil {
-			return err
-		}
-		s.Class = info.Class
+	info, err := c.cell.Volume(ctx, v.volume())
+	if err != nil {
+		return err
 	}
-	want := client.Reservation{Job: jobOf(v), Tenant: v.Tenant, Class: s.Class, Rate: s.Rate, TTL: c.ttl}
-	_, err := c.cell.Reserve(ctx, want, false)
+	want := client.Reservation{Job: jobOf(v), Tenant: v.Tenant, Class: cmp.Or(s.Class, info.Class), Tier: info.Tier, Rate: s.Rate, TTL: c.ttl}
+	_, err = c.cell.Reserve(ctx, want, false)
 	if errs.KindOf(err) == errs.Conflict { // it has a different one
 		if err = c.release(ctx, v); err == nil {
 			_, err = c.cell.Reserve(ctx, want, false)

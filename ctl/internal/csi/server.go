@@ -25,12 +25,12 @@ const DriverName = "strake"
 
 // Config says which services to run.
 type Config struct {
-	Cell    *client.Cell
 	Version string
 	Tenants Tenants
 	Logger  *slog.Logger
 
 	Controller bool
+	Cell       *client.Cell // the controller's
 	// ReservationTTL is how long a reservation outlives the last running controller.
 	ReservationTTL time.Duration
 
@@ -38,6 +38,10 @@ type Config struct {
 	Driver   string // of block devices; "" picks the best available one
 	Host     attach.Host
 	Launcher launcher.Launcher
+	// Dial connects the node plugin, when a call first needs the cell.
+	Dial func(context.Context) (*client.Cell, error)
+	// CellFile keeps the cell's ID across restarts and reboots.
+	CellFile string
 }
 
 // Serve answers calls on l until ctx ends. It cancels the calls in flight, which their
@@ -55,7 +59,10 @@ func Serve(ctx context.Context, l net.Listener, cfg Config) error {
 		tasks.Go(func() { c.maintain(ctx) })
 	}
 	if cfg.Node != "" {
-		spec.RegisterNodeServer(server, newNode(cfg))
+		n := newNode(cfg)
+		defer n.disconnect()
+		defer server.Stop() // waits for the calls
+		spec.RegisterNodeServer(server, n)
 	}
 	tasks.Go(func() {
 		<-ctx.Done()

@@ -15,9 +15,8 @@ import (
 
 // NodeStageVolume attaches a volume and mounts its file system, or mounts a dataset.
 func (n *node) NodeStageVolume(ctx context.Context, r *spec.NodeStageVolumeRequest) (*spec.NodeStageVolumeResponse, error) {
-	var p parameters
 	a, err := accessOf(r.VolumeCapability)
-	if err := cmp.Or(required("staging path", r.StagingTargetPath), err, p.read(r.VolumeContext, staticVolumeKeys)); err != nil {
+	if err := cmp.Or(required("staging path", r.StagingTargetPath), err); err != nil {
 		return nil, err
 	}
 	v, err := parseID(r.VolumeId)
@@ -29,19 +28,28 @@ func (n *node) NodeStageVolume(ctx context.Context, r *spec.NodeStageVolumeReque
 		return nil, err
 	}
 	defer unlock()
+	return &spec.NodeStageVolumeResponse{}, n.stagePublished(ctx, v, r.StagingTargetPath, a, r.VolumeContext)
+}
+
+// stagePublished stages a volume in the way that the controller has published it to this node.
+func (n *node) stagePublished(ctx context.Context, v id, dir string, a access, attributes map[string]string) error {
+	var p parameters
+	if err := cmp.Or(p.read(attributes, staticVolumeKeys), n.connect(ctx)); err != nil {
+		return err
+	}
 	rec, err := n.publication(ctx, v)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	a.readOnly, p.Class, p.job = rec.ReadOnly, rec.Active.Class, jobOf(v) // a reservation can be added later
-	return &spec.NodeStageVolumeResponse{}, errs.Wrap(n.stage(ctx, v, r.StagingTargetPath, a, p), "stage volume %s", v)
+	return errs.Wrap(n.stage(ctx, v, dir, a, p), "stage volume %s", v)
 }
 
 // publication returns the volume's record if it is published to this node.
 func (n *node) publication(ctx context.Context, v id) (record, error) {
-	rec, err := n.records.stored(ctx, v)
-	if err == nil && !slices.Contains(rec.Nodes, n.id) {
-		err = errs.New(errs.Conflict, "", "volume %s is not published to node %s", v, n.id)
+	rec, err := records{n.cell}.stored(ctx, v)
+	if self := nodeID(n.cell.ID(), n.name); err == nil && !slices.Contains(rec.Nodes, self) {
+		err = errs.New(errs.Conflict, "", "volume %s is not published to node %s", v, self).WithHint(deletePods)
 	}
 	return rec, err
 }
@@ -54,10 +62,19 @@ func (n *node) stage(ctx context.Context, v id, dir string, a access, p paramete
 			return err
 		}
 	}
+	if a.readOnly {
+		if err := n.dropReplaced(ctx, v, dir); err != nil {
+			return err
+		}
+	} else if err := n.unstageUnused(ctx, dir, v.frozen()); err != nil { // of a publication that this node has lost
+		return err
+	} else if err := n.note(snapshotNote, v.String()).set(""); err != nil {
+		return err
+	}
 	if a.form == formDataset {
 		return n.mountDataset(ctx, name, dir, p)
 	}
-	device, err := n.attach(ctx, v, name, p)
+	device, err := n.attach(ctx, v, name, dir, p)
 	if err != nil {
 		return err
 	}
@@ -75,7 +92,7 @@ func (n *node) stage(ctx context.Context, v id, dir string, a access, p paramete
 // system mounted at that moment. Their calls fail meanwhile, and are repeated.
 func (n *node) freeze(ctx context.Context, v id, dir, form string) (err error) {
 	frozen := v.frozen().String()
-	if err := n.unstage(ctx, dir, v); err != nil { // an interrupted call can have left it attached
+	if err := n.unstageUnused(ctx, dir, v); err != nil { // an interrupted call can have left it attached
 		return err
 	}
 	if _, err := n.cell.Snapshot(ctx, frozen); !missing(err) {
@@ -83,7 +100,7 @@ func (n *node) freeze(ctx context.Context, v id, dir, form string) (err error) {
 	}
 	if form == formExt4 || form == formXFS {
 		defer func() { err = errors.Join(err, n.unstage(ctx, dir, v)) }()
-		device, err := n.attach(ctx, v, v, parameters{onFull: "fail"}) // the mount must not outlast the call
+		device, err := n.attach(ctx, v, v, dir, parameters{onFull: "fail"}) // the mount must not outlast the call
 		if err == nil {
 			err = n.replayJournal(device, dir, form)
 		}
@@ -96,13 +113,13 @@ func (n *node) freeze(ctx context.Context, v id, dir, form string) (err error) {
 }
 
 // attach returns a working device for name, which is the volume v or its snapshot.
-func (n *node) attach(ctx context.Context, v, name id, p parameters) (attach.Attachment, error) {
+func (n *node) attach(ctx context.Context, v, name id, dir string, p parameters) (attach.Attachment, error) {
 	device, err := n.host.Find(name.String())
 	switch {
 	case err == nil && device.State == attach.Attached:
 		return device, nil
 	case device.State == attach.Failed:
-		if err := n.detach(ctx, name); err != nil {
+		if err := n.unstageUnused(ctx, dir, name); err != nil {
 			return device, errors.Join(deviceFailed(device), err)
 		}
 	}
@@ -117,7 +134,7 @@ func (n *node) attach(ctx context.Context, v, name id, p parameters) (attach.Att
 }
 
 func deviceFailed(device attach.Attachment) error {
-	return errs.New(errs.Conflict, "", "%s has failed: %s", device.Device, device.Problem).WithHint("delete the pods on this node that use the volume")
+	return errs.New(errs.Conflict, "", "%s has failed: %s", device.Device, device.Problem).WithHint(deletePods)
 }
 
 // findDevice returns the device of a staged volume. Error: NotFound.
@@ -135,7 +152,7 @@ func (n *node) findDevice(volumeID string) (attach.Attachment, error) {
 // mountDataset replaces a mount whose process has ended.
 func (n *node) mountDataset(ctx context.Context, dataset id, dir string, p parameters) error {
 	if daemonGone(dir) {
-		if err := n.unmount(dir); err != nil {
+		if err := unmount(dir); err != nil {
 			return err
 		}
 	}
@@ -160,10 +177,13 @@ func (n *node) NodeUnstageVolume(ctx context.Context, r *spec.NodeUnstageVolumeR
 		return nil, err
 	}
 	defer unlock()
-	if err := n.unmount(r.StagingTargetPath); err != nil {
+	if err := unmount(r.StagingTargetPath); err != nil {
 		return nil, err
 	}
-	return &spec.NodeUnstageVolumeResponse{}, errors.Join(n.detach(ctx, v), n.detach(ctx, v.frozen()))
+	if err := errors.Join(n.detach(ctx, v), n.detach(ctx, v.frozen())); err != nil {
+		return nil, err
+	}
+	return &spec.NodeUnstageVolumeResponse{}, n.note(snapshotNote, v.String()).set("")
 }
 
 // unstage unmounts and detaches name if it is attached.
@@ -171,16 +191,22 @@ func (n *node) unstage(ctx context.Context, dir string, name id) error {
 	if _, err := n.host.Find(name.String()); err != nil {
 		return ignore(errs.NotFound, err)
 	}
-	if err := n.unmount(dir); err != nil {
+	if err := unmount(dir); err != nil {
 		return err
 	}
 	return n.detach(ctx, name)
 }
 
 func (n *node) detach(ctx context.Context, name id) error {
-	device, err := n.host.Detach(ctx, name.String(), false)
+	device, err := n.host.Find(name.String())
+	if err == nil {
+		err = n.changeViews("--detach", device)
+	}
+	if err == nil {
+		_, err = n.host.Detach(ctx, name.String(), false)
+	}
 	if err != nil {
 		return ignore(errs.NotFound, err)
 	}
-	return n.endFormat(device)
+	return errors.Join(n.endFormat(device), n.note(damageNote, device.Name).set(""), n.note(resizeNote, device.Name).set(""))
 }

@@ -3,7 +3,7 @@ package csi
 import (
 	"cmp"
 	"context"
-	"slices"
+	"errors"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 
@@ -34,7 +34,8 @@ func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeReque
 	}
 	defer unlock()
 	info, err := c.cell.Volume(ctx, o.id.volume())
-	if missing(err) {
+	created := missing(err)
+	if created {
 		info, err = c.create(ctx, o)
 	}
 	if err != nil {
@@ -47,6 +48,10 @@ func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeReque
 		rec.Name, rec.Source, rec.Service, rec.Overcommit = o.name, o.source.String(), o.service, o.overcommit
 		return c.finishClone(ctx, o, &info)
 	})
+	if kind := errs.KindOf(err); created && (kind == errs.NoSpace || kind == errs.InvalidArgument) {
+		// Kubernetes takes these to mean that nothing was created, so it would never delete the clone.
+		err = errors.Join(err, c.cell.RemoveVolume(ctx, o.id.volume(), true), c.dropTemporaryOrigin(ctx, o))
+	}
 	volume := volumeOf(o.id, info)
 	volume.ContentSource = r.VolumeContentSource
 	if o.onFull != "" {
@@ -65,7 +70,7 @@ func (c *controller) orderOf(ctx context.Context, r *spec.CreateVolumeRequest) (
 	var least int64
 	switch {
 	case r.VolumeContentSource != nil:
-		if o.source, err = sourceOf(r.VolumeContentSource, o.id.Tenant, c.tenants.Shared); err != nil {
+		if o.source, err = sourceOf(r.VolumeContentSource, o.id.Tenant, c.tenants); err != nil {
 			return o, err
 		}
 		least = layout.BlockSize // the source's size, if that is larger
@@ -80,14 +85,15 @@ func (c *controller) orderOf(ctx context.Context, r *spec.CreateVolumeRequest) (
 	return o, c.checkClass(ctx, o.Class)
 }
 
-func sourceOf(s *spec.VolumeContentSource, tenant string, shared []string) (id, error) {
+func sourceOf(s *spec.VolumeContentSource, tenant string, tenants Tenants) (id, error) {
 	source, err := parseID(cmp.Or(s.GetSnapshot().GetSnapshotId(), s.GetVolume().GetVolumeId()))
 	switch {
 	case err != nil:
 	case s.GetSnapshot() != nil && source.Snapshot == "":
 		err = errs.New(errs.NotFound, "", "there is no snapshot %s", source)
-	case source.Tenant != tenant && !slices.Contains(shared, source.Tenant):
-		err = invalid("the source belongs to tenant %s, and the new volume to tenant %s", source.Tenant, tenant).WithHint("use a StorageClass of the source's tenant")
+	case !tenants.mayClone(source.Tenant, tenant):
+		err = invalid("the source belongs to tenant %s, and the new volume to tenant %s", source.Tenant, tenant).
+			WithHint("use a StorageClass of the source's tenant; for a backup tool, give the controller --backup-tenant")
 	}
 	return source, err
 }
@@ -115,7 +121,7 @@ func (o order) origin() string {
 
 func (c *controller) create(ctx context.Context, o order) (info client.VolumeInfo, err error) {
 	if o.origin() == "" {
-		return c.cell.CreateVolume(ctx, o.id.volume(), client.VolumeOptions{Size: o.size, K: o.k, M: o.m, Class: o.Class, Overcommit: o.overcommit})
+		return c.cell.CreateVolume(ctx, o.id.volume(), client.VolumeOptions{Size: o.size, K: o.k, M: o.m, Class: o.Class, Tier: o.tier, Overcommit: o.overcommit})
 	}
 	if _, err := c.records.live(ctx, o.source); err != nil {
 		return info, err
@@ -141,8 +147,13 @@ func (c *controller) create(ctx context.Context, o order) (info client.VolumeInf
 	return info, err
 }
 
-// finishClone grows a clone to the size that was ordered.
+// finishClone gives a clone the tier and the size that were ordered.
 func (c *controller) finishClone(ctx context.Context, o order, info *client.VolumeInfo) (err error) {
+	if !o.inTier(*info) {
+		if _, err = c.cell.MoveVolume(ctx, o.id.volume(), client.MoveOptions{Tier: o.tier, Overcommit: o.overcommit}); err != nil {
+			return err
+		}
+	}
 	if info.Size < o.size {
 		if *info, err = c.cell.ResizeVolumeWith(ctx, o.id.volume(), client.ResizeOptions{Size: o.size, Overcommit: o.overcommit}); err != nil {
 			return err
@@ -157,6 +168,10 @@ func (c *controller) dropTemporaryOrigin(ctx context.Context, o order) error {
 		return nil
 	}
 	return ignore(errs.NotFound, c.cell.RemoveSnapshot(ctx, o.origin()))
+}
+
+func (o order) inTier(info client.VolumeInfo) bool {
+	return o.tier == "" || o.tier == info.Tier
 }
 
 // matches checks that an existing volume is the one that was ordered. Error: AlreadyExists.
@@ -174,6 +189,8 @@ func (o order) matches(r record, info client.VolumeInfo) error {
 		how = "with a size of " + layout.SizeText(uint64(info.Size))
 	case empty && o.k != 0 && (o.k != info.K || o.m != info.M):
 		how = "with another geometry"
+	case !unfinished && !o.inTier(info):
+		how = "in another tier"
 	case !unfinished && r.Service != o.service:
 		how = "with another class or reservation"
 	default:
@@ -195,7 +212,10 @@ func (c *controller) DeleteVolume(ctx context.Context, r *spec.DeleteVolumeReque
 			if len(rec.Nodes) > 0 {
 				return errs.New(errs.Busy, "delete volume "+v.String(), "it is published to %s", rec.Nodes[0])
 			}
-			*rec = record{Deleted: v.Snapshot == ""}
+			*rec = record{Deleted: rec.Name != "" || rec.Adopted || rec.Deleted} // I9
+			if !rec.Deleted && v.Snapshot == "" {
+				c.log.Warn("keeping a volume that the driver has neither created nor published", "volume", v)
+			}
 			return nil
 		})
 	}
@@ -210,10 +230,23 @@ func (c *controller) removeIfUnused(ctx context.Context, v id) error {
 	if rec, err := c.records.stored(ctx, v); err != nil || !rec.Deleted {
 		return err
 	}
+	if err := c.endSchedule(ctx, v); err != nil {
+		return err
+	}
 	if snapshots, err := c.snapshotsOf(ctx, v); err != nil || len(snapshots) > 0 {
 		return err
 	}
 	return c.cell.RemoveVolume(ctx, v.volume(), true)
+}
+
+// endSchedule removes a policy that would take snapshots of a deleted volume for ever. The
+// snapshots and archives that it has made stay.
+func (c *controller) endSchedule(ctx context.Context, v id) error {
+	policy, err := c.cell.Policy(ctx, v.volume())
+	if err == nil && policy.Every > 0 {
+		err = c.cell.RemovePolicy(ctx, v.volume())
+	}
+	return ignore(errs.NotFound, err)
 }
 
 func (c *controller) ControllerExpandVolume(ctx context.Context, r *spec.ControllerExpandVolumeRequest) (*spec.ControllerExpandVolumeResponse, error) {

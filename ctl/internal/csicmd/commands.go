@@ -38,6 +38,7 @@ func Commands(shared *cli.App) []*cobra.Command {
 func (a *app) serveCommand() *cobra.Command {
 	var cfg csi.Config
 	var endpoint, socket string
+	var badConfig func() error
 	c := &cobra.Command{
 		Use: "serve", Short: "run the CSI controller, the node plugin, or both", Args: cli.ExactArgs(0),
 		Long: `Run the Container Storage Interface driver on a Unix socket. The controller manages volumes,
@@ -54,16 +55,10 @@ programs of util-linux, e2fsprogs and xfsprogs. deploy/kubernetes has the manife
 					return err
 				}
 			}
-			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
-				l, err := a.listen("CSI driver", endpoint)
-				if err != nil {
-					return err
-				}
-				cfg.Cell = cell
-				return csi.Serve(ctx, l, cfg)
-			})
+			return a.serve(cmd.Context(), cfg, endpoint, badConfig())
 		},
 	}
+	badConfig = a.DeferConfigError(c)
 	f := c.Flags()
 	f.StringVar(&endpoint, "endpoint", "/csi/csi.sock", "Unix socket to listen on")
 	f.BoolVar(&cfg.Controller, "controller", false, "run the controller")
@@ -73,7 +68,37 @@ programs of util-linux, e2fsprogs and xfsprogs. deploy/kubernetes has the manife
 	f.StringVar(&socket, "launcher", "", "socket of the node's launcher (default: start daemons from this process, which suits no container)")
 	f.StringToStringVar(&cfg.Tenants.ByNamespace, "namespace-tenant", nil, "NAMESPACE=TENANT, for a namespace that does not use the tenant of its own name; may be repeated")
 	f.StringSliceVar(&cfg.Tenants.Shared, "shared-tenant", nil, "tenant whose datasets every namespace may mount; may be repeated")
+	f.StringSliceVar(&cfg.Tenants.Backup, "backup-tenant", nil, "tenant of a backup tool such as Velero, whose claims may be made from any tenant's snapshots; may be repeated")
 	return c
+}
+
+// serve starts a node plugin even without a working cell or configuration, so that kubelet can unmount.
+func (a *app) serve(ctx context.Context, cfg csi.Config, endpoint string, badConfig error) error {
+	cfg.CellFile = socketPath(endpoint) + ".cell"
+	cfg.Dial = func(ctx context.Context) (*client.Cell, error) {
+		if badConfig != nil {
+			return nil, badConfig
+		}
+		if err := a.ChooseCell(ctx); err != nil {
+			return nil, err
+		}
+		return client.Dial(ctx, a.ClientConfig())
+	}
+	serve := func(ctx context.Context, cell *client.Cell) error {
+		l, err := a.listen("CSI driver", endpoint)
+		if err != nil {
+			return err
+		}
+		cfg.Cell = cell
+		return csi.Serve(ctx, l, cfg)
+	}
+	switch {
+	case !cfg.Controller:
+		return serve(ctx, nil)
+	case badConfig != nil:
+		return badConfig
+	}
+	return a.WithCell(ctx, serve)
 }
 
 func checkConfig(cfg csi.Config) error {
@@ -89,7 +114,7 @@ func checkConfig(cfg csi.Config) error {
 	for namespace, tenant := range cfg.Tenants.ByNamespace {
 		err = cmp.Or(err, layout.CheckName("namespace", namespace), layout.CheckName("tenant", tenant))
 	}
-	for _, tenant := range cfg.Tenants.Shared {
+	for _, tenant := range slices.Concat(cfg.Tenants.Shared, cfg.Tenants.Backup) {
 		err = cmp.Or(err, layout.CheckName("tenant", tenant))
 	}
 	if err != nil {
