@@ -42,15 +42,29 @@ type usage [resources]int64
 // quotas counts what all sessions hold.
 type quotas struct {
 	mu     sync.Mutex
-	total  usage            // guarded by mu
-	byUser map[uint32]usage // guarded by mu
+	total  usage             // guarded by mu
+	byUser map[account]usage // guarded by mu
 }
 
 // quota is one session's part of quotas.
 type quota struct {
-	all  *quotas
-	user uint32
-	held usage // guarded by all.mu
+	all    *quotas
+	user   uint32
+	socket string // the tenant of its socket, if that has one
+	held   usage  // guarded by all.mu
+}
+
+// account is a user, or all users of a tenant's socket: a container chooses its own user IDs.
+type account struct {
+	user   uint32
+	tenant string
+}
+
+func (q *quota) account() account {
+	if q.socket != "" {
+		return account{tenant: q.socket}
+	}
+	return account{user: q.user}
 }
 
 // take claims n units of r, or fails with Overloaded.
@@ -64,7 +78,7 @@ func (q *quota) take(r resource, n int64) error {
 	switch {
 	case n > l.connection-q.held[r]:
 		return over("a connection", l.connection)
-	case n > l.user-q.all.byUser[q.user][r]:
+	case n > l.user-q.all.byUser[q.account()][r]:
 		return over("a user", l.user)
 	case n > l.agent-q.all.total[r]:
 		return over("the agent", l.agent)
@@ -82,14 +96,14 @@ func (q *quota) release(r resource, n int64) {
 
 func (q *quota) add(r resource, n int64) {
 	if q.all.byUser == nil {
-		q.all.byUser = map[uint32]usage{}
+		q.all.byUser = map[account]usage{}
 	}
-	user := q.all.byUser[q.user]
+	user := q.all.byUser[q.account()]
 	user[r] += n
 	q.held[r] += n
 	q.all.total[r] += n
-	if q.all.byUser[q.user] = user; user == (usage{}) {
-		delete(q.all.byUser, q.user)
+	if q.all.byUser[q.account()] = user; user == (usage{}) {
+		delete(q.all.byUser, q.account())
 	}
 }
 

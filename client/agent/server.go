@@ -27,6 +27,9 @@ type Config struct {
 	Client client.Config
 	// Socket is the path to listen on.
 	Socket string
+	// TenantSockets, if set, is a private directory. For each directory TENANT in it, the agent
+	// listens on TENANT/agent.sock, and confines everybody who connects there to that tenant.
+	TenantSockets string
 	// Replace takes Socket over from a running agent, which keeps its connections.
 	Replace bool
 	// Access says who may connect besides root and the agent's own user.
@@ -62,6 +65,8 @@ type Server struct {
 	jobs     jobs
 	datasets datasets
 
+	socketTenants socketTenants
+
 	stop    context.CancelFunc
 	running sync.WaitGroup
 	idle    chan struct{}
@@ -83,6 +88,9 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if s.tenants, err = newTenantCells(cfg.Tenants); err != nil {
 		return nil, err
 	}
+	if err := s.prepareTenantSockets(); err != nil {
+		return nil, err
+	}
 	if s.cell, err = client.Dial(ctx, s.cfg.Client); err != nil {
 		return nil, err
 	}
@@ -98,7 +106,8 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	}
 	ctx, s.stop = context.WithCancel(context.WithoutCancel(ctx))
 	s.idleSince, s.closing = time.Now(), sync.OnceValue(s.shutDown)
-	s.running.Go(func() { s.accept(ctx) })
+	s.running.Go(func() { s.accept(ctx, s.listener, "") })
+	s.running.Go(func() { s.serveTenantSockets(ctx) })
 	s.running.Go(func() { s.watch(ctx) })
 	return s, nil
 }
@@ -117,12 +126,13 @@ func (s *Server) shutDown() error {
 }
 
 func (s *Server) release() error {
-	return errors.Join(s.closeBurstBuffer(), s.cache.close(), s.tenants.close(), s.cell.Close())
+	return errors.Join(s.closeBurstBuffer(), s.cache.close(), s.tenants.close(), s.socketTenants.cells.close(), s.cell.Close())
 }
 
-func (s *Server) accept(ctx context.Context) {
+// accept serves the socket of a tenant, or the main one for "".
+func (s *Server) accept(ctx context.Context, l *listener, tenant string) {
 	for {
-		conn, err := s.listener.AcceptUnix()
+		conn, err := l.AcceptUnix()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
@@ -131,17 +141,17 @@ func (s *Server) accept(ctx context.Context) {
 			time.Sleep(acceptBackoff)
 			continue
 		}
-		s.running.Go(func() { s.serve(ctx, conn) })
+		s.running.Go(func() { s.serve(ctx, conn, tenant) })
 	}
 }
 
 // serve runs one connection to its end.
-func (s *Server) serve(ctx context.Context, conn *net.UnixConn) {
+func (s *Server) serve(ctx context.Context, conn *net.UnixConn, tenant string) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	c := newSession(s, conn, cancel)
-	if err := c.admit(); err != nil {
+	if err := c.admit(tenant); err != nil {
 		c.refuse(err)
 		return
 	}

@@ -78,14 +78,16 @@ func newSession(s *Server, conn *net.UnixConn, cancel context.CancelFunc) *sessi
 }
 
 // admit checks the peer's credentials and counts the connection.
-func (c *session) admit() (err error) {
+func (c *session) admit(socketTenant string) (err error) {
 	if c.peer, err = peerOf(c.socket.UnixConn); err != nil {
 		return errs.As(err, errs.Unauthenticated, "read the peer's credentials")
 	}
-	if c.tenant, err = c.server.cfg.tenantOf(c.peer); err != nil {
-		return err
+	if c.tenant = socketTenant; c.tenant == "" {
+		if c.tenant, err = c.server.cfg.tenantOf(c.peer); err != nil {
+			return err
+		}
 	}
-	c.quota = quota{all: &c.server.quotas, user: c.peer.user}
+	c.quota = quota{all: &c.server.quotas, user: c.peer.user, socket: socketTenant}
 	return c.quota.take(connections, 1)
 }
 

@@ -47,7 +47,7 @@ func (cfg *Config) TenantOf(user uint32, groups []uint32) (string, error) {
 }
 
 // tenantCells has a connection to the cell for each tenant, opened on first use. Each channel
-// holds the connection, or nil, except while a session dials. The map is immutable.
+// holds the connection, or nil, except while a session dials. Server.tenants is immutable.
 type tenantCells map[string]chan *client.Cell
 
 func newTenantCells(list []TenantUsers) (tenantCells, error) {
@@ -67,11 +67,12 @@ func (s *Server) cellOf(ctx context.Context, tenant string) (cell *client.Cell, 
 	if tenant == "" {
 		return s.cell, nil
 	}
-	if s.tenants[tenant] == nil { // the burst buffer may hold data from an earlier configuration
+	slot := s.slotOf(tenant)
+	if slot == nil { // the burst buffer may hold data from an earlier configuration
 		return nil, errs.New(errs.PermissionDenied, "connect as tenant "+tenant, "the agent maps no user to this tenant")
 	}
 	select {
-	case cell = <-s.tenants[tenant]:
+	case cell = <-slot:
 	case <-ctx.Done():
 		return nil, errs.Wrap(ctx.Err(), "connect as tenant %s", tenant)
 	}
@@ -82,7 +83,7 @@ func (s *Server) cellOf(ctx context.Context, tenant string) (cell *client.Cell, 
 			cell = cell.ForJob("", "")
 		}
 	}
-	s.tenants[tenant] <- cell
+	slot <- cell
 	return cell, err
 }
 

@@ -56,6 +56,7 @@ func (c *CacheFlags) Apply(cfg *agent.Config) (err error) {
 }
 
 type serveOptions struct {
+	tenantSockets             string
 	socket, metrics           string
 	users, groups             []string
 	tenantUsers, tenantGroups []string
@@ -83,6 +84,7 @@ Run by another user, it becomes that user's own agent for the cell. Programs fin
 	}
 	f := c.Flags()
 	f.StringVar(&o.socket, "socket", "", "path of the Unix socket (default: see above)")
+	f.StringVar(&o.tenantSockets, "tenant-sockets", "", "for containers: listen on DIR/TENANT/agent.sock for each directory in this one, confined to that tenant")
 	f.StringSliceVar(&o.users, "allow-user", nil, "user who may connect, by name or id; may be repeated")
 	f.StringSliceVar(&o.groups, "allow-group", nil, "group whose members may connect, by name or id; may be repeated")
 	f.BoolVar(&o.everyone, "allow-everyone", false, "let every user of this node connect")
@@ -157,6 +159,7 @@ func (o serveOptions) apply(cfg *agent.Config) (err error) {
 	if cfg.Access.Groups, err = resolveIDs("--allow-group", o.groups, groupID); err != nil {
 		return err
 	}
+	cfg.TenantSockets = o.tenantSockets
 	if cfg.Tenants, err = o.tenants(); err != nil {
 		return err
 	}
