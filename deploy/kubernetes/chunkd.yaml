@@ -81,8 +81,11 @@ spec:
           volumeMounts:
             - {name: device, mountPath: /var/lib/strake/device}
             - {name: credentials, mountPath: /etc/strake/credentials/chunk, readOnly: true}
+            - {name: s3, mountPath: /etc/strake/s3, readOnly: true}
       volumes:
         - {name: credentials, secret: {secretName: strake-chunk, defaultMode: 0400}}
+        # The keys that policies use. It can be created or changed while the servers run.
+        - {name: s3, secret: {secretName: strake-s3, optional: true, defaultMode: 0400}}
   volumeClaimTemplates:
     - metadata: {name: device}
       spec:

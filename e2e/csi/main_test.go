@@ -181,6 +181,7 @@ type node struct {
 	bin              string // first in the node plugin's PATH
 	socket           string
 	namespace        *cluster.Process
+	agent            *cluster.Process
 	launcher, plugin *cluster.Process
 }
 

@@ -304,7 +304,7 @@ func TestANodesCredentialsSufficeInACellWithTLS(t *testing.T) {
 
 // startAgent returns a function that reports the bytes in the agent's cache.
 func (n *node) startAgent() (cached func() int64) {
-	n.container("agent", "agent", "serve", "--cache-dir", n.t.TempDir(), "--cache-size", "16MiB")
+	n.agent = n.container("agent", "agent", "serve", "--tenant-sockets", "/run/strake-agent/tenants", "--cache-dir", n.t.TempDir(), "--cache-size", "16MiB")
 	cached = func() int64 {
 		var cache struct {
 			Used int64 `json:"used_bytes"`

@@ -99,7 +99,7 @@ func (t Tenants) of(namespace string) string {
 // dataset without asking the cell, so the error does not reveal whether that exists.
 func (t Tenants) dataset(namespace, text string) (id, error) {
 	if namespace == "" {
-		return id{}, errs.New(errs.PermissionDenied, "", "the pod's namespace is unknown").WithHint("set podInfoOnMount in the CSIDriver")
+		return id{}, unknownNamespace()
 	}
 	own := t.of(namespace)
 	name := strings.TrimSuffix(strings.TrimPrefix(text, "strake://"), "/")
@@ -117,4 +117,8 @@ func (t Tenants) dataset(namespace, text string) (id, error) {
 			WithHint("an administrator can share them with --shared-tenant, or create a PersistentVolume")
 	}
 	return id{n}, nil
+}
+
+func unknownNamespace() error {
+	return errs.New(errs.PermissionDenied, "", "the pod's namespace is unknown").WithHint("set podInfoOnMount in the CSIDriver")
 }

@@ -94,22 +94,6 @@ func (n *node) NodePublishVolume(ctx context.Context, r *spec.NodePublishVolumeR
 	return &spec.NodePublishVolumeResponse{}, n.bind(source, r.TargetPath, a)
 }
 
-// publishInline handles attributes that any author of a pod can set.
-func (n *node) publishInline(ctx context.Context, target string, attributes map[string]string) error {
-	var p parameters
-	if err := p.read(attributes, inlineVolumeKeys); err != nil {
-		return err
-	}
-	dataset, err := n.tenants.dataset(attributes[podNamespaceKey], p.dataset)
-	if err != nil {
-		return err
-	}
-	if err := n.connect(ctx); err != nil {
-		return err
-	}
-	return n.mountDataset(ctx, dataset, target, p)
-}
-
 // stagedSource returns the device or directory to bind. It must work, or else a pod would
 // write to the node's own disk, or start on a device that fails.
 func (n *node) stagedSource(volumeID, staging string, a access) (string, error) {

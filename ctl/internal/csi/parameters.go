@@ -20,7 +20,7 @@ const (
 	attributesClassKeys = "class bandwidth iops"
 	storageClassKeys    = attributesClassKeys + " tenant tier k m overcommit " + onFullKey
 	staticVolumeKeys    = attributesClassKeys + " prefetch " + onFullKey
-	inlineVolumeKeys    = "dataset class job prefetch"
+	inlineVolumeKeys    = "dataset class job prefetch agent"
 
 	onFullKey = "on-full"
 )
@@ -46,6 +46,8 @@ type parameters struct {
 	onFull               string // as for `strake attach`
 	k, m                 int
 	overcommit, prefetch bool
+	agent                bool   // the volume is the agent's socket
+	socket               string // of the agent that a mount reads through; no attribute sets it
 }
 
 // read overrides p with values. It refuses keys that are not in known.
@@ -93,6 +95,8 @@ func (p *parameters) set(key, value string) (err error) {
 		if p.onFull = lower; lower != "wait" && lower != "fail" {
 			err = errors.New("expected wait or fail")
 		}
+	case "agent":
+		p.agent, err = strconv.ParseBool(lower)
 	case "prefetch":
 		p.prefetch, err = strconv.ParseBool(lower)
 	}

@@ -162,7 +162,8 @@ func (n *node) mountDataset(ctx context.Context, dataset id, dir string, p param
 	if err := recall(ctx, n.cell, dataset); err != nil {
 		return err
 	}
-	return n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Mount, Name: dataset.String(), Class: p.Class, Job: p.job, Dir: dir, Prefetch: p.prefetch})
+	return n.launcher.Launch(ctx, launcher.Request{Verb: launcher.Mount, Name: dataset.String(), Class: p.Class, Job: p.job, Dir: dir, Prefetch: p.prefetch,
+		Tenant: p.tenant, Agent: p.socket})
 }
 
 // NodeUnstageVolume flushes and removes a device. It does not read the volume's record, so

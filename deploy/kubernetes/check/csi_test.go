@@ -2,6 +2,7 @@ package check
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -96,5 +97,34 @@ func TestTheDriverKeepsItsGuarantees(t *testing.T) {
 		if other := hostPaths(sets[with].Spec.Template.Spec); launcher[path] == "" || launcher[path] != other[path] {
 			t.Errorf("the launcher and %s do not share %s", with, path)
 		}
+	}
+}
+
+func TestTheManualsOverlayMovesKubeletsDirectory(t *testing.T) {
+	if _, err := exec.LookPath("kubectl"); err != nil {
+		t.Skipf("NOT CHECKED: %v", err)
+	}
+	dir := t.TempDir()
+	_, overlay, _ := strings.Cut(read(t, "../../../docs/kubernetes.md"), "# kustomization.yaml")
+	overlay, _, _ = strings.Cut(strings.ReplaceAll(overlay, "../strake/deploy/kubernetes", "base"), "```")
+	if err := os.CopyFS(dir+"/base", os.DirFS("..")); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(dir+"/kustomization.yaml", []byte(strings.ReplaceAll(overlay, "/var/lib/kubelet", "/data/k")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command("kubectl", "kustomize", dir)
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+os.DevNull)
+	out, err := cmd.CombinedOutput()
+	if text := string(out); err != nil || strings.Contains(text, "/var/lib/kubelet") || !strings.Contains(text, "/data/k/plugins_registry") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestChunkServersCanGetS3Credentials(t *testing.T) {
+	if !slices.ContainsFunc(load(t).sets["strake-chunkd"].Spec.Template.Spec.Volumes, func(v core.Volume) bool {
+		return v.Secret != nil && v.Secret.SecretName == "strake-s3" && *v.Secret.Optional
+	}) {
+		t.Error("no policy could reach its store")
 	}
 }

@@ -1,5 +1,5 @@
 # The node agent, whose cache all dataset mounts of a node share. Mounts wait for it while it
-# restarts. It acts for every tenant, so do not give its socket to pods.
+# restarts. Its main socket acts for every tenant: pods get their tenant's from the CSI driver.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:
@@ -22,6 +22,9 @@ spec:
           args: [agent, serve, --cache-dir, /var/cache/strake, --credentials, /etc/strake/credentials]
           env:
             - {name: STRAKE_AGENT_CACHE_SIZE, value: 100GiB}
+            - {name: STRAKE_AGENT_BUFFER_DIR, value: /var/lib/strake-buffer}
+            - {name: STRAKE_AGENT_BUFFER_SIZE, value: 20GiB}
+            - {name: STRAKE_AGENT_TENANT_SOCKETS, value: /run/strake-agent/tenants}
           envFrom:
             - configMapRef: {name: strake}
           resources:
@@ -30,9 +33,11 @@ spec:
           volumeMounts:
             - {name: socket, mountPath: /run/strake-agent}
             - {name: cache, mountPath: /var/cache/strake}
+            - {name: buffer, mountPath: /var/lib/strake-buffer}
             - {name: credentials, mountPath: /etc/strake/credentials, readOnly: true}
       volumes:
         - {name: socket, hostPath: {path: /run/strake-agent, type: DirectoryOrCreate}}
-        # Put this on a local NVMe drive.
+        # Put these two on a local NVMe drive other than kubelet's, which evicts pods when it fills.
+        - {name: buffer, hostPath: {path: /var/lib/strake-buffer, type: DirectoryOrCreate}}
         - {name: cache, hostPath: {path: /var/cache/strake, type: DirectoryOrCreate}}
         - {name: credentials, secret: {secretName: strake-node, defaultMode: 0400}}

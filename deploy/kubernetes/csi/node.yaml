@@ -34,12 +34,15 @@ spec:
             - {name: kubelet, mountPath: /var/lib/kubelet, mountPropagation: Bidirectional}
             - {name: dev, mountPath: /dev}
             - {name: run, mountPath: /run/strake}
+            - {name: agent, mountPath: /run/strake-agent}
             - {name: credentials, mountPath: /etc/strake/credentials, readOnly: true}
         - name: registrar
           image: registry.k8s.io/sig-storage/csi-node-driver-registrar:v2.15.0
           args:
             - --csi-address=/csi/csi.sock
-            - --kubelet-registration-path=/var/lib/kubelet/plugins/strake/csi.sock
+            - --kubelet-registration-path=$(KUBELET_DIR)/plugins/strake/csi.sock
+          env:
+            - {name: KUBELET_DIR, value: /var/lib/kubelet}
           resources:
             requests: {cpu: 10m, memory: 32Mi}
           securityContext: {runAsUser: 0, allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
@@ -52,4 +55,6 @@ spec:
         - {name: kubelet, hostPath: {path: /var/lib/kubelet, type: Directory}}
         - {name: dev, hostPath: {path: /dev, type: Directory}}
         - {name: run, hostPath: {path: /run/strake-csi, type: DirectoryOrCreate}}
-        - {name: credentials, secret: {secretName: strake-node, defaultMode: 0400}}
+        - {name: agent, hostPath: {path: /run/strake-agent, type: DirectoryOrCreate}}
+        # Without it, the plugin can still unmount.
+        - {name: credentials, secret: {secretName: strake-node, optional: true, defaultMode: 0400}}

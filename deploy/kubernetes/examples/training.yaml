@@ -39,11 +39,14 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data, readOnly: true}
             - {name: checkpoints, mountPath: /checkpoints}
+            - {name: agent, mountPath: /run/strake-agent}
       volumes:
         - name: data
           csi:
             driver: strake
             readOnly: true
             volumeAttributes: {dataset: imagenet@v1, class: training, prefetch: "true"}
+        - name: agent # for strake's Python and C libraries
+          csi: {driver: strake, readOnly: true, volumeAttributes: {agent: "true"}}
         - name: checkpoints
           persistentVolumeClaim: {claimName: checkpoints}

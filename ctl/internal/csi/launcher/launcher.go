@@ -42,6 +42,8 @@ type Request struct {
 	OnFull   string `json:"on_full,omitempty"`  // for Attach
 	Dir      string `json:"dir,omitempty"`      // for Mount
 	Prefetch bool   `json:"prefetch,omitempty"` // for Mount: also fill the node cache, in the background
+	Tenant   string `json:"tenant,omitempty"`   // confines a direct connection to the cell
+	Agent    string `json:"agent,omitempty"`    // the socket to use instead of the node's
 }
 
 // Launcher starts daemons.
@@ -73,6 +75,12 @@ func Self(cmd *cobra.Command, log *slog.Logger) (Local, error) {
 // Launch implements Launcher.
 func (l Local) Launch(ctx context.Context, r Request) error {
 	class, job := "--class="+r.Class, "--job="+r.Job
+	if r.Tenant != "" {
+		l.Env = slices.Concat(l.Env, []string{"STRAKE_TENANT=" + r.Tenant})
+	}
+	if r.Agent != "" {
+		l.Env = slices.Concat(l.Env, []string{"STRAKE_AGENT=" + r.Agent})
+	}
 	switch r.Verb {
 	case Attach:
 		args := []string{class, job, "--driver=" + r.Driver}

@@ -1,0 +1,47 @@
+package csi
+
+import (
+	"errors"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"google.golang.org/grpc/codes"
+
+	"strake/client"
+)
+
+func TestAPodReachesTheAgentOnlyAsItsTenant(t *testing.T) {
+	needDevices(t)
+	w := newWorld(t, true)
+	n := w.newNode("a")
+	w.importDataset("vision/images@v1")
+	w.importDataset("speech/words@v1")
+	v := inline("vision", "agent", "true")
+	wantCode(t, n.publish(v, n.target(v), false), codes.Unavailable, "--tenant-sockets")
+	n.startAgent()
+	wantCode(t, n.publish(inline("", "agent", "true"), n.target(v), false), codes.PermissionDenied, "namespace")
+	check(t, errors.Join(n.publish(v, n.target(v), false), n.publish(v, n.target(v), false)))
+	inPod := func(args ...string) (string, error) { // as root
+		return n.run(append([]string{"unshare", "--mount", "sh", "-c", `mount --bind "$0" /run/strake-agent && exec "$@"`, n.target(v), n.strake}, args...)...)
+	}
+	_, err := inPod("prefetch", "images@v1")
+	check(t, err)
+	if out, err := inPod("prefetch", "speech/words@v1", "-o", "json"); err == nil || !strings.Contains(out, "not-found") {
+		t.Errorf("another tenant's dataset: %s", out)
+	}
+	if err := os.Remove(n.path(n.target(v), "agent.sock")); !errors.Is(err, syscall.EROFS) {
+		t.Errorf("removing the socket: %v", err)
+	}
+	check(t, n.agent.Kill())
+	w.await("the agent is gone", func() bool { return !listening(n.path(n.target(v), "agent.sock")) })
+	check(t, n.agent.Restart())
+	w.await("the pod reaches the new agent", func() bool { _, err := inPod("prefetch", "images@v1"); return err == nil })
+	check(t, n.unpublish(v, n.target(v)))
+
+	_, err = w.cell.CreateTenant(t.Context(), "vision", client.TenantChange{Classes: &[]string{"training"}})
+	check(t, err)
+	v = inline("vision", "dataset", "images@v1", "class", "inference")
+	wantCode(t, n.publish(v, n.target(v), true), codes.PermissionDenied, "class")
+}
