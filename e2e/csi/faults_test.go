@@ -94,8 +94,8 @@ func TestAReadOnlyDeviceRefusesWrites(t *testing.T) {
 	}
 	check(t, n.unpublish(v, reader))
 	n.stopPod(v)
-	if left := n.must("losetup", "--associated", device); left != "" {
-		t.Errorf("a loop device remains: %s", left)
+	if files, _ := n.run("sh", "-c", "cat /sys/block/loop*/loop/backing_file"); strings.Contains(files, device+"\n") {
+		t.Errorf("a loop device on %s remains", device)
 	}
 }
 

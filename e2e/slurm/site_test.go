@@ -131,6 +131,10 @@ func (s *site) killNode(t testing.TB, name string) {
 	if !s.nodes[name].Running() {
 		return
 	}
+	// The last user of a mount namespace unmounts it. A dying daemon would wait for its own device.
+	mounts, err := os.Open(fmt.Sprintf("/proc/%d/ns/mnt", s.nodes[name].Pid()))
+	check(t, err)
+	t.Cleanup(func() { mounts.Close() })
 	var devices []attach.Attachment
 	check(t, json.Unmarshal([]byte(run(t, s.on(name, "strake", "attach", "ls", "-o", "json")...)), &devices))
 	defer s.nodes[name].Kill()
@@ -147,8 +151,8 @@ func (s *site) killNode(t testing.TB, name string) {
 func (s *site) awaitIdle(t testing.TB) {
 	t.Helper()
 	await(t, "both nodes are idle", func() (string, bool) {
-		out, _ := try("sinfo", "--noheader", "--format=%D %T %E")
-		return out, out == "2 idle none"
+		out, _ := try("sinfo", "--noheader", "--Node", "--format=%N %T %E")
+		return out, strings.Count(out, "idle none")+strings.Count(out, "planned none") == 2 // planned: idle, with a job in line
 	})
 }
 
