@@ -1,10 +1,11 @@
 package identity
 
 import (
+	"bytes"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +21,9 @@ const reloadEvery = time.Second
 // Credentials prove a process's identity and verify its peers. They are safe for concurrent
 // use.
 type Credentials struct {
+	// Renew, if set before the first use, gets a new certificate in place of the cell's renewal.
+	Renew func(context.Context) ([]byte, error)
+
 	dir     string // empty: they live in memory
 	current atomic.Pointer[loaded]
 	learned atomic.Pointer[[]string] // revocations from the metadata service, sorted; stored under mu
@@ -38,7 +42,8 @@ type loaded struct {
 	pair    tls.Certificate
 	cas     []*x509.Certificate
 	roots   *x509.CertPool
-	revoked []string
+	revoked revocations
+	logged  sync.Once // see LogIgnored
 }
 
 // New returns credentials that live in memory. Error: InvalidArgument.
@@ -68,7 +73,11 @@ func Load(dir string) (c *Credentials, err error) {
 }
 
 func parse(f Files) (l *loaded, err error) {
-	l = &loaded{files: f, roots: x509.NewCertPool(), revoked: strings.Fields(string(f.Revoked))}
+	l = &loaded{files: f, roots: x509.NewCertPool(), revoked: parseRevocations(f)}
+	if bytes.Contains(f.Key, []byte("BEGIN ENCRYPTED")) || bytes.Contains(f.Key, []byte("Proc-Type: 4,ENCRYPTED")) {
+		return nil, errs.New(errs.InvalidArgument, KeyFile, "the key is encrypted, and strake takes no passphrase").
+			WithHint("replace it with the output of: openssl pkey -in %s", KeyFile)
+	}
 	if l.pair, err = tls.X509KeyPair(f.Cert, f.Key); err != nil {
 		return nil, errs.As(err, errs.InvalidArgument, "%s and %s", CertFile, KeyFile)
 	}
@@ -81,7 +90,6 @@ func parse(f Files) (l *loaded, err error) {
 	for _, ca := range l.cas {
 		l.roots.AddCert(ca)
 	}
-	slices.Sort(l.revoked)
 	return l, nil
 }
 
@@ -144,11 +152,17 @@ func (c *Credentials) reload() error {
 	return err
 }
 
-// Update replaces the files that are not nil in change, first on disk and then in use.
+// Update replaces the files that are not nil in change, first on disk and then in use. The
+// CRLs among the CAs stay.
 func (c *Credentials) Update(change Files) error {
 	c.reloading.Lock()
 	defer c.reloading.Unlock()
 	f := c.current.Load().files
+	if change.CA != nil {
+		for _, crl := range crlText.FindAll(f.CA, -1) {
+			change.CA = slices.Concat(change.CA, crl, []byte("\n"))
+		}
+	}
 	for to, from := range map[*[]byte][]byte{&f.CA: change.CA, &f.Cert: change.Cert, &f.Key: change.Key, &f.Revoked: change.Revoked} {
 		if from != nil {
 			*to = from
@@ -172,27 +186,4 @@ func (c *Credentials) Writable() error {
 		return nil
 	}
 	return errs.As(unix.Access(c.dir, unix.W_OK), errs.PermissionDenied, "write to %s", c.dir)
-}
-
-// Revoke adds revocations, which are key IDs and ROLE/NAME, and ends the connections that
-// they cover. If the directory is writable, they are also saved for the next start.
-func (c *Credentials) Revoke(subjects []string) {
-	if !slices.ContainsFunc(subjects, func(s string) bool { return !c.IsRevoked(s) }) {
-		return
-	}
-	c.mu.Lock()
-	all := slices.Concat(*c.learned.Load(), c.current.Load().revoked, subjects)
-	slices.Sort(all)
-	all = slices.Compact(all)
-	c.learned.Store(&all)
-	c.mu.Unlock()
-	c.recheck()
-	_ = c.Update(Files{Revoked: []byte(strings.Join(all, "\n") + "\n")}) // else the cell sends them again
-}
-
-// IsRevoked reports whether a key ID or ROLE/NAME is revoked.
-func (c *Credentials) IsRevoked(subject string) bool {
-	_, learned := slices.BinarySearch(*c.learned.Load(), subject)
-	_, saved := slices.BinarySearch(c.current.Load().revoked, subject)
-	return learned || saved
 }

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"strake/internal/errs"
@@ -23,16 +24,23 @@ const (
 	CertFile    = "tls.crt" // the certificate, then any intermediates
 	KeyFile     = "tls.key"
 	RevokedFile = "revoked" // optional: the last known revocations, one per line
+	CellFile    = "cell"    // optional: the addresses in the token that they came from
+	crlFiles    = "*crl*"   // optional: CRLs in PEM or DER
 )
 
 // maxFile bounds a file of credentials, in bytes.
 const maxFile = 1 << 20
 
 // Files are the contents of a credentials directory.
-type Files struct{ CA, Cert, Key, Revoked []byte }
+type Files struct {
+	CA, Cert, Key, Revoked []byte
+
+	crls []byte // of all crlFiles, in PEM; never written
+}
 
 func (f Files) equal(g Files) bool {
-	return bytes.Equal(f.CA, g.CA) && bytes.Equal(f.Cert, g.Cert) && bytes.Equal(f.Key, g.Key) && bytes.Equal(f.Revoked, g.Revoked)
+	return bytes.Equal(f.CA, g.CA) && bytes.Equal(f.Cert, g.Cert) && bytes.Equal(f.Key, g.Key) && bytes.Equal(f.Revoked, g.Revoked) &&
+		bytes.Equal(f.crls, g.crls)
 }
 
 // ReadFiles reads a credentials directory. Errors: NotFound, PermissionDenied, InvalidArgument.
@@ -46,10 +54,28 @@ func ReadFiles(dir string) (f Files, err error) {
 	if f.Key, err = ReadSecret(filepath.Join(dir, KeyFile)); err != nil {
 		return f, err
 	}
-	if f.Revoked, err = readFile(filepath.Join(dir, RevokedFile), false); errors.Is(err, errs.NotFound) {
-		return f, nil
+	if f.Revoked, err = readFile(filepath.Join(dir, RevokedFile), false); err != nil && !errors.Is(err, errs.NotFound) {
+		return f, err
 	}
-	return f, err
+	f.Revoked, f.crls = revocationText(f.Revoked), readCRLs(dir)
+	return f, nil
+}
+
+// readCRLs returns the CRLs that have files of their own, such as ca.crl and ca-crl.pem. A file
+// that has none yields an empty block, which Credentials.Ignored reports.
+func readCRLs(dir string) (all []byte) {
+	names, _ := fs.Glob(os.DirFS(dir), crlFiles) // the pattern is valid
+	for _, name := range names {
+		if !slices.Contains([]string{".crl", ".pem", ".der"}, filepath.Ext(name)) {
+			continue
+		}
+		text, _ := readFile(filepath.Join(dir, name), false)
+		if text = revocationText(text); !crlText.Match(text) {
+			text = pem.EncodeToMemory(&pem.Block{Type: crlBlock})
+		}
+		all = append(all, text...)
+	}
+	return all
 }
 
 // Write stores the files that are not nil in dir, which it creates. The certificate comes
@@ -133,6 +159,20 @@ func WriteFile(path string, data []byte) error {
 		err = errors.Join(os.Rename(f.Name(), path), dir.Sync())
 	}
 	return fileError(err)
+}
+
+// MkdirPublic creates a directory and its missing parents with mode 0755, whatever the umask.
+func MkdirPublic(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) || dir == filepath.Dir(dir) {
+		return err
+	}
+	if err := MkdirPublic(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return os.Chmod(dir, 0o755)
 }
 
 func inheritOwner(f, dir *os.File) error {

@@ -17,6 +17,8 @@ const (
 	None = "none"
 	// SystemDir is the default directory of root and the daemons.
 	SystemDir = "/etc/strake/credentials"
+	// ServiceUser runs the daemons under systemd.
+	ServiceUser = "strake"
 )
 
 // OwnDir returns the default directory of the current user.
@@ -37,33 +39,67 @@ func Present(dir string) bool {
 	return err == nil
 }
 
+// Roots returns the directories in which Find looks.
+func Roots(dir string) []string {
+	switch {
+	case strings.EqualFold(dir, None):
+		return nil
+	case dir == "":
+		return slices.Compact([]string{OwnDir(), SystemDir})
+	}
+	return []string{dir}
+}
+
+// Locate returns the directory that Find would load, or "". hidden is the first one that it
+// passed over because this user may not look into it.
+func Locate(dir string, roles ...Role) (found, hidden string) {
+	for _, root := range Roots(dir) {
+		if root == dir && Present(dir) {
+			return dir, ""
+		}
+		if _, err := os.Stat(root); err != nil && root != dir && root != SystemDir {
+			continue // HOME may be another user's
+		}
+		for _, role := range roles {
+			sub := filepath.Join(root, role.String())
+			_, err := os.Stat(filepath.Join(sub, CertFile))
+			if denied := errors.Is(err, os.ErrPermission); err == nil || denied && root == dir {
+				return sub, hidden
+			} else if denied && hidden == "" {
+				hidden = sub
+			}
+		}
+	}
+	return "", hidden
+}
+
 // Find loads the credentials in dir, or else in dir/ROLE for the first of the roles that has
 // any. With an empty dir it looks in OwnDir and SystemDir, and returns nil if there are none.
 // Errors: those of Load.
 func Find(dir string, roles ...Role) (*Credentials, error) {
-	roots := []string{dir}
-	switch {
-	case strings.EqualFold(dir, None):
-		return nil, nil
-	case dir == "":
-		roots = slices.Compact([]string{OwnDir(), SystemDir})
-	case Present(dir):
-		return Load(dir)
+	if found, _ := Locate(dir, roles...); found != "" {
+		return Load(found)
 	}
-	for _, root := range roots {
-		for _, role := range roles {
-			sub := filepath.Join(root, role.String())
-			if _, err := os.Stat(filepath.Join(sub, CertFile)); err == nil || root == dir && errors.Is(err, os.ErrPermission) {
-				return Load(sub)
-			}
-		}
-	}
-	if dir == "" {
+	if dir == "" || strings.EqualFold(dir, None) {
 		return nil, nil
 	}
 	c, err := Load(dir)
 	if errors.Is(err, errs.NotFound) {
 		err = errs.New(errs.NotFound, "load the credentials in "+dir, "there is no %s or %s/%[1]s", CertFile, roles[0]).WithHint(hintLogin)
+		if other := OtherRole(dir, roles...); other != nil {
+			err = errs.Wrap(other, "%v", err)
+		}
 	}
 	return c, err
+}
+
+// OtherRole returns an error if dir has credentials for a role that is not among those wanted.
+func OtherRole(dir string, wanted ...Role) error {
+	others := slices.DeleteFunc((Insecure - 1).Each(), func(r Role) bool { return slices.Contains(wanted, r) })
+	found, _ := Locate(dir, others...)
+	if found == "" {
+		return nil
+	}
+	return errs.New(errs.NotFound, "", "the credentials in %s have the role %s, which this command does not use", found, filepath.Base(found)).
+		WithHint("run it on a machine that has the role %s, or get a token with `strake ca token --role %[1]s` and pass it to `strake login`", wanted[0])
 }

@@ -22,3 +22,19 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func FuzzRevocations(f *testing.F) {
+	files, err := identity.ReadFiles(identitytest.New(f, nil).Dir(identity.Admin, "a"))
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add("Client/Alice/lab")
+	f.Add("# a\n-----BEGIN X509 CRL-----\nMAA=\n-----END X509 CRL-----\n")
+	f.Fuzz(func(t *testing.T, text string) {
+		c, err := identity.New(identity.Files{CA: files.CA, Cert: files.Cert, Key: files.Key, Revoked: []byte(text)})
+		must(t, err)
+		if subject, err := identity.ParseSubject(text); err == nil && !c.IsRevoked(subject) && c.Ignored() == nil {
+			t.Errorf("%q has no effect", text)
+		}
+	})
+}

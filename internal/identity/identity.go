@@ -191,6 +191,27 @@ func Of(cert *x509.Certificate) (Identity, error) {
 	return Parse(cert.URIs[0].String())
 }
 
+const (
+	// CAPrefix begins the common name of the CAs that strake creates.
+	CAPrefix = "strake CA "
+	// SponsorPrefix marks the organizational units that Sponsor returns.
+	SponsorPrefix = "via "
+)
+
+// BuiltIn reports whether a certificate claims to come from a CA that strake created.
+func BuiltIn(cert *x509.Certificate) bool { return strings.HasPrefix(cert.Issuer.CommonName, CAPrefix) }
+
+// Sponsor returns the name and key ID of the node whose agent got a certificate for a local
+// user. Revoking either revokes the certificate. Other certificates have none.
+func Sponsor(cert *x509.Certificate) (subjects []string) {
+	for _, unit := range cert.Subject.OrganizationalUnit {
+		if subject, ok := strings.CutPrefix(unit, SponsorPrefix); ok && BuiltIn(cert) {
+			subjects = append(subjects, subject)
+		}
+	}
+	return subjects
+}
+
 type contextKey struct{}
 
 // NewContext returns a context whose calls are made by id.

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"strake/internal/errs"
@@ -33,7 +34,7 @@ func (c *Credentials) Verify(presented []*x509.Certificate, usage x509.ExtKeyUsa
 // VerifyAt is Verify with the validity periods judged at another time.
 func (c *Credentials) VerifyAt(presented []*x509.Certificate, usage x509.ExtKeyUsage, now time.Time) (Peer, error) {
 	if len(presented) == 0 {
-		return Peer{}, errs.New(errs.Unauthenticated, "", "the cell requires a certificate, and the caller presented none").WithHint(hintLogin)
+		return Peer{}, errs.New(errs.Unauthenticated, "", noCertificate).WithHint(hintLogin)
 	}
 	l := c.current.Load()
 	peer, err := verify(presented, l.roots, usage, now)
@@ -81,7 +82,12 @@ func verify(presented []*x509.Certificate, roots *x509.CertPool, usage x509.ExtK
 const (
 	hintLogin = "get credentials with `strake login` or `strake server join`, or name their directory with --credentials"
 	hintCell  = "check that --cell and --credentials belong to the same cell"
+
+	noCertificate = "the cell requires a certificate, and the caller presented none"
 )
+
+// PresentedNone reports whether an error says that the caller had no certificate.
+func PresentedNone(err error) bool { return err != nil && strings.Contains(err.Error(), noCertificate) }
 
 func refuse(id Identity, format string, args ...any) *errs.Error {
 	return errs.New(errs.Unauthenticated, "", "the certificate of "+id.String()+" "+format, args...)
@@ -96,19 +102,20 @@ func explain(id Identity, leaf *x509.Certificate, now time.Time, err error) erro
 			WithHint("check the clocks; renew it with `strake ca renew`, or log in again")
 	case now.Before(leaf.NotBefore):
 		return refuse(id, "is not valid until %s, and it is now %s", stamp(leaf.NotBefore), stamp(now)).WithHint("check the clocks")
+	case errors.As(err, &x509.UnknownAuthorityError{}) && BuiltIn(leaf):
+		return refuse(id, "is not signed by a trusted CA").
+			WithHint("credentials that missed a rotation of the CA need a new token and `strake login --yes`, or `strake ca renew` on a metadata server; otherwise " + hintCell)
 	case errors.As(err, &x509.UnknownAuthorityError{}):
-		return refuse(id, "is not signed by a trusted CA").WithHint(hintCell)
+		return refuse(id, "is not signed by a trusted CA: its issuer is %.80q", leaf.Issuer).
+			WithHint("if that is an intermediate CA, append its certificate to the holder's %s; if it is a new root, add it to %s; otherwise %s", CertFile, CAFile, hintCell)
 	}
 	return refuse(id, "is invalid: %v", err)
 }
 
 // stillTrusted makes the checks whose result can change while a connection is open.
 func (c *Credentials) stillTrusted(p Peer) error {
-	if c.IsRevoked(p.String()) {
-		return refuse(p.Identity, "is revoked").WithHint("a revoked name cannot be used again: ask an administrator to issue a token or certificate under a new name")
-	}
-	if c.IsRevoked(KeyID(p.Leaf())) {
-		return refuse(p.Identity, "is revoked").WithHint("only its key is revoked: ask an administrator to issue a token or certificate under the same or a new name")
+	if err := c.checkRevoked(p); err != nil {
+		return err
 	}
 	for _, chain := range p.Chains {
 		if slices.ContainsFunc(c.CAs(), chain[len(chain)-1].Equal) {
@@ -124,8 +131,8 @@ type watch struct {
 	end  func()
 }
 
-// Watch calls end when the peer is revoked or its CA is no longer trusted, unless stop was
-// called before. end must not block.
+// Watch calls end when the peer is revoked or its CA is no longer trusted, or when a certificate
+// with a Sponsor expires, unless stop was called before. end must not block.
 func (c *Credentials) Watch(p Peer, end func()) (stop func()) {
 	w := &watch{p, end}
 	c.mu.Lock()
@@ -134,7 +141,14 @@ func (c *Credentials) Watch(p Peer, end func()) (stop func()) {
 	if c.stillTrusted(p) != nil { // since it was verified
 		end()
 	}
+	var expiry *time.Timer
+	if Sponsor(p.Leaf()) != nil {
+		expiry = time.AfterFunc(time.Until(p.Leaf().NotAfter), end)
+	}
 	return func() {
+		if expiry != nil {
+			expiry.Stop()
+		}
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		delete(c.watches, w)

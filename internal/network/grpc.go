@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 
 	"strake/internal/identity"
@@ -63,6 +64,26 @@ func Caller(ctx context.Context) (info AuthInfo) {
 		info, _ = p.AuthInfo.(AuthInfo)
 	}
 	return info
+}
+
+// issuerKey is the metadata in which a caller names the CA of its current certificate. Its
+// connection may have begun with an older one.
+const issuerKey = "strake-issuer-bin"
+
+// WithIssuer returns a context whose calls tell ClaimedIssuer about the policy's certificate.
+func (p Policy) WithIssuer(ctx context.Context) context.Context {
+	if p.Credentials == nil {
+		return ctx
+	}
+	return metadata.AppendToOutgoingContext(ctx, issuerKey, string(p.Credentials.Leaf().AuthorityKeyId))
+}
+
+// ClaimedIssuer returns the authority key ID that a caller names. Older releases name none.
+func ClaimedIssuer(ctx context.Context) string {
+	if list := metadata.ValueFromIncomingContext(ctx, issuerKey); len(list) > 0 {
+		return list[0]
+	}
+	return ""
 }
 
 // Begin admits the connection of a call that is about to be served. It reports false if the

@@ -40,7 +40,7 @@ func HTTPServer(roles identity.Role, handler http.Handler) *http.Server {
 				return
 			}
 			Admit(c)
-			handler.ServeHTTP(w, r)
+			handler.ServeHTTP(w, r.WithContext(identity.NewContext(r.Context(), c.peer.Identity)))
 		}),
 	}
 }

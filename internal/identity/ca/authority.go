@@ -9,7 +9,9 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"strake/internal/errs"
@@ -20,6 +22,8 @@ import (
 const (
 	// File is the name of the authority in a credentials directory.
 	File = "ca.key"
+	// previousFile has the certificate of the CA before the last rotation. Nothing trusts it.
+	previousFile = "ca.previous"
 
 	lifetime = 10 * 365 * 24 * time.Hour
 	// backdate lets a peer whose clock is behind accept a new certificate.
@@ -45,7 +49,7 @@ func New(domain string) (*Authority, error) {
 	now := time.Now()
 	template := &x509.Certificate{
 		// The random part keeps the CAs of a rotation apart for verifiers that go by name.
-		Subject:   pkix.Name{Organization: []string{domain}, CommonName: "strake CA " + rand.Text()[:8]},
+		Subject:   pkix.Name{Organization: []string{domain}, CommonName: identity.CAPrefix + rand.Text()[:8]},
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(lifetime),
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign,
 	}
@@ -93,7 +97,19 @@ func (a *Authority) Encode() []byte {
 
 // Save writes the authority into a directory.
 func (a *Authority) Save(dir string) error {
+	if a.Rotating() {
+		if err := identity.WriteFile(filepath.Join(dir, previousFile), identity.EncodeCertificates(a.previous)); err != nil {
+			return errs.Wrap(err, "save the CA")
+		}
+	}
 	return errs.Wrap(identity.WriteFile(filepath.Join(dir, File), a.Encode()), "save the CA")
+}
+
+// MissedRotation reports whether the predecessor of the authority in a directory issued a certificate.
+func MissedRotation(dir string, cert *x509.Certificate) bool {
+	text, _ := os.ReadFile(filepath.Join(dir, previousFile)) // missing until the first rotation
+	previous, err := identity.ParseCertificates(text)
+	return err == nil && cert.CheckSignatureFrom(previous[0]) == nil
 }
 
 // Domain returns the trust domain of the certificates that the authority signs.
@@ -108,6 +124,11 @@ func (a *Authority) Bundle() []byte {
 		return identity.EncodeCertificates(a.cert, a.previous)
 	}
 	return identity.EncodeCertificates(a.cert)
+}
+
+// BundleWith is Bundle, followed by the outside CAs among those that are trusted now.
+func (a *Authority) BundleWith(trusted []*x509.Certificate) []byte {
+	return append(a.Bundle(), identity.EncodeCertificates(slices.DeleteFunc(slices.Clone(trusted), identity.BuiltIn)...)...)
 }
 
 // Rotating reports whether the previous CA is still trusted.

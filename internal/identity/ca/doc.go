@@ -5,5 +5,6 @@
 // new CA cross-signed by the previous one. Certificates carry that link, so peers that trust
 // either CA accept certificates of both, and a cell can rotate in any order.
 //
-// Keys are ECDSA P-256. A renewed certificate keeps its key, identity, hosts and lifetime.
+// Keys are ECDSA P-256. A renewed certificate keeps its key, identity, hosts, lifetime and
+// the time of its first issue.
 package ca

@@ -5,6 +5,7 @@ import (
 	"crypto"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/asn1"
 	"net"
 	"net/url"
 	"regexp"
@@ -28,6 +29,9 @@ type Request struct {
 	identity.Identity
 	Hosts    []string      // the names and IP addresses that it is valid for; none: any
 	Lifetime time.Duration // 0: DefaultLifetime
+	Sponsor  []string      // see identity.Sponsor
+
+	firstIssued time.Time // zero: now
 }
 
 // Requests returns r for each of a set of roles. The tenants go to the roles that have any.
@@ -70,8 +74,11 @@ func (a *Authority) Sign(r Request, key crypto.PublicKey) ([]byte, error) {
 	template := &x509.Certificate{
 		Subject: pkix.Name{CommonName: r.Name, OrganizationalUnit: []string{r.Role.String()}}, URIs: []*url.URL{r.URI()},
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(cmp.Or(r.Lifetime, DefaultLifetime)),
-		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature,
+		BasicConstraintsValid: true, SerialNumber: newSerial(cmp.Or(r.firstIssued, now)), ExtraExtensions: []pkix.Extension{signatureUsage()},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
+	}
+	for _, subject := range r.Sponsor {
+		template.Subject.OrganizationalUnit = append(template.Subject.OrganizationalUnit, identity.SponsorPrefix+subject)
 	}
 	if len(r.Hosts) == 0 {
 		r.Hosts = []string{identity.AnyHost}
@@ -93,6 +100,13 @@ func (a *Authority) Sign(r Request, key crypto.PublicKey) ([]byte, error) {
 	return identity.EncodeCertificates(cert), nil
 }
 
+// signatureUsage is the key usage "digital signature". crypto/x509 would mark it as critical,
+// and older releases of QEMU then demand key encipherment, which an ECDSA key must not have.
+func signatureUsage() pkix.Extension {
+	bits, _ := asn1.Marshal(asn1.BitString{Bytes: []byte{0x80}, BitLength: 1}) // a bit string always encodes
+	return pkix.Extension{Id: asn1.ObjectIdentifier{2, 5, 29, 15}, Value: bits}
+}
+
 // Issue returns complete credentials, with a new key.
 func (a *Authority) Issue(r Request) (identity.Files, error) {
 	key, err := NewKey()
@@ -112,7 +126,10 @@ func (a *Authority) Renew(old *x509.Certificate) ([]byte, error) {
 	if id.Domain != a.Domain() {
 		return nil, errs.New(errs.InvalidArgument, "", "the certificate belongs to the trust domain %s, the CA to %s", id.Domain, a.Domain())
 	}
-	r := Request{Identity: id, Hosts: hostsOf(old), Lifetime: min(lifetimeOf(old), lifetime)}
+	if identity.Sponsor(old) != nil {
+		return nil, errs.New(errs.PermissionDenied, "", "only the agent that got this certificate can replace it")
+	}
+	r := Request{Identity: id, firstIssued: FirstIssued(old), Hosts: hostsOf(old), Lifetime: min(lifetimeOf(old), lifetime)}
 	return a.Sign(r, old.PublicKey)
 }
 
