@@ -33,6 +33,16 @@ type Endpoint struct {
 // It follows the policy of every listener: beyond loopback it needs TLS, or the
 // insecure flag. Errors: InvalidArgument, Unavailable, and those of the policy.
 func Listen(ctx context.Context, policy network.Policy, addr string, log *slog.Logger, roles ...prometheus.Collector) (*Endpoint, error) {
+	return listen(ctx, policy, addr, log, policy.RequiresTLS(), roles)
+}
+
+// ListenAmongTenants is Listen for a machine whose users belong to different tenants, which Listen
+// assumes only with TLS. Without a certificate, they get no series that names anything of a tenant.
+func ListenAmongTenants(ctx context.Context, policy network.Policy, addr string, log *slog.Logger, roles ...prometheus.Collector) (*Endpoint, error) {
+	return listen(ctx, policy, addr, log, !policy.Insecure, roles)
+}
+
+func listen(ctx context.Context, policy network.Policy, addr string, log *slog.Logger, tenants bool, roles []prometheus.Collector) (*Endpoint, error) {
 	l, scheme, err := policy.ListenForHTTP(ctx, addr)
 	if err != nil {
 		return nil, errs.Wrap(err, "serve metrics")
@@ -46,8 +56,11 @@ func Listen(ctx context.Context, policy network.Policy, addr string, log *slog.L
 			return nil, errs.As(err, errs.Internal, "serve metrics")
 		}
 	}
-	mux := http.NewServeMux()
-	mux.Handle("/metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, Timeout: scrapeTimeout}))
+	mux, handler := http.NewServeMux(), handlerFor(registry)
+	if tenants && policy.Network == nil {
+		handler = hideNames(handler, registry, log)
+	}
+	mux.Handle("/metrics", handler)
 	e := &Endpoint{listener: l, done: make(chan struct{}), server: network.HTTPServer(identity.Admin|identity.Monitor, mux), scheme: scheme}
 	go func() {
 		defer close(e.done)
@@ -56,6 +69,10 @@ func Listen(ctx context.Context, policy network.Policy, addr string, log *slog.L
 		}
 	}()
 	return e, nil
+}
+
+func handlerFor(g prometheus.Gatherer) http.Handler {
+	return promhttp.HandlerFor(g, promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes, Timeout: scrapeTimeout})
 }
 
 // Address is where it listens.
