@@ -24,14 +24,14 @@ type AuditEntry struct {
 
 // AuditQuery selects entries of the audit log.
 type AuditQuery struct {
-	Tenant string // only calls made as this tenant
+	Tenant string // only calls that were made as this tenant or concern it
 	Failed bool   // only calls that failed or were refused
 	After  uint64 // the entries after this ID; 0: the newest
 	Most   uint32 // at most 1000, which is the default
 }
 
 // Audit returns entries of the audit log, oldest first. A caller that is confined to a tenant
-// sees only that tenant's calls. Error: ErrVersion if an upgraded cell does not record calls yet.
+// sees only what concerns it. Error: ErrVersion if an upgraded cell does not record calls yet.
 func (c *Client) Audit(ctx context.Context, q AuditQuery) (list []AuditEntry, err error) {
 	const op = "read the audit log"
 	r, err := callTenants(ctx, c, op, pb.TenantsClient.ListAudit, &pb.ListAuditRequest{Tenant: q.Tenant, Failed: q.Failed, After: q.After, Most: q.Most})

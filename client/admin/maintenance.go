@@ -90,11 +90,23 @@ func (c *Client) changeDevices(ctx context.Context, do devicesCall, r *pb.Change
 	return reply.GetDevices(), err
 }
 
-// RemoveServer removes a chunk server that is down and holds no shards. Errors:
-// ErrNotFound; ErrBusy, with a hint on what to do first.
+// RemoveServer removes a chunk server that is down and holds no shards, and revokes its key unless
+// another server uses that. Errors: ErrNotFound; ErrBusy, with a hint on what to do first.
 func (c *Client) RemoveServer(ctx context.Context, server uint64) error {
-	_, err := session.Call(ctx, c.session, "remove server", pb.MetaClient.RemoveServer, &pb.RemoveServerRequest{Server: server})
+	_, err := c.RetireServer(ctx, server, true)
 	return err
+}
+
+// Retired says what became of the certificates of a removed server.
+type Retired struct {
+	Revoked  []string // key IDs
+	Warnings []string // about the access that its machine keeps
+}
+
+// RetireServer is RemoveServer with a choice of whether to revoke, and a report.
+func (c *Client) RetireServer(ctx context.Context, server uint64, revoke bool) (Retired, error) {
+	r, err := session.Call(ctx, c.session, "remove server", pb.MetaClient.RemoveServer, &pb.RemoveServerRequest{Server: server, KeepCertificate: !revoke})
+	return Retired{r.GetRevoked(), r.GetWarnings()}, err
 }
 
 // MayRemoveServer is a dry run of RemoveServer's checks for a known server.

@@ -2,8 +2,10 @@ package admin
 
 import (
 	"context"
+	"time"
 
 	"strake/client/internal/session"
+	"strake/internal/errs"
 	"strake/proto/pb"
 )
 
@@ -14,8 +16,34 @@ func (c *Client) AddMember(ctx context.Context, address string) error {
 	return err
 }
 
-// RemoveMember removes a metadata server from the cell.
+// RemoveMember removes a metadata server from the cell. It keeps its certificate, so it can rejoin.
 func (c *Client) RemoveMember(ctx context.Context, address string) error {
-	_, err := session.Call(ctx, c.session, "remove metadata server "+address, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: address})
+	_, err := c.RetireMember(ctx, address, false)
 	return err
+}
+
+// revokeTimeout allows the leader to wait for a metadata server that is down.
+const revokeTimeout = 10 * time.Second
+
+// RetireMember is RemoveMember with a choice of whether to revoke its key, and a report.
+func (c *Client) RetireMember(ctx context.Context, address string, revoke bool) (done Retired, err error) {
+	r, err := session.Call(ctx, c.session, "remove metadata server "+address, pb.MetaClient.RemoveMember, &pb.RemoveMemberRequest{Address: address})
+	if err != nil {
+		return done, err
+	}
+	for _, key := range r.GetKeyIds() {
+		if !revoke {
+			done.Warnings = append(done.Warnings, "its certificate can still read every volume; unless it rejoins: strake ca revoke "+key)
+			continue
+		}
+		if _, err := pb.NewTrustClient(c.session.Conn.LeaderWithin(revokeTimeout)).RevokeCertificates(ctx, &pb.RevokeCertificatesRequest{Subject: key}); err != nil {
+			return done, errs.New(errs.KindOf(err), "revoke the key of the removed server "+address, "%v", err).WithHint("strake ca revoke %s", key)
+		}
+		done.Revoked = append(done.Revoked, key)
+	}
+	if revoke && len(done.Revoked) == 0 {
+		done.Warnings = append(done.Warnings, "no key was revoked")
+	}
+	done.Warnings = append(done.Warnings, r.GetWarnings()...)
+	return done, nil
 }

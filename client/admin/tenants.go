@@ -31,6 +31,10 @@ type TenantInfo struct {
 	QuotaStored uint64       `json:"quota_stored_bytes"`
 	StoredLimit uint64       `json:"stored_limit_bytes"`
 	Charged     TenantCharge `json:"charged"`
+
+	// QuotaBandwidth is the percentage of the capacity that its jobs may reserve. With 0, the tenant
+	// itself may reserve half of what others have left, and an administrator any amount for it.
+	QuotaBandwidth uint32 `json:"quota_bandwidth_percent"`
 }
 
 // TenantCharge says what holds a tenant's stored bytes, including parity. It leaves out garbage.
@@ -48,6 +52,7 @@ type TenantChange struct {
 	LimitBytes, LimitOps     *int64 // per second
 	Classes                  *[]string
 	QuotaStored              *uint64
+	QuotaBandwidth           *uint32 // percent
 }
 
 // callTenants sends a request to the metadata leader's Tenants service.
@@ -60,7 +65,7 @@ func callTenants[Q, R any](ctx context.Context, c *Client, op string,
 
 func (c *Client) changeRequest(name string, change TenantChange) *pb.SetTenantRequest {
 	r := &pb.SetTenantRequest{Command: c.session.NewCommand(), Tenant: name, QuotaBytes: change.QuotaBytes, QuotaVolumes: change.QuotaVolumes,
-		LimitBytes: change.LimitBytes, LimitOps: change.LimitOps, QuotaStored: change.QuotaStored}
+		LimitBytes: change.LimitBytes, LimitOps: change.LimitOps, QuotaStored: change.QuotaStored, QuotaBandwidth: change.QuotaBandwidth}
 	if change.Classes != nil {
 		r.Classes = &pb.ClassNames{Names: *change.Classes}
 	}
@@ -96,7 +101,8 @@ func (c *Client) Tenants(ctx context.Context) (list []TenantInfo, err error) {
 	return list, err
 }
 
-// RemoveTenant removes a tenant. Its certificates are refused from then on.
+// RemoveTenant removes a tenant with its reservations, join tokens and shares. Its certificates
+// are refused from then on, even if the name is used again.
 // Errors: ErrNotFound, ErrBusy while it has volumes, even removed ones.
 func (c *Client) RemoveTenant(ctx context.Context, name string) error {
 	_, err := callTenants(ctx, c, "remove tenant "+name, pb.TenantsClient.RemoveTenant, &pb.RemoveTenantRequest{Command: c.session.NewCommand(), Tenant: name})
@@ -108,7 +114,7 @@ func tenantInfo(t *pb.Tenant) TenantInfo {
 	c.Total = c.Live + c.Snapshots + c.Removed + c.Checkpoints
 	return TenantInfo{Name: t.GetName(), QuotaBytes: t.GetQuotaBytes(), QuotaVolumes: t.GetQuotaVolumes(), Limit: rateFromPB(t.GetLimit()),
 		Classes: append([]string{}, t.GetClasses()...), Volumes: t.GetVolumes(), Bytes: t.GetBytes(), RemovedVolumes: t.GetRemovedVolumes(), StoredBytes: t.GetStoredBytes(),
-		QuotaStored: t.GetQuotaStored(), StoredLimit: t.GetStoredLimit(), Charged: c}
+		QuotaStored: t.GetQuotaStored(), StoredLimit: t.GetStoredLimit(), Charged: c, QuotaBandwidth: t.GetQuotaBandwidth()}
 }
 
 // SharedTag is a tag that other tenants may read and clone.

@@ -47,7 +47,8 @@ func (s *Server) RemoveMember(ctx context.Context, r *pb.RemoveMemberRequest) (*
 	if err := checkAddress(r.GetAddress()); err != nil {
 		return nil, err
 	}
-	return &pb.RemoveMemberReply{}, s.opts.Replica.RemoveMember(ctx, r.GetAddress())
+	reply := s.issuer.MemberAccess(ctx, r.GetAddress()) // first: it may be this server that goes
+	return reply, s.opts.Replica.RemoveMember(ctx, r.GetAddress())
 }
 
 func checkAddress(addr string) error {

@@ -13,8 +13,9 @@ import (
 // guarded confines a handler to the caller's tenant, and records its calls in the audit log.
 func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHandler {
 	return func(ctx context.Context, req any) (any, error) {
+		before := s.store.View()
 		reply, err := tenancy.Guard(ctx, s.store, method, req, handle)
-		return reply, s.audit.Record(ctx, tenancy.Of(ctx), method, req, err)
+		return reply, s.audit.Record(ctx, before, tenancy.LogOf(ctx, before), method, req, err)
 	}
 }
 
@@ -22,7 +23,7 @@ func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHand
 // block. Only the leader records; clients find it before they make other calls.
 func (s *Server) Refused(ctx context.Context, method string, err error) {
 	if kind := errs.KindOf(err); s.leader.Leading() && (kind == errs.PermissionDenied || kind == errs.Unauthenticated) {
-		s.audit.Refused(ctx, tenancy.Of(ctx), method, err)
+		s.audit.Refused(ctx, tenancy.LogOf(ctx, s.store.View()), method, err)
 	}
 }
 
@@ -31,5 +32,5 @@ func (s *Server) WriteRefusals(ctx context.Context) { s.audit.Run(ctx) }
 
 // recordIssue records a join or a renewal. Any server may serve those.
 func (s *Server) recordIssue(ctx context.Context, issue audit.Issue, err error) {
-	s.audit.RecordIssue(ctx, tenancy.Of(ctx), s.leader.Leading(), issue, err)
+	s.audit.RecordIssue(ctx, tenancy.LogOf(ctx, s.store.View()), s.leader.Leading(), issue, err)
 }

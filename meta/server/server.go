@@ -187,7 +187,7 @@ func (s *Server) interceptStream(srv any, stream grpc.ServerStream, info *grpc.S
 		if err = tenancy.CheckUnconfined(ctx); err == nil {
 			err = handle(srv, &pb.CheckedStream{ServerStream: stream, Method: info.FullMethod})
 		}
-		err = s.audit.Record(ctx, tenancy.Of(ctx), info.FullMethod, nil, err)
+		err = s.audit.Record(ctx, s.store.View(), tenancy.Of(ctx), info.FullMethod, nil, err)
 	}
 	if err != nil {
 		return pb.ToStatus(err)

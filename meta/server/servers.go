@@ -16,12 +16,20 @@ func (s *Server) CheckDevices(ctx context.Context, r *pb.CheckDevicesRequest) (*
 
 // RegisterServer implements pb.MetaServer.
 func (s *Server) RegisterServer(ctx context.Context, r *pb.RegisterServerRequest) (*pb.RegisterServerReply, error) {
-	return s.admission.RegisterServer(ctx, r)
+	reply, err := s.admission.RegisterServer(ctx, r)
+	if err == nil {
+		s.issuer.NoteServer(ctx, layout.ServerID(reply.GetServer()))
+	}
+	return reply, err
 }
 
 // Heartbeat implements pb.MetaServer.
-func (s *Server) Heartbeat(_ context.Context, r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
-	return s.leader.Heartbeat(r)
+func (s *Server) Heartbeat(ctx context.Context, r *pb.HeartbeatRequest) (*pb.HeartbeatReply, error) {
+	reply, err := s.leader.Heartbeat(r)
+	if err == nil {
+		s.issuer.NoteServer(ctx, layout.ServerID(r.GetServer()))
+	}
+	return reply, err
 }
 
 // ListServers implements pb.MetaServer.
@@ -128,7 +136,7 @@ func (s *Server) RemoveServer(ctx context.Context, r *pb.RemoveServerRequest) (*
 	if _, err := s.MayRemoveServer(ctx, r); err != nil {
 		return nil, err
 	}
-	return &pb.RemoveServerReply{}, s.store.Do(ctx, state.RemoveServer{Server: layout.ServerID(r.GetServer())})
+	return s.issuer.RemoveServer(ctx, layout.ServerID(r.GetServer()), !r.GetKeepCertificate())
 }
 
 // MayRemoveServer implements pb.MetaServer. Only RemoveServer reports an unknown server.

@@ -15,7 +15,7 @@ func (s *Server) Register(to grpc.ServiceRegistrar) {
 	pb.RegisterMetaServer(to, s)
 	pb.RegisterTiersServer(to, tiers{s: s})
 	pb.RegisterSpaceServer(to, spaceService{s: s})
-	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit, s.leader.Space.Garbage))
+	pb.RegisterTenantsServer(to, tenancy.NewService(s.store, s.audit, s.leader.Space.Garbage, s.issuer.CancelTokens))
 	pb.RegisterTrustServer(to, s.issuer)
 	pb.RegisterIssuerServer(to, s.issuer)
 	pb.RegisterAnnotationsServer(to, &annotation.Service{Store: s.store})

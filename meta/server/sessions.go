@@ -19,6 +19,7 @@ func (s *Server) OpenSession(ctx context.Context, r *pb.OpenSessionRequest) (*pb
 	if err != nil {
 		return nil, err
 	}
+	s.issuer.NoteSession(ctx, result.Session)
 	return &pb.OpenSessionReply{
 		Session: uint64(result.Session), TtlMs: uint32(s.leader.Timing.SessionTTL.Milliseconds()),
 		Cell: uint64(s.store.View().Cell().ID), Tenant: tenancy.Of(ctx),
@@ -30,6 +31,7 @@ func (s *Server) KeepSession(ctx context.Context, r *pb.KeepSessionRequest) (*pb
 	wait := time.Duration(r.GetWaitMs()) * time.Millisecond
 	id := layout.SessionID(r.GetSession())
 	s.leader.Shares.Stalled(r.GetStalls())
+	s.issuer.NoteSession(ctx, id)
 	events, err := s.leader.Sessions.Keep(ctx, id, r.GetSeenEvent(), wait)
 	if err != nil {
 		return nil, err

@@ -915,6 +915,8 @@ func (x *RemoveMemberRequest) GetAddress() string {
 
 type RemoveMemberReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	KeyIds        []string               `protobuf:"bytes,1,rep,name=key_ids,json=keyIds,proto3" json:"key_ids,omitempty"`
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -947,6 +949,20 @@ func (x *RemoveMemberReply) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RemoveMemberReply.ProtoReflect.Descriptor instead.
 func (*RemoveMemberReply) Descriptor() ([]byte, []int) {
 	return file_meta_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *RemoveMemberReply) GetKeyIds() []string {
+	if x != nil {
+		return x.KeyIds
+	}
+	return nil
+}
+
+func (x *RemoveMemberReply) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type Device struct {
@@ -9589,10 +9605,11 @@ func (x *ChangeDevicesReply) GetDevices() []uint64 {
 }
 
 type RemoveServerRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Server        uint64                 `protobuf:"varint,1,opt,name=server,proto3" json:"server,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Server          uint64                 `protobuf:"varint,1,opt,name=server,proto3" json:"server,omitempty"`
+	KeepCertificate bool                   `protobuf:"varint,2,opt,name=keep_certificate,json=keepCertificate,proto3" json:"keep_certificate,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RemoveServerRequest) Reset() {
@@ -9632,8 +9649,17 @@ func (x *RemoveServerRequest) GetServer() uint64 {
 	return 0
 }
 
+func (x *RemoveServerRequest) GetKeepCertificate() bool {
+	if x != nil {
+		return x.KeepCertificate
+	}
+	return false
+}
+
 type RemoveServerReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revoked       []string               `protobuf:"bytes,1,rep,name=revoked,proto3" json:"revoked,omitempty"`
+	Warnings      []string               `protobuf:"bytes,2,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9666,6 +9692,20 @@ func (x *RemoveServerReply) ProtoReflect() protoreflect.Message {
 // Deprecated: Use RemoveServerReply.ProtoReflect.Descriptor instead.
 func (*RemoveServerReply) Descriptor() ([]byte, []int) {
 	return file_meta_proto_rawDescGZIP(), []int{132}
+}
+
+func (x *RemoveServerReply) GetRevoked() []string {
+	if x != nil {
+		return x.Revoked
+	}
+	return nil
+}
+
+func (x *RemoveServerReply) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type ListEventsRequest struct {
@@ -10972,8 +11012,10 @@ const file_meta_proto_rawDesc = "" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"\x10\n" +
 	"\x0eAddMemberReply\"/\n" +
 	"\x13RemoveMemberRequest\x12\x18\n" +
-	"\aaddress\x18\x01 \x01(\tR\aaddress\"\x13\n" +
-	"\x11RemoveMemberReply\"\xad\x03\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\"H\n" +
+	"\x11RemoveMemberReply\x12\x17\n" +
+	"\akey_ids\x18\x01 \x03(\tR\x06keyIds\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"\xad\x03\n" +
 	"\x06Device\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04uuid\x18\x02 \x01(\fR\x04uuid\x12\x1f\n" +
@@ -11722,10 +11764,13 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"\x06REMOVE\x10\x03\".\n" +
 	"\x12ChangeDevicesReply\x12\x18\n" +
-	"\adevices\x18\x01 \x03(\x04R\adevices\"-\n" +
+	"\adevices\x18\x01 \x03(\x04R\adevices\"X\n" +
 	"\x13RemoveServerRequest\x12\x16\n" +
-	"\x06server\x18\x01 \x01(\x04R\x06server\"\x13\n" +
-	"\x11RemoveServerReply\"=\n" +
+	"\x06server\x18\x01 \x01(\x04R\x06server\x12)\n" +
+	"\x10keep_certificate\x18\x02 \x01(\bR\x0fkeepCertificate\"I\n" +
+	"\x11RemoveServerReply\x12\x18\n" +
+	"\arevoked\x18\x01 \x03(\tR\arevoked\x12\x1a\n" +
+	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"=\n" +
 	"\x11ListEventsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\x12\x12\n" +
 	"\x04most\x18\x02 \x01(\rR\x04most\";\n" +

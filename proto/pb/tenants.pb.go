@@ -42,6 +42,7 @@ type Tenant struct {
 	StoredSnapshots   uint64 `protobuf:"varint,13,opt,name=stored_snapshots,json=storedSnapshots,proto3" json:"stored_snapshots,omitempty"`
 	StoredRemoved     uint64 `protobuf:"varint,14,opt,name=stored_removed,json=storedRemoved,proto3" json:"stored_removed,omitempty"`
 	StoredCheckpoints uint64 `protobuf:"varint,15,opt,name=stored_checkpoints,json=storedCheckpoints,proto3" json:"stored_checkpoints,omitempty"`
+	QuotaBandwidth    uint32 `protobuf:"varint,16,opt,name=quota_bandwidth,json=quotaBandwidth,proto3" json:"quota_bandwidth,omitempty"` // percent of the capacity that it may reserve; 0: the default rule
 	unknownFields     protoimpl.UnknownFields
 	sizeCache         protoimpl.SizeCache
 }
@@ -181,6 +182,13 @@ func (x *Tenant) GetStoredCheckpoints() uint64 {
 	return 0
 }
 
+func (x *Tenant) GetQuotaBandwidth() uint32 {
+	if x != nil {
+		return x.QuotaBandwidth
+	}
+	return 0
+}
+
 type ClassNames struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
@@ -226,17 +234,18 @@ func (x *ClassNames) GetNames() []string {
 }
 
 type SetTenantRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Command       uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
-	Tenant        string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	QuotaBytes    *uint64                `protobuf:"varint,3,opt,name=quota_bytes,json=quotaBytes,proto3,oneof" json:"quota_bytes,omitempty"`
-	QuotaVolumes  *uint64                `protobuf:"varint,4,opt,name=quota_volumes,json=quotaVolumes,proto3,oneof" json:"quota_volumes,omitempty"`
-	LimitBytes    *int64                 `protobuf:"varint,5,opt,name=limit_bytes,json=limitBytes,proto3,oneof" json:"limit_bytes,omitempty"`
-	LimitOps      *int64                 `protobuf:"varint,6,opt,name=limit_ops,json=limitOps,proto3,oneof" json:"limit_ops,omitempty"`
-	Classes       *ClassNames            `protobuf:"bytes,7,opt,name=classes,proto3" json:"classes,omitempty"` // present and empty: all classes
-	QuotaStored   *uint64                `protobuf:"varint,8,opt,name=quota_stored,json=quotaStored,proto3,oneof" json:"quota_stored,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	Command        uint64                 `protobuf:"varint,1,opt,name=command,proto3" json:"command,omitempty"`
+	Tenant         string                 `protobuf:"bytes,2,opt,name=tenant,proto3" json:"tenant,omitempty"`
+	QuotaBytes     *uint64                `protobuf:"varint,3,opt,name=quota_bytes,json=quotaBytes,proto3,oneof" json:"quota_bytes,omitempty"`
+	QuotaVolumes   *uint64                `protobuf:"varint,4,opt,name=quota_volumes,json=quotaVolumes,proto3,oneof" json:"quota_volumes,omitempty"`
+	LimitBytes     *int64                 `protobuf:"varint,5,opt,name=limit_bytes,json=limitBytes,proto3,oneof" json:"limit_bytes,omitempty"`
+	LimitOps       *int64                 `protobuf:"varint,6,opt,name=limit_ops,json=limitOps,proto3,oneof" json:"limit_ops,omitempty"`
+	Classes        *ClassNames            `protobuf:"bytes,7,opt,name=classes,proto3" json:"classes,omitempty"` // present and empty: all classes
+	QuotaStored    *uint64                `protobuf:"varint,8,opt,name=quota_stored,json=quotaStored,proto3,oneof" json:"quota_stored,omitempty"`
+	QuotaBandwidth *uint32                `protobuf:"varint,9,opt,name=quota_bandwidth,json=quotaBandwidth,proto3,oneof" json:"quota_bandwidth,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *SetTenantRequest) Reset() {
@@ -321,6 +330,13 @@ func (x *SetTenantRequest) GetClasses() *ClassNames {
 func (x *SetTenantRequest) GetQuotaStored() uint64 {
 	if x != nil && x.QuotaStored != nil {
 		return *x.QuotaStored
+	}
+	return 0
+}
+
+func (x *SetTenantRequest) GetQuotaBandwidth() uint32 {
+	if x != nil && x.QuotaBandwidth != nil {
+		return *x.QuotaBandwidth
 	}
 	return 0
 }
@@ -871,7 +887,7 @@ func (x *AuditEntry) GetSkipped() uint64 {
 
 type ListAuditRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`  // only calls made as this tenant
+	Tenant        string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`  // only calls that were made as this tenant or concern it
 	After         uint64                 `protobuf:"varint,2,opt,name=after,proto3" json:"after,omitempty"`   // the entries after this id; 0: the newest
 	Most          uint32                 `protobuf:"varint,3,opt,name=most,proto3" json:"most,omitempty"`     // default and cap: 1000
 	Failed        bool                   `protobuf:"varint,4,opt,name=failed,proto3" json:"failed,omitempty"` // only calls that failed or were refused
@@ -994,7 +1010,7 @@ var File_tenants_proto protoreflect.FileDescriptor
 const file_tenants_proto_rawDesc = "" +
 	"\n" +
 	"\rtenants.proto\x12\tstrake.v1\x1a\n" +
-	"meta.proto\"\x87\x04\n" +
+	"meta.proto\"\xb0\x04\n" +
 	"\x06Tenant\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
 	"\vquota_bytes\x18\x02 \x01(\x04R\n" +
@@ -1013,10 +1029,11 @@ const file_tenants_proto_rawDesc = "" +
 	"storedLive\x12)\n" +
 	"\x10stored_snapshots\x18\r \x01(\x04R\x0fstoredSnapshots\x12%\n" +
 	"\x0estored_removed\x18\x0e \x01(\x04R\rstoredRemoved\x12-\n" +
-	"\x12stored_checkpoints\x18\x0f \x01(\x04R\x11storedCheckpoints\"\"\n" +
+	"\x12stored_checkpoints\x18\x0f \x01(\x04R\x11storedCheckpoints\x12'\n" +
+	"\x0fquota_bandwidth\x18\x10 \x01(\rR\x0equotaBandwidth\"\"\n" +
 	"\n" +
 	"ClassNames\x12\x14\n" +
-	"\x05names\x18\x01 \x03(\tR\x05names\"\x86\x03\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\"\xc8\x03\n" +
 	"\x10SetTenantRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12\x16\n" +
 	"\x06tenant\x18\x02 \x01(\tR\x06tenant\x12$\n" +
@@ -1027,13 +1044,15 @@ const file_tenants_proto_rawDesc = "" +
 	"limitBytes\x88\x01\x01\x12 \n" +
 	"\tlimit_ops\x18\x06 \x01(\x03H\x03R\blimitOps\x88\x01\x01\x12/\n" +
 	"\aclasses\x18\a \x01(\v2\x15.strake.v1.ClassNamesR\aclasses\x12&\n" +
-	"\fquota_stored\x18\b \x01(\x04H\x04R\vquotaStored\x88\x01\x01B\x0e\n" +
+	"\fquota_stored\x18\b \x01(\x04H\x04R\vquotaStored\x88\x01\x01\x12,\n" +
+	"\x0fquota_bandwidth\x18\t \x01(\rH\x05R\x0equotaBandwidth\x88\x01\x01B\x0e\n" +
 	"\f_quota_bytesB\x10\n" +
 	"\x0e_quota_volumesB\x0e\n" +
 	"\f_limit_bytesB\f\n" +
 	"\n" +
 	"_limit_opsB\x0f\n" +
-	"\r_quota_stored\"*\n" +
+	"\r_quota_storedB\x12\n" +
+	"\x10_quota_bandwidth\"*\n" +
 	"\x10GetTenantRequest\x12\x16\n" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\"\x14\n" +
 	"\x12ListTenantsRequest\"?\n" +

@@ -72,7 +72,7 @@ type GetTrustReply struct {
 	Cas           []byte                 `protobuf:"bytes,1,opt,name=cas,proto3" json:"cas,omitempty"`       // empty with an outside CA
 	Signer        []byte                 `protobuf:"bytes,2,opt,name=signer,proto3" json:"signer,omitempty"` // the one of them that signs
 	Revocations   uint32                 `protobuf:"varint,3,opt,name=revocations,proto3" json:"revocations,omitempty"`
-	Revoked       []string               `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"` // left out if the count is the request's
+	Revoked       []string               `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"` // left out if the count is the request's; other tenants' names are digests
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -137,7 +137,7 @@ func (x *GetTrustReply) GetRevoked() []string {
 
 type RevokeCertificatesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Subject       string                 `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"` // ROLE/NAME, or a key ID
+	Subject       string                 `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"` // ROLE/NAME, client/NAME/TENANT, or a key ID
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -218,6 +218,7 @@ func (*RevokeCertificatesReply) Descriptor() ([]byte, []int) {
 type RotateCARequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Finish        bool                   `protobuf:"varint,1,opt,name=finish,proto3" json:"finish,omitempty"` // stop trusting the previous CA
+	Force         bool                   `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`   // even if connected clients have not renewed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -255,6 +256,13 @@ func (*RotateCARequest) Descriptor() ([]byte, []int) {
 func (x *RotateCARequest) GetFinish() bool {
 	if x != nil {
 		return x.Finish
+	}
+	return false
+}
+
+func (x *RotateCARequest) GetForce() bool {
+	if x != nil {
+		return x.Force
 	}
 	return false
 }
@@ -303,6 +311,242 @@ func (x *RotateCAReply) GetSigner() []byte {
 	return nil
 }
 
+type ListHoldersRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // ROLE/NAME
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListHoldersRequest) Reset() {
+	*x = ListHoldersRequest{}
+	mi := &file_trust_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListHoldersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListHoldersRequest) ProtoMessage() {}
+
+func (x *ListHoldersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_trust_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListHoldersRequest.ProtoReflect.Descriptor instead.
+func (*ListHoldersRequest) Descriptor() ([]byte, []int) {
+	return file_trust_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ListHoldersRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ListHoldersReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Holders       []*KeyHolder           `protobuf:"bytes,1,rep,name=holders,proto3" json:"holders,omitempty"` // without the revoked ones
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListHoldersReply) Reset() {
+	*x = ListHoldersReply{}
+	mi := &file_trust_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListHoldersReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListHoldersReply) ProtoMessage() {}
+
+func (x *ListHoldersReply) ProtoReflect() protoreflect.Message {
+	mi := &file_trust_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListHoldersReply.ProtoReflect.Descriptor instead.
+func (*ListHoldersReply) Descriptor() ([]byte, []int) {
+	return file_trust_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *ListHoldersReply) GetHolders() []*KeyHolder {
+	if x != nil {
+		return x.Holders
+	}
+	return nil
+}
+
+type KeyHolder struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	KeyId         string                 `protobuf:"bytes,1,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	Tenants       []string               `protobuf:"bytes,2,rep,name=tenants,proto3" json:"tenants,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyHolder) Reset() {
+	*x = KeyHolder{}
+	mi := &file_trust_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyHolder) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyHolder) ProtoMessage() {}
+
+func (x *KeyHolder) ProtoReflect() protoreflect.Message {
+	mi := &file_trust_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyHolder.ProtoReflect.Descriptor instead.
+func (*KeyHolder) Descriptor() ([]byte, []int) {
+	return file_trust_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *KeyHolder) GetKeyId() string {
+	if x != nil {
+		return x.KeyId
+	}
+	return ""
+}
+
+func (x *KeyHolder) GetTenants() []string {
+	if x != nil {
+		return x.Tenants
+	}
+	return nil
+}
+
+type GetUserCertificateRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	User          uint32                 `protobuf:"varint,1,opt,name=user,proto3" json:"user,omitempty"`
+	PublicKey     []byte                 `protobuf:"bytes,2,opt,name=public_key,json=publicKey,proto3" json:"public_key,omitempty"` // PKIX
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetUserCertificateRequest) Reset() {
+	*x = GetUserCertificateRequest{}
+	mi := &file_trust_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetUserCertificateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetUserCertificateRequest) ProtoMessage() {}
+
+func (x *GetUserCertificateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_trust_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetUserCertificateRequest.ProtoReflect.Descriptor instead.
+func (*GetUserCertificateRequest) Descriptor() ([]byte, []int) {
+	return file_trust_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *GetUserCertificateRequest) GetUser() uint32 {
+	if x != nil {
+		return x.User
+	}
+	return 0
+}
+
+func (x *GetUserCertificateRequest) GetPublicKey() []byte {
+	if x != nil {
+		return x.PublicKey
+	}
+	return nil
+}
+
+type GetUserCertificateReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Certificate   []byte                 `protobuf:"bytes,1,opt,name=certificate,proto3" json:"certificate,omitempty"` // for the tenant that the call is confined to
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetUserCertificateReply) Reset() {
+	*x = GetUserCertificateReply{}
+	mi := &file_trust_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetUserCertificateReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetUserCertificateReply) ProtoMessage() {}
+
+func (x *GetUserCertificateReply) ProtoReflect() protoreflect.Message {
+	mi := &file_trust_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetUserCertificateReply.ProtoReflect.Descriptor instead.
+func (*GetUserCertificateReply) Descriptor() ([]byte, []int) {
+	return file_trust_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *GetUserCertificateReply) GetCertificate() []byte {
+	if x != nil {
+		return x.Certificate
+	}
+	return nil
+}
+
 type CreateJoinTokenRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Roles         []string               `protobuf:"bytes,1,rep,name=roles,proto3" json:"roles,omitempty"`
@@ -317,7 +561,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_trust_proto_msgTypes[6]
+	mi := &file_trust_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -329,7 +573,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[6]
+	mi := &file_trust_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -342,7 +586,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{6}
+	return file_trust_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *CreateJoinTokenRequest) GetRoles() []string {
@@ -397,7 +641,7 @@ type CreateJoinTokenReply struct {
 
 func (x *CreateJoinTokenReply) Reset() {
 	*x = CreateJoinTokenReply{}
-	mi := &file_trust_proto_msgTypes[7]
+	mi := &file_trust_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -409,7 +653,7 @@ func (x *CreateJoinTokenReply) String() string {
 func (*CreateJoinTokenReply) ProtoMessage() {}
 
 func (x *CreateJoinTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[7]
+	mi := &file_trust_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -422,7 +666,7 @@ func (x *CreateJoinTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{7}
+	return file_trust_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *CreateJoinTokenReply) GetToken() string {
@@ -444,13 +688,14 @@ type JoinRequest struct {
 	Secret        []byte                 `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                               // counts if the token has none
 	PublicKeys    [][]byte               `protobuf:"bytes,3,rep,name=public_keys,json=publicKeys,proto3" json:"public_keys,omitempty"` // PKIX, one for each of the token's roles, in their order
+	Replaces      []string               `protobuf:"bytes,4,rep,name=replaces,proto3" json:"replaces,omitempty"`                       // URIs of certificates that only one of the same holder may replace
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_trust_proto_msgTypes[8]
+	mi := &file_trust_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +707,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[8]
+	mi := &file_trust_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +720,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{8}
+	return file_trust_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *JoinRequest) GetSecret() []byte {
@@ -499,6 +744,13 @@ func (x *JoinRequest) GetPublicKeys() [][]byte {
 	return nil
 }
 
+func (x *JoinRequest) GetReplaces() []string {
+	if x != nil {
+		return x.Replaces
+	}
+	return nil
+}
+
 type JoinReply struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cas           []byte                 `protobuf:"bytes,1,opt,name=cas,proto3" json:"cas,omitempty"`
@@ -510,7 +762,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_trust_proto_msgTypes[9]
+	mi := &file_trust_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -522,7 +774,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[9]
+	mi := &file_trust_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -535,7 +787,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{9}
+	return file_trust_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *JoinReply) GetCas() []byte {
@@ -568,7 +820,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_trust_proto_msgTypes[10]
+	mi := &file_trust_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -580,7 +832,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[10]
+	mi := &file_trust_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -593,7 +845,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{10}
+	return file_trust_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RenewCertificateRequest) GetCertificate() []byte {
@@ -612,7 +864,7 @@ type RenewCertificateReply struct {
 
 func (x *RenewCertificateReply) Reset() {
 	*x = RenewCertificateReply{}
-	mi := &file_trust_proto_msgTypes[11]
+	mi := &file_trust_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -624,7 +876,7 @@ func (x *RenewCertificateReply) String() string {
 func (*RenewCertificateReply) ProtoMessage() {}
 
 func (x *RenewCertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[11]
+	mi := &file_trust_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -637,7 +889,7 @@ func (x *RenewCertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateReply.ProtoReflect.Descriptor instead.
 func (*RenewCertificateReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{11}
+	return file_trust_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RenewCertificateReply) GetCertificate() []byte {
@@ -656,7 +908,7 @@ type InstallCARequest struct {
 
 func (x *InstallCARequest) Reset() {
 	*x = InstallCARequest{}
-	mi := &file_trust_proto_msgTypes[12]
+	mi := &file_trust_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -668,7 +920,7 @@ func (x *InstallCARequest) String() string {
 func (*InstallCARequest) ProtoMessage() {}
 
 func (x *InstallCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[12]
+	mi := &file_trust_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -681,7 +933,7 @@ func (x *InstallCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallCARequest.ProtoReflect.Descriptor instead.
 func (*InstallCARequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{12}
+	return file_trust_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *InstallCARequest) GetCaKey() []byte {
@@ -699,7 +951,7 @@ type InstallCAReply struct {
 
 func (x *InstallCAReply) Reset() {
 	*x = InstallCAReply{}
-	mi := &file_trust_proto_msgTypes[13]
+	mi := &file_trust_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -711,7 +963,7 @@ func (x *InstallCAReply) String() string {
 func (*InstallCAReply) ProtoMessage() {}
 
 func (x *InstallCAReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[13]
+	mi := &file_trust_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -724,7 +976,7 @@ func (x *InstallCAReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallCAReply.ProtoReflect.Descriptor instead.
 func (*InstallCAReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{13}
+	return file_trust_proto_rawDescGZIP(), []int{18}
 }
 
 var File_trust_proto protoreflect.FileDescriptor
@@ -741,11 +993,25 @@ const file_trust_proto_rawDesc = "" +
 	"\arevoked\x18\x04 \x03(\tR\arevoked\"5\n" +
 	"\x19RevokeCertificatesRequest\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\"\x19\n" +
-	"\x17RevokeCertificatesReply\")\n" +
+	"\x17RevokeCertificatesReply\"?\n" +
 	"\x0fRotateCARequest\x12\x16\n" +
-	"\x06finish\x18\x01 \x01(\bR\x06finish\"'\n" +
+	"\x06finish\x18\x01 \x01(\bR\x06finish\x12\x14\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"'\n" +
 	"\rRotateCAReply\x12\x16\n" +
-	"\x06signer\x18\x01 \x01(\fR\x06signer\"\xb7\x01\n" +
+	"\x06signer\x18\x01 \x01(\fR\x06signer\"(\n" +
+	"\x12ListHoldersRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"B\n" +
+	"\x10ListHoldersReply\x12.\n" +
+	"\aholders\x18\x01 \x03(\v2\x14.strake.v1.KeyHolderR\aholders\"<\n" +
+	"\tKeyHolder\x12\x15\n" +
+	"\x06key_id\x18\x01 \x01(\tR\x05keyId\x12\x18\n" +
+	"\atenants\x18\x02 \x03(\tR\atenants\"N\n" +
+	"\x19GetUserCertificateRequest\x12\x12\n" +
+	"\x04user\x18\x01 \x01(\rR\x04user\x12\x1d\n" +
+	"\n" +
+	"public_key\x18\x02 \x01(\fR\tpublicKey\";\n" +
+	"\x17GetUserCertificateReply\x12 \n" +
+	"\vcertificate\x18\x01 \x01(\fR\vcertificate\"\xb7\x01\n" +
 	"\x16CreateJoinTokenRequest\x12\x14\n" +
 	"\x05roles\x18\x01 \x03(\tR\x05roles\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x18\n" +
@@ -756,12 +1022,13 @@ const file_trust_proto_rawDesc = "" +
 	"\rexpires_in_ms\x18\x06 \x01(\x04R\vexpiresInMs\"O\n" +
 	"\x14CreateJoinTokenReply\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12!\n" +
-	"\fexpires_unix\x18\x02 \x01(\x04R\vexpiresUnix\"Z\n" +
+	"\fexpires_unix\x18\x02 \x01(\x04R\vexpiresUnix\"v\n" +
 	"\vJoinRequest\x12\x16\n" +
 	"\x06secret\x18\x01 \x01(\fR\x06secret\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1f\n" +
 	"\vpublic_keys\x18\x03 \x03(\fR\n" +
-	"publicKeys\"X\n" +
+	"publicKeys\x12\x1a\n" +
+	"\breplaces\x18\x04 \x03(\tR\breplaces\"X\n" +
 	"\tJoinReply\x12\x10\n" +
 	"\x03cas\x18\x01 \x01(\fR\x03cas\x12\"\n" +
 	"\fcertificates\x18\x02 \x03(\fR\fcertificates\x12\x15\n" +
@@ -772,11 +1039,13 @@ const file_trust_proto_rawDesc = "" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\")\n" +
 	"\x10InstallCARequest\x12\x15\n" +
 	"\x06ca_key\x18\x01 \x01(\fR\x05caKey\"\x10\n" +
-	"\x0eInstallCAReply2\xeb\x01\n" +
+	"\x0eInstallCAReply2\x96\x03\n" +
 	"\x05Trust\x12@\n" +
 	"\bGetTrust\x12\x1a.strake.v1.GetTrustRequest\x1a\x18.strake.v1.GetTrustReply\x12^\n" +
 	"\x12RevokeCertificates\x12$.strake.v1.RevokeCertificatesRequest\x1a\".strake.v1.RevokeCertificatesReply\x12@\n" +
-	"\bRotateCA\x12\x1a.strake.v1.RotateCARequest\x1a\x18.strake.v1.RotateCAReply2\xb4\x02\n" +
+	"\bRotateCA\x12\x1a.strake.v1.RotateCARequest\x1a\x18.strake.v1.RotateCAReply\x12I\n" +
+	"\vListHolders\x12\x1d.strake.v1.ListHoldersRequest\x1a\x1b.strake.v1.ListHoldersReply\x12^\n" +
+	"\x12GetUserCertificate\x12$.strake.v1.GetUserCertificateRequest\x1a\".strake.v1.GetUserCertificateReply2\xb4\x02\n" +
 	"\x06Issuer\x12U\n" +
 	"\x0fCreateJoinToken\x12!.strake.v1.CreateJoinTokenRequest\x1a\x1f.strake.v1.CreateJoinTokenReply\x124\n" +
 	"\x04Join\x12\x16.strake.v1.JoinRequest\x1a\x14.strake.v1.JoinReply\x12X\n" +
@@ -795,7 +1064,7 @@ func file_trust_proto_rawDescGZIP() []byte {
 	return file_trust_proto_rawDescData
 }
 
-var file_trust_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_trust_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_trust_proto_goTypes = []any{
 	(*GetTrustRequest)(nil),           // 0: strake.v1.GetTrustRequest
 	(*GetTrustReply)(nil),             // 1: strake.v1.GetTrustReply
@@ -803,35 +1072,45 @@ var file_trust_proto_goTypes = []any{
 	(*RevokeCertificatesReply)(nil),   // 3: strake.v1.RevokeCertificatesReply
 	(*RotateCARequest)(nil),           // 4: strake.v1.RotateCARequest
 	(*RotateCAReply)(nil),             // 5: strake.v1.RotateCAReply
-	(*CreateJoinTokenRequest)(nil),    // 6: strake.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenReply)(nil),      // 7: strake.v1.CreateJoinTokenReply
-	(*JoinRequest)(nil),               // 8: strake.v1.JoinRequest
-	(*JoinReply)(nil),                 // 9: strake.v1.JoinReply
-	(*RenewCertificateRequest)(nil),   // 10: strake.v1.RenewCertificateRequest
-	(*RenewCertificateReply)(nil),     // 11: strake.v1.RenewCertificateReply
-	(*InstallCARequest)(nil),          // 12: strake.v1.InstallCARequest
-	(*InstallCAReply)(nil),            // 13: strake.v1.InstallCAReply
+	(*ListHoldersRequest)(nil),        // 6: strake.v1.ListHoldersRequest
+	(*ListHoldersReply)(nil),          // 7: strake.v1.ListHoldersReply
+	(*KeyHolder)(nil),                 // 8: strake.v1.KeyHolder
+	(*GetUserCertificateRequest)(nil), // 9: strake.v1.GetUserCertificateRequest
+	(*GetUserCertificateReply)(nil),   // 10: strake.v1.GetUserCertificateReply
+	(*CreateJoinTokenRequest)(nil),    // 11: strake.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenReply)(nil),      // 12: strake.v1.CreateJoinTokenReply
+	(*JoinRequest)(nil),               // 13: strake.v1.JoinRequest
+	(*JoinReply)(nil),                 // 14: strake.v1.JoinReply
+	(*RenewCertificateRequest)(nil),   // 15: strake.v1.RenewCertificateRequest
+	(*RenewCertificateReply)(nil),     // 16: strake.v1.RenewCertificateReply
+	(*InstallCARequest)(nil),          // 17: strake.v1.InstallCARequest
+	(*InstallCAReply)(nil),            // 18: strake.v1.InstallCAReply
 }
 var file_trust_proto_depIdxs = []int32{
-	0,  // 0: strake.v1.Trust.GetTrust:input_type -> strake.v1.GetTrustRequest
-	2,  // 1: strake.v1.Trust.RevokeCertificates:input_type -> strake.v1.RevokeCertificatesRequest
-	4,  // 2: strake.v1.Trust.RotateCA:input_type -> strake.v1.RotateCARequest
-	6,  // 3: strake.v1.Issuer.CreateJoinToken:input_type -> strake.v1.CreateJoinTokenRequest
-	8,  // 4: strake.v1.Issuer.Join:input_type -> strake.v1.JoinRequest
-	10, // 5: strake.v1.Issuer.RenewCertificate:input_type -> strake.v1.RenewCertificateRequest
-	12, // 6: strake.v1.Issuer.InstallCA:input_type -> strake.v1.InstallCARequest
-	1,  // 7: strake.v1.Trust.GetTrust:output_type -> strake.v1.GetTrustReply
-	3,  // 8: strake.v1.Trust.RevokeCertificates:output_type -> strake.v1.RevokeCertificatesReply
-	5,  // 9: strake.v1.Trust.RotateCA:output_type -> strake.v1.RotateCAReply
-	7,  // 10: strake.v1.Issuer.CreateJoinToken:output_type -> strake.v1.CreateJoinTokenReply
-	9,  // 11: strake.v1.Issuer.Join:output_type -> strake.v1.JoinReply
-	11, // 12: strake.v1.Issuer.RenewCertificate:output_type -> strake.v1.RenewCertificateReply
-	13, // 13: strake.v1.Issuer.InstallCA:output_type -> strake.v1.InstallCAReply
-	7,  // [7:14] is the sub-list for method output_type
-	0,  // [0:7] is the sub-list for method input_type
-	0,  // [0:0] is the sub-list for extension type_name
-	0,  // [0:0] is the sub-list for extension extendee
-	0,  // [0:0] is the sub-list for field type_name
+	8,  // 0: strake.v1.ListHoldersReply.holders:type_name -> strake.v1.KeyHolder
+	0,  // 1: strake.v1.Trust.GetTrust:input_type -> strake.v1.GetTrustRequest
+	2,  // 2: strake.v1.Trust.RevokeCertificates:input_type -> strake.v1.RevokeCertificatesRequest
+	4,  // 3: strake.v1.Trust.RotateCA:input_type -> strake.v1.RotateCARequest
+	6,  // 4: strake.v1.Trust.ListHolders:input_type -> strake.v1.ListHoldersRequest
+	9,  // 5: strake.v1.Trust.GetUserCertificate:input_type -> strake.v1.GetUserCertificateRequest
+	11, // 6: strake.v1.Issuer.CreateJoinToken:input_type -> strake.v1.CreateJoinTokenRequest
+	13, // 7: strake.v1.Issuer.Join:input_type -> strake.v1.JoinRequest
+	15, // 8: strake.v1.Issuer.RenewCertificate:input_type -> strake.v1.RenewCertificateRequest
+	17, // 9: strake.v1.Issuer.InstallCA:input_type -> strake.v1.InstallCARequest
+	1,  // 10: strake.v1.Trust.GetTrust:output_type -> strake.v1.GetTrustReply
+	3,  // 11: strake.v1.Trust.RevokeCertificates:output_type -> strake.v1.RevokeCertificatesReply
+	5,  // 12: strake.v1.Trust.RotateCA:output_type -> strake.v1.RotateCAReply
+	7,  // 13: strake.v1.Trust.ListHolders:output_type -> strake.v1.ListHoldersReply
+	10, // 14: strake.v1.Trust.GetUserCertificate:output_type -> strake.v1.GetUserCertificateReply
+	12, // 15: strake.v1.Issuer.CreateJoinToken:output_type -> strake.v1.CreateJoinTokenReply
+	14, // 16: strake.v1.Issuer.Join:output_type -> strake.v1.JoinReply
+	16, // 17: strake.v1.Issuer.RenewCertificate:output_type -> strake.v1.RenewCertificateReply
+	18, // 18: strake.v1.Issuer.InstallCA:output_type -> strake.v1.InstallCAReply
+	10, // [10:19] is the sub-list for method output_type
+	1,  // [1:10] is the sub-list for method input_type
+	1,  // [1:1] is the sub-list for extension type_name
+	1,  // [1:1] is the sub-list for extension extendee
+	0,  // [0:1] is the sub-list for field type_name
 }
 
 func init() { file_trust_proto_init() }
@@ -845,7 +1124,7 @@ func file_trust_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_trust_proto_rawDesc), len(file_trust_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   14,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -24,6 +24,8 @@ const (
 	Trust_GetTrust_FullMethodName           = "/strake.v1.Trust/GetTrust"
 	Trust_RevokeCertificates_FullMethodName = "/strake.v1.Trust/RevokeCertificates"
 	Trust_RotateCA_FullMethodName           = "/strake.v1.Trust/RotateCA"
+	Trust_ListHolders_FullMethodName        = "/strake.v1.Trust/ListHolders"
+	Trust_GetUserCertificate_FullMethodName = "/strake.v1.Trust/GetUserCertificate"
 )
 
 // TrustClient is the client API for Trust service.
@@ -38,6 +40,10 @@ type TrustClient interface {
 	RevokeCertificates(ctx context.Context, in *RevokeCertificatesRequest, opts ...grpc.CallOption) (*RevokeCertificatesReply, error)
 	// RotateCA starts or finishes a rotation on all metadata servers. It may be repeated.
 	RotateCA(ctx context.Context, in *RotateCARequest, opts ...grpc.CallOption) (*RotateCAReply, error)
+	// ListHolders returns the certificates of one name that the cell has issued or seen in use.
+	ListHolders(ctx context.Context, in *ListHoldersRequest, opts ...grpc.CallOption) (*ListHoldersReply, error)
+	// GetUserCertificate gives a node's agent a short-lived certificate for one of its users.
+	GetUserCertificate(ctx context.Context, in *GetUserCertificateRequest, opts ...grpc.CallOption) (*GetUserCertificateReply, error)
 }
 
 type trustClient struct {
@@ -78,6 +84,26 @@ func (c *trustClient) RotateCA(ctx context.Context, in *RotateCARequest, opts ..
 	return out, nil
 }
 
+func (c *trustClient) ListHolders(ctx context.Context, in *ListHoldersRequest, opts ...grpc.CallOption) (*ListHoldersReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListHoldersReply)
+	err := c.cc.Invoke(ctx, Trust_ListHolders_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *trustClient) GetUserCertificate(ctx context.Context, in *GetUserCertificateRequest, opts ...grpc.CallOption) (*GetUserCertificateReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetUserCertificateReply)
+	err := c.cc.Invoke(ctx, Trust_GetUserCertificate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // TrustServer is the server API for Trust service.
 // All implementations must embed UnimplementedTrustServer
 // for forward compatibility.
@@ -90,6 +116,10 @@ type TrustServer interface {
 	RevokeCertificates(context.Context, *RevokeCertificatesRequest) (*RevokeCertificatesReply, error)
 	// RotateCA starts or finishes a rotation on all metadata servers. It may be repeated.
 	RotateCA(context.Context, *RotateCARequest) (*RotateCAReply, error)
+	// ListHolders returns the certificates of one name that the cell has issued or seen in use.
+	ListHolders(context.Context, *ListHoldersRequest) (*ListHoldersReply, error)
+	// GetUserCertificate gives a node's agent a short-lived certificate for one of its users.
+	GetUserCertificate(context.Context, *GetUserCertificateRequest) (*GetUserCertificateReply, error)
 	mustEmbedUnimplementedTrustServer()
 }
 
@@ -108,6 +138,12 @@ func (UnimplementedTrustServer) RevokeCertificates(context.Context, *RevokeCerti
 }
 func (UnimplementedTrustServer) RotateCA(context.Context, *RotateCARequest) (*RotateCAReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RotateCA not implemented")
+}
+func (UnimplementedTrustServer) ListHolders(context.Context, *ListHoldersRequest) (*ListHoldersReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListHolders not implemented")
+}
+func (UnimplementedTrustServer) GetUserCertificate(context.Context, *GetUserCertificateRequest) (*GetUserCertificateReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetUserCertificate not implemented")
 }
 func (UnimplementedTrustServer) mustEmbedUnimplementedTrustServer() {}
 func (UnimplementedTrustServer) testEmbeddedByValue()               {}
@@ -184,6 +220,42 @@ func _Trust_RotateCA_Handler(srv interface{}, ctx context.Context, dec func(inte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Trust_ListHolders_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListHoldersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TrustServer).ListHolders(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Trust_ListHolders_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TrustServer).ListHolders(ctx, req.(*ListHoldersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Trust_GetUserCertificate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetUserCertificateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TrustServer).GetUserCertificate(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Trust_GetUserCertificate_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TrustServer).GetUserCertificate(ctx, req.(*GetUserCertificateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Trust_ServiceDesc is the grpc.ServiceDesc for Trust service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -202,6 +274,14 @@ var Trust_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RotateCA",
 			Handler:    _Trust_RotateCA_Handler,
+		},
+		{
+			MethodName: "ListHolders",
+			Handler:    _Trust_ListHolders_Handler,
+		},
+		{
+			MethodName: "GetUserCertificate",
+			Handler:    _Trust_GetUserCertificate_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

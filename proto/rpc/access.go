@@ -34,7 +34,9 @@ var access = []rule{
 	{identity.Meta, anyone, []string{pb.Issuer_Join_FullMethodName, pb.Issuer_RenewCertificate_FullMethodName}},
 	{identity.Meta, admins, []string{
 		pb.Issuer_CreateJoinToken_FullMethodName, pb.Trust_RevokeCertificates_FullMethodName, pb.Trust_RotateCA_FullMethodName,
+		pb.Trust_ListHolders_FullMethodName,
 	}},
+	{identity.Meta, admins | identity.Node, []string{pb.Trust_GetUserCertificate_FullMethodName}},
 	{identity.Meta, identity.Meta, []string{pb.Issuer_InstallCA_FullMethodName}},
 
 	{identity.Meta, members, []string{pb.Meta_Peek_FullMethodName, pb.Meta_Status_FullMethodName, pb.Trust_GetTrust_FullMethodName}},

@@ -143,6 +143,8 @@ func (m *Meta) do(ctx context.Context, attempt time.Duration, call connCall) err
 		case kind == errs.Deadline && !errors.Is(ctx.Err(), context.Canceled):
 			m.hung(addr, after(addresses, addr))
 			err = errs.New(errs.Unavailable, "", "no answer within %v", time.Since(begun).Round(100*time.Millisecond))
+		case m.pool.policy.Credentials.RevokedBy(err):
+			return err
 		case kind == errs.WrongCell || kind == errs.Unauthenticated: // final if every server says so
 			if foreign = union(foreign, []string{addr}); len(union(foreign, addresses)) == len(foreign) {
 				return err
@@ -176,7 +178,7 @@ func (m *Meta) try(ctx context.Context, attempt time.Duration, addr string, call
 	}
 	attemptCtx, cancel := context.WithTimeout(ctx, attempt)
 	defer cancel()
-	return m.pool.explain(to, pb.FromStatus(call(pb.AsTenant(attemptCtx, m.Tenant), conn)))
+	return m.pool.explain(to, pb.FromStatus(call(pb.AsTenant(m.pool.policy.WithIssuer(attemptCtx), m.Tenant), conn)))
 }
 
 // first is where a call begins: where the last one succeeded.

@@ -22,7 +22,13 @@ type Joined struct {
 // PermissionDenied if the cell refuses the token, Unauthenticated if the token names another
 // CA, Unavailable, InvalidArgument.
 func Join(ctx context.Context, n network.Network, token ca.Token, name string) (j Joined, err error) {
-	request, roles := &pb.JoinRequest{Secret: token.Secret[:], Name: name}, token.Roles.Each()
+	return JoinReplacing(ctx, n, token, name, nil)
+}
+
+// JoinReplacing is Join for a caller that will replace the certificates with some URIs. If the
+// token is for another holder, it stays unused. Errors: also AlreadyExists, Version.
+func JoinReplacing(ctx context.Context, n network.Network, token ca.Token, name string, uris []string) (j Joined, err error) {
+	request, roles := &pb.JoinRequest{Secret: token.Secret[:], Name: name, Replaces: uris}, token.Roles.Each()
 	var keys [][]byte
 	for range roles {
 		key, err := ca.NewKey()

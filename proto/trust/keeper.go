@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"log/slog"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -55,6 +56,7 @@ func (k *Keeper) Run(ctx context.Context, interval time.Duration) {
 // Refresh brings the credentials up to date, and logs what it cannot do.
 func (k *Keeper) Refresh(ctx context.Context) {
 	reloaded := k.Credentials.Reload()
+	k.Credentials.LogIgnored(k.Log)
 	signer, followed := k.follow(ctx)
 	var renewed error
 	if !k.outside && ca.Due(k.Credentials.Leaf(), signer) {
@@ -94,28 +96,44 @@ func (k *Keeper) follow(ctx context.Context) (*x509.Certificate, error) {
 	return signer[0], err
 }
 
-// Renew has a cell sign the policy's certificate again, now. It needs no quorum.
+// Renew has a cell sign the policy's certificate again, now. It needs no quorum, except to
+// learn a new CA.
 func Renew(ctx context.Context, cell string, policy network.Policy, log *slog.Logger) error {
 	meta, err := rpc.NewMeta(cell, policy)
 	if err != nil {
 		return err
 	}
 	defer meta.Close()
-	return (&Keeper{Credentials: policy.Credentials, Leader: meta.Leader(), Log: log}).renew(ctx)
+	own := policy.Credentials
+	k := &Keeper{Credentials: own, Leader: meta.Leader(), Log: log}
+	signs := func(ca *x509.Certificate) bool { return own.Leaf().CheckSignatureFrom(ca) == nil }
+	if err := k.renew(ctx); err != nil || slices.ContainsFunc(own.CAs(), signs) {
+		return err
+	}
+	_, err = k.follow(ctx) // without the new CA, the holder would not outlast the rotation
+	return err
 }
 
 func (k *Keeper) renew(ctx context.Context) error {
 	if err := k.Credentials.Writable(); err != nil {
 		return errs.Wrap(err, "renew the certificate")
 	}
-	reply, err := call(ctx, pb.NewIssuerClient(k.Leader).RenewCertificate, &pb.RenewCertificateRequest{Certificate: k.Credentials.Chain()})
+	cert, err := k.signAgain(ctx)
 	if err == nil {
-		err = k.Credentials.Update(identity.Files{Cert: reply.GetCertificate()})
+		err = k.Credentials.Update(identity.Files{Cert: cert})
 	}
 	if err == nil {
 		k.Log.Info("certificate renewed", "expires", k.Credentials.Leaf().NotAfter)
 	}
 	return errs.Wrap(err, "renew the certificate")
+}
+
+func (k *Keeper) signAgain(ctx context.Context) ([]byte, error) {
+	if k.Credentials.Renew != nil {
+		return k.Credentials.Renew(ctx)
+	}
+	reply, err := call(ctx, pb.NewIssuerClient(k.Leader).RenewCertificate, &pb.RenewCertificateRequest{Certificate: k.Credentials.Chain()})
+	return reply.GetCertificate(), err
 }
 
 // call makes a call, and discards a reply that came without TLS.

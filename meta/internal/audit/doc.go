@@ -7,8 +7,9 @@
 // # Bounds
 //
 // Each tenant has one ring of entries for successful calls and one for failed ones, and so has
-// each role of the callers that are not confined. Successful joins and renewals have rings of
-// their own. A caller can overwrite only its own rings.
+// each role of the callers that are not confined. Successful joins, renewals and opens for writing
+// have rings of their own. What an unconfined caller does to a tenant is repeated in a ring for
+// that tenant and role. A caller can overwrite only its own rings.
 // Concurrent calls share one Raft entry. A failed call may cost Raft nothing otherwise, so the
 // entries for those are rate-limited, and the next entry counts the ones that were skipped.
 //

@@ -25,6 +25,9 @@ func (l *Log) RecordIssue(ctx context.Context, tenant string, leader bool, issue
 	if errs.KindOf(failure) == errs.NotLeader {
 		return
 	}
+	if len(issue.Tenants) > 1 { // none of them may learn the others
+		tenant = ""
+	}
 	var roles []string
 	for _, role := range issue.Roles.Each() {
 		roles = append(roles, role.String())

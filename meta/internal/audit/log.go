@@ -40,6 +40,8 @@ const (
 const (
 	entries table.Table[entry]  = "audit"        // by ring and slot
 	counts  table.Table[uint64] = "audit-counts" // entries ever written, by ring; "": to all rings
+	// notices repeats the entries of unconfined callers for the tenants that they concern.
+	notices table.Table[entry] = "audit-notices"
 )
 
 // entry is the stored form of a pb.AuditEntry.
@@ -55,7 +57,8 @@ type entry struct {
 	Error     string    `cbor:"9,keyasint,omitempty"`
 	Skipped   uint64    `cbor:"10,keyasint,omitempty"`
 
-	ring string
+	ring   string
+	notice bool // it follows the entry that it repeats
 }
 
 // Log is the audit log. It is safe for concurrent use.
@@ -95,9 +98,10 @@ func (l *Log) Enable() { l.enabled.Store(true) }
 func (l *Log) on() bool { return l.enabled.Load() || l.store.View().Version() >= firstVersion }
 
 // Record logs a finished call if it is administrative or was refused. tenant is the one that
-// the caller is confined to. Record returns the error that the caller should get.
-func (l *Log) Record(ctx context.Context, tenant, method string, request any, failure error) error {
-	b := l.add(ctx, tenant, method, request, failure)
+// the caller is confined to, and before the state before the call. Record returns the error
+// that the caller should get.
+func (l *Log) Record(ctx context.Context, before *state.View, tenant, method string, request any, failure error) error {
+	b := l.add(ctx, before, tenant, method, request, failure)
 	if b == nil {
 		return failure
 	}
@@ -115,7 +119,7 @@ func (l *Log) Record(ctx context.Context, tenant, method string, request any, fa
 // Refused logs a call that was refused before its request was read. It does not block: Run
 // writes the entry.
 func (l *Log) Refused(ctx context.Context, tenant, method string, failure error) {
-	l.writeLater(l.add(ctx, tenant, method, nil, failure))
+	l.writeLater(l.add(ctx, l.store.View(), tenant, method, nil, failure))
 }
 
 // writeLater passes a batch, which may be nil, to Run.
@@ -141,18 +145,33 @@ func (l *Log) Run(ctx context.Context) {
 }
 
 // add returns the batch that has the call's entry, or nil if the call gets none.
-func (l *Log) add(ctx context.Context, tenant, method string, request any, failure error) *batch {
-	id, call, result := identity.FromContext(ctx), path.Base(method), errs.KindOf(failure)
-	if result == errs.NotLeader || !worthRecording(call, request, result) || id.Name == "" && !l.on() {
+func (l *Log) add(ctx context.Context, before *state.View, tenant, method string, request any, failure error) *batch {
+	id, call, result, ring := identity.FromContext(ctx), path.Base(method), errs.KindOf(failure), "ok"
+	switch {
+	case result == errs.NotLeader || id.Name == "" && !l.on():
+		return nil
+	case worthRecording(call, request, result):
+	case failure == nil && overwrites(id, before, request):
+		ring = "writes"
+	default:
 		return nil
 	}
 	var args arguments
+	if v, ok := volumeByID(before, request); ok && failure == nil {
+		args.addText("volume_name", v.Tenant+"/"+v.Name)
+	}
 	if m, ok := request.(proto.Message); ok {
 		args.add(m.ProtoReflect())
 	}
-	e := l.newEntry(ctx, tenant, call, "ok", &args, failure)
-	if !l.announce(&e) {
+	if failure != nil && mayNameOthers(ctx, tenant) {
+		tenant = ""
+	}
+	e := l.newEntry(ctx, tenant, call, ring, &args, failure)
+	switch {
+	case !l.announce(&e):
 		return nil
+	case tenant == "" && failure == nil:
+		return l.enqueue(e, noticesOf(e, before, request)...)
 	}
 	return l.enqueue(e)
 }
@@ -193,14 +212,14 @@ func (l *Log) allowFailure(e *entry) bool {
 	return true
 }
 
-// enqueue adds an entry to the open batch.
-func (l *Log) enqueue(e entry) *batch {
+// enqueue adds an entry and its notices to the open batch.
+func (l *Log) enqueue(e entry, notices ...entry) *batch {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open == nil || len(l.open.entries) == maxBatch {
+	if l.open == nil || len(l.open.entries) >= maxBatch {
 		l.open = &batch{}
 	}
-	l.open.entries = append(l.open.entries, e)
+	l.open.entries = append(append(l.open.entries, e), notices...)
 	return l.open
 }
 
@@ -236,6 +255,11 @@ func (b *batch) put(tx *consensus.Tx) error {
 		return written[ring]
 	}
 	for _, e := range b.entries {
+		if e.notice {
+			e.ID = written[""]
+			notices.Put(tx, fmt.Sprintf("%s/%d", e.ring, next(e.ring)%tenantRing), e)
+			continue
+		}
 		size := uint64(tenantRing)
 		if e.Tenant == "" {
 			size = roleRing
@@ -247,21 +271,24 @@ func (b *batch) put(tx *consensus.Tx) error {
 }
 
 // List returns a page of entries. After 0 selects the newest, and the largest uint64, which is
-// -1 in two's complement, the oldest.
-func (l *Log) List(ctx context.Context, r *pb.ListAuditRequest) (*pb.ListAuditReply, error) {
+// -1 in two's complement, the oldest. It leaves out those up to since.
+func (l *Log) List(ctx context.Context, r *pb.ListAuditRequest, since time.Time) (*pb.ListAuditReply, error) {
 	view, err := l.store.Read(ctx)
 	if err != nil {
 		return nil, err
 	}
 	prefix, most := "", int(min(cmp.Or(r.GetMost(), state.MaxPage), state.MaxPage))
+	tables := []table.Table[entry]{entries}
 	if r.GetTenant() != "" {
-		prefix = r.GetTenant() + "/"
+		prefix, tables = r.GetTenant()+"/", append(tables, notices)
 	}
 	var list []*pb.AuditEntry
-	for _, e := range entries.All(view, prefix) {
-		if e.ID >= r.GetAfter()+1 && (e.Result != errs.OK || !r.GetFailed()) {
-			list = append(list, &pb.AuditEntry{Id: e.ID, AtUnixMs: e.AtUnixMs, Caller: e.Caller, Tenant: e.Tenant, From: e.From,
-				Call: e.Call, Arguments: e.Arguments, Result: e.Result.String(), Error: e.Error, Skipped: e.Skipped})
+	for _, t := range tables {
+		for _, e := range t.All(view, prefix) {
+			if e.ID >= r.GetAfter()+1 && int64(e.AtUnixMs) > since.UnixMilli() && (e.Result != errs.OK || !r.GetFailed()) {
+				list = append(list, &pb.AuditEntry{Id: e.ID, AtUnixMs: e.AtUnixMs, Caller: e.Caller, Tenant: e.Tenant, From: e.From,
+					Call: e.Call, Arguments: e.Arguments, Result: e.Result.String(), Error: e.Error, Skipped: e.Skipped})
+			}
 		}
 	}
 	slices.SortFunc(list, func(a, b *pb.AuditEntry) int { return cmp.Compare(a.Id, b.Id) })

@@ -3,7 +3,8 @@
 //
 // The CA's key is a file in each metadata server's credentials directory. It is not in the
 // replicated state, so backups do not hold it, and servers renew certificates without a
-// quorum. Revocations and the hashes of join tokens are replicated.
+// quorum. Revocations, the hashes of join tokens, and the keys that users and servers are known
+// to hold are replicated.
 //
 // In a cell that still accepts peers without TLS, these services refuse to give them a token
 // or to change trust for them, because that would outlast the move to TLS.

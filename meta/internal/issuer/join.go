@@ -114,7 +114,7 @@ func (s *Service) check(authority *ca.Authority, requests []ca.Request) error {
 		if err := authority.Check(r); err != nil {
 			return err
 		}
-		if s.Policy.Credentials.IsRevoked(r.Identity.String()) {
+		if slices.ContainsFunc(r.Subjects(), s.Policy.Credentials.IsRevoked) {
 			return errs.New(errs.InvalidArgument, "", "%s is revoked", r.Identity).WithHint("choose another name with --name")
 		}
 	}
@@ -219,7 +219,7 @@ func (s *Service) sign(authority *ca.Authority, g grant, r *pb.JoinRequest) (*pb
 	if len(r.GetPublicKeys()) != len(requests) {
 		return nil, errs.New(errs.InvalidArgument, "", "the request has %d keys for %d roles", len(r.GetPublicKeys()), len(requests))
 	}
-	if err := s.check(authority, requests); err != nil {
+	if err := cmp.Or(s.check(authority, requests), s.checkReplaced(r.GetReplaces(), requests)); err != nil {
 		return nil, err
 	}
 	reply := &pb.JoinReply{Cas: identity.EncodeCertificates(s.Policy.Credentials.CAs()...)}
@@ -233,9 +233,52 @@ func (s *Service) sign(authority *ca.Authority, g grant, r *pb.JoinRequest) (*pb
 			return nil, err
 		}
 		reply.Certificates = append(reply.Certificates, cert)
+		chain, _ := identity.ParseCertificates(cert) // Sign has encoded it
+		h := holderOf(identity.Peer{Identity: request.Identity, Chains: [][]*x509.Certificate{chain}})
+		s.note(row{holders, h.key()}, h)
 	}
 	if identity.Role(g.Roles)&identity.Meta != 0 {
 		reply.CaKey = authority.Encode()
 	}
 	return reply, nil
+}
+
+// checkReplaced refuses certificates that would take the place of another name's or tenant's.
+func (s *Service) checkReplaced(uris []string, requests []ca.Request) error {
+	for _, uri := range uris {
+		old, err := identity.Parse(uri)
+		if err != nil {
+			return err
+		}
+		for _, r := range requests {
+			lost := func(tenant string) bool { return !r.ActsFor(tenant) }
+			revoked := slices.ContainsFunc(old.Subjects(), s.Policy.Credentials.IsRevoked)
+			if r.Role == old.Role && !revoked && (r.Name != old.Name || slices.ContainsFunc(old.Tenants, lost)) {
+				return errs.New(errs.AlreadyExists, "", "the token is for %s, and the key of %s would be lost", withTenants(r.Identity), withTenants(old)).
+					WithHint("the token is still unused: name another directory with --credentials, or repeat with --yes")
+			}
+		}
+	}
+	return nil
+}
+
+func withTenants(id identity.Identity) string {
+	if len(id.Tenants) == 0 {
+		return id.String()
+	}
+	return fmt.Sprintf("%s (%s)", id, strings.Join(id.Tenants, ", "))
+}
+
+// CancelTokens deletes up to most tokens that name a tenant, and returns their number.
+func (s *Service) CancelTokens(tx *consensus.Tx, tenant string, most int) (n int) {
+	s.mu.Lock()
+	maps.DeleteFunc(s.local, func(_ string, g grant) bool { return slices.Contains(g.Tenants, tenant) })
+	s.mu.Unlock()
+	for key, g := range grants.All(tx, "") {
+		if n < most && slices.Contains(g.Tenants, tenant) {
+			grants.Delete(tx, key)
+			n++
+		}
+	}
+	return n
 }

@@ -39,7 +39,7 @@ func (s *Service) RotateCA(ctx context.Context, r *pb.RotateCARequest) (*pb.Rota
 		return nil, err
 	}
 	if r.GetFinish() {
-		authority, err = authority.Finish(), s.checkRenewed(ctx, authority)
+		authority, err = authority.Finish(), s.checkRenewed(ctx, authority, r.GetForce())
 	} else {
 		authority, err = authority.Rotate()
 	}
@@ -60,8 +60,9 @@ func (s *Service) RotateCA(ctx context.Context, r *pb.RotateCARequest) (*pb.Rota
 	return &pb.RotateCAReply{Signer: identity.EncodeCertificates(authority.Certificate())}, nil
 }
 
-// checkRenewed refuses to finish a rotation while that might lock a server or the caller out.
-func (s *Service) checkRenewed(ctx context.Context, authority *ca.Authority) error {
+// checkRenewed refuses to finish a rotation while that might lock out a server, the caller or,
+// without force, a connected client.
+func (s *Service) checkRenewed(ctx context.Context, authority *ca.Authority, force bool) error {
 	if !authority.Rotating() {
 		return nil
 	}
@@ -81,7 +82,10 @@ func (s *Service) checkRenewed(ctx context.Context, authority *ca.Authority) err
 		return errs.New(errs.Busy, "", "these servers are down or have no certificate from the new CA yet: %s", strings.Join(behind, ", ")).
 			WithHint("running servers renew within seconds; start the others, or remove them from the cell")
 	}
-	return nil
+	if force {
+		return nil
+	}
+	return s.clients.checkRenewed(s.Store.View(), authority.Certificate())
 }
 
 // inspect returns the certificates of the servers that answer with a valid one, by address.
@@ -139,15 +143,15 @@ func (s *Service) InstallCA(ctx context.Context, r *pb.InstallCARequest) (*pb.In
 }
 
 func (s *Service) install(authority *ca.Authority) error {
+	own := s.Policy.Credentials
 	current, err := s.authority()
 	if errors.Is(err, errs.NotFound) { // the operator keeps the key off this server; it follows the bundle
-		return s.Policy.Credentials.Update(identity.Files{CA: authority.Bundle()})
+		return own.Update(identity.Files{CA: authority.BundleWith(own.CAs())})
 	}
 	if err != nil || slices.Equal(current.Encode(), authority.Encode()) {
 		return err
 	}
-	own := s.Policy.Credentials
-	if err := own.Update(identity.Files{CA: authority.Bundle()}); err != nil {
+	if err := own.Update(identity.Files{CA: authority.BundleWith(own.CAs())}); err != nil {
 		return err
 	}
 	if err := authority.Save(own.Dir()); err != nil {

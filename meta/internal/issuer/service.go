@@ -6,34 +6,22 @@ import (
 	"crypto/x509"
 	"errors"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
-	"strake/internal/layout"
 	"strake/internal/network"
 	"strake/meta/internal/audit"
 	"strake/meta/internal/consensus"
-	"strake/meta/state/table"
+	"strake/meta/internal/tenancy"
 	"strake/proto/pb"
 	"strake/proto/trust"
 )
 
-// revocations are keyed by ROLE/NAME or key ID.
-const revocations table.Table[revocation] = "revocations"
-
-type revocation struct {
-	Unix int64 `cbor:"1,keyasint,omitempty"` // when
-}
-
-const (
-	maxRevocations = 4096
-	// upkeepInterval is how often a server applies revocations and checks its own files.
-	upkeepInterval = time.Second
-)
+// upkeepInterval is how often a server applies revocations and checks its own files.
+const upkeepInterval = time.Second
 
 // Service implements pb.TrustServer and pb.IssuerServer.
 type Service struct {
@@ -51,14 +39,26 @@ type Service struct {
 
 	mu    sync.Mutex
 	local map[string]grant // guarded by mu: tokens from before the cell had formed and used TLS
+
+	seen      sync.Mutex
+	sightings map[row]holder // guarded by seen: rows that are not stored yet
+
+	clients clients
 }
 
 // Run applies revocations and keeps the server's own credentials current, until ctx ends.
 func (s *Service) Run(ctx context.Context) {
+	if s.Policy.Credentials == nil {
+		return
+	}
+	var records sync.WaitGroup
+	defer records.Wait()
+	records.Go(func() { s.keepRecords(ctx) })
 	var warning trust.Warning
-	for s.Policy.Credentials != nil {
+	for {
 		s.Policy.Credentials.Revoke(s.revoked())
 		warning.Log(s.Store.Log, errors.Join(s.Policy.Credentials.Reload(), s.renewOwn()))
+		s.Policy.Credentials.LogIgnored(s.Store.Log)
 		select {
 		case <-ctx.Done():
 			return
@@ -97,13 +97,6 @@ func (s *Service) authority() (*ca.Authority, error) {
 		WithHint("get the certificate from the cell's CA, or with `strake ca issue` where its key is")
 }
 
-func (s *Service) revoked() (list []string) {
-	for subject := range revocations.All(s.Store.View(), "") {
-		list = append(list, subject)
-	}
-	return list
-}
-
 // certified refuses a caller that the access table let through because it has no TLS.
 func certified(ctx context.Context) error {
 	if network.Caller(ctx).Peer.Leaf() == nil {
@@ -114,59 +107,17 @@ func certified(ctx context.Context) error {
 }
 
 // GetTrust implements pb.TrustServer.
-func (s *Service) GetTrust(_ context.Context, r *pb.GetTrustRequest) (*pb.GetTrustReply, error) {
+func (s *Service) GetTrust(ctx context.Context, r *pb.GetTrustRequest) (*pb.GetTrustReply, error) {
+	s.noteCaller(ctx)
 	reply := &pb.GetTrustReply{Revocations: uint32(revocations.Count(s.Store.View(), ""))}
 	if reply.Revocations != r.GetRevocations() {
-		reply.Revoked = s.revoked()
+		reply.Revoked = s.revokedFor(identity.FromContext(ctx))
 	}
 	if authority, err := s.authority(); err == nil { // Run reports a CA that cannot be read
 		reply.Cas = identity.EncodeCertificates(s.Policy.Credentials.CAs()...)
 		reply.Signer = identity.EncodeCertificates(authority.Certificate())
 	}
 	return reply, nil
-}
-
-// RevokeCertificates implements pb.TrustServer.
-func (s *Service) RevokeCertificates(ctx context.Context, r *pb.RevokeCertificatesRequest) (*pb.RevokeCertificatesReply, error) {
-	if err := certified(ctx); err != nil {
-		return nil, err
-	}
-	subject := r.GetSubject()
-	if err := s.checkRevocable(ctx, subject); err != nil {
-		return nil, err
-	}
-	err := s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
-		if _, done := revocations.Get(tx, subject); done {
-			return nil
-		}
-		if revocations.Count(tx, "") >= maxRevocations {
-			return errs.New(errs.TooLarge, "", "the cell has %d revocations, which is the limit", maxRevocations).WithHint("rotate the CA instead")
-		}
-		revocations.Put(tx, subject, revocation{time.Now().Unix()})
-		return nil
-	})
-	s.Policy.Credentials.Revoke(s.revoked())
-	return &pb.RevokeCertificatesReply{}, err
-}
-
-// checkRevocable refuses a malformed subject, and one that would lock the caller or a
-// metadata server out.
-func (s *Service) checkRevocable(ctx context.Context, subject string) error {
-	role, name, _ := strings.Cut(subject, "/")
-	if parsed, err := identity.ParseRole(role); !layout.IsDigest(subject) && (err != nil || parsed.String() != role || layout.CheckName("", name) != nil) {
-		return errs.New(errs.InvalidArgument, "", "it is neither ROLE/NAME nor a key ID").WithHint("`strake ca show` prints both")
-	}
-	covers := func(p identity.Peer) bool { return p.String() == subject || identity.KeyID(p.Leaf()) == subject }
-	if covers(network.Caller(ctx).Peer) {
-		return errs.New(errs.Conflict, "", "that is your own certificate").WithHint("log in under another name first")
-	}
-	for addr, peer := range s.inspect(ctx, s.members()) {
-		if covers(peer) {
-			return errs.New(errs.Conflict, "", "the metadata server at %s uses that certificate", addr).
-				WithHint("give it new credentials first, or remove it: strake meta rm %s", addr)
-		}
-	}
-	return nil
 }
 
 func (s *Service) members() (list []string) {
@@ -210,6 +161,12 @@ func (s *Service) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRe
 	if !reviving && caller.Peer.String() != holder.String() {
 		return nil, errs.New(errs.PermissionDenied, "", "%s may not renew the certificate of %s", caller.Peer, holder)
 	}
+	if err := tenancy.CheckHolder(s.Store.View(), holder); err != nil {
+		return nil, err
+	}
 	cert, err := authority.Renew(holder.Leaf())
+	if err == nil && authority.Rotating() && network.ClaimedIssuer(ctx) == "" {
+		s.clients.renewed(ctx, authority.Certificate())
+	}
 	return &pb.RenewCertificateReply{Certificate: cert}, err
 }

@@ -6,6 +6,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/task"
 	"strake/meta/internal/consensus"
 	"strake/meta/internal/fleet"
 	"strake/meta/internal/wire"
@@ -20,11 +21,13 @@ type Controller struct {
 	store *consensus.Store
 	alive *fleet.Liveness
 	log   *slog.Logger
+
+	reserving *task.Semaphore // held while a reservation is checked and committed
 }
 
 // New returns a Controller with an empty Table.
 func New(store *consensus.Store, alive *fleet.Liveness) *Controller {
-	return &Controller{newTable(store.Runtime), &jobs{}, store, alive, store.Log}
+	return &Controller{newTable(store.Runtime), &jobs{}, store, alive, store.Log, task.NewSemaphore(store.Runtime, 1)}
 }
 
 // Begin starts a term.

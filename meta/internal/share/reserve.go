@@ -15,8 +15,13 @@ import (
 	"strake/proto/pb"
 )
 
-// Reserve admits a job's reservation. A dry run only reports whether it fits.
-func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest) (*pb.ReserveReply, error) {
+// Reserve admits a job's reservation. A dry run only reports whether it fits. confined says that
+// the tenant itself asks.
+func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest, confined bool) (*pb.ReserveReply, error) {
+	if err := ctl.reserving.Acquire(ctx); err != nil {
+		return nil, err
+	}
+	defer ctl.reserving.Release()
 	view, err := ctl.store.Read(ctx)
 	if err != nil {
 		return nil, err
@@ -51,6 +56,11 @@ func (ctl *Controller) Reserve(ctx context.Context, r *pb.ReserveRequest) (*pb.R
 		return nil, err
 	}
 	reply := ctl.fit(view, tier, want.GetJob(), cmd.Reservation.Rate(), capacity)
+	if !repeat && reply.Fits {
+		if err := ctl.withinQuota(view, cmd.Reservation, confined, reply); err != nil && (!r.GetDryRun() || reply.ExpectedMs == 0) {
+			return nil, err
+		}
+	}
 	if r.GetDryRun() {
 		reply.Reservation, reply.Devices, reply.Unmeasured = want, devices, uint32(unmeasured)
 		reply.Fits = reply.Fits || repeat

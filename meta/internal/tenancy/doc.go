@@ -14,6 +14,7 @@
 //	    their tenant, and IDs are never reused. A shared tag's name can be reused, so its
 //	    ID is passed on to the handler.
 //	T4  Tenants cannot collide in command IDs or job names.
+//	T5  A tenant inherits nothing from a removed one of the same name.
 //
 // The package keeps no state outside the replicated tables.
 package tenancy

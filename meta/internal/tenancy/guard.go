@@ -10,9 +10,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"strake/internal/errs"
+	"strake/internal/network"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
+	"strake/proto/pb"
 )
 
 // call is one RPC of a confined caller.
@@ -41,9 +43,15 @@ func Guard(ctx context.Context, store *consensus.Store, method string, req any, 
 	if c.view, err = store.Read(ctx); err != nil {
 		return nil, err
 	}
-	if c.record, _ = tenant.Records.Get(c.view, c.tenant); c.record.Removed {
-		return nil, tenant.ErrRemoved("", c.tenant)
+	if peer := network.Caller(ctx).Peer; method == pb.Trust_GetTrust_FullMethodName {
+		err = CheckHolder(c.view, peer) // a node must follow revocations while it has any tenant
+	} else {
+		err = checkCurrent(c.view, peer, c.tenant)
 	}
+	if err != nil {
+		return nil, err
+	}
+	c.record, _ = tenant.Records.Get(c.view, c.tenant)
 	request := req.(proto.Message)
 	c.complete(request)
 	if err := check(c, request); err != nil {

@@ -17,6 +17,9 @@ func (c *call) filter(reply proto.Message) {
 		return // large, and decided by their requests
 	case *pb.ListReservationsReply:
 		r.Reservations = slices.DeleteFunc(r.Reservations, func(one *pb.Reservation) bool { return one.Tenant != c.tenant })
+	case *pb.ListEventsReply:
+		since := uint64(removedAt(c.view, c.tenant).UnixMilli())
+		r.Events = slices.DeleteFunc(r.Events, func(e *pb.Event) bool { return since > 0 && e.AtUnixMs <= since })
 	}
 	_ = walk(reply, func(m proto.Message) error { // it cannot fail
 		switch m := m.(type) {

@@ -1,6 +1,7 @@
 package tenancy
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -177,6 +178,21 @@ func ownJob(c *call, request proto.Message) error {
 		}
 		return nil
 	})
+}
+
+// grantedJob follows ownJob. Unless the tenant has that job, it names the one that an
+// administrator has reserved for the tenant without the prefix.
+func grantedJob(c *call, request proto.Message) error {
+	r := request.ProtoReflect()
+	f := field(r, "job", protoreflect.StringKind)
+	job := r.Get(f).String()
+	if _, err := c.view.Reservation(job); err == nil {
+		return nil
+	}
+	if has, err := c.view.Reservation(strings.TrimPrefix(job, c.tenant+"/")); err == nil && cmp.Or(has.Tenant, layout.DefaultTenant) == c.tenant {
+		r.Set(f, protoreflect.ValueOfString(has.Job))
+	}
+	return nil
 }
 
 func (c *call) reserve(r *pb.ReserveRequest) error {

@@ -17,6 +17,8 @@ var rules = map[string]rule{
 	pb.Trust_GetTrust_FullMethodName:   unchecked,
 	pb.Tokens_GetTokens_FullMethodName: unchecked, // its handler decides for each volume
 
+	pb.Trust_GetUserCertificate_FullMethodName: unchecked, // its handler calls Of
+
 	pb.Meta_OpenSession_FullMethodName:   unchecked, // its handler calls Of
 	pb.Meta_KeepSession_FullMethodName:   all(ownSession, ownJob),
 	pb.Meta_CloseSession_FullMethodName:  all(ownSession, ownJob),
@@ -65,9 +67,9 @@ var rules = map[string]rule{
 	pb.Meta_ReportShards_FullMethodName:      typed((*call).reportShards),
 
 	pb.Meta_Reserve_FullMethodName:          all(ownJob, typed((*call).reserve)),
-	pb.Meta_RenewReservation_FullMethodName: ownJob,
-	pb.Meta_EndReservation_FullMethodName:   ownJob,
-	pb.Meta_ListReservations_FullMethodName: ownJob,
+	pb.Meta_RenewReservation_FullMethodName: all(ownJob, grantedJob),
+	pb.Meta_EndReservation_FullMethodName:   all(ownJob, grantedJob),
+	pb.Meta_ListReservations_FullMethodName: all(ownJob, grantedJob),
 
 	// These handlers look for IDs only within the request's tenant.
 	pb.Archives_EvictTag_FullMethodName:       ownVolume,

@@ -22,11 +22,13 @@ type Service struct {
 	store   *consensus.Store
 	audit   *audit.Log
 	garbage space.Garbage
+
+	cancelTokens Sweeper
 }
 
 // NewService returns a Service.
-func NewService(store *consensus.Store, log *audit.Log, garbage space.Garbage) *Service {
-	return &Service{store: store, audit: log, garbage: garbage}
+func NewService(store *consensus.Store, log *audit.Log, garbage space.Garbage, cancelTokens Sweeper) *Service {
+	return &Service{store: store, audit: log, garbage: garbage, cancelTokens: cancelTokens}
 }
 
 func errNoTenant(name string) error {
@@ -69,7 +71,7 @@ func describe(view *state.View, name string, a space.Account) *pb.Tenant {
 	u := view.Usage(name)
 	return &pb.Tenant{Name: name, QuotaBytes: r.QuotaBytes, QuotaVolumes: r.QuotaVolumes, Limit: wire.RateOut(r.Limit()), Classes: r.Classes,
 		Volumes: u.Volumes, Bytes: u.Bytes, RemovedVolumes: u.Removed, StoredBytes: u.StoredBytes,
-		QuotaStored: r.QuotaStored, StoredLimit: space.StoredLimit(r),
+		QuotaBandwidth: r.QuotaBandwidth, QuotaStored: r.QuotaStored, StoredLimit: space.StoredLimit(r),
 		StoredLive: a.Live, StoredSnapshots: a.Snapshots, StoredRemoved: a.Removed, StoredCheckpoints: a.Checkpoints}
 }
 
@@ -99,6 +101,9 @@ func (s *Service) ListTenants(ctx context.Context, _ *pb.ListTenantsRequest) (*p
 
 // CreateTenant implements pb.TenantsServer.
 func (s *Service) CreateTenant(ctx context.Context, r *pb.SetTenantRequest) (*pb.Tenant, error) {
+	if err := s.cleanUp(ctx, r.GetTenant(), s.dateRemoval, leaveShares); err != nil {
+		return nil, err
+	}
 	return s.set(ctx, r, func(view *state.View) error {
 		if record, ok := tenant.Records.Get(view, r.GetTenant()); ok && !record.Removed {
 			return errs.New(errs.AlreadyExists, "", "it already exists").WithHint("change it with `strake tenant set %s`", r.GetTenant())
@@ -150,6 +155,9 @@ func change(view *state.View, record *tenant.Record, r *pb.SetTenantRequest) err
 				WithHint("end reservations first: strake volume set NAME --reserve-space=false")
 		}
 	}
+	if assign(&record.QuotaBandwidth, r.QuotaBandwidth); record.QuotaBandwidth > 100 {
+		return errs.New(errs.InvalidArgument, "", "a bandwidth quota is at most 100 %%, not %d %%", record.QuotaBandwidth)
+	}
 	assign(&record.QuotaVolumes, r.QuotaVolumes)
 	assign(&record.LimitBytes, r.LimitBytes)
 	assign(&record.LimitOps, r.LimitOps)
@@ -197,24 +205,7 @@ func checkRoom(view *state.View, name string, record tenant.Record) error {
 	return nil
 }
 
-// RemoveTenant implements pb.TenantsServer.
-func (s *Service) RemoveTenant(ctx context.Context, r *pb.RemoveTenantRequest) (*pb.RemoveTenantReply, error) {
-	name := r.GetTenant()
-	return &pb.RemoveTenantReply{}, s.store.Update(ctx, state.CommandID(r.GetCommand()), func(tx *consensus.Tx) error {
-		if name == layout.DefaultTenant {
-			return errs.New(errs.InvalidArgument, "", "volume names without a tenant belong to it, so it cannot be removed")
-		}
-		if !exists(tx.View, name) {
-			return errNoTenant(name)
-		}
-		tx.Also = state.RetireTenant{Tenant: name}
-		tenant.Records.Put(tx, name, tenant.Record{Removed: true})
-		pruneShares(tx, name)
-		return nil
-	})
-}
-
 // ListAudit implements pb.TenantsServer.
 func (s *Service) ListAudit(ctx context.Context, r *pb.ListAuditRequest) (*pb.ListAuditReply, error) {
-	return s.audit.List(ctx, r)
+	return s.audit.List(ctx, r, removedAt(s.store.View(), Of(ctx)))
 }

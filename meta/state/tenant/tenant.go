@@ -30,6 +30,8 @@ type Record struct {
 	Removed bool `cbor:"6,keyasint,omitempty"`
 	// QuotaStored limits what its volumes store, with parity, snapshots and removed volumes.
 	QuotaStored uint64 `cbor:"7,keyasint,omitempty" since:"10"`
+	// QuotaBandwidth is the percentage of a tier's capacity that its jobs may reserve.
+	QuotaBandwidth uint32 `cbor:"8,keyasint,omitempty" since:"10"`
 }
 
 // Limit returns the tenant's rate limit.

@@ -1,0 +1,96 @@
+package issuer
+
+import (
+	"context"
+	"crypto/x509"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+
+	"strake/internal/errs"
+	"strake/internal/layout"
+	"strake/internal/network"
+	"strake/meta/internal/wire"
+	"strake/meta/state"
+)
+
+// maxNamed bounds the clients that an error names.
+const maxNamed = 8
+
+// clients knows which CA has signed the certificate of each session's client.
+type clients struct {
+	mu        sync.Mutex
+	bySession map[layout.SessionID]connected // guarded by mu
+}
+
+type connected struct {
+	name, host string
+	leaf       *x509.Certificate // of its connection; nil without TLS
+	issuer     string            // the authority key ID of its newest certificate
+}
+
+// NoteSession records the certificate of the caller, who has opened or renewed a session.
+func (s *Service) NoteSession(ctx context.Context, id layout.SessionID) {
+	if s.Policy.Credentials == nil {
+		return
+	}
+	peer, c := network.Caller(ctx).Peer, &s.clients
+	now := connected{peer.String(), wire.CallerHost(ctx), peer.Leaf(), network.ClaimedIssuer(ctx)}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.bySession == nil {
+		c.bySession = map[layout.SessionID]connected{}
+	}
+	if now.issuer == "" && now.leaf != nil { // an older release
+		if c.bySession[id].leaf == now.leaf {
+			return
+		}
+		now.issuer = string(now.leaf.AuthorityKeyId)
+	}
+	c.bySession[id] = now
+}
+
+// renewed records that the caller's host has a certificate from a CA.
+func (c *clients) renewed(ctx context.Context, ca *x509.Certificate) {
+	name, host := network.Caller(ctx).Peer.String(), wire.CallerHost(ctx)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for id, one := range c.bySession {
+		if one.name == name && one.host == host {
+			one.issuer = string(ca.SubjectKeyId)
+			c.bySession[id] = one
+		}
+	}
+}
+
+func (c *clients) prune(view *state.View) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	maps.DeleteFunc(c.bySession, func(id layout.SessionID, _ connected) bool {
+		_, open := view.Session(id)
+		return !open
+	})
+}
+
+// checkRenewed fails unless the clients of all sessions have a certificate from a CA.
+func (c *clients) checkRenewed(view *state.View, ca *x509.Certificate) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var behind []string
+	for _, session := range view.Sessions() {
+		if one, heard := c.bySession[session.ID]; !heard {
+			behind = append(behind, fmt.Sprintf("session %d, which has not called this leader", session.ID))
+		} else if one.leaf != nil && one.issuer != string(ca.SubjectKeyId) {
+			behind = append(behind, one.name+" at "+one.host)
+		}
+	}
+	slices.Sort(behind)
+	if behind = slices.Compact(behind); len(behind) == 0 {
+		return nil
+	}
+	return errs.New(errs.Busy, "", "%s no certificate from the new CA yet: %s",
+		layout.CountText(len(behind), "connected client has", "connected clients have"), strings.Join(behind[:min(len(behind), maxNamed)], "; ")).
+		WithHint("clients renew within a minute if they can write to their credentials; give the others new certificates, or cut them off with --force")
+}

@@ -1,0 +1,148 @@
+package issuer
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	"strake/internal/identity"
+	"strake/internal/layout"
+	"strake/internal/network"
+	"strake/meta/internal/consensus"
+	"strake/meta/state"
+	"strake/proto/pb"
+)
+
+// memberInterval is how often the leader looks at the certificates of the metadata servers.
+const memberInterval = time.Minute
+
+// place names a server. It is stored, and appears in messages.
+type place string
+
+// chunkPlace returns the place of a chunk server.
+func chunkPlace(id layout.ServerID) place { return place(fmt.Sprintf("server %d", id)) }
+
+// memberPlace returns the place of a metadata server.
+func memberPlace(address string) place { return place("metadata server " + address) }
+
+func (p place) key(keyID string) string { return string(p) + "/" + keyID }
+
+// NoteServer records that the caller is a chunk server. It does not block.
+func (s *Service) NoteServer(ctx context.Context, id layout.ServerID) {
+	s.notePlace(chunkPlace(id), network.Caller(ctx).Peer)
+}
+
+func (s *Service) notePlace(at place, p identity.Peer) {
+	if p.Leaf() != nil {
+		h := holderOf(p)
+		s.note(row{serverKeys, at.key(h.KeyID)}, h)
+	}
+}
+
+// noteMembers records the certificates of the metadata servers that were not visited lately.
+func (s *Service) noteMembers(ctx context.Context, visited map[string]time.Time) {
+	maps.DeleteFunc(visited, func(_ string, at time.Time) bool { return time.Since(at) > memberInterval })
+	due := slices.DeleteFunc(s.members(), func(addr string) bool { return !visited[addr].IsZero() })
+	peers := s.inspect(ctx, due)
+	for _, addr := range due {
+		visited[addr] = time.Now()
+		s.notePlace(memberPlace(addr), peers[addr])
+	}
+}
+
+// RemoveServer removes a chunk server. With revoke, the same log entry revokes the keys that no
+// other server uses.
+func (s *Service) RemoveServer(ctx context.Context, id layout.ServerID, revoke bool) (*pb.RemoveServerReply, error) {
+	cmd, r := state.RemoveServer{Server: id}, &pb.RemoveServerReply{}
+	if s.Policy.Credentials == nil || s.Store.View().Version() < tablesVersion {
+		return r, s.Store.Do(ctx, cmd)
+	}
+	if err := s.saveSightings(ctx); err != nil {
+		return nil, err
+	}
+	err := s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		var all []place
+		for _, server := range tx.Servers() {
+			all = append(all, chunkPlace(server.ID))
+		}
+		keys, warnings := s.accessOf(tx.View, chunkPlace(id), all)
+		for _, key := range keys {
+			if revoke && certified(ctx) == nil && putRevocation(tx, key) == nil {
+				r.Revoked = append(r.Revoked, key)
+			} else {
+				r.Warnings = append(r.Warnings, "its certificate can still read every volume; unless it rejoins: strake ca revoke "+key)
+			}
+		}
+		for key := range serverKeys.All(tx, chunkPlace(id).key("")) {
+			serverKeys.Delete(tx, key)
+		}
+		tx.Also, r.Warnings = cmd, append(r.Warnings, warnings...)
+		return nil
+	})
+	s.Policy.Credentials.Revoke(s.revoked())
+	return r, err
+}
+
+// MemberAccess says what access a metadata server keeps after its removal.
+func (s *Service) MemberAccess(ctx context.Context, address string) *pb.RemoveMemberReply {
+	r := &pb.RemoveMemberReply{}
+	if s.Policy.Credentials == nil {
+		return r
+	}
+	_ = s.saveSightings(ctx) // an unknown key gets a warning
+	var all []place
+	for _, member := range s.members() {
+		all = append(all, memberPlace(member))
+	}
+	r.KeyIds, r.Warnings = s.accessOf(s.Store.View(), memberPlace(address), all)
+	if _, err := s.authority(); err == nil {
+		r.Warnings = append(r.Warnings, "it has the CA's key, with which it can make any certificate; unless it rejoins, delete its credentials and run: strake ca rotate")
+	}
+	return r
+}
+
+// accessOf returns the valid keys that one server has used and none of all the others, and
+// warnings about the rest of its machine's access.
+func (s *Service) accessOf(view *state.View, server place, all []place) (keys, warnings []string) {
+	if serverKeys.Count(view, server.key("")) == 0 {
+		return nil, []string{"the cell does not know its certificate, which stays valid; revoke it: strake ca revoke ROLE/NAME"}
+	}
+	others := slices.DeleteFunc(all, func(p place) bool { return p == server })
+	for _, h := range serverKeys.All(view, server.key("")) {
+		switch user := otherUser(view, others, h.KeyID); {
+		case s.Policy.Credentials.IsRevoked(h.Name) || s.Policy.Credentials.IsRevoked(h.KeyID):
+		case user != "":
+			warnings = append(warnings, fmt.Sprintf("the certificate of %s stays valid, because %s; once no server needs it: strake ca revoke %s", h.Name, user, h.KeyID))
+		default:
+			keys, warnings = append(keys, h.KeyID), append(warnings, s.otherRoles(h)...)
+		}
+	}
+	slices.Sort(warnings)
+	return keys, slices.Compact(warnings)
+}
+
+// otherUser says which other server uses a key or might, or returns "".
+func otherUser(view *state.View, others []place, keyID string) string {
+	for _, at := range others {
+		if _, ok := serverKeys.Get(view, at.key(keyID)); ok {
+			return string(at) + " has used it too"
+		}
+		if serverKeys.Count(view, at.key("")) == 0 {
+			return "the cell has not seen which one " + string(at) + " uses"
+		}
+	}
+	return ""
+}
+
+// otherRoles warns of the certificates that have a server's name and another role.
+func (s *Service) otherRoles(h holder) (warnings []string) {
+	for _, role := range identity.RoleNames() {
+		if name := role + "/" + path.Base(h.Name); name != h.Name && len(s.unrevoked(name)) > 0 {
+			warnings = append(warnings, fmt.Sprintf("%s stays valid; if the whole machine is retired: strake ca revoke %[1]s", name))
+		}
+	}
+	return warnings
+}
