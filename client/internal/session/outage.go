@@ -16,9 +16,16 @@ const (
 	deadlineMargin = time.Second
 )
 
-// RideOut calls try. With Config.WaitForServers, it repeats try for as long as it fails because
+// RideOut calls attempt. With Config.WaitForServers, it repeats that for as long as it fails because
 // servers are unreachable, and reports the call as blocked. The operation is `verb name`.
-func (s *Session) RideOut(ctx context.Context, verb, name string, try func() error) error {
+func (s *Session) RideOut(ctx context.Context, verb, name string, attempt func() error) error {
+	try := func() error {
+		err := attempt()
+		if refused := s.refusal.final.Load(); refused != nil && s.outage(ctx, err) {
+			return errs.Wrap(*refused, "%s %s", verb, name)
+		}
+		return err
+	}
 	if !s.WaitForServers {
 		return try()
 	}

@@ -72,6 +72,7 @@ type Session struct {
 	cancel context.CancelFunc
 	tasks  task.Scope
 
+	refusal      refusal
 	recheck      rechecker
 	reports      reporter
 	waits        waits
@@ -153,6 +154,7 @@ func (s *Session) run() {
 			}
 		}
 		for _, err := s.open(s.ctx); err != nil; _, err = s.open(s.ctx) {
+			s.noteAnswer(err)
 			if s.RT.Sleep(s.ctx, s.ttlPart(20)) != nil {
 				return
 			}
@@ -168,6 +170,7 @@ func (s *Session) keepAlive() error {
 	var seen uint64
 	for s.ctx.Err() == nil {
 		r, err := s.renew(seen)
+		s.noteAnswer(err)
 		switch errs.KindOf(err) {
 		case errs.OK:
 			if s.Conn != nil {
