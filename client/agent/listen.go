@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
+	"strake/internal/identity"
 )
 
 const (
@@ -70,7 +71,7 @@ func listen(path string, replace bool) (*listener, error) {
 
 // lockDirectoryOf serializes agents that create the socket at path.
 func lockDirectoryOf(path string) (unlock func(), err error) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
+	if err := identity.MkdirPublic(filepath.Dir(path)); err != nil {
 		return nil, err
 	}
 	dir, err := os.Open(filepath.Dir(path))

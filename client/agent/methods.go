@@ -38,6 +38,7 @@ func method[P, R any](f func(context.Context, *session, P) (R, error)) handler {
 func allMethods() methods {
 	all := methods{
 		"class":   method(classNumber),
+		"login":   method(login),
 		"open":    method(openHandle),
 		"close":   method(closeHandle),
 		"stat":    method(statHandle),

@@ -152,7 +152,7 @@ func prefetch(ctx context.Context, c *session, p wire.Prefetch) (wire.Prefetched
 	case p.Offset < 0 || p.Length < 0 || p.Offset > v.Size():
 		err = errs.New(errs.OutOfRange, "", "%d bytes at %d are outside its %d bytes", p.Length, p.Offset, v.Size())
 	default:
-		err = snapshot.reserve(ctx, p.Pin)
+		err = snapshot.reserve(ctx, p.Pin, c.pinShare())
 	}
 	if err != nil {
 		return wire.Prefetched{}, errs.Wrap(err, "%s", op)

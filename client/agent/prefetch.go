@@ -47,7 +47,7 @@ func (s *cachedSnapshot) windows(ctx context.Context, off, limit int64, visit fu
 
 // reserve checks that the whole snapshot fits in the cache, and optionally pins it.
 // A prefetch of more than fits would evict what it had just fetched.
-func (s *cachedSnapshot) reserve(ctx context.Context, pin bool) error {
+func (s *cachedSnapshot) reserve(ctx context.Context, pin bool, share cache.Share) error {
 	if !pin && s.stored.Load() > 0 {
 		return nil
 	}
@@ -66,7 +66,7 @@ func (s *cachedSnapshot) reserve(ctx context.Context, pin bool) error {
 	}
 	reserve := s.store.Fits
 	if pin {
-		reserve = s.store.Pin
+		reserve = func(p cache.Pin) error { return s.store.PinWithin(p, share) }
 	}
 	if err = reserve(cache.NewPin(pinPrefix(s.tenant)+s.Name(), keys)); err == nil {
 		s.stored.Store(stored)

@@ -40,6 +40,9 @@ type Config struct {
 	// CacheDir and CacheBytes configure the node cache. Without CacheDir there is none.
 	CacheDir   string
 	CacheBytes int64
+	// PinPercent is how much a mapped tenant may pin of what others have not pinned, if several
+	// are mapped. Default: 50.
+	PinPercent int
 	// BufferDir and BufferBytes configure the burst buffer for checkpoints. Without BufferDir
 	// there is none.
 	BufferDir   string
@@ -91,7 +94,7 @@ func Start(ctx context.Context, cfg Config) (*Server, error) {
 	if err := s.prepareTenantSockets(); err != nil {
 		return nil, err
 	}
-	if s.cell, err = client.Dial(ctx, s.cfg.Client); err != nil {
+	if s.cell, err = s.dialOwn(ctx); err != nil {
 		return nil, err
 	}
 	s.cell = s.cell.ForJob("", "") // a private agent inherits the environment of its first user

@@ -1,6 +1,7 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -8,6 +9,7 @@ import (
 	"slices"
 
 	"strake/client"
+	"strake/client/agent/internal/cache"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )
@@ -62,6 +64,24 @@ func newTenantCells(list []TenantUsers) (tenantCells, error) {
 	return cells, nil
 }
 
+// dialOwn opens the agent's own connection. That acts for the first tenant of its certificate,
+// whose removal must not stop the agent for the others.
+func (s *Server) dialOwn(ctx context.Context) (*client.Cell, error) {
+	cfg := s.cfg.Client
+	cell, refusal := client.Dial(ctx, cfg)
+	if errs.KindOf(refusal) != errs.PermissionDenied || cfg.Tenant != "" {
+		return cell, refusal
+	}
+	for _, m := range s.cfg.Tenants {
+		cfg.Tenant = m.Tenant
+		if cell, err := client.Dial(ctx, cfg); err == nil {
+			s.log.Warn("root and the agent's own user act for another tenant", "tenant", m.Tenant, "err", refusal)
+			return cell, nil
+		}
+	}
+	return nil, refusal
+}
+
 // cellOf returns the connection that is confined to a tenant, so the cell checks every call.
 func (s *Server) cellOf(ctx context.Context, tenant string) (cell *client.Cell, err error) {
 	if tenant == "" {
@@ -113,4 +133,15 @@ func pinPrefix(tenant string) string {
 		return ""
 	}
 	return tenant + ":"
+}
+
+// defaultPinPercent always leaves room for another tenant.
+const defaultPinPercent = 50
+
+// pinShare returns the bound on the pins of the session's tenant.
+func (c *session) pinShare() cache.Share {
+	if c.tenant == "" || len(c.server.tenants) < 2 {
+		return cache.Share{}
+	}
+	return cache.Share{Prefix: pinPrefix(c.tenant), Percent: cmp.Or(c.server.cfg.PinPercent, defaultPinPercent)}
 }

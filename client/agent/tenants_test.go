@@ -58,3 +58,35 @@ func TestATenantHitsOnlyWhatItReadWithItsOwnRights(t *testing.T) {
 	}
 	a.must(a.call("cache.unpin", params{"name": "v@t"}, nil))
 }
+
+func TestATenantCannotTakeTheWholeCache(t *testing.T) {
+	t.Parallel()
+	n, data := startNode(t, 4<<20), randomBytes(1<<20)
+	connectAs := func(tenant string) *application {
+		n.cfg.Tenants = []TenantUsers{{Tenant: tenant, Users: []uint32{uint32(os.Geteuid())}}, {Tenant: "a"}, {Tenant: "b"}}
+		n.restart()
+		return n.connect("")
+	}
+	a, pinned := connectAs("a"), 0
+	for _, volume := range []string{"v", "w", "x", "y", "z"} {
+		n.tag("a/"+volume, "t", 0, data)
+		request := wire.Prefetch{Handle: a.open(wire.Open{Name: volume + "@t"}).Handle, Length: 1 << 30}
+		_ = a.call("cache.prefetch", request, nil) // it fills the cache
+		if request.Pin = true; a.call("cache.prefetch", request, nil) == nil {
+			pinned++
+		}
+	}
+	if s := a.cacheStatus(); pinned == 0 || s.PinnedBytes > s.CapacityBytes/2 {
+		t.Errorf("a tenant has %d pins with %d of %d bytes", pinned, s.PinnedBytes, s.CapacityBytes)
+	}
+
+	n.tag("b/v", "t", 0, data)
+	b := connectAs("b")
+	for range 2 {
+		b.expect(b.open(wire.Open{Name: "v@t"}), 0, data)
+		n.server.cache.store.Drain()
+	}
+	if s := b.cacheStatus(); s.HitBytes != int64(len(data)) {
+		t.Errorf("the other tenant's second read has %d bytes of hits", s.HitBytes)
+	}
+}

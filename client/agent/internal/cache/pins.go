@@ -81,21 +81,29 @@ func (c *Cache) fits(p Pin) error {
 		}
 		if room--; room < 0 {
 			return errs.New(errs.NoSpace, "", "it needs %d MiB, and the cache has %d MiB that are not pinned", (p.Bytes()+1<<20-1)>>20, int64(len(c.slots)-len(c.pinned))*SlotSize>>20).
-				WithHint("raise --cache-size, or remove a pin with `strake cache unpin`")
+				WithHint("remove a pin with `strake cache unpin`; if `strake cache show` lists none of yours, ask the operator to do that or to raise --cache-size")
 		}
 	}
 	return nil
 }
 
 // Pin adds a pin durably, replacing one of the same name. Errors: NoSpace, Unavailable.
-func (c *Cache) Pin(p Pin) error { return c.changePin(p.Name, &p) }
+func (c *Cache) Pin(p Pin) error { return c.PinWithin(p, Share{}) }
+
+// PinWithin is Pin for an owner that has a share of the cache.
+func (c *Cache) PinWithin(p Pin, share Share) error { return c.changePin(p.Name, &p, share) }
 
 // Unpin removes a pin durably. Its slots stay until they are evicted. Errors: NotFound, Unavailable.
-func (c *Cache) Unpin(name string) error { return c.changePin(name, nil) }
+func (c *Cache) Unpin(name string) error { return c.changePin(name, nil, Share{}) }
 
-func (c *Cache) changePin(name string, p *Pin) error {
+func (c *Cache) changePin(name string, p *Pin, share Share) error {
 	c.pinning.Lock()
 	defer c.pinning.Unlock()
+	if p != nil {
+		if err := c.checkShare(*p, share); err != nil {
+			return err
+		}
+	}
 	old, err := c.swapPin(name, p)
 	if err != nil {
 		return err

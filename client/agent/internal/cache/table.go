@@ -20,14 +20,15 @@ type table struct {
 	slots          []slot
 	byKey          map[Key]int32
 	free           []int32
-	pinned         map[Key]int32 // the number of pins of each pinned key, cached or not
+	pinned         map[Key]int32  // the number of pins of each pinned key, cached or not
+	held           map[uint64]int // assigned slots by Key.Cell, which differs between tenants
 	newest, oldest int32
 
 	usedBytes, evictedBytes int64
 }
 
 func newTable(slots int32) table {
-	return table{slots: make([]slot, slots), byKey: map[Key]int32{}, pinned: map[Key]int32{}, newest: noSlot, oldest: noSlot}
+	return table{slots: make([]slot, slots), byKey: map[Key]int32{}, pinned: map[Key]int32{}, held: map[uint64]int{}, newest: noSlot, oldest: noSlot}
 }
 
 // restore enters a record of the index. After a crash, two records may have the same key.
@@ -67,6 +68,7 @@ func (t *table) replace(i int32, key Key) {
 		t.setValid(i, 0)
 		t.unlist(i)
 		delete(t.byKey, s.key)
+		t.held[s.key.Cell]--
 	} else {
 		t.free = t.free[:len(t.free)-1]
 	}
@@ -75,6 +77,7 @@ func (t *table) replace(i int32, key Key) {
 
 func (t *table) assign(i int32, key Key) {
 	t.slots[i], t.byKey[key] = slot{key: key, assigned: true}, i
+	t.held[key.Cell]++
 	if t.pinned[key] == 0 {
 		t.list(i)
 	}
