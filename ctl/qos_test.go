@@ -93,6 +93,10 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 	if len(r.Servers) != 2 || len(r.Classes) == 0 {
 		t.Errorf("%+v", r)
 	}
+	for range 2 { // another tenant may use the same name
+		asked(t, cell, &client.Admission{}, "reserve", "create", "job-1", "--tenant", "speech", "--bandwidth", "4KiB")
+	}
+	asked(t, cell, &map[string]string{}, "reserve", "rm", "speech/job-1")
 	asked(t, cell, &map[string]string{}, "reserve", "rm", "job-1")
 }
 

@@ -41,6 +41,9 @@ type Options struct {
 	Timeout time.Duration
 	// AllowOther lets other users read the files whose modes permit it.
 	AllowOther bool
+	// OwnerOnly closes the top directory to all but root and the process's real user. It is for a
+	// process that mounts as root for that user, which needs AllowOther.
+	OwnerOnly bool
 	// Logger reports the cause of each EIO. Nil discards it.
 	Logger *slog.Logger
 }

@@ -27,6 +27,9 @@ func newView(d *dataset.Dataset, o Options) (view, error) {
 	if err == nil && !top.Mode.IsDir() {
 		err = errs.New(errs.InvalidArgument, "", "%q is not a directory", o.Root).WithHint("mount the directory that contains it")
 	}
+	if o.OwnerOnly {
+		top.Mode = top.Mode&^0o077 | 0o500
+	}
 	return view{d, top}, err
 }
 

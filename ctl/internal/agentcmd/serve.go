@@ -62,6 +62,7 @@ type serveOptions struct {
 	tenantUsers, tenantGroups []string
 	everyone, insecure        bool
 	cache                     CacheFlags
+	pinShare                  cli.Percent
 	bufferDir                 string
 	bufferSize                cli.Size
 }
@@ -91,6 +92,7 @@ Run by another user, it becomes that user's own agent for the cell. Programs fin
 	f.StringSliceVar(&o.tenantUsers, "map-user", nil, "USER=TENANT: let a user connect, confined to a tenant; may be repeated")
 	f.StringSliceVar(&o.tenantGroups, "map-group", nil, "GROUP=TENANT: the same for a group's members; --map-user and earlier groups take precedence")
 	o.cache.Add(f)
+	f.Var(&o.pinShare, "cache-pin-share", "how much each of several mapped tenants may pin of what the others have not (default 50%)")
 	f.StringVar(&o.bufferDir, "buffer-dir", "", "directory on a local drive for the burst buffer of checkpoints (default: no buffer)")
 	f.Var(&o.bufferSize, "buffer-size", "size of the burst buffer; required with --buffer-dir")
 	f.StringVar(&o.metrics, "metrics", "", "serve Prometheus metrics at HOST:PORT/metrics (default: off)")
@@ -125,7 +127,11 @@ func (a *app) serve(ctx context.Context, o serveOptions, trace *client.Trace) (e
 	defer func() { err = errors.Join(err, server.Close()) }()
 	var metrics *telemetry.Endpoint
 	if o.metrics != "" {
-		if metrics, err = telemetry.Listen(ctx, policy, o.metrics, log, server.Collectors()...); err != nil {
+		listen := telemetry.Listen
+		if len(cfg.Tenants) > 0 {
+			listen = telemetry.ListenAmongTenants
+		}
+		if metrics, err = listen(ctx, policy, o.metrics, log, server.Collectors()...); err != nil {
 			return err
 		}
 		defer metrics.Close()
@@ -152,6 +158,7 @@ func (o serveOptions) apply(cfg *agent.Config) (err error) {
 	if (o.bufferDir == "") != (o.bufferSize == 0) {
 		return cli.Usagef("--buffer-dir and --buffer-size must be given together")
 	}
+	cfg.PinPercent = int(o.pinShare)
 	cfg.BufferDir, cfg.BufferBytes, cfg.Access.Everyone = o.bufferDir, int64(o.bufferSize), o.everyone
 	if cfg.Access.Users, err = resolveIDs("--allow-user", o.users, userID); err != nil {
 		return err

@@ -1,7 +1,6 @@
 package cacmd
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -33,16 +32,19 @@ can join. It forgets those if it restarts.`,
 		Example: "  strake ca token --role chunk | ssh host7 strake server join\n" +
 			"  strake ca token --role client --tenant vision --name alice\n  strake ca token --role node --tenant vision,speech",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if _, err := r.parse(); err != nil {
+			roles, err := r.parse()
+			if err != nil {
 				return err
 			}
 			return a.withCell(cmd.Context(), func(ctx context.Context, meta *rpc.Meta) error {
+				if err := a.checkNames(ctx, meta, roles, r.Identity); err != nil {
+					return errs.Wrap(err, "create a token")
+				}
 				reply, err := pb.NewIssuerClient(meta.Leader()).CreateJoinToken(ctx, &pb.CreateJoinTokenRequest{Roles: r.roles, Name: r.Name,
 					Tenants: r.Tenants, Hosts: r.Hosts, LifetimeMs: milliseconds(r.Lifetime), ExpiresInMs: milliseconds(expires)})
 				if err != nil {
 					return errs.Wrap(err, "create a token")
 				}
-				a.warnOfUnknownTenants(ctx, meta, r.Tenants)
 				return a.Print(map[string]any{"token": reply.GetToken(), "expires": time.Unix(int64(reply.GetExpiresUnix()), 0).UTC()},
 					func(w io.Writer) { fmt.Fprintln(w, reply.GetToken()) })
 			})
@@ -53,103 +55,61 @@ can join. It forgets those if it restarts.`,
 	return c
 }
 
-// warnOfUnknownTenants only warns, because a tenant works without having been created.
-func (a *app) warnOfUnknownTenants(ctx context.Context, meta *rpc.Meta, names []string) {
-	if len(names) == 0 || slices.Contains(names, identity.AllTenants) {
-		return
+// checkNames looks for misspelled tenants, and for a user's name that another tenant has too.
+func (a *app) checkNames(ctx context.Context, meta *rpc.Meta, roles identity.Role, id identity.Identity) error {
+	own := meta.Pool().Policy().Credentials
+	if own == nil || !own.Identity().Is(identity.Admin) || len(id.Tenants) == 0 || slices.Contains(id.Tenants, identity.AllTenants) {
+		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // the cell may not have formed
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	for _, name := range names {
-		if _, err := pb.NewTenantsClient(meta.Leader()).GetTenant(ctx, &pb.GetTenantRequest{Tenant: name}); errs.KindOf(err) == errs.NotFound {
-			a.Infof("warning: there is no tenant %s; check the name, or run: strake tenant create %[1]s", name)
+	reply, err := pb.NewTenantsClient(meta.Leader()).ListTenants(ctx, &pb.ListTenantsRequest{})
+	if err != nil {
+		return nil // the cell may not have formed
+	}
+	if id.Role = identity.Client; roles&id.Role != 0 && id.Name != "" {
+		tenants, _, _ := tenantsOf(ctx, meta, id.String()) // it only serves a warning
+		if others := slices.DeleteFunc(tenants, id.ActsFor); len(others) > 0 {
+			a.Warnf("%s is also a user of %s; to revoke only this one, add --tenant %s", id, strings.Join(others, ", "), id.Tenants[0])
 		}
 	}
+	var existing []string
+	for _, t := range reply.GetTenants() {
+		existing = append(existing, t.GetName())
+	}
+	return a.CheckTenants(id.Tenants, existing, "the token's holder would have no quotas")
 }
 
 // milliseconds returns at least 1, which the cell refuses, because 0 would select a default.
 func milliseconds(d time.Duration) uint64 { return uint64(max(d.Milliseconds(), 1)) }
 
-const chunkWarning = "the shards of a revoked chunk server are unavailable until they are rebuilt, or it joins again under a new name"
-
-func (a *app) revokeCommand() *cobra.Command {
-	var yes bool
-	c := &cobra.Command{
-		Use: "revoke ROLE/NAME|KEY-ID", Short: "revoke certificates, permanently", Args: cli.ExactArgs(1),
-		Long: `Revoke all certificates with a role and name, or with one key. Servers end the holder's
-connections within seconds. A revoked name cannot be used again; a machine whose key was
-revoked can join again under its name.
-
-The cell keeps no list of certificates, so it accepts a name that it never issued.
-Drain a chunk server first if you can: revoking it makes its shards unavailable.`,
-		Example: "  strake ca revoke client/alice --yes",
-		RunE: func(cmd *cobra.Command, args []string) error {
-			subject := strings.ToLower(strings.TrimSpace(args[0]))
-			if cli.HideTokens(subject) != subject {
-				return errs.New(errs.InvalidArgument, "revoke", "that is a join token, not ROLE/NAME or a key ID").
-					WithHint("to cancel a token, use it up with `strake login --credentials DIR` and delete DIR")
-			}
-			if strings.HasPrefix(subject, identity.Chunk.String()+"/") {
-				a.Infof("warning: %s", chunkWarning)
-			}
-			if !yes {
-				return errs.New(errs.InvalidArgument, "revoke "+subject, "its holders would lose access at once and for good, with any writes that they have not flushed").WithHint("repeat with --yes")
-			}
-			return a.withCell(cmd.Context(), func(ctx context.Context, meta *rpc.Meta) error {
-				if _, err := pb.NewTrustClient(meta.LeaderWithin(callTimeout)).RevokeCertificates(ctx, &pb.RevokeCertificatesRequest{Subject: subject}); err != nil {
-					return errs.Wrap(err, "revoke %s", subject)
-				}
-				a.Infof("check the spelling: the cell cannot tell whether such a certificate exists")
-				return a.Print(map[string]any{"revoked": subject}, func(w io.Writer) { fmt.Fprintf(w, "revoked %s\n", subject) })
-			})
-		},
-	}
-	c.Flags().BoolVar(&yes, "yes", false, "confirm that the holders lose access")
-	return c
-}
-
-func (a *app) revokedCommand() *cobra.Command {
-	return &cobra.Command{
-		Use: "revoked", Short: "list the revoked names and keys", Args: cli.ExactArgs(0), Example: "  strake ca revoked",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withCell(cmd.Context(), func(ctx context.Context, meta *rpc.Meta) error {
-				reply, err := pb.NewTrustClient(meta.Leader()).GetTrust(ctx, &pb.GetTrustRequest{})
-				if err != nil {
-					return errs.Wrap(err, "list the revocations")
-				}
-				return a.Print(map[string]any{"revoked": cli.OrEmpty(reply.GetRevoked())}, func(w io.Writer) {
-					for _, subject := range reply.GetRevoked() {
-						fmt.Fprintln(w, subject)
-					}
-				})
-			})
-		},
-	}
-}
-
 func (a *app) rotateCommand() *cobra.Command {
-	var finish, yes bool
+	var finish, force, yes bool
 	c := &cobra.Command{
 		Use: "rotate [--finish]", Short: "replace the cell's CA without downtime", Args: cli.ExactArgs(0),
 		Long: `Create a new CA. The cell trusts both, and every running server and client gets a new
 certificate within a minute. Other users get theirs with their next command.
 
---finish stops trusting the previous CA. It refuses while a server is down or has not renewed.
-Both steps can be repeated.`,
+--finish stops trusting the previous CA. It refuses while a server is down or has not renewed,
+and while a connected client has not. Both steps can be repeated.`,
 		Example: "  strake ca rotate\n  strake ca rotate --finish --yes",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if finish && !yes {
-				return errs.New(errs.InvalidArgument, "finish the rotation", "clients that have not connected since it began would lose access, and need a new token").WithHint("repeat with --yes")
+			if force && !finish {
+				return cli.Usagef("--force needs --finish")
 			}
-			return errs.Wrap(a.rotate(cmd.Context(), finish), "rotate the CA")
+			if finish && !yes {
+				return errs.New(errs.InvalidArgument, "finish the rotation", "clients that have not renewed since it began would lose access, and need a new token").WithHint("repeat with --yes")
+			}
+			return errs.Wrap(a.rotate(cmd.Context(), finish, force), "rotate the CA")
 		},
 	}
 	c.Flags().BoolVar(&finish, "finish", false, "stop trusting the previous CA")
+	c.Flags().BoolVar(&force, "force", false, "finish even if that cuts off connected clients")
 	c.Flags().BoolVar(&yes, "yes", false, "confirm that certificates of the previous CA stop working")
 	return c
 }
 
-func (a *app) rotate(ctx context.Context, finish bool) error {
+func (a *app) rotate(ctx context.Context, finish, force bool) error {
 	var wasRotating bool
 	rotate := func(ctx context.Context, meta *rpc.Meta) error {
 		before, err := pb.NewTrustClient(meta.Leader()).GetTrust(ctx, &pb.GetTrustRequest{})
@@ -157,8 +117,9 @@ func (a *app) rotate(ctx context.Context, finish bool) error {
 			return err
 		}
 		// Even if the leader has finished, the call is needed for servers that an earlier one missed.
-		wasRotating = !bytes.Equal(before.GetCas(), before.GetSigner())
-		_, err = pb.NewTrustClient(meta.LeaderWithin(callTimeout)).RotateCA(ctx, &pb.RotateCARequest{Finish: finish})
+		cas, _ := identity.ParseCertificates(before.GetCas()) // none with an outside CA
+		wasRotating = len(cas) > 1 && slices.ContainsFunc(cas[1:], identity.BuiltIn)
+		_, err = pb.NewTrustClient(meta.LeaderWithin(callTimeout)).RotateCA(ctx, &pb.RotateCARequest{Finish: finish, Force: force})
 		return err
 	}
 	renewOwn := func(ctx context.Context, meta *rpc.Meta) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"strake/client/admin"
 	"strake/ctl/internal/cli"
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
@@ -108,6 +109,9 @@ func (a *app) printCredentials(dirs ...string) error {
 		if err != nil {
 			return err
 		}
+		if err := c.Ignored(); err != nil {
+			a.Warnf("%v", err)
+		}
 		id := c.Identity()
 		list = append(list, summary{dir, id.String(), id.URI().String(), cli.OrEmpty(id.Tenants), identity.KeyID(c.Leaf()), c.Leaf().NotAfter, hasCA(dir)})
 	}
@@ -124,4 +128,15 @@ func (a *app) printCredentials(dirs ...string) error {
 func hasCA(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, ca.File))
 	return err == nil
+}
+
+// PrintRetired prints that a server was removed, and what became of its certificates.
+func PrintRetired(a *cli.App, server any, text string, r admin.Retired) error {
+	return a.Print(map[string]any{"removed": server, "revoked": cli.OrEmpty(r.Revoked), "warnings": cli.OrEmpty(r.Warnings)}, func(w io.Writer) {
+		fmt.Fprintln(w, text)
+		for _, key := range r.Revoked {
+			fmt.Fprintf(w, "revoked its key %s\n", key)
+		}
+		cli.PrintWarnings(w, r.Warnings)
+	})
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"io"
 	"os"
+	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -31,7 +33,7 @@ The keys are made here and never leave this machine. They go into a subdirectory
 func (a *app) loginCommand() *cobra.Command {
 	return a.joining(&cobra.Command{
 		Use: "login", Short: "get a user's credentials with a token",
-		Long:    "Get a user's credentials with a token from strake ca token.\n" + joinHelp,
+		Long:    "Get a user's credentials with a token from strake ca token. Later commands use the token's\ncell, unless --cell, STRAKE_CELL or the configuration file names one.\n" + joinHelp,
 		Example: "  strake login\n  strake login --token-file token.txt",
 	})
 }
@@ -67,7 +69,7 @@ func (a *app) joining(c *cobra.Command) *cobra.Command {
 	f.StringVar(&text, "token", "", "the token, or - for standard input")
 	f.StringVar(&file, "token-file", "", "file that holds the token")
 	f.StringVar(&name, "name", "", "name in the certificates, unless the token has one (default: the host's name)")
-	f.BoolVar(&replace, "yes", false, "replace existing credentials that belong to another CA")
+	f.BoolVar(&replace, "yes", false, "replace existing credentials of another name, tenant or CA")
 	c.MarkFlagsMutuallyExclusive("token", "token-file")
 	return c
 }
@@ -95,34 +97,83 @@ func (a *app) readToken(stdin io.Reader, text, file string) (ca.Token, error) {
 
 // join checks all that it can before it uses the token up.
 func (a *app) join(ctx context.Context, token ca.Token, name string, replace bool) error {
-	var dirs []string
+	var dirs, replaced []string
+	sameCA := map[string]bool{}
 	for _, role := range token.Roles.Each() {
 		dir, err := a.prepare(role)
 		if err != nil {
 			return err
 		}
-		if old, err := identity.Load(dir); err == nil && !replace && !old.Trusts(token.Pin) {
-			return errs.New(errs.AlreadyExists, "", "%s has the credentials of %s from another CA, which would be lost", dir, old.Identity()).
-				WithHint("name another directory with --credentials, or repeat with --yes")
+		old, err := replaceable(dir, token)
+		if err != nil && !replace {
+			return err
+		}
+		if sameCA[dir] = old != nil; old != nil && !replace {
+			replaced = append(replaced, old.Identity().URI().String())
 		}
 		dirs = append(dirs, dir)
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	joined, err := trust.Join(ctx, a.Program.Network, token, strings.ToLower(name))
+	joined, err := trust.JoinReplacing(ctx, a.Program.Network, token, strings.ToLower(name), replaced)
+	if errs.KindOf(err) == errs.Version && len(replaced) > 0 {
+		if token.Roles&(identity.Servers|identity.Node) == 0 {
+			return errReplace("the cell is too old to tell whether the token is for the holder of the credentials in %s", a.root())
+		}
+		joined, err = trust.Join(ctx, a.Program.Network, token, strings.ToLower(name)) // a machine rotates its key
+	}
 	if err != nil {
 		return err
 	}
 	for i, role := range token.Roles.Each() {
+		files := joined.Files[role]
+		if sameCA[dirs[i]] {
+			files.Revoked = nil // it may have lines that the cell does not know
+		}
 		if role == identity.Meta {
 			err = joined.Authority.Save(dirs[i])
+		} else if token.Roles&identity.Servers == 0 {
+			err = identity.WriteFile(filepath.Join(dirs[i], identity.CellFile), []byte(token.Addresses+"\n"))
 		}
-		if err = cmp.Or(err, joined.Files[role].Write(dirs[i])); err != nil {
+		if err = cmp.Or(err, files.Write(dirs[i])); err != nil {
 			return err
 		}
 	}
-	if !a.CellChosen() {
-		a.Infof("to use this cell: export STRAKE_CELL=%s", token.Addresses)
-	}
+	a.adviseAfterJoin(token, dirs)
 	return a.printCredentials(dirs...)
+}
+
+// replaceable returns the credentials in dir, or nil. It fails if dir has a key that is not
+// known to belong to the token's cell.
+func replaceable(dir string, token ca.Token) (*identity.Credentials, error) {
+	old, err := identity.Load(dir)
+	switch {
+	case err == nil && !old.Trusts(token.Pin):
+		return nil, errReplace("%s has the credentials of %s from another CA, which would be lost", dir, old.Identity())
+	case err != nil && checkUnused(dir, map[string][]byte{identity.KeyFile: nil, ca.File: nil}) != nil:
+		return nil, errReplace("%s has a key, which would be lost (%v)", dir, err)
+	}
+	return old, nil
+}
+
+func errReplace(format string, args ...any) error {
+	return errs.New(errs.AlreadyExists, "", format, args...).WithHint("name another directory with --credentials, or repeat with --yes")
+}
+
+// adviseAfterJoin says what would keep the next command from using the new credentials and their cell.
+func (a *app) adviseAfterJoin(token ca.Token, dirs []string) {
+	used, _ := identity.Locate(a.Config.Credentials, identity.ClientRoles()...)
+	inToken := func(address string) bool {
+		return slices.Contains(strings.Split(token.Addresses, ","), strings.TrimSpace(address))
+	}
+	switch {
+	case token.Roles&identity.Servers != 0:
+		if !a.CellChosen() {
+			a.Infof("to use this cell: export STRAKE_CELL=%s", token.Addresses)
+		}
+	case token.Roles != identity.Node && !slices.Contains(dirs, used):
+		a.Warnf("commands prefer the credentials in %s; to use the new ones: export %s=%s", used, identity.Variable, dirs[0])
+	case a.CellChosen() && filepath.Base(a.CellSource()) != identity.CellFile && !slices.ContainsFunc(strings.Split(a.Config.Cell, ","), inToken):
+		a.Infof("%s names the cell %s; if that is another one: export STRAKE_CELL=%s", a.CellSource(), a.Config.Cell, token.Addresses)
+	}
 }

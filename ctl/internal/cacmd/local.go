@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -124,10 +125,12 @@ any metadata server signs; the cell needs no quorum.`,
 			if err != nil && (from != "" || !errors.Is(err, errs.NotFound)) {
 				return err
 			}
+			var failed error
 			for _, dir := range dirs {
-				if err := a.renew(cmd.Context(), authority, dir); err != nil {
-					return errs.Wrap(err, "%s", dir)
-				}
+				failed = errors.Join(failed, errs.Wrap(a.renew(cmd.Context(), authority, dir, len(args) == 0 && from == ""), "%s", dir))
+			}
+			if failed != nil {
+				return failed
 			}
 			return a.printCredentials(dirs...)
 		},
@@ -136,8 +139,9 @@ any metadata server signs; the cell needs no quorum.`,
 	return c
 }
 
-// renew has the authority sign, or the cell if it is nil.
-func (a *app) renew(ctx context.Context, authority *ca.Authority, dir string) error {
+// renew has the authority sign, or the cell if it is nil. Credentials that lie beside the
+// authority may have missed its last rotation.
+func (a *app) renew(ctx context.Context, authority *ca.Authority, dir string, beside bool) error {
 	own, err := identity.Load(dir)
 	if err != nil {
 		return err
@@ -145,14 +149,18 @@ func (a *app) renew(ctx context.Context, authority *ca.Authority, dir string) er
 	if authority == nil {
 		return trust.Renew(ctx, a.Config.Cell, network.Policy{Network: a.Program.Network, Credentials: own}, slog.New(slog.DiscardHandler))
 	}
-	if !authority.Signed(own.Leaf()) {
+	missed := ca.MissedRotation(filepath.Join(a.root(), identity.Meta.String()), own.Leaf())
+	if missed && !beside && !authority.Signed(own.Leaf()) {
+		return errs.New(errs.InvalidArgument, "renew the certificate", "it missed the rotation of the CA").WithHint("replace it with `strake ca issue`, or with a token")
+	}
+	if !missed && !authority.Signed(own.Leaf()) {
 		return errs.New(errs.InvalidArgument, "renew the certificate", "another CA issued it").WithHint("name that CA's directory with --ca, or issue a new certificate")
 	}
 	cert, err := authority.Renew(own.Leaf())
 	if err != nil {
 		return err
 	}
-	return own.Update(identity.Files{CA: authority.Bundle(), Cert: cert})
+	return own.Update(identity.Files{CA: authority.BundleWith(own.CAs()), Cert: cert})
 }
 
 func (a *app) showCommand() *cobra.Command {

@@ -1,11 +1,14 @@
 package cacmd
 
 import (
+	"bytes"
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -15,9 +18,6 @@ import (
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 )
-
-// serviceUser runs the daemons under systemd.
-const serviceUser = "strake"
 
 // prepare creates the directory for a role's credentials and checks that it can be written.
 // In the system's directory, a daemon's credentials belong to the service user.
@@ -30,7 +30,12 @@ func (a *app) prepare(role identity.Role) (string, error) {
 	if identity.Present(root) { // Find would not look further
 		return "", errs.New(errs.AlreadyExists, "", "%s holds a single certificate, not one directory per role", root).WithHint("name another directory with --credentials")
 	}
-	err := os.MkdirAll(root, 0o755)
+	var err error
+	if root == identity.SystemDir {
+		err = identity.MkdirPublic(root)
+	} else {
+		err = os.MkdirAll(root, 0o755)
+	}
 	if err == nil {
 		err = os.Mkdir(dir, 0o700)
 	}
@@ -44,7 +49,7 @@ func (a *app) prepare(role identity.Role) (string, error) {
 }
 
 func giveToService(dir string) error {
-	u, err := user.Lookup(serviceUser)
+	u, err := user.Lookup(identity.ServiceUser)
 	if err != nil {
 		return nil // the daemons run as root
 	}
@@ -64,6 +69,9 @@ func (a *app) existing(args []string) (dirs []string, err error) {
 			if dir := filepath.Join(root, name); identity.Present(dir) {
 				dirs = append(dirs, dir)
 			}
+		}
+		if found, _ := identity.Locate(root, (identity.Insecure - 1).Each()...); len(dirs) == before && found != "" {
+			return nil, errs.New(errs.PermissionDenied, "", "user %d has no permission to read the credentials in %s", os.Geteuid(), found).WithHint("run the command as their owner, or with sudo")
 		}
 		if len(dirs) == before {
 			return nil, errs.New(errs.NotFound, "", "no credentials in %s", root).WithHint("get some with `strake login`, or name their directory")
@@ -90,6 +98,9 @@ func (a *app) authority(dir string) (*ca.Authority, error) {
 // issue writes new credentials into dir. A metadata server also gets the CA.
 func issue(authority *ca.Authority, r ca.Request, dir string) error {
 	files, err := authority.Issue(r)
+	if err == nil {
+		err = checkUnused(dir, map[string][]byte{identity.KeyFile: nil, identity.CAFile: files.CA, ca.File: authority.Encode()})
+	}
 	if err == nil && r.Role == identity.Meta {
 		err = authority.Save(dir)
 	}
@@ -97,4 +108,19 @@ func issue(authority *ca.Authority, r ca.Request, dir string) error {
 		return err
 	}
 	return files.Write(dir)
+}
+
+// checkUnused refuses a directory that has one of some files with other contents.
+func checkUnused(dir string, files map[string][]byte) error {
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		path := filepath.Join(dir, name)
+		old, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrPermission) {
+			return errs.As(err, errs.PermissionDenied, "")
+		}
+		if len(old) > 0 && !bytes.Equal(old, files[name]) {
+			return errs.New(errs.AlreadyExists, "", "%s exists, and would be replaced", path).WithHint("move it away, or choose another directory")
+		}
+	}
+	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/internal/cacmd"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -56,7 +57,7 @@ func (a *app) changeServer(ctx context.Context, cell *client.Cell, id uint64, ch
 }
 
 func (a *app) serverRemove() *cobra.Command {
-	var yes bool
+	var yes, keep bool
 	c := a.numbered("rm", "server", "remove a server that is down and holds no shards", "  strake server rm 3 --yes",
 		func(ctx context.Context, cell *client.Cell, id uint64) error {
 			s, err := findServer(ctx, cell, id)
@@ -68,14 +69,16 @@ func (a *app) serverRemove() *cobra.Command {
 					return err
 				}
 				return errs.New(errs.InvalidArgument, "remove server "+strconv.FormatUint(id, 10), "%s with %s would be removed; it could only rejoin as a new server", s.Address, layout.CountText(len(s.Devices), "device", "devices")).
-					WithHint("add --yes to remove it")
+					WithHint("add --yes to remove it; in a cell with TLS that also revokes its key, unless you give --keep-certificate")
 			}
-			if err := cell.RemoveServer(ctx, id); err != nil {
+			retired, err := cell.RetireServer(ctx, id, !keep)
+			if err != nil {
 				return err
 			}
-			return a.Print(map[string]any{"removed": id}, func(w io.Writer) { fmt.Fprintf(w, "server %d removed\n", id) })
+			return cacmd.PrintRetired(a.App, id, fmt.Sprintf("server %d removed", id), retired)
 		})
 	c.Flags().BoolVar(&yes, "yes", false, "confirm the operation")
+	c.Flags().BoolVar(&keep, "keep-certificate", false, "do not revoke its key, so that the machine can rejoin without a token")
 	return c
 }
 

@@ -43,6 +43,9 @@ type App struct {
 	Exit     int                 // set by a verb that ends with something else than 0 (status)
 	bars     bars                // on the terminal
 
+	login  agentLogin
+	hidden error // why the daemon may not read its credentials
+
 	WaitForServers bool // set by a verb whose reads wait out an outage
 
 	checks map[*cobra.Command]func(*slog.Logger) error // of the daemons' settings
@@ -85,7 +88,7 @@ func (a *App) execute(ctx context.Context, root *cobra.Command, args []string) i
 		a.PrintError(asUsage(err, cmd.CommandPath()), a.JSON() || asksJSON(args))
 		return ExitUsage
 	}
-	a.PrintError(nameSignal(ctx, err), a.JSON() || asksJSON(args))
+	a.PrintError(nameSignal(ctx, a.explainCredentials(err)), a.JSON() || asksJSON(args))
 	return ExitFailed
 }
 

@@ -56,6 +56,7 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	if err := c.chooseSecurity(cmd.Flags(), getenv, values); err != nil {
 		return c, err
 	}
+	c.recallCell(cmd)
 	for _, section := range daemonSections {
 		daemon := daemonOf(cmd.Root(), section)
 		if daemon == nil {
@@ -147,7 +148,7 @@ func (c *config) chooseSecurity(flags *pflag.FlagSet, getenv func(string) string
 	return errs.As(err, errs.InvalidArgument, "read trusted-fabric from %s", c.from["trusted-fabric"])
 }
 
-// CellChosen reports whether a flag, a variable or the configuration file names the cell.
+// CellChosen reports whether a flag, a variable, the configuration file or a login names the cell.
 func (a *App) CellChosen() bool { return a.Config.from["cell"] != "default" }
 
 // VariableOf is the variable of a daemon's flag.

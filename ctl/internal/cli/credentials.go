@@ -2,11 +2,15 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 
+	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
 	"strake/client"
@@ -31,9 +35,59 @@ func (a *App) ServerPolicy(role identity.Role, insecure bool) (network.Policy, e
 	if own != nil && !slices.Contains(roles, own.Identity().Role) {
 		return network.Policy{}, wrongRole(own, role)
 	}
+	if _, hidden := identity.Locate(a.Config.Credentials, role); own == nil && hidden != "" {
+		a.hidden = errHidden(hidden).WithHint("as root: chmod 755 %s %s && chown -R %d %s", filepath.Dir(filepath.Dir(hidden)), filepath.Dir(hidden), os.Geteuid(), hidden)
+		a.Logger().Warn("starting without TLS", "err", a.hidden, "hint", errs.HintOf(a.hidden))
+	}
 	a.own = &client.Credentials{Files: own, Optional: insecure && role != identity.Node, OptionalOnLoopback: a.Config.Credentials == "" && role == identity.Node}
 	return network.Policy{Network: a.Program.Network, Credentials: own, Insecure: insecure, TrustedFabric: a.Config.TrustedFabric}, nil
 }
+
+func errHidden(dir string) *errs.Error {
+	return errs.New(errs.PermissionDenied, "", "user %d has no permission to read the credentials in %s", os.Geteuid(), dir)
+}
+
+// explainCredentials adds the reason to an error that comes of having no credentials.
+func (a *App) explainCredentials(err error) error {
+	var cause error
+	switch none := identity.PresentedNone(err); {
+	case a.hidden != nil && (none || strings.Contains(errs.HintOf(err), network.InsecureFlag)):
+		cause = a.hidden
+	case !none || a.own != nil:
+	case a.login.err != nil:
+		return errs.New(errs.KindOf(err), "", "%v: %v", err, a.login.err).WithHint("ask an administrator for a token, and run: strake login")
+	default:
+		cause = identity.OtherRole(a.Config.Credentials, identity.ClientRoles()...)
+		if _, hidden := identity.Locate(a.Config.Credentials, identity.ClientRoles()...); hidden != "" {
+			cause = errHidden(hidden).WithHint("run the command with sudo, or get your own with a token and `strake login`")
+		}
+	}
+	if cause == nil {
+		return err
+	}
+	return errs.As(cause, errs.KindOf(err), "%v", err)
+}
+
+// recallCell replaces the default cell by the one that `strake login` has saved with the
+// credentials in use. Servers go by their own settings alone.
+func (c *config) recallCell(cmd *cobra.Command) {
+	isServer := func(noun string) bool { return daemonOf(cmd.Root(), noun) == cmd }
+	if c.from["cell"] != "default" || slices.ContainsFunc([]string{"meta", "chunkd"}, isServer) {
+		return
+	}
+	dir, _ := identity.Locate(c.Credentials, identity.ClientRoles()...)
+	if dir == "" {
+		return
+	}
+	path := filepath.Join(dir, identity.CellFile)
+	text, _ := os.ReadFile(path) // it is optional
+	if cell := strings.TrimSpace(plainText(text)); cell != "" {
+		c.Cell, c.all["cell"], c.from["cell"] = cell, cell, path
+	}
+}
+
+// CellSource says what has chosen the cell: a flag, a variable, a file or "default".
+func (a *App) CellSource() string { return a.Config.from["cell"] }
 
 func wrongRole(own *identity.Credentials, want identity.Role) error {
 	return errs.New(errs.PermissionDenied, "use the credentials in "+own.Dir(), "they are those of %s, and this server needs the role %s", own.Identity(), want).
@@ -43,7 +97,7 @@ func wrongRole(own *identity.Credentials, want identity.Role) error {
 // ClientPolicy returns the policy of a command that calls servers without package client.
 func (a *App) ClientPolicy() (network.Policy, error) {
 	own, err := identity.Find(a.Config.Credentials, identity.ClientRoles()...)
-	return network.Policy{Network: a.Program.Network, Credentials: own, PlainLoopback: a.Config.Credentials == ""}, err
+	return network.Policy{Network: a.Program.Network, Credentials: cmp.Or(own, a.FromAgent()), PlainLoopback: a.Config.Credentials == ""}, err
 }
 
 // ReadText reads at most limit bytes, however an editor saved them. From a terminal it

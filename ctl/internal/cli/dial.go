@@ -58,8 +58,12 @@ func (a *App) fleet() (etcd discovery.Address, fleet bool, err error) {
 
 // ClientConfig returns the configuration of a client of the chosen cell.
 func (a *App) ClientConfig() client.Config {
+	own := a.own
+	if files := a.FromAgent(); files != nil {
+		own = &client.Credentials{Files: files}
+	}
 	return client.Config{Addresses: a.Config.Cell, Network: a.Program.Network, Tenant: a.Config.Tenant, Job: a.Config.Job, Class: a.Config.ProcessClass(),
-		Credentials: a.own, CredentialsDir: a.Config.Credentials, TrustedFabric: a.Config.TrustedFabric}
+		Credentials: own, CredentialsDir: a.Config.Credentials, TrustedFabric: a.Config.TrustedFabric}
 }
 
 // WithCell dials the cell, runs f and closes.

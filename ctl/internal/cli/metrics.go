@@ -41,7 +41,7 @@ func (a *App) WithMetrics(c *cobra.Command) *cobra.Command {
 // ListenOnLoopback is telemetry.Listen for verbs that lack the flag which its refusal of
 // other addresses recommends.
 func ListenOnLoopback(ctx context.Context, address string, log *slog.Logger, roles ...prometheus.Collector) (*telemetry.Endpoint, error) {
-	e, err := telemetry.Listen(ctx, network.Policy{}, address, log, roles...)
+	e, err := telemetry.ListenAmongTenants(ctx, network.Policy{}, address, log, roles...)
 	if errs.KindOf(err) == errs.PermissionDenied {
 		err = errs.New(errs.PermissionDenied, "serve metrics at "+address, "this command listens on loopback only").WithHint("use --metrics 127.0.0.1:PORT")
 	}

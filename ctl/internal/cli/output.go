@@ -80,6 +80,9 @@ func (a *App) Infof(format string, args ...any) {
 	}
 }
 
+// Warnf prints a warning on standard error, unless the output is JSON.
+func (a *App) Warnf(format string, args ...any) { a.Infof("warning: "+format, args...) }
+
 // PrintWarnings prints each warning as a paragraph.
 func PrintWarnings(w io.Writer, warnings []string) {
 	for _, text := range warnings {

@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -62,3 +64,21 @@ func (s Size) NoteRounding(w io.Writer) {
 		fmt.Fprintf(w, "size rounded up from %d to %d bytes, a multiple of 4 KiB\n", int64(s), n)
 	}
 }
+
+// Percent is a flag for a whole percentage, with or without its sign.
+type Percent uint32
+
+// Set implements pflag.Value.
+func (p *Percent) Set(text string) error {
+	n, err := strconv.ParseUint(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(text), "%")), 10, 32)
+	if err != nil || n > 100 {
+		return errors.New("expected a whole percentage up to 100, such as 50%")
+	}
+	*p = Percent(n)
+	return nil
+}
+
+func (p *Percent) String() string { return strconv.Itoa(int(*p)) }
+
+// Type implements pflag.Value.
+func (*Percent) Type() string { return "percent" }

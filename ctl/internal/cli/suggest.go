@@ -1,6 +1,11 @@
 package cli
 
-import "strings"
+import (
+	"slices"
+	"strings"
+
+	"strake/internal/errs"
+)
 
 // closest returns the names that typed most likely stands for: those that it abbreviates,
 // or else those within the fewest edits, if that is few for its length.
@@ -49,4 +54,27 @@ func editDistance(a, b string) int {
 // didYouMean phrases one or more suggestions as a hint.
 func didYouMean(suggestions []string) string {
 	return "did you mean " + strings.Join(suggestions, " or ") + "?"
+}
+
+// CheckTenants refuses a name that is no tenant but one typing error away from one, and warns of
+// other names that are none. Those are allowed, because a tenant works without being created.
+func (a *App) CheckTenants(names, existing []string, consequence string) error {
+	for _, name := range names {
+		if slices.Contains(existing, name) {
+			continue
+		}
+		if i := slices.IndexFunc(existing, func(meant string) bool { return mistyped(name, meant) }); i >= 0 {
+			return errs.New(errs.NotFound, "", "there is no tenant %s", name).
+				WithHint("did you mean %s? Otherwise run first: strake tenant create %s", existing[i], name)
+		}
+		a.Warnf("there is no tenant %s; %s. Check the name, or run: strake tenant create %[1]s", name, consequence)
+	}
+	return nil
+}
+
+// mistyped is false for short names, and for those of a series such as team-a and team-b.
+func mistyped(name, meant string) bool {
+	n := len(name)
+	series := n > 0 && n == len(meant) && (name[1:] == meant[1:] || name[:n-1] == meant[:n-1]) || strings.ContainsAny(name+meant, "0123456789")
+	return len(meant) > 4 && !series && editDistance(name, meant) == 1
 }

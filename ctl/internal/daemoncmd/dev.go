@@ -94,7 +94,7 @@ func (a *app) dev(ctx context.Context, o devcell.Options, consoleAt string) (err
 		return errors.Join(err, cell.Stop())
 	}
 	err = a.Print(map[string]any{"cell": cell.Address, "dir": o.Dir, "chunk_servers": o.Chunkds, "metrics": cell.Metrics.URL(), "agent": cell.Socket, "console": web.URL()},
-		func(w io.Writer) { devHelp(w, o, cell.Address, cell.Metrics.URL(), web.URL()) })
+		func(w io.Writer) { a.devHelp(w, o, cell.Address, cell.Metrics.URL(), web.URL()) })
 	if err == nil {
 		select {
 		case <-ctx.Done():
@@ -134,9 +134,9 @@ func (a *app) devLogger(verbose bool) *slog.Logger {
 }
 
 // devHelp says what to try.
-func devHelp(w io.Writer, o devcell.Options, address, metrics, web string) {
+func (a *app) devHelp(w io.Writer, o devcell.Options, address, metrics, web string) {
 	cell := ""
-	if address != cli.DefaultCell {
+	if address != cli.DefaultCell || address != a.Config.Cell {
 		cell = " --cell " + address
 	}
 	fmt.Fprintf(w, "the cell is up at %s: a metadata server and %d chunk servers, data in %s\n", address, o.Chunkds, o.Dir)

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/internal/cacmd"
 	"strake/ctl/internal/cli"
 	"strake/internal/discovery"
 	"strake/internal/errs"
@@ -99,27 +100,38 @@ func (a *app) applyMetaFlags(cfg *meta.Config, shardLength cli.Size, peers strin
 }
 
 func (a *app) metaAdd() *cobra.Command {
-	return a.memberVerb("add ADDRESS", "add a running, empty metadata server to the cell", "added",
+	return a.memberVerb("add ADDRESS", "add a running, empty metadata server to the cell",
 		"  strake meta serve --dir /var/lib/strake/meta --listen d:7400 --peers a:7400\n  strake meta add d:7400",
-		(*client.Cell).AddMember)
+		func(ctx context.Context, cell *client.Cell, address string) error {
+			if err := cell.AddMember(ctx, address); err != nil {
+				return err
+			}
+			return a.Print(map[string]any{"added": address}, func(w io.Writer) { fmt.Fprintln(w, "added", address) })
+		})
 }
 
 func (a *app) metaRemove() *cobra.Command {
-	return a.memberVerb("rm ADDRESS", "remove a metadata server from the cell", "removed",
-		"  strake meta rm b:7400", (*client.Cell).RemoveMember)
+	var revoke bool
+	c := a.memberVerb("rm ADDRESS", "remove a metadata server from the cell", "  strake meta rm b:7400 --revoke",
+		func(ctx context.Context, cell *client.Cell, address string) error {
+			retired, err := cell.RetireMember(ctx, address, revoke)
+			if err != nil {
+				return err
+			}
+			return cacmd.PrintRetired(a.App, address, "removed "+address, retired)
+		})
+	c.Flags().BoolVar(&revoke, "revoke", false, "also revoke its key; leave this out if it will rejoin with an empty directory")
+	return c
 }
 
-func (a *app) memberVerb(use, short, done, example string, do func(*client.Cell, context.Context, string) error) *cobra.Command {
+func (a *app) memberVerb(use, short, example string, do func(context.Context, *client.Cell, string) error) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Args: cli.ExactArgs(1), Example: example,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.WithCell(cmd.Context(), func(ctx context.Context, cell *client.Cell) error {
 				ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 				defer cancel()
-				if err := do(cell, ctx, args[0]); err != nil {
-					return err
-				}
-				return a.Print(map[string]any{done: args[0]}, func(w io.Writer) { fmt.Fprintf(w, "%s %s\n", done, args[0]) })
+				return do(ctx, cell, args[0])
 			})
 		},
 	}

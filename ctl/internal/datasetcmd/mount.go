@@ -66,7 +66,7 @@ func (a *app) mountCommand() *cobra.Command {
 				return err
 			}
 			if o.dir = args[1]; !cmd.Flags().Changed("allow-other") {
-				o.allowOther = os.Geteuid() == 0
+				o.allowOther = os.Geteuid() == 0 && user == ""
 			}
 			if !o.foreground && !cli.InBackground() {
 				return a.StartBackground(cmd.Context())
@@ -78,7 +78,7 @@ func (a *app) mountCommand() *cobra.Command {
 	f.BoolVar(&o.foreground, "foreground", false, "keep running until the dataset is unmounted; a signal unmounts it")
 	f.StringVar(&user, "user", "", "UID:GID[,GID...]: root mounts for this user, who owns the files and whose rights and tenant apply")
 	f.BoolVar(&o.direct, "direct", false, "read from the cell even if an agent is running")
-	f.BoolVar(&o.allowOther, "allow-other", false, "let other users read the files whose modes permit it (default: only if root mounts)")
+	f.BoolVar(&o.allowOther, "allow-other", false, "let other users read the files whose modes permit it (default: only if root mounts without --user)")
 	f.StringVar(&o.class, "class", "", "class of its reads (default: the volume's)")
 	f.DurationVar(&o.timeout, "io-timeout", 0, "fail the mounting, or a read, once it has waited this long (default: wait)")
 	cli.JobFlag(c)
@@ -146,8 +146,10 @@ func (a *app) serve(ctx context.Context, d *dataset.Dataset, o mountOptions, res
 	source := path.Join(result.Name, result.Path)
 	log := a.Logger().With("dataset", o.name)
 	var m *mount.Mount
+	ownerOnly := o.user.ids != nil && !o.allowOther
 	err := o.user.asRoot(func() (err error) {
-		m, err = mount.Start(d, o.dir, mount.Options{Name: source, Root: o.root, Timeout: o.timeout, AllowOther: o.allowOther, Logger: log})
+		m, err = mount.Start(d, o.dir, mount.Options{Name: source, Root: o.root, Timeout: o.timeout,
+			AllowOther: o.allowOther || ownerOnly, OwnerOnly: ownerOnly, Logger: log})
 		return err
 	})
 	if err != nil {

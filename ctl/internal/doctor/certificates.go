@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"time"
 
 	"strake/internal/errs"
@@ -39,6 +40,7 @@ func (e *Exam) checkCertificates(ctx context.Context, f *findings) {
 			dir := filepath.Join(root, role)
 			if _, err := os.Stat(filepath.Join(dir, identity.CertFile)); !errors.Is(err, fs.ErrNotExist) {
 				e.checkCredentials(f, dir)
+				e.checkServiceAccess(f, Role(role), dir)
 				present = append(present, role)
 			}
 		}
@@ -56,7 +58,7 @@ func (e *Exam) checkCertificates(ctx context.Context, f *findings) {
 		}
 	}
 	if len(f.list) == 0 {
-		f.add(OK, "there are no credentials, so only a cell without TLS can be used")
+		f.add(OK, "there are no credentials, so only a cell without TLS can be used, or one whose agent maps this user to a tenant")
 	}
 }
 
@@ -68,6 +70,9 @@ func (e *Exam) checkCredentials(f *findings, dir string) {
 	} else if err != nil {
 		f.add(Problem, "%v", err).fix("%s", cmp.Or(errs.HintOf(err), "replace them with `strake server join` or `strake login`"))
 		return
+	}
+	if err := own.Ignored(); err != nil {
+		f.add(Problem, "%v", err).fix("%s", errs.HintOf(err))
 	}
 	now, leaf := e.Now(), own.Leaf()
 	var chain []*x509.Certificate
@@ -94,4 +99,29 @@ func (e *Exam) checkCredentials(f *findings, dir string) {
 	if last.NotAfter.Sub(now) < caNotice {
 		f.add(Warning, "the CA in %s is valid only until %s", dir, last.NotAfter.UTC().Format(time.DateOnly)).fix("strake ca rotate")
 	}
+}
+
+// checkServiceAccess checks that the units' user can read the system's credentials for a daemon.
+func (e *Exam) checkServiceAccess(f *findings, role Role, dir string) {
+	root, running := filepath.Dir(dir), slices.ContainsFunc(e.with(role), func(s Service) bool { return s.PID != 0 })
+	if e.ServiceUser == 0 || role.Unit() == "" || running || root != e.Root+identity.SystemDir {
+		return
+	}
+	for _, path := range []string{filepath.Dir(root), root, dir, filepath.Join(dir, identity.KeyFile), filepath.Join(dir, identity.CertFile), filepath.Join(dir, identity.CAFile)} {
+		if info, err := os.Stat(path); err == nil && !mayRead(e.ServiceUser, info) {
+			f.add(Problem, "%s runs as the user %s, who may not read %s", role.Unit(), identity.ServiceUser, path).
+				fix("chmod 755 %s %s && chown -R %s %s", filepath.Dir(root), root, identity.ServiceUser, dir)
+			return
+		}
+	}
+}
+
+// mayRead reports whether a user may read a file or enter a directory. It assumes that the user
+// is in the file's group, unless that is root's.
+func mayRead(user int, info fs.FileInfo) bool {
+	need, owner := fs.FileMode(0o4), info.Sys().(*syscall.Stat_t)
+	if info.IsDir() {
+		need = 0o1
+	}
+	return int(owner.Uid) == user || info.Mode()&need != 0 || owner.Gid != 0 && info.Mode()&(need<<3) != 0
 }

@@ -75,7 +75,7 @@ It exits with 1 if it finds a problem. Warnings count only with --strict.`,
 
 // examine runs the checks.
 func (a *app) examine(cmd *cobra.Command, o options) (*doctor.Exam, report, error) {
-	e := &doctor.Exam{Machine: doctor.ThisMachine(), Version: a.Program.Version, Credentials: a.credentialDirs()}
+	e := &doctor.Exam{Machine: doctor.ThisMachine(), Version: a.Program.Version, Credentials: identity.Roots(a.Config.Credentials)}
 	services, notes, err := a.services(cmd, e.Machine, o)
 	if err != nil {
 		return nil, report{}, err
@@ -101,17 +101,6 @@ func (a *app) examine(cmd *cobra.Command, o options) (*doctor.Exam, report, erro
 	return e, r, context.Cause(cmd.Context())
 }
 
-// credentialDirs returns the directories in which commands and daemons look for credentials.
-func (a *app) credentialDirs() []string {
-	switch dir := a.Config.Credentials; {
-	case strings.EqualFold(dir, identity.None):
-		return nil
-	case dir != "":
-		return []string{dir}
-	}
-	return slices.Compact([]string{identity.OwnDir(), identity.SystemDir})
-}
-
 // policy is that of a client. A server that has only its own credentials uses those.
 func (a *app) policy() (network.Policy, error) {
 	own, err := identity.Find(a.Config.Credentials, append(identity.ClientRoles(), identity.Chunk, identity.Meta)...)
@@ -128,6 +117,9 @@ func (a *app) askCell(ctx context.Context, o options) doctor.Cell {
 	case err != nil:
 		cell.Skipped = err
 	default:
+		if policy.Credentials == nil {
+			policy.Credentials = a.FromAgent()
+		}
 		cell = doctor.AskCell(ctx, a.Config.Cell, policy)
 	}
 	cell.Chosen = o.badConfig == nil && a.CellChosen()

@@ -43,6 +43,7 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 				if !cmd.Flags().Changed("tenant") {
 					r.Tenant = cmp.Or(cell.Tenant(), r.Tenant)
 				}
+				r.Job = unusedJob(ctx, cell, r)
 				got, err := cell.Reserve(ctx, r, dry)
 				if err != nil {
 					return err
@@ -63,6 +64,21 @@ writes include parity. Repeating the same request for the same job succeeds.`,
 	f.DurationVar(&r.TTL, "ttl", time.Hour, "time until the reservation expires unless it is renewed")
 	f.BoolVar(&dry, "dry-run", false, "report whether it would fit, without reserving")
 	return c
+}
+
+// unusedJob returns the job's name, with its tenant in front if another tenant has the bare name
+// or an earlier request had to do so. Clients name the job alike either way.
+func unusedJob(ctx context.Context, cell *client.Cell, want client.Reservation) string {
+	full, name := qos.JobName(want.Tenant, want.Job), want.Job
+	list, _, _ := cell.Reservations(ctx, "") // Reserve reports an outage
+	for _, r := range list {
+		if r.Job == want.Job && r.Tenant == cmp.Or(want.Tenant, layout.DefaultTenant) {
+			return want.Job
+		} else if r.Job == want.Job || r.Job == full {
+			name = full
+		}
+	}
+	return name
 }
 
 // checkRate calls a rate that no cell would reserve wrong usage.

@@ -19,8 +19,9 @@ func (a *app) audit() *cobra.Command {
 	var q client.AuditQuery
 	c := &cobra.Command{
 		Use: "audit", Short: "show who made administrative calls, and with what result", Args: cli.ExactArgs(0),
-		Long: `Show the audit log: administrative calls to the metadata service, and refused calls of any kind.
-A tenant sees only its own. The cell keeps the newest 1,000 successful and 1,000 failed calls of
+		Long: `Show the audit log: administrative calls to the metadata service, opens that can overwrite
+data, and refused calls of any kind. A tenant sees its own, and what administrators did to it.
+The cell keeps the newest 1,000 successful and 1,000 failed calls of
 each tenant, and ten times as many of each role. To archive the log, poll it with --after.`,
 		Example: "  strake audit\n  strake audit --tenant vision --failed\n  strake audit --after 4711 --most 1000 -o json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -40,7 +41,7 @@ each tenant, and ten times as many of each role. To archive the log, poll it wit
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&q.Tenant, "tenant", "", "show only calls made as this tenant")
+	f.StringVar(&q.Tenant, "tenant", "", "show only calls that were made as this tenant or concern it")
 	f.BoolVar(&q.Failed, "failed", false, "show only calls that failed or were refused")
 	f.Uint64Var(&q.After, "after", 0, "show the entries after this ID instead of the newest; 0 starts at the oldest")
 	f.Uint32Var(&q.Most, "most", 50, "number of entries to show")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -33,6 +34,7 @@ type settings struct {
 	quotaBytes, quotaStored, limit cli.Size
 	quotaVolumes                   uint64
 	limitOps                       int64
+	quotaBandwidth                 cli.Percent
 	classes                        []string
 }
 
@@ -47,6 +49,7 @@ func (s *settings) add(f *pflag.FlagSet) {
 	f.Var(&s.quotaBytes, "quota-bytes", "maximum sum of the sizes of its volumes")
 	f.Var(&s.quotaStored, "quota-stored", "maximum stored bytes, including parity, snapshots and removed volumes")
 	f.Uint64Var(&s.quotaVolumes, "quota-volumes", 0, "maximum number of volumes")
+	f.Var(&s.quotaBandwidth, "quota-bandwidth", "part of the cell's capacity that its jobs may reserve (default, or 0: half of what others have not)")
 	f.Var(&s.limit, "limit", "maximum bytes per second")
 	f.Int64Var(&s.limitOps, "limit-iops", 0, "maximum operations per second")
 	f.StringSliceVar(&s.classes, "classes", nil, `classes that it may use, its default first; "" allows all`)
@@ -57,8 +60,8 @@ func (s *settings) change(f *pflag.FlagSet) client.TenantChange {
 	classes := strings.Fields(strings.Join(s.classes, " "))
 	return client.TenantChange{
 		QuotaBytes: given(f, "quota-bytes", uint64(s.quotaBytes)), QuotaVolumes: given(f, "quota-volumes", s.quotaVolumes),
-		QuotaStored: given(f, "quota-stored", uint64(s.quotaStored)),
-		LimitBytes:  given(f, "limit", int64(s.limit)), LimitOps: given(f, "limit-iops", s.limitOps), Classes: given(f, "classes", classes),
+		QuotaStored: given(f, "quota-stored", uint64(s.quotaStored)), QuotaBandwidth: given(f, "quota-bandwidth", uint32(s.quotaBandwidth)),
+		LimitBytes: given(f, "limit", int64(s.limit)), LimitOps: given(f, "limit-iops", s.limitOps), Classes: given(f, "classes", classes),
 	}
 }
 
@@ -85,7 +88,7 @@ func (a *app) withTenant(ctx context.Context, name string, f func(context.Contex
 				{"charged", chargedText(t) + ", which leaves out garbage"},
 				{"  live volumes", layout.SizeText(t.Charged.Live)}, {"  snapshots", layout.SizeText(t.Charged.Snapshots)},
 				{"  removed volumes", layout.SizeText(t.Charged.Removed)}, {"  checkpoints", layout.SizeText(t.Charged.Checkpoints)},
-				{"rate limit", limitText(t)}, {"classes", classesText(t)}})
+				{"rate limit", limitText(t)}, {"classes", classesText(t)}, {"may reserve", bandwidthText(t)}})
 			if t.StoredLimit > 0 && t.Charged.Total >= t.StoredLimit {
 				cli.PrintWarnings(w, []string{"it is charged its limit or more: nothing is deleted, but new volumes, snapshots and imports are refused, and past a stored quota also writes"})
 			}
@@ -101,12 +104,26 @@ func (a *app) create() *cobra.Command {
 		Example: "  strake tenant create vision --quota-bytes 100TiB --quota-stored 200TiB --quota-volumes 5000 --limit 20GiB",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.withTenant(cmd.Context(), args[0], func(ctx context.Context, cell *client.Cell) (client.TenantInfo, error) {
-				return cell.CreateTenant(ctx, args[0], s.change(cmd.Flags()))
+				t, err := cell.CreateTenant(ctx, args[0], s.change(cmd.Flags()))
+				if err == nil && t.Volumes == 0 {
+					a.warnOfShares(ctx, cell, t.Name)
+				}
+				return t, err
 			})
 		},
 	}
 	s.add(c.Flags())
 	return c
+}
+
+// warnOfShares names the tags that were shared with a name before it was a tenant's, perhaps by mistake.
+func (a *app) warnOfShares(ctx context.Context, cell *client.Cell, name string) {
+	shares, _ := cell.SharedTags(ctx) // the tenant exists either way
+	for _, s := range shares {
+		if slices.Contains(s.With, name) {
+			a.Warnf("%s is already shared with this name; if that was a mistake: strake tag unshare %[1]s %s", s.Tag.Name, name)
+		}
+	}
 }
 
 func (a *app) set() *cobra.Command {
@@ -118,7 +135,7 @@ func (a *app) set() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			change := s.change(cmd.Flags())
 			if change == (client.TenantChange{}) {
-				return cli.Usagef("nothing to change: give --quota-bytes, --quota-stored, --quota-volumes, --limit, --limit-iops or --classes")
+				return cli.Usagef("nothing to change: give --quota-bytes, --quota-stored, --quota-volumes, --quota-bandwidth, --limit, --limit-iops or --classes")
 			}
 			return a.withTenant(cmd.Context(), args[0], func(ctx context.Context, cell *client.Cell) (client.TenantInfo, error) {
 				return cell.SetTenant(ctx, args[0], change)
@@ -173,7 +190,7 @@ func (a *app) remove() *cobra.Command {
 					return err
 				}
 				if !yes {
-					return errs.New(errs.InvalidArgument, "remove tenant "+t.Name, "its quotas and limits would be lost, and its certificates would stop working").
+					return errs.New(errs.InvalidArgument, "remove tenant "+t.Name, "its quotas, limits, reservations and the tags shared with it would be lost, and its certificates would stop working for good").
 						WithHint("add --yes to remove it")
 				}
 				if err := cell.RemoveTenant(ctx, t.Name); err != nil {
@@ -212,3 +229,10 @@ func limitText(t client.TenantInfo) string {
 }
 
 func classesText(t client.TenantInfo) string { return cmp.Or(strings.Join(t.Classes, ","), "all") }
+
+func bandwidthText(t client.TenantInfo) string {
+	if t.QuotaBandwidth == 0 {
+		return "half of the bandwidth that others have not"
+	}
+	return fmt.Sprintf("%d %% of the bandwidth", t.QuotaBandwidth)
+}

@@ -13,6 +13,7 @@ import (
 	"strake/client"
 	"strake/client/admin"
 	"strake/ctl/internal/cli"
+	"strake/internal/errs"
 	"strake/internal/layout"
 )
 
@@ -31,11 +32,33 @@ only tags of volumes that never held anything private.`,
 			if all {
 				args = append(args, admin.AllTenants)
 			}
-			return a.changeShare(cmd.Context(), "share tag", args, (*client.Cell).ShareTag)
+			return a.changeShare(cmd.Context(), "share tag", args, a.shareChecked)
 		},
 	}
 	c.Flags().BoolVar(&all, "all", false, "share it with every tenant, including future ones")
 	return c
+}
+
+// shareChecked shares a tag after looking for misspelled recipients, if the caller may list tenants.
+func (a *app) shareChecked(cell *client.Cell, ctx context.Context, tag string, with ...string) (client.SharedTag, error) {
+	switch {
+	case slices.Contains(with, admin.AllTenants):
+	case cell.Tenant() != "":
+		a.Infof("check the spelling: the cell does not tell you which tenants exist, and whoever gets such a name can read the tag")
+	default:
+		tenants, err := cell.Tenants(ctx)
+		var existing []string
+		for _, t := range tenants {
+			existing = append(existing, t.Name)
+		}
+		if err == nil {
+			err = a.CheckTenants(with, existing, "whoever gets that name can read the tag")
+		}
+		if err != nil {
+			return client.SharedTag{}, errs.Wrap(err, "share tag %s", tag)
+		}
+	}
+	return cell.ShareTag(ctx, tag, with...)
 }
 
 func (a *app) tagUnshare() *cobra.Command {
