@@ -7,12 +7,13 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/identity"
 )
 
 func TestATenantLeavesBandwidthForOthers(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		c, admin := startEmulated(t, false)
-		ctx, acme, other := t.Context(), dialTenant(t, c, "acme"), dialTenant(t, c, "other")
+		c, admin := startEmulated(t, true)
+		ctx, acme, other := t.Context(), c.DialAs(c.PolicyOf(identity.Client, "a", "acme")), dialTenant(t, c, "other")
 		succeeds(t, errOf(admin.CreateTenant(ctx, "acme", client.TenantChange{})))
 		take := func(cell *client.Cell, tenant, job string, percent int64) error {
 			_, capacity, _ := admin.Reservations(ctx, "")

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"strake/internal/errs"
+	"strake/internal/identity"
 	"strake/internal/layout"
 	"strake/meta/internal/share"
-	"strake/meta/internal/tenancy"
 	"strake/meta/internal/wire"
 	"strake/meta/state"
 	"strake/proto/pb"
@@ -61,7 +61,7 @@ func (s *Server) RemoveClass(ctx context.Context, r *pb.RemoveClassRequest) (*pb
 
 // Reserve implements pb.MetaServer.
 func (s *Server) Reserve(ctx context.Context, r *pb.ReserveRequest) (*pb.ReserveReply, error) {
-	return s.leader.Shares.Reserve(ctx, r, tenancy.Of(ctx) != "")
+	return s.leader.Shares.Reserve(ctx, r, !identity.FromContext(ctx).ActsForAll())
 }
 
 // RenewReservation implements pb.MetaServer.
