@@ -41,7 +41,7 @@ type Config struct {
 	CacheDir   string
 	CacheBytes int64
 	// PinPercent is how much a mapped tenant may pin of what others have not pinned, if several
-	// are mapped. Default: 50.
+	// are mapped or TenantSockets is set. Default: 50.
 	PinPercent int
 	// BufferDir and BufferBytes configure the burst buffer for checkpoints. Without BufferDir
 	// there is none.

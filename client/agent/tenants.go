@@ -140,7 +140,7 @@ const defaultPinPercent = 50
 
 // pinShare returns the bound on the pins of the session's tenant.
 func (c *session) pinShare() cache.Share {
-	if c.tenant == "" || len(c.server.tenants) < 2 {
+	if c.tenant == "" || len(c.server.tenants) < 2 && c.server.cfg.TenantSockets == "" {
 		return cache.Share{}
 	}
 	return cache.Share{Prefix: pinPrefix(c.tenant), Percent: cmp.Or(c.server.cfg.PinPercent, defaultPinPercent)}

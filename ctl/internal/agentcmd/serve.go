@@ -128,7 +128,7 @@ func (a *app) serve(ctx context.Context, o serveOptions, trace *client.Trace) (e
 	var metrics *telemetry.Endpoint
 	if o.metrics != "" {
 		listen := telemetry.Listen
-		if len(cfg.Tenants) > 0 {
+		if len(cfg.Tenants) > 0 || cfg.TenantSockets != "" {
 			listen = telemetry.ListenAmongTenants
 		}
 		if metrics, err = listen(ctx, policy, o.metrics, log, server.Collectors()...); err != nil {
