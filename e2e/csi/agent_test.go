@@ -24,12 +24,22 @@ func TestAPodReachesTheAgentOnlyAsItsTenant(t *testing.T) {
 	wantCode(t, n.publish(inline("", "agent", "true"), n.target(v), false), codes.PermissionDenied, "namespace")
 	check(t, errors.Join(n.publish(v, n.target(v), false), n.publish(v, n.target(v), false)))
 	inPod := func(args ...string) (string, error) { // as root
-		return n.run(append([]string{"unshare", "--mount", "sh", "-c", `mount --bind "$0" /run/strake-agent && exec "$@"`, n.target(v), n.strake}, args...)...)
+		return n.run(append([]string{"unshare", "--mount", "sh", "-c", `mount --bind "$0" /run/strake-agent && STRAKE_AGENT=/run/strake-agent/agent.sock exec "$@"`,
+			n.target(v), n.strake}, args...)...)
 	}
 	_, err := inPod("prefetch", "images@v1")
 	check(t, err)
 	if out, err := inPod("prefetch", "speech/words@v1", "-o", "json"); err == nil || !strings.Contains(out, "not-found") {
 		t.Errorf("another tenant's dataset: %s", out)
+	}
+	if out, err := inPod("volume", "ls"); err != nil || !strings.Contains(out, "images") || strings.Contains(out, "words") {
+		t.Errorf("the pod lists %s (%v)", out, err)
+	}
+	dir := t.TempDir()
+	check(t, os.WriteFile(dir+"/sample", []byte(strings.Repeat("x", 10*mib)), 0o644))
+	w.command("dataset", "import", "vision/large@v1", dir, "--credentials", w.credentials("admin"))
+	if out, err := inPod("prefetch", "large@v1", "--pin", "-o", "json"); err == nil || !strings.Contains(out, "no-space") {
+		t.Errorf("pinning most of the cache: %s", out)
 	}
 	if err := os.Remove(n.path(n.target(v), "agent.sock")); !errors.Is(err, syscall.EROFS) {
 		t.Errorf("removing the socket: %v", err)

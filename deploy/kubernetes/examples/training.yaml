@@ -34,6 +34,8 @@ spec:
           args:
             - --data=/data
             - --checkpoints=/checkpoints
+          env:
+            - {name: STRAKE_AGENT, value: /run/strake-agent/agent.sock}
           resources:
             limits: {nvidia.com/gpu: 8}
           volumeMounts:
