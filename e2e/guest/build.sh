@@ -4,9 +4,10 @@
 #   build.sh DIR
 #
 # It leaves in DIR:
-#   kernel      the uncompressed kernel
-#   base.cpio   a shell, kernel modules, nvme-cli and file system tools
-#   fio.cpio    fio and the libraries that only fio needs
+#   kernel        the uncompressed kernel
+#   base.cpio     a shell, kernel modules, nvme-cli and file system tools
+#   fio.cpio      fio and the libraries that only fio needs
+#   systemd.cpio  systemd and udev, with Debian's units and rules
 #
 # It needs current package lists (apt-get update), cpio, xz and zstd, and returns at
 # once if DIR is up to date. GUEST_KERNEL names another kernel package.
@@ -21,7 +22,7 @@ tree=$work/packages
 kernel_package=${GUEST_KERNEL:-linux-image-6.12-amd64}
 
 packages=(busybox-static bash coreutils diffutils kmod util-linux mount e2fsprogs xfsprogs
-  nvme-cli iproute2 fio)
+  nvme-cli iproute2 fio systemd udev)
 # BusyBox provides every other common command.
 programs=(bash kmod cat cp dd sha256sum sync cmp blkdiscard blockdev fstrim mount umount
   e2fsck mke2fs resize2fs mkfs.xfs xfs_repair nvme ip rdma setpriv)
@@ -62,17 +63,22 @@ unpack_kernel() {
 # load runs a program of the unpacked packages with their own libraries.
 load() {
   local libs=$tree/usr/lib/x86_64-linux-gnu
-  "$libs/ld-linux-x86-64.so.2" --library-path "$libs:$tree/usr/lib:$libs/ceph" "$@"
+  "$libs/ld-linux-x86-64.so.2" --library-path "$libs:$tree/usr/lib:$libs/ceph:$libs/systemd" "$@"
 }
 
 kmod() { load --argv0 "$1" "$tree/usr/bin/kmod" "${@:2}"; }
 
 # add_program ROOT NAME copies a program to ROOT, with the libraries that the base lacks.
 add_program() {
-  local root=$1 program=$tree/usr/bin/$2 library
+  local root=$1 program=$tree/usr/bin/$2
   [[ -f $program ]] || program=$tree/usr/sbin/$2
   install -D "$program" "$root/usr/bin/$2"
-  for library in $(load --list "$program" | sed -n 's/.* => \(\/[^ ]*\) (0x.*/\1/p'); do
+  add_libraries "$root" "$program"
+}
+
+add_libraries() {
+  local root=$1 library
+  for library in $(load --list "$2" | sed -n 's/.* => \(\/[^ ]*\) (0x.*/\1/p'); do
     [[ $library == "$tree"/* ]] || fail "$2 needs $library, which is not in the packages"
     [[ -e $work/base/usr/lib/${library##*/} ]] || install -D "$library" "$root/usr/lib/${library##*/}"
   done
@@ -94,6 +100,16 @@ build_base() {
   cp "$tree/etc/mke2fs.conf" "$root/etc/"
   ln -s /proc/mounts "$root/etc/mtab"
   echo 'root:x:0:0:root:/root:/bin/bash' >"$root/etc/passwd"
+}
+
+build_systemd() {
+  local root=$work/systemd name
+  mkdir -p "$root"/{etc,usr/lib}
+  cp -a "$tree"/usr/lib/{systemd,udev,sysusers.d} "$root/usr/lib/"
+  for name in systemctl journalctl udevadm systemd-{escape,sysusers,tmpfiles} fsck; do add_program "$root" "$name"; done
+  for name in systemd systemd-{journald,fsck,shutdown}; do add_libraries "$root" "$tree/usr/lib/systemd/$name"; done
+  ln -s e2fsck "$root/usr/bin/fsck.ext4"
+  echo ID=debian >"$root/etc/os-release"
 }
 
 # add_modules copies the modules and their dependencies, uncompressed.
@@ -144,8 +160,10 @@ log "building the initramfs for $version"
 build_base
 add_modules
 add_program "$work/fio" fio
+build_systemd
 pack base
 pack fio
+pack systemd
 extract_kernel $'\x28\xb5\x2f\xfd' zstd -qdc || extract_kernel $'\xfd7zXZ' xz -qdc ||
   cp "$work/kernel/boot/vmlinuz-$version" "$out/kernel"
 rm -rf "$work"
