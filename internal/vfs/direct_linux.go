@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -22,6 +24,7 @@ const leastSector = 512
 type directIO struct {
 	waiter    kio.Waiter
 	scattered func() (*kio.Queue, error) // made on first use
+	physical  sync.Map                   // physical sector sizes, as int64, by device number
 }
 
 func newDirectIO() *directIO { return &directIO{scattered: sync.OnceValues(kio.NewAIO)} }
@@ -61,7 +64,7 @@ func (o *osFile) openDirect() (*directState, error) {
 	}
 	if err == nil {
 		s.file, _ = newOSFile(again, o.memory, nil)
-		s.fd, s.sector = int(again.Fd()), sectorOf(again)
+		s.fd, s.sector = int(again.Fd()), max(sectorOf(again), o.direct.io.physicalSector(again))
 	}
 	o.direct.state.Store(s)
 	return s, nil
@@ -90,6 +93,27 @@ func sectorOf(f *os.File) int64 {
 		return DirectAlign
 	}
 	return max(n, leastSector)
+}
+
+// physicalSector returns the unit in which the disk below a file writes, up to DirectAlign. A 512e
+// disk accepts smaller writes, but a power cut during one can damage the whole unit.
+func (d *directIO) physicalSector(f *os.File) int64 {
+	var st unix.Stat_t
+	if unix.Fstat(int(f.Fd()), &st) != nil {
+		return DirectAlign
+	}
+	if n, ok := d.physical.Load(st.Dev); ok {
+		return n.(int64)
+	}
+	size := int64(DirectAlign)
+	for _, queue := range []string{"queue", "../queue"} { // of a disk, or of a partition's disk
+		text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/%s/physical_block_size", unix.Major(st.Dev), unix.Minor(st.Dev), queue))
+		if n, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64); err == nil && n&(n-1) == 0 {
+			size = min(n, DirectAlign)
+		}
+	}
+	d.physical.Store(st.Dev, size)
+	return size
 }
 
 // Sector implements File.
