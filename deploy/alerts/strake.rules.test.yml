@@ -187,3 +187,14 @@ tests:
               summary: "a1: its own certificate expires in 10 days"
               action: "strake ca renew, and see its log for why renewal fails; for the CA: strake ca rotate"
               runbook_url: "https://git.example.com/docs/runbook.md#strakecertificateexpires"
+  - interval: 1m
+    input_series:
+      - {series: 'go_sched_pauses_total_gc_seconds_sum{job="strake",instance="a1"}', values: '0+6x20'}
+      - {series: 'strake_network_bytes_total{job="strake",instance="a1",direction="in"}', values: '0x20'}
+      - {series: 'go_sched_pauses_total_gc_seconds_sum{job="other",instance="b1"}', values: '0+6x20'}
+    alert_rule_test:
+      - alertname: StrakeCollectorPauses
+        eval_time: 18m
+        exp_alerts:
+          - exp_labels: {severity: info, job: strake, instance: a1}
+            exp_annotations: {summary: "garbage collection pauses a1 for more than 1 % of the time", runbook_url: "docs/runbook.md#strakecollectorpauses"}

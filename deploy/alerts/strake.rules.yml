@@ -179,7 +179,7 @@ groups:
           action: "strake status; strake server ls"
           runbook_url: '{{ or $externalLabels.strake_docs "docs" }}/runbook.md#strakeserverdown'
       - alert: StrakeCollectorPauses
-        expr: rate(go_gc_pauses_seconds_sum[5m]) > 0.01 or rate(go_sched_pauses_total_gc_seconds_sum[5m]) > 0.01
+        expr: (rate(go_gc_pauses_seconds_sum[5m]) > 0.01 or rate(go_sched_pauses_total_gc_seconds_sum[5m]) > 0.01) and on (job, instance) strake_network_bytes_total
         for: 10m
         labels: {severity: info}
         annotations:

@@ -34,7 +34,7 @@ func (a *app) devCommand() *cobra.Command {
 		Long: `Run a complete cell in this process: one metadata server, six chunk servers (so volumes
 default to 4+2), an agent and the web console. It listens on loopback and stops on Ctrl-C. Its data
 is deleted on exit unless --keep or --dir is given; start it with the same --dir to reuse the data.`,
-		Example: "  strake dev\n  strake dev --dir /var/tmp/cell --chunkds 4\n  strake dev --listen 127.0.0.1:7500 --metrics 127.0.0.1:9400",
+		Example: "  strake dev\n  strake dev --dir /var/tmp/cell --chunkds 4\n  strake dev --listen 127.0.0.1:7500 --metrics 127.0.0.1:9405",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := applyDevFlags(o, cache); err != nil {
 				return err
