@@ -6,6 +6,9 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -31,6 +34,7 @@ func (a *App) StartBackground(ctx context.Context) error {
 	if err != nil {
 		return errs.As(err, errs.Unavailable, "start the daemon")
 	}
+	withholdDescriptors()
 	cmd := exec.Command(program, os.Args[1:]...)
 	cmd.Env, cmd.SysProcAttr = append(os.Environ(), daemonVariable+"=1"), &syscall.SysProcAttr{Setsid: true}
 	ready, theirs, err := os.Pipe()
@@ -57,6 +61,18 @@ func (a *App) StartBackground(ctx context.Context) error {
 	}
 	a.Exit = cmd.ProcessState.ExitCode()
 	return nil
+}
+
+// withholdDescriptors keeps the caller's descriptors from the daemon, which would hold its locks,
+// pipes and mounts. One that an argument names, as in --trace /dev/fd/63, is passed on.
+func withholdDescriptors() {
+	entries, _ := os.ReadDir("/proc/self/fd") // os.Executable has shown that /proc is there
+	for _, e := range entries {
+		named := slices.ContainsFunc(os.Args, func(arg string) bool { return strings.HasSuffix(arg, "/fd/"+e.Name()) })
+		if fd, _ := strconv.Atoi(e.Name()); fd > unix.Stderr && !named {
+			unix.CloseOnExec(fd)
+		}
+	}
 }
 
 // AnnounceReady reports a working device or mount to the parent or to systemd.
