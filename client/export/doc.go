@@ -13,6 +13,8 @@
 //	E3  An export continues after an interruption only if no other writer has opened
 //	    the volume and every acknowledged write is still there.
 //	E4  With Options.WaitForSpace, changes wait for space as they wait for servers.
+//	E5  A writable export starts a read only within 15 s of a proof that it holds the
+//	    lease. Without one, reads wait as they wait for servers.
 //
 // Requests may have any alignment and may run concurrently.
 package export

@@ -23,6 +23,7 @@ func (v *Volume) do(ctx context.Context, request func(context.Context, *client.V
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
+	v.troubles.fail(err)
 	if now, last := time.Now().UnixNano(), v.logged.Load(); now-last > int64(logEvery) && v.logged.CompareAndSwap(last, now) {
 		v.opts.Logger.Error("request failed", "volume", v.name, "err", err)
 	}
@@ -37,15 +38,24 @@ func (v *Volume) retry(ctx context.Context, request func(context.Context, *clien
 		ctx, cancel = context.WithTimeout(ctx, v.opts.IOTimeout)
 		defer cancel()
 	}
+	waited := false
+	defer func() {
+		if waited {
+			v.troubles.leave()
+		}
+	}()
 	for {
 		if err := v.Err(); err != nil {
 			return err
 		}
 		h := v.handle.Load()
 		err := request(ctx, h)
-		switch {
-		case err == nil:
+		if err == nil {
 			return nil
+		}
+		v.troubles.wait(err, !waited)
+		waited = true
+		switch {
 		case lostLease(err) || h != v.handle.Load():
 			err = v.reopen(ctx, h, err)
 		case temporary(err):
@@ -93,11 +103,12 @@ func (v *Volume) reopen(ctx context.Context, old *client.Volume, cause error) er
 	if v.Err() != nil || v.handle.Load() != old {
 		return v.Err() // another request came first
 	}
-	if !v.opts.Reconnect {
+	if !v.opts.Reconnect || v.opts.ReadOnly {
 		return v.fence(cause)
 	}
 	at := old.Position()
-	h, err := v.cell.Open(ctx, v.name, client.OpenOptions{Write: true, Class: v.opts.Class, Resume: &at})
+	// With Resume, Force replaces only this process's handle, which may not know yet that its lease is gone.
+	h, err := v.cell.Open(ctx, v.name, client.OpenOptions{Write: true, Force: true, Class: v.opts.Class, Resume: &at})
 	switch {
 	case err == nil:
 		v.use(h)
@@ -119,6 +130,7 @@ func (v *Volume) fence(cause error) error {
 	v.fenceErr = &client.Error{Op: "export " + v.name, Kind: client.ErrLeaseLost, Cause: cause,
 		Hint: "stop using this disk, export the volume again, and check its file system"}
 	close(v.fenced)
+	v.opts.Logger.Error("export fenced", "volume", v.name, "err", cause)
 	return v.fenceErr
 }
 

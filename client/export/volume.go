@@ -47,6 +47,10 @@ type Volume struct {
 	logged atomic.Int64 // when a failed request was last logged, in Unix nanoseconds
 	full   spaceWait
 
+	proof    leaseProof
+	troubles troubles
+	checked  atomic.Pointer[snapshotCheck] // the last result of checkSnapshot
+
 	reopening chan struct{} // holds a token while a request reopens the volume
 	fenced    chan struct{} // closed when the export has failed permanently
 	fenceErr  error         // set before fenced is closed
@@ -58,6 +62,7 @@ var _ Disk = (*Volume)(nil)
 func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*Volume, error) {
 	o.ReadOnly = o.ReadOnly || strings.Contains(name, "@")
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
+	start := time.Now()
 	h, err := cell.Open(ctx, name, client.OpenOptions{
 		Write: !o.ReadOnly, Force: o.Force && !o.ReadOnly, Class: o.Class,
 		Resumable: o.Reconnect || o.Acknowledged != nil, Resume: o.Resume,
@@ -67,6 +72,7 @@ func Open(ctx context.Context, cell *client.Cell, name string, o Options) (*Volu
 	}
 	v := &Volume{cell: cell, name: name, opts: o, reopening: make(chan struct{}, 1), fenced: make(chan struct{})}
 	v.full.turn = make(chan struct{}, 1)
+	v.proof.origin, v.proof.asking = start, make(chan struct{}, 1)
 	v.use(h)
 	return v, nil
 }
@@ -91,22 +97,6 @@ func (v *Volume) Size() int64 { return v.handle.Load().Size() }
 // ReadOnly implements Disk.
 func (v *Volume) ReadOnly() bool { return v.opts.ReadOnly }
 
-// Refresh picks up the volume's size after a resize, and notices a lost lease while
-// there are no requests.
-func (v *Volume) Refresh(ctx context.Context) error {
-	if strings.Contains(v.name, "@") {
-		return nil
-	}
-	if err := v.retry(ctx, func(_ context.Context, h *client.Volume) error { return h.Err() }); err != nil {
-		return err
-	}
-	info, err := v.cell.VolumeByID(ctx, v.Position().Volume)
-	if err != nil || info.Size == v.Size() {
-		return err
-	}
-	return v.handle.Load().Refresh(ctx)
-}
-
 // Read implements Disk.
 func (v *Volume) Read(ctx context.Context, p []byte, off int64) error {
 	if size := v.Size(); off < 0 || off > size || int64(len(p)) > size-off {
@@ -116,6 +106,9 @@ func (v *Volume) Read(ctx context.Context, p []byte, off int64) error {
 		return v.Err()
 	}
 	return v.do(ctx, func(ctx context.Context, h *client.Volume) error {
+		if err := v.admitRead(ctx, h); err != nil {
+			return err
+		}
 		_, err := h.ReadAtContext(ctx, p, off)
 		return err
 	})
@@ -124,10 +117,14 @@ func (v *Volume) Read(ctx context.Context, p []byte, off int64) error {
 // Write implements Disk.
 func (v *Volume) Write(ctx context.Context, p []byte, off int64, fua bool) error {
 	return v.change(ctx, true, func(ctx context.Context, h *client.Volume) (err error) {
+		start := time.Now()
 		if fua || v.opts.WriteThrough {
 			_, err = h.WriteDurable(ctx, p, off)
 		} else {
 			_, err = h.WriteAtContext(ctx, p, off)
+		}
+		if err == nil && len(p) > 0 {
+			v.proof.record(start)
 		}
 		v.report(h)
 		return err
@@ -168,6 +165,9 @@ func (v *Volume) Extents(ctx context.Context, off, n int64) iter.Seq2[client.Ext
 	return func(yield func(client.Extent, error) bool) {
 		at, end := off, off+n // a retry continues after the last extent
 		err := v.do(ctx, func(ctx context.Context, h *client.Volume) error {
+			if err := v.admitRead(ctx, h); err != nil {
+				return err
+			}
 			for e, err := range h.Extents(ctx, at, end-at) {
 				if err != nil || !yield(e, nil) {
 					return err

@@ -1,6 +1,7 @@
 package nvmet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -52,6 +53,11 @@ func (p *path) acquire(ctx context.Context, force bool) error {
 	p.volume, p.epoch = v, at.Epoch
 	if !isSnapshot(p.name) && (at.Volume != p.id || v.Size() < p.gate.Size()) {
 		return errors.Join(errReplaced(), p.release())
+	}
+	if isSnapshot(p.name) { // the namespace's UUID was derived before the snapshot was opened
+		if now, err := lookUp(ctx, p.cell, p.name); err != nil || now.id != p.id {
+			return errors.Join(cmp.Or(err, errReplaced()), p.release())
+		}
 	}
 	if p.shared() && p.epoch > 1 && !sleep(ctx, handover) { // N4
 		return ctx.Err()

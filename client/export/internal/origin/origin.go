@@ -1,0 +1,35 @@
+package origin
+
+import (
+	"context"
+
+	"strake/client"
+)
+
+// CheckVolume returns nil if name is the volume of a position. Errors: client.ErrNotFound,
+// client.ErrConflict.
+func CheckVolume(ctx context.Context, cell *client.Cell, name string, at client.Position) error {
+	info, err := cell.Volume(ctx, name)
+	if err == nil && info.ID != at.Volume {
+		return replaced(name)
+	}
+	return err
+}
+
+// CheckSnapshot returns nil if name has the content of the snapshot with a position and a size.
+// Errors: client.ErrNotFound, client.ErrConflict.
+func CheckSnapshot(ctx context.Context, cell *client.Cell, name string, at client.Position, size int64) error {
+	h, err := cell.OpenSnapshot(ctx, name) // only a handle tells the volume's ID
+	if err != nil {
+		return err
+	}
+	defer h.CloseContext(ctx)
+	if h.Position() != at || h.Size() != size {
+		return replaced(name)
+	}
+	return nil
+}
+
+func replaced(name string) error {
+	return client.NewError(client.ErrConflict, "", "%s was replaced, and its name now refers to other data", name)
+}

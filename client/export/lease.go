@@ -1,0 +1,91 @@
+package export
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"strake/client"
+)
+
+const (
+	// leaseWindow is how long a proof of the lease lets a writable export serve reads (E5).
+	leaseWindow = 15 * time.Second
+	// renewAfter is the age of a proof at which a read starts to get the next one, so that
+	// reads do not wait for it, even during an election.
+	renewAfter = 3 * time.Second
+	// confirmTimeout bounds one attempt to get a proof.
+	confirmTimeout = 5 * time.Second
+)
+
+// leaseProof records when the export last knew that it held the lease. Chunk servers fence
+// writes, but not reads of sealed segments, so only a completed write or a reply of the
+// metadata service is a proof.
+type leaseProof struct {
+	origin time.Time
+	at     atomic.Int64  // a time.Duration since origin
+	asking chan struct{} // holds a token while a read asks the metadata service
+}
+
+func (p *leaseProof) age() time.Duration { return time.Since(p.origin) - time.Duration(p.at.Load()) }
+
+// record notes that the lease was held at some moment from start on.
+func (p *leaseProof) record(start time.Time) {
+	at := int64(start.Sub(p.origin))
+	for old := p.at.Load(); old < at && !p.at.CompareAndSwap(old, at); {
+		old = p.at.Load()
+	}
+}
+
+// admitRead returns nil if the handle may serve a read.
+func (v *Volume) admitRead(ctx context.Context, h *client.Volume) error {
+	if v.opts.ReadOnly {
+		return nil
+	}
+	switch age := v.proof.age(); {
+	case age < renewAfter:
+		return nil
+	case age < leaseWindow:
+		select {
+		case v.proof.asking <- struct{}{}:
+			go v.renewProof(context.WithoutCancel(ctx), h) // if it fails, the proof runs out
+		default:
+		}
+		return nil
+	}
+	select {
+	case v.proof.asking <- struct{}{}:
+		return v.renewProof(ctx, h)
+	case <-ctx.Done():
+		return client.WrapError(ctx.Err(), "confirm the lease of %s", v.name)
+	}
+}
+
+// renewProof gets a proof, unless there is a recent one, and returns the asking token.
+func (v *Volume) renewProof(ctx context.Context, h *client.Volume) error {
+	defer func() { <-v.proof.asking }()
+	if v.proof.age() < renewAfter {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
+	defer cancel()
+	_, err := v.confirm(ctx, h)
+	return client.WrapError(err, "confirm the lease of %s", v.name)
+}
+
+// confirm looks a handle's volume up, and records a proof. It returns client.ErrLeaseLost if the
+// volume is gone or, for a writer, has a later epoch.
+func (v *Volume) confirm(ctx context.Context, h *client.Volume) (client.VolumeInfo, error) {
+	start, at := time.Now(), h.Position()
+	info, err := v.cell.VolumeByID(ctx, at.Volume)
+	switch {
+	case client.KindOf(err) == client.ErrNotFound || err == nil && info.State == "removed":
+		return info, client.NewError(client.ErrLeaseLost, "", "the volume was removed or rolled back")
+	case err != nil:
+		return info, err
+	case !v.opts.ReadOnly && info.Epoch > at.Epoch:
+		return info, client.NewError(client.ErrLeaseLost, "", "the lease has expired or another writer has taken it")
+	}
+	v.proof.record(start)
+	return info, nil
+}

@@ -1,0 +1,55 @@
+package export
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"strake/client"
+)
+
+// troubles holds what Warning reports.
+type troubles struct {
+	mu       sync.Mutex
+	waiting  int    // guarded by mu: requests that are being repeated
+	waitsFor error  // guarded by mu: why the last of them is
+	failure  string // guarded by mu: describes the last request that failed
+}
+
+// Warning says why requests are being repeated, or else why the last failed request failed. It
+// is empty if there is nothing to report.
+func (v *Volume) Warning() string {
+	t := &v.troubles
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.waiting > 0 {
+		return "I/O waits: " + t.waitsFor.Error()
+	}
+	return t.failure
+}
+
+// wait records a request that will be repeated. Its first call needs a matching one of leave.
+func (t *troubles) wait(err error, first bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.waitsFor = err; first {
+		t.waiting++
+	}
+}
+
+func (t *troubles) leave() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.waiting--
+}
+
+// fail records a failed request, unless the request itself was wrong.
+func (t *troubles) fail(err error) {
+	switch client.KindOf(err) {
+	case client.ErrReadOnly, client.ErrOutOfRange, client.ErrInvalidArgument:
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.failure = fmt.Sprintf("a request failed at %s: %v", time.Now().Format(time.RFC3339), err)
+}
