@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/rand"
 	"encoding/json"
+	"errors"
 	"io"
 	"os"
 	"os/exec"
@@ -118,4 +119,20 @@ func TestNBDWorksWithRealClients(t *testing.T) {
 	_, uris = serveNBD(t, c, "unix:"+filepath.Join(dir, "s"), "b@s")
 	tool(t, "nbdinfo", "--is", "read-only", uris[0])
 	tool(t, "qemu-img", "compare", "-f", "raw", "-F", "raw", image, uris[0])
+}
+
+// A client that reconnects does not repeat the writes that it has not flushed.
+func TestNBDKeepsAnUnflushedWriteThroughACrashOfAllServers(t *testing.T) {
+	needTools(t, "qemu-io")
+	c := start(t, cluster.Options{Chunkds: 2})
+	strakeExits(t, c, 0, "volume", "create", "v", "--size", "4MiB")
+	server, uris := serveNBD(t, c, "127.0.0.1:0", "v")
+	// qemu-io kills itself, because it flushes when it exits.
+	_ = exec.Command("qemu-io", "-f", "raw", "-t", "writeback", "-c", "write -P 0x42 0 4k", "-c", "sigraise 9", uris[0]).Run()
+	if err := errors.Join(server.Kill(), c.Chunkds[0].Kill(), c.Chunkds[1].Kill(),
+		c.Chunkds[0].Restart(), c.Chunkds[1].Restart(), c.WaitComplete(t.Context())); err != nil {
+		t.Fatal(err)
+	}
+	_, uris = serveNBD(t, c, "127.0.0.1:0", "v", "--force")
+	tool(t, "qemu-io", "-f", "raw", "-c", "read -P 0x42 0 4k", uris[0])
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"strake/client"
@@ -35,6 +36,8 @@ type Daemon struct {
 	volume   *export.Volume
 	device   export.Device
 
+	stale atomic.Bool // the snapshot was removed or replaced
+
 	mu   sync.Mutex
 	info Attachment // guarded by mu once Run has begun
 
@@ -58,6 +61,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { d.serveControl(life) })
 	tasks.Go(func() { d.watch(life) })
+	tasks.Go(func() { d.report(life) })
 	var err error
 	select {
 	case <-d.detached:
@@ -99,59 +103,16 @@ func (d *Daemon) stop(ctx context.Context) error {
 	}
 }
 
-// watch follows the volume's size, and records that writes wait for space or the export was fenced.
-func (d *Daemon) watch(ctx context.Context) {
-	ticker := time.NewTicker(watchEvery)
-	defer ticker.Stop()
-	announced := d.Attachment().Size
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-d.volume.Fenced():
-			d.update(func(a *Attachment) { a.State, a.Problem, a.NoSpace = Failed, d.volume.Err().Error(), "" })
-			return
-		case <-ticker.C:
-		}
-		d.noteSpace()
-		_ = d.volume.Refresh(ctx) // the client logs an outage, and the next tick tries again
-		if size := d.volume.Size(); size != announced {
-			announced = size
-			d.resize(size)
-		}
-	}
-}
-
-func (d *Daemon) noteSpace() {
-	var text string
-	if err := d.volume.WaitsForSpace(); err != nil {
-		text = "writes wait for space: " + err.Error()
-		if hint := client.HintOf(err); hint != "" {
-			text += "; " + hint
-		}
-	}
-	if text != d.Attachment().NoSpace {
-		d.update(func(a *Attachment) { a.NoSpace = text })
-	}
-}
-
-func (d *Daemon) resize(size int64) {
-	if err := d.device.Resize(size); err != nil {
-		d.host.Logger.Warn("resize failed", "device", d.device.Path(), "bytes", size, "err", err)
-		d.update(func(a *Attachment) { a.Problem = "the volume has grown, but the device has not: " + err.Error() })
-		return
-	}
-	d.host.Logger.Info("device resized", "device", d.device.Path(), "bytes", size)
-	d.update(func(a *Attachment) { a.Size, a.Problem = size, "" })
-}
-
 func (d *Daemon) update(change func(*Attachment)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.info.Removed {
 		return
 	}
-	change(&d.info)
+	old := d.info
+	if change(&d.info); old.State == Failed {
+		d.info.Problem = old.Problem // a resize may end after the failure
+	}
 	if err := d.dir.save(d.info); err != nil {
 		d.host.Logger.Warn("saving the attachment's state failed", "err", err)
 	}

@@ -46,6 +46,14 @@ type Attachment struct {
 	// OnFull is as in Options. NoSpace is set while writes wait for space, and says why and what to do.
 	OnFull  string `json:"on_full,omitempty"`
 	NoSpace string `json:"waiting_for_space,omitempty"`
+
+	// Warning says what is wrong with a device that is attached: its I/O waits for servers, a
+	// request has failed, or its snapshot was removed or replaced.
+	Warning string `json:"warning,omitempty"`
+	// FullName is Name with its tenant, and DeviceID tells the device from a later one with the
+	// same number. Daemons of older releases record neither.
+	FullName string `json:"full_name,omitempty"`
+	DeviceID string `json:"device_id,omitempty"`
 }
 
 // Host is the machine whose devices are managed.
@@ -133,7 +141,7 @@ func (h Host) Find(name string) (Attachment, error) {
 		return Attachment{}, err
 	}
 	for _, a := range list {
-		if shortName(a.Name) == shortName(name) || a.Link == name || a.Device == name && h.ownsDevice(a) {
+		if a.named(name) || a.Link == name || a.Device == name && h.ownsDevice(a) {
 			return a, nil
 		}
 	}
@@ -141,36 +149,5 @@ func (h Host) Find(name string) (Attachment, error) {
 		WithHint("`strake attach ls` lists what is")
 }
 
-// ownsDevice reports whether an attachment's device is still its own. The kernel
-// reuses the name of a device that was removed while its daemon was dead.
-func (h Host) ownsDevice(a Attachment) bool {
-	list, _ := h.List() // a record that can't be read claims no device
-	return !a.Removed && !slices.ContainsFunc(list, func(b Attachment) bool { return b.Device == a.Device && b.Since.After(a.Since) })
-}
-
 // shortName drops the default tenant, so that both spellings name the same attachment.
 func shortName(name string) string { return strings.TrimPrefix(name, "default/") }
-
-// link points an attachment's link at its device.
-func (h Host) link(a Attachment) error {
-	dir := filepath.Dir(a.Link)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
-	}
-	if err := os.Remove(a.Link); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return os.Symlink(a.Device, a.Link)
-}
-
-// unlink removes an attachment's link, and its tenant's directory if that is then empty.
-func (h Host) unlink(a Attachment) error {
-	if target, err := os.Readlink(a.Link); err != nil || target != a.Device {
-		return nil
-	}
-	err := os.Remove(a.Link)
-	if dir := filepath.Dir(a.Link); dir != h.LinkDir {
-		_ = os.Remove(dir) // it fails while the tenant has other links
-	}
-	return err
-}

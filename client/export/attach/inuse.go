@@ -58,12 +58,17 @@ func findUse(device string) (use string, lasting bool) {
 	return "", false
 }
 
+// sysfsFiles returns the paths of an attribute of a device, and then of its partitions.
+func sysfsFiles(device, attribute string) []string {
+	name := filepath.Base(device)
+	files, _ := filepath.Glob(filepath.Join("/sys/block", name, name+"*", attribute)) // the pattern is valid
+	return append([]string{filepath.Join("/sys/block", name, attribute)}, files...)
+}
+
 // deviceNumbers returns the MAJOR:MINOR of a device and of its partitions.
 func deviceNumbers(device string) map[string]bool {
-	name := filepath.Base(device)
-	files, _ := filepath.Glob(filepath.Join("/sys/block", name, name+"*", "dev")) // the pattern is valid
 	numbers := map[string]bool{}
-	for _, file := range append(files, filepath.Join("/sys/block", name, "dev")) {
+	for _, file := range sysfsFiles(device, "dev") {
 		if b, err := os.ReadFile(file); err == nil {
 			numbers[strings.TrimSpace(string(b))] = true
 		}

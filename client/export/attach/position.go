@@ -1,6 +1,7 @@
 package attach
 
 import (
+	"encoding/binary"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -38,6 +39,17 @@ func openPosition(path string) (*positionFile, error) {
 		return nil, err
 	}
 	return &positionFile{mapped: mapped, words: (*positionWords)(unsafe.Pointer(&mapped[0]))}, nil
+}
+
+// readPosition reads the position file of another process.
+func readPosition(path string) (p client.Position, err error) {
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return p, err
+	}
+	var words [4]uint64
+	_, err = binary.Decode(b, binary.NativeEndian, &words)
+	return client.Position{Volume: words[0], Token: words[1], Epoch: words[2], Seq: words[3]}, err
 }
 
 func (f *positionFile) load() client.Position {

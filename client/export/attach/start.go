@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,6 +43,9 @@ func (h Host) Start(ctx context.Context, cell *client.Cell, o Options) (*Daemon,
 	if own := cell.Tenant(); own == "" || own == "default" { // to other tenants, the short name means their own volume
 		o.Name = shortName(o.Name)
 	}
+	if old, err := h.Find(fullName(cell, o.Name)); err == nil && old.FullName == fullName(cell, old.Name) {
+		o.Name = old.Name // it may have been attached under the other spelling
+	}
 	d := &Daemon{host: h, cell: cell, dir: h.dirOf(o.Name), detached: make(chan struct{})}
 	var err error
 	if d.lock, err = d.dir.lock(); err != nil {
@@ -71,13 +75,20 @@ func (d *Daemon) start(ctx context.Context, o Options) (err error) {
 	case err != nil:
 		return err
 	}
+	if err := old.sameTenant(d.cell, o.Name); err != nil {
+		return err
+	}
 	if old.Removed {
-		return old.failure()
+		return withoutDaemon(old).failure()
 	}
 	if err := old.compatible(d.cell.ID(), o); err != nil {
 		return err
 	}
+	// With the lock held, the old record would pass for a running daemon's while this one waits for servers.
 	d.info = withoutDaemon(old)
+	if err := d.dir.save(d.info); err != nil {
+		return err
+	}
 	o.ReadOnly, o.Class, o.IOTimeout = old.ReadOnly, cmp.Or(o.Class, old.Class), cmp.Or(o.IOTimeout, old.IOTimeout)
 	o.Job, o.OnFull = cmp.Or(o.Job, old.Job), cmp.Or(o.OnFull, old.OnFull)
 	if resumed, err := d.resume(ctx, o); resumed || err != nil {
@@ -87,11 +98,13 @@ func (d *Daemon) start(ctx context.Context, o Options) (err error) {
 }
 
 // Satisfies returns nil if a running attachment is what the options ask for, in the cell
-// with the given id. Error: client.ErrConflict.
+// with the given id. Host.Verify also checks its data. Error: client.ErrConflict.
 func (a Attachment) Satisfies(cell string, o Options) error {
 	switch {
 	case a.State == Failed:
 		return a.failure()
+	case a.Removed:
+		return client.NewError(client.ErrConflict, "", "%s is being detached", a.Name).WithHint("try again")
 	case a.ReadOnly && !o.ReadOnly && !strings.Contains(a.Name, "@"):
 		return a.differs("read-only")
 	case o.Class != "" && o.Class != a.Class:
@@ -134,8 +147,8 @@ func (d *Daemon) resume(ctx context.Context, o Options) (resumed bool, err error
 	// The volume is opened for a failed device too, to take the dead daemon's lease at once.
 	at := d.position.load()
 	err = d.open(ctx, o, &at)
-	switch kind := client.KindOf(err); {
-	case kind == client.ErrConflict || kind == client.ErrNotFound:
+	switch {
+	case outdated(err):
 		return false, d.retire(driver, err.Error())
 	case err != nil:
 		return false, err // the device stays paused
@@ -197,7 +210,7 @@ func (d *Daemon) attach(ctx context.Context, o Options) error {
 	if err := d.open(ctx, o, nil); err != nil {
 		return err
 	}
-	if d.device, err = driver.Attach(ctx, d.volume); err != nil {
+	if driver, err = d.createDevice(ctx, driver, o.Driver == ""); err != nil {
 		return errors.Join(err, d.volume.Close(ctx))
 	}
 	d.info = Attachment{Name: o.Name, Device: d.device.Path(), Link: filepath.Join(d.host.LinkDir, o.Name), Driver: driver.Name(),
@@ -207,6 +220,27 @@ func (d *Daemon) attach(ctx context.Context, o Options) error {
 		return errors.Join(err, d.device.Close(), d.host.unlink(d.info), d.volume.Close(ctx))
 	}
 	return nil
+}
+
+// createDevice creates the device with a driver or, if that fails and orNext is set, with the
+// next one that can. Some limits of a kernel show only in the attempt.
+func (d *Daemon) createDevice(ctx context.Context, driver export.Driver, orNext bool) (_ export.Driver, err error) {
+	if d.device, err = driver.Attach(ctx, d.volume); err == nil || !orNext || ctx.Err() != nil {
+		return driver, err
+	}
+	i := slices.IndexFunc(d.host.Drivers, func(other export.Driver) bool { return other.Name() == driver.Name() })
+	for _, next := range d.host.Drivers[i+1:] {
+		if next.Available() != nil {
+			continue
+		}
+		d.host.Logger.Warn("trying the next driver", "driver", next.Name(), "err", err, "hint", client.HintOf(err))
+		used, nextErr := d.createDevice(ctx, next, true)
+		if nextErr != nil {
+			return nil, errors.Join(err, nextErr)
+		}
+		return used, nil
+	}
+	return nil, err
 }
 
 func (d *Daemon) open(ctx context.Context, o Options, resume *client.Position) (err error) {
@@ -219,6 +253,7 @@ func (d *Daemon) open(ctx context.Context, o Options, resume *client.Position) (
 // publish makes the working device known.
 func (d *Daemon) publish() error {
 	d.info.State, d.info.Problem, d.info.PID = Attached, "", os.Getpid()
+	d.info.FullName, d.info.DeviceID = fullName(d.cell, d.info.Name), deviceID(d.info.Device)
 	if err := d.host.link(d.info); err != nil {
 		return client.WrapError(err, "create the link %s", d.info.Link)
 	}

@@ -86,9 +86,11 @@ func (d stateDir) current() (Attachment, error) {
 }
 
 func withoutDaemon(a Attachment) Attachment {
-	a.PID, a.NoSpace = 0, ""
+	a.PID, a.NoSpace, a.Warning = 0, "", ""
 	switch {
 	case a.State == Failed:
+	case a.deviceGone():
+		a.State, a.Problem = Failed, "the daemon is not running, and the device was removed"
 	case resumable(a.Driver):
 		a.State, a.Problem = Paused, fmt.Sprintf("the daemon is not running; I/O waits until `strake attach %s` is run again", a.Name)
 	default:

@@ -22,7 +22,9 @@ const (
 	fuseDevice    = "/dev/fuse"
 	controlDevice = "/dev/loop-control"
 	// label marks the loop devices that are strake's.
-	label      = "strake:"
+	label = "strake:"
+	// sectorSize is also the physical size, which a loop device can't set apart. A larger one
+	// would break file systems and partition tables that were made with any of the drivers.
 	sectorSize = 512
 	maxRequest = 1 << 20
 	queueDepth = 128
@@ -55,7 +57,7 @@ func (Driver) Available() error {
 }
 
 // Attach implements export.Driver.
-func (Driver) Attach(_ context.Context, d export.Disk) (export.Device, error) {
+func (Driver) Attach(ctx context.Context, d export.Disk) (export.Device, error) {
 	dir, err := os.MkdirTemp("", "strake-loop-")
 	if err != nil {
 		return nil, failure("create a mount point", err)
@@ -76,7 +78,11 @@ func (Driver) Attach(_ context.Context, d export.Disk) (export.Device, error) {
 		defer close(dev.done)
 		server.Serve()
 	}()
+	keep := context.AfterFunc(ctx, stop) // ends a partition scan that waits for servers
 	dev.path, err = configure(filepath.Join(dir, path.Base(d.Name())), d)
+	if !keep() {
+		err = ctx.Err()
+	}
 	if err = errors.Join(err, unix.Unmount(dir, unix.MNT_DETACH)); err != nil {
 		stop()
 		return nil, failure("create a loop device", errors.Join(err, Driver{}.Remove(dev.path)))
@@ -86,7 +92,7 @@ func (Driver) Attach(_ context.Context, d export.Disk) (export.Device, error) {
 
 // configure binds a free loop device to a file and returns the device's path.
 func configure(file string, d export.Disk) (path string, err error) {
-	config := unix.LoopConfig{Size: sectorSize, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_DIRECT_IO}}
+	config := unix.LoopConfig{Size: sectorSize, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_DIRECT_IO | unix.LO_FLAGS_PARTSCAN}}
 	copy(config.Info.File_name[:unix.LO_NAME_SIZE-1], label+d.Name())
 	mode := unix.O_RDWR
 	if d.ReadOnly() {
@@ -111,6 +117,9 @@ func configure(file string, d export.Disk) (path string, err error) {
 		}
 		if err == nil {
 			return path, nil
+		}
+		if errors.Is(err, syscall.EINVAL) || errors.Is(err, syscall.ENOTTY) {
+			return "", fmt.Errorf("LOOP_CONFIGURE, which needs Linux 5.8 or later: %w", err)
 		}
 		if !errors.Is(err, syscall.EBUSY) {
 			break

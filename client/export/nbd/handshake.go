@@ -1,6 +1,7 @@
 package nbd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net"
 	"slices"
 
+	"strake/client"
 	"strake/client/export"
 )
 
@@ -117,7 +119,7 @@ func (h *handshake) answer(ctx context.Context, data []byte) error {
 		h.reply(repAck, nil)
 	default:
 		for _, d := range h.server.disks {
-			if h.server.Guard.Allows(h.conn, d.Name()) {
+			if h.server.Guard.Allows(h.conn, d.Name()) && fenced(d) == nil {
 				h.reply(repServer, append(wire.AppendUint32(nil, uint32(len(d.Name()))), d.Name()...))
 			}
 		}
@@ -129,27 +131,41 @@ func (h *handshake) answer(ctx context.Context, data []byte) error {
 // lookUp returns the disk with an export name, or nil. A disk that the client may not use
 // does not exist for it.
 func (h *handshake) lookUp(name string) export.Disk {
-	if d := h.server.byName[shortName(name)]; d != nil && h.server.Guard.Allows(h.conn, d.Name()) {
+	if d := cmp.Or(h.server.byName[name], h.server.byName[shortName(name)]); d != nil && h.server.Guard.Allows(h.conn, d.Name()) {
 		return d
 	}
 	return nil
 }
 
-// find is lookUp, and updates the disk's size if the cell answers.
-func (h *handshake) find(ctx context.Context, name string) export.Disk {
-	d := h.lookUp(name)
+// refresh updates a disk's size if the cell answers; otherwise the known size still works, since
+// volumes only grow. It returns an error if the disk must not get new clients: it is fenced, or
+// it is a snapshot whose name now refers to other data.
+func refresh(ctx context.Context, d export.Disk) error {
 	if r, ok := d.(interface{ Refresh(context.Context) error }); ok {
 		ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 		defer cancel()
-		_ = r.Refresh(ctx) // the known size still works, since volumes only grow
+		if err := r.Refresh(ctx); client.KindOf(err) == client.ErrConflict {
+			return err
+		}
 	}
-	return d
+	return fenced(d)
+}
+
+// fenced returns why a disk has failed permanently, or nil.
+func fenced(d export.Disk) error {
+	if f, ok := d.(interface{ Err() error }); ok {
+		return f.Err()
+	}
+	return nil
 }
 
 // exportName answers the oldest way to choose an export.
 func (h *handshake) exportName(ctx context.Context, name string) error {
-	if h.disk = h.find(ctx, name); h.disk == nil {
+	if h.disk = h.lookUp(name); h.disk == nil {
 		return fmt.Errorf("no export is named %.64q", name)
+	}
+	if err := refresh(ctx, h.disk); err != nil {
+		return err
 	}
 	h.out = h.appendExport(h.out, h.disk)
 	if h.flags&noZeroes == 0 {
@@ -170,7 +186,12 @@ func (h *handshake) info(ctx context.Context, f fields) {
 	if !h.valid(&f, name) {
 		return
 	}
-	d := h.find(ctx, name)
+	d := h.lookUp(name)
+	if err := refresh(ctx, d); err != nil {
+		h.server.log.Warn("client refused; restart the server to export the current data", "volume", d.Name(), "err", err)
+		h.refuse(repUnknown, "%v; restart the NBD server", err)
+		return
+	}
 	h.reply(repInfo, h.appendExport(wire.AppendUint16(nil, infoExport), d))
 	h.reply(repInfo, append(wire.AppendUint16(nil, infoName), d.Name()...))
 	sizes := wire.AppendUint16(nil, infoBlockSize)

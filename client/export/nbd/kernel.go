@@ -60,6 +60,11 @@ func (Driver) Attach(ctx context.Context, d export.Disk) (export.Device, error) 
 	if err != nil {
 		return nil, err
 	}
+	// Without its label, the device of a dead daemon could be neither resumed nor removed.
+	if _, labeled := ownDevice(dev.Path()); !labeled {
+		return nil, errors.Join(client.NewError(client.ErrVersion, "create an nbd device", "the kernel does not show who owns %s", dev.Path()).
+			WithHint("use Linux 5.14 or later with /sys mounted, or choose another --driver"), dev.Close())
+	}
 	keep := context.AfterFunc(ctx, func() { _ = dev.Close() }) // ends a scan that waits for servers
 	scanPartitions(dev.Path())
 	if !keep() {

@@ -43,6 +43,9 @@ func NewServer(disks []export.Disk, log *slog.Logger) *Server {
 	for _, d := range disks {
 		s.byName[shortName(d.Name())] = d
 	}
+	for _, d := range disks { // to a tenant, v and default/v are different volumes
+		s.byName[d.Name()] = d
+	}
 	if len(disks) == 1 {
 		s.byName[""] = disks[0]
 	}

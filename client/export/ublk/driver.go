@@ -93,7 +93,7 @@ func (Driver) Attach(ctx context.Context, disk export.Disk) (export.Device, erro
 		features: featureRecovery | featureReissue | supported&featureUpdateSize, label: labelOf(disk),
 	}
 	if err := exchange(cmdAdd, anyDevice, &info); err != nil {
-		return nil, failure(op, err)
+		return nil, addFailure(op, err)
 	}
 	p := paramsOf(disk)
 	if err := exchange(cmdSetParams, info.id, &p); err != nil {
@@ -111,6 +111,16 @@ func (Driver) Attach(ctx context.Context, disk export.Disk) (export.Device, erro
 		return nil, failure(op, err)
 	}
 	return d, nil
+}
+
+// addFailure explains a refusal to add a device. The kernel reports its limit as EACCES, and
+// missing privileges as EPERM.
+func addFailure(op string, err error) error {
+	if errors.Is(err, unix.EACCES) {
+		return &client.Error{Op: op, Kind: client.ErrUnavailable, Message: "the kernel's limit of ublk devices is reached", Cause: err,
+			Hint: "raise ublks_max, a parameter of the module ublk_drv (default 64), or choose another --driver"}
+	}
+	return failure(op, err)
 }
 
 func paramsOf(disk export.Disk) params {

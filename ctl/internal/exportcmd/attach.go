@@ -21,6 +21,13 @@ import (
 	"strake/internal/layout"
 )
 
+// strake-attach@.service sets unitVariable, and restarts a daemon that ends with exitPaused.
+// Otherwise a SIGTERM that did not come from systemd would leave the device paused.
+const (
+	unitVariable = "_STRAKE_ATTACH_UNIT"
+	exitPaused   = 75 // EX_TEMPFAIL
+)
+
 func (a *app) attachCommand() *cobra.Command {
 	var disk export.Options
 	var driver, onFull string
@@ -32,7 +39,9 @@ func (a *app) attachCommand() *cobra.Command {
 works. A daemon in the background serves it until "strake detach". Snapshots and tags are
 read-only. It needs root.
 
-If the daemon of a ublk or nbd device dies, I/O pauses. Run the same command again to resume it.`,
+If the daemon of a ublk or nbd device dies, I/O pauses. Run the same command again to resume it.
+
+To attach a volume that is named ls, write "strake attach -- ls".`,
 		Example: `  strake attach train
   strake attach weights@v3 --class inference`,
 		Args: cli.ExactArgs(1),
@@ -68,7 +77,7 @@ If the daemon of a ublk or nbd device dies, I/O pauses. Run the same command aga
 
 // attachInBackground starts the daemon, unless one already serves what is asked for.
 func (a *app) attachInBackground(ctx context.Context, o attach.Options) error {
-	now, err := attach.Local(nil).Find(o.Name)
+	now, err := a.findAttachment(o.Name)
 	if err != nil || now.PID == 0 {
 		return a.StartBackground(ctx)
 	}
@@ -76,8 +85,8 @@ func (a *app) attachInBackground(ctx context.Context, o attach.Options) error {
 		return errs.New(errs.Busy, "attach "+o.Name, "it is already attached, and a trace can only begin with the daemon").
 			WithHint("run `strake detach %s` first, or trace the device with blktrace", o.Name)
 	}
-	return a.WithVolume(ctx, "attach", o.Name, func(_ context.Context, cell *client.Cell) error {
-		if err := now.Satisfies(cell.ID(), o); err != nil {
+	return a.WithVolume(ctx, "attach", o.Name, func(ctx context.Context, cell *client.Cell) error {
+		if err := attach.Local(nil).Verify(ctx, cell, now, o); err != nil {
 			return errs.Wrap(err, "attach %s", o.Name)
 		}
 		a.Infof("%s is already attached", now.Name)
@@ -91,7 +100,7 @@ func (a *app) serveDevice(ctx context.Context, o attach.Options, trace *client.T
 		return err
 	}
 	host := attach.Local(a.Logger())
-	prepareBlockDaemon()
+	unprotected := prepareBlockDaemon()
 	cfg := a.ClientConfig()
 	cfg.Waiting, cfg.Trace = a.Waiting, trace
 	cell, err := client.Dial(ctx, cfg)
@@ -102,11 +111,15 @@ func (a *app) serveDevice(ctx context.Context, o attach.Options, trace *client.T
 	if err != nil {
 		return withTakeoverHint(err) // the cell stays open: a device that was resumed must pause, not fail
 	}
-	if err := errors.Join(a.printAttached(d.Attachment()), cli.AnnounceReady(host.LogPath(o.Name))); err != nil {
+	if err := errors.Join(a.printAttached(d.Attachment()), cli.AnnounceReady(host.LogPath(d.Attachment().Name))); err != nil {
 		host.Logger.Warn("reporting the device failed", "err", err)
 	}
+	a.warnUnprotected(unprotected)
 	if err = d.Run(ctx); errors.Is(err, attach.ErrPaused) {
 		host.Logger.Warn("the device is in use; its I/O waits until the volume is attached again", "volume", o.Name)
+		if os.Getenv(unitVariable) != "" {
+			a.Exit = exitPaused
+		}
 		return nil
 	}
 	return errors.Join(errs.Wrap(err, "detach %s", o.Name), cell.Close())
@@ -140,13 +153,13 @@ func printAttachments(w io.Writer, list []attach.Attachment) {
 		if at.PID != 0 {
 			pid = fmt.Sprint(at.PID)
 		}
-		rows = append(rows, []string{at.Name, at.Device, at.Driver, layout.SizeText(uint64(at.Size)), accessText(at.ReadOnly), at.State, pid})
+		rows = append(rows, []string{listedName(at), at.Device, at.Driver, layout.SizeText(uint64(at.Size)), accessText(at.ReadOnly), at.State, pid})
 	}
 	cli.Table(w, []string{"NAME", "DEVICE", "DRIVER", "SIZE", "MODE", "STATE", "PID"}, rows)
 	for _, at := range list {
-		for _, text := range []string{at.Problem, at.NoSpace} {
+		for _, text := range []string{at.Problem, at.NoSpace, at.Warning} {
 			if text != "" {
-				cli.Hanging(w, "! "+at.Name+": ", text)
+				cli.Hanging(w, "! "+listedName(at)+": ", text)
 			}
 		}
 	}
@@ -162,13 +175,17 @@ that is mounted or open. It needs root.`,
 		Example: "  strake detach train",
 		Args:    cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			was, err := attach.Local(a.Logger()).Detach(cmd.Context(), args[0], force)
+			name, err := a.detachTarget(args[0])
+			if err != nil {
+				return err
+			}
+			was, err := attach.Local(a.Logger()).Detach(cmd.Context(), name, force)
 			if err != nil {
 				return err
 			}
 			result := map[string]string{"name": was.Name, "device": was.Device, "previous_state": was.State}
 			return a.Print(result, func(w io.Writer) {
-				fmt.Fprintf(w, "detached %s from %s\n", was.Name, was.Device)
+				fmt.Fprintf(w, "detached %s from %s\n", listedName(was), was.Device)
 				if was.State != attach.Attached {
 					a.Infof("warning: the device was %s, so writes that were not flushed may be lost; check the file system", was.State)
 				}
@@ -181,9 +198,18 @@ that is mounted or open. It needs root.`,
 
 // prepareBlockDaemon protects a process that the kernel needs in order to write back
 // dirty pages. Each step needs a privilege, and the device works without it.
-func prepareBlockDaemon() {
+func prepareBlockDaemon() error {
 	signal.Ignore(syscall.SIGPIPE)
+	err := os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0)
 	// The process's own allocations must not wait for writeback to its device.
-	_, _, _ = syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_IO_FLUSHER, 1, 0)
-	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("-1000"), 0)
+	if _, _, errno := syscall.AllThreadsSyscall(unix.SYS_PRCTL, unix.PR_SET_IO_FLUSHER, 1, 0); errno != 0 {
+		err = errors.Join(err, os.NewSyscallError("PR_SET_IO_FLUSHER", errno))
+	}
+	return err
+}
+
+func (a *app) warnUnprotected(err error) {
+	if err != nil {
+		a.Logger().Warn("the daemon may be killed or stall when memory is short", "err", err, "hint", "give it CAP_SYS_RESOURCE")
+	}
 }

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -35,14 +34,15 @@ func (a *app) nbdCommand() *cobra.Command {
 
 func (a *app) nbdServeCommand() *cobra.Command {
 	var listen string
-	var insecure bool
+	var insecure, writeBack bool
 	options := export.Options{Reconnect: true}
 	c := &cobra.Command{
 		Use:   "serve VOLUME[@SNAPSHOT]...",
 		Short: "serve volumes to NBD clients until stopped",
 		Long: `Serves volumes to NBD clients such as QEMU, nbdcopy and nbd-client. Each export has its
 volume's name, and a single export is also the default one. Snapshots and tags are read-only.
-The server is the writer of every other volume for as long as it runs.
+The server is the writer of every other volume for as long as it runs. Every write that it
+acknowledges is durable, unless you pass --write-back.
 
 With credentials, TCP clients must use TLS and a certificate of the cell, and each gets only
 its own tenant's exports. A Unix socket serves whoever may open it.`,
@@ -59,6 +59,11 @@ its own tenant's exports. A Unix socket serves whoever may open it.`,
 			if err != nil {
 				return err
 			}
+			if !cmd.Flags().Changed("write-through") {
+				options.WriteThrough = !writeBack
+			} else if options.WriteThrough && writeBack {
+				return cli.Usagef("--write-through and --write-back exclude each other")
+			}
 			policy, err := a.ServerPolicy(identity.Node, insecure)
 			if err != nil {
 				return err
@@ -69,14 +74,15 @@ its own tenant's exports. A Unix socket serves whoever may open it.`,
 			}
 			defer l.Close()
 			return a.WithVolume(cmd.Context(), "serve", names[0], func(ctx context.Context, cell *client.Cell) error {
-				return a.serveNBD(ctx, cell, policy, l, names, options)
+				return a.serveNBD(ctx, cell, policy, l, shortNames(cell, names), options)
 			})
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&listen, "listen", "127.0.0.1:10809", "HOST:PORT, or unix:PATH")
 	f.BoolVar(&insecure, network.InsecureFlag, false, "serve clients without TLS, also beyond loopback")
-	f.BoolVar(&options.WriteThrough, "write-through", false, "acknowledge a write only when it is durable")
+	f.BoolVar(&options.WriteThrough, "write-through", false, "acknowledge a write only when it is durable, as without --write-back")
+	f.BoolVar(&writeBack, "write-back", false, "acknowledge writes before they are durable; unsafe for clients that reconnect by themselves")
 	diskFlags(c, &options)
 	return c
 }
@@ -89,20 +95,6 @@ func diskFlags(c *cobra.Command, o *export.Options) {
 	f.StringVar(&o.Class, "class", "", "QoS class of the I/O (default: the volume's)")
 	cli.JobFlag(c)
 	f.DurationVar(&o.IOTimeout, "io-timeout", 0, "fail a request that has waited this long for servers (default: wait)")
-}
-
-// exportNames checks volume names and returns them in their short form, without repeats.
-func exportNames(args []string) (names []string, err error) {
-	for _, arg := range args {
-		n, err := layout.ParseVolumeName(arg)
-		if err != nil {
-			return nil, errs.As(err, errs.InvalidArgument, "open %s", arg)
-		}
-		if !slices.Contains(names, n.String()) {
-			names = append(names, n.String())
-		}
-	}
-	return names, nil
 }
 
 func listenNBD(ctx context.Context, policy network.Policy, address string) (net.Listener, error) {

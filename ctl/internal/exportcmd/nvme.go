@@ -136,7 +136,8 @@ type nvmeExport struct {
 }
 
 func (a *app) serveNVMe(ctx context.Context, cell *client.Cell, cfg nvmet.Config) error {
-	prepareBlockDaemon()
+	a.warnUnprotected(prepareBlockDaemon())
+	cfg.Volumes = shortNames(cell, cfg.Volumes)
 	gateway, err := nvmet.Start(ctx, cell, cfg)
 	if err != nil {
 		if ctx.Err() != nil {
