@@ -191,8 +191,16 @@ strake volume create spare --size 16MiB
 strake detach spare
 for driver in ublk nbd; do refused root setpriv --reuid 1000 strake attach spare --driver $driver; done
 await modprobe -r ublk_drv
+modprobe -a fuse loop
 mv /usr/bin/modprobe /tmp
 refused "modprobe ublk_drv" strake attach spare --driver ublk
 [[ $(attach spare) == /dev/nbd* ]] || fail "nbd is not the second choice"
+strake detach spare
+
+# Before Linux 5.14, an nbd device has no label in /sys/block.
+unlabeled() { unshare -m sh -c 'mount -t tmpfs none /sys/block && exec "$@"' sh "$@"; }
+refused "Linux 5.14" unlabeled strake attach spare --driver nbd
+await target_is_empty
+[[ $(unlabeled strake attach spare) == /dev/loop* ]] || fail "loop is not the last choice"
 strake detach spare
 `

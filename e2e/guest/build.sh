@@ -22,10 +22,10 @@ tree=$work/packages
 kernel_package=${GUEST_KERNEL:-linux-image-6.12-amd64}
 
 packages=(busybox-static bash coreutils diffutils kmod util-linux mount e2fsprogs xfsprogs
-  nvme-cli iproute2 fio systemd udev)
+  nvme-cli iproute2 fio systemd udev findutils)
 # BusyBox provides every other common command.
-programs=(bash kmod cat cp dd sha256sum sync cmp blkdiscard blockdev fstrim mount umount
-  e2fsck mke2fs resize2fs mkfs.xfs xfs_repair nvme ip rdma setpriv)
+programs=(bash kmod cat cp dd sha256sum sync cmp find blkdiscard blockdev fstrim mount umount
+  e2fsck mke2fs resize2fs mkfs.xfs xfs_repair nvme ip rdma setpriv unshare)
 modules=(virtio_pci virtio_net virtio_console virtio_rng configfs
   ublk_drv nbd loop fuse nvme_tcp nvme_rdma nvmet nvmet_tcp nvmet_rdma rdma_rxe
   ext4 xfs crc32_generic crc32c_generic crc32c_intel hmac sha256_generic sha512_generic dh_generic)

@@ -1,7 +1,24 @@
 #!/bin/bash
 # PID 1 of the guest. It sets up the system, then runs the scripts that arrive on the
 # control port, one after another, and ends each one's output with its exit status.
+# After a script has created /run/boot-systemd it hands over to systemd, whose
+# service `/init serve` reports the end of that script and runs the later ones.
 export PATH=/usr/bin HOME=/root LC_ALL=C
+
+serve() {
+  local status=0 script
+  cd /root || exit
+  while [[ ! -e /run/boot-systemd ]] && printf '\n@exit %d\n' "$status" >&3 && read -r script <&3; do
+    base64 -d <<<"$script" >/run/script
+    BASH_ENV=/steps.sh bash /run/script </dev/null >&3 2>&1 3>&-
+    status=$?
+  done 3<>"$(compgen -G '/dev/vport*')"
+}
+
+if [[ ${1:-} == serve ]]; then
+  serve
+  exit
+fi
 mount -t proc proc /proc
 mount -t sysfs sysfs /sys
 mount -t devtmpfs dev /dev
@@ -20,12 +37,12 @@ link set eth0 up
 END
 echo '10.0.2.2 localhost' >/etc/hosts
 
-until port=$(compgen -G '/dev/vport*'); do sleep 0.05; done
-exec 3<>"$port"
-cd /root || exit
-status=0
-while printf '\n@exit %d\n' "$status" >&3 && read -r script <&3; do
-  base64 -d <<<"$script" >/run/script
-  BASH_ENV=/steps.sh bash /run/script </dev/null >&3 2>&1 3>&-
-  status=$?
-done
+until compgen -G '/dev/vport*' >/dev/null; do sleep 0.05; done
+serve
+
+# systemd's sandboxes need a root that is not the initramfs.
+mkdir /new
+mount -t tmpfs -o mode=755 root /new
+cp -a /{bin,etc,init,lib,lib64,mnt,root,sbin,steps.sh,tmp,usr} /new
+mkdir -p /new/{dev,proc,run,sys,var/tmp}
+exec switch_root /new /usr/lib/systemd/systemd

@@ -23,6 +23,16 @@ refused() {
 # await COMMAND... waits until a command succeeds. The test's timeout is the only limit.
 await() { until "$@" >/dev/null 2>&1; do sleep 0.2; done; }
 
+# within TRIES COMMAND... is await with a limit, after which the machine can still be diagnosed.
+within() {
+  local try
+  for ((try = 1; try < $1; try++)); do
+    if "${@:2}" >/dev/null 2>&1; then return; fi
+    sleep 1
+  done
+  "${@:2}"
+}
+
 # field KEY prints the values of a key in the indented JSON on standard input.
 field() { sed -n "s/^ *\"$1\": //p" | sed 's/,$//; s/^"\(.*\)"$/\1/'; }
 
@@ -233,4 +243,5 @@ no_io_errors() {
 # diagnose prints what explains a failure.
 diagnose() {
   tail -n 15 /tmp/*.log /run/strake/*/log /run/strake/*/*/log 2>/dev/null || true
+  if [[ -d /run/systemd/system ]]; then journalctl --no-pager -n 150; systemctl --no-pager list-jobs; fi
 }
