@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -28,6 +29,7 @@ var daemonSections = []string{"meta", "chunkd", "agent", "dev"}
 // order.
 type config struct {
 	Cell          string
+	FileCell      string // Cell without flags and variables
 	Class         string
 	Job           string // whose reservation I/O counts against
 	Tenant        string // that clients act for; empty: the certificate decides
@@ -49,6 +51,7 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 		return c, err
 	}
 	c.Cell = c.choose(cmd.Flags(), getenv, "cell", strings.Join(texts(values.Cell), ","), DefaultCell)
+	c.FileCell = cmp.Or(strings.Join(texts(values.Cell), ","), DefaultCell)
 	c.Class = c.choose(cmd.Flags(), getenv, "class", strings.TrimSpace(values.Class), "")
 	c.Job = strings.TrimSpace(c.choose(cmd.Flags(), getenv, "job", "", ""))
 	// Some commands have a --tenant of their own, with another meaning.

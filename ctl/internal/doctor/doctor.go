@@ -84,7 +84,7 @@ func (e *Exam) Run(ctx context.Context) []Finding {
 		check{"io-uring", e.checkEngine}, check{"modules", e.checkModules}, check{"mtu", e.checkMTU}, check{"ports", e.checkPorts},
 		check{"rdma", e.checkRDMA}, check{"pfc", e.checkPFC}, check{"ecn", e.checkECN}, check{"gpudirect", e.checkGPUDirect},
 		check{"certificates", e.checkCertificates}, check{"cell", e.checkCell}, check{"agent", e.checkAgent},
-		check{"clock", e.checkClock}, check{"versions", e.checkVersions}))
+		check{"clock", e.checkClock}, check{"versions", e.checkVersions}, check{"versions", e.checkKernelVersion}, check{"versions", e.checkQEMU}))
 }
 
 func runAll(ctx context.Context, checks []check) []Finding {

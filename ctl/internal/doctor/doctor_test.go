@@ -90,6 +90,14 @@ var kernelFaults = []fault{
 	{"warning modules", "lacks ublk_drv or nbd", func(m *fake) { m.asNode(); m.put(modules+"/modules.dep", "") }},
 	{"warning modules", "/dev/fuse", func(m *fake) { m.asNode(); m.remove("/dev/fuse") }},
 	{"unchecked modules", "modprobe ublk_drv", func(m *fake) { m.remove("/lib") }},
+	{"ok versions", "every block driver", func(*fake) {}},
+	{"ok versions", "ublk (6.5)", func(m *fake) { m.put("/proc/sys/kernel/osrelease", "5.14.0-427.el9.x86_64") }},
+	{"warning versions", "nbd (5.14)", func(m *fake) { m.asNode(); m.put("/proc/sys/kernel/osrelease", "5.10.0-28-amd64") }},
+	{"problem versions", "loop (5.8)", func(m *fake) { m.put("/proc/sys/kernel/osrelease", "5.4.0") }},
+	{"warning versions", "QEMU 4.1", func(m *fake) {
+		m.asNode()
+		m.QEMU = func(context.Context) string { return "qemu-img version 4.1.1 (Debian 1:4.1)" }
+	}},
 	{"warning gpudirect", "driver is not loaded", func(m *fake) { m.asNode(); m.remove("/sys/module/nvidia") }},
 	{"warning gpudirect", "modprobe nvidia_fs", func(m *fake) { m.asNode(); m.remove("/sys/module/nvidia_fs") }},
 	{"warning gpudirect", "no RDMA port", func(m *fake) { m.asNode(); m.remove("/sys/class/infiniband") }},

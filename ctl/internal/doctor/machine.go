@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"os"
@@ -29,11 +30,12 @@ type Machine struct {
 	Usage       func(dir string) (vfs.Usage, error)
 	Addresses   func() ([]netip.Addr, error)                   // of its interfaces
 	PFC         func(netdev string) (enabled uint8, err error) // a bit for each priority
+	QEMU        func(context.Context) string                   // what QEMU says of its version; empty or nil without it
 }
 
 // ThisMachine returns the machine that the program runs on.
 func ThisMachine() Machine {
-	m := Machine{Arch: runtime.GOARCH, Now: time.Now, ClockSynced: clockSynced, Addresses: localAddresses, PFC: readPFC}
+	m := Machine{Arch: runtime.GOARCH, Now: time.Now, ClockSynced: clockSynced, Addresses: localAddresses, PFC: readPFC, QEMU: qemuVersion}
 	m.TryEngine = func(kind vfs.EngineKind) error {
 		_, err := vfs.NewEngine(kind)
 		return err
@@ -113,6 +115,9 @@ type Process struct {
 	Args      []string // without the program's name
 	Dir       string   // its working directory; empty if that is hidden from this user
 	Contained bool     // it is in a container, where paths and ports mean something else
+	// Variables holds those that select its configuration and its cell. It is nil if they are
+	// hidden from this user.
+	Variables map[string]string
 }
 
 // Processes returns the strake commands that run on the machine.
@@ -130,10 +135,25 @@ func (m Machine) Processes() (list []Process) {
 		status, _ := p.NewStatus()
 		dir, _ := p.Cwd()
 		if len(args) > 1 {
-			list = append(list, Process{PID: pid, Args: args[1:], Dir: dir, Contained: len(status.NSpids) > 1})
+			list = append(list, Process{PID: pid, Args: args[1:], Dir: dir, Contained: len(status.NSpids) > 1, Variables: selectors(p)})
 		}
 	}
 	return list
+}
+
+func selectors(p procfs.Proc) map[string]string {
+	all, err := p.Environ()
+	if err != nil {
+		return nil
+	}
+	variables := map[string]string{}
+	for _, v := range all {
+		switch name, value, _ := strings.Cut(v, "="); name {
+		case "STRAKE_CONFIG", "STRAKE_CELL", "STRAKE_META_LISTEN":
+			variables[name] = strings.TrimSpace(value)
+		}
+	}
+	return variables
 }
 
 // Enabled reports whether systemd starts a role's daemon at boot.

@@ -47,6 +47,7 @@ neither root nor a cell, and lists what it could not check.
 
 It checks the roles of the daemons that are running or enabled, and of a GPU node if there is
 a GPU. With none of these, it checks a node and the servers in the configuration file.
+If a cell is given or configured, it ignores the daemons of other cells.
 
 It exits with 1 if it finds a problem. Warnings count only with --strict.`,
 		Example: "  strake doctor\n  strake doctor --role node\n  strake doctor --device /mnt/nvme0 --device /mnt/nvme1 --offline -o json",
@@ -76,11 +77,16 @@ It exits with 1 if it finds a problem. Warnings count only with --strict.`,
 // examine runs the checks.
 func (a *app) examine(cmd *cobra.Command, o options) (*doctor.Exam, report, error) {
 	e := &doctor.Exam{Machine: doctor.ThisMachine(), Version: a.Program.Version, Credentials: identity.Roots(a.Config.Credentials)}
+	if _, err := o.named(); err != nil { // before the cell is asked, which can take seconds
+		return nil, report{}, err
+	}
+	e.Cell = a.askCell(cmd.Context(), o)
+	o.members = e.Cell.Members
 	services, notes, err := a.services(cmd, e.Machine, o)
 	if err != nil {
 		return nil, report{}, err
 	}
-	e.Services, e.Cell = services, a.askCell(cmd.Context(), o)
+	e.Services = services
 	if o.badConfig != nil {
 		notes = append(notes, doctor.Finding{Check: "config", Status: doctor.Problem, Message: o.badConfig.Error(),
 			Remedy: strings.TrimSpace(errs.HintOf(o.badConfig) + "\ncorrect it; until then, the checks use defaults")})

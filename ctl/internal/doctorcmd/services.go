@@ -36,6 +36,7 @@ type options struct {
 	roles, devices []string
 	offline        bool
 	badConfig      error
+	members        []doctor.Member // of the cell, if it was asked
 }
 
 func (o *options) add(c *cobra.Command) {
@@ -73,7 +74,7 @@ func (a *app) services(cmd *cobra.Command, m doctor.Machine, o options) (list []
 	if err != nil {
 		return nil, nil, err
 	}
-	running, notes := a.running(cmd, m)
+	running, notes := a.running(cmd, m, roles, o)
 	if len(roles) == 0 {
 		roles = detectRoles(cmd, m, running)
 	}
@@ -86,8 +87,10 @@ func (a *app) services(cmd *cobra.Command, m doctor.Machine, o options) (list []
 			of = []doctor.Service{describe(role, settings{serveFlags(cmd.Root(), role)}, "")}
 		}
 		if role == doctor.Chunk && len(o.devices) > 0 {
-			of = of[:1]
-			of[0].Dirs = absolute("", o.devices)
+			dirs := absolute("", o.devices)
+			i := slices.IndexFunc(of, func(s doctor.Service) bool { return slices.Contains(s.Dirs, dirs[0]) })
+			of = of[max(i, 0):][:1]
+			of[0].Dirs = dirs
 		}
 		if role == doctor.Chunk && len(of[0].Dirs) == 0 {
 			notes = append(notes, doctor.Finding{Check: "file-system", Status: doctor.Unchecked, Message: "no device is configured", Remedy: "name the directories with --device"})
@@ -115,23 +118,26 @@ func detectRoles(cmd *cobra.Command, m doctor.Machine, running map[doctor.Role][
 }
 
 // running returns the daemons on this machine that read the same configuration as this command.
-func (a *app) running(cmd *cobra.Command, m doctor.Machine) (byRole map[doctor.Role][]doctor.Service, notes []doctor.Finding) {
+// It ignores those of other cells than the chosen one, and of other roles than the named ones.
+func (a *app) running(cmd *cobra.Command, m doctor.Machine, named []doctor.Role, o options) (byRole map[doctor.Role][]doctor.Service, notes []doctor.Finding) {
 	byRole = map[doctor.Role][]doctor.Service{}
 	skipped := map[string][]string{} // by remedy
 	for _, p := range m.Processes() {
 		daemon, rest, err := a.Program.Tree().Find(p.Args)
 		i := slices.IndexFunc(allRoles, func(r doctor.Role) bool { return daemon.CommandPath() == "strake "+daemons[r]+" serve" })
-		if err != nil || i < 0 {
+		if err != nil || i < 0 || len(named) > 0 && !slices.Contains(named, allRoles[i]) {
 			continue
 		}
 		role, remedy := allRoles[i], ""
 		unparsed := daemon.ParseFlags(rest)
-		switch config := (settings{daemon.Flags()}).values("config"); {
+		switch {
 		case p.Contained:
 			remedy = "run strake doctor inside its container"
 		case unparsed != nil:
 			remedy = "run strake doctor with its binary, whose flags differ"
-		case !slices.Equal(absolute(p.Dir, config), absolute("", settings{cmd.Flags()}.values("config"))):
+		case a.otherCell(a.cellOf(cmd, daemon, role, p), o):
+			continue
+		case !sameConfig(cmd, daemon, p):
 			remedy = "run strake doctor with the same --config as that daemon"
 		default:
 			s := describe(role, settings{daemon.Flags(), serveFlags(cmd.Root(), role)}, p.Dir)
