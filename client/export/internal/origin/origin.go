@@ -19,6 +19,13 @@ func CheckVolume(ctx context.Context, cell *client.Cell, name string, at client.
 // CheckSnapshot returns nil if name has the content of the snapshot with a position and a size.
 // Errors: client.ErrNotFound, client.ErrConflict.
 func CheckSnapshot(ctx context.Context, cell *client.Cell, name string, at client.Position, size int64) error {
+	info, err := cell.Snapshot(ctx, name)
+	if err != nil {
+		return err
+	}
+	if info.Seq != at.Seq { // this spares loading the map
+		return replaced(name)
+	}
 	h, err := cell.OpenSnapshot(ctx, name) // only a handle tells the volume's ID
 	if err != nil {
 		return err
