@@ -67,7 +67,7 @@ test-compat: ## compare names, commands, RPCs and stored data with each release:
 	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
 	$(GO) test ./e2e/compat -count=1 -timeout 20m -parallel 4 -v $(if $(RUN),-run $(RUN)) -args -compat
 
-test-kernel: ## ublk, nbd and NVMe over Fabrics on a real kernel in QEMU: [SHORT=1] [RUN=test] [GUEST=directory]
+test-kernel: ## ublk, nbd, NVMe over Fabrics and systemd on a real kernel in QEMU: [SHORT=1] [RUN=test] [GUEST=directory]
 	e2e/guest/build.sh $(or $(GUEST),bin/guest)
 	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run $(RUN)) -args -guest=$(abspath $(or $(GUEST),bin/guest))
 
