@@ -126,7 +126,7 @@ func (n *node) format(ctx context.Context, device attach.Attachment, form string
 	if err := os.WriteFile(n.formatMarker(device), nil, 0o600); err != nil {
 		return err
 	}
-	args := []string{"-q", "-f", device.Device}
+	args := []string{"-q", "-f", "-s", "size=4096", device.Device}
 	if form == formExt4 {
 		args = []string{"-q", "-F", "-m", "0", "-b", "4096", device.Device}
 	}
