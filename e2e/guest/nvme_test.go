@@ -127,10 +127,10 @@ strake volume create small/v --size 64MiB
 serve small/v
 eval "$(exported connect)"
 dev=$(namespace "$(exported uuid)")
-head -c 24M /dev/urandom >/tmp/large
+head -c $((24 << 20)) /dev/urandom >/tmp/large
 dd if=/tmp/large of="$dev" bs=1M oflag=direct conv=fsync &
 writer=$!
-await grep -q "wait.* for space" /tmp/gateway.log
+within 60 grep -q "wait.* for space" /tmp/gateway.log
 strake tenant set small --quota-stored 1GiB
 wait $writer
 cmp -n 24M /tmp/large "$dev"
