@@ -191,7 +191,7 @@ strake volume create spare --size 16MiB
 strake detach spare
 for driver in ublk nbd; do refused root setpriv --reuid 1000 strake attach spare --driver $driver; done
 await modprobe -r ublk_drv
-modprobe -a fuse loop
+modprobe -a nbd fuse loop
 mv /usr/bin/modprobe /tmp
 refused "modprobe ublk_drv" strake attach spare --driver ublk
 [[ $(attach spare) == /dev/nbd* ]] || fail "nbd is not the second choice"
