@@ -84,7 +84,7 @@ func stage(ctx context.Context, cell *client.Cell, name string, o StageOptions) 
 // checkReadable reads a snapshot if the cell has lost some data of its volume.
 func checkReadable(ctx context.Context, cell *client.Cell, name string) error {
 	head, _, _ := strings.Cut(name, "@")
-	if volume, _ := cell.Volume(ctx, head); volume.Lost == "" { // the volume of a shared tag is not visible
+	if volume, _ := cell.Volume(ctx, head); volume.Lost == "" && volume.Health != "lost" { // the volume of a shared tag is not visible
 		return nil
 	}
 	_, err := readDigest(ctx, cell, name, CreateOptions{})
