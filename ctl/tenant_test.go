@@ -3,6 +3,7 @@ package ctl
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -36,4 +37,12 @@ func TestTheTenantFlagChoosesWhoseNameIsMeant(t *testing.T) {
 		c.says("volume show v@s", 0)
 		c.says("--tenant lab volume ls", 0, "lab/w", "!\nv ")
 	})
+}
+
+func TestABrokenConfigurationDoesNotStopADetach(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "strake.toml")
+	must(t, os.WriteFile(file, []byte("cell = "), 0o644))
+	if _, bad, _ := run("detach", "never-attached", "--tenant", "lab", "--config", file); !strings.Contains(bad, "lab/never-attached") {
+		t.Errorf("got %s", bad)
+	}
 }

@@ -47,6 +47,8 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	getenv := func(name string) string { return variableText(lookup(name)) }
 	c := config{from: map[string]string{}, all: map[string]string{}}
 	values, err := c.read(cmd.Flags(), getenv)
+	// Some commands have a --tenant of their own, with another meaning. Others go on after err.
+	c.Tenant = strings.TrimSpace(c.choose(cmd.Root().PersistentFlags(), getenv, "tenant", values.Tenant, ""))
 	if err != nil {
 		return c, err
 	}
@@ -54,8 +56,6 @@ func loadConfig(cmd *cobra.Command, lookup func(string) string) (config, error) 
 	c.FileCell = cmp.Or(strings.Join(texts(values.Cell), ","), DefaultCell)
 	c.Class = c.choose(cmd.Flags(), getenv, "class", strings.TrimSpace(values.Class), "")
 	c.Job = strings.TrimSpace(c.choose(cmd.Flags(), getenv, "job", "", ""))
-	// Some commands have a --tenant of their own, with another meaning.
-	c.Tenant = strings.TrimSpace(c.choose(cmd.Root().PersistentFlags(), getenv, "tenant", values.Tenant, ""))
 	if err := c.chooseSecurity(cmd.Flags(), getenv, values); err != nil {
 		return c, err
 	}

@@ -131,7 +131,7 @@ func (a *app) printAttached(at attach.Attachment) error {
 }
 
 func (a *app) attachListCommand() *cobra.Command {
-	return &cobra.Command{
+	c := &cobra.Command{
 		Use:     "ls",
 		Short:   "list the volumes attached to this machine",
 		Example: "  strake attach ls",
@@ -144,6 +144,8 @@ func (a *app) attachListCommand() *cobra.Command {
 			return a.Print(cli.OrEmpty(list), func(w io.Writer) { printAttachments(w, list) })
 		},
 	}
+	a.DeferConfigError(c) // it needs no setting
+	return c
 }
 
 func printAttachments(w io.Writer, list []attach.Attachment) {
@@ -193,6 +195,7 @@ that is mounted or open. It needs root.`,
 		},
 	}
 	c.Flags().BoolVar(&force, "force", false, "remove the device even if it is in use or servers are unreachable; writes that were not flushed may be lost")
+	a.DeferConfigError(c) // a broken configuration must not keep a device attached
 	return c
 }
 
