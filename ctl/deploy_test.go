@@ -112,7 +112,7 @@ func parses(args []string) error {
 
 // settings are the variables that settings come from.
 func settings() map[string]bool {
-	known := map[string]bool{"STRAKE_CELL": true, "STRAKE_CONFIG": true, "STRAKE_CREDENTIALS": true}
+	known := map[string]bool{"STRAKE_CELL": true, "STRAKE_AGENT": true, "STRAKE_CONFIG": true, "STRAKE_CREDENTIALS": true}
 	for _, noun := range Tree().Commands() {
 		for _, verb := range noun.Commands() {
 			if verb.Name() != "serve" {

@@ -135,7 +135,7 @@ func TestPagesShowWhatTheCellHoldsAndDoes(t *testing.T) {
 		v.sees("/datasets", "1 dataset ", `images 1 images@v1 .* 2 2 KiB ready`)
 		importDataset(t, admin, "images@v2", 3)
 		v.sees("/datasets", "1 dataset ", `images 2 images@v2 .* 3 3 KiB ready`)
-		v.sees("/volumes", "2 volumes", `scratch idle training 2\+2 hot 64 MiB`)
+		v.sees("/volumes", "2 volumes", `scratch healthy idle training 2\+2 hot 64 MiB`)
 		v.sees("/volumes/scratch", "scratch@plain tag", "it has no writer")
 		v.sees("/volumes/nothing", "Not found")
 		v.sees("/topology", "4 servers", "leader reachable")
