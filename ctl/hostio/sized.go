@@ -66,7 +66,9 @@ func (s *sizedFile) seek(at int64, whence int) int64 {
 	next, err := s.f.Seek(at, whence)
 	switch {
 	case errors.Is(err, syscall.ENXIO) && whence == unix.SEEK_DATA && s.opened.Mode().IsRegular():
-		return s.end
+		// The last hole ends with the file, which may have shrunk.
+		size, _ := s.f.Seek(0, io.SeekEnd) // after a failure, Read decides
+		return min(max(size, at), s.end)
 	case whence == unix.SEEK_DATA && (err != nil || next < at):
 		return at
 	case whence == unix.SEEK_HOLE && (err != nil || next <= at):

@@ -55,7 +55,7 @@ func (a *App) WithTrace(f func(*client.Trace) error) error {
 	return cmp.Or(err, t.Close(), errs.As(cmp.Or(hostio.Sync(file), file.Close()), errs.Unavailable, "write the trace %s", a.trace))
 }
 
-// createTrace empties a file, unless another command is recording in it.
+// createTrace empties a file, unless another command is recording in it or it is no trace.
 func createTrace(path string) (*os.File, error) {
 	const op = "create the trace file"
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)
@@ -68,6 +68,11 @@ func createTrace(path string) (*os.File, error) {
 	if errors.Is(unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB), unix.EWOULDBLOCK) {
 		f.Close()
 		return nil, errs.New(errs.Busy, op, "another process is recording in %s", path).WithHint("name another file")
+	}
+	head := make([]byte, len(iotrace.Magic))
+	if n, _ := f.ReadAt(head, 0); n > 0 && string(head) != iotrace.Magic {
+		f.Close()
+		return nil, errs.New(errs.AlreadyExists, op, "%s exists and is not a trace", path).WithHint("name another file, or remove this one")
 	}
 	if err := f.Truncate(0); err != nil {
 		f.Close()

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -33,4 +34,16 @@ func TestARunningTraceIsReadableAndCannotBeReplaced(t *testing.T) {
 			t.Error(err)
 		}
 	})
+}
+
+func TestATraceReplacesOnlyATrace(t *testing.T) {
+	a := &App{Out: io.Discard, Err: io.Discard, trace: filepath.Join(t.TempDir(), "trace")}
+	record := func() error { return a.WithTrace(func(*client.Trace) error { return nil }) }
+	if err := errors.Join(record(), record(), os.WriteFile(a.trace, []byte("key"), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	err := record()
+	if text, _ := os.ReadFile(a.trace); errs.KindOf(err) != errs.AlreadyExists || string(text) != "key" {
+		t.Errorf("got %v, and the file holds %q", err, text)
+	}
 }

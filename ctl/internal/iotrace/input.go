@@ -15,11 +15,13 @@ import (
 	"strake/internal/errs"
 )
 
+// Magic begins a trace in strake's own format.
+const Magic = "STRKTRAC"
+
 const (
 	bufferBytes   = 256 << 10
 	magicBytes    = 8
 	tarMagicAt    = 257
-	strakeMagic   = "STRKTRAC"
 	gzipMagic     = "\x1f\x8b"
 	zstdMagic     = "\x28\xb5\x2f\xfd"
 	bzip2Magic    = "BZh"

@@ -39,7 +39,7 @@ func Read(r io.Reader, only string, visit func(Record) error) (Info, error) {
 	if err = refuseBinary(head); err != nil {
 		return t.info, err
 	}
-	if hasPrefix(head, strakeMagic) {
+	if hasPrefix(head, Magic) {
 		err = t.readStrake(plain)
 	} else {
 		err = t.readText(decodeText(plain, head), in)
