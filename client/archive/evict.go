@@ -110,7 +110,8 @@ func awaitEvictable(ctx context.Context, cell *client.Cell, name string) (client
 
 func refuseCloned(ctx context.Context, cell *client.Cell, clone string) error {
 	if v, err := cell.Volume(ctx, clone); errors.Is(err, errs.NotFound) || !v.RemovedAt.IsZero() {
-		return errs.New(errs.Busy, "", "its clone %s is removed, but can still be undeleted", clone).WithHint("run `strake volume rm %s --now --yes`", clone)
+		return errs.New(errs.Busy, "", "its clone %s is removed, but can still be undeleted", clone).
+			WithHint("run `strake volume rm %s --now --yes --id ID`, with the ID from `strake volume ls --removed`", clone)
 	}
 	return errs.New(errs.Busy, "", "the volume %s is a clone of it", clone).WithHint("remove the clone with `strake volume rm --now`, or run `strake volume flatten`")
 }

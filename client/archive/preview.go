@@ -52,8 +52,8 @@ func PreviewPolicy(ctx context.Context, cell *client.Cell, p client.Policy) (Pol
 func effectOf(old, p client.Policy, snapshots []client.SnapshotInfo, store client.PolicyStore, now time.Time) PolicyEffect {
 	e := PolicyEffect{StoreError: store.Err}
 	due := 0 // the snapshot that a new period brings at once
-	if name := "@" + layout.ScheduledSnapshot(now.Truncate(p.Every)); old.Every > 0 &&
-		!slices.ContainsFunc(snapshots, func(s client.SnapshotInfo) bool { return strings.HasSuffix(s.Name, name) }) {
+	name := "@" + layout.ScheduledSnapshot(now.Truncate(p.Every))
+	if !slices.ContainsFunc(snapshots, func(s client.SnapshotInfo) bool { return strings.HasSuffix(s.Name, name) }) {
 		due = 1
 	}
 	expired := snapshots[:max(len(snapshots)+due-p.Keep, 0)]

@@ -29,6 +29,7 @@ func TestEffectCountsOnlyWhatTheChangeDeletes(t *testing.T) {
 		"a limit is not reached":  {old, policy(1, 4, 45), listed, 0, 0},
 		"fewer snapshots":         {old, policy(1, 1, 48), listed, 3, 0},
 		"after a removal":         {client.Policy{}, policy(1, 2, 0), listed, 2, 43},
+		"a new one snapshots now": {client.Policy{}, policy(24, 4, 45), listed, 1, 1},
 		"the same, store down":    {old, old, down, 0, 0},
 		"lower, store down":       {old, policy(1, 4, 47), down, 0, -1},
 		"a failing store is gone": {policy(1, 1, 0), client.Policy{Every: time.Hour, Keep: 1}, client.PolicyStore{}, 3, 0},

@@ -121,6 +121,21 @@ func TestRestoreAllKeepsTheOrderAndListsFailures(t *testing.T) {
 	})
 }
 
+func TestRestoreAllFailsWhileAVolumeHasOtherContent(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.tag("v@1", block, writes{0: random(1, block)})
+		w.create("v@1")
+		w.newCell(inprocess.Options{})
+		w.tag("v@empty", block, nil)
+		for range 2 {
+			w.wantError(second(w.restoreAll(w.store, w.cell)), errs.Conflict, "1 of 1")
+		}
+		_, _, err := w.cell.RollbackVolume(w.Context(), "v@1", false)
+		w.must(err)
+		w.must(second(w.restoreAll(w.store, w.cell)))
+	})
+}
+
 func TestSecondCellOnAPrefixIsRefused(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.tag("v@1", block, writes{0: random(1, block)})

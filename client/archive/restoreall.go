@@ -74,13 +74,17 @@ func (r *recovery) finish(result Result, err error) {
 	r.report(result, err)
 }
 
-func (r *recovery) restore(ctx context.Context, a Info, warning string) error {
+// restore restores one archive. head, unless it is zero, is an existing volume that should have its content.
+func (r *recovery) restore(ctx context.Context, a Info, head client.VolumeInfo, warning string) error {
 	o := r.o
 	if a.Kind == format.KindCheckpoint {
 		o.K, o.M, o.Tier = 0, 0, ""
 	}
 	n, _ := parseName(a.Name) // Restore reports an invalid name
 	result, err := r.store.Restore(ctx, r.cell, n.In(r.cell.Tenant()), o)
+	if err == nil && head.ID != 0 {
+		err = r.checkHead(ctx, head, a.Name)
+	}
 	if err != nil {
 		result = Result{Info: a}
 	} else if warning != "" && !result.Existed {
@@ -88,6 +92,16 @@ func (r *recovery) restore(ctx context.Context, a Info, warning string) error {
 	}
 	r.finish(result, err)
 	return err
+}
+
+// checkHead fails unless a snapshot was taken of a volume's current branch, or is its origin.
+func (r *recovery) checkHead(ctx context.Context, head client.VolumeInfo, name string) error {
+	s, err := r.cell.Snapshot(ctx, name)
+	if err != nil || s.VolumeID == head.ID || head.Origin == s.Name {
+		return err
+	}
+	return errs.New(errs.Conflict, "restore "+name, "the snapshot is restored, but the volume %s already existed and keeps its other content", head.Name).
+		WithHint("to replace that: strake snapshot rollback %s", name)
 }
 
 // skip reports archives that must not be restored before one that has failed.
@@ -102,19 +116,17 @@ func (r *recovery) skip(list []Info, failed Info) {
 func (r *recovery) restoreVolume(ctx context.Context, n layout.VolumeName) (rest []Info) {
 	list := r.completeArchives(ctx, n)
 	rest = slices.DeleteFunc(slices.Clone(list), func(a Info) bool { return a.Kind == format.KindSnapshot })
-	_, absent := r.cell.Volume(ctx, headOf(n))
+	volume, absent := r.cell.Volume(ctx, headOf(n))
 	var warning string
 	for _, a := range slices.Backward(list) {
 		switch {
 		case a.Kind == format.KindCheckpoint:
 			continue
-		case absent == nil:
-			warning = fmt.Sprintf("the volume %s already existed and keeps its content; to replace that, run `strake snapshot rollback %s`", headOf(n), a.Name)
-		case warning == "" && slices.ContainsFunc(list, func(b Info) bool { return b.Cell != a.Cell }):
+		case absent != nil && warning == "" && slices.ContainsFunc(list, func(b Info) bool { return b.Cell != a.Cell }):
 			warning = fmt.Sprintf("several cells have archived %s; it now has the content from cell %s", headOf(n), a.Cell)
 		}
 		rest = slices.DeleteFunc(rest, func(b Info) bool { return b.Name == a.Name })
-		switch err := r.restore(ctx, a, warning); {
+		switch err := r.restore(ctx, a, volume, warning); {
 		case errors.Is(err, errs.Corrupt):
 			warning = fmt.Sprintf("the volume %s has older content, because %s is damaged", headOf(n), a.Name)
 		case err != nil && absent != nil: // an older tag would create the volume, and the next run could not correct that
@@ -149,7 +161,7 @@ func (r *recovery) completeArchives(ctx context.Context, n layout.VolumeName) []
 func (r *recovery) restoreRest(ctx context.Context, list []Info) {
 	for i, a := range list {
 		// The checkpoint that is restored last becomes the most recent, so none may overtake one that the next run restores.
-		if err := r.restore(ctx, a, ""); err != nil && a.Kind == format.KindCheckpoint && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.AlreadyExists) {
+		if err := r.restore(ctx, a, client.VolumeInfo{}, ""); err != nil && a.Kind == format.KindCheckpoint && !errors.Is(err, errs.Corrupt) && !errors.Is(err, errs.AlreadyExists) {
 			r.skip(list[i+1:], a)
 			return
 		}

@@ -53,7 +53,7 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 		fmt.Fprintf(w, "no archives; create one: strake archive create VOLUME@SNAPSHOT %s\n", store.URL())
 		return
 	}
-	header := []string{"NAME", "STATE", "KIND", "SIZE", "DATA", "TAKEN (UTC)", "DIGEST", "CELL", "EVICTED"}
+	header := []string{"NAME", "STATE", "KIND", "SIZE", "DATA", "TAKEN (UTC)", "DIGEST", "CELL", "ONLY COPY"}
 	var rows [][]string
 	var problems []string
 	for _, info := range list {
@@ -61,7 +61,7 @@ func printArchives(w io.Writer, store *archive.Store, list []archive.Info) {
 		if info.State == archive.StateComplete {
 			row = append(row, info.Kind, sizeText(info.Size), sizeText(info.Content), info.TakenAt.Format(time.DateTime), fmt.Sprintf("%.12s", cmp.Or(info.Digest, "-")), cmp.Or(info.Cell, "-"))
 			if info.Evicted {
-				row = append(row, "yes")
+				row = append(row, "maybe") // only the tag's cell knows whether it is still evicted
 			}
 		}
 		if info.Damaged {
