@@ -49,6 +49,7 @@ func TestRemovedNamesakesByHand(t *testing.T) {
 		do("volume undelete v", 1, "--id")
 		do(fmt.Sprintf("volume undelete v --id %d", two[1]+1), 1, "no removed volume")
 		do(fmt.Sprintf("volume undelete v --id %d", two[0]), 0, "restored v")
+		do("volume rm v --now", 1, fmt.Sprintf("add --id %d", two[1]))
 		do("volume show v", 0, fmt.Sprint(two[0]))
 		do(fmt.Sprintf("volume rm v --now --yes --id %d", two[1]), 0, "removed v")
 		if left := ids(); len(left) != 0 {

@@ -49,6 +49,9 @@ func (h Host) Start(ctx context.Context, cell *client.Cell, o Options) (*Daemon,
 	d := &Daemon{host: h, cell: cell, dir: h.dirOf(o.Name), detached: make(chan struct{})}
 	var err error
 	if d.lock, err = d.dir.lock(); err != nil {
+		if old, unread := d.dir.load(); unread == nil {
+			err = cmp.Or(old.sameTenant(cell, o.Name), err)
+		}
 		return nil, client.WrapError(err, "attach %s", o.Name)
 	}
 	if err := d.start(ctx, o); err != nil {

@@ -61,7 +61,7 @@ func (a *app) removeAll(ctx context.Context, cell *client.Cell, name string, now
 		return err
 	}
 	for _, tag := range tags {
-		if _, err := infoOf(ctx, cell, tag); err == nil {
+		if _, err := infoOf(ctx, cell, tag); err == nil || tag.Evicted != nil { // as `dataset ls` lists them
 			return volumecmd.RemoveVolume(ctx, a.App, cell, name, now, yes)
 		}
 	}

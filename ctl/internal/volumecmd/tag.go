@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -67,6 +68,9 @@ func (a *app) tagHold(verb string, release bool) *cobra.Command {
 				f := cell.HoldTag
 				if release {
 					f = cell.ReleaseTag
+					if s, _ := cell.Snapshot(ctx, args[0]); len(s.Holds) > 0 && !slices.Contains(s.Holds, by) { // no error: it may be a retry
+						a.Warnf("%q does not hold it; its holders are %q", by, s.Holds)
+					}
 				}
 				s, err := f(ctx, args[0], by)
 				if err != nil {

@@ -71,8 +71,8 @@ func (a *app) volumeRemove() *cobra.Command {
 		Long: `Remove a volume, with its snapshots and tags. It can be restored with "strake volume undelete"
 for the time that "strake cell show" reports, 24 hours by default, and keeps its space until then.
 
---now frees its space immediately. It also purges a volume that was removed earlier; if
-several removed volumes have the same name, select one with --id.`,
+--now frees its space immediately. To purge a volume that was removed earlier, add its --id:
+without one, the name means the volume in use, if there is one.`,
 		Example: "  strake volume rm train --yes\n  strake volume rm train --now --yes",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if id != 0 && !now {
@@ -108,7 +108,11 @@ func (a *app) remove(ctx context.Context, cell *client.Cell, name string, id uin
 	}
 	keep, read := settings.KeepRemoved, tagsBeingRead(ctx, cell, &v)
 	if !yes {
-		return errs.New(errs.InvalidArgument, "remove volume "+v.Name, "%s", lostWith(&v, keep)+beingReadText(read)).WithHint("add --yes to remove it")
+		hint := "add --yes to remove it"
+		if removed, _ := cell.RemovedVolumes(ctx, name); now && !before && len(removed) > 0 {
+			hint += fmt.Sprintf("; this is the volume in use: to purge a removed one of that name instead, add --id %d", removed[0].ID)
+		}
+		return errs.New(errs.InvalidArgument, "remove volume "+v.Name, "%s", lostWith(&v, keep)+beingReadText(read)).WithHint("%s", hint)
 	}
 	if before {
 		_, err = cell.PurgeVolume(ctx, name, v.ID)

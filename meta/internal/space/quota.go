@@ -72,7 +72,7 @@ func errStored(op, name string, record tenant.Record, a Account) *errs.Error {
 		bytes uint64
 		text  string
 	}{
-		{a.Removed, "purge removed volumes (strake volume ls --removed; strake volume rm NAME --now --yes)"},
+		{a.Removed, "purge removed volumes (strake volume ls --removed; strake volume rm NAME --id ID --now --yes)"},
 		{a.Snapshots, "remove snapshots (strake snapshot ls VOLUME shows what each frees)"},
 		{a.Checkpoints, "remove checkpoints (strake checkpoint rm)"},
 		{a.Live, "delete files and run fstrim, remove volumes with --now"},

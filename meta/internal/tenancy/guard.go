@@ -72,7 +72,7 @@ func Guard(ctx context.Context, store *consensus.Store, method string, req any, 
 func CheckUnconfined(ctx context.Context) error {
 	if name := Of(ctx); name != "" {
 		return errs.New(errs.PermissionDenied, "", "this call concerns the whole cell, and the caller is confined to tenant %s", name).
-			WithHint("ask an administrator")
+			WithHint("ask an administrator; if you are one, leave out --tenant and STRAKE_TENANT")
 	}
 	return CheckClaim(ctx)
 }
