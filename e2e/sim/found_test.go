@@ -49,6 +49,7 @@ var found = []struct {
 	{12018107, "the same"},
 	{12015040, "the checker counted as garbage what a snapshot had held until the cleaning was over"},
 	{13000171, "a reader came and went between two plans, and the clone that it had kept from catching up stayed behind"},
+	{330, "a flatten that fitted failed at once, on a report of the room that was about to rise"},
 }
 
 func TestFoundSeedsPass(t *testing.T) {

@@ -24,6 +24,8 @@ const (
 	// times in a row, for the segments that earlier roots retired.
 	spaceTries = 100
 	spaceDelay = 100 * time.Millisecond
+	// A flatten that has no room waits flattenTries times, because the reported room lags by a heartbeat.
+	flattenTries = 30
 )
 
 // Catalog looks up volumes and segments in the metadata service.
@@ -218,6 +220,11 @@ func (c *Collector) runRounds(ctx context.Context, s *state, r *Report) error {
 		}
 		began := c.cfg.RT.Now()
 		next, err := c.plan(ctx, s, r)
+		if next == nil && err == nil && s.awaitsRoom && !s.periodic && noSpace < flattenTries {
+			noSpace++
+			_ = c.cfg.RT.Sleep(ctx, spaceDelay) // the next call sees that ctx has ended
+			continue
+		}
 		if next == nil {
 			return cmp.Or(err, s.undone)
 		}

@@ -36,19 +36,20 @@ func (r *round) isEmpty() bool { return len(r.victims)+len(r.dead)+len(r.mapSegm
 
 // state is what one collection carries from round to round.
 type state struct {
-	periodic  bool       // nobody waits for the result
-	reordered bool       // reordering has had its turn
-	busy      bool       // the application writes, so more garbage is tolerated
-	lowSpace  bool       // writes depend on this collection
-	pressed   bool       // the cell is filling up
-	oneByOne  bool       // a compaction of several segments has failed
-	sealed    bool       // wasteful open segments have been sealed
-	measured  layout.Seq // where the log ended when the last measurement began
-	undone    error      // why the last plan had to leave work undone, or nil
-	started   bool       // a round has run: continue down to the goal's Stop
-	pass      pass
-	version   version                   // of the volume, when the last measurement began
-	evacuated map[layout.SegmentID]bool // lost segments that were tried
+	periodic   bool       // nobody waits for the result
+	reordered  bool       // reordering has had its turn
+	busy       bool       // the application writes, so more garbage is tolerated
+	lowSpace   bool       // writes depend on this collection
+	pressed    bool       // the cell is filling up
+	oneByOne   bool       // a compaction of several segments has failed
+	sealed     bool       // wasteful open segments have been sealed
+	measured   layout.Seq // where the log ended when the last measurement began
+	undone     error      // why the last plan had to leave work undone, or nil
+	awaitsRoom bool       // that work is a step of flattening
+	started    bool       // a round has run: continue down to the goal's Stop
+	pass       pass
+	version    version                   // of the volume, when the last measurement began
+	evacuated  map[layout.SegmentID]bool // lost segments that were tried
 }
 
 // retry lets the collection choose the segments of a round again.
@@ -74,7 +75,7 @@ func (c *Collector) maxBytes(s *state) int64 {
 // evacuation, else a step of flattening, else nil.
 func (c *Collector) plan(ctx context.Context, s *state, report *Report) (*round, error) {
 	before := s.version
-	s.undone = nil
+	s.undone, s.awaitsRoom = nil, false
 	info, u, err := c.assess(ctx, s)
 	if err != nil {
 		return nil, err
@@ -197,6 +198,7 @@ func (c *Collector) planFlattening(u *usage, s *state) *round {
 	}
 	// Unlike cleaning, this adds data, so it must stay out of the collectors' reserve.
 	if p := &c.pressure; p.Headroom > 0 && len(r.victims) > 0 && uint64(clean.Needs(live, c.geometry)) > p.Room {
+		s.awaitsRoom = true
 		s.undone = errs.New(errs.NoSpace, "flatten", "the volume has room for only %s", layout.SizeText(p.Room)).WithHint("delete data, or add devices")
 		return nil
 	}
