@@ -60,7 +60,7 @@ func testRetention(s *site) {
 	archives := func(n int) {
 		s.eventually("archive ls p "+store, func(out string) bool { return strings.Count(out, "complete") == n })
 	}
-	s.refused(set+" --keep-archives 48", "invalid-argument", "would delete 1 snapshot")
+	s.refused(set+" --keep-archives 48", "invalid-argument", "would delete 2 snapshots")
 	s.run(set + " --keep-archives 48 --yes")
 	archives(3)
 	s.run(set + " --keep-archives 24")
