@@ -55,7 +55,7 @@ func (a *App) WithTrace(f func(*client.Trace) error) error {
 	return cmp.Or(err, t.Close(), errs.As(cmp.Or(hostio.Sync(file), file.Close()), errs.Unavailable, "write the trace %s", a.trace))
 }
 
-// createTrace empties a file, unless another command is recording in it or it is no trace.
+// createTrace empties a file, unless another command is recording in it or it is not a trace.
 func createTrace(path string) (*os.File, error) {
 	const op = "create the trace file"
 	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o666)

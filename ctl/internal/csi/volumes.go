@@ -239,7 +239,7 @@ func (c *controller) removeIfUnused(ctx context.Context, v id) error {
 	return c.cell.RemoveVolume(ctx, v.volume(), true)
 }
 
-// endSchedule removes a policy that would take snapshots of a deleted volume for ever. The
+// endSchedule removes a policy that would keep taking snapshots of a deleted volume. The
 // snapshots and archives that it has made stay.
 func (c *controller) endSchedule(ctx context.Context, v id) error {
 	policy, err := c.cell.Policy(ctx, v.volume())

@@ -44,7 +44,7 @@ func (a *app) shareChecked(cell *client.Cell, ctx context.Context, tag string, w
 	switch {
 	case slices.Contains(with, admin.AllTenants):
 	case cell.Tenant() != "":
-		a.Infof("check the spelling: the cell does not tell you which tenants exist, and whoever gets such a name can read the tag")
+		a.Infof("check the spelling: you cannot list other tenants, and any future tenant with such a name can read the tag")
 	default:
 		tenants, err := cell.Tenants(ctx)
 		var existing []string
@@ -52,7 +52,7 @@ func (a *app) shareChecked(cell *client.Cell, ctx context.Context, tag string, w
 			existing = append(existing, t.Name)
 		}
 		if err == nil {
-			err = a.CheckTenants(with, existing, "whoever gets that name can read the tag")
+			err = a.CheckTenants(with, existing, "any future tenant with that name can read the tag")
 		}
 		if err != nil {
 			return client.SharedTag{}, errs.Wrap(err, "share tag %s", tag)
