@@ -8,7 +8,6 @@ import (
 	"strake/client/internal/clean"
 	"strake/client/internal/compact"
 	"strake/internal/errs"
-	"strake/internal/layout"
 	"strake/internal/planted"
 	"strake/proto/pb"
 )
@@ -61,7 +60,7 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *state, info *pb.Vol
 
 // compact runs a round whose victims are held by snapshots.
 func (c *Collector) compact(ctx context.Context, s *state, r *round, report *Report) (moved int64, err error) {
-	moved, err = c.cfg.Compactor.Compact(ctx, compact.Round{Victims: r.victims, Class: c.class(r), BatchBlocks: c.batchBlocks(),
+	moved, err = c.cfg.Compactor.Compact(ctx, compact.Round{Victims: r.victims, Class: c.class(r), BatchBlocks: c.batchBlocks(r),
 		Read: func(ctx context.Context, batch []clean.Live) (*buffer.Buffer, error) {
 			var bytes int64
 			for _, e := range batch {
@@ -90,9 +89,4 @@ func (c *Collector) compact(ctx context.Context, s *state, r *round, report *Rep
 		report.Unreadable += c.failures
 	}
 	return moved, err
-}
-
-// batchBlocks returns how many blocks one relocation holds at most.
-func (c *Collector) batchBlocks() layout.BlockCount {
-	return layout.BlockCount(c.cfg.Geometry.K) * c.cfg.BatchRows
 }

@@ -38,6 +38,19 @@ func (c *Collector) class(r *round) layout.Class {
 	return layout.ClassBackground
 }
 
+// urgentRows bounds a relocation of an urgent round. Its I/O shares the devices' queues with the
+// tenant's other volumes, whose writes would wait behind a larger batch.
+const urgentRows = 64
+
+// batchBlocks returns how many blocks one relocation of a round holds at most.
+func (c *Collector) batchBlocks(r *round) layout.BlockCount {
+	rows := c.cfg.BatchRows
+	if r.urgent {
+		rows = min(rows, urgentRows)
+	}
+	return layout.BlockCount(c.cfg.Geometry.K) * rows
+}
+
 // rate returns how many bytes a second a round may move now.
 func (c *Collector) rate(r *round) int64 {
 	switch {
