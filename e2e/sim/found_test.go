@@ -49,6 +49,8 @@ var found = []struct {
 	{12018107, "the same"},
 	{12015040, "the checker counted as garbage what a snapshot had held until the cleaning was over"},
 	{13000171, "a reader came and went between two plans, and the clone that it had kept from catching up stayed behind"},
+	{13005424, "a clone could not read its origin while servers were down, and never tried to catch up again"},
+	{13008962, "a cleaning left a clone behind without an error, and nothing started another"},
 	{330, "a flatten that fitted failed at once, on a report of the room that was about to rise"},
 }
 

@@ -16,6 +16,10 @@ const garbageShare = 10 // a tenth
 // shortFactor is how many times less garbage is worth collecting while space is short.
 const shortFactor = 8
 
+// catchUpRetry is how long after a cleaning that left a clone behind its origin the next is due.
+// What stopped it, such as an unreachable server, may end without changing the clone's state.
+const catchUpRetry = time.Minute
+
 // cleaning is what is known of volumes that janitors clean.
 type cleaning struct {
 	idle  sightings[layout.VolumeID]       // that want it and have no writer
@@ -42,6 +46,7 @@ type cleanState struct {
 	evacuate   int  // lost segments
 	short      bool // it was collected as far as a shortage of space requires
 	compact    compactState
+	at         time.Duration
 }
 
 // compactState is what the compaction of a branch depends on. Other branches and readers change it
@@ -192,7 +197,7 @@ func keyAfter(last *state.Volume, key string) string {
 
 func (pl *plan) cleanState(v *state.Volume) cleanState {
 	return cleanState{root: v.Root.Number, last: v.LastSeq, held: pl.p.Held(pl.view, v.ID), flattening: v.Flattening,
-		evacuate: len(pl.p.losses[v.ID].Evacuate), short: pl.p.short(v), compact: pl.compactState(v)}
+		evacuate: len(pl.p.losses[v.ID].Evacuate), short: pl.p.short(v), compact: pl.compactState(v), at: pl.now}
 }
 
 func (pl *plan) compactState(v *state.Volume) (s compactState) {
@@ -213,6 +218,19 @@ func (pl *plan) compactState(v *state.Volume) (s compactState) {
 		s.release = server.Version
 	}
 	return s
+}
+
+// canCatchUp reports whether a branch is behind its origin, and none of its snapshots is in use.
+func (pl *plan) canCatchUp(v *state.Volume) bool {
+	if !v.Behind {
+		return false
+	}
+	for f := range pl.view.NewestFirst(v.ID) {
+		if _, movable := pl.view.Dependents(f); !movable {
+			return false
+		}
+	}
+	return true
 }
 
 func (p *Planner) short(v *state.Volume) bool { return p.ShortOfSpace != nil && p.ShortOfSpace(v) }
@@ -249,7 +267,7 @@ func (pl *plan) wantsCleaning(v *state.Volume) string {
 	case !dirty && !flattening && !lost && !v.Behind:
 		delete(pl.p.cleaning.left, v.ID)
 		return ""
-	case cleaned && left.stands(pl.cleanState(v)):
+	case cleaned && left.stands(pl.cleanState(v)) && !(pl.now-left.at >= catchUpRetry && pl.canCatchUp(v)):
 		return ""
 	case v.Behind:
 		return "its origin was compacted"
