@@ -60,7 +60,7 @@ func (c *Collector) survey(ctx context.Context, u *usage, s *state, info *pb.Vol
 
 // compact runs a round whose victims are held by snapshots.
 func (c *Collector) compact(ctx context.Context, s *state, r *round, report *Report) (moved int64, err error) {
-	moved, err = c.cfg.Compactor.Compact(ctx, compact.Round{Victims: r.victims, Class: c.class(r), BatchBlocks: c.batchBlocks(r),
+	moved, err = c.cfg.Compactor.Compact(ctx, compact.Round{Victims: r.victims, Class: c.class(r), BatchBlocks: c.batchBlocks(),
 		Read: func(ctx context.Context, batch []clean.Live) (*buffer.Buffer, error) {
 			var bytes int64
 			for _, e := range batch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"strake/client/internal/clean"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"
@@ -38,17 +39,25 @@ func (c *Collector) class(r *round) layout.Class {
 	return layout.ClassBackground
 }
 
-// urgentRows bounds a relocation of an urgent round. Its I/O shares the devices' queues with the
-// tenant's other volumes, whose writes would wait behind a larger batch.
-const urgentRows = 64
+// A relocation of an urgent round holds urgentRows rows or urgentExtents extents, whichever is
+// more. Its I/O shares the devices' queues with the tenant's other volumes, whose writes would
+// wait behind a full batch of scattered blocks.
+const (
+	urgentRows    = 64
+	urgentExtents = 32
+)
 
-// batchBlocks returns how many blocks one relocation of a round holds at most.
-func (c *Collector) batchBlocks(r *round) layout.BlockCount {
-	rows := c.cfg.BatchRows
-	if r.urgent {
-		rows = min(rows, urgentRows)
+// batchBlocks returns how many blocks one relocation holds at most.
+func (c *Collector) batchBlocks() layout.BlockCount {
+	return layout.BlockCount(c.cfg.Geometry.K) * c.cfg.BatchRows
+}
+
+// urgentBlocks returns how many of a list's blocks an urgent round may relocate at once.
+func (c *Collector) urgentBlocks(list []clean.Live) (n layout.BlockCount) {
+	for _, e := range list[:min(len(list), urgentExtents)] {
+		n += e.Count
 	}
-	return layout.BlockCount(c.cfg.Geometry.K) * rows
+	return max(n, layout.BlockCount(c.cfg.Geometry.K)*urgentRows)
 }
 
 // rate returns how many bytes a second a round may move now.

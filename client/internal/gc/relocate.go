@@ -45,7 +45,10 @@ func (c *Collector) move(ctx context.Context, r *round, list []clean.Live) (move
 		if _, room, err = c.cfg.Writer.RelocationRoom(ctx); err != nil {
 			break
 		}
-		batch, blocks, rest := clean.Batch(list, min(room, c.batchBlocks(r)))
+		if r.urgent {
+			room = min(room, c.urgentBlocks(list))
+		}
+		batch, blocks, rest := clean.Batch(list, min(room, c.batchBlocks()))
 		if err = c.pause(ctx, r, blocks.Bytes()); err != nil {
 			break
 		}
