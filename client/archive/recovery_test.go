@@ -121,6 +121,25 @@ func TestRestoreAllKeepsTheOrderAndListsFailures(t *testing.T) {
 	})
 }
 
+func TestRestoreAllReportsDataWithoutAManifest(t *testing.T) {
+	inWorld(t, func(w *world) {
+		for _, name := range []string{"v@1", "w@1"} {
+			w.tag(name, block, writes{0: random(1, block)})
+			w.create(name)
+		}
+		w.newCell(inprocess.Options{})
+		manifest := w.bucket.keys("/w/archives/")[0]
+		w.bucket.set(manifest, []byte("{"))
+		if _, err := w.store.Restore(w.Context(), w.cell, "w@1", archive.RestoreOptions{}); err == nil || strings.Contains(errs.HintOf(err), "--salvage") {
+			w.Errorf("with a corrupt manifest: %v; try: %s", err, errs.HintOf(err))
+		}
+		w.bucket.set(manifest, nil)
+		w.wantError(second(w.restoreAll(w.store, w.cell)), errs.Corrupt, "1 of 2")
+		w.wantError(second(w.store.Remove(w.Context(), "w@1", archive.RemoveOptions{})), errs.NotFound, "")
+		w.must(second(w.restoreAll(w.store, w.cell)))
+	})
+}
+
 func TestRestoreAllFailsWhileAVolumeHasOtherContent(t *testing.T) {
 	inWorld(t, func(w *world) {
 		w.tag("v@1", block, writes{0: random(1, block)})

@@ -143,6 +143,9 @@ func (r *recovery) restoreVolume(ctx context.Context, n layout.VolumeName) (rest
 // unfinished archive of a policy is none if an earlier one is complete: a cell can be lost at any time.
 func (r *recovery) completeArchives(ctx context.Context, n layout.VolumeName) []Info {
 	list, err := r.store.listVolume(ctx, n)
+	if err == nil && len(list) == 0 && n.Snapshot == "" {
+		err = r.checkNoData(ctx, n)
+	}
 	if err != nil {
 		r.finish(Result{Info: Info{Name: n.String(), State: StateUnreadable}}, errs.Wrap(err, "list the archives of %s", n))
 	}
@@ -156,6 +159,16 @@ func (r *recovery) completeArchives(ctx context.Context, n layout.VolumeName) []
 		}
 	}
 	return complete
+}
+
+// checkNoData fails if the store has data of a volume that has no archives.
+func (r *recovery) checkNoData(ctx context.Context, n layout.VolumeName) error {
+	objects, err := r.store.repo(n).Inventory(ctx)
+	if err != nil || len(objects) == 0 {
+		return err
+	}
+	return errs.New(errs.Corrupt, "", "the store has %s of its data, but no manifest", layout.CountText(len(objects), "object", "objects")).
+		WithHint("recover the manifests from the bucket's versions or a replica; if its archives were removed on purpose, run that `strake archive rm` again")
 }
 
 func (r *recovery) restoreRest(ctx context.Context, list []Info) {

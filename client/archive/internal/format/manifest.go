@@ -149,11 +149,11 @@ func DecodeManifest(p []byte) (*Manifest, error) {
 	}
 	var e envelope
 	if json.Unmarshal(p, &e) != nil || e.Version != Version || sha256.Sum256(e.Body) != e.SHA256 {
-		return nil, Corrupt("the manifest is truncated, or does not match its SHA-256")
+		return nil, corruptManifest("is truncated, or does not match its SHA-256")
 	}
 	m := &Manifest{}
 	if json.Unmarshal(e.Body, m) != nil || !m.valid() {
-		return nil, Corrupt("the manifest is malformed")
+		return nil, corruptManifest("is malformed")
 	}
 	return m, nil
 }
@@ -206,4 +206,10 @@ func Corrupt(format string, args ...any) error {
 	return errs.New(errs.Corrupt, "", format, args...).
 		WithHint("if the snapshot is still on flash, repair the archive with `strake archive create --full`; " +
 			"otherwise use another archive, or restore what is intact with `strake archive restore --salvage`")
+}
+
+// corruptManifest does not suggest a salvage, which needs the manifest.
+func corruptManifest(fault string) error {
+	return errs.New(errs.Corrupt, "", "the manifest %s", fault).
+		WithHint("recover it from the bucket's versions or a replica, archive the snapshot again, or use another archive")
 }
