@@ -3,6 +3,7 @@ package ctl
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -11,6 +12,9 @@ import (
 
 	"strake/client"
 	"strake/internal/identity"
+	"strake/internal/network"
+	"strake/internal/vfs/memfs"
+	"strake/meta"
 )
 
 // user logs a tenant's user in, with its credentials under who.
@@ -271,5 +275,33 @@ func TestNoCommandReplacesAKeyByAccident(t *testing.T) {
 
 		c.ok("storage", "server join --name storage --token "+c.ok("0", "ca token --role chunk"))
 		c.refused("storage", "status", "not-found", "have the role chunk")
+	})
+}
+
+func TestRevocationsOutlastARestoreOfTheMetadata(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := startSecureCell(t, "90d")
+		backup := filepath.Join(c.dir, "backup")
+		c.ok("0", "meta backup "+backup)
+		c.ok("0", "ca revoke admin/2 --yes")
+		time.Sleep(5 * time.Second)
+		c.stop()
+		must(t, os.Remove(filepath.Join(c.dir, "0/meta", identity.RevokedFile))) // lost with the machine
+		c.disks[0][0] = memfs.New(memfs.Options{})
+		_, err := meta.Restore(t.Context(), meta.Config{Advertise: "127.0.0.1:7400", FS: c.disks[0][0], Logger: slog.New(slog.DiscardHandler),
+			Policy: network.Policy{Network: testNet, Credentials: c.credentials("0", identity.Meta)}}, meta.Restoration{File: backup, Yes: true})
+		must(t, err)
+		c.startMeta(0, false)
+		c.hides("0", "ca revoked", "admin/2")
+
+		c.startChunkds()
+		c.says("0", "ca revoked", "admin/2")
+		c.refused("2", "volume ls", "unauthenticated", "is revoked")
+
+		c.stopChunkd(1)
+		must(t, os.WriteFile(filepath.Join(c.dir, "1/chunk", identity.RevokedFile), []byte("admin/1\n"), 0o600))
+		must(t, c.startChunkd(1))
+		time.Sleep(5 * time.Second)
+		c.hides("0", "ca revoked", "admin/1")
 	})
 }

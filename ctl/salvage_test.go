@@ -29,6 +29,23 @@ func TestSalvageKeepsDataShardsThatOutliveAllParity(t *testing.T) {
 	})
 }
 
+func TestListingsMarkLostSnapshots(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := lossCell(t)
+		c.says("snapshot create v@empty", 0)
+		_, seg := c.imported("v", 1)
+		c.says("tag create v@t", 0)
+		c.says("snapshot ls v", 0, "!lost")
+		for _, p := range seg.Placements[3:] {
+			c.down(c.at(layout.ServerID(p.Server)))
+		}
+		c.comesToSay("status", 2, "3 down")
+		c.says("snapshot ls v", 0, "tag (lost)", "!snapshot (lost)")
+		c.says("tag ls v -o json", 0, `"lost": true`)
+		c.says("snapshot show v@t", 0, "tag (lost)")
+	})
+}
+
 func TestSalvageFindsDataWithoutTheMap(t *testing.T) {
 	bubble(t, func(t *testing.T) {
 		c, ctx := lossCell(t), t.Context()

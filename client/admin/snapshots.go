@@ -39,13 +39,15 @@ type SnapshotInfo struct {
 	// VolumeID is the ID that its volume had when it was taken, or that of the restore that made it.
 	VolumeID uint64 `json:"-"`
 
-	// The remaining fields are set only by Client.Snapshot, and the last two by SnapshotsWithSpace.
+	// The remaining fields are set only by Client.Snapshot, and the last three by SnapshotsWithSpace.
 	Clones []string `json:"clones,omitempty"` // volumes cloned from it
 	Open   bool     `json:"open,omitempty"`   // a reader has it open
 	// FreesBytes is the space that removing it frees at once, and CleanableBytes an estimate
 	// of what cleaning frees afterwards. Both include parity.
 	FreesBytes     uint64 `json:"frees_bytes"`
 	CleanableBytes uint64 `json:"cleanable_bytes"`
+	// Lost reports that it needs a segment that has lost more shards than parity covers.
+	Lost bool `json:"lost,omitempty"`
 }
 
 func (c *Client) snapshotInfo(s *pb.Snapshot) SnapshotInfo {
@@ -55,7 +57,7 @@ func (c *Client) snapshotInfo(s *pb.Snapshot) SnapshotInfo {
 	info := SnapshotInfo{ID: s.Id, VolumeID: s.Volume, Name: layout.VolumeName{Tenant: s.Tenant, Volume: s.VolumeName, Snapshot: s.Name}.In(c.session.Tenant),
 		Kind: s.Kind, Size: int64(s.SizeBytes), Seq: s.Seq, Epoch: s.Epoch, MapRoot: s.RootNumber,
 		Ready: len(s.Digest) > 0, Digest: hex.EncodeToString(s.Digest), Content: layout.BlockCount(s.Blocks).Bytes(),
-		Holds: s.Holds, Clones: s.Clones, Open: s.Open, FreesBytes: s.FreesBytes, CleanableBytes: s.CleanableBytes}
+		Holds: s.Holds, Clones: s.Clones, Open: s.Open, FreesBytes: s.FreesBytes, CleanableBytes: s.CleanableBytes, Lost: s.Lost}
 	if info.Ready {
 		info.DigestV1, info.DigestVersion = info.Digest, 1
 	}

@@ -8,6 +8,7 @@ import (
 	"encoding/pem"
 	"fmt"
 	"log/slog"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -177,6 +178,13 @@ func (c *Credentials) Revoke(subjects []string) {
 		text := strings.TrimSpace(string(l.files.Revoked)) + "\n" + strings.Join(unsaved, "\n") + "\n"
 		_ = c.Update(Files{Revoked: []byte(strings.TrimPrefix(text, "\n"))}) // else the cell sends them again
 	}
+}
+
+// Revoked returns the subjects that the files or the cell have revoked, in order.
+func (c *Credentials) Revoked() []string {
+	all := slices.AppendSeq(slices.Clone(*c.learned.Load()), maps.Keys(c.current.Load().revoked.subjects))
+	slices.Sort(all)
+	return slices.Compact(all)
 }
 
 func (c *Credentials) hasLearned(subject string) bool {

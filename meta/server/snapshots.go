@@ -44,6 +44,7 @@ func (s *Server) snapshotInFull(view *state.View, f *state.Frozen) *pb.Snapshot 
 		}
 	}
 	out.Open = read
+	s.status.MarkLost(view, f.Volume, out)
 	out.FreesBytes, out.CleanableBytes = s.leader.Space.Frees(view, f)
 	return out
 }
@@ -68,6 +69,7 @@ func (s *Server) ListSnapshots(ctx context.Context, r *pb.ListSnapshotsRequest) 
 	}
 	if r.GetSpace() {
 		s.addFreed(view, reply.Snapshots)
+		s.status.MarkLost(view, v.ID, reply.Snapshots...)
 	}
 	return reply, nil
 }

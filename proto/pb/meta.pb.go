@@ -4575,6 +4575,7 @@ type Snapshot struct {
 	EvictedUrl     string                 `protobuf:"bytes,30,opt,name=evicted_url,json=evictedUrl,proto3" json:"evicted_url,omitempty"`              // of a tag whose data is not on flash: the store that has it
 	EvictedDigest  []byte                 `protobuf:"bytes,31,opt,name=evicted_digest,json=evictedDigest,proto3" json:"evicted_digest,omitempty"`     // with evicted_url: the archive's version 2 digest
 	EvictionEpoch  uint64                 `protobuf:"varint,32,opt,name=eviction_epoch,json=evictionEpoch,proto3" json:"eviction_epoch,omitempty"`
+	Lost           bool                   `protobuf:"varint,33,opt,name=lost,proto3" json:"lost,omitempty"` // it needs a segment that has lost more shards than parity covers; set with frees_bytes
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -4775,6 +4776,13 @@ func (x *Snapshot) GetEvictionEpoch() uint64 {
 		return x.EvictionEpoch
 	}
 	return 0
+}
+
+func (x *Snapshot) GetLost() bool {
+	if x != nil {
+		return x.Lost
+	}
+	return false
 }
 
 type CreateSnapshotsRequest struct {
@@ -11345,7 +11353,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x02id\x18\x04 \x01(\x04R\x02id\"\\\n" +
 	"\x13UndeleteVolumeReply\x12)\n" +
 	"\x06volume\x18\x01 \x01(\v2\x11.strake.v1.VolumeR\x06volume\x12\x1a\n" +
-	"\bwarnings\x18F \x03(\tR\bwarnings\"\x91\x05\n" +
+	"\bwarnings\x18F \x03(\tR\bwarnings\"\xa5\x05\n" +
 	"\bSnapshot\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06volume\x18\x02 \x01(\x04R\x06volume\x12\x16\n" +
@@ -11376,7 +11384,8 @@ const file_meta_proto_rawDesc = "" +
 	"\vevicted_url\x18\x1e \x01(\tR\n" +
 	"evictedUrl\x12%\n" +
 	"\x0eevicted_digest\x18\x1f \x01(\fR\revictedDigest\x12%\n" +
-	"\x0eeviction_epoch\x18  \x01(\x04R\revictionEpoch\"\xce\x01\n" +
+	"\x0eeviction_epoch\x18  \x01(\x04R\revictionEpoch\x12\x12\n" +
+	"\x04lost\x18! \x01(\bR\x04lost\"\xce\x01\n" +
 	"\x16CreateSnapshotsRequest\x12\x18\n" +
 	"\acommand\x18\x01 \x01(\x04R\acommand\x12<\n" +
 	"\x05items\x18\x02 \x03(\v2&.strake.v1.CreateSnapshotsRequest.ItemR\x05items\x12\x10\n" +

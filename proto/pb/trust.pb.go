@@ -68,13 +68,14 @@ func (x *GetTrustRequest) GetRevocations() uint32 {
 }
 
 type GetTrustReply struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Cas           []byte                 `protobuf:"bytes,1,opt,name=cas,proto3" json:"cas,omitempty"`       // empty with an outside CA
-	Signer        []byte                 `protobuf:"bytes,2,opt,name=signer,proto3" json:"signer,omitempty"` // the one of them that signs
-	Revocations   uint32                 `protobuf:"varint,3,opt,name=revocations,proto3" json:"revocations,omitempty"`
-	Revoked       []string               `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"` // left out if the count is the request's; other tenants' names are digests
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Cas              []byte                 `protobuf:"bytes,1,opt,name=cas,proto3" json:"cas,omitempty"`       // empty with an outside CA
+	Signer           []byte                 `protobuf:"bytes,2,opt,name=signer,proto3" json:"signer,omitempty"` // the one of them that signs
+	Revocations      uint32                 `protobuf:"varint,3,opt,name=revocations,proto3" json:"revocations,omitempty"`
+	Revoked          []string               `protobuf:"bytes,4,rep,name=revoked,proto3" json:"revoked,omitempty"`                                            // left out if the count is the request's; other tenants' names are digests
+	WantsRevocations bool                   `protobuf:"varint,5,opt,name=wants_revocations,json=wantsRevocations,proto3" json:"wants_revocations,omitempty"` // the caller should call RestoreRevocations
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *GetTrustReply) Reset() {
@@ -135,6 +136,93 @@ func (x *GetTrustReply) GetRevoked() []string {
 	return nil
 }
 
+func (x *GetTrustReply) GetWantsRevocations() bool {
+	if x != nil {
+		return x.WantsRevocations
+	}
+	return false
+}
+
+type RestoreRevocationsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Subjects      []string               `protobuf:"bytes,1,rep,name=subjects,proto3" json:"subjects,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreRevocationsRequest) Reset() {
+	*x = RestoreRevocationsRequest{}
+	mi := &file_trust_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreRevocationsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreRevocationsRequest) ProtoMessage() {}
+
+func (x *RestoreRevocationsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_trust_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreRevocationsRequest.ProtoReflect.Descriptor instead.
+func (*RestoreRevocationsRequest) Descriptor() ([]byte, []int) {
+	return file_trust_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RestoreRevocationsRequest) GetSubjects() []string {
+	if x != nil {
+		return x.Subjects
+	}
+	return nil
+}
+
+type RestoreRevocationsReply struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RestoreRevocationsReply) Reset() {
+	*x = RestoreRevocationsReply{}
+	mi := &file_trust_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RestoreRevocationsReply) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RestoreRevocationsReply) ProtoMessage() {}
+
+func (x *RestoreRevocationsReply) ProtoReflect() protoreflect.Message {
+	mi := &file_trust_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RestoreRevocationsReply.ProtoReflect.Descriptor instead.
+func (*RestoreRevocationsReply) Descriptor() ([]byte, []int) {
+	return file_trust_proto_rawDescGZIP(), []int{3}
+}
+
 type RevokeCertificatesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Subject       string                 `protobuf:"bytes,1,opt,name=subject,proto3" json:"subject,omitempty"` // ROLE/NAME, client/NAME/TENANT, or a key ID
@@ -144,7 +232,7 @@ type RevokeCertificatesRequest struct {
 
 func (x *RevokeCertificatesRequest) Reset() {
 	*x = RevokeCertificatesRequest{}
-	mi := &file_trust_proto_msgTypes[2]
+	mi := &file_trust_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -156,7 +244,7 @@ func (x *RevokeCertificatesRequest) String() string {
 func (*RevokeCertificatesRequest) ProtoMessage() {}
 
 func (x *RevokeCertificatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[2]
+	mi := &file_trust_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -169,7 +257,7 @@ func (x *RevokeCertificatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificatesRequest.ProtoReflect.Descriptor instead.
 func (*RevokeCertificatesRequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{2}
+	return file_trust_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RevokeCertificatesRequest) GetSubject() string {
@@ -187,7 +275,7 @@ type RevokeCertificatesReply struct {
 
 func (x *RevokeCertificatesReply) Reset() {
 	*x = RevokeCertificatesReply{}
-	mi := &file_trust_proto_msgTypes[3]
+	mi := &file_trust_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -199,7 +287,7 @@ func (x *RevokeCertificatesReply) String() string {
 func (*RevokeCertificatesReply) ProtoMessage() {}
 
 func (x *RevokeCertificatesReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[3]
+	mi := &file_trust_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -212,7 +300,7 @@ func (x *RevokeCertificatesReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RevokeCertificatesReply.ProtoReflect.Descriptor instead.
 func (*RevokeCertificatesReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{3}
+	return file_trust_proto_rawDescGZIP(), []int{5}
 }
 
 type RotateCARequest struct {
@@ -225,7 +313,7 @@ type RotateCARequest struct {
 
 func (x *RotateCARequest) Reset() {
 	*x = RotateCARequest{}
-	mi := &file_trust_proto_msgTypes[4]
+	mi := &file_trust_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -237,7 +325,7 @@ func (x *RotateCARequest) String() string {
 func (*RotateCARequest) ProtoMessage() {}
 
 func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[4]
+	mi := &file_trust_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -250,7 +338,7 @@ func (x *RotateCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCARequest.ProtoReflect.Descriptor instead.
 func (*RotateCARequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{4}
+	return file_trust_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RotateCARequest) GetFinish() bool {
@@ -276,7 +364,7 @@ type RotateCAReply struct {
 
 func (x *RotateCAReply) Reset() {
 	*x = RotateCAReply{}
-	mi := &file_trust_proto_msgTypes[5]
+	mi := &file_trust_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -288,7 +376,7 @@ func (x *RotateCAReply) String() string {
 func (*RotateCAReply) ProtoMessage() {}
 
 func (x *RotateCAReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[5]
+	mi := &file_trust_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -301,7 +389,7 @@ func (x *RotateCAReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateCAReply.ProtoReflect.Descriptor instead.
 func (*RotateCAReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{5}
+	return file_trust_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RotateCAReply) GetSigner() []byte {
@@ -320,7 +408,7 @@ type ListHoldersRequest struct {
 
 func (x *ListHoldersRequest) Reset() {
 	*x = ListHoldersRequest{}
-	mi := &file_trust_proto_msgTypes[6]
+	mi := &file_trust_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -332,7 +420,7 @@ func (x *ListHoldersRequest) String() string {
 func (*ListHoldersRequest) ProtoMessage() {}
 
 func (x *ListHoldersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[6]
+	mi := &file_trust_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -345,7 +433,7 @@ func (x *ListHoldersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHoldersRequest.ProtoReflect.Descriptor instead.
 func (*ListHoldersRequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{6}
+	return file_trust_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListHoldersRequest) GetName() string {
@@ -364,7 +452,7 @@ type ListHoldersReply struct {
 
 func (x *ListHoldersReply) Reset() {
 	*x = ListHoldersReply{}
-	mi := &file_trust_proto_msgTypes[7]
+	mi := &file_trust_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -376,7 +464,7 @@ func (x *ListHoldersReply) String() string {
 func (*ListHoldersReply) ProtoMessage() {}
 
 func (x *ListHoldersReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[7]
+	mi := &file_trust_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -389,7 +477,7 @@ func (x *ListHoldersReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListHoldersReply.ProtoReflect.Descriptor instead.
 func (*ListHoldersReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{7}
+	return file_trust_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListHoldersReply) GetHolders() []*KeyHolder {
@@ -409,7 +497,7 @@ type KeyHolder struct {
 
 func (x *KeyHolder) Reset() {
 	*x = KeyHolder{}
-	mi := &file_trust_proto_msgTypes[8]
+	mi := &file_trust_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -421,7 +509,7 @@ func (x *KeyHolder) String() string {
 func (*KeyHolder) ProtoMessage() {}
 
 func (x *KeyHolder) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[8]
+	mi := &file_trust_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -434,7 +522,7 @@ func (x *KeyHolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyHolder.ProtoReflect.Descriptor instead.
 func (*KeyHolder) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{8}
+	return file_trust_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *KeyHolder) GetKeyId() string {
@@ -461,7 +549,7 @@ type GetUserCertificateRequest struct {
 
 func (x *GetUserCertificateRequest) Reset() {
 	*x = GetUserCertificateRequest{}
-	mi := &file_trust_proto_msgTypes[9]
+	mi := &file_trust_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +561,7 @@ func (x *GetUserCertificateRequest) String() string {
 func (*GetUserCertificateRequest) ProtoMessage() {}
 
 func (x *GetUserCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[9]
+	mi := &file_trust_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +574,7 @@ func (x *GetUserCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUserCertificateRequest.ProtoReflect.Descriptor instead.
 func (*GetUserCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{9}
+	return file_trust_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GetUserCertificateRequest) GetUser() uint32 {
@@ -512,7 +600,7 @@ type GetUserCertificateReply struct {
 
 func (x *GetUserCertificateReply) Reset() {
 	*x = GetUserCertificateReply{}
-	mi := &file_trust_proto_msgTypes[10]
+	mi := &file_trust_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -524,7 +612,7 @@ func (x *GetUserCertificateReply) String() string {
 func (*GetUserCertificateReply) ProtoMessage() {}
 
 func (x *GetUserCertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[10]
+	mi := &file_trust_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -537,7 +625,7 @@ func (x *GetUserCertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUserCertificateReply.ProtoReflect.Descriptor instead.
 func (*GetUserCertificateReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{10}
+	return file_trust_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GetUserCertificateReply) GetCertificate() []byte {
@@ -561,7 +649,7 @@ type CreateJoinTokenRequest struct {
 
 func (x *CreateJoinTokenRequest) Reset() {
 	*x = CreateJoinTokenRequest{}
-	mi := &file_trust_proto_msgTypes[11]
+	mi := &file_trust_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -573,7 +661,7 @@ func (x *CreateJoinTokenRequest) String() string {
 func (*CreateJoinTokenRequest) ProtoMessage() {}
 
 func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[11]
+	mi := &file_trust_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -586,7 +674,7 @@ func (x *CreateJoinTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenRequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{11}
+	return file_trust_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *CreateJoinTokenRequest) GetRoles() []string {
@@ -641,7 +729,7 @@ type CreateJoinTokenReply struct {
 
 func (x *CreateJoinTokenReply) Reset() {
 	*x = CreateJoinTokenReply{}
-	mi := &file_trust_proto_msgTypes[12]
+	mi := &file_trust_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -653,7 +741,7 @@ func (x *CreateJoinTokenReply) String() string {
 func (*CreateJoinTokenReply) ProtoMessage() {}
 
 func (x *CreateJoinTokenReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[12]
+	mi := &file_trust_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -666,7 +754,7 @@ func (x *CreateJoinTokenReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateJoinTokenReply.ProtoReflect.Descriptor instead.
 func (*CreateJoinTokenReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{12}
+	return file_trust_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *CreateJoinTokenReply) GetToken() string {
@@ -695,7 +783,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_trust_proto_msgTypes[13]
+	mi := &file_trust_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +795,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[13]
+	mi := &file_trust_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +808,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{13}
+	return file_trust_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JoinRequest) GetSecret() []byte {
@@ -762,7 +850,7 @@ type JoinReply struct {
 
 func (x *JoinReply) Reset() {
 	*x = JoinReply{}
-	mi := &file_trust_proto_msgTypes[14]
+	mi := &file_trust_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -774,7 +862,7 @@ func (x *JoinReply) String() string {
 func (*JoinReply) ProtoMessage() {}
 
 func (x *JoinReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[14]
+	mi := &file_trust_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -787,7 +875,7 @@ func (x *JoinReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinReply.ProtoReflect.Descriptor instead.
 func (*JoinReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{14}
+	return file_trust_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JoinReply) GetCas() []byte {
@@ -820,7 +908,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_trust_proto_msgTypes[15]
+	mi := &file_trust_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -832,7 +920,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[15]
+	mi := &file_trust_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -845,7 +933,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{15}
+	return file_trust_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RenewCertificateRequest) GetCertificate() []byte {
@@ -864,7 +952,7 @@ type RenewCertificateReply struct {
 
 func (x *RenewCertificateReply) Reset() {
 	*x = RenewCertificateReply{}
-	mi := &file_trust_proto_msgTypes[16]
+	mi := &file_trust_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +964,7 @@ func (x *RenewCertificateReply) String() string {
 func (*RenewCertificateReply) ProtoMessage() {}
 
 func (x *RenewCertificateReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[16]
+	mi := &file_trust_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +977,7 @@ func (x *RenewCertificateReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateReply.ProtoReflect.Descriptor instead.
 func (*RenewCertificateReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{16}
+	return file_trust_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RenewCertificateReply) GetCertificate() []byte {
@@ -908,7 +996,7 @@ type InstallCARequest struct {
 
 func (x *InstallCARequest) Reset() {
 	*x = InstallCARequest{}
-	mi := &file_trust_proto_msgTypes[17]
+	mi := &file_trust_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -920,7 +1008,7 @@ func (x *InstallCARequest) String() string {
 func (*InstallCARequest) ProtoMessage() {}
 
 func (x *InstallCARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[17]
+	mi := &file_trust_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -933,7 +1021,7 @@ func (x *InstallCARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallCARequest.ProtoReflect.Descriptor instead.
 func (*InstallCARequest) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{17}
+	return file_trust_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *InstallCARequest) GetCaKey() []byte {
@@ -951,7 +1039,7 @@ type InstallCAReply struct {
 
 func (x *InstallCAReply) Reset() {
 	*x = InstallCAReply{}
-	mi := &file_trust_proto_msgTypes[18]
+	mi := &file_trust_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1051,7 @@ func (x *InstallCAReply) String() string {
 func (*InstallCAReply) ProtoMessage() {}
 
 func (x *InstallCAReply) ProtoReflect() protoreflect.Message {
-	mi := &file_trust_proto_msgTypes[18]
+	mi := &file_trust_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1064,7 @@ func (x *InstallCAReply) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InstallCAReply.ProtoReflect.Descriptor instead.
 func (*InstallCAReply) Descriptor() ([]byte, []int) {
-	return file_trust_proto_rawDescGZIP(), []int{18}
+	return file_trust_proto_rawDescGZIP(), []int{20}
 }
 
 var File_trust_proto protoreflect.FileDescriptor
@@ -985,12 +1073,16 @@ const file_trust_proto_rawDesc = "" +
 	"\n" +
 	"\vtrust.proto\x12\tstrake.v1\"3\n" +
 	"\x0fGetTrustRequest\x12 \n" +
-	"\vrevocations\x18\x01 \x01(\rR\vrevocations\"u\n" +
+	"\vrevocations\x18\x01 \x01(\rR\vrevocations\"\xa2\x01\n" +
 	"\rGetTrustReply\x12\x10\n" +
 	"\x03cas\x18\x01 \x01(\fR\x03cas\x12\x16\n" +
 	"\x06signer\x18\x02 \x01(\fR\x06signer\x12 \n" +
 	"\vrevocations\x18\x03 \x01(\rR\vrevocations\x12\x18\n" +
-	"\arevoked\x18\x04 \x03(\tR\arevoked\"5\n" +
+	"\arevoked\x18\x04 \x03(\tR\arevoked\x12+\n" +
+	"\x11wants_revocations\x18\x05 \x01(\bR\x10wantsRevocations\"7\n" +
+	"\x19RestoreRevocationsRequest\x12\x1a\n" +
+	"\bsubjects\x18\x01 \x03(\tR\bsubjects\"\x19\n" +
+	"\x17RestoreRevocationsReply\"5\n" +
 	"\x19RevokeCertificatesRequest\x12\x18\n" +
 	"\asubject\x18\x01 \x01(\tR\asubject\"\x19\n" +
 	"\x17RevokeCertificatesReply\"?\n" +
@@ -1039,10 +1131,11 @@ const file_trust_proto_rawDesc = "" +
 	"\vcertificate\x18\x01 \x01(\fR\vcertificate\")\n" +
 	"\x10InstallCARequest\x12\x15\n" +
 	"\x06ca_key\x18\x01 \x01(\fR\x05caKey\"\x10\n" +
-	"\x0eInstallCAReply2\x96\x03\n" +
+	"\x0eInstallCAReply2\xf6\x03\n" +
 	"\x05Trust\x12@\n" +
 	"\bGetTrust\x12\x1a.strake.v1.GetTrustRequest\x1a\x18.strake.v1.GetTrustReply\x12^\n" +
-	"\x12RevokeCertificates\x12$.strake.v1.RevokeCertificatesRequest\x1a\".strake.v1.RevokeCertificatesReply\x12@\n" +
+	"\x12RevokeCertificates\x12$.strake.v1.RevokeCertificatesRequest\x1a\".strake.v1.RevokeCertificatesReply\x12^\n" +
+	"\x12RestoreRevocations\x12$.strake.v1.RestoreRevocationsRequest\x1a\".strake.v1.RestoreRevocationsReply\x12@\n" +
 	"\bRotateCA\x12\x1a.strake.v1.RotateCARequest\x1a\x18.strake.v1.RotateCAReply\x12I\n" +
 	"\vListHolders\x12\x1d.strake.v1.ListHoldersRequest\x1a\x1b.strake.v1.ListHoldersReply\x12^\n" +
 	"\x12GetUserCertificate\x12$.strake.v1.GetUserCertificateRequest\x1a\".strake.v1.GetUserCertificateReply2\xb4\x02\n" +
@@ -1064,50 +1157,54 @@ func file_trust_proto_rawDescGZIP() []byte {
 	return file_trust_proto_rawDescData
 }
 
-var file_trust_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_trust_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_trust_proto_goTypes = []any{
 	(*GetTrustRequest)(nil),           // 0: strake.v1.GetTrustRequest
 	(*GetTrustReply)(nil),             // 1: strake.v1.GetTrustReply
-	(*RevokeCertificatesRequest)(nil), // 2: strake.v1.RevokeCertificatesRequest
-	(*RevokeCertificatesReply)(nil),   // 3: strake.v1.RevokeCertificatesReply
-	(*RotateCARequest)(nil),           // 4: strake.v1.RotateCARequest
-	(*RotateCAReply)(nil),             // 5: strake.v1.RotateCAReply
-	(*ListHoldersRequest)(nil),        // 6: strake.v1.ListHoldersRequest
-	(*ListHoldersReply)(nil),          // 7: strake.v1.ListHoldersReply
-	(*KeyHolder)(nil),                 // 8: strake.v1.KeyHolder
-	(*GetUserCertificateRequest)(nil), // 9: strake.v1.GetUserCertificateRequest
-	(*GetUserCertificateReply)(nil),   // 10: strake.v1.GetUserCertificateReply
-	(*CreateJoinTokenRequest)(nil),    // 11: strake.v1.CreateJoinTokenRequest
-	(*CreateJoinTokenReply)(nil),      // 12: strake.v1.CreateJoinTokenReply
-	(*JoinRequest)(nil),               // 13: strake.v1.JoinRequest
-	(*JoinReply)(nil),                 // 14: strake.v1.JoinReply
-	(*RenewCertificateRequest)(nil),   // 15: strake.v1.RenewCertificateRequest
-	(*RenewCertificateReply)(nil),     // 16: strake.v1.RenewCertificateReply
-	(*InstallCARequest)(nil),          // 17: strake.v1.InstallCARequest
-	(*InstallCAReply)(nil),            // 18: strake.v1.InstallCAReply
+	(*RestoreRevocationsRequest)(nil), // 2: strake.v1.RestoreRevocationsRequest
+	(*RestoreRevocationsReply)(nil),   // 3: strake.v1.RestoreRevocationsReply
+	(*RevokeCertificatesRequest)(nil), // 4: strake.v1.RevokeCertificatesRequest
+	(*RevokeCertificatesReply)(nil),   // 5: strake.v1.RevokeCertificatesReply
+	(*RotateCARequest)(nil),           // 6: strake.v1.RotateCARequest
+	(*RotateCAReply)(nil),             // 7: strake.v1.RotateCAReply
+	(*ListHoldersRequest)(nil),        // 8: strake.v1.ListHoldersRequest
+	(*ListHoldersReply)(nil),          // 9: strake.v1.ListHoldersReply
+	(*KeyHolder)(nil),                 // 10: strake.v1.KeyHolder
+	(*GetUserCertificateRequest)(nil), // 11: strake.v1.GetUserCertificateRequest
+	(*GetUserCertificateReply)(nil),   // 12: strake.v1.GetUserCertificateReply
+	(*CreateJoinTokenRequest)(nil),    // 13: strake.v1.CreateJoinTokenRequest
+	(*CreateJoinTokenReply)(nil),      // 14: strake.v1.CreateJoinTokenReply
+	(*JoinRequest)(nil),               // 15: strake.v1.JoinRequest
+	(*JoinReply)(nil),                 // 16: strake.v1.JoinReply
+	(*RenewCertificateRequest)(nil),   // 17: strake.v1.RenewCertificateRequest
+	(*RenewCertificateReply)(nil),     // 18: strake.v1.RenewCertificateReply
+	(*InstallCARequest)(nil),          // 19: strake.v1.InstallCARequest
+	(*InstallCAReply)(nil),            // 20: strake.v1.InstallCAReply
 }
 var file_trust_proto_depIdxs = []int32{
-	8,  // 0: strake.v1.ListHoldersReply.holders:type_name -> strake.v1.KeyHolder
+	10, // 0: strake.v1.ListHoldersReply.holders:type_name -> strake.v1.KeyHolder
 	0,  // 1: strake.v1.Trust.GetTrust:input_type -> strake.v1.GetTrustRequest
-	2,  // 2: strake.v1.Trust.RevokeCertificates:input_type -> strake.v1.RevokeCertificatesRequest
-	4,  // 3: strake.v1.Trust.RotateCA:input_type -> strake.v1.RotateCARequest
-	6,  // 4: strake.v1.Trust.ListHolders:input_type -> strake.v1.ListHoldersRequest
-	9,  // 5: strake.v1.Trust.GetUserCertificate:input_type -> strake.v1.GetUserCertificateRequest
-	11, // 6: strake.v1.Issuer.CreateJoinToken:input_type -> strake.v1.CreateJoinTokenRequest
-	13, // 7: strake.v1.Issuer.Join:input_type -> strake.v1.JoinRequest
-	15, // 8: strake.v1.Issuer.RenewCertificate:input_type -> strake.v1.RenewCertificateRequest
-	17, // 9: strake.v1.Issuer.InstallCA:input_type -> strake.v1.InstallCARequest
-	1,  // 10: strake.v1.Trust.GetTrust:output_type -> strake.v1.GetTrustReply
-	3,  // 11: strake.v1.Trust.RevokeCertificates:output_type -> strake.v1.RevokeCertificatesReply
-	5,  // 12: strake.v1.Trust.RotateCA:output_type -> strake.v1.RotateCAReply
-	7,  // 13: strake.v1.Trust.ListHolders:output_type -> strake.v1.ListHoldersReply
-	10, // 14: strake.v1.Trust.GetUserCertificate:output_type -> strake.v1.GetUserCertificateReply
-	12, // 15: strake.v1.Issuer.CreateJoinToken:output_type -> strake.v1.CreateJoinTokenReply
-	14, // 16: strake.v1.Issuer.Join:output_type -> strake.v1.JoinReply
-	16, // 17: strake.v1.Issuer.RenewCertificate:output_type -> strake.v1.RenewCertificateReply
-	18, // 18: strake.v1.Issuer.InstallCA:output_type -> strake.v1.InstallCAReply
-	10, // [10:19] is the sub-list for method output_type
-	1,  // [1:10] is the sub-list for method input_type
+	4,  // 2: strake.v1.Trust.RevokeCertificates:input_type -> strake.v1.RevokeCertificatesRequest
+	2,  // 3: strake.v1.Trust.RestoreRevocations:input_type -> strake.v1.RestoreRevocationsRequest
+	6,  // 4: strake.v1.Trust.RotateCA:input_type -> strake.v1.RotateCARequest
+	8,  // 5: strake.v1.Trust.ListHolders:input_type -> strake.v1.ListHoldersRequest
+	11, // 6: strake.v1.Trust.GetUserCertificate:input_type -> strake.v1.GetUserCertificateRequest
+	13, // 7: strake.v1.Issuer.CreateJoinToken:input_type -> strake.v1.CreateJoinTokenRequest
+	15, // 8: strake.v1.Issuer.Join:input_type -> strake.v1.JoinRequest
+	17, // 9: strake.v1.Issuer.RenewCertificate:input_type -> strake.v1.RenewCertificateRequest
+	19, // 10: strake.v1.Issuer.InstallCA:input_type -> strake.v1.InstallCARequest
+	1,  // 11: strake.v1.Trust.GetTrust:output_type -> strake.v1.GetTrustReply
+	5,  // 12: strake.v1.Trust.RevokeCertificates:output_type -> strake.v1.RevokeCertificatesReply
+	3,  // 13: strake.v1.Trust.RestoreRevocations:output_type -> strake.v1.RestoreRevocationsReply
+	7,  // 14: strake.v1.Trust.RotateCA:output_type -> strake.v1.RotateCAReply
+	9,  // 15: strake.v1.Trust.ListHolders:output_type -> strake.v1.ListHoldersReply
+	12, // 16: strake.v1.Trust.GetUserCertificate:output_type -> strake.v1.GetUserCertificateReply
+	14, // 17: strake.v1.Issuer.CreateJoinToken:output_type -> strake.v1.CreateJoinTokenReply
+	16, // 18: strake.v1.Issuer.Join:output_type -> strake.v1.JoinReply
+	18, // 19: strake.v1.Issuer.RenewCertificate:output_type -> strake.v1.RenewCertificateReply
+	20, // 20: strake.v1.Issuer.InstallCA:output_type -> strake.v1.InstallCAReply
+	11, // [11:21] is the sub-list for method output_type
+	1,  // [1:11] is the sub-list for method input_type
 	1,  // [1:1] is the sub-list for extension type_name
 	1,  // [1:1] is the sub-list for extension extendee
 	0,  // [0:1] is the sub-list for field type_name
@@ -1124,7 +1221,7 @@ func file_trust_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_trust_proto_rawDesc), len(file_trust_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   19,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Trust_GetTrust_FullMethodName           = "/strake.v1.Trust/GetTrust"
 	Trust_RevokeCertificates_FullMethodName = "/strake.v1.Trust/RevokeCertificates"
+	Trust_RestoreRevocations_FullMethodName = "/strake.v1.Trust/RestoreRevocations"
 	Trust_RotateCA_FullMethodName           = "/strake.v1.Trust/RotateCA"
 	Trust_ListHolders_FullMethodName        = "/strake.v1.Trust/ListHolders"
 	Trust_GetUserCertificate_FullMethodName = "/strake.v1.Trust/GetUserCertificate"
@@ -38,6 +39,9 @@ type TrustClient interface {
 	GetTrust(ctx context.Context, in *GetTrustRequest, opts ...grpc.CallOption) (*GetTrustReply, error)
 	// RevokeCertificates is permanent.
 	RevokeCertificates(ctx context.Context, in *RevokeCertificatesRequest, opts ...grpc.CallOption) (*RevokeCertificatesReply, error)
+	// RestoreRevocations gives a restored cell the revocations that a chunk server has kept. Each
+	// server's first call after a restore counts.
+	RestoreRevocations(ctx context.Context, in *RestoreRevocationsRequest, opts ...grpc.CallOption) (*RestoreRevocationsReply, error)
 	// RotateCA starts or finishes a rotation on all metadata servers. It may be repeated.
 	RotateCA(ctx context.Context, in *RotateCARequest, opts ...grpc.CallOption) (*RotateCAReply, error)
 	// ListHolders returns the certificates of one name that the cell has issued or seen in use.
@@ -68,6 +72,16 @@ func (c *trustClient) RevokeCertificates(ctx context.Context, in *RevokeCertific
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RevokeCertificatesReply)
 	err := c.cc.Invoke(ctx, Trust_RevokeCertificates_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *trustClient) RestoreRevocations(ctx context.Context, in *RestoreRevocationsRequest, opts ...grpc.CallOption) (*RestoreRevocationsReply, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RestoreRevocationsReply)
+	err := c.cc.Invoke(ctx, Trust_RestoreRevocations_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -114,6 +128,9 @@ type TrustServer interface {
 	GetTrust(context.Context, *GetTrustRequest) (*GetTrustReply, error)
 	// RevokeCertificates is permanent.
 	RevokeCertificates(context.Context, *RevokeCertificatesRequest) (*RevokeCertificatesReply, error)
+	// RestoreRevocations gives a restored cell the revocations that a chunk server has kept. Each
+	// server's first call after a restore counts.
+	RestoreRevocations(context.Context, *RestoreRevocationsRequest) (*RestoreRevocationsReply, error)
 	// RotateCA starts or finishes a rotation on all metadata servers. It may be repeated.
 	RotateCA(context.Context, *RotateCARequest) (*RotateCAReply, error)
 	// ListHolders returns the certificates of one name that the cell has issued or seen in use.
@@ -135,6 +152,9 @@ func (UnimplementedTrustServer) GetTrust(context.Context, *GetTrustRequest) (*Ge
 }
 func (UnimplementedTrustServer) RevokeCertificates(context.Context, *RevokeCertificatesRequest) (*RevokeCertificatesReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RevokeCertificates not implemented")
+}
+func (UnimplementedTrustServer) RestoreRevocations(context.Context, *RestoreRevocationsRequest) (*RestoreRevocationsReply, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestoreRevocations not implemented")
 }
 func (UnimplementedTrustServer) RotateCA(context.Context, *RotateCARequest) (*RotateCAReply, error) {
 	return nil, status.Error(codes.Unimplemented, "method RotateCA not implemented")
@@ -198,6 +218,24 @@ func _Trust_RevokeCertificates_Handler(srv interface{}, ctx context.Context, dec
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(TrustServer).RevokeCertificates(ctx, req.(*RevokeCertificatesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Trust_RestoreRevocations_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RestoreRevocationsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TrustServer).RestoreRevocations(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Trust_RestoreRevocations_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TrustServer).RestoreRevocations(ctx, req.(*RestoreRevocationsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -270,6 +308,10 @@ var Trust_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RevokeCertificates",
 			Handler:    _Trust_RevokeCertificates_Handler,
+		},
+		{
+			MethodName: "RestoreRevocations",
+			Handler:    _Trust_RestoreRevocations_Handler,
 		},
 		{
 			MethodName: "RotateCA",

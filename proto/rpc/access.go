@@ -58,7 +58,7 @@ var access = []rule{
 	{identity.Meta, admins, []string{pb.Annotations_ListAnnotations_FullMethodName, pb.Annotations_SetAnnotation_FullMethodName}},
 	{identity.Meta, identity.Chunk, []string{
 		pb.Meta_CheckDevices_FullMethodName, pb.Meta_RegisterServer_FullMethodName, pb.Meta_Heartbeat_FullMethodName,
-		pb.Meta_CheckShards_FullMethodName, pb.Meta_OfferShard_FullMethodName,
+		pb.Meta_CheckShards_FullMethodName, pb.Meta_OfferShard_FullMethodName, pb.Trust_RestoreRevocations_FullMethodName,
 	}},
 	{identity.Meta, users, []string{
 		pb.Meta_ListServers_FullMethodName, pb.Meta_ListClasses_FullMethodName,

@@ -83,8 +83,13 @@ func (k *Keeper) follow(ctx context.Context) (*x509.Certificate, error) {
 	}
 	k.revocations, k.outside = reply.GetRevocations(), len(reply.GetSigner()) == 0
 	k.Credentials.Revoke(reply.GetRevoked())
+	var restored error
+	if reply.GetWantsRevocations() {
+		_, err := call(ctx, pb.NewTrustClient(k.Leader).RestoreRevocations, &pb.RestoreRevocationsRequest{Subjects: k.Credentials.Revoked()})
+		restored = errs.Wrap(err, "give the restored cell its revocations")
+	}
 	if k.outside {
-		return nil, nil
+		return nil, restored
 	}
 	signer, err := identity.ParseCertificates(reply.GetSigner())
 	if err != nil {
@@ -93,7 +98,7 @@ func (k *Keeper) follow(ctx context.Context) (*x509.Certificate, error) {
 	if !bytes.Equal(reply.GetCas(), identity.EncodeCertificates(k.Credentials.CAs()...)) {
 		err = k.Credentials.Update(identity.Files{CA: reply.GetCas()})
 	}
-	return signer[0], err
+	return signer[0], errors.Join(err, restored)
 }
 
 // Renew has a cell sign the policy's certificate again, now. It needs no quorum, except to

@@ -134,9 +134,16 @@ func snapshotTable(w io.Writer, volume string, list []client.SnapshotInfo, tags 
 	}
 	var rows [][]string
 	for _, s := range list {
-		rows = append(rows, []string{strconv.FormatUint(s.ID, 10), s.Name, s.Kind, layout.SizeText(uint64(s.Size)), s.CreatedAt.Format("2006-01-02 15:04:05"), readiness(s), layout.SizeText(s.FreesBytes + s.CleanableBytes), strings.Join(s.Holds, ",")})
+		rows = append(rows, []string{strconv.FormatUint(s.ID, 10), s.Name, kindText(s), layout.SizeText(uint64(s.Size)), s.CreatedAt.Format("2006-01-02 15:04:05"), readiness(s), layout.SizeText(s.FreesBytes + s.CleanableBytes), strings.Join(s.Holds, ",")})
 	}
 	cli.Table(w, []string{"ID", "NAME", "KIND", "SIZE", "CREATED (UTC)", "DIGEST", "FREES", "HELD BY"}, rows)
+}
+
+func kindText(s client.SnapshotInfo) string {
+	if s.Lost {
+		return s.Kind + " (lost)"
+	}
+	return s.Kind
 }
 
 // readiness is a tag's digest, shortened, or that it is being computed.
@@ -177,7 +184,7 @@ func (a *app) showSnapshot(ctx context.Context, cell *client.Cell, name string) 
 			evictedTo = s.Evicted.URL
 		}
 		cli.Pairs(w, [][2]string{
-			{"name", s.Name}, {"id", strconv.FormatUint(s.ID, 10)}, {"kind", s.Kind},
+			{"name", s.Name}, {"id", strconv.FormatUint(s.ID, 10)}, {"kind", kindText(s)},
 			{"size", fmt.Sprintf("%s (%d bytes)", layout.SizeText(uint64(s.Size)), s.Size)},
 			{"created", s.CreatedAt.Format("2006-01-02 15:04:05 UTC")},
 			{"digest", digestText(s.Digest, s.DigestVersion)}, {"held by", strings.Join(s.Holds, ", ")}, {"clones", strings.Join(s.Clones, ", ")},

@@ -65,17 +65,20 @@ func putRevocation(tx *consensus.Tx, subject string) error {
 
 // checkRevocable refuses a subject that would lock the caller or a metadata server out.
 func (s *Service) checkRevocable(ctx context.Context, subject string) error {
-	covers := func(p identity.Peer) bool { return p.String() == subject || identity.KeyID(p.Leaf()) == subject }
-	if covers(network.Caller(ctx).Peer) {
+	if covers(subject, network.Caller(ctx).Peer) {
 		return errs.New(errs.Conflict, "", "that is your own certificate").WithHint("log in under another name first")
 	}
 	for addr, peer := range s.inspect(ctx, s.members()) {
-		if covers(peer) {
+		if covers(subject, peer) {
 			return errs.New(errs.Conflict, "", "the metadata server at %s uses that certificate", addr).
 				WithHint("give it new credentials first, or remove it: strake meta rm %s", addr)
 		}
 	}
 	return nil
+}
+
+func covers(subject string, p identity.Peer) bool {
+	return p.String() == subject || identity.KeyID(p.Leaf()) == subject
 }
 
 // revokedFor returns the revocations without the names of other tenants' users and nodes. Any

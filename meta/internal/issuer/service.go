@@ -109,7 +109,7 @@ func certified(ctx context.Context) error {
 // GetTrust implements pb.TrustServer.
 func (s *Service) GetTrust(ctx context.Context, r *pb.GetTrustRequest) (*pb.GetTrustReply, error) {
 	s.noteCaller(ctx)
-	reply := &pb.GetTrustReply{Revocations: uint32(revocations.Count(s.Store.View(), ""))}
+	reply := &pb.GetTrustReply{Revocations: uint32(revocations.Count(s.Store.View(), "")), WantsRevocations: owesRevocations(ctx, s.Store.View())}
 	if reply.Revocations != r.GetRevocations() {
 		reply.Revoked = s.revokedFor(identity.FromContext(ctx))
 	}

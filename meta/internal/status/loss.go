@@ -25,6 +25,17 @@ func (rp *Reporter) addLoss(view *state.View, lost state.LostSegments, v *state.
 	}
 }
 
+// MarkLost marks those of a volume's snapshots that need lost segments.
+func (rp *Reporter) MarkLost(view *state.View, volume layout.VolumeID, list ...*pb.Snapshot) {
+	lost := view.Lost(rp.Alive.Present)
+	if v, ok := view.Volume(volume); ok && len(lost.Of(&v)) > 0 {
+		names := lost.Snapshots(&v)
+		for _, s := range list {
+			s.Lost = slices.Contains(names, s.Name)
+		}
+	}
+}
+
 // cellLoss says what the cell has lost, whose it is, and what to do.
 func (rp *Reporter) cellLoss(view *state.View) string {
 	lost := view.Lost(rp.Alive.Present)

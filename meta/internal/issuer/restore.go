@@ -1,0 +1,53 @@
+package issuer
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"strake/internal/identity"
+	"strake/internal/network"
+	"strake/meta/internal/consensus"
+	"strake/meta/state"
+	"strake/meta/state/table"
+	"strake/proto/pb"
+)
+
+// restoredFrom has, for a chunk server's key ID, the last restore after which the server gave
+// the cell its revocations. It may do so once, because it must not be able to revoke at will.
+const restoredFrom table.Table[uint64] = "revocations-restored"
+
+// owesRevocations reports whether the caller may know of revocations that a restore has undone.
+func owesRevocations(ctx context.Context, view *state.View) bool {
+	caller := network.Caller(ctx).Peer
+	if view.Restoration() == 0 || caller.Role != identity.Chunk {
+		return false
+	}
+	last, _ := restoredFrom.Get(view, identity.KeyID(caller.Leaf()))
+	return last != view.Restoration()
+}
+
+// RestoreRevocations implements pb.TrustServer. It leaves out what would lock a metadata server out.
+func (s *Service) RestoreRevocations(ctx context.Context, r *pb.RestoreRevocationsRequest) (*pb.RestoreRevocationsReply, error) {
+	if !owesRevocations(ctx, s.Store.View()) {
+		return &pb.RestoreRevocationsReply{}, nil
+	}
+	members := slices.Collect(maps.Values(s.inspect(ctx, s.members())))
+	for _, text := range r.GetSubjects() {
+		subject, err := identity.ParseSubject(text)
+		if err != nil {
+			return nil, err
+		}
+		_, known := revocations.Get(s.Store.View(), subject)
+		if known || slices.ContainsFunc(members, func(p identity.Peer) bool { return covers(subject, p) }) {
+			continue
+		}
+		if err := s.Store.Update(ctx, 0, func(tx *consensus.Tx) error { return putRevocation(tx, subject) }); err != nil {
+			return nil, err
+		}
+	}
+	return &pb.RestoreRevocationsReply{}, s.Store.Update(ctx, 0, func(tx *consensus.Tx) error {
+		restoredFrom.Put(tx, identity.KeyID(network.Caller(ctx).Peer.Leaf()), tx.Restoration())
+		return nil
+	})
+}
