@@ -201,15 +201,16 @@ func (a *ascending) next(offset int64) bool {
 	return ok
 }
 
+const repairHint = "if the snapshot is still on flash, repair the archive with `strake archive create --full`; "
+
 // Corrupt returns the error for a damaged archive.
 func Corrupt(format string, args ...any) error {
 	return errs.New(errs.Corrupt, "", format, args...).
-		WithHint("if the snapshot is still on flash, repair the archive with `strake archive create --full`; " +
-			"otherwise use another archive, or restore what is intact with `strake archive restore --salvage`")
+		WithHint(repairHint + "otherwise use another archive, or restore what is intact with `strake archive restore --salvage`")
 }
 
 // corruptManifest does not suggest a salvage, which needs the manifest.
 func corruptManifest(fault string) error {
 	return errs.New(errs.Corrupt, "", "the manifest %s", fault).
-		WithHint("recover it from the bucket's versions or a replica, archive the snapshot again, or use another archive")
+		WithHint(repairHint + "otherwise recover the manifest from the bucket's versions or a replica, or use another archive")
 }
