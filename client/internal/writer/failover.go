@@ -1,7 +1,6 @@
 package writer
 
 import (
-	"sync"
 	"time"
 
 	"strake/client/internal/peers"
@@ -69,52 +68,13 @@ func (w *Writer) ping(c core, server layout.ServerID) {
 	})
 }
 
-// avoid excludes an unresponsive server until its outstanding requests end, which they do when
-// it comes back or its connection fails. Otherwise segments that were granted earlier would
-// lead back to it, and leaving it again would cost a move each time.
+// avoid excludes an unresponsive server until the requests that are outstanding now end, which they
+// do when it comes back or its connection fails. Otherwise segments that were granted earlier would
+// lead back to it, and leaving it again would cost a move each time. Later requests do not count:
+// a writer that is short of space returns to the server as soon as it answers.
 func (w *Writer) avoid(server layout.ServerID) {
-	if !w.outstanding.beginAvoiding(server) {
-		return
-	}
-	for w.rt.Sleep(w.ctx, avoidEvery) == nil && w.outstanding.keepAvoiding(server) {
+	timeout := w.outstanding.timedOut(server)
+	for w.outstanding.overdue(timeout) && w.rt.Sleep(w.ctx, avoidEvery) == nil && w.outstanding.overdue(timeout) {
 		w.ServerDown(server)
 	}
-}
-
-// outstanding counts the appends and syncs that each server has not answered. The zero value
-// is ready, and safe for concurrent use.
-type outstanding struct {
-	mu       sync.Mutex
-	requests map[layout.ServerID]int  // guarded by mu
-	avoided  map[layout.ServerID]bool // guarded by mu: a task is in avoid
-}
-
-func (o *outstanding) add(server layout.ServerID, n int) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.requests == nil {
-		o.requests, o.avoided = map[layout.ServerID]int{}, map[layout.ServerID]bool{}
-	}
-	o.requests[server] += n
-}
-
-// beginAvoiding reports whether a server has outstanding requests and was not avoided yet.
-func (o *outstanding) beginAvoiding(server layout.ServerID) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.requests[server] == 0 || o.avoided[server] {
-		return false
-	}
-	o.avoided[server] = true
-	return true
-}
-
-// keepAvoiding reports whether an avoided server still has outstanding requests.
-func (o *outstanding) keepAvoiding(server layout.ServerID) bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.requests[server] == 0 {
-		delete(o.avoided, server)
-	}
-	return o.avoided[server]
 }

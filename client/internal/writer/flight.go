@@ -37,10 +37,10 @@ type flight struct {
 // appendCall is the append to one participant.
 type appendCall struct {
 	transport.Call
-	f      *flight
-	shard  layout.ShardIndex
-	server layout.ServerID
-	meta   []byte
+	f     *flight
+	shard layout.ShardIndex
+	sent  period
+	meta  []byte
 }
 
 // newFlight returns a flight to which the caller adds the parts.
@@ -104,12 +104,12 @@ func (c *appendCall) send(shard layout.ShardIndex) {
 	body := frame.AppendBody{Shard: ref, Header: f.header}
 	c.meta = body.AppendTo(c.meta[:0])
 	stripe.Readdress(c.meta[len(c.meta)-len(f.header):], shard)
-	c.shard, c.server, c.Reply = shard, at.Server, frame.Reply{}
+	c.shard, c.Reply = shard, frame.Reply{}
 	c.Meta, c.Payload, c.Request = c.meta, f.units.Of(shard), w.request(frame.Append)
 	if f.s.Durable {
 		c.Request.Flags |= frame.Durable
 	}
-	w.outstanding.add(at.Server, 1)
+	c.sent = w.outstanding.sent(at.Server)
 	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: at.Server, Segment: ref.Segment}, &c.Call)
 }
 
@@ -122,7 +122,7 @@ func (c *appendCall) replied() {
 		w.cfg.Peers.NoteReply(w.cfg.Class, &c.Reply, w.rt.Now())
 		w.cfg.Stats.Tally(w.cfg.Class).Reply(c.Reply.Queue, c.Reply.Throttled)
 	}
-	w.outstanding.add(c.server, -1)
+	w.outstanding.ended(c.sent)
 	if f.left.Add(-1) == 0 {
 		f.free()
 	}
@@ -149,11 +149,11 @@ func (f *flight) free() {
 // syncCall is one Sync in flight. It is reused, with its memory.
 type syncCall struct {
 	transport.Call
-	w      *Writer
-	core   core
-	server layout.ServerID
-	id     write.SyncID
-	meta   []byte
+	w    *Writer
+	core core
+	sent period
+	id   write.SyncID
+	meta []byte
 }
 
 // sendSync asks one device to make shards durable. It keeps no part of s, which the core
@@ -165,9 +165,9 @@ func (w *Writer) sendSync(to core, s *write.Sync) {
 	}
 	body := frame.SyncBody{Incarnation: s.Incarnation, Device: s.Device, Shards: s.Shards}
 	c.meta = body.AppendTo(c.meta[:0])
-	c.w, c.core, c.server, c.id = w, to, s.Server, s.ID
+	c.w, c.core, c.id = w, to, s.ID
 	c.Meta, c.Request = c.meta, w.request(frame.Sync)
-	w.outstanding.add(s.Server, 1)
+	c.sent = w.outstanding.sent(s.Server)
 	w.cfg.Peers.Submit(w.ctx, peers.Target{Server: s.Server, Segment: s.Shards[0].Segment}, &c.Call)
 }
 
@@ -179,7 +179,7 @@ func newSyncCall() *syncCall {
 
 func (c *syncCall) replied() {
 	w, to, id, err := c.w, c.core, c.id, c.Err
-	w.outstanding.add(c.server, -1)
+	w.outstanding.ended(c.sent)
 	c.w, c.core = nil, nil
 	w.cfg.Shared.syncCalls.Put(c)
 	w.input(func(now time.Duration) { to.Synced(now, id, err) })
