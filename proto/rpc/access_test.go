@@ -17,6 +17,7 @@ import (
 	"strake/internal/identity/identitytest"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
+	"strake/internal/rpcpolicy"
 	"strake/proto/pb"
 )
 
@@ -35,18 +36,12 @@ func methods() (list []string) {
 }
 
 func TestEveryMethodHasOneRule(t *testing.T) {
-	rows := map[string]int{}
-	for _, row := range access {
-		for _, method := range row.methods {
-			rows[method]++
-		}
-	}
 	if len(methods()) < 60 {
 		t.Fatalf("found only %v", methods())
 	}
 	for _, method := range methods() {
-		if rows[method] != 1 {
-			t.Errorf("%s has %d rows in access.go, want 1", method, rows[method])
+		if _, known := rpcpolicy.Of(method); !known {
+			t.Errorf("%s has no row in internal/rpcpolicy", method)
 		}
 	}
 }
@@ -80,10 +75,10 @@ func TestCallsAreAuthorizedByRole(t *testing.T) {
 		cell := identitytest.New(t, n)
 		meta, chunk, client := cell.Policy(identity.Meta, "m"), cell.Policy(identity.Chunk, "c"), cell.Policy(identity.Client, "a", "acme")
 		at := map[identity.Role]string{identity.Meta: serveAll(t, meta), identity.Chunk: serveAll(t, chunk)}
-		rules := newRules()
 		for _, method := range methods() {
+			policy, _ := rpcpolicy.Of(method)
 			open := method == pb.Issuer_Join_FullMethodName || method == pb.Issuer_RenewCertificate_FullMethodName
-			if err := call(t, network.Policy{Network: n}, at[rules[method].server], method); !open && !errors.Is(err, errs.Unauthenticated) {
+			if err := call(t, network.Policy{Network: n}, at[policy.Server], method); !open && !errors.Is(err, errs.Unauthenticated) {
 				t.Errorf("%s without a certificate: %v", method, err)
 			}
 		}

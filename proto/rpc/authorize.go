@@ -13,29 +13,16 @@ import (
 	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/network"
+	"strake/internal/rpcpolicy"
 	"strake/proto/pb"
 )
-
-// rules is the access table by method.
-type rules map[string]rule
-
-func newRules() rules {
-	r := rules{}
-	for _, row := range access {
-		for _, method := range row.methods {
-			r[method] = row
-		}
-	}
-	return r
-}
 
 // ServerOptions authorize each call by the caller's role, before its request is read, and
 // put the caller into the handler's context for identity.FromContext. Each refusal is passed
 // to the functions refused, which must not block.
 func ServerOptions(policy network.Policy, refused ...func(ctx context.Context, method string, err error)) []grpc.ServerOption {
-	r := newRules()
 	return append(policy.ServerOptions(), grpc.InTapHandle(func(ctx context.Context, call *tap.Info) (context.Context, error) {
-		admitted, err := r.authorize(ctx, call)
+		admitted, err := authorize(ctx, call)
 		if err != nil {
 			for _, report := range refused {
 				report(identity.NewContext(ctx, network.Caller(ctx).Peer.Identity), call.FullMethodName, pb.FromStatus(err))
@@ -45,11 +32,11 @@ func ServerOptions(policy network.Policy, refused ...func(ctx context.Context, m
 	}))
 }
 
-func (r rules) authorize(ctx context.Context, call *tap.Info) (context.Context, error) {
+func authorize(ctx context.Context, call *tap.Info) (context.Context, error) {
 	caller := network.Caller(ctx)
-	row, known := r[call.FullMethodName]
+	row, known := rpcpolicy.Of(call.FullMethodName)
 	switch {
-	case caller.Peer.Is(row.callers), row.callers == anyone:
+	case caller.Peer.Is(row.Callers), row.Callers == rpcpolicy.Anyone:
 		if !caller.Begin(ctx) {
 			return nil, status.Error(codes.Unavailable, "one call at a time without a certificate")
 		}
@@ -60,19 +47,21 @@ func (r rules) authorize(ctx context.Context, call *tap.Info) (context.Context, 
 		return nil, status.Errorf(codes.Unimplemented, "unknown method %.100s", call.FullMethodName)
 	}
 	return nil, pb.ToStatus(errs.New(errs.PermissionDenied, "", "%s may not call %s", caller.Peer, path.Base(call.FullMethodName)).
-		WithHint("use credentials with the role %s", row.callers))
+		WithHint("use credentials with the role %s", row.Callers))
 }
 
-// GetRequestMetadata implements credentials.PerRPCCredentials. It adds nothing, but stops a
-// call before it is sent to a server of the wrong role.
-func (r rules) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
+// serverCheck stops a call before it is sent to a server of the wrong role.
+type serverCheck struct{}
+
+// GetRequestMetadata implements credentials.PerRPCCredentials. It adds nothing.
+func (serverCheck) GetRequestMetadata(ctx context.Context, _ ...string) (map[string]string, error) {
 	call, _ := credentials.RequestInfoFromContext(ctx)
 	server, _ := call.AuthInfo.(network.AuthInfo)
-	if want := r[call.Method].server; !server.Peer.Is(want) {
-		return nil, pb.ToStatus(errs.New(errs.Unauthenticated, "", "the server is %s, and its role should be %s", server.Peer, want))
+	if want, _ := rpcpolicy.Of(call.Method); !server.Peer.Is(want.Server) {
+		return nil, pb.ToStatus(errs.New(errs.Unauthenticated, "", "the server is %s, and its role should be %s", server.Peer, want.Server))
 	}
 	return nil, nil
 }
 
 // RequireTransportSecurity implements credentials.PerRPCCredentials.
-func (rules) RequireTransportSecurity() bool { return false }
+func (serverCheck) RequireTransportSecurity() bool { return false }

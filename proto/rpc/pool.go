@@ -68,7 +68,7 @@ func (p *Pool) get(to target) (*grpc.ClientConn, error) {
 		grpc.WithContextDialer(p.dialer(to)), // resolves the name anew, and gives up on a silent peer
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessage), grpc.MaxCallSendMsgSize(maxMessage)))
 	if p.policy.DialsTLS() {
-		options = append(options, grpc.WithPerRPCCredentials(newRules()))
+		options = append(options, grpc.WithPerRPCCredentials(serverCheck{}))
 	}
 	c, err := grpc.NewClient("passthrough:///"+addr, options...)
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"strake/internal/errs"
+	"strake/internal/rpcpolicy"
 	"strake/proto/pb"
 )
 
@@ -17,10 +18,6 @@ import (
 const maxText = 400
 
 var (
-	// routine matches the calls that only read, or that programs make all the time.
-	routine = regexp.MustCompile(`^(Get|List|May|Check|Report|Explain)|^(Peek|Status|RebuildStatus|Heartbeat|OfferShard|` +
-		`(Open|Keep|Close)Session|(Open|Close)Snapshot|OpenVolume|ReleaseLease|AllocateSegments|SealSegments|RecordRoot|` +
-		`RequestMove|AnswerBarrier|MarkTagReady|RenewReservation)$`)
 	secretField = regexp.MustCompile(`token|secret|key|password|credential`)
 	// urlSecret matches the user information and the query of a URL.
 	urlSecret = regexp.MustCompile(`(://)[^/\s]*@|(://[^\s?]*)\?\S*`)
@@ -29,11 +26,11 @@ var (
 )
 
 // worthRecording reports whether a finished call goes into the log.
-func worthRecording(call string, request any, result errs.Kind) bool {
+func worthRecording(method string, request any, result errs.Kind) bool {
 	if result == errs.PermissionDenied || result == errs.Unauthenticated {
 		return true
 	}
-	switch r := request.(type) {
+	switch r := request.(type) { // these are audited only in some forms
 	case *pb.AcquireLeaseRequest:
 		return r.GetForce()
 	case *pb.CloseEpochRequest:
@@ -43,7 +40,8 @@ func worthRecording(call string, request any, result errs.Kind) bool {
 	case *pb.RebalanceRequest:
 		return r.GetChange() != pb.RebalanceRequest_NONE
 	}
-	return !routine.MatchString(call)
+	policy, known := rpcpolicy.Of(method)
+	return policy.Audited || !known
 }
 
 // arguments formats the fields of a request as NAME=VALUE.

@@ -13,10 +13,10 @@ import (
 
 func TestADryRunIsRecordedOnlyIfDenied(t *testing.T) {
 	dry := &pb.ReserveRequest{DryRun: true}
-	if worthRecording("Reserve", dry, errs.OK) {
+	if worthRecording(pb.Meta_Reserve_FullMethodName, dry, errs.OK) {
 		t.Error("a dry run is recorded")
 	}
-	if !worthRecording("Reserve", dry, errs.PermissionDenied) || !worthRecording("Reserve", &pb.ReserveRequest{}, errs.OK) {
+	if !worthRecording(pb.Meta_Reserve_FullMethodName, dry, errs.PermissionDenied) || !worthRecording(pb.Meta_Reserve_FullMethodName, &pb.ReserveRequest{}, errs.OK) {
 		t.Error("a denied dry run or a reservation is not recorded")
 	}
 }

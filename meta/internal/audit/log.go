@@ -150,7 +150,7 @@ func (l *Log) add(ctx context.Context, before *state.View, tenant, method string
 	switch {
 	case result == errs.NotLeader || id.Name == "" && !l.on():
 		return nil
-	case worthRecording(call, request, result):
+	case worthRecording(method, request, result):
 	case failure == nil && overwrites(id, before, request):
 		ring = "writes"
 	default:

@@ -11,6 +11,7 @@ import (
 
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/rpcpolicy"
 	"strake/meta/internal/consensus"
 	"strake/meta/state"
 	"strake/meta/state/tenant"
@@ -35,8 +36,8 @@ func Guard(ctx context.Context, store *consensus.Store, method string, req any, 
 	if c.tenant == "" {
 		return handle(ctx, req)
 	}
-	check, ok := rules[method]
-	if !ok {
+	policy, _ := rpcpolicy.Of(method)
+	if policy.Tenant == rpcpolicy.Refused {
 		return nil, CheckUnconfined(ctx)
 	}
 	var err error
@@ -54,7 +55,7 @@ func Guard(ctx context.Context, store *consensus.Store, method string, req any, 
 	c.record, _ = tenant.Records.Get(c.view, c.tenant)
 	request := req.(proto.Message)
 	c.complete(request)
-	if err := check(c, request); err != nil {
+	if err := c.check(policy.Tenant, request); err != nil {
 		return nil, err
 	}
 	if c.answer == nil {
