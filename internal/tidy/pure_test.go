@@ -11,7 +11,7 @@ import (
 var cores = []string{
 	"internal/layout", "internal/errs",
 	"proto/stripe", "proto/frame",
-	"meta/state", "meta/state/internal/catalog", "meta/state/internal/codec", "meta/state/internal/index", "meta/state/internal/event", "meta/state/table", "meta/state/tenant", "meta/placement", "meta/reconcile",
+	"meta/state", "meta/state/internal/catalog", "meta/state/internal/codec", "meta/state/internal/index", "meta/state/table", "meta/state/tenant", "meta/placement", "meta/reconcile",
 	"chunkd/format", "chunkd/sched/mclock",
 	"client/internal/write", "client/internal/recovery", "client/internal/extent", "client/internal/read", "client/internal/ahead", "client/internal/clean", "client/internal/fifo", "client/internal/latency",
 }

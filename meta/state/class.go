@@ -6,7 +6,7 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
-	"strake/meta/state/internal/classes"
+	"strake/meta/state/internal/catalog"
 	"strake/meta/state/internal/codec"
 )
 
@@ -43,7 +43,7 @@ func (c SetClass) check() error {
 		if c.Class.Number != 0 {
 			return errs.New(errs.InvalidArgument, "add class "+c.Class.Name, "number %d cannot be set by the caller", c.Class.Number)
 		}
-		class.Number = classes.FirstAdded
+		class.Number = catalog.FirstAddedClass
 	}
 	if c.Class.Changed != 0 {
 		return errs.New(errs.InvalidArgument, "set class "+c.Class.Name, "the time of a change cannot be set by the caller")
@@ -65,7 +65,7 @@ func (c SetClass) apply(t *machine, r *Result) error {
 		}
 		c.Class.Number, added = number, true
 	case !known:
-		return classes.Unknown(op, c.Class.Name)
+		return catalog.UnknownClass(op, c.Class.Name)
 	case c.Class.Number != was.Number:
 		return errs.New(errs.InvalidArgument, op, "it has number %d, not %d", was.Number, c.Class.Number)
 	case c.Seen != was.Changed:
@@ -103,7 +103,7 @@ func (c RemoveClass) apply(t *machine, r *Result) error {
 	was, ok := t.Classes.ByName(c.Name)
 	switch {
 	case !ok:
-		return classes.Unknown(op, c.Name)
+		return catalog.UnknownClass(op, c.Name)
 	case qos.IsBuiltin(was.Number):
 		return errs.New(errs.InvalidArgument, op, "it is built in").WithHint("`strake class set %s` changes it", c.Name)
 	}

@@ -3,7 +3,6 @@ package state
 import (
 	"strake/internal/qos"
 	"strake/meta/state/internal/catalog"
-	"strake/meta/state/internal/classes"
 	"strake/proto/stripe"
 )
 
@@ -98,4 +97,4 @@ const (
 func SealOf(s stripe.Seal) Seal { return catalog.SealOf(s) }
 
 // RecordOf converts a class to its stored form.
-func RecordOf(c qos.Class) ClassRecord { return classes.RecordOf(c) }
+func RecordOf(c qos.Class) ClassRecord { return catalog.RecordOf(c) }

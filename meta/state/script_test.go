@@ -377,7 +377,7 @@ func describe(r Result) string {
 	}
 	b.WriteString("\n")
 	for _, e := range r.Events {
-		fmt.Fprintf(&b, "  %s%+v\n", strings.TrimPrefix(fmt.Sprintf("%T", e), "event."), e)
+		fmt.Fprintf(&b, "  %s%+v\n", strings.TrimPrefix(fmt.Sprintf("%T", e), "state."), e)
 	}
 	if r.Open != nil {
 		b.WriteString(describeOpen(r.Open))

@@ -100,7 +100,7 @@ type walker struct {
 }
 
 // asState names a type as the golden file does, whichever package declares it.
-var asState = strings.NewReplacer("catalog.", "state.", "classes.Table", "state.classTable", "classes.", "state.", "codec.", "state.", "Remembered", "remembered", "LastIDs", "lastIDs",
+var asState = strings.NewReplacer("catalog.", "state.", "codec.", "state.", "Remembered", "remembered", "LastIDs", "lastIDs",
 	"ClassTable", "classTable", "ReservationTable", "reservationTable", "CellRecord", "cellRecord")
 
 func (w *walker) add(since uint32, format string, args ...any) {

@@ -70,7 +70,7 @@ func (j *Journal) Record(view *state.View, at time.Time, events []state.Event) {
 			state.SegmentRetired, state.SegmentDeleted, state.RootRecorded, state.SessionOpened, state.SessionEnded, state.ReservationRenewed:
 			continue // too frequent to be useful
 		}
-		name := strings.TrimPrefix(fmt.Sprintf("%T", e), "event.")
+		name := strings.TrimPrefix(fmt.Sprintf("%T", e), "state.")
 		var tenant string
 		text := describe(e, func(id layout.VolumeID) string {
 			v, ok := view.Volume(id)

@@ -9,13 +9,6 @@ import (
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/qos"
-	"strake/meta/state/internal/classes"
-)
-
-// The records of classes.
-type (
-	ClassRecord = classes.ClassRecord
-	ClassTable  = classes.Table
 )
 
 // SetClass puts a class's record.
@@ -41,7 +34,7 @@ func (v *View) Classes() []ClassRecord { return v.t.Classes.All() }
 func (v *View) ClassByName(name string) (ClassRecord, error) {
 	c, ok := v.t.Classes.ByName(strings.TrimSpace(name))
 	if !ok {
-		return c, classes.Unknown("look up class "+name, name)
+		return c, UnknownClass("look up class "+name, name)
 	}
 	return c, nil
 }
@@ -54,7 +47,7 @@ func (t *Tables) Class(n layout.Class) (ClassRecord, bool) {
 	if c, ok := t.Classes.ByNumber(n); ok || !qos.IsBuiltin(n) {
 		return c, ok
 	}
-	return classes.RecordOf(qos.Class{Number: n, Name: n.String(), Params: qos.Defaults(n)}), true
+	return RecordOf(qos.Class{Number: n, Name: n.String(), Params: qos.Defaults(n)}), true
 }
 
 // QoSChanged is the log index of the last change of a class or reservation.

@@ -1,4 +1,4 @@
-package classes
+package catalog
 
 import (
 	"math"
@@ -10,8 +10,8 @@ import (
 	"strake/internal/qos"
 )
 
-// FirstAdded is the lowest number of an added class.
-const FirstAdded layout.Class = 16
+// FirstAddedClass is the lowest number of an added class.
+const FirstAddedClass layout.Class = 16
 
 // ClassRecord is a class in the form that commands and snapshots carry.
 type ClassRecord struct {
@@ -47,15 +47,16 @@ func (r ClassRecord) Class() qos.Class {
 			Weight: weight, Target: time.Duration(r.TargetNs)}}
 }
 
-func Unknown(op, name string) error {
+// UnknownClass returns the error for a name that no class has.
+func UnknownClass(op, name string) error {
 	return errs.New(errs.NotFound, op, "there is no class of that name (%s)", name).WithHint("`strake class ls` lists them")
 }
 
-// Table lists the added and modified classes by number. Views share it, so it is never modified in place.
-type Table []ClassRecord
+// ClassTable lists the added and modified classes by number. Views share it, so it is never modified in place.
+type ClassTable []ClassRecord
 
 // All returns every class by number, including unmodified built-in ones.
-func (list Table) All() []ClassRecord {
+func (list ClassTable) All() []ClassRecord {
 	out := slices.Clone(list)
 	for _, b := range qos.Builtin() {
 		if _, changed := list.ByNumber(b.Number); !changed {
@@ -66,7 +67,7 @@ func (list Table) All() []ClassRecord {
 	return out
 }
 
-func (list Table) ByNumber(n layout.Class) (ClassRecord, bool) {
+func (list ClassTable) ByNumber(n layout.Class) (ClassRecord, bool) {
 	i := slices.IndexFunc(list, func(c ClassRecord) bool { return c.Number == n })
 	if i < 0 {
 		return ClassRecord{}, false
@@ -75,7 +76,7 @@ func (list Table) ByNumber(n layout.Class) (ClassRecord, bool) {
 }
 
 // ByName finds a class, built in or not.
-func (list Table) ByName(name string) (ClassRecord, bool) {
+func (list ClassTable) ByName(name string) (ClassRecord, bool) {
 	all := list.All()
 	i := slices.IndexFunc(all, func(c ClassRecord) bool { return c.Name == name })
 	if i < 0 {
@@ -85,7 +86,7 @@ func (list Table) ByName(name string) (ClassRecord, bool) {
 }
 
 // Reserved sums the classes' own reservations. Unmodified built-in classes have none.
-func (list Table) Reserved() (sum qos.Rate) {
+func (list ClassTable) Reserved() (sum qos.Rate) {
 	for _, c := range list {
 		sum = sum.Plus(c.Reserved())
 	}
@@ -94,12 +95,12 @@ func (list Table) Reserved() (sum qos.Rate) {
 
 // FreeNumber returns the first free number after last, wrapping around. This delays reuse, because handles
 // and caches may still have the number of a removed class.
-func (list Table) FreeNumber(last layout.Class) (layout.Class, error) {
+func (list ClassTable) FreeNumber(last layout.Class) (layout.Class, error) {
 	all := list.All()
 	if len(all) >= qos.MaxClasses {
 		return 0, errs.New(errs.Overloaded, "add class", "there are %d classes", len(all)).WithHint("remove an unused one")
 	}
-	next := func(n layout.Class) layout.Class { return max(n+1, FirstAdded) } // 255 wraps to FirstAdded
+	next := func(n layout.Class) layout.Class { return max(n+1, FirstAddedClass) } // 255 wraps to FirstAddedClass
 	n := next(last)
 	for slices.ContainsFunc(all, func(c ClassRecord) bool { return c.Number == n }) {
 		n = next(n)
@@ -107,12 +108,12 @@ func (list Table) FreeNumber(last layout.Class) (layout.Class, error) {
 	return n, nil
 }
 
-// Check verifies the catalog's invariant I11 for the classes.
-func (list Table) Check() error {
+// Check verifies invariant I11 for the classes.
+func (list ClassTable) Check() error {
 	names := map[string]bool{}
 	last := layout.Class(0)
 	for _, c := range list {
-		if c.Class().Check() != nil || c.Number <= last || c.Changed == 0 || !qos.IsBuiltin(c.Number) && c.Number < FirstAdded ||
+		if c.Class().Check() != nil || c.Number <= last || c.Changed == 0 || !qos.IsBuiltin(c.Number) && c.Number < FirstAddedClass ||
 			qos.IsBuiltin(c.Number) && c.Name != c.Number.String() {
 			return errs.New(errs.Internal, "check classes", "I11: class %d %q after %d, changed at %d", c.Number, c.Name, last, c.Changed)
 		}
