@@ -45,26 +45,26 @@ func history(t *testing.T, seed int64, n int, each func(s *State, cmd Command, r
 
 const seeds, length = 6, 500
 
+// The histories go on until every command that can be decoded has taken effect.
 func TestInvariantsHoldAfterEachCommand(t *testing.T) {
-	done := map[Type]int{}
-	for seed := range int64(4 * seeds) {
+	unseen := map[Type]bool{}
+	for typ, kind := range kinds {
+		if kind.decode != nil {
+			unseen[Type(typ)] = true
+		}
+	}
+	for seed := int64(0); seed < 4*seeds || len(unseen) > 0; seed++ {
+		if seed == 50*seeds {
+			t.Fatalf("no command of these types took effect, so add them to commander: %v", unseen)
+		}
 		history(t, seed, length, func(s *State, cmd Command, r Result) {
-			if r.Err == nil {
-				done[cmd.Type()]++
+			if r.Err == nil && !r.Repeat {
+				delete(unseen, cmd.Type())
 			}
 			if err := s.View().Check(); err != nil {
 				t.Fatalf("seed %d index %d %T%+v: %v", seed, s.View().Applied(), cmd, cmd, err)
 			}
 		})
-	}
-	for typ := TypeFormCell; typ <= TypeAdoptShards; typ++ {
-		switch typ {
-		case TypeCloseSession, TypeRemoveServer, TypeRestoreCell, TypeRecordMember, TypeRebalance:
-			continue // not drawn
-		}
-		if done[typ] == 0 {
-			t.Errorf("no command of type %d succeeded in any history: the test tests little", typ)
-		}
 	}
 }
 
@@ -92,8 +92,12 @@ func TestEpochsOnlyGrowAndIdsAreNeverUsedAgain(t *testing.T) {
 					fresh(e.Volume)
 					v, _ := s.View().Volume(e.Volume)
 					epochs[e.Volume] = v.Epoch
+				case CellRestored:
+					s.View().EachVolume(func(v *Volume) { epochs[v.ID] = max(epochs[v.ID], v.Epoch) }) // it skips epochs
 				case SnapshotCreated:
-					fresh(e.Snapshot)
+					if cmd.Type() != TypeAdoptSnapshot { // which renames one
+						fresh(e.Snapshot)
+					}
 				case SessionOpened:
 					fresh(e.Session)
 				case LeaseTaken:
@@ -121,7 +125,7 @@ func TestASealNeverChanges(t *testing.T) {
 				}
 			}
 			for id, was := range seals {
-				if seg, ok := s.View().Segment(id); ok && !seg.Seal.Equal(&was) {
+				if seg, ok := s.View().Segment(id); ok && seg.State != Dropped && !seg.Seal.Equal(&was) {
 					t.Fatalf("seed %d after %T: segment %d's seal changed", seed, cmd, id)
 				}
 			}
@@ -151,8 +155,10 @@ func TestARepeatedCommandGivesItsFirstResultAndChangesNothing(t *testing.T) {
 			before := atIndex(t, s, 0)
 			again := s.Apply(i+1, cmd)
 			switch cmd.Type() {
-			case TypeRegisterServer, TypeFreeSegments, TypeEndReservation:
-				continue // a new life each time; freeing goes on; what ended is gone
+			case TypeRegisterServer, TypeFreeSegments, TypeEndReservation, TypeAdoptSnapshot:
+				continue // a new incarnation each time; freeing goes on; what ended or was adopted is gone
+			case TypeEvictTag:
+				again.Volume = first.Volume // a repeat leaves no branch to collect
 			}
 			if first.Err != nil {
 				continue

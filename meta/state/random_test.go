@@ -60,7 +60,53 @@ func (g *commander) next(v *View) Command {
 	if g.rnd.Intn(12) == 0 {
 		return g.qos(v)
 	}
-	return g.client(v, page[g.rnd.Intn(len(page))])
+	vol := page[g.rnd.Intn(len(page))]
+	switch n := g.rnd.Intn(14); {
+	case n == 0:
+		return g.administer(v, vol)
+	case n == 1 || layout.IsScratchVolume(vol.Name):
+		return g.tiering(v)
+	}
+	return g.client(v, vol)
+}
+
+// administer draws the rare commands of an administrator.
+func (g *commander) administer(v *View, vol Volume) Command {
+	retire := RetireTenant{Tenant: []string{vol.Tenant, "unused"}[g.rnd.Intn(2)]}
+	switch g.rnd.Intn(9) {
+	case 0, 1:
+		return MoveVolume{Volume: VolumeRef{ID: vol.ID}, Tier: layout.Tier(g.rnd.Intn(2))}
+	case 2, 3:
+		c := UpdateTables{ID: g.id, Seen: v.RowsChanged(), Rows: []Row{{Key: []byte{'x', byte(g.rnd.Intn(4))}, Value: make([]byte, g.rnd.Intn(3))}}}
+		if g.rnd.Intn(2) == 0 {
+			c.Also = Encode(retire)
+		}
+		return c
+	case 4:
+		return retire
+	case 5:
+		return Rebalance{ID: g.id, On: g.rnd.Intn(2) == 0}
+	case 6:
+		return RecordMember{ID: g.id, Member: Member{Address: "m", Directory: 1, Life: uint64(g.rnd.Intn(3))}}
+	}
+	if g.rnd.Intn(8) == 0 {
+		return RestoreCell{ID: g.id}
+	}
+	return CloseSession{ID: g.id, Session: g.session(v)}
+}
+
+// compact gives a volume's snapshots new maps, and releases some of the segments that only they hold.
+func (g *commander) compact(v *View, vol Volume, root RecordRoot) Command {
+	c := CompactSnapshots{Root: root, Rebased: vol.Behind}
+	for f := range v.NewestFirst(vol.ID) {
+		c.Snapshots = append(c.Snapshots, SnapshotMap{Snapshot: f.ID, Page: []byte{3, byte(g.id)}})
+	}
+	for s := range v.AllOfVolume(vol.ID) {
+		if s.Retired != 0 && g.rnd.Intn(2) == 0 {
+			c.Released = append(c.Released, s.ID)
+		}
+	}
+	return c
 }
 
 // qos draws changes of classes and reservations.
@@ -92,7 +138,7 @@ func (g *commander) register(v *View) Command {
 	}
 	c := RegisterServer{UUID: layout.UUID{n}, DataAddress: "d", ControlAddress: "c", Domain: fmt.Sprintf("z/r/h%d", n)}
 	for i := byte(0); i < 2; i++ {
-		c.Devices = append(c.Devices, DeviceReport{UUID: layout.UUID{n, i + 1}, Total: 1 << 30, Incarnation: inc})
+		c.Devices = append(c.Devices, DeviceReport{UUID: layout.UUID{n, i + 1}, Total: 1 << 30, Incarnation: inc, Tier: layout.Tier(i)})
 	}
 	return c
 }
@@ -125,7 +171,9 @@ func (g *commander) client(v *View, vol Volume) Command {
 		return g.seal(vol, unsealed)
 	case n < 13 && !vol.Closed:
 		return g.close(vol, unsealed)
-	case n < 16:
+	case n == 15:
+		return g.compact(v, vol, g.root(v, vol, unsealed))
+	case n < 15:
 		return g.root(v, vol, unsealed)
 	case n < 17:
 		return AcquireLease{ID: g.id, Session: g.session(v), Volume: ref, Force: g.rnd.Intn(2) == 0}
@@ -205,7 +253,7 @@ func (g *commander) close(vol Volume, unsealed []Segment) Command {
 	return c
 }
 
-func (g *commander) root(v *View, vol Volume, unsealed []Segment) Command {
+func (g *commander) root(v *View, vol Volume, unsealed []Segment) RecordRoot {
 	c := RecordRoot{Flat: g.rnd.Intn(3) == 0, Volume: vol.ID, Epoch: g.epoch(vol), Root: Root{Number: vol.Root.Number + 1, Covers: vol.LastSeq, Page: []byte{1, 2, byte(g.id)}}}
 	for i := range unsealed {
 		if s := &unsealed[i]; s.Map && s.State == Open {
@@ -236,6 +284,9 @@ func (g *commander) leader(v *View) Command {
 	}
 	servers := v.Servers()
 	server := servers[g.rnd.Intn(len(servers))]
+	if !server.Up && g.rnd.Intn(4) == 0 {
+		return RemoveServer{ID: g.id, Server: server.ID}
+	}
 	removed, _ := v.RemovedVolumes("", "", 0)
 	switch g.rnd.Intn(17) {
 	case 0, 1, 2, 3:
@@ -284,6 +335,9 @@ func (g *commander) mark(v *View) Command {
 	list := []ShardAt{{Segment: s.ID, Shard: layout.ShardIndex(shard), Generation: s.Placements[shard].Generation}}
 	if g.rnd.Intn(3) == 0 {
 		return MarkSound{Shards: list}
+	}
+	if g.rnd.Intn(3) == 0 {
+		return MarkBadParity{Segment: s.ID}
 	}
 	return MarkLost{Shards: list}
 }

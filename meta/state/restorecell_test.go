@@ -30,8 +30,8 @@ func TestARestoredStateUsesNothingTwice(t *testing.T) {
 		if len(after.Sessions()) != 0 || after.LastSegment() <= before.LastSegment() {
 			t.Fatalf("seed %d: %d sessions, last segment %d, was %d", seed, len(after.Sessions()), after.LastSegment(), before.LastSegment())
 		}
-		cell := after.Cell()
-		if cell.Unknown(before.LastSegment()) || !cell.Unknown(before.LastSegment()+1) || !cell.Unknown(after.LastSegment()) || cell.Unknown(after.LastSegment()+1) {
+		cell, was := after.Cell(), before.Cell() // the history may end with a restore of its own
+		if cell.Unknown(before.LastSegment()) != was.Unknown(before.LastSegment()) || !cell.Unknown(before.LastSegment()+1) || !cell.Unknown(after.LastSegment()) || cell.Unknown(after.LastSegment()+1) {
 			t.Fatalf("seed %d: gaps %+v after segment %d", seed, cell.Restored, before.LastSegment())
 		}
 		page, _ := before.Volumes("", "", 0)
