@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/task"
 )
 
 const (
@@ -83,12 +84,10 @@ func temporary(err error) bool {
 
 // pause waits before a retry. If ctx ends first, it returns the error that was to be retried.
 func pause(ctx context.Context, err error) error {
-	select {
-	case <-ctx.Done():
+	if task.Real.Sleep(ctx, retryPause) != nil {
 		return err
-	case <-time.After(retryPause):
-		return nil
 	}
+	return nil
 }
 
 // reopen replaces a handle that has lost its lease, or fences the export (E2, E3).

@@ -6,8 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/client/internal/latency"
 	"strake/internal/errs"
+	"strake/internal/latency"
 )
 
 // maxMetered bounds the pairs of volume and class that a meter counts separately.

@@ -10,6 +10,7 @@ import (
 	"strake/ctl/bench/report"
 	"strake/ctl/bench/worker"
 	"strake/internal/errs"
+	"strake/internal/task"
 	"strake/proto/pb"
 	"strake/proto/rpc"
 )
@@ -243,8 +244,8 @@ func (a *maintenance) settled(ctx context.Context) error {
 		if calm++; s.MovingShards+s.LostShards+s.Running > 0 {
 			calm = 0
 		}
-		if err := pause(ctx); err != nil {
-			return err
+		if err := task.Real.Sleep(ctx, maintenancePoll); err != nil {
+			return errs.Wrap(err, "wait for the cell's work")
 		}
 	}
 	return nil
@@ -257,7 +258,7 @@ func (a *maintenance) scrub(ctx context.Context) error {
 		if _, err := a.i.target.scrub(ctx, true); err != nil {
 			return err
 		}
-		if err := pause(ctx); err != nil {
+		if err := task.Real.Sleep(ctx, maintenancePoll); err != nil {
 			return nil
 		}
 	}
@@ -286,18 +287,8 @@ func (t *target) scrubbed(ctx context.Context) error {
 		if running, err := t.scrub(ctx, false); !running {
 			return err
 		}
-		if err := pause(ctx); err != nil {
-			return err
+		if err := task.Real.Sleep(ctx, maintenancePoll); err != nil {
+			return errs.Wrap(err, "wait for the cell's work")
 		}
-	}
-}
-
-// pause waits a moment, or until ctx ends.
-func pause(ctx context.Context) error {
-	select {
-	case <-ctx.Done():
-		return errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "wait for the cell's work")
-	case <-time.After(maintenancePoll):
-		return nil
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"strake/ctl/bench/cases"
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/worker"
+	"strake/internal/task"
 )
 
 const (
@@ -220,7 +221,7 @@ func (p *promises) capacity(b *testing.B) float64 {
 	_, c, err := p.target.cell.Reservations(b.Context(), "")
 	untold := func(d client.DeviceCapacity) bool { return d.How != "calibrated" }
 	for err == nil && (c.Unmeasured > 0 || slices.ContainsFunc(c.Devices, untold)) { // until the next heartbeats
-		if err = pause(b.Context()); err == nil {
+		if err = task.Real.Sleep(b.Context(), maintenancePoll); err == nil {
 			_, c, err = p.target.cell.Reservations(b.Context(), "")
 		}
 	}

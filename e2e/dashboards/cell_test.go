@@ -1,7 +1,6 @@
 package dashboards
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +16,7 @@ import (
 	"strake/client/agent"
 	"strake/ctl/bench/cluster"
 	"strake/internal/porttest"
+	"strake/internal/task"
 	wire "strake/proto/agent"
 )
 
@@ -116,7 +116,7 @@ func (s *site) train() {
 					return
 				}
 			}
-			pause(ctx)
+			task.Real.Sleep(ctx, 100*time.Millisecond)
 		}
 	})
 }
@@ -133,14 +133,6 @@ func (s *site) killServer() uint64 {
 	return servers[len(servers)-1].Devices[0].ID
 }
 
-// pause spaces out polls and the job's steps.
-func pause(ctx context.Context) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(100 * time.Millisecond):
-	}
-}
-
 // await polls until a condition holds. It gives up only when the test is about to time out.
 func await(t *testing.T, what string, try func() error) {
 	t.Helper()
@@ -149,6 +141,6 @@ func await(t *testing.T, what string, try func() error) {
 		if limited && time.Until(deadline) < 30*time.Second {
 			t.Fatalf("%s: %v", what, err)
 		}
-		pause(t.Context())
+		task.Real.Sleep(t.Context(), 100*time.Millisecond)
 	}
 }

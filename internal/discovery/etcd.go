@@ -135,13 +135,3 @@ func failed(err error, op string) error {
 	}
 	return errs.As(err, errs.Unavailable, "%s", op).(*errs.Error).WithHint("check that etcd is reachable at the hosts in --cell")
 }
-
-// pause waits; false when ctx ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
-}

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/serviceconfig"
 
 	"strake/internal/errs"
+	"strake/internal/task"
 )
 
 // renewEvery is the least time between two rounds of ResolveNow.
@@ -56,12 +57,12 @@ func (f *Follower) run(ctx context.Context) {
 		r, err := f.resolver(ctx)
 		if err != nil {
 			f.fail(err)
-			pause(ctx, wait)
+			_ = task.Real.Sleep(ctx, wait) // the loop checks ctx
 			wait = min(2*wait, lastPause)
 			continue
 		}
 		wait = firstPause
-		if pause(ctx, renewEvery) {
+		if task.Real.Sleep(ctx, renewEvery) == nil {
 			select {
 			case <-ctx.Done():
 			case <-f.kick:

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/etcd/client/v3/naming/endpoints"
 
 	"strake/internal/errs"
+	"strake/internal/task"
 )
 
 const (
@@ -72,7 +73,7 @@ func (r *Registrar) run(ctx context.Context) {
 			r.log.Warn("etcd registration failed, retrying; the cell keeps serving", "cell", r.cell, "err", err)
 			silent = true
 		}
-		pause(ctx, wait)
+		_ = task.Real.Sleep(ctx, wait) // the loop checks ctx
 	}
 }
 
@@ -180,7 +181,7 @@ func (r *Registrar) Founders(ctx context.Context, n int, waiting func(why string
 		default:
 			waiting(fmt.Sprintf("etcd does not list %d metadata servers of cell %s yet", n, r.cell))
 		}
-		if !pause(ctx, foundersPause) {
+		if task.Real.Sleep(ctx, foundersPause) != nil {
 			return nil, errs.As(ctx.Err(), errs.Canceled, "wait for the cell's initial members")
 		}
 	}

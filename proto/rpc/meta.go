@@ -335,15 +335,7 @@ func roundEnds(tries, round int) bool { return (tries+1)%max(round, 2) == 0 }
 
 // pause waits after each full round; it reports false when ctx ended.
 func pause(ctx context.Context, tries, round int) bool {
-	if !roundEnds(tries, round) {
-		return true
-	}
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(retryPause):
-		return !task.Expired(ctx, task.Real)
-	}
+	return !roundEnds(tries, round) || task.Real.Sleep(ctx, retryPause) == nil && !task.Expired(ctx, task.Real)
 }
 
 func leaderOf(err error) string {

@@ -1,8 +1,9 @@
 package mclock
 
 import (
-	"math/bits"
 	"time"
+
+	buckets "strake/internal/latency"
 )
 
 // Buckets is the length of a Histogram: two for each doubling from 1 µs on.
@@ -22,25 +23,14 @@ func (h *Histogram) add(d time.Duration) {
 
 // BucketOf is the bucket of a duration.
 func BucketOf(d time.Duration) int {
-	us := uint64(max(d, 0)) / uint64(time.Microsecond)
-	if us < 2 {
-		return int(us)
+	if d < 2*time.Microsecond {
+		return int(max(d, 0) / time.Microsecond)
 	}
-	n := bits.Len64(us) // 2^(n-1) <= us < 2^n
-	return min(2*(n-1)+int(us>>(n-2)&1), Buckets-1)
+	return min(buckets.Bucket(d), Buckets-1)
 }
 
 // BucketEnd is the end of a bucket, which does not belong to it.
-func BucketEnd(i int) time.Duration {
-	if i < 2 {
-		return time.Duration(i+1) * time.Microsecond
-	}
-	end := time.Microsecond << (i/2 + 1)
-	if i%2 == 0 {
-		end -= end / 4
-	}
-	return end
-}
+func BucketEnd(i int) time.Duration { return buckets.Edge(i + 1).Truncate(time.Microsecond) }
 
 // Count is the number of durations.
 func (h *Histogram) Count() (n uint64) {

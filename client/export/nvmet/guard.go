@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"syscall"
 	"time"
+
+	"strake/internal/task"
 )
 
 const (
@@ -81,7 +83,7 @@ func startGuard(process *exec.Cmd) (g guard, err error) {
 
 // keep sends heartbeats until ctx ends, and replaces a guard that has died.
 func (g guard) keep(ctx context.Context, command func() *exec.Cmd, log *slog.Logger) {
-	for sleep(ctx, heartbeatEvery) {
+	for task.Real.Sleep(ctx, heartbeatEvery) == nil {
 		if _, err := g.heartbeats.Write([]byte{0}); err == nil {
 			continue
 		}
@@ -92,14 +94,4 @@ func (g guard) keep(ctx context.Context, command func() *exec.Cmd, log *slog.Log
 	}
 	g.heartbeats.Close()
 	_ = g.process.Wait() // it prints its own errors
-}
-
-// sleep returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }

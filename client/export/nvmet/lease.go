@@ -8,6 +8,7 @@ import (
 
 	"strake/client"
 	"strake/client/export"
+	"strake/internal/task"
 )
 
 const (
@@ -33,7 +34,7 @@ func (p *path) start(ctx context.Context) error {
 		case try == 0:
 			p.log.Info("waiting for the volume's lease", "err", err)
 		}
-		if try == heldRetries || !sleep(ctx, pollEvery) {
+		if try == heldRetries || task.Real.Sleep(ctx, pollEvery) != nil {
 			return &client.Error{Kind: client.ErrLeaseHeld, Cause: err,
 				Hint: "stop that writer, or take the volume over with --force; for a standby, give each gateway its own --multipath-id"}
 		}
@@ -59,7 +60,7 @@ func (p *path) acquire(ctx context.Context, force bool) error {
 			return errors.Join(cmp.Or(err, errReplaced()), p.release())
 		}
 	}
-	if p.shared() && p.epoch > 1 && !sleep(ctx, handover) { // N4
+	if p.shared() && p.epoch > 1 && task.Real.Sleep(ctx, handover) != nil { // N4
 		return ctx.Err()
 	}
 	p.activate()
@@ -72,7 +73,7 @@ func errReplaced() error {
 
 // run follows the volume's lease and size until ctx ends.
 func (p *path) run(ctx context.Context) {
-	for polls := 0; sleep(ctx, pollEvery); polls++ {
+	for polls := 0; task.Real.Sleep(ctx, pollEvery) == nil; polls++ {
 		if isSnapshot(p.name) || p.current() == Deposed {
 			p.releaseDeposed()
 		} else {

@@ -40,13 +40,13 @@ func runControl(op uint32, c controlCommand) error {
 	if err != nil {
 		return err
 	}
-	defer r.close()
-	r.push(command(int(f.Fd()), op, c))
-	if err := r.enter(1); err != nil {
+	defer r.Close()
+	r.Push(command(int(f.Fd()), op, c))
+	if err := r.Enter(1); err != nil {
 		return err
 	}
-	if done, _ := r.pop(); done.result < 0 {
-		return unix.Errno(-done.result)
+	if done, _ := r.Pop(); done.Result < 0 {
+		return unix.Errno(-done.Result)
 	}
 	return nil
 }

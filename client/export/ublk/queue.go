@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/client/export"
+	"strake/internal/uring"
 )
 
 // wakeup is the user data of the poll on a queue's eventfd. Other operations carry their tag.
@@ -24,7 +25,7 @@ type queue struct {
 	charFD     int
 	maxRequest int
 
-	ring     *ring
+	ring     *uring.Ring[submission]
 	shared   []byte    // the mapping behind requests
 	requests []request // by tag
 	buffers  []byte    // maxRequest bytes for each tag, outside the Go heap
@@ -53,7 +54,7 @@ func (q *queue) run(ctx context.Context, ready chan<- error) error {
 	err := q.open()
 	ready <- err
 	for err == nil && q.fetching+q.serving > 0 {
-		if err = q.ring.enter(1); err == nil {
+		if err = q.ring.Enter(1); err == nil {
 			err = q.dispatch(ctx)
 		}
 	}
@@ -67,7 +68,7 @@ func (q *queue) open() (err error) {
 	if q.shared, err = unix.Mmap(q.charFD, offset, size, unix.PROT_READ, unix.MAP_SHARED); err != nil {
 		return os.NewSyscallError("mmap", err)
 	}
-	q.requests = unsafe.Slice(view[request](q.shared), depth)
+	q.requests = unsafe.Slice(uring.View[request](q.shared), depth)
 	const private = unix.MAP_PRIVATE | unix.MAP_ANONYMOUS | unix.MAP_NORESERVE
 	if q.buffers, err = unix.Mmap(-1, 0, depth*q.maxRequest, unix.PROT_READ|unix.PROT_WRITE, private); err != nil {
 		return os.NewSyscallError("mmap", err)
@@ -84,31 +85,31 @@ func (q *queue) open() (err error) {
 	for tag := range uint16(depth) {
 		q.fetch(cmdFetch, queueCommand{tag: tag})
 	}
-	if err := q.ring.enter(0); err != nil {
+	if err := q.ring.Enter(0); err != nil {
 		return err
 	}
-	if c, ok := q.ring.peek(); ok && c.result < 0 {
-		return os.NewSyscallError("fetch requests", unix.Errno(-c.result))
+	if c, ok := q.ring.Peek(); ok && c.Result < 0 {
+		return os.NewSyscallError("fetch requests", unix.Errno(-c.Result))
 	}
 	return nil
 }
 
 // dispatch handles the completions that have arrived.
 func (q *queue) dispatch(ctx context.Context) error {
-	for c, ok := q.ring.pop(); ok; c, ok = q.ring.pop() {
+	for c, ok := q.ring.Pop(); ok; c, ok = q.ring.Pop() {
 		switch {
-		case c.userData == wakeup:
+		case c.UserData == wakeup:
 			q.commit()
-		case c.result == 0:
+		case c.Result == 0:
 			q.fetching--
 			q.serving++
-			tag := uint16(c.userData)
+			tag := uint16(c.UserData)
 			r := q.requests[tag]
 			q.handlers.Go(func() { q.post(tag, serve(ctx, q.disk, r, q.buffer(tag))) })
-		case c.result == -int32(unix.ENODEV): // the device is stopping
+		case c.Result == -int32(unix.ENODEV): // the device is stopping
 			q.fetching--
 		default:
-			return os.NewSyscallError("fetch a request", unix.Errno(-c.result))
+			return os.NewSyscallError("fetch a request", unix.Errno(-c.Result))
 		}
 	}
 	return nil
@@ -137,14 +138,14 @@ func (q *queue) commit() {
 }
 
 func (q *queue) poll() {
-	q.ring.push(submission{opcode: ringOpPoll, fd: int32(q.eventFD), events: unix.POLLIN, userData: wakeup})
+	q.ring.Push(submission{opcode: ringOpPoll, fd: int32(q.eventFD), events: unix.POLLIN, userData: wakeup})
 }
 
 func (q *queue) fetch(op uint32, c queueCommand) {
 	c.queue, c.addr = q.id, uint64(uintptr(unsafe.Pointer(&q.buffer(c.tag)[0])))
 	s := command(q.charFD, op, c)
 	s.userData = uint64(c.tag)
-	q.ring.push(s)
+	q.ring.Push(s)
 	q.fetching++
 }
 
@@ -155,7 +156,7 @@ func (q *queue) buffer(tag uint16) []byte {
 func (q *queue) release() {
 	q.handlers.Wait()
 	if q.ring != nil {
-		q.ring.close()
+		q.ring.Close()
 	}
 	if q.eventFD >= 0 {
 		unix.Close(q.eventFD)

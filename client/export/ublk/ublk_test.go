@@ -21,13 +21,9 @@ func TestStructuresHaveTheKernelsLayout(t *testing.T) {
 		name      string
 		got, want uintptr
 	}{
-		{"io_uring_params", unsafe.Sizeof(ringParams{}), 120},
-		{"sq_off.array", unsafe.Offsetof(ringParams{}.sqArray), 64},
-		{"cq_off.cqes", unsafe.Offsetof(ringParams{}.cqArray), 100},
 		{"io_uring_sqe", unsafe.Sizeof(submission{}), 128},
 		{"io_uring_sqe.poll32_events", unsafe.Offsetof(submission{}.events), 28},
 		{"io_uring_sqe.cmd", unsafe.Offsetof(submission{}.argument), 48},
-		{"io_uring_cqe", unsafe.Sizeof(completion{}), 16},
 		{"ublksrv_ctrl_cmd", unsafe.Sizeof(controlCommand{}), 32},
 		{"ublksrv_ctrl_dev_info", unsafe.Sizeof(deviceInfo{}), 64},
 		{"ublk_params.basic.dev_sectors", unsafe.Offsetof(params{}.sectors), 24},

@@ -7,9 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/client/internal/latency"
 	"strake/client/internal/session"
 	"strake/internal/errs"
+	"strake/internal/latency"
 	"strake/internal/layout"
 )
 

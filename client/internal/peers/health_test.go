@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"strake/client/internal/latency"
 	"strake/client/internal/session"
 	"strake/internal/errs"
+	"strake/internal/latency"
 	"strake/internal/layout"
 )
 

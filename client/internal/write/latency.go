@@ -3,7 +3,7 @@ package write
 import (
 	"time"
 
-	"strake/client/internal/latency"
+	"strake/internal/latency"
 )
 
 const (

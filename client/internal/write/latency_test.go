@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/client/internal/latency"
+	"strake/internal/latency"
 )
 
 func TestLateIsAFewTimesTheRecentP99WithinBounds(t *testing.T) {
