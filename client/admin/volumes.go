@@ -11,7 +11,7 @@ import (
 	"strake/proto/pb"
 )
 
-// VolumeOptions describe a new volume.
+// VolumeOptions describe a new volume. The agent decodes its parameters into them.
 type VolumeOptions struct {
 	// Size in bytes: a positive multiple of 4096, at most what the cell holds unless
 	// Overcommit is set.
@@ -28,7 +28,7 @@ type VolumeOptions struct {
 	// Tier is "hot" or "warm"; "" is hot.
 	Tier string
 	// ReserveSpace guarantees the space for its whole size, as Client.ReserveSpace does.
-	ReserveSpace bool
+	ReserveSpace bool `json:"reserve_space"`
 }
 
 // VolumeInfo describes a volume.

@@ -20,12 +20,10 @@ func volumeMethods() methods {
 }
 
 func createVolume(ctx context.Context, c *session, p struct {
-	Name, Class string
-	Size        int64
-	K, M        int
-	Overcommit  bool
+	Name string
+	client.VolumeOptions
 }) (client.VolumeInfo, error) {
-	return c.cell.CreateVolume(ctx, p.Name, client.VolumeOptions{Size: p.Size, K: p.K, M: p.M, Class: p.Class, Overcommit: p.Overcommit})
+	return c.cell.CreateVolume(ctx, p.Name, p.VolumeOptions)
 }
 
 func listVolumes(ctx context.Context, c *session, p struct{ Tenant string }) (map[string][]client.VolumeInfo, error) {

@@ -72,11 +72,12 @@ class Cell:
 
     def create_volume(
         self, name: str, size: int | str, *, qos: str | None = None, k: int | None = None, m: int | None = None,
-        overcommit: bool = False,
+        overcommit: bool = False, tier: str | None = None, reserve_space: bool = False,
     ) -> Record:
         """Create a volume. size is in bytes, or text such as "10GiB", and is rounded up to 4 KiB."""
         params = {"name": name, "size": _volume_size(size), "class": qos, "k": k, "m": m, "overcommit": overcommit}
-        return self._change("volume.create", params)
+        # None is not sent, so that an older agent accepts the call.
+        return self._change("volume.create", {**params, "tier": tier, "reserve_space": reserve_space or None})
 
     def volume(self, name: str) -> Record:
         """Describe a volume."""

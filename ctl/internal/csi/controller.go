@@ -91,11 +91,11 @@ func (c *controller) GetCapacity(ctx context.Context, r *spec.GetCapacityRequest
 		return nil, err
 	}
 	servers := int(s.ServersUp + s.ServersDown)
-	for _, g := range [][2]int{{p.k, p.m}, {4, 2}, {2, 2}, {2, 1}, {1, 1}} { // the defaults of client.VolumeOptions
+	for _, g := range [][2]int{{p.volume.K, p.volume.M}, {4, 2}, {2, 2}, {2, 1}, {1, 1}} { // the defaults of client.VolumeOptions
 		if k, m := g[0], g[1]; k > 0 && m > 0 && k+m <= servers {
-			return &spec.GetCapacityResponse{AvailableCapacity: int64(freeBytes(s, p.tier)) / int64(k+m) * int64(k)}, nil
+			return &spec.GetCapacityResponse{AvailableCapacity: int64(freeBytes(s, p.volume.Tier)) / int64(k+m) * int64(k)}, nil
 		}
-		if p.k != 0 || p.m != 0 {
+		if p.volume.K != 0 || p.volume.M != 0 {
 			break
 		}
 	}

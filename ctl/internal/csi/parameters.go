@@ -18,7 +18,7 @@ import (
 // The parameters that each kind of object accepts.
 const (
 	attributesClassKeys = "class bandwidth iops"
-	storageClassKeys    = attributesClassKeys + " tenant tier k m overcommit " + onFullKey
+	storageClassKeys    = attributesClassKeys + " tenant tier k m overcommit reserve-space " + onFullKey
 	staticVolumeKeys    = attributesClassKeys + " prefetch " + onFullKey
 	inlineVolumeKeys    = "dataset class job prefetch agent"
 
@@ -42,10 +42,9 @@ type service struct {
 type parameters struct {
 	service
 	tenant, dataset, job string
-	tier                 string
-	onFull               string // as for `strake attach`
-	k, m                 int
-	overcommit, prefetch bool
+	volume               client.VolumeOptions // without its size and class
+	onFull               string               // as for `strake attach`
+	prefetch             bool
 	agent                bool   // the volume is the agent's socket
 	socket               string // of the agent that a mount reads through; no attribute sets it
 }
@@ -75,7 +74,7 @@ func (p *parameters) set(key, value string) (err error) {
 	case "tenant":
 		p.tenant, err = lower, layout.CheckName(key, lower)
 	case "tier":
-		p.tier = lower
+		p.volume.Tier = lower
 		_, err = layout.ParseTier(lower)
 	case "dataset":
 		p.dataset = value
@@ -86,11 +85,13 @@ func (p *parameters) set(key, value string) (err error) {
 	case "iops":
 		p.Rate.Ops, err = layout.ParseOpsRate(value)
 	case "k":
-		p.k, err = strconv.Atoi(value)
+		p.volume.K, err = strconv.Atoi(value)
 	case "m":
-		p.m, err = strconv.Atoi(value)
+		p.volume.M, err = strconv.Atoi(value)
 	case "overcommit":
-		p.overcommit, err = strconv.ParseBool(lower)
+		p.volume.Overcommit, err = strconv.ParseBool(lower)
+	case "reserve-space":
+		p.volume.ReserveSpace, err = strconv.ParseBool(lower)
 	case onFullKey:
 		if p.onFull = lower; lower != "wait" && lower != "fail" {
 			err = errors.New("expected wait or fail")

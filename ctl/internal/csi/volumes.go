@@ -45,7 +45,7 @@ func (c *controller) CreateVolume(ctx context.Context, r *spec.CreateVolumeReque
 		if err := o.matches(*rec, info); err != nil || rec.Name != "" {
 			return err
 		}
-		rec.Name, rec.Source, rec.Service, rec.Overcommit = o.name, o.source.String(), o.service, o.overcommit
+		rec.Name, rec.Source, rec.Service, rec.Overcommit = o.name, o.source.String(), o.service, o.volume.Overcommit
 		return c.finishClone(ctx, o, &info)
 	})
 	if kind := errs.KindOf(err); created && (kind == errs.NoSpace || kind == errs.InvalidArgument) {
@@ -121,7 +121,8 @@ func (o order) origin() string {
 
 func (c *controller) create(ctx context.Context, o order) (info client.VolumeInfo, err error) {
 	if o.origin() == "" {
-		return c.cell.CreateVolume(ctx, o.id.volume(), client.VolumeOptions{Size: o.size, K: o.k, M: o.m, Class: o.Class, Tier: o.tier, Overcommit: o.overcommit})
+		o.volume.Size, o.volume.Class = o.size, o.Class
+		return c.cell.CreateVolume(ctx, o.id.volume(), o.volume)
 	}
 	if _, err := c.records.live(ctx, o.source); err != nil {
 		return info, err
@@ -147,15 +148,20 @@ func (c *controller) create(ctx context.Context, o order) (info client.VolumeInf
 	return info, err
 }
 
-// finishClone gives a clone the tier and the size that were ordered.
+// finishClone gives a clone the tier, the size and the reserved space that were ordered.
 func (c *controller) finishClone(ctx context.Context, o order, info *client.VolumeInfo) (err error) {
 	if !o.inTier(*info) {
-		if _, err = c.cell.MoveVolume(ctx, o.id.volume(), client.MoveOptions{Tier: o.tier, Overcommit: o.overcommit}); err != nil {
+		if _, err = c.cell.MoveVolume(ctx, o.id.volume(), client.MoveOptions{Tier: o.volume.Tier, Overcommit: o.volume.Overcommit}); err != nil {
 			return err
 		}
 	}
 	if info.Size < o.size {
-		if *info, err = c.cell.ResizeVolumeWith(ctx, o.id.volume(), client.ResizeOptions{Size: o.size, Overcommit: o.overcommit}); err != nil {
+		if *info, err = c.cell.ResizeVolumeWith(ctx, o.id.volume(), client.ResizeOptions{Size: o.size, Overcommit: o.volume.Overcommit}); err != nil {
+			return err
+		}
+	}
+	if o.volume.ReserveSpace {
+		if _, err = c.cell.ReserveSpace(ctx, o.id.volume(), true); err != nil {
 			return err
 		}
 	}
@@ -171,7 +177,7 @@ func (c *controller) dropTemporaryOrigin(ctx context.Context, o order) error {
 }
 
 func (o order) inTier(info client.VolumeInfo) bool {
-	return o.tier == "" || o.tier == info.Tier
+	return o.volume.Tier == "" || o.volume.Tier == info.Tier
 }
 
 // matches checks that an existing volume is the one that was ordered. Error: AlreadyExists.
@@ -187,7 +193,7 @@ func (o order) matches(r record, info client.VolumeInfo) error {
 		how = "with another source"
 	case limit > 0 && info.Size > limit, info.Size < o.capacity.GetRequiredBytes() && (empty || !unfinished):
 		how = "with a size of " + layout.SizeText(uint64(info.Size))
-	case empty && o.k != 0 && (o.k != info.K || o.m != info.M):
+	case empty && o.volume.K != 0 && (o.volume.K != info.K || o.volume.M != info.M):
 		how = "with another geometry"
 	case !unfinished && !o.inTier(info):
 		how = "in another tier"

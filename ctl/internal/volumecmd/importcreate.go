@@ -20,22 +20,26 @@ const minGrowth = 64 << 20
 
 // creation holds the flags of import --create.
 type creation struct {
-	create, overcommit bool
-	size               cli.Size // 0: as needed
-	k, m               int
+	create bool
+	size   cli.Size // 0: as needed
+	tier   cli.Tier
+	volume client.VolumeOptions // without its size, class and tier
 }
 
 func (o *creation) addFlags(c *cobra.Command) {
 	c.Flags().BoolVar(&o.create, "create", false, "create the volume, at the size that the source needs")
 	c.Flags().Var(&o.size, "size", "with --create: the volume's size (default: the size needed)")
-	c.Flags().IntVar(&o.k, "k", 0, "with --create: data shards (default: as for volume create)")
-	c.Flags().IntVar(&o.m, "m", 0, "with --create: parity shards")
-	c.Flags().BoolVar(&o.overcommit, "overcommit", false, "with --create: "+overcommitHelp)
+	c.Flags().IntVar(&o.volume.K, "k", 0, "with --create: data shards (default: as for volume create)")
+	c.Flags().IntVar(&o.volume.M, "m", 0, "with --create: parity shards")
+	c.Flags().BoolVar(&o.volume.Overcommit, "overcommit", false, "with --create: "+overcommitHelp)
+	c.Flags().Var(&o.tier, "tier", "with --create: devices to store it on: hot or warm")
+	c.Flags().BoolVar(&o.volume.ReserveSpace, "reserve-space", false, "with --create: "+reserveSpaceHelp)
+	c.MarkFlagsMutuallyExclusive("overcommit", "reserve-space")
 }
 
 func (o *creation) check(cmd *cobra.Command, name string) error {
 	given := cmd.Flags().Changed
-	for _, flag := range []string{"size", "k", "m", "overcommit"} {
+	for _, flag := range []string{"size", "k", "m", "overcommit", "tier", "reserve-space"} {
 		if given(flag) && !o.create {
 			return cli.Usagef("--%s requires --create", flag)
 		}
@@ -47,7 +51,7 @@ func (o *creation) check(cmd *cobra.Command, name string) error {
 	if given("size") {
 		bytes = o.size.WholeBlocks()
 	}
-	return checkVolume("create volume "+name, bytes, o.k, o.m, given("k"))
+	return checkVolume("create volume "+name, bytes, o.volume.K, o.volume.M, given("k"))
 }
 
 // flags returns the options as they are typed.
@@ -56,11 +60,17 @@ func (o *creation) flags() string {
 	if o.size > 0 {
 		text += " --size " + o.size.String()
 	}
-	if o.k > 0 {
-		text += fmt.Sprintf(" --k %d --m %d", o.k, o.m)
+	if o.volume.K > 0 {
+		text += fmt.Sprintf(" --k %d --m %d", o.volume.K, o.volume.M)
 	}
-	if o.overcommit {
+	if o.volume.Overcommit {
 		text += " --overcommit"
+	}
+	if layout.Tier(o.tier) != layout.Hot {
+		text += " --tier " + o.tier.String()
+	}
+	if o.volume.ReserveSpace {
+		text += " --reserve-space"
 	}
 	return text
 }
@@ -86,12 +96,13 @@ func (j *importJob) createVolume(ctx context.Context) error {
 		}
 		bytes = j.size.WholeBlocks()
 	}
-	v, err := j.cell.CreateVolume(ctx, j.name, client.VolumeOptions{Size: bytes, K: j.k, M: j.m, Class: j.app.Config.Class, Overcommit: j.overcommit})
+	j.volume.Size, j.volume.Class, j.volume.Tier = bytes, j.app.Config.Class, j.tier.String()
+	v, err := j.cell.CreateVolume(ctx, j.name, j.volume)
 	if errors.Is(err, errs.AlreadyExists) {
 		return errs.As(err, errs.AlreadyExists, "").(*errs.Error).WithHint("choose another name, or omit --create to overwrite the volume's content")
 	}
 	if err != nil {
-		return overcommitHint(err, j.overcommit)
+		return overcommitHint(err, j.volume.Overcommit)
 	}
 	j.created = &v
 	for _, warning := range v.Warnings {
@@ -107,12 +118,12 @@ func (j *importJob) grow(ctx context.Context, vol *client.Volume, end int64) err
 		return doesNotFit(j.name, vol.Size(), end)
 	}
 	for extra := max(end/4, minGrowth); ; extra /= 16 {
-		_, err := j.cell.ResizeVolumeWith(ctx, j.name, client.ResizeOptions{Size: volumeSizeFor(end + extra), Overcommit: j.overcommit})
+		_, err := j.cell.ResizeVolumeWith(ctx, j.name, client.ResizeOptions{Size: volumeSizeFor(end + extra), Overcommit: j.volume.Overcommit})
 		if err == nil {
 			return vol.Refresh(ctx)
 		}
 		if extra == 0 || !errors.Is(err, errs.NoSpace) {
-			return overcommitHint(err, j.overcommit)
+			return overcommitHint(err, j.volume.Overcommit)
 		}
 	}
 }

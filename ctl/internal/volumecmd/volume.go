@@ -24,32 +24,30 @@ func (a *app) volumeCommand() *cobra.Command {
 
 func (a *app) volumeCreate() *cobra.Command {
 	var bytes cli.Size
-	var class string
-	var k, m int
 	var tier cli.Tier
-	var overcommit, reserve bool
+	var o client.VolumeOptions
 	c := &cobra.Command{
 		Use: "create NAME --size SIZE", Short: "create a volume", Args: cli.ExactArgs(1),
 		Example: "  strake volume create train --size 10TiB\n  strake volume create ckpt --size 2TiB --k 8 --m 3 --class checkpoint",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			op := "create volume " + args[0]
 			geometryGiven := cmd.Flags().Changed("k") || cmd.Flags().Changed("m")
-			if geometryGiven && !(cmd.Flags().Changed("k") && cmd.Flags().Changed("m")) && (m != 0 || !cmd.Flags().Changed("m")) {
+			if geometryGiven && !(cmd.Flags().Changed("k") && cmd.Flags().Changed("m")) && (o.M != 0 || !cmd.Flags().Changed("m")) {
 				return cli.Usagef("--k and --m must be given together, e.g. --k 4 --m 2")
 			}
-			if reserve && overcommit {
+			if o.ReserveSpace && o.Overcommit {
 				return cli.Usagef("--reserve-space and --overcommit exclude each other")
 			}
-			if err := checkVolume(op, bytes.WholeBlocks(), k, m, geometryGiven); err != nil {
+			if err := checkVolume(op, bytes.WholeBlocks(), o.K, o.M, geometryGiven); err != nil {
 				return err
 			}
-			options := client.VolumeOptions{Size: bytes.WholeBlocks(), K: k, M: m, Class: cmp.Or(class, a.Config.Class), Overcommit: overcommit, Tier: tier.String(), ReserveSpace: reserve}
+			o.Size, o.Class, o.Tier = bytes.WholeBlocks(), cmp.Or(o.Class, a.Config.Class), tier.String()
 			return a.WithVolume(cmd.Context(), op, args[0], func(ctx context.Context, cell *client.Cell) error {
-				v, err := cell.CreateVolume(ctx, args[0], options)
-				if err != nil && reserve {
+				v, err := cell.CreateVolume(ctx, args[0], o)
+				if err != nil && o.ReserveSpace {
 					return err
 				} else if err != nil {
-					return overcommitHint(err, overcommit)
+					return overcommitHint(err, o.Overcommit)
 				}
 				return a.Print(v, func(w io.Writer) {
 					bytes.NoteRounding(w)
@@ -59,12 +57,12 @@ func (a *app) volumeCreate() *cobra.Command {
 		},
 	}
 	c.Flags().Var(&bytes, "size", "size, such as 10G or 10GB; rounded up to a multiple of 4 KiB")
-	c.Flags().IntVar(&k, "k", 0, "data shards, 1 to 16 (default: the widest of 4+2, 2+2, 2+1, 1+1 that fits the cell)")
-	c.Flags().IntVar(&m, "m", 0, "parity shards, 1 to 4: how many servers may be lost")
-	c.Flags().StringVar(&class, "class", "", "default class: inference, training, checkpoint or background")
+	c.Flags().IntVar(&o.K, "k", 0, "data shards, 1 to 16 (default: the widest of 4+2, 2+2, 2+1, 1+1 that fits the cell)")
+	c.Flags().IntVar(&o.M, "m", 0, "parity shards, 1 to 4: how many servers may be lost")
+	c.Flags().StringVar(&o.Class, "class", "", "default class: inference, training, checkpoint or background")
 	c.Flags().Var(&tier, "tier", "devices to store it on: hot or warm")
-	c.Flags().BoolVar(&overcommit, "overcommit", false, overcommitHelp)
-	c.Flags().BoolVar(&reserve, "reserve-space", false, reserveSpaceHelp)
+	c.Flags().BoolVar(&o.Overcommit, "overcommit", false, overcommitHelp)
+	c.Flags().BoolVar(&o.ReserveSpace, "reserve-space", false, reserveSpaceHelp)
 	_ = c.MarkFlagRequired("size")
 	return c
 }
