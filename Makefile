@@ -1,17 +1,18 @@
 # Most targets need only Go. `race` also needs gcc, `dist` GNU tar and dpkg-deb,
 # `test-install` and `test-compat` git, and the container targets Docker.
 GO      ?= go
-VERSION ?= $(shell git describe --tags --abbrev=7 --always --dirty 2>/dev/null || echo dev)
+VERSION ?= $(shell sed -n 's/^var Version = "\(.*\)"/\1/p' ctl/version.go)
 COMMIT  ?= $(shell git rev-parse HEAD 2>/dev/null)
 PREFIX  ?= /usr/local
 ARCHES  ?= amd64 arm64
 SOURCE_DATE_EPOCH ?= $(shell git log -1 --format=%ct 2>/dev/null || echo 0)
 BUILD   = CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w -X strake/ctl.Version=$(VERSION) -X strake/ctl.Commit=$(COMMIT)"
 GENERATE = CGO_ENABLED=0 $(GO) run -trimpath ./ctl/generate
-# Generates man pages and completions into $share for the command that follows. The
-# directory is temporary so that `sudo make install` leaves none that root owns.
+# Generates man pages, completions and licence notices into $share for the command that follows.
+# The directory is temporary so that `sudo make install` leaves none that root owns.
 WITH_SHARE = share=$$(mktemp -d) && trap 'rm -rf "$$share"' EXIT && export SOURCE_DATE_EPOCH=$(SOURCE_DATE_EPOCH) && \
-  TZ=UTC GOOS= GOARCH= $(GENERATE) -share "$$share" &&
+  TZ=UTC GOOS= GOARCH= $(GENERATE) -share "$$share" && \
+  mkdir -p "$$share/doc/strake" && GO=$(GO) deploy/package/notices.sh >"$$share/doc/strake/THIRD_PARTY_NOTICES" &&
 # Every target compiles with the flags of the released binary, so they share a build cache.
 export CGO_ENABLED = 0
 export GOFLAGS += -trimpath

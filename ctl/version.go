@@ -28,8 +28,9 @@ import (
 	"strake/proto/stripe"
 )
 
-// Version is set by the build (-ldflags "-X strake/ctl.Version=...").
-var Version = "dev"
+// Version is the release. The Makefile and the wheel's build read it from this file, and can
+// override it (-ldflags "-X strake/ctl.Version=...").
+var Version = "0.3.0"
 
 func versionCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{{

@@ -39,9 +39,10 @@ Requires-Dist: torch>=2.6; extra == "torch"
 
 def describe() -> str:
     """Return the checkout's version as the Makefile computes it."""
-    command = ["git", "-C", str(HERE), "describe", "--tags", "--abbrev=7", "--always", "--dirty"]
-    found = subprocess.run(command, capture_output=True, text=True).stdout.strip() if shutil.which("git") else ""
-    return os.environ.get("STRAKE_VERSION") or found or "dev"
+    if given := os.environ.get("STRAKE_VERSION"):
+        return given
+    source = CHECKOUT / "ctl/version.go"
+    return str(re.findall(r'(?m)^var Version = "(.*)"', source.read_text())[0]) if source.exists() else "dev"
 
 
 def version() -> str:
@@ -55,10 +56,22 @@ def version() -> str:
     return f"{release}+{local}" if local else release
 
 
+def can_build() -> bool:
+    return (CHECKOUT / "go.mod").exists() and bool(shutil.which("go"))
+
+
+def notices() -> bytes:
+    """Return the licence notices of the binary's dependencies."""
+    if can_build():
+        return subprocess.check_output(["sh", "deploy/package/notices.sh"], cwd=CHECKOUT)
+    print("strake: no Go toolchain or sources; this wheel lacks the notices that distribution needs", file=sys.stderr)
+    return b""
+
+
 def binary() -> bytes | None:
     if path := os.environ.get("STRAKE_BIN"):
         return Path(path).read_bytes()
-    if not (CHECKOUT / "go.mod").exists() or not shutil.which("go"):
+    if not can_build():
         print("strake: no Go toolchain or sources; building without the strake binary", file=sys.stderr)
         return None
     with tempfile.TemporaryDirectory() as directory:
@@ -82,6 +95,8 @@ def build_wheel(wheel_directory: str, config_settings: object = None, metadata_d
         machine = ELF_MACHINES[int.from_bytes(program[18:20], "little")]
         platforms = [f"manylinux2014_{machine}", f"musllinux_1_1_{machine}"]  # the binary is static
     info = f"strake-{release}.dist-info"
+    if program and (text := notices()):
+        files[f"{info}/licenses/THIRD_PARTY_NOTICES"] = text
     tags = "".join(f"Tag: py3-none-{platform}\n" for platform in platforms)
     pure = "false" if program else "true"
     files[f"{info}/METADATA"] = METADATA.format(version=release).encode()

@@ -10,8 +10,8 @@ export LC_ALL=C TZ=UTC
 version=${1#v} share=$2
 shift 2
 
-# A package version starts with a digit and grows. Without a release tag such as
-# v1.2.0, it is made from the commit's time and sorts before every release.
+# A package version starts with a digit and grows. Any other VERSION, such as a
+# commit, gets the commit's time in front and sorts before every release.
 version=$(printf %s "$version" | sed 's/-\(alpha\|beta\|rc\)/~\1/; s/[^0-9A-Za-z.~]/+/g')
 case $version in
   [0-9]*.*) ;;

@@ -2,7 +2,7 @@
 # Usage: install.sh BINARY SHARE PREFIX [DESTDIR]
 #
 # Installs strake under DESTDIR/PREFIX, for `make install` and `make dist`. SHARE
-# holds the generated man pages and completions. Run it in the source root.
+# holds the generated man pages, completions and notices. Run it in the source root.
 set -eu
 umask 022
 binary=$1 share=$2 prefix=${3%/}
@@ -29,7 +29,7 @@ done
 (cd "$share" && find . -type f) | while read -r file; do
   put 644 "$share/$file" "share/$file"
 done
-find README.md docs -name '*.md' | while read -r file; do
+find README.md CHANGELOG.md docs -name '*.md' | while read -r file; do
   put 644 "$file" "share/doc/strake/$file"
 done
 

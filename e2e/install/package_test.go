@@ -31,6 +31,7 @@ func TestPackagesAreReproducibleAndInstall(t *testing.T) {
 			dpkg-deb --fsys-tarfile dist/strake_*_$A.deb | tar -xO ./usr/bin/strake | cmp - tar-$A/bin/strake`)
 		checkStatic(t, filepath.Join(u.home, "tar-"+arch, "bin/strake"), arch)
 	}
+	u.sh(`tar-$ARCH/bin/strake version | grep "^strake $(dpkg-deb --field dist/strake_*_$ARCH.deb Version) "`)
 	u.checkFiles(filepath.Join(u.home, "tar-"+runtime.GOARCH), "/usr/local")
 
 	if os.Geteuid() != 0 {

@@ -48,3 +48,7 @@ def test_an_installed_package_needs_no_setup(pets, tmp_path, tmp_path_factory, s
     run("venv/bin/python", "-m", "pip", "install", "--no-index", "--no-cache-dir", source(tmp_path))
     assert run("venv/bin/python", "-c", USE) == FILES["README"]
     assert run("venv/bin/strake", "dataset", "cat", pets, "README") == FILES["README"]
+    version = run("venv/bin/python", "-c", "import strake; print(strake.__version__)").strip()
+    assert run("venv/bin/strake", "version").split()[1] == version
+    [notices] = tmp_path.glob("venv/lib/*/site-packages/strake-*/licenses/THIRD_PARTY_NOTICES")
+    assert "cockroachdb/pebble" in notices.read_text()
