@@ -29,9 +29,10 @@ SEEDS   ?= 1000
 IMAGE_TAG = $(shell echo '$(VERSION)' | tr -c 'a-zA-Z0-9_.\n-' -)
 COMPOSE   = $(shell docker compose version >/dev/null 2>&1 && echo docker compose || echo docker-compose) -p strake -f deploy/compose/compose.yaml
 
-.PHONY: capi install dist test-install test-compat test-kernel test-processes coverage
-.PHONY: wheel python-root test-python bench-python
-.PHONY: linearizable torture overload test-the-tester build test race lint generate generate-check fuzz sim demo run bench image up down e2e clean help
+# Every target that `make help` lists is phony.
+.PHONY: $(shell sed -n 's/^\([a-z0-9-]*\):.* \x23\x23 .*/\1/p' Makefile)
+
+##@ Build
 
 build: ## the static binary bin/strake
 	$(BUILD) -o bin/strake ./cmd/strake
@@ -47,130 +48,9 @@ dist: ## reproducible tar.gz and .deb packages in dist/: [ARCHES="amd64 arm64"]
 
 capi: ## the C library in bin/capi
 	$(MAKE) -C client/capi
+
 wheel: build ## the Python wheel, with the binary in it, in dist/
 	STRAKE_BIN=bin/strake STRAKE_VERSION="$(VERSION)" python3 client/python/build_backend.py dist
-
-python-root: ## build and cache the Debian root with PyTorch that the next two targets use: [SUITE=unstable]
-	e2e/python/root.sh
-
-test-python: build ## flake8, mypy, the Python tests and the examples: [SUITE=unstable]
-	e2e/python/root.sh e2e/python/test.sh
-
-bench-python: build ## Python against the Go client, and a DataLoader against the local disk: [FILES=100000] [SECONDS=n]
-	$(BUILD) -o bin/baseline ./e2e/python/baseline
-	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=examples python3 client/python/bench.py \
-	  --baseline bin/baseline --seconds $(SECONDS) $(if $(FILES),--files $(FILES))
-
-test-install: ## install from the packages and from a git URL, and use the result: [TEST_ARCHES="amd64 arm64"]
-	$(GO) test ./e2e/install -count=1 -timeout 20m -v -args -install -arches="$(TEST_ARCHES)"
-
-test-compat: ## compare names, commands, RPCs and stored data with each release: [RUN=test]
-	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
-	$(GO) test ./e2e/compat -count=1 -timeout 20m -parallel 4 -v $(if $(RUN),-run $(RUN)) -args -compat
-
-test-kernel: ## ublk, nbd, NVMe over Fabrics and systemd on a real kernel in QEMU: [SHORT=1] [RUN=test] [GUEST=directory]
-	e2e/guest/build.sh $(or $(GUEST),bin/guest)
-	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run $(RUN)) -args -guest=$(abspath $(or $(GUEST),bin/guest))
-
-.PHONY: test-csi test-kubernetes image-csi
-test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing, with real mounts; needs root
-	$(GO) test ./e2e/csi -count=1 -timeout 10m -v -args -csi
-
-test-kubernetes: ## the manifests, a claim and a snapshot on a real kube-apiserver, which it builds; needs kubectl
-	$(GO) test ./e2e/csi -count=1 -timeout 90m -v -run TestKubernetes -args -kubernetes
-
-.PHONY: test-slurm bench-slurm
-test-slurm: build ## the Slurm integration with a real slurmctld, slurmd and munge; needs root: [RUN=test]
-	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
-	$(GO) test ./e2e/slurm -count=1 -timeout 15m -parallel 16 -v $(if $(RUN),-run $(RUN)) -args -strake=$(abspath bin/strake)
-
-bench-slurm: build ## how long slurmctld waits for the synchronous hooks, with the cell up and down; needs root
-	$(GO) test ./e2e/slurm -run '^$$' -bench . -benchtime 1x -args -strake=$(abspath bin/strake)
-
-test: build ## vet, the tests of each package, whole cells on fake time, and simulation seeds
-	$(GO) vet ./...
-	@$(GO) test -vet=off -timeout 20m $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
-
-test-processes: ## cells of real processes on loopback, the quick start and `strake bench`: [RACE=1]
-	@$(if $(RACE),CGO_ENABLED=1) $(GO) test -vet=off -timeout 30m $(if $(RACE),-race -short) $(filter $(PROCESS_TESTS),$(ALL_PACKAGES))
-
-.PHONY: test-archive bench-archive
-test-archive: build ## imports, archives, staging and policies against a real S3 server on loopback
-	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
-	$(GO) test ./e2e/archive -count=1 -timeout 10m -args -archive -strake=$(abspath bin/strake)
-
-bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
-	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 30m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
-
-.PHONY: test-dashboards
-test-dashboards: build ## every dashboard query against Prometheus scraping a live cell
-	$(GO) test ./e2e/dashboards -count=1 -timeout 10m -v -args -dashboards -strake=$(abspath bin/strake)
-
-.PHONY: test-console
-test-console: build ## the web console in headless Chromium, also at 1,000 servers: [SCREENSHOTS=directory] [RUN=test]
-	$(GO) test -tags chromium ./e2e/console -count=1 -timeout 15m -v $(if $(RUN),-run $(RUN)) -args -strake=$(abspath bin/strake) -screenshots=$(abspath $(SCREENSHOTS))
-
-.PHONY: test-crash
-test-crash: ## the store under every kind of power cut and disk error at every disk operation
-	$(GO) test ./chunkd/store -run 'EveryOperation' -timeout 20m -args -exhaustive
-
-race: ## `make test` under the race detector, without its long tests
-	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 30m $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
-
-coverage: ## the statements of client, chunkd and meta that seeds and fake-time cells cover
-	mkdir -p bin
-	$(GO) test -vet=off -timeout 30m -coverprofile bin/coverage.out \
-	  -coverpkg "$$($(GO) list -deps ./cmd/strake | grep -E '^strake/(client|chunkd|meta)' | paste -sd,)" ./e2e/sim ./e2e/inprocess | cut -d' ' -f1-5
-	@$(GO) tool cover -func bin/coverage.out | tail -1
-
-lint: ## format, vet, staticcheck, go.mod as the code needs it
-	@test -z "$$(gofmt -l . | tee /dev/stderr)"
-	$(GO) mod tidy -diff
-	$(GO) vet ./...
-	$(GO) tool staticcheck -tags chromium ./...
-
-generate: ## the protobuf code and docs/commands.md
-	$(GO) run ./proto/generate
-	$(GENERATE)
-
-.PHONY: api
-api: ## add new exported Go names to api.txt; refuses removals and changes
-	$(GO) run ./e2e/compat/api
-
-generate-check: ## fails when the committed protobuf code or docs/commands.md is stale
-	$(GO) run ./proto/generate -check
-	$(GENERATE) -check
-
-fuzz: ## each fuzz target for SECONDS; a failure does not stop the others
-	$(GO) run ./internal/tidy/fuzz -seconds $(SECONDS)
-
-sim: ## the seeded cluster: SEEDS=n [FIRST=seed], or SEED=n for one
-	$(GO) test ./e2e/sim -run TestSeeds -count=1 -timeout 0 -v -args -seeds=$(if $(SEED),1,$(SEEDS)) -first=$(if $(SEED),$(SEED),$(or $(FIRST),1))
-
-.PHONY: simulate-scale test-hundred
-simulate-scale: ## the metadata service of a simulated large cell, against its targets: [SERVERS=1000]
-	$(GO) test ./e2e/scale -count=1 -timeout 0 -v -args -servers=$(or $(SERVERS),1000)
-
-test-hundred: ## a cell of many chunk server processes, through writes, kills and a rebuild: [SERVERS=100]
-	$(GO) test ./e2e -run TestManyChunkServers -count=1 -timeout 30m -v -args -many.servers=$(or $(SERVERS),100)
-
-torture: ## does harm to a cell of processes under a verifying writer: MINUTES=n or FAULTS=n, [SEED=n]
-	$(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -torture.minutes=$(or $(MINUTES),$(if $(FAULTS),0,10)) -torture.faults=$(or $(FAULTS),20) -torture.seed=$(or $(SEED),0)
-
-linearizable: ## a long history of clients that fight for a volume while servers die and stand still
-	$(GO) test ./e2e -run TestBlocksAreLinearizable -count=1 -timeout 0 -v -args -linear.rounds=30
-
-overload: ## ten times the load for 60 s; fails unless throughput is back to 90 % after it
-	$(GO) test ./e2e -run TestAnOverload -count=1 -v -args -overload.seconds=60
-
-test-the-tester: ## plants known bugs one after another; each must be caught by random seeds
-	$(GO) run -tags planted ./e2e/sim/tester
-
-demo: build ## the main job, end to end, with servers and a writer killed
-	$(GO) run ./e2e/demo
-
-run: build ## the demo's cell, left up until Ctrl-C
-	$(GO) run ./e2e/demo -run
 
 image: build bin/etcd bin/etcdctl ## the container images strake and strake-etcd
 	rm -rf bin/image && mkdir -p bin/image/empty && cp bin/strake bin/etcd bin/etcdctl bin/image
@@ -187,6 +67,20 @@ bin/etcd: deploy/etcd/go.mod deploy/etcd/go.sum
 bin/etcdctl: deploy/etcd/go.mod deploy/etcd/go.sum
 	mkdir -p bin && cp "$$(CGO_ENABLED=0 $(GO) -C deploy/etcd tool -n etcdctl)" $@
 
+clean: ## remove bin and dist
+	rm -rf bin dist
+
+help: ## this list
+	@sed -n 's/^##@ \(.*\)/\n\1/p; s/^\([a-z0-9-]*\):.* ## /  \1\t/p' Makefile | expand -t 20
+
+##@ Try
+
+demo: build ## the main job, end to end, with servers and a writer killed
+	$(GO) run ./e2e/demo
+
+run: build ## the demo's cell, left up until Ctrl-C
+	$(GO) run ./e2e/demo -run
+
 up: image ## a cell in containers: etcd, 3 metadata servers, 8 chunk servers
 	$(COMPOSE) up -d
 	@for i in $$(seq 120); do \
@@ -194,17 +88,127 @@ up: image ## a cell in containers: etcd, 3 metadata servers, 8 chunk servers
 	  [ $$i -lt 120 ] || { echo "the cell is not up after a minute" >&2; exit 1; }; sleep 0.5; done
 	docker exec strake-meta-1 /strake status
 
-down: ## take that cell away, its data with it
+down: ## remove that cell and its data
 	$(COMPOSE) down -v
+
+##@ Develop
+
+test: build ## vet, the tests of each package, whole cells on fake time, and simulation seeds
+	$(GO) vet ./...
+	@$(GO) test -vet=off -timeout 20m $(filter-out $(PROCESS_TESTS),$(ALL_PACKAGES))
+
+lint: ## format, vet, staticcheck, go.mod as the code needs it
+	@test -z "$$(gofmt -l . | tee /dev/stderr)"
+	$(GO) mod tidy -diff
+	$(GO) vet ./...
+	$(GO) tool staticcheck -tags chromium ./...
+
+race: ## `make test` under the race detector, without its long tests
+	@CGO_ENABLED=1 $(GO) test -vet=off -race -short -timeout 30m $(filter-out $(PROCESS_TESTS) $(SEQUENTIAL),$(ALL_PACKAGES))
+
+generate: ## the protobuf code and docs/commands.md
+	$(GO) run ./proto/generate
+	$(GENERATE)
+
+generate-check: ## fails when the committed protobuf code or docs/commands.md is stale
+	$(GO) run ./proto/generate -check
+	$(GENERATE) -check
+
+api: ## add new exported Go names to api.txt; refuses removals and changes
+	$(GO) run ./e2e/compat/api
+
+coverage: ## the statements of client, chunkd and meta that seeds and fake-time cells cover
+	mkdir -p bin
+	$(GO) test -vet=off -timeout 30m -coverprofile bin/coverage.out \
+	  -coverpkg "$$($(GO) list -deps ./cmd/strake | grep -E '^strake/(client|chunkd|meta)' | paste -sd,)" ./e2e/sim ./e2e/inprocess | cut -d' ' -f1-5
+	@$(GO) tool cover -func bin/coverage.out | tail -1
+
+##@ Test with real programs
+
+test-processes: ## cells of real processes on loopback, the quick start and `strake bench`: [RACE=1]
+	@$(if $(RACE),CGO_ENABLED=1) $(GO) test -vet=off -timeout 30m $(if $(RACE),-race -short) $(filter $(PROCESS_TESTS),$(ALL_PACKAGES))
+
+test-python: build ## flake8, mypy, the Python tests and the examples: [SUITE=unstable]
+	e2e/python/root.sh e2e/python/test.sh
+
+python-root: ## build and cache the Debian root with PyTorch that test-python and bench-python use: [SUITE=unstable]
+	e2e/python/root.sh
+
+test-archive: build ## imports, archives, staging and policies against a real S3 server on loopback
+	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
+	$(GO) test ./e2e/archive -count=1 -timeout 10m -args -archive -strake=$(abspath bin/strake)
+
+test-csi: ## csi-sanity, and the CSI driver through kills, restarts and fencing, with real mounts; needs root
+	$(GO) test ./e2e/csi -count=1 -timeout 10m -v -args -csi
+
+test-kubernetes: ## the manifests, a claim and a snapshot on a real kube-apiserver, which it builds; needs kubectl
+	$(GO) test ./e2e/csi -count=1 -timeout 90m -v -run TestKubernetes -args -kubernetes
+
+test-slurm: build ## the Slurm integration with a real slurmctld, slurmd and munge; needs root: [RUN=test]
+	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
+	$(GO) test ./e2e/slurm -count=1 -timeout 15m -parallel 16 -v $(if $(RUN),-run $(RUN)) -args -strake=$(abspath bin/strake)
+
+test-console: build ## the web console in headless Chromium, also at 1,000 servers: [SCREENSHOTS=directory] [RUN=test]
+	$(GO) test -tags chromium ./e2e/console -count=1 -timeout 15m -v $(if $(RUN),-run $(RUN)) -args -strake=$(abspath bin/strake) -screenshots=$(abspath $(SCREENSHOTS))
+
+test-dashboards: build ## every dashboard query against Prometheus scraping a live cell
+	$(GO) test ./e2e/dashboards -count=1 -timeout 10m -v -args -dashboards -strake=$(abspath bin/strake)
+
+test-kernel: ## ublk, nbd, NVMe over Fabrics and systemd on a real kernel in QEMU: [SHORT=1] [RUN=test] [GUEST=directory]
+	e2e/guest/build.sh $(or $(GUEST),bin/guest)
+	$(GO) test ./e2e/guest -count=1 -timeout 40m -v $(if $(SHORT),-short) $(if $(RUN),-run $(RUN)) -args -guest=$(abspath $(or $(GUEST),bin/guest))
+
+test-install: ## install from the packages and from a git URL, and use the result: [TEST_ARCHES="amd64 arm64"]
+	$(GO) test ./e2e/install -count=1 -timeout 20m -v -args -install -arches="$(TEST_ARCHES)"
+
+test-compat: ## compare names, commands, RPCs and stored data with each release: [RUN=test]
+	$(GO) -C e2e/archive/versitygw tool -n versitygw >/dev/null
+	$(GO) test ./e2e/compat -count=1 -timeout 20m -parallel 4 -v $(if $(RUN),-run $(RUN)) -args -compat
 
 e2e: ## cells in containers, through faults, upgrades and lost machines: [SEED=n] [BARS=1]
 	$(GO) test ./e2e/container -count=1 -timeout 40m -v -args -containers $(if $(SEED),-seed=$(SEED)) $(if $(BARS),-bars)
 
+##@ Search for faults
+
+sim: ## the seeded cluster: SEEDS=n [FIRST=seed], or SEED=n for one
+	$(GO) test ./e2e/sim -run TestSeeds -count=1 -timeout 0 -v -args -seeds=$(if $(SEED),1,$(SEEDS)) -first=$(if $(SEED),$(SEED),$(or $(FIRST),1))
+
+test-the-tester: ## plants known bugs one after another; each must be caught by random seeds
+	$(GO) run -tags planted ./e2e/sim/tester
+
+test-crash: ## the store under every kind of power cut and disk error at every disk operation
+	$(GO) test ./chunkd/store -run 'EveryOperation' -timeout 20m -args -exhaustive
+
+fuzz: ## each fuzz target for SECONDS; a failure does not stop the others
+	$(GO) run ./internal/tidy/fuzz -seconds $(SECONDS)
+
+torture: ## injects faults into a cell of processes under a verifying writer: MINUTES=n or FAULTS=n, [SEED=n]
+	$(GO) test ./e2e -run TestTorture -count=1 -timeout 0 -v -args -torture.minutes=$(or $(MINUTES),$(if $(FAULTS),0,10)) -torture.faults=$(or $(FAULTS),20) -torture.seed=$(or $(SEED),0)
+
+linearizable: ## a long history of clients that compete for a volume while servers are killed and paused
+	$(GO) test ./e2e -run TestBlocksAreLinearizable -count=1 -timeout 0 -v -args -linear.rounds=30
+
+overload: ## ten times the load for 60 s; fails unless throughput is back to 90 % after it
+	$(GO) test ./e2e -run TestAnOverload -count=1 -v -args -overload.seconds=60
+
+simulate-scale: ## the metadata service of a simulated large cell, against its targets: [SERVERS=1000]
+	$(GO) test ./e2e/scale -count=1 -timeout 0 -v -args -servers=$(or $(SERVERS),1000)
+
+test-hundred: ## a cell of many chunk server processes, through writes, kills and a rebuild: [SERVERS=100]
+	$(GO) test ./e2e -run TestManyChunkServers -count=1 -timeout 30m -v -args -many.servers=$(or $(SERVERS),100)
+
+##@ Measure
+
 bench: ## the packages' benchmarks
 	$(GO) test -run '^$$' -bench . -benchtime 1s ./...
 
-clean: ## what the targets made
-	rm -rf bin dist
+bench-python: build ## Python against the Go client, and a DataLoader against the local disk: [FILES=100000] [SECONDS=n]
+	$(BUILD) -o bin/baseline ./e2e/python/baseline
+	e2e/python/root.sh env STRAKE_BIN=bin/strake PYTHONPATH=examples python3 client/python/bench.py \
+	  --baseline bin/baseline --seconds $(SECONDS) $(if $(FILES),--files $(FILES))
 
-help: ## this list
-	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' $(MAKEFILE_LIST) | expand -t 16
+bench-archive: build ## import, archive and restore against the S3 server and the cell alone: [MIB=1024]
+	$(GO) test ./e2e/archive -run '^$$' -bench . -benchtime 1x -timeout 30m -args -archive -strake=$(abspath bin/strake) -mib=$(or $(MIB),1024)
+
+bench-slurm: build ## how long slurmctld waits for the synchronous hooks, with the cell up and down; needs root
+	$(GO) test ./e2e/slurm -run '^$$' -bench . -benchtime 1x -args -strake=$(abspath bin/strake)
