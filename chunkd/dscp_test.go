@@ -11,6 +11,7 @@ import (
 
 	"strake/internal/layout"
 	"strake/internal/network"
+	"strake/internal/skiptest"
 	"strake/proto/frame"
 	"strake/proto/pb"
 	"strake/proto/transport"
@@ -27,7 +28,7 @@ func startCapture(t *testing.T, address netip.AddrPort) *capture {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
-		t.Skipf("a capture needs CAP_NET_RAW: %v", err)
+		skiptest.Missing(t, "a capture needs CAP_NET_RAW: %v", err)
 	}
 	t.Cleanup(func() { unix.Close(fd) })
 	c, protocol := &capture{fd: fd, header: 20, port: address.Port()}, uint16(unix.ETH_P_IP)
@@ -92,7 +93,7 @@ func TestACaptureShowsEachClassWithItsDSCPInBothDirections(t *testing.T) {
 	for _, listen := range []string{"127.0.0.1:0", "[::1]:0"} {
 		t.Run(listen, func(t *testing.T) {
 			if l, err := net.Listen("tcp", listen); err != nil || l.Close() != nil {
-				t.Skipf("no such loopback address: %v", err)
+				skiptest.Unsupported(t, skiptest.Kernel, "no such loopback address: %v", err)
 			}
 			m := startMetaOn(t, network.Policy{})
 			cfg := disks{}.config(m, "a")

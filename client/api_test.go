@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"strake/client"
+	"strake/internal/skiptest"
 )
 
 // publicPackages loads the packages under client that are meant for users, client first.
@@ -112,9 +113,7 @@ func (w apiWalk) visitNamed(where string, typ *types.Named) {
 }
 
 func TestUsersCanNameEveryTypeAndKind(t *testing.T) {
-	if testing.Short() {
-		t.Skip("compiles every dependency of the client")
-	}
+	skiptest.Long(t, "compiles every dependency of the client")
 	public := publicPackages(t)
 	w := apiWalk{t, map[types.Type]bool{}, map[*types.Named]bool{}}
 	var all []types.Object

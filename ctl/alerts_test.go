@@ -6,12 +6,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"strake/internal/skiptest"
 )
 
 func TestAlertRulesFireWhenTheyShould(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("promtool"); err != nil {
-		t.Skip("promtool is not installed (Debian package prometheus)")
+		skiptest.Missing(t, "promtool is not installed (Debian package prometheus)")
 	}
 	if out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "../deploy/alerts/strake.rules.test.yml").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

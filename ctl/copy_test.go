@@ -15,6 +15,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/internal/volumecmd"
+	"strake/internal/skiptest"
 )
 
 // copyCell runs commands against a cell, in a directory of the test's own.
@@ -91,9 +92,7 @@ func pipeOf(t *testing.T, content []byte) string {
 }
 
 func TestHolesAndZerosReplaceOldContentAndTakeNoSpace(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moves much data")
-	}
+	skiptest.Long(t, "moves much data")
 	c := newCopyCell(t)
 	old := noise(10 << 20)
 	must(t, os.WriteFile("old", old, 0o644))
@@ -159,9 +158,7 @@ func TestHugeHolesTakeNoTime(t *testing.T) {
 }
 
 func TestImportCreatesTheVolumeAtTheSizeNeeded(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moves much data")
-	}
+	skiptest.Long(t, "moves much data")
 	c := newCopyCell(t)
 	data := noise(5<<20 + 1)
 	must(t, os.Mkdir("dir", 0o755))

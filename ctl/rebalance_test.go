@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"strake/client"
+	"strake/internal/skiptest"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
 )
@@ -15,9 +16,7 @@ import (
 // asked for, and a rebalance gives it sealed ones until fills are within 5 %.
 func TestAServerThatJoinsIsFilledByARebalance(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		if testing.Short() {
-			t.Skip("SKIPPED: a cell of eight servers is filled and rebalanced; without -short it runs")
-		}
+		skiptest.Long(t, "a cell of eight servers is filled and rebalanced")
 		var mu sync.Mutex
 		disks := map[string]*memfs.FS{}
 		c := startUpkeepCell(t, 6, "", func(dir string) (vfs.FS, error) {

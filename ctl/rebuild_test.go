@@ -32,7 +32,7 @@ func TestTheETAIsWhatIsLeftAtTheRateOfLately(t *testing.T) {
 			return fmt.Sprintf("%+v", r)
 		})
 		if r.BytesPerSecond == 0 {
-			t.Skipf("NOT CHECKED: no shard was made again lately: %+v", r)
+			t.Fatalf("the rebuild that has just ended left no rate: %+v", r)
 		}
 		if want := math.Ceil(float64(r.LostBytes) / float64(r.BytesPerSecond)); float64(r.ETASeconds) != want {
 			t.Errorf("%+v, want an ETA of %v s", r, want)

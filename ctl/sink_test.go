@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"strake/ctl/internal/cli"
+	"strake/internal/skiptest"
 )
 
 // TestOutputThatCannotBeWrittenIsNoSuccess prints into a full disk.
@@ -15,7 +16,7 @@ func TestOutputThatCannotBeWrittenIsNoSuccess(t *testing.T) {
 	t.Setenv("STRAKE_CONFIG", "")
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
-		t.Skip(err)
+		skiptest.Missing(t, "%v", err)
 	}
 	defer full.Close()
 	for _, line := range []string{"version", "version -o json", "config show", "config show -o json", "--help", "volume --help", "completion bash"} {

@@ -16,13 +16,14 @@ import (
 	"strake/client"
 	"strake/client/export/attach"
 	"strake/ctl/bench/cluster"
+	"strake/internal/skiptest"
 )
 
 // needLoopDriver skips a test that this process can't attach a loop device for.
 func needLoopDriver(t testing.TB) {
 	t.Helper()
 	if _, err := attach.Local(nil).Driver("loop"); err != nil {
-		t.Skipf("NOT CHECKED: %v", err)
+		skiptest.Missing(t, "%v", err)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"strake/client/agent"
 	"strake/client/dataset"
 	"strake/ctl/bench/cluster"
+	"strake/internal/skiptest"
 )
 
 const sanitize = "-g -fsanitize=address,undefined -fno-sanitize-recover=all"
@@ -103,7 +104,7 @@ func TestTheCLibrary(t *testing.T) {
 	})
 	t.Run("the manual's example, with a private agent", func(t *testing.T) {
 		if _, err := os.Stat(agent.NodeSocket); err == nil {
-			t.Skip("this machine runs a node agent")
+			skiptest.Missing(t, "this machine runs a node agent")
 		}
 		importPets(t, c, "cats@v1", map[string]string{"first": "meow"})
 		out, err := program(t.Context(), example, "cats@v1", "STRAKE_AGENT=", "STRAKE_BIN="+binary(t), "TMPDIR="+c.Dir()).Output()

@@ -14,6 +14,7 @@ import (
 	"strake/client"
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/workload"
+	"strake/internal/skiptest"
 )
 
 const (
@@ -176,9 +177,7 @@ func TestWriterGoesOnWhenMServersDieAtOnce(t *testing.T) {
 
 // TestServersRestartOneByOne restarts every chunk server under a writer.
 func TestServersRestartOneByOne(t *testing.T) {
-	if testing.Short() {
-		t.Skip("the other tests restart servers too")
-	}
+	skiptest.Long(t, "the other tests restart servers too")
 	c := start(t, cluster.Options{})
 	l := startLoad(t, c, "v")
 	for i, s := range c.Chunkds {

@@ -13,6 +13,7 @@ import (
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/host"
 	"strake/internal/layout"
+	"strake/internal/skiptest"
 )
 
 var manyServers = flag.Int("many.servers", 0, "run a cell of this many chunk server processes")
@@ -27,7 +28,7 @@ const (
 // servers, and reads everything back before and after their rebuild.
 func TestManyChunkServers(t *testing.T) {
 	if *manyServers == 0 {
-		t.Skip("needs -many.servers; see `make test-hundred`")
+		skiptest.RunBy(t, "test-hundred")
 	}
 	binary(t) // not part of the time
 	began := time.Now()

@@ -13,6 +13,7 @@ import (
 	"strake/ctl/bench/workload"
 	"strake/internal/errs"
 	"strake/internal/network"
+	"strake/internal/skiptest"
 	"strake/proto/pb"
 	metadial "strake/proto/rpc"
 )
@@ -44,9 +45,7 @@ func TestMetadataLeaderDies(t *testing.T) {
 // than a session lives: a writer goes on in what was allocated ahead for it, and
 // keeps its volume. A server that was stopped has heard nobody meanwhile.
 func TestMetadataOutageStopsNobody(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes longer than a session's life")
-	}
+	skiptest.Long(t, "takes longer than a session's life")
 	for how, end := range map[string]struct{ away, back func(*cluster.Process) error }{
 		"killed":  {(*cluster.Process).Kill, func(p *cluster.Process) error { return p.Restart() }},
 		"stopped": {(*cluster.Process).Pause, (*cluster.Process).Resume},

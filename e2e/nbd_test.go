@@ -13,16 +13,15 @@ import (
 	"testing"
 
 	"strake/ctl/bench/cluster"
+	"strake/internal/skiptest"
 )
 
 // needTools skips a test whose counterparts are not installed. In CI it fails instead.
 func needTools(t testing.TB, tools ...string) {
 	t.Helper()
 	for _, name := range tools {
-		if _, err := exec.LookPath(name); err != nil && os.Getenv("STRAKE_TEST_NO_SKIP") != "" {
-			t.Fatal(err)
-		} else if err != nil {
-			t.Skipf("NOT CHECKED: %s is not installed", name)
+		if _, err := exec.LookPath(name); err != nil {
+			skiptest.Missing(t, "%s is not installed", name)
 		}
 	}
 }

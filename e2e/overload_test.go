@@ -11,6 +11,7 @@ import (
 
 	"strake/client"
 	"strake/ctl/bench/cluster"
+	"strake/internal/skiptest"
 )
 
 var (
@@ -43,9 +44,7 @@ const (
 // segments were left before they were full from its begin on; a long run first lets
 // the rate settle, and holds both against their bars.
 func TestAnOverloadMovesNoVolumeAround(t *testing.T) {
-	if testing.Short() {
-		t.Skip("NOT CHECKED: the long tests overload a cell")
-	}
+	skiptest.Long(t, "the long tests overload a cell")
 	c := start(t, cluster.Options{Chunkds: 6, ChunkdArgs: []string{"--emulate-device", "read=20MiB,write=20MiB,iops=2000,latency=100us"}})
 	tap := newSealTap(t, c.Cell)
 	c.Cell = tap.address

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/ctl/bench/cluster"
+	"strake/internal/skiptest"
 )
 
 // blockedIn reports whether a thread of the process waits in a kernel function of that name.
@@ -28,7 +29,7 @@ func blockedIn(p *cluster.Process, function string) bool {
 // TestASignalStopsACommandThatIsBlockedInTheKernel covers calls that no context interrupts.
 func TestASignalStopsACommandThatIsBlockedInTheKernel(t *testing.T) {
 	if _, err := os.Stat("/proc/self/wchan"); err != nil {
-		t.Skipf("NOT CHECKED: %v", err)
+		skiptest.Missing(t, "%v", err)
 	}
 	c := start(t, cluster.Options{Chunkds: 2})
 	dir := t.TempDir()

@@ -13,6 +13,7 @@ import (
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/workload"
 	"strake/e2e/disks"
+	"strake/internal/skiptest"
 )
 
 var (
@@ -47,9 +48,7 @@ const (
 // one is lost for ever, all damage must be repaired, and the volumes are read without two
 // more. One reader stays open through all of it.
 func TestTorture(t *testing.T) {
-	if testing.Short() {
-		t.Skip("NOT CHECKED: the long tests torture")
-	}
+	skiptest.Long(t, "the long tests torture")
 	seed := *tortureSeed
 	if seed == 0 {
 		seed = rand.Uint64()

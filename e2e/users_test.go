@@ -5,6 +5,8 @@ import (
 	"os/exec"
 	"syscall"
 	"testing"
+
+	"strake/internal/skiptest"
 )
 
 // TestUsersOfASharedMachine runs a cell with TLS and an agent for two tenants, with real users,
@@ -14,7 +16,7 @@ func TestUsersOfASharedMachine(t *testing.T) {
 	isolate := []string{"--mount", "--net", "--pid", "--mount-proc", "--kill-child"}
 	const needs = "test -c /dev/fuse && type setpriv ip && mount -t tmpfs tmpfs /etc"
 	if out, err := exec.Command("unshare", append(isolate, "bash", "-c", needs)...).CombinedOutput(); err != nil {
-		t.Skipf("it needs root, namespaces, FUSE, setpriv and ip: %v: %s", err, out)
+		skiptest.Missing(t, "it needs root, namespaces, FUSE, setpriv and ip: %v: %s", err, out)
 	}
 	cmd := exec.CommandContext(t.Context(), "unshare", append(isolate, "bash", "testdata/users.sh", binary(t))...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

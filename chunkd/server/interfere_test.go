@@ -6,15 +6,14 @@ import (
 
 	"strake/chunkd/sched/mclock"
 	"strake/internal/layout"
+	"strake/internal/skiptest"
 )
 
 // TestInferenceStaysQuickBesideBulk runs 4 KiB reads beside 1 MiB reads and beside
 // 4 MiB writes, each with and without quality of service. Times are the emulated
 // device's.
 func TestInferenceStaysQuickBesideBulk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moves some hundred MiB")
-	}
+	skiptest.Long(t, "moves some hundred MiB")
 	alone := interfere(t, false, 29*time.Millisecond, nil)
 	t.Logf("alone: p50 %v p99 %v", alone.p50, alone.p99)
 	for _, c := range []struct {

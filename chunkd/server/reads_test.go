@@ -11,6 +11,7 @@ import (
 	"strake/chunkd/store"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/skiptest"
 	"strake/internal/vfs"
 	"strake/internal/vfs/memfs"
 	"strake/proto/frame"
@@ -31,7 +32,7 @@ func TestEveryEngineAndTheCacheReturnWhatWasWritten(t *testing.T) {
 		t.Run(string(kind), func(t *testing.T) {
 			engine, err := vfs.NewEngine(kind)
 			if err != nil {
-				t.Skip(err)
+				skiptest.Missing(t, "%v", err)
 			}
 			s := openStoreWith(t, onDisk(t), cached())
 			data, c := sealedShard(t, s, ref(9, 0), 3), start(t, Limits{ConnRequests: 16}, s)

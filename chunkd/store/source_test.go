@@ -15,6 +15,7 @@ import (
 	"strake/chunkd/store/internal/datafile"
 	"strake/internal/errs"
 	"strake/internal/layout"
+	"strake/internal/skiptest"
 	"strake/internal/vfs"
 	"strake/proto/frame"
 )
@@ -159,7 +160,7 @@ func TestDataFilesStayOutOfThePageCache(t *testing.T) {
 		fd, _ := f.Fd()
 		var stat unix.Cachestat_t
 		if _, direct := vfs.DirectFd(f); !direct || unix.Cachestat(uint(fd), &unix.CachestatRange{}, &stat, 0) != nil {
-			t.Skip("no direct I/O in", os.TempDir(), "or no cachestat in this kernel")
+			skiptest.Unsupported(t, skiptest.Kernel, "no direct I/O in %s, or no cachestat", os.TempDir())
 		}
 		if stat.Cache > 0 {
 			t.Errorf("%d pages of %s are in the page cache", stat.Cache, name)

@@ -25,6 +25,7 @@ import (
 	"strake/client/checkpoint"
 	"strake/e2e/inprocess"
 	"strake/internal/errs"
+	"strake/internal/skiptest"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the sample of the current format version if it does not exist")
@@ -86,9 +87,7 @@ func TestANameKeepsItsData(t *testing.T) {
 }
 
 func TestOnePercentOfScatteredBlocksMovesUnderTwo(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moves much data")
-	}
+	skiptest.Long(t, "moves much data")
 	inWorld(t, func(w *world) {
 		const size = 2 * chunk
 		w.tag("v@1", size, writes{0: random(1, size)})
@@ -289,9 +288,7 @@ func TestInterruptedRestoreResumes(t *testing.T) {
 }
 
 func TestCellThatFillsDuringARestore(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moves much data")
-	}
+	skiptest.Long(t, "moves much data")
 	inWorld(t, func(w *world) {
 		w.tag("v@1", 64*chunk, writes{0: random(1, chunk)})
 		w.create("v@1")

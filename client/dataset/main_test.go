@@ -17,6 +17,7 @@ import (
 
 	"strake/client"
 	"strake/e2e/inprocess"
+	"strake/internal/skiptest"
 )
 
 func must(t testing.TB, err error) {
@@ -132,7 +133,7 @@ var (
 func extract(t *testing.T, vol *client.Volume, command []string) string {
 	t.Helper()
 	if _, err := exec.LookPath(command[0]); err != nil {
-		t.Skip(err)
+		skiptest.Missing(t, "%v", err)
 	}
 	cmd := exec.Command(command[0], command[1:]...)
 	cmd.Dir, cmd.Stdin = t.TempDir(), export(vol)

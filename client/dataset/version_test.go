@@ -12,6 +12,7 @@ import (
 
 	"strake/client"
 	"strake/client/dataset/internal/index"
+	"strake/internal/skiptest"
 )
 
 func TestNewVersionStoresOnlyTheDifferences(t *testing.T) {
@@ -54,9 +55,7 @@ func TestNewVersionStoresOnlyTheDifferences(t *testing.T) {
 
 // The file is larger than Python's recursion limit would allow as one run of padding.
 func TestTarSkipsAHugeRemovedFile(t *testing.T) {
-	if testing.Short() {
-		t.Skip("moves much data")
-	}
+	skiptest.Long(t, "moves much data")
 	cell := startCell(t)
 	files := tree{"a": "first", "huge": "", "z": "last"}
 	dir := files.dir(t)

@@ -13,6 +13,7 @@ import (
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/report"
 	"strake/internal/errs"
+	"strake/internal/skiptest"
 )
 
 // contractKeys are the frozen names of the JSON, by object.
@@ -28,9 +29,7 @@ var contractKeys = map[string][]string{
 // TestEveryCaseRunsAndFillsTheContract runs everything once, briefly, and looks at
 // what must hold whatever the machine's speed.
 func TestEveryCaseRunsAndFillsTheContract(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a cell of processes")
-	}
+	skiptest.Long(t, "starts a cell of processes")
 	binary, err := cluster.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)
@@ -179,9 +178,7 @@ func TestWrongOptionsAreRefused(t *testing.T) {
 
 // TestAnUnreachableCellIsTold: nothing is left to clean up.
 func TestAnUnreachableCellIsTold(t *testing.T) {
-	if testing.Short() {
-		t.Skip("waits until the cell is given up")
-	}
+	skiptest.Long(t, "waits until the cell is given up")
 	o := bench.Options{Binary: "/nonexistent", Cases: "seqread-4m", Seconds: 1, Repeat: 1, Clients: 1, Size: 16 << 20,
 		Cell: "127.0.0.1:1", Volume: "v", Progress: func(bench.Event) {}}
 	if _, err := bench.Run(t.Context(), o); errs.KindOf(err) != errs.Unavailable {

@@ -6,12 +6,14 @@ import (
 	"strake/ctl/bench/cases"
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/report"
+	"strake/internal/skiptest"
 )
 
 func TestColdCasesReadTheDiskBesideItsCeiling(t *testing.T) {
 	dir := t.TempDir()
-	if testing.Short() || InMemory(dir) {
-		t.Skip("starts a cell of processes on a disk")
+	skiptest.Long(t, "starts a cell of processes")
+	if InMemory(dir) {
+		skiptest.Unsupported(t, skiptest.Disk, "%s is in memory", dir)
 	}
 	binary, err := cluster.Build(t.Context(), t.TempDir())
 	if err != nil {

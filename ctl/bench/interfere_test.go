@@ -8,15 +8,14 @@ import (
 	"strake/ctl/bench"
 	"strake/ctl/bench/cluster"
 	"strake/ctl/bench/report"
+	"strake/internal/skiptest"
 )
 
 // TestTheMatrixRunsWithEveryKindOfAggressor, in a small cell, briefly: a client that
 // writes, one that cleans, the victim's own process, and the cell's own work. Each did
 // something, with quality of service and without, and nothing is left behind.
 func TestTheMatrixRunsWithEveryKindOfAggressor(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts two cells of processes")
-	}
+	skiptest.Long(t, "starts two cells of processes")
 	binary, err := cluster.Build(t.Context(), t.TempDir())
 	if err != nil {
 		t.Fatal(err)

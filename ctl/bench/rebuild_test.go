@@ -8,6 +8,7 @@ import (
 	"strake/ctl/bench"
 	"strake/ctl/bench/cluster"
 	"strake/internal/errs"
+	"strake/internal/skiptest"
 )
 
 func TestARebuildIsMeasuredBesideAReader(t *testing.T) {
@@ -17,9 +18,7 @@ func TestARebuildIsMeasuredBesideAReader(t *testing.T) {
 	if !errors.Is(err, errs.InvalidArgument) {
 		t.Errorf("without a server to spare: %v", err)
 	}
-	if testing.Short() {
-		t.Skip("starts a cell of processes")
-	}
+	skiptest.Long(t, "starts a cell of processes")
 	if o.Binary, err = cluster.Build(t.Context(), t.TempDir()); err != nil {
 		t.Fatal(err)
 	}

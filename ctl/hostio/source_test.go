@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
+	"strake/internal/skiptest"
 )
 
 func must(t testing.TB, err error) {
@@ -119,7 +120,7 @@ func TestDirectoryBecomesATarStream(t *testing.T) {
 
 func TestGNUTarFindsNoDifference(t *testing.T) {
 	if version, _ := exec.Command("tar", "--version").Output(); !bytes.Contains(version, []byte("GNU tar")) {
-		t.Skip("NOT CHECKED: GNU tar is not installed")
+		skiptest.Missing(t, "GNU tar is not installed")
 	}
 	compare := exec.Command("tar", "-d", "-f", "-", "-C", "real")
 	compare.Stdin = bytes.NewReader(content(t, openSource(t, tree(t))))
@@ -185,7 +186,7 @@ func TestFilesWithoutATrueSizeAreReadToTheirEnd(t *testing.T) {
 	for _, path := range []string{"/proc/version", "/sys/devices/system/cpu/possible"} {
 		want, err := os.ReadFile(path)
 		if err != nil {
-			t.Skipf("NOT CHECKED: %v", err)
+			skiptest.Missing(t, "%v", err)
 		}
 		if got := content(t, openSource(t, path)); !bytes.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", path, got, want)

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
+	"strake/internal/skiptest"
 )
 
 const sampleHole = 2<<20 + 17
@@ -186,7 +187,7 @@ func loopDevice(t *testing.T, content []byte, flags ...string) string {
 	must(t, os.WriteFile(file, content, 0o600))
 	out, err := exec.Command("losetup", append(flags, "--find", "--show", file)...).Output()
 	if err != nil {
-		t.Skipf("NOT CHECKED: a loop device needs root and losetup: %v", err)
+		skiptest.Missing(t, "a loop device needs root and losetup: %v", err)
 	}
 	device := strings.TrimSpace(string(out))
 	t.Cleanup(func() { must(t, exec.Command("losetup", "--detach", device).Run()) })

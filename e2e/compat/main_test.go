@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"strake/e2e/release"
+	"strake/internal/skiptest"
 )
 
 var enabled = flag.Bool("compat", false, "build the releases and compare the working tree with them")
@@ -64,7 +65,7 @@ var buildAll = sync.OnceValues(func() (all []baseline, err error) {
 func skipUnlessEnabled(t *testing.T) {
 	t.Helper()
 	if !*enabled {
-		t.Skip("run by `make test-compat`")
+		skiptest.RunBy(t, "test-compat")
 	}
 }
 
@@ -74,7 +75,7 @@ func eachRelease(t *testing.T, since release.Release, test func(t *testing.T, ol
 	skipUnlessEnabled(t)
 	all, err := buildAll()
 	if errors.Is(err, release.ErrNoHistory) {
-		t.Skipf("*** SKIPPED: compatibility is NOT CHECKED: %v ***", err)
+		skiptest.Missing(t, "%v", err)
 	}
 	must(t, err)
 	t.Parallel()

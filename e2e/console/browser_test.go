@@ -16,6 +16,8 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+
+	"strake/internal/skiptest"
 )
 
 const (
@@ -35,8 +37,8 @@ type browser struct {
 
 func newBrowser(t *testing.T) *browser {
 	path, err := exec.LookPath("chromium")
-	if err != nil && os.Getenv("STRAKE_TEST_NO_SKIP") == "" {
-		t.Skip("NOT CHECKED: install chromium")
+	if err != nil {
+		skiptest.Missing(t, "install chromium")
 	}
 	must(t, err)
 	options := slices.Concat(chromedp.DefaultExecAllocatorOptions[:], []chromedp.ExecAllocatorOption{

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/e2e/container"
+	"strake/internal/skiptest"
 )
 
 // TestComposeStartsACell starts deploy/compose as `make up` does: three metadata
@@ -31,7 +32,7 @@ func TestComposeStartsACell(t *testing.T) {
 		return string(out), err
 	}
 	if out, err := compose(t.Context(), "version"); err != nil {
-		t.Skipf("*** SKIPPED: no docker-compose: %v: %s ***", err, out)
+		skiptest.Missing(t, "no docker-compose: %v: %s", err, out)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {

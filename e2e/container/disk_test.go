@@ -5,6 +5,7 @@ import (
 
 	"strake/e2e/container"
 	"strake/e2e/fault"
+	"strake/internal/skiptest"
 )
 
 // TestADeviceThatIsFull fills the file system below one of seven chunk servers
@@ -14,7 +15,7 @@ func TestADeviceThatIsFull(t *testing.T) {
 	images(t)
 	dir, unmount, err := fault.SmallDisk(t.Context(), t.TempDir(), 400<<20)
 	if err != nil {
-		t.Skipf("*** SKIPPED: no file systems in files here: %v ***", err)
+		skiptest.Missing(t, "no file systems in files here: %v", err)
 	}
 	t.Cleanup(func() { must(t, unmount()) })
 	c := start(t, container.Options{Meta: 1, Chunkds: 7, Dirs: map[string]string{"chunkd-1": dir}})

@@ -9,6 +9,7 @@ import (
 	"strake/client"
 	"strake/e2e/container"
 	"strake/e2e/fault"
+	"strake/internal/skiptest"
 )
 
 // TestFaults hurts one cell in many ways, one after another, each under a
@@ -136,7 +137,7 @@ func newLeader(t *testing.T, c *container.Cell, old *container.Node) {
 func network(t *testing.T) {
 	t.Helper()
 	if err := fault.Network(); err != nil {
-		t.Skipf("*** SKIPPED: no rules in a container's network here: %v ***", err)
+		skiptest.Missing(t, "no rules in a container's network here: %v", err)
 	}
 }
 
@@ -230,7 +231,7 @@ func narrowed(t *testing.T, c *container.Cell, l *load) {
 	victim := some(c, c.Chunkds, 1)[0]
 	err := fault.Narrow(t.Context(), victim, 4000)
 	if errors.Is(err, errors.ErrUnsupported) {
-		t.Skip("*** SKIPPED: this kernel shapes no links ***")
+		skiptest.Unsupported(t, skiptest.Kernel, "this kernel shapes no links")
 	}
 	must(t, err)
 	c.Note("%s sends 4 Mbit/s", victim.Name)

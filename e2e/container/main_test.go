@@ -13,6 +13,7 @@ import (
 
 	"strake/ctl/bench/workload"
 	"strake/e2e/container"
+	"strake/internal/skiptest"
 )
 
 var (
@@ -34,6 +35,9 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	if err := enter(); err != nil {
 		fmt.Fprintf(os.Stderr, "\n*** SKIPPED: every test in containers: %v ***\n\n", err)
+		if *wanted && skiptest.Strict() {
+			os.Exit(1)
+		}
 		*wanted = false
 	}
 	code := m.Run()
@@ -68,7 +72,7 @@ func leave() {
 func images(t *testing.T) container.Images {
 	t.Helper()
 	if !*wanted {
-		t.Skip("no containers")
+		skiptest.RunBy(t, "e2e")
 	}
 	stage.once.Do(func() { stage.images, stage.err = stage.engine.Build(t.Context(), stage.dir) })
 	if stage.err != nil {

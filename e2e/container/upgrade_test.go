@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"strake/e2e/container"
+	"strake/internal/skiptest"
 )
 
 // TestRollingUpgradeAndBack takes a cell of the last release's build to this one's
@@ -20,7 +21,7 @@ func TestRollingUpgradeAndBack(t *testing.T) {
 	now := opts.Images
 	previous, commit, err := stage.engine.BuildPrevious(t.Context(), stage.dir)
 	if errors.Is(err, container.ErrNoPrevious) {
-		t.Skipf("*** SKIPPED: no build of the last release: %v ***", err)
+		skiptest.Missing(t, "no build of the last release: %v", err)
 	}
 	must(t, err)
 	opts.Images.Strake = previous.Strake

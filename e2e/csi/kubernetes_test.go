@@ -15,6 +15,7 @@ import (
 	"strake/ctl/bench/cluster"
 	"strake/internal/discovery/etcdtest"
 	"strake/internal/porttest"
+	"strake/internal/skiptest"
 )
 
 var withKubernetes = flag.Bool("kubernetes", false, "build and run kube-apiserver and the CSI sidecars")
@@ -128,7 +129,7 @@ func (s *apiServer) provision(claim string) (pv, volume string) {
 
 func TestKubernetesDrivesAClaimAndASnapshot(t *testing.T) {
 	if !*withKubernetes {
-		t.Skip("run it with `make test-kubernetes`")
+		skiptest.RunBy(t, "test-kubernetes")
 	}
 	_, err := exec.LookPath("kubectl")
 	check(t, err)

@@ -25,6 +25,7 @@ import (
 	"strake/client"
 	"strake/client/export/attach"
 	"strake/ctl/bench/cluster"
+	"strake/internal/skiptest"
 )
 
 var enabled = flag.Bool("csi", false, "run the tests that need root and loop devices")
@@ -61,8 +62,8 @@ func wantCode(t testing.TB, err error, code codes.Code, text string) {
 // skip skips a test that this machine can't run, except in CI.
 func skip(t testing.TB, err error) {
 	t.Helper()
-	if err != nil && os.Getenv("STRAKE_TEST_NO_SKIP") == "" {
-		t.Skipf("NOT CHECKED: %v", err)
+	if err != nil {
+		skiptest.Missing(t, "%v", err)
 	}
 	check(t, err)
 }
@@ -189,7 +190,7 @@ type node struct {
 func needDevices(t testing.TB) {
 	t.Helper()
 	if !*enabled {
-		t.Skip("run it with `make test-csi`")
+		skiptest.RunBy(t, "test-csi")
 	}
 	_, err := attach.Local(nil).Driver("loop")
 	skip(t, err)

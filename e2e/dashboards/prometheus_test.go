@@ -20,6 +20,7 @@ import (
 
 	"strake/ctl/bench/cluster"
 	"strake/internal/porttest"
+	"strake/internal/skiptest"
 )
 
 var (
@@ -43,10 +44,10 @@ var mayBeZero = []string{
 // the defaults, and one with native histograms, which drops the classic buckets.
 func TestEveryQueryHasData(t *testing.T) {
 	if !*wanted {
-		t.Skip("run it with make test-dashboards")
+		skiptest.RunBy(t, "test-dashboards")
 	}
-	if _, err := exec.LookPath("prometheus"); err != nil && os.Getenv("STRAKE_TEST_NO_SKIP") == "" {
-		t.Skip("prometheus is not installed (Debian package prometheus)")
+	if _, err := exec.LookPath("prometheus"); err != nil {
+		skiptest.Missing(t, "prometheus is not installed (Debian package prometheus)")
 	}
 	s := startSite(t)
 	servers := []*prometheus{startPrometheus(s, "default"), startPrometheus(s, "native", "--enable-feature=native-histograms")}

@@ -17,6 +17,7 @@ import (
 	"strake/client"
 	"strake/ctl/bench/cluster"
 	"strake/e2e/guest"
+	"strake/internal/skiptest"
 )
 
 var cache = flag.String("guest", "", "the directory that build.sh has filled; without it the tests are skipped")
@@ -65,7 +66,7 @@ func run(m *testing.M) (int, error) {
 func newCell(t *testing.T) *cluster.Cluster {
 	t.Helper()
 	if *cache == "" {
-		t.Skip("NOT CHECKED: this test boots a kernel in QEMU; run make test-kernel")
+		skiptest.RunBy(t, "test-kernel")
 	}
 	return cluster.New(t, cluster.Options{Binary: binary, AdvertiseHost: "localhost"})
 }

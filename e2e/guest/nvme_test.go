@@ -2,13 +2,13 @@ package guest_test
 
 import (
 	"testing"
+
+	"strake/internal/skiptest"
 )
 
 // TestNVMeGateway runs one gateway and its initiator on the same machine.
 func TestNVMeGateway(t *testing.T) {
-	if testing.Short() {
-		t.Skip("TestNVMeFailover covers the main path")
-	}
+	skiptest.Long(t, "TestNVMeFailover covers the main path")
 	cell := newCell(t)
 	m := boot(t, cell)
 	m.set("FIO_WRITES", fioWrites())

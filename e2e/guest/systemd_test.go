@@ -7,13 +7,13 @@ import (
 	"path/filepath"
 	"regexp"
 	"testing"
+
+	"strake/internal/skiptest"
 )
 
 // TestSystemd boots systemd with the shipped units and udev rules, and the manual's fstab line.
 func TestSystemd(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes minutes; run make test-kernel RUN=TestSystemd")
-	}
+	skiptest.Long(t, "it takes minutes; run make test-kernel RUN=TestSystemd")
 	cell := newCell(t)
 	m := boot(t, cell)
 	manual, err := os.ReadFile("../../docs/attach.md")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"strake/client"
+	"strake/internal/skiptest"
 )
 
 // TestASmallReadAllocatesNothing counts what a 4 KiB read allocates on its whole way:
@@ -12,7 +13,7 @@ import (
 // the servers do beside it, heartbeats and the like, is not in the least of many counts.
 func TestASmallReadAllocatesNothing(t *testing.T) {
 	if slow > 1 {
-		t.Skip("the race detector allocates")
+		skiptest.RunBy(t, "test") // the race detector allocates
 	}
 	c := Start(t, Options{Chunkds: 3, Client: client.Config{Meter: &client.Meter{}}})
 	cell, v := volume(t, c, mib, 2, 1)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/internal/skiptest"
 	"strake/internal/vfs/memfs"
 	"strake/proto/pb"
 )
@@ -267,9 +268,7 @@ func TestTooFewServersFreezeWritesUntilMoreCome(t *testing.T) {
 // server that failed for a while, and has narrow segments ahead then.
 func TestSegmentsNarrowAndWidenAgain(t *testing.T) {
 	bubble(t, func(t *testing.T) {
-		if testing.Short() {
-			t.Skip("waits until the writer trusts a server again")
-		}
+		skiptest.Long(t, "waits until the writer trusts a server again")
 		const step, size = 64 << 10, 64 * mib // the volume is written over and over
 		c := start(t, Options{Chunkds: 4, ShardLength: 4 << 20})
 		cell, v := volume(t, c, size, 2, 2)

@@ -14,6 +14,7 @@ import (
 
 	"strake/client"
 	"strake/internal/network/memnet"
+	"strake/internal/skiptest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -168,7 +169,5 @@ func within(t *testing.T, bound time.Duration, what string, f func()) {
 
 // long skips a test that takes its time.
 func long(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes its time")
-	}
+	skiptest.Long(t, "takes its time")
 }

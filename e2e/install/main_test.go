@@ -8,6 +8,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"strake/internal/skiptest"
 )
 
 var (
@@ -27,11 +29,11 @@ type user struct {
 func newUser(t *testing.T, tools ...string) *user {
 	t.Helper()
 	if !*enabled {
-		t.Skip("run by `make test-install`")
+		skiptest.RunBy(t, "test-install")
 	}
 	for _, tool := range append(tools, "git", "make") {
 		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("*** SKIPPED: installation is NOT CHECKED: %v ***", err)
+			skiptest.Missing(t, "%v", err)
 		}
 	}
 	u := &user{t: t, home: t.TempDir()}

@@ -8,6 +8,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"strake/internal/skiptest"
 )
 
 func TestPackagesAreReproducibleAndInstall(t *testing.T) {
@@ -37,7 +39,7 @@ func TestPackagesAreReproducibleAndInstall(t *testing.T) {
 	if os.Geteuid() != 0 {
 		u.sh(`dpkg-deb --extract dist/strake_*_$ARCH.deb root`)
 		u.useDeb()
-		t.Skip("*** SKIPPED: the .deb's scripts are NOT CHECKED: dpkg --install needs root ***")
+		skiptest.Missing(t, "the .deb's scripts cannot run: dpkg --install needs root")
 	}
 	// The empty root has no packages, so dependencies are not checked.
 	const dpkg = `dpkg --root="$HOME/root" --log=/dev/null --force-script-chrootless --force-depends `

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"strake/ctl/bench/cluster"
+	"strake/internal/skiptest"
 )
 
 // blockTimeout bounds one block of the document.
@@ -174,11 +175,9 @@ at=$shared/$self; mkfifo $at.command $at.exit
 
 // TestTheDocumentsOwnCommands types docs/quickstart.md on three machines.
 func TestTheDocumentsOwnCommands(t *testing.T) {
-	if testing.Short() {
-		t.Skip("a cell of three machines, for half a minute")
-	}
+	skiptest.Long(t, "a cell of three machines, for half a minute")
 	if err := able(); err != nil {
-		t.Skipf("*** SKIPPED: no machines can be made here: %v ***", err)
+		skiptest.Missing(t, "no machines can be made here: %v", err)
 	}
 	source := sourceFolder(t)
 	var machines []*machine
@@ -248,7 +247,7 @@ func sourceFolder(t *testing.T) string {
 // TestUnitsAreInOrder has systemd read the units, where it is there.
 func TestUnitsAreInOrder(t *testing.T) {
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
-		t.Skip("no systemd-analyze")
+		skiptest.Missing(t, "no systemd-analyze")
 	}
 	units, err := filepath.Glob("../../deploy/systemd/*.service")
 	if err != nil || len(units) != 4 {

@@ -17,13 +17,12 @@ import (
 	"strake/client/export/attach"
 	"strake/ctl/bench/cluster"
 	"strake/internal/porttest"
+	"strake/internal/skiptest"
 )
 
 // TestTheREADMEsCommands runs the README's shell blocks in order.
 func TestTheREADMEsCommands(t *testing.T) {
-	if testing.Short() {
-		t.Skip("starts a cell")
-	}
+	skiptest.Long(t, "starts a cell")
 	text, err := os.ReadFile("../../README.md")
 	check(t, err)
 	s := newSession(t)
@@ -128,10 +127,10 @@ func (s *session) startCell(t *testing.T, script string) {
 // mountVolume runs the block that attaches, formats and mounts the volume.
 func (s *session) mountVolume(t *testing.T, script string) {
 	if _, err := attach.Local(nil).Driver(""); err != nil {
-		t.Skipf("*** SKIPPED: the README's block that mounts a volume: %v ***", err)
+		skiptest.Missing(t, "the README's block that mounts a volume: %v", err)
 	}
 	if _, err := exec.LookPath("mkfs.ext4"); err != nil {
-		t.Skipf("*** SKIPPED: the README's block that mounts a volume: %v ***", err)
+		skiptest.Missing(t, "the README's block that mounts a volume: %v", err)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"strake/client/export/attach"
+	"strake/internal/skiptest"
 )
 
 var strake = flag.String("strake", "", "the strake binary; without it, the tests are skipped")
@@ -48,7 +49,10 @@ func TestMain(m *testing.M) {
 	}
 	if err := requirements(); err != nil {
 		fmt.Println("NOT CHECKED:", err)
-		os.Exit(min(1, len(os.Getenv("STRAKE_TEST_NO_SKIP"))))
+		if skiptest.Strict() {
+			os.Exit(1)
+		}
+		return
 	}
 	cmd := exec.Command("unshare", slices.Concat([]string{"--net", "--mount", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c", isolate, *strake}, os.Args)...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return foreign.MatchString(v) })

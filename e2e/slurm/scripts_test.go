@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strconv"
 	"testing"
+
+	"strake/internal/skiptest"
 )
 
 func (s *site) heterogeneous(t *testing.T) {
@@ -53,7 +55,7 @@ func (s *site) brokenNode(t *testing.T) {
 // From Slurm 24.11 on, most tasks of an array have no state directory when the hook runs.
 func TestThePathsHookCreatesItsDirectory(t *testing.T) {
 	if *strake == "" {
-		t.Skip("run it with `make test-slurm`")
+		skiptest.RunBy(t, "test-slurm")
 	}
 	file := t.TempDir() + "/it's/hash.6/job.6/path"
 	run(t, "lua5.1", "-e", fmt.Sprintf(`slurm = {SUCCESS = 0}; dofile("/etc/slurm/burst_buffer.lua"); assert(slurm_bb_paths("6", "", %q))`, file))

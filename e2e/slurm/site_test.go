@@ -14,6 +14,7 @@ import (
 	"strake/client"
 	"strake/client/export/attach"
 	"strake/ctl/bench/cluster"
+	"strake/internal/skiptest"
 )
 
 const (
@@ -75,7 +76,7 @@ type site struct {
 
 func newSite(t testing.TB) *site {
 	if *strake == "" {
-		t.Skip("run it with `make test-slurm`")
+		skiptest.RunBy(t, "test-slurm")
 	}
 	s := &site{nodes: map[string]*cluster.Process{}}
 	s.startCell(t)

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"strake/internal/skiptest"
 )
 
 func TestBBRIsReplacedAndNothingElse(t *testing.T) {
@@ -15,7 +17,7 @@ func TestBBRIsReplacedAndNothingElse(t *testing.T) {
 			}
 			defer unix.Close(fd)
 			if err := unix.SetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION, before); err != nil {
-				t.Skipf("this kernel does not offer it: %v", err)
+				skiptest.Unsupported(t, skiptest.Kernel, "this kernel does not offer it: %v", err)
 			}
 			avoidBBR(fd)
 			after, err := unix.GetsockoptString(fd, unix.IPPROTO_TCP, unix.TCP_CONGESTION)

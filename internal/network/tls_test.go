@@ -18,6 +18,7 @@ import (
 	"strake/internal/identity/identitytest"
 	"strake/internal/network"
 	"strake/internal/network/memnet"
+	"strake/internal/skiptest"
 )
 
 func must(t *testing.T, err error) {
@@ -170,7 +171,7 @@ func TestATokenPinsTheCA(t *testing.T) {
 
 func TestOpenSSLConnects(t *testing.T) {
 	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("openssl is not installed")
+		skiptest.Missing(t, "openssl is not installed")
 	}
 	cell := identitytest.New(t, nil)
 	addr, dir := serve(t, cell.Policy(identity.Chunk, "c"), "127.0.0.1:0", network.Private), cell.Dir(identity.Admin, "a")

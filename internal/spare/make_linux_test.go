@@ -7,11 +7,13 @@ import (
 	"strings"
 	"testing"
 	"unsafe"
+
+	"strake/internal/skiptest"
 )
 
 func TestLargeBuffersAskForHugePages(t *testing.T) {
 	if _, err := os.Stat("/sys/kernel/mm/transparent_hugepage"); err != nil {
-		t.Skip("the kernel has no transparent huge pages")
+		skiptest.Unsupported(t, skiptest.Kernel, "the kernel has no transparent huge pages")
 	}
 	b := Make(hugeFrom)
 	if len(b) != hugeFrom {

@@ -5,13 +5,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"testing"
+
+	"strake/internal/skiptest"
 )
 
 // TestCITellsAtItsEndWhatFailed: by name, with the lines that say why, in the two
 // shapes of go test's output, with -v and without.
 func TestCITellsAtItsEndWhatFailed(t *testing.T) {
 	if _, err := exec.LookPath("awk"); err != nil {
-		t.Skip("NOT CHECKED: no awk here")
+		skiptest.Missing(t, "no awk here")
 	}
 	tell := func(input string) string {
 		out, err := exec.Command("awk", "-f", filepath.Join("..", "..", ".ci", "failures.awk"), input).Output()

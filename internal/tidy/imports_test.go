@@ -77,7 +77,7 @@ func ruleImportsPointDown(t *tree) (bad []string) {
 			allowed = append(allowed, "e2e/inprocess") // examples, and tests of datasets, checkpoints and the agent, run against a real cell
 		}
 		if f.test {
-			allowed = append(allowed, "internal/identity/", "internal/network/memnet") // certificates and a network for tests
+			allowed = append(allowed, "internal/identity/", "internal/network/memnet", "internal/skiptest")
 		}
 		if f.test && f.dir == "ctl/internal/console" {
 			allowed = append(allowed, "e2e/inprocess") // its pages are tested against a real cell

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"strake/internal/skiptest"
 )
 
 // TestAPreciseClockNeverWakesEarly, and knows nothing of what it must not promise:
@@ -34,7 +36,7 @@ func TestSleepersHoldNoThreads(t *testing.T) {
 	threads := func() int {
 		list, err := os.ReadDir("/proc/self/task")
 		if err != nil {
-			t.Skip("no list of threads here")
+			skiptest.Missing(t, "no list of threads here")
 		}
 		return len(list)
 	}

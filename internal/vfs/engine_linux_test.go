@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"strake/internal/errs"
+	"strake/internal/skiptest"
 	"strake/internal/vfs"
 	"strake/internal/vfs/kio"
 	"strake/internal/vfs/memfs"
@@ -23,7 +24,7 @@ func eachEngine(t *testing.T, test func(t *testing.T, e *vfs.Engine)) {
 		t.Run(string(kind), func(t *testing.T) {
 			e, err := vfs.NewEngine(kind)
 			if err != nil {
-				t.Skip(err)
+				skiptest.Missing(t, "%v", err)
 			}
 			test(t, e)
 		})
@@ -149,7 +150,7 @@ func TestAutoFallsBackWhereAnEngineIsRefused(t *testing.T) {
 		refused, next vfs.EngineKind
 	}{{unix.SYS_IO_URING_SETUP, vfs.EngineUring, vfs.EngineAIO}, {unix.SYS_IO_SETUP, vfs.EngineAIO, vfs.EngineThreads}} {
 		if err := refuseOnThisThread(c.call); err != nil {
-			t.Skip("no seccomp:", err)
+			skiptest.Missing(t, "no seccomp: %v", err)
 		}
 		if _, err := vfs.NewEngine(c.refused); !errors.Is(err, errs.InvalidArgument) {
 			t.Errorf("forcing %s: got %v, want an error", c.refused, err)

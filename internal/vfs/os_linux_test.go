@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"strake/internal/skiptest"
 	"strake/internal/vfs"
 	"strake/internal/vfs/vfstest"
 )
@@ -29,7 +30,7 @@ func TestOSMeetsContractInMemory(t *testing.T) {
 	vfstest.Run(t, func(t *testing.T) vfs.FS {
 		dir, err := os.MkdirTemp("/dev/shm", "strake-")
 		if err != nil {
-			t.Skip("no file system in memory here")
+			skiptest.Missing(t, "no file system in memory here")
 		}
 		t.Cleanup(func() { os.RemoveAll(dir) })
 		fsys, err := vfs.NewOS(dir)
@@ -146,7 +147,7 @@ func TestADirectReadAsksTheDeviceForWhatIsCached(t *testing.T) {
 		return (after.Inblock - before.Inblock) * 512
 	}
 	if fromDevice(f.ReadAt) < int64(len(p)) {
-		t.Skip("this file system has no device whose reads are counted")
+		skiptest.Unsupported(t, skiptest.Disk, "this file system has no device whose reads are counted")
 	}
 	if n := fromDevice(f.ReadDirect); n < int64(len(p)) {
 		t.Errorf("%d of %d bytes came from the device", n, len(p))

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"strake/internal/skiptest"
 	"strake/internal/vfs"
 )
 
@@ -15,7 +16,7 @@ func TestSectorCoversThePhysicalSector(t *testing.T) {
 	out, err := exec.Command("sh", "-c", `lsblk -dno PHY-SEC "$(findmnt -vno SOURCE -T "$0")"`, dir).Output()
 	physical, _ := strconv.ParseInt(strings.TrimSpace(string(out)), 10, 64)
 	if physical <= 512 {
-		t.Skipf("NOT CHECKED: %s is not on a disk with large physical sectors (%v)", dir, err)
+		skiptest.Unsupported(t, skiptest.Disk, "%s is not on a disk with large physical sectors (%v)", dir, err)
 	}
 	f, err := openOS(t).Create("log")
 	if err != nil {

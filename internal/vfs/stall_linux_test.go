@@ -16,6 +16,7 @@ import (
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
 
+	"strake/internal/skiptest"
 	"strake/internal/vfs"
 )
 
@@ -46,7 +47,7 @@ func TestAStalledDriveDoesNotStopGarbageCollection(t *testing.T) {
 			defer in.Close()
 			out := bufio.NewScanner(pipe)
 			if !out.Scan() || out.Text() != "open" {
-				t.Skip("cannot read this way here:", out.Text())
+				skiptest.Missing(t, "cannot read this way here: %v", out.Text())
 			}
 			stalled, resume := drive.stall()
 			defer resume()
@@ -131,11 +132,11 @@ func (s *stallable) stall() (stalled chan struct{}, resume func()) {
 // mountStallable mounts ext4 with a fragmented file for each way of reading.
 func mountStallable(t *testing.T) (drive *stallable, dir string) {
 	if os.Geteuid() != 0 {
-		t.Skip("mounting needs root")
+		skiptest.Missing(t, "mounting needs root")
 	}
 	run := func(name string, args ...string) {
 		if out, err := exec.Command(name, args...).CombinedOutput(); err != nil {
-			t.Skipf("%s: %v: %s", name, err, out)
+			skiptest.Missing(t, "%s: %v: %s", name, err, out)
 		}
 	}
 	files, image, served, dir := t.TempDir(), filepath.Join(t.TempDir(), "image"), t.TempDir(), t.TempDir()
@@ -158,7 +159,7 @@ func mountStallable(t *testing.T) (drive *stallable, dir string) {
 		root.AddChild("image", root.NewPersistentInode(ctx, drive, fs.StableAttr{}), false)
 	}})
 	if err != nil {
-		t.Skip("no FUSE:", err)
+		skiptest.Missing(t, "no FUSE: %v", err)
 	}
 	t.Cleanup(func() {
 		if server.Unmount() != nil { // the loop device lets go of the image asynchronously

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"strake/internal/layout"
+	"strake/internal/skiptest"
 )
 
 // frozenVolume gives a cell with one volume of n segments, 256 MiB of data each,
@@ -25,9 +26,7 @@ func frozenVolume(t testing.TB, segments, snapshots int) *State {
 // allocate: the same for a volume of 1 GiB and of 1 TiB, with 10 snapshots and
 // with 10,000.
 func TestASnapshotIsOneEntryThatReadsNoSegment(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	skiptest.Long(t, "takes seconds")
 	allocated := func(segments, snapshots int) float64 {
 		s := frozenVolume(t, segments, snapshots)
 		id := CommandID(1 << 51)

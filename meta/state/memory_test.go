@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"strake/internal/layout"
+	"strake/internal/skiptest"
 )
 
 // bytesPerSegment is the budget: 1.5 GiB for 4 Mi segments.
@@ -82,9 +83,7 @@ func heap() uint64 {
 }
 
 func TestASegmentCostsLessMemoryThanItsBudget(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes seconds")
-	}
+	skiptest.Long(t, "takes seconds")
 	const n = 1 << 14
 	for _, servers := range []int{6, 1000} {
 		base := grow(t, servers, 64, 8)

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"strake/internal/layout"
+	"strake/internal/skiptest"
 )
 
 // onePiece is how long the fake disk is busy with cheapQuantum bytes.
@@ -62,8 +63,8 @@ func TestWidthFollowsTheDevice(t *testing.T) {
 		{"a slow disk", 8 * ms, 0, 1, 1, 3, 0.95},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if testing.Short() && c.channels > 1 {
-				t.Skip("a million requests")
+			if c.channels > 1 {
+				skiptest.Long(t, "a million requests")
 			}
 			l := &load{Key: flowOf(one, 1), bytes: 4096, depth: 256}
 			d := newDisk(t, Options{}, l)

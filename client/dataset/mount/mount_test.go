@@ -20,6 +20,7 @@ import (
 	"strake/client"
 	"strake/client/dataset"
 	"strake/e2e/inprocess"
+	"strake/internal/skiptest"
 )
 
 func must(t testing.TB, err error) {
@@ -67,11 +68,11 @@ func (s *source) ReadBatch(ctx context.Context, ranges []client.Range) error {
 func importTar(t testing.TB, chunkds int, write func(*tar.Writer)) (*dataset.Dataset, *source) {
 	fuse, err := os.OpenFile("/dev/fuse", os.O_RDWR, 0)
 	if err != nil {
-		t.Skip(err)
+		skiptest.Missing(t, "%v", err)
 	}
 	fuse.Close()
 	if _, err := exec.LookPath("fusermount3"); err != nil && os.Geteuid() != 0 {
-		t.Skip(err)
+		skiptest.Missing(t, "%v", err)
 	}
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
@@ -151,7 +152,7 @@ func TestMount(t *testing.T) {
 
 func TestAPageFaultFetchesLittle(t *testing.T) {
 	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip(err)
+		skiptest.Missing(t, "%v", err)
 	}
 	d, src := importTar(t, 2, func(w *tar.Writer) { addFile(w, "tokens", random(8<<20)) })
 	m := start(t, d)
@@ -282,7 +283,7 @@ func testCaching(t *testing.T, dir string, want []byte, src *source) {
 // A page fault on its own mount can deadlock a Go process, so another process maps the file.
 func testMmap(t *testing.T, dir string, want []byte) {
 	if _, err := exec.LookPath("python3"); err != nil {
-		t.Skip(err)
+		skiptest.Missing(t, "%v", err)
 	}
 	const script = `
 import mmap, sys

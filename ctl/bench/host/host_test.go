@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+
+	"strake/internal/skiptest"
 )
 
 // TestProcessTimeIsTheProcesss has a child use the processor and compares the
@@ -23,7 +25,7 @@ func TestProcessTimeIsTheProcesss(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := cmd.Start(); err != nil {
-		t.Skip(err)
+		skiptest.Missing(t, "%v", err)
 	}
 	_, readErr := out.Read(make([]byte, 1))
 	got, err := processTime(cmd.Process.Pid)

@@ -22,6 +22,7 @@ import (
 	"strake/client/agent"
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/devcell"
+	"strake/internal/skiptest"
 )
 
 // asProgram makes the test binary act as strake, for the commands that need a process.
@@ -155,7 +156,7 @@ func TestServeRecordsATrace(t *testing.T) {
 
 func TestAnotherUserNeedsPermission(t *testing.T) {
 	if os.Geteuid() != 0 {
-		t.Skip("NOT CHECKED: only root can run a process as another user")
+		skiptest.Missing(t, "only root can run a process as another user")
 	}
 	dir := startCell(t, nil)
 	must(t, os.Chmod(dir, 0o755))
@@ -169,7 +170,7 @@ func TestAnotherUserNeedsPermission(t *testing.T) {
 		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65534, Gid: 65534, Groups: []uint32{group}}}
 		out, err := cmd.CombinedOutput()
 		if cmd.ProcessState == nil {
-			t.Skipf("NOT CHECKED: cannot run a process as another user: %v", err)
+			skiptest.Missing(t, "cannot run a process as another user: %v", err)
 		}
 		if !strings.Contains(string(out), want) {
 			t.Errorf("in group %d: got %q, want %q", group, out, want)

@@ -22,6 +22,7 @@ import (
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/devcell"
 	"strake/ctl/internal/volumecmd"
+	"strake/internal/skiptest"
 )
 
 // asProgram makes the test binary act as strake.
@@ -196,7 +197,7 @@ func TestPipesToAndFromTarSucceed(t *testing.T) {
 
 func needFUSE(t *testing.T) {
 	if _, err := exec.LookPath("fusermount3"); err != nil || unix.Access("/dev/fuse", unix.W_OK) != nil {
-		t.Skip("it needs /dev/fuse and fusermount3")
+		skiptest.Missing(t, "it needs /dev/fuse and fusermount3")
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"strake/ctl/internal/iotrace"
+	"strake/internal/skiptest"
 )
 
 func analyze(r io.Reader) (*Profile, error) {
@@ -36,8 +37,8 @@ func must(t testing.TB, err error) {
 // fio runs fio in dir and returns its output.
 func fio(t *testing.T, dir string, args ...string) []byte {
 	t.Helper()
-	if _, err := exec.LookPath("fio"); err != nil && os.Getenv("STRAKE_TEST_NO_SKIP") == "" {
-		t.Skip("NOT CHECKED: fio is not installed")
+	if _, err := exec.LookPath("fio"); err != nil {
+		skiptest.Missing(t, "fio is not installed")
 	}
 	var stderr bytes.Buffer
 	cmd := exec.Command("fio", args...)

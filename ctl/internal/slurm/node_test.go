@@ -9,19 +9,21 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"strake/internal/skiptest"
 )
 
 func TestAJobDoesNotInheritWhatAnEarlierOneWithItsIDHasLeft(t *testing.T) {
 	jobs := &queue{jobs: map[JobID]Job{7: {ID: 7, State: running, UID: bob}}}
 	n := Node{Site: Site{Slurm: jobs, Logger: slog.New(slog.DiscardHandler)}, Dir: t.TempDir()}
 	if os.Getuid() != 0 {
-		t.Skip("unmounting needs root")
+		skiptest.Missing(t, "unmounting needs root")
 	}
 	if err := errors.Join(makeDirs(n.path(7)), writeLines(n.path(7, environmentFile), "export ", []string{"STRAKE_TENANT=vision"})); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := n.Prolog(t.Context(), 7); errors.Is(err, syscall.EPERM) {
-		t.Skip("unmounting needs CAP_SYS_ADMIN")
+		skiptest.Missing(t, "unmounting needs CAP_SYS_ADMIN")
 	} else if err != nil {
 		t.Fatal(err)
 	}
@@ -33,11 +35,11 @@ func TestAJobDoesNotInheritWhatAnEarlierOneWithItsIDHasLeft(t *testing.T) {
 // TestTheUserCannotChangeTheJobsDirectory checks I6.
 func TestTheUserCannotChangeTheJobsDirectory(t *testing.T) {
 	if os.Getuid() != 0 {
-		t.Skip("acting as other users needs root")
+		skiptest.Missing(t, "acting as other users needs root")
 	}
 	n, job := Node{Dir: t.TempDir()}, Job{ID: 7, UID: alice, GID: speechGroup}
 	if err := errors.Join(makeDirs(filepath.Dir(n.Dir), n.Dir, n.path(7)), n.makeDatasetDirs(job)); errors.Is(err, syscall.ENOTSUP) {
-		t.Skip(err)
+		skiptest.Missing(t, "%v", err)
 	} else if err != nil {
 		t.Fatal(err)
 	}

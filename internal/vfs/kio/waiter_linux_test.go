@@ -1,6 +1,10 @@
 package kio
 
-import "testing"
+import (
+	"testing"
+
+	"strake/internal/skiptest"
+)
 
 // The write that was woken to reap may be one that the kernel then refuses.
 func TestWhoeverLeavesWithoutAReaperWakesAnother(t *testing.T) {
@@ -8,7 +12,7 @@ func TestWhoeverLeavesWithoutAReaperWakesAnother(t *testing.T) {
 	a.once.Do(a.start)
 	refused, waiting := a.take(), a.take()
 	if waiting == nil {
-		t.Skip("the kernel has no queue for asynchronous writes")
+		skiptest.Missing(t, "the kernel has no queue for asynchronous writes")
 	}
 	a.put(refused)
 	if len(waiting.wake) == 0 {
