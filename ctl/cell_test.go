@@ -16,6 +16,7 @@ import (
 	"strake/client"
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/devcell"
+	"strake/internal/errs"
 )
 
 // devTest starts a cell in this process and gives its address.
@@ -106,7 +107,7 @@ func refusedAll(t *testing.T, cell string, cases []refusal) {
 			args[i] = strings.Trim(arg, "'")
 		}
 		out, bad, code := run(append([]string{"--cell", cell, "-o", "json"}, args...)...)
-		var f cli.JSONError
+		var f errs.JSON
 		if err := json.Unmarshal([]byte(bad), &f); err != nil || code != cli.ExitFailed || out != "" {
 			t.Errorf("%s: exit %d, stdout %q, stderr %q", c.args, code, out, bad)
 			continue

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/ctl/internal/activity"
 	"strake/ctl/internal/cli"
 	"strake/ctl/internal/qoscmd"
 )
@@ -48,7 +49,7 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 		t.Errorf("the new volume says that it is of class %s", v.Class)
 	}
 	// The chunk servers know the class once the objective is judged.
-	var kept []qoscmd.Attainment
+	var kept []activity.Attainment
 	deadline := time.Now().Add(30 * time.Second)
 	for len(kept) == 0 || kept[0].Judged5m == 0 {
 		if time.Now().After(deadline) {
@@ -88,7 +89,7 @@ func TestClassesAndReservationsByHand(t *testing.T) {
 	if len(e.Reasons) == 0 || e.Class.Class != "nightly" {
 		t.Errorf("%+v", e)
 	}
-	var r qoscmd.Rates
+	var r activity.Rates
 	asked(t, cell, &r, "top", "--interval", "200ms", "--rounds", "1")
 	if len(r.Servers) != 2 || len(r.Classes) == 0 {
 		t.Errorf("%+v", r)
@@ -158,7 +159,7 @@ func refusalsAreForPeople(t *testing.T, cell string) {
 // classesShowTheJob wants 4 KiB a second in nightly, and nothing in another class.
 func classesShowTheJob(t *testing.T, cell string) {
 	t.Helper()
-	var list []qoscmd.BookedClass
+	var list []activity.BookedClass
 	asked(t, cell, &list, "class", "ls")
 	for _, c := range list {
 		if want := map[string]int{"nightly": 1}[c.Name]; c.Jobs != want || c.ByJobs.Bytes != int64(want)*4096 {

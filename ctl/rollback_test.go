@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"strake/client"
-	"strake/ctl/internal/qoscmd"
+	"strake/ctl/internal/activity"
 )
 
 // TestAVolumeThatWasRolledBackIsOneUnderItsName: what it held lies under its former id,
@@ -24,7 +24,7 @@ func TestAVolumeThatWasRolledBackIsOneUnderItsName(t *testing.T) {
 			must(t, err)
 			must(t, vol.Close())
 		}
-		before, err := qoscmd.TakeSample(ctx, cell)
+		before, err := activity.TakeSample(ctx, cell)
 		must(t, err)
 		asked(t, address, new(any), "volume", "create", "v", "--size", "1MiB")
 		write()
@@ -32,7 +32,7 @@ func TestAVolumeThatWasRolledBackIsOneUnderItsName(t *testing.T) {
 		v, _, err := cell.RollbackVolume(ctx, "v@a", false)
 		must(t, err)
 		write()
-		now, err := qoscmd.TakeSample(ctx, cell)
+		now, err := activity.TakeSample(ctx, cell)
 		must(t, err)
 		if got := now.Since(before).Volumes; len(got) != 1 || got[0].Name != "v" || got[0].Volume != v.ID {
 			t.Errorf("top shows %+v, want volume %d (v) alone", got, v.ID)

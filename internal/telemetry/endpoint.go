@@ -95,3 +95,13 @@ func (e *Endpoint) Close() {
 	e.server.Close()
 	<-e.done
 }
+
+// ListenOnLoopback is Listen for commands that lack the flag which its refusal of
+// other addresses recommends.
+func ListenOnLoopback(ctx context.Context, address string, log *slog.Logger, roles ...prometheus.Collector) (*Endpoint, error) {
+	e, err := ListenAmongTenants(ctx, network.Policy{}, address, log, roles...)
+	if errs.KindOf(err) == errs.PermissionDenied {
+		err = errs.New(errs.PermissionDenied, "serve metrics at "+address, "this command listens on loopback only").WithHint("use --metrics 127.0.0.1:PORT")
+	}
+	return e, err
+}

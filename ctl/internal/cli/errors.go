@@ -41,15 +41,6 @@ func (a *App) isUsage(err error) bool {
 	return errors.As(err, &u) || !a.began && !errors.As(err, &typed)
 }
 
-// JSONError is an error as -o json prints it.
-type JSONError struct {
-	Error struct {
-		Kind    string `json:"kind"`
-		Message string `json:"message"`
-		Hint    string `json:"hint"`
-	} `json:"error"`
-}
-
 // asUsage gives wrong usage its kind, and a hint when it has none.
 func asUsage(err error, command string) error {
 	hint := errs.HintOf(err)
@@ -82,7 +73,7 @@ func (a *App) Waiting(w client.Waiting) {
 func (a *App) PrintError(err error, asJSON bool) {
 	kind, message, hint := errs.KindOf(err), HideTokens(err.Error()), HideTokens(errs.HintOf(err))
 	if asJSON {
-		var f JSONError
+		var f errs.JSON
 		f.Error.Kind, f.Error.Message, f.Error.Hint = kind.String(), message, hint
 		_ = json.NewEncoder(a.Err).Encode(f)
 		return

@@ -1,16 +1,10 @@
 package cli
 
 import (
-	"context"
-	"log/slog"
-
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 
 	"strake/client"
 	"strake/client/metrics"
-	"strake/internal/errs"
-	"strake/internal/network"
 	"strake/internal/telemetry"
 )
 
@@ -27,7 +21,7 @@ func (a *App) WithMetrics(c *cobra.Command) *cobra.Command {
 			return run(cmd, args)
 		}
 		a.meter = &client.Meter{}
-		e, err := ListenOnLoopback(cmd.Context(), *address, a.Logger(), metrics.NewCollector(a.meter))
+		e, err := telemetry.ListenOnLoopback(cmd.Context(), *address, a.Logger(), metrics.NewCollector(a.meter))
 		if err != nil {
 			return err
 		}
@@ -36,14 +30,4 @@ func (a *App) WithMetrics(c *cobra.Command) *cobra.Command {
 		return run(cmd, args)
 	}
 	return c
-}
-
-// ListenOnLoopback is telemetry.Listen for verbs that lack the flag which its refusal of
-// other addresses recommends.
-func ListenOnLoopback(ctx context.Context, address string, log *slog.Logger, roles ...prometheus.Collector) (*telemetry.Endpoint, error) {
-	e, err := telemetry.ListenAmongTenants(ctx, network.Policy{}, address, log, roles...)
-	if errs.KindOf(err) == errs.PermissionDenied {
-		err = errs.New(errs.PermissionDenied, "serve metrics at "+address, "this command listens on loopback only").WithHint("use --metrics 127.0.0.1:PORT")
-	}
-	return e, err
 }

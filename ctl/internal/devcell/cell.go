@@ -17,7 +17,6 @@ import (
 	"strake/client"
 	"strake/client/agent"
 	"strake/client/archive/jobs"
-	"strake/ctl/internal/cli"
 	"strake/internal/errs"
 	"strake/internal/network"
 	"strake/internal/telemetry"
@@ -172,6 +171,6 @@ func (d *Cell) serveMetrics(ctx context.Context, address string, log *slog.Logge
 	if d.agent != nil {
 		roles = append(roles, d.agent.Collectors()...)
 	}
-	d.Metrics, err = cli.ListenOnLoopback(ctx, address, log, roles...)
+	d.Metrics, err = telemetry.ListenOnLoopback(ctx, address, log, roles...)
 	return err
 }

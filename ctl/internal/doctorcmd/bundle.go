@@ -182,7 +182,7 @@ func (a *app) commandItem(cmd *cobra.Command, dir, line string) support.Item {
 		if a.Program.Main(args, &out, &bad) == 0 || out.Len() > 0 { // status exits with the cell's health
 			return out.Bytes(), nil
 		}
-		var failure cli.JSONError
+		var failure errs.JSON
 		lines := strings.Split(strings.TrimSpace(bad.String()), "\n")
 		if json.Unmarshal([]byte(lines[len(lines)-1]), &failure) != nil {
 			failure.Error.Message = bad.String()

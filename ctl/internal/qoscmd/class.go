@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"strake/client"
+	"strake/ctl/internal/activity"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
 	"strake/internal/layout"
@@ -34,9 +35,9 @@ func (a *app) classList() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				var shown []BookedClass
+				var shown []activity.BookedClass
 				for _, c := range list {
-					shown = append(shown, booked(c, jobs))
+					shown = append(shown, activity.Booked(c, jobs))
 				}
 				return a.Print(cli.OrEmpty(shown), func(w io.Writer) { classTable(w, shown) })
 			})
@@ -44,27 +45,7 @@ func (a *app) classList() *cobra.Command {
 	}
 }
 
-// BookedClass is a class with what jobs of all tenants reserved in it, which comes on
-// top of its own reservation.
-type BookedClass struct {
-	client.Class
-	Jobs   int         `json:"jobs"`
-	ByJobs client.Rate `json:"reserved_by_jobs"`
-}
-
-func booked(c client.Class, jobs []client.Reservation) BookedClass {
-	b := BookedClass{Class: c}
-	for _, r := range jobs {
-		if r.Class == c.Name {
-			b.Jobs++
-			b.ByJobs.Bytes += r.Rate.Bytes
-			b.ByJobs.Ops += r.Rate.Ops
-		}
-	}
-	return b
-}
-
-func classTable(w io.Writer, list []BookedClass) {
+func classTable(w io.Writer, list []activity.BookedClass) {
 	var rows [][]string
 	for _, c := range list {
 		rows = append(rows, []string{c.Name, strconv.FormatInt(c.Weight, 10), RateText(c.Reservation), strconv.Itoa(c.Jobs), RateText(c.ByJobs),
@@ -121,7 +102,7 @@ func (a *app) classShow() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				b := booked(c, jobs)
+				b := activity.Booked(c, jobs)
 				return a.Print(b, func(w io.Writer) { classText(w, c, [2]string{"reserved by jobs", RateText(b.ByJobs)}) })
 			})
 		},

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"strake/client"
+	"strake/ctl/internal/activity"
 	"strake/ctl/internal/cli"
 	"strake/internal/errs"
 )
@@ -25,8 +26,8 @@ type reason struct {
 
 // Explanation says where a class's time goes.
 type Explanation struct {
-	Class   classRate `json:"class"`
-	Reasons []reason  `json:"reasons"` // the worst first
+	Class   activity.ClassRate `json:"class"`
+	Reasons []reason           `json:"reasons"` // the worst first
 }
 
 func (a *app) explainClass() *cobra.Command {
@@ -43,7 +44,7 @@ func (a *app) explainClass() *cobra.Command {
 				if err != nil {
 					return err
 				}
-				before, err := TakeSample(ctx, cell)
+				before, err := activity.TakeSample(ctx, cell)
 				if err != nil {
 					return err
 				}
@@ -52,7 +53,7 @@ func (a *app) explainClass() *cobra.Command {
 					return errs.As(ctx.Err(), errs.KindOf(ctx.Err()), "explain class %s", args[0])
 				case <-time.After(window):
 				}
-				now, err := TakeSample(ctx, cell)
+				now, err := activity.TakeSample(ctx, cell)
 				if err != nil {
 					return err
 				}
@@ -80,8 +81,8 @@ const (
 )
 
 // explain finds what takes a class's time.
-func explain(class client.Class, r *Rates) Explanation {
-	e := Explanation{Class: classRate{Class: class.Name, Number: class.Number}, Reasons: []reason{}}
+func explain(class client.Class, r *activity.Rates) Explanation {
+	e := Explanation{Class: activity.ClassRate{Class: class.Name, Number: class.Number}, Reasons: []reason{}}
 	for _, c := range r.Classes {
 		if c.Number == class.Number {
 			e.Class = c
@@ -111,7 +112,7 @@ func explain(class client.Class, r *Rates) Explanation {
 		add(1e5, "refused", "", "%.1f requests per second were rejected: deadline exceeded or queue full", c.Refused)
 	}
 	if r.Calibrating > busyPart {
-		add(c.QueueP99, "device", "", "%s", r.calibratingText())
+		add(c.QueueP99, "device", "", "%s", calibratingText(r))
 	}
 	e.slowDevices(class.Number, r)
 	e.servers(r)
@@ -167,7 +168,7 @@ func (e *Explanation) leases(volumes []client.Explanation) {
 }
 
 // others is the part of the devices' time that other classes and measurements take.
-func others(number uint32, r *Rates) (sum float64) {
+func others(number uint32, r *activity.Rates) (sum float64) {
 	for _, c := range r.Classes {
 		if c.Number != number {
 			sum += c.DeviceTime
@@ -177,9 +178,9 @@ func others(number uint32, r *Rates) (sum float64) {
 }
 
 // slowDevices names devices that are much slower than the median.
-func (e *Explanation) slowDevices(number uint32, r *Rates) {
+func (e *Explanation) slowDevices(number uint32, r *activity.Rates) {
 	var times []float64
-	for _, d := range r.perDevice {
+	for _, d := range r.PerDevice {
 		if d.Number == number && d.Ops > 0 {
 			times = append(times, d.ServiceP50)
 		}
@@ -189,7 +190,7 @@ func (e *Explanation) slowDevices(number uint32, r *Rates) {
 	}
 	slices.Sort(times)
 	median := times[len(times)/2]
-	for _, d := range r.perDevice {
+	for _, d := range r.PerDevice {
 		if d.Number == number && d.Ops > 0 && d.ServiceP50 > slowDevice*median {
 			e.Reasons = append(e.Reasons, reason{"device", fmt.Sprintf("server %d, device %d", d.Server, d.Device),
 				fmt.Sprintf("it takes %.0f us for requests that take the median device %.0f us", d.ServiceP50, median), d.ServiceP50})
@@ -198,7 +199,7 @@ func (e *Explanation) slowDevices(number uint32, r *Rates) {
 }
 
 // servers names servers that are down, pause, answer late or use up their link.
-func (e *Explanation) servers(r *Rates) {
+func (e *Explanation) servers(r *activity.Rates) {
 	for _, s := range r.Servers {
 		where := fmt.Sprintf("server %d", s.Server)
 		add := func(rank float64, what, format string, args ...any) {
@@ -214,7 +215,7 @@ func (e *Explanation) servers(r *Rates) {
 		if s.GC > busyPart {
 			add(1e6*s.GC, "collector", "its garbage collector paused it %.1f%% of the time", 100*s.GC)
 		}
-		if s.RoundTrip > micro(slowReply) {
+		if s.RoundTrip > float64(slowReply.Microseconds()) {
 			add(s.RoundTrip, "network", "its round-trip time is %.0f us", s.RoundTrip)
 		}
 		if s.Link > 0 && s.Network > busyLink*float64(s.Link) {

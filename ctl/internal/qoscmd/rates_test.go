@@ -10,11 +10,12 @@ import (
 	"time"
 
 	"strake/client"
+	"strake/ctl/internal/activity"
 )
 
 // twoLooks are two seconds apart: inference waits on a device that training uses,
 // one server is gone, one device is slow.
-func twoLooks() (before, now *Sample) {
+func twoLooks() (before, now *activity.Sample) {
 	ends := []time.Duration{time.Microsecond, time.Millisecond, 10 * time.Millisecond, 100 * time.Millisecond}
 	at := time.Unix(1000, 0)
 	figures := func(id uint64, ops uint64, slow int) client.ServerFigures {
@@ -30,11 +31,11 @@ func twoLooks() (before, now *Sample) {
 			Volumes: []client.VolumeFigures{{Volume: 7, Reads: ops, ReadBytes: ops * 4096, Times: service}},
 			SLOs:    []client.SLOFigures{{Class: 1, Judged5m: 100, Late5m: 5, Judged1h: 1000, Late1h: 9}}}
 	}
-	classes := map[uint32]BookedClass{1: {Class: client.Class{Name: "inference"}}, 2: {Class: client.Class{Name: "training"}}}
+	classes := map[uint32]activity.BookedClass{1: {Class: client.Class{Name: "inference"}}, 2: {Class: client.Class{Name: "training"}}}
 	volumes := map[uint64]string{7: "models"}
 	gone := client.ServerFigures{Server: client.ServerInfo{ID: 4, State: "down"}, Err: errors.New("connection refused")}
-	before = &Sample{at: at, classes: classes, volumes: volumes, servers: []client.ServerFigures{figures(1, 100, 1), figures(2, 0, 1), figures(3, 0, 2), gone}}
-	now = &Sample{at: at.Add(2 * time.Second), classes: classes, volumes: volumes, servers: []client.ServerFigures{figures(1, 300, 1), figures(2, 200, 1), figures(3, 200, 2), gone}}
+	before = &activity.Sample{At: at, Classes: classes, Volumes: volumes, Servers: []client.ServerFigures{figures(1, 100, 1), figures(2, 0, 1), figures(3, 0, 2), gone}}
+	now = &activity.Sample{At: at.Add(2 * time.Second), Classes: classes, Volumes: volumes, Servers: []client.ServerFigures{figures(1, 300, 1), figures(2, 200, 1), figures(3, 200, 2), gone}}
 	return before, now
 }
 
@@ -54,13 +55,13 @@ func TestRatesAreWhatCameBetweenTwoLooks(t *testing.T) {
 		t.Errorf("volumes: %+v", r.Volumes)
 	}
 	// A server that started again counts from 0.
-	before.at, now.at = now.at, before.at
+	before.At, now.At = now.At, before.At
 	back := before.Since(now)
 	if back.Servers[0].Ops != 100 {
 		t.Errorf("after a restart: %g ops/s", back.Servers[0].Ops)
 	}
 	var text bytes.Buffer
-	r.text(&text)
+	ratesTables(&text, r)
 	for _, want := range []string{"inference", "models", "connection refused"} {
 		if !strings.Contains(text.String(), want) {
 			t.Errorf("the view lacks %q:\n%s", want, text.String())
@@ -82,19 +83,19 @@ func TestPartsOfTimeAreOfAllDevices(t *testing.T) {
 			Classes: []client.ClassFigures{one(1, 2), one(7, 2), measurement}}}
 	}
 	at := time.Unix(1000, 0)
-	before, now := &Sample{at: at, servers: figures(0)}, &Sample{at: at.Add(2 * time.Second), servers: figures(2)}
+	before, now := &activity.Sample{At: at, Servers: figures(0)}, &activity.Sample{At: at.Add(2 * time.Second), Servers: figures(2)}
 	r := now.Since(before)
-	if len(r.Classes) != 1 || len(r.perDevice) != 1 || r.Servers[0].Ops != 3 {
+	if len(r.Classes) != 1 || len(r.PerDevice) != 1 || r.Servers[0].Ops != 3 {
 		t.Fatalf("%+v", r)
 	}
 	var text bytes.Buffer
-	if r.text(&text); !strings.Contains(text.String(), "calibrated, which takes 20%") {
+	if ratesTables(&text, r); !strings.Contains(text.String(), "calibrated, which takes 20%") {
 		t.Errorf("nothing of the measurement in\n%s", &text)
 	}
 	if c := r.Classes[0]; c.DeviceTime < 0.399 || c.DeviceTime > 0.401 || c.Throttled < 0.099 || c.Throttled > 0.101 {
 		t.Errorf("two tenants that use 0.4 of one device of two each take %g of them and are throttled %g of the time", c.DeviceTime, c.Throttled)
 	}
-	if d := r.perDevice[0]; d.DeviceTime < 0.799 || d.DeviceTime > 0.801 || d.Ops != 2 {
+	if d := r.PerDevice[0]; d.DeviceTime < 0.799 || d.DeviceTime > 0.801 || d.Ops != 2 {
 		t.Errorf("of that device they take %g, with %g operations a second", d.DeviceTime, d.Ops)
 	}
 	e := explain(client.Class{Name: "training", Number: 2}, r)
@@ -157,7 +158,7 @@ func TestAnExplanationNamesLeasesAndWhomWritersWaitFor(t *testing.T) {
 
 func TestBurnIsLateOverAllowed(t *testing.T) {
 	_, now := twoLooks()
-	list := attainments([]client.Class{{Name: "inference", Number: 1, SLO: time.Millisecond}, {Name: "training", Number: 2}, {Name: "checkpoint", Number: 3, SLO: time.Second}}, now.servers)
+	list := activity.Attainments([]client.Class{{Name: "inference", Number: 1, SLO: time.Millisecond}, {Name: "training", Number: 2}, {Name: "checkpoint", Number: 3, SLO: time.Second}}, now.Servers)
 	if len(list) != 2 || list[0].Judged5m != 300 || list[0].Burn5m < 4.99 || list[0].Burn5m > 5.01 || !list[0].Met || list[1].Kept1h != 1 {
 		t.Errorf("%+v", list)
 	}
@@ -170,8 +171,8 @@ func TestBurnIsLateOverAllowed(t *testing.T) {
 
 func TestAServerThatAnswersAgainDidNotDoItsLifesWorkInOneLook(t *testing.T) {
 	before, now := twoLooks()
-	before.servers[0] = client.ServerFigures{Server: before.servers[0].Server, Err: errors.New("too late")}
-	now.servers[0].NetworkIn = 1 << 40
+	before.Servers[0] = client.ServerFigures{Server: before.Servers[0].Server, Err: errors.New("too late")}
+	now.Servers[0].NetworkIn = 1 << 40
 	if s := now.Since(before).Servers[0]; s.Ops != 0 || s.Network != 0 {
 		t.Errorf("%+v", s)
 	}
@@ -180,7 +181,7 @@ func TestAServerThatAnswersAgainDidNotDoItsLifesWorkInOneLook(t *testing.T) {
 func TestAnAttainmentNamesTheServersThatItLacks(t *testing.T) {
 	_, now := twoLooks()
 	var text bytes.Buffer
-	sloTable(&text, attainments([]client.Class{{Number: 1, SLO: time.Second}}, now.servers))
+	sloTable(&text, activity.Attainments([]client.Class{{Number: 1, SLO: time.Second}}, now.Servers))
 	if !strings.Contains(text.String(), "servers [4] did not answer") {
 		t.Error(&text)
 	}
@@ -188,9 +189,9 @@ func TestAnAttainmentNamesTheServersThatItLacks(t *testing.T) {
 
 func TestClassesHaveNoMoreThanThereIs(t *testing.T) {
 	before, now := twoLooks()
-	now.at = before.at.Add(100 * time.Millisecond) // costs are 18 times that
-	now.servers[0].Classes[1].Reservation.Bytes = 900
-	now.classes[2] = booked(client.Class{Name: "training", Reservation: client.Rate{Bytes: 100}}, []client.Reservation{{Class: "training", Rate: client.Rate{Bytes: 20}}})
+	now.At = before.At.Add(100 * time.Millisecond) // costs are 18 times that
+	now.Servers[0].Classes[1].Reservation.Bytes = 900
+	now.Classes[2] = activity.Booked(client.Class{Name: "training", Reservation: client.Rate{Bytes: 100}}, []client.Reservation{{Class: "training", Rate: client.Rate{Bytes: 20}}})
 	r := now.Since(before)
 	inference, training := r.Classes[0], r.Classes[1]
 	if got, want := fmt.Sprintf("%.2f %.2f %.2f", inference.DeviceTime, training.DeviceTime, training.Throttled), "0.11 0.89 1.00"; got != want {
@@ -203,7 +204,7 @@ func TestClassesHaveNoMoreThanThereIs(t *testing.T) {
 
 func TestATimeWithoutRequestsShowsNoAttainment(t *testing.T) {
 	var text bytes.Buffer
-	sloTable(&text, []Attainment{{Kept5m: 1, Kept1h: 1}, {Kept5m: 1, Judged1h: 2, Kept1h: 0.5}})
+	sloTable(&text, []activity.Attainment{{Kept5m: 1, Kept1h: 1}, {Kept5m: 1, Judged1h: 2, Kept1h: 0.5}})
 	if got := text.String(); strings.Count(got, "%") != 1 || !strings.Contains(got, "50.000%") {
 		t.Errorf("want one figure, the second class's hour:\n%s", got)
 	}

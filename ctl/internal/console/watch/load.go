@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/client"
-	"strake/ctl/internal/qoscmd"
+	"strake/ctl/internal/activity"
 )
 
 // HistorySpan is how far back Load.History goes.
@@ -16,7 +16,7 @@ type Load struct {
 	History    []Point // oldest first; the last one is the present
 	Servers    map[uint64]Traffic
 	Volumes    map[uint64]Traffic // only those that had requests
-	Objectives []qoscmd.Attainment
+	Objectives []activity.Attainment
 	Silent     int // servers that did not answer, and are not counted
 }
 
@@ -61,18 +61,18 @@ func (p Point) Total() (t Traffic) {
 // sampler turns successive samples into loads.
 type sampler struct {
 	cell    *client.Cell
-	before  *qoscmd.Sample // nil at first, and after an error
-	history []Point        // only appended to, because published loads share it
+	before  *activity.Sample // nil at first, and after an error
+	history []Point          // only appended to, because published loads share it
 }
 
 func (s *sampler) next(ctx context.Context) (Load, error) {
 	before := s.before
 	s.before = nil
-	now, err := qoscmd.TakeSample(ctx, s.cell)
+	now, err := activity.TakeSample(ctx, s.cell)
 	if err != nil {
 		return Load{}, err
 	}
-	silent, err := countSilent(now.Servers())
+	silent, err := countSilent(now.Servers)
 	if err != nil {
 		return Load{}, err
 	}
@@ -103,7 +103,7 @@ func countSilent(servers []client.ServerFigures) (n int, _ error) {
 	return n, nil
 }
 
-func classLoads(r *qoscmd.Rates) (list []ClassLoad) {
+func classLoads(r *activity.Rates) (list []ClassLoad) {
 	micros := func(us float64) time.Duration { return time.Duration(us * float64(time.Microsecond)) }
 	for _, c := range r.Classes {
 		list = append(list, ClassLoad{Name: c.Class, Number: c.Number, Traffic: Traffic{c.ReadBytes, c.WroteBytes, c.Ops},
@@ -112,7 +112,7 @@ func classLoads(r *qoscmd.Rates) (list []ClassLoad) {
 	return list
 }
 
-func traffic(r *qoscmd.Rates) (servers, volumes map[uint64]Traffic) {
+func traffic(r *activity.Rates) (servers, volumes map[uint64]Traffic) {
 	servers, volumes = map[uint64]Traffic{}, map[uint64]Traffic{}
 	for _, s := range r.Servers {
 		servers[s.Server] = Traffic{s.ReadMiB, s.WriteMiB, s.Ops} // both are in bytes

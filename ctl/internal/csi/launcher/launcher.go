@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/pflag"
 
 	"strake/client/export/attach"
-	"strake/ctl/internal/cli"
 	"strake/internal/errs"
 )
 
@@ -120,7 +119,7 @@ func (l Local) run(ctx context.Context, verb string, args ...string) error {
 		return nil
 	}
 	for line := range bytes.Lines(stderr.Bytes()) {
-		var reported cli.JSONError
+		var reported errs.JSON
 		if json.Unmarshal(line, &reported) == nil && reported.Error.Message != "" {
 			return errorOf(reported)
 		}
@@ -128,7 +127,7 @@ func (l Local) run(ctx context.Context, verb string, args ...string) error {
 	return errs.New(errs.Unavailable, "run strake "+verb, "%v: %s", err, bytes.TrimSpace(stderr.Bytes()))
 }
 
-func errorOf(reported cli.JSONError) error {
+func errorOf(reported errs.JSON) error {
 	err := &errs.Error{Kind: errs.Unavailable, Message: reported.Error.Message, Hint: reported.Error.Hint}
 	for kind := errs.InvalidArgument; kind <= errs.OutOfRange; kind++ {
 		if kind.String() == reported.Error.Kind {

@@ -7,11 +7,10 @@ import (
 	"net"
 	"sync"
 
-	"strake/ctl/internal/cli"
 	"strake/internal/errs"
 )
 
-// A connection carries one Request and one cli.JSONError, which is empty on success. A client
+// A connection carries one Request and one errs.JSON, which is empty on success. A client
 // that closes its end cancels the request.
 
 // maxMessage bounds a request or a reply, in bytes.
@@ -28,7 +27,7 @@ func (path Remote) Launch(ctx context.Context, r Request) error {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	var reply cli.JSONError
+	var reply errs.JSON
 	if err = json.NewEncoder(conn).Encode(r); err == nil {
 		err = json.NewDecoder(io.LimitReader(conn, maxMessage)).Decode(&reply)
 	}
@@ -68,7 +67,7 @@ func answer(ctx context.Context, conn net.Conn, l Launcher) {
 		io.Copy(io.Discard, conn)
 		cancel()
 	}()
-	var reply cli.JSONError
+	var reply errs.JSON
 	if err := l.Launch(ctx, r); err != nil {
 		reply.Error.Kind, reply.Error.Message, reply.Error.Hint = errs.KindOf(err).String(), err.Error(), errs.HintOf(err)
 	}

@@ -1,19 +1,17 @@
-package qoscmd
+package activity
 
 import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"strake/client"
-	"strake/ctl/internal/cli"
 )
 
-// classRate is what a class got between two looks, on every device or on one.
-type classRate struct {
+// ClassRate is what a class got between two samples, on every device or on one.
+type ClassRate struct {
 	Class       string  `json:"class"`
 	Number      uint32  `json:"number"`
 	Server      uint64  `json:"server,omitempty"`
@@ -40,8 +38,8 @@ type classRate struct {
 	gateTime       float64 // us a second
 }
 
-// serverRate is what a server did between two looks.
-type serverRate struct {
+// ServerRate is what a server did between two samples.
+type ServerRate struct {
 	Server    uint64  `json:"server"`
 	State     string  `json:"state"`
 	ReadMiB   float64 `json:"read_bytes_per_s"`
@@ -57,8 +55,8 @@ type serverRate struct {
 	Error     string  `json:"error,omitempty"`
 }
 
-// volumeRate is what a volume got between two looks.
-type volumeRate struct {
+// VolumeRate is what a volume got between two samples.
+type VolumeRate struct {
 	Volume     uint64  `json:"volume"`
 	Name       string  `json:"name,omitempty"`
 	ReadBytes  float64 `json:"read_bytes_per_s"`
@@ -71,31 +69,31 @@ type volumeRate struct {
 	times []uint64
 }
 
-// Rates is everything between two looks.
+// Rates is everything between two samples.
 type Rates struct {
 	Seconds float64      `json:"seconds"`
-	Classes []classRate  `json:"classes"`
-	Servers []serverRate `json:"servers"`
-	Volumes []volumeRate `json:"volumes"`
+	Classes []ClassRate  `json:"classes"`
+	Servers []ServerRate `json:"servers"`
+	Volumes []VolumeRate `json:"volumes"`
 	// Calibrating is the part of all devices' time in which they were measured. That
 	// counts for their servers, and for no class.
 	Calibrating float64 `json:"calibrating"`
 
-	perDevice []classRate
+	PerDevice []ClassRate `json:"-"`
 }
 
 // Sample is what all servers said at one time.
 type Sample struct {
-	at      time.Time
-	servers []client.ServerFigures
-	classes map[uint32]BookedClass
-	volumes map[uint64]string
+	At      time.Time
+	Servers []client.ServerFigures
+	Classes map[uint32]BookedClass
+	Volumes map[uint64]string
 	heirs   map[uint64]uint64 // a volume's id, by those that it had before rollbacks
 }
 
 // TakeSample asks the cell for everything that rates are made of.
 func TakeSample(ctx context.Context, cell *client.Cell) (*Sample, error) {
-	l := &Sample{classes: map[uint32]BookedClass{}, volumes: map[uint64]string{}, heirs: map[uint64]uint64{}}
+	l := &Sample{Classes: map[uint32]BookedClass{}, Volumes: map[uint64]string{}, heirs: map[uint64]uint64{}}
 	classes, err := cell.Classes(ctx)
 	if err != nil {
 		return nil, err
@@ -105,35 +103,35 @@ func TakeSample(ctx context.Context, cell *client.Cell) (*Sample, error) {
 		return nil, err
 	}
 	for _, c := range classes {
-		l.classes[c.Number] = booked(c, jobs)
+		l.Classes[c.Number] = Booked(c, jobs)
 	}
 	volumes, err := cell.Volumes(ctx, "", false)
 	if err != nil {
 		return nil, err
 	}
 	for _, v := range volumes {
-		l.volumes[v.ID] = v.Name
+		l.Volumes[v.ID] = v.Name
 		for _, id := range v.FormerIDs {
 			l.heirs[id] = v.ID
 		}
 	}
-	l.servers, err = cell.Figures(ctx)
-	l.at = time.Now()
+	l.Servers, err = cell.Figures(ctx)
+	l.At = time.Now()
 	return l, err
 }
 
-// Since compares a look with one before. Counters that went back, of a server that
+// Since compares a sample with an earlier one. Counters that went back, of a server that
 // started again, count from 0. One that gave none before has no rates yet.
 func (l *Sample) Since(before *Sample) *Rates {
-	r := &Rates{Seconds: max(l.at.Sub(before.at).Seconds(), 1e-3)}
-	classes, volumes, devices := map[uint32]*classRate{}, map[uint64]*volumeRate{}, 0
-	for i := range l.servers {
-		now := &l.servers[i]
+	r := &Rates{Seconds: max(l.At.Sub(before.At).Seconds(), 1e-3)}
+	classes, volumes, devices := map[uint32]*ClassRate{}, map[uint64]*VolumeRate{}, 0
+	for i := range l.Servers {
+		now := &l.Servers[i]
 		was := now
-		if k := slices.IndexFunc(before.servers, func(s client.ServerFigures) bool { return s.Server.ID == now.Server.ID }); k >= 0 && before.servers[k].Err == nil {
-			was = &before.servers[k]
+		if k := slices.IndexFunc(before.Servers, func(s client.ServerFigures) bool { return s.Server.ID == now.Server.ID }); k >= 0 && before.Servers[k].Err == nil {
+			was = &before.Servers[k]
 		}
-		s := serverRate{Server: now.Server.ID, State: now.Server.State, RoundTrip: micro(now.RoundTrip), Link: now.Link}
+		s := ServerRate{Server: now.Server.ID, State: now.Server.State, RoundTrip: micro(now.RoundTrip), Link: now.Link}
 		if now.Err != nil {
 			s.Error = now.Err.Error()
 		}
@@ -150,11 +148,11 @@ func (l *Sample) Since(before *Sample) *Rates {
 				continue
 			}
 			if classes[one.Number] == nil {
-				classes[one.Number] = &classRate{Class: one.Class, Number: one.Number}
+				classes[one.Number] = &ClassRate{Class: one.Class, Number: one.Number}
 			}
 			classes[one.Number].add(one)
 			one.finish(now.BucketEnds, 1)
-			r.perDevice = append(r.perDevice, one)
+			r.PerDevice = append(r.PerDevice, one)
 		}
 		l.volumesSince(volumes, now, was, r.Seconds)
 		r.Servers = append(r.Servers, s)
@@ -165,11 +163,11 @@ func (l *Sample) Since(before *Sample) *Rates {
 
 // onDevices is what each class did on each of a server's devices, all tenants
 // together.
-func (l *Sample) onDevices(now, was *client.ServerFigures, seconds float64) (list []classRate) {
+func (l *Sample) onDevices(now, was *client.ServerFigures, seconds float64) (list []ClassRate) {
 	for _, c := range now.Classes {
 		one := l.classSince(c, was, seconds)
 		one.Server = now.Server.ID
-		if k := slices.IndexFunc(list, func(o classRate) bool { return o.Number == one.Number && o.Device == one.Device }); k >= 0 {
+		if k := slices.IndexFunc(list, func(o ClassRate) bool { return o.Number == one.Number && o.Device == one.Device }); k >= 0 {
 			list[k].add(one)
 			continue
 		}
@@ -181,7 +179,7 @@ func (l *Sample) onDevices(now, was *client.ServerFigures, seconds float64) (lis
 
 // fitTimes keeps what classes take of a device within all of its time. Costs are
 // estimates and may be too high; tenants may be throttled at the same time.
-func fitTimes(list []classRate) {
+func fitTimes(list []ClassRate) {
 	busy := map[uint64]float64{}
 	for _, c := range list {
 		busy[c.Device] += c.DeviceTime
@@ -192,17 +190,17 @@ func fitTimes(list []classRate) {
 	}
 }
 
-func (r *Rates) finish(classes map[uint32]*classRate, volumes map[uint64]*volumeRate, devices int, l *Sample) {
+func (r *Rates) finish(classes map[uint32]*ClassRate, volumes map[uint64]*VolumeRate, devices int, l *Sample) {
 	r.Calibrating /= float64(max(1, devices))
 	var ends []time.Duration
-	for _, s := range l.servers {
+	for _, s := range l.Servers {
 		if len(s.BucketEnds) > 0 {
 			ends = s.BucketEnds
 		}
 	}
 	for _, c := range classes {
 		// Devices' parts don't add up to these: they are told once for each tenant, and move while servers are asked.
-		b := l.classes[c.Number]
+		b := l.Classes[c.Number]
 		c.Reserved, c.Limit = b.Reservation.Bytes+b.ByJobs.Bytes, b.Limit.Bytes
 		c.finish(ends, devices)
 		r.Classes = append(r.Classes, *c)
@@ -213,25 +211,25 @@ func (r *Rates) finish(classes map[uint32]*classRate, volumes map[uint64]*volume
 			r.Volumes = append(r.Volumes, *v)
 		}
 	}
-	slices.SortFunc(r.Classes, func(a, b classRate) int { return cmp.Compare(a.Number, b.Number) })
-	slices.SortFunc(r.Volumes, func(a, b volumeRate) int {
+	slices.SortFunc(r.Classes, func(a, b ClassRate) int { return cmp.Compare(a.Number, b.Number) })
+	slices.SortFunc(r.Volumes, func(a, b VolumeRate) int {
 		return cmp.Or(-cmp.Compare(a.ReadBytes+a.WroteBytes, b.ReadBytes+b.WroteBytes), cmp.Compare(a.Volume, b.Volume))
 	})
 }
 
 // classSince is one tenant's work in a class on one device.
-func (l *Sample) classSince(c client.ClassFigures, before *client.ServerFigures, seconds float64) classRate {
+func (l *Sample) classSince(c client.ClassFigures, before *client.ServerFigures, seconds float64) ClassRate {
 	was := client.ClassFigures{}
 	for _, o := range before.Classes {
 		if o.Device == c.Device && o.Class == c.Class && o.Tenant == c.Tenant {
 			was = o
 		}
 	}
-	name := l.classes[c.Class].Name
+	name := l.Classes[c.Class].Name
 	if name == "" {
 		name = fmt.Sprintf("class-%d", c.Class)
 	}
-	return classRate{Class: name, Number: c.Class, Device: c.Device, Waiting: c.Waiting,
+	return ClassRate{Class: name, Number: c.Class, Device: c.Device, Waiting: c.Waiting,
 		ReadBytes: per(c.ReadBytes, was.ReadBytes, seconds), WroteBytes: per(c.WroteBytes, was.WroteBytes, seconds),
 		Ops: per(c.Reads+c.Writes, was.Reads+was.Writes, seconds), Refused: per(c.Late+c.Refused, was.Late+was.Refused, seconds),
 		Throttled: per(uint64(c.Throttled), uint64(was.Throttled), seconds) / 1e9, DeviceTime: per(uint64(c.DeviceTime), uint64(was.DeviceTime), seconds) / 1e9,
@@ -239,7 +237,7 @@ func (l *Sample) classSince(c client.ClassFigures, before *client.ServerFigures,
 		queue: lessCounts(c.Queue, was.Queue), service: lessCounts(c.Service, was.Service)}
 }
 
-func (l *Sample) volumesSince(into map[uint64]*volumeRate, now, was *client.ServerFigures, seconds float64) {
+func (l *Sample) volumesSince(into map[uint64]*VolumeRate, now, was *client.ServerFigures, seconds float64) {
 	for _, v := range now.Volumes {
 		old := client.VolumeFigures{}
 		for _, o := range was.Volumes {
@@ -249,7 +247,7 @@ func (l *Sample) volumesSince(into map[uint64]*volumeRate, now, was *client.Serv
 		}
 		id := cmp.Or(l.heirs[v.Volume], v.Volume)
 		if into[id] == nil {
-			into[id] = &volumeRate{Volume: id, Name: l.volumes[id]}
+			into[id] = &VolumeRate{Volume: id, Name: l.Volumes[id]}
 		}
 		r := into[id]
 		r.ReadBytes += per(v.ReadBytes, old.ReadBytes, seconds)
@@ -260,7 +258,7 @@ func (l *Sample) volumesSince(into map[uint64]*volumeRate, now, was *client.Serv
 }
 
 // add adds what another tenant or device did.
-func (c *classRate) add(o classRate) {
+func (c *ClassRate) add(o ClassRate) {
 	c.ReadBytes, c.WroteBytes, c.Ops, c.Refused = c.ReadBytes+o.ReadBytes, c.WroteBytes+o.WroteBytes, c.Ops+o.Ops, c.Refused+o.Refused
 	c.Throttled, c.DeviceTime, c.Waiting = c.Throttled+o.Throttled, c.DeviceTime+o.DeviceTime, c.Waiting+o.Waiting
 	c.Gated, c.gateTime = c.Gated+o.Gated, c.gateTime+o.gateTime
@@ -268,7 +266,7 @@ func (c *classRate) add(o classRate) {
 }
 
 // finish makes quantiles, and of sums over so many devices parts of their time.
-func (c *classRate) finish(ends []time.Duration, devices int) {
+func (c *ClassRate) finish(ends []time.Duration, devices int) {
 	c.Throttled, c.DeviceTime = c.Throttled/float64(max(1, devices)), c.DeviceTime/float64(max(1, devices))
 	c.QueueP50, c.QueueP99, c.QueueP999 = quantile(c.queue, ends, 0.5), quantile(c.queue, ends, 0.99), quantile(c.queue, ends, 0.999)
 	c.ServiceP50, c.ServiceP99, c.ServiceP999 = quantile(c.service, ends, 0.5), quantile(c.service, ends, 0.99), quantile(c.service, ends, 0.999)
@@ -327,41 +325,23 @@ func quantile(counts []uint64, ends []time.Duration, q float64) float64 {
 	return 0
 }
 
-// text writes rates for people.
-func (r *Rates) text(w io.Writer) {
-	mib := func(v float64) string { return fmt.Sprintf("%.1f", v/(1<<20)) }
-	us := func(v float64) string { return fmt.Sprintf("%.0f", v) }
-	var rows [][]string
-	for _, c := range r.Classes {
-		rows = append(rows, []string{c.Class, mib(c.ReadBytes), mib(c.WroteBytes), us(c.Ops), us(c.QueueP50), us(c.QueueP99), us(c.QueueP999), us(c.ServiceP50), us(c.ServiceP99), us(c.ServiceP999),
-			fmt.Sprintf("%.0f%%", 100*c.DeviceTime), fmt.Sprintf("%.0f%%", 100*c.Throttled), fmt.Sprint(c.Waiting), RateText(client.Rate{Bytes: c.Reserved})})
-	}
-	cli.Table(w, []string{"CLASS", "READ MiB/s", "WRITE MiB/s", "OPS/s", "QUEUE p50 us", "p99", "p99.9", "DEVICE p50 us", "p99", "p99.9", "DEVICE TIME", "THROTTLED", "WAITING", "RESERVED"}, rows)
-	if r.Calibrating > 0 {
-		fmt.Fprintln(w, r.calibratingText())
-	}
-	rows = nil
-	for _, s := range r.Servers {
-		network := mib(s.Network)
-		if s.Link > 0 {
-			network += fmt.Sprintf(" (%.0f%%)", 100*s.Network/float64(s.Link))
+// BookedClass is a class with what jobs of all tenants reserved in it, which comes on
+// top of its own reservation.
+type BookedClass struct {
+	client.Class
+	Jobs   int         `json:"jobs"`
+	ByJobs client.Rate `json:"reserved_by_jobs"`
+}
+
+// Booked adds up the jobs of a class.
+func Booked(c client.Class, jobs []client.Reservation) BookedClass {
+	b := BookedClass{Class: c}
+	for _, r := range jobs {
+		if r.Class == c.Name {
+			b.Jobs++
+			b.ByJobs.Bytes += r.Rate.Bytes
+			b.ByJobs.Ops += r.Rate.Ops
 		}
-		rows = append(rows, []string{fmt.Sprint(s.Server), s.State, mib(s.ReadMiB), mib(s.WriteMiB), us(s.Ops), network, fmt.Sprintf("%d/%d", s.Running, s.Width),
-			fmt.Sprint(s.Waiting), fmt.Sprintf("%.2f%%", 100*s.GC), us(s.RoundTrip), s.Error})
 	}
-	fmt.Fprintln(w)
-	cli.Table(w, []string{"SERVER", "STATE", "READ MiB/s", "WRITE MiB/s", "OPS/s", "NETWORK MiB/s", "IN FLIGHT", "WAITING", "GC PAUSES", "ROUND TRIP us", ""}, rows)
-	rows = nil
-	for _, v := range r.Volumes[:min(len(r.Volumes), shownVolumes)] {
-		rows = append(rows, []string{cmp.Or(v.Name, fmt.Sprintf("volume %d", v.Volume)), mib(v.ReadBytes), mib(v.WroteBytes), us(v.Ops), us(v.P50), us(v.P99), us(v.P999)})
-	}
-	fmt.Fprintln(w)
-	cli.Table(w, []string{"VOLUME", "READ MiB/s", "WRITE MiB/s", "OPS/s", "REQUEST p50 us", "p99", "p99.9"}, rows)
+	return b
 }
-
-func (r *Rates) calibratingText() string {
-	return fmt.Sprintf("devices are being calibrated, which takes %.0f%% of their time", 100*r.Calibrating)
-}
-
-// shownVolumes are the busiest.
-const shownVolumes = 12
