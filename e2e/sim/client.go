@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"strconv"
 	"time"
 
@@ -21,7 +22,11 @@ type world struct {
 
 func (w world) MetaServers() int { return metaServers }
 func (w world) Meta(server int, request proto.Message, done func(any, error)) {
-	w.s.metaCall(w.Process, server, request, done)
+	caller := context.Background()
+	if w.s.habits.tenants && int(w.Node) >= metaServers+len(w.s.chunks) {
+		caller = clientOf(layout.DefaultTenant)
+	}
+	w.s.metaCall(caller, w.Process, server, request, done)
 }
 
 // ServerAt implements simclient.World. A chunk server's address is its number.
@@ -78,10 +83,11 @@ const leastGarbage = 32 << 10
 
 // habits are what users do in a seed, besides reading and writing.
 type habits struct {
-	branches    bool              // snapshots, clones, rollbacks
-	full, quota bool              // space is short, because the cell is nearly full or by a quota
-	cleanEvery  time.Duration     // how often writers look for garbage; 0: they don't
-	rows        layout.BlockCount // moved at once
+	branches       bool              // snapshots, clones, rollbacks
+	full, quota    bool              // space is short, because the cell is nearly full or by a quota
+	tiers, tenants bool              // volumes move between tiers; clients are confined to a tenant
+	cleanEvery     time.Duration     // how often writers look for garbage; 0: they don't
+	rows           layout.BlockCount // moved at once
 }
 
 // Of how many seeds of 1000 have users which habit.
@@ -98,6 +104,8 @@ func (s *Sim) drawHabits() (h habits) {
 	s.Rolling = s.Chance(rolling)
 	h.full = s.Chance(nearlyFull)
 	h.quota = !h.full && s.Chance(underQuota)
+	// These two are not drawn, so that the other seeds keep their histories.
+	h.tiers, h.tenants = !h.full && s.opts.Seed%7 == 0, s.opts.Seed%9 == 0
 	if h.full || h.quota || s.Chance(cleaningW) {
 		h.cleanEvery = s.Between(100*time.Millisecond, 2*time.Second)
 	}

@@ -194,6 +194,9 @@ func (s *Sim) unsettled() (what string) {
 	if id := s.behind(); id != 0 {
 		what += fmt.Sprintf(" volume %d is behind its origin", id)
 	}
+	if id := s.offTier(); id != 0 {
+		what += fmt.Sprintf(" volume %d has data outside its tier", id)
+	}
 	if id := s.pinning(); id != 0 {
 		what += fmt.Sprintf(" session %d keeps a snapshot open", id)
 	}

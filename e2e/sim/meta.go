@@ -6,8 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	"strake/e2e/sim/des"
 	"strake/e2e/sim/disk"
 	"strake/internal/layout"
@@ -60,8 +58,8 @@ type term struct {
 	number         uint64
 	rt             *fiber.Runtime
 	server         *server.Server
-	handlers       map[string]func(proto.Message) (any, error) // by method
-	corrupt        map[layout.SegmentID]layout.Mask            // shards that were reported before their seal
+	handlers       map[string]handler               // by method
+	corrupt        map[layout.SegmentID]layout.Mask // shards that were reported before their seal
 }
 
 // proposal is a command that waits to be committed.
@@ -99,7 +97,7 @@ func (m *metaService) elect(number int) {
 	t.server = server.New(server.Options{Replica: t, Machine: r.machine, Runtime: t.rt, Dial: t.dial, Logger: slog.New(slog.DiscardHandler),
 		Peek:   func(*pb.PeekRequest) *pb.PeekReply { return &pb.PeekReply{Reads: state.Version} },
 		Timing: metaTiming(), MinGarbage: 4 * leastGarbage})
-	t.handlers = map[string]func(proto.Message) (any, error){}
+	t.handlers = map[string]handler{}
 	t.server.Register(t)
 	m.leader, m.term, m.pending = number, t, nil
 	m.s.Note("leader", uint64(number), t.number)

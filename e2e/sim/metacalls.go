@@ -24,7 +24,7 @@ import (
 
 // metaCall sends a request of the metadata API to a metadata server. done gets the answer,
 // if one comes.
-func (s *Sim) metaCall(from *des.Process, server int, request proto.Message, done func(any, error)) {
+func (s *Sim) metaCall(caller context.Context, from *des.Process, server int, request proto.Message, done func(any, error)) {
 	life, at := from.Incarnation, s.meta.replicas[server]
 	reply := func(r any, err error) {
 		s.net.Send(at.Node, from.Node, des.KindMeta, true, func() {
@@ -35,22 +35,31 @@ func (s *Sim) metaCall(from *des.Process, server int, request proto.Message, don
 	}
 	s.net.Send(from.Node, at.Node, des.KindMeta, false, func() {
 		if t := s.meta.term; s.meta.leader == server {
-			t.rt.Go(func() { reply(t.serve(request)) })
+			if isClient(caller) && s.Chance(copied) {
+				t.rt.Go(func() { t.serveForeign(request) })
+			}
+			t.rt.Go(func() { reply(t.serve(caller, request)) })
 		} else {
 			reply(nil, simclient.NotLeader{Leader: s.meta.leader})
 		}
 	})
 }
 
-// serve calls the handler that gRPC would call: XRequest goes to the method X.
-func (t *term) serve(request proto.Message) (any, error) {
-	name := strings.TrimSuffix(string(request.ProtoReflect().Descriptor().Name()), "Request")
-	handle := t.handlers[name]
+// handler serves one method.
+type handler func(caller context.Context, request proto.Message) (any, error)
+
+// handlerOf returns the handler that gRPC would call: XRequest goes to the method X.
+func (t *term) handlerOf(request proto.Message) handler {
+	return t.handlers[strings.TrimSuffix(string(request.ProtoReflect().Descriptor().Name()), "Request")]
+}
+
+func (t *term) serve(caller context.Context, request proto.Message) (any, error) {
+	handle := t.handlerOf(request)
 	if handle == nil {
 		return nil, errs.New(errs.Internal, "", "no method takes a %T", request)
 	}
 	t.requested(request)
-	reply, err := handle(request)
+	reply, err := handle(caller, request)
 	t.answered(request, reply, err)
 	return reply, err
 }
@@ -58,8 +67,8 @@ func (t *term) serve(request proto.Message) (any, error) {
 // RegisterService implements grpc.ServiceRegistrar.
 func (t *term) RegisterService(service *grpc.ServiceDesc, impl any) {
 	for _, method := range service.Methods {
-		t.handlers[method.MethodName] = func(request proto.Message) (any, error) {
-			return method.Handler(impl, context.Background(), func(in any) error { proto.Merge(in.(proto.Message), request); return nil }, nil)
+		t.handlers[method.MethodName] = func(caller context.Context, request proto.Message) (any, error) {
+			return method.Handler(impl, caller, func(in any) error { proto.Merge(in.(proto.Message), request); return nil }, t.server.Confine)
 		}
 	}
 }
@@ -97,7 +106,8 @@ func (t *term) answered(request, reply any, err error) {
 			s.CheckOrphan(t.m.view(), keyOf(ref))
 		}
 	case *pb.KeepSessionRequest:
-		for _, id := range reply.(*pb.KeepSessionReply).GetVacate() {
+		r, _ := reply.(*pb.KeepSessionReply)
+		for _, id := range r.GetVacate() {
 			if t.corrupt[layout.SegmentID(id)] != 0 {
 				s.Rare("a writer told to vacate a corrupt shard")
 			} else {

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"context"
 	"strconv"
 	"time"
 
@@ -22,7 +23,7 @@ const (
 // ask sends a request to the leader as far as it is known. No answer: done is
 // not called.
 func (c *chunkServer) ask(request proto.Message, done func(any, error)) {
-	c.s.metaCall(&c.Process, c.leader, request, func(r any, err error) {
+	c.s.metaCall(context.Background(), &c.Process, c.leader, request, func(r any, err error) {
 		if moved, ok := err.(simclient.NotLeader); ok {
 			if c.leader = (c.leader + 1) % metaServers; moved.Leader >= 0 {
 				c.leader = moved.Leader
@@ -42,7 +43,7 @@ func (c *chunkServer) register() {
 	c.heardBack = false
 	addr := strconv.Itoa(c.number)
 	c.ask(&pb.RegisterServerRequest{Cell: uint64(disk.CellID), Uuid: sb.Server[:], DataAddress: addr, ControlAddress: addr,
-		Devices: []*pb.Device{{Uuid: sb.UUID[:], TotalBytes: disk.Bytes / c.s.scale, Incarnation: uint64(sb.Incarnation)}}},
+		Devices: []*pb.Device{{Uuid: sb.UUID[:], TotalBytes: disk.Bytes / c.s.scale, Incarnation: uint64(sb.Incarnation), Tier: uint32(c.tier())}}},
 		func(r any, err error) {
 			if err != nil || c.serving {
 				return

@@ -169,7 +169,11 @@ func (s *Sim) build() {
 			s.Rare("a lost metadata reply")
 		}
 	}
-	for i := range 7 + s.Rand.IntN(3) {
+	servers := 7 + s.Rand.IntN(3)
+	if s.habits.tiers {
+		servers = 2 * tierServers
+	}
+	for i := range servers {
 		disk, err := s.bench.plant.New(i+1, s.stores)
 		if err != nil {
 			s.Fail("format device: %v", err)
@@ -229,6 +233,9 @@ func (s *Sim) work() {
 		c.Start()
 	}
 	s.faults()
+	if s.habits.tiers {
+		s.moveVolumes()
+	}
 	s.Run(timeLimit, func() bool { return s.Ops >= s.opts.Ops && s.faulted >= leastFaults })
 	if s.Err == nil && s.Ops < s.opts.Ops {
 		s.Fail("only %d operations in %v", s.Ops, timeLimit)

@@ -19,6 +19,12 @@ func (s *Server) guarded(method string, handle grpc.UnaryHandler) grpc.UnaryHand
 	}
 }
 
+// Confine is an interceptor that only confines a handler to the caller's tenant. It is for the
+// simulator, which has no gRPC server to take [Server.Options].
+func (s *Server) Confine(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	return tenancy.Guard(ctx, s.store, info.FullMethod, req, handle)
+}
+
 // Refused records a call that the caller's role or certificate does not allow. It does not
 // block. Only the leader records; clients find it before they make other calls.
 func (s *Server) Refused(ctx context.Context, method string, err error) {
