@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"os"
 	"strings"
 	"testing"
 )
@@ -15,5 +16,14 @@ func TestOvercommitAllowsASizeBeyondTheCell(t *testing.T) {
 				t.Fatalf("%s --overcommit: exit %d, %s%s", line, code, out, bad)
 			}
 		}
+	})
+}
+
+func TestAnImportWithoutSpaceGivesNoAdviceForFileSystems(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c, file := newUpkeepCell(t, 3), t.TempDir()+"/in"
+		must(t, os.WriteFile(file, []byte(strings.Repeat("x", 32<<20)), 0o644))
+		c.says("tenant create lab --quota-stored 8MiB", 0)
+		c.says("volume import lab/v "+file+" --create", 1, "--quota-stored", "!--emergency-reserve")
 	})
 }

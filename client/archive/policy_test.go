@@ -189,3 +189,21 @@ func TestStagingReadsOnlyTheTagsOwnTenant(t *testing.T) {
 		w.wantError(w.store.Stage(w.Context(), w.cell, "b/v@1", nil), errs.NotFound, "no such archive")
 	})
 }
+
+func TestATenantSeesThatItsOwnBackupFails(t *testing.T) {
+	inWorld(t, func(w *world) {
+		w.tag("lab/v@1", block, writes{0: random(1, block)})
+		p := client.Policy{Volume: "lab/v", Every: time.Second, Keep: 1, URL: w.store.URL(), Endpoint: "http://127.0.0.1:1", CredentialsFile: w.TempDir() + "/missing"}
+		w.must(w.cell.SetPolicy(w.Context(), p))
+		time.Sleep(10 * time.Second) // fake time
+		for _, tenant := range []string{"", "lab", "other"} {
+			cell, err := client.Dial(w.Context(), w.servers.Config(client.Config{Tenant: tenant}))
+			w.must(err)
+			s, err := cell.Status(w.Context())
+			w.must(errors.Join(err, cell.Close()))
+			if text := fmt.Sprint(s.Problems); strings.Contains(text, "lab/v is failing") != (tenant != "other") || strings.Contains(text, "/missing") != (tenant == "") {
+				w.Errorf("tenant %q sees %s", tenant, text)
+			}
+		}
+	})
+}

@@ -101,7 +101,8 @@ func release(ctx context.Context, n layout.VolumeName, record repo.Record, o Rem
 	})
 	if asked && errors.Is(err, errs.Busy) {
 		return errs.New(errs.Busy, "", "it holds the only copy of the evicted tag %s", n).
-			WithHint("first run `strake stage %s --wait`, or remove the tag with `strake snapshot rm`", n)
+			WithHint("first run `strake stage %s --wait`, or remove the tag with `strake snapshot rm`; "+
+				"if `strake volume ls --removed` lists its volume, undelete that first", n)
 	} else if asked {
 		return err
 	}

@@ -139,3 +139,6 @@ func firstHint(all []error) string {
 	}
 	return ""
 }
+
+// EmergencyAdvice begins the last part of the hint for a write that has no space.
+const EmergencyAdvice = "to delete files and run fstrim, an administrator first runs: "

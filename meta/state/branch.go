@@ -126,7 +126,7 @@ func (c PinSnapshot) apply(t *machine, r *Result) error {
 	if f == nil || f.Removed {
 		return errs.New(errs.NotFound, op, "there is no snapshot %d", c.Snapshot).WithHint("it has been removed; `strake snapshot ls` lists the remaining snapshots")
 	}
-	if err := t.OnFlash(op, f); err != nil {
+	if err := t.OnFlash("open snapshot "+f.Name, f); err != nil {
 		return err
 	}
 	s, ok := t.Sessions.Get(c.Session)

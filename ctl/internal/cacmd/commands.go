@@ -15,6 +15,7 @@ import (
 
 	"strake/client/admin"
 	"strake/ctl/internal/cli"
+	"strake/internal/errs"
 	"strake/internal/identity"
 	"strake/internal/identity/ca"
 	"strake/internal/layout"
@@ -87,6 +88,9 @@ func (r *requestFlags) parse() (identity.Role, error) {
 		}
 	}
 	roles, err := identity.ParseRoles(r.roles)
+	if roles&(identity.Client|identity.Node) != 0 && len(r.Tenants) == 0 {
+		return 0, errs.New(errs.InvalidArgument, "", "a client has exactly one tenant, and a node at least one").WithHint("add --tenant NAME; `strake tenant ls` lists them")
+	}
 	return roles, cli.InvalidAsUsage(err)
 }
 

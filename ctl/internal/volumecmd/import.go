@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -215,7 +216,8 @@ func (j *importJob) print(r CopyResult, text func(io.Writer)) error {
 // failed adds to an error how much is durable and how to resume.
 func (j *importJob) failed(err error, r CopyResult, lead string) error {
 	hint := lead + j.resumeCommand(r)
-	if cause := errs.HintOf(err); cause != "" {
+	// The emergency reserve is for a file system, and this volume may already be removed.
+	if cause, _, _ := strings.Cut(errs.HintOf(err), "; "+errs.EmergencyAdvice); cause != "" {
 		hint = cause + "; " + hint
 	}
 	return &errs.Error{Op: "import into " + j.name, Kind: errs.KindOf(err), Cause: err, Hint: hint,

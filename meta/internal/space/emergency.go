@@ -59,7 +59,7 @@ func (g *Governor) WithEmergencyHint(view *state.View, id layout.VolumeID, err e
 	if !ok || errs.KindOf(err) != errs.NoSpace {
 		return err
 	}
-	hint := "to delete files and run fstrim, an administrator first runs: strake volume set %s --emergency-reserve 1h"
+	hint := errs.EmergencyAdvice + "strake volume set %s --emergency-reserve 1h"
 	if s, _ := VolumeSettings.Get(view, Key(&v)); s.Emergency(g.store.Runtime.Now()) {
 		if hint = "or " + secondReleaseHint; s.EmergencyAll {
 			hint = "%s has used up the emergency reserve"

@@ -4,8 +4,8 @@ import "strake/meta/state"
 
 // Policies is the controller of the backup policies.
 type Policies interface {
-	// Health describes the policies that make no backups, and those that have a lesser problem.
-	Health(*state.View) (failing, warnings []string)
+	// Health reports the policies that make no backups, and describes those that have a lesser problem.
+	Health(view *state.View, failing func(tenant, volume, cause string)) (warnings []string)
 }
 
 func (rp *Reporter) checkBackups(view *state.View, c *conditions) {
@@ -13,10 +13,11 @@ func (rp *Reporter) checkBackups(view *state.View, c *conditions) {
 		return
 	}
 	const hint = "\nsee the policies and their newest archives: strake policy ls"
-	failing, warnings := rp.Policies.Health(view)
-	for _, text := range failing {
-		c.problem(kindBackupFailing, "%s"+hint, text)
-	}
+	warnings := rp.Policies.Health(view, func(tenant, volume, cause string) {
+		text := "the backup policy of " + volume + " is failing"
+		c.problems = append(c.problems, condition{kind: kindBackupFailing, text: text + ": " + cause + hint,
+			tenant: tenant, tenantText: text + "\nask an administrator"}) // the cause may name the store and its keys
+	})
 	for _, text := range warnings {
 		c.warning(kindPolicyIncomplete, "%s"+hint, text)
 	}

@@ -59,6 +59,7 @@ type conditions struct {
 type condition struct {
 	kind, text string
 	tenant     string // that it concerns, and that may see it; empty: only administrators may
+	tenantText string // if not empty, the tenant sees it instead of text
 }
 
 // about runs a check whose findings a tenant may see.
@@ -69,11 +70,11 @@ func (c *conditions) about(tenant string, check func()) {
 }
 
 func (c *conditions) problem(kind, format string, args ...any) {
-	c.problems = append(c.problems, condition{kind, fmt.Sprintf(format, args...), c.tenant})
+	c.problems = append(c.problems, condition{kind: kind, text: fmt.Sprintf(format, args...), tenant: c.tenant})
 }
 
 func (c *conditions) warning(kind, format string, args ...any) {
-	c.warnings = append(c.warnings, condition{kind, fmt.Sprintf(format, args...), c.tenant})
+	c.warnings = append(c.warnings, condition{kind: kind, text: fmt.Sprintf(format, args...), tenant: c.tenant})
 }
 
 // summarize returns the texts of the first conditions of a list, and counts the rest.

@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"slices"
 
 	"strake/internal/layout"
@@ -33,6 +34,9 @@ func (rp *Reporter) Tenant(view *state.View, tenant string) *pb.StatusReply {
 	more := slices.ContainsFunc(all.problems, foreign)
 	if c.problems = append(c.problems, slices.DeleteFunc(all.problems, foreign)...); more {
 		c.problem("", "the cell needs an administrator's attention\nsee the health of your volumes: strake volume ls")
+	}
+	for i, p := range c.problems {
+		c.problems[i].text = cmp.Or(p.tenantText, p.text)
 	}
 	r.Problems, r.Warnings = summarize(c.problems), summarize(slices.DeleteFunc(all.warnings, foreign))
 	return r

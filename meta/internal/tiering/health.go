@@ -19,21 +19,21 @@ const (
 	minOverdue     = 10 * time.Minute
 )
 
-// Health describes the policies that make no backups, and those that have a lesser problem.
-func (c *Controller) Health(view *state.View) (failing, warnings []string) {
+// Health reports the policies that make no backups, and describes those that have a lesser problem.
+func (c *Controller) Health(view *state.View, failing func(tenant, volume, cause string)) (warnings []string) {
 	for p := range listed(view) {
 		_, replaced := p.volume(view)
 		age := c.rt.Now().Sub(time.Unix(int64(cmp.Or(p.ArchivedUnix, p.SetUnix)), 0))
 		switch problem := c.problemOf(p); {
 		case problem != "" && p.Every > 0 && replaced == nil && !strings.HasPrefix(problem, afterBackup):
-			failing = append(failing, fmt.Sprintf("the backup policy of %s is failing: %s", p.name(), problem))
+			failing(p.Tenant, p.name(), problem)
 		case problem != "":
 			warnings = append(warnings, fmt.Sprintf("the policy of %s: %s", p.name(), problem))
 		case p.Every > 0 && p.URL != "" && age/overduePeriods > p.Every && age > minOverdue:
 			warnings = append(warnings, fmt.Sprintf("the policy of %s has archived nothing from the last %s", p.name(), layout.DurationText(age)))
 		}
 	}
-	return failing, warnings
+	return warnings
 }
 
 // announce adds an event when a job begins to fail, and when it works again. The caller holds mu.
