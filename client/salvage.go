@@ -18,7 +18,7 @@ type Salvage struct {
 	source *salvage.Source
 	// Cut is nil unless part of the log or the map is unreadable, or the log's end is unknown.
 	// Writes after this seq may then be missing. Blocks are read as they were at this seq; those
-	// that had no data then are read from the newest stripe that survives.
+	// without readable data from then are read from the newest stripe that survives.
 	Cut *uint64
 }
 
@@ -37,7 +37,7 @@ func (c *Cell) Salvage(ctx context.Context, name, class string) (*Salvage, error
 		return nil, err
 	}
 	s.v, v.h.Reader.Salvage = v, true
-	s.source = &salvage.Source{Map: v.h.Map, Places: c.session.Places, Fetch: v.h.Fetch, LacksEnd: s.Cut != nil}
+	s.source = &salvage.Source{Map: v.h.Map, Places: c.session.Places, Fetch: v.h.Fetch}
 	if err := s.findRemains(ctx); err != nil {
 		_ = v.Close() // the first error is the cause
 		return nil, errs.Wrap(err, "salvage %s", v.Name())
@@ -47,6 +47,10 @@ func (c *Cell) Salvage(ctx context.Context, name, class string) (*Salvage, error
 
 // findRemains reads all surviving stripe headers if the log or the map is incomplete.
 func (s *Salvage) findRemains(ctx context.Context) error {
+	cut := volmap.WholeLog
+	if s.Cut != nil {
+		cut = layout.Seq(*s.Cut)
+	}
 	for _, err := range s.v.Extents(ctx, 0, s.Size()) {
 		if salvage.BeyondParity(err) {
 			s.Cut = new(uint64)
@@ -61,9 +65,9 @@ func (s *Salvage) findRemains(ctx context.Context) error {
 	if snapshot := s.v.h.Snapshot; snapshot != nil {
 		id, last = layout.VolumeID(snapshot.Volume), layout.Seq(snapshot.Seq)
 	}
-	remains, err := s.v.cell.volumes.Log.Remains(ctx, id, last)
+	whole, newer, err := s.v.cell.volumes.Log.Remains(ctx, id, cut, last)
 	if err == nil {
-		s.source.Remains = remains.Lookup
+		s.source.Remains, s.source.Newer = whole.Lookup, newer.Lookup
 	}
 	return err
 }

@@ -98,3 +98,25 @@ func TestSalvageFindsDataWithoutTheMap(t *testing.T) {
 		}
 	})
 }
+
+func TestSalvageFindsOverwritesThatOutliveAllParity(t *testing.T) {
+	bubble(t, func(t *testing.T) {
+		c := lossCell(t)
+		c.imported("v", 9)
+		_, seg := c.imported("v", 1)
+		c.says("snapshot create v@s", 0)
+		for _, p := range seg.Placements[3:] {
+			c.down(c.at(layout.ServerID(p.Server)))
+		}
+		c.comesToSay("status", 2, "3 down")
+		for _, name := range []string{"v", "v@s"} {
+			file := t.TempDir() + "/out"
+			c.says("volume export "+name+" "+file+" --salvage", 1)
+			got, err := os.ReadFile(file)
+			must(t, err)
+			if zeros := bytes.Count(got[:3<<20], []byte{0}); zeros > 0 {
+				t.Errorf("%s: of the 3 MiB that survive, %d bytes are zeros", name, zeros)
+			}
+		}
+	})
+}

@@ -28,10 +28,9 @@ type Placements interface {
 type Source struct {
 	Map    Map
 	Places Placements
-	// Remains, if not nil, locates the blocks whose map page is lost. If Map lacks the end of the
-	// log, it also locates those that are holes in Map.
-	Remains  func(layout.Range) []extent.Extent
-	LacksEnd bool
+	// Remains locates the blocks whose map page is lost, and Newer those that were written after
+	// the end of Map. Both are nil if Map is complete.
+	Remains, Newer func(layout.Range) []extent.Extent
 	// Fetch reads an extent into dst without waiting for servers that are down.
 	Fetch func(ctx context.Context, dst []byte, e extent.Extent) error
 }
@@ -66,18 +65,22 @@ func (s *Scan) Read(ctx context.Context, buf []byte, whole layout.Range) (lost [
 		found = append(found, list...)
 		return err
 	})
-	for _, e := range append(found, s.locateLost()...) {
-		if err == nil && !e.Zero {
-			err = s.readExtent(ctx, buf[layout.BlockCount(e.Start-whole.Start).Bytes():], e)
+	read := func(list []extent.Extent) {
+		for _, e := range list {
+			if err == nil && !e.Zero {
+				err = s.readExtent(ctx, buf[layout.BlockCount(e.Start-whole.Start).Bytes():], e)
+			}
 		}
+		slices.SortFunc(s.lost, func(a, b layout.Range) int { return cmp.Compare(a.Start, b.Start) })
 	}
-	slices.SortFunc(s.lost, func(a, b layout.Range) int { return cmp.Compare(a.Start, b.Start) })
+	read(append(found, s.locateLost(s.Remains)...))
+	read(s.locateLost(s.Newer))
 	return s.lost, cmp.Or(err, ctx.Err())
 }
 
-// locateLost returns the extents that Remains has for the lost blocks, which are then not lost.
-func (s *Scan) locateLost() (found []extent.Extent) {
-	if s.Remains == nil {
+// locateLost returns the extents that locate has for the lost blocks, which are then not lost.
+func (s *Scan) locateLost(locate func(layout.Range) []extent.Extent) (found []extent.Extent) {
+	if locate == nil {
 		return nil
 	}
 	var merged []layout.Range
@@ -90,7 +93,7 @@ func (s *Scan) locateLost() (found []extent.Extent) {
 	}
 	s.lost = nil
 	for _, r := range merged {
-		for _, e := range s.Remains(r) {
+		for _, e := range locate(r) {
 			if e.Zero {
 				s.lost = append(s.lost, e.Range)
 			} else {
@@ -127,13 +130,13 @@ func (s *Scan) lookup(ctx context.Context, r layout.Range) ([]extent.Extent, err
 	if missing := s.Map.Missing(r); BeyondParity(err) && len(missing) == 1 {
 		s.badPages = append(s.badPages, missing[0])
 	}
-	if !s.LacksEnd {
+	if s.Newer == nil {
 		return list, err
 	}
 	var filled []extent.Extent
 	for _, e := range list {
 		if e.Zero {
-			filled = append(filled, s.Remains(e.Range)...)
+			filled = append(filled, s.Newer(e.Range)...)
 		} else {
 			filled = append(filled, e)
 		}

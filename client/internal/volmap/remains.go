@@ -27,15 +27,15 @@ type Remains struct {
 const WholeLog = layout.Seq(math.MaxUint64)
 
 // Remains reads the headers up to seq last from all segments of a volume and of those ancestors
-// that the caller may list.
-func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, last layout.Seq) (*Remains, error) {
+// that the caller may list. It returns what all of them say, and what those after seq cut say.
+func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, cut, last layout.Seq) (whole, newer *Remains, err error) {
 	var all []*stripe.Header
 	for request := (&pb.ListSegmentsRequest{Volume: uint64(volume)}); request.Volume != 0; {
 		page, err := session.Call(ctx, l.Session, "list segments", pb.MetaClient.ListSegments, request)
 		if errs.KindOf(err) == errs.NotFound { // another tenant's
 			break
 		} else if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		l.Session.Places.Learn(page.Segments, page.Servers)
 		lists := make([][]*stripe.Header, len(page.Segments))
@@ -43,7 +43,7 @@ func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, last layout.S
 			lists[i] = l.survivingHeaders(ctx, session.SegmentFromPB(page.Segments[i]), last)
 			return ctx.Err()
 		}); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if all = append(all, slices.Concat(lists...)...); page.More {
 			request.After = page.Segments[len(page.Segments)-1].Id
@@ -54,14 +54,21 @@ func (l *Log) Remains(ctx context.Context, volume layout.VolumeID, last layout.S
 	slices.SortFunc(all, func(a, b *stripe.Header) int {
 		return cmp.Or(cmp.Compare(a.Seq, b.Seq), cmp.Compare(a.Segment, b.Segment))
 	})
-	tree := extent.NewAfter(0)
+	whole, newer = &Remains{tree: extent.NewAfter(0)}, &Remains{tree: extent.NewAfter(0)}
 	for _, h := range all {
-		h.Seq = tree.Applied() + 1 // the tree accepts no gaps
-		if err := tree.Apply(h); err != nil {
-			return nil, err
+		if err = whole.add(*h); err == nil && h.Seq > cut {
+			err = newer.add(*h)
+		}
+		if err != nil {
+			return nil, nil, err
 		}
 	}
-	return &Remains{tree: tree}, nil
+	return whole, newer, nil
+}
+
+func (r *Remains) add(h stripe.Header) error {
+	h.Seq = r.tree.Applied() + 1 // the tree accepts no gaps
+	return r.tree.Apply(&h)
 }
 
 // survivingHeaders returns the headers up to seq last that any shard of a data segment lists.
