@@ -51,6 +51,6 @@
 //	digest    the content digests of tags
 //	volume    opening and closing handles
 //
-// They leave decisions to deterministic cores that do no I/O: extent, read, write,
-// recovery and clean.
+// They leave decisions to deterministic cores that do no I/O. Each core is below the package
+// that runs it: reader/read, writer/write, takeover/recovery and gc/clean. All share extent.
 package client

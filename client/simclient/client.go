@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/clean"
 	"strake/client/internal/gc"
+	"strake/client/internal/gc/clean"
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
 	"strake/client/internal/volume"

@@ -2,9 +2,9 @@ package simclient
 
 import (
 	"strake/client/internal/gc"
-	"strake/client/internal/recovery"
 	"strake/client/internal/session"
-	"strake/client/internal/write"
+	"strake/client/internal/takeover/recovery"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"

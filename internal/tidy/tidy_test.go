@@ -49,7 +49,7 @@ func TestEveryRuleCatches(t *testing.T) {
 	}{
 		{"a clock in a core", "meta/state/x.go", "package state\nimport \"time\"\nvar _ = time.Now()\n", ruleCoresArePure, "time.Now"},
 		{"a lock in a core", "chunkd/format/x.go", "package format\nimport _ \"sync/atomic\"\n", ruleCoresArePure, "sync/atomic"},
-		{"global randomness in a core", "client/internal/write/x.go", "package write\nimport \"math/rand/v2\"\nvar _ = rand.Int()\n", ruleCoresArePure, "rand.Int"},
+		{"global randomness in a core", "client/internal/writer/write/x.go", "package write\nimport \"math/rand/v2\"\nvar _ = rand.Int()\n", ruleCoresArePure, "rand.Int"},
 		{"a goroutine in a core", "meta/reconcile/x.go", "package reconcile\nfunc f() { go f() }\n", ruleCoresArePure, "goroutine"},
 		{"client imports chunkd", "client/x.go", "package client\nimport _ \"strake/chunkd/store\"\n", ruleImportsPointDown, "may not import chunkd/store"},
 		{"proto imports meta", "proto/frame/x.go", "package frame\nimport _ \"strake/meta\"\n", ruleImportsPointDown, "may not import meta"},

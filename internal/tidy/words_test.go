@@ -41,7 +41,7 @@ var standardTerms = map[string]string{
 }
 
 // plainPackages matches the packages in which a misread comment can lose data.
-var plainPackages = regexp.MustCompile(`^(chunkd|chunkd/(server|internal/rebuild)|(chunkd/store|client/internal/write|meta/state)(/.*)?)$`)
+var plainPackages = regexp.MustCompile(`^(chunkd|chunkd/(server|internal/rebuild)|(chunkd/store|client/internal/writer/write|meta/state)(/.*)?)$`)
 
 // ruleCommentsUseStandardTerms matches only lower case, because some released names have these words.
 func ruleCommentsUseStandardTerms(t *tree) (bad []string) {

@@ -5,9 +5,9 @@ import (
 	"math"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/clean"
 	"strake/client/internal/extent"
 	"strake/client/internal/fill"
+	"strake/client/internal/gc/clean"
 	"strake/client/internal/session"
 	"strake/client/internal/volmap"
 	"strake/client/internal/writer"

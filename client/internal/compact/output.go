@@ -7,7 +7,7 @@ import (
 	"strake/client/internal/extent"
 	"strake/client/internal/fill"
 	"strake/client/internal/session"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"

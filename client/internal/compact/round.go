@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
-	"strake/client/internal/clean"
 	"strake/client/internal/extent"
+	"strake/client/internal/gc/clean"
 	"strake/client/internal/volmap"
 	"strake/client/internal/writer"
 	"strake/internal/errs"

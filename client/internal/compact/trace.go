@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"strake/client/internal/clean"
 	"strake/client/internal/extent"
+	"strake/client/internal/gc/clean"
 	"strake/client/internal/volmap"
 	"strake/internal/layout"
 	"strake/proto/pb"

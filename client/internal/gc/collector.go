@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/clean"
 	"strake/client/internal/compact"
 	"strake/client/internal/extent"
+	"strake/client/internal/gc/clean"
 	"strake/client/internal/reader"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

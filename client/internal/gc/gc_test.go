@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/clean"
 	"strake/client/internal/extent"
+	"strake/client/internal/gc/clean"
 	"strake/client/internal/reader"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/clean"
 	"strake/client/internal/compact"
+	"strake/client/internal/gc/clean"
 	"strake/internal/errs"
 	"strake/internal/planted"
 	"strake/proto/pb"

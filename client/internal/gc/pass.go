@@ -3,7 +3,7 @@ package gc
 import (
 	"slices"
 
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 )
 

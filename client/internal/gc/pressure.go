@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"strake/client/internal/clean"
-	"strake/client/internal/write"
+	"strake/client/internal/gc/clean"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"

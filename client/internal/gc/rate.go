@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"strake/client/internal/clean"
+	"strake/client/internal/gc/clean"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

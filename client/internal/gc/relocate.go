@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/clean"
+	"strake/client/internal/gc/clean"
 	"strake/client/internal/reader"
 	"strake/internal/errs"
 	"strake/internal/layout"

@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"strake/client/internal/clean"
 	"strake/client/internal/extent"
+	"strake/client/internal/gc/clean"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"

@@ -5,9 +5,9 @@ import (
 	"maps"
 	"slices"
 
-	"strake/client/internal/clean"
 	"strake/client/internal/compact"
 	"strake/client/internal/extent"
+	"strake/client/internal/gc/clean"
 	"strake/internal/layout"
 	"strake/proto/pb"
 )

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"

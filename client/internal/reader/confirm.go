@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"strake/client/internal/peers"
-	"strake/client/internal/read"
+	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"

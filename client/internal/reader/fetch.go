@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/read"
+	"strake/client/internal/reader/read"
 	"strake/client/internal/session"
 	"strake/internal/errs"
 	"strake/internal/layout"

@@ -3,7 +3,7 @@ package reader
 import (
 	"context"
 
-	"strake/client/internal/read"
+	"strake/client/internal/reader/read"
 	"strake/internal/errs"
 )
 

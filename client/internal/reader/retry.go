@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/read"
+	"strake/client/internal/reader/read"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

@@ -1,7 +1,7 @@
 package session
 
 import (
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 	"strake/proto/frame"
 	"strake/proto/pb"

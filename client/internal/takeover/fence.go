@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"strake/client/internal/recovery"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

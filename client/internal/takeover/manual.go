@@ -3,8 +3,8 @@ package takeover
 import (
 	"context"
 
-	"strake/client/internal/recovery"
 	"strake/client/internal/salvage"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"time"
 
-	"strake/client/internal/recovery"
 	"strake/client/internal/session"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"strake/client/internal/fill"
-	"strake/client/internal/recovery"
 	"strake/client/internal/session"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

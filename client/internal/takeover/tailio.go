@@ -6,8 +6,8 @@ import (
 
 	"strake/client/internal/fill"
 	"strake/client/internal/peers"
-	"strake/client/internal/recovery"
 	"strake/client/internal/session"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"

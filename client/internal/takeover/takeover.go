@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"strake/client/internal/peers"
-	"strake/client/internal/recovery"
 	"strake/client/internal/session"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"

@@ -12,8 +12,8 @@ import (
 
 	"strake/client/internal/fill"
 	"strake/client/internal/peers"
-	"strake/client/internal/recovery"
 	"strake/client/internal/session"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/erasure"
 	"strake/internal/errs"
 	"strake/internal/layout"

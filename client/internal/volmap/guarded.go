@@ -2,7 +2,7 @@ package volmap
 
 import (
 	"strake/client/internal/extent"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 	"strake/internal/planted"
 	"strake/proto/stripe"

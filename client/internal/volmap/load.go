@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"strake/client/internal/extent"
-	"strake/client/internal/recovery"
-	"strake/client/internal/write"
+	"strake/client/internal/takeover/recovery"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/pb"

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"strake/client/internal/extent"
-	"strake/client/internal/recovery"
 	"strake/client/internal/session"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

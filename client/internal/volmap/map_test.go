@@ -10,7 +10,7 @@ import (
 
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

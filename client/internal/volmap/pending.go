@@ -3,7 +3,7 @@ package volmap
 import (
 	"strake/client/internal/buffer"
 	"strake/client/internal/fifo"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 	"strake/proto/stripe"
 )

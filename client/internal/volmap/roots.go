@@ -4,8 +4,8 @@ import (
 	"context"
 	"slices"
 
-	"strake/client/internal/clean"
 	"strake/client/internal/extent"
+	"strake/client/internal/gc/clean"
 	"strake/client/internal/session"
 	"strake/internal/layout"
 	"strake/proto/pb"

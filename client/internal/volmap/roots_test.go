@@ -4,9 +4,9 @@ import (
 	"slices"
 	"testing"
 
-	"strake/client/internal/clean"
 	"strake/client/internal/extent"
-	"strake/client/internal/write"
+	"strake/client/internal/gc/clean"
+	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 	"strake/proto/stripe"
 )

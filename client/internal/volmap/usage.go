@@ -7,8 +7,8 @@ import (
 	"math"
 	"slices"
 
-	"strake/client/internal/clean"
 	"strake/client/internal/extent"
+	"strake/client/internal/gc/clean"
 	"strake/internal/errs"
 	"strake/internal/layout"
 )

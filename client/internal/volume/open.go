@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"strake/client/internal/gc"
-	"strake/client/internal/recovery"
 	"strake/client/internal/salvage"
 	"strake/client/internal/session"
+	"strake/client/internal/takeover/recovery"
 	"strake/client/internal/volmap"
 	"strake/internal/errs"
 	"strake/internal/layout"

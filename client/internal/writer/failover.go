@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"strake/client/internal/peers"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/peers"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/frame"

@@ -5,7 +5,7 @@ import (
 	"sync"
 
 	"strake/client/internal/fifo"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 	"strake/internal/task"
 	"strake/proto/stripe"

@@ -5,10 +5,10 @@ import (
 	"slices"
 
 	"strake/client/internal/buffer"
-	"strake/client/internal/clean"
 	"strake/client/internal/extent"
+	"strake/client/internal/gc/clean"
 	"strake/client/internal/volmap"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 	"strake/proto/stripe"
 )

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"strake/client/internal/session"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 	"strake/proto/stripe"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/internal/task"

@@ -5,7 +5,7 @@ import (
 
 	"strake/client/internal/buffer"
 	"strake/client/internal/volmap"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"

@@ -9,7 +9,7 @@ import (
 	"strake/client/internal/peers"
 	"strake/client/internal/session"
 	"strake/client/internal/volmap"
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/client/stats"
 	"strake/internal/errs"
 	"strake/internal/layout"

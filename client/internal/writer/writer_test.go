@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"strake/client/internal/clean"
+	"strake/client/internal/gc/clean"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"

@@ -8,7 +8,7 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"strake/client/internal/recovery"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/layout"
 	"strake/proto/stripe"
 )

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 )
 
 // TestCallersWhoFlushEachWriteShareOneStripe, and those who stay away are not waited

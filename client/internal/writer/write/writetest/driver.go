@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"

@@ -1,7 +1,7 @@
 package recovery_test
 
 import (
-	"strake/client/internal/recovery"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"strake/client/internal/write"
-	"strake/client/internal/write/writetest"
+	"strake/client/internal/writer/write"
+	"strake/client/internal/writer/write/writetest"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/layout"
 	"strake/proto/stripe"
 )

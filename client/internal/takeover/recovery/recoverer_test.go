@@ -3,9 +3,9 @@ package recovery_test
 import (
 	"fmt"
 
-	"strake/client/internal/recovery"
-	"strake/client/internal/write"
-	"strake/client/internal/write/writetest"
+	"strake/client/internal/takeover/recovery"
+	"strake/client/internal/writer/write"
+	"strake/client/internal/writer/write/writetest"
 	"strake/internal/layout"
 	"strake/proto/stripe"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"reflect"
 
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"

@@ -3,7 +3,7 @@ package recovery_test
 import (
 	"testing"
 
-	"strake/client/internal/recovery"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"

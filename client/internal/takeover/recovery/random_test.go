@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"testing"
 
-	"strake/client/internal/recovery"
+	"strake/client/internal/takeover/recovery"
 	"strake/internal/errs"
 )
 
@@ -54,7 +54,7 @@ func TestWalksKeepThePromises(t *testing.T) {
 	for seed := first; seed <= last; seed++ {
 		w, err := walk(seed, decideTwice, log)
 		if err != nil {
-			t.Fatalf("seed %d: %v\nagain: go test ./client/internal/recovery -run WalksKeep -seed=%d -v", seed, err, seed)
+			t.Fatalf("seed %d: %v\nagain: go test ./client/internal/takeover/recovery -run WalksKeep -seed=%d -v", seed, err, seed)
 		}
 		closed += w.closed
 	}

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"strake/client/internal/write"
-	"strake/client/internal/write/writetest"
+	"strake/client/internal/writer/write"
+	"strake/client/internal/writer/write/writetest"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"
@@ -28,7 +28,7 @@ func TestRandomHistoriesKeepTheRules(t *testing.T) {
 	cold := 0
 	for seed := first; seed <= last; seed++ {
 		if err := history(seed, *seedFlag != 0, &cold, t); err != nil {
-			t.Fatalf("seed %d: %v\nagain: go test ./client/internal/write -run RandomHistories -seed=%d -v", seed, err, seed)
+			t.Fatalf("seed %d: %v\nagain: go test ./client/internal/writer/write -run RandomHistories -seed=%d -v", seed, err, seed)
 		}
 	}
 	if *seedFlag == 0 && cold < int(last)/4 {

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
-	"strake/client/internal/recovery"
-	"strake/client/internal/write"
-	"strake/client/internal/write/writetest"
+	"strake/client/internal/takeover/recovery"
+	"strake/client/internal/writer/write"
+	"strake/client/internal/writer/write/writetest"
 	"strake/internal/layout"
 	"strake/proto/stripe"
 )

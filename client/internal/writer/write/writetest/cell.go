@@ -3,7 +3,7 @@ package writetest
 import (
 	"math/rand/v2"
 
-	"strake/client/internal/write"
+	"strake/client/internal/writer/write"
 	"strake/internal/errs"
 	"strake/internal/layout"
 	"strake/proto/stripe"
